@@ -93,7 +93,7 @@ class Applier {
       ahead.ends[at] = (first + at + 1) * payloadBytes;
     }
     if (this.#skipsGate) machine.prepare?.(ahead);
-    else gate.prepare(ahead);
+    else gate.prefetch(ahead);
     for (let put = first; put < first + count; put += 1) {
       const start = put * payloadBytes + skipped;
       const end = (put + 1) * payloadBytes;

@@ -40,7 +40,7 @@ async function preload(clock: Clock, keys: number, put: Operation): Promise<void
   let next = 0;
   const report = await generateLoad({
     clock,
-    start: (slot) => put(next++ % keys, slot),
+    startOperation: (slot) => put(next++ % keys, slot),
     inFlight: Math.min(PRELOAD_IN_FLIGHT, keys),
     durationMs: PRELOAD_MS_MAX,
     operationsMax: keys,
@@ -80,13 +80,13 @@ export async function runLoad(
   const nextKey = keysOf(plan);
   const report = await generateLoad({
     clock,
-    start: (slot) => operate(nextKey(), slot),
+    startOperation: (slot) => operate(nextKey(), slot),
     inFlight: plan.inFlight,
     warmUpMs: plan.warmUpMs,
     durationMs: plan.durationMs,
     ...(plan.count === null ? {} : { operationsMax: plan.count }),
     rate: plan.rate,
-    onMeasuring: () => console.error("measuring"),
+    onWarmedUp: () => console.error("measuring"),
   });
   const { rate, ...load } = plan;
   const document = loadDocument({ ...load, ...(rate === null ? {} : { rate }) }, report);

@@ -86,8 +86,8 @@ const mutations: readonly Mutation[] = [
     name: "replaced_voter_exits",
     fault: "a voter that returns during its automatic replacement exits instead of rejoining",
     file: "src/server/autopilot/autopilot.ts",
-    find: 'removal === "automatic" || (removal === undefined && !hadContact)',
-    replace: 'removal !== "operator" && !hadContact',
+    find: 'removal === "automatic" || (removal === undefined && !hadLeaderContact)',
+    replace: 'removal !== "operator" && !hadLeaderContact',
   },
   {
     name: "removed_node_rejoins",

@@ -18,7 +18,7 @@ const elections: readonly Mutation[] = [
     fault: "a vote is granted but not persisted",
     trap: 3,
     file: "src/core/consensus/request_vote.ts",
-    find: "state.outbox.record.hardState = { currentTerm: state.currentTerm, votedFor: from };",
+    find: "state.outbox.effects.hardState = { currentTerm: state.currentTerm, votedFor: from };",
     replace: "",
   },
   {
@@ -247,7 +247,7 @@ const configurations: readonly Mutation[] = [
     fault: "the voters change in one step, without joint consensus",
     trap: 34,
     file: "src/core/consensus/membership_change.ts",
-    find: "hasSameVoters(current, target) ? target : jointOf(current, target)",
+    find: "hasSameVoters(current, target) ? target : enterJoint(current, target)",
     replace: "target",
   },
   {

@@ -44,7 +44,7 @@ const mutations: readonly Mutation[] = [
     name: "witness_stays_with_lost_cluster",
     fault: "a witness never joins the cluster that was restored from its own",
     file: FOLLOWER,
-    find: "if (restoredId !== null) this.move = { restoredId };",
+    find: "if (restoredId !== null) this.clusterToJoin = { restoredId };",
     replace: "",
   },
   {
@@ -77,7 +77,7 @@ const mutations: readonly Mutation[] = [
     replace: 'const latest = listing.latest === "unusable" ? "none" : listing.latest;',
     also: [{
       file: "src/server/backup/destination_survey.ts",
-      find: "await verifyUnmarked(io, listed, { runtime, cache })",
+      find: "await verifyUnmarkedBackups(io, listed, { runtime, cache })",
       replace: "listed",
     }],
   },

@@ -10,7 +10,7 @@ export const fileMutations: readonly Mutation[] = [
     name: "mark_checksum_ignored",
     fault: "A node resumes from a mark without verifying its checksum.",
     file: "src/core/driver/persistent/state_mark.ts",
-    find: "decodeChecked(MAGIC, bytes)",
+    find: "decodeChecksummed(MAGIC, bytes)",
     replace: "{ formatVersion: 1, message: bytes.slice(32) }",
     simulator: "files",
   },

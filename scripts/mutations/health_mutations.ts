@@ -28,7 +28,7 @@ const mutations: readonly Mutation[] = [
     name: "verdict_ignores_disk_faults",
     fault: "a voter that cannot store entries counts toward the tolerance",
     file: TOLERANCE,
-    find: " && canStore(voter, state) &&",
+    find: " && hasWritableStorage(voter, state) &&",
     replace: " &&",
   },
   {

@@ -28,12 +28,12 @@ const storage: readonly Mutation[] = [
     fault: "votes are sent before they are durable",
     trap: 3,
     file: "src/core/driver/driver_loop.ts",
-    find: "        const saving = this.logWriter.save(effects);\n",
+    find: "        const saving = this.logWriter.saveHardState(effects);\n",
     replace: "        for (const send of (effects.messagesNow as Send[]).splice(0)) {\n" +
       '          if (send.type === "snapshot") continue;\n' +
       "          this.#options.transport.send(send.to, send.message, []);\n" +
       "        }\n" +
-      "        const saving = this.logWriter.save(effects);\n",
+      "        const saving = this.logWriter.saveHardState(effects);\n",
   },
   {
     name: "truncation_forgotten",
@@ -97,11 +97,11 @@ const driver: readonly Mutation[] = [
     fault: "staleness is measured from the time at which the leader's message is processed",
     file: "src/core/driver/requests/leader_contact.ts",
     find:
-      "if (moment === null) return;\n    this.#trackApplied();\n    this.#freshness.proven(moment,",
+      "if (moment === null) return;\n    this.#trackApplied();\n    this.#freshness.addProof(moment,",
     replace: "if (moment === null) return;\n    this.#trackApplied();\n" +
       "    const { clock } = this.#options;\n" +
       "    const processed = { atMs: clock.nowMs(), wallMs: clock.wallMs() };\n" +
-      "    this.#freshness.proven(processed,",
+      "    this.#freshness.addProof(processed,",
   },
   {
     name: "age_without_round",
@@ -158,7 +158,7 @@ const time: readonly Mutation[] = [
     fault: "log time does not continue from the timestamps that another leader wrote",
     trap: 52,
     file: "src/core/driver/log_writer.ts",
-    find: "      logTime.appended(lastTimestampMs(received));\n",
+    find: "      logTime.onAppended(lastTimestampMs(received));\n",
     replace: "      void lastTimestampMs(received);\n",
   },
 ];
@@ -177,8 +177,8 @@ const states: readonly Mutation[] = [
     fault: "a restored deduplication cache loses the record of which request ids it evicted",
     trap: 52,
     file: "src/core/state_machine/exactly_once/deduplication_snapshot.ts",
-    find: "this.#table.restoreCounters({ nowMs, floorMs, carriesSaved });",
-    replace: "this.#table.restoreCounters({ nowMs, floorMs: 0, carriesSaved: 0 * floorMs });",
+    find: "this.#table.restoreCounters({ nowMs, floorMs, requeueCredits });",
+    replace: "this.#table.restoreCounters({ nowMs, floorMs: 0, requeueCredits: 0 * floorMs });",
   },
 ];
 

@@ -23,7 +23,7 @@ export const retryMutations: readonly Mutation[] = [
     fault: "a client reports a command as not applied, although an earlier attempt may be applied",
     trap: 53,
     file: CLIENT,
-    find: "if (failure.sent) this.#attempts.lost();",
+    find: "if (failure.sent) this.#attempts.recordLostResponse();",
     replace: "",
   },
   {
@@ -66,7 +66,7 @@ export const retryMutations: readonly Mutation[] = [
     file: LOOP,
     kinds: ["disk_stall"],
     seedFactor: 5,
-    find: "if (pending.isInFlight) attempts?.lost();",
+    find: "if (pending.isInFlight) attempts?.recordLostResponse();",
     replace: "",
   },
 ];

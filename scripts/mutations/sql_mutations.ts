@@ -35,7 +35,7 @@ export const sqlMutations: readonly Mutation[] = [
     fault: "A transaction loses the write lock between its requests.",
     simulator: "sql",
     file: "src/server/sql/leader/scheduler.ts",
-    find: "if (!call.pipeline.closes) this.#writeLockHolder = stream;",
+    find: "if (!call.pipeline.closesStream) this.#writeLockHolder = stream;",
     replace: "",
   },
 ];

@@ -31,8 +31,8 @@ export const storeMutations: readonly Mutation[] = [
     name: "etcd_progress_too_early",
     fault: "an etcd progress notification is sent before the watches have received all events",
     file: "src/server/gateways/etcd/services/watch_service.ts",
-    find: "revision = Math.min(revision, watch.progress());",
-    replace: "watch.progress();",
+    find: "revision = Math.min(revision, watch.pollProgress());",
+    replace: "watch.pollProgress();",
   },
   {
     name: "etcd_progress_before_start",

@@ -31,7 +31,7 @@ const mutations: readonly Mutation[] = [
     name: "snapshot_of_newest_version",
     fault: "a snapshot is written with the newest version instead of the active one",
     file: "src/core/state_machine/active_version.ts",
-    find: "    return this.args;\n",
+    find: "    return this.versionArgs;\n",
     replace: "    return this.isVersioned ? [{ version: this.versions.newest }] : [];\n",
   },
   {
@@ -74,8 +74,9 @@ const mutations: readonly Mutation[] = [
     name: "stuck_node_serves",
     fault: "a node serves reads from a partial state after its state machine has thrown",
     file: "src/core/driver/apply/apply_loop.ts",
-    find: "    this.#listener.stuck(",
-    replace: "    this.#isPartiallyApplied = false;\n    if (index === 0) this.#listener.stuck(",
+    find: "    this.#listener.onApplyFailed(",
+    replace:
+      "    this.#isPartiallyApplied = false;\n    if (index === 0) this.#listener.onApplyFailed(",
   },
 ];
 

@@ -34,8 +34,8 @@ const mutations: readonly Mutation[] = [
     name: "witness_applies",
     fault: "a witness applies committed entries",
     file: "src/core/driver/driver_loop.ts",
-    find: "if (this.witness === null) applyLoop.advance(",
-    replace: "applyLoop.advance(",
+    find: "if (this.witness === null) applyLoop.applyUpTo(",
+    replace: "applyLoop.applyUpTo(",
   },
   {
     name: "witness_counts_before_sync",

@@ -14,7 +14,7 @@ import { flagSections } from "../../src/tools/cli/line/flag_sections.ts";
 import { loadCommands } from "../../src/tools/cli/line/help.ts";
 import { usageLine } from "../../src/tools/cli/settings/usage_line.ts";
 import { globalSettings } from "../../src/core/config/global_settings.ts";
-import { fieldsOf, placeholderOf, shownFields } from "../../src/core/config/settings.ts";
+import { fieldsOf, placeholderOf, visibleFields } from "../../src/core/config/settings.ts";
 import { anchorOf, codeBlock, commandLink, inline, paragraph, table } from "./markdown.ts";
 import { fieldTable } from "./setting_tables.ts";
 
@@ -80,7 +80,7 @@ export async function cliPage(): Promise<string[]> {
         "followed by another flag instead of its value is an error (exit code 2). To pass such " +
         "a word as the value, write `--flag=VALUE`.",
     ),
-    fieldTable(shownFields(globalSettings)),
+    fieldTable(visibleFields(globalSettings)),
     ...chapters.flatMap(({ title, commands }) => [
       `## ${title}`,
       ...commands.flatMap(commandBlocks),

@@ -6,7 +6,7 @@
 import { catalogue } from "../../src/tools/cli/catalogue.ts";
 import { flagSections } from "../../src/tools/cli/line/flag_sections.ts";
 import { globalSettings } from "../../src/core/config/global_settings.ts";
-import { type SettingField, shownFields } from "../../src/core/config/settings.ts";
+import { type SettingField, visibleFields } from "../../src/core/config/settings.ts";
 import { CREDENTIAL_VARIABLES } from "../../src/core/config/store_settings.ts";
 import { codeBlock, table } from "./markdown.ts";
 import { settingTable } from "./setting_tables.ts";
@@ -125,7 +125,7 @@ export async function configurationPage(): Promise<string[]> {
     settingTable(nodeFields.filter(isListed)),
     "## Global settings",
     "Every command accepts these [global flags](cli.md#global-flags).",
-    settingTable(shownFields(globalSettings).filter(isListed)),
+    settingTable(visibleFields(globalSettings).filter(isListed)),
     "## S3 credentials",
     "Credentials have no flag or file key. Put them in the file that `--s3-credentials` names, " +
     "or set\nthese variables. The session token is needed only for temporary credentials.",

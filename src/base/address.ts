@@ -54,7 +54,7 @@ export function isLoopbackHost(host: string): boolean {
 }
 
 /** Like `isLoopbackHost`, but also true for aliases such as `ip6-localhost`. */
-export function isNameOfLoopback(host: string): boolean {
+export function isLoopbackOrAlias(host: string): boolean {
   return isLoopbackHost(host) || /(?:^|[.-])(?:localhost|loopback)\d?(?:\.|$)/i.test(host);
 }
 

@@ -135,17 +135,17 @@ export interface ConflictingMember {
   readonly isUp: boolean;
 }
 
-export function conflictStatus({ id, address, isUp }: ConflictingMember): string {
+export function describeConflict({ id, address, isUp }: ConflictingMember): string {
   return isUp
     ? `Node ${id} is running at ${address}`
     : `Node ${id} is registered at ${address} and is unreachable`;
 }
 
 /** `instance` is the id of the data directory of `holder`, if known. */
-export function idInUse(holder: ConflictingMember, instance = ""): string {
+export function idInUseMessage(holder: ConflictingMember, instance = ""): string {
   const lost =
     ": a node that lost its data must not reuse its id, because it has no record of its votes";
-  return `${conflictStatus(holder)}; it is registered with another data ` +
+  return `${describeConflict(holder)}; it is registered with another data ` +
     `directory${instance && ` (${instance})`}${holder.isUp ? "" : lost}`;
 }
 
@@ -195,7 +195,7 @@ export function idInUseFix(
   }];
 }
 
-export function setAddress(id: NodeId, address: Address): string {
+export function setAddressCommand(id: NodeId, address: Address): string {
   return `raft member set ${id} --address ${address}`;
 }
 
@@ -213,7 +213,7 @@ export const REMOTE_TLS_ONLY = "the remote node requires TLS: connect with a cer
   "(--tls-dir, option tls)";
 
 /** Marks a text as received, because "this node" in it means the sender. */
-export function fromRemoteNode(text: string): string {
+export function markAsRemoteText(text: string): string {
   return `the remote node responded: ${text}`;
 }
 

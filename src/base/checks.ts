@@ -50,13 +50,17 @@ export function checkNumber(name: string, value: unknown, range: NumberRange): v
   if (isInRange && (!isInteger || Number.isSafeInteger(value))) return;
   const what = isInteger ? "an integer" : "a number";
   const span = max === Infinity ? `of at least ${min}` : `from ${min} to ${max}`;
-  throw invalid(name, value, `${what} ${span}`);
+  throw invalidArgument(name, value, `${what} ${span}`);
 }
 
 export function checkEnum(name: string, value: unknown, allowed: readonly string[]): void {
   if (typeof value === "string" && allowed.includes(value)) return;
   const last = allowed.at(-1);
-  throw invalid(name, value, `${allowed.slice(0, -1).map(quote).join(", ")} or ${quote(last!)}`);
+  throw invalidArgument(
+    name,
+    value,
+    `${allowed.slice(0, -1).map(quote).join(", ")} or ${quote(last!)}`,
+  );
 }
 
 export function checkIndex(name: string, value: unknown): void {
@@ -64,23 +68,23 @@ export function checkIndex(name: string, value: unknown): void {
 }
 
 export function checkText(name: string, value: unknown): void {
-  if (typeof value !== "string") throw invalid(name, value, "a string");
+  if (typeof value !== "string") throw invalidArgument(name, value, "a string");
 }
 
 export function checkObject(name: string, value: unknown, expected: string = "an object"): void {
-  if (typeof value !== "object" || value === null) throw invalid(name, value, expected);
+  if (typeof value !== "object" || value === null) throw invalidArgument(name, value, expected);
 }
 
 /** The option names that a library call accepts. The lists are in client/known_options.ts. */
 export interface KnownOptions {
-  readonly call: string;
+  readonly callName: string;
   readonly names: ReadonlySet<string>;
   /** Reports an unknown option. It logs a warning, or throws if the option is unsafe to ignore. */
   report(name: string, options: Readonly<Record<string, unknown>>): void;
 }
 
 /** Reports each option that the call does not accept, such as a misspelled one. */
-export function checkNames(options: object, known: KnownOptions): void {
+export function reportUnknownOptions(options: object, known: KnownOptions): void {
   checkObject("the options", options);
   for (const name in options) {
     if (!known.names.has(name)) known.report(name, options as Record<string, unknown>);
@@ -92,15 +96,15 @@ export function checkOptions(
   known?: KnownOptions,
 ): void {
   if (known === undefined) checkObject("the options", options);
-  else checkNames(options, known);
+  else reportUnknownOptions(options, known);
   // Accept null as well as undefined, as the options of `fetch` do.
   const timeoutMs = options.timeoutMs ?? 0;
   if (typeof timeoutMs !== "number" || Number.isNaN(timeoutMs)) {
-    throw invalid("timeoutMs", timeoutMs, "a number of milliseconds");
+    throw invalidArgument("timeoutMs", timeoutMs, "a number of milliseconds");
   }
   const signal = options.signal ?? null;
   if (signal !== null && typeof signal.aborted !== "boolean") {
-    throw invalid("signal", signal, "an AbortSignal");
+    throw invalidArgument("signal", signal, "an AbortSignal");
   }
 }
 
@@ -115,13 +119,13 @@ export function checkMethods(name: string, value: unknown, methods: readonly str
 }
 
 export function checkBytes(name: string, value: unknown): void {
-  if (!isBytes(value)) throw invalid(name, value, "a Uint8Array");
+  if (!isBytes(value)) throw invalidArgument(name, value, "a Uint8Array");
 }
 
 export function toBytes(value: BytesOrText): Uint8Array {
   if (typeof value === "string") return encodeShortAscii(value) ?? encoder.encode(value);
   if (isBytes(value)) return value;
-  throw invalid("a key or a value", value, "a string or a Uint8Array");
+  throw invalidArgument("a key or a value", value, "a string or a Uint8Array");
 }
 
 /** Up to this length, a loop is about ten times faster than TextEncoder on V8. */
@@ -140,7 +144,7 @@ function encodeShortAscii(text: string): Uint8Array | null {
 
 export function checkAddress(name: string, value: unknown): void {
   if (typeof value !== "string" || splitAddress(value) === null) {
-    throw invalid(name, value, "HOST:PORT");
+    throw invalidArgument(name, value, "HOST:PORT");
   }
 }
 
@@ -160,7 +164,11 @@ export function checkList(name: string, value: unknown): void {
   }
 }
 
-export function invalid(name: string, value: unknown, expected: string): InvalidRequestError {
+export function invalidArgument(
+  name: string,
+  value: unknown,
+  expected: string,
+): InvalidRequestError {
   return new InvalidRequestError(
     `Cannot use ${name} ${describeValue(value)}: expected ${expected}`,
   );
@@ -180,7 +188,7 @@ export function checkFreshness(
 
 /** Returns the changes with an omitted `address` or `instanceId` set to the empty string. */
 export function checkMemberChanges(changes: readonly MemberChangeRequest[]): MemberChange[] {
-  if (!Array.isArray(changes)) throw invalid("changes", changes, "an array");
+  if (!Array.isArray(changes)) throw invalidArgument("changes", changes, "an array");
   return changes.map((change: MemberChangeRequest) => {
     checkObject("a change", change, 'an object such as { action: "remove", id: 3 }');
     const { action, id, address = "", instanceId = "" } = change;
@@ -189,13 +197,13 @@ export function checkMemberChanges(changes: readonly MemberChangeRequest[]): Mem
     checkNumber("the id of a member", id, { min, isInteger: true });
     if (address !== "") checkAddress("the address of a member", address);
     if (instanceId !== "" && !/^[0-9a-f]{32}$/.test(instanceId)) {
-      throw invalid("the instanceId of a member", instanceId, "32 hexadecimal digits");
+      throw invalidArgument("the instanceId of a member", instanceId, "32 hexadecimal digits");
     }
     return { action, id, address, instanceId };
   });
 }
 
 /** Validates the target of a leadership transfer. Null selects the most up-to-date voter. */
-export function checkTarget(target: NodeId | null): void {
+export function checkTransferTarget(target: NodeId | null): void {
   if (target !== null) checkNumber("target", target, { min: 1, isInteger: true });
 }

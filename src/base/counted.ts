@@ -12,6 +12,6 @@ export function isOrAre(count: number): string {
 }
 
 /** Formats node ids, for example `node 1` or `nodes 1, 2`. */
-export function namedNodes(ids: readonly number[], word = "node"): string {
+export function formatNodeIds(ids: readonly number[], word = "node"): string {
   return `${plural(ids.length, word)} ${ids.join(", ")}`;
 }

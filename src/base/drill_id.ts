@@ -22,6 +22,6 @@ export function isDrillId(clusterId: ClusterId): boolean {
 }
 
 /** A cluster that is recovered from a drill is also a drill. */
-export function successorIdOf(formerId: ClusterId, randomId: ClusterId): ClusterId {
+export function recoveredClusterId(formerId: ClusterId, randomId: ClusterId): ClusterId {
   return isDrillId(formerId) ? toDrillId(randomId) : randomId;
 }

@@ -92,7 +92,7 @@ export function errorText(error: Error & { readonly fix?: readonly string[] }): 
   return errorTexts.get(error) ?? { message: error.message, fix: error.fix ?? [] };
 }
 
-export function commandFixOf(error: Error): string[] {
+export function cliFixLines(error: Error): string[] {
   return errorText(error).fix.map(cliText);
 }
 
@@ -535,7 +535,7 @@ export class StorageError extends RaftError {
 }
 
 /** Returns the top three stack frames of `thrown`. */
-export function topFrames(thrown: unknown): string[] {
+export function topStackFrames(thrown: unknown): string[] {
   const stack = (thrown as Partial<Error> | null)?.stack;
   if (typeof stack !== "string") return [];
   return stack.split("\n").map((line) => line.trim()).filter((line) => line.startsWith("at "))

@@ -63,7 +63,7 @@ export function findDuplicateKeys(json: string): DuplicateKey[] {
  * Returns the source text, without white space, of the value at `path` in a valid JSON object. As
  * in `JSON.parse`, the last duplicate wins. Case is ignored, because Consul's API capitalizes keys.
  */
-export function sourceOfMember(json: string, path: readonly string[]): string | undefined {
+export function jsonSourceAt(json: string, path: readonly string[]): string | undefined {
   const [key, ...nested] = path;
   if (key === undefined) return json;
   let depth = 0;
@@ -81,7 +81,7 @@ export function sourceOfMember(json: string, path: readonly string[]): string | 
     if (text === "{" || text === "[") depth += 1;
     previous = text;
   }
-  return source === undefined ? undefined : sourceOfMember(source, nested);
+  return source === undefined ? undefined : jsonSourceAt(source, nested);
 }
 
 /**

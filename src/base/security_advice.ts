@@ -81,7 +81,9 @@ export const NODES_WITHOUT_TLS_FIX: Words = {
   command: "restart the nodes with certificates: raft start --tls-dir DIR",
 };
 
-export function allowFix({ name, may }: { readonly name: string; readonly may: string }): Words {
+export function grantAccessFix(
+  { name, may }: { readonly name: string; readonly may: string },
+): Words {
   return {
     program: `ask an operator to use setAccess to let "${name}" ${may} this prefix`,
     command: "ask an operator to grant access (the rules do not restrict operators): " +

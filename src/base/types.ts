@@ -130,7 +130,7 @@ export interface Configuration {
 export type Removal = "automatic" | "operator";
 
 /** Returns the cause of the last removal of `id`, or undefined if none is recorded. */
-export function removalOf(configuration: Configuration, id: NodeId): Removal | undefined {
+export function removalCause(configuration: Configuration, id: NodeId): Removal | undefined {
   if (configuration.removedByOperator?.includes(id)) return "operator";
   return configuration.removedAutomatically?.includes(id) ? "automatic" : undefined;
 }

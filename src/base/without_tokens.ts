@@ -7,6 +7,6 @@
 /** Every token starts with the encoding of `{"alg":"ES256","typ":"raft+jwt"}`. */
 const TOKEN = /eyJhbGciOiJFUzI1NiIsInR5cCI6InJhZnQrand0In0[\w.-]*/g;
 
-export function withoutTokens(text: string): string {
+export function redactTokens(text: string): string {
   return text.replace(TOKEN, "TOKEN");
 }

@@ -8,7 +8,7 @@
  * @module
  */
 import { isSameBytes } from "../base/bytes.ts";
-import { invalid } from "../base/checks.ts";
+import { invalidArgument } from "../base/checks.ts";
 import { InvalidRequestError } from "../base/errors.ts";
 import { nodeCrypto } from "../base/runtime/lazy_builtins.ts";
 import {
@@ -41,10 +41,12 @@ export function requestIdFromText(text: string, name = "request id"): Uint8Array
 }
 
 /** Returns the id that the options select, or null if the sender must generate one. */
-export function givenIdOf({ commandId, idempotencyKey }: ProposeOptions): Uint8Array | null {
+export function explicitCommandId(
+  { commandId, idempotencyKey }: ProposeOptions,
+): Uint8Array | null {
   if (idempotencyKey === undefined) return commandId ?? null;
   if (typeof idempotencyKey !== "string") {
-    throw invalid("idempotencyKey", idempotencyKey, "a string");
+    throw invalidArgument("idempotencyKey", idempotencyKey, "a string");
   }
   const id = requestIdFromText(idempotencyKey, "idempotencyKey");
   // A retry loop may add the `commandId` of an error to the options of the first attempt.

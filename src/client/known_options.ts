@@ -8,7 +8,7 @@
  *
  * @module
  */
-import { checkNames, type KnownOptions } from "../base/checks.ts";
+import { type KnownOptions, reportUnknownOptions } from "../base/checks.ts";
 import { nearestMatch } from "../core/config/nearest_match.ts";
 import { InvalidRequestError } from "../base/errors.ts";
 import { OPTION_WARNINGS_MAX } from "../base/limits.ts";
@@ -63,7 +63,7 @@ export function warnOnce(subject: string, message: () => string): void {
 
 /** Creates the option checker for one library call. `call` is its name in messages. */
 export function knownOptions(
-  call: string,
+  callName: string,
   takes: { readonly names: readonly string[]; readonly features?: readonly Feature[] },
 ): KnownOptions {
   const { names, features = [] } = takes;
@@ -77,13 +77,13 @@ export function knownOptions(
     if (value === undefined) return;
     if (value && /^dry[-_]?run$/i.test(name) && names.includes("dryRun") && !given.dryRun) {
       throw new InvalidRequestError(
-        `Unknown option "${name}" in ${call}: ignoring it would really delete the keys; use ` +
+        `Unknown option "${name}" in ${callName}: ignoring it would really delete the keys; use ` +
           "dryRun",
       );
     }
     if (reported.has(name) || reported.size >= OPTION_WARNINGS_MAX) return;
     reported.add(name);
-    const ignored = `The option "${name}" of ${call} is unknown and ignored`;
+    const ignored = `The option "${name}" of ${callName} is unknown and ignored`;
     for (const { pattern, options, consequence } of value === false ? [] : features) {
       if (!pattern.test(name) && !isMisspelt(name, options)) continue;
       const own = options.filter((option) => names.includes(option));
@@ -97,20 +97,21 @@ export function knownOptions(
     // Deduplicate by option name only, because one library call may forward its options to another.
     warnOnce(name, () => `${ignored}: ${wanted(name)}`);
   };
-  return { call, names: new Set(names), report: warn };
+  return { callName, names: new Set(names), report: warn };
 }
 
 /**
  * If `options` is not an object, this only warns, because released versions accept such a value.
  */
 export function warnAboutOptions(options: unknown, known: KnownOptions): void {
-  if (typeof options === "object") return checkNames(options ?? {}, known);
-  const message = () => `The options of ${known.call} are ignored because they are not an object`;
-  warnOnce(`options of ${known.call}`, message);
+  if (typeof options === "object") return reportUnknownOptions(options ?? {}, known);
+  const message = () =>
+    `The options of ${known.callName} are ignored because they are not an object`;
+  warnOnce(`options of ${known.callName}`, message);
 }
 
 export function warnAboutTlsOptions(tls: object): void {
-  checkNames(tls, "ca" in tls ? OPTIONS.tlsTexts : OPTIONS.tlsFiles);
+  reportUnknownOptions(tls, "ca" in tls ? OPTIONS.tlsTexts : OPTIONS.tlsFiles);
 }
 
 /** Short names never match, because they are close to too many other names. */

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { invalid } from "../base/checks.ts";
+import { invalidArgument } from "../base/checks.ts";
 import type { Address, Bytes, Index, Term } from "../base/types.ts";
 import type { Consistency, QueryOutcome } from "../core/wire/messages/client_messages.ts";
 
@@ -103,9 +103,11 @@ export type ZeroCopyProposer = Proposer & {
 };
 
 /** Returns the cluster client of an in-process node, because that node may not be the leader. */
-export function clusterOf(proposer: Proposer & { readonly [clusterClient]?: Proposer }): Proposer {
+export function clusterClientOf(
+  proposer: Proposer & { readonly [clusterClient]?: Proposer },
+): Proposer {
   if (![proposer?.propose, proposer?.query].some((method) => typeof method === "function")) {
-    throw invalid("the client", proposer, "a RaftClient, a Session or a Raft");
+    throw invalidArgument("the client", proposer, "a RaftClient, a Session or a Raft");
   }
   return proposer[clusterClient] ?? proposer;
 }

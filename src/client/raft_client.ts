@@ -9,14 +9,14 @@ import {
   checkFreshness,
   checkIndex,
   checkMemberChanges,
-  checkNames,
   checkNumber,
   checkOptions,
-  checkTarget,
   checkText,
-  invalid,
+  checkTransferTarget,
+  invalidArgument,
   isBytes,
   type KnownOptions,
+  reportUnknownOptions,
 } from "../base/checks.ts";
 import { InvalidRequestError, ShutdownError, TooLargeError } from "../base/errors.ts";
 import { ENTRY_BYTES_MAX, SESSION_TIMEOUT_MS_MAX, SESSION_TIMEOUT_MS_MIN } from "../base/limits.ts";
@@ -38,7 +38,7 @@ import type {
   SnapshotResponse,
 } from "../core/wire/messages/client_messages.ts";
 import { EVENTS_PROTOCOL } from "../core/wire/messages/hello.ts";
-import { type NodeStatus, nodeStatusOf } from "../core/wire/messages/node_status.ts";
+import { type NodeStatus, nodeStatusFromWire } from "../core/wire/messages/node_status.ts";
 import { type MemberStatus, probeMembers } from "./administration/probe_members.ts";
 import {
   changeMembership,
@@ -52,7 +52,7 @@ import {
 import { openSnapshot } from "./administration/open_snapshot.ts";
 import type { SnapshotDownload } from "./administration/snapshot_download.ts";
 import { securedRuntime } from "./connections/secured_runtime.ts";
-import { givenIdOf } from "./idempotency_key.ts";
+import { explicitCommandId } from "./idempotency_key.ts";
 import { OPTIONS, warnAboutTlsOptions } from "./known_options.ts";
 import type { Leader } from "./operations/leader_operation.ts";
 import { CallOperation } from "./operations/call_operation.ts";
@@ -61,7 +61,7 @@ import {
   StatusOperation,
   TriggerSnapshotOperation,
 } from "./operations/node_operations.ts";
-import { type CallContext, perform } from "./operations/operation.ts";
+import { type CallContext, runOperation } from "./operations/operation.ts";
 import { ProposeOperation } from "./operations/propose_operation.ts";
 import { QueryOperation, type ReadRoute } from "./operations/read_operation.ts";
 import { type RequestCounts, RequestScheduler } from "./operations/request_scheduler.ts";
@@ -281,10 +281,12 @@ export class RaftClient {
   constructor(runtime: Runtime, options: RaftClientOptions);
   constructor(first: Runtime | RaftClientOptions, second?: RaftClientOptions) {
     const options = second ?? first as RaftClientOptions;
-    checkNames(options, OPTIONS.client);
+    reportUnknownOptions(options, OPTIONS.client);
     const runtime = second === undefined ? options.runtime : first as Runtime;
     const { endpoints } = options;
-    if (!Array.isArray(endpoints)) throw invalid("endpoints", endpoints, "an array of HOST:PORT");
+    if (!Array.isArray(endpoints)) {
+      throw invalidArgument("endpoints", endpoints, "an array of HOST:PORT");
+    }
     if (endpoints.length === 0) {
       throw new InvalidRequestError(
         "Cannot create a client without endpoints: expected at least one",
@@ -366,10 +368,10 @@ export class RaftClient {
       }
       checkOptions(options, OPTIONS.propose);
       const { isAwaited = true } = options as SessionCommandOptions;
-      const commandId = givenIdOf(options);
+      const commandId = explicitCommandId(options);
       // A string id would be copied as zeros, so every later command would count as a duplicate.
       if (commandId !== null && !(isBytes(commandId) && commandId.length === COMMAND_ID_BYTES)) {
-        throw invalid("commandId", commandId, `a Uint8Array of ${COMMAND_ID_BYTES} bytes`);
+        throw invalidArgument("commandId", commandId, `a Uint8Array of ${COMMAND_ID_BYTES} bytes`);
       }
       const operation = new ProposeOperation({
         host: this.#scheduler,
@@ -470,7 +472,7 @@ export class RaftClient {
    * @ignore
    */
   [sendCall](request: Uint8Array, options: RequestOptions): Promise<Uint8Array> {
-    return perform(this.#callContext(options), (within) => new CallOperation(within, request));
+    return runOperation(this.#callContext(options), (within) => new CallOperation(within, request));
   }
 
   /**
@@ -522,8 +524,8 @@ export class RaftClient {
     const call = this.#callContext(options, OPTIONS.status);
     const { activity = false } = options;
     const route = this.#chooseReadRoute(options);
-    return nodeStatusOf(
-      await perform(call, (within) => new StatusOperation({ ...within, route, activity })),
+    return nodeStatusFromWire(
+      await runOperation(call, (within) => new StatusOperation({ ...within, route, activity })),
     );
   }
 
@@ -551,7 +553,7 @@ export class RaftClient {
         `The node at ${options.endpoint} runs a version that cannot report events`,
       );
     }
-    const { correlationId: requestId, ...response } = await perform<EventsResponse>(
+    const { correlationId: requestId, ...response } = await runOperation<EventsResponse>(
       this.#callContext(options),
       (within) => new EventsOperation({ ...within, route, after, waitMs }),
     );
@@ -642,7 +644,7 @@ export class RaftClient {
   async transferLeadership(options: TransferOptions = {}): Promise<TransferOutcome> {
     const call = this.#callContext(options, OPTIONS.transferLeadership);
     const { target = null } = options;
-    checkTarget(target);
+    checkTransferTarget(target);
     return await transferLeadership(call, target);
   }
 
@@ -660,7 +662,7 @@ export class RaftClient {
   async triggerSnapshot(
     options: Omit<StatusOptions, "activity"> = {},
   ): Promise<{ readonly index: Index }> {
-    const { index } = await perform<SnapshotResponse>(
+    const { index } = await runOperation<SnapshotResponse>(
       this.#callContext(options, OPTIONS.triggerSnapshot),
       (within) =>
         new TriggerSnapshotOperation({ ...within, route: this.#chooseReadRoute(options) }),

@@ -82,7 +82,7 @@ export class CommandAttempts {
   }
 
   /** Records an attempt that was sent, and whose response was lost or is no longer awaited. */
-  lost(): void {
+  recordLostResponse(): void {
     this.#isOutcomeUnknown = true;
   }
 
@@ -90,7 +90,7 @@ export class CommandAttempts {
    * Records a rejected attempt, and returns the next step. After `renew`, the sender must generate
    * the new id from the log time of the rejection.
    */
-  rejected({ code, applied, logTimeMs }: Rejection): "retry" | "renew" | "fail" {
+  recordRejection({ code, applied, logTimeMs }: Rejection): "retry" | "renew" | "fail" {
     const id = this.#commandId!;
     // The command ids of a session contain no timestamp.
     const isFromFuture = code === "invalidRequest" && !isSessionCommand(id) &&

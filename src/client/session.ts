@@ -30,7 +30,7 @@ import type { QueryOutcome } from "../core/wire/messages/client_messages.ts";
 import { OPTIONS, warnAboutOptions } from "./known_options.ts";
 import type { Abortable, AbortWatch } from "./pending/abort_watch.ts";
 import { Fifo } from "../base/collections/fifo.ts";
-import { formatSpan } from "./pending/request_report.ts";
+import { formatElapsed } from "./pending/request_report.ts";
 import type {
   ProposeOptions,
   ProposeOutcome,
@@ -194,7 +194,9 @@ export class Session implements Proposer {
     const leftMs = endMs - clock.nowMs();
     if (leftMs > 0) return { ...options, timeoutMs: leftMs };
     throw new OverloadedError(
-      `The command was not sent within ${formatSpan(timeoutMs)} because ${SESSION_RESULTS_MAX} ` +
+      `The command was not sent within ${
+        formatElapsed(timeoutMs)
+      } because ${SESSION_RESULTS_MAX} ` +
         "commands of this session are in progress: increase the timeout, or await responses " +
         "before you send more",
     );

@@ -13,9 +13,9 @@ import * as storageAdvice from "../../src/core/storage/storage_advice.ts";
 import * as securityAdvice from "../../src/base/security_advice.ts";
 import * as membershipAdvice from "../../src/server/node/membership_advice.ts";
 import * as incidentAdvice from "../../src/tools/incident/incident_advice.ts";
-import { snapshotFix } from "../../src/tools/cli/cluster/machine_view.ts";
+import { snapshotAdvice } from "../../src/tools/cli/cluster/machine_view.ts";
 import { rootOwnerNote } from "../../src/tools/cli/commands/snapshot/restored_result.ts";
-import { commandFixOf, errorText, withCommandId } from "../../src/base/errors.ts";
+import { cliFixLines, errorText, withCommandId } from "../../src/base/errors.ts";
 
 const advice = {
   ...baseAdvice,
@@ -30,7 +30,7 @@ const advice = {
   notCaughtUpFix,
   setAddressFix,
   UNREACHABLE: UNREACHABLE,
-  endNeedFix: snapshotFix,
+  endNeedFix: snapshotAdvice,
   rootsDirectoryNote: rootOwnerNote,
 };
 
@@ -83,12 +83,12 @@ type InCommandsOnly =
   | "AUTHORITY_RENEWAL_FIX"
   | "cliOnlyAdvice"
   | "suggestNodeId"
-  | "setAddress"
+  | "setAddressCommand"
   | "emptyStartAdvice"
   | "libraryStartAdvice"
   | "certificateRenewalFix"
   | "cliText"
-  | "confirmRecovery"
+  | "confirmRecoveryMessage"
   | "confirmRecoveryFix"
   | "COPY_STATE_FIX"
   | "divergenceMessage"
@@ -103,7 +103,7 @@ type InCommandsOnly =
   | "libraryText"
   | "DIR_MISSING_FIX"
   | "quotaNote"
-  | "quotaUse"
+  | "describeQuotaUsage"
   | "RECOVERING_FIX"
   | "REJOIN_SPACE_FIX"
   | "REPAIR_FIX"
@@ -113,7 +113,7 @@ type InCommandsOnly =
   | "shellQuote"
   | "TLS_ONLY"
   | "REMOTE_TLS_ONLY"
-  | "fromRemoteNode"
+  | "markAsRemoteText"
   | "tlsFlagsFor"
   | "UNDECIDED_STATE_FIX"
   | "UNKNOWN_MEMBER_FIX";
@@ -134,8 +134,8 @@ const holders = ["b:1", "c:1"].flatMap((address) =>
 
 /** All advice that a library error can contain. The type forces new advice to be listed here. */
 const sentences: Record<Exclude<keyof typeof advice, InCommandsOnly>, readonly Words[]> = {
-  allowFix: [advice.allowFix({ name: "ann", may: "read" })],
-  allowMoreFix: [advice.allowMoreFix("leasesPerClient")],
+  grantAccessFix: [advice.grantAccessFix({ name: "ann", may: "read" })],
+  raiseLimitFix: [advice.raiseLimitFix("leasesPerClient")],
   BAD_SNAPSHOT_FIX: [advice.BAD_SNAPSHOT_FIX],
   CUSTOM_MACHINE_FIX: [advice.CUSTOM_MACHINE_FIX],
   certificateDatesFix: advice.certificateDatesFix(3, {
@@ -147,7 +147,7 @@ const sentences: Record<Exclude<keyof typeof advice, InCommandsOnly>, readonly W
   clockFix: [advice.clockFix(0)],
   DAMAGED_DIRECTORY_FIX: advice.DAMAGED_DIRECTORY_FIX,
   DAMAGED_IDENTITY_FIX: advice.DAMAGED_IDENTITY_FIX,
-  divergedRead: [advice.divergedRead(3, 9)],
+  divergedReadMessage: [advice.divergedReadMessage(3, 9)],
   directoryGoneFix: advice.directoryGoneFix(1),
   diskFullFix: advice.diskFullFix(3),
   ETCD_DIRECTORY_FIX: advice.ETCD_DIRECTORY_FIX,
@@ -175,10 +175,10 @@ const sentences: Record<Exclude<keyof typeof advice, InCommandsOnly>, readonly W
   OTHER_CODE_FIX: [advice.OTHER_CODE_FIX],
   endNeedFix: [advice.endNeedFix([1, 2])],
   FORMER_CLUSTER_FIX: [advice.FORMER_CLUSTER_FIX],
-  idInUse: holders.map((holder) => advice.idInUse(holder)),
+  idInUseMessage: holders.map((holder) => advice.idInUseMessage(holder)),
   idInUseFix: holders.flatMap((holder) => advice.idInUseFix(holder, { member: "a:1", start })),
   switchClusterFix: [null, ...holders].flatMap((holder) =>
-    advice.switchClusterFix({ start, how: ["join", "a:1"], holder }, {
+    advice.switchClusterFix({ start, joinFlag: ["join", "a:1"], holder }, {
       clusterId: "c",
       isAlone: true,
     })
@@ -189,7 +189,7 @@ const sentences: Record<Exclude<keyof typeof advice, InCommandsOnly>, readonly W
     advice.twoClusters({ ...named, nodeId: 1, path: "d" }, { ...named, addresses: [] }),
   ],
   untrustedPeerMessage: [advice.untrustedPeerMessage(named, "why")],
-  conflictStatus: holders.map(advice.conflictStatus),
+  describeConflict: holders.map(advice.describeConflict),
   rejoinFix: advice.rejoinFix(3, "a:1"),
   joinSuccessorFix: advice.joinSuccessorFix(3, "a:1", "it may matter"),
   withRoleFlags: advice.withRoleFlags({ isWitness: true }, advice.rejoinFix(3, "a:1")),
@@ -263,7 +263,7 @@ describe("errors", () => {
       "wait until node 3 has caught up, or promote it in a separate change",
       fix[1],
     ]);
-    assert.match(commandFixOf(error)[0]!, /raft wait member 3 caught-up/);
+    assert.match(cliFixLines(error)[0]!, /raft wait member 3 caught-up/);
     for (const [name, words] of Object.entries(sentences)) {
       for (const one of words) {
         const [text = ""] = libraryText(one).split("with the command line: ");

@@ -15,7 +15,7 @@ import {
   RefusedError,
   UnknownOutcomeError,
 } from "../../mod.ts";
-import { commandIdOf } from "../../src/server/gateways/api/request_text.ts";
+import { parseIdempotencyKey } from "../../src/server/gateways/api/request_text.ts";
 import { rejectionOf } from "../kit/rejection_of.ts";
 import { ClusterWorld } from "../server/node/cluster_world.ts";
 
@@ -85,7 +85,7 @@ describe("idempotencyKey", () => {
   it("is rejected if it is malformed, contradicts commandId, or is used in a session", async () => {
     const { world, client, remote } = await start();
     const malformed = ["", "ä".repeat(65), 7, null].map((idempotencyKey) => ({ idempotencyKey }));
-    for (const options of [...malformed, { ...KEY, commandId: commandIdOf("other") }]) {
+    for (const options of [...malformed, { ...KEY, commandId: parseIdempotencyKey("other") }]) {
       const error = await world.settle(client.add(1, options as ProposeOptions));
       assert.ok(error instanceof InvalidRequestError);
     }
@@ -96,7 +96,9 @@ describe("idempotencyKey", () => {
   it("deduplicates key-value writes, with the id that the HTTP API uses", async () => {
     const world = new ClusterWorld(1, { nodeCount: 1 });
     const store = new KeyValueClient(connect(world, "one"));
-    await world.result(store.increment("n", { commandId: commandIdOf(KEY.idempotencyKey) }));
+    await world.result(
+      store.increment("n", { commandId: parseIdempotencyKey(KEY.idempotencyKey) }),
+    );
     assert.equal((await world.result(store.increment("n", KEY))).value, 1);
     const put = () =>
       store.transaction({ then: [{ put: "a", value: "1" }] }, { idempotencyKey: "b" });

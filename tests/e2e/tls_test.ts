@@ -177,7 +177,7 @@ describe("a cluster with TLS", () => {
       named: { nodeId: 1 },
     };
     const startup = new StartupProbes(options as AutopilotOptions);
-    const { probes } = await startup.run(
+    const { probes } = await startup.runRound(
       { clusterName: options.clusterName, address: null, instanceId: "ab" },
       { configured: [cluster.addresses[1]!], recorded: [] },
     ).finally(() => startup.close());

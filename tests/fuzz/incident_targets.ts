@@ -37,7 +37,7 @@ function paged(): Uint8Array {
   const pages = new Pages(8_192, new Uint8Array(0));
   pages.begin(0);
   pages.append(packed(), 900);
-  return pages.read(0).bytes;
+  return pages.readSections(0).bytes;
 }
 
 function file(): Uint8Array {

@@ -53,7 +53,7 @@ class Replica {
   /** Validates the payload as a leader does, and applies it only if it is accepted. */
   propose(payload: Uint8Array): void {
     const id = payload.subarray(0, COMMAND_ID_BYTES);
-    if (this.gate.refusal(id, payload.subarray(COMMAND_ID_BYTES)) !== null) return;
+    if (this.gate.refusalReason(id, payload.subarray(COMMAND_ID_BYTES)) !== null) return;
     this.#index += 1;
     this.#nowMs += 1_000;
     this.gate.applyEntry(payload, { index: this.#index, term: 1, logTimeMs: this.#nowMs });

@@ -16,7 +16,7 @@ import { recoverLog } from "../../src/core/storage/log/log_recovery.ts";
 import { recordBytes, verifyRecords } from "../../src/core/storage/log/record.ts";
 import { SEGMENT_HEADER_BYTES } from "../../src/core/storage/log/segment.ts";
 import { segmentSeed, UNIT_HEADER_BYTES, unitBytes } from "../../src/core/storage/log/unit.ts";
-import { readBackup, readBackupEnds } from "../../src/core/storage/snapshots/snapshot_file.ts";
+import { readBackup, readBackupInfo } from "../../src/core/storage/snapshots/snapshot_file.ts";
 import {
   PART_HEADER_BYTES,
   partChecksum,
@@ -243,7 +243,7 @@ export const storageTargets: readonly Target[] = [
     repair: repairBackup,
     read: async (input) => {
       const { runtime } = diskWith(BACKUP_PATH, input);
-      await readBackupEnds(runtime, BACKUP_PATH);
+      await readBackupInfo(runtime, BACKUP_PATH);
       for await (const _ of readBackup(runtime, BACKUP_PATH));
     },
     refusals: [BadDataError],

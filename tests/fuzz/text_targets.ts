@@ -5,11 +5,7 @@ import { parseCredentials } from "../../src/server/backup/s3_credentials.ts";
 import { keyText, parseKeyText } from "../../src/server/pages/keys/key_names.ts";
 import { openImport } from "../../src/tools/cli/commands/import/import_file.ts";
 import { catalogue } from "../../src/tools/cli/catalogue.ts";
-import {
-  findDuplicateKeys,
-  findRoundedNumber,
-  sourceOfMember,
-} from "../../src/base/json_source.ts";
+import { findDuplicateKeys, findRoundedNumber, jsonSourceAt } from "../../src/base/json_source.ts";
 import { parseCommandLine } from "../../src/tools/cli/line/parser.ts";
 import {
   checkConfigurationFile,
@@ -28,7 +24,7 @@ import { readAllLines } from "../../src/tools/cli/terminal.ts";
 import { parseTransactionJson } from "../../src/client/key_value/transaction_parser.ts";
 import { parseTransactionText } from "../../src/tools/cli/commands/txn/transaction_text.ts";
 import { encodeTransaction } from "../../src/client/key_value/transaction.ts";
-import { normalAddress, parseAddressList, parsePeers } from "../../src/core/config/address.ts";
+import { normalizeAddress, parseAddressList, parsePeers } from "../../src/core/config/address.ts";
 import { globalSettings } from "../../src/core/config/global_settings.ts";
 import { parseDuration, parseSize } from "../../src/core/config/units.ts";
 import { UsageError } from "../../src/core/config/usage_error.ts";
@@ -137,7 +133,7 @@ export const textTargets: readonly Target[] = [
     words: jsonWords,
     read: async (input) => {
       const { records } = await openImport(inChunks(input), { allowEmpty: false });
-      for await (const { read } of records) read();
+      for await (const { parse } of records) parse();
     },
     refusals,
   },
@@ -149,7 +145,7 @@ export const textTargets: readonly Target[] = [
       const parsed: Json = JSON.parse(text);
       findDuplicateKeys(text);
       assert.deepEqual(findDuplicateKeys(JSON.stringify(parsed)), []);
-      const source = sourceOfMember(text, ["id"]);
+      const source = jsonSourceAt(text, ["id"]);
       if (!isJsonObject(parsed)) return;
       const names = Object.keys(parsed).filter((name) => name.toLowerCase() === "id");
       if (names.length === 1) assert.deepEqual(JSON.parse(source!), parsed[names[0]!]);
@@ -200,8 +196,8 @@ export const textTargets: readonly Target[] = [
     },
   ),
   textTarget("address", ["127.0.0.1:7238", "[::1]:7238", "node-1.example:7238"], (text) => {
-    const address = normalAddress(text);
-    assert.equal(normalAddress(address), address, "normalizing must be idempotent");
+    const address = normalizeAddress(text);
+    assert.equal(normalizeAddress(address), address, "normalizing must be idempotent");
   }),
   textTarget(
     "node-list",

@@ -52,14 +52,14 @@ export class CoreClock {
     for (const node of this.#cluster.nodesUp) {
       while (node.fetches.length > 0) {
         node.stepFetch();
-        node.perform();
+        node.flushEffects();
       }
       while (node.snapshotSends.length > 0 || node.receptions.length > 0) {
         if (node.snapshotSends.length > 0) node.stepSnapshotSend();
-        else node.stepReception();
-        node.perform();
+        else node.stepSnapshotInstall();
+        node.flushEffects();
       }
-      if (node.unsyncedCount > 0 && this.now % (this.diskTicks.get(node.id) ?? 1) === 0) {
+      if (node.unsyncedBatchCount > 0 && this.now % (this.diskTicks.get(node.id) ?? 1) === 0) {
         node.sync(1);
       }
       this.#fireDue(node);

@@ -200,7 +200,7 @@ class CoreRun {
         .length,
       readsServed: nodes.flatMap((node) => node.reads).filter((read) => read.readIndex !== null)
         .length,
-      installations: this.cluster.checker.installations,
+      installations: this.cluster.checker.snapshotInstallCount,
       replacements: this.#replacements,
       configurations: this.cluster.checker.committed
         .filter((entry) => entry.configuration !== undefined).length,
@@ -212,11 +212,11 @@ class CoreRun {
   /** Stops all faults and checks that every member recovers. Returns the ticks that it took. */
   #recover(): number {
     const { cluster } = this;
-    cluster.note(() => "the faults stop");
+    cluster.addTraceLine(() => "the faults stop");
     this.#heal();
     for (const node of cluster.nodes.values()) {
       if (!node.isUp) cluster.restart(node.id);
-      else node.perform();
+      else node.flushEffects();
     }
     this.#pending.clear();
     const clock = new CoreClock(cluster, this.#prng.fork("recovery"));
@@ -235,7 +235,7 @@ class CoreRun {
       ticksMax,
       what: `every node applies ${index}`,
     });
-    clock.runUntil(() => reads.every(({ id, readId }) => cluster.outcome(id, readId)), {
+    clock.runUntil(() => reads.every(({ id, readId }) => cluster.readOutcome(id, readId)), {
       ticksMax,
       what: "every read ends",
     });
@@ -286,7 +286,7 @@ class CoreRun {
   #settle(node: CoreNode): void {
     if (this.#prng.chance(0.8)) {
       this.#pending.delete(node);
-      node.perform();
+      node.flushEffects();
     } else this.#pending.add(node);
   }
 
@@ -301,8 +301,8 @@ class CoreRun {
     const picked = this.#prng.pick(cluster.inFlight);
     if (this.#slowLinks.has(`${picked.from}>${picked.to}`) && this.#prng.chance(0.95)) return;
     const message = this.#options.network === "datagrams"
-      ? cluster.take((one) => one === picked)
-      : cluster.take(samePair(picked));
+      ? cluster.takeMessage((one) => one === picked)
+      : cluster.takeMessage(samePair(picked));
     this.#receive(message!);
   }
 
@@ -327,10 +327,10 @@ class CoreRun {
     const node = this.#pickLive((one) => one.fetches.length > 0);
     if (node === null) return;
     // An appended entry reaches the log only after the effects are performed.
-    node.perform();
+    node.flushEffects();
     this.#pending.delete(node);
     if (node.fetches.length === 0) return;
-    const isCut = this.cluster.cuts.has(`${node.id}>${node.fetches[0]!.to}`);
+    const isCut = this.cluster.cutLinks.has(`${node.id}>${node.fetches[0]!.to}`);
     node.stepFetch(isCut && this.#prng.chance(0.5));
     this.#settle(node);
   }
@@ -341,7 +341,7 @@ class CoreRun {
     if (node === null) return;
     if (node.isWitness) {
       // A server's driver may compact beyond `compactableIndex`. A witness's driver never does.
-      node.perform();
+      node.flushEffects();
       if (node.core.compactableIndex <= node.baseIndex) return;
     }
     const covered = node.storage.snapshot?.lastIncludedIndex ?? 0;
@@ -357,7 +357,7 @@ class CoreRun {
   #sendSnapshot(): void {
     const node = this.#pickLive((one) => one.snapshotSends.length > 0);
     if (node === null) return;
-    const isCut = this.cluster.cuts.has(`${node.id}>${node.snapshotSends[0]!.to}`);
+    const isCut = this.cluster.cutLinks.has(`${node.id}>${node.snapshotSends[0]!.to}`);
     node.stepSnapshotSend(isCut && this.#prng.chance(0.5));
     this.#settle(node);
   }
@@ -365,21 +365,21 @@ class CoreRun {
   #receiveSnapshot(): void {
     const node = this.#pickLive((one) => one.receptions.length > 0);
     if (node === null) return;
-    node.stepReception();
+    node.stepSnapshotInstall();
     this.#settle(node);
   }
 
   #sync(): void {
-    const node = this.#pickLive((one) => one.unsyncedCount > 0);
+    const node = this.#pickLive((one) => one.unsyncedBatchCount > 0);
     if (node === null) return;
-    node.stepSync(this.#prng.range(1, node.unsyncedCount));
+    node.stepSync(this.#prng.range(1, node.unsyncedBatchCount));
     this.#settle(node);
   }
 
   #perform(): void {
     for (const node of [...this.#pending]) {
       this.#pending.delete(node);
-      if (node.isUp) node.perform();
+      if (node.isUp) node.flushEffects();
     }
   }
 
@@ -416,7 +416,7 @@ class CoreRun {
 
   /** Simulates a sync that exceeds the driver's timeout. */
   #stall(): void {
-    const node = this.#pickLive((one) => one.unsyncedCount > 0);
+    const node = this.#pickLive((one) => one.unsyncedBatchCount > 0);
     if (node === null) return;
     node.step({ type: "storageStalled" });
     this.#settle(node);
@@ -506,14 +506,14 @@ class CoreRun {
   #disconnect(): void {
     const [a, b] = this.#pair();
     this.cluster.disconnect(a, b);
-    if (this.cluster.inFlight.length % 4 === 0) this.cluster.notifyGone(a, [b]);
+    if (this.cluster.inFlight.length % 4 === 0) this.cluster.notifyPeerExited(a, [b]);
   }
 
   /** Cuts the link between two nodes. With datagrams, the cut may be one-way. */
   #cut(): void {
     const [a, b] = this.#pair();
     if (this.#options.network === "datagrams" && this.#prng.chance(0.5)) {
-      this.cluster.cuts.add(`${a}>${b}`);
+      this.cluster.cutLinks.add(`${a}>${b}`);
       return;
     }
     this.cluster.disconnect(a, b);
@@ -522,7 +522,7 @@ class CoreRun {
 
   /** With connections, both ends are notified that earlier messages may have been lost. */
   #heal(): void {
-    const pairs = [...this.cluster.cuts].map((cut) => cut.split(">").map(Number));
+    const pairs = [...this.cluster.cutLinks].map((cut) => cut.split(">").map(Number));
     this.cluster.heal();
     if (this.#options.network === "datagrams") return;
     for (const [a, b] of pairs) if (a! < b!) this.cluster.disconnect(a!, b!);
@@ -531,14 +531,14 @@ class CoreRun {
   #crash(node: CoreNode | null = this.#pickLive()): void {
     if (node === null) return;
     const point = this.#prng.pick([undefined, undefined, "hardState", "logChanges"] as const);
-    if (point === undefined) node.perform();
+    if (point === undefined) node.flushEffects();
     this.#pending.delete(node);
     const changesKept = this.#prng.range(0, node.unsyncedChangeCount);
     this.cluster.crash(node.id, point === undefined ? { changesKept } : { changesKept, point });
     this.#crashes += 1;
     const peers = [...this.cluster.nodes.keys()].filter((id) => id !== node.id);
     for (const peer of peers) if (this.#prng.chance(0.8)) this.cluster.disconnect(node.id, peer);
-    if (this.#crashes % 2 === 0) this.cluster.notifyGone(node.id, peers);
+    if (this.#crashes % 2 === 0) this.cluster.notifyPeerExited(node.id, peers);
   }
 
   #restartAny(): void {

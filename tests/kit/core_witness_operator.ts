@@ -82,12 +82,12 @@ export class WitnessOperator {
     const [victim] = victims;
     if (victim === undefined) return false;
     cluster.destroy(victim.id);
-    this.#successors.set(victim, cluster.newDirectory());
+    this.#successors.set(victim, cluster.newInstanceId());
     // A machine that loses power does not close its connections.
     if (this.#prng.chance(0.5)) return true;
     const peers = [...cluster.nodes.keys()].filter((id) => id !== victim.id);
     for (const peer of peers) cluster.disconnect(victim.id, peer);
-    cluster.notifyGone(victim.id, peers);
+    cluster.notifyPeerExited(victim.id, peers);
     return true;
   }
 

@@ -138,7 +138,7 @@ export class WitnessRun {
     if (moment === null) return false;
     this.#counts[moment] += 1;
     if (!this.#prng.chance(this.#faultChance)) return false;
-    this.#cluster.note(() => `a fault is aimed at: ${moment}`);
+    this.#cluster.addTraceLine(() => `a fault is aimed at: ${moment}`);
     this.#options.perform();
     this.#injectFault(moment);
     return true;
@@ -149,7 +149,7 @@ export class WitnessRun {
     this.#options.perform();
     if (this.#prng.chance(0.3)) this.#isolateHalf();
     const start = this.#clock.now;
-    this.#cluster.note(() => "the faults stop");
+    this.#cluster.addTraceLine(() => "the faults stop");
     // Destroy before lagging nodes catch up, if pending membership changes allow it.
     if (this.#prng.chance(0.7)) this.#counts.destroyedAtOnce = this.#destroy();
     this.#restoreAll();
@@ -301,7 +301,7 @@ export class WitnessRun {
     const { leader } = this.#cluster;
     if (leader === null || this.#clock.now % PROPOSAL_TICKS !== 0) return;
     this.#cluster.stepProposal(leader.id);
-    leader.perform();
+    leader.flushEffects();
   }
 
   #reportSpace(): void {

@@ -32,8 +32,8 @@ interface UnsyncedContent {
 }
 
 export const LOSE_ALL: PowerLoss = {
-  names: () => () => false,
-  file: () => ({ keepsSector: () => false, size: (sizes) => sizes[0]! }),
+  directoryChangeFilter: () => () => false,
+  nextFileLoss: () => ({ keepsSector: () => false, survivingSize: (sizes) => sizes[0]! }),
 };
 
 /** Yields a fork for each outcome. Does not modify `disk`. */
@@ -67,12 +67,12 @@ function countContent(disk: CrashDisk, names: Pattern): UnsyncedContent {
       if (isChanged) content.sectors += 1;
       return false;
     },
-    size: (sizes) => {
+    survivingSize: (sizes) => {
       if (sizes.some((size) => size !== sizes[0])) content.hasSizes = true;
       return sizes[0]!;
     },
   };
-  disk.fork().losePower({ names: () => counter(names), file: () => file });
+  disk.fork().losePower({ directoryChangeFilter: () => counter(names), nextFileLoss: () => file });
   return content;
 }
 
@@ -84,14 +84,14 @@ function lossOf({ names, sectors, size }: {
   const keepsNext = counter(sectors);
   const file: FileLoss = {
     keepsSector: (isChanged) => isChanged && keepsNext(),
-    size: (sizes) => {
+    survivingSize: (sizes) => {
       const oldest = sizes[0]!;
       const newest = sizes.at(-1)!;
       if (size === "new" || oldest === newest) return newest;
       return size === "old" ? oldest : Math.floor((oldest + newest) / 2);
     },
   };
-  return { names: () => counter(names), file: () => file };
+  return { directoryChangeFilter: () => counter(names), nextFileLoss: () => file };
 }
 
 /** Returns a function that applies the pattern to the next change on each call. */

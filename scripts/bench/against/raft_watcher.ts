@@ -1,6 +1,6 @@
 import { FRAME_BYTES_MAX } from "../../../src/base/limits.ts";
 import type { ByteStream, Runtime } from "../../../src/base/runtime/runtime.ts";
-import { keyRange } from "../../../src/core/state_machine/key_value/key_range.ts";
+import { singleKeyRange } from "../../../src/core/state_machine/key_value/key_range.ts";
 import { Dial, type DialedConnection, helloOfClient } from "../../../src/core/transport/dial.ts";
 import { ByteBuilder } from "../../../src/core/wire/format/byte_builder.ts";
 import {
@@ -50,7 +50,7 @@ export class RaftWatcher implements WatchConnection {
   watch(keys: readonly Uint8Array[]): Promise<void> {
     const builder = new ByteBuilder();
     for (const key of keys) {
-      const what = { keys: keyRange(key), from: 0, withPrevious: false };
+      const what = { keys: singleKeyRange(key), from: 0, withPrevious: false };
       const watch = encodeKvWatch({ ...what, withoutPuts: false, withoutDeletes: false });
       this.#correlationId += 1;
       writeClientMessage(builder, {

@@ -75,7 +75,7 @@ export class DeadlineQueue<Item extends QueuedDeadline> {
   }
 
   /** Counts the items that are due at `timeMs`, up to `max`. */
-  countUntil(timeMs: LogTimeMs, max: number): number {
+  countDue(timeMs: LogTimeMs, max: number): number {
     let count = 0;
     for (const pending = [0]; pending.length > 0 && count < max;) {
       const at = pending.pop()!;

@@ -29,7 +29,7 @@ export class RequestWindow<Request extends object> {
     return this.#size;
   }
 
-  get next(): number {
+  get nextId(): number {
     return this.#nextCorrelationId;
   }
 

@@ -8,21 +8,21 @@ import type { Clock, PeerCertificate } from "./runtime.ts";
 
 export interface ExpiryOptions {
   readonly clock: Clock;
-  readonly expired: () => void;
+  readonly onExpired: () => void;
 }
 
 /**
- * Returns a function that cancels the timer. If the certificate has already expired, `expired` is
+ * Returns a function that cancels the timer. If the certificate has already expired, `onExpired` is
  * called synchronously, so that no request is handled first.
  */
 export function afterExpiry(
   { expiresAtMs }: Pick<PeerCertificate, "expiresAtMs">,
-  { clock, expired }: ExpiryOptions,
+  { clock, onExpired }: ExpiryOptions,
 ): () => void {
   const leftMs = expiresAtMs - clock.wallMs();
-  if (leftMs <= 0) expired();
+  if (leftMs <= 0) onExpired();
   if (leftMs <= 0 || leftMs === Infinity) return () => {};
-  const timer = clock.setTimer(expired, leftMs);
+  const timer = clock.setTimer(onExpired, leftMs);
   clock.unref?.(timer);
   return () => clock.clearTimer(timer);
 }

@@ -8,10 +8,12 @@ import { zlib } from "./lazy_builtins.ts";
 type Crc32 = (bytes: Uint8Array, seed: number) => number;
 
 /** Bun's own function is as fast as that of node:zlib, which takes 10 ms to load there. */
-let nativeCrc32 = seededOnly((globalThis as { Bun?: { hash: { crc32: Crc32 } } }).Bun?.hash.crc32);
+let nativeCrc32 = ifSupportsSeed(
+  (globalThis as { Bun?: { hash: { crc32: Crc32 } } }).Bun?.hash.crc32,
+);
 
 /** Returns undefined if the function ignores its seed, as that of Bun 1.2 does. */
-export function seededOnly(candidate: Crc32 | undefined): Crc32 | undefined {
+export function ifSupportsSeed(candidate: Crc32 | undefined): Crc32 | undefined {
   return candidate?.(Uint8Array.of(1, 2, 3, 4), 7) === 736_871_284 ? candidate : undefined;
 }
 

@@ -54,7 +54,7 @@ export function detectDialingRuntime(): DialingRuntime {
  * command must end with `HostProcess.exitAfterFlush`, because a canceled connection attempt may
  * keep the process alive.
  */
-export async function detectCommandRuntime(): Promise<DialingRuntime> {
+export async function detectCliRuntime(): Promise<DialingRuntime> {
   const network = await loadNetwork({ exitsExplicitly: true });
   return { clock: new SystemClock(), random: new SystemRandom(), network };
 }

@@ -94,7 +94,7 @@ export interface ProcessGroup {
   /** Processes that have exited are ignored. */
   signal(name: SignalName): void;
   /** Returns the processes that cannot be signalled because they run as another user. */
-  foreignProcesses(): readonly NamedProcess[];
+  otherUserProcesses(): readonly NamedProcess[];
 }
 
 export interface NamedProcess {
@@ -119,7 +119,7 @@ export interface HelperProcess {
 
 export interface LineCompletion {
   readonly candidates: readonly string[];
-  readonly replaces: string;
+  readonly replacedText: string;
 }
 
 export interface LineEditorOptions {
@@ -128,7 +128,7 @@ export interface LineEditorOptions {
   /** The name of the history file in the home directory. Default: that of `raft shell`. */
   readonly historyName?: string;
   /** The message for Ctrl-C on an empty line, which explains how to exit. */
-  readonly hint: string;
+  readonly exitHint: string;
   /** Called on Tab with the text before the cursor. */
   readonly complete: (text: string) => Promise<LineCompletion>;
   readonly onLine: (line: string) => void;
@@ -170,7 +170,7 @@ export interface FileStream {
 
 /** Operations on the files that a user names on the command line. They fail with a `FileError`. */
 export interface UserFiles {
-  absolute(path: string): string;
+  absolutePath(path: string): string;
   read(path: string): Promise<Uint8Array>;
   /** Also works for a pipe, such as `<(zcat FILE)`. */
   chunks(path: string): AsyncIterable<Uint8Array>;
@@ -202,9 +202,9 @@ export interface UserFiles {
 
 export interface UserModuleOptions {
   readonly path: string;
-  /** The specifier under which the module can import `library` without installing the package. */
+  /** The specifier under which the module can import `loadLibrary` without installing the package. */
   readonly libraryName: string;
-  readonly library: () => Promise<object>;
+  readonly loadLibrary: () => Promise<object>;
   /** A different number forces the module to be evaluated again. Its imports stay cached. */
   readonly copy?: number;
 }
@@ -243,7 +243,7 @@ export interface HostProcess {
   /** Invalid UTF-8 in `RAFT_*` variables is escaped. */
   readonly environment: Readonly<Record<string, string | undefined>>;
   /** The command that starts another instance of this executable. */
-  readonly ownCommand: readonly string[];
+  readonly selfCommand: readonly string[];
   readonly standardInput: InputStream;
   readonly standardOutput: OutputStream;
   readonly standardError: OutputStream;

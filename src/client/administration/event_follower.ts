@@ -76,7 +76,7 @@ export class EventFollower {
     }
   }
 
-  take(untilMs: number): ClusterEvent[] {
+  takeEvents(untilMs: number): ClusterEvent[] {
     return this.#merger.take(untilMs);
   }
 }

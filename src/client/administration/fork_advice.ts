@@ -35,11 +35,13 @@ export function forkAlarmText(
 }
 
 function describeForkSide({ clusterId, seen, last }: ForkSide): string {
-  if (seen === "node") return `${clusterId}: ${describeLast("write", last)}`;
-  return `${clusterId}, seen only at the backup destination: ${describeLast("backup", last)}`;
+  if (seen === "node") return `${clusterId}: ${describeLastActivity("write", last)}`;
+  return `${clusterId}, seen only at the backup destination: ${
+    describeLastActivity("backup", last)
+  }`;
 }
 
-export function describeLast(what: "write" | "backup", last: ForkSide["last"]): string {
+export function describeLastActivity(what: "write" | "backup", last: ForkSide["last"]): string {
   if (last === undefined) return `no ${what} is known`;
   const time = new Date(last.timeMs).toISOString().replace(/\.\d+Z$/, "Z");
   return `last ${what} ${last.isReplayed === true ? "before" : "at"} ${time}, index ${last.index}`;

@@ -36,7 +36,7 @@ import {
   type LeaderResult,
   type LeaderStatus,
 } from "../operations/leader_operation.ts";
-import { type CallContext, perform } from "../operations/operation.ts";
+import { type CallContext, runOperation } from "../operations/operation.ts";
 
 /** The share of the timeout that is reserved for polling after a lost response. */
 const POLL_SHARE = 1 / 4;
@@ -158,7 +158,7 @@ function describeMembership({ members }: Membership): string {
 }
 
 export function findLeader(call: CallContext): Promise<LeaderStatus> {
-  return perform(call, (options) => new FindLeaderOperation(options));
+  return runOperation(call, (options) => new FindLeaderOperation(options));
 }
 
 /** The result of a successful membership change. */
@@ -199,14 +199,14 @@ export async function changeMembership(
 /** The data format from which every possible leader supports a change. */
 interface FormatRequirement {
   readonly format: Format;
-  readonly what: string;
+  readonly feature: string;
 }
 
 function formatRequirementsOf({ action, id }: MemberChange): FormatRequirement[] {
-  if (id === ANY_ID) return [{ format: SPARE_FORMAT, what: "request an automatic node id" }];
-  if (action === "addSpare") return [{ format: SPARE_FORMAT, what: "add a spare" }];
-  if (action === "suspend") return [{ format: SPARE_FORMAT, what: "suspend a vote" }];
-  return action === "addWitness" ? [{ format: WITNESS_FORMAT, what: "add a witness" }] : [];
+  if (id === ANY_ID) return [{ format: SPARE_FORMAT, feature: "request an automatic node id" }];
+  if (action === "addSpare") return [{ format: SPARE_FORMAT, feature: "add a spare" }];
+  if (action === "suspend") return [{ format: SPARE_FORMAT, feature: "suspend a vote" }];
+  return action === "addWitness" ? [{ format: WITNESS_FORMAT, feature: "add a witness" }] : [];
 }
 
 /**
@@ -223,7 +223,7 @@ async function requireClusterFormat(
   if (format >= needed.format) return { ...call, timeoutMs: Math.max(1, endMs - clock.nowMs()) };
   const why = formatWaits.map(({ id, reason }) => `node ${id}: ${reason}`);
   throw new RefusedError(
-    `Cannot ${needed.what} until the cluster uses data format ${needed.format}: upgrade every ` +
+    `Cannot ${needed.feature} until the cluster uses data format ${needed.format}: upgrade every ` +
       "node",
     why.length > 0 ? why : [`the leader, node ${id}, uses data format ${format || 1}`],
   );
@@ -279,7 +279,7 @@ async function sendThenPoll<Outcome>(
   const sendMs = timeoutMs - Math.min(POLL_MS_MAX, timeoutMs * POLL_SHARE);
   let lost: UnknownOutcomeError;
   try {
-    const answer = await perform<LeaderResult>(
+    const answer = await runOperation<LeaderResult>(
       { ...call, timeoutMs: sendMs },
       (options) => new LeaderRequestOperation({ ...options, ...sent }),
     );

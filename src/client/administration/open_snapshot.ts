@@ -55,7 +55,7 @@ export async function openSnapshot(
  * then the server that has applied the most entries.
  */
 async function chooseSourceNode(call: CallContext, consistency: Consistency): Promise<Address> {
-  if (consistency !== "stale") return (await findLeader(call)).reachedAt;
+  if (consistency !== "stale") return (await findLeader(call)).dialedAddress;
   checkOpen(call.host);
   const nodes = await probeMembers(call, call.timeoutMs);
   const servers = nodes

@@ -12,7 +12,7 @@ import {
 } from "../../base/errors.ts";
 import type { Address, NodeId } from "../../base/types.ts";
 import type { ClientResponse, StatusResponse } from "../../core/wire/messages/client_messages.ts";
-import { type NodeStatus, nodeStatusOf } from "../../core/wire/messages/node_status.ts";
+import { type NodeStatus, nodeStatusFromWire } from "../../core/wire/messages/node_status.ts";
 import type {
   ConnectionRequest,
   OutgoingRequest,
@@ -23,7 +23,7 @@ import { type ProbeFailure, probeFailureOf } from "../pending/probe_failure.ts";
 import type { CallContext, OperationHost, Settle } from "../operations/operation.ts";
 import type { Abortable } from "../pending/abort_watch.ts";
 import { EarliestTimer } from "../pending/earliest_timer.ts";
-import { formatSpan } from "../pending/request_report.ts";
+import { formatElapsed } from "../pending/request_report.ts";
 
 /** The status of one cluster member, or the reason why it could not be obtained. */
 export interface MemberStatus {
@@ -99,7 +99,7 @@ class StatusRound implements Abortable {
     }
     if (signal !== null) this.#host.abortWatch.add(signal, this);
     this.#host.processHold.enter();
-    this.probeNew();
+    this.probeNewEndpoints();
   }
 
   aborted(signal: AbortSignal): void {
@@ -109,7 +109,7 @@ class StatusRound implements Abortable {
   }
 
   /** Requests the status of each new endpoint. Resolves if no response is outstanding. */
-  probeNew(): void {
+  probeNewEndpoints(): void {
     this.#isSending = true;
     for (const endpoint of [...this.#host.directory.values()]) {
       if (!this.#results.has(endpoint)) this.#probe(endpoint);
@@ -155,14 +155,14 @@ class StatusRound implements Abortable {
     const roundTripMs = nowMs - sentMs;
     this.#lastResponseAtMs = nowMs;
     if (answer.type === "statusAnswer") {
-      this.#host.finder.learnStatus(endpoint, answer);
+      this.#host.leaderFinder.learnStatus(endpoint, answer);
       this.#noteLeader(endpoint, answer);
       const { wallTimeMs } = answer;
       const clockAheadMs = wallTimeMs === undefined
         ? null
         : Math.round(wallTimeMs + roundTripMs / 2 - this.#host.clock.wallMs());
       this.#recordProbeResult(endpoint, {
-        status: nodeStatusOf(answer),
+        status: nodeStatusFromWire(answer),
         roundTripMs,
         clockAheadMs,
       });
@@ -200,7 +200,7 @@ class StatusRound implements Abortable {
       ...result,
     });
     this.#pendingProbeCount--;
-    if (!this.#isSending) this.probeNew();
+    if (!this.#isSending) this.probeNewEndpoints();
   }
 
   #noteLeader(endpoint: Endpoint, status: StatusResponse): void {
@@ -230,7 +230,7 @@ class StatusRound implements Abortable {
       this.#pollLeader(nowMs);
       this.#timer.arm(Math.min(earliestMs, nowMs + LEADER_POLL_MS, this.#deadlineMs));
     }
-    const reason = `no response within ${formatSpan(nowMs - this.#startedMs)}`;
+    const reason = `no response within ${formatElapsed(nowMs - this.#startedMs)}`;
     const failure = { kind: "unreachable", sent: true, reason, reasonCode: "no_response" } as const;
     for (const endpoint of late) this.#onFailure(endpoint, failure);
   }
@@ -269,7 +269,7 @@ class StatusRound implements Abortable {
       if (byNode.get(key)?.status) continue;
       byNode.set(key, { ...result, id: nodeId || null, nodeId, voter });
     }
-    for (const { id, address, voter, reason } of this.#host.directory.displaced) {
+    for (const { id, address, voter, reason } of this.#host.directory.displacedMembers) {
       if (byNode.has(String(id))) continue;
       const error = new UnreachableError(`Cannot get the status of ${address}: ${reason}`);
       const failure: ProbeFailure = { code: "address_reused", detail: reason };

@@ -38,7 +38,7 @@ export interface RetiredMember extends Pick<SideMember, "id" | "address"> {
  *
  * @throws {RaftError} The error of the first endpoint, if none responds as a node of the cluster.
  */
-export async function findSide(
+export async function findMembersToRetire(
   runtime: DialingRuntime,
   target: RetireTarget & { readonly endpoints: readonly Address[] },
 ): Promise<SideMember[]> {
@@ -68,8 +68,8 @@ export async function findSide(
   return [...members.values()].sort((a, b) => a.id - b.id);
 }
 
-/** Retires the members that responded to `findSide`, each independently of the others. */
-export function retireSide(
+/** Retires the members that responded to `findMembersToRetire`, each independently of the others. */
+export function retireMembers(
   runtime: DialingRuntime,
   target: RetireTarget & { readonly members: readonly SideMember[] },
 ): Promise<RetiredMember[]> {

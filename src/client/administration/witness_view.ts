@@ -6,12 +6,12 @@
  * @module
  */
 import { formatDuration, formatSize } from "../../core/config/units.ts";
-import { isOrAre, namedNodes } from "../../base/counted.ts";
+import { formatNodeIds, isOrAre } from "../../base/counted.ts";
 import type { Index, JsonObject, NodeId } from "../../base/types.ts";
 import { NOTE_PREFIXES } from "../../core/wire/messages/legacy_text.ts";
 import {
   hasOneCopy,
-  isFilling,
+  isWitnessHalfFull,
   type StatusMember,
   type WireStatus,
   type WitnessDiskFault,
@@ -57,7 +57,7 @@ export interface WitnessView {
 }
 
 /** Returns null if the cluster has no witness. */
-export function viewWitness(statuses: readonly Status[]): WitnessView | null {
+export function witnessFromStatuses(statuses: readonly Status[]): WitnessView | null {
   const leads = ({ role }: Status): number => Number(role === "leader");
   // Use the most up-to-date status. A disconnected server may not know that it has lost its vote.
   const [chosen] = statuses.filter(({ term }) => term > 0).sort((a, b) =>
@@ -86,12 +86,12 @@ export function viewWitness(statuses: readonly Status[]): WitnessView | null {
     storeBytesMax === null
       ? "stores new writes"
       : `stores ${formatSize(storedBytes!)} of ${formatSize(storeBytesMax)}`,
-    standsInFor.length === 0 ? "" : ` for ${namedNodes(standsInFor)}`,
+    standsInFor.length === 0 ? "" : ` for ${formatNodeIds(standsInFor)}`,
     state === "full" ? ", full" : fullInMs === null ? "" : `, full in ${formatDuration(fullInMs)}`,
   ].join("");
   const idle = { "unknown": "unreachable", "no_vote": "without a vote", "at_rest": "idle" };
   const alarms: WitnessAlarm[] = hasOneCopy(chosen) ? [oneCopyAlarm(chosen)] : [];
-  if (own !== undefined && isFilling(own)) {
+  if (own !== undefined && isWitnessHalfFull(own)) {
     const message = `${NOTE_PREFIXES["witness_filling"]}${formatSize(storedBytes!)} of ` +
       `${formatSize(storeBytesMax!)}: when its store is full, the unreachable server loses ` +
       "its vote";
@@ -137,7 +137,7 @@ function describeWitnessRisks(
     const cost = margin === 0 ? ": if a server fails, writes become unavailable" : "";
     return [`the witness is unreachable${cost}`];
   }
-  const are = (ids: readonly NodeId[]): string => `${namedNodes(ids)} ${isOrAre(ids.length)}`;
+  const are = (ids: readonly NodeId[]): string => `${formatNodeIds(ids)} ${isOrAre(ids.length)}`;
   if (margin === 0) {
     return [`${are(missing)} unreachable and the witness is active: one more failure stops writes`];
   }
@@ -147,13 +147,22 @@ function describeWitnessRisks(
 }
 
 /** Returns a sentence for each witness problem, the most serious first. */
-export function witnessReasons(view: WitnessView | null): string[] {
+export function witnessProblems(view: WitnessView | null): string[] {
   return view === null ? [] : [...view.alarms.map(({ message }) => message), ...view.risks];
 }
 
-export function witnessOf({ leaderId, term, members, witness }: Membership): WitnessView | null {
+export function witnessFromMembership(
+  { leaderId, term, members, witness }: Membership,
+): WitnessView | null {
   const none = { commitIndex: 0, promotions: [], drained: [] };
-  return viewWitness([{ nodeId: leaderId, role: "leader", term, members, witness, ...none }]);
+  return witnessFromStatuses([{
+    nodeId: leaderId,
+    role: "leader",
+    term,
+    members,
+    witness,
+    ...none,
+  }]);
 }
 
 export function witnessFields({ text: _, alarms, ...fields }: WitnessView): JsonObject {

@@ -156,12 +156,12 @@ export interface ConnectionRequest {
   /** Called just before a queued request is sent. It may still modify `message`. */
   handshakeDone?(): void;
   /** Called before the first response of a watch. */
-  watchStarted?(progress: SharedProgress): void;
+  watchStarted?(progress: SharedWatchProgress): void;
   failed(failure: SendFailure): void;
 }
 
 /** The latest progress notification that the node sent for all watches on a connection. */
-export interface SharedProgress {
+export interface SharedWatchProgress {
   readonly result: Uint8Array | null;
 }
 
@@ -200,7 +200,7 @@ export interface ClientConnectionOptions {
   readonly owner: ConnectionOwner;
 }
 
-interface Attempt {
+interface DialAttempt {
   readonly dial: Dial;
   firstUnsentId: number;
 }
@@ -213,7 +213,7 @@ export class ClientConnection {
   readonly #timer: EarliestTimer;
   readonly #sendBuffer = new ByteBuilder();
   /** Empty after the connection has opened or closed. */
-  readonly #dialAttempts = new Set<Attempt>();
+  readonly #dialAttempts = new Set<DialAttempt>();
   readonly #connectDeadlineMs: number;
   #nextDialMs: number;
   #probeAfterMs = PROBE_AFTER_MS;
@@ -329,7 +329,7 @@ export class ClientConnection {
   }
 
   /** Closes a connection that has no pending requests, without notifying the owner. */
-  retire(): void {
+  closeIdle(): void {
     assert(this.pendingCount === 0, () => `${this.pendingCount} requests are still pending`);
     this.#state = "closed";
     this.#timer.clear();
@@ -369,7 +369,7 @@ export class ClientConnection {
    * Cancels a request without calling its callbacks. Returns true if the request was pending on
    * this connection and the node may have received it.
    */
-  withdraw(request: ConnectionRequest): boolean {
+  cancelRequest(request: ConnectionRequest): boolean {
     const { correlationId } = request.message;
     if (this.#getRequest(correlationId) !== request) return false;
     this.#takeRequest(correlationId);
@@ -451,7 +451,7 @@ export class ClientConnection {
   }
 
   #enqueue(request: ConnectionRequest): void {
-    request.message.correlationId = this.#pendingRequests.next;
+    request.message.correlationId = this.#pendingRequests.nextId;
     this.#pendingRequests.add(request);
     this.#timer.arm(Math.min(request.deadlineMs, this.#waitStartMs + this.#probeAfterMs));
     if (this.#state === "open") this.#scheduleFlush();
@@ -459,7 +459,7 @@ export class ClientConnection {
 
   #dial(): void {
     const { address } = this.#options;
-    const attempt: Attempt = {
+    const attempt: DialAttempt = {
       dial: new Dial(this.#runtime, {
         address,
         timeoutMs: Math.max(1, this.#connectDeadlineMs - this.#clock.nowMs()),
@@ -496,7 +496,7 @@ export class ClientConnection {
    */
   #writeLeadingStatusRequests(builder: ByteBuilder): number {
     let correlationId = this.#firstUnsentId;
-    for (; correlationId < this.#pendingRequests.next; correlationId += 1) {
+    for (; correlationId < this.#pendingRequests.nextId; correlationId += 1) {
       const request = this.#pendingRequests.get(correlationId);
       if (request === null) continue;
       if (request.message.type !== "status") break;
@@ -610,7 +610,7 @@ export class ClientConnection {
     request.responded(answer, this.#waitStartMs);
   }
 
-  #onHandshakeReply(attempt: Attempt, connection: DialedConnection): void {
+  #onHandshakeReply(attempt: DialAttempt, connection: DialedConnection): void {
     if (this.#state !== "connecting") return;
     const { reply } = connection;
     const { refusal, reason, reasonCode, protocol } = reply;
@@ -647,7 +647,7 @@ export class ClientConnection {
   }
 
   #adoptDialedConnection(
-    attempt: Attempt,
+    attempt: DialAttempt,
     { stream, reply, decoder, handOver }: DialedConnection,
   ): void {
     this.#dialAttempts.delete(attempt);
@@ -702,7 +702,7 @@ export class ClientConnection {
       }
     }
     // Encode late, because a request that failed while queued was reported as not sent.
-    const nextId = this.#pendingRequests.next;
+    const nextId = this.#pendingRequests.nextId;
     for (let correlationId = this.#firstUnsentId; correlationId < nextId; correlationId += 1) {
       const request = this.#pendingRequests.get(correlationId);
       if (request !== null) writeClientMessage(this.#sendBuffer, request.message);

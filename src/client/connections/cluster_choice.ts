@@ -55,7 +55,7 @@ export class ClusterChoice {
   }
 
   /** Chooses the cluster if enough endpoints have responded. Returns an error if they conflict. */
-  evaluate(endpoints: readonly Endpoint[]): DeniedError | null {
+  tryChoose(endpoints: readonly Endpoint[]): DeniedError | null {
     if (this.#isClusterIdGiven) return null;
     const clusters = this.#groupByCluster(
       this.isDecided ? this.#openOrUnverifiedEndpoints(endpoints) : endpoints,

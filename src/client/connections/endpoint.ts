@@ -12,7 +12,7 @@ import type { StatusResponse } from "../../core/wire/messages/client_messages.ts
 import { FORWARDING_PROTOCOL, type HelloReply } from "../../core/wire/messages/hello.ts";
 import type { StatusMember } from "../../core/wire/messages/node_status.ts";
 import type { Dialer } from "../pending/process_hold.ts";
-import { type EndpointObservation, formatSpan } from "../pending/request_report.ts";
+import { type EndpointObservation, formatElapsed } from "../pending/request_report.ts";
 import {
   ClientConnection,
   type ConnectionOwner,
@@ -35,12 +35,12 @@ export interface EndpointContext {
   readonly isAdministrative?: boolean;
   /** The expected cluster id. Empty until it is known. */
   clusterId: ClusterId | "";
-  readonly opened: (endpoint: Endpoint, reply: HelloReply) => void;
+  readonly onOpened: (endpoint: Endpoint, reply: HelloReply) => void;
   /** Called when an unresponsive endpoint responds to a status probe. */
-  readonly probed: (endpoint: Endpoint, status: StatusResponse) => void;
-  readonly overdue: (endpoint: Endpoint, receivedMs: number) => void;
+  readonly onProbeResponse: (endpoint: Endpoint, status: StatusResponse) => void;
+  readonly onOverdue: (endpoint: Endpoint, receivedMs: number) => void;
   /** Called when an endpoint's connection has closed or is slow to open. */
-  readonly closed: (endpoint: Endpoint, failure: SendFailure) => void;
+  readonly onClosed: (endpoint: Endpoint, failure: SendFailure) => void;
 }
 
 export class Endpoint {
@@ -55,14 +55,14 @@ export class Endpoint {
   /** True if the last dial failed or is slow, and the endpoint has not been retried since. */
   isDown = false;
   /** The reason why the node rejects this client, or null. */
-  denial: string | null = null;
+  denialReason: string | null = null;
   /** The time of the node's last response, on the monotonic clock. */
-  respondedMs = -Infinity;
-  isProbed = false;
+  respondedAtMs = -Infinity;
+  isProbePending = false;
   /** The monotonic time since which every dial has failed. Null after a successful dial. */
   unreachableSinceMs: number | null = null;
   /** The monotonic time at which the current dial started. Null if no dial is in progress. */
-  dialedSinceMs: number | null = null;
+  dialStartMs: number | null = null;
   /** The duration of the last successful dial, including the handshake. */
   dialDurationMs = 0;
   /**
@@ -70,7 +70,7 @@ export class Endpoint {
    */
   handshakeNodeId: NodeId = 0;
   /** For a forwarding endpoint (see `forwarder`), the normal endpoint of the same node. */
-  readonly direct: Endpoint | null;
+  readonly directEndpoint: Endpoint | null;
   readonly #context: EndpointContext;
   #connection: ClientConnection | null = null;
   /** Connections that accept no new requests but still wait for responses. */
@@ -94,7 +94,7 @@ export class Endpoint {
   ) {
     this.address = options.address;
     this.isSeed = options.isSeed;
-    this.direct = options.direct ?? null;
+    this.directEndpoint = options.direct ?? null;
     this.#context = options.context;
   }
 
@@ -155,10 +155,10 @@ export class Endpoint {
   /** Returns the current connection, and dials a new one if necessary. */
   connect(): ClientConnection {
     if (this.#connection?.isIdleTooLong === false) return this.#connection;
-    this.#connection?.retire();
+    this.#connection?.closeIdle();
     const context = this.#context;
     const { runtime, clusterName, isNameRequired, isAdministrative = false } = context;
-    this.dialedSinceMs = runtime.clock.nowMs();
+    this.dialStartMs = runtime.clock.nowMs();
     const connection: ClientConnection = new ClientConnection(runtime, {
       address: this.address,
       get clusterId() {
@@ -167,35 +167,37 @@ export class Endpoint {
       clusterName,
       isNameRequired,
       isAdministrative,
-      forwarding: this.direct === null ? "none" : "wanted",
+      forwarding: this.directEndpoint === null ? "none" : "wanted",
       owner: this.#createConnectionCallbacks(() => connection),
     });
     return this.#connection = connection;
   }
 
   /** Returns true if the node may have received the request. */
-  withdraw(request: ConnectionRequest): boolean {
-    return [this.#connection, ...this.#drainingConnections].some((one) => one?.withdraw(request));
+  cancelRequest(request: ConnectionRequest): boolean {
+    return [this.#connection, ...this.#drainingConnections].some((one) =>
+      one?.cancelRequest(request)
+    );
   }
 
   observeStatus(status: StatusResponse): void {
     this.nodeId = status.nodeId;
     this.isWitness = status.witness?.id === status.nodeId;
-    this.respondedMs = this.#context.runtime.clock.nowMs();
+    this.respondedAtMs = this.#context.runtime.clock.nowMs();
     const isLeader = status.role === "leader" && !this.isWitness;
     this.#lastObservation = { text: describeStatus(status), ...(isLeader && { isLeader }) };
     this.#isJoining = status.configurationIndex === 0;
     this.#operatorNotices = status.notes;
     this.#leaderId = liveLeader(status);
     // The node may have been removed, and its name given to its replacement.
-    if (!isLeader && this.#leaderId === 0) this.recheckName();
+    if (!isLeader && this.#leaderId === 0) this.recheckHostName();
   }
 
   /**
    * Closes the connection if the host name now resolves to a different address. Simply reconnecting
    * would not work, because behind a proxy a name can permanently lead to another node.
    */
-  recheckName(): void {
+  recheckHostName(): void {
     const { clock, network: { routes } } = this.#context.runtime;
     const connection = this.#connection;
     if (routes === undefined || connection?.isOpen !== true || !hasHostName(this.address)) return;
@@ -207,7 +209,7 @@ export class Endpoint {
   }
 
   noteResponse(): void {
-    this.respondedMs = this.#context.runtime.clock.nowMs();
+    this.respondedAtMs = this.#context.runtime.clock.nowMs();
   }
 
   close(): void {
@@ -217,7 +219,7 @@ export class Endpoint {
   }
 
   get isDialing(): boolean {
-    return this.dialedSinceMs !== null || this.#forwardingEndpoint?.isDialing === true;
+    return this.dialStartMs !== null || this.#forwardingEndpoint?.isDialing === true;
   }
 
   abandonDial(): void {
@@ -229,8 +231,8 @@ export class Endpoint {
   #createConnectionCallbacks(connection: () => ClientConnection): ConnectionOwner {
     return {
       connectionOpened: (reply) => this.#onConnectionOpened(reply),
-      connectionProbed: (status) => this.#context.probed(this, status),
-      connectionOverdue: (receivedMs) => this.#context.overdue(this, receivedMs),
+      connectionProbed: (status) => this.#context.onProbeResponse(this, status),
+      connectionOverdue: (receivedMs) => this.#context.onOverdue(this, receivedMs),
       connectionDelayed: (failure) => this.#onDialDelayed(failure),
       connectionDismissed: (failure) => {
         if (this.#connection !== connection()) return;
@@ -246,36 +248,36 @@ export class Endpoint {
   #onConnectionOpened(reply: HelloReply): void {
     this.#connection?.unref();
     this.isDown = false;
-    this.denial = null;
+    this.denialReason = null;
     this.nodeId = reply.nodeId;
     this.handshakeNodeId = reply.nodeId;
     this.unreachableSinceMs = null;
     this.protocol = reply.protocol;
-    this.respondedMs = this.#context.runtime.clock.nowMs();
-    this.dialDurationMs = this.respondedMs - (this.dialedSinceMs ?? this.respondedMs);
-    this.dialedSinceMs = null;
+    this.respondedAtMs = this.#context.runtime.clock.nowMs();
+    this.dialDurationMs = this.respondedAtMs - (this.dialStartMs ?? this.respondedAtMs);
+    this.dialStartMs = null;
     this.#lastObservation = { text: "connected" };
-    this.#context.opened(this, reply);
+    this.#context.onOpened(this, reply);
   }
 
   #onDialDelayed(failure: SendFailure): void {
     this.isDown = true;
     this.unreachableSinceMs ??= this.#context.runtime.clock.nowMs();
     this.#lastObservation = { text: failure.reason, failure: probeFailureOf(failure) };
-    this.#context.closed(this, failure);
+    this.#context.onClosed(this, failure);
   }
 
   #onConnectionClosed(failure: SendFailure): void {
     this.#connection = null;
-    this.dialedSinceMs = null;
+    this.dialStartMs = null;
     this.isDown = failure.kind !== "lost";
     if (this.isDown) this.unreachableSinceMs ??= this.#context.runtime.clock.nowMs();
-    this.denial = failure.kind === "denied" ? failure.reason : null;
+    this.denialReason = failure.kind === "denied" ? failure.reason : null;
     const text = failure.kind === "denied"
       ? `refuses this client: ${failure.reason}`
       : failure.reason;
     this.#lastObservation = { text, failure: probeFailureOf(failure) };
-    this.#context.closed(this, failure);
+    this.#context.onClosed(this, failure);
   }
 }
 
@@ -308,7 +310,7 @@ export class EndpointDirectory implements Dialer {
     return this.#endpoints.values();
   }
 
-  get displaced(): readonly DisplacedMember[] {
+  get displacedMembers(): readonly DisplacedMember[] {
     return this.#displacedMembers;
   }
 
@@ -332,7 +334,7 @@ export class EndpointDirectory implements Dialer {
   /**
    * Updates the endpoints from a member list, and removes discovered endpoints that are not in it.
    */
-  learn(status: StatusResponse): void {
+  updateMembers(status: StatusResponse): void {
     if (status.configurationIndex < this.#configurationIndex) return;
     if (status.members.length === 0) return;
     this.#configurationIndex = status.configurationIndex;
@@ -410,7 +412,7 @@ export class EndpointDirectory implements Dialer {
     const endpoint = known ?? this.#add(member.address, false);
     endpoint.nodeId = member.id;
     endpoint.voter = member.voter;
-    if (endpoint.handshakeNodeId !== member.id) endpoint.recheckName();
+    if (endpoint.handshakeNodeId !== member.id) endpoint.recheckHostName();
   }
 
   #add(address: Address, isSeed: boolean): Endpoint {
@@ -437,9 +439,11 @@ function describeStatus(status: StatusResponse): string {
   const { role, term, leaderId, leaderContactAgeMs, notes } = status;
   const parts: string[] = [status.witness?.id === status.nodeId ? "witness" : role, `term ${term}`];
   if (role === "leader") {
-    if (leaderContactAgeMs >= 1000) parts.push(`no quorum for ${formatSpan(leaderContactAgeMs)}`);
+    if (leaderContactAgeMs >= 1000) {
+      parts.push(`no quorum for ${formatElapsed(leaderContactAgeMs)}`);
+    }
   } else if (liveLeader(status) === 0) {
-    parts.push(`no leader for ${formatSpan(leaderContactAgeMs)}`);
+    parts.push(`no leader for ${formatElapsed(leaderContactAgeMs)}`);
   } else {
     parts.push(`its leader is node ${leaderId}`);
   }

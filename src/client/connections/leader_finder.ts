@@ -64,12 +64,12 @@ const TWO_POW_32 = 4294967296;
 export interface LeaderFinderOwner {
   readonly directory: EndpointDirectory;
   /** True while any request is waiting. The search stops when this becomes false. */
-  readonly isWaiting: boolean;
+  readonly hasWaitingRequests: boolean;
   /** Called when waiting requests should be retried. */
   retryWaiting(): void;
   /** Called if at least one endpoint rejects this client and the rest are unreachable. */
-  denied(reason: string): void;
-  learned(status: StatusResponse): void;
+  onDenied(reason: string): void;
+  onStatus(status: StatusResponse): void;
 }
 
 export class LeaderFinder {
@@ -105,12 +105,12 @@ export class LeaderFinder {
   }
 
   /** The number of probe rounds so far. A request that is rejected waits for the next round. */
-  get round(): number {
+  get probeRound(): number {
     return this.#probeRound;
   }
 
   /** Schedules a round of probes, unless one is already scheduled. */
-  wake(): void {
+  scheduleProbes(): void {
     if (this.#isRoundScheduled || this.#isClosed) return;
     this.#isRoundScheduled = true;
     // After an idle period, reset the backoff so that the new search starts immediately.
@@ -129,7 +129,7 @@ export class LeaderFinder {
    * An overdue endpoint may be a dead leader that another node has replaced. `receivedMs` is the
    * monotonic time at which data last arrived from it.
    */
-  suspect(endpoint: Endpoint, receivedMs: number): void {
+  onOverdue(endpoint: Endpoint, receivedMs: number): void {
     const nowMs = this.#clock.nowMs();
     if (endpoint === this.#leader) {
       // Limit the rate of rounds, because the leader may only be slow.
@@ -147,7 +147,7 @@ export class LeaderFinder {
   }
 
   /** Called after a node has served a request. */
-  confirmed(nowMs: number): void {
+  onRequestServed(nowMs: number): void {
     this.#backoff = null;
     if (this.#leader !== null) this.refreshMembers(nowMs, this.#leader);
   }
@@ -159,8 +159,8 @@ export class LeaderFinder {
     this.#probe(this.#leader ?? server);
   }
 
-  follow(refuser: Endpoint, hint: { leaderId: NodeId; leaderAddress: Address | "" }): void {
-    this.dismiss(refuser);
+  followHint(refuser: Endpoint, hint: { leaderId: NodeId; leaderAddress: Address | "" }): void {
+    this.forgetIfLeader(refuser);
     if (this.#leader !== null) return;
     const named = this.#directory.forLeaderHint(hint.leaderId, hint.leaderAddress);
     if (named === null || named === refuser || named.isDown) return;
@@ -171,7 +171,7 @@ export class LeaderFinder {
     this.#leaderTerm = 0;
   }
 
-  dismiss(endpoint: Endpoint): void {
+  forgetIfLeader(endpoint: Endpoint): void {
     if (this.#leader !== endpoint) return;
     this.#leader = null;
     this.#leaderTerm = 0;
@@ -186,12 +186,12 @@ export class LeaderFinder {
     this.#isRoundScheduled = false;
     if (this.#isClosed) return;
     const isSuspect = this.#leader?.isOverdue === true;
-    if (!isSuspect && !this.#owner.isWaiting) return;
+    if (!isSuspect && !this.#owner.hasWaitingRequests) return;
     this.#probeRound++;
     this.#lastRoundMs = this.#clock.nowMs();
     for (const endpoint of [...this.#directory.values()]) {
       // Retry down endpoints, except those whose previous probe is still pending.
-      if (!endpoint.isProbed) endpoint.isDown = false;
+      if (!endpoint.isProbePending) endpoint.isDown = false;
     }
     if (this.#leader === null || isSuspect) {
       for (const endpoint of [...this.#directory.values()]) {
@@ -199,13 +199,13 @@ export class LeaderFinder {
       }
     }
     this.#owner.retryWaiting();
-    if (this.#owner.isWaiting) this.wake();
+    if (this.#owner.hasWaitingRequests) this.scheduleProbes();
   }
 
   #probe(endpoint: Endpoint): void {
-    if (endpoint.isProbed) return;
+    if (endpoint.isProbePending) return;
     const deadlineMs = this.#clock.nowMs() + PROBE_TIMEOUT_MS;
-    endpoint.isProbed = endpoint.connect().send({
+    endpoint.isProbePending = endpoint.connect().send({
       message: { type: "status", correlationId: 0 },
       deadlineMs,
       connectByMs: deadlineMs,
@@ -215,7 +215,7 @@ export class LeaderFinder {
   }
 
   #onProbeResult(endpoint: Endpoint, answer: ClientResponse | null): void {
-    endpoint.isProbed = false;
+    endpoint.isProbePending = false;
     if (this.#isClosed) return;
     if (answer?.type !== "statusAnswer") {
       this.#failIfAllDeny();
@@ -235,7 +235,9 @@ export class LeaderFinder {
   /** Schedules the next round for shortly after the expected election. */
   #scheduleRoundAfterElection({ role, leaderContactAgeMs }: StatusResponse): void {
     const leader = this.#leader;
-    if (role === "leader" || !(leader === null ? this.#owner.isWaiting : leader.isOverdue)) return;
+    if (
+      role === "leader" || !(leader === null ? this.#owner.hasWaitingRequests : leader.isOverdue)
+    ) return;
     const overMs = leaderContactAgeMs - ELECTION_TIMEOUT_MS_DEFAULT;
     // The election is so far away that a regular round will run before it.
     if (-overMs > 2 * BACKOFF_MAX_MS) return;
@@ -252,15 +254,15 @@ export class LeaderFinder {
 
   learnStatus(endpoint: Endpoint, status: StatusResponse): void {
     endpoint.observeStatus(status);
-    this.#directory.learn(status);
-    this.#owner.learned(status);
+    this.#directory.updateMembers(status);
+    this.#owner.onStatus(status);
     if (status.role === "leader") this.#membersRefreshedAtMs = this.#clock.nowMs();
     // Never use a witness. It leads only until it can transfer leadership, and cannot route reads.
-    if (endpoint.isWitness) this.dismiss(endpoint);
+    if (endpoint.isWitness) this.forgetIfLeader(endpoint);
     else if (status.role !== "leader") this.#onFollowerStatus(endpoint, status);
     else if (status.term > this.#leaderTerm) {
       const former = this.#leader;
-      this.#leader = endpoint.direct ?? endpoint;
+      this.#leader = endpoint.directEndpoint ?? endpoint;
       this.#leaderTerm = status.term;
       // Compare the node ids too, because one node may be known at two addresses.
       if (former === null || former === this.#leader || former.nodeId === status.nodeId) return;
@@ -272,7 +274,7 @@ export class LeaderFinder {
   #onFollowerStatus(endpoint: Endpoint, status: StatusResponse): void {
     const hasLeader = status.leaderId !== 0;
     if (this.#leader === endpoint) {
-      if (endpoint.direct === null || !hasLeader) this.dismiss(endpoint);
+      if (endpoint.directEndpoint === null || !hasLeader) this.forgetIfLeader(endpoint);
       else this.#probeLeaderDirectly(status);
     } else if (this.#leader === null && hasLeader && this.#needsForwarding(endpoint, status)) {
       const { forwarder } = endpoint;
@@ -294,7 +296,7 @@ export class LeaderFinder {
     if (target.isOpen) return target.handshakeNodeId !== leaderId;
     const receivedMs = this.#clock.nowMs() - leaderContactAgeMs;
     const waitMs = Math.max(DIAL_WAIT_MS, 2 * dialDurationMs);
-    const sinceMs = target.unreachableSinceMs ?? (target.dialedSinceMs ?? Infinity) + waitMs;
+    const sinceMs = target.unreachableSinceMs ?? (target.dialStartMs ?? Infinity) + waitMs;
     return receivedMs > sinceMs;
   }
 
@@ -315,9 +317,9 @@ export class LeaderFinder {
   #failIfAllDeny(): void {
     let denial: string | null = null;
     for (const endpoint of this.#directory.values()) {
-      if (endpoint.isOpen || (endpoint.isProbed && !endpoint.isDown)) return;
-      denial ??= endpoint.denial;
+      if (endpoint.isOpen || (endpoint.isProbePending && !endpoint.isDown)) return;
+      denial ??= endpoint.denialReason;
     }
-    if (denial !== null) this.#owner.denied(denial);
+    if (denial !== null) this.#owner.onDenied(denial);
   }
 }

@@ -27,7 +27,7 @@ export function hasHostName(address: Address): boolean {
 }
 
 /** Returns an error if one of the names resolves to nodes of different clusters. */
-export async function checkNames(
+export async function checkHostNames(
   runtime: DialingRuntime,
   { names, clusterName }: { readonly names: readonly Address[]; readonly clusterName: string },
 ): Promise<DeniedError | null> {

@@ -15,9 +15,9 @@ import { action, finding } from "./finding.ts";
  * interval old, and older nodes do not send it.
  */
 export function blockedClientFindings(state: ClusterState): HealthFinding[] {
-  const { members, reference, leaderId } = state;
+  const { members, newestStatus, leaderId } = state;
   const servers = members.filter(({ id, presence }) =>
-    id !== reference.witness?.id && (presence === "responding" || presence === "connected")
+    id !== newestStatus.witness?.id && (presence === "responding" || presence === "connected")
   );
   const leader = servers.find(({ id }) => id === leaderId);
   if (leader === undefined) return [];
@@ -28,7 +28,7 @@ export function blockedClientFindings(state: ClusterState): HealthFinding[] {
     ? "new clients cannot write, because no server accepts their connections"
     : undefined;
   const message = evidence ??
-    notesOf(reference).find(({ code }) => code === "clients_blocked")?.message;
+    notesOf(newestStatus).find(({ code }) => code === "clients_blocked")?.message;
   if (message === undefined) return [];
   const fix = action(
     "check_node",

@@ -39,25 +39,25 @@ export async function checkClusterHealth(
   { clock, timeoutMs, signal }: RequestOptions & { clock: Clock; timeoutMs: number },
 ): Promise<HealthVerdict> {
   const endMs = clock.nowMs() + timeoutMs;
-  const times = reserveReadTime({ timeoutMs, signal, patienceMs: STATUS_WAIT_MS });
-  const probes = await cluster.statusOfAll(times);
+  const timeouts = reserveReadTime({ timeoutMs, signal, patienceMs: STATUS_WAIT_MS });
+  const probes = await cluster.statusOfAll(timeouts);
   const state = clusterStateOf(probes);
   if (state === null) return assessCluster(null);
   const remainingMs = Math.max(1, endMs - clock.nowMs());
-  return await confirmQuorum(cluster, { state, probes, times, remainingMs });
+  return await confirmQuorum(cluster, { state, probes, timeouts, remainingMs });
 }
 
-interface Survey {
+interface ClusterSurvey {
   readonly state: ClusterState;
   readonly probes: readonly MemberStatus[];
-  readonly times: StatusOfAllOptions;
+  readonly timeouts: StatusOfAllOptions;
   readonly remainingMs: number;
 }
 
 /** If the statuses show a quorum, a linearizable read confirms it. */
 export async function confirmQuorum(
   cluster: Pick<RaftClient, "query">,
-  { state, probes, times: { patienceMs, signal }, remainingMs }: Survey,
+  { state, probes, timeouts: { patienceMs, signal }, remainingMs }: ClusterSurvey,
 ): Promise<HealthVerdict> {
   const verdict = assessCluster(state);
   if (verdict.status === "no_quorum") return verdict;

@@ -39,7 +39,7 @@ export interface ClusterState {
   readonly probes: readonly Probe[];
   readonly statuses: readonly NodeStatus[];
   /** The most up-to-date status. The member list is taken from it. */
-  readonly reference: NodeStatus;
+  readonly newestStatus: NodeStatus;
   /** Equal to `reference` if the leader responded; otherwise null. */
   readonly leader: NodeStatus | null;
   /** The id of the leader, even if only its followers responded. Null if there is no leader. */
@@ -63,8 +63,8 @@ export function clusterStateOf(probes: readonly Probe[]): ClusterState | null {
   const statuses = probes.flatMap(({ status }) => status ?? []);
   if (statuses.length === 0) return null;
   const leader = activeLeader(statuses);
-  const reference = leader ?? statuses.toSorted(compareNewestFirst)[0]!;
-  const members = reference.members.map((member): MemberState => {
+  const newestStatus = leader ?? statuses.toSorted(compareNewestFirst)[0]!;
+  const members = newestStatus.members.map((member): MemberState => {
     const own = statuses.find(({ nodeId }) => nodeId === member.id) ?? null;
     const failure = own === null ? findProbeFailure(member, probes) : null;
     return {
@@ -72,11 +72,12 @@ export function clusterStateOf(probes: readonly Probe[]): ClusterState | null {
       presence: own === null ? classifyReachability(member, failure, statuses) : "responding",
       own,
       failure,
-      isAdmitted: own === null || own.configurationIndex > 0 || reference.configurationIndex === 0,
+      isAdmitted: own === null || own.configurationIndex > 0 ||
+        newestStatus.configurationIndex === 0,
     };
   });
-  const leaderId = leader?.nodeId ?? leaderSeenByFollowers(statuses, reference);
-  return { probes, statuses, reference, leader, leaderId, members };
+  const leaderId = leader?.nodeId ?? leaderSeenByFollowers(statuses, newestStatus);
+  return { probes, statuses, newestStatus, leader, leaderId, members };
 }
 
 export function lacksConnection(from: NodeStatus, to: NodeId): boolean {

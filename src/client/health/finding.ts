@@ -74,6 +74,6 @@ export function action(code: ActionCode, text: string, command?: string): Health
 }
 
 /** Marks the actions as alternatives, so that the list is not read as a sequence of steps. */
-export function alternatives(actions: readonly HealthAction[]): HealthAction[] {
+export function asAlternatives(actions: readonly HealthAction[]): HealthAction[] {
   return actions.map((one, at) => at === 0 ? one : { ...one, text: `alternatively, ${one.text}` });
 }

@@ -4,11 +4,11 @@
  * @module
  */
 import { shellQuote } from "../../base/advice.ts";
-import { namedNodes } from "../../base/counted.ts";
+import { formatNodeIds } from "../../base/counted.ts";
 import type { Address, NodeId } from "../../base/types.ts";
 import type { HealthAction } from "../../core/wire/messages/health_verdict.ts";
 import type { NoteCode } from "../../core/wire/messages/note_codes.ts";
-import { action, alternatives } from "./finding.ts";
+import { action, asAlternatives } from "./finding.ts";
 
 export const SAME_MACHINE_FIX = "start all nodes with the same --state-machine";
 
@@ -72,7 +72,7 @@ export function saveOwnDataAction(id: NodeId, address: Address): HealthAction {
 export function checkHostsAction(ids: readonly NodeId[]): HealthAction {
   return action(
     "check_node",
-    `check ${namedNodes(ids)} on ${ids.length === 1 ? "its host" : "their hosts"}: an ` +
+    `check ${formatNodeIds(ids)} on ${ids.length === 1 ? "its host" : "their hosts"}: an ` +
       "unreachable node can still be running, and a majority can be serving behind a partition. " +
       'Only if you confirm that a majority of the hosts is permanently lost, read "raft help recover"',
   );
@@ -86,7 +86,9 @@ export function recoverAction(missing: readonly NodeId[]): HealthAction {
   return action(
     "recover_cluster",
     "only if a majority of the disks is permanently lost, recover the cluster. First check on " +
-      `the hosts that ${namedNodes(missing)} cannot be started: if a majority is still running ` +
+      `the hosts that ${
+        formatNodeIds(missing)
+      } cannot be started: if a majority is still running ` +
       "behind a firewall, recovery splits the cluster. Then stop the nodes that have data, and " +
       "compare their directories",
     "raft recover plan DIR…",
@@ -118,7 +120,7 @@ export function actionsFor(code: NoteCode, id: NodeId): HealthAction[] {
         "start the unreachable server, or start the witness with a larger --witness-store",
       )];
     case "witness_disk":
-      return alternatives([
+      return asAlternatives([
         action("check_disk", "repair the disk of the witness, or free space on it"),
         action("replace_member", "replace the witness", `raft member replace ${id} NEW HOST:PORT`),
       ]);

@@ -4,12 +4,12 @@
  * @module
  */
 import { formatDuration } from "../../core/config/units.ts";
-import { namedNodes } from "../../base/counted.ts";
+import { formatNodeIds } from "../../base/counted.ts";
 import type { NodeId } from "../../base/types.ts";
 import type { HealthAction, HealthFinding } from "../../core/wire/messages/health_verdict.ts";
-import { lagOf, type PendingReplacement } from "../../core/wire/messages/node_status.ts";
+import { memberLag, type PendingReplacement } from "../../core/wire/messages/node_status.ts";
 import { isEmptyNode } from "../pending/probe_failure.ts";
-import { action, alternatives, finding } from "./finding.ts";
+import { action, asAlternatives, finding } from "./finding.ts";
 import {
   actionsFor,
   removeAction,
@@ -23,7 +23,7 @@ import {
   lacksConnection,
   type MemberState,
 } from "./cluster_state.ts";
-import { canStore, LAG_MAX, uncountedVoters } from "./tolerance.ts";
+import { hasWritableStorage, LAG_MAX, uncountedVoters } from "./tolerance.ts";
 
 export function memberFindings(state: AssessedState): HealthFinding[] {
   return [
@@ -39,12 +39,12 @@ export function memberFindings(state: AssessedState): HealthFinding[] {
  * different moments, so one node can report a fault that the affected voter does not report.
  */
 export function unreadyFindings(state: ClusterState): HealthFinding[] {
-  const { statuses, reference: { witness } } = state;
+  const { statuses, newestStatus: { witness } } = state;
   return uncountedVoters(state).map((voter) => {
     const { id } = voter;
     const [code, why] = id === witness?.id && witness.isFull
       ? ["witness_filling", "its store is full"] as const
-      : !canStore(voter, state)
+      : !hasWritableStorage(voter, state)
       ? ["disk_full", "it has no space for more log entries"] as const
       : statuses.some(({ applyBehind }) => applyBehind?.includes(id))
       ? ["apply_behind", "its state machine is behind in applying the log"] as const
@@ -72,9 +72,9 @@ function describePendingReplacement({ id, dueInMs, hasSpare }: PendingReplacemen
 }
 
 function configurationFindings(
-  { reference, members, leaderId, canCommit }: AssessedState,
+  { newestStatus, members, leaderId, canCommit }: AssessedState,
 ): HealthFinding[] {
-  const { joint, outgoingVoters, drained } = reference;
+  const { joint, outgoingVoters, drained } = newestStatus;
   const findings = drained.map((id) =>
     canCommit
       ? finding("drained", drainedText(id), { nodes: [id], actions: [undrainAction(id)] })
@@ -100,10 +100,10 @@ function configurationFindings(
 
 function formatMemberLabel(
   { id, address, voter }: MemberState,
-  { reference }: ClusterState,
+  { newestStatus }: ClusterState,
 ): string {
-  const learner = reference.spares?.includes(id) ? "spare" : "learner";
-  const kind = id === reference.witness?.id ? "witness" : voter ? "voter" : learner;
+  const learner = newestStatus.spares?.includes(id) ? "spare" : "learner";
+  const kind = id === newestStatus.witness?.id ? "witness" : voter ? "voter" : learner;
   return `${kind} ${id} at ${address}`;
 }
 
@@ -135,7 +135,7 @@ function memberFinding(member: MemberState, state: AssessedState): HealthFinding
     const message = `${name} is a ${own.role} that does not follow leader ${leader.nodeId}`;
     return finding("member_not_following", message, { nodes, actions: [waitForLeaderAction(id)] });
   }
-  const lag = lagOf(leader, member);
+  const lag = memberLag(leader, member);
   if (lag <= LAG_MAX) return null;
   return finding("member_lagging", `node ${id} is ${lag} entries behind`, {
     nodes,
@@ -162,7 +162,7 @@ function unreachableFinding(member: MemberState, state: AssessedState): HealthFi
   const isOccupied = failure?.code === "address_reused";
   return finding(isDown ? "member_down" : "member_unreachable", message, {
     nodes: [id],
-    actions: alternatives([...isOccupied ? [] : [first], ...replacementActions(member, state)]),
+    actions: asAlternatives([...isOccupied ? [] : [first], ...replacementActions(member, state)]),
   });
 }
 
@@ -199,7 +199,9 @@ function replacementActions(
  * True if as many voting servers are up as `--voters` requires. Without that setting, one server is
  * surplus if it makes the number of voters even, or takes the vote of the witness.
  */
-function hasEnoughVoters({ members, reference: { targetVoters, witness } }: ClusterState): boolean {
+function hasEnoughVoters(
+  { members, newestStatus: { targetVoters, witness } }: ClusterState,
+): boolean {
   const servers = members.filter(({ id, voter }) => voter && id !== witness?.id);
   const hasSurplus = servers.length % 2 === (witness === undefined ? 0 : 1);
   const needed = targetVoters ?? servers.length - Number(hasSurplus);
@@ -228,7 +230,8 @@ function clientAccessFindings({ members, probes }: ClusterState): HealthFinding[
   if (hidden.length === 0) return findings;
   const nodes = hidden.map(({ id }) => id);
   const details = hidden.map(({ address, failure }) => `${address}: ${failure!.detail}`).join("; ");
-  const message = `this client cannot reach ${namedNodes(nodes)}, but the cluster is connected ` +
+  const message =
+    `this client cannot reach ${formatNodeIds(nodes)}, but the cluster is connected ` +
     `to ${nodes.length === 1 ? "it" : "them"} (${details})`;
   const check = action(
     "check_client_access",

@@ -11,7 +11,7 @@ import type { NoteCode } from "../../core/wire/messages/note_codes.ts";
 import { withoutQuorumSteps } from "../../core/wire/messages/legacy_text.ts";
 import { notesOf } from "../../core/wire/messages/status_notes.ts";
 import { divergenceAlarms, stuckEntries } from "../administration/cluster_alarms.ts";
-import { viewWitness, type WitnessView } from "../administration/witness_view.ts";
+import { witnessFromStatuses, type WitnessView } from "../administration/witness_view.ts";
 import { isEmptyNode } from "../pending/probe_failure.ts";
 import { finding } from "./finding.ts";
 import { actionsFor, SAME_MACHINE_FIX, saveOwnDataAction } from "./health_advice.ts";
@@ -34,7 +34,8 @@ export function reportedFindings(state: AssessedState): HealthFinding[] {
     // All servers have the same state, so take its notes only from the most up-to-date node.
     ...statuses.flatMap((status, at) =>
       findingsFromStatusNotes(status, statuses.slice(0, at)).filter(({ code }) =>
-        !STATE_NOTES.includes(code) || status === state.reference || isFromWitness(state.reference)
+        !STATE_NOTES.includes(code) || status === state.newestStatus ||
+        isFromWitness(state.newestStatus)
       )
     ),
     ...leaderReportedFindings(state),
@@ -65,8 +66,8 @@ function dropInfeasibleAdvice(one: HealthFinding, state: AssessedState): HealthF
 }
 
 /** Returns null if the cluster has no witness. */
-export function witnessOfState({ statuses, reference }: ClusterState): WitnessView | null {
-  return viewWitness(statuses.filter(({ term }) => term <= reference.term));
+export function witnessOfState({ statuses, newestStatus }: ClusterState): WitnessView | null {
+  return witnessFromStatuses(statuses.filter(({ term }) => term <= newestStatus.term));
 }
 
 function witnessFindings(state: ClusterState): HealthFinding[] {
@@ -137,19 +138,19 @@ function parseNodeVersion(
   return { program, name };
 }
 
-function stateMachineMismatchFindings({ reference, statuses }: ClusterState): HealthFinding[] {
-  if (isFromWitness(reference)) return [];
-  const expected = parseNodeVersion(reference);
+function stateMachineMismatchFindings({ newestStatus, statuses }: ClusterState): HealthFinding[] {
+  if (isFromWitness(newestStatus)) return [];
+  const expected = parseNodeVersion(newestStatus);
   return statuses.filter((status) => !isFromWitness(status)).flatMap((status) => {
     const { program, name } = parseNodeVersion(status);
     // Compare only equal program versions, because applications choose their own version strings.
     if (program !== expected.program || name === expected.name) return [];
     // Nodes that report a code checksum compare it themselves. Older nodes use a different
     // checksum, so compare only the file names in a mixed pair.
-    const withCode = [status, reference].filter(({ code }) => code !== undefined).length;
+    const withCode = [status, newestStatus].filter(({ code }) => code !== undefined).length;
     const fileOf = (machine: string): string => machine.replace(/\.[0-9a-f]{8}$/, "");
     if (withCode === 2 || withCode === 1 && fileOf(name) === fileOf(expected.name)) return [];
-    const message = `node ${status.nodeId} runs ${name}, but node ${reference.nodeId} runs ` +
+    const message = `node ${status.nodeId} runs ${name}, but node ${newestStatus.nodeId} runs ` +
       `${expected.name}: their states diverge unless both state machines behave identically; ` +
       `${SAME_MACHINE_FIX}`;
     return finding("state_machine_mismatch", message, { nodes: [status.nodeId] });

@@ -8,7 +8,7 @@
  * @module
  */
 import type { NodeId } from "../../base/types.ts";
-import { lagOf } from "../../core/wire/messages/node_status.ts";
+import { memberLag } from "../../core/wire/messages/node_status.ts";
 import type { NoteCode } from "../../core/wire/messages/note_codes.ts";
 import { notesOf } from "../../core/wire/messages/status_notes.ts";
 import { divergenceAlarms, stuckEntries } from "../administration/cluster_alarms.ts";
@@ -38,14 +38,14 @@ function majority(count: number): number {
  * form a quorum.
  */
 export function quorumMargin(state: ClusterState, ids: readonly NodeId[]): number {
-  return state.reference.joint
+  return state.newestStatus.joint
     ? quorumMarginAfterFailover(state, ids)
     : incomingQuorumMargin(state, ids);
 }
 
-function incomingQuorumMargin({ reference }: ClusterState, ids: readonly NodeId[]): number {
-  const voters = reference.members.filter(({ voter }) => voter).map(({ id }) => id);
-  return majorityMargin(reference.incomingVoters ?? voters, ids);
+function incomingQuorumMargin({ newestStatus }: ClusterState, ids: readonly NodeId[]): number {
+  const voters = newestStatus.members.filter(({ voter }) => voter).map(({ id }) => id);
+  return majorityMargin(newestStatus.incomingVoters ?? voters, ids);
 }
 
 /**
@@ -53,7 +53,7 @@ function incomingQuorumMargin({ reference }: ClusterState, ids: readonly NodeId[
  * may lack its last entry and so need a majority of the old voters too.
  */
 function quorumMarginAfterFailover(state: ClusterState, ids: readonly NodeId[]): number {
-  const { outgoingVoters } = state.reference;
+  const { outgoingVoters } = state.newestStatus;
   const outgoing = outgoingVoters === undefined ? Infinity : majorityMargin(outgoingVoters, ids);
   return Math.min(incomingQuorumMargin(state, ids), outgoing);
 }
@@ -68,7 +68,7 @@ export function connectedVoters({ members }: ClusterState): MemberState[] {
   return members.filter(({ voter, reachable, isAdmitted }) => voter && reachable && isAdmitted);
 }
 
-export function canStore({ id, own }: MemberState, { leader }: ClusterState): boolean {
+export function hasWritableStorage({ id, own }: MemberState, { leader }: ClusterState): boolean {
   if (own === null) return leader?.withoutSpace?.includes(id) !== true;
   return !notesOf(own).some(({ code }) => STORAGE_FAULTS.includes(code));
 }
@@ -82,10 +82,10 @@ function failedStateMachines({ statuses }: ClusterState): NodeId[] {
 
 /** Returns null if the result depends on members that did not respond. */
 export function failuresTolerated(state: ClusterState): number | null {
-  const { reference } = state;
+  const { newestStatus } = state;
   if (state.leaderId === null) return 0;
   // An older version does not report the old voters, so assume that any failure stops writes.
-  if (reference.joint && reference.outgoingVoters === undefined) return 0;
+  if (newestStatus.joint && newestStatus.outgoingVoters === undefined) return 0;
   const candidates = dependableVoters(state);
   const tolerated = (voters: readonly MemberState[]): number =>
     Math.max(0, quorumMarginAfterFailover(state, fullyConnectedVoterIds(voters)));
@@ -107,15 +107,17 @@ export function canCommitWithout(state: AssessedState, ids: readonly NodeId[]): 
 
 /** True if the voters other than `id` can elect a leader and commit entries on their own. */
 export function survivesLossOf(state: ClusterState, id: NodeId): boolean {
-  const { leader, reference } = state;
-  if (leader === null || (reference.joint && reference.outgoingVoters === undefined)) return false;
+  const { leader, newestStatus } = state;
+  if (leader === null || (newestStatus.joint && newestStatus.outgoingVoters === undefined)) {
+    return false;
+  }
   const others = dependableVoters(state).filter((voter) => voter.id !== id && voter.own !== null);
   return quorumMarginAfterFailover(state, fullyConnectedVoterIds(others)) >= 0;
 }
 
 function dependableVoters(state: ClusterState): MemberState[] {
-  const { leader, leaderId, reference, statuses } = state;
-  const { witness } = reference;
+  const { leader, leaderId, newestStatus, statuses } = state;
+  const { witness } = newestStatus;
   const excluded = [
     ...failedStateMachines(state),
     ...statuses.flatMap(({ applyBehind = [] }) => applyBehind),
@@ -124,9 +126,9 @@ function dependableVoters(state: ClusterState): MemberState[] {
     ...witness !== undefined && (witness.isFull || witness.id === leaderId) ? [witness.id] : [],
   ];
   return connectedVoters(state).filter((voter) =>
-    !excluded.includes(voter.id) && canStore(voter, state) &&
+    !excluded.includes(voter.id) && hasWritableStorage(voter, state) &&
     (voter.own === null || voter.own.leaderId === leaderId) &&
-    (leader === null || lagOf(leader, voter) <= LAG_MAX)
+    (leader === null || memberLag(leader, voter) <= LAG_MAX)
   );
 }
 

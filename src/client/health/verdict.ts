@@ -6,7 +6,7 @@
  */
 import { withSqlStore, withTlsFlags } from "../../base/tls_advice.ts";
 import type { HealthFinding, HealthVerdict } from "../../core/wire/messages/health_verdict.ts";
-import { nodeStatusOf, type WireStatus } from "../../core/wire/messages/node_status.ts";
+import { nodeStatusFromWire, type WireStatus } from "../../core/wire/messages/node_status.ts";
 import { stuckEntries } from "../administration/cluster_alarms.ts";
 import { WAIT_FOR_LEADER } from "./health_advice.ts";
 import { action, canCommit, finding, OUTAGES } from "./finding.ts";
@@ -14,7 +14,7 @@ import { memberFindings, unreadyFindings } from "./member_findings.ts";
 import { reportedFindings } from "./reported_findings.ts";
 import { type ClusterState, clusterStateOf } from "./cluster_state.ts";
 import { failuresTolerated } from "./tolerance.ts";
-import { writeFindings } from "./write_findings.ts";
+import { writabilityFindings } from "./write_findings.ts";
 
 const SEVERITIES: readonly HealthFinding["severity"][] = ["critical", "warning", "info"];
 
@@ -28,7 +28,7 @@ export function assessCluster(state: ClusterState | null, readError?: string): H
       "check the addresses, and that the nodes are running",
     ]);
   }
-  const blockers = writeFindings(state);
+  const blockers = writabilityFindings(state);
   if (readError !== undefined) {
     // The read error would only repeat the alarm of a stuck node.
     const why = stuckEntries(state.statuses).length > 0 ? "" : `: ${readError}`;
@@ -75,7 +75,7 @@ function withClusterFlags(
 export function assessFromNode(
   reported: Omit<WireStatus, "type" | "correlationId">,
 ): HealthVerdict {
-  const status = nodeStatusOf(reported);
+  const status = nodeStatusFromWire(reported);
   const failure = { code: "not_ready", detail: "it belongs to no cluster", isEmpty: true } as const;
   const empty = (status.emptyMembers ?? []).map((id) => ({
     address: "",

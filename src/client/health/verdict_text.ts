@@ -12,7 +12,7 @@ export function verdictFields({ status, ...rest }: HealthVerdict): VerdictFields
   return { status, reasons: rest.findings.map(({ message }) => message), ...rest };
 }
 
-export function capacityText({ canWrite, failuresTolerated }: HealthVerdict): string {
+export function availabilityText({ canWrite, failuresTolerated }: HealthVerdict): string {
   const writes = canWrite === null ? "unknown" : canWrite ? "available" : "unavailable";
   return `writes: ${writes}; failures tolerated: ${failuresTolerated ?? "unknown"}`;
 }

@@ -3,12 +3,12 @@
  *
  * @module
  */
-import { namedNodes } from "../../base/counted.ts";
+import { formatNodeIds } from "../../base/counted.ts";
 import type { NodeId } from "../../base/types.ts";
 import type { HealthAction, HealthFinding } from "../../core/wire/messages/health_verdict.ts";
 import { stuckEntries } from "../administration/cluster_alarms.ts";
 import { blockedClientFindings } from "./blocked_clients.ts";
-import { action, alternatives, finding } from "./finding.ts";
+import { action, asAlternatives, finding } from "./finding.ts";
 import { checkHostsAction, recoverAction, WAIT_FOR_LEADER } from "./health_advice.ts";
 import {
   type ClusterState,
@@ -16,10 +16,10 @@ import {
   hasConnection,
   type MemberState,
 } from "./cluster_state.ts";
-import { canStore, connectedVoters, quorumMargin } from "./tolerance.ts";
+import { connectedVoters, hasWritableStorage, quorumMargin } from "./tolerance.ts";
 
-export function writeFindings(state: ClusterState): HealthFinding[] {
-  const { leader, leaderId, reference } = state;
+export function writabilityFindings(state: ClusterState): HealthFinding[] {
+  const { leader, leaderId, newestStatus } = state;
   if (leaderId === null) return leaderlessFindings(state);
   const connected = connectedVoters(state);
   // Use only the leader's own status, because a commit depends only on its connections.
@@ -38,7 +38,7 @@ export function writeFindings(state: ClusterState): HealthFinding[] {
       finding("all_stuck", "every reachable voter is stuck at a log entry: writes are unavailable"),
     ];
   }
-  if (leaderId === reference.witness?.id) {
+  if (leaderId === newestStatus.witness?.id) {
     return [finding("witness_leading", "the witness is the leader: writes are delayed", {
       nodes: [leaderId],
       actions: [action("wait", "wait until the witness has transferred leadership to a server")],
@@ -46,21 +46,24 @@ export function writeFindings(state: ClusterState): HealthFinding[] {
   }
   if (
     leader !== null &&
-    quorumMargin(state, toMemberIds(connected.filter((voter) => canStore(voter, state)))) < 0
+    quorumMargin(
+        state,
+        toMemberIds(connected.filter((voter) => hasWritableStorage(voter, state))),
+      ) < 0
   ) {
-    const nodes = toMemberIds(connected.filter((voter) => !canStore(voter, state)));
-    const message = `writes fail, because ${namedNodes(nodes)} cannot store entries`;
+    const nodes = toMemberIds(connected.filter((voter) => !hasWritableStorage(voter, state)));
+    const message = `writes fail, because ${formatNodeIds(nodes)} cannot store entries`;
     return [finding("writes_blocked", message, { nodes })];
   }
   return blockedClientFindings(state);
 }
 
-export function votersText({ members, reference }: ClusterState): string {
+export function runningVotersText({ members, newestStatus }: ClusterState): string {
   const count = members.filter(({ voter }) => voter).length;
   const running = members.filter(isRunningVoter).length;
   if (count === 1) return `the only voter is ${running === 1 ? "running" : "unavailable"}`;
   const are = running === 1 ? "is" : "are";
-  const needed = reference.joint
+  const needed = newestStatus.joint
     ? "a majority of the old and of the new voters is"
     : `${Math.floor(count / 2) + 1} are`;
   return `${running} of ${count} voters ${are} available, ${needed} needed`;
@@ -76,14 +79,14 @@ function toMemberIds(members: readonly MemberState[]): NodeId[] {
 
 function areConnectedServersAllStuck(state: ClusterState): boolean {
   const stuck = stuckEntries(state.statuses).flatMap(({ nodes }) => nodes);
-  const servers = connectedVoters(state).filter(({ id }) => id !== state.reference.witness?.id);
+  const servers = connectedVoters(state).filter(({ id }) => id !== state.newestStatus.witness?.id);
   return stuck.length > 0 && servers.every(({ id }) => stuck.includes(id));
 }
 
 function leaderlessFindings(state: ClusterState): HealthFinding[] {
-  const { members, reference, statuses } = state;
+  const { members, newestStatus, statuses } = state;
   // The cluster has not formed yet. The nodes' own notes explain what they are waiting for.
-  if (reference.configurationIndex === 0) return [finding("no_leader", "no leader")];
+  if (newestStatus.configurationIndex === 0) return [finding("no_leader", "no leader")];
   const running = members.filter(isRunningVoter);
   const canElect = statuses.some((status) =>
     quorumMargin(state, toMemberIds(running).filter((id) => hasConnection(status, id))) >= 0
@@ -98,7 +101,7 @@ function leaderlessFindings(state: ClusterState): HealthFinding[] {
         actions: [action("check_network", "check the network between the voters")],
       },
     )
-    : finding("no_quorum", votersText(state), {
+    : finding("no_quorum", runningVotersText(state), {
       nodes: toMemberIds(missing),
       actions: restoreQuorumActions(state, missing),
     });
@@ -117,7 +120,7 @@ function restoreQuorumActions(
   const unreachable = toMemberIds(missing.filter(({ presence }) => presence === "unreachable"));
   const start = (ids: readonly NodeId[]): HealthAction => {
     const count = Math.min(ids.length, -quorumMargin(state, running));
-    const which = `${count < ids.length ? `${count} of ` : ""}${namedNodes(ids)}`;
+    const which = `${count < ids.length ? `${count} of ` : ""}${formatNodeIds(ids)}`;
     return action(
       "start_node",
       `start ${which} with ${count === 1 ? "its" : "their"} existing data: without a leader, ` +
@@ -128,5 +131,5 @@ function restoreQuorumActions(
     const down = toMemberIds(missing).filter((id) => !unreachable.includes(id));
     return [...down.length === 0 ? [] : [start(down)], checkHostsAction(unreachable)];
   }
-  return alternatives([start(toMemberIds(missing)), recoverAction(toMemberIds(missing))]);
+  return asAlternatives([start(toMemberIds(missing)), recoverAction(toMemberIds(missing))]);
 }

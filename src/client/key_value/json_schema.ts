@@ -17,7 +17,7 @@ export function described<Schema extends z.ZodMiniType>(
   return schema;
 }
 
-export function named<Schema extends z.ZodMiniType>(id: string, schema: Schema): Schema {
+export function namedSchema<Schema extends z.ZodMiniType>(id: string, schema: Schema): Schema {
   metadata.add(schema, { id });
   return schema;
 }

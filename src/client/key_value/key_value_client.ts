@@ -7,20 +7,20 @@ import {
   checkBytes,
   checkEnum,
   checkIndex,
-  checkNames,
   checkObject,
   checkOptions,
   checkText,
-  invalid,
+  invalidArgument,
+  reportUnknownOptions,
   toBytes,
 } from "../../base/checks.ts";
 import { InvalidRequestError, RefusedError, RevisionCompactedError } from "../../base/errors.ts";
 import { LEASE_GRANT_TRIES } from "../../base/limits.ts";
 import { comesBefore } from "../../core/state_machine/byte_string.ts";
 import {
-  keyRange,
   prefixRange,
   rangeOfList,
+  singleKeyRange,
 } from "../../core/state_machine/key_value/key_range.ts";
 import type { Bytes, BytesOrText, Index, NodeId, Term } from "../../base/types.ts";
 import type { Consistency, QueryOutcome } from "../../core/wire/messages/client_messages.ts";
@@ -52,11 +52,11 @@ import {
   PLAIN_RANGE,
 } from "../../core/wire/messages/kv_messages.ts";
 import type { FirstCommand, LaterCommand } from "../../core/wire/messages/kv_tables.ts";
-import { isWriting } from "../../core/wire/messages/kv_transaction_codec.ts";
+import { hasWrites } from "../../core/wire/messages/kv_transaction_codec.ts";
 import { isNewerCommand } from "../../core/wire/messages/legacy_text.ts";
 import { OPTIONS, warnOnce } from "../known_options.ts";
 import {
-  clusterOf,
+  clusterClientOf,
   handOver,
   type ProposeOptions,
   type ProposeOutcome,
@@ -67,15 +67,15 @@ import {
 import { watchOpenerOf } from "../watch_opener.ts";
 import {
   ConditionFailedError,
+  expectResult,
   olderNodeError,
   readResult,
-  resultOf,
 } from "./key_value_response.ts";
 import { KeyValueWatch, type WatchOptions } from "./key_value_watch.ts";
 import {
   checkLifetime,
-  describeResult,
   encodeTransaction,
+  toTransactionResult,
   type Transaction,
   type TransactionResult,
   type TransactionStep,
@@ -228,7 +228,7 @@ export class KeyValueClient {
    * remains responsible for closing that object.
    */
   constructor(client: Proposer) {
-    this.#client = clusterOf(client);
+    this.#client = clusterClientOf(client);
   }
 
   /**
@@ -252,16 +252,16 @@ export class KeyValueClient {
    * ```
    */
   async getItem(key: BytesOrText, options: ReadOptions = {}): Promise<KvItem | null> {
-    checkNames(options, OPTIONS.get);
+    reportUnknownOptions(options, OPTIONS.get);
     // Copy the key, because the caller may reuse its buffer before the response arrives.
     const name = typeof key === "string" ? toBytes(key) as Bytes : new Uint8Array(toBytes(key));
     if (options.revision !== undefined) {
-      const range = { keys: keyRange(name), revision: options.revision };
+      const range = { keys: singleKeyRange(name), revision: options.revision };
       const { entries } = await this.#readRange(range, options);
       return entries[0] ?? null;
     }
     const outcome = await this.#query({ type: "get", key: name }, options);
-    const { found, value, revision, createRevision, version } = resultOf(outcome, "get");
+    const { found, value, revision, createRevision, version } = expectResult(outcome, "get");
     return found ? { key: name, value, revision, createRevision, version } : null;
   }
 
@@ -323,16 +323,16 @@ export class KeyValueClient {
     key: BytesOrText,
     options: ReadOptions = {},
   ): Promise<KvGetResult & AnsweredQuery> {
-    checkNames(options, OPTIONS.get);
+    reportUnknownOptions(options, OPTIONS.get);
     if (options.revision !== undefined) {
-      const range = { keys: keyRange(toBytes(key)), revision: options.revision };
+      const range = { keys: singleKeyRange(toBytes(key)), revision: options.revision };
       const { entries, servedBy, ageMs } = await this.#readRange(range, options);
       const { revision, createRevision, version, value } = entries[0] ?? MISSING_KEY;
       const found = entries.length > 0;
       return { type: "get", found, revision, createRevision, version, value, servedBy, ageMs };
     }
     const outcome = await this.#query({ type: "get", key: toBytes(key) }, options);
-    const { type, found, revision, createRevision, version, value } = resultOf(outcome, "get");
+    const { type, found, revision, createRevision, version, value } = expectResult(outcome, "get");
     const { servedBy, ageMs } = outcome;
     return { type, found, revision, createRevision, version, value, servedBy, ageMs };
   }
@@ -367,7 +367,7 @@ export class KeyValueClient {
     };
     const command: FirstCommand = lifetime === undefined ? put : { ...put, lifetime };
     const outcome = await this.#propose(command, options);
-    const { type, revision, created, previous } = resultOf(outcome, "put");
+    const { type, revision, created, previous } = expectResult(outcome, "put");
     const { term, index, duplicate, commandId } = outcome;
     return { type, revision, created, previous, term, index, duplicate, commandId };
   }
@@ -430,7 +430,7 @@ export class KeyValueClient {
     }
     const command: FirstCommand = { type: "increment", key: toBytes(key), amount };
     const outcome = await this.#propose(command, options);
-    const { type, revision, value } = resultOf(outcome, "increment");
+    const { type, revision, value } = expectResult(outcome, "increment");
     const { term, index, duplicate, commandId } = outcome;
     return { type, revision, value, term, index, duplicate, commandId };
   }
@@ -465,12 +465,12 @@ export class KeyValueClient {
   ): Promise<TransactionResult<Then, Else>> {
     checkOptions(options, OPTIONS.transaction);
     const command = encodeTransaction(transaction);
-    const isApplied = isWriting(command);
+    const isApplied = hasWrites(command);
     const outcome = isApplied
       ? await this.#proposeVersionGated(command, options)
       : await this.#query(command, options);
-    const result = resultOf(outcome, "transaction");
-    return describeResult(transaction, result, isApplied) as TransactionResult<Then, Else>;
+    const result = expectResult(outcome, "transaction");
+    return toTransactionResult(transaction, result, isApplied) as TransactionResult<Then, Else>;
   }
 
   /**
@@ -502,7 +502,7 @@ export class KeyValueClient {
     }
     // Every release supports `list`, which is the older form of a range query.
     const outcome = await this.#query(query, options);
-    return { ...resultOf(outcome, "list"), servedBy: outcome.servedBy, ageMs: outcome.ageMs };
+    return { ...expectResult(outcome, "list"), servedBy: outcome.servedBy, ageMs: outcome.ageMs };
   }
 
   /**
@@ -562,7 +562,7 @@ export class KeyValueClient {
    * ```
    */
   watch(key: BytesOrText, options: WatchOptions = {}): KeyValueWatch {
-    return this.#watch(keyRange(new Uint8Array(toBytes(key))), options);
+    return this.#watch(singleKeyRange(new Uint8Array(toBytes(key))), options);
   }
 
   /**
@@ -625,7 +625,7 @@ export class KeyValueClient {
   ): Promise<KvRangeResult & AnsweredQuery> {
     checkIndex("revision", range.revision);
     const outcome = await this.#query({ ...PLAIN_RANGE, ...range }, options);
-    return { ...resultOf(outcome, "range"), servedBy: outcome.servedBy, ageMs: outcome.ageMs };
+    return { ...expectResult(outcome, "range"), servedBy: outcome.servedBy, ageMs: outcome.ageMs };
   }
 
   /**
@@ -636,7 +636,7 @@ export class KeyValueClient {
    */
   async copy(range: Omit<KvCopyQuery, "type">, options: QueryOptions = {}): Promise<KvCopyResult> {
     const query: KvQuery = { type: "copy", ...range };
-    return resultOf(await this.#query(query, options), "copy");
+    return expectResult(await this.#query(query, options), "copy");
   }
 
   #watch(keys: KvKeys, options: WatchOptions): KeyValueWatch {
@@ -655,7 +655,7 @@ export class KeyValueClient {
    * ```
    */
   async history(options: QueryOptions = {}): Promise<KvHistoryResult> {
-    return resultOf(await this.#query({ type: "history" }, options), "history");
+    return expectResult(await this.#query({ type: "history" }, options), "history");
   }
 
   /**
@@ -674,7 +674,7 @@ export class KeyValueClient {
     checkIndex("changesMax", changesMax);
     checkIndex("bytesMax", bytesMax);
     const command = { type: "keepHistory", changesMax, bytesMax } as const;
-    return resultOf(await this.#proposeVersionGated(command, options), "history");
+    return expectResult(await this.#proposeVersionGated(command, options), "history");
   }
 
   /**
@@ -690,7 +690,7 @@ export class KeyValueClient {
     checkIndex("revision", revision);
     const outcome = await this.#proposeVersionGated({ type: "compact", revision }, options);
     try {
-      return resultOf(outcome, "history");
+      return expectResult(outcome, "history");
     } catch (error) {
       if (!(error instanceof RevisionCompactedError)) throw error;
       return await this.history(options);
@@ -707,7 +707,7 @@ export class KeyValueClient {
    * ```
    */
   async quota(options: QueryOptions = {}): Promise<KvQuotaResult> {
-    return resultOf(await this.#query({ type: "quota" }, options), "quota");
+    return expectResult(await this.#query({ type: "quota" }, options), "quota");
   }
 
   /**
@@ -723,7 +723,7 @@ export class KeyValueClient {
    */
   async setQuota(quotaBytes: number, options: ProposeOptions = {}): Promise<KvQuotaResult> {
     checkIndex("quotaBytes", quotaBytes);
-    return resultOf(
+    return expectResult(
       await this.#proposeVersionGated({ type: "setQuota", quotaBytes }, options),
       "quota",
     );
@@ -740,7 +740,7 @@ export class KeyValueClient {
    * ```
    */
   async access(options: QueryOptions = {}): Promise<KvAccessResult> {
-    return resultOf(await this.#query({ type: "access" }, options), "access");
+    return expectResult(await this.#query({ type: "access" }, options), "access");
   }
 
   /**
@@ -764,7 +764,7 @@ export class KeyValueClient {
     checkObject("the access", access);
     const { revision } = access;
     checkIndex("revision", revision);
-    if (!Array.isArray(access.rules)) throw invalid("rules", access.rules, "an array");
+    if (!Array.isArray(access.rules)) throw invalidArgument("rules", access.rules, "an array");
     const rules = access.rules.map((rule: AccessRule) => {
       checkObject("a rule", rule);
       const { name, may, prefix } = rule;
@@ -777,7 +777,7 @@ export class KeyValueClient {
       options,
     );
     try {
-      return resultOf(outcome, "access");
+      return expectResult(outcome, "access");
     } catch (error) {
       if (!(error instanceof ConditionFailedError)) throw error;
       throw new RefusedError("Cannot replace the access rules: another client has changed them", [
@@ -863,7 +863,7 @@ export class KeyValueClient {
     checkIndex("limit", limit);
     const query: KvQuery = { type: "lease", leaseId, after: toBytes(after), limit };
     const outcome = await this.#query(query, options);
-    return { ...resultOf(outcome, "lease"), servedBy: outcome.servedBy, ageMs: outcome.ageMs };
+    return { ...expectResult(outcome, "lease"), servedBy: outcome.servedBy, ageMs: outcome.ageMs };
   }
 
   /**
@@ -878,7 +878,7 @@ export class KeyValueClient {
     let afterId = 0;
     for (;;) {
       const query: KvQuery = { type: "leases", afterId, limit: 0 };
-      const result = resultOf(await this.#query(query, options), "leases");
+      const result = expectResult(await this.#query(query, options), "leases");
       yield* result.leases;
       const last = result.leases.at(-1);
       if (!result.more || last === undefined) return;
@@ -923,7 +923,7 @@ export class KeyValueClient {
     if (isTaken && (options.commandId ?? options.idempotencyKey) === undefined && triesLeft > 1) {
       return await this.#changeLease(command, options, triesLeft - 1);
     }
-    const result = resultOf(outcome, "lease");
+    const result = expectResult(outcome, "lease");
     const { term, index, duplicate, commandId } = outcome;
     return { ...result.lease, revision: result.revision, term, index, duplicate, commandId };
   }
@@ -933,7 +933,7 @@ export class KeyValueClient {
     options: ProposeOptions,
   ): Promise<KvDeleteResult & AppliedCommand> {
     const outcome = await this.#propose(command, options);
-    const { type, revision, count } = resultOf(outcome, "delete");
+    const { type, revision, count } = expectResult(outcome, "delete");
     const { term, index, duplicate, commandId } = outcome;
     return { type, revision, count, term, index, duplicate, commandId };
   }

@@ -61,7 +61,7 @@ export class LeaseNotFoundError extends RaftError {
 }
 
 /** Decodes a result of the expected type. Throws the matching error for a failure result. */
-export function resultOf<Type extends KvResult["type"]>(
+export function expectResult<Type extends KvResult["type"]>(
   outcome: ProposeOutcome<Uint8Array> | QueryOutcome<Uint8Array>,
   type: Type,
 ): Extract<KvResult, { readonly type: Type }> {

@@ -8,7 +8,7 @@ import { toText } from "../../base/runtime/escaped_text.ts";
 export type LockHolder = { readonly host: string; readonly pid: number; readonly since: string };
 
 /** Returns null for any other value. */
-export function holderOf(value: Uint8Array): LockHolder | null {
+export function parseLockHolder(value: Uint8Array): LockHolder | null {
   try {
     const { host, pid, since } = JSON.parse(toText(value) ?? "");
     return [host, since].every((text) => typeof text === "string") ? { host, pid, since } : null;

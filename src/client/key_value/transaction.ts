@@ -7,11 +7,11 @@ import { unreachable } from "../../base/assert.ts";
 import {
   checkEnum,
   checkIndex,
-  checkNames,
   checkNumber,
   checkObject,
-  invalid,
+  invalidArgument,
   type KnownOptions,
+  reportUnknownOptions,
   toBytes,
 } from "../../base/checks.ts";
 import {
@@ -21,7 +21,7 @@ import {
   type RaftError,
   TooLargeError,
 } from "../../base/errors.ts";
-import { keyRange, prefixRange } from "../../core/state_machine/key_value/key_range.ts";
+import { prefixRange, singleKeyRange } from "../../core/state_machine/key_value/key_range.ts";
 import type { BytesOrText, Index } from "../../base/types.ts";
 import {
   type KvCompare,
@@ -250,17 +250,20 @@ function checkStepFields(step: object, known: KnownOptions): void {
   for (const [name, value] of Object.entries(step)) {
     if (known.names.has(name) || value === undefined) continue;
     if (OPERATION_FIELDS.includes(name)) {
-      throw new InvalidRequestError(`Cannot use "${name}" in ${known.call}`, {
+      throw new InvalidRequestError(`Cannot use "${name}" in ${known.callName}`, {
         fix: ["write each operation as its own step, in then or else"],
       });
     }
     const restricts = LIMIT_FIELDS.includes(name) ? Boolean(value) : CONDITION_FIELD.test(name);
     if (isRead || !restricts) continue;
-    throw new InvalidRequestError(`Cannot use "${name}" in ${known.call}: it would be ignored`, {
-      fix: [`expected one of: ${[...known.names].join(", ")}`, CONDITION_FIX],
-    });
+    throw new InvalidRequestError(
+      `Cannot use "${name}" in ${known.callName}: it would be ignored`,
+      {
+        fix: [`expected one of: ${[...known.names].join(", ")}`, CONDITION_FIX],
+      },
+    );
   }
-  checkNames(step, known);
+  reportUnknownOptions(step, known);
 }
 
 /** Throws an InvalidRequestError if the transaction is malformed. */
@@ -269,7 +272,7 @@ export function encodeTransaction(transaction: Transaction): KvTransaction {
   checkStepFields(transaction, OPTIONS.steps);
   const { compare = [], then = [], else: otherwise = [] } = transaction;
   for (const [name, list] of Object.entries({ compare, then, else: otherwise })) {
-    if (!Array.isArray(list)) throw invalid(name, list, "an array");
+    if (!Array.isArray(list)) throw invalidArgument(name, list, "an array");
   }
   return {
     type: "transaction",
@@ -281,13 +284,13 @@ export function encodeTransaction(transaction: Transaction): KvTransaction {
 
 function encodeCompare(compare: Compare): KvCompare {
   checkObject("a compare", compare, "an object such as { key, value }");
-  checkNames(compare, OPTIONS.compare);
+  reportUnknownOptions(compare, OPTIONS.compare);
   const { key, prefix, exists, is: relation = "=" } = compare;
   if ((key === undefined) === (prefix === undefined)) {
     throw new InvalidRequestError("Invalid compare: expected exactly one of key and prefix");
   }
   checkEnum("is", relation, RELATIONS);
-  const keys = key === undefined ? prefixRange(toBytes(prefix!)) : keyRange(toBytes(key));
+  const keys = key === undefined ? prefixRange(toBytes(prefix!)) : singleKeyRange(toBytes(key));
   const named = (Object.keys(TARGETS) as (keyof typeof TARGETS)[])
     .filter((name) => compare[name] !== undefined);
   if (named.length + (exists === undefined ? 0 : 1) !== 1) {
@@ -297,9 +300,9 @@ function encodeCompare(compare: Compare): KvCompare {
     );
   }
   if (exists !== undefined) {
-    if (typeof exists !== "boolean") throw invalid("exists", exists, "true or false");
+    if (typeof exists !== "boolean") throw invalidArgument("exists", exists, "true or false");
     if (compare.is !== undefined) {
-      throw invalid("is", relation, "it to be omitted when exists is set");
+      throw invalidArgument("is", relation, "it to be omitted when exists is set");
     }
     return { keys, target: "createRevision", relation: exists ? "!=" : "=", operand: 0 };
   }
@@ -315,13 +318,21 @@ function encodeStep(step: TransactionStep): KvOperation {
   if ("put" in step) return encodePut(step);
   if ("get" in step) {
     checkStepFields(step, OPTIONS.getStep);
-    return { ...PLAIN_RANGE, keys: keyRange(toBytes(step.get)), ...checkedRevisionField(step) };
+    return {
+      ...PLAIN_RANGE,
+      keys: singleKeyRange(toBytes(step.get)),
+      ...checkedRevisionField(step),
+    };
   }
   if ("list" in step) return encodeList(step);
-  if ("delete" in step) return encodeDelete(keyRange(toBytes(step.delete)), step);
+  if ("delete" in step) return encodeDelete(singleKeyRange(toBytes(step.delete)), step);
   if ("deletePrefix" in step) return encodeDelete(prefixRange(toBytes(step.deletePrefix)), step);
   if ("then" in step || "else" in step || "compare" in step) return encodeTransaction(step);
-  throw invalid("a step", step, "an object with put, get, list, delete, deletePrefix, or then");
+  throw invalidArgument(
+    "a step",
+    step,
+    "an object with put, get, list, delete, deletePrefix, or then",
+  );
 }
 
 function encodePut(step: PutStep): KvOperation {
@@ -356,7 +367,7 @@ function encodeList(step: ListStep): KvRange {
   const { order = PLAIN_RANGE.order } = step;
   checkEnum("order.by", order?.by, ORDERS);
   checkStepFields(step, OPTIONS.listStep);
-  checkNames(order, OPTIONS.order);
+  reportUnknownOptions(order, OPTIONS.order);
   return {
     ...PLAIN_RANGE,
     keys: prefixRange(toBytes(step.list)),
@@ -389,7 +400,7 @@ export function checkLifetime(lifetime: KvLifetime): void {
  * Converts the state machine's response to the public result type. `isApplied` is true if the
  * transaction was sent as a command, so it may have changed keys.
  */
-export function describeResult(
+export function toTransactionResult(
   transaction: Transaction,
   { revision, succeeded, results }: KvTransactionResult,
   isApplied: boolean,
@@ -430,7 +441,7 @@ function toStepResult(
     case "delete":
       return { count: result.count, previous: result.previous } satisfies DeleteStepResult;
     case "transaction":
-      return describeResult(step as Transaction, result, isApplied);
+      return toTransactionResult(step as Transaction, result, isApplied);
     default:
       return unreachable(result);
   }

@@ -9,7 +9,7 @@
  */
 import * as z from "zod/mini";
 import { TTL_MS_MAX } from "../../base/limits.ts";
-import { fields, flag, integer, list, named, oneOf, optional, text } from "./json_schema.ts";
+import { fields, flag, integer, list, namedSchema, oneOf, optional, text } from "./json_schema.ts";
 
 type Encoding = z.ZodMiniOptional<z.ZodMiniType<"base64">>;
 
@@ -36,7 +36,7 @@ const keyOnly = {
 const returnPrevious = optionalBooleanSchema("If true, the result includes the previous entries.");
 const revision = optional(integer(0), "Reads the state at this revision. 0 is the current state.");
 
-export const compare: z.ZodMiniObject = named(
+export const compare: z.ZodMiniObject = namedSchema(
   "Compare",
   fields({
     key: optional(text(), "The key to check."),
@@ -85,7 +85,7 @@ export const operations: Readonly<Record<string, z.ZodMiniObject>> = {
   deletePrefix: fields({ deletePrefix: text(), ...keyOnly, returnPrevious }),
 };
 
-const step: z.ZodMiniType = named(
+const step: z.ZodMiniType = namedSchema(
   "Step",
   // Unlike `union`, `xor` reports the issues of all alternatives.
   z.xor([...Object.values(operations), z.lazy(() => transaction)], {
@@ -93,7 +93,7 @@ const step: z.ZodMiniType = named(
   }),
 );
 
-export const transaction: z.ZodMiniObject = named(
+export const transaction: z.ZodMiniObject = namedSchema(
   "Transaction",
   fields({
     compare: optional(list(compare), "The conditions. Each has a key and one property to check."),

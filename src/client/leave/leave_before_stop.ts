@@ -25,7 +25,7 @@ import { pause } from "../../base/runtime/pause.ts";
 import type { Clock } from "../../base/runtime/runtime.ts";
 import type { Index, MemberChangeRequest, NodeId } from "../../base/types.ts";
 import type { RaftClient } from "../raft_client.ts";
-import { furthestFirst, sparesFor } from "./leave_cluster.ts";
+import { mostCaughtUpFirst, sparesFor } from "./leave_cluster.ts";
 import type { ClusterMember, Membership } from "../administration/membership.ts";
 
 const ROUND_PAUSE_MS = 50;
@@ -130,7 +130,7 @@ class Leave {
     await Promise.all([...servers, ...standbys].map((member) => this.#probeForShutdown(member)));
     const staying = servers.filter((server) => !this.#stoppingMembers.has(server.id));
     if (leaderId === id && servers.length > 0) {
-      const [target] = furthestFirst(membership, staying);
+      const [target] = mostCaughtUpFirst(membership, staying);
       if (target !== undefined && !this.#hasTriedTransfer) {
         return await this.#transferLeadership(target.id);
       }

@@ -79,14 +79,14 @@ export async function leaveCluster(cluster: Cluster, options: LeaveOptions): Pro
 export function sparesFor(membership: Membership, id: NodeId): ClusterMember[] {
   const { members, spares = [], witness } = membership;
   if (id === witness?.id || !members.some((one) => one.id === id && one.voter)) return [];
-  return furthestFirst(
+  return mostCaughtUpFirst(
     membership,
     members.filter((one) => one.reachable && spares.includes(one.id)),
   );
 }
 
 /** Puts members with a lagging state machine last. Ties go to the longer log. */
-export function furthestFirst(
+export function mostCaughtUpFirst(
   { applyBehind = [] }: Membership,
   members: readonly ClusterMember[],
 ): ClusterMember[] {

@@ -30,24 +30,25 @@ export class CallOperation extends LeaderOperation<Uint8Array> {
 
   protected override sendTo(endpoint: Endpoint): boolean {
     // An older node would close the connection, which looks like a lost reply.
-    if ((endpoint.direct ?? endpoint).protocol < CALL_PROTOCOL) this.fail(noSqlStoreError());
-    else if (super.sendTo(endpoint)) this.deadlineMs = Infinity;
+    if ((endpoint.directEndpoint ?? endpoint).protocol < CALL_PROTOCOL) {
+      this.fail(noSqlStoreError());
+    } else if (super.sendTo(endpoint)) this.deadlineMs = Infinity;
     else return false;
     return true;
   }
 
   responded(answer: ClientResponse, atMs: number): void {
     if (answer.type === "queryAnswer") {
-      this.host.finder.confirmed(atMs);
-      return this.succeed(this.host.slab.detach(answer.result));
+      this.host.leaderFinder.onRequestServed(atMs);
+      return this.succeed(this.host.slab.retainResult(answer.result));
     }
     if (answer.type !== "errorAnswer") return this.failUnexpected(answer, "unknown");
     this.endpoint?.noteResponse();
     if (answer.applied !== "no") return this.#failWithUnknownOutcome(answer.message);
-    const error = responseError(answer, () => this.causedBy());
+    const error = responseError(answer, () => this.errorOptions());
     if (error !== null) return this.fail(error);
     this.#setRetryDeadline();
-    this.retryAfter(answer);
+    this.retryAfterError(answer);
   }
 
   override failed(failure: SendFailure): void {
@@ -70,6 +71,6 @@ export class CallOperation extends LeaderOperation<Uint8Array> {
   }
 
   #failWithUnknownOutcome(reason: string): void {
-    this.fail(new UnknownOutcomeError(reason, this.causedBy()));
+    this.fail(new UnknownOutcomeError(reason, this.errorOptions()));
   }
 }

@@ -34,17 +34,17 @@ export abstract class LeaderOperation<Outcome> extends Operation<Outcome> {
   #leaderHintsFollowed = 0;
 
   dispatch(_nowMs: number): boolean {
-    const { finder } = this.host;
-    const { leader } = finder;
+    const { leaderFinder } = this.host;
+    const { leader } = leaderFinder;
     if (leader === null) return false;
     if (!leader.isDown) return this.sendTo(leader);
-    finder.dismiss(leader);
+    leaderFinder.forgetIfLeader(leader);
     return false;
   }
 
   /** Retries after a temporary error response. */
-  protected retryAfter(answer: ErrorResponse): void {
-    this.refusal = answer;
+  protected retryAfterError(answer: ErrorResponse): void {
+    this.lastRefusal = answer;
     switch (answer.code) {
       case "notLeader":
         return this.#followLeaderHint(answer);
@@ -57,12 +57,12 @@ export abstract class LeaderOperation<Outcome> extends Operation<Outcome> {
   }
 
   protected retryElsewhere(): void {
-    if (this.endpoint !== null) this.host.finder.dismiss(this.endpoint);
+    if (this.endpoint !== null) this.host.leaderFinder.forgetIfLeader(this.endpoint);
     this.retry();
   }
 
   #followLeaderHint(hint: { leaderId: NodeId; leaderAddress: Address | "" }): void {
-    if (this.endpoint !== null) this.host.finder.follow(this.endpoint, hint);
+    if (this.endpoint !== null) this.host.leaderFinder.followHint(this.endpoint, hint);
     this.#leaderHintsFollowed++;
     if (this.#leaderHintsFollowed <= HINTS_FOLLOWED_MAX) return this.retry();
     this.#leaderHintsFollowed = 0;
@@ -84,7 +84,7 @@ export interface LeaderStatus extends Leader {
   /** The status of a follower if this client cannot reach the leader directly. */
   readonly status: StatusResponse;
   /** The address at which this client reaches the node that sent `status`. */
-  readonly reachedAt: Address;
+  readonly dialedAddress: Address;
 }
 
 /** Finds the leader, and confirms the result with a status request. */
@@ -94,21 +94,23 @@ export class FindLeaderOperation extends LeaderOperation<LeaderStatus> {
   responded(status: ClientResponse): void {
     const { endpoint } = this;
     if (status.type !== "statusAnswer" || endpoint === null) return this.retryElsewhere();
-    this.host.finder.learnStatus(endpoint, status);
+    this.host.leaderFinder.learnStatus(endpoint, status);
     const leads = status.role === "leader";
-    if (!leads && (endpoint.direct === null || status.leaderId === 0)) return this.retryElsewhere();
+    if (!leads && (endpoint.directEndpoint === null || status.leaderId === 0)) {
+      return this.retryElsewhere();
+    }
     const { nodeId, leaderId, term } = status;
     const id = leads ? nodeId : leaderId;
     const member = status.members.find((other) => other.id === id);
     // A node that was just restored from a backup has no address in the member list yet.
     const address = member?.address || endpoint.address;
-    const reachedAt = leads ? address : endpoint.address;
-    this.succeed({ id, address, term, status, reachedAt });
+    const dialedAddress = leads ? address : endpoint.address;
+    this.succeed({ id, address, term, status, dialedAddress });
   }
 
   protected giveUpError(): RaftError {
     return this.reachedAnyNode
-      ? new NoQuorumError(`No leader within ${this.elapsed}`, this.causedBy())
+      ? new NoQuorumError(`No leader within ${this.elapsedText}`, this.errorOptions())
       : this.notAppliedError("no leader is known");
   }
 }
@@ -137,7 +139,7 @@ export class LeaderRequestOperation extends LeaderOperation<LeaderResult> {
     switch (answer.type) {
       case "membershipAnswer":
       case "transferAnswer":
-        this.host.finder.confirmed(atMs);
+        this.host.leaderFinder.onRequestServed(atMs);
         return this.succeed(answer);
       case "errorAnswer":
         return this.#onErrorResponse(answer);
@@ -156,9 +158,9 @@ export class LeaderRequestOperation extends LeaderOperation<LeaderResult> {
   }
 
   protected giveUpError(): RaftError {
-    if (this.refusal?.code === "changeInProgress") {
-      const message = `Another membership change is still in progress after ${this.elapsed}`;
-      return new ChangeInProgressError(message, this.causedBy());
+    if (this.lastRefusal?.code === "changeInProgress") {
+      const message = `Another membership change is still in progress after ${this.elapsedText}`;
+      return new ChangeInProgressError(message, this.errorOptions());
     }
     return this.notAppliedError(`${this.#requestDescription} was not performed`);
   }
@@ -166,14 +168,14 @@ export class LeaderRequestOperation extends LeaderOperation<LeaderResult> {
   #onErrorResponse(answer: ErrorResponse): void {
     this.endpoint?.noteResponse();
     if (answer.applied === "unknown") return this.#failWithUnknownOutcome(answer.message);
-    const error = responseError(answer, () => this.causedBy());
+    const error = responseError(answer, () => this.errorOptions());
     if (error !== null) this.fail(error);
-    else this.retryAfter(answer);
+    else this.retryAfterError(answer);
   }
 
   #failWithUnknownOutcome(reason: string): void {
-    if (this.endpoint !== null) this.host.finder.dismiss(this.endpoint);
+    if (this.endpoint !== null) this.host.leaderFinder.forgetIfLeader(this.endpoint);
     const message = `The outcome of ${this.#requestDescription} is unknown: ${reason}`;
-    this.fail(new UnknownOutcomeError(message, this.causedBy()));
+    this.fail(new UnknownOutcomeError(message, this.errorOptions()));
   }
 }

@@ -39,8 +39,8 @@ export class StatusOperation extends ReadOperation<StatusResponse> {
 
   responded(answer: ClientResponse): void {
     const { endpoint } = this;
-    if (answer.type !== "statusAnswer" || endpoint === null) return this.tryAnother();
-    this.host.finder.learnStatus(endpoint, answer);
+    if (answer.type !== "statusAnswer" || endpoint === null) return this.tryAnotherNode();
+    this.host.leaderFinder.learnStatus(endpoint, answer);
     this.succeed(answer);
   }
 
@@ -64,7 +64,7 @@ export class EventsOperation extends ReadOperation<EventsResponse> {
 
   responded(answer: ClientResponse): void {
     if (answer.type === "eventsAnswer") this.succeed(answer);
-    else if (answer.type === "errorAnswer") this.refused(answer);
+    else if (answer.type === "errorAnswer") this.onErrorResponse(answer);
     else this.failUnexpected(answer);
   }
 
@@ -80,7 +80,7 @@ export class TriggerSnapshotOperation extends ReadOperation<SnapshotResponse> {
 
   responded(answer: ClientResponse): void {
     if (answer.type === "snapshotAnswer") this.succeed(answer);
-    else if (answer.type === "errorAnswer") this.refused(answer);
+    else if (answer.type === "errorAnswer") this.onErrorResponse(answer);
     else this.failUnexpected(answer);
   }
 
@@ -96,7 +96,7 @@ export class TriggerSnapshotOperation extends ReadOperation<SnapshotResponse> {
   protected giveUpError(): RaftError {
     if (!this.#isSent) return this.notAppliedError("no snapshot was taken");
     const message =
-      `The snapshot did not complete within ${this.elapsed}: it may still be in progress`;
-    return new UnknownOutcomeError(message, this.causedBy());
+      `The snapshot did not complete within ${this.elapsedText}: it may still be in progress`;
+    return new UnknownOutcomeError(message, this.errorOptions());
   }
 }

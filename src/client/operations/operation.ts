@@ -29,12 +29,12 @@ import type { LeaderFinder } from "../connections/leader_finder.ts";
 import type { Abortable, AbortWatch } from "../pending/abort_watch.ts";
 import type { ByteSlab } from "../pending/byte_slab.ts";
 import type { ProcessHold } from "../pending/process_hold.ts";
-import { formatSpan, RequestReport, unreachedLeader } from "../pending/request_report.ts";
+import { formatElapsed, RequestReport, unreachableLeader } from "../pending/request_report.ts";
 
 /** The services that `RequestScheduler` provides to operations. */
 export interface OperationHost {
   readonly clock: Clock;
-  readonly finder: LeaderFinder;
+  readonly leaderFinder: LeaderFinder;
   readonly directory: EndpointDirectory;
   readonly isClosed: boolean;
   readonly closeMessage: string;
@@ -44,8 +44,8 @@ export interface OperationHost {
   readonly abortWatch: AbortWatch;
   readonly processHold: ProcessHold;
   /** Parks an operation until a connection or the leader has changed. */
-  wait(operation: Operation): void;
-  finished(operation: Operation): void;
+  park(operation: Operation): void;
+  onFinished(operation: Operation): void;
   /** The id contains the client's estimate of the cluster's log time. */
   newCommandId(nowMs: number): Uint8Array;
   setLogTime(logTimeMs: LogTimeMs): void;
@@ -72,7 +72,7 @@ export interface OperationOptions<Outcome> {
 export type CallContext = Pick<OperationOptions<never>, "host" | "timeoutMs" | "signal">;
 
 /** Starts an operation and returns a promise for its outcome. Not intended for the hot path. */
-export function perform<Outcome>(
+export function runOperation<Outcome>(
   { host, timeoutMs, signal }: CallContext,
   create: (options: OperationOptions<Outcome>) => Operation,
 ): Promise<Outcome> {
@@ -92,14 +92,14 @@ export abstract class Operation<Outcome = never> implements ConnectionRequest, A
   /** The operation must not be sent before the `LeaderFinder` has reached this probing round. */
   heldUntilRound = 0;
   /** The sequence number of the operation within its client. Infinity for watches. */
-  order = Infinity;
+  sequence = Infinity;
   /** False while the operation is queued. */
   isAdmitted = false;
   protected readonly host: OperationHost;
   /** The endpoint of the current or most recent attempt. */
   protected endpoint: Endpoint | null = null;
   /** The most recent temporary error response. */
-  protected refusal: Pick<ErrorResponse, "code" | "message"> | null = null;
+  protected lastRefusal: Pick<ErrorResponse, "code" | "message"> | null = null;
   readonly #promiseResolvers: Settle<Outcome>;
   #attempts = 0;
   #isFinished = false;
@@ -138,13 +138,13 @@ export abstract class Operation<Outcome = never> implements ConnectionRequest, A
   /** Makes the next attempt, or the first one. Parks the operation if it cannot be sent yet. */
   retry(nowMs: number = this.host.clock.nowMs()): void {
     if (this.#isClosedOrTimedOut(nowMs)) this.giveUp();
-    else if (!this.dispatch(nowMs)) this.host.wait(this);
+    else if (!this.dispatch(nowMs)) this.host.park(this);
   }
 
   protected waitForNextRound(): void {
-    this.heldUntilRound = this.host.finder.round + 1;
+    this.heldUntilRound = this.host.leaderFinder.probeRound + 1;
     if (this.#isClosedOrTimedOut(this.host.clock.nowMs())) this.giveUp();
-    else this.host.wait(this);
+    else this.host.park(this);
   }
 
   /** Fails the operation because it timed out or the client was closed. */
@@ -153,9 +153,9 @@ export abstract class Operation<Outcome = never> implements ConnectionRequest, A
   }
 
   aborted(signal: AbortSignal): void {
-    const isSent = this.endpoint?.withdraw(this) === true;
+    const isSent = this.endpoint?.cancelRequest(this) === true;
     const applied = this.isInDoubt(isSent) ? "unknown" : "no";
-    this.fail(new AbortedError(signal, applied, this.causedBy()));
+    this.fail(new AbortedError(signal, applied, this.errorOptions()));
   }
 
   /** True if the operation may have taken effect. `isSent` refers to the current attempt. */
@@ -174,20 +174,22 @@ export abstract class Operation<Outcome = never> implements ConnectionRequest, A
   }
 
   protected failUnexpected({ type }: ClientResponse, applied: "no" | "unknown" = "no"): void {
-    this.fail(new InternalError(`Unexpected response of type "${type}"`, applied, this.causedBy()));
+    this.fail(
+      new InternalError(`Unexpected response of type "${type}"`, applied, this.errorOptions()),
+    );
   }
 
   #finish(): void {
     assert(!this.#isFinished, "the operation has already finished");
     this.#isFinished = true;
-    this.host.finished(this);
+    this.host.onFinished(this);
   }
 
   /** Returns false if the operation must wait. */
   protected sendTo(endpoint: Endpoint): boolean {
     if (this.isForCluster && !this.host.isClusterKnown) return false;
     if (!endpoint.connect().send(this)) {
-      this.heldUntilRound = this.host.finder.round + 1;
+      this.heldUntilRound = this.host.leaderFinder.probeRound + 1;
       return false;
     }
     this.endpoint = endpoint;
@@ -213,17 +215,17 @@ export abstract class Operation<Outcome = never> implements ConnectionRequest, A
   /** True if any eligible endpoint is connected, or has responded since the operation started. */
   protected get reachedAnyNode(): boolean {
     for (const endpoint of this.#candidateEndpoints) {
-      if (endpoint.isOpen || endpoint.respondedMs >= this.startedMs) return true;
+      if (endpoint.isOpen || endpoint.respondedAtMs >= this.startedMs) return true;
     }
     return false;
   }
 
-  protected get elapsed(): string {
-    return formatSpan(this.host.clock.nowMs() - this.startedMs);
+  protected get elapsedText(): string {
+    return formatElapsed(this.host.clock.nowMs() - this.startedMs);
   }
 
   /** Returns error options whose `cause` reports the last known state of each endpoint. */
-  causedBy(): { cause: RequestReport } {
+  errorOptions(): { cause: RequestReport } {
     return {
       cause: new RequestReport({
         observations: this.pinnedEndpoint === null
@@ -238,31 +240,33 @@ export abstract class Operation<Outcome = never> implements ConnectionRequest, A
 
   /** Returns the most specific error for a request that timed out and was certainly not applied. */
   protected notAppliedError(subject: string): RaftError {
-    const cause = this.causedBy();
-    if (this.refusal?.code === "overloaded") {
+    const cause = this.errorOptions();
+    if (this.lastRefusal?.code === "overloaded") {
       // The node's message names the limit that was reached.
       const message = `The cluster is busy, so ${subject}. ` +
-        `The node responded: "${this.refusal.message}"`;
+        `The node responded: "${this.lastRefusal.message}"`;
       return new OverloadedError(message, cause);
     }
-    if (this.refusal?.code === "tooStale") {
+    if (this.lastRefusal?.code === "tooStale") {
       const message = `No node has sufficiently recent data: ${subject}. ` +
-        `One node responded: "${this.refusal.message}"`;
+        `One node responded: "${this.lastRefusal.message}"`;
       return new StaleReadError(message, cause);
     }
     if (this.reachedAnyNode) {
-      const leader = unreachedLeader(cause.cause.observations);
+      const leader = unreachableLeader(cause.cause.observations);
       const what = leader === null
         ? "No leader or no quorum"
         : `Cannot reach the leader, node ${leader.id} at ${leader.address}`;
       return new NoQuorumError(`${what}: ${subject}; ${cause.cause.why[0]}`, cause);
     }
-    for (const { denial } of this.#candidateEndpoints) {
-      if (denial !== null) return new DeniedError(`Refused: ${denial}`, cause);
+    for (const { denialReason } of this.#candidateEndpoints) {
+      if (denialReason !== null) return new DeniedError(`Refused: ${denialReason}`, cause);
     }
     // List the addresses, because the usual cause is a wrong address or a stopped node.
     const seen = cause.cause.observations.map(({ address, text }) => `${address} ${text}`);
-    const message = `No endpoint responded within ${this.elapsed}: ${subject}; ${seen.join(", ")}`;
+    const message = `No endpoint responded within ${this.elapsedText}: ${subject}; ${
+      seen.join(", ")
+    }`;
     return new UnreachableError(message, cause);
   }
 

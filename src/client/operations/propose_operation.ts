@@ -49,12 +49,14 @@ export class ProposeOperation extends LeaderOperation<ProposeOutcome> {
       type: "propose",
       correlationId: 0,
       commandId: givenId ?? NO_ID,
-      command: slab.keep(options.command),
+      command: slab.retainRequest(options.command),
     };
   }
 
   override dispatch(nowMs: number): boolean {
-    if (this.#attempts.needsId && this.host.finder.leader !== null) this.#assignNewCommandId(nowMs);
+    if (this.#attempts.needsId && this.host.leaderFinder.leader !== null) {
+      this.#assignNewCommandId(nowMs);
+    }
     return super.dispatch(nowMs);
   }
 
@@ -69,12 +71,12 @@ export class ProposeOperation extends LeaderOperation<ProposeOutcome> {
   responded(answer: ClientResponse, atMs: number): void {
     switch (answer.type) {
       case "proposeAnswer":
-        this.host.finder.confirmed(atMs);
+        this.host.leaderFinder.onRequestServed(atMs);
         this.succeed({
           index: answer.index,
           term: answer.term,
           duplicate: answer.duplicate,
-          result: this.host.slab.detach(answer.result),
+          result: this.host.slab.retainResult(answer.result),
           commandId: this.message.commandId as Bytes,
         });
         return;
@@ -82,13 +84,13 @@ export class ProposeOperation extends LeaderOperation<ProposeOutcome> {
         this.#onErrorResponse(answer);
         return;
       default:
-        this.#attempts.lost();
+        this.#attempts.recordLostResponse();
         this.failUnexpected(answer, "unknown");
     }
   }
 
   override failed(failure: SendFailure): void {
-    if (failure.sent) this.#attempts.lost();
+    if (failure.sent) this.#attempts.recordLostResponse();
     super.failed(failure);
   }
 
@@ -115,16 +117,16 @@ export class ProposeOperation extends LeaderOperation<ProposeOutcome> {
 
   protected giveUpError(): RaftError {
     if (this.#attempts.isInDoubt) {
-      return this.#unknownOutcomeError(`no response within ${this.elapsed}`);
+      return this.#unknownOutcomeError(`no response within ${this.elapsedText}`);
     }
     return this.notAppliedError("the command was not applied");
   }
 
   #onErrorResponse(answer: ErrorResponse): void {
     this.endpoint?.noteResponse();
-    switch (this.#attempts.rejected(answer)) {
+    switch (this.#attempts.recordRejection(answer)) {
       case "retry":
-        return this.retryAfter(answer);
+        return this.retryAfterError(answer);
       case "renew":
         this.host.setLogTime(answer.logTimeMs);
         return this.retry();
@@ -134,7 +136,7 @@ export class ProposeOperation extends LeaderOperation<ProposeOutcome> {
   }
 
   #finalError(answer: ErrorResponse): RaftError {
-    const cause = this.causedBy();
+    const cause = this.errorOptions();
     if (answer.code === "sessionExpired") {
       const applied = this.#attempts.isInDoubt ? "unknown" : "no";
       return new SessionExpiredError(answer.message, applied, cause);
@@ -150,7 +152,7 @@ export class ProposeOperation extends LeaderOperation<ProposeOutcome> {
 
   #unknownOutcomeError(reason: string, coded: CodedReason = {}): UnknownOutcomeError {
     const message = `The command may have been applied: ${reason}`;
-    return new UnknownOutcomeError(message, { ...this.causedBy(), ...coded });
+    return new UnknownOutcomeError(message, { ...this.errorOptions(), ...coded });
   }
 }
 

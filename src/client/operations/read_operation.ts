@@ -41,40 +41,42 @@ export abstract class ReadOperation<Outcome> extends Operation<Outcome> {
   }
 
   dispatch(): boolean {
-    if (this.#failedEndpointsRound !== this.host.finder.round) {
+    if (this.#failedEndpointsRound !== this.host.leaderFinder.probeRound) {
       this.#failedEndpoints = NONE;
-      this.#failedEndpointsRound = this.host.finder.round;
+      this.#failedEndpointsRound = this.host.leaderFinder.probeRound;
     }
-    const endpoint = this.choose();
+    const endpoint = this.chooseEndpoint();
     return endpoint !== null && this.sendTo(endpoint);
   }
 
   override failed(failure: SendFailure): void {
     if (failure.kind === "deadline") this.giveUp();
-    else this.tryAnother();
+    else this.tryAnotherNode();
   }
 
   /** The failed endpoint is skipped until the next probing round. */
-  protected tryAnother(): void {
+  protected tryAnotherNode(): void {
     if (this.endpoint !== null) this.#failedEndpoints = [...this.#failedEndpoints, this.endpoint];
     this.retry();
   }
 
-  protected refused(answer: ErrorResponse): void {
+  protected onErrorResponse(answer: ErrorResponse): void {
     this.endpoint?.noteResponse();
     if (this.endpoint !== null && !this.#canServe(this.endpoint)) {
-      if (this.#route.pinned === null) return this.tryAnother();
+      if (this.#route.pinned === null) return this.tryAnotherNode();
       const message =
         `Node ${this.endpoint.nodeId} is the witness and has no data to read: send the read to ` +
         "a server";
-      return this.fail(new RefusedError(message, [], this.causedBy()));
+      return this.fail(new RefusedError(message, [], this.errorOptions()));
     }
-    const error = responseError(answer, () => this.causedBy());
+    const error = responseError(answer, () => this.errorOptions());
     if (error !== null) return this.fail(error);
-    this.refusal = answer;
+    this.lastRefusal = answer;
     const isLeaderInDoubt = answer.code !== "overloaded" && answer.code !== "tooStale";
-    if (isLeaderInDoubt && this.endpoint !== null) this.host.finder.dismiss(this.endpoint);
-    this.tryAnother();
+    if (isLeaderInDoubt && this.endpoint !== null) {
+      this.host.leaderFinder.forgetIfLeader(this.endpoint);
+    }
+    this.tryAnotherNode();
   }
 
   protected override get pinnedEndpoint(): Endpoint | null {
@@ -82,17 +84,17 @@ export abstract class ReadOperation<Outcome> extends Operation<Outcome> {
   }
 
   /** Returns null if no endpoint is left in this probing round. */
-  protected choose(): Endpoint | null {
+  protected chooseEndpoint(): Endpoint | null {
     const { pinned, roundRobinIndex } = this.#route;
     if (pinned !== null) return this.#isEligible(pinned) ? pinned : null;
     if (roundRobinIndex !== null) return this.#pickRoundRobinEndpoint(roundRobinIndex);
     const { nearest } = this.host.directory;
     if (nearest !== null && nearest.isOpen && this.#isEligible(nearest)) return nearest;
-    return this.chooseOpen();
+    return this.chooseConnected();
   }
 
-  protected chooseOpen(): Endpoint | null {
-    const { leader } = this.host.finder;
+  protected chooseConnected(): Endpoint | null {
+    const { leader } = this.host.leaderFinder;
     if (leader !== null && leader.isOpen && this.#isEligible(leader)) return leader;
     for (const endpoint of this.host.directory.values()) {
       if (endpoint.isOpen && this.#isEligible(endpoint)) return endpoint;
@@ -124,24 +126,24 @@ export class QueryOperation extends ReadOperation<QueryOutcome> {
   ) {
     super(options);
     const { consistency, maxAgeMs } = options;
-    const query = options.host.slab.keep(options.query);
+    const query = options.host.slab.retainRequest(options.query);
     this.message = { type: "query", correlationId: 0, consistency, maxAgeMs, query };
   }
 
   responded(answer: ClientResponse, atMs: number): void {
-    if (answer.type === "errorAnswer") return this.refused(answer);
+    if (answer.type === "errorAnswer") return this.onErrorResponse(answer);
     if (answer.type !== "queryAnswer") return this.failUnexpected(answer);
     const { servedBy, index, ageMs } = answer;
-    this.host.finder.confirmed(atMs);
-    const result = this.host.slab.detach(answer.result);
+    this.host.leaderFinder.onRequestServed(atMs);
+    const result = this.host.slab.retainResult(answer.result);
     this.succeed({ result, servedBy, index, ageMs });
   }
 
   override failed(failure: SendFailure): void {
     if (failure.isRunning !== true) return super.failed(failure);
-    const message = `The query timed out after ${this.elapsed}: the state machine of node ` +
+    const message = `The query timed out after ${this.elapsedText}: the state machine of node ` +
       `${this.endpoint?.nodeId} is still running this query or another slow query`;
-    this.fail(new OverloadedError(message, this.causedBy()));
+    this.fail(new OverloadedError(message, this.errorOptions()));
   }
 
   protected giveUpError(): RaftError {

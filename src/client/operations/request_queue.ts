@@ -45,7 +45,7 @@ export class RequestQueue {
     if (isFull && !operation.isLongLived) {
       const message = `The client's request queue is full with ${counted(count, "request")} ` +
         `(${counted(this.#queuedBytes, "byte")}): await responses before you send more`;
-      return operation.fail(new OverloadedError(message, operation.causedBy()));
+      return operation.fail(new OverloadedError(message, operation.errorOptions()));
     }
     this.#operations.add(operation);
     this.#queuedBytes += operation.bytes;

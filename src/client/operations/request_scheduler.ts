@@ -16,12 +16,12 @@ import type { NodeIdentity } from "../connections/client_connection.ts";
 import { ClusterChoice } from "../connections/cluster_choice.ts";
 import { type Endpoint, type EndpointContext, EndpointDirectory } from "../connections/endpoint.ts";
 import { LeaderFinder, type LeaderFinderOwner } from "../connections/leader_finder.ts";
-import { checkNames, hostNamesAmong } from "../connections/name_check.ts";
+import { checkHostNames, hostNamesAmong } from "../connections/name_check.ts";
 import { AbortWatch } from "../pending/abort_watch.ts";
 import { ByteSlab } from "../pending/byte_slab.ts";
 import { EarliestTimer } from "../pending/earliest_timer.ts";
 import { ProcessHold } from "../pending/process_hold.ts";
-import { formatSpan } from "../pending/request_report.ts";
+import { formatElapsed } from "../pending/request_report.ts";
 import type { Operation, OperationHost } from "./operation.ts";
 import { RequestQueue } from "./request_queue.ts";
 
@@ -44,7 +44,7 @@ export interface RequestCounts {
 export class RequestScheduler implements OperationHost, LeaderFinderOwner {
   readonly context: EndpointContext;
   readonly clock: Clock;
-  readonly finder: LeaderFinder;
+  readonly leaderFinder: LeaderFinder;
   readonly directory: EndpointDirectory;
   readonly slab = new ByteSlab();
   readonly abortWatch = new AbortWatch();
@@ -62,7 +62,7 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
   #admittedCount = 0;
   #admittedBytes = 0;
   #startedCount = 0;
-  /** The pending call of `settled`. `left` counts the operations with an `order` below `before`. */
+  /** The pending call of `settled`. `left` counts the operations with an `sequence` below `before`. */
   #drainWaiter: { readonly before: number; left: number; readonly resolve: () => void } | null =
     null;
   #closeMessage = "";
@@ -80,11 +80,11 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
       isNameRequired: options.isNameRequired,
       isAdministrative: options.isAdministrative,
       clusterId: options.clusterId,
-      opened: (endpoint, reply) => this.#onConnectionOpened(endpoint, reply),
-      probed: (endpoint, status) => this.finder.learnStatus(endpoint, status),
-      overdue: (endpoint, receivedMs) => this.finder.suspect(endpoint, receivedMs),
-      closed: (endpoint, { cluster = null }) => {
-        this.finder.dismiss(endpoint);
+      onOpened: (endpoint, reply) => this.#onConnectionOpened(endpoint, reply),
+      onProbeResponse: (endpoint, status) => this.leaderFinder.learnStatus(endpoint, status),
+      onOverdue: (endpoint, receivedMs) => this.leaderFinder.onOverdue(endpoint, receivedMs),
+      onClosed: (endpoint, { cluster = null }) => {
+        this.leaderFinder.forgetIfLeader(endpoint);
         this.#recordDial(endpoint, cluster);
       },
     };
@@ -94,7 +94,7 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
       : [];
     this.directory = new EndpointDirectory(options, this.context);
     this.processHold = new ProcessHold(runtime.clock, this.directory);
-    this.finder = new LeaderFinder(runtime, this);
+    this.leaderFinder = new LeaderFinder(runtime, this);
     this.#deadlineTimer = new EarliestTimer(runtime.clock, () => this.#onTimer());
   }
 
@@ -113,12 +113,12 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
     }
     if (this.#clusterChoice.isDecided) return true;
     const endpoints = [...this.directory.values()];
-    this.#clusterChoice.evaluate(endpoints);
+    this.#clusterChoice.tryChoose(endpoints);
     if (!this.#clusterChoice.isDecided) this.#clusterChoice.dialSeeds(endpoints);
     return this.#clusterChoice.isDecided;
   }
 
-  get isWaiting(): boolean {
+  get hasWaitingRequests(): boolean {
     return this.#operationsAwaitingNode.size > 0;
   }
 
@@ -140,7 +140,7 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
     }
     // A watch does not count towards the in-flight limits, and `settled` does not wait for it.
     if (operation.isLongLived) return operation.retry();
-    operation.order = this.#startedCount++;
+    operation.sequence = this.#startedCount++;
     if (this.#queuedCount === 0 && this.#hasCapacity(operation)) {
       return this.#admit(operation, operation.startedMs);
     }
@@ -185,20 +185,20 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
 
   #onQueueTimeout(operation: Operation): void {
     // Without a connection to the leader, report that problem instead of an overload.
-    if (this.finder.leader?.isOpen !== true) return operation.giveUp();
-    const span = formatSpan(this.clock.nowMs() - operation.startedMs);
+    if (this.leaderFinder.leader?.isOpen !== true) return operation.giveUp();
+    const span = formatElapsed(this.clock.nowMs() - operation.startedMs);
     const message = `The request was not sent within ${span} because ` +
       `${counted(this.#admittedCount, "request")} of this client ${
         isOrAre(this.#admittedCount)
       } in progress: ` +
       "increase the timeout, or await responses before you send more";
-    operation.fail(new OverloadedError(message, operation.causedBy()));
+    operation.fail(new OverloadedError(message, operation.errorOptions()));
   }
 
-  wait(operation: Operation): void {
+  park(operation: Operation): void {
     this.#operationsAwaitingNode.add(operation);
     this.#deadlineTimer.arm(operation.deadlineMs);
-    this.finder.wake();
+    this.leaderFinder.scheduleProbes();
   }
 
   get counts(): RequestCounts {
@@ -215,9 +215,9 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
     });
   }
 
-  finished(operation: Operation): void {
+  onFinished(operation: Operation): void {
     const settling = this.#drainWaiter;
-    if (settling !== null && operation.order < settling.before) {
+    if (settling !== null && operation.sequence < settling.before) {
       settling.left -= 1;
       if (settling.left === 0) settling.resolve();
     }
@@ -233,21 +233,21 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
   retryWaiting(): void {
     const nowMs = this.clock.nowMs();
     for (const operation of this.#operationsAwaitingNode) {
-      if (operation.heldUntilRound > this.finder.round) continue;
+      if (operation.heldUntilRound > this.leaderFinder.probeRound) continue;
       if (operation.dispatch(nowMs)) this.#operationsAwaitingNode.delete(operation);
     }
   }
 
   /** Fails all waiting operations, because retrying cannot help. */
-  denied(reason: string): void {
+  onDenied(reason: string): void {
     const message = `The cluster refuses this client: ${reason}`;
     for (const operation of [...this.#operationsAwaitingNode]) {
-      operation.fail(new DeniedError(message, operation.causedBy()));
+      operation.fail(new DeniedError(message, operation.errorOptions()));
     }
   }
 
   /** Only the leader's log time is authoritative. */
-  learned(status: StatusResponse): void {
+  onStatus(status: StatusResponse): void {
     this.#clusterChoice.recordMembers(status.members);
     if (status.role === "leader") this.setLogTime(status.logTimeMs);
   }
@@ -272,7 +272,7 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
     this.#closeMessage = reason === ""
       ? "The client was closed"
       : `The client was closed: ${reason}`;
-    this.finder.close();
+    this.leaderFinder.close();
     this.#deadlineTimer.clear();
     for (const operation of [...this.#operationsAwaitingNode]) operation.giveUp();
     // This fails the requests in flight. Each failure admits a queued request, which fails too.
@@ -285,7 +285,7 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
     const wasMade = this.#clusterChoice.isDecided;
     this.#clusterChoice.recordDial(endpoint, cluster);
     const endpoints = [...this.directory.values()];
-    const refusal = this.#clusterChoice.evaluate(endpoints);
+    const refusal = this.#clusterChoice.tryChoose(endpoints);
     // If all connections close before a cluster is chosen, forget the first cluster's id.
     if (!this.#clusterChoice.isDecided && !endpoints.some(({ isOpen }) => isOpen)) {
       this.context.clusterId = "";
@@ -297,14 +297,16 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
       return;
     }
     this.#clusterChoice.reset();
-    if (this.finder.leader !== null) this.finder.dismiss(this.finder.leader);
+    if (this.leaderFinder.leader !== null) {
+      this.leaderFinder.forgetIfLeader(this.leaderFinder.leader);
+    }
     this.#rejectWaitingOperations(refusal);
   }
 
   async #checkHostNames(): Promise<void> {
     const { runtime, clusterName } = this.context;
     this.#isCheckingHostNames = true;
-    const refusal = await checkNames(runtime, { names: this.#uncheckedHostNames, clusterName });
+    const refusal = await checkHostNames(runtime, { names: this.#uncheckedHostNames, clusterName });
     this.#isCheckingHostNames = false;
     if (refusal !== null) return this.#rejectWaitingOperations(refusal);
     this.#uncheckedHostNames = [];
@@ -316,7 +318,7 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
     for (const operation of [...this.#operationsAwaitingNode]) {
       if (!operation.isForCluster) continue;
       const { message, fix } = errorText(refusal);
-      operation.fail(new DeniedError(message, { fix, ...operation.causedBy() }));
+      operation.fail(new DeniedError(message, { fix, ...operation.errorOptions() }));
     }
   }
 
@@ -324,7 +326,7 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
     if (this.context.clusterId === "") this.context.clusterId = reply.clusterId;
     this.#recordDial(endpoint, reply);
     // A follower reports the log time of its last entry, which can be very old.
-    const isLeader = endpoint === this.finder.leader && endpoint.direct === null;
+    const isLeader = endpoint === this.leaderFinder.leader && endpoint.directEndpoint === null;
     if (isLeader || reply.logTimeMs > this.#estimateLogTime(this.clock.nowMs())) {
       this.setLogTime(reply.logTimeMs);
     }

@@ -12,7 +12,7 @@ import { RequestQueue } from "./request_queue.ts";
 export class WatchLimiter {
   lastStartMs = -Infinity;
   /** The time at which a node last started a watch or rejected one as overloaded. */
-  respondedMs = -Infinity;
+  respondedAtMs = -Infinity;
   readonly #startingWatches = new Set<Operation>();
   readonly #queue: RequestQueue;
   readonly #clock: Clock;
@@ -28,7 +28,7 @@ export class WatchLimiter {
   }
 
   /** Acquires a slot. If no slot is free, queues the watch and returns false. */
-  enter(watch: Operation): boolean {
+  acquireSlot(watch: Operation): boolean {
     if (this.#startingWatches.size < CLIENT_WATCHES_STARTING_MAX) this.#startingWatches.add(watch);
     if (this.#startingWatches.has(watch)) return true;
     if (this.#queue.isEmpty) this.#measureEventLoopStall();
@@ -37,7 +37,7 @@ export class WatchLimiter {
   }
 
   /** Returns the length of `#lastEventLoopStall`, or 0 if that period ended before the watch was created. */
-  busyMs({ startedMs }: Operation): number {
+  eventLoopStallMs({ startedMs }: Operation): number {
     if (this.#lastEventLoopStall === null) return 0;
     const endMs = this.#lastEventLoopStall.endMs ?? this.#clock.nowMs();
     return endMs < startedMs ? 0 : endMs - this.#lastEventLoopStall.sinceMs;
@@ -53,7 +53,7 @@ export class WatchLimiter {
   }
 
   /** A watch that fails immediately re-enters this method, so `#isAdmitting` prevents recursion. */
-  leave(watch: Operation): void {
+  releaseSlot(watch: Operation): void {
     if (!this.#startingWatches.delete(watch)) return void this.#queue.remove(watch);
     if (this.#isAdmitting) return;
     this.#isAdmitting = true;

@@ -13,10 +13,10 @@ import type {
   WatchRequest,
 } from "../../core/wire/messages/client_messages.ts";
 import { LIVE_QUERY_PROTOCOL, WATCH_PROTOCOL } from "../../core/wire/messages/hello.ts";
-import type { SharedProgress, Unnumbered } from "../connections/client_connection.ts";
+import type { SharedWatchProgress, Unnumbered } from "../connections/client_connection.ts";
 import type { Endpoint } from "../connections/endpoint.ts";
 import type { ProcessHold } from "../pending/process_hold.ts";
-import { formatSpan } from "../pending/request_report.ts";
+import { formatElapsed } from "../pending/request_report.ts";
 import type { OpenWatch, WatchReader } from "../watch_opener.ts";
 import type { OperationOptions } from "./operation.ts";
 import { ReadOperation, type ReadRoute } from "./read_operation.ts";
@@ -35,7 +35,7 @@ export class WatchOperation extends ReadOperation<void> implements OpenWatch {
   #isEstablished = false;
   #wasEstablished = false;
   /** Null while no node serves this watch. */
-  #sharedProgress: SharedProgress | null = null;
+  #sharedProgress: SharedWatchProgress | null = null;
   /** The last shared progress notification that the reader has received or does not need. */
   #lastProgress: Uint8Array | null = null;
   #wasQueued = false;
@@ -79,23 +79,23 @@ export class WatchOperation extends ReadOperation<void> implements OpenWatch {
         this.#limiter.lastStartMs + this.#deadlineExtensionMs,
       );
     }
-    if (nowMs >= this.deadlineMs || this.#limiter.enter(this)) super.retry(nowMs);
+    if (nowMs >= this.deadlineMs || this.#limiter.acquireSlot(this)) super.retry(nowMs);
     else this.#wasQueued = true;
   }
 
   override fail(error: RaftError): void {
     this.#detachFromNodeProgress();
     super.fail(error);
-    this.#limiter.leave(this);
+    this.#limiter.releaseSlot(this);
   }
 
-  protected override tryAnother(): void {
+  protected override tryAnotherNode(): void {
     this.#detachFromNodeProgress();
     this.#reader.lost();
-    super.tryAnother();
+    super.tryAnotherNode();
   }
 
-  watchStarted(progress: SharedProgress): void {
+  watchStarted(progress: SharedWatchProgress): void {
     this.#sharedProgress = progress;
   }
 
@@ -115,9 +115,9 @@ export class WatchOperation extends ReadOperation<void> implements OpenWatch {
 
   close(): void {
     this.#sharedProgress = null;
-    this.endpoint?.withdraw(this);
+    this.endpoint?.cancelRequest(this);
     this.succeed();
-    this.#limiter.leave(this);
+    this.#limiter.releaseSlot(this);
   }
 
   protected override sendTo(endpoint: Endpoint): boolean {
@@ -133,7 +133,7 @@ export class WatchOperation extends ReadOperation<void> implements OpenWatch {
 
   handshakeDone(): void {
     if (this.endpoint === null || supportsWatches(this.endpoint)) return;
-    this.endpoint.withdraw(this);
+    this.endpoint.cancelRequest(this);
     this.#failAsUnsupported(this.endpoint);
   }
 
@@ -146,7 +146,7 @@ export class WatchOperation extends ReadOperation<void> implements OpenWatch {
     const message = `Cannot ${verb} until ${nodes} is upgraded: ${why}`;
     this.fail(
       new RefusedError(message, [why], {
-        ...this.causedBy(),
+        ...this.errorOptions(),
         fix: [`upgrade node ${nodeId} and any other older node, then ${verb} again`],
       }),
     );
@@ -157,16 +157,16 @@ export class WatchOperation extends ReadOperation<void> implements OpenWatch {
       case "watchAnswer":
         if (!this.#isEstablished) this.#onStarted(atMs);
         this.#lastProgress = this.#sharedProgress?.result ?? null;
-        if (this.endpoint !== null) this.host.finder.refreshMembers(atMs, this.endpoint);
-        return this.#reader.told(this.host.slab.detach(answer.result));
+        if (this.endpoint !== null) this.host.leaderFinder.refreshMembers(atMs, this.endpoint);
+        return this.#reader.told(this.host.slab.retainResult(answer.result));
       case "errorAnswer":
-        if (answer.code === "overloaded") this.#limiter.respondedMs = atMs;
+        if (answer.code === "overloaded") this.#limiter.respondedAtMs = atMs;
         if (
           this.#reader.isSubscription && this.endpoint !== null && lacksLiveQueries(this.endpoint)
         ) {
           return this.#retryOnUpgradedNode(this.endpoint);
         }
-        return this.refused(answer);
+        return this.onErrorResponse(answer);
       default:
         this.failUnexpected(answer);
     }
@@ -177,7 +177,7 @@ export class WatchOperation extends ReadOperation<void> implements OpenWatch {
     const mayServe = (other: Endpoint): boolean =>
       !other.isWitness && !other.isDown && !lacksLiveQueries(other);
     const hasChoice = this.#wasEstablished || [...this.host.directory.values()].some(mayServe);
-    if (hasChoice && this.pinnedEndpoint === null) this.tryAnother();
+    if (hasChoice && this.pinnedEndpoint === null) this.tryAnotherNode();
     else this.#failAsUnsupported(older);
   }
 
@@ -185,41 +185,41 @@ export class WatchOperation extends ReadOperation<void> implements OpenWatch {
     this.#isEstablished = this.#wasEstablished = true;
     this.deadlineMs = Infinity;
     this.#limiter.lastStartMs = atMs;
-    this.#limiter.respondedMs = atMs;
-    this.#limiter.leave(this);
+    this.#limiter.respondedAtMs = atMs;
+    this.#limiter.releaseSlot(this);
   }
 
   /** Chooses only connected nodes, because it takes seconds to detect a node that hangs. */
-  protected override choose(): Endpoint | null {
-    const choice = super.choose();
+  protected override chooseEndpoint(): Endpoint | null {
+    const choice = super.chooseEndpoint();
     if (choice === null || choice.isOpen || this.pinnedEndpoint !== null) return choice;
     choice.connect();
-    const { round } = this.host.finder;
-    this.#nodeChosenInRound ??= round;
-    if (round < this.#nodeChosenInRound + CONNECT_ROUNDS) return null;
-    const open = this.chooseOpen();
+    const { probeRound } = this.host.leaderFinder;
+    this.#nodeChosenInRound ??= probeRound;
+    if (probeRound < this.#nodeChosenInRound + CONNECT_ROUNDS) return null;
+    const open = this.chooseConnected();
     // The finder connects to the other nodes only while it knows no leader.
-    const { leader } = this.host.finder;
-    if (open === null && leader?.isOpen === false) this.host.finder.dismiss(leader);
+    const { leader } = this.host.leaderFinder;
+    if (open === null && leader?.isOpen === false) this.host.leaderFinder.forgetIfLeader(leader);
     return open;
   }
 
   protected giveUpError(): RaftError {
-    const busyMs = this.#limiter.busyMs(this);
+    const busyMs = this.#limiter.eventLoopStallMs(this);
     const wasBusy = busyMs > this.#timeoutMs / 2;
     // If no node has responded to other watches either, the cause is an unavailable cluster.
-    const isLate = this.#wasQueued && this.#limiter.respondedMs >= this.startedMs;
-    if (!(isLate || wasBusy) || this.refusal !== null) {
+    const isLate = this.#wasQueued && this.#limiter.respondedAtMs >= this.startedMs;
+    if (!(isLate || wasBusy) || this.lastRefusal !== null) {
       return this.notAppliedError("the watch did not start");
     }
     const limiter = `a client starts at most ${CLIENT_WATCHES_STARTING_MAX} watches at a time`;
     const why = wasBusy
-      ? `this program was busy for ${formatSpan(busyMs)} while it opened many watches, and ` +
+      ? `this program was busy for ${formatElapsed(busyMs)} while it opened many watches, and ` +
         `${limiter}`
       : `${limiter}, and other watches were queued first`;
-    const message = `The watch did not start within ${this.elapsed} because ${why}: increase ` +
+    const message = `The watch did not start within ${this.elapsedText} because ${why}: increase ` +
       "the timeout, or watch one prefix instead of many keys";
-    return new OverloadedError(message, this.causedBy());
+    return new OverloadedError(message, this.errorOptions());
   }
 }
 

@@ -41,7 +41,7 @@ export class ByteSlab {
    * Returns result bytes that are safe to retain. The codec has already copied the smallest
    * results.
    */
-  detach(view: Uint8Array): Bytes {
+  retainResult(view: Uint8Array): Bytes {
     // The cast is safe, because no runtime receives data into a `SharedArrayBuffer`.
     const bytes = view as Bytes;
     const { length } = bytes;
@@ -51,7 +51,7 @@ export class ByteSlab {
   }
 
   /**
-   * Lets the next `keep` call use these bytes without a copy. The caller must not modify them until
+   * Lets the next `retainRequest` call use these bytes without a copy. The caller must not modify them until
    * the request has finished.
    */
   handOver(bytes: Uint8Array): void {
@@ -59,7 +59,7 @@ export class ByteSlab {
   }
 
   /** Returns request bytes that stay unchanged for retries. */
-  keep(bytes: Uint8Array): Uint8Array {
+  retainRequest(bytes: Uint8Array): Uint8Array {
     if (bytes !== this.#zeroCopyBytes) return this.copy(bytes);
     this.#zeroCopyBytes = EMPTY;
     return bytes;

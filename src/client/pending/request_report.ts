@@ -102,7 +102,7 @@ export function requestReportOf(error: unknown): RequestReport | null {
  * Returns a leader that other nodes report but this client cannot reach. In that case the cluster
  * may be healthy, and only the client's network path is broken.
  */
-export function unreachedLeader(
+export function unreachableLeader(
   observations: readonly EndpointObservation[],
 ): EndpointObservation | null {
   const named = new Set(
@@ -125,7 +125,7 @@ export function leaderlessMajority(
 }
 
 /** Formats a duration for messages, for example as `350ms` or `38s`. */
-export function formatSpan(spanMs: number): string {
+export function formatElapsed(spanMs: number): string {
   if (spanMs < 1000) return `${Math.round(spanMs)}ms`;
   const tenths = Math.round(spanMs / 100);
   return tenths < 100 && tenths % 10 !== 0 ? `${tenths / 10}s` : `${Math.round(tenths / 10)}s`;
@@ -138,13 +138,13 @@ function formatSummaryLine({ observations, elapsedMs }: RequestReportFields): st
     ? responding[0]?.notes?.[0]
     : undefined;
   if (note !== undefined) return note;
-  const within = `within ${formatSpan(elapsedMs)}`;
+  const within = `within ${formatElapsed(elapsedMs)}`;
   const voters = observations.filter((observation) => observation.voter === true);
   if (voters.length === 0 || observations.length === 1) {
     const responded = observations.filter((observation) => observation.reached).length;
     return `${responded} of ${counted(observations.length, "endpoint")} responded ${within}`;
   }
-  const leader = unreachedLeader(observations);
+  const leader = unreachableLeader(observations);
   if (leader !== null) {
     const responded = voters.filter(({ reached }) => reached).length;
     return `${responded} of ${counted(voters.length, "voter")} responded ${within}, but this ` +

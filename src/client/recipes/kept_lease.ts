@@ -284,7 +284,7 @@ function revokeLater(store: LeaseStore, id: Index): void {
  *
  * @ignore
  */
-export async function revokeReleased(store: LeaseStore, send: SendOptions): Promise<void> {
+export async function revokeReleasedLeases(store: LeaseStore, send: SendOptions): Promise<void> {
   const ids = unrevoked.get(store) ?? [];
   unrevoked.delete(store);
   await Promise.all(Array.from(ids, (id) => revokeNowOrLater(store, id, send)));
@@ -338,6 +338,6 @@ export async function keepLease(
     });
   });
   const lease = new KeptLease(store, renewed, { ...options, clock });
-  await revokeReleased(store, { signal, timeoutMs: renewed.ttlMs * RENEWAL_SHARE });
+  await revokeReleasedLeases(store, { signal, timeoutMs: renewed.ttlMs * RENEWAL_SHARE });
   return lease;
 }

@@ -19,7 +19,7 @@ import { ConditionFailedError, LeaseNotFoundError } from "../key_value/key_value
 import type { KeyValueClient } from "../key_value/key_value_client.ts";
 import { OPTIONS, warnAboutOptions, warnOnce } from "../known_options.ts";
 import type { QueryOptions, RequestOptions } from "../proposer.ts";
-import { keepLease, type KeptLease, type LeaseStore, revokeReleased } from "./kept_lease.ts";
+import { keepLease, type KeptLease, type LeaseStore, revokeReleasedLeases } from "./kept_lease.ts";
 
 /** The methods that locks need from a {@linkcode KeyValueClient}, or from a compatible object. */
 export type LockStore =
@@ -130,7 +130,7 @@ async function lookUpEtcdLeaseId(
  *
  * @ignore
  */
-export async function belongsToQueue(
+export async function isLockQueueKey(
   store: LockStore,
   { key, leaseId }: Pick<KvEntry, "key" | "leaseId">,
   options: QueryOptions,
@@ -466,7 +466,7 @@ export async function tryLock(
   warnAboutOptions(options, OPTIONS.lock);
   const { signal, timeoutMs } = options;
   const send = timeoutMs === undefined ? { signal } : { signal, timeoutMs };
-  await revokeReleased(store, send);
+  await revokeReleasedLeases(store, send);
   // Read first, so that most callers avoid a write if many try at the same time.
   const places = await lockPlaces(store, name, send);
   return places.length > 0 ? null : await acquire(store, name, { ...options, isBlocking: false });

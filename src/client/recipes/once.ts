@@ -8,7 +8,7 @@
  *
  * @module
  */
-import { checkNames } from "../../base/checks.ts";
+import { reportUnknownOptions } from "../../base/checks.ts";
 import {
   InvalidRequestError,
   RaftError,
@@ -132,15 +132,15 @@ class ScheduledRun {
     const { signal, timeoutMs } = this.#options;
     const { name, clock, calledAtMs } = this.#caller;
     const send = { signal, ...(timeoutMs === undefined ? {} : { timeoutMs }) };
-    const { last, hasSpan, revision } = await readJob(this.#store, name, send);
+    const { last, startedRecently, revision } = await readJob(this.#store, name, send);
     this.#firstReadDelayMs = clock.nowMs() - calledAtMs;
     // Do not use the span key's revision, because it changes if the keys are deleted and restored.
-    this.#firstRevision = hasSpan && last ? last.startedAt : revision + 1;
+    this.#firstRevision = startedRecently && last ? last.startedAt : revision + 1;
     return last;
   }
 
   /** Reads the job's state. For a late caller, also decides whether the last run counts. */
-  async read(lock: HeldLock): Promise<JobState> {
+  async readJobState(lock: HeldLock): Promise<JobState> {
     const options = { timeoutMs: Infinity, signal: lock.lost };
     const state = await readJob(this.#store, this.#caller.name, options);
     const { last } = state;
@@ -152,7 +152,7 @@ class ScheduledRun {
     // Renewing the lock is a write, so it also updates the clock of any follower that may serve the
     // next read.
     const term = await this.#fetchLeaderTerm(lock);
-    const source = { store: this.#store, term, delayMs: this.#firstReadDelayMs, options };
+    const source = { store: this.#store, term, firstReadDelayMs: this.#firstReadDelayMs, options };
     if (await calledInTime(this.#caller, last, source)) this.#firstRevision = last.startedAt;
     return state;
   }
@@ -169,12 +169,15 @@ class ScheduledRun {
   /**
    * Records the start of a run, or abandons the job. Returns null if the caller must read again.
    */
-  async begin(lock: HeldLock, { last, unchanged }: JobState): Promise<StoredRun | null> {
+  async recordStart(
+    lock: HeldLock,
+    { last, unchangedConditions }: JobState,
+  ): Promise<StoredRun | null> {
     const { attempts, failures } = this.#belongsToRun(last) ? last : { attempts: 0, failures: 0 };
     const send = { timeoutMs: Infinity, signal: lock.lost };
     if (attempts - failures > RESTARTS_MAX) {
       const then = [this.#putRunRecordStep({ ...last!, state: "abandoned" })];
-      await this.#store.transaction({ compare: unchanged, then }, send);
+      await this.#store.transaction({ compare: unchangedConditions, then }, send);
       return null;
     }
     const { withinMs, clock } = this.#caller;
@@ -190,7 +193,7 @@ class ScheduledRun {
     };
     const { record, span, markers } = this.#jobKeys;
     const { succeeded, revision } = await this.#store.transaction({
-      compare: [lock.isHeld, ...unchanged],
+      compare: [lock.isHeld, ...unchangedConditions],
       then: [
         { put: record, value: JSON.stringify(run) },
         expiringPut(span, "", withinMs),
@@ -205,7 +208,7 @@ class ScheduledRun {
    * Records the result of a run, which does not need the lock. Returns false if another run has
    * started, or on timeout.
    */
-  async end(run: StoredRun, state: "done" | "failed"): Promise<boolean> {
+  async recordResult(run: StoredRun, state: "done" | "failed"): Promise<boolean> {
     const { clock } = this.#caller;
     const isOwn = { key: this.#jobKeys.record, revision: run.revision };
     const marker = this.#jobKeys.markers[state];
@@ -280,11 +283,11 @@ async function runJobUnderLock<Result>(
   let run: StoredRun | null = null;
   try {
     while (run === null) {
-      const state = await scheduled.read(lock);
+      const state = await scheduled.readJobState(lock);
       const outcome = scheduled.outcomeOf(state.last);
       if (outcome !== null) return outcome;
       if (signal?.aborted === true) return null;
-      run = await scheduled.begin(lock, state);
+      run = await scheduled.recordStart(lock, state);
     }
   } catch (error) {
     if (lock.lost.aborted) return null;
@@ -295,10 +298,10 @@ async function runJobUnderLock<Result>(
     result = await job({ lock, attempt: run.attempts });
   } catch (error) {
     if (lock.lost.aborted || signal?.aborted === true) throw error;
-    if (!await scheduled.end(run, "failed")) throw error;
+    if (!await scheduled.recordResult(run, "failed")) throw error;
     return { state: "threw", error };
   }
-  return { state: "ran", result, isKnown: await scheduled.end(run, "done") };
+  return { state: "ran", result, isKnown: await scheduled.recordResult(run, "done") };
 }
 
 /** Validates the arguments early, so that they cannot cause an error after a run has started. */
@@ -352,7 +355,7 @@ export async function runOnce<Result>(
 ): Promise<OnceOutcome<Result>> {
   checkLockName(name);
   checkArguments(options, job);
-  checkNames(options, OPTIONS.runOnce);
+  reportUnknownOptions(options, OPTIONS.runOnce);
   const { retries = 0, withinMs: _withinMs, ...locking } = options;
   const { signal } = options;
   const { clock } = options.runtime ?? await detectRuntime();

@@ -31,7 +31,7 @@ export interface ClusterTimeSource {
   /** The leader's current term. */
   readonly term: Term | undefined;
   /** The duration of the caller's first request. */
-  readonly delayMs: number;
+  readonly firstReadDelayMs: number;
   readonly options: QueryOptions;
 }
 
@@ -51,7 +51,9 @@ export async function calledInTime(
   const wallMs = wallMsAfterSpan(caller, run);
   const clusterMs = await clusterMsAfterSpan(caller, run, source);
   // To limit the effect of a wrong wall clock, the span must have ended during the caller's delay.
-  if (clusterMs === null) return wallMs !== null && wallMs < 0 && wallMs + source.delayMs >= 0;
+  if (clusterMs === null) {
+    return wallMs !== null && wallMs < 0 && wallMs + source.firstReadDelayMs >= 0;
+  }
   const isExact = run.term !== undefined && run.term === source.term;
   return clusterMs < 0 && (isExact || wallMs === null || wallMs < 0);
 }

@@ -61,10 +61,10 @@ export interface JobState {
   /** Its state includes a result that was recorded only by deleting a marker. */
   readonly last: StoredRun | null;
   /** True if the last run started less than `withinMs` ago. */
-  readonly hasSpan: boolean;
+  readonly startedRecently: boolean;
   readonly revision: Index;
   /** Transaction conditions that are true until the record or a marker changes. */
-  readonly unchanged: readonly Compare[];
+  readonly unchangedConditions: readonly Compare[];
 }
 
 const STATES: readonly unknown[] = ["running", "done", "failed", "abandoned"];
@@ -109,8 +109,11 @@ export async function readJob(
     if (!notDone && notFailed) last = { ...last, state: "done" };
     if (notDone && !notFailed) last = { ...last, state: "failed", failures: last.failures + 1 };
   }
-  const unchanged = keys.map((key, at) => ({ key, revision: results[at]?.revision ?? 0 }));
-  return { last, hasSpan: Boolean(spanItem), revision, unchanged };
+  const unchangedConditions = keys.map((key, at) => ({
+    key,
+    revision: results[at]?.revision ?? 0,
+  }));
+  return { last, startedRecently: Boolean(spanItem), revision, unchangedConditions };
 }
 
 /** Like `readJob`. A run is interrupted if its state is "running" but its lock is free. */
@@ -140,7 +143,7 @@ export async function resetJob(
 ): Promise<boolean> {
   const { record, span, markers } = jobKeys(name);
   const then = [record, span, markers.done, markers.failed].map((key) => ({ delete: key }));
-  return (await store.transaction({ compare: state.unchanged, then }, options)).succeeded;
+  return (await store.transaction({ compare: state.unchangedConditions, then }, options)).succeeded;
 }
 
 /** Returns the start time of a run on its host's wall clock, or null if it is unknown. */

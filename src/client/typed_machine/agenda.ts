@@ -6,7 +6,7 @@
  */
 import { DeadlineQueue, type QueuedDeadline } from "../../base/collections/deadline_queue.ts";
 import type { PendingEffect } from "../../core/state_machine/machine_agenda.ts";
-import { foreignSnapshot } from "./state_snapshot.ts";
+import { foreignSnapshotError } from "./state_snapshot.ts";
 import { hashPrimitive } from "./value_hash.ts";
 
 /** It holds the input before validation, because a later version's schema may have to read it. */
@@ -53,7 +53,7 @@ function toFieldTuple(item: Timer | Effect): Fields {
 const BLOCKED_MS = 9e15;
 
 /** Returns the timer in the form in which it waits for the next version. */
-export function blocked(timer: Timer): Timer {
+export function asBlockedTimer(timer: Timer): Timer {
   return { ...timer, deadlineMs: Math.max(0, timer.deadlineMs) + BLOCKED_MS };
 }
 
@@ -99,7 +99,7 @@ export class Agenda {
   }
 
   dueCount(dateMs: number, max: number): number {
-    return this.#timerQueue.countUntil(dateMs, max);
+    return this.#timerQueue.countDue(dateMs, max);
   }
 
   /** Applies the changes, and adds them to the hash of all writes. */
@@ -116,7 +116,7 @@ export class Agenda {
   }
 
   /** Returns the fields of all timers and effects in one flat list, for a snapshot. */
-  toFields(): unknown[] {
+  toSnapshotFields(): unknown[] {
     const fields = new Array(FIELD_COUNT * (this.#timers.size + this.#effects.size));
     let at = 0;
     const add = (item: Timer | Effect): void => {
@@ -135,9 +135,9 @@ export class Agenda {
     for (let at = 0; at < fields.length; at += FIELD_COUNT) {
       const [id, name, input, timeMs, last] = fields.slice(at, at + FIELD_COUNT) as Fields;
       const hasTexts = [id, name, input].every((field) => typeof field === "string");
-      if (!hasTexts || !Number.isFinite(timeMs)) throw foreignSnapshot();
+      if (!hasTexts || !Number.isFinite(timeMs)) throw foreignSnapshotError();
       if (typeof last === "string") this.#setEffect(id, { id, name, input, timeMs, seed: last });
-      else if (!Number.isFinite(last)) throw foreignSnapshot();
+      else if (!Number.isFinite(last)) throw foreignSnapshotError();
       else this.#setTimer(id, { key: id, name, input, timeMs, deadlineMs: last });
     }
   }

@@ -23,11 +23,17 @@ import {
   type PendingEffect,
 } from "../../core/state_machine/machine_agenda.ts";
 import type { Note } from "../../core/wire/messages/note_codes.ts";
-import { type Agenda, type AgendaChanges, blocked, type Effect, type Timer } from "./agenda.ts";
-import { inputOf } from "./agenda_requests.ts";
+import {
+  type Agenda,
+  type AgendaChanges,
+  asBlockedTimer,
+  type Effect,
+  type Timer,
+} from "./agenda.ts";
+import { decodeStoredInput } from "./agenda_requests.ts";
 import type { CommandStamps } from "./command_stamps.ts";
-import { type LoggedValues, refillPools } from "./logged_globals.ts";
-import { decodeRequest, encodeRequest, messageOf, textOf } from "./messages.ts";
+import { type LoggedValues, refillRandomPools } from "./logged_globals.ts";
+import { decodeRequest, decodeUtf8OrEmpty, encodeRequest, messageOf } from "./messages.ts";
 import { type Call, DEFAULT_POLICY, INTERNAL, type Operations } from "./operations.ts";
 import { fromJsonBytes } from "./values.ts";
 
@@ -76,23 +82,23 @@ export class AgendaCommands implements MachineAgenda {
   }
 
   dateAt(logTimeMs: LogTimeMs): number | null {
-    return this.#stamps.forQuery(logTimeMs)?.timeMs ?? null;
+    return this.#stamps.valuesForQuery(logTimeMs)?.timeMs ?? null;
   }
 
-  dueCount(dateMs: number, max: number): number {
+  dueTimerCount(dateMs: number, max: number): number {
     return this.#agenda.dueCount(dateMs, max);
   }
 
-  followEffects(listener: ((effect: PendingEffect) => void) | null): void {
+  setEffectListener(listener: ((effect: PendingEffect) => void) | null): void {
     this.#agenda.onEffect = listener;
     if (listener !== null) this.#agenda.effects.forEach((effect) => listener(effect));
   }
 
-  useEffects(functions: EffectFunctions): void {
+  replaceEffects(functions: EffectFunctions): void {
     this.#effectOverrides = Object.assign(Object.create(null), functions);
   }
 
-  policyOf(name: string, version: MachineVersion): EffectPolicy | null {
+  effectPolicy(name: string, version: MachineVersion): EffectPolicy | null {
     if (this.#effectOverrides !== null && this.#effectOverrides[name] === undefined) return null;
     // If a release has deleted the definition, the attempts fail and health reports them.
     const find = () => this.#operations.find(name, { kind: "effect", version }).effect!;
@@ -130,12 +136,12 @@ export class AgendaCommands implements MachineAgenda {
     return encodeRequest(INTERNAL, { id, ok: false, error });
   }
 
-  errorIn(result: Uint8Array): string | null {
+  errorInResult(result: Uint8Array): string | null {
     return Object(fromJsonBytes(result)).error?.message ?? null;
   }
 
   describe(entry: Uint8Array): string | null {
-    if (!textOf(entry).includes(`"${INTERNAL.name}"`)) return null;
+    if (!decodeUtf8OrEmpty(entry).includes(`"${INTERNAL.name}"`)) return null;
     const request = orElse(() => decodeRequest(entry), null);
     if (request?.name !== INTERNAL.name) return null;
     const callOf = ({ name, input }: Timer | Effect): string =>
@@ -158,7 +164,7 @@ export class AgendaCommands implements MachineAgenda {
   }
 
   /** Returns null if no timer is due, or if the effect already has an outcome. */
-  read(
+  readFinishedItem(
     input: unknown,
     version: MachineVersion,
     { timeMs, seed }: LoggedValues,
@@ -168,7 +174,7 @@ export class AgendaCommands implements MachineAgenda {
       return timer === undefined || timer.deadlineMs > timeMs ? null : {
         subject: `The command "${timer.name}" of the timer "${timer.key}"`,
         removal: { timers: new Map([[timer.key, null]]) },
-        postponement: { timers: new Map([[timer.key, blocked(timer)]]) },
+        postponement: { timers: new Map([[timer.key, asBlockedTimer(timer)]]) },
         call: this.#resolveHandlerCall(timer, version, `${seed}/schema`),
       };
     }
@@ -193,14 +199,14 @@ export class AgendaCommands implements MachineAgenda {
   #resolveHandlerCall(item: Timer | Effect, version: MachineVersion, seed: string): Call | null {
     const kind = "key" in item ? "command" : "effect";
     const values = { timeMs: item.timeMs, seed, clonesViews: false };
-    const request = { name: item.name, input: inputOf(item) };
+    const request = { name: item.name, input: decodeStoredInput(item) };
     try {
       const oldestVersion = this.#agenda.reshapedIn;
       return this.#operations.revalidate(request, { kind, version, values, oldestVersion });
     } catch {
       return null;
     } finally {
-      refillPools();
+      refillRandomPools();
     }
   }
 }

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { checkNumber, checkText, invalid } from "../../base/checks.ts";
+import { checkNumber, checkText, invalidArgument } from "../../base/checks.ts";
 import type { MachineVersion } from "../../base/types.ts";
 import type { Agenda, AgendaChanges, StoredRequest } from "./agenda.ts";
 import { CONTEXT_PROTOTYPE, refuseUnstamped } from "./logged_globals.ts";
@@ -23,7 +23,7 @@ export type TimerOptions =
   );
 
 /** The requests of one handler. */
-export interface OpenRequests extends AgendaChanges {
+export interface RunningHandler extends AgendaChanges {
   readonly version: MachineVersion;
   /** The version for which the handler was written. */
   readonly since: MachineVersion;
@@ -39,7 +39,11 @@ const LATE_REQUEST = "A change to the timers or effects was discarded, because i
 
 function timerDeadlineMs({ afterMs, at }: TimerOptions, nowMs: number): number {
   if ((afterMs === undefined) === (at === undefined)) {
-    throw invalid("the options of a timer", { afterMs, at }, 'exactly one of "afterMs" and "at"');
+    throw invalidArgument(
+      "the options of a timer",
+      { afterMs, at },
+      'exactly one of "afterMs" and "at"',
+    );
   }
   const isDelay = at === undefined;
   const valueMs = isDelay ? afterMs : kindOf(at) === "date" ? Number(at) : at;
@@ -47,13 +51,13 @@ function timerDeadlineMs({ afterMs, at }: TimerOptions, nowMs: number): number {
   return Math.ceil(valueMs as number) + (isDelay ? nowMs : 0);
 }
 
-export function inputOf({ input }: StoredRequest): unknown {
+export function decodeStoredInput({ input }: StoredRequest): unknown {
   return decodeValue(JSON.parse(input), ["input"]);
 }
 
 export class AgendaRequests {
   /** Null unless a handler that may change the state is running. */
-  open: OpenRequests | null = null;
+  runningHandler: RunningHandler | null = null;
   readonly #agenda: Agenda;
   readonly #operations: Operations;
 
@@ -63,7 +67,7 @@ export class AgendaRequests {
   }
 
   /** Returns the properties to add to the context. */
-  functions(all: readonly Operation[]): object {
+  contextFunctions(all: readonly Operation[]): object {
     const methods = (kind: string, call: (one: Operation, args: unknown[]) => string): object =>
       Object.freeze(Object.fromEntries(
         all.filter((one) => one.kind === kind).map((one) => [
@@ -80,9 +84,9 @@ export class AgendaRequests {
 
   /** Does not throw in a promise, because that would end the process on every node. */
   #checkInsideHandler(): boolean {
-    if (this.open === null) console.error(new Error(LATE_REQUEST));
-    else if (this.open.timeMs === null) refuseUnstamped();
-    return this.open !== null;
+    if (this.runningHandler === null) console.error(new Error(LATE_REQUEST));
+    else if (this.runningHandler.timeMs === null) refuseUnstamped();
+    return this.runningHandler !== null;
   }
 
   #scheduleTimer(command: Operation, args: unknown[]): string {
@@ -95,7 +99,7 @@ export class AgendaRequests {
     const deadlineMs = timerDeadlineMs(options, request.timeMs);
     const { key = CONTEXT_PROTOTYPE.randomUUID() } = options;
     checkText("the key of a timer", key);
-    const timers = this.open!.timers ??= new Map();
+    const timers = this.runningHandler!.timers ??= new Map();
     // A replacement runs after the timers with the same deadline that were scheduled before it.
     timers.delete(key);
     timers.set(key, { ...request, key, deadlineMs });
@@ -104,7 +108,7 @@ export class AgendaRequests {
 
   #cancelTimer(key: string): boolean {
     checkText("the key of a timer", key);
-    const timers = this.open!.timers ??= new Map();
+    const timers = this.runningHandler!.timers ??= new Map();
     const isPending = timers.has(key) ? timers.get(key) !== null : this.#agenda.timers.has(key);
     if (isPending) timers.set(key, null);
     return isPending;
@@ -113,17 +117,17 @@ export class AgendaRequests {
   #requestEffect(effect: Operation, input: unknown): string {
     const request = this.#buildValidatedRequest(effect, input);
     const [id, seed] = [CONTEXT_PROTOTYPE.randomUUID(), CONTEXT_PROTOTYPE.randomUUID()];
-    (this.open!.effects ??= new Map()).set(id, { ...request, id, seed });
+    (this.runningHandler!.effects ??= new Map()).set(id, { ...request, id, seed });
     return id;
   }
 
   /** An invalid input fails the requesting command, whose caller can still see the error. */
   #buildValidatedRequest({ kind, name }: Operation, input: unknown): StoredRequest {
-    const { version, since, timeMs } = this.open!;
+    const { version, since, timeMs } = this.runningHandler!;
     const request = { name, input: JSON.stringify(encodeValue(input, ["input"])), timeMs: timeMs! };
     // An unchanged handler of an older version passes the input of an older definition.
     const oldestVersion = Math.max(since, this.#agenda.reshapedIn);
-    this.#operations.revalidate({ name, input: inputOf(request) }, {
+    this.#operations.revalidate({ name, input: decodeStoredInput(request) }, {
       kind,
       version,
       values: null,

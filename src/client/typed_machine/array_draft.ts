@@ -111,7 +111,7 @@ export class ArrayDraft implements Draft {
     };
   }
 
-  get written(): [number, unknown][] {
+  get writtenEntries(): [number, unknown][] {
     const copy = this.#workingCopy;
     if (copy === null) {
       return Array.from(this.#writesByIndex, ([index, { value }]) => [index, value]);
@@ -165,6 +165,6 @@ export class ArrayDraft implements Draft {
   }
 
   #toHandlerValue(element: unknown): unknown {
-    return element instanceof Written ? element.value : this.#owner.reveal(element);
+    return element instanceof Written ? element.value : this.#owner.toView(element);
   }
 }

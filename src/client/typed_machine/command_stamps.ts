@@ -24,11 +24,11 @@ import { annotate, type LoggedStamp, splitAnnotation } from "./annotations.ts";
 import { type LoggedValues, withLoggedGlobals } from "./logged_globals.ts";
 import {
   decodeRequest,
+  decodeUtf8OrEmpty,
+  encodeUtf8Pooled,
   messageOf,
   parseRequest,
   type Request,
-  sharedBytesOf,
-  textOf,
 } from "./messages.ts";
 import { type Call, INTERNAL, type Operations } from "./operations.ts";
 import { type Container, decodeValue, encodeValue, kindOf } from "./values.ts";
@@ -95,12 +95,12 @@ export class CommandStamps implements MachineStamping {
     return this.format >= TYPED_FORMAT || this.format === FORMAT_MIN;
   }
 
-  get isAttached(): boolean {
+  get hasClock(): boolean {
     return this.#readClock !== null;
   }
 
   /** The date of the last applied stamp. It is part of the snapshot. */
-  get applied(): DatePoint | null {
+  get lastAppliedDate(): DatePoint | null {
     return this.#lastAppliedDate;
   }
 
@@ -121,7 +121,7 @@ export class CommandStamps implements MachineStamping {
   }
 
   neededVersion(command: Uint8Array, version: MachineVersion): MachineVersion {
-    const text = textOf(command);
+    const text = decodeUtf8OrEmpty(command);
     const [since] = splitAnnotation(text);
     if (typeof since !== "number" || since <= version) return version;
     try {
@@ -130,7 +130,7 @@ export class CommandStamps implements MachineStamping {
         this.#readClock?.().wallMs ?? Date.now(),
         crypto.randomUUID(),
       );
-      this.#operations.accept(parseRequest(text), { kind: "command", version, values });
+      this.#operations.validateRequest(parseRequest(text), { kind: "command", version, values });
       return version;
     } catch {
       return since;
@@ -141,11 +141,11 @@ export class CommandStamps implements MachineStamping {
     const { version, seed, logTimeMs } = context;
     const timeMs = nextMonotonicDateMs(this.#latestKnownDate, context, logTimeMs);
     this.#latestKnownDate = [timeMs, logTimeMs];
-    const text = textOf(command);
+    const text = decodeUtf8OrEmpty(command);
     let request: Request | undefined;
     const entryOf = (source: string): Uint8Array | null => {
       const json = `[${version},${timeMs},"${seed}",${source}]`;
-      const entry = sharedBytesOf(annotate(text, request!.name, json));
+      const entry = encodeUtf8Pooled(annotate(text, request!.name, json));
       return entry.length <= COMMAND_BYTES_MAX ? entry : null;
     };
     try {
@@ -153,7 +153,11 @@ export class CommandStamps implements MachineStamping {
       const isInternal = request.name === INTERNAL.name && context.isFromClient !== true;
       if (isInternal && this.isEnabled) return entryOf('"input"')!;
       const values = this.isEnabled ? this.#toLoggedValues(timeMs, `${seed}/schema`) : null;
-      const { value } = this.#operations.accept(request, { kind: "command", version, values });
+      const { value } = this.#operations.validateRequest(request, {
+        kind: "command",
+        version,
+        values,
+      });
       if (!this.isEnabled) return command;
       const entry = entryOf(encodeInputSource(request, value)) ?? entryOf('"schema"');
       if (entry !== null) return entry;
@@ -171,12 +175,12 @@ export class CommandStamps implements MachineStamping {
   }
 
   /** Reads the entry that is being applied. Returns null if it must not run a handler. */
-  read(
+  readEntry(
     entry: Uint8Array,
     { version, logTimeMs }: Position,
   ): readonly [Call, LoggedValues | null] | null {
     const kind = "command";
-    const [stamp, text] = splitAnnotation(textOf(entry));
+    const [stamp, text] = splitAnnotation(decodeUtf8OrEmpty(entry));
     if (!this.isEnabled || !Array.isArray(stamp)) {
       const request = decodeRequest(entry);
       return [this.#operations.revalidate(request, { kind, version, values: null }), null];
@@ -208,7 +212,7 @@ export class CommandStamps implements MachineStamping {
   }
 
   /** A query sees the date that a command would get now. */
-  forQuery(logTimeMs: LogTimeMs): LoggedValues | null {
+  valuesForQuery(logTimeMs: LogTimeMs): LoggedValues | null {
     if (!this.isEnabled) return null;
     const reading = this.#readClock?.() ?? { wallMs: Date.now(), isAgreed: false };
     const timeMs = nextMonotonicDateMs(this.#latestKnownDate, reading, logTimeMs);

@@ -3,12 +3,17 @@
  *
  * @module
  */
-import { checkNumber, invalid } from "../../base/checks.ts";
+import { checkNumber, invalidArgument } from "../../base/checks.ts";
 import { InvalidRequestError } from "../../base/errors.ts";
 import { MACHINE_VERSION_MIN, ONE_MACHINE_VERSION } from "../../base/types.ts";
 import type { StateMachine } from "../../core/state_machine/state_machine.ts";
-import { versionsOf } from "../../core/state_machine/versioned_state_machine.ts";
-import { clusterOf, type ProposeOptions, type Proposer, type QueryOptions } from "../proposer.ts";
+import { declaredVersions } from "../../core/state_machine/versioned_state_machine.ts";
+import {
+  clusterClientOf,
+  type ProposeOptions,
+  type Proposer,
+  type QueryOptions,
+} from "../proposer.ts";
 import { watchOpenerOf } from "../watch_opener.ts";
 import type { DefinitionOptions, StateMachineDefinition } from "./definition.ts";
 import { decodeResponse, encodeRequest } from "./messages.ts";
@@ -36,19 +41,19 @@ function parseEffectOptions(name: string, options: object): NonNullable<Operatio
   checkNumber(`"timeoutMs" of "${name}"`, timeoutMs, DELAY_RANGE);
   checkNumber(`"backoffMs" of "${name}"`, backoffMs, DELAY_RANGE);
   if (typeof runsInDrill !== "boolean") {
-    throw invalid(`"runsInDrill" of "${name}"`, runsInDrill, "true or false");
+    throw invalidArgument(`"runsInDrill" of "${name}"`, runsInDrill, "true or false");
   }
   if (outcome !== undefined && !isSynchronous(outcome)) {
-    throw invalid(`"outcome" of "${name}"`, outcome, "a function that is not async");
+    throw invalidArgument(`"outcome" of "${name}"`, outcome, "a function that is not async");
   }
   return effect;
 }
 
 function withVersion(parts: MachineParts, version: unknown, migrate: unknown): MachineParts {
   const { oldest, newest } = parts.versions ?? ONE_MACHINE_VERSION;
-  if (version !== newest + 1) throw invalid("the next version", version, `${newest + 1}`);
+  if (version !== newest + 1) throw invalidArgument("the next version", version, `${newest + 1}`);
   if (!isSynchronous(migrate)) {
-    throw invalid("the migration", migrate, "a function that is not async");
+    throw invalidArgument("the migration", migrate, "a function that is not async");
   }
   const migrations = new Map(parts.migrations).set(version, migrate as Operation["handler"]);
   return { ...parts, versions: { oldest, newest: version }, migrations };
@@ -59,15 +64,21 @@ function toOperation(parts: MachineParts, kind: Operation["kind"], args: unknown
   const [name, ...rest] = args;
   // A client with a method named "then" would be mistaken for a promise.
   if (typeof name !== "string" || name === "" || name === "then") {
-    throw invalid(`the name of the ${kind}`, name, 'a non-empty string other than "then"');
+    throw invalidArgument(`the name of the ${kind}`, name, 'a non-empty string other than "then"');
   }
   const schema = "~standard" in Object(rest[0]) ? rest.shift() as StandardSchema : null;
   const [handler, options = {}] = rest;
   if (typeof handler !== "function") {
-    throw invalid(`the handler of "${name}"`, handler, "a function, after an optional schema");
+    throw invalidArgument(
+      `the handler of "${name}"`,
+      handler,
+      "a function, after an optional schema",
+    );
   }
   const isEffect = kind === "effect";
-  if (isEffect && schema === null) throw invalid(`the schema of "${name}"`, handler, "a schema");
+  if (isEffect && schema === null) {
+    throw invalidArgument(`the schema of "${name}"`, handler, "a schema");
+  }
   const effectNames = isEffect ? ["outcome", ...Object.keys(DEFAULT_POLICY)] : [];
   checkOptionNames(`"${name}"`, options, ["since", ...effectNames]);
   const min = Math.max(MACHINE_VERSION_MIN, ...parts.migrations.keys());
@@ -100,7 +111,7 @@ function newestOperations(parts: MachineParts): Operation[] {
 }
 
 function createClient(parts: MachineParts, proposer: Proposer): unknown {
-  const cluster = clusterOf(proposer);
+  const cluster = clusterClientOf(proposer);
   const client = Object.fromEntries(
     newestOperations(parts).map(({ kind, name, since, schema }) => [
       name,
@@ -190,19 +201,23 @@ export function defineStateMachine<State extends object>(
   options: DefinitionOptions<State> = {},
 ): StateMachineDefinition<State> {
   if (!["object", "array", "map", "set"].includes(kindOf(initialState) ?? "")) {
-    throw invalid("the initial state", initialState, "a plain object, an array, a Map or a Set");
+    throw invalidArgument(
+      "the initial state",
+      initialState,
+      "a plain object, an array, a Map or a Set",
+    );
   }
   checkOptionNames("defineStateMachine", options, ["versions", "upgrade"]);
   const { versions, upgrade } = options;
   if (upgrade !== undefined && (typeof upgrade !== "function" || versions === undefined)) {
-    throw invalid("upgrade", upgrade, 'a function, together with the option "versions"');
+    throw invalidArgument("upgrade", upgrade, 'a function, together with the option "versions"');
   }
   const machine = { machineVersions: versions } as unknown as StateMachine;
   try {
     return createDefinition({
       initialState: encodeState(copyValue(initialState, ["state"], new Map()) as Container),
       operations: [],
-      versions: versionsOf(machine) ?? undefined,
+      versions: declaredVersions(machine) ?? undefined,
       upgrade,
       migrations: new Map(),
     }) as StateMachineDefinition<State>;

@@ -30,7 +30,7 @@ export type ChangeListener = (aspect: Aspect, key: unknown) => void;
 export interface Draft {
   readonly stored: Container;
   /** The keys and values that the handler has written. */
-  readonly written: Entry[];
+  readonly writtenEntries: Entry[];
   /**
    * Hashes the changes before the commit, or returns 0 if they have no effect. The order of
    * independent writes does not matter.
@@ -49,7 +49,7 @@ export interface DraftOwner {
   /** Set only while a live query runs. */
   readonly onRead: PartListener | undefined;
   /** Returns the form of a stored value that a handler may see. */
-  reveal(stored: unknown): unknown;
+  toView(stored: unknown): unknown;
   /** Throws if the handler has returned, and another handler is using its view. */
   checkOpen(): void;
   /** Registers a change. Throws in a query. */
@@ -92,7 +92,7 @@ export class KeyedDraft implements Draft {
     if (this.#appendedEntries?.has(key)) return this.#appendedEntries.get(key);
     if (this.#updatedEntries?.has(key)) return this.#updatedEntries.get(key);
     if (!this.#retainsStoredKey(key)) return undefined;
-    return this.#owner.reveal(this.#getStoredValue(key));
+    return this.#owner.toView(this.#getStoredValue(key));
   }
 
   *keys(): Generator<unknown, void> {
@@ -126,7 +126,7 @@ export class KeyedDraft implements Draft {
     return { keys: [...this.#updatedEntries?.keys() ?? [], ...this.#deletedKeys ?? []] };
   }
 
-  get written(): Entry[] {
+  get writtenEntries(): Entry[] {
     const written: Entry[] = [];
     const add = (value: unknown, key: unknown): unknown => written.push([key, value]);
     this.#updatedEntries?.forEach(add);

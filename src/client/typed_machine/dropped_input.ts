@@ -22,7 +22,7 @@ const TRIALS_MAX = 64;
 type Validate = (input: unknown) => { readonly value: unknown } | { readonly problem: string };
 
 /** A field that the output does not contain unchanged. One field of all array elements is one. */
-interface Suspect {
+interface SuspectField {
   readonly path: Path;
   readonly isMissing: boolean;
   /** The keys of the field, by the container of the input that has them. */
@@ -51,8 +51,8 @@ function isDeepEqual(one: unknown, other: unknown, seen = new Set<unknown>()): b
   return [...keys].every((key) => isDeepEqual(fields.get(key), others.get(key), seen));
 }
 
-function findPossiblyDroppedFields(input: unknown, output: unknown): Suspect[] {
-  const suspects = new Map<string, Suspect>();
+function findPossiblyDroppedFields(input: unknown, output: unknown): SuspectField[] {
+  const suspects = new Map<string, SuspectField>();
   const visit = (from: unknown, to: unknown, at: { path: Path; pattern: string }): void => {
     const kind = containerKindOf(from);
     if (kind === null) return;
@@ -75,7 +75,7 @@ function findPossiblyDroppedFields(input: unknown, output: unknown): Suspect[] {
   return [...suspects.values()];
 }
 
-function copyWithoutKeys(value: unknown, keys: Suspect["keys"]): unknown {
+function copyWithoutKeys(value: unknown, keys: SuspectField["keys"]): unknown {
   const kind = containerKindOf(value);
   if (kind === null) return value;
   const copy = createContainer(kind);
@@ -88,7 +88,7 @@ function copyWithoutKeys(value: unknown, keys: Suspect["keys"]): unknown {
 }
 
 /** Returns the path of a dropped field, or null. `validate` may use another seed than `output`. */
-export function findDropped(input: unknown, output: unknown, validate: Validate): Path | null {
+export function findDroppedField(input: unknown, output: unknown, validate: Validate): Path | null {
   const suspects = findPossiblyDroppedFields(input, output);
   if (suspects.length === 0) return null;
   // A default from a source such as node:crypto makes every output different.

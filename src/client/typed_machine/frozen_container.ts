@@ -21,7 +21,7 @@ export interface Overwritten {
 }
 
 interface LargeContainer {
-  save(overwritten: Overwritten): void;
+  saveOriginals(overwritten: Overwritten): void;
   /** Each page takes a bounded time to produce, and may be empty. */
   pages(): Iterable<Items>;
 }
@@ -57,7 +57,7 @@ class LargeArray implements LargeContainer {
     this.#length = live.length;
   }
 
-  save({ keys, fromIndex = this.#length }: Overwritten): void {
+  saveOriginals({ keys, fromIndex = this.#length }: Overwritten): void {
     for (const index of keys) this.#savePageContaining(index as number);
     const start = fromIndex - fromIndex % TYPED_PAGE_ENTRIES;
     for (let at = start; at < this.#length; at += TYPED_PAGE_ENTRIES) this.#savePageContaining(at);
@@ -100,7 +100,7 @@ class LargeKeyed implements LargeContainer {
     this.#frozenKeyLogLength = log.keys.length;
   }
 
-  save({ keys }: Overwritten): void {
+  saveOriginals({ keys }: Overwritten): void {
     for (const key of keys) {
       if (this.#savedOriginals.has(key)) continue;
       this.#savedOriginals.set(key, {

@@ -54,11 +54,11 @@ export class FrozenState {
     if ((this.#containerNumbers.get(container) ?? Infinity) < this.#currentContainerNumber) return;
     const frozen = this.#frozenContainers.get(container) ?? freezeContainer(container);
     this.#frozenContainers.set(container, frozen);
-    if (!Array.isArray(frozen)) frozen.save(overwritten);
+    if (!Array.isArray(frozen)) frozen.saveOriginals(overwritten);
   }
 
   /** Returns the number of a known container. Queues any other container, and returns null. */
-  visit(container: Container): number | null {
+  findOrEnqueue(container: Container): number | null {
     const number = this.#containerNumbers.get(container);
     if (number !== undefined) return number;
     this.#containerNumbers.set(container, this.#discoveredContainers.length);
@@ -67,7 +67,7 @@ export class FrozenState {
   }
 
   /** Returns the pages of the next queued container, or null after the last one. */
-  readNext(): Iterable<Items> | null {
+  readNextContainer(): Iterable<Items> | null {
     this.#currentContainerNumber += 1;
     if (this.#currentContainerNumber === this.#discoveredContainers.length) return null;
     const container = this.#discoveredContainers.get(this.#currentContainerNumber);

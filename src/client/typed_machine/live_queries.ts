@@ -30,7 +30,7 @@ import {
   encodeLiveMessage,
 } from "../../core/wire/messages/live_query_messages.ts";
 import type { PartListener } from "./draft.ts";
-import { textOf } from "./messages.ts";
+import { decodeUtf8OrEmpty } from "./messages.ts";
 import { ReadTracker } from "./read_tracker.ts";
 import type { StateStore } from "./state_store.ts";
 
@@ -56,7 +56,7 @@ interface Subscriber extends NamedWatch {
   /** The applied index at the start. An older result must not be sent. */
   readonly startIndex: Index;
   /** The `changeCount` of the last result that was sent. */
-  sentCount: number;
+  sentChangeCount: number;
 }
 
 /** The subscribers of one query on one connection. They share each message. */
@@ -131,11 +131,11 @@ export class LiveQueries implements MachineWatches {
   }
 
   open(request: Uint8Array, reader: WatchReader, requestId: number): WatchHandle {
-    const text = textOf(decodeLiveMessage(request)!.body);
+    const text = decodeUtf8OrEmpty(decodeLiveMessage(request)!.body);
     if (this.count >= WATCHES_MAX) throw this.#overloadedError();
     const query = this.#queries.get(text) ?? this.#addQuery(text);
     const audience = query.groups.get(reader) ?? { query, reader, subscribers: new Set() };
-    const subscriber = { requestId, startIndex: this.#host.appliedIndex(), sentCount: 0 };
+    const subscriber = { requestId, startIndex: this.#host.appliedIndex(), sentChangeCount: 0 };
     query.groups.set(reader, audience);
     audience.subscribers.add(subscriber);
     this.count += 1;
@@ -271,8 +271,8 @@ export class LiveQueries implements MachineWatches {
     }
     const due: Subscriber[] = [];
     for (const subscriber of subscribers) {
-      if (subscriber.sentCount === changeCount || subscriber.startIndex > index) continue;
-      subscriber.sentCount = changeCount;
+      if (subscriber.sentChangeCount === changeCount || subscriber.startIndex > index) continue;
+      subscriber.sentChangeCount = changeCount;
       due.push(subscriber);
     }
     this.toldCount += due.length;

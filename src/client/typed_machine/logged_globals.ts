@@ -54,7 +54,7 @@ function fillWithSeededBytes<Target extends ArrayBufferView>(target: Target): Ta
  * Call this after a handler. A library such as nanoid keeps unused random bytes for later calls.
  * Code outside the handler would otherwise receive the same bytes on every node.
  */
-export function refillPools(): void {
+export function refillRandomPools(): void {
   const filled = pools;
   pools = null;
   filled?.forEach((pool) => pool.byteLength > 0 && crypto.getRandomValues(pool as never));

@@ -67,7 +67,7 @@ let slab = new Uint8Array(0);
  * Encodes text as UTF-8. Short texts share a buffer, because allocating one for each would be a
  * large part of a command's cost.
  */
-export function sharedBytesOf(text: string): Uint8Array {
+export function encodeUtf8Pooled(text: string): Uint8Array {
   const bytesMax = 3 * text.length;
   if (bytesMax > SLAB_BYTES / 4) return encoder.encode(text);
   if (bytesMax > slab.length) slab = new Uint8Array(SLAB_BYTES);
@@ -92,7 +92,7 @@ export function encodeRequest(
 }
 
 /** Keeps a byte order mark, so that the text has the same bytes. Returns "" for invalid UTF-8. */
-export function textOf(bytes: Uint8Array): string {
+export function decodeUtf8OrEmpty(bytes: Uint8Array): string {
   try {
     return decoder.decode(bytes);
   } catch {
@@ -120,7 +120,7 @@ export function parseRequest(annotated: string): Request {
 }
 
 export function decodeRequest(bytes: Uint8Array): Request {
-  return parseRequest(textOf(bytes));
+  return parseRequest(decodeUtf8OrEmpty(bytes));
 }
 
 export function messageOf(thrown: unknown): string {
@@ -129,14 +129,14 @@ export function messageOf(thrown: unknown): string {
 
 export function encodeResult(result: unknown): Uint8Array {
   const json = result === undefined ? {} : { result: encodeValue(result, ["result"]) };
-  return sharedBytesOf(JSON.stringify(json)).slice();
+  return encodeUtf8Pooled(JSON.stringify(json)).slice();
 }
 
 export function encodeError(message: string, code: string | null): Uint8Array {
   return toJsonBytes({ error: { message, code } });
 }
 
-export function invalidQuery(problem: string): InvalidRequestError {
+export function invalidQueryError(problem: string): InvalidRequestError {
   return new InvalidRequestError(`Cannot run the query: ${problem}`);
 }
 
@@ -163,7 +163,7 @@ export function decodeResponse(bytes: Uint8Array): unknown {
     result?: unknown;
     error?: { message: string; code: string | null };
   };
-  if (invalid !== undefined) throw invalidQuery(invalid);
+  if (invalid !== undefined) throw invalidQueryError(invalid);
   if (error !== undefined) throw new HandlerError(error.message, error.code);
   return decodeValue(result, ["result"]);
 }

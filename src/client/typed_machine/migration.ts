@@ -8,7 +8,7 @@ import { runTransaction, type TransactionOptions, type TransactionTarget } from 
 import { labels } from "./value_hash.ts";
 import { type Container, kindOf, UnsupportedValueError } from "./values.ts";
 
-interface Migrated {
+interface MigrationResult {
   readonly root: Container;
   /** False if the migration has only added data. */
   readonly isReshaped: boolean;
@@ -37,7 +37,7 @@ export function runMigration(
   store: TransactionTarget,
   options: TransactionOptions,
   migration: (state: unknown) => unknown,
-): Migrated {
+): MigrationResult {
   const holder = { root: store.root };
   labels.set(holder, 0);
   let isReshaped = false;

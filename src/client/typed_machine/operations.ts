@@ -7,7 +7,7 @@ import { checkObject } from "../../base/checks.ts";
 import { InvalidRequestError } from "../../base/errors.ts";
 import { MACHINE_VERSION_MIN, type MachineVersion } from "../../base/types.ts";
 import type { EffectPolicy } from "../../core/state_machine/machine_agenda.ts";
-import { findDropped } from "./dropped_input.ts";
+import { findDroppedField } from "./dropped_input.ts";
 import { type LoggedValues, withLoggedGlobals } from "./logged_globals.ts";
 import type { Request } from "./messages.ts";
 import { type StandardSchema, validate } from "./standard_schema.ts";
@@ -61,7 +61,7 @@ export interface Call {
   readonly value: unknown;
 }
 
-interface Selection {
+interface OperationSelector {
   readonly kind: Operation["kind"];
   readonly version: MachineVersion;
   /** The date and the seed for the schema. */
@@ -96,7 +96,7 @@ export class Operations {
   }
 
   /** Returns the active definition of a name. */
-  find(name: string, { kind, version }: Omit<Selection, "values">): Operation {
+  find(name: string, { kind, version }: Omit<OperationSelector, "values">): Operation {
     const isActive = (one: Operation): boolean => one.kind === kind && one.since <= version;
     const found = this.#definitions.find((operation) =>
       operation.name === name && isActive(operation)
@@ -110,7 +110,7 @@ export class Operations {
   }
 
   /** Validates a new request. The returned value may share objects with the schema's defaults. */
-  accept({ name, input, since }: Request, selection: Selection): Call {
+  validateRequest({ name, input, since }: Request, selection: OperationSelector): Call {
     const { kind, version, values } = selection;
     const operation = this.find(name, selection);
     const isNewer = since > version;
@@ -120,7 +120,7 @@ export class Operations {
     if (!isNewer) return { operation, value: result.value };
     // With the same seed, a library such as nanoid would refill its pool with bytes that it has used.
     const trial = values?.seed ? { ...values, seed: `${values.seed}/trial` } : values;
-    const dropped = findDropped(
+    const dropped = findDroppedField(
       input,
       result.value,
       (other) => validateInput(operation, other, trial),
@@ -136,7 +136,7 @@ export class Operations {
    * Validates a logged command whose entry has no output of the schema. It also tries older
    * definitions, because the version may have changed since the leader validated the command.
    */
-  revalidate({ name, input }: Pick<Request, "name" | "input">, selection: Selection): Call {
+  revalidate({ name, input }: Pick<Request, "name" | "input">, selection: OperationSelector): Call {
     const { kind, since } = this.find(name, selection);
     let problem: string | undefined;
     for (const operation of this.#definitions) {

@@ -113,7 +113,7 @@ function reportDecodedContainers(container: Container, shared: ReadonlySet<unkno
   containerFilled(container, size);
 }
 
-export function foreignSnapshot(): BadDataError {
+export function foreignSnapshotError(): BadDataError {
   return new BadDataError(
     "Cannot restore the snapshot: it was not written by a state machine from defineStateMachine",
     ["start the node with the state machine that wrote this data directory"],
@@ -125,14 +125,14 @@ export function decodeDocument(bytes: Uint8Array): DecodedSnapshot {
   const document = fromJsonBytes(bytes) as Record<string, unknown> | null | undefined;
   const { state, shared: encoded, meta } = document ?? {};
   if (!Array.isArray(encoded) || encoded.some((json) => encodedKindOf(json) === null)) {
-    throw foreignSnapshot();
+    throw foreignSnapshotError();
   }
   const shared = encoded.map((json) => createContainer(encodedKindOf(json)!));
   shared.forEach((container, at) =>
     decodeInto(container, encoded[at], { path: ["shared"], shared })
   );
   const root = decodeValue(state, ["state"], shared);
-  if (!isContainer(root)) throw foreignSnapshot();
+  if (!isContainer(root)) throw foreignSnapshotError();
   const outermost = new Set([root, ...shared]);
   for (const container of outermost) reportDecodedContainers(container, outermost);
   return { root, meta };

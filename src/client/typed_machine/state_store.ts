@@ -8,7 +8,7 @@ import { Agenda } from "./agenda.ts";
 import type { Draft, Entry } from "./draft.ts";
 import { FrozenState } from "./frozen_state.ts";
 import { runMigration } from "./migration.ts";
-import { decodeState, encodeState, foreignSnapshot, isContainer } from "./state_snapshot.ts";
+import { decodeState, encodeState, foreignSnapshotError, isContainer } from "./state_snapshot.ts";
 import { decodeSnapshot } from "./stream_decoder.ts";
 import { encodeStream } from "./stream_encoder.ts";
 import { runTransaction, type TransactionOptions } from "./transaction.ts";
@@ -58,7 +58,7 @@ export class StateStore {
     meta: unknown,
     { isStreamed }: { readonly isStreamed: boolean },
   ): IterableIterator<Uint8Array, void> {
-    const fields = this.agenda.toFields();
+    const fields = this.agenda.toSnapshotFields();
     if (!isStreamed && fields.length === 0) return [encodeState(this.#root, meta)].values();
     const frozen = new FrozenState();
     const reference = new WeakRef(frozen);
@@ -74,7 +74,7 @@ export class StateStore {
   async restore(chunks: AsyncIterable<Uint8Array>): Promise<unknown> {
     const { root, meta } = await decodeSnapshot(chunks);
     const { 0: state, 1: fields } = Object(meta).hasAgenda ? root as unknown[] : [root, []];
-    if (!isContainer(state) || !Array.isArray(fields)) throw foreignSnapshot();
+    if (!isContainer(state) || !Array.isArray(fields)) throw foreignSnapshotError();
     this.agenda.restore(fields);
     this.#root = state;
     // Open snapshots keep reading the old state, which no longer changes.

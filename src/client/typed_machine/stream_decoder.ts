@@ -10,7 +10,7 @@ import { BAD_SNAPSHOT_FIX } from "../../core/state_machine/state_machine_advice.
 import { TYPED_PAGE_ENTRIES } from "../../base/limits.ts";
 import { containerFilled, keyLogOf } from "./key_log.ts";
 import { PagedList } from "./paged_list.ts";
-import { decodeDocument, type DecodedSnapshot, foreignSnapshot } from "./state_snapshot.ts";
+import { decodeDocument, type DecodedSnapshot, foreignSnapshotError } from "./state_snapshot.ts";
 import { STREAM_VERSION } from "./stream_encoder.ts";
 import { labels } from "./value_hash.ts";
 import {
@@ -50,7 +50,7 @@ class StreamDecoder {
 
   constructor(header: unknown) {
     const { typedSnapshot, meta } = Object(header);
-    if (typedSnapshot !== STREAM_VERSION) throw foreignSnapshot();
+    if (typedSnapshot !== STREAM_VERSION) throw foreignSnapshotError();
     this.#meta = meta;
   }
 

@@ -64,7 +64,7 @@ function encodeToken(value: unknown, state: FrozenState): unknown {
   if (typeof value === "string") return value;
   const kind = kindOf(value)!;
   if (kind === "primitive" || kind === "date") return encodeValue(value, PATH);
-  const number = state.visit(value as Container);
+  const number = state.findOrEnqueue(value as Container);
   if (number !== null) return [number];
   const label = labels.get(value as Container);
   return label === undefined ? [kind] : [kind, label];
@@ -78,7 +78,7 @@ export function* encodeStream(
   yield encodeLine({ typedSnapshot: STREAM_VERSION, meta });
   const line = new LineWriter();
   line.add(encodeToken(root, state));
-  for (let pages = state.readNext(); pages !== null; pages = state.readNext()) {
+  for (let pages = state.readNextContainer(); pages !== null; pages = state.readNextContainer()) {
     let pageCount = 0;
     for (const items of pages) {
       for (let item of items) {

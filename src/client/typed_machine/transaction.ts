@@ -105,7 +105,7 @@ class Transaction implements DraftOwner {
     this.#options = options;
   }
 
-  reveal(stored: unknown): unknown {
+  toView(stored: unknown): unknown {
     const kind = kindOf(stored)!;
     if (kind === "primitive") return stored;
     if (kind === "date") return dateViewOf(stored as Date, this);
@@ -141,7 +141,7 @@ class Transaction implements DraftOwner {
     for (const [stored, view] of this.#views) copies.set(view, stored);
     const validated = [...this.#changedDrafts].map((draft) => {
       try {
-        const written = draft.written.map(([key, value]) => {
+        const written = draft.writtenEntries.map(([key, value]) => {
           checkKey(key, [""]);
           return [key, copyValue(value, ["", key], copies)] as const;
         });
@@ -178,7 +178,7 @@ export function runTransaction<Result>(
   const transaction = new Transaction(options);
   handlers.runningCount += 1;
   try {
-    const result = handler(transaction.reveal(target.root));
+    const result = handler(transaction.toView(target.root));
     transaction.commit(target);
     return result;
   } finally {

@@ -25,7 +25,7 @@ import type {
   VersionContext,
 } from "../../core/state_machine/state_machine.ts";
 import { AgendaCommands, BLOCKED_REASON } from "./agenda_commands.ts";
-import { AgendaRequests, type OpenRequests } from "./agenda_requests.ts";
+import { AgendaRequests, type RunningHandler } from "./agenda_requests.ts";
 import { withoutAnnotation } from "./annotations.ts";
 import { CommandStamps, type DatePoint } from "./command_stamps.ts";
 import type { PartListener } from "./draft.ts";
@@ -34,7 +34,7 @@ import {
   CONTEXT_PROTOTYPE,
   contextPrototype,
   type LoggedValues,
-  refillPools,
+  refillRandomPools,
   UNSTAMPED_CONTEXT_PROTOTYPE,
   withLoggedGlobals,
 } from "./logged_globals.ts";
@@ -43,7 +43,7 @@ import {
   encodeError,
   encodeInvalid,
   encodeResult,
-  invalidQuery,
+  invalidQueryError,
   messageOf,
   parseRequest,
 } from "./messages.ts";
@@ -65,7 +65,7 @@ export interface MachineParts {
 }
 
 /** The conditions under which a handler runs. */
-interface Run {
+interface HandlerRun {
   readonly mode: "query" | "command" | "migration";
   readonly version: MachineVersion;
   /** The version for which the handler was written. */
@@ -75,7 +75,7 @@ interface Run {
 }
 
 /** A hash of the state at the upgrade to format 10, and of every later write. */
-interface Writes {
+interface WriteHashState {
   /** See {@linkcode WriteHistory.origin}. */
   readonly origin: number;
   hash: number;
@@ -84,7 +84,7 @@ interface Writes {
 /** The replicated data that a snapshot stores next to the application's state. */
 interface SnapshotMeta {
   readonly date: DatePoint | null;
-  readonly writes: Writes | null;
+  readonly writes: WriteHashState | null;
   readonly reshapedIn?: MachineVersion;
 }
 
@@ -135,7 +135,7 @@ export class TypedMachine implements HookedStateMachine {
   readonly #definitionParts: MachineParts;
   readonly #operations: Operations;
   readonly #store: StateStore;
-  #writeHashState: Writes | null = null;
+  #writeHashState: WriteHashState | null = null;
   /** False if the state is known to be the initial state. */
   #mayDifferFromInitial = false;
   /** The index at which each command last ran, for the report of a divergence. */
@@ -152,7 +152,7 @@ export class TypedMachine implements HookedStateMachine {
     this.watches = new LiveQueries(this.#store, this.#runLiveQuery.bind(this));
     this.agenda = new AgendaCommands(this.#store.agenda, this.#operations, this.stamping);
     this.#agendaRequests = new AgendaRequests(this.#store.agenda, this.#operations);
-    const functions = this.#agendaRequests.functions(parts.operations);
+    const functions = this.#agendaRequests.contextFunctions(parts.operations);
     this.#contextPrototypes = {
       stamped: contextPrototype(functions, CONTEXT_PROTOTYPE),
       unstamped: contextPrototype(functions, UNSTAMPED_CONTEXT_PROTOTYPE),
@@ -177,14 +177,14 @@ export class TypedMachine implements HookedStateMachine {
   }
 
   refusal(command: Uint8Array, context?: VersionContext): string | null {
-    if (this.stamping.isAttached) return null;
+    if (this.stamping.hasClock) return null;
     try {
       const selection = {
         kind: "command",
         version: contextMachineVersion(context),
         values: null,
       } as const;
-      this.#operations.accept(decodeRequest(command), selection);
+      this.#operations.validateRequest(decodeRequest(command), selection);
       return null;
     } catch (error) {
       return messageOf(error);
@@ -205,7 +205,7 @@ export class TypedMachine implements HookedStateMachine {
    */
   apply(command: Uint8Array, applyContext: ApplyContext): Uint8Array {
     const context = this.#createHandlerContext(applyContext);
-    const logged = this.stamping.read(command, context);
+    const logged = this.stamping.readEntry(command, context);
     if (logged === null) return encodeError(RETRY_TOO_LATE, null);
     const [call, values] = logged;
     if (call.operation === INTERNAL) return this.#applyTimerOrEffect(call.value, context, values!);
@@ -216,10 +216,14 @@ export class TypedMachine implements HookedStateMachine {
   query(query: Uint8Array, queryContext: QueryContext): Uint8Array {
     const { logTimeMs } = queryContext;
     const version = contextMachineVersion(queryContext);
-    const values = this.stamping.forQuery(logTimeMs);
+    const values = this.stamping.valuesForQuery(logTimeMs);
     let call: Call;
     try {
-      call = this.#operations.accept(decodeRequest(query), { kind: "query", version, values });
+      call = this.#operations.validateRequest(decodeRequest(query), {
+        kind: "query",
+        version,
+        values,
+      });
     } catch (error) {
       return encodeInvalid(messageOf(error));
     }
@@ -234,7 +238,7 @@ export class TypedMachine implements HookedStateMachine {
     const { version } = context;
     this.watches.invalidateAll();
     const migrate = this.#definitionParts.migrations.get(version);
-    const run: Run = {
+    const run: HandlerRun = {
       mode: migrate ? "migration" : "command",
       version,
       since: version - 1,
@@ -264,7 +268,7 @@ export class TypedMachine implements HookedStateMachine {
   }
 
   *takeSnapshot(): Generator<Uint8Array, void> {
-    const [date, writes] = [this.stamping.applied, this.#ensureWriteHashState()];
+    const [date, writes] = [this.stamping.lastAppliedDate, this.#ensureWriteHashState()];
     const { reshapedIn } = this.#store.agenda;
     const meta: SnapshotMeta | undefined = (date ?? writes) === null
       ? undefined
@@ -275,7 +279,7 @@ export class TypedMachine implements HookedStateMachine {
   /** Handlers can observe the order of keys and elements, so only equal bytes are equal states. */
   *canonicalState(): Iterable<Uint8Array> {
     yield* encodeStateInChunks(this.#store.root);
-    const fields = this.#store.agenda.toFields();
+    const fields = this.#store.agenda.toSnapshotFields();
     if (fields.length > 0) yield* encodeStateInChunks({ agenda: fields });
   }
 
@@ -294,7 +298,7 @@ export class TypedMachine implements HookedStateMachine {
   }
 
   /** Hashes the whole state once, before its first use in format 10. Null in older formats. */
-  #ensureWriteHashState(): Writes | null {
+  #ensureWriteHashState(): WriteHashState | null {
     if (!this.#hasTypedFormat) return null;
     if (this.#writeHashState !== null) return this.#writeHashState;
     const hashOf = (state: unknown): number => toDigest(new ValueHasher().hash(HASH_SEED, state));
@@ -322,7 +326,7 @@ export class TypedMachine implements HookedStateMachine {
     { onRead, onClockRead }: QueryObserver,
   ): Uint8Array | RaftError {
     const version = contextMachineVersion(from);
-    const stamped = this.stamping.forQuery(from.logTimeMs);
+    const stamped = this.stamping.valuesForQuery(from.logTimeMs);
     const timeMs = stamped?.timeMs ?? Date.now();
     const observed = (clockMs: number): number => {
       onClockRead();
@@ -337,14 +341,14 @@ export class TypedMachine implements HookedStateMachine {
     };
     let call: Call;
     try {
-      const { operation, value } = this.#operations.accept(parseRequest(text), {
+      const { operation, value } = this.#operations.validateRequest(parseRequest(text), {
         kind: "query",
         version,
         values,
       });
       call = { operation, value: copyContainers(value) };
     } catch (error) {
-      return invalidQuery(messageOf(error));
+      return invalidQueryError(messageOf(error));
     }
     const context = Object.create(CONTEXT_PROTOTYPE, {
       logTimeMs: { get: () => observed(from.logTimeMs), enumerable: true },
@@ -359,13 +363,13 @@ export class TypedMachine implements HookedStateMachine {
     context: ApplyContext & VersionContext,
     values: LoggedValues,
   ): Uint8Array {
-    const finished = this.agenda.read(input, context.version, values);
+    const finished = this.agenda.readFinishedItem(input, context.version, values);
     if (finished === null) return encodeResult(undefined);
     const { subject, call, removal, postponement } = finished;
     this.#store.agenda.commit(call === null ? postponement : removal, this.#ensureWriteHashState());
     if (call === null) return encodeError(`${subject} must wait: ${BLOCKED_REASON}`, null);
     this.#lastIndexByCommand.set(call.operation.name, context.index);
-    const error = this.agenda.errorIn(
+    const error = this.agenda.errorInResult(
       this.#runHandler({ ...call, dropsResult: true }, context, values),
     );
     if (error === null) return encodeResult(undefined);
@@ -374,7 +378,7 @@ export class TypedMachine implements HookedStateMachine {
 
   /** Returns the handler's result, or that of `StateStore.migrate` for a migration. */
   #runInTransaction<Result>(
-    { mode, version, since, values, onRead }: Run,
+    { mode, version, since, values, onRead }: HandlerRun,
     handler: (state: unknown) => Result,
   ): Result {
     const isReadOnly = mode === "query";
@@ -383,12 +387,12 @@ export class TypedMachine implements HookedStateMachine {
     this.#mayDifferFromInitial ||= !isReadOnly;
     const options = { isReadOnly, hasNativeViews: this.#hasTypedFormat, writes, onRead };
     // Reading the date here would make every live query depend on the clock.
-    const requests: OpenRequests = {
+    const requests: RunningHandler = {
       version,
       since,
       timeMs: isReadOnly ? null : values?.timeMs ?? null,
     };
-    if (!isReadOnly) this.#agendaRequests.open = requests;
+    if (!isReadOnly) this.#agendaRequests.runningHandler = requests;
     try {
       const result = withLoggedGlobals(
         values,
@@ -397,20 +401,28 @@ export class TypedMachine implements HookedStateMachine {
       store.agenda.commit(requests, writes);
       return result as Result;
     } finally {
-      this.#agendaRequests.open = null;
-      refillPools();
+      this.#agendaRequests.runningHandler = null;
+      refillRandomPools();
     }
   }
 
   #runHandler(
-    { operation, value, onRead, dropsResult }: Call & Pick<Run, "onRead"> & { dropsResult?: true },
+    { operation, value, onRead, dropsResult }: Call & Pick<HandlerRun, "onRead"> & {
+      dropsResult?: true;
+    },
     context: object,
     values: LoggedValues | null,
   ): Uint8Array {
     const { kind, since, schema, handler } = operation;
     let failure: Uint8Array | undefined;
     const mode = kind === "query" ? kind : "command";
-    const run: Run = { mode, version: contextMachineVersion(context), since, values, onRead };
+    const run: HandlerRun = {
+      mode,
+      version: contextMachineVersion(context),
+      since,
+      values,
+      onRead,
+    };
     try {
       return this.#runInTransaction(run, (state) => {
         try {

@@ -86,7 +86,7 @@ export class BlackBox {
   /** Loads the pages of the previous process. Recording starts with `createCore`. */
   constructor({ clock, bytesMax, saved }: BlackBoxOptions) {
     this.#clock = clock;
-    this.#pages = new Pages(bytesMax, saved?.previous ?? new Uint8Array(0));
+    this.#pages = new Pages(bytesMax, saved?.previousBytes ?? new Uint8Array(0));
     this.#file = saved === undefined ? null : new BoxFile(saved, this.#pages);
     this.#sectionBytes = bytesMax * SECTION_SHARE;
     this.#clockOffsetMs = this.#pages.endMs + 1 - clock.nowMs();
@@ -120,7 +120,7 @@ export class BlackBox {
 
   read(fromSection: number): PagesRead {
     if (this.#owner !== null) this.#packBufferedRecords(this.#nowMs);
-    return this.#pages.read(fromSection);
+    return this.#pages.readSections(fromSection);
   }
 
   /** `error` is null for a graceful stop. Never rejects. */
@@ -177,8 +177,8 @@ export class BlackBox {
     this.#packer = this.#createPacker();
     this.#section = { endMs: atMs + SECTION_MS, bytes: 0, bytesMin: 0 };
     const from = options === undefined ? { checkpoint: core.checkpoint() } : { options };
-    this.#buffer.note({ type: "begin", ...this.#owner!, wallMs, ...from });
-    this.#buffer.noteState(core);
+    this.#buffer.addJsonRecord({ type: "begin", ...this.#owner!, wallMs, ...from });
+    this.#buffer.recordState(core);
     this.#buffer.items.push(atMs);
     this.#packBufferedRecords(atMs);
     this.#recordRecoveries(false);
@@ -195,7 +195,7 @@ export class BlackBox {
   #recordNow(record: BoxRecord, isFault: boolean): void {
     if (this.#owner === null) return;
     const atMs = this.#nowMs;
-    this.#buffer.note(record);
+    this.#buffer.addJsonRecord(record);
     this.#buffer.items.push(atMs);
     this.#packBufferedRecords(atMs);
     if (!isFault) return;
@@ -258,14 +258,14 @@ class RecordedCore extends Consensus {
   }
 
   override setJoinIndex(index: Index): void {
-    this.#recorder.buffer.note({ type: "joinedAnew", index });
+    this.#recorder.buffer.addJsonRecord({ type: "joinedAnew", index });
     super.setJoinIndex(index);
   }
 
-  override heartbeatRepeated(to: NodeId, message: AppendEntriesRequest): void {
+  override traceExtraHeartbeat(to: NodeId, message: AppendEntriesRequest): void {
     const send = { type: "message", to, message } as const;
     this.#recorder.recordNow({ type: "send", send, isRepeated: true });
-    super.heartbeatRepeated(to, message);
+    super.traceExtraHeartbeat(to, message);
   }
 
   override step(input: Input): void {
@@ -277,7 +277,7 @@ class RecordedCore extends Consensus {
     try {
       super.step(input);
     } catch (error) {
-      recorder.buffer.note({ type: "broke", at: "input" });
+      recorder.buffer.addJsonRecord({ type: "broke", at: "input" });
       throw error;
     }
   }
@@ -288,7 +288,7 @@ class RecordedCore extends Consensus {
     try {
       effects = super.takeEffects();
     } catch (error) {
-      recorder.buffer.note({ type: "broke", at: "effects" });
+      recorder.buffer.addJsonRecord({ type: "broke", at: "effects" });
       throw error;
     }
     recorder.buffer.effects(this, effects);

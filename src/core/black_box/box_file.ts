@@ -19,7 +19,7 @@ const CLOSE_MS_MAX = 250;
 /** The open recorder file, with the pages that the previous process wrote to it. */
 export interface SavedFile {
   readonly file: File;
-  readonly previous: Uint8Array;
+  readonly previousBytes: Uint8Array;
 }
 
 /** Reads the recorder file. If it is larger than `bytesMax`, shrinks it to its newest sections. */
@@ -27,11 +27,11 @@ export async function readSavedFile(file: File, bytesMax: number): Promise<Saved
   const size = await file.size();
   const bytes = new Uint8Array(Math.min(size, BLACK_BOX_BYTES_MAX));
   const all = bytes.subarray(0, await file.read(bytes, 0));
-  if (size <= bytesMax) return { file, previous: all };
-  const previous = newestPages(all, bytesMax);
-  file.write([previous], 0);
-  await file.truncate(previous.length);
-  return { file, previous };
+  if (size <= bytesMax) return { file, previousBytes: all };
+  const previousBytes = newestPages(all, bytesMax);
+  file.write([previousBytes], 0);
+  await file.truncate(previousBytes.length);
+  return { file, previousBytes };
 }
 
 export class BoxFile {
@@ -47,10 +47,10 @@ export class BoxFile {
   /** No write may start after `close` has returned, because the next process may own the file. */
   #isClosed = false;
 
-  constructor({ file, previous }: SavedFile, pages: Pages) {
+  constructor({ file, previousBytes }: SavedFile, pages: Pages) {
     this.#file = file;
     this.#pages = pages;
-    this.#lengthInPages = Math.floor(previous.length / PAGE_BYTES);
+    this.#lengthInPages = Math.floor(previousBytes.length / PAGE_BYTES);
   }
 
   save({ isSynced = false }: { readonly isSynced?: boolean } = {}): void {
@@ -77,7 +77,7 @@ export class BoxFile {
       const isSynced = this.#needsSync;
       this.#needsSave = false;
       this.#needsSync = false;
-      const slots = [...this.#pages.dirty].sort((a, b) => a - b);
+      const slots = [...this.#pages.dirtySlots].sort((a, b) => a - b);
       await this.#writeSlots(
         slots.filter((slot) => slot < this.#lengthInPages || !this.isDiskFull),
       );
@@ -88,19 +88,19 @@ export class BoxFile {
 
   /** Issues one write for each run of adjacent pages. */
   async #writeSlots(slots: readonly number[]): Promise<void> {
-    const { dirty } = this.#pages;
+    const { dirtySlots } = this.#pages;
     for (let end = 0; end < slots.length && !this.#isClosed;) {
       const start = end++;
       while (slots[end] === slots[end - 1]! + 1 && end - start < WRITE_PAGES_MAX) end += 1;
       const adjacent = slots.slice(start, end);
       const bytes = this.#pages.copy(adjacent);
       const position = adjacent[0]! * PAGE_BYTES;
-      for (const slot of adjacent) dirty.delete(slot);
+      for (const slot of adjacent) dirtySlots.delete(slot);
       try {
         if (this.#file.writeAside === undefined) this.#file.write([bytes], position);
         else await this.#file.writeAside(bytes, position);
       } catch {
-        for (const slot of adjacent) dirty.add(slot);
+        for (const slot of adjacent) dirtySlots.add(slot);
         return;
       }
       this.#lengthInPages = Math.max(this.#lengthInPages, adjacent.at(-1)! + 1);

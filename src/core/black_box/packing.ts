@@ -34,7 +34,7 @@ export type Stored = Row | BoxRecord;
 export interface StoredTurn {
   /** The timestamp, on the flight recorder's clock. */
   readonly atMs: number;
-  readonly stored: readonly Stored[];
+  readonly records: readonly Stored[];
 }
 
 /** All packers share this buffer, because `pack` flushes it before it returns. */
@@ -112,18 +112,18 @@ function putSignedVarint(start: number, value: number): number {
 /** Stops after the last complete turn, because a crash may have truncated the section anywhere. */
 export function* unpack(bytes: Uint8Array): Generator<StoredTurn> {
   const reader = new Reader(bytes);
-  let stored: Stored[] = [];
+  let records: Stored[] = [];
   let ticks = 0;
   while (reader.inBounds) {
     const head = reader.byte();
     if (head === TIME) {
       ticks += reader.number();
-      if (reader.inBounds) yield { atMs: ticks / TICKS_PER_MS, stored };
-      stored = [];
+      if (reader.inBounds) yield { atMs: ticks / TICKS_PER_MS, records };
+      records = [];
     } else {
       const item = head === JSON_TEXT ? reader.json() : reader.row(head);
       if (item === null) return;
-      stored.push(item);
+      records.push(item);
     }
   }
 }

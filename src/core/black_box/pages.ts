@@ -48,10 +48,10 @@ export interface PagesRead {
 export interface Section {
   readonly number: number;
   /** The indexes of the section's pages in the page array, in section order. */
-  readonly slots: number[];
+  readonly pageSlots: number[];
   hasFault: boolean;
   /** True if no records are missing between this section and the next, even across a restart. */
-  isFollowed: boolean;
+  adjoinsNext: boolean;
   endMs: number;
 }
 
@@ -59,7 +59,7 @@ interface PageScan {
   /** Sorted by section number. */
   readonly sections: Section[];
   /** The highest section number on any page, even if that section's first page is missing. */
-  readonly lastNumber: number;
+  readonly lastSectionNumber: number;
   /** True if some pages have a valid checksum but a newer format version. */
   readonly hasNewerPages: boolean;
 }
@@ -76,24 +76,24 @@ export function findSections(bytes: Uint8Array): PageScan {
   let isOpen = false;
   for (const { page, place: slot, number, position } of pages) {
     if (position === 0 && number !== sections.at(-1)?.number) {
-      sections.push({ number, slots: [], hasFault: false, isFollowed: false, endMs: 0 });
+      sections.push({ number, pageSlots: [], hasFault: false, adjoinsNext: false, endMs: 0 });
       isOpen = true;
     }
     const section = sections.at(-1);
-    if (!isOpen || section?.number !== number || section.slots.length !== position) continue;
-    section.slots.push(slot);
+    if (!isOpen || section?.number !== number || section.pageSlots.length !== position) continue;
+    section.pageSlots.push(slot);
     section.hasFault ||= (page[5]! & HAS_FAULT) !== 0;
-    section.isFollowed = (page[5]! & FOLLOWED) !== 0;
+    section.adjoinsNext = (page[5]! & FOLLOWED) !== 0;
     section.endMs = getUint64(page, 16);
     isOpen = usedBytesOf(page) === CONTENT_BYTES;
   }
-  const lastNumber = pages.at(-1)?.number ?? 0;
-  return { sections, lastNumber, hasNewerPages: pages.length < all.length };
+  const lastSectionNumber = pages.at(-1)?.number ?? 0;
+  return { sections, lastSectionNumber, hasNewerPages: pages.length < all.length };
 }
 
 /** Returns the packed records of a section. */
-export function contentOf(bytes: Uint8Array, { slots }: Section): Uint8Array {
-  return joinBytes(slots.map((slot) => {
+export function sectionRecordBytes(bytes: Uint8Array, { pageSlots }: Section): Uint8Array {
+  return joinBytes(pageSlots.map((slot) => {
     const page = pageAt(bytes, slot);
     return page.subarray(HEADER_BYTES, HEADER_BYTES + usedBytesOf(page));
   }));
@@ -103,15 +103,15 @@ export function contentOf(bytes: Uint8Array, { slots }: Section): Uint8Array {
 export function newestPages(bytes: Uint8Array, bytesMax: number): Uint8Array {
   const slots: number[] = [];
   for (const section of findSections(bytes).sections.reverse()) {
-    if ((slots.length + section.slots.length) * PAGE_BYTES > bytesMax) break;
-    slots.unshift(...section.slots);
+    if ((slots.length + section.pageSlots.length) * PAGE_BYTES > bytesMax) break;
+    slots.unshift(...section.pageSlots);
   }
   return joinBytes(slots.map((slot) => pageAt(bytes, slot)));
 }
 
 export class Pages {
   /** The slots of the pages that still have to be written to the file. */
-  readonly dirty = new Set<number>();
+  readonly dirtySlots = new Set<number>();
   readonly #pageCountMax: number;
   readonly #pages: Uint8Array[] = [];
   /** Unused slots in descending order. Reusing the lowest first keeps the file short. */
@@ -128,10 +128,10 @@ export class Pages {
   /** `previous` holds the pages of the previous process. It must not exceed `bytesMax`. */
   constructor(bytesMax: number, previous: Uint8Array) {
     this.#pageCountMax = Math.floor(bytesMax / PAGE_BYTES);
-    const { sections, lastNumber } = findSections(previous);
+    const { sections, lastSectionNumber } = findSections(previous);
     this.#sections = sections;
-    this.#lastSectionNumber = lastNumber;
-    const taken = new Set(sections.flatMap(({ slots }) => slots));
+    this.#lastSectionNumber = lastSectionNumber;
+    const taken = new Set(sections.flatMap(({ pageSlots }) => pageSlots));
     for (let slot = 0; slot < Math.floor(previous.length / PAGE_BYTES); slot += 1) {
       this.#pages.push(pageAt(previous, slot));
       if (!taken.has(slot)) this.#freeSlots.push(slot);
@@ -147,7 +147,13 @@ export class Pages {
   begin(atMs: number): void {
     this.#setPageFlag(FOLLOWED);
     const number = this.#lastSectionNumber += 1;
-    this.#sections.push({ number, slots: [], hasFault: false, isFollowed: false, endMs: atMs });
+    this.#sections.push({
+      number,
+      pageSlots: [],
+      hasFault: false,
+      adjoinsNext: false,
+      endMs: atMs,
+    });
     const { faultFree } = this.#splitSectionsByFault();
     for (const old of faultFree) if (old.endMs < atMs - BLACK_BOX_CALM_MS) this.#dropSection(old);
     this.#addPage();
@@ -168,7 +174,7 @@ export class Pages {
       page[6] = (used + part.length) & 255;
       page[7] = (used + part.length) >> 8;
       putUint64(page, 16, Math.ceil(atMs));
-      this.dirty.add(section.slots.at(-1)!);
+      this.dirtySlots.add(section.pageSlots.at(-1)!);
       done += part.length;
     }
   }
@@ -186,14 +192,14 @@ export class Pages {
   }
 
   /** Returns the next batch of sections. A section is never split between batches. */
-  read(fromSection: number): PagesRead {
+  readSections(fromSection: number): PagesRead {
     const slots: number[] = [];
     for (const section of this.#sections) {
       if (section.number < fromSection) continue;
       if (slots.length * PAGE_BYTES >= BLACK_BOX_PAGE_BYTES) {
         return { bytes: this.copy(slots), nextStretch: section.number };
       }
-      slots.push(...section.slots);
+      slots.push(...section.pageSlots);
     }
     return { bytes: this.copy(slots), nextStretch: 0 };
   }
@@ -201,7 +207,7 @@ export class Pages {
   #setPageFlag(flag: number): void {
     if (this.#currentPage === null) return;
     this.#currentPage[5]! |= flag;
-    this.dirty.add(this.#sections.at(-1)!.slots.at(-1)!);
+    this.dirtySlots.add(this.#sections.at(-1)!.pageSlots.at(-1)!);
   }
 
   #addPage(): void {
@@ -216,13 +222,13 @@ export class Pages {
     this.#pages[slot] = page;
     page[4] = VERSION;
     putUint64(page, 8, section.number);
-    putUint32(page, 24, section.slots.length);
-    section.slots.push(slot);
+    putUint32(page, 24, section.pageSlots.length);
+    section.pageSlots.push(slot);
   }
 
   #evictSection(): void {
     const { faultFree, kept } = this.#splitSectionsByFault();
-    const keptCount = kept.reduce((sum, { slots }) => sum + slots.length, 0);
+    const keptCount = kept.reduce((sum, { pageSlots }) => sum + pageSlots.length, 0);
     const oldest = keptCount > this.#pageCountMax / 2 ? kept[0] : faultFree[0] ?? kept[0];
     if (oldest !== undefined) this.#dropSection(oldest);
   }
@@ -239,8 +245,8 @@ export class Pages {
 
   #dropSection(section: Section): void {
     this.#sections = this.#sections.filter((other) => other !== section);
-    for (const slot of section.slots) this.dirty.delete(slot);
-    this.#freeSlots = [...this.#freeSlots, ...section.slots].sort((a, b) => b - a);
+    for (const slot of section.pageSlots) this.dirtySlots.delete(slot);
+    this.#freeSlots = [...this.#freeSlots, ...section.pageSlots].sort((a, b) => b - a);
   }
 }
 

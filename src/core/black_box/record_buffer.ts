@@ -9,7 +9,7 @@ import type { Effects } from "../consensus/effects.ts";
 import type { Input } from "../consensus/input.ts";
 import type { Configuration } from "../../base/types.ts";
 import type { BoxRecord } from "./box_record.ts";
-import { effectsRow, inputRow, promisedRow, readRow, type Row, sendRow } from "./rows.ts";
+import { effectsRow, inputRow, leasePromiseRow, readIndexRow, type Row, sendRow } from "./rows.ts";
 
 /** A record as a row or as JSON, or a timestamp (a number) for the records before it. */
 export type BufferItem = Row | string | number;
@@ -31,13 +31,13 @@ export class RecordBuffer {
   #configuration: Configuration | null = null;
 
   /** Appends a record that has no row encoding. */
-  note(record: BoxRecord): void {
+  addJsonRecord(record: BoxRecord): void {
     this.items.push(jsonOf(record));
   }
 
   input(input: Input): void {
     const row = inputRow(input);
-    if (row === null) this.note({ type: "input", input });
+    if (row === null) this.addJsonRecord({ type: "input", input });
     else this.items.push(row);
   }
 
@@ -50,10 +50,10 @@ export class RecordBuffer {
     }
     for (let i = 0; i < reads.length; i += 1) {
       const read = reads[i]!;
-      if (read.readIndex !== null) items.push(readRow(read.readId, read.readIndex));
-      else this.note({ type: "outcome", of: "read", result: read.reason });
+      if (read.readIndex !== null) items.push(readIndexRow(read.readId, read.readIndex));
+      else this.addJsonRecord({ type: "outcome", of: "read", result: read.reason });
     }
-    if (roundPromised !== null) items.push(promisedRow(roundPromised));
+    if (roundPromised !== null) items.push(leasePromiseRow(roundPromised));
     const isUsual = effects.softState === null && effects.hardState === null &&
       effects.refusals.length + effects.changes.length + effects.transfers.length === 0 &&
       (logChanges.length === 0 || (logChanges.length === 1 && logChanges[0]!.type === "append")) &&
@@ -63,7 +63,7 @@ export class RecordBuffer {
     items.push(effectsRow(core, effects));
   }
 
-  noteState(core: Consensus): void {
+  recordState(core: Consensus): void {
     this.#recordRole(core);
     this.#recordLogState(core);
     this.#recordMembers(core);
@@ -77,20 +77,20 @@ export class RecordBuffer {
 
   #recordRareEffects(core: Consensus, effects: Effects): void {
     for (const { reason } of effects.refusals) {
-      this.note({ type: "outcome", of: "proposal", result: reason });
+      this.addJsonRecord({ type: "outcome", of: "proposal", result: reason });
     }
     for (const change of effects.changes) {
       const result = change.type === "refused" ? change.refusal.reason : change.type;
-      this.note({ type: "outcome", of: "change", result });
+      this.addJsonRecord({ type: "outcome", of: "change", result });
     }
     for (const { failure } of effects.transfers) {
-      this.note({ type: "outcome", of: "transfer", result: failure ?? "done" });
+      this.addJsonRecord({ type: "outcome", of: "transfer", result: failure ?? "done" });
     }
     const cuts = effects.logChanges.filter((change) => change.type !== "append");
     for (const cut of cuts) {
       if (cut.type === "installSnapshot") {
-        this.note({ type: "installed", index: cut.snapshot.lastIncludedIndex });
-      } else this.note({ type: "truncated", lastIndexKept: cut.lastIndexKept });
+        this.addJsonRecord({ type: "installed", index: cut.snapshot.lastIncludedIndex });
+      } else this.addJsonRecord({ type: "truncated", lastIndexKept: cut.lastIndexKept });
     }
     if (effects.softState !== null || effects.hardState !== null) this.#recordRole(core);
     if (cuts.length > 0 || core.lastTerm !== this.#lastTerm || core.baseIndex !== this.#baseIndex) {
@@ -101,7 +101,7 @@ export class RecordBuffer {
 
   #recordRole(core: Consensus): void {
     const { role, term, votedFor, leaderId } = core.status();
-    this.note({ type: "role", role, term, votedFor, leaderId });
+    this.addJsonRecord({ type: "role", role, term, votedFor, leaderId });
   }
 
   #recordLogState(core: Consensus): void {
@@ -109,12 +109,12 @@ export class RecordBuffer {
     this.#lastTerm = core.lastTerm;
     this.#baseIndex = baseIndex;
     const termRuns = core.lastTermRuns(TERM_RUNS_MAX);
-    this.note({ type: "log", baseIndex, lastIndex, commitIndex, termRuns });
+    this.addJsonRecord({ type: "log", baseIndex, lastIndex, commitIndex, termRuns });
   }
 
   #recordMembers(core: Consensus): void {
     const { configuration, configurationIndex: index } = core.status();
     this.#configuration = configuration;
-    this.note({ type: "members", index, configuration });
+    this.addJsonRecord({ type: "members", index, configuration });
   }
 }

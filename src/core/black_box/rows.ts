@@ -106,11 +106,11 @@ export function sendRow(send: Send): Row | null {
   return row;
 }
 
-export function readRow(readId: number, readIndex: Index): Row {
+export function readIndexRow(readId: number, readIndex: Index): Row {
   return [READ, readId, readIndex];
 }
 
-export function promisedRow({ readSequence, term, promiseMs }: RoundPromised): Row {
+export function leasePromiseRow({ readSequence, term, promiseMs }: RoundPromised): Row {
   return [PROMISED, readSequence, term, promiseMs];
 }
 
@@ -182,7 +182,7 @@ function appendEntriesToRow(peer: NodeId, request: AppendEntriesRequest): number
 }
 
 /** The row's kind must be known. */
-export function recordOf(row: Row): BoxRecord {
+export function rowToRecord(row: Row): BoxRecord {
   const [kind = 0, a = 0, b = 0, c = 0, d = 0, armed = 0, canceled = 0] = row;
   if (kind === READ) return { type: "read", readId: a, readIndex: b };
   if (kind === PROMISED) return { type: "promised", readSequence: a, term: b, promiseMs: c };

@@ -79,17 +79,17 @@ export function isLoopback(address: Address): boolean {
   return isLoopbackHost(parseAddress(address).host);
 }
 
-export function normalAddress(text: string): Address {
+export function normalizeAddress(text: string): Address {
   return joinAddress(parseAddress(text));
 }
 
-/** Like `normalAddress`, but adds the default port if the text has no port. */
+/** Like `normalizeAddress`, but adds the default port if the text has no port. */
 function addressWithDefaultPort(text: string): Address {
   const host = text.trim();
   const isHost = /^(?:\[[^\]]*\]|[\w.-]*[A-Za-z.][\w.-]*)$/.test(host);
-  if (!isHost) return normalAddress(text);
+  if (!isHost) return normalizeAddress(text);
   checkHost(text, host.replace(/^\[|\]$/g, ""), host.startsWith("["));
-  return normalAddress(`${host}:${PORT_DEFAULT}`);
+  return normalizeAddress(`${host}:${PORT_DEFAULT}`);
 }
 
 export function parseAddressList(text: string): Address[] {

@@ -10,7 +10,7 @@ import { hasLostBytes } from "../../base/runtime/escaped_text.ts";
 import { type Address, INTEGER_MAX } from "../../base/types.ts";
 import {
   ADDRESS_FORMS,
-  normalAddress,
+  normalizeAddress,
   parseAddressList,
   parseHostList,
   parsePeers,
@@ -276,7 +276,7 @@ export function choice<const T extends string>(
 }
 
 export function address(metadata: SettingMetadata): Setting<Address> {
-  return requiredSetting(schemaFromParser(normalAddress, ADDRESS_FORMS), {
+  return requiredSetting(schemaFromParser(normalizeAddress, ADDRESS_FORMS), {
     placeholder: "HOST:PORT",
     ...metadata,
   });
@@ -377,7 +377,7 @@ export function fieldsOf(group: Settings): readonly SettingField[] {
   return fields;
 }
 
-export function shownFields(group: Settings): SettingField[] {
+export function visibleFields(group: Settings): SettingField[] {
   return fieldsOf(group).filter(({ isHidden }) => !isHidden);
 }
 

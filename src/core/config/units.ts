@@ -46,8 +46,8 @@ export interface QuantityRange {
 }
 
 interface Quantity {
-  readonly what: string;
-  readonly forms: string;
+  readonly noun: string;
+  readonly acceptedForms: string;
   readonly units: ReadonlyMap<string, number>;
   readonly format: (amount: number) => string;
   /** Returns the units to suggest if the user wrote `number` without a unit. */
@@ -55,15 +55,15 @@ interface Quantity {
 }
 
 const DURATION: Quantity = {
-  what: "a duration",
-  forms: DURATION_FORMS,
+  noun: "a duration",
+  acceptedForms: DURATION_FORMS,
   units: DURATION_UNITS_MS,
   format: formatDuration,
   suggestedUnits: (number) => Number.isInteger(number) ? ["ms", "s"] : ["s"],
 };
 const SIZE: Quantity = {
-  what: "a size",
-  forms: SIZE_FORMS,
+  noun: "a size",
+  acceptedForms: SIZE_FORMS,
   units: SIZE_UNITS_BYTES,
   format: formatSize,
   // A number of 1024 or more probably means bytes, so do not suggest MiB.
@@ -85,16 +85,16 @@ function normalizeDuration(text: string): string {
 }
 
 function parseQuantity(text: string, quantity: Quantity, range: QuantityRange): number {
-  const { what, forms, units } = quantity;
+  const { noun, acceptedForms, units } = quantity;
   const plain = quantity === DURATION ? normalizeDuration(text.trim()) : text.trim();
   const [, number = "", unit = ""] = /^(\d+(?:\.\d+)?)\s*([A-Za-z]*)$/.exec(plain) ?? [];
   if (number === "" || (unit !== "" && !units.has(unit))) {
-    throw new UsageError(`Cannot use "${text}" as ${what}: it is not a number with a unit`, {
-      fix: [`expected ${forms}`],
+    throw new UsageError(`Cannot use "${text}" as ${noun}: it is not a number with a unit`, {
+      fix: [`expected ${acceptedForms}`],
     });
   }
   if (unit === "" && Number(number) > 0) {
-    throw new UsageError(`Cannot use "${text}" as ${what}: the unit is missing`, {
+    throw new UsageError(`Cannot use "${text}" as ${noun}: the unit is missing`, {
       fix: [suggestUnit(number, quantity, range)],
     });
   }
@@ -103,7 +103,7 @@ function parseQuantity(text: string, quantity: Quantity, range: QuantityRange): 
   const wanted = isWithinRange(amount, range)
     ? stepText(quantity, range)
     : rangeText(quantity, range);
-  throw new UsageError(`Cannot use "${text}" as ${what}: expected ${wanted}`);
+  throw new UsageError(`Cannot use "${text}" as ${noun}: expected ${wanted}`);
 }
 
 function isWithinRange(amount: number, { min = 0, max = INTEGER_MAX }: QuantityRange): boolean {
@@ -124,7 +124,7 @@ function rangeText({ format }: Quantity, { min = 0, max = INTEGER_MAX }: Quantit
 
 /** The parser only suggests a unit, because a wrong guess would be off by a factor of 1000. */
 function suggestUnit(number: string, quantity: Quantity, range: QuantityRange): string {
-  const { forms, units, format, suggestedUnits } = quantity;
+  const { acceptedForms, units, format, suggestedUnits } = quantity;
   const amountIn = (unit: string): number => Math.round(Number(number) * units.get(unit)!);
   const near = suggestedUnits(Number(number)).filter((unit) =>
     isWithinRange(amountIn(unit), range)
@@ -134,11 +134,11 @@ function suggestUnit(number: string, quantity: Quantity, range: QuantityRange): 
   if (meant.length === 0) return `expected ${stepText(quantity, range)}`;
   const texts = meant.map((unit) => `${number}${unit}`);
   if (texts.length > 1) {
-    return `write ${texts.join(" or ")}; accepted forms: ${forms}`;
+    return `write ${texts.join(" or ")}; accepted forms: ${acceptedForms}`;
   }
   const other = format(amountIn(meant[0]!));
   const same = other === texts[0] ? "" : `, which is ${other}`;
-  return `write ${texts[0]}${same}; accepted forms: ${forms}`;
+  return `write ${texts[0]}${same}; accepted forms: ${acceptedForms}`;
 }
 
 /** Parses a duration such as `500ms`, `1.5m`, `1h30m` or `5min` into milliseconds. */

@@ -136,9 +136,9 @@ function appendNewEntries(state: ConsensusState, entries: EntriesSlice): boolean
   //    existing entry and all that follow it (§5.3). Without a conflict nothing is deleted.
   if (firstNewIndex <= state.log.lastIndex) truncateLogSuffix(state, firstNewIndex - 1);
   // 4. Append any new entries not already in the log.
-  const { record } = state.outbox;
+  const { effects } = state.outbox;
   for (const run of termRunsFrom(entries, firstNewIndex)) {
-    state.log.append(run.term, run.count, record.sequence);
+    state.log.append(run.term, run.count, effects.sequence);
   }
   assert(
     state.log.lastIndex === entries.lastIndex,
@@ -159,7 +159,7 @@ function appendNewEntries(state: ConsensusState, entries: EntriesSlice): boolean
     state.membership.append(entry);
     if (!isUpgrade) state.tracing?.applyConfChange();
   }
-  record.logChanges.push({
+  effects.logChanges.push({
     type: "append",
     append: {
       firstIndex: firstNewIndex,
@@ -183,7 +183,7 @@ function truncateLogSuffix(state: ConsensusState, lastIndexKept: Index): void {
   const { latest } = state.membership;
   state.membership.truncateSuffix(lastIndexKept);
   if (state.membership.latest !== latest) state.tracing?.applyConfChange();
-  state.outbox.record.logChanges.push({ type: "truncateSuffix", lastIndexKept });
+  state.outbox.effects.logChanges.push({ type: "truncateSuffix", lastIndexKept });
 }
 
 /** Returns the first index of `entries` that the log lacks or has with a different term. */

@@ -64,7 +64,7 @@ export function saveState(state: ConsensusState): Checkpoint {
   return {
     fields: { ...saveFields(state, STATE_NAMES), waitingChange },
     own: state.save(),
-    sequence: state.outbox.record.sequence,
+    sequence: state.outbox.effects.sequence,
     log: state.log.save(),
     membership: state.membership.save(),
     formatWords: [...state.peerCapabilities],
@@ -76,18 +76,20 @@ export function saveState(state: ConsensusState): Checkpoint {
   };
 }
 
-export function optionsOf({ fields, own, log, membership }: Checkpoint): ConsensusOptions {
+export function optionsFromCheckpoint(
+  { fields, own, log, membership }: Checkpoint,
+): ConsensusOptions {
   const { nodeId, currentTerm, votedFor, commitIndex } = fields;
   const { configurations } = membership;
   return { nodeId, currentTerm, votedFor, commitIndex, configurations, ...own, ...log };
 }
 
-/** `state` must be newly constructed from `optionsOf(checkpoint)`. */
+/** `state` must be newly constructed from `optionsFromCheckpoint(checkpoint)`. */
 export function loadState(state: ConsensusState, checkpoint: Checkpoint): void {
   loadFields(state, STATE_NAMES, checkpoint.fields);
   const waiting = checkpoint.fields.waitingChange ?? null;
   state.change.waiting = waiting && { target: waiting.target, requester: waiting.asker };
-  state.outbox.record.sequence = checkpoint.sequence;
+  state.outbox.effects.sequence = checkpoint.sequence;
   state.log.load(checkpoint.log);
   state.membership.load(checkpoint.membership);
   for (const [id, capabilities] of checkpoint.formatWords) {

@@ -27,7 +27,7 @@ export function maybeCommit(state: ConsensusState): void {
   if (index <= state.commitIndex) return;
   if (state.log.term(index) !== state.currentTerm) return;
   advanceCommitIndex(state, index);
-  state.tracing?.note("Commit");
+  state.tracing?.traceTransition("Commit");
   while (state.leader.uncommitted.length > 0 && state.leader.uncommitted[0]!.lastIndex <= index) {
     state.leader.uncommittedBytes -= state.leader.uncommitted.shift()!.bytes;
   }
@@ -50,13 +50,13 @@ export function advanceCommitIndex(state: ConsensusState, index: Index): void {
   if (index <= state.commitIndex) return;
   state.commitIndex = index;
   state.membership.committed(index);
-  offerAppliable(state);
+  advanceAppliableIndex(state);
 }
 
 /** Allows the driver to apply the entries that are both committed and durable on this node. */
-export function offerAppliable(state: ConsensusState): void {
+export function advanceAppliableIndex(state: ConsensusState): void {
   const index = Math.min(state.commitIndex, state.log.durableIndex);
   if (index <= state.appliableIndex) return;
   state.appliableIndex = index;
-  state.outbox.record.appliableIndex = index;
+  state.outbox.effects.appliableIndex = index;
 }

@@ -28,7 +28,7 @@ import type { ChangeFacts } from "./change_facts.ts";
 import { type ChangeRefusal, refuse } from "./change_refusal.ts";
 import { applyChange, type Drafts } from "./member_draft.ts";
 import { allMembers, isSameMembers, memberOf } from "./quorum.ts";
-import { checkTarget } from "./target_checks.ts";
+import { checkTargetConfig } from "./target_checks.ts";
 
 /** The first data format in which a configuration lists the drained members. */
 const DRAINED_FORMAT: Format = 2;
@@ -83,7 +83,7 @@ export function planChange(
   );
   const refusal = changes.length === 0
     ? refuse("invalid", { code: "no_changes" })
-    : checkTarget(current, target, { asked, changes, facts });
+    : checkTargetConfig(current, target, { asked, changes, facts });
   return refusal === null ? { target, refusal } : { target: null, refusal };
 }
 
@@ -156,7 +156,7 @@ function highestUsedId(configuration: Configuration): NodeId {
   return Math.max(configuration.lastId ?? 0, ...allMembers(configuration).map(({ id }) => id));
 }
 
-export function isSame(a: Configuration, b: Configuration): boolean {
+export function isSameConfiguration(a: Configuration, b: Configuration): boolean {
   const lists = (one: Configuration) => [one.voters, one.votersOld, one.learners];
   return lists(a).every((list, i) => isSameMembers(list, lists(b)[i]!)) &&
     isSameIds(a.promotions, b.promotions) && isSameIds(a.drained, b.drained) &&
@@ -167,20 +167,20 @@ export function isSame(a: Configuration, b: Configuration): boolean {
  * Returns the joint configuration, the first of the two entries that change the voters. A voting
  * witness that is being removed stays marked as the witness until the second entry.
  */
-export function jointOf(current: Configuration, target: Configuration): Configuration {
+export function enterJoint(current: Configuration, target: Configuration): Configuration {
   const votersOld = current.voters;
   const witness = target.witness ?? votersOld.find(({ id }) => id === current.witness)?.id;
   return { ...target, votersOld, ...(witness !== undefined && { witness }) };
 }
 
 /** Returns the final configuration that follows a joint configuration. */
-export function withoutJoint({ witness, ...joint }: Configuration): Configuration {
+export function leaveJoint({ witness, ...joint }: Configuration): Configuration {
   const alone = { ...joint, votersOld: [] };
   return witness !== undefined && memberOf(alone, witness) !== null ? { ...alone, witness } : alone;
 }
 
 /** Demotes the voters `ids` to learners, which are promoted again after they have caught up. */
-export function withoutVotes(current: Configuration, ids: readonly NodeId[]): Configuration {
+export function withDemoted(current: Configuration, ids: readonly NodeId[]): Configuration {
   const drafts = toMemberDrafts(current);
   for (const id of ids) drafts.set(id, { ...drafts.get(id)!, voter: false, promote: true });
   return configurationFromDrafts(drafts, current, false);

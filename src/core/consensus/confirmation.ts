@@ -59,7 +59,7 @@ import type { ConsensusState } from "./state.ts";
 import type { LeaderRead } from "./state_groups.ts";
 
 /** The next message to each follower carries the number of the new round. */
-export function startRound(state: ConsensusState): void {
+export function startConfirmationRound(state: ConsensusState): void {
   state.reads.readSequence += 1;
   if (state.lease.promiseMs === 0) return;
   const { index } = state.membership.latest;
@@ -68,11 +68,11 @@ export function startRound(state: ConsensusState): void {
     state.lease.firstRound = state.reads.readSequence;
   }
   const { currentTerm: term, reads: { readSequence } } = state;
-  state.outbox.record.roundStarted = { term, readSequence };
+  state.outbox.effects.roundStarted = { term, readSequence };
   reportLeasePromises(state);
 }
 
-export function roundAcknowledged(state: ConsensusState): void {
+export function onRoundAcknowledged(state: ConsensusState): void {
   reportLeasePromises(state);
   maybeFinishAgeProof(state);
   maybeFinishReadRound(state);
@@ -93,7 +93,7 @@ export function stepReadIndex(state: ConsensusState, readId: number): void {
     return;
   }
   if (state.leaderId === null || state.reads.asked.size >= READS_WAITING_MAX) {
-    state.outbox.record.reads.push({ readId, readIndex: null, reason: "no_leader" });
+    state.outbox.effects.reads.push({ readId, readIndex: null, reason: "no_leader" });
     return;
   }
   state.reads.asked.add(readId);
@@ -133,7 +133,7 @@ export function receiveReadIndexResponse(
 export function maybeStartReadRound(state: ConsensusState): void {
   const reads = state.reads;
   if (reads.round !== null || reads.waiting.length === 0 || !state.committedInTerm) return;
-  startRound(state);
+  startConfirmationRound(state);
   reads.round = {
     readIndex: state.commitIndex,
     readSequence: reads.readSequence,
@@ -177,8 +177,8 @@ function respondToRead(
 ): void {
   const { outbox, currentTerm: term } = state;
   if (from !== 0) outbox.send(from, { type: "readIndexResponse", term, readId, readIndex });
-  else if (readIndex !== null) outbox.record.reads.push({ readId, readIndex });
-  else outbox.record.reads.push({ readId, readIndex, reason: "lost" });
+  else if (readIndex !== null) outbox.effects.reads.push({ readId, readIndex });
+  else outbox.effects.reads.push({ readId, readIndex, reason: "lost" });
 }
 
 /** The driver must still check that the lease has not expired. */
@@ -206,7 +206,7 @@ function reportLeasePromises(state: ConsensusState): void {
       promiseMs = Math.min(promiseMs, progress.promiseMs);
     }
   }
-  state.outbox.record.roundPromised = { term: state.currentTerm, readSequence, promiseMs };
+  state.outbox.effects.roundPromised = { term: state.currentTerm, readSequence, promiseMs };
 }
 
 /** Uses the round that has just started to prove the age tokens received so far. */

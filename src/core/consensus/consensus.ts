@@ -26,8 +26,8 @@ import {
 import { acknowledge, receiveAppendEntriesRequest } from "./append_entries.ts";
 import { membersApplyBehind, stepApplyLag } from "./apply_lag.ts";
 import type { UpgradeWait } from "./change_refusal.ts";
-import { type Checkpoint, loadState, optionsOf, saveState } from "./checkpoint.ts";
-import { maybeCommit, offerAppliable } from "./commit.ts";
+import { type Checkpoint, loadState, optionsFromCheckpoint, saveState } from "./checkpoint.ts";
+import { advanceAppliableIndex, maybeCommit } from "./commit.ts";
 import {
   mayUseLease,
   receiveReadIndexRequest,
@@ -57,7 +57,7 @@ import {
   stepSnapshotReceived,
   stepSnapshotRestored,
 } from "./install_snapshot.ts";
-import { checkBasic, checkDelta, observe } from "./invariants.ts";
+import { captureForInvariants, checkStateInvariants, checkStepInvariants } from "./invariants.ts";
 import { stepTransferLeadership, stepTransferTimer } from "./leadership_transfer.ts";
 import type { IndexedConfiguration } from "./membership.ts";
 import { isCaughtUp, isUp, maybeUpgrade, stepChangeMembership } from "./membership_change.ts";
@@ -132,16 +132,16 @@ export class Consensus {
     this.#state = new ConsensusState(options);
     this.nodeId = this.#state.nodeId;
     this.#formatReported = this.#state.membership.formatSeen;
-    this.#state.tracing?.note("InitState");
+    this.#state.tracing?.traceTransition("InitState");
     this.#state.outbox.arm("election");
     if (this.#state.lease.promised) this.#state.outbox.arm("promise");
     reportSoftState(this.#state);
-    checkBasic(this.#state);
+    checkStateInvariants(this.#state);
   }
 
   /** The new core takes ownership of the checkpoint's data, so do not reuse the checkpoint. */
   static resume(checkpoint: Checkpoint): Consensus {
-    const core = new Consensus(optionsOf(checkpoint));
+    const core = new Consensus(optionsFromCheckpoint(checkpoint));
     core.takeEffects();
     loadState(core.#state, checkpoint);
     core.#formatReported = checkpoint.membership.formatSeen;
@@ -206,7 +206,7 @@ export class Consensus {
   }
 
   lastTermRuns(countMax: number): readonly TermRun[] {
-    return this.#state.log.lastRuns(countMax);
+    return this.#state.log.lastTermRuns(countMax);
   }
 
   /**
@@ -265,20 +265,20 @@ export class Consensus {
   /** The effects accumulate until `takeEffects` is called. */
   step(input: Input): void {
     const state = this.#state;
-    const before = observe(state);
+    const before = captureForInvariants(state);
     this.#dispatch(input);
-    checkBasic(state);
-    checkDelta(before, state);
+    checkStateInvariants(state);
+    checkStepInvariants(before, state);
   }
 
   takeEffects(): Effects {
     const { membership, outbox } = this.#state;
-    this.#state.noteJoining();
+    this.#state.updateHasJoined();
     if (this.isWitness && this.isLeader) handOverToServer(this.#state);
     replicate(this.#state);
     if (membership.formatSeen > this.#formatReported) {
       this.#formatReported = membership.formatSeen;
-      outbox.record.format = this.#formatReported;
+      outbox.effects.format = this.#formatReported;
     }
     const effects = this.#state.outbox.take();
     this.#state.tracing?.ready(effects);
@@ -291,7 +291,7 @@ export class Consensus {
   }
 
   /** Traces an extra heartbeat that the transport sent ahead of queued entries. */
-  heartbeatRepeated(to: NodeId, message: AppendEntriesRequest): void {
+  traceExtraHeartbeat(to: NodeId, message: AppendEntriesRequest): void {
     this.#state.tracing?.sent(to, message);
   }
 
@@ -468,11 +468,11 @@ export class Consensus {
 
   #stepDurable(sequence: number): void {
     const state = this.#state;
-    state.log.synced(sequence);
+    state.log.onSynced(sequence);
     state.tracing?.synced();
     // The sync completed, so storage works and this node may become leader again.
     state.health.storageStalled = false;
-    offerAppliable(state);
+    advanceAppliableIndex(state);
     if (state.role === "leader") maybeCommit(state);
     if (state.follower.acknowledgementDue) acknowledge(state);
   }

@@ -18,7 +18,7 @@ import {
   reportSoftState,
 } from "./role.ts";
 import type { ConsensusState } from "./state.ts";
-import { handOverIfFull } from "./unfit_to_lead.ts";
+import { transferIfDiskFull } from "./unfit_to_lead.ts";
 import { checkWitnessIdle } from "./witness_replication.ts";
 
 type VoteKind = Pick<RequestVoteRequest, "preVote" | "leadershipTransfer">;
@@ -56,7 +56,7 @@ export function stepLeaderSilent(state: ConsensusState): void {
  * election takes longer than one turn, the next node would split the vote every time. Of two
  * concurrent pre-votes, the one with the lower node id continues.
  */
-export function yieldTurn(state: ConsensusState, to: NodeId): void {
+export function yieldEarlyPreVote(state: ConsensusState, to: NodeId): void {
   if (state.follower.turn === "taken" && state.role === "preCandidate") {
     if (to > state.nodeId) return;
     abandonCampaign(state);
@@ -178,7 +178,7 @@ export function stepQuorumTimer(state: ConsensusState): void {
   state.leader.catchUpIndex = state.log.lastIndex;
   maybePromote(state);
   maybeUpgrade(state);
-  handOverIfFull(state);
+  transferIfDiskFull(state);
   transferIfBehind(state);
   state.outbox.arm("quorum");
 }

@@ -14,16 +14,16 @@ import { newWitnessProgress } from "./witness_progress.ts";
  * Updates the `Progress` map to match the configuration, and probes new followers at `nextIndex`.
  * Removed members stay for now, so that they receive the entry that removes them.
  */
-export function followConfiguration(state: ConsensusState, nextIndex: Index): void {
-  const { held, latest } = state.membership;
+export function syncProgressMap(state: ConsensusState, nextIndex: Index): void {
+  const { configurations, latest } = state.membership;
   const members = new Set(allMembers(latest.configuration).map(({ id }) => id));
-  for (const { configuration } of held) {
+  for (const { configuration } of configurations) {
     for (const member of allMembers(configuration)) {
       const { id } = member;
       if (id === state.nodeId) continue;
       if (members.has(id)) state.leader.removedMembers.delete(id);
       // Reset Progress if the member was re-added or has a new data directory.
-      const session = state.membership.sessionOf(id);
+      const session = state.membership.replicationSession(id);
       if (state.leader.progress.get(id)?.session !== session) {
         const witness = newWitnessProgress(state.membership, id, nextIndex);
         state.leader.progress.set(id, new Progress(nextIndex, session, witness));
@@ -59,7 +59,7 @@ export function storedIndex(state: ConsensusState, id: NodeId): Index {
 
 export function knownPeers(state: ConsensusState): Member[] {
   const peers = new Map<NodeId, Member>(state.leader.removedMembers);
-  for (const { configuration } of state.membership.held) {
+  for (const { configuration } of state.membership.configurations) {
     for (const member of allMembers(configuration)) peers.set(member.id, member);
   }
   peers.delete(state.nodeId);

@@ -17,7 +17,7 @@ import type {
   InstallSnapshotResponse,
   SnapshotStatus,
 } from "./messages.ts";
-import { accept } from "./replication.ts";
+import { recordMatchIndex } from "./replication.ts";
 import { becomeFollower } from "./role.ts";
 import type { ConsensusState } from "./state.ts";
 
@@ -35,7 +35,7 @@ export function receiveInstallSnapshotRequest(
   // Store the chunk only if the log lacks the snapshot's last entry. This check must come first:
   // after a crash, a witness would restart its log from any stored base and lose its entries.
   if (!logCoversSnapshot(state, request)) {
-    state.outbox.record.snapshotChunks.push({ from, request });
+    state.outbox.effects.snapshotChunks.push({ from, request });
     return;
   }
   markVerifiedAndCommitted(state, request.lastIncludedIndex);
@@ -92,7 +92,9 @@ export function receiveInstallSnapshotResponse(
   const progress = state.leader.progress.get(from);
   if (progress === undefined || response.session !== progress.session) return;
   progress.responded();
-  if (response.status === "installed") accept(state, progress, response.lastIncludedIndex);
+  if (response.status === "installed") {
+    recordMatchIndex(state, progress, response.lastIncludedIndex);
+  }
 }
 
 export function stepSnapshotEnded(state: ConsensusState, input: InputOf<"snapshotEnded">): void {
@@ -146,11 +148,11 @@ function replaceLog(state: ConsensusState, snapshot: SnapshotSummary, source: un
   state.commitIndex = lastIncludedIndex;
   state.appliableIndex = lastIncludedIndex;
   // Cancel any pending apply in this `Effects` record. The snapshot covers those entries.
-  state.outbox.record.appliableIndex = null;
+  state.outbox.effects.appliableIndex = null;
   state.follower.verifiedIndex = lastIncludedIndex;
   state.follower.acknowledgementDue = false;
   state.tracing?.applyConfChange();
-  state.outbox.record.logChanges.push({ type: "installSnapshot", snapshot, source });
+  state.outbox.effects.logChanges.push({ type: "installSnapshot", snapshot, source });
 }
 
 function respond(

@@ -11,7 +11,7 @@ type Observed =
   & Pick<ConsensusState, "currentTerm" | "votedFor" | "role" | "commitIndex">
   & Pick<ConsensusState["log"], "baseIndex" | "lastIndex" | "lastTerm">;
 
-export function observe(state: ConsensusState): Observed {
+export function captureForInvariants(state: ConsensusState): Observed {
   return {
     currentTerm: state.currentTerm,
     votedFor: state.votedFor,
@@ -24,7 +24,7 @@ export function observe(state: ConsensusState): Observed {
 }
 
 /** Asserts the invariants that hold for every state. */
-export function checkBasic(state: ConsensusState): void {
+export function checkStateInvariants(state: ConsensusState): void {
   const { log, commitIndex } = state;
   assert(
     log.lastTerm <= state.currentTerm,
@@ -91,7 +91,7 @@ export function checkBasic(state: ConsensusState): void {
 }
 
 /** Asserts the invariants that relate the states before and after a step. */
-export function checkDelta(before: Observed, state: ConsensusState): void {
+export function checkStepInvariants(before: Observed, state: ConsensusState): void {
   // "currentTerm: latest term server has seen (increases monotonically)" (Figure 2).
   assert(state.currentTerm >= before.currentTerm, "the term decreased to {}", state.currentTerm);
   // "commitIndex: index of highest log entry known to be committed (increases monotonically)".

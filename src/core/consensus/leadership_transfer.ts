@@ -26,7 +26,7 @@ export function stepTransferLeadership(
   }
   if (input.target === state.nodeId) {
     const { currentTerm: term, nodeId: leaderId } = state;
-    state.outbox.record.transfers.push({ source, failure: null, leaderId, term });
+    state.outbox.effects.transfers.push({ source, failure: null, leaderId, term });
     return;
   }
   const target = input.target ?? bestTransferTarget(state);
@@ -98,7 +98,7 @@ export function completeTransfer(state: ConsensusState, leaderId: NodeId): void 
   const { transfer } = state;
   if (transfer === null) return;
   endTransfer(state);
-  state.outbox.record.transfers.push({
+  state.outbox.effects.transfers.push({
     source: transfer.source,
     failure: null,
     leaderId,
@@ -136,7 +136,7 @@ function endTransfer(state: ConsensusState): void {
 }
 
 function refuseTransfer(state: ConsensusState, source: unknown, failure: TransferFailure): void {
-  state.outbox.record.transfers.push({ source, failure });
+  state.outbox.effects.transfers.push({ source, failure });
 }
 
 /** True if `id` is a voter that the current membership change does not remove or demote. */

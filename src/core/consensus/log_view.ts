@@ -100,7 +100,7 @@ export class LogView {
   }
 
   /** The first run is trimmed to start at `firstIndex`. */
-  runsFrom(firstIndex: Index): TermRun[] {
+  termRunsFrom(firstIndex: Index): TermRun[] {
     if (firstIndex > this.#lastIndex) return [];
     const start = this.#findTermRun(firstIndex);
     const runs = this.#termRuns.slice(start);
@@ -108,7 +108,7 @@ export class LogView {
     return runs;
   }
 
-  lastRuns(countMax: number): TermRun[] {
+  lastTermRuns(countMax: number): TermRun[] {
     return this.#termRuns.slice(-countMax);
   }
 
@@ -123,8 +123,8 @@ export class LogView {
     this.#durability.appended(sequence, this.#lastIndex);
   }
 
-  synced(sequence: number): void {
-    this.#durability.completed(sequence);
+  onSynced(sequence: number): void {
+    this.#durability.syncCompleted(sequence);
   }
 
   truncateSuffix(lastIndexKept: Index): void {
@@ -153,7 +153,7 @@ export class LogView {
       () => `the log base would decrease from ${this.#baseIndex} to ${index}`,
     );
     const term = this.term(index);
-    this.#termRuns = this.runsFrom(index + 1);
+    this.#termRuns = this.termRunsFrom(index + 1);
     this.#baseIndex = index;
     this.#baseTerm = term;
   }
@@ -168,7 +168,7 @@ export class LogView {
     this.#baseIndex = index;
     this.#baseTerm = term;
     this.#lastIndex = index;
-    this.#durability.installed(index);
+    this.#durability.snapshotInstalled(index);
   }
 
   save(): SavedLog {
@@ -245,13 +245,13 @@ export class Durability {
   }
 
   /** Records that a durable snapshot replaced the whole log. */
-  installed(lastIncludedIndex: Index): void {
+  snapshotInstalled(lastIncludedIndex: Index): void {
     this.#durableIndex = lastIncludedIndex;
     // Late completions for the discarded entries must have no effect.
     this.#unsyncedAppends = [];
   }
 
-  completed(sequence: number): void {
+  syncCompleted(sequence: number): void {
     let done = 0;
     for (const append of this.#unsyncedAppends) {
       if (append.sequence > sequence) break;

@@ -8,7 +8,7 @@ import { ANY_INSTANCE, type Member, type MemberChange, type NodeId } from "../..
 import type { ChangeFacts } from "./change_facts.ts";
 import { type ChangeRefusal, refuse } from "./change_refusal.ts";
 
-interface Draft {
+interface MemberDraft {
   readonly member: Member;
   readonly voter: boolean;
   /** True for a learner that is promoted automatically after it has caught up. */
@@ -18,7 +18,7 @@ interface Draft {
   readonly isSpare?: true;
 }
 
-export type Drafts = Map<NodeId, Draft>;
+export type Drafts = Map<NodeId, MemberDraft>;
 
 export function applyChange(
   drafts: Drafts,
@@ -71,7 +71,7 @@ export function applyChange(
 }
 
 /** A spare has no vote, so draining only prevents its promotion. */
-function drainSpare(drafts: Drafts, spare: Draft, drained: boolean): null {
+function drainSpare(drafts: Drafts, spare: MemberDraft, drained: boolean): null {
   drafts.set(spare.member.id, { ...spare, drained });
   return null;
 }
@@ -148,7 +148,7 @@ function idInUseRefusal(
  * True if the slot has no data directory yet, so a new node may claim it. A voter's slot is never
  * free, because some node may already have voted under that id.
  */
-function isSlotUnclaimed({ member, voter }: Draft): boolean {
+function isSlotUnclaimed({ member, voter }: MemberDraft): boolean {
   return member.instanceId === "" && !voter;
 }
 

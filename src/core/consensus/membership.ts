@@ -85,7 +85,7 @@ export class Membership {
   }
 
   /** Starts with the latest committed configuration, or with the oldest if none is committed. */
-  get held(): readonly IndexedConfiguration[] {
+  get configurations(): readonly IndexedConfiguration[] {
     return this.#configurations;
   }
 
@@ -103,7 +103,7 @@ export class Membership {
    * again gets a new session, so that the leader can ignore old responses, whose acknowledged
    * entries may have been lost.
    */
-  sessionOf(id: NodeId): number {
+  replicationSession(id: NodeId): number {
     return this.joinIndexOf(id) % TWO_POW_32;
   }
 

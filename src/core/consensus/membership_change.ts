@@ -24,11 +24,11 @@ import { CHANGE_WAIT_HEARTBEATS_MAX, PROMOTION_WAIT_ELECTION_TIMEOUTS } from "..
 import type { Configuration, Index, NodeId } from "../../base/types.ts";
 import { type ChangeRefusal, refuse } from "./change_refusal.ts";
 import {
-  isSame,
-  jointOf,
+  enterJoint,
+  isSameConfiguration,
+  leaveJoint,
   planChange,
-  withoutJoint,
-  withoutVotes,
+  withDemoted,
   withPromoted,
 } from "./configuration_change.ts";
 import { storedIndex } from "./followers.ts";
@@ -51,7 +51,7 @@ export function stepChangeMembership(
   const { source } = input;
   const refusal = refusalOfAnyChange(state);
   if (refusal !== null) {
-    state.outbox.record.changes.push({ source, type: "refused", refusal: refusal });
+    state.outbox.effects.changes.push({ source, type: "refused", refusal: refusal });
     return;
   }
   const { latest } = state.membership;
@@ -75,10 +75,10 @@ export function stepChangeMembership(
     formatWaits: formatWaits(state),
   });
   if (plan.target === null) {
-    state.outbox.record.changes.push({ source, type: "refused", refusal: plan.refusal });
-  } else if (isSame(plan.target, latest.configuration)) {
+    state.outbox.effects.changes.push({ source, type: "refused", refusal: plan.refusal });
+  } else if (isSameConfiguration(plan.target, latest.configuration)) {
     // The configuration already matches, for example because the request is a retry.
-    state.outbox.record.changes.push({ source, type: "done", configurationIndex: latest.index });
+    state.outbox.effects.changes.push({ source, type: "done", configurationIndex: latest.index });
   } else {
     beginChangeOrWait(state, { target: plan.target, requester: { source } });
   }
@@ -151,7 +151,7 @@ export function advanceMembership(state: ConsensusState): void {
   if (configuration.votersOld.length > 0) {
     // "Once C_old,new has been committed … it is now safe for the leader to create a log entry
     // describing C_new and replicate it to the cluster (§6)."
-    const index = appendTracedConfiguration(state, withoutJoint(configuration));
+    const index = appendTracedConfiguration(state, leaveJoint(configuration));
     if (state.change.pending !== null) {
       state.change.pending = { source: state.change.pending.source, index };
     }
@@ -160,7 +160,7 @@ export function advanceMembership(state: ConsensusState): void {
   if (state.change.pending !== null) {
     const { source } = state.change.pending;
     state.change.pending = null;
-    state.outbox.record.changes.push({ source, type: "done", configurationIndex: latest.index });
+    state.outbox.effects.changes.push({ source, type: "done", configurationIndex: latest.index });
   }
   if (!isVoter(configuration, state.nodeId)) return handOverLeadership(state);
   maybePromote(state);
@@ -190,7 +190,7 @@ export function demoteLaggingServers(
   if (refusalOfAnyChange(state) !== null) return;
   const { configuration } = state.membership.latest;
   const lagging = votingServers(configuration).map(({ id }) => id).filter(isLagging);
-  beginChangeOrWait(state, { target: withoutVotes(configuration, lagging), requester: null });
+  beginChangeOrWait(state, { target: withDemoted(configuration, lagging), requester: null });
 }
 
 export function maybeUpgrade(state: ConsensusState): void {
@@ -215,7 +215,7 @@ function beginChange(state: ConsensusState, target: Configuration): Index {
   const current = state.membership.latest.configuration;
   return appendTracedConfiguration(
     state,
-    hasSameVoters(current, target) ? target : jointOf(current, target),
+    hasSameVoters(current, target) ? target : enterJoint(current, target),
   );
 }
 
@@ -224,7 +224,7 @@ function appendTracedConfiguration(state: ConsensusState, configuration: Configu
   const index = appendConfiguration(state, configuration);
   state.tracing?.changeConf(before);
   state.tracing?.applyConfChange();
-  state.tracing?.appendedOwn();
+  state.tracing?.leaderAppended();
   return index;
 }
 

@@ -51,7 +51,7 @@ export interface AppendEntriesRequest {
   readonly leaderCommit: Index;
   /** The leadership confirmation round that a response acknowledges (dissertation §6.4). */
   readonly readSequence: number;
-  /** The follower's replication session (see `Membership.sessionOf`). The response echoes it. */
+  /** The follower's replication session (see `Membership.replicationSession`). The response echoes it. */
   readonly session: number;
   /** The follower's latest proven `ageToken` (see confirmation.ts), or 0. */
   readonly provenToken: number;

@@ -15,7 +15,7 @@ type Draft<T> = {
 
 export class Outbox {
   /** Callers modify this directly, unless the class has a method for the effect. */
-  record: Draft<Effects> = emptyEffects(1);
+  effects: Draft<Effects> = emptyEffects(1);
   readonly #tracing: Tracing | null;
 
   constructor(tracing: Tracing | null = null) {
@@ -24,12 +24,12 @@ export class Outbox {
 
   send(to: NodeId, message: Message): void {
     this.#tracing?.sent(to, message);
-    this.record.messagesNow.push({ type: "message", to, message });
+    this.effects.messagesNow.push({ type: "message", to, message });
   }
 
   sendSnapshot(send: SendSnapshot): void {
     this.#tracing?.sendingSnapshot(send.to);
-    this.record.messagesNow.push({ type: "snapshot", ...send });
+    this.effects.messagesNow.push({ type: "snapshot", ...send });
   }
 
   /** Starts or restarts a timer. */
@@ -42,18 +42,18 @@ export class Outbox {
   }
 
   changesTimer(timer: Timer): boolean {
-    return this.record.timers.some((change) => change.timer === timer);
+    return this.effects.timers.some((change) => change.timer === timer);
   }
 
   take(): Effects {
-    const { record } = this;
-    this.record = emptyEffects(record.sequence + 1);
-    return record;
+    const { effects } = this;
+    this.effects = emptyEffects(effects.sequence + 1);
+    return effects;
   }
 
   /** Keeps only the last change of each timer. */
   #changeTimer(change: TimerChange): void {
-    const { timers } = this.record;
+    const { timers } = this.effects;
     let at = 0;
     while (at < timers.length && timers[at]!.timer !== change.timer) at += 1;
     timers[at] = change;

@@ -14,7 +14,7 @@ import {
   type NodeId,
 } from "../../base/types.ts";
 import type { Refusal } from "./effects.ts";
-import { followConfiguration } from "./followers.ts";
+import { syncProgressMap } from "./followers.ts";
 import type { InputOf } from "./input.ts";
 import { hasQuorum } from "./quorum.ts";
 import type { ConsensusState } from "./state.ts";
@@ -33,10 +33,10 @@ export function stepPropose(state: ConsensusState, proposal: Proposal): void {
   );
   const reason = proposalRefusalReason(state, proposal);
   if (reason !== null) {
-    state.outbox.record.refusals.push({ source, reason });
+    state.outbox.effects.refusals.push({ source, reason });
     return;
   }
-  const lastIndex = appendOwn(state, { kind, count, source });
+  const lastIndex = appendAsLeader(state, { kind, count, source });
   state.tracing?.replicate(count);
   state.leader.uncommitted.push({ lastIndex, bytes });
   state.leader.uncommittedBytes += bytes;
@@ -72,13 +72,13 @@ function isFollowerOutOfSpace(state: ConsensusState, id: NodeId): boolean {
 }
 
 /** Returns the index of the last appended entry. */
-export function appendOwn(state: ConsensusState, { kind, count, source }: OwnEntries): Index {
-  const { currentTerm: term, log, outbox: { record } } = state;
+export function appendAsLeader(state: ConsensusState, { kind, count, source }: OwnEntries): Index {
+  const { currentTerm: term, log, outbox: { effects } } = state;
   const firstIndex = log.lastIndex + 1;
   const lastIndex = log.lastIndex + count;
-  log.append(term, count, record.sequence);
+  log.append(term, count, effects.sequence);
   const append = { firstIndex, lastIndex, term, kind, source };
-  record.logChanges.push({ type: "append", append });
+  effects.logChanges.push({ type: "append", append });
   return lastIndex;
 }
 
@@ -95,8 +95,8 @@ export function appendConfiguration(state: ConsensusState, configuration: Config
     version,
   );
   const kind = EntryKind.configuration;
-  const index = appendOwn(state, { kind, count: 1, source: configuration });
+  const index = appendAsLeader(state, { kind, count: 1, source: configuration });
   state.membership.append({ index, configuration });
-  followConfiguration(state, index);
+  syncProgressMap(state, index);
   return index;
 }

@@ -111,7 +111,7 @@ export class Progress {
     return this.mode === "probe" || this.mode === "replicate";
   }
 
-  get ready(): boolean {
+  get canSendEntries(): boolean {
     if (this.sending || !this.takesEntries) return false;
     if (this.mode === "probe") return !this.#probesWithoutEntries && !this.probeInFlight;
     return !this.inflights.full;
@@ -177,12 +177,12 @@ export class Progress {
     this.#firstResponseChecksLeft = Math.max(0, this.#firstResponseChecksLeft - 1);
   }
 
-  get snapshotReady(): boolean {
+  get canSendSnapshot(): boolean {
     return this.mode === "snapshot" && !this.snapshotSending && !this.snapshotPaused;
   }
 
   /** `baseIndex` is the last compacted index of the leader's log. */
-  accept(matchIndex: Index, baseIndex: Index): void {
+  acknowledgeUpTo(matchIndex: Index, baseIndex: Index): void {
     this.matchIndex = Math.max(this.matchIndex, matchIndex);
     this.nextIndex = Math.max(this.nextIndex, this.matchIndex + 1);
     this.inflights.freeTo(this.matchIndex);
@@ -204,13 +204,13 @@ export class Progress {
    * Checks, without sending entries, whether the follower's log matches up to `index`. A rejection
    * contains a hint, so the leader then sends only the missing entries.
    */
-  probeEmpty(index: Index): void {
+  startEmptyProbe(index: Index): void {
     this.probeFrom(index + 1);
     this.#probesWithoutEntries = true;
   }
 
-  /** After `probeEmpty`, a message without entries counts as a probe. */
-  sentEmpty(): void {
+  /** After `startEmptyProbe`, a message without entries counts as a probe. */
+  onEmptyAppendSent(): void {
     if (this.mode !== "probe" || !this.#probesWithoutEntries) return;
     this.probeInFlight = true;
     this.#emptyProbes = { index: this.nextIndex - 1, count: this.#emptyProbes.count + 1 };

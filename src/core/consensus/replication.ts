@@ -6,7 +6,12 @@
  */
 import type { Index, NodeId } from "../../base/types.ts";
 import { maybeCommit } from "./commit.ts";
-import { failReads, roundAcknowledged, startAgeProof, startRound } from "./confirmation.ts";
+import {
+  failReads,
+  onRoundAcknowledged,
+  startAgeProof,
+  startConfirmationRound,
+} from "./confirmation.ts";
 import { dropIfRemoved } from "./followers.ts";
 import { advanceTransfer } from "./leadership_transfer.ts";
 import { checkWaitingChange, maybePromote } from "./membership_change.ts";
@@ -34,13 +39,13 @@ export function replicate(state: ConsensusState): void {
     // Only a witness is ever idle. For any other follower, this call does nothing.
     const isIdleHeartbeatDue = prepareWitnessSend(state, to, progress);
     // A witness that is leader has no snapshot to send. The next leader sends one.
-    if (progress.snapshotReady && state.hasStateMachine) sendSnapshot(state, to, progress);
-    if (progress.nextIndex <= state.log.lastIndex && progress.ready) {
+    if (progress.canSendSnapshot && state.hasStateMachine) sendSnapshot(state, to, progress);
+    if (progress.nextIndex <= state.log.lastIndex && progress.canSendEntries) {
       sendEntries(state, to, progress);
     } else if (progress.isIdle ? isIdleHeartbeatDue : isHeartbeatDue(state, progress)) {
       const maySkipResponse = responders !== null && !responders.has(to);
       const isNotice = maySkipResponse && progress.isFullyAcknowledged(state.log.lastIndex);
-      progress.sentEmpty();
+      progress.onEmptyAppendSent();
       progress.commitIndexSent = state.commitIndex;
       state.outbox.send(to, buildAppendRequest(state, progress, isNotice));
     }
@@ -90,7 +95,7 @@ export function stepHeartbeatTimer(state: ConsensusState): void {
   checkWitnessNeed(state);
   state.leader.heartbeatDue = true;
   state.leader.heartbeatCount += 1;
-  startRound(state);
+  startConfirmationRound(state);
   startAgeProof(state);
   state.outbox.arm("heartbeat");
 }
@@ -109,14 +114,14 @@ export function stepSent(state: ConsensusState, input: InputOf<"sent">): void {
 }
 
 export function stepConnectionLost(state: ConsensusState, peer: NodeId): void {
-  state.reads.forget(peer);
+  state.reads.dropReadsFrom(peer);
   // A ReadIndex request or response may have been lost too, and the core does not retry it.
   if (peer === state.leaderId) failReads(state);
   const progress = state.leader.progress.get(peer);
   if (progress === undefined) return;
   progress.disconnected();
   // Probe at the end of the log, because on a new leader `matchIndex` is still 0.
-  progress.probeEmpty(state.log.lastIndex);
+  progress.startEmptyProbe(state.log.lastIndex);
   dropIfRemoved(state, peer);
 }
 
@@ -140,23 +145,27 @@ export function receiveAppendEntriesResponse(
   if (response.readSequence > progress.readSequence) {
     progress.readSequence = response.readSequence;
     progress.promiseMs = response.promiseMs;
-    roundAcknowledged(state);
+    onRoundAcknowledged(state);
   }
   if (!response.accepted) {
     // "If AppendEntries fails because of log inconsistency: decrement nextIndex and retry (§5.3)."
     receiveRejection(state, progress, response);
     return;
   }
-  accept(state, progress, response.matchIndex);
+  recordMatchIndex(state, progress, response.matchIndex);
 }
 
 /** Records that a follower's log is durable and matches the leader's up to `matchIndex`. */
-export function accept(state: ConsensusState, progress: Progress, matchIndex: Index): void {
+export function recordMatchIndex(
+  state: ConsensusState,
+  progress: Progress,
+  matchIndex: Index,
+): void {
   // An index beyond the leader's log cannot be a valid acknowledgement in this term.
   if (matchIndex > state.log.lastIndex) return;
   // "If successful: update nextIndex and matchIndex for follower (§5.3)."
   const grown = matchIndex > progress.matchIndex;
-  progress.accept(matchIndex, state.log.baseIndex);
+  progress.acknowledgeUpTo(matchIndex, state.log.baseIndex);
   if (grown) maybeCommit(state);
   maybePromote(state);
 }
@@ -192,7 +201,7 @@ function receiveRejection(
   // Resume pipelining only after the response to a probe. In `replicate` mode, every message in
   // flight may be rejected, and each rejection would cause another resend.
   if (isProven && progress.mode === "probe") progress.replicateFrom(agreed + 1);
-  else progress.probeEmpty(agreed);
+  else progress.startEmptyProbe(agreed);
 }
 
 function sendSnapshot(state: ConsensusState, to: NodeId, progress: Progress): void {
@@ -205,7 +214,7 @@ function sendEntries(state: ConsensusState, to: NodeId, progress: Progress): voi
   progress.commitIndexSent = state.commitIndex;
   const message = buildAppendRequest(state, progress, false);
   state.tracing?.sending(to, message);
-  state.outbox.record.messagesNow.push({
+  state.outbox.effects.messagesNow.push({
     type: "entries",
     to,
     message,

@@ -5,7 +5,7 @@
  */
 import { assert } from "../../base/assert.ts";
 import type { NodeId } from "../../base/types.ts";
-import { countVotes, yieldTurn } from "./election.ts";
+import { countVotes, yieldEarlyPreVote } from "./election.ts";
 import type { RequestVoteRequest, RequestVoteResponse } from "./messages.ts";
 import { becomeFollower, endStartupElection } from "./role.ts";
 import type { ConsensusState } from "./state.ts";
@@ -32,7 +32,7 @@ export function receiveRequestVoteRequest(
     const granted = request.term > state.currentTerm && isUpToDate(state, request) &&
       (!state.health.storageStalled || state.health.storageFull);
     respond(state, from, { granted, request });
-    if (granted) yieldTurn(state, from);
+    if (granted) yieldEarlyPreVote(state, from);
   } else {
     // "If RPC request or response contains term T > currentTerm: set currentTerm = T, convert to
     // follower (§5.1)."
@@ -76,7 +76,7 @@ function maybeGrantVote(state: ConsensusState, from: NodeId, request: RequestVot
   endStartupElection(state);
   if (state.votedFor === 0) {
     state.votedFor = from;
-    state.outbox.record.hardState = { currentTerm: state.currentTerm, votedFor: from };
+    state.outbox.effects.hardState = { currentTerm: state.currentTerm, votedFor: from };
   }
   state.outbox.arm("election");
   return true;

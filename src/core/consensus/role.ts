@@ -8,9 +8,9 @@ import { assert } from "../../base/assert.ts";
 import { EntryKind, type Index, type NodeId, type Term } from "../../base/types.ts";
 import { type ChangeRefusal, refuse } from "./change_refusal.ts";
 import { failReads, resetAgeProof } from "./confirmation.ts";
-import { followConfiguration } from "./followers.ts";
+import { syncProgressMap } from "./followers.ts";
 import { completeTransfer, failTransfer } from "./leadership_transfer.ts";
-import { appendOwn } from "./own_entries.ts";
+import { appendAsLeader } from "./own_entries.ts";
 import type { ConsensusState } from "./state.ts";
 import { appendUpgrade } from "./version_upgrade.ts";
 
@@ -30,7 +30,7 @@ export function becomeFollower(
   if (term > state.currentTerm) {
     state.currentTerm = term;
     state.votedFor = 0;
-    state.outbox.record.hardState = { currentTerm: term, votedFor: 0 };
+    state.outbox.effects.hardState = { currentTerm: term, votedFor: 0 };
     forgetLeader(state);
     // The node that started this term may lose its election, so schedule an early election.
     if (leaderId === null) state.outbox.arm("succession");
@@ -42,7 +42,7 @@ export function becomeFollower(
   state.follower.failedLeaderId = 0;
   state.candidate.votes = new Map();
   state.outbox.arm("election");
-  state.tracing?.note("BecomeFollower");
+  state.tracing?.traceTransition("BecomeFollower");
   if (leaderId !== null) {
     state.outbox.cancel("succession");
     endStartupElection(state);
@@ -75,7 +75,7 @@ export function becomeCandidate(state: ConsensusState): void {
   state.currentTerm += 1;
   state.votedFor = state.nodeId;
   state.candidate.votes = new Map([[state.nodeId, true]]);
-  state.outbox.record.hardState = { currentTerm: state.currentTerm, votedFor: state.votedFor };
+  state.outbox.effects.hardState = { currentTerm: state.currentTerm, votedFor: state.votedFor };
   state.outbox.arm("election");
   state.tracing?.becomeCandidate();
   reportSoftState(state);
@@ -98,12 +98,12 @@ export function becomeLeader(state: ConsensusState): void {
   resetAgeProof(state);
   failTransfer(state, "elected_again");
   state.leader.progress = new Map();
-  followConfiguration(state, state.log.lastIndex + 1);
+  syncProgressMap(state, state.log.lastIndex + 1);
   state.outbox.cancel("election");
   state.outbox.cancel("leaderContact");
   state.outbox.arm("heartbeat");
   state.outbox.arm("quorum");
-  state.tracing?.note("BecomeLeader");
+  state.tracing?.traceTransition("BecomeLeader");
   const index = appendUpgrade(state) ?? appendNoop(state);
   state.leader.termStartIndex = index;
   state.leader.catchUpIndex = index;
@@ -118,11 +118,11 @@ export function endStartupElection(state: ConsensusState): void {
 
 export function reportSoftState(state: ConsensusState): void {
   const { role, currentTerm: term, leaderId } = state;
-  state.outbox.record.softState = { role, term, leaderId };
+  state.outbox.effects.softState = { role, term, leaderId };
 }
 
 export function appendNoop(state: ConsensusState): Index {
-  const index = appendOwn(state, { kind: EntryKind.noop, count: 1, source: null });
+  const index = appendAsLeader(state, { kind: EntryKind.noop, count: 1, source: null });
   state.tracing?.replicate(1);
   return index;
 }
@@ -142,7 +142,7 @@ export function refuseWaitingChange(state: ConsensusState, refusal: ChangeRefusa
   const requester = state.change.waiting?.requester ?? null;
   state.change.waiting = null;
   if (requester !== null) {
-    state.outbox.record.changes.push({ ...requester, type: "refused", refusal });
+    state.outbox.effects.changes.push({ ...requester, type: "refused", refusal });
   }
 }
 
@@ -152,7 +152,7 @@ function leaveLeadership(state: ConsensusState): void {
   state.leader.removedMembers = new Map();
   state.membership.version += 1;
   if (state.change.pending !== null) {
-    state.outbox.record.changes.push({ source: state.change.pending.source, type: "lost" });
+    state.outbox.effects.changes.push({ source: state.change.pending.source, type: "lost" });
     state.change.pending = null;
   }
   refuseWaitingChange(state, NOT_LEADER);

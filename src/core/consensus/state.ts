@@ -163,7 +163,7 @@ export class ConsensusState {
    */
   get mayCampaign(): boolean {
     return this.hasJoined && !this.health.stateDiverged &&
-      this.membership.held.some(({ configuration }) =>
+      this.membership.configurations.some(({ configuration }) =>
         isVoter(configuration, this.nodeId) && this.isMemberOf(configuration)
       );
   }
@@ -177,7 +177,7 @@ export class ConsensusState {
    * previous owner.
    */
   get hasJoined(): boolean {
-    this.noteJoining();
+    this.updateHasJoined();
     return this.#hasJoined;
   }
 
@@ -185,8 +185,8 @@ export class ConsensusState {
    * Called for each `Effects` record, so that `hasJoined` after a truncation does not depend on
    * whether the getter was called before.
    */
-  noteJoining(): void {
-    this.#hasJoined ||= this.#isSelfInConfigurations(this.membership.held);
+  updateHasJoined(): void {
+    this.#hasJoined ||= this.#isSelfInConfigurations(this.membership.configurations);
   }
 
   /** A witness serves no clients, and becomes leader only to transfer leadership. */

@@ -151,7 +151,7 @@ export class ReadQueue {
   /** On a follower: the ids of the reads that wait for a ReadIndex response. */
   readonly asked = new Set<number>();
 
-  forget(peer: NodeId): void {
+  dropReadsFrom(peer: NodeId): void {
     this.waiting = this.waiting.filter((read) => read.from !== peer);
     const round = this.round;
     if (round === null) return;

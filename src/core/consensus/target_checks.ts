@@ -28,7 +28,7 @@ interface Request {
 }
 
 /** Returns the reason for refusing the change, or null if it is allowed. */
-export function checkTarget(
+export function checkTargetConfig(
   current: Configuration,
   target: Configuration,
   request: Request,

@@ -116,7 +116,7 @@ export class Tracing {
     this.#tracer = tracer;
   }
 
-  note(name: "InitState" | "BecomeFollower" | "BecomeLeader" | "Commit"): void {
+  traceTransition(name: "InitState" | "BecomeFollower" | "BecomeLeader" | "Commit"): void {
     this.#emit(name);
   }
 
@@ -130,11 +130,11 @@ export class Tracing {
   /** Traces that the leader appended `count` entries that do not change the members. */
   replicate(count: number): void {
     for (let i = 0; i < count; i += 1) this.#emit("Replicate");
-    this.appendedOwn();
+    this.leaderAppended();
   }
 
   /** Traces the acknowledgement that the leader sends to itself after an append, as in etcd. */
-  appendedOwn(): void {
+  leaderAppended(): void {
     const index = this.#state.log.lastIndex;
     this.#emitSelfMessage("SendAppendEntriesResponse", "MsgAppResp", index);
   }

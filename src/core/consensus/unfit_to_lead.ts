@@ -57,7 +57,7 @@ export function stepStorageSpace(state: ConsensusState, isFull: boolean): void {
   // Notify the leader immediately. It may not request a response soon, and would keep accepting
   // commands that this node cannot store.
   if (hasChanged && state.role === "follower" && state.leaderId !== null) acknowledge(state);
-  handOverIfFull(state);
+  transferIfDiskFull(state);
 }
 
 /** A node that is not the leader checks only itself. */
@@ -68,7 +68,7 @@ export function membersOutOfSpace(state: ConsensusState): NodeId[] {
 }
 
 /** Transfers leadership to a voter with free space. Retried once per election timeout. */
-export function handOverIfFull(state: ConsensusState): void {
+export function transferIfDiskFull(state: ConsensusState): void {
   if (state.role !== "leader" || !state.health.storageFull || state.transfer !== null) return;
   if (state.isWitness) return;
   const target = bestTransferTarget(state);

@@ -68,13 +68,13 @@ export function upgradedTo(
 function nextVersion(state: ConsensusState, format: Format): MachineVersion | null {
   const { configuration } = state.membership.latest;
   const present = machineVersionOf(configuration);
-  let version = readyVersion(state.capabilities);
+  let version = newestAcceptedVersion(state.capabilities);
   const { versionFormat = VERSIONED_FORMAT } = state.capabilities;
   if (version <= present || format < versionFormat || isAnyServerOutOfSpace(state)) return null;
   for (const member of allServers(configuration)) {
     const capabilities = capabilitiesOf(state, member);
     if (capabilities === null) return null;
-    version = Math.min(version, readyVersion(capabilities));
+    version = Math.min(version, newestAcceptedVersion(capabilities));
   }
   // A removed member still receives entries until it learns of its removal, so it must support
   // their version.
@@ -105,7 +105,7 @@ export function versionWaits(state: ConsensusState, next: MachineVersion): Upgra
     if (newestSupportedVersion(capabilities) < next) {
       return [{ id, cause: "lacks_version", version: next }];
     }
-    if (readyVersion(capabilities) < next) return [{ id, cause: "holds_version" }];
+    if (newestAcceptedVersion(capabilities) < next) return [{ id, cause: "holds_version" }];
     const isHeld = capabilities.holdsFormat && configuration.format < VERSIONED_FORMAT;
     return isHeld ? [{ id, cause: "holds_format" }] : [];
   });
@@ -128,7 +128,9 @@ function newestSupportedVersion(
  * Returns the newest version that a member accepts. With `holdsVersion`, this is the oldest version
  * that it supports, so a member cannot hold the cluster at an unsupported version.
  */
-export function readyVersion(capabilities: Omit<Capabilities, "instanceId">): MachineVersion {
+export function newestAcceptedVersion(
+  capabilities: Omit<Capabilities, "instanceId">,
+): MachineVersion {
   const { oldest, newest } = capabilities.machineVersions ?? ONE_MACHINE_VERSION;
   return capabilities.holdsVersion === true ? oldest : newest;
 }

@@ -38,11 +38,11 @@ export class WitnessProgress {
  * does not know which servers are reachable.
  */
 export function newWitnessProgress(
-  { held, latest }: Membership,
+  { configurations, latest }: Membership,
   id: NodeId,
   nextIndex: Index,
 ): WitnessProgress | null {
-  const last = held.findLast(({ configuration }) => memberOf(configuration, id) !== null);
+  const last = configurations.findLast(({ configuration }) => memberOf(configuration, id) !== null);
   if (last?.configuration.witness !== id) return null;
   return new WitnessProgress(nextIndex, isVoter(latest.configuration, id));
 }

@@ -82,7 +82,7 @@ function sendBase(state: ConsensusState, to: NodeId, progress: WitnessFollower):
     configurationIndex: committed.index,
     configuration: committed.configuration,
   };
-  state.outbox.record.messagesNow.push({
+  state.outbox.effects.messagesNow.push({
     type: "base",
     to,
     term: state.currentTerm,

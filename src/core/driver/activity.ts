@@ -88,7 +88,7 @@ export class ActivityRecorder implements SendWatcher {
     sources.transport.watcher = this;
   }
 
-  sent(to: NodeId, message: PeerPayload): void {
+  recordSent(to: NodeId, message: PeerPayload): void {
     this.#messageCount += 1;
     const carried = message.type === "appendEntriesRequest" ? message.entries : null;
     const entries = carried === null ? 0 : carried.lastIndex - carried.firstIndex + 1;

@@ -43,7 +43,7 @@ export function directoryGoneFix(id: NodeId): Words[] {
   ];
 }
 
-export function allowMoreFix(option: string): Words {
+export function raiseLimitFix(option: string): Words {
   const flag = option.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`);
   const fix = "or start the nodes with a larger";
   return { program: `${fix} ${option}`, command: `${fix} --${flag}` };
@@ -60,7 +60,7 @@ export function divergenceMessage(id: NodeId, index: Index, details = ""): strin
     'run "raft recover rejoin --data DIR" on its data directory, and start it again';
 }
 
-export function divergedRead(id: NodeId, index: Index): Words {
+export function divergedReadMessage(id: NodeId, index: Index): Words {
   return {
     program:
       `Cannot serve the read: ${

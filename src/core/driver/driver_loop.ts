@@ -34,7 +34,7 @@ import type { NodeActivity } from "../wire/messages/node_activity.ts";
 import { ActivityRecorder } from "./activity.ts";
 import { ApplyLag } from "./apply/apply_lag.ts";
 import { type ApplyListener, ApplyLoop } from "./apply/apply_loop.ts";
-import { positionOf } from "./apply/restore_state.ts";
+import { snapshotPosition } from "./apply/restore_state.ts";
 import { StateComparison } from "./apply/state_comparison.ts";
 import { rebuildingError, StateKeeper } from "./state_keeper.ts";
 import { StuckNodes } from "./apply/stuck_nodes.ts";
@@ -60,7 +60,7 @@ import { type Query, Reads } from "./requests/reads.ts";
 import type { MembershipRequest, TransferResult, WatchSink } from "./requests/requests.ts";
 import { Stamper } from "./requests/stamper.ts";
 import { Watches } from "./requests/watches.ts";
-import { sendBase } from "./snapshots/base_sender.ts";
+import { sendWitnessBase } from "./snapshots/base_sender.ts";
 import { type ReceivedSnapshot, SnapshotIntake } from "./snapshots/snapshot_intake.ts";
 import { SnapshotSender } from "./snapshots/snapshot_sender.ts";
 import { SnapshotTaker } from "./snapshots/snapshot_taker.ts";
@@ -81,7 +81,7 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
   /** Null unless this node is a witness. */
   readonly witness: WitnessStore | null;
   readonly logWriter: LogWriter;
-  readonly sender: EntrySender;
+  readonly entrySender: EntrySender;
   readonly snapshotTaker: SnapshotTaker;
   readonly snapshotFaults: SnapshotFaults;
   readonly snapshotSender: SnapshotSender;
@@ -144,7 +144,7 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
       ? null
       : new Stamper(options, this, { proposals, readClock });
     this.logWriter = new LogWriter(options, this, { cache, logTime, proposals, witness, stamper });
-    this.sender = new EntrySender(options, this, cache);
+    this.entrySender = new EntrySender(options, this, cache);
     this.snapshotTaker = new SnapshotTaker(options, this);
     this.snapshotFaults = new SnapshotFaults(options, this, this.snapshotTaker);
     this.snapshotSender = new SnapshotSender(options, this, this.snapshotFaults);
@@ -152,8 +152,8 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
     this.applyLoop = new ApplyLoop(options, this, { cache, proposals });
     this.applyLag = isWitness ? null : new ApplyLag(options, this);
     const formatError = () => tooEarlyError(options.consensus);
-    const hold = (isHeld: boolean): void => this.applyLoop.hold(isHeld);
-    this.reads = new Reads(options, this, { tooEarlyError: formatError, hold });
+    const setApplyPaused = (isHeld: boolean): void => this.applyLoop.setPaused(isHeld);
+    this.reads = new Reads(options, this, { tooEarlyError: formatError, setApplyPaused });
     this.stateComparison = new StateComparison(options, this, this.reads);
     this.stuckNodes = new StuckNodes(options, this);
     this.lease = new LeaderLease(clock);
@@ -162,16 +162,16 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
     const { gate } = options;
     this.clientShares = new ClientShares({
       ...options,
-      exists: (grant, index) => gate.isGranted(grant, index),
+      exists: (grant, index) => gate.grantExists(grant, index),
     });
     const { reads, leaderContact, clientShares } = this;
     this.watches = new Watches(options, this, {
       reads,
       leaderContact,
       clientShares,
-      submit: (query, freshness) => this.query(query, freshness),
+      submitQuery: (query, freshness) => this.query(query, freshness),
       tooEarlyError: formatError,
-      hold,
+      setApplyPaused,
     });
     this.admission = new Admission(options, this, { leaderContact, clientShares });
     this.#stateKeeper = options.persistent ? new StateKeeper(options, this) : null;
@@ -233,7 +233,7 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
     this.#options.log.watchShortage?.(() => this.#onDiskSpaceChanged());
     if (this.witness !== null) {
       this.snapshotTaker.stop();
-      void this.witness.watchDisk().then(() => this.logWriter.reportSpace());
+      void this.witness.pollFreeSpace().then(() => this.logWriter.reportSpace());
     }
     if (this.logWriter.isFull) this.#onDiskSpaceChanged();
     this.wake();
@@ -247,7 +247,7 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
         this.#stepInputs();
         const effects = this.#options.consensus.takeEffects();
         assert(!this.#stopped, "a stopped node tried to perform effects");
-        const saving = this.logWriter.save(effects);
+        const saving = this.logWriter.saveHardState(effects);
         if (saving !== null) return this.#performEffectsAfterSave(saving, effects);
         this.#performEffects(effects);
       } while (this.#inputs.length > 0 && !this.#stopped);
@@ -269,16 +269,19 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
     const { timers, leaderContact, reads, proposals, logWriter, applyLag } = this;
     const inputs = this.#inputs;
     this.#inputs = [];
-    applyLag?.report();
+    applyLag?.reportLag();
     for (const input of inputs) {
-      if (input.type === "timer" && timers.takeObsolete(input.timer)) continue;
+      if (input.type === "timer" && timers.takeObsoleteExpiry(input.timer)) continue;
       applyLag?.beforeStep(input);
       leaderContact.step(input);
       this.#notifySnapshotSender(input);
     }
     // More client requests may be about to arrive. Wait, so that they join the same batch.
     if (this.#turnSchedule.isBatching) return;
-    if (reads.hasQueries && reads.isDue && !this.#turnSchedule.queries.mayGrow(reads)) {
+    if (
+      reads.hasQueries && reads.isBatchDue &&
+      !this.#turnSchedule.queryDelay.shouldWaitForMore(reads)
+    ) {
       consensus.step({ type: "readIndex", readId: reads.startBatch() });
       this.#armReadTimer();
     }
@@ -286,9 +289,11 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
     // durable any sooner. A full disk is the exception: the fsync may take very long, so the
     // waiting clients should receive an error instead.
     const mayHold = consensus.isLeader && !logWriter.isFull;
-    if (!proposals.isWaiting || (mayHold && logWriter.isSyncing)) return;
-    if (this.#backlog.holds(mayHold)) return;
-    if (!mayHold || !this.#turnSchedule.commands.mayGrow(proposals)) this.#stepProposals();
+    if (!proposals.hasWaiting || (mayHold && logWriter.isSyncing)) return;
+    if (this.#backlog.shouldHoldProposals(mayHold)) return;
+    if (!mayHold || !this.#turnSchedule.commandDelay.shouldWaitForMore(proposals)) {
+      this.#stepProposals();
+    }
   }
 
   #stepProposals(): void {
@@ -303,10 +308,10 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
       }
     } else {
       // The commands wait until `applied` is called. With a full disk, that may never happen.
-      if (logWriter.isFull) proposals.failWaiting(() => logWriter.refusal());
+      if (logWriter.isFull) proposals.failWaiting(() => logWriter.noSpaceError());
       return;
     }
-    if (proposals.isWaiting) this.wake();
+    if (proposals.hasWaiting) this.wake();
   }
 
   #stepProposalBatch(batch: ProposalBatch): void {
@@ -318,7 +323,7 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
       bytes: proposalsBytes(batch.proposals),
       source: batch,
     });
-    if (consensus.isLeader) this.#backlog.appended(consensus.lastIndex);
+    if (consensus.isLeader) this.#backlog.onAppended(consensus.lastIndex);
   }
 
   /** Performs the effects after their hard state is durable. */
@@ -344,7 +349,7 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
     for (const change of effects.logChanges) {
       if (change.type === "installSnapshot") {
         this.#installSnapshot(change.source as ReceivedSnapshot);
-      } else appended = logWriter.change(change) || appended;
+      } else appended = logWriter.changeLog(change) || appended;
     }
     if (effects.roundStarted !== null) lease.roundStarted(effects.roundStarted);
     for (const send of effects.messagesNow) this.#send(send);
@@ -359,14 +364,14 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
     }
     if (effects.appliableIndex !== null) {
       observer?.committed(effects.appliableIndex, logWriter.durableTerm);
-      if (this.witness === null) applyLoop.advance(effects.appliableIndex);
+      if (this.witness === null) applyLoop.applyUpTo(effects.appliableIndex);
     }
-    if (effects.roundPromised !== null) lease.roundPromised(effects.roundPromised);
-    for (const read of effects.reads) this.reads.outcome(read);
+    if (effects.roundPromised !== null) lease.onQuorumAck(effects.roundPromised);
+    for (const read of effects.reads) this.reads.onReadOutcome(read);
     for (const refusal of effects.refusals) this.#refuseProposals(refusal);
-    for (const change of effects.changes) this.leaderRequests.changed(change);
-    for (const transfer of effects.transfers) this.leaderRequests.transferred(transfer);
-    for (const timer of effects.timers) timers.change(timer);
+    for (const change of effects.changes) this.leaderRequests.onChangeOutcome(change);
+    for (const transfer of effects.transfers) this.leaderRequests.onTransferOutcome(transfer);
+    for (const timer of effects.timers) timers.applyChange(timer);
     if (lostLeadership) {
       proposals.failLogged(
         applyLoop.appliedIndex,
@@ -422,13 +427,13 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
     const unconnected = consensus.peers.map(({ id }) => id).filter((id) =>
       !transport.isConnected(id)
     );
-    return this.leaderRequests.change(request, unconnected);
+    return this.leaderRequests.changeMembership(request, unconnected);
   }
 
   /** The query's sink is called exactly once. */
   query(query: Query, { consistency, maxAgeMs }: QueryFreshness): void {
     const { reads } = this;
-    const refusal = this.witness === null ? reads.refusal : this.leaderContact.notLeader();
+    const refusal = this.witness === null ? reads.refusalError : this.leaderContact.notLeader();
     const error = refusal ?? (this.#stopped ? this.#shutdownError() : null);
     if (error !== null) query.sink.queryFailed(query.correlationId, error);
     else if (consistency === "stale") reads.addStale(query, maxAgeMs);
@@ -479,8 +484,8 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
     return this.leaderRequests.transfer(target);
   }
 
-  get timedCommits(): Readonly<Backlog["timed"]> {
-    return this.#backlog.timed;
+  get timedCommits(): Readonly<Backlog["commitTimings"]> {
+    return this.#backlog.commitTimings;
   }
 
   /** The first call starts the recording, which continues as long as calls keep coming. */
@@ -535,39 +540,39 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
     this.#resolveDrained?.();
   }
 
-  hashDue(index: Index): void {
-    this.stateComparison.hashAt(index);
+  onHashDue(index: Index): void {
+    this.stateComparison.hashAndCompare(index);
   }
 
-  ticked(logTimeMs: LogTimeMs): void {
-    this.tickTimer.ticked(logTimeMs);
+  onTickApplied(logTimeMs: LogTimeMs): void {
+    this.tickTimer.onTickApplied(logTimeMs);
   }
 
   applied(position: AppliedPosition): void {
     const { cache, tickTimer, reads, watches, snapshotTaker, stateComparison } = this;
-    cache.release(Math.min(position.index, this.compactableIndex));
-    tickTimer.update();
+    cache.evictUpTo(Math.min(position.index, this.compactableIndex));
+    tickTimer.reschedule();
     if (reads.hasQueries) reads.applied();
     if (watches.hasReaders) watches.applied();
     snapshotTaker.applied(position);
     this.#stateKeeper?.applied();
-    if (stateComparison.awaitsEntries) stateComparison.applied(position.index);
+    if (stateComparison.needsIdleTimer) stateComparison.applied(position.index);
     this.applyLag?.applied();
     this.#options.node.applied();
     this.#checkDrained();
-    const awaitsStamps = this.#stamper !== null && this.proposals.isWaiting;
+    const awaitsStamps = this.#stamper !== null && this.proposals.hasWaiting;
     if (this.#backlog.applied(position.index) || awaitsStamps) this.wake();
   }
 
-  restored(position: AppliedPosition): void {
+  onRestored(position: AppliedPosition): void {
     if (this.#stateKeeper?.repairIfDamaged()) return;
-    this.#stateKeeper?.restored(position);
+    this.#stateKeeper?.onRestored(position);
     const { tickTimer, reads, snapshotTaker, stateComparison } = this;
-    tickTimer.update();
+    tickTimer.reschedule();
     reads.applied();
     this.watches.applied();
-    snapshotTaker.restored(position);
-    stateComparison.restored();
+    snapshotTaker.onRestored(position);
+    stateComparison.onRestored();
     this.applyLag?.applied();
     this.#options.node.applied();
     this.#checkDrained();
@@ -577,21 +582,21 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
   /**
    * Unless it is the only member, the node keeps running to preserve the quorum (stuck_nodes.ts).
    */
-  stuck(error: StateMachineError): void {
+  onApplyFailed(error: StateMachineError): void {
     // The files may be the cause, and corrected code may need to apply earlier entries again.
-    this.#options.persistent?.distrust();
+    this.#options.persistent?.requireRebuild();
     if (allMembers(this.#options.consensus.configuration).length === 1) return this.fail(error);
     this.tickTimer.close();
     this.proposals.failLogged(this.appliedIndex, `The command is in the log: ${error.message}`);
-    this.stuckNodes.begin(error);
+    this.stuckNodes.markSelfStuck(error);
   }
 
   refuseRequests(error: RaftError): void {
-    this.admission.refusal = error;
-    this.reads.refuse(error);
+    this.admission.stuckError = error;
+    this.reads.refuseQueries(error);
     this.reads.failAll(() => error);
     this.watches.failAll(() => error);
-    this.snapshotTaker.refuse(error);
+    this.snapshotTaker.refuseRequests(error);
     this.proposals.failWaiting(() => error);
     this.#checkDrained();
   }
@@ -617,14 +622,14 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
     if (this.#stopped) return;
     this.logWriter.directoryChanged(loss);
     // Free space now. After a long wait, the log only rarely retries creating its next segment.
-    if (loss === null) this.snapshotTaker.reclaim();
+    if (loss === null) this.snapshotTaker.reclaimSpace();
   }
 
   #onDiskSpaceChanged(): void {
     if (this.#stopped) return;
     const { logWriter, snapshotTaker } = this;
     logWriter.spaceChanged();
-    if (logWriter.isFull) snapshotTaker.reclaim();
+    if (logWriter.isFull) snapshotTaker.reclaimSpace();
   }
 
   #reportMembership(): void {
@@ -643,10 +648,10 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
     if (leadingTerm === this.#leadingTerm) return false;
     const lost = this.#leadingTerm !== null;
     if (lost) {
-      this.logTime.steppedDown();
+      this.logTime.onSteppedDown();
       this.snapshotSender.stop();
     }
-    if (leadingTerm !== null) this.logTime.elected();
+    if (leadingTerm !== null) this.logTime.onElected();
     this.#leadingTerm = leadingTerm;
     return lost;
   }
@@ -660,7 +665,7 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
       "A snapshot from the leader replaced the log that contained the command: the command may " +
         "have been applied",
     );
-    logWriter.restart(meta);
+    logWriter.resetToSnapshot(meta);
     if (this.witness !== null) return;
     if (this.stuckNodes.isStuck) {
       // Do not touch a stuck state machine. The node restores the snapshot at its next start.
@@ -668,7 +673,7 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
     }
     this.#installedSnapshotIndex = meta.lastIncludedIndex;
     applyLoop.restore({
-      position: positionOf(meta),
+      position: snapshotPosition(meta),
       run: () => this.#restoreFromSnapshot(received),
     });
   }
@@ -694,10 +699,12 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
 
   #send(send: Send): void {
     if (send.type === "snapshot") return this.snapshotSender.send(send);
-    if (send.type === "base") return sendBase(send, { ...this.#options, logTime: this.logTime });
+    if (send.type === "base") {
+      return sendWitnessBase(send, { ...this.#options, logTime: this.logTime });
+    }
     this.#assertHardStateDurable(send.message);
     this.#options.observer?.said?.(send.message, send.to);
-    if (send.type === "entries") this.sender.send(send);
+    if (send.type === "entries") this.entrySender.send(send);
     else this.#options.transport.send(send.to, send.message, []);
   }
 
@@ -722,7 +729,7 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
   #refuseProposals({ source, reason }: Refusal): void {
     // Only a tick has no source. No client waits for a tick, and the next one is due soon.
     if (source === null || this.#stopped) return;
-    this.proposals.refuse(source as ProposalBatch, () => this.#refusalError(reason));
+    this.proposals.rejectBatch(source as ProposalBatch, () => this.#refusalError(reason));
   }
 
   #refusalError(reason: Refusal["reason"]): RaftError {
@@ -734,7 +741,7 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
           "Cannot accept the command during a leadership transfer",
         );
       case "no_room":
-        return this.logWriter.refusal();
+        return this.logWriter.noSpaceError();
       case "overloaded":
         return new OverloadedError(
           "Cannot accept the command because too many log entries are waiting to be committed",
@@ -744,7 +751,7 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
 
   #roleChanged(state: SoftState): void {
     this.#options.observer?.roleChanged(state);
-    this.tickTimer.update();
+    this.tickTimer.reschedule();
     if (this.#backlog.roleChanged()) this.wake();
     this.leaderContact.roleChanged(state);
     this.#options.node.roleChanged();
@@ -773,7 +780,7 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
     if (this.#readExpiryTimer !== null) return;
     this.#readExpiryTimer = this.#options.clock.setTimer(() => {
       this.#readExpiryTimer = null;
-      this.reads.expire();
+      this.reads.checkTimeouts();
       if (!this.reads.isEmpty) this.#armReadTimer();
       this.#checkDrained();
       this.wake();

@@ -19,7 +19,7 @@ import { LEASE_DRIFT_MS, LEASE_DRIFT_SHARE, LEASE_ROUNDS_MAX } from "../../base/
 import type { Clock } from "../../base/runtime/runtime.ts";
 import type { Term } from "../../base/types.ts";
 
-interface Round {
+interface HeartbeatRound {
   readonly readSequence: number;
   /** The monotonic time just before the round was sent. */
   readonly atMs: number;
@@ -35,8 +35,8 @@ export class LeaderLease {
   readonly #clock: Clock;
   #term: Term = 0;
   /** The message rounds that a quorum has not acknowledged yet, oldest first. */
-  #unackedRounds: Round[] = [];
-  #quorumPromise: { readonly round: Round; readonly durationMs: number } | null = null;
+  #unackedRounds: HeartbeatRound[] = [];
+  #quorumPromise: { readonly round: HeartbeatRound; readonly durationMs: number } | null = null;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -57,9 +57,9 @@ export class LeaderLease {
   }
 
   /** Extends the lease after a quorum has acknowledged this round and all earlier rounds. */
-  roundPromised({ term, readSequence, promiseMs }: RoundPromised): void {
+  onQuorumAck({ term, readSequence, promiseMs }: RoundPromised): void {
     if (term !== this.#term) return;
-    let acked: Round | null = null;
+    let acked: HeartbeatRound | null = null;
     while (this.#unackedRounds.length > 0 && this.#unackedRounds[0]!.readSequence <= readSequence) {
       acked = this.#unackedRounds.shift()!;
     }

@@ -81,7 +81,7 @@ export function logContents(
  * True if a stored configuration lists this node, so that it needs no join request. Ignores
  * configurations from before the node's latest join.
  */
-export function knowsMember(
+export function hasMember(
   { configurations }: LogContents,
   { nodeId, instanceId, joinIndex }: Pick<Identity, "nodeId" | "instanceId" | "joinIndex">,
 ): boolean {

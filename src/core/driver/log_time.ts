@@ -67,17 +67,17 @@ export class LogTime {
   }
 
   /** Called for every appended entry, including those from another leader. */
-  appended(timestampMs: LogTimeMs): void {
+  onAppended(timestampMs: LogTimeMs): void {
     this.#lastEntryMs = timestampMs;
   }
 
-  elected(): void {
+  onElected(): void {
     assert(this.#electedAtMs === null, "the node was elected while it was already the leader");
     this.#logTimeAtElectionMs = this.#lastEntryMs;
     this.#electedAtMs = this.#clock.nowMs();
   }
 
-  steppedDown(): void {
+  onSteppedDown(): void {
     this.#electedAtMs = null;
   }
 }
@@ -112,7 +112,7 @@ export class TickTimer {
   }
 
   /** Reschedules the next tick. Call this after entries were applied or leadership changed. */
-  update(): void {
+  reschedule(): void {
     if (this.#closed || !this.#driver.isLeader) return;
     const deadlineMs = this.#nextDeadlineMs();
     if (deadlineMs === null) return;
@@ -129,7 +129,7 @@ export class TickTimer {
   }
 
   /** If overdue items remain after a tick, the next tick skips the minimum interval. */
-  ticked(logTimeMs: LogTimeMs): void {
+  onTickApplied(logTimeMs: LogTimeMs): void {
     const deadlineMs = this.#nextDeadlineMs();
     if (deadlineMs !== null && deadlineMs <= logTimeMs) this.#lastTickMs = -Infinity;
   }
@@ -159,7 +159,7 @@ export class TickTimer {
       this.#lastTickMs = this.#options.clock.nowMs();
       this.#driver.push(TICK);
     }
-    this.update();
+    this.reschedule();
   }
 
   #nextDeadlineMs(): LogTimeMs | null {

@@ -63,9 +63,9 @@ export class LogWriter {
   /**
    * Each fsync is measured from its start, or from the end of the previous fsync if they overlap.
    */
-  readonly durations = new DurationHistogram();
+  readonly syncDurations = new DurationHistogram();
   /** Set while the files of a persistent state machine cannot grow. It counts as a full log. */
-  stateShortage: LogShortage | null = null;
+  stateDiskShortage: LogShortage | null = null;
   readonly #options: LogWriterOptions;
   readonly #driver: Inbox;
   readonly #parts: WriterParts;
@@ -137,7 +137,7 @@ export class LogWriter {
    * Saves the hard state and the data format. Returns null if there is nothing to save. Otherwise
    * the caller must wait for the promise before it performs these or any later effects.
    */
-  save(effects: Effects): Promise<void> | null {
+  saveHardState(effects: Effects): Promise<void> | null {
     if (effects.hardState === null && effects.format === null) return null;
     return this.#saveFormatAndHardState(effects);
   }
@@ -154,7 +154,7 @@ export class LogWriter {
   }
 
   /** Returns true for an append, which the caller must then sync. */
-  change(change: Exclude<LogChange, { readonly type: "installSnapshot" }>): boolean {
+  changeLog(change: Exclude<LogChange, { readonly type: "installSnapshot" }>): boolean {
     const { log, node, observer } = this.#options;
     const { cache } = this.#parts;
     if (change.type === "truncateSuffix") {
@@ -169,7 +169,7 @@ export class LogWriter {
     cache.push(batch);
     observer?.appended(batch);
     node.appended?.(batch);
-    if (this.#parts.witness?.appended(batch) === true) this.reportSpace();
+    if (this.#parts.witness?.onAppended(batch) === true) this.reportSpace();
     return true;
   }
 
@@ -177,13 +177,13 @@ export class LogWriter {
    * Resets the log to continue after a snapshot, without waiting for the disk. The snapshot is
    * already durable, and crash recovery discards a log that lacks the snapshot's last entry.
    */
-  restart(meta: SnapshotMeta): void {
+  resetToSnapshot(meta: SnapshotMeta): void {
     restartLogAfter(this.#options.log, meta).catch(this.#onStorageError);
     this.#parts.cache.truncateSuffix(0);
-    this.#parts.logTime.appended(meta.logTimeMs);
+    this.#parts.logTime.onAppended(meta.logTimeMs);
     this.#options.observer?.installed(meta);
     this.#options.node.truncated?.(0);
-    if (this.#parts.witness?.cleared() === true) this.reportSpace();
+    if (this.#parts.witness?.onLogCleared() === true) this.reportSpace();
   }
 
   /** A witness also counts as full if it has reached its store limit. */
@@ -240,22 +240,22 @@ export class LogWriter {
     const { logTime, proposals } = this.#parts;
     if (append.kind === null) {
       const received = append.source as ReceivedRecords;
-      logTime.appended(lastTimestampMs(received));
+      logTime.onAppended(lastTimestampMs(received));
       return receivedBatch(received, append.firstIndex);
     }
     const timestampMs = logTime.now();
     const header = { firstIndex: append.firstIndex, term: append.term, timestampMs };
-    logTime.appended(timestampMs);
+    logTime.onAppended(timestampMs);
     if (append.kind === EntryKind.noop || append.kind === EntryKind.tick) {
       return encodeEntry(append.kind, NO_PAYLOAD, header);
     }
     if (append.kind === EntryKind.configuration) {
       const configuration = append.source as Configuration;
-      const stamp = this.#parts.stamper?.stampOf(configuration);
+      const stamp = this.#parts.stamper?.upgradeStampFor(configuration);
       return encodeEntry(append.kind, encodeConfiguration(configuration, stamp), header);
     }
     const batch = append.source as ProposalBatch;
-    proposals.logged(batch, append.firstIndex);
+    proposals.markLogged(batch, append.firstIndex);
     return encodeProposals(batch.proposals, header);
   }
 
@@ -263,7 +263,7 @@ export class LogWriter {
     assert(this.#pendingSyncCount > 0, "a sync completed, but none was in progress");
     this.#pendingSyncCount -= 1;
     const nowMs = this.#options.clock.nowMs();
-    this.durations.add(nowMs - this.#syncWaitStartMs);
+    this.syncDurations.add(nowMs - this.#syncWaitStartMs);
     this.#syncWaitStartMs = nowMs;
   }
 
@@ -313,7 +313,7 @@ export class LogWriter {
   }
 
   /** Returns the error for a command that this leader, or too many voters, cannot store. */
-  refusal(): RefusedError {
+  noSpaceError(): RefusedError {
     const shortage = this.#storageShortage;
     const { nodeId, withoutRoom, configuration } = this.#options.consensus.status();
     if (this.#directoryLossReason !== null) {
@@ -341,7 +341,7 @@ export class LogWriter {
   }
 
   get #storageShortage(): LogShortage | null {
-    return this.#options.log.shortage ?? this.stateShortage;
+    return this.#options.log.shortage ?? this.stateDiskShortage;
   }
 }
 

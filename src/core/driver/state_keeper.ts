@@ -22,7 +22,7 @@ import {
 import { pause } from "../../base/runtime/pause.ts";
 import type { TimerHandle } from "../../base/runtime/runtime.ts";
 import type { StoredSnapshot } from "../storage/snapshots/snapshot_store.ts";
-import { isShortage } from "../storage/storage_errors.ts";
+import { isResourceShortage } from "../storage/storage_errors.ts";
 import type { DriverOptions } from "./driver_options.ts";
 import type { AppliedPosition } from "./inbox.ts";
 import type { LogWriter } from "./log_writer.ts";
@@ -31,7 +31,7 @@ import type { SnapshotFaults } from "./snapshots/snapshot_faults.ts";
 import type { SnapshotTaker } from "./snapshots/snapshot_taker.ts";
 import { type ApplyLoop, NOTHING_APPLIED } from "./apply/apply_loop.ts";
 import type { PersistentState } from "./persistent/persistent_state.ts";
-import { positionOf, replayLog } from "./apply/restore_state.ts";
+import { replayLog, snapshotPosition } from "./apply/restore_state.ts";
 
 interface StateKeeperDriver {
   readonly applyLoop: ApplyLoop;
@@ -66,7 +66,7 @@ export class StateKeeper {
   start(): void {
     const { applyLoop, snapshotTaker } = this.#driver;
     this.#persistentState.source = () =>
-      applyLoop.isReadable ? { ...applyLoop.position, ...snapshotTaker.growth } : null;
+      applyLoop.isReadable ? { ...applyLoop.position, ...snapshotTaker.logGrowth } : null;
     this.#persistentState.onDamage = () => this.repairIfDamaged();
     void this.#monitorDiskSpace();
     let firstCheck: Promise<void> | null = null;
@@ -86,7 +86,7 @@ export class StateKeeper {
     }, STATE_SAVE_INTERVAL_MS);
   }
 
-  restored({ index }: AppliedPosition): void {
+  onRestored({ index }: AppliedPosition): void {
     this.#options.observer?.rebuilt?.(index);
     this.#saveIfDirty();
   }
@@ -115,10 +115,12 @@ export class StateKeeper {
     for (; !signal.aborted; await pause(STATE_SPACE_CHECK_MS, { clock, signal })) {
       const freeBytes = await this.#persistentState.freeBytes();
       const isShort = freeBytes !== null && freeBytes < neededBytes;
-      if (signal.aborted || isShort === (logWriter.stateShortage !== null)) continue;
-      logWriter.stateShortage = isShort ? { reason, isDisk: true, neededBytes, freeBytes } : null;
+      if (signal.aborted || isShort === (logWriter.stateDiskShortage !== null)) continue;
+      logWriter.stateDiskShortage = isShort
+        ? { reason, isDisk: true, neededBytes, freeBytes }
+        : null;
       logWriter.spaceChanged();
-      if (isShort) snapshotTaker.reclaim();
+      if (isShort) snapshotTaker.reclaimSpace();
     }
   }
 
@@ -126,11 +128,11 @@ export class StateKeeper {
   async #verifyFilesAndSnapshot(): Promise<void> {
     const { snapshotFaults, snapshotTaker } = this.#driver;
     // A snapshot of unverified files could replace the only intact copy.
-    snapshotTaker.postpone(new Promise((resolve) => this.#resumeSnapshots = resolve));
+    snapshotTaker.postponeUntil(new Promise((resolve) => this.#resumeSnapshots = resolve));
     await this.#persistentState.verify();
     this.#resumeSnapshots();
     const { signal } = this.#stopController;
-    if (!signal.aborted && this.#persistentState.damage === null) {
+    if (!signal.aborted && this.#persistentState.damageError === null) {
       await snapshotFaults.verifyNewest(signal);
     }
   }
@@ -149,7 +151,7 @@ export class StateKeeper {
 
   /** If the files are damaged, makes the state unreadable immediately, and returns true. */
   repairIfDamaged(): boolean {
-    if (this.#persistentState.damage === null) return false;
+    if (this.#persistentState.damageError === null) return false;
     this.#driver.applyLoop.rebuild(async () => {
       // Leave the state machine's call first.
       await Promise.resolve();
@@ -172,26 +174,27 @@ export class StateKeeper {
     const { clock, heartbeatMs, logger, snapshots } = this.#options;
     const { signal } = this.#stopController;
     this.#resumeSnapshots();
-    let failure: unknown = this.#persistentState.damage;
+    let failure: unknown = this.#persistentState.damageError;
     for (let waitMs = SPACE_RETRY_MS;; waitMs = Math.min(2 * waitMs, SPACE_RETRY_MS_MAX)) {
       if (lacksSpace(failure)) {
         const fields = { event: "state_save_failed", reason: String(failure) };
         logger.warn("Could not write the state machine's files: the node will retry", fields);
         await pause(waitMs, { clock, signal });
-      } else if (failure !== null && failure === this.#persistentState.damage) {
+      } else if (failure !== null && failure === this.#persistentState.damageError) {
         this.#recordDamageOrThrow();
       }
       // The core may not have accepted a snapshot that has just arrived.
       while (this.#isSnapshotAhead && !signal.aborted) await pause(heartbeatMs, { clock, signal });
       const snapshot = snapshots.latest;
-      const earlier = this.#persistentState.damage;
+      const earlier = this.#persistentState.damageError;
       try {
         return await this.#rebuildFrom(snapshot);
       } catch (error) {
-        const { damage } = this.#persistentState;
-        failure = damage !== null && damage !== earlier ? damage : error;
+        const { damageError } = this.#persistentState;
+        failure = damageError !== null && damageError !== earlier ? damageError : error;
         // A newer snapshot deletes the one that was being read, and the entries after it.
-        const mayRetry = failure === damage || lacksSpace(failure) || snapshots.latest !== snapshot;
+        const mayRetry = failure === damageError || lacksSpace(failure) ||
+          snapshots.latest !== snapshot;
         if (signal.aborted || !mayRetry) throw failure;
       }
     }
@@ -204,7 +207,7 @@ export class StateKeeper {
 
   /** Throws if rebuilding does not help. */
   #recordDamageOrThrow(): void {
-    const damage = this.#persistentState.damage!;
+    const damage = this.#persistentState.damageError!;
     const { clock, logger } = this.#options;
     const nowMs = clock.nowMs();
     this.#damagedAtMs = this.#damagedAtMs.filter((atMs) => nowMs - atMs < STATE_REBUILD_WINDOW_MS);
@@ -218,7 +221,7 @@ export class StateKeeper {
   async #rebuildFrom(snapshot: StoredSnapshot | null): Promise<AppliedPosition> {
     const { gate, snapshots } = this.#options;
     const { signal } = this.#stopController;
-    if (snapshot !== null && this.#persistentState.damage !== null) {
+    if (snapshot !== null && this.#persistentState.damageError !== null) {
       // If the snapshot is damaged too, keep the files, which may be the last copy of the data.
       for await (const _ of snapshots.state(snapshot)) signal.throwIfAborted();
     }
@@ -227,7 +230,7 @@ export class StateKeeper {
     if (snapshot === null) gate.clear();
     else await gate.restoreSnapshot(snapshots.state(snapshot), snapshot.meta.configuration);
     return await replayLog(this.#options, {
-      position: snapshot === null ? NOTHING_APPLIED : positionOf(snapshot.meta),
+      position: snapshot === null ? NOTHING_APPLIED : snapshotPosition(snapshot.meta),
       lastIndex: this.#driver.applyLoop.appliedIndex,
       signal,
     });
@@ -235,5 +238,5 @@ export class StateKeeper {
 }
 
 function lacksSpace(error: unknown): boolean {
-  return isShortage(error) || (error instanceof Error && lacksSpace(error.cause));
+  return isResourceShortage(error) || (error instanceof Error && lacksSpace(error.cause));
 }

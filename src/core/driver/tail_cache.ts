@@ -62,7 +62,7 @@ export class TailCache {
    * Evicts the records up to `index`, but keeps `TAIL_CACHE_BYTES_KEPT` bytes. Unneeded records
    * would waste memory and add work for the garbage collector.
    */
-  release(index: Index): void {
+  evictUpTo(index: Index): void {
     while (this.#head < this.#batches.length - 1) {
       const { lastIndex, bytes } = this.#batches[this.#head]!;
       if (lastIndex > index || this.#bytes - bytes.length < TAIL_CACHE_BYTES_KEPT) return;
@@ -77,7 +77,7 @@ export class TailCache {
       this.#batches.pop();
       this.#bytes -= last.bytes.length;
       if (last.firstIndex > lastIndexKept) continue;
-      const end = offsetOf(last, lastIndexKept + 1);
+      const end = recordOffset(last, lastIndexKept + 1);
       this.#batches.push({
         firstIndex: last.firstIndex,
         lastIndex: lastIndexKept,
@@ -139,7 +139,7 @@ export class TailCache {
 }
 
 /** Returns the byte offset of record `index`. For `lastIndex + 1`, returns the end of the batch. */
-export function offsetOf(batch: RecordBatch, index: Index): number {
+export function recordOffset(batch: RecordBatch, index: Index): number {
   let offset = 0;
   for (let i = batch.firstIndex; i < index; i += 1) offset = recordEnd(batch.bytes, offset);
   return offset;
@@ -156,7 +156,7 @@ function sliceBatchToRange(
   ) {
     return batch;
   }
-  const start = offsetOf(batch, index);
+  const start = recordOffset(batch, index);
   let end = start;
   let last = index - 1;
   while (last < Math.min(lastIndex, batch.lastIndex)) {

@@ -100,7 +100,7 @@ export class Timers {
     this.#startupPromiseEndMs = options.clock.nowMs() + (options.startupPromiseMs ?? 0);
   }
 
-  change(change: TimerChange): void {
+  applyChange(change: TimerChange): void {
     const timer = this.#getOrCreateTimer(change.timer);
     if (this.#expiredTimers.delete(change.timer)) this.#obsoleteExpiries.add(change.timer);
     if (!change.armed) {
@@ -120,7 +120,7 @@ export class Timers {
   }
 
   /** True if a queued expiry is obsolete, because a message has re-armed the timer meanwhile. */
-  takeObsolete(timer: Timer): boolean {
+  takeObsoleteExpiry(timer: Timer): boolean {
     if (this.#obsoleteExpiries.delete(timer)) return true;
     this.#expiredTimers.delete(timer);
     return false;
@@ -169,7 +169,7 @@ export class Timers {
     if (name === "election" && lateMs > this.#options.electionTimeoutMs) {
       // This process was paused, so the leader's messages may be waiting unread. Campaigning now
       // could depose a healthy leader.
-      this.change({ timer: name, armed: true });
+      this.applyChange({ timer: name, armed: true });
       return;
     }
     timer.deadlineMs = Infinity;

@@ -64,7 +64,7 @@ export class BatchDelay {
   }
 
   /** If this returns false, the caller must start the batch now. */
-  mayGrow({ waitingCount, pendingCount }: RequestCounts): boolean {
+  shouldWaitForMore({ waitingCount, pendingCount }: RequestCounts): boolean {
     this.#peakConcurrency = Math.max(this.#peakConcurrency, pendingCount);
     const peak = Math.max(this.#peakConcurrency, this.#previousPeakConcurrency);
     const isLarge = peak < PENDING_MIN || waitingCount >= Math.min(BATCH_TARGET, SHARE * peak);
@@ -97,16 +97,16 @@ export class BatchDelay {
 export class TurnSchedule {
   readonly #clock: Clock;
   readonly #runTurn: () => void;
-  readonly commands: BatchDelay;
-  readonly queries: BatchDelay;
+  readonly commandDelay: BatchDelay;
+  readonly queryDelay: BatchDelay;
   #isBatching = false;
   #isTurnQueued = false;
 
   constructor(clock: Clock, turn: () => void) {
     this.#clock = clock;
     this.#runTurn = turn;
-    this.commands = new BatchDelay(clock, this);
-    this.queries = new BatchDelay(clock, this);
+    this.commandDelay = new BatchDelay(clock, this);
+    this.queryDelay = new BatchDelay(clock, this);
   }
 
   /** True while pending I/O events may still deliver more client requests. */

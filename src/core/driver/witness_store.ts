@@ -61,7 +61,7 @@ export class WitnessStore {
   }
 
   /** Measures the free disk space now, and then periodically. */
-  async watchDisk(): Promise<void> {
+  async pollFreeSpace(): Promise<void> {
     const { clock, logger, snapshots } = this.#options;
     const freeBytes = await snapshots.freeBytes();
     if (this.#isClosed) return;
@@ -77,10 +77,10 @@ export class WitnessStore {
         fields,
       );
     }
-    this.#timer = clock.setTimer(() => void this.watchDisk(), WITNESS_POLL_MS);
+    this.#timer = clock.setTimer(() => void this.pollFreeSpace(), WITNESS_POLL_MS);
   }
 
-  diskChecked(fault: WriteFault | null): void {
+  setWriteFault(fault: WriteFault | null): void {
     const { logger } = this.#options;
     const before = this.#writeFault;
     this.#writeFault = fault;
@@ -143,7 +143,7 @@ export class WitnessStore {
   }
 
   /** Returns true if these entries made the store full. */
-  appended({ bytes }: RecordBatch): boolean {
+  onAppended({ bytes }: RecordBatch): boolean {
     const wasFull = this.isFull;
     if (this.#storedBytes === 0) this.#firstEntryLogTimeMs = recordHeader(bytes, 0).timestampMs;
     this.#storedBytes += bytes.length;
@@ -159,7 +159,7 @@ export class WitnessStore {
   }
 
   /** Called after a base has replaced the log. Returns true if the store was full. */
-  cleared(): boolean {
+  onLogCleared(): boolean {
     const wasFull = this.isFull;
     this.#storedBytes = 0;
     return wasFull;

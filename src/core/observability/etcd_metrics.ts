@@ -8,8 +8,8 @@ import {
   CALL_LABELS,
   counter,
   gauge,
-  labeled,
-  labelsOf,
+  grpcLabels,
+  labeledMetric,
   type Metric,
   metricCatalogue,
   type MetricReadings,
@@ -71,17 +71,17 @@ export const etcdMetrics: readonly Metric[] = [
     alert: "the 99th percentile is near the heartbeat interval",
     ...perPeerSamples("To", "roundTrips"),
   },
-  labeled("counter", "etcd_network_peer_sent_failures_total", {
+  labeledMetric("counter", "etcd_network_peer_sent_failures_total", {
     help: "Messages that were dropped because the peer was not connected",
     alert: "it increases for longer than a restart takes",
     ...perPeerSamples("To", "droppedCount"),
   }),
-  labeled("counter", "etcd_network_peer_sent_bytes_total", {
+  labeledMetric("counter", "etcd_network_peer_sent_bytes_total", {
     help: "Bytes of Raft messages sent to the peer",
     alert: "the rate is near the network bandwidth",
     ...perPeerSamples("To", "sentBytes"),
   }),
-  labeled("counter", "etcd_network_peer_received_bytes_total", {
+  labeledMetric("counter", "etcd_network_peer_received_bytes_total", {
     help: "Bytes of Raft messages received from the peer",
     alert: "the rate is near the network bandwidth",
     ...perPeerSamples("From", "receivedBytes"),
@@ -96,7 +96,7 @@ export const etcdMetrics: readonly Metric[] = [
     labels: CALL_LABELS,
     read: ({ etcdCalls }) =>
       etcdCalls.flatMap((call) =>
-        call.durations === null ? [] : [{ labels: labelsOf(call), value: call.durations }]
+        call.durations === null ? [] : [{ labels: grpcLabels(call), value: call.durations }]
       ),
   },
 ];

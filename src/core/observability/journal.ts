@@ -108,7 +108,7 @@ export class Journal implements Logger {
   }
 
   /** Records an event without logging it. */
-  note(name: string, message: string, fields: LogFields = {}): void {
+  recordEvent(name: string, message: string, fields: LogFields = {}): void {
     this.listener?.(name, fields);
     const details = JSON.stringify(fields);
     const isLarge = details.length > EVENT_CHARACTERS_MAX;
@@ -125,7 +125,7 @@ export class Journal implements Logger {
   }
 
   /** Records an event of any age that is never evicted. It replaces the one with the same `key`. */
-  keep(
+  pinEvent(
     key: string,
     event: { name: string; message: string; fields: LogFields; wallMs: number },
   ): void {
@@ -137,7 +137,7 @@ export class Journal implements Logger {
   }
 
   /** If there are no events after `after`, waits up to `waitMs` for one. */
-  async since(after: number, waitMs = 0): Promise<WireEvent[]> {
+  async eventsSince(after: number, waitMs = 0): Promise<WireEvent[]> {
     // A cursor in the future comes from before a restart, when this node's clock was ahead.
     const cursor = (): number => after > this.#lastEventNumber ? 0 : after;
     if (this.#lastEventNumber <= cursor() && waitMs > 0) await this.#waitForEvent(waitMs);
@@ -183,7 +183,7 @@ export class Journal implements Logger {
   #recordIfListed(message: string, fields: LogFields = {}): LogFields {
     const { event, ...rest } = fields;
     if (typeof event !== "string" || !RECORDED_EVENTS.has(event)) return fields;
-    this.note(event, message, rest);
+    this.recordEvent(event, message, rest);
     if (this.#unprintedUrgentEvents.delete(event)) console.error(`${message}:`, rest);
     return fields;
   }

@@ -52,18 +52,18 @@ export class LimitReports {
     this.logger = logger;
   }
 
-  get counts(): Readonly<Record<LimitName, number>> {
+  get rejectionCounts(): Readonly<Record<LimitName, number>> {
     return this.#rejectionCounts;
   }
 
   /** Counts a rejection without logging it, for callers that log it themselves. */
-  count(limit: LimitName): void {
+  countRejection(limit: LimitName): void {
     this.#rejectionCounts[limit] += 1;
   }
 
   /** Counts a rejection, and logs it unless this limit was logged recently. */
-  refused(limit: LimitName, { client, reason, fix }: LimitReport): void {
-    this.count(limit);
+  reportRejection(limit: LimitName, { client, reason, fix }: LimitReport): void {
+    this.countRejection(limit);
     const count = this.#rejectionCounts[limit];
     const atMs = this.#clock.nowMs();
     const last = this.#lastLoggedReports.get(limit);

@@ -37,7 +37,7 @@ export const silentLogger: Logger = {
   error: () => {},
 };
 
-export function loggerWith(logger: Logger, own: LogFields): Logger {
+export function loggerWithFields(logger: Logger, own: LogFields): Logger {
   return {
     debug: (message, fields) => logger.debug(message, { ...own, ...fields }),
     info: (message, fields) => logger.info(message, { ...own, ...fields }),

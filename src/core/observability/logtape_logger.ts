@@ -108,7 +108,7 @@ export interface LogOutputOptions {
   /** Resolves after the destination has accepted the line. */
   readonly write: (line: string) => Promise<void>;
   /** Called when output resumes, with the number of lines that were dropped. */
-  readonly lost: (count: number) => void;
+  readonly onLinesDropped: (count: number) => void;
 }
 
 /**
@@ -143,6 +143,6 @@ export class LogOutput {
     if (this.#droppedLineCount === 0 || this.#waitingCharacters > 0) return;
     const count = this.#droppedLineCount;
     this.#droppedLineCount = 0;
-    this.#options.lost(count);
+    this.#options.onLinesDropped(count);
   }
 }

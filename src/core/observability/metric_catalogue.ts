@@ -18,10 +18,10 @@ import type {
 import type { HealthVerdict } from "../wire/messages/health_verdict.ts";
 import {
   hasOneCopy,
-  isFilling,
   isFromWitness,
   isStuckAlarm,
-  lagOf,
+  isWitnessHalfFull,
+  memberLag,
 } from "../wire/messages/node_status.ts";
 
 /** The values that are collected from the node for one scrape. */
@@ -113,7 +113,7 @@ export const alarms: readonly Alarm[] = [
   }),
   alarm("witness_filling", {
     help: "this witness has used half of its store",
-    isRaised: ({ status }) => isFilling(status),
+    isRaised: ({ status }) => isWitnessHalfFull(status),
   }),
   alarm("witness_disk", {
     help: "the disk of this witness does not accept writes",
@@ -154,7 +154,7 @@ interface Reader<Parts extends readonly unknown[]> extends Explanation {
   readonly value: (...parts: Parts) => Value;
 }
 
-export function labeled(
+export function labeledMetric(
   type: ValueMetric["type"],
   name: string,
   rest: Omit<ValueMetric, "type" | "name">,
@@ -204,7 +204,7 @@ const CALL_CODES = [
   ...["OutOfRange", "Unimplemented", "Internal", "Unavailable", "DataLoss", "Unauthenticated"],
 ];
 
-export function labelsOf(
+export function grpcLabels(
   { service, method, isStream }: CallReadings,
 ): Readonly<Record<string, string>> {
   const sendsOne = ["Observe", "Snapshot", "RangeStream"].includes(method) ||
@@ -223,7 +223,7 @@ function isLeader({ status }: MetricReadings): boolean {
 
 export const metricCatalogue: readonly Metric[] = [
   // Node.
-  labeled("gauge", "raft_build_info", {
+  labeledMetric("gauge", "raft_build_info", {
     help: "Always 1; the labels identify the node, the cluster and the program version",
     alert: "nodes run different versions for longer than an upgrade takes",
     labels: ["node", "cluster", "cluster_id", "version"],
@@ -237,7 +237,7 @@ export const metricCatalogue: readonly Metric[] = [
     alert: "it resets repeatedly: the last log lines show why the node stopped",
     value: ({ status }) => status.uptimeMs / 1000,
   }),
-  labeled("gauge", "raft_alarm", {
+  labeledMetric("gauge", "raft_alarm", {
     help: "1 if the alarm is active and needs an operator, otherwise 0",
     alert: "any alarm is 1 for a minute",
     labels: ["alarm"],
@@ -250,7 +250,7 @@ export const metricCatalogue: readonly Metric[] = [
       }));
     },
   }),
-  labeled("gauge", "raft_health_finding", {
+  labeledMetric("gauge", "raft_health_finding", {
     help: "1 for each reason code in this node's health report",
     alert: "the severity stays at warning or critical",
     labels: ["code", "severity"],
@@ -275,7 +275,7 @@ export const metricCatalogue: readonly Metric[] = [
     alert: "it does not increase after you deploy a new version",
     value: ({ status }) => status.machine?.version ?? null,
   }),
-  labeled("gauge", "raft_certificate_expiry_timestamp_seconds", {
+  labeledMetric("gauge", "raft_certificate_expiry_timestamp_seconds", {
     help: "Expiry time of the node certificate and of the CA certificate, in Unix seconds",
     alert:
       "the node certificate expires within three weeks, or the CA certificate within three months",
@@ -330,7 +330,7 @@ export const metricCatalogue: readonly Metric[] = [
     alert: "it increases while no leader is elected",
     value: ({ status }) => status.term,
   }),
-  labeled("gauge", "raft_role", {
+  labeledMetric("gauge", "raft_role", {
     help: "1 for the current role of this node, 0 for the other roles",
     alert: "`candidate` for more than a few seconds",
     labels: ["role"],
@@ -442,7 +442,7 @@ export const metricCatalogue: readonly Metric[] = [
   perPeerGauge("raft_peer_lag_entries", {
     help: "Number of log entries by which the peer is behind; leader only",
     alert: "above 100,000, or continuously growing",
-    value: (peer, readings) => isLeader(readings) ? lagOf(readings.status, peer) : null,
+    value: (peer, readings) => isLeader(readings) ? memberLag(readings.status, peer) : null,
   }),
   gauge("raft_witness_stands_in", {
     help: "Number of servers that the witness currently covers for; leader only",
@@ -551,7 +551,7 @@ export const metricCatalogue: readonly Metric[] = [
     alert: "near 4,096, or near the open file limit",
     value: ({ clientConnections }) => clientConnections,
   }),
-  labeled("counter", "raft_limit_refusals_total", {
+  labeledMetric("counter", "raft_limit_refusals_total", {
     help: "Number of requests and connections rejected by a limit; the node's log identifies " +
       "the client",
     alert: "it increases",
@@ -566,21 +566,21 @@ export const metricCatalogue: readonly Metric[] = [
   }),
 
   // etcd API calls, under the standard metric names of gRPC servers.
-  labeled("counter", "grpc_server_started_total", {
+  labeledMetric("counter", "grpc_server_started_total", {
     help: "Number of etcd API calls started; requires `--etcd`",
     alert: "its gap to the handled calls keeps growing: streams are left open",
     labels: CALL_LABELS,
     read: ({ etcdCalls }) =>
-      etcdCalls.map((call) => ({ labels: labelsOf(call), value: call.begun })),
+      etcdCalls.map((call) => ({ labels: grpcLabels(call), value: call.begun })),
   }),
-  labeled("counter", "grpc_server_handled_total", {
+  labeledMetric("counter", "grpc_server_handled_total", {
     help: "Number of etcd API calls completed, by status code",
     alert: "the count for `Unavailable` or `Internal` increases",
     labels: [...CALL_LABELS, "grpc_code"],
     read: ({ etcdCalls }) =>
       etcdCalls.flatMap((call) =>
         CALL_CODES.map((code, status) => ({
-          labels: { ...labelsOf(call), ["grpc_code"]: code },
+          labels: { ...grpcLabels(call), ["grpc_code"]: code },
           value: call.ended[status] ?? 0,
         })).filter(({ value }) => value > 0)
       ),

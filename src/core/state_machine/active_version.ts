@@ -16,10 +16,10 @@ import {
 import type { VersionArgs } from "./machine_snapshot.ts";
 import type { ApplyContext, QueryContext, StateMachine } from "./state_machine.ts";
 import {
+  declaredVersions,
   describeVersions,
   type Versioned,
   type VersionedStateMachine,
-  versionsOf,
 } from "./versioned_state_machine.ts";
 
 export class ActiveVersion {
@@ -30,7 +30,7 @@ export class ActiveVersion {
   #firstVersion: MachineVersion = MACHINE_VERSION_MIN;
 
   constructor(machine: StateMachine) {
-    const versions = versionsOf(machine);
+    const versions = declaredVersions(machine);
     this.isVersioned = versions !== null;
     this.versions = versions ?? ONE_MACHINE_VERSION;
     this.#machine = this.isVersioned ? machine : {};
@@ -42,7 +42,7 @@ export class ActiveVersion {
   }
 
   /** The version that a state machine must support to replay the log from the beginning. */
-  get first(): MachineVersion {
+  get firstVersion(): MachineVersion {
     return this.#firstVersion;
   }
 
@@ -55,12 +55,12 @@ export class ActiveVersion {
   }
 
   /** The version argument for state machine calls such as `refusal` and `stateHash`. */
-  get args(): VersionArgs {
+  get versionArgs(): VersionArgs {
     return this.isVersioned ? [{ version: Math.max(this.#version, this.versions.oldest) }] : [];
   }
 
   queryContext(context: QueryContext): QueryContext {
-    return this.isVersioned ? { ...context, ...this.args[0] } : context;
+    return this.isVersioned ? { ...context, ...this.versionArgs[0] } : context;
   }
 
   applyContext({ index, term, logTimeMs }: ApplyContext): Versioned<ApplyContext> {
@@ -71,7 +71,7 @@ export class ActiveVersion {
 
   snapshotArgs(): VersionArgs {
     this.#checkVersionSupported("take a snapshot", this.#version);
-    return this.args;
+    return this.versionArgs;
   }
 
   /** If `versionOf` throws, returns the lowest version and leaves the rejection to `refusal`. */
@@ -88,7 +88,7 @@ export class ActiveVersion {
    * which the other nodes started, even if no command was applied under it. The state that
    * `upgrade` produced on those nodes may differ from this state machine's initial state.
    */
-  follow(configuration: Configuration, context: ApplyContext): void {
+  applyConfiguration(configuration: Configuration, context: ApplyContext): void {
     const version = machineVersionOf(configuration);
     if (this.#version === MACHINE_VERSION_MIN && version > MACHINE_VERSION_MIN) {
       this.#firstVersion = configuration.firstMachineVersion ?? MACHINE_VERSION_MIN;

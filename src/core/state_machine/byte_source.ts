@@ -49,7 +49,7 @@ export class ByteSource implements AsyncIterable<Uint8Array> {
   }
 
   /** Discards the rest of the stream, which may report corruption only at its end. */
-  async finish(): Promise<void> {
+  async drain(): Promise<void> {
     while (await this.#ensureUnreadBytes()) this.#offset = this.#chunk.length;
   }
 

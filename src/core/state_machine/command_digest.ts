@@ -23,14 +23,14 @@ const TAIL_BYTES = 64;
 export function digestOfBytes(bytes: Uint8Array, kind: DigestKind = "legacy"): number {
   if (kind === "thorough") return toDigest(hashKey(HASH_SEED, bytes));
   const hash = hashBytes(HASH_SEED, bytes);
-  return toDigest(kind === "legacy" ? hash : withTail(hash, bytes));
+  return toDigest(kind === "legacy" ? hash : hashValueTail(hash, bytes));
 }
 
 /**
  * Adds the end of a large value to its fast hash. All values of one length that end with their own
  * CRC-32 have the same fast hash.
  */
-export function withTail(
+export function hashValueTail(
   hash: number,
   bytes: Uint8Array,
   start = 0,

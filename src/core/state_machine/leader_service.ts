@@ -18,7 +18,7 @@ export interface LeaderHost {
    */
   propose(command: Uint8Array): Promise<Uint8Array>;
   /** Resolves after this node has applied every entry that was committed before the call. */
-  confirm(): Promise<void>;
+  readBarrier(): Promise<void>;
   /** Transfers leadership if that is possible, because the service cannot run on this node. */
   resign(): void;
   warn(message: string, event: string): void;
@@ -51,6 +51,6 @@ export interface ServedMachine {
   [START_SERVICE](host: LeaderHost): LeaderService;
 }
 
-export function isServed(machine: object | undefined): machine is ServedMachine {
+export function hasLeaderService(machine: object | undefined): machine is ServedMachine {
   return machine !== undefined && START_SERVICE in machine;
 }

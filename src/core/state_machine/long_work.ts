@@ -9,7 +9,7 @@
 export type LongWork<Result> = Generator<void, Result, void>;
 
 /** Runs the work to completion without pausing. */
-export function finish<Result>(work: LongWork<Result>): Result {
+export function runToCompletion<Result>(work: LongWork<Result>): Result {
   for (;;) {
     const step = work.next();
     if (step.done === true) return step.value;

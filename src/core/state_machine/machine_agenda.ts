@@ -49,19 +49,19 @@ export interface MachineAgenda {
   /** Returns the date that a command would get now, or null if the format has no dates. */
   dateAt(logTimeMs: LogTimeMs): number | null;
   /** Counts the timers that are due at `dateMs`, up to `max`. */
-  dueCount(dateMs: number, max: number): number;
+  dueTimerCount(dateMs: number, max: number): number;
   /** Calls `listener` for each pending effect, and later for each new one. Null ends the calls. */
-  followEffects(listener: ((effect: PendingEffect) => void) | null): void;
+  setEffectListener(listener: ((effect: PendingEffect) => void) | null): void;
   /** Replaces the application's functions. An effect without a replacement stays pending. */
-  useEffects(functions: EffectFunctions): void;
+  replaceEffects(functions: EffectFunctions): void;
   /** Returns null if effects of this name must not run. */
-  policyOf(name: string, version: MachineVersion): EffectPolicy | null;
+  effectPolicy(name: string, version: MachineVersion): EffectPolicy | null;
   /** Makes one attempt, and resolves with the command that reports its success. */
   runEffect(context: EffectContext, version: MachineVersion): Promise<Uint8Array>;
   /** Returns the command that reports the final failure of an effect. */
   failureCommand(id: string, thrown: unknown): Uint8Array;
   /** Returns the error message in the result of an internal command, or null. */
-  errorIn(result: Uint8Array): string | null;
+  errorInResult(result: Uint8Array): string | null;
   /** Describes an entry before it is applied. Returns null unless it is an internal command. */
   describe(entry: Uint8Array): string | null;
   hasEffect(name: string, version: MachineVersion): boolean;

@@ -8,7 +8,7 @@ import { MachineKind } from "../../base/types.ts";
 import { decodeKvCommand } from "../wire/messages/kv_request_decoder.ts";
 import { KEY_VALUE_FORMAT } from "./key_value/key_value_snapshot.ts";
 import { KeyValueStore } from "./key_value/key_value_store.ts";
-import { isServed } from "./leader_service.ts";
+import { hasLeaderService } from "./leader_service.ts";
 import { initialStateOf } from "./machine_reuse.ts";
 import { startsWithFrame } from "./snapshot_frames.ts";
 import { hasSqlMagic } from "./sql_magic.ts";
@@ -20,7 +20,7 @@ const kinds = new WeakMap<StateMachine, MachineKind>();
 /** A wrapper of the key-value store is recognized by the snapshot of its initial state. */
 export function kindOfMachine(machine: StateMachine | undefined): MachineKind {
   if (machine === undefined || machine instanceof KeyValueStore) return MachineKind.keyValue;
-  if (isServed(machine)) return MachineKind.sql;
+  if (hasLeaderService(machine)) return MachineKind.sql;
   // The kind is needed before `openState`, and no snapshot may be taken that early.
   if (machine.openState !== undefined) return MachineKind.custom;
   const kind = kinds.get(machine) ?? kindOfSnapshot(joinBytes(initialStateOf(machine) ?? []));
@@ -56,7 +56,7 @@ export function isKeyValueCommand(bytes: Uint8Array): boolean {
  * This may send a key-value query to a custom state machine, so call it only before a refusal.
  */
 export function extendsStore(machine: StateMachine | undefined): boolean {
-  if (machine === undefined || isServed(machine)) return false;
+  if (machine === undefined || hasLeaderService(machine)) return false;
   if (machine instanceof KeyValueStore) {
     return !machine.appliesInParts ||
       machine.restoreSnapshot !== KeyValueStore.prototype.restoreSnapshot;

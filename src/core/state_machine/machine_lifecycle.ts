@@ -63,8 +63,8 @@ export class UnfinishedCalls {
   #interruptRestore: (error: Error) => void = () => {};
   #isEnded = false;
 
-  /** After `end`, the returned iterator throws, so that a partial snapshot never looks complete. */
-  snapshot(begin: () => Iterator<Uint8Array, void>): Iterator<Uint8Array, void> {
+  /** After `abortAll`, the returned iterator throws, so that a partial snapshot never looks complete. */
+  trackSnapshot(begin: () => Iterator<Uint8Array, void>): Iterator<Uint8Array, void> {
     if (this.#isEnded) throw closedError();
     const chunks = begin();
     if (this.#isEnded) chunks.return?.();
@@ -84,8 +84,8 @@ export class UnfinishedCalls {
     };
   }
 
-  /** After `end`, the chunks that `run` reads fail with an error. */
-  async restore(
+  /** After `abortAll`, the chunks that `run` reads fail with an error. */
+  async trackRestore(
     chunks: AsyncIterable<Uint8Array>,
     run: (chunks: AsyncIterable<Uint8Array>) => Promise<void>,
   ): Promise<void> {
@@ -102,7 +102,7 @@ export class UnfinishedCalls {
   }
 
   /** Abandons the snapshots, fails the restore, and waits until the restore has returned. */
-  async end(): Promise<void> {
+  async abortAll(): Promise<void> {
     this.#isEnded = true;
     this.#interruptRestore(closedError());
     for (const chunks of this.#openSnapshots) {

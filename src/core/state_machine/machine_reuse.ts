@@ -12,7 +12,7 @@ import { FORMAT_MIN } from "../../base/types.ts";
 import type { HookedStateMachine } from "./hooked_state_machine.ts";
 import { beginSnapshot, type VersionArgs } from "./machine_snapshot.ts";
 import { isPersistent } from "./persistent_state_machine.ts";
-import { versionsOf } from "./versioned_state_machine.ts";
+import { declaredVersions } from "./versioned_state_machine.ts";
 
 interface Usage {
   isInUse: boolean;
@@ -114,7 +114,7 @@ function snapshotIfSmall(machine: HookedStateMachine): Uint8Array[] | null {
 }
 
 function oldestVersionArgs(machine: HookedStateMachine): VersionArgs {
-  const versions = versionsOf(machine);
+  const versions = declaredVersions(machine);
   return versions === null ? [] : [{ version: versions.oldest }];
 }
 

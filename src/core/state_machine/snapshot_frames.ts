@@ -55,7 +55,11 @@ export interface SnapshotFormat {
   readonly firstFrameFix?: Words;
 }
 
-export function badSnapshot(format: SnapshotFormat, fault: string, firstFix?: Words): BadDataError {
+export function badSnapshotError(
+  format: SnapshotFormat,
+  fault: string,
+  firstFix?: Words,
+): BadDataError {
   return new BadDataError(`Cannot restore the snapshot of the ${format.name}: ${fault}`, [
     ...firstFix === undefined ? [] : [firstFix],
     BAD_SNAPSHOT_FIX,
@@ -270,7 +274,7 @@ export async function* readSnapshotFrames(
   let last = false;
   for (let number = 0; !last; number += 1) {
     const bad = (fault: string): BadDataError =>
-      badSnapshot(format, fault, number === 0 ? format.firstFrameFix : undefined);
+      badSnapshotError(format, fault, number === 0 ? format.firstFrameFix : undefined);
     const header = await source.read(SNAPSHOT_FRAME_HEADER_BYTES);
     if (header.length < SNAPSHOT_FRAME_HEADER_BYTES) {
       throw bad(`it is truncated before or within the header of frame ${number}`);
@@ -410,6 +414,6 @@ export class SnapshotRecordReader {
       factor *= 128;
       if (byte < 128 && value <= INTEGER_MAX) return value;
     }
-    throw badSnapshot(this.#format, "a record has an integer beyond 2^53 − 1");
+    throw badSnapshotError(this.#format, "a record has an integer beyond 2^53 − 1");
   }
 }

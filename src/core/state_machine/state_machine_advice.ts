@@ -1,6 +1,6 @@
 /** Advice for state machine errors: snapshots, versions, stuck nodes and the quota. */
 import type { Words } from "../../base/advice.ts";
-import { counted, isOrAre, namedNodes } from "../../base/counted.ts";
+import { counted, formatNodeIds, isOrAre } from "../../base/counted.ts";
 import { DeniedError, InvalidRequestError } from "../../base/errors.ts";
 import { MachineKind, type NodeId } from "../../base/types.ts";
 
@@ -111,7 +111,8 @@ export interface PastEntry {
 export function stuckAdvice({ passed, unknown }: PastEntry): string {
   const have = (ids: readonly NodeId[]): string => ids.length === 1 ? "has" : "have";
   if (passed.length > 0) {
-    const advice = `${namedNodes(passed, "Node")} ${have(passed)} got past that entry, and its ` +
+    const advice =
+      `${formatNodeIds(passed, "Node")} ${have(passed)} got past that entry, and its ` +
       "result may have been returned to a client: restart each stuck node with code that " +
       "applies the entry in the same way";
     // A rejoin needs a node that has applied the entry and is not stuck itself.
@@ -121,7 +122,7 @@ export function stuckAdvice({ passed, unknown }: PastEntry): string {
       "raft recover rejoin --force --keep-nothing --data DIR";
   }
   if (unknown.length > 0) {
-    return `Whether ${namedNodes(unknown)} ${have(unknown)} got past that entry is not known: ` +
+    return `Whether ${formatNodeIds(unknown)} ${have(unknown)} got past that entry is not known: ` +
       "find out before you change what the entry does";
   }
   // Nodes do not record how far they had applied the log before their last restart.
@@ -134,10 +135,12 @@ export function stuckMessage(
   ids: readonly NodeId[],
   { reason, ...past }: PastEntry & { readonly reason: string },
 ): string {
-  return `${namedNodes(ids, "Node")} ${isOrAre(ids.length)} stuck. ${reason}. ${stuckAdvice(past)}`;
+  return `${formatNodeIds(ids, "Node")} ${isOrAre(ids.length)} stuck. ${reason}. ${
+    stuckAdvice(past)
+  }`;
 }
 
-export function quotaUse(usedBytes: number, quotaBytes: number): string {
+export function describeQuotaUsage(usedBytes: number, quotaBytes: number): string {
   const [unit, name] = quotaBytes < 10 * 2 ** 10
     ? [1, "bytes"]
     : quotaBytes < 10 * 2 ** 20

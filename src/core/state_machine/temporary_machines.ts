@@ -29,7 +29,7 @@ export class TemporaryMachines {
   /** Does nothing if the state machine is already open. Returns its argument. */
   async open<Machine extends StateMachine>(machine: Machine): Promise<Machine> {
     if (!isPersistent(machine) || this.#openMachineDirectories.has(machine)) {
-      return this.openNow(machine);
+      return this.openSync(machine);
     }
     const { files, clock } = await this.#loadRuntime();
     const { fileUsers } = this;
@@ -62,7 +62,7 @@ export class TemporaryMachines {
   }
 
   /** Like `open`, for a state machine that is not persistent. */
-  openNow<Machine extends StateMachine>(machine: Machine): Machine {
+  openSync<Machine extends StateMachine>(machine: Machine): Machine {
     if (!hasLifecycle(machine) || this.#openMachineDirectories.has(machine)) return machine;
     const path = machine.openState === undefined ? null : this.#files.makeDirectory();
     try {

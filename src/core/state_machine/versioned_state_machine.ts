@@ -116,7 +116,7 @@ export interface VersionedStateMachine extends StateMachine {
 }
 
 /** Returns the declared versions, or null. Throws an InvalidRequestError if they are invalid. */
-export function versionsOf(machine: StateMachine | undefined): MachineVersions | null {
+export function declaredVersions(machine: StateMachine | undefined): MachineVersions | null {
   const versions = (machine as Partial<VersionedStateMachine> | undefined)?.machineVersions;
   if (versions === undefined) return null;
   checkObject("machineVersions", versions, "an object such as { oldest: 1, newest: 2 }");

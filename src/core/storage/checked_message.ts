@@ -28,20 +28,20 @@ export const CHECKED_HEADER_BYTES = 32;
 
 const MAGIC_BYTES = 8;
 
-interface CheckedHeader {
+interface ChecksummedHeader {
   /** Eight ASCII characters. */
   readonly magic: string;
   readonly formatVersion: number;
   readonly generation: number;
 }
 
-interface CheckedMessage {
+interface ChecksummedMessage {
   readonly formatVersion: number;
   readonly generation: number;
   readonly message: Uint8Array;
 }
 
-export function encodeChecked(header: CheckedHeader, message: Uint8Array): Bytes {
+export function encodeChecksummed(header: ChecksummedHeader, message: Uint8Array): Bytes {
   const magic = new TextEncoder().encode(header.magic);
   assert(
     magic.length === MAGIC_BYTES,
@@ -60,7 +60,7 @@ export function encodeChecked(header: CheckedHeader, message: Uint8Array): Bytes
 }
 
 /** Returns the total size of a message from its header, or an error message. */
-export function checkedBytes(magic: string, bytes: Uint8Array): number | string {
+export function checksummedSize(magic: string, bytes: Uint8Array): number | string {
   const expected = new TextEncoder().encode(magic);
   assert(expected.length === MAGIC_BYTES, () => `the magic number "${magic}" has the wrong length`);
   if (bytes.length < CHECKED_HEADER_BYTES) return `it has only ${counted(bytes.length, "byte")}`;
@@ -73,8 +73,8 @@ export function checkedBytes(magic: string, bytes: Uint8Array): number | string 
 }
 
 /** Returns an error message if the bytes are invalid. */
-export function decodeChecked(magic: string, bytes: Uint8Array): CheckedMessage | string {
-  const end = checkedBytes(magic, bytes);
+export function decodeChecksummed(magic: string, bytes: Uint8Array): ChecksummedMessage | string {
+  const end = checksummedSize(magic, bytes);
   if (typeof end === "string") return end;
   if (end > bytes.length) return `it is truncated at ${bytes.length} of ${end} bytes`;
   const message = bytes.slice(CHECKED_HEADER_BYTES, end);

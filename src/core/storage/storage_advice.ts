@@ -124,7 +124,7 @@ export function tlsRequiredFix(file: string, flags: readonly string[]): Words[] 
 }
 
 /** Returns the error for a missing or wrong `--confirm`. `wanted` describes the expected value. */
-export function confirmRecovery(
+export function confirmRecoveryMessage(
   { path, confirm, wanted }: Readonly<Record<"path" | "confirm" | "wanted", string>>,
 ): string {
   return confirm === ""

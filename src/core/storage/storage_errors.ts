@@ -53,7 +53,7 @@ export function isDiskFull(error: unknown): error is FileError {
 }
 
 /** True if the error may be temporary. */
-export function isShortage(error: unknown): error is FileError {
+export function isResourceShortage(error: unknown): error is FileError {
   if (isDiskFull(error) || error instanceof LostDirectoryError) return true;
   return error instanceof FileError && OPEN_FILES_CODES.includes(error.code);
 }
@@ -78,6 +78,6 @@ export function newerFormatError(path: string, found: number, known: number): Ne
   );
 }
 
-export function isMissing(error: unknown): error is FileError {
+export function isFileMissing(error: unknown): error is FileError {
   return error instanceof FileError && (error.code === "ENOENT" || error.code === "ENOTDIR");
 }

@@ -34,7 +34,7 @@ export interface RaftStorage {
 }
 
 /** Describes the gap between the snapshot and the log, or returns null if there is none. */
-export function gapOf(
+export function describeLogGap(
   { firstIndex }: Pick<Log, "firstIndex">,
   snapshot: SnapshotMeta | null,
 ): string | null {
@@ -46,7 +46,7 @@ export function gapOf(
 }
 
 export function checkNoGap(log: Log, snapshot: SnapshotMeta | null): void {
-  const gap = gapOf(log, snapshot);
+  const gap = describeLogGap(log, snapshot);
   if (gap === null) return;
   const missing = (snapshot?.lastIncludedIndex ?? 0) + 1;
   throw new BadDataError(
@@ -121,7 +121,7 @@ export function termAt(log: Log, index: Index): Term {
  * A term is saved before any entry of that term. So a lower term means that the hard state was lost
  * or replaced. A vote may have been lost with it, and the node could vote twice.
  */
-export function staleTermOf(
+export function describeStaleTerm(
   { currentTerm }: HardState,
   log: { readonly lastIndex: Index; readonly lastTerm: Term },
   snapshot: SnapshotMeta | null,
@@ -137,7 +137,7 @@ export function staleTermOf(
 
 export function checkTerm(state: HardState, log: Log, snapshot: SnapshotMeta | null): void {
   const lastTerm = log.recovery.termRuns.at(-1)?.term ?? 0;
-  const stale = staleTermOf(state, { lastIndex: log.lastIndex, lastTerm }, snapshot);
+  const stale = describeStaleTerm(state, { lastIndex: log.lastIndex, lastTerm }, snapshot);
   if (stale === null) return;
   throw new BadDataError(
     `The hard state (term and vote) is older than the log: ${stale}`,

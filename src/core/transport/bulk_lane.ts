@@ -76,13 +76,13 @@ export class BulkLane implements PeerConnectionOwner {
   }
 
   /** True if the message should use the bulk lane. `bytes` is the size of its entries. */
-  accepts(main: PeerConnection, message: OrderedMessage, bytes: number): boolean {
+  shouldCarry(main: PeerConnection, message: OrderedMessage, bytes: number): boolean {
     if (this.#inFlightStart !== null && this.#isDrained) this.#inFlightStart = null;
     const { livenessMs, unreceivedBytesMax } = this.#options;
     // Raise the limit on a fast network, which delivers more in-flight bytes within the same delay.
     const quickBytes = main.bytesPerMs * livenessMs / DELAYS_PER_TIMEOUT;
     const isLarge = (message.type === "installSnapshotRequest" && !isSmallSnapshot(message)) ||
-      (bytes > 0 && main.unreceivedBytes + bytes > Math.max(unreceivedBytesMax, quickBytes));
+      (bytes > 0 && main.unackedBytes + bytes > Math.max(unreceivedBytesMax, quickBytes));
     if (this.#inFlightStart === null && !isLarge) return false;
     if (this.#connection !== null) return true;
     return main.hasKeepalives && this.#nowMs >= this.#retryAtMs;
@@ -167,7 +167,7 @@ export class BulkLane implements PeerConnectionOwner {
   get #isDrained(): boolean {
     const connection = this.#connection;
     return connection !== null && connection.isOpen && this.#heldMessages.length === 0 &&
-      connection.unreceivedBytes <= 0;
+      connection.unackedBytes <= 0;
   }
 
   #dial(): PeerConnection {

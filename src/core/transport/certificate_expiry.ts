@@ -26,7 +26,7 @@ export function isRenewalDue(
   return expiresAtMs - nowMs < Math.min(warnMsMax, (expiresAtMs - startsAtMs) * WARN_SHARE);
 }
 
-export interface DateProblem {
+export interface ValidityProblem {
   readonly reason: string;
   /** True if the certificate has expired. False if it is not valid yet. */
   readonly hasExpired: boolean;
@@ -35,7 +35,7 @@ export interface DateProblem {
 }
 
 /** Returns null if the local certificate and its CA chain are all valid at `nowMs`. */
-export function dateProblem(facts: TlsFacts, nowMs: number): DateProblem | null {
+export function validityProblem(facts: TlsFacts, nowMs: number): ValidityProblem | null {
   const { own, signers = [] } = facts;
   // The last item covers CA certificates that are in the chain file but not on the path to the
   // trusted CA.
@@ -48,7 +48,7 @@ export function dateProblem(facts: TlsFacts, nowMs: number): DateProblem | null 
       ? `its CA certificate "${one.commonName}"`
       : "a CA certificate in its chain file";
     const reason = hasExpired
-      ? `${subject} expired on ${dayOf(one.expiresAtMs)}`
+      ? `${subject} expired on ${formatUtcDate(one.expiresAtMs)}`
       : `${subject} is not valid before ${new Date(one.startsAtMs).toISOString()}`;
     return { reason, hasExpired, isOfAuthority: one !== own };
   }
@@ -70,6 +70,6 @@ export function expiryReason(
 }
 
 /** Formats a timestamp as a UTC date, YYYY-MM-DD. */
-export function dayOf(wallMs: number): string {
+export function formatUtcDate(wallMs: number): string {
   return new Date(wallMs).toISOString().slice(0, 10);
 }

@@ -10,7 +10,7 @@
  * @module
  */
 import { MAKE_CERTIFICATES_FIX } from "../../base/security_advice.ts";
-import { checkObject, checkText, invalid } from "../../base/checks.ts";
+import { checkObject, checkText, invalidArgument } from "../../base/checks.ts";
 import { InvalidRequestError } from "../../base/errors.ts";
 import { TLS_FILE_BYTES_MAX } from "../../base/limits.ts";
 import { sleep } from "../../base/runtime/next_turn.ts";
@@ -27,7 +27,7 @@ import {
 } from "../../base/runtime/runtime.ts";
 import { isTruncated, type PemContent, readPem } from "./pem_file.ts";
 import {
-  credentialIdOf,
+  parseCredentialId,
   readRevocationList,
   RevocationListError,
   REVOKED_FILE,
@@ -84,7 +84,7 @@ export interface CredentialsOptions {
 
 export class Credentials {
   /** Null before the first read, or if the network implementation cannot parse certificates. */
-  facts: TlsFacts | null = null;
+  certificateFacts: TlsFacts | null = null;
   readonly connections: TrustedConnections;
   readonly #source: TlsSource;
   readonly #options: CredentialsOptions;
@@ -93,7 +93,7 @@ export class Credentials {
   #revokedIds: ReadonlySet<string> = new Set();
   #reloadInProgress: Promise<boolean> | null = null;
 
-  /** Does not read any file. Call `read` or `latest` to load the credentials. */
+  /** Does not read any file. Call `read` or `reloadOrCurrent` to load the credentials. */
   constructor(source: TlsSource, options: CredentialsOptions) {
     this.#source = source;
     this.#options = options;
@@ -101,7 +101,7 @@ export class Credentials {
       clock: options.clock,
       logger: options.logger,
       distrustReason: (peer) => this.#distrustReason(peer),
-      reload: isPem(source) || options.isReloadedByOwner ? null : () => this.latest(),
+      reload: isPem(source) || options.isReloadedByOwner ? null : () => this.reloadOrCurrent(),
     });
   }
 
@@ -111,7 +111,7 @@ export class Credentials {
   }
 
   /** The ids on the revocation list. */
-  get revoked(): ReadonlySet<string> {
+  get revokedIds(): ReadonlySet<string> {
     return this.#revokedIds;
   }
 
@@ -135,7 +135,7 @@ export class Credentials {
   }
 
   /** Reloads and returns the credentials. If that fails, returns the last usable credentials. */
-  async latest(): Promise<TlsOptions> {
+  async reloadOrCurrent(): Promise<TlsOptions> {
     try {
       await this.read();
     } catch (error) {
@@ -151,7 +151,9 @@ export class Credentials {
 
   #distrustReason(peer: PeerCertificate): string | null {
     if (peer.ids?.some((id) => this.#revokedIds.has(id))) return "has been revoked";
-    return this.facts?.trusts?.(peer) === false ? "comes from a CA that was removed" : null;
+    return this.certificateFacts?.trusts?.(peer) === false
+      ? "comes from a CA that was removed"
+      : null;
   }
 
   async #reloadCredentials(): Promise<boolean> {
@@ -165,7 +167,7 @@ export class Credentials {
       [...revoked].some((id) => !this.#revokedIds.has(id));
     if (isNew) {
       const current = this.#currentTls = { ...set.value?.tls ?? before!, revoked: [...revoked] };
-      if (set.value) this.facts = set.value.facts;
+      if (set.value) this.certificateFacts = set.value.facts;
       this.#revokedIds = revoked;
       this.connections.recheckAll();
       for (const listener of this.#listeners) listener(current);
@@ -194,8 +196,8 @@ export class Credentials {
 
   async #readRevoked(): Promise<ReadonlySet<string>> {
     const source = this.#source;
-    if (isPem(source)) return new Set(source.revoked?.map((id) => credentialIdOf(id) ?? id));
-    const path = revokedFileOf(source);
+    if (isPem(source)) return new Set(source.revoked?.map((id) => parseCredentialId(id) ?? id));
+    const path = revocationListPath(source);
     try {
       return new Set(readRevocationList(await (await this.#files()).read(path), path).keys());
     } catch (cause) {
@@ -266,10 +268,10 @@ export function checkTlsSource(source: TlsSource): void {
     : ["directory", "caFile", "certificateFile", "keyFile", "revokedFile"].filter((one) =>
       one in fields
     );
-  if (names.length === 0) throw invalid("tls", source, wanted);
+  if (names.length === 0) throw invalidArgument("tls", source, wanted);
   for (const one of names) checkText(`tls.${one}`, fields[one]);
   const { revoked = [] } = fields;
-  const isId = (id: unknown): boolean => typeof id === "string" && credentialIdOf(id) !== null;
+  const isId = (id: unknown): boolean => typeof id === "string" && parseCredentialId(id) !== null;
   if (Array.isArray(revoked) && revoked.every(isId) && (isPem(source) || revoked.length === 0)) {
     return;
   }
@@ -282,7 +284,7 @@ export function checkTlsSource(source: TlsSource): void {
   );
 }
 
-export function revokedFileOf({ revokedFile, directory, caFile = "" }: TlsFiles): string {
+export function revocationListPath({ revokedFile, directory, caFile = "" }: TlsFiles): string {
   const folder = directory === undefined ? caFile.replace(/[^/\\]*$/, "") : `${directory}/`;
   return revokedFile ?? `${folder}${REVOKED_FILE}`;
 }

@@ -14,7 +14,7 @@
  *
  * @module
  */
-import { fromRemoteNode } from "../../base/advice.ts";
+import { markAsRemoteText } from "../../base/advice.ts";
 import { assert } from "../../base/assert.ts";
 import { DeniedError, ProtocolError } from "../../base/errors.ts";
 import { HANDSHAKE_TIMEOUT_MS, WRITE_BUFFER_BYTES_MAX } from "../../base/limits.ts";
@@ -46,7 +46,7 @@ export class HelloRefusedError extends DeniedError {
   readonly refusal: HelloRefusal;
 
   constructor({ refusal, reason }: HelloReply) {
-    super(fromRemoteNode(reason));
+    super(markAsRemoteText(reason));
     this.refusal = refusal;
   }
 }
@@ -172,7 +172,7 @@ export class PeerConnection {
     return this.#hasKeepalives;
   }
 
-  get unreceivedBytes(): number {
+  get unackedBytes(): number {
     return this.#sentBytes + this.#queuedBytes + this.#frameBuilder.length - this.#ackedBytes;
   }
 
@@ -223,7 +223,7 @@ export class PeerConnection {
   }
 
   /** Records that data from the peer arrived on another connection. */
-  receivedElsewhere(): void {
+  recordPeerActivity(): void {
     if (this.#hasKeepalives) return;
     this.#waitingSinceMs = null;
   }
@@ -327,7 +327,7 @@ export class PeerConnection {
     this.#ackedBytes = receivedBytes;
     this.#measureThroughput();
     if (this.#window === null) return;
-    this.#window.received(receivedBytes, this.#queuedBytes > 0);
+    this.#window.recordAck(receivedBytes, this.#queuedBytes > 0);
     this.flush();
   }
 
@@ -370,7 +370,7 @@ export class PeerConnection {
     queue.splice(0, taken);
     if (this.#sentBytes > sentBytes) {
       this.#options.counts.sentBytes += this.#sentBytes - sentBytes;
-      window.sent(this.#sentBytes, this.#sentBytes - this.#ackedBytes);
+      window.recordSent(this.#sentBytes, this.#sentBytes - this.#ackedBytes);
     }
     this.#checkBacklog(this.#queuedBytes);
   }

@@ -24,7 +24,7 @@ const REDIAL_FIRST_MS = 50;
 const REDIAL_MAX_MS = 1_000;
 
 export interface PeerLinkOptions extends Omit<BulkLaneOptions, "handler" | "onBroken"> {
-  readonly handler: Omit<TransportHandler, "message" | "gone" | "failed">;
+  readonly handler: Omit<TransportHandler, "message" | "peerDown" | "failed">;
   /** Called if a connection fails or the peer rejects it. */
   readonly failed: (error: Error) => void;
 }
@@ -45,7 +45,7 @@ export class PeerLink implements PeerConnectionOwner {
   /** The round whose round-trip time is being measured (0 if none), and its send time. */
   #rttReadSequence = 0;
   #rttStartMs = 0;
-  reply: HelloReply | null = null;
+  helloReply: HelloReply | null = null;
 
   constructor(options: PeerLinkOptions) {
     this.#options = options;
@@ -83,7 +83,7 @@ export class PeerLink implements PeerConnectionOwner {
     if (message.type === "appendEntriesRequest" || message.type === "installSnapshotRequest") {
       let bytes = 0;
       for (const chunk of records) bytes += chunk.length;
-      if (this.#bulkLane.accepts(connection, message, bytes)) {
+      if (this.#bulkLane.shouldCarry(connection, message, bytes)) {
         this.#bulkLane.send(connection, message, records);
         return;
       }
@@ -97,13 +97,13 @@ export class PeerLink implements PeerConnectionOwner {
   }
 
   /** Records that `bytes` bytes arrived on a connection that the peer dialed. */
-  received(bytes: number): void {
+  recordReceived(bytes: number): void {
     this.#options.counts.receivedBytes += bytes;
-    this.#connection?.receivedElsewhere();
+    this.#connection?.recordPeerActivity();
   }
 
   /** Records the round-trip time if this response acknowledges the heartbeat being timed. */
-  responded({ term, readSequence }: AppendEntriesResponse): void {
+  recordRoundTrip({ term, readSequence }: AppendEntriesResponse): void {
     if (this.#rttReadSequence === 0 || term !== this.#readSequenceTerm) return;
     if (readSequence < this.#rttReadSequence) return;
     this.#rttReadSequence = 0;
@@ -138,10 +138,10 @@ export class PeerLink implements PeerConnectionOwner {
   }
 
   /** Closes the connection if `check` throws for the peer's handshake response. */
-  recheck(check: (reply: HelloReply) => void): void {
-    if (!this.isConnected || this.reply === null) return;
+  recheckHandshake(check: (reply: HelloReply) => void): void {
+    if (!this.isConnected || this.helloReply === null) return;
     try {
-      check(this.reply);
+      check(this.helloReply);
     } catch (error) {
       this.#connection?.fail(error as Error);
     }
@@ -173,7 +173,7 @@ export class PeerLink implements PeerConnectionOwner {
 
   replyReceived(_connection: PeerConnection, reply: HelloReply): void {
     const { handler, peer } = this.#options;
-    this.reply = reply;
+    this.helloReply = reply;
     if (reply.refusal !== "none") return handler.refused(peer.id, reply);
     handler.connected(peer.id, reply);
     this.#backoff.reset();

@@ -32,7 +32,7 @@ export class RevocationListError extends InvalidRequestError {
 }
 
 /** Returns the id in its normal form, or null. Accepts serial numbers as OpenSSL prints them. */
-export function credentialIdOf(text: string): string | null {
+export function parseCredentialId(text: string): string | null {
   const id = text.toLowerCase().replace(/^serial=|(?<=\b[\da-f]{2}):/g, "");
   return ID.test(id) ? id : null;
 }
@@ -52,7 +52,7 @@ export function readRevocationList(content: Uint8Array, path: string): Map<strin
     // Lines may follow an `end`, so that two lists can be concatenated.
     isComplete = text.toLowerCase() === LIST_END;
     if (isComplete) continue;
-    const id = credentialIdOf(text);
+    const id = parseCredentialId(text);
     // The message omits the line, which may be a pasted token.
     if (id === null) {
       throw new RevocationListError(path, `line ${index + 1} is not a certificate or token id`);

@@ -40,7 +40,7 @@ export async function connectSecured(
   options: ConnectOptions,
 ): Promise<ByteStream> {
   if (options.isTcpOnly === true) return await network.connect(options);
-  const tls = await credentials.latest();
+  const tls = await credentials.reloadOrCurrent();
   // Check for cancellation, so that a caller that has stopped does not load the TLS modules.
   if (options.signal?.aborted === true) {
     throw new NetworkError("ECANCELED", "The connection attempt was canceled");
@@ -76,7 +76,7 @@ async function listenSecured(
   credentials: Credentials,
   options: ListenOptions,
 ): Promise<Listener> {
-  const tls = await credentials.latest();
+  const tls = await credentials.reloadOrCurrent();
   const listener = await network.listen({
     ...options,
     tls,

@@ -13,7 +13,7 @@ import { SEND_WINDOW_BYTES_FIRST, SEND_WINDOW_BYTES_MIN } from "../../base/limit
 import type { Clock } from "../../base/runtime/runtime.ts";
 
 /** One write, which ended at the stream offset `endBytes`. */
-interface Mark {
+interface UnackedWrite {
   readonly endBytes: number;
   readonly sentAtMs: number;
   /** The bytes in flight at that time, including this write. */
@@ -25,7 +25,7 @@ export class SendWindow {
   readonly #rttMs: number;
   readonly #delayMsMax: number;
   /** The writes that the peer has not acknowledged yet, oldest first. */
-  #unackedWrites: Mark[] = [];
+  #unackedWrites: UnackedWrite[] = [];
   #windowBytes = SEND_WINDOW_BYTES_FIRST;
 
   /** `rttMs` is the round-trip time without queueing. Queueing may add `delayMsMax`. */
@@ -40,7 +40,7 @@ export class SendWindow {
     return this.#windowBytes;
   }
 
-  sent(endBytes: number, inFlightBytes: number): void {
+  recordSent(endBytes: number, inFlightBytes: number): void {
     this.#unackedWrites.push({ endBytes, sentAtMs: this.#clock.nowMs(), inFlightBytes });
   }
 
@@ -48,8 +48,8 @@ export class SendWindow {
    * The peer has acknowledged the stream up to `endBytes`. `isBlocked` is true if more data is
    * waiting for space in the window.
    */
-  received(endBytes: number, isBlocked: boolean): void {
-    let last: Mark | null = null;
+  recordAck(endBytes: number, isBlocked: boolean): void {
+    let last: UnackedWrite | null = null;
     while (this.#unackedWrites.length > 0 && this.#unackedWrites[0]!.endBytes <= endBytes) {
       last = this.#unackedWrites.shift()!;
     }

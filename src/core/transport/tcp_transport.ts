@@ -110,7 +110,7 @@ export class TcpTransport implements Transport {
       if (wanted.get(id)?.address === link.address) continue;
       link.close();
       this.#links.delete(id);
-      if (!wanted.has(id)) this.endAccepted(id);
+      if (!wanted.has(id)) this.closeInbound(id);
     }
     for (const peer of wanted.values()) {
       if (!this.#links.has(peer.id)) this.#links.set(peer.id, this.#createLink(peer));
@@ -121,7 +121,7 @@ export class TcpTransport implements Transport {
     if (message.type === "appendEntriesRequest" && message.entries === null) {
       this.#sendKeepalivesIfDue();
     }
-    if (this.watcher !== null && this.isConnected(to)) this.watcher.sent(to, message);
+    if (this.watcher !== null && this.isConnected(to)) this.watcher.recordSent(to, message);
     this.#links.get(to)?.send(message, records);
   }
 
@@ -134,7 +134,7 @@ export class TcpTransport implements Transport {
   }
 
   peerReply(peer: NodeId): HelloReply | null {
-    return this.#links.get(peer)?.reply ?? null;
+    return this.#links.get(peer)?.helloReply ?? null;
   }
 
   /** Returns whether the peer accepts new connections, or null if it is not connected. */
@@ -148,13 +148,13 @@ export class TcpTransport implements Transport {
   }
 
   /** Closes the connections that `peer` dialed. Messages that still arrive on them are dropped. */
-  endAccepted(peer: NodeId): void {
+  closeInbound(peer: NodeId): void {
     endInbound(this.#inboundBulk, peer);
     endInbound(this.#inbound, peer);
   }
 
-  recheck(check: (peer: NodeId, reply: HelloReply) => void): void {
-    for (const [id, link] of this.#links) link.recheck((reply) => check(id, reply));
+  recheckHandshakes(check: (peer: NodeId, reply: HelloReply) => void): void {
+    for (const [id, link] of this.#links) link.recheckHandshake((reply) => check(id, reply));
   }
 
   /** Accepts an incoming peer connection: sends `reply`, then starts receiving messages. */
@@ -184,7 +184,7 @@ export class TcpTransport implements Transport {
       data: (chunk) => {
         inbound.receivedBytes += chunk.length;
         decoder.push(chunk);
-        if (!inbound.isReplaced) this.#links.get(from)?.received(chunk.length);
+        if (!inbound.isReplaced) this.#links.get(from)?.recordReceived(chunk.length);
         this.#receiveFrames(from, inbound, decoder);
         if (inbound.receivedBytes - inbound.ackedBytes >= ACK_BYTES) this.#sendKeepalive(inbound);
         else if (isBulk) this.#scheduleAck(inbound);
@@ -194,7 +194,7 @@ export class TcpTransport implements Transport {
       },
     });
     if (!isBulk) this.#links.get(from)?.redialNow();
-    this.#links.get(from)?.received(inbound.receivedBytes);
+    this.#links.get(from)?.recordReceived(inbound.receivedBytes);
     this.#receiveFrames(from, inbound, decoder);
   }
 
@@ -216,7 +216,7 @@ export class TcpTransport implements Transport {
       // ECONNREFUSED shows that the host is up but the process is not. An unreachable host would
       // not respond at all.
       const isRefused = error instanceof NetworkError && error.code === "ECONNREFUSED";
-      if (isRefused && !this.#inbound.has(peer.id)) handler.gone(peer.id);
+      if (isRefused && !this.#inbound.has(peer.id)) handler.peerDown(peer.id);
     };
     const counts = this.#options.countsOf?.(peer.id) ??
       { sentBytes: 0, receivedBytes: 0, droppedCount: 0, roundTrips: { add: () => {} } };
@@ -239,7 +239,9 @@ export class TcpTransport implements Transport {
         if (message.type === "appendEntriesRequest" && message.entryCount === 0) {
           this.#sendKeepalivesIfDue();
         }
-        if (message.type === "appendEntriesResponse") this.#links.get(from)?.responded(message);
+        if (message.type === "appendEntriesResponse") {
+          this.#links.get(from)?.recordRoundTrip(message);
+        }
         this.#options.handler.message(from, message);
       }
     } catch (error) {

@@ -63,7 +63,7 @@ export interface TransportHandler {
    * Called if the process of `peer` is down: there is no connection to or from it, and its address
    * refuses connections. Called again for each refused dial.
    */
-  gone(peer: NodeId): void;
+  peerDown(peer: NodeId): void;
   /** Called when an extra heartbeat is sent ahead of entries in flight (bulk_lane.ts). */
   sentAhead?(peer: NodeId, message: AppendEntriesRequest): void;
   /** Called if `peer` rejects the handshake. The transport keeps redialing. */
@@ -74,7 +74,7 @@ export interface TransportHandler {
 
 export interface SendWatcher {
   /** Called for each message that is queued on an established connection. */
-  sent(to: NodeId, message: PeerPayload): void;
+  recordSent(to: NodeId, message: PeerPayload): void;
 }
 
 export interface Transport {

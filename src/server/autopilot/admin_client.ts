@@ -5,7 +5,7 @@
  *
  * @module
  */
-import { fromRemoteNode } from "../../base/advice.ts";
+import { markAsRemoteText } from "../../base/advice.ts";
 import { DeniedError, NotFoundError } from "../../base/errors.ts";
 import { ADDRESS_CHECK_TIMEOUT_MS, HANDSHAKE_TIMEOUT_MS } from "../../base/limits.ts";
 import { olderClusterError } from "../../core/state_machine/state_machine_advice.ts";
@@ -20,7 +20,7 @@ import type {
   StatusResponse,
 } from "../../core/wire/messages/client_messages.ts";
 import { type HelloReply, SPARE_PROTOCOL } from "../../core/wire/messages/hello.ts";
-import { oldestFormatOf } from "../startup/decide_kind.ts";
+import { minFormatForKind } from "../startup/decide_kind.ts";
 import type { AutopilotOptions } from "./autopilot_options.ts";
 
 export type ProbeOutcome =
@@ -144,7 +144,7 @@ export class AdminClient {
    * @throws {DeniedError} If the leader rejects the change as refused or invalid.
    * @throws {NoMemberError} If the target of the change is not a member.
    */
-  async change(
+  async changeMembership(
     address: Address,
     change: MemberChange,
     clusterId?: ClusterId,
@@ -153,7 +153,7 @@ export class AdminClient {
     const isOwn = (reply: HelloReply): boolean =>
       this.#isOwnCluster(reply) && reply.clusterId === (clusterId ?? reply.clusterId);
     const lacksStore = ({ formatMax }: HelloReply): boolean =>
-      formatMax < oldestFormatOf(this.#options.program?.machineKind);
+      formatMax < minFormatForKind(this.#options.program?.machineKind);
     const result = await this.#request(address, {
       request: (reply) =>
         isOwn(reply) && !lacksStore(reply) && reply.protocol >= SPARE_PROTOCOL
@@ -170,13 +170,13 @@ export class AdminClient {
         `the leader, node ${reply.nodeId}, runs an older raft release: upgrade every node`;
       return {
         answer: null,
-        reason: isOwn(reply) ? older : `${address}: ${fromRemoteNode(reply.reason)}`,
+        reason: isOwn(reply) ? older : `${address}: ${markAsRemoteText(reply.reason)}`,
       };
     }
     const { code, message, fix, reasonCode } = answer;
     if (code === "notFound") throw new NoMemberError(message);
     if (code !== "refused" && code !== "invalidRequest") {
-      return { answer: null, reason: fromRemoteNode(message) };
+      return { answer: null, reason: markAsRemoteText(message) };
     }
     throw new DeniedError(`The cluster rejected this node: ${message}`, { fix, reasonCode });
   }

@@ -15,7 +15,7 @@
  *
  * @module
  */
-import { reasonOf } from "../backup/backup_keeper.ts";
+import { errorWithFix } from "../backup/backup_keeper.ts";
 import { BackupSchedule } from "../backup/node_backups.ts";
 import { claimRevision } from "../backup/restore_backup.ts";
 import { isDrillId } from "../../base/drill_id.ts";
@@ -36,7 +36,7 @@ import type { Address, ClusterId } from "../../base/types.ts";
 import type { Identity } from "../../core/wire/messages/storage_codec.ts";
 import { originOfRestore } from "../startup/choose_origin.ts";
 import { notADrillFix } from "./autopilot_advice.ts";
-import { provision, provisionNamed } from "./provision.ts";
+import { provisionByDiscovery, provisionWithFixedId } from "./provision.ts";
 import type {
   AutopilotOptions,
   BackupOptions,
@@ -86,7 +86,7 @@ class Autopilot {
   async #runWithFixedId(): Promise<void> {
     const { named, backups } = this.#options;
     if (named === undefined) return await this.#runNode({}, () => {});
-    const formation = backups ? await provisionNamed(this.#options, named) : named.formation;
+    const formation = backups ? await provisionWithFixedId(this.#options, named) : named.formation;
     if (formation !== null) await this.#runNode({ nodeId: named.nodeId, formation }, () => {});
   }
 
@@ -94,7 +94,7 @@ class Autopilot {
   async #provisionOrRun(discovery: DiscoverySettings): Promise<"stopped" | "again"> {
     const { runtime, dataPath } = this.#options;
     if (await runtime.files.size(identityPath(dataPath)) === null) {
-      await provision(this.#options);
+      await provisionByDiscovery(this.#options);
       return "again";
     }
     const identity = await readIdentity(runtime, dataPath);
@@ -161,12 +161,12 @@ class Autopilot {
         advertise: address,
         formation: this.#formationOf(identity),
         ...(stored !== null && stored !== address && { knownAs: stored }),
-        found: { voters, replaceAfterMs, members: () => loop.members },
+        found: { voters, replaceAfterMs, members: () => loop.respondingMembers },
       }, (node) => {
         void loop.watch(node).catch(() => {});
         void follower?.watch(node).catch(() => {});
       });
-      if (follower?.move) return follower.move;
+      if (follower?.clusterToJoin) return follower.clusterToJoin;
       if (!loop.isRemoved) return false;
       throw removedError({ identity, path: this.#options.dataPath });
     } catch (error) {
@@ -183,10 +183,10 @@ class Autopilot {
   async #checkRejoin(error: RemovedError, loop: DiscoveryLoop): Promise<void> {
     const { runtime, dataPath: path, signal } = this.#options;
     if (signal.aborted) return;
-    const { hadContact } = loop;
+    const { hadLeaderContact } = loop;
     const known = error instanceof RemovalRecordedError ? error.removalCause : undefined;
-    const removal = known ?? await loop.requestRemoval();
-    if (removal === "automatic" || (removal === undefined && !hadContact)) return;
+    const removal = known ?? await loop.fetchRemovalCause();
+    if (removal === "automatic" || (removal === undefined && !hadLeaderContact)) return;
     if (removal === known) throw error;
     const stored = await readIdentity(runtime, path);
     const identity: Identity = { ...stored, removed: true, isRemovedByOperator: true };
@@ -235,9 +235,9 @@ class Autopilot {
 
   async #runNode(
     overrides: NodeOverrides,
-    started: Parameters<AutopilotOptions["run"]>[1],
+    started: Parameters<AutopilotOptions["runNode"]>[1],
   ): Promise<void> {
-    const { runtime, backups, onWaiting, run, signal } = this.#options;
+    const { runtime, backups, onWaiting, runNode, signal } = this.#options;
     if (backups !== undefined) await this.#prepareBackups(backups);
     if (signal.aborted) return;
     const schedule = backups && backups.restoreFrom === undefined &&
@@ -248,13 +248,13 @@ class Autopilot {
       });
     onWaiting?.(null);
     try {
-      await run({
+      await runNode({
         ...overrides,
         earlierEvents: this.#pendingEvents.splice(0),
-        ...(schedule && { backups: (node) => schedule.keep(node) }),
+        ...(schedule && { backups: (node) => schedule.start(node) }),
       }, started);
     } finally {
-      if (schedule) await schedule.cleanedUp();
+      if (schedule) await schedule.awaitCleanup();
     }
   }
 
@@ -286,7 +286,7 @@ class Autopilot {
       logger.warn(
         "Cannot record this cluster's first revision at the backup destination: another restore " +
           "may reuse the same revisions until this cluster has written a backup there",
-        { event: "first_revision_not_recorded", revision, reason: reasonOf(error) },
+        { event: "first_revision_not_recorded", revision, reason: errorWithFix(error) },
       )
     );
   }

@@ -84,5 +84,8 @@ export interface AutopilotOptions
   /** Called with the reason why no node is running, or with null just before a node starts. */
   readonly onWaiting?: (reason: string | null, details?: WaitDetails) => void;
   /** Runs one node until it stops. Rejects with the error that stopped the node. */
-  readonly run: (overrides: NodeOverrides, started: (node: PilotedNode) => void) => Promise<void>;
+  readonly runNode: (
+    overrides: NodeOverrides,
+    started: (node: PilotedNode) => void,
+  ) => Promise<void>;
 }

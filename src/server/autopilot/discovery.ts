@@ -17,7 +17,7 @@ import {
 import {
   AddressError,
   isWildcard,
-  normalAddress,
+  normalizeAddress,
   parseAddress,
 } from "../../core/config/address.ts";
 import { UsageError } from "../../core/config/usage_error.ts";
@@ -52,7 +52,7 @@ export interface DiscoveryOptions {
 }
 
 /** A path contains a slash, and an address never does. */
-export function isFile(source: string): boolean {
+export function isFilePath(source: string): boolean {
   return /[/\\]/.test(source) && !source.includes("://");
 }
 
@@ -77,11 +77,11 @@ function readEntries(text: string, port: number): Entries {
       .map((entry) => parseEntry(entry, { port, line: lines.length > 1 ? at + 1 : null }))
   );
   const addresses = [...new Set(entries.map(({ address }) => address))];
-  const absolute = entries.filter(({ isAbsolute }) => isAbsolute).map(({ address }) =>
+  const absoluteNames = entries.filter(({ isAbsolute }) => isAbsolute).map(({ address }) =>
     hostOf(address)
   );
   const size = addresses.length;
-  if (size > 0 && size <= MEMBERS_MAX) return { addresses, absolute };
+  if (size > 0 && size <= MEMBERS_MAX) return { addresses, absoluteNames };
   throw new UsageError(`Cannot use a list of ${size} nodes: expected 1 to ${MEMBERS_MAX}`, {
     fix: [ENTRIES_FIX],
   });
@@ -89,7 +89,7 @@ function readEntries(text: string, port: number): Entries {
 
 interface Entries {
   readonly addresses: Address[];
-  readonly absolute: readonly string[];
+  readonly absoluteNames: readonly string[];
 }
 
 const ENTRIES_FIX =
@@ -109,7 +109,7 @@ function parseEntry(
   let address: Address;
   try {
     // DNS tools print a trailing dot, and DNS and certificates ignore case.
-    address = normalAddress(
+    address = normalizeAddress(
       (hasPort ? entry : `${entry}:${port}`).replace(/(?<!\.)\.(?=:\d+$)/, "")
         .replace(/^[^%]*/, (name) => name.toLowerCase()),
     );
@@ -122,16 +122,16 @@ function parseEntry(
   return { address, isAbsolute: /\.(?::\d+)?$/.test(entry) && !isIpAddress(hostOf(address)) };
 }
 
-export function discoverBy(source: string, options: DiscoveryOptions): Discovery {
+export function createDiscovery(source: string, options: DiscoveryOptions): Discovery {
   const { listen, advertise, routes, readText, absoluteNames } = options;
   const entriesOf = (text: string): Address[] => {
-    const { addresses, absolute } = readEntries(text, listen.port);
+    const { addresses, absoluteNames: absolute } = readEntries(text, listen.port);
     absoluteNames?.clear();
     for (const name of absolute) absoluteNames?.add(name);
     return addresses;
   };
   const addresses = async (): Promise<readonly Address[]> => {
-    if (isFile(source)) return entriesOf(await readText(source));
+    if (isFilePath(source)) return entriesOf(await readText(source));
     const entries = entriesOf(source);
     if (entries.length > 1) return entries;
     const { host, port } = parseAddress(entries[0]!);

@@ -38,7 +38,7 @@ const POLLS_PER_TIMEOUT = 4;
 
 export class DiscoveryLoop {
   /** The members that responded to the last probes, which normally skip connected members. */
-  readonly members = new Map<NodeId, Address>();
+  readonly respondingMembers = new Map<NodeId, Address>();
   /** True if a peer has reported a committed configuration from which this node was removed. */
   isRemoved = false;
   readonly #options: AutopilotOptions;
@@ -79,7 +79,7 @@ export class DiscoveryLoop {
    * the removal was probably not an automatic replacement. This estimate is needed only if a leader
    * with an older release did not record the cause.
    */
-  get hadContact(): boolean {
+  get hadLeaderContact(): boolean {
     return this.#isLeaderContactStable &&
       this.#options.runtime.clock.nowMs() - this.#lastPollAtMs < this.#outageThresholdMs;
   }
@@ -90,10 +90,10 @@ export class DiscoveryLoop {
   }
 
   /** Requests the cause of this node's removal from the other nodes. */
-  async requestRemoval(): Promise<Removal | undefined> {
+  async fetchRemovalCause(): Promise<Removal | undefined> {
     const { nodeId, members } = this.#identity;
     const found = await this.#resolver.addresses().catch((): Address[] => []);
-    const known = [...this.members.values(), ...members.map(({ address }) => address)];
+    const known = [...this.respondingMembers.values(), ...members.map(({ address }) => address)];
     return await this.#admin.removalOf(nodeId, [...found, ...known]);
   }
 
@@ -123,12 +123,12 @@ export class DiscoveryLoop {
     const found = await this.#resolver.addresses().catch((): Address[] => []);
     const asked = found.filter((one) => one !== this.#admin.address && !skipped.includes(one));
     const outcomes = await this.#admin.probe(asked);
-    this.members.clear();
+    this.respondingMembers.clear();
     for (const outcome of outcomes) {
       if (outcome.reply === null) continue;
       const { address, reply, status: remote } = outcome;
       if (reply.clusterId !== clusterId || reply.nodeId === nodeId) continue;
-      this.members.set(reply.nodeId, address);
+      this.respondingMembers.set(reply.nodeId, address);
       if (remote === null || remote.configurationIndex > remote.commitIndex) continue;
       const isNewer = this.#knownMembershipIndex > 0 &&
         remote.configurationIndex > this.#knownMembershipIndex;

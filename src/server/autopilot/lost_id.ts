@@ -12,7 +12,7 @@
  * @module
  */
 import { LOST_ID_FIX, lostRoleFix } from "./autopilot_advice.ts";
-import { namedNodes } from "../../base/counted.ts";
+import { formatNodeIds } from "../../base/counted.ts";
 import type { Address, Member } from "../../base/types.ts";
 import type { StatusResponse } from "../../core/wire/messages/client_messages.ts";
 import type { StatusMember } from "../../core/wire/messages/node_status.ts";
@@ -30,14 +30,14 @@ export interface LostIdFacts extends Pick<DiscoverySettings, "joinsAs" | "replac
 /** The members that the damaged directory may have belonged to. */
 export interface Candidates {
   /** The unreachable members. At most one of them is a voter. */
-  readonly unreachable: readonly StatusMember[];
+  readonly unreachableMembers: readonly StatusMember[];
   /** The member whose id this node takes again. Null if the node must request a new id. */
-  readonly own: StatusMember | null;
-  readonly others: readonly Member[];
+  readonly ownMember: StatusMember | null;
+  readonly otherMembers: readonly Member[];
 }
 
 /** Returns the reason to wait if the member cannot be determined yet. */
-export function findCandidates(facts: LostIdFacts): Candidates | string {
+export function findLostIdCandidates(facts: LostIdFacts): Candidates | string {
   const { address, leader, outcomes, joinsAs, replaceAfterMs } = facts;
   const { clusterId, members, configurationIndex, witness } = leader;
   const { promotions, drained, spares = [] } = leader;
@@ -46,16 +46,18 @@ export function findCandidates(facts: LostIdFacts): Candidates | string {
   if (isOld || leader.joint || configurationIndex > leader.commitIndex) {
     return "a membership change or a leader change is in progress";
   }
-  const others = members.flatMap(({ id, address }): Member[] => {
+  const otherMembers = members.flatMap(({ id, address }): Member[] => {
     const reply = met.find(({ reply }) => reply?.nodeId === id)?.reply;
     return reply ? [{ id, address, instanceId: reply.instanceId }] : [];
   });
-  const unreachable = members.filter(({ id }) => !others.some((other) => other.id === id));
+  const unreachableMembers = members.filter(({ id }) =>
+    !otherMembers.some((other) => other.id === id)
+  );
   // A spare never replaces the witness.
   const isNobodyReplaced = replaceAfterMs === null || joinsAs === "addWitness";
-  const [only] = unreachable;
-  if (only === undefined) return { unreachable, own: null, others };
-  if (unreachable.length === 1 && only.address === address) {
+  const [only] = unreachableMembers;
+  if (only === undefined) return { unreachableMembers, ownMember: null, otherMembers };
+  if (unreachableMembers.length === 1 && only.address === address) {
     const wasWitness = only.id === witness?.id;
     if (wasWitness !== (joinsAs === "addWitness")) {
       return `this node lost its id, and node ${only.id}, registered at the same address, is ` +
@@ -63,15 +65,19 @@ export function findCandidates(facts: LostIdFacts): Candidates | string {
     }
     const hasFixedRole = drained.includes(only.id) ||
       (!only.voter && ![...spares, ...promotions].includes(only.id));
-    if (isNobodyReplaced || hasFixedRole) return { unreachable, own: only, others };
+    if (isNobodyReplaced || hasFixedRole) {
+      return { unreachableMembers, ownMember: only, otherMembers };
+    }
   }
   // An unreachable member at this node's address is probably this node, so count it even if it has
   // no vote. An unreachable voter must not lose its vote by mistake in that case.
-  const doubtful = unreachable.filter((one) =>
+  const doubtful = unreachableMembers.filter((one) =>
     isNobodyReplaced || one.voter || one.address === address
   );
-  if (!isNobodyReplaced && doubtful.length <= 1) return { unreachable, own: null, others };
+  if (!isNobodyReplaced && doubtful.length <= 1) {
+    return { unreachableMembers, ownMember: null, otherMembers };
+  }
   const ids = doubtful.map(({ id }) => id);
   return "this node lost its id when its data directory was damaged, and cannot determine " +
-    `whether it is an unreachable member (${namedNodes(ids)}): ${LOST_ID_FIX}`;
+    `whether it is an unreachable member (${formatNodeIds(ids)}): ${LOST_ID_FIX}`;
 }

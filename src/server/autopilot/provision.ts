@@ -6,19 +6,19 @@
  */
 import { InvalidRequestError } from "../../base/errors.ts";
 import { describeKind, otherKindFix } from "../../core/state_machine/state_machine_advice.ts";
-import { contentsOf } from "../backup/manual_restore.ts";
+import { readBackupContents } from "../backup/manual_restore.ts";
 import { restoreBackup } from "../backup/restore_backup.ts";
 import type { ClusterFormation } from "../node/options/node_options.ts";
-import { clusterIdOf, deriveClusterId } from "../startup/cluster_id.ts";
+import { deriveClusterId, discoveredClusterId } from "../startup/cluster_id.ts";
 import {
   inspectDirectory,
   openDataDirectory,
 } from "../../core/storage/directory/data_directory.ts";
 import {
+  createMarkerFile,
   CREATING_MARK,
-  removeMark,
+  removeMarkerFile,
   RESTORING_MARK,
-  setMark,
   takeLock,
 } from "../../core/storage/directory/directory_steps.ts";
 import { identityPath, readIdentity } from "../../core/storage/directory/identity_file.ts";
@@ -35,7 +35,7 @@ import { StartupLoop, type StartupOutcome } from "./startup_loop.ts";
  * Initializes the directory of a node that uses discovery. Writes no identity if the process is
  * stopped first.
  */
-export async function provision(options: AutopilotOptions): Promise<void> {
+export async function provisionByDiscovery(options: AutopilotOptions): Promise<void> {
   const { clusterName, logger } = options;
   await withStartupOutcome(options, null, async (outcome) => {
     if (outcome.action === "enroll") return await initializeDataDirectory(options, outcome);
@@ -52,7 +52,7 @@ export async function provision(options: AutopilotOptions): Promise<void> {
       restores,
     });
     if (outcome.action === "restore") return await restore(options, { ...outcome, nodeId });
-    const clusterId = clusterIdOf(clusterName, members);
+    const clusterId = discoveredClusterId(clusterName, members);
     const formatVersion = firstFormat ?? FORMAT_MIN;
     const first = { instanceId, clusterId, members, isAgreed: true, formatVersion } as const;
     await initializeDataDirectory(options, { nodeId, first });
@@ -64,7 +64,7 @@ export async function provision(options: AutopilotOptions): Promise<void> {
  *
  * @returns How the node must form or join its cluster, or null if the process is stopped first.
  */
-export async function provisionNamed(
+export async function provisionWithFixedId(
   options: AutopilotOptions,
   { nodeId, formation }: NamedStart,
 ): Promise<ClusterFormation | null> {
@@ -147,7 +147,7 @@ async function restore(
   const { destination, restoreFrom } = options.backups!;
   const drill = restoreFrom !== undefined && { drillName: options.clusterName };
   const own = options.program.machineKind;
-  const needed = (await contentsOf({ ...options, destination }, backup))?.machineKind;
+  const needed = (await readBackupContents({ ...options, destination }, backup))?.machineKind;
   // The node decides between the other kinds, because a custom one may extend the key-value store.
   if (isOtherKind(own, needed) && [own, needed].includes(MachineKind.sql)) {
     throw new InvalidRequestError(
@@ -176,6 +176,6 @@ async function initializeDataDirectory(
  */
 async function abandonRestore({ runtime: { files }, dataPath }: AutopilotOptions): Promise<void> {
   if (!(await files.readDirectory(dataPath)).includes(RESTORING_MARK)) return;
-  await setMark(files, dataPath, CREATING_MARK);
-  await removeMark(files, dataPath, RESTORING_MARK);
+  await createMarkerFile(files, dataPath, CREATING_MARK);
+  await removeMarkerFile(files, dataPath, RESTORING_MARK);
 }

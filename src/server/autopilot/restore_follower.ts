@@ -24,7 +24,7 @@ const ROUND_MS_MAX = 5 * DISCOVERY_MS;
 
 export class RestoreFollower {
   /** The restored cluster that the witness must join, or null. */
-  move: { readonly restoredId: ClusterId } | null = null;
+  clusterToJoin: { readonly restoredId: ClusterId } | null = null;
   readonly #options: AutopilotOptions;
   readonly #discovery: DiscoverySettings;
   readonly #identity: Identity;
@@ -48,11 +48,11 @@ export class RestoreFollower {
     this.#admin.close();
   }
 
-  /** Runs until the follower is closed, or until it has set `move` and stopped the node. */
+  /** Runs until the follower is closed, or until it has set `clusterToJoin` and stopped the node. */
   async watch(node: PilotedNode): Promise<void> {
     const { signal } = this.#admin;
     const { clock } = this.#options.runtime;
-    for (let lastMs = clock.nowMs(); this.move === null;) {
+    for (let lastMs = clock.nowMs(); this.clusterToJoin === null;) {
       await pause(DISCOVERY_MS, { clock, signal });
       const others = signal.aborted ? null : await this.#probeOtherClusters(node);
       if (signal.aborted) return;
@@ -64,7 +64,7 @@ export class RestoreFollower {
       this.#unreachableMs = isCounting ? Math.min(this.#unreachableMs + roundMs, contactAgeMs) : 0;
       this.#wasUnreachable = others !== null;
       const restoredId = this.#chooseClusterToJoin(others ?? []);
-      if (restoredId !== null) this.move = { restoredId };
+      if (restoredId !== null) this.clusterToJoin = { restoredId };
     }
     await node.stop({ handOver: false });
   }

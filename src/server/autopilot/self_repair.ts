@@ -49,7 +49,7 @@ import {
 import type { Identity } from "../../core/wire/messages/storage_codec.ts";
 import type { AutopilotOptions } from "./autopilot_options.ts";
 import { AdminClient, type LeaderProbe, NoMemberError, type ProbeOutcome } from "./admin_client.ts";
-import { findCandidates } from "./lost_id.ts";
+import { findLostIdCandidates } from "./lost_id.ts";
 import { WaitReporter } from "./wait_reporter.ts";
 
 /** The kinds of problem that can only be caused by corrupted bytes. */
@@ -282,21 +282,21 @@ async function suspendPossibleOwners(
   { admin, leader }: { readonly admin: AdminClient; readonly leader: LeaderProbe },
 ): Promise<WithoutVote | string> {
   const { status, reply: { clusterId, clusterName } } = leader;
-  const candidates = findCandidates({
+  const candidates = findLostIdCandidates({
     ...discovery!,
     leader: status,
     address: await discovery!.resolver.ownAddress(null),
     outcomes: await admin.probe(status.members.map(({ address }) => address)),
   });
   if (typeof candidates === "string") return candidates;
-  const { unreachable, own, others } = candidates;
-  for (const { id, address } of unreachable) {
+  const { unreachableMembers, ownMember, otherMembers } = candidates;
+  for (const { id, address } of unreachableMembers) {
     const waits = await suspendVote(admin, { leader, member: { id, address, instanceId: "" } })
       .catch((error) => error instanceof NoMemberError ? error.message : Promise.reject(error));
     if (waits !== null) return waits;
   }
-  if (own === null) return { clusterId };
-  const { id: nodeId, address } = own;
+  if (ownMember === null) return { clusterId };
+  const { id: nodeId, address } = ownMember;
   const instanceId = randomHexId(runtime.random);
   const successor: Identity = {
     ...NEW_IDENTITY,
@@ -306,7 +306,7 @@ async function suspendPossibleOwners(
     nodeId,
     instanceId,
     ...(nodeId === status.witness?.id && { isWitness: true, formatVersion: WITNESS_FORMAT }),
-    members: [...others, { id: nodeId, address, instanceId }].sort((a, b) => a.id - b.id),
+    members: [...otherMembers, { id: nodeId, address, instanceId }].sort((a, b) => a.id - b.id),
     replaces: [ANY_INSTANCE],
     keepsDrain: true,
   };
@@ -319,7 +319,7 @@ async function suspendVote(
   { leader, member }: { readonly leader: LeaderProbe; readonly member: Member },
 ): Promise<string | null> {
   try {
-    const attempt = await admin.change(leader.address, { action: "suspend", ...member });
+    const attempt = await admin.changeMembership(leader.address, { action: "suspend", ...member });
     return attempt.answer === null ? attempt.reason : null;
   } catch (error) {
     // The leader rejects the change while another voter is down, so the caller retries.

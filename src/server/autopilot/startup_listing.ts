@@ -12,7 +12,7 @@ import { pause } from "../../base/runtime/pause.ts";
 import type { BackupFacts, BackupListing } from "../startup/startup_facts.ts";
 import type { AutopilotOptions, BackupOptions } from "./autopilot_options.ts";
 
-export interface Listed {
+export interface ListingResult {
   readonly facts: BackupFacts;
   /** The backup that `--restore latest` would restore. */
   readonly latest: Backup | null;
@@ -24,7 +24,7 @@ export class StartupListing {
   readonly #backups: BackupOptions;
   readonly #cache = new ScanCache();
   readonly #closing = new AbortController();
-  #lastListing: Listed;
+  #lastListing: ListingResult;
   /** The earliest time for the next listing. Infinity while a listing is in progress. */
   #nextListingAtMs = -Infinity;
   /** The backups in the last successful listing. */
@@ -38,7 +38,7 @@ export class StartupListing {
   }
 
   /** Returns the most recent listing. If a refresh is due, starts it and waits briefly. */
-  async read(): Promise<Listed> {
+  async read(): Promise<ListingResult> {
     const { clock } = this.#options.runtime;
     if (clock.nowMs() >= this.#nextListingAtMs) await this.#refresh();
     const listed = this.#lastListing;
@@ -87,7 +87,7 @@ export class StartupListing {
     );
   }
 
-  async #listDestination(): Promise<Listed> {
+  async #listDestination(): Promise<ListingResult> {
     const { runtime, clusterName } = this.#options;
     const visit = this.#backups.destination.open(this.#closing.signal);
     const { backups, latest, clusters } = await scanDestination(visit, {
@@ -110,8 +110,8 @@ export class StartupListing {
 
   #buildListingResult(
     listing: BackupListing,
-    { latest = null, error = null }: Partial<Listed> = {},
-  ): Listed {
+    { latest = null, error = null }: Partial<ListingResult> = {},
+  ): ListingResult {
     const { restoreLatest, allowNew, restoreAfterMs, restoreFrom } = this.#backups;
     const facts = { restoreLatest, allowNew, restoreAfterMs, restoreFrom, listing };
     return { facts, latest, error };

@@ -21,15 +21,15 @@ import { randomHexId } from "../../base/runtime/runtime.ts";
 import { chooseOrigin } from "../startup/choose_origin.ts";
 import { decideStartup } from "../startup/decide_startup.ts";
 import {
-  adviseOn,
+  adviseOnStartup,
   SKIP_WAIT_FLAG,
   type StartupAdvice,
   withOptionNames,
 } from "../startup/startup_advice.ts";
 import type { StartupDecision, StartupReason } from "../startup/startup_decision.ts";
 import {
-  blankState,
   type DirectoryState,
+  emptyBootstrapState,
   recordedClusters,
   type StartupFormation,
   type StartupOptions,
@@ -45,7 +45,7 @@ import type { BootstrapState } from "../../core/wire/messages/bootstrap_state.ts
 import type { Identity } from "../../core/wire/messages/storage_codec.ts";
 import type { AutopilotOptions } from "./autopilot_options.ts";
 import type { ProbeOutcome } from "./admin_client.ts";
-import { type Listed, StartupListing } from "./startup_listing.ts";
+import { type ListingResult, StartupListing } from "./startup_listing.ts";
 import { StartupProbes } from "./startup_probes.ts";
 import { WaitReporter } from "./wait_reporter.ts";
 
@@ -87,7 +87,7 @@ export class StartupLoop {
    */
   #hasChosenRestoreOrEmpty = false;
   /** Since when all initial members have proposed the same member list, or null. */
-  #agreedSinceMs: number | null = null;
+  #membersAgreedAtMs: number | null = null;
 
   /** See {@linkcode DirectoryState} for `formingClusterId`. */
   constructor(options: AutopilotOptions, formingClusterId: ClusterId | null) {
@@ -112,7 +112,7 @@ export class StartupLoop {
     // Fsync first, because files left by a killed process may be visible but not yet durable.
     await syncAncestors(runtime.files, dataPath);
     await this.#saveBootstrapState(stored ?? this.#newState());
-    this.#port.offer({ take: (connection) => this.#replyToHello(connection) });
+    this.#port.addService({ take: (connection) => this.#replyToHello(connection) });
     await this.#port.listen(() => this.#helloReply);
     while (!signal.aborted) {
       const outcome = await this.#runRound();
@@ -133,7 +133,7 @@ export class StartupLoop {
 
   #newState(): BootstrapState {
     const { runtime, discovery, program: { formatMax, holdsFormat } } = this.#options;
-    const state = blankState(randomHexId(runtime.random));
+    const state = emptyBootstrapState(randomHexId(runtime.random));
     return discovery?.joinsAs === "addSpare" && !holdsFormat ? { ...state, formatMax } : state;
   }
 
@@ -158,7 +158,7 @@ export class StartupLoop {
     if (!this.#bootstrapState.isWritten) {
       this.#bootstrapState = { ...this.#bootstrapState, restores: origin === "backup" };
     }
-    const { probes, outcomes } = await this.#probes.run(
+    const { probes, outcomes } = await this.#probes.runRound(
       { ...options, instanceId: this.#bootstrapState.instanceId },
       { configured, recorded: recordedClusters(backups).flatMap(({ addresses }) => addresses) },
     );
@@ -208,7 +208,7 @@ export class StartupLoop {
       return { configured, discoveryFailure: null };
     }
     this.#address = await discovery.resolver.ownAddress(null);
-    if (this.#address !== null) this.#port.certificate?.reachedAt(this.#address);
+    if (this.#address !== null) this.#port.certificate?.setAdvertised(this.#address);
     const committed = this.#bootstrapState.isWritten
       ? this.#bootstrapState.founders.map(({ address }) => address)
       : [];
@@ -231,8 +231,8 @@ export class StartupLoop {
     const nowMs = this.#options.runtime.clock.nowMs();
     const isNew = !isSameMembers(founders, this.#bootstrapState.founders);
     this.#bootstrapState = { ...this.#bootstrapState, founders, restores };
-    if (isNew || lacking.length > 0) this.#agreedSinceMs = null;
-    else if (nowMs - (this.#agreedSinceMs ??= nowMs) >= BOOTSTRAP_DELAY_MS) {
+    if (isNew || lacking.length > 0) this.#membersAgreedAtMs = null;
+    else if (nowMs - (this.#membersAgreedAtMs ??= nowMs) >= BOOTSTRAP_DELAY_MS) {
       await this.#saveBootstrapState({ ...this.#bootstrapState, firstFormat, isWritten: true });
     }
     const addresses = (lacking.length > 0 ? lacking : founders).map((one) => one.address).join(
@@ -249,7 +249,7 @@ export class StartupLoop {
 
   /** Withdraws the proposed initial members, unless the node has already written them to disk. */
   #stopProposing(): void {
-    this.#agreedSinceMs = null;
+    this.#membersAgreedAtMs = null;
     if (this.#bootstrapState.isWritten && this.#options.discovery !== null) return;
     this.#bootstrapState = { ...this.#bootstrapState, founders: [], isWritten: false };
   }
@@ -279,7 +279,7 @@ export class StartupLoop {
     }
     const { instanceId } = this.#bootstrapState;
     const change = { action: discovery.joinsAs, id: ANY_ID, address, instanceId };
-    const attempt = await admin.change(leader.address, change, clusterId);
+    const attempt = await admin.changeMembership(leader.address, change, clusterId);
     if (attempt.answer === null) return this.#reportWaiting(attempt.reason);
     const { givenId: nodeId, configurationIndex: joinIndex } = attempt.answer;
     if (nodeId === undefined) {
@@ -297,7 +297,7 @@ export class StartupLoop {
     return { action: "enroll", nodeId, first: { instanceId, clusterId, joinIndex, members } };
   }
 
-  #reportStartupReason(reason: StartupReason, listed: Listed | null): null {
+  #reportStartupReason(reason: StartupReason, listed: ListingResult | null): null {
     const { code } = reason;
     const { startCommand } = this.#options;
     const isUninitialized = !CLUSTER_EXISTS.has(code) && this.#bootstrapState.knownClusterId === "";
@@ -321,7 +321,7 @@ export class StartupLoop {
 
   #advise(reason: StartupReason): StartupAdvice {
     const { clusterName, discovery, backups, namesOptions } = this.#options;
-    const advice = adviseOn(reason, {
+    const advice = adviseOnStartup(reason, {
       clusterName,
       discovery: discovery?.resolver.source ?? "",
       destination: backups?.destination.name ?? "",
@@ -361,7 +361,7 @@ export class StartupLoop {
   }
 
   #replyToHello({ hello, stream }: InboundConnection): boolean {
-    if (hello.clusterName === this.#options.clusterName) this.#probes.noteDial(hello);
+    if (hello.clusterName === this.#options.clusterName) this.#probes.noteInboundHello(hello);
     stream.write(encodeHandshake({ type: "helloReply", reply: this.#helloReply }));
     stream.close();
     return true;

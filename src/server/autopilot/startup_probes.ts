@@ -15,7 +15,7 @@ import type { AutopilotOptions } from "./autopilot_options.ts";
 import { isIpAddress } from "./discovery.ts";
 import { AdminClient, type ProbeOutcome } from "./admin_client.ts";
 
-/** How long peer connections from an existing cluster can delay a bootstrap. See `noteDial`. */
+/** How long peer connections from an existing cluster can delay a bootstrap. See `noteInboundHello`. */
 const MEMBER_DIAL_MS = 15_000;
 
 interface ProbeTargets {
@@ -60,7 +60,7 @@ export class StartupProbes {
    * keeps dialing a dead member until that member is removed, and this node may merely have reused
    * the address.
    */
-  noteDial({ role, address, dialedAddress }: Hello): void {
+  noteInboundHello({ role, address, dialedAddress }: Hello): void {
     if (dialedAddress !== undefined && this.#isForAnotherHost(dialedAddress)) return;
     const nowMs = this.#clock.nowMs();
     if (role !== "client" && nowMs - (this.#firstMemberDialMs ??= nowMs) >= MEMBER_DIAL_MS) return;
@@ -81,7 +81,7 @@ export class StartupProbes {
     this.#inboundAtMs.set(address, this.#clock.nowMs());
   }
 
-  async run(
+  async runRound(
     prober: Prober,
     targets: ProbeTargets,
   ): Promise<ProbeRound> {

@@ -27,7 +27,7 @@ import type { Note } from "../../core/wire/messages/note_codes.ts";
 import { shortRetentionAdvice } from "./backup_advice.ts";
 import type { Backup } from "./backup_names.ts";
 import type { Destination, DestinationIo } from "./destination.ts";
-import { longestSpanMs } from "./retention.ts";
+import { longestRetentionMs } from "./retention.ts";
 import {
   type BackupSource,
   listBackups,
@@ -50,7 +50,7 @@ export interface KeeperOptions {
   readonly onBackup?: (backup: TakenBackup) => void;
 }
 
-type Attempt = Omit<Parameters<typeof takeBackup>[1], "runtime" | "prune" | "pruneSkipped">;
+type Attempt = Omit<Parameters<typeof takeBackup>[1], "runtime" | "prune" | "onPruneSkipped">;
 
 /** The minimum time before a due backup counts as late. This leaves time for an election. */
 const GRACE_MS_MIN = 5_000;
@@ -97,15 +97,15 @@ export class BackupKeeper {
   }
 
   /** Makes a backup due now, unless the next listing finds the last one. */
-  forgetLast(): void {
+  forgetLastBackup(): void {
     this.#lastBackup = null;
   }
 
   /** Runs until `signal` is aborted, then cancels the current attempt and waits for its cleanup. */
   async run(signal: AbortSignal): Promise<void> {
     const { runtime: { clock }, keep, everyMs, logger } = this.#options;
-    if (keep !== null && longestSpanMs(keep) < everyMs) {
-      const reason = shortRetentionAdvice(longestSpanMs(keep), everyMs);
+    if (keep !== null && longestRetentionMs(keep) < everyMs) {
+      const reason = shortRetentionAdvice(longestRetentionMs(keep), everyMs);
       logger.warn(RETENTION_IGNORED, { event: "backup_not_removed", reason });
     }
     for (; !signal.aborted; await pause(this.#tickMs, { clock, signal })) this.#tick();
@@ -198,20 +198,20 @@ export class BackupKeeper {
     try {
       const source = await this.#options.source();
       const io = destination.open(signal);
-      const earlier = await listBackups(io, source.clusterName);
+      const earlierBackups = await listBackups(io, source.clusterName);
       const isOwn = (one: Backup): boolean => one.isVerified && one.clusterId === source.clusterId;
       const known = this.#lastBackup;
-      this.#lastBackup = earlier.findLast(isOwn) ?? null;
+      this.#lastBackup = earlierBackups.findLast(isOwn) ?? null;
       if (known !== null && (this.#lastBackup?.number ?? 0) > known.number) this.#onNewBackup();
       // Do not wait for a predecessor while the cluster has no backup at all.
       const waits = this.#lastBackup !== null && clock.nowMs() < this.#takeoverAtMs;
       this.#hasBegunBackup = this.#isWriter && this.#isDue && !waits && !signal.aborted;
-      if (this.#hasBegunBackup) await this.#write(io, { source, earlier, signal });
+      if (this.#hasBegunBackup) await this.#write(io, { source, earlierBackups, signal });
       this.#failure = null;
       this.#consecutiveFailures = 0;
     } catch (error) {
       if (signal.aborted) return;
-      const reason = reasonOf(error);
+      const reason = errorWithFix(error);
       const message = this.#isWriter || this.#hasBegunBackup
         ? "Backup failed"
         : "Cannot read the backup destination";
@@ -250,11 +250,11 @@ export class BackupKeeper {
         onBackup?.(backup);
       },
       prune: () => this.#prune(io, attempt),
-      pruneSkipped: (error) => {
+      onPruneSkipped: (error) => {
         const fields = {
           event: "backup_not_removed",
           place: destination.name,
-          reason: reasonOf(error),
+          reason: errorWithFix(error),
         };
         logger.warn(
           "Old backups were not deleted: the check for backups of another cluster failed",
@@ -274,15 +274,15 @@ export class BackupKeeper {
       keep,
       everyMs,
       nowMs: runtime.clock.wallMs(),
-      refused: (reason) =>
+      onRetentionIgnored: (reason) =>
         logger.warn(RETENTION_IGNORED, { event: "backup_retention_ignored", reason }),
-      removed: (file, reason) => gone.get(reason)?.push(file) ?? gone.set(reason, [file]),
+      onRemoved: (file, reason) => gone.get(reason)?.push(file) ?? gone.set(reason, [file]),
     }).catch((error) => {
       if (attempt.signal.aborted) return;
       const fields = {
         event: "backup_not_removed",
         place: destination.name,
-        reason: reasonOf(error),
+        reason: errorWithFix(error),
       };
       logger.warn("Cannot delete old backups", fields);
     });
@@ -294,7 +294,7 @@ export class BackupKeeper {
 }
 
 /** Formats an error as one line: its message, followed by the first suggested fix. */
-export function reasonOf(error: unknown): string {
+export function errorWithFix(error: unknown): string {
   if (!(error instanceof Error)) return String(error);
   const { message, fix } = errorText(error);
   return [message, ...fix.slice(0, 1)].map(cliText).join("; ");

@@ -4,9 +4,9 @@
  *
  * @module
  */
-import { checkObject, invalid } from "../../base/checks.ts";
+import { checkObject, invalidArgument } from "../../base/checks.ts";
 import { InvalidRequestError } from "../../base/errors.ts";
-import { proxyFor, streamsWithLength } from "../../base/runtime/fetch_behavior.ts";
+import { canStreamWithLength, proxyFor } from "../../base/runtime/fetch_behavior.ts";
 import type { Runtime } from "../../base/runtime/runtime.ts";
 import type { Destination } from "./destination.ts";
 import { FolderDestination } from "./folder_destination.ts";
@@ -90,7 +90,11 @@ export async function openLocation(
   { destination, s3 }: BackupLocation,
 ): Promise<Destination> {
   if (typeof destination !== "string" || destination === "") {
-    throw invalid("the backup destination", destination, "a directory or s3://BUCKET/PREFIX");
+    throw invalidArgument(
+      "the backup destination",
+      destination,
+      "a directory or s3://BUCKET/PREFIX",
+    );
   }
   const bucket = parseBucket(destination, s3 ?? {});
   if (bucket === null) return new FolderDestination(runtime, destination);
@@ -106,7 +110,7 @@ export async function openLocation(
       typeof credentials === "function" ? checkCredentials(await credentials()) : credentials,
     clock: runtime.clock,
     random: runtime.random,
-    streamsUploads: streamsWithLength(runtime),
+    streamsUploads: canStreamWithLength(runtime),
     proxy: proxyFor(new URL(bucket.bucketUrl), { runtime, environment }),
   });
 }

@@ -41,24 +41,24 @@ const BACKUP_FILE = new RegExp(
 );
 
 /** Characters that a destination may not accept are percent-encoded, with `=` instead of `%`. */
-export function prefixOf(clusterName: string): string {
+export function clusterFilePrefix(clusterName: string): string {
   const escaped = encodeURIComponent(clusterName)
     .replace(/[.!~*'()]/g, (sign) => `%${sign.charCodeAt(0).toString(16).toUpperCase()}`);
   return `${escaped.replaceAll("%", "=")}.`;
 }
 
-export function clusterNameOf(file: string): string {
+export function parseClusterName(file: string): string {
   return decodeURIComponent(file.slice(0, file.indexOf(".")).replaceAll("=", "%"));
 }
 
-export function fileOf(name: BackupName, kind: "snapshot" | "verified"): string {
+export function backupFileName(name: BackupName, kind: "snapshot" | "verified"): string {
   const { clusterName, number, timeMs, clusterId, index, token } = name;
   const time = new Date(timeMs).toISOString().replaceAll(":", "");
   const parts = [String(number).padStart(6, "0"), time, clusterId, index, token, kind];
-  return prefixOf(clusterName) + parts.join(".");
+  return clusterFilePrefix(clusterName) + parts.join(".");
 }
 
-/** Returns null for any name that {@linkcode fileOf} would not produce. */
+/** Returns null for any name that {@linkcode backupFileName} would not produce. */
 export function parseBackupName(file: string): BackupName | null {
   const [, escaped, number, hour, minute, second, clusterId, index, token] =
     BACKUP_FILE.exec(file) ?? [];
@@ -72,7 +72,9 @@ export function parseBackupName(file: string): BackupName | null {
       index: Number(index),
       token: token!,
     };
-    return [fileOf(name, "snapshot"), fileOf(name, "verified")].includes(file) ? name : null;
+    return [backupFileName(name, "snapshot"), backupFileName(name, "verified")].includes(file)
+      ? name
+      : null;
   } catch {
     // The cluster name is not validly encoded, or the time is not a valid date.
     return null;
@@ -85,12 +87,12 @@ function byAge(a: Backup, b: Backup): number {
 }
 
 /** Returns the backups in a listing, oldest first. */
-export function backupsOf(files: readonly StoredFile[]): Backup[] {
+export function backupsInListing(files: readonly StoredFile[]): Backup[] {
   const names = new Set(files.map(({ name }) => name));
   return files.flatMap(({ name: file, bytes }) => {
     const name = file.endsWith(".snapshot") ? parseBackupName(file) : null;
     if (name === null) return [];
-    return [{ ...name, file, bytes, isVerified: names.has(fileOf(name, "verified")) }];
+    return [{ ...name, file, bytes, isVerified: names.has(backupFileName(name, "verified")) }];
   }).sort(byAge);
 }
 
@@ -98,14 +100,14 @@ export function backupsOf(files: readonly StoredFile[]): Backup[] {
  * Finds the cluster that wrote the newest verified backup, and returns its verified backup with the
  * highest log index. The backups must share one cluster name.
  */
-export function latestOf(backups: readonly Backup[]): Backup | null {
+export function latestVerifiedBackup(backups: readonly Backup[]): Backup | null {
   const verified = backups.filter(({ isVerified }) => isVerified).sort(byAge);
   const own = verified.filter(({ clusterId }) => clusterId === verified.at(-1)!.clusterId);
   return own.sort((a, b) => a.index - b.index || byAge(a, b)).at(-1) ?? null;
 }
 
-export function restoredFileOf(clusterName: string, revision: Index): string {
-  return `${prefixOf(clusterName)}${revision}.restored`;
+export function restoreMarkerName(clusterName: string, revision: Index): string {
+  return `${clusterFilePrefix(clusterName)}${revision}.restored`;
 }
 
 /** Returns the highest revision or log index that appears in the file names. */

@@ -7,7 +7,7 @@ import { shellQuote } from "../../base/advice.ts";
 import { NotFoundError, RefusedError } from "../../base/errors.ts";
 import type { Runtime } from "../../base/runtime/runtime.ts";
 import { ambiguityAdvice } from "./backup_advice.ts";
-import { type Backup, backupsOf, prefixOf } from "./backup_names.ts";
+import { type Backup, backupsInListing, clusterFilePrefix } from "./backup_names.ts";
 import type { Destination } from "./destination.ts";
 import { scanDestination } from "./destination_survey.ts";
 
@@ -28,9 +28,9 @@ export async function selectBackups(
   destination: Destination,
   { signal, clusterName, file }: BackupSelection,
 ): Promise<Backup[]> {
-  const prefix = clusterName === undefined ? "" : prefixOf(clusterName);
+  const prefix = clusterName === undefined ? "" : clusterFilePrefix(clusterName);
   const name = file?.slice(file.lastIndexOf("/") + 1);
-  const backups = backupsOf(await destination.open(signal).list(prefix))
+  const backups = backupsInListing(await destination.open(signal).list(prefix))
     .filter((backup) => name === undefined || backup.file === name);
   if (backups.length > 0) return backups;
   const named = file === undefined ? "" : ` "${file}"`;

@@ -7,9 +7,9 @@
 import type { Runtime } from "../../base/runtime/runtime.ts";
 import type { SnapshotMeta } from "../../core/storage/snapshots/snapshot_format.ts";
 import type { ClusterId } from "../../base/types.ts";
-import { type Backup, backupsOf, prefixOf } from "./backup_names.ts";
+import { type Backup, backupsInListing, clusterFilePrefix } from "./backup_names.ts";
 import type { DestinationIo, StoredFile } from "./destination.ts";
-import { isMissing, readHead, readHeader } from "./file_head.ts";
+import { isMissing, readFileStart, readSnapshotHeader } from "./file_head.ts";
 import { type History, type LatestBackup, resolveHistories } from "./histories.ts";
 import {
   decodeRecord,
@@ -51,11 +51,11 @@ export class ScanCache {
    * The results for snapshots without a `.verified` file. A file that is still being copied must be
    * verified again after it grows.
    */
-  readonly verdicts: Map<string, { bytes: number; isIntact: boolean }> = new Map();
+  readonly verifyResults: Map<string, { bytes: number; isIntact: boolean }> = new Map();
 
   retain(files: readonly StoredFile[]): void {
     const names = new Set(files.map(({ name }) => name));
-    for (const map of [this.members, this.headers, this.records, this.verdicts]) {
+    for (const map of [this.members, this.headers, this.records, this.verifyResults]) {
       for (const name of map.keys()) if (!names.has(name)) map.delete(name);
     }
   }
@@ -76,12 +76,12 @@ export async function scanDestination(
   { clusterName, runtime, cache = new ScanCache() }: ScanOptions,
 ): Promise<DestinationScan> {
   const listed = await readHistories(io, clusterName, cache);
-  const histories = await verifyUnmarked(io, listed, { runtime, cache });
+  const histories = await verifyUnmarkedBackups(io, listed, { runtime, cache });
   const { latest, currentIds } = resolveHistories(histories);
   const clusters: SurveyedCluster[] = [];
   for (const history of histories.filter(({ isRetired }) => !isRetired)) {
     const { clusterId } = history;
-    const members = await membersOf(io, history, cache);
+    const members = await readRecordedMembers(io, history, cache);
     clusters.push({ clusterId, isCurrent: currentIds.includes(clusterId), members });
   }
   const backups = histories.flatMap((one) => one.backups).sort((a, b) => a.number - b.number);
@@ -94,7 +94,7 @@ export async function readHistories(
   cache: ScanCache = new ScanCache(),
 ): Promise<History[]> {
   for (let relistings = 0;; relistings += 1) {
-    const files = await io.list(prefixOf(clusterName));
+    const files = await io.list(clusterFilePrefix(clusterName));
     cache.retain(files);
     try {
       return await loadClusterHistories(io, files, cache);
@@ -106,7 +106,7 @@ export async function readHistories(
 }
 
 /** Also checks the snapshot headers, because older releases write no membership records. */
-export async function membersOf(
+export async function readRecordedMembers(
   io: DestinationIo,
   { record, backups }: History,
   cache: ScanCache,
@@ -125,7 +125,7 @@ export async function membersOf(
  * Handles snapshots that were copied without their `.verified` files. If a cluster could have the
  * latest backup but has no verified one, its newest intact snapshot counts as verified.
  */
-export async function verifyUnmarked(
+export async function verifyUnmarkedBackups(
   io: DestinationIo,
   histories: readonly History[],
   { runtime, cache }: Pick<Required<ScanOptions>, "runtime" | "cache">,
@@ -139,10 +139,13 @@ export async function verifyUnmarked(
     if (!isNewer && !currentIds.includes(clusterId)) return history;
     for (const backup of backups.toReversed().sort((a, b) => b.index - a.index)) {
       const { file, bytes } = backup;
-      if (cache.verdicts.get(file)?.bytes !== bytes) {
-        cache.verdicts.set(file, { bytes, isIntact: await isIntact(io, backup, runtime.clock) });
+      if (cache.verifyResults.get(file)?.bytes !== bytes) {
+        cache.verifyResults.set(file, {
+          bytes,
+          isIntact: await isIntact(io, backup, runtime.clock),
+        });
       }
-      if (!cache.verdicts.get(file)?.isIntact) continue;
+      if (!cache.verifyResults.get(file)?.isIntact) continue;
       const verified = { ...backup, isVerified: true };
       return { ...history, backups: backups.map((one) => one === backup ? verified : one) };
     }
@@ -158,7 +161,7 @@ async function loadClusterHistories(
   files: readonly StoredFile[],
   cache: ScanCache,
 ): Promise<History[]> {
-  const backups = backupsOf(files);
+  const backups = backupsInListing(files);
   const records = files.flatMap(({ name: file, bytes }) => {
     const name = parseRecordName(file);
     return name === null ? [] : [{ ...name, file, bytes }];
@@ -171,7 +174,7 @@ async function loadClusterHistories(
     const newest = recordFiles.at(-1);
     let record = null;
     if (newest !== undefined) {
-      record = cache.records.get(newest.file) ?? decodeRecord(await readHead(io, newest));
+      record = cache.records.get(newest.file) ?? decodeRecord(await readFileStart(io, newest));
       if (record !== null) cache.records.set(newest.file, record);
     }
     histories.push({
@@ -186,7 +189,7 @@ async function loadClusterHistories(
 }
 
 async function readBackupMembers(io: DestinationIo, backup: Backup): Promise<RecordedMember[]> {
-  const header = await readHeader(io, backup);
+  const header = await readSnapshotHeader(io, backup);
   if (header === null) return [];
   const { voters, votersOld, learners, witness } = header.configuration;
   const members = new Map([...votersOld, ...voters, ...learners].map((one) => [one.id, one]));

@@ -14,27 +14,27 @@ import { pause } from "../../base/runtime/pause.ts";
 import type { ClusterId, Index } from "../../base/types.ts";
 import type { Note } from "../../core/wire/messages/note_codes.ts";
 import { emptyStartAdvice, foreignBackupAdvice, retiredAdvice } from "./backup_advice.ts";
-import { type KeeperOptions, reasonOf } from "./backup_keeper.ts";
-import { type Backup, prefixOf } from "./backup_names.ts";
+import { errorWithFix, type KeeperOptions } from "./backup_keeper.ts";
+import { type Backup, clusterFilePrefix } from "./backup_names.ts";
 import type { DestinationIo } from "./destination.ts";
-import { membersOf, readHistories, ScanCache } from "./destination_survey.ts";
+import { readHistories, readRecordedMembers, ScanCache } from "./destination_survey.ts";
 import { findForeignBackup, ForeignBackupError } from "./foreign_backups.ts";
 import {
   ancestorsOf,
   firstLineage,
   forkRevisionOf,
   type History,
-  holdersOf,
+  lastWritePosition,
   nextLineage,
-  positionOf,
+  outrankingHistories,
 } from "./histories.ts";
 import {
   encodeRecord,
   type Lineage,
   type MembershipRecord,
   parseRecordName,
-  recordFileOf,
-  retiredFileOf,
+  recordFileName,
+  retiredMarkerName,
 } from "./membership_record.ts";
 import { RestoreCheck, type RestoreCheckOptions } from "./restore_check.ts";
 import { DeniedError } from "../../base/errors.ts";
@@ -182,7 +182,7 @@ export class DestinationWatch {
     this.#pollQueue = polled.then(() => this.#isFailing = false, (error) => {
       if (this.#isFailing || this.#node.stopping.aborted) return;
       this.#isFailing = true;
-      const fields = { place: this.#options.destination.name, reason: reasonOf(error) };
+      const fields = { place: this.#options.destination.name, reason: errorWithFix(error) };
       this.#node.logger.warn(
         "Cannot check the membership record at the backup destination; retrying",
         { event: "membership_record_failed", ...fields },
@@ -208,7 +208,9 @@ export class DestinationWatch {
       if (this.#foreignBackup === null) await this.#updateRecord();
     } finally {
       this.#updateAlarm();
-      void this.#restoreCheck.listed(this.#histories, this.#cache).then(() => this.#logConflict());
+      void this.#restoreCheck.checkListing(this.#histories, this.#cache).then(() =>
+        this.#logConflict()
+      );
     }
     for (const { clusterId, lastBackup } of this.#otherClusters) {
       const isRetired = histories.some((one) => one.clusterId === clusterId && one.isRetired);
@@ -217,7 +219,7 @@ export class DestinationWatch {
     const others = [];
     for (const history of this.#histories) {
       if (history === this.#ownHistory || history.isRetired) continue;
-      const members = await membersOf(this.#io, history, this.#cache);
+      const members = await readRecordedMembers(this.#io, history, this.#cache);
       const last = history.backups.findLast(({ isVerified }) => isVerified);
       others.push({
         clusterId: history.clusterId,
@@ -244,12 +246,14 @@ export class DestinationWatch {
     if (ownBefore === undefined || own === undefined) return;
     // Ignore files that are older than this cluster's own files. They may have appeared only
     // because a network share was mounted.
-    const floor = positionOf(ownBefore);
-    if (floor.sequence === 0 || positionOf(own).sequence < floor.sequence) return;
+    const floor = lastWritePosition(ownBefore);
+    if (floor.sequence === 0 || lastWritePosition(own).sequence < floor.sequence) return;
     for (const history of histories.filter((one) => one !== own && !one.isRetired)) {
-      const { clusterId, sequence, backupNumber } = positionOf(history);
+      const { clusterId, sequence, backupNumber } = lastWritePosition(history);
       const earlier = this.#histories.find((one) => one.clusterId === clusterId);
-      const before = earlier === undefined ? { sequence: 0, backupNumber: 0 } : positionOf(earlier);
+      const before = earlier === undefined
+        ? { sequence: 0, backupNumber: 0 }
+        : lastWritePosition(earlier);
       const hasWritten = (sequence > before.sequence && sequence >= floor.sequence) ||
         (backupNumber > before.backupNumber && backupNumber >= floor.backupNumber);
       if (!hasWritten) continue;
@@ -301,7 +305,7 @@ export class DestinationWatch {
     const own = this.#ownHistory;
     // A record may refer to a cluster whose files were deleted by hand, so count those numbers too.
     const positions = this.#histories.flatMap((one) => [
-      positionOf(one),
+      lastWritePosition(one),
       ...one.record?.lineage.supersedes ?? [],
     ]);
     const name = {
@@ -310,7 +314,7 @@ export class DestinationWatch {
       token: this.#options.runtime.random.uint32().toString(16).padStart(8, "0"),
       isHeld: record.lineage.yieldsTo.length > 0,
     };
-    const file = recordFileOf(clusterName, name);
+    const file = recordFileName(clusterName, name);
     const bytes = encodeRecord(record);
     this.#lineage = record.lineage;
     await this.#io.write(file, { totalBytes: bytes.length, chunks: [bytes] });
@@ -323,7 +327,7 @@ export class DestinationWatch {
     // The credentials may lack delete permission, and an outdated record is harmless.
     try {
       for (const one of outdated) await this.#io.remove(one.file);
-      const unfinished = await this.#io.listUnfinished(prefixOf(clusterName));
+      const unfinished = await this.#io.listUnfinished(clusterFilePrefix(clusterName));
       for (const { name: left, discard } of unfinished) {
         const other = parseRecordName(left);
         if (other?.clusterId === clusterId && other.sequence < name.sequence) await discard();
@@ -331,14 +335,16 @@ export class DestinationWatch {
     } catch (error) {
       this.#node.logger.debug(
         "Cannot delete an outdated membership record from the backup destination",
-        { event: "membership_record_not_deleted", reason: reasonOf(error) },
+        { event: "membership_record_not_deleted", reason: errorWithFix(error) },
       );
     }
   }
 
   #blockingClusterIds(): readonly ClusterId[] {
     const own = this.#ownHistory;
-    if (own?.record) return holdersOf(own, this.#histories).map(({ clusterId }) => clusterId);
+    if (own?.record) {
+      return outrankingHistories(own, this.#histories).map(({ clusterId }) => clusterId);
+    }
     // This cluster has no record, perhaps because the share is read-only or not yet mounted on the
     // leader. Use the lineage that its first record would have.
     return this.#sawNoOtherBackups ? this.#firstLineage().yieldsTo : [];
@@ -361,7 +367,9 @@ export class DestinationWatch {
     const own = this.#ownHistory;
     const holderIds = this.#blockingClusterIds();
     let alarm = holderIds.length > 0 ? emptyStartAdvice(destination, holderIds) : null;
-    if (own?.isRetired) alarm = retiredAdvice(destination, retiredFileOf(clusterName, clusterId));
+    if (own?.isRetired) {
+      alarm = retiredAdvice(destination, retiredMarkerName(clusterName, clusterId));
+    }
     if (this.#foreignBackup !== null) alarm = foreignBackupAdvice(destination, this.#foreignBackup);
     this.#alarm = alarm;
   }

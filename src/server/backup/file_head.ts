@@ -15,7 +15,7 @@ import type { DestinationIo } from "./destination.ts";
 const HEAD_BYTES_MAX = 1_048_576;
 
 /** Returns an empty array if only this file is unreadable. Rejects on any other error. */
-export async function readHead(
+export async function readFileStart(
   io: DestinationIo,
   { file, bytes }: Pick<Backup, "file" | "bytes">,
 ): Promise<Uint8Array> {
@@ -40,10 +40,13 @@ export function isMissing(error: unknown): boolean {
 }
 
 /** Returns null if the file is damaged, unreadable or missing. */
-export async function readHeader(io: DestinationIo, backup: Backup): Promise<SnapshotMeta | null> {
+export async function readSnapshotHeader(
+  io: DestinationIo,
+  backup: Backup,
+): Promise<SnapshotMeta | null> {
   const scanner = new SnapshotScanner();
   try {
-    scanner.push(await readHead(io, backup));
+    scanner.push(await readFileStart(io, backup));
   } catch (error) {
     if (!(error instanceof SnapshotFault) && !isMissing(error)) throw error;
   }

@@ -19,9 +19,9 @@ import { DeniedError } from "../../base/errors.ts";
 import type { SnapshotMeta } from "../../core/storage/snapshots/snapshot_format.ts";
 import type { Configuration, Index, LogTimeMs } from "../../base/types.ts";
 import { foreignBackupFix } from "./backup_advice.ts";
-import { type Backup, latestOf } from "./backup_names.ts";
+import { type Backup, latestVerifiedBackup } from "./backup_names.ts";
 import type { DestinationIo } from "./destination.ts";
-import { readHeader } from "./file_head.ts";
+import { readSnapshotHeader } from "./file_head.ts";
 
 /**
  * Checking only the newest backup is not enough, because older releases lack this check and may
@@ -45,7 +45,7 @@ export class ForeignBackupError extends DeniedError {
   }
 }
 
-interface Search {
+interface ForeignBackupSearch {
   /** The backups with this cluster's id, oldest first. */
   readonly backups: readonly Backup[];
   readonly known: KnownMembers;
@@ -55,15 +55,15 @@ interface Search {
 
 export async function findForeignBackup(
   io: DestinationIo,
-  { backups, known, headers = new Map() }: Search,
+  { backups, known, headers = new Map() }: ForeignBackupSearch,
 ): Promise<Backup | null> {
-  const latest = latestOf(backups);
+  const latest = latestVerifiedBackup(backups);
   const newest = backups.slice(-NEWEST_CHECKED);
   const checked = backups.filter((one) =>
     one === latest || newest.includes(one) || headers.has(one.file)
   );
   for (const backup of checked) {
-    const header = headers.get(backup.file) ?? await readHeader(io, backup);
+    const header = headers.get(backup.file) ?? await readSnapshotHeader(io, backup);
     if (header === null) continue;
     headers.set(backup.file, header);
     if (isForeign(header, known)) return backup;

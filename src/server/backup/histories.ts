@@ -14,7 +14,7 @@
  * @module
  */
 import type { ClusterId, Index } from "../../base/types.ts";
-import { type Backup, latestOf } from "./backup_names.ts";
+import { type Backup, latestVerifiedBackup } from "./backup_names.ts";
 import type { Lineage, MembershipRecord, RecordName, WritePosition } from "./membership_record.ts";
 
 export interface History {
@@ -48,13 +48,13 @@ export interface ClusterStart {
   readonly sources: readonly ClusterId[];
 }
 
-export function positionOf({ clusterId, backups, recordFiles }: History): WritePosition {
+export function lastWritePosition({ clusterId, backups, recordFiles }: History): WritePosition {
   const backupNumber = backups.at(-1)?.number ?? 0;
   return { clusterId, backupNumber, sequence: recordFiles.at(-1)?.sequence ?? 0 };
 }
 
 /** Returns the clusters whose backups take precedence over those of `history` (rule 2). */
-export function holdersOf(history: History, all: readonly History[]): History[] {
+export function outrankingHistories(history: History, all: readonly History[]): History[] {
   const { record, recordFiles } = history;
   const others = all.filter((one) => one !== history && !one.isRetired);
   if (record !== null) {
@@ -65,7 +65,7 @@ export function holdersOf(history: History, all: readonly History[]): History[] 
 
 export function resolveHistories(all: readonly History[]): Resolution {
   const counted = all.filter(({ isRetired }) => !isRetired);
-  const free = counted.filter((one) => holdersOf(one, all).length === 0);
+  const free = counted.filter((one) => outrankingHistories(one, all).length === 0);
   // If only held clusters have backups, ignore rule 2. Otherwise two clusters that yield to each
   // other would make the destination look empty.
   const hasBackups = free.some(({ backups }) => backups.length > 0);
@@ -104,7 +104,7 @@ export function firstLineage(start: ClusterStart, all: readonly History[]): Line
   const { currentIds } = resolveHistories(all.filter((one) => one !== own));
   const isCurrent = (one: History): boolean => currentIds.includes(one.clusterId);
   const lineage = (superseded: readonly History[], yieldsTo: readonly ClusterId[]): Lineage => {
-    return { origin, sinceMs, sources, supersedes: superseded.map(positionOf), yieldsTo };
+    return { origin, sinceMs, sources, supersedes: superseded.map(lastWritePosition), yieldsTo };
   };
   if (origin === "new" || others.every(({ backups }) => backups.length === 0)) {
     return lineage(others, []);
@@ -127,7 +127,7 @@ export function firstLineage(start: ClusterStart, all: readonly History[]): Line
   // Inherit the holds of the source clusters. If a cluster was started empty by accident,
   // recovering it must not give its backups precedence over the real data.
   const inherited = others.filter((one) => sources.includes(one.clusterId))
-    .flatMap((one) => holdersOf(one, all).map((holder) => holder.clusterId));
+    .flatMap((one) => outrankingHistories(one, all).map((holder) => holder.clusterId));
   const yieldsTo = inherited.filter((id) => !sources.includes(id));
   return lineage(superseded.filter((one) => !yieldsTo.includes(one.clusterId)), yieldsTo);
 }
@@ -177,7 +177,7 @@ export function forkRevisionOf(own: History, all: readonly History[]): Index {
   if (own.record === null) return 0;
   const { sinceMs, supersedes } = own.record.lineage;
   const hasRunSince = (other: History): boolean => {
-    const { clusterId, backupNumber, sequence } = positionOf(other);
+    const { clusterId, backupNumber, sequence } = lastWritePosition(other);
     const known = supersedes.find((one) => one.clusterId === clusterId);
     if (known !== undefined) return backupNumber > known.backupNumber || sequence > known.sequence;
     return predecessorsOf(other).includes(own.clusterId) ||
@@ -205,7 +205,7 @@ function unrelatedHistories(clusterId: ClusterId, all: readonly History[]): Hist
 
 /** Implements rules 3 and 4. */
 function isSuperseded(history: History, candidates: readonly History[]): boolean {
-  const { clusterId, backupNumber, sequence } = positionOf(history);
+  const { clusterId, backupNumber, sequence } = lastWritePosition(history);
   return candidates.some((other) => {
     if (other === history) return false;
     if (other.record !== null) {
@@ -218,7 +218,7 @@ function isSuperseded(history: History, candidates: readonly History[]): boolean
     // cluster with a record only if it started after that cluster's last backup.
     const beganLater = backupNumber > 0 && (other.backups[0]?.number ?? 0) > backupNumber;
     const comparesNumbers = history.record === null || beganLater ||
-      positionOf(other).sequence > sequence;
+      lastWritePosition(other).sequence > sequence;
     return comparesNumbers && latestBackupIn([history, other])?.clusterId === other.clusterId;
   });
 }
@@ -233,7 +233,7 @@ function predecessorsOf(history: History): ClusterId[] {
 }
 
 function latestBackupIn(histories: readonly History[]): Backup | null {
-  return latestOf(histories.flatMap(({ backups }) => backups));
+  return latestVerifiedBackup(histories.flatMap(({ backups }) => backups));
 }
 
 function lastVerifiedNumber({ backups }: History): number {

@@ -19,7 +19,7 @@ import type { Log } from "../../core/storage/log/log.ts";
 import { recordEnd, recordKind, recordPayload } from "../../core/storage/log/record.ts";
 import { EntryKind, type Index } from "../../base/types.ts";
 import { decodeKvCommand } from "../../core/wire/messages/kv_request_decoder.ts";
-import { readContents } from "./read_contents.ts";
+import { readSnapshotContents } from "./read_contents.ts";
 
 /**
  * Returns a revision so far above the old revisions that the key-value store treats the gap as
@@ -29,9 +29,11 @@ export async function issuedRevisions(
   runtime: Runtime,
   { snapshotFile, log }: KeptState,
 ): Promise<Index> {
-  const contents = snapshotFile === null
-    ? null
-    : await readContents(runtime, snapshotFile, await runtime.files.size(snapshotFile) ?? 0);
+  const contents = snapshotFile === null ? null : await readSnapshotContents(
+    runtime,
+    snapshotFile,
+    await runtime.files.size(snapshotFile) ?? 0,
+  );
   const saved = contents?.keyValue?.revision ?? 0;
   if (log === null) return saved + INDEX_LEAP / 2;
   const entryCount = log.lastIndex - log.firstIndex + 1;

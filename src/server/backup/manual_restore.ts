@@ -14,10 +14,10 @@ import type { RestoredDirectory } from "../../core/storage/repair/restore_direct
 import type { Address, ClusterId, Index, MachineKind, NodeId } from "../../base/types.ts";
 import { withBackupFile } from "./backup_file.ts";
 import type { Backup } from "./backup_names.ts";
-import { membersOf, readHistories, ScanCache } from "./destination_survey.ts";
+import { readHistories, readRecordedMembers, ScanCache } from "./destination_survey.ts";
 import { isMissing, isUnreadable } from "./file_head.ts";
 import { type History, resolveHistories, rivalsOfRestore } from "./histories.ts";
-import { readContents, type SnapshotContents } from "./read_contents.ts";
+import { readSnapshotContents, type SnapshotContents } from "./read_contents.ts";
 import { type RestoreChoice, type RestoreContext, restoreFrom } from "./restore_backup.ts";
 
 interface ManualRestoreOptions extends Pick<RestoreChoice, "above" | "onProgress"> {
@@ -45,9 +45,11 @@ export async function restoreManually(
   const { currentIds } = resolveHistories(histories);
   const oldAddresses = new Set<Address>();
   for (const history of histories.filter(({ clusterId }) => currentIds.includes(clusterId))) {
-    for (const { address } of await membersOf(io, history, cache)) oldAddresses.add(address);
+    for (const { address } of await readRecordedMembers(io, history, cache)) {
+      oldAddresses.add(address);
+    }
   }
-  const contents = await contentsOf(context, backup);
+  const contents = await readBackupContents(context, backup);
   const restored = await restoreFrom(context, {
     ...options,
     isAutomatic: false,
@@ -80,7 +82,7 @@ async function highestStoredRevision(
   let highest = 0;
   for (const { backups } of histories) {
     for (const backup of backups.toSorted((a, b) => b.index - a.index)) {
-      const contents = await contentsOf(context, backup);
+      const contents = await readBackupContents(context, backup);
       if (contents === null) continue;
       highest = Math.max(highest, contents.keyValue?.revision ?? 0);
       break;
@@ -90,14 +92,14 @@ async function highestStoredRevision(
 }
 
 /** Returns null if the backup is damaged, unreadable or deleted. */
-export async function contentsOf(
+export async function readBackupContents(
   { runtime, destination, signal }: RestoreContext,
   backup: Backup,
 ): Promise<SnapshotContents | null> {
   const path = `${destination.name}/${backup.file}`;
   const reading = withBackupFile(runtime, { io: destination.open(signal), backup, path });
   try {
-    return await readContents(reading, path, backup.bytes);
+    return await readSnapshotContents(reading, path, backup.bytes);
   } catch (error) {
     const cause = error instanceof StorageError ? error.cause : error;
     if (isMissing(cause) || isUnreadable(cause)) return null;

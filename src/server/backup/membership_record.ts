@@ -16,7 +16,7 @@
  */
 import { Sha256 } from "../../base/runtime/sha256.ts";
 import type { Address, ClusterId, Index, NodeId } from "../../base/types.ts";
-import { prefixOf } from "./backup_names.ts";
+import { clusterFilePrefix } from "./backup_names.ts";
 import type { DestinationIo } from "./destination.ts";
 
 export interface RecordedMember {
@@ -72,9 +72,9 @@ export interface RecordName {
 const RECORD_FILE = /^[\w=-]*\.(\d{6,15})\.([0-9a-f]{32})\.([0-9a-f]{8})(\.held)?\.members$/;
 const RETIRED_FILE = /^[\w=-]*\.([0-9a-f]{32})\.retired$/;
 
-export function recordFileOf(clusterName: string, name: RecordName): string {
+export function recordFileName(clusterName: string, name: RecordName): string {
   const parts = [String(name.sequence).padStart(6, "0"), name.clusterId, name.token];
-  return `${prefixOf(clusterName)}${parts.join(".")}${name.isHeld ? ".held" : ""}.members`;
+  return `${clusterFilePrefix(clusterName)}${parts.join(".")}${name.isHeld ? ".held" : ""}.members`;
 }
 
 export function parseRecordName(file: string): RecordName | null {
@@ -87,8 +87,8 @@ export function parseRetiredName(file: string): ClusterId | null {
   return RETIRED_FILE.exec(file)?.[1] ?? null;
 }
 
-export function retiredFileOf(clusterName: string, clusterId: ClusterId): string {
-  return `${prefixOf(clusterName)}${clusterId}.retired`;
+export function retiredMarkerName(clusterName: string, clusterId: ClusterId): string {
+  return `${clusterFilePrefix(clusterName)}${clusterId}.retired`;
 }
 
 /**
@@ -98,7 +98,7 @@ export async function retireCluster(
   io: DestinationIo,
   { clusterName, clusterId }: { readonly clusterName: string; readonly clusterId: ClusterId },
 ): Promise<void> {
-  const file = retiredFileOf(clusterName, clusterId);
+  const file = retiredMarkerName(clusterName, clusterId);
   if ((await io.list(file)).some(({ name }) => name === file)) return;
   const text = "This cluster is retired: its backups are never the latest. " +
     "Delete this file to undo that.\n";

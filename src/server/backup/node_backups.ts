@@ -37,11 +37,11 @@ export class BackupSchedule {
   }
 
   /** Starts the backup tasks, which run until the node stops. */
-  keep(node: BackedUpNode): NodeBackups {
+  start(node: BackedUpNode): NodeBackups {
     const { destination, everyMs } = this.#options;
     const watch = new DestinationWatch(node, {
       ...this.#options,
-      onNoBackup: () => keeper.forgetLast(),
+      onNoBackup: () => keeper.forgetLastBackup(),
     });
     const openSnapshot = async (): Promise<OpenedSnapshot> => {
       await watch.beforeBackup();
@@ -80,7 +80,7 @@ export class BackupSchedule {
   }
 
   /** Resolves when unfinished writes are cleaned up, or after a short timeout. */
-  async cleanedUp(): Promise<void> {
+  async awaitCleanup(): Promise<void> {
     const done = new AbortController();
     void this.#tasksFinished.finally(() => done.abort());
     await pause(CLEANUP_MS, { clock: this.#options.runtime.clock, signal: done.signal });

@@ -27,7 +27,7 @@ export interface SnapshotContents {
 }
 
 /** Returns null if the start of the file is corrupt. */
-export async function readContents(
+export async function readSnapshotContents(
   runtime: Runtime,
   path: string,
   totalBytes: number,

@@ -19,16 +19,16 @@ import {
 } from "../../core/storage/repair/restore_directory.ts";
 import {
   DamagedSnapshotError,
-  readBackupEnds,
+  readBackupInfo,
 } from "../../core/storage/snapshots/snapshot_file.ts";
 import type { Index } from "../../base/types.ts";
 import { matchesName, withBackupFile } from "./backup_file.ts";
 import {
   type Backup,
-  fileOf,
+  backupFileName,
+  clusterFilePrefix,
   highestRevisionOf,
-  prefixOf,
-  restoredFileOf,
+  restoreMarkerName,
 } from "./backup_names.ts";
 import type { Destination, DestinationIo } from "./destination.ts";
 import { issuedRevisions } from "./issued_revisions.ts";
@@ -63,7 +63,7 @@ export async function restoreBackup(
     time,
     size: formatSize(backup.bytes),
   });
-  const mark = `${destination.name}/${fileOf(backup, "verified")}`;
+  const mark = `${destination.name}/${backupFileName(backup, "verified")}`;
   const damageFix = `to restore the previous backup instead, delete ${mark}`;
   await restoreFrom(context, { ...choice, isAutomatic: true, damageFix });
 }
@@ -76,7 +76,7 @@ export async function restoreFrom(
   const { destination, dataPath, segmentBytes = SEGMENT_BYTES_DEFAULT } = context;
   const { clusterName } = backup;
   const io = destination.open(context.signal);
-  const files = await io.list(prefixOf(clusterName));
+  const files = await io.list(clusterFilePrefix(clusterName));
   const { file, runtime, rethrowWithAdvice } = await openBackup({ ...context, io }, {
     backup,
     damageFix,
@@ -116,7 +116,7 @@ export async function openBackup(
     const isDamage = error instanceof DamagedSnapshotError && error.path === file;
     throw isDamage ? damaged(error.message, error) : error;
   };
-  const { meta } = await readBackupEnds(runtime, file).catch(rethrowWithAdvice);
+  const { meta } = await readBackupInfo(runtime, file).catch(rethrowWithAdvice);
   if (!matchesName(meta, backup)) {
     throw damaged(`Cannot restore "${file}": its content does not match its file name`);
   }
@@ -130,6 +130,6 @@ export async function claimRevision(
 ): Promise<void> {
   const text = `A restored cluster began at revision ${revision}: the next one begins above.\n`;
   const bytes = new TextEncoder().encode(text);
-  const file = restoredFileOf(clusterName, revision);
+  const file = restoreMarkerName(clusterName, revision);
   await io.write(file, { totalBytes: bytes.length, chunks: [bytes] });
 }

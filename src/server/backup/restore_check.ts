@@ -9,10 +9,10 @@ import type { ClusterId } from "../../base/types.ts";
 import type { Note } from "../../core/wire/messages/note_codes.ts";
 import type { BackedUpNode } from "../node/options/node_wiring.ts";
 import { competitorsAdvice, unrestorableAdvice } from "./backup_advice.ts";
-import { reasonOf } from "./backup_keeper.ts";
+import { errorWithFix } from "./backup_keeper.ts";
 import type { Backup } from "./backup_names.ts";
 import type { Destination, DestinationIo } from "./destination.ts";
-import { type ScanCache, verifyUnmarked } from "./destination_survey.ts";
+import { type ScanCache, verifyUnmarkedBackups } from "./destination_survey.ts";
 import { isMissing } from "./file_head.ts";
 import { type History, type LatestBackup, resolveHistories } from "./histories.ts";
 import { openBackup } from "./restore_backup.ts";
@@ -53,22 +53,24 @@ export class RestoreCheck {
   listingFailed(error: unknown): void {
     this.#failedListings += 1;
     if (this.#failedListings >= FAILED_LISTINGS_MIN) {
-      this.note = this.#unrestorableNote(reasonOf(error));
+      this.note = this.#unrestorableNote(errorWithFix(error));
     }
   }
 
   /** Never rejects. It may read a whole backup, so the caller should not wait for it. */
-  async listed(histories: readonly History[], cache: ScanCache): Promise<void> {
+  async checkListing(histories: readonly History[], cache: ScanCache): Promise<void> {
     this.#failedListings = 0;
     if (this.#isChecking) return;
     this.#isChecking = true;
     try {
       const { runtime } = this.#options;
-      this.note = await this.#check(await verifyUnmarked(this.#io, histories, { runtime, cache }));
+      this.note = await this.#check(
+        await verifyUnmarkedBackups(this.#io, histories, { runtime, cache }),
+      );
     } catch (error) {
       // The leader may have deleted a file after the listing.
       const isStale = isMissing(error) || isMissing((error as Error).cause);
-      if (!isStale) this.note = this.#unrestorableNote(reasonOf(error));
+      if (!isStale) this.note = this.#unrestorableNote(errorWithFix(error));
     } finally {
       this.#isChecking = false;
     }

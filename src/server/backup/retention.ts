@@ -17,7 +17,7 @@
  */
 import type { RetentionPeriod, RetentionPolicy } from "../../core/config/retention_policy.ts";
 import type { ClusterId } from "../../base/types.ts";
-import { type Backup, latestOf } from "./backup_names.ts";
+import { type Backup, latestVerifiedBackup } from "./backup_names.ts";
 
 /** An unusually long gap between two backups counts as 1/SPAN_PARTS of the retention span. */
 const SPAN_PARTS = 24;
@@ -33,7 +33,7 @@ export function expiredBackups(
   const own = backups.filter((backup) => backup.isVerified && backup.clusterId === clusterId);
   const newestFirst = own.toReversed();
   const kept = new Set([
-    latestOf(own),
+    latestVerifiedBackup(own),
     ...keep.flatMap((term, at) =>
       (at === 0 ? backupsWithinPeriod : newestBackupPerPeriod)(newestFirst, term)
     ),
@@ -41,7 +41,7 @@ export function expiredBackups(
   return own.filter((backup) => !kept.has(backup));
 }
 
-export function longestSpanMs(keep: RetentionPolicy): number {
+export function longestRetentionMs(keep: RetentionPolicy): number {
   return Math.max(...keep.map(({ count, unitMs }) => count * unitMs));
 }
 
@@ -56,11 +56,13 @@ export function medianIntervalMs(backups: readonly Backup[], clusterId: ClusterI
  * Returns the expired snapshots without a `.verified` file. Such a snapshot may be intact, so it
  * expires only if a later verified backup has at least the same log index.
  */
-export function expiredUnmarked(
+export function expiredUnverified(
   backups: readonly Backup[],
   rule: { readonly clusterId: ClusterId; readonly keep: RetentionPolicy },
 ): Backup[] {
-  const latest = latestOf(backups.filter(({ clusterId }) => clusterId === rule.clusterId));
+  const latest = latestVerifiedBackup(
+    backups.filter(({ clusterId }) => clusterId === rule.clusterId),
+  );
   if (latest === null) return [];
   const asVerified = backups.map((backup) => ({ ...backup, isVerified: true }));
   const expired = new Set(expiredBackups(asVerified, rule).map(({ file }) => file));

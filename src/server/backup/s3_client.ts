@@ -17,7 +17,7 @@ import { NetworkError, type Random } from "../../base/runtime/runtime.ts";
 import { type ByteRange, throwIfAborted } from "./destination.ts";
 import type { S3Credentials } from "./s3_credentials.ts";
 import { isThrottled, rejectionError, unreachableError } from "./s3_errors.ts";
-import { exchange, type ExchangeOptions, type S3Response } from "./s3_exchange.ts";
+import { type ExchangeOptions, type S3Response, sendS3Request } from "./s3_exchange.ts";
 
 export interface S3Options extends ExchangeOptions {
   /** Has no trailing slash. */
@@ -103,7 +103,7 @@ export class S3Client {
     let response: S3Response;
     try {
       const request = { url, method, headers, body, responseBytesMax, signal };
-      response = await exchange(request, this.#options);
+      response = await sendS3Request(request, this.#options);
     } catch (error) {
       const { code, message } = error as NetworkError;
       const reason = withoutSecrets(message, credentials);
@@ -111,10 +111,10 @@ export class S3Client {
     }
     const { status } = response;
     // Completing a multipart upload can fail with status 200 and an error in the body.
-    const hasFailed = method === "POST" && elementsOf(textOf(response), "Error").length > 0;
+    const hasFailed = method === "POST" && xmlElements(responseText(response), "Error").length > 0;
     if (status < 300 && !hasFailed) return response;
     const [code = "", detail = ""] = ["Code", "Message"]
-      .map((name) => valueOf(textOf(response), name));
+      .map((name) => xmlText(responseText(response), name));
     const summary = withoutSecrets(
       `${status} ${code}${detail && `: ${detail}`}`.trim(),
       credentials,
@@ -189,12 +189,12 @@ function withoutSecrets(text: string, credentials: S3Credentials): string {
   return hidden.replace(/\p{Cc}+/gu, " ").slice(0, ERROR_LENGTH_MAX);
 }
 
-export function textOf({ body }: S3Response): string {
+export function responseText({ body }: S3Response): string {
   return new TextDecoder().decode(body);
 }
 
 /** Returns the content of each element. S3 responses are too simple to need an XML parser. */
-export function elementsOf(xml: string, name: string): string[] {
+export function xmlElements(xml: string, name: string): string[] {
   return xml.split(new RegExp(`<${name}(?: [^<>]*)?>`)).slice(1)
     .flatMap((rest) => rest.includes(`</${name}>`) ? rest.split(`</${name}>`, 1) : []);
 }
@@ -208,8 +208,8 @@ const ENTITIES: Readonly<Record<string, string>> = {
 };
 
 /** Returns the unescaped text of the first element with the given name, or "". */
-export function valueOf(xml: string, name: string): string {
-  return (elementsOf(xml, name)[0] ?? "").replace(
+export function xmlText(xml: string, name: string): string {
+  return (xmlElements(xml, name)[0] ?? "").replace(
     /&(?:#(x[\da-fA-F]{1,4}|\d{1,5})|(amp|lt|gt|quot|apos));/g,
     (_, code, word) => ENTITIES[word] ?? String.fromCharCode(Number(`0${code}`)),
   );

@@ -17,7 +17,7 @@ export interface S3Credentials {
 }
 
 /** `source` describes the origin of the `RAFT_S3_*` values in error messages. */
-export function credentialsOf(
+export function credentialsFromVariables(
   values: Readonly<Record<string, string | undefined>>,
   source: string,
 ): S3Credentials {
@@ -88,7 +88,10 @@ export function parseCredentials(text: string, path: string): S3Credentials {
   }
   // Lines before the first header apply to every profile, unless they include an access key id.
   const shared = candidates.includes(NO_SECTION) ? [] : profiles.get(NO_SECTION)!;
-  return credentialsOf(Object.fromEntries([...shared, ...profiles.get(chosen)!]), `"${path}"`);
+  return credentialsFromVariables(
+    Object.fromEntries([...shared, ...profiles.get(chosen)!]),
+    `"${path}"`,
+  );
 }
 
 function readProfiles(text: string): Map<string, Assignment[]> {

@@ -15,7 +15,14 @@ import type {
   StoredFile,
   UnfinishedFile,
 } from "./destination.ts";
-import { elementsOf, type S3Call, S3Client, type S3Options, textOf, valueOf } from "./s3_client.ts";
+import {
+  responseText,
+  type S3Call,
+  S3Client,
+  type S3Options,
+  xmlElements,
+  xmlText,
+} from "./s3_client.ts";
 import { proxyFix, RANGE_FIX } from "./s3_errors.ts";
 import type { S3Response } from "./s3_exchange.ts";
 
@@ -34,11 +41,11 @@ export function s3Destination(options: S3IoOptions): Destination {
 
 interface Listing {
   readonly query: Readonly<Record<string, string>>;
-  /** The XML elements that enclose a page (`root`) and each entry (`item`). */
-  readonly root: string;
-  readonly item: string;
+  /** The XML elements that enclose a page (`rootElement`) and each entry (`item`). */
+  readonly rootElement: string;
+  readonly itemElement: string;
   /** Maps each query parameter for the next page to the XML element that contains its value. */
-  readonly next: Readonly<Record<string, string>>;
+  readonly nextPageMarkers: Readonly<Record<string, string>>;
 }
 
 class S3Io implements DestinationIo {
@@ -55,26 +62,26 @@ class S3Io implements DestinationIo {
   async list(prefix: string): Promise<StoredFile[]> {
     const items = await this.#listAllItems({
       query: { "list-type": "2", prefix: this.#options.prefix + prefix, delimiter: "/" },
-      root: "ListBucketResult",
-      item: "Contents",
-      next: { "continuation-token": "NextContinuationToken" },
+      rootElement: "ListBucketResult",
+      itemElement: "Contents",
+      nextPageMarkers: { "continuation-token": "NextContinuationToken" },
     });
     return items.map((item) => ({
       name: this.#fileNameOfItem(item),
-      bytes: +valueOf(item, "Size"),
+      bytes: +xmlText(item, "Size"),
     }));
   }
 
   async listUnfinished(prefix: string): Promise<UnfinishedFile[]> {
     const items = await this.#listAllItems({
       query: { uploads: "", prefix: this.#options.prefix + prefix },
-      root: "ListMultipartUploadsResult",
-      item: "Upload",
-      next: { "key-marker": "NextKeyMarker", "upload-id-marker": "NextUploadIdMarker" },
+      rootElement: "ListMultipartUploadsResult",
+      itemElement: "Upload",
+      nextPageMarkers: { "key-marker": "NextKeyMarker", "upload-id-marker": "NextUploadIdMarker" },
     });
     return items.map((item) => {
       const name = this.#fileNameOfItem(item);
-      return { name, discard: () => this.#delete(name, { uploadId: valueOf(item, "UploadId") }) };
+      return { name, discard: () => this.#delete(name, { uploadId: xmlText(item, "UploadId") }) };
     });
   }
 
@@ -86,7 +93,7 @@ class S3Io implements DestinationIo {
       return;
     }
     const begun = await this.#call(name, { method: "POST", query: { uploads: "" } });
-    const uploadId = valueOf(textOf(begun), "UploadId");
+    const uploadId = xmlText(responseText(begun), "UploadId");
     if (uploadId === "") throw this.#invalidResponse("multipart upload response");
     try {
       const listed: string[] = [];
@@ -157,10 +164,12 @@ class S3Io implements DestinationIo {
   }
 
   #fileNameOfItem(item: string): string {
-    return valueOf(item, "Key").slice(this.#options.prefix.length);
+    return xmlText(item, "Key").slice(this.#options.prefix.length);
   }
 
-  async #listAllItems({ query, root, item, next }: Listing): Promise<string[]> {
+  async #listAllItems(
+    { query, rootElement, itemElement, nextPageMarkers }: Listing,
+  ): Promise<string[]> {
     const items: string[] = [];
     let from: Record<string, string> = {};
     for (let page = 0; page < S3_PAGES_MAX; page += 1) {
@@ -168,11 +177,13 @@ class S3Io implements DestinationIo {
       const response = await this.#client.call({ ...call, signal: this.#signal });
       // A response from a non-S3 server must not count as an empty listing, because a node would
       // then bootstrap an empty cluster.
-      const [xml] = elementsOf(textOf(response), root);
+      const [xml] = xmlElements(responseText(response), rootElement);
       if (xml === undefined) break;
-      items.push(...elementsOf(xml, item));
-      if (valueOf(xml, "IsTruncated") !== "true") return items;
-      from = Object.fromEntries(Object.entries(next).map(([key, tag]) => [key, valueOf(xml, tag)]));
+      items.push(...xmlElements(xml, itemElement));
+      if (xmlText(xml, "IsTruncated") !== "true") return items;
+      from = Object.fromEntries(
+        Object.entries(nextPageMarkers).map(([key, tag]) => [key, xmlText(xml, tag)]),
+      );
       if (Object.values(from).every((value) => value === "")) break;
     }
     throw this.#invalidResponse("listing");

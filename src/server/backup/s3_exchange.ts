@@ -35,7 +35,7 @@ export interface ExchangeOptions {
 const CHUNK_BYTES = 65_536;
 
 /** @throws {NetworkError} If no complete response arrives. The message may contain secrets. */
-export async function exchange(
+export async function sendS3Request(
   { url, method, headers, body, responseBytesMax, signal }: S3Request,
   { clock, streamsUploads }: ExchangeOptions,
 ): Promise<S3Response> {

@@ -20,10 +20,21 @@ import { SnapshotFault, type SnapshotMeta } from "../../core/storage/snapshots/s
 import type { ClusterId, Index } from "../../base/types.ts";
 import { shortRetentionAdvice } from "./backup_advice.ts";
 import { matchesName } from "./backup_file.ts";
-import { type Backup, backupsOf, fileOf, parseBackupName, prefixOf } from "./backup_names.ts";
+import {
+  type Backup,
+  backupFileName,
+  backupsInListing,
+  clusterFilePrefix,
+  parseBackupName,
+} from "./backup_names.ts";
 import type { DestinationIo } from "./destination.ts";
 import { findForeignBackup, ForeignBackupError } from "./foreign_backups.ts";
-import { expiredBackups, expiredUnmarked, longestSpanMs, medianIntervalMs } from "./retention.ts";
+import {
+  expiredBackups,
+  expiredUnverified,
+  longestRetentionMs,
+  medianIntervalMs,
+} from "./retention.ts";
 import { checkComplete, verifySnapshot } from "./verified_state.ts";
 
 export interface BackedUpCluster {
@@ -55,18 +66,18 @@ interface TakeOptions {
   readonly runtime: Pick<Runtime, "clock" | "random">;
   readonly source: BackupSource;
   /** The existing backups with this cluster name, oldest first. */
-  readonly earlier: readonly Backup[];
+  readonly earlierBackups: readonly Backup[];
   readonly signal: AbortSignal;
   /** Called as soon as the backup is verified, before old backups are deleted. */
   readonly verified?: (backup: TakenBackup) => void;
   /** Deletes expired backups. Must not reject. */
   readonly prune: () => Promise<void>;
   /** Called instead of `prune` if the check for foreign backups fails after the write. */
-  readonly pruneSkipped: (error: unknown) => void;
+  readonly onPruneSkipped: (error: unknown) => void;
 }
 
 export async function listBackups(io: DestinationIo, clusterName: string): Promise<Backup[]> {
-  return backupsOf(await io.list(prefixOf(clusterName)));
+  return backupsInListing(await io.list(clusterFilePrefix(clusterName)));
 }
 
 interface SnapshotStream extends Pick<OpenedSnapshot, "index" | "totalBytes"> {
@@ -104,7 +115,7 @@ export async function takeBackup(
   } finally {
     // Check again, because a network share may have been mounted during the write.
     await check().then(prune, (error) => {
-      if (!signal.aborted) takeOptions.pruneSkipped(error);
+      if (!signal.aborted) takeOptions.onPruneSkipped(error);
     });
   }
 }
@@ -135,12 +146,13 @@ async function writeBackup(
     close: OpenedSnapshot["close"];
   },
 ): Promise<TakenBackup> {
-  const { runtime: { clock, random }, source: { clusterName, clusterId }, earlier } = takeOptions;
-  const number = (earlier.at(-1)?.number ?? 0) + 1;
+  const { runtime: { clock, random }, source: { clusterName, clusterId }, earlierBackups } =
+    takeOptions;
+  const number = (earlierBackups.at(-1)?.number ?? 0) + 1;
   const token = random.uint32().toString(16).padStart(8, "0");
   const { index, totalBytes } = stream;
   const name = { clusterName, number, timeMs, clusterId, index, token };
-  const file = fileOf(name, "snapshot");
+  const file = backupFileName(name, "snapshot");
   const sum = new Sha256();
   async function* chunks(): AsyncGenerator<Uint8Array, void> {
     for await (const bytes of stream.chunks) {
@@ -156,9 +168,9 @@ async function writeBackup(
   const backup = { ...name, file, bytes: totalBytes, isVerified: true, checksum: sum.digest() };
   // Use the output format of sha256sum, so that `sha256sum -c` can check the backup.
   const mark = new TextEncoder().encode(`${backup.checksum}  ${file}\n`);
-  const markFile = fileOf(name, "verified");
+  const markFile = backupFileName(name, "verified");
   try {
-    await readBack(io, backup, clock);
+    await readAndVerify(io, backup, clock);
     await io.write(markFile, { totalBytes: mark.length, chunks: [mark] });
   } catch (error) {
     // Remove the files, or every retry would leave another snapshot.
@@ -191,7 +203,7 @@ function foreignBackupCheck(
 /** Reads the whole backup. Returns false if it is damaged or does not match its file name. */
 export async function isIntact(io: DestinationIo, backup: Backup, clock: Clock): Promise<boolean> {
   try {
-    const { meta } = await readBack(io, backup, clock);
+    const { meta } = await readAndVerify(io, backup, clock);
     return matchesName(meta, backup);
   } catch (error) {
     if (error instanceof BadDataError) return false;
@@ -202,7 +214,7 @@ export async function isIntact(io: DestinationIo, backup: Backup, clock: Clock):
 /**
  * Verifies every byte, as `raft snapshot verify` does, and the SHA-256 if `backup.checksum` is set.
  */
-export async function readBack(
+export async function readAndVerify(
   io: DestinationIo,
   backup: Backup & { readonly checksum?: string },
   clock: Clock,
@@ -246,9 +258,9 @@ interface PruneOptions extends BackedUpCluster {
   /** Null estimates the interval from the existing backups. */
   readonly everyMs: number | null;
   /** Called with the reason if the retention rule is ignored. */
-  readonly refused: (reason: string) => void;
+  readonly onRetentionIgnored: (reason: string) => void;
   readonly nowMs: number;
-  readonly removed: (file: string, reason: string) => void;
+  readonly onRemoved: (file: string, reason: string) => void;
 }
 
 /** An incomplete backup counts as abandoned after the backup number has advanced by this much. */
@@ -256,24 +268,26 @@ const OVERTAKEN_BY = 2;
 
 /** Deletes a cluster's expired backups, and the files left by its failed backup attempts. */
 export async function pruneBackups(io: DestinationIo, options: PruneOptions): Promise<void> {
-  const { clusterName, clusterId, keep, nowMs, removed } = options;
-  const files = await io.list(prefixOf(clusterName));
-  const backups = backupsOf(files);
+  const { clusterName, clusterId, keep, nowMs, onRemoved } = options;
+  const files = await io.list(clusterFilePrefix(clusterName));
+  const backups = backupsInListing(files);
   const everyMs = options.everyMs ?? medianIntervalMs(backups, clusterId);
-  const isTooShort = keep !== null && longestSpanMs(keep) < everyMs;
-  if (isTooShort) options.refused(shortRetentionAdvice(longestSpanMs(keep), everyMs));
+  const isTooShort = keep !== null && longestRetentionMs(keep) < everyMs;
+  if (isTooShort) {
+    options.onRetentionIgnored(shortRetentionAdvice(longestRetentionMs(keep), everyMs));
+  }
   const rule = keep === null || isTooShort ? null : { clusterId, keep };
-  const expired = rule && [...expiredBackups(backups, rule), ...expiredUnmarked(backups, rule)];
+  const expired = rule && [...expiredBackups(backups, rule), ...expiredUnverified(backups, rule)];
   for (const backup of expired ?? []) {
     // Delete the `.verified` file first, so that a missing snapshot is never marked as verified.
-    await io.remove(fileOf(backup, "verified"));
+    await io.remove(backupFileName(backup, "verified"));
     await io.remove(backup.file);
-    removed(backup.file, "expired under the retention rule");
+    onRemoved(backup.file, "expired under the retention rule");
   }
   // A snapshot without a `.verified` file may be intact. Only empty snapshots and orphaned
   // `.verified` files count as leftovers.
   const kept = backups.filter((one) => one.isVerified || one.bytes > 0 || expired?.includes(one));
-  const keptFiles = new Set(kept.flatMap((one) => [one.file, fileOf(one, "verified")]));
+  const keptFiles = new Set(kept.flatMap((one) => [one.file, backupFileName(one, "verified")]));
   // Count unverified backups too, because a destination may accept every snapshot but reject every
   // `.verified` file.
   const lastNumber = backups.findLast((one) => one.clusterId === clusterId)?.number ?? 0;
@@ -283,15 +297,15 @@ export async function pruneBackups(io: DestinationIo, options: PruneOptions): Pr
   for (const { name } of files) {
     if (!isOwn(name) || keptFiles.has(name) || !isOvertaken(name)) continue;
     await io.remove(name);
-    removed(name, "left over from an incomplete backup, and newer backups exist");
+    onRemoved(name, "left over from an incomplete backup, and newer backups exist");
   }
   // Ignore errors, because the credentials may not allow listing unfinished uploads.
-  const unfinished = await io.listUnfinished(prefixOf(clusterName)).catch(() => []);
+  const unfinished = await io.listUnfinished(clusterFilePrefix(clusterName)).catch(() => []);
   for (const { name, discard } of unfinished.filter(({ name }) => isOwn(name))) {
     // Unfinished files are useless as backups and may be filling the destination. Delete them after
     // a timeout, even if there is no newer backup.
     if (!isOvertaken(name) && nowMs - parseBackupName(name)!.timeMs < BACKUP_LEFTOVER_MS) continue;
     await discard();
-    removed(name, "left over from an interrupted write");
+    onRemoved(name, "left over from an interrupted write");
   }
 }

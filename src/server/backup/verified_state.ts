@@ -9,7 +9,7 @@ import { SnapshotFault, type SnapshotMeta } from "../../core/storage/snapshots/s
 
 interface VerifiedChunk {
   readonly bytes: Uint8Array;
-  readonly state: readonly Uint8Array[];
+  readonly stateChunks: readonly Uint8Array[];
   /** Null until the whole header has been received. */
   readonly meta: SnapshotMeta | null;
 }
@@ -27,7 +27,7 @@ export async function* verifySnapshot(
   const scanner = new SnapshotScanner();
   try {
     for await (const chunk of bytes) {
-      yield { bytes: chunk, state: scanner.push(chunk), meta: scanner.meta };
+      yield { bytes: chunk, stateChunks: scanner.push(chunk), meta: scanner.meta };
     }
     checkComplete(scanner);
   } catch (error) {

@@ -9,10 +9,10 @@ import { SnapshotFault } from "../../core/storage/snapshots/snapshot_format.ts";
 import { checkFormatVersion, NewerFormatError } from "../../core/storage/storage_errors.ts";
 import { FORMAT_MAX } from "../../base/types.ts";
 import { matchesName } from "./backup_file.ts";
-import { type Backup, fileOf } from "./backup_names.ts";
+import { type Backup, backupFileName } from "./backup_names.ts";
 import type { DestinationIo } from "./destination.ts";
 import { isMissing, isUnreadable } from "./file_head.ts";
-import { readBack } from "./take_backup.ts";
+import { readAndVerify } from "./take_backup.ts";
 
 /** The length of the hexadecimal SHA-256 at the start of a `.verified` file. */
 const CHECKSUM_BYTES = 64;
@@ -34,13 +34,16 @@ export async function verifyStoredBackup(
   clock: Clock,
 ): Promise<BackupProblem | "intact" | "removed"> {
   try {
-    const { meta, checksum } = await readBack(io, backup, clock);
+    const { meta, checksum } = await readAndVerify(io, backup, clock);
     if (!matchesName(meta, backup)) {
       return { kind: "bad_snapshot", message: "its content does not match its name" };
     }
     checkFormatVersion(backup.file, meta.configuration.format, FORMAT_MAX);
     if (!backup.isVerified) return "intact";
-    const mark = await io.read(fileOf(backup, "verified"), { offset: 0, bytes: CHECKSUM_BYTES });
+    const mark = await io.read(backupFileName(backup, "verified"), {
+      offset: 0,
+      bytes: CHECKSUM_BYTES,
+    });
     if (new TextDecoder().decode(mark) === checksum) return "intact";
     return { kind: "bad_checksum", message: "its SHA-256 differs from its .verified file" };
   } catch (error) {

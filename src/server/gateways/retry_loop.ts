@@ -64,8 +64,8 @@ export interface GatewayProtocol<Caller> {
   readonly timeoutMs: number;
   /** If true, a stale read waits until the local node has caught up, instead of failing. */
   readonly waitsIfTooStale: boolean;
-  applied(caller: Caller, outcome: ProposalOutcome, attempts: CommandAttempts): void;
-  answered(caller: Caller, outcome: QueryOutcome<Uint8Array>): void;
+  onApplied(caller: Caller, outcome: ProposalOutcome, attempts: CommandAttempts): void;
+  onQueryResult(caller: Caller, outcome: QueryOutcome<Uint8Array>): void;
   failed(caller: Caller, failure: Failure): void;
   /** True if the caller has stopped waiting. The request is then not retried. */
   isGone?(caller: Caller): boolean;
@@ -121,12 +121,12 @@ export class RetryLoop<Caller> implements ProposalSink, QuerySink {
    * Runs another kind of read, such as the start of a watch. Each attempt must end with a call of
    * `take` or `queryFailed`.
    */
-  read(attempt: (correlationId: number) => void, caller: Caller): void {
+  startRead(attempt: (correlationId: number) => void, caller: Caller): void {
     this.#startRequest(attempt, null, null, caller);
   }
 
   /** Ends a read without reporting an outcome. Returns null if the read has already ended. */
-  take(correlationId: number): Caller | null {
+  endRead(correlationId: number): Caller | null {
     return this.#succeed(correlationId)?.caller ?? null;
   }
 
@@ -143,12 +143,12 @@ export class RetryLoop<Caller> implements ProposalSink, QuerySink {
 
   proposalApplied(correlationId: number, outcome: ProposalOutcome): void {
     const pending = this.#succeed(correlationId);
-    if (pending !== null) this.#protocol.applied(pending.caller, outcome, pending.attempts!);
+    if (pending !== null) this.#protocol.onApplied(pending.caller, outcome, pending.attempts!);
   }
 
   queryAnswered(correlationId: number, outcome: QueryOutcome<Uint8Array>): void {
     const pending = this.#succeed(correlationId);
-    if (pending !== null) this.#protocol.answered(pending.caller, outcome);
+    if (pending !== null) this.#protocol.onQueryResult(pending.caller, outcome);
   }
 
   proposalFailed(correlationId: number, error: RaftError): void {
@@ -173,7 +173,7 @@ export class RetryLoop<Caller> implements ProposalSink, QuerySink {
     freshness: QueryFreshness | null,
     caller: Caller,
   ): void {
-    const correlationId = this.#pending.next;
+    const correlationId = this.#pending.nextId;
     // A tick that has already begun does not count.
     const deadlineTick = this.#tickCount + this.#timeoutTicks + (this.#tickTimer === null ? 0 : 1);
     const pending: Pending<Caller> = {
@@ -212,7 +212,7 @@ export class RetryLoop<Caller> implements ProposalSink, QuerySink {
     if (isForwarded) this.#leaderLogTimeMs = logTimeMs;
     const mayRetry = attempts === null
       ? isTemporary(code)
-      : attempts.rejected({ code, applied: error.applied, logTimeMs }) !== "fail";
+      : attempts.recordRejection({ code, applied: error.applied, logTimeMs }) !== "fail";
     // Another leader replaces a remote leader that stops. If the local node stops, the client must
     // switch to another node.
     if (code === "shutdown" && !isForwarded) return false;
@@ -259,7 +259,7 @@ export class RetryLoop<Caller> implements ProposalSink, QuerySink {
     const pending = this.#pending.take(correlationId);
     if (pending === null) return;
     const { caller, attempts } = pending;
-    if (pending.isInFlight) attempts?.lost();
+    if (pending.isInFlight) attempts?.recordLostResponse();
     const error = finalError ?? pending.lastError;
     const reason = error instanceof ForwardedError ? error.answer : error;
     const applied = attempts?.outcomeOf(reason ?? { applied: "no" }) ?? "no";

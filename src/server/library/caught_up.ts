@@ -43,10 +43,10 @@ export function awaitCaughtUp(
       }
     }
   };
-  return node.limiter.within(options, {
+  return node.limiter.runLimited(options, {
     begin,
     applied: "no",
-    expired: (timeoutMs) => {
+    timeoutError: (timeoutMs) => {
       const { notes, leaderId, appliedIndex, commitIndex } = node.status();
       const progress = leaderId === 0
         ? "no leader is known"

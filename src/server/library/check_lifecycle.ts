@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { checkMethods, checkOptions, invalid } from "../../base/checks.ts";
+import { checkMethods, checkOptions, invalidArgument } from "../../base/checks.ts";
 import { InvalidRequestError } from "../../base/errors.ts";
 import type { StateMachine } from "../../core/state_machine/state_machine.ts";
 import { RaftMonitor } from "./raft_monitor.ts";
@@ -15,21 +15,23 @@ type AnyOptions = Partial<Omit<DiscoveryStartOptions, "listen">>;
 const SUPERVISED = ["discovery", "selfRepair", "backup", "cli"] as const;
 
 /** Returns the name of the first option that needs the autopilot. */
-export function supervisedOption(options: AnyOptions): string | undefined {
+export function firstAutopilotOption(options: AnyOptions): string | undefined {
   return SUPERVISED.find((name) => options[name] !== undefined && options[name] !== false);
 }
 
-export function checkFlag(name: string, value: unknown): void {
-  if (value !== undefined && typeof value !== "boolean") throw invalid(name, value, "a boolean");
+export function checkBooleanOption(name: string, value: unknown): void {
+  if (value !== undefined && typeof value !== "boolean") {
+    throw invalidArgument(name, value, "a boolean");
+  }
 }
 
 export function checkLifecycle(options: AnyOptions): void {
   const { monitor, leaveOnStop, selfRepair, signal, onWait, backups } = options;
   if (monitor !== undefined && !(monitor instanceof RaftMonitor)) {
-    throw invalid("monitor", monitor, "the result of await RaftMonitor.open()");
+    throw invalidArgument("monitor", monitor, "the result of await RaftMonitor.open()");
   }
-  checkFlag("leaveOnStop", leaveOnStop);
-  checkFlag("selfRepair", selfRepair);
+  checkBooleanOption("leaveOnStop", leaveOnStop);
+  checkBooleanOption("selfRepair", selfRepair);
   checkOptions({ signal });
   if (onWait !== undefined) checkMethods("the options", options, ["onWait"]);
   // `backups` is an internal hook, so the check for unknown names does not report this typo.
@@ -51,7 +53,7 @@ export async function createMachine(
   const stateMachine = await source();
   // Otherwise a function without a return statement would select the key-value store.
   if (stateMachine === undefined) {
-    throw invalid("the result of stateMachine", stateMachine, "a state machine");
+    throw invalidArgument("the result of stateMachine", stateMachine, "a state machine");
   }
   return { stateMachine };
 }

@@ -5,7 +5,13 @@
  * @module
  */
 import { joinAddress, splitAtPort } from "../../base/address.ts";
-import { checkNames, checkNumber, checkObject, checkText, invalid } from "../../base/checks.ts";
+import {
+  checkNumber,
+  checkObject,
+  checkText,
+  invalidArgument,
+  reportUnknownOptions,
+} from "../../base/checks.ts";
 import { InvalidRequestError } from "../../base/errors.ts";
 import {
   BACKUP_EVERY_MS_MIN,
@@ -17,12 +23,12 @@ import { knownOptions } from "../../client/known_options.ts";
 import { isWildcard } from "../../core/config/address.ts";
 import { parseRetention } from "../../core/config/retention_policy.ts";
 import { UsageError } from "../../core/config/usage_error.ts";
-import { isFile, parseEntries } from "../autopilot/discovery.ts";
+import { isFilePath, parseEntries } from "../autopilot/discovery.ts";
 import { checkWitnessOptions } from "../node/cluster/witness_node.ts";
-import { OPENERS, withListen } from "../node/options/check_options.ts";
+import { OPENERS, resolveListen } from "../node/options/check_options.ts";
 import { timingOf } from "../node/options/derived_options.ts";
 import type { NodeOptions, StartOptions } from "../node/options/node_options.ts";
-import { checkFlag } from "./check_lifecycle.ts";
+import { checkBooleanOption } from "./check_lifecycle.ts";
 import type {
   BackupOptions,
   DiscoveryOptions,
@@ -59,10 +65,10 @@ const BACKUP = knownOptions("backup", {
  * Returns the options of the node, without a state machine. With discovery, the id and the
  * formation are placeholders.
  */
-export function checkSupervised(options: SupervisedOptions): NodeOptions {
+export function checkSupervisedOptions(options: SupervisedOptions): NodeOptions {
   const { discovery, selfRepair, backup, stateMachine, ...rest } = options;
   const node = discovery === undefined
-    ? withListen(rest as StartOptions)
+    ? resolveListen(rest as StartOptions)
     : checkDiscovery(discovery, rest);
   if (backup !== undefined) checkBackup(backup, node);
   if (node.witness === true) checkWitnessOptions(node);
@@ -92,7 +98,7 @@ function checkDiscovery(
   options: Partial<Omit<StartOptions, "stateMachine">>,
 ): NodeOptions {
   checkObject("discovery", discovery, 'an object such as { find: "raft.example", voters: 3 }');
-  checkNames(discovery, DISCOVERY);
+  reportUnknownOptions(discovery, DISCOVERY);
   for (const name of ["nodeId", "formation"] as const) {
     if (options[name] === undefined) continue;
     throw cannotUseError(
@@ -102,25 +108,31 @@ function checkDiscovery(
   }
   const { listen, advertise } = options;
   const at = typeof listen === "string" ? splitAtPort(listen) : listen;
-  if (!at?.port) throw invalid("listen", listen, "HOST:PORT with a fixed port, for discovery");
-  const placeholders = { nodeId: 1, formation: { kind: "existing" } } as const;
-  const node = withListen({ ...options, ...placeholders } as StartOptions);
-  if (typeof advertise === "string" && splitAtPort(advertise) && isWildcard(advertise)) {
-    throw invalid("advertise", advertise, "an address that other machines can connect to");
+  if (!at?.port) {
+    throw invalidArgument("listen", listen, "HOST:PORT with a fixed port, for discovery");
   }
-  const source = sourceOf(discovery);
-  if (!isFile(source)) parseOption("discovery.find", () => parseEntries(source, at.port));
+  const placeholders = { nodeId: 1, formation: { kind: "existing" } } as const;
+  const node = resolveListen({ ...options, ...placeholders } as StartOptions);
+  if (typeof advertise === "string" && splitAtPort(advertise) && isWildcard(advertise)) {
+    throw invalidArgument("advertise", advertise, "an address that other machines can connect to");
+  }
+  const source = discoverySource(discovery);
+  if (!isFilePath(source)) parseOption("discovery.find", () => parseEntries(source, at.port));
   checkVoters(discovery, node);
   return node;
 }
 
 /** Returns `find` in the syntax of `--find`. */
-export function sourceOf({ find }: DiscoveryOptions): string {
+export function discoverySource({ find }: DiscoveryOptions): string {
   if (typeof find === "string") return find;
-  if (Array.isArray(find) && find.every((one) => typeof one === "string" && !isFile(one))) {
+  if (Array.isArray(find) && find.every((one) => typeof one === "string" && !isFilePath(one))) {
     return find.join(",");
   }
-  throw invalid("discovery.find", find, "a DNS name, an array of HOST[:PORT], or a file path");
+  throw invalidArgument(
+    "discovery.find",
+    find,
+    "a DNS name, an array of HOST[:PORT], or a file path",
+  );
 }
 
 function checkVoters(discovery: DiscoveryOptions, node: NodeOptions): void {
@@ -128,7 +140,7 @@ function checkVoters(discovery: DiscoveryOptions, node: NodeOptions): void {
   const count = { min: 1, max: INITIAL_VOTERS_MAX, isInteger: true };
   if (voters !== undefined) checkNumber("discovery.voters", voters, count);
   if (expect !== undefined) checkNumber("discovery.expect", expect, count);
-  checkFlag("discovery.learner", learner);
+  checkBooleanOption("discovery.learner", learner);
   checkNumber("discovery.restoreAfterMs", discovery.restoreAfterMs ?? 0, { min: 0 });
   if (learner && node.witness) {
     throw cannotUseError("discovery.learner with witness: a witness must vote", "omit one of them");
@@ -155,13 +167,17 @@ function checkVoters(discovery: DiscoveryOptions, node: NodeOptions): void {
 
 function checkBackup(backup: BackupOptions, node: NodeOptions): void {
   checkObject("backup", backup, 'an object such as { destination: "/mnt/backups" }');
-  checkNames(backup, BACKUP);
+  reportUnknownOptions(backup, BACKUP);
   const { everyMs = BACKUP_EVERY_MS_MIN, keep, restore, allowNew, restoreAfterMs = 0 } = backup;
   checkNumber("backup.everyMs", everyMs, { min: BACKUP_EVERY_MS_MIN, isInteger: true });
   checkNumber("backup.restoreAfterMs", restoreAfterMs, { min: 0 });
-  checkFlag("backup.allowNew", allowNew);
+  checkBooleanOption("backup.allowNew", allowNew);
   if (restore !== undefined && restore !== "latest") {
-    throw invalid("backup.restore", restore, '"latest"; restoreBackup restores an older backup');
+    throw invalidArgument(
+      "backup.restore",
+      restore,
+      '"latest"; restoreBackup restores an older backup',
+    );
   }
   if (keep !== undefined) {
     checkText("backup.keep", keep);
@@ -177,7 +193,7 @@ function checkBackup(backup: BackupOptions, node: NodeOptions): void {
 
 function checkRestoreFrom(restoreFrom: string, { clusterName }: NodeOptions): void {
   if (typeof restoreFrom !== "string" || restoreFrom === "") {
-    throw invalid(
+    throw invalidArgument(
       "backup.restoreFrom",
       restoreFrom,
       "the name of the cluster that has the backups",

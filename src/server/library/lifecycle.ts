@@ -183,7 +183,7 @@ export class Lifecycle {
   }
 
   /** Runs `wait` on the current node, and again on the next node after a restart. */
-  async acrossRestarts<Result>(
+  async waitAcrossRestarts<Result>(
     options: WaitOptions,
     wait: (node: RaftNode, options: WaitOptions) => Promise<Result>,
   ): Promise<Result> {
@@ -200,10 +200,10 @@ export class Lifecycle {
         return await wait(node, within);
       } catch (error) {
         if (this.lastingClient === null || !node.isStopping) throw error;
-        await node.limiter.within(remaining(), {
+        await node.limiter.runLimited(remaining(), {
           begin: () => this.nextStart(node),
           applied: "no",
-          expired: () =>
+          timeoutError: () =>
             new NoQuorumError(`Not ready after ${options.timeoutMs} ms: the node is restarting`),
         });
         if (this.node === node) throw (await this.stopped).error ?? error;

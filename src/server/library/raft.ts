@@ -5,7 +5,7 @@
  */
 import { checkObject, checkOptions, copyBytes, isBytes } from "../../base/checks.ts";
 import type { MembershipOutcome, TransferOutcome } from "../../client/administration/membership.ts";
-import { givenIdOf } from "../../client/idempotency_key.ts";
+import { explicitCommandId } from "../../client/idempotency_key.ts";
 import { OPTIONS, warnAboutOptions } from "../../client/known_options.ts";
 import {
   clusterClient,
@@ -46,15 +46,15 @@ import type {
 import type { WireEvent } from "../../core/wire/messages/client_messages.ts";
 import type { HealthVerdict } from "../../core/wire/messages/health_verdict.ts";
 import type { Hello, HelloReply } from "../../core/wire/messages/hello.ts";
-import { type NodeStatus, nodeStatusOf } from "../../core/wire/messages/node_status.ts";
+import { type NodeStatus, nodeStatusFromWire } from "../../core/wire/messages/node_status.ts";
 import { awaitProposal, awaitQuery } from "../node/awaited_requests.ts";
 import type { WaitOptions } from "../node/wait_limiter.ts";
 import { Port } from "../node/port/port.ts";
 import type { RaftNode, StopOptions, StopReason } from "../node/raft_node.ts";
-import { checkStartNames, withListen } from "../node/options/check_options.ts";
+import { checkStartNames, resolveListen } from "../node/options/check_options.ts";
 import type { NodeOptions, RaftOptions, StartOptions } from "../node/options/node_options.ts";
 import { awaitCaughtUp } from "./caught_up.ts";
-import { checkLifecycle, createMachine, supervisedOption } from "./check_lifecycle.ts";
+import { checkLifecycle, createMachine, firstAutopilotOption } from "./check_lifecycle.ts";
 import { Lifecycle } from "./lifecycle.ts";
 import { loadHealth, loadSupervisor } from "./optional_parts.ts";
 import type { DiscoveryStartOptions, FixedIdOptions, LifecycleOptions } from "./start_options.ts";
@@ -180,7 +180,7 @@ export class Raft extends EventTarget implements Proposer {
     const input = (second ?? first) as FixedIdOptions & Partial<Pick<GroupOptions, "port">>;
     checkStartNames(input);
     checkLifecycle(input);
-    const supervised = supervisedOption(input);
+    const supervised = firstAutopilotOption(input);
     if (input.port !== undefined) {
       if (supervised !== undefined) throw needsOwnPortError(supervised);
       const options = withPort(
@@ -198,7 +198,7 @@ export class Raft extends EventTarget implements Proposer {
       const { supervise } = await loadSupervisor();
       return new Raft(await Lifecycle.open(input, (own) => supervise(own, { ...input, runtime })));
     }
-    const options = withListen(
+    const options = resolveListen(
       { ...input, ...await createMachine(input.stateMachine) } as StartOptions,
     );
     return await Raft.#startOnPort(new Port(runtime, options), options);
@@ -315,7 +315,7 @@ export class Raft extends EventTarget implements Proposer {
     options?: ListenerOptions,
   ): void {
     this.#events.watch(type);
-    super.addEventListener(type, listener && this.#events.guarded(listener), options);
+    super.addEventListener(type, listener && this.#events.wrapListener(listener), options);
   }
 
   /** Removes a listener that was added with `addEventListener`. */
@@ -324,7 +324,7 @@ export class Raft extends EventTarget implements Proposer {
     listener: RaftListener<RaftEvents[Name]> | null,
     options?: ListenerOptions,
   ): void {
-    super.removeEventListener(type, listener && this.#events.guarded(listener), options);
+    super.removeEventListener(type, listener && this.#events.wrapListener(listener), options);
   }
 
   /**
@@ -340,7 +340,10 @@ export class Raft extends EventTarget implements Proposer {
    */
   ready(readiness: Readiness = "leader", options: WaitOptions = {}): Promise<void> {
     if (typeof options === "object") warnAboutOptions(options, OPTIONS.request);
-    return this.#lifecycle.acrossRestarts(options, (node, within) => node.ready(readiness, within));
+    return this.#lifecycle.waitAcrossRestarts(
+      options,
+      (node, within) => node.ready(readiness, within),
+    );
   }
 
   /**
@@ -357,7 +360,7 @@ export class Raft extends EventTarget implements Proposer {
    */
   async caughtUp(options: WaitOptions = {}): Promise<{ readonly index: Index }> {
     checkOptions(options, OPTIONS.request);
-    return await this.#lifecycle.acrossRestarts(options, awaitCaughtUp);
+    return await this.#lifecycle.waitAcrossRestarts(options, awaitCaughtUp);
   }
 
   /**
@@ -418,12 +421,12 @@ export class Raft extends EventTarget implements Proposer {
     const options: ProposeOptions = isBytes(given) ? { commandId: given } : given;
     checkOptions(options, OPTIONS.propose);
     const taken = copyBytes("the command", command);
-    const givenId = givenIdOf(options);
+    const givenId = explicitCommandId(options);
     const commandId = copyBytes("the command id", givenId ?? node.newCommandId());
-    const outcome = node.limiter.within(options, {
+    const outcome = node.limiter.runLimited(options, {
       begin: () => awaitProposal(node, taken, commandId),
       applied: "unknown",
-      expired: (timeoutMs) => timeoutError("The command", timeoutMs),
+      timeoutError: (timeoutMs) => timeoutError("The command", timeoutMs),
       commandId,
     });
     if (givenId === null) return await outcome;
@@ -452,10 +455,10 @@ export class Raft extends EventTarget implements Proposer {
     checkOptions(options, OPTIONS.query);
     const { consistency = "linearizable", maxAgeMs = 0 } = options;
     const taken = copyBytes("the query", query);
-    return await this.#node.limiter.within(options, {
+    return await this.#node.limiter.runLimited(options, {
       begin: () => awaitQuery(this.#node, taken, { consistency, maxAgeMs }),
       applied: "no",
-      expired: (timeoutMs) =>
+      timeoutError: (timeoutMs) =>
         new NoQuorumError(`The query did not complete within ${timeoutMs} ms`),
     });
   }
@@ -491,10 +494,10 @@ export class Raft extends EventTarget implements Proposer {
     checkObject("the changes", input, "an array");
     const { force = false, isDrain = false, isAutomatic = false } = options;
     const request = "changes" in input ? input : { changes: input, force, isDrain, isAutomatic };
-    return await this.#node.limiter.within(options, {
+    return await this.#node.limiter.runLimited(options, {
       begin: () => this.#node.changeMembership(request),
       applied: "unknown",
-      expired: (timeoutMs) => timeoutError("The membership change", timeoutMs),
+      timeoutError: (timeoutMs) => timeoutError("The membership change", timeoutMs),
     });
   }
 
@@ -520,14 +523,14 @@ export class Raft extends EventTarget implements Proposer {
   triggerSnapshot(
     options: WaitOptions = {},
   ): Promise<{ readonly index: Index } & StoredSnapshot> {
-    return this.#node.limiter.within(options, {
+    return this.#node.limiter.runLimited(options, {
       knownOptions: OPTIONS.request,
       begin: async () => {
         const stored = await this.#node.triggerSnapshot();
         return { ...stored, index: stored.meta.lastIncludedIndex };
       },
       applied: "unknown",
-      expired: (timeoutMs) => timeoutError("The snapshot", timeoutMs),
+      timeoutError: (timeoutMs) => timeoutError("The snapshot", timeoutMs),
     });
   }
 
@@ -556,11 +559,11 @@ export class Raft extends EventTarget implements Proposer {
   transferLeadership(target?: NodeId | null): Promise<TransferOutcome>;
   transferLeadership(input: TransferOptions | NodeId | null = {}): Promise<TransferOutcome> {
     const options = typeof input === "object" ? input ?? {} : { target: input };
-    return this.#node.limiter.within(options, {
+    return this.#node.limiter.runLimited(options, {
       knownOptions: OPTIONS.transferLeadership,
       begin: () => this.#node.transferLeadership(options.target ?? null),
       applied: "unknown",
-      expired: (timeoutMs) => timeoutError("The leadership transfer", timeoutMs),
+      timeoutError: (timeoutMs) => timeoutError("The leadership transfer", timeoutMs),
     });
   }
 
@@ -579,7 +582,7 @@ export class Raft extends EventTarget implements Proposer {
     warnAboutOptions(options, OPTIONS.status);
     const { activity = false } = options;
     const status = this.#node.status();
-    return nodeStatusOf(activity ? { ...status, activity: this.#node.activity() } : status);
+    return nodeStatusFromWire(activity ? { ...status, activity: this.#node.activity() } : status);
   }
 
   /**

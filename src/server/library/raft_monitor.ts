@@ -5,7 +5,7 @@
  * @module
  */
 import { splitAtPort } from "../../base/address.ts";
-import { checkNames, invalid } from "../../base/checks.ts";
+import { invalidArgument, reportUnknownOptions } from "../../base/checks.ts";
 import { InvalidRequestError } from "../../base/errors.ts";
 import { detectProcessUsage, detectRuntime } from "../../base/runtime/detect.ts";
 import type { ProcessUsage } from "../../base/runtime/process.ts";
@@ -151,13 +151,13 @@ export class RaftMonitor {
 }
 
 function checkMonitorOptions(options: RaftMonitorOptions): void {
-  checkNames(options, knownOptions("RaftMonitor.open", { names: NAMES }));
+  reportUnknownOptions(options, knownOptions("RaftMonitor.open", { names: NAMES }));
   const { listen, basePath = "/", token = "", tls } = options;
   if (listen !== undefined && (typeof listen !== "string" || splitAtPort(listen) === null)) {
-    throw invalid("listen", listen, "HOST:PORT");
+    throw invalidArgument("listen", listen, "HOST:PORT");
   }
   if (typeof basePath !== "string" || !/^(?:\/[\w./~-]*)?$/.test(basePath)) {
-    throw invalid("basePath", basePath, 'a path such as "/raft"');
+    throw invalidArgument("basePath", basePath, 'a path such as "/raft"');
   }
   if (typeof token !== "string" && typeof token !== "function") {
     throw new InvalidRequestError("Cannot use token: expected a string or a function");

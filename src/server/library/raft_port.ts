@@ -4,13 +4,13 @@
  *
  * @module
  */
-import { checkObject, invalid } from "../../base/checks.ts";
+import { checkObject, invalidArgument } from "../../base/checks.ts";
 import { InvalidRequestError } from "../../base/errors.ts";
-import { type Logger, loggerWith } from "../../core/observability/logger.ts";
+import { type Logger, loggerWithFields } from "../../core/observability/logger.ts";
 import { detectRuntime } from "../../base/runtime/detect.ts";
 import type { Address } from "../../base/types.ts";
 import { SharedPort } from "../node/port/shared_port.ts";
-import { checkNodeOptions, withListen } from "../node/options/check_options.ts";
+import { checkNodeOptions, resolveListen } from "../node/options/check_options.ts";
 import type { NodeOptions, StartOptions } from "../node/options/node_options.ts";
 
 /** The options of {@linkcode RaftPort.open}. They apply to all nodes on the port. */
@@ -123,7 +123,7 @@ export class RaftPort {
     const { runtime, ...given } = options;
     // Placeholders that allow reusing the validation of node options.
     const rest = { dataPath: "data", formation: { kind: "existing" } } as const;
-    const { listen } = withListen({ ...given, ...rest });
+    const { listen } = resolveListen({ ...given, ...rest });
     checkNodeOptions({ ...given, ...rest, listen });
     const shared = new SharedPort(await (runtime ?? detectRuntime()), { ...given, listen });
     await shared.open();
@@ -132,7 +132,7 @@ export class RaftPort {
 
   /** The address at which peers and clients connect to this port. */
   get address(): Address {
-    return this.#sharedPort.reachedAt;
+    return this.#sharedPort.advertisedAddress;
   }
 
   /** Stops every node on the port, as `Raft.stop` does, and then stops listening. */
@@ -149,7 +149,7 @@ export class RaftPort {
 /** Merges a node's options with those of its shared port. */
 export function withPort({ port, ...own }: GroupOptions): NodeOptions {
   if (!(port instanceof RaftPort)) {
-    throw invalid("port", port, "the result of await RaftPort.open()");
+    throw invalidArgument("port", port, "the result of await RaftPort.open()");
   }
   const other = findSetOption(own, (name) => SHARED.includes(name));
   if (other !== undefined) {
@@ -159,6 +159,6 @@ export function withPort({ port, ...own }: GroupOptions): NodeOptions {
   const isAsGiven = own.logger !== undefined || common === undefined;
   const logger = isAsGiven
     ? {}
-    : { logger: loggerWith(common, { cluster: own.clusterName ?? "" }) };
+    : { logger: loggerWithFields(common, { cluster: own.clusterName ?? "" }) };
   return { ...own, ...shared, ...logger };
 }

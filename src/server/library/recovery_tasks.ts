@@ -7,17 +7,17 @@
 import {
   checkIndex,
   checkList,
-  checkNames,
   checkNumber,
   checkOptions,
   checkText,
-  invalid,
+  invalidArgument,
+  reportUnknownOptions,
 } from "../../base/checks.ts";
 import { InvalidRequestError, NotFoundError } from "../../base/errors.ts";
 import { detectRuntime } from "../../base/runtime/detect.ts";
 import type { Runtime } from "../../base/runtime/runtime.ts";
 import { knownOptions } from "../../client/known_options.ts";
-import { checkUsable } from "../../core/storage/directory/foreign_files.ts";
+import { checkFileAccess } from "../../core/storage/directory/foreign_files.ts";
 import { recoverDirectory } from "../../core/storage/repair/recover_directory.ts";
 import { planRecovery, readSurvivor, type Survivor } from "../../core/storage/repair/survivors.ts";
 import { openLocation } from "../backup/backup_location.ts";
@@ -26,7 +26,7 @@ import type { Destination } from "../backup/destination.ts";
 import { issuedRevisions } from "../backup/issued_revisions.ts";
 import { restoreManually } from "../backup/manual_restore.ts";
 import { verifyStoredBackup } from "../backup/verify_stored_backup.ts";
-import { checkFlag } from "./check_lifecycle.ts";
+import { checkBooleanOption } from "./check_lifecycle.ts";
 import type {
   BackupChoice,
   RecoverDirectoryOptions,
@@ -59,7 +59,7 @@ async function openBackupSelection(
 function checkDirectoryOptions(options: Omit<RecoverDirectoryOptions, "confirm">): void {
   const { dataPath, nodeId, above = 0 } = options;
   if (typeof dataPath !== "string" || dataPath === "") {
-    throw invalid("dataPath", dataPath, "the path of a directory");
+    throw invalidArgument("dataPath", dataPath, "the path of a directory");
   }
   checkNumber("nodeId", nodeId, { min: 1, isInteger: true });
   checkIndex("above", above);
@@ -67,7 +67,7 @@ function checkDirectoryOptions(options: Omit<RecoverDirectoryOptions, "confirm">
 
 export async function verify(options: VerifyBackupsOptions): Promise<VerifiedBackup[]> {
   checkOptions(options, VERIFY);
-  checkFlag("latest", options.latest);
+  checkBooleanOption("latest", options.latest);
   if (options.latest && options.file !== undefined) {
     throw new InvalidRequestError("Cannot use latest with file: omit one of them");
   }
@@ -110,7 +110,7 @@ export async function plan(
   options: { readonly runtime?: Runtime },
 ): Promise<RecoveryAdvice> {
   checkList("dataPaths", dataPaths);
-  checkNames(options, PLAN);
+  reportUnknownOptions(options, PLAN);
   const runtime = await (options.runtime ?? detectRuntime());
   const survivors: Survivor[] = [];
   for (const path of dataPaths) {
@@ -144,15 +144,19 @@ function checkComparable(one: Survivor, other: Survivor): void {
 }
 
 export async function recover(options: RecoverDirectoryOptions): Promise<RecoveredCluster> {
-  checkNames(options, RECOVER);
+  reportUnknownOptions(options, RECOVER);
   checkDirectoryOptions(options);
   const { dataPath: path, nodeId, confirm, above } = options;
   // An empty string would match the name of an unnamed cluster.
   if (typeof confirm !== "string" || confirm === "") {
-    throw invalid("confirm", confirm, "the id of the old cluster, which planRecovery returns");
+    throw invalidArgument(
+      "confirm",
+      confirm,
+      "the id of the old cluster, which planRecovery returns",
+    );
   }
   const runtime = await (options.runtime ?? detectRuntime());
-  await checkUsable(runtime.files, path);
+  await checkFileAccess(runtime.files, path);
   const { clusterId, lastIndex, lockedOut } = await recoverDirectory(runtime, {
     path,
     nodeId,

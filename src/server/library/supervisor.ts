@@ -19,7 +19,7 @@ import { readableFiles } from "../../core/transport/credentials.ts";
 import { withAbsoluteNames } from "../autopilot/absolute_names.ts";
 import { runAutopilot } from "../autopilot/autopilot.ts";
 import type { AutopilotOptions, DiscoverySettings } from "../autopilot/autopilot_options.ts";
-import { discoverBy } from "../autopilot/discovery.ts";
+import { createDiscovery } from "../autopilot/discovery.ts";
 import { openLocation } from "../backup/backup_location.ts";
 import { checkNodeOptions } from "../node/options/check_options.ts";
 import { declarationOf } from "../node/options/derived_options.ts";
@@ -29,9 +29,9 @@ import type { RaftNode } from "../node/raft_node.ts";
 import type { HttpPages } from "../pages/http_pages.ts";
 import { createMachine } from "./check_lifecycle.ts";
 import {
-  checkSupervised,
+  checkSupervisedOptions,
+  discoverySource,
   ownAddressOf,
-  sourceOf,
   type SupervisedOptions,
 } from "./check_supervised.ts";
 import { LastingClient } from "./lasting_client.ts";
@@ -65,7 +65,7 @@ export async function supervise(
 ): Promise<void> {
   const { discovery, backup, cli, onWait } = options;
   const { logger, stopping, pages } = lifecycle;
-  const base = checkSupervised(options);
+  const base = checkSupervisedOptions(options);
   // The autopilot needs the versions of the state machine before the first node uses it.
   let unused: Awaited<ReturnType<typeof createMachine>> | null = await createMachine(
     options.stateMachine,
@@ -77,7 +77,7 @@ export async function supervise(
   const clusterName = base.clusterName ?? known?.clusterName ?? (discovery ? CLUSTER_DEFAULT : "");
   const isWitness = base.witness === true || known?.isWitness === true;
   const client = lifecycle.lastingClient = new LastingClient();
-  const run: AutopilotOptions["run"] = async (overrides, started) => {
+  const runNode: AutopilotOptions["runNode"] = async (overrides, started) => {
     const fromFlags = cli === undefined ? {} : await cli.beforeNode(overrides);
     if (fromFlags === null) return;
     const machine = unused ?? await createMachine(options.stateMachine);
@@ -136,7 +136,7 @@ export async function supervise(
       pages?.detach(reason && `the node is waiting: ${reason}`, details);
       void reportWait(reason);
     },
-    run,
+    runNode,
   }).then(() => end(null), end);
   await lifecycle.nextStart(null);
 }
@@ -160,7 +160,7 @@ function discoverySettingsOf(
       new TextDecoder().decode(await readableFiles(runtime.files).read(path)));
   const lookUp = { listen, advertise, routes, readText, absoluteNames };
   return {
-    resolver: discoverBy(sourceOf(discovery!), lookUp),
+    resolver: createDiscovery(discoverySource(discovery!), lookUp),
     expect: expect ?? voters ?? 1,
     voters: voters ?? expect ?? 1,
     replaceAfterMs: voters === undefined ? null : replaceAfterMs,

@@ -70,7 +70,7 @@ export class AgendaService {
    */
   get #readyLeaderTerm(): Term | null {
     const driver = this.#deps.driver();
-    if (this.#isClosed || !driver?.isLeader || driver.reads.refusal !== null) return null;
+    if (this.#isClosed || !driver?.isLeader || driver.reads.refusalError !== null) return null;
     return driver.appliedTerm === driver.term ? driver.term : null;
   }
 
@@ -92,7 +92,7 @@ export class AgendaService {
       clock,
       isDrill: isDrillId(identity.clusterId),
       dateCheckMs: DATE_CHECK_MS,
-      detach: (callback) =>
+      deferDetached: (callback) =>
         clock.defer(() => {
           this.#detachedCallbacks.push(callback);
           this.#wake();
@@ -111,7 +111,7 @@ export class AgendaService {
         client: this,
         isInternal: true,
         proposalApplied: (_, { result }) => {
-          const message = this.#agenda.errorIn(result);
+          const message = this.#agenda.errorInResult(result);
           if (message !== null) this.#deps.logger.warn(message, { event: "handler_failed" });
           resolve(true);
         },

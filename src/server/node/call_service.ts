@@ -63,7 +63,7 @@ export class CallService {
       if (!driver.isLeader) throw driver.leaderContact.notLeader();
       if (heldMs >= HOLD_MS) {
         const reason = "The leader is applying its log, or is transferring leadership";
-        throw new OverloadedError(driver.reads.refusal?.message ?? reason);
+        throw new OverloadedError(driver.reads.refusalError?.message ?? reason);
       }
       await sleep(this.#deps.clock, CHECK_MS);
     }
@@ -138,7 +138,7 @@ export class CallService {
   /** Null on a leader that is applying its log, is rebuilding its state, is stuck or has diverged. */
   get #readyLeaderTerm(): Term | null {
     const driver = this.#deps.driver();
-    if (this.#isClosed || !driver?.isLeader || driver.reads.refusal !== null) return null;
+    if (this.#isClosed || !driver?.isLeader || driver.reads.refusalError !== null) return null;
     return driver.appliedTerm === driver.term && !driver.isRestoring ? driver.term : null;
   }
 
@@ -158,7 +158,7 @@ export class CallService {
           const commandId = this.#requestIds.next(driver.logTimeMs);
           driver.propose({ commandId, command, sink, correlationId: 0 });
         }),
-      confirm: () =>
+      readBarrier: () =>
         new Promise((resolve, reject) => {
           if (isOver()) throw new NotLeaderError(null, null);
           const sink: QuerySink = {

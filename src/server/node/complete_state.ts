@@ -34,7 +34,7 @@ export async function awaitCompleteState(deps: Deps, driver: DriverLoop): Promis
   let progress = { appliedIndex: -1, atMs: 0 };
   for (;;) {
     if (deps.signal.aborted) throw new ShutdownError("Cannot take a snapshot: the node stopped");
-    if (driver.reads.refusal !== null) throw driver.reads.refusal;
+    if (driver.reads.refusalError !== null) throw driver.reads.refusalError;
     const { appliedIndex, commitIndex, leaderContact } = driver;
     const { lastIndex } = log;
     if (appliedIndex !== progress.appliedIndex || driver.isRestoring) {

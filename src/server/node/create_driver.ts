@@ -11,7 +11,7 @@ import { DriverLoop } from "../../core/driver/driver_loop.ts";
 import type { DriverNode } from "../../core/driver/driver_options.ts";
 import type { Initialization } from "./cluster/initialization.ts";
 import { declarationOf, heartbeatsPerAckOf } from "./options/derived_options.ts";
-import { promiseMsOf, startupPromiseMsOf, wasAlwaysAlone } from "./storage/remembered_promises.ts";
+import { promiseMsOf, startupNoVoteMs, wasAlwaysAlone } from "./storage/remembered_promises.ts";
 import type { Dependencies } from "./dependencies.ts";
 import type { NodeMachine } from "./storage/node_machine.ts";
 
@@ -33,9 +33,9 @@ export function createDriver(deps: Deps): DriverLoop {
   const { nodeId, version = "" } = options;
   const { clusterId, instanceId } = identity;
   const { heartbeatMs, electionTimeoutMs } = timing;
-  const contents = init.contents();
+  const contents = init.initialLog();
   const owesNothing = init.isInitialMember || wasAlwaysAlone(nodeId, contents);
-  const startupPromiseMs = owesNothing ? 0 : startupPromiseMsOf(identity, timing);
+  const startupPromiseMs = owesNothing ? 0 : startupNoVoteMs(identity, timing);
   const coreOptions: ConsensusOptions = {
     nodeId,
     instanceId,

@@ -42,7 +42,7 @@ export interface Gateway {
   /** Listens on the same additional addresses as the main port. See `NamedListener`. */
   follow(nodeAddresses: NodeAddresses): Promise<void>;
   /** Directs the clients to other nodes, and resolves after all their requests have finished. */
-  leave(): Promise<void>;
+  drain(): Promise<void>;
   /** Stops listening. Connected clients still receive the responses that are ready. */
   stop(): void;
 }

@@ -51,13 +51,13 @@ export function handOverAndDrain(deps: Deps, driver: DriverLoop): Promise<void> 
  */
 async function drain(deps: Deps, driver: DriverLoop): Promise<void> {
   const { acceptance, calls, client, clients, gateways } = deps;
-  const gatewaysLeft = Promise.all(gateways.map((gateway) => gateway.leave()));
+  const gatewaysLeft = Promise.all(gateways.map((gateway) => gateway.drain()));
   await client?.settled();
   if (driver.isLeader) {
     const transfer = () => driver.transferLeadership(acceptance.preferredTarget(driver));
     await (calls?.whilePaused(transfer) ?? transfer()).catch(() => {});
   }
-  const clientsLeft = clients.leave().then((streams) => deps.port.linger(streams));
+  const clientsLeft = clients.drain().then((streams) => deps.port.linger(streams));
   await gatewaysLeft;
   if (calls !== null) await calls.whilePaused(() => calls.close());
   await Promise.all([driver.drain(), clientsLeft]);

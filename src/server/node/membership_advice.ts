@@ -6,18 +6,18 @@ import {
   cliOnlyAdvice,
   cliText,
   type ConflictingMember,
-  conflictStatus,
+  describeConflict,
   emptyStartAdvice,
   type EmptyStartSettings,
   idInUseFix,
   libraryStartAdvice,
-  setAddress,
+  setAddressCommand,
   shellQuote,
   type Words,
 } from "../../base/advice.ts";
 import type { Address, ClusterId, NodeId } from "../../base/types.ts";
 
-function startJoining(
+function joinAdvice(
   before: string,
   { id, data, join, listen = "HOST:PORT" }: {
     readonly id: NodeId | "NEW";
@@ -94,7 +94,7 @@ export function findMembersFix(id: NodeId, whose: string): Words {
 export function rejoinFix(id: NodeId, member: Address): Words[] {
   return [
     "keep the old data directory: it may contain data that no other node has",
-    startJoining("to join again, with an empty directory", { id, data: "NEW_DIR", join: member }),
+    joinAdvice("to join again, with an empty directory", { id, data: "NEW_DIR", join: member }),
   ];
 }
 
@@ -104,7 +104,7 @@ export function rejoinFix(id: NodeId, member: Address): Words[] {
 export function wrongRoleFix(id: NodeId, member: Address, isWitness: boolean): readonly Words[] {
   const before = `to join as ${isWitness ? "the witness" : "a server"}, with an empty directory`;
   return [
-    ...withRoleFlags({ isWitness }, [startJoining(before, { id, data: "NEW_DIR", join: member })]),
+    ...withRoleFlags({ isWitness }, [joinAdvice(before, { id, data: "NEW_DIR", join: member })]),
     cliOnlyAdvice(
       "if it was added with the wrong role, remove it first",
       `raft member remove ${id}`,
@@ -116,7 +116,7 @@ export function wrongRoleFix(id: NodeId, member: Address, isWitness: boolean): r
 export function joinSuccessorFix(id: NodeId, member: Address, why: string): Words[] {
   return [
     `keep the old data directory: ${why}`,
-    startJoining("to join the new cluster, with an empty directory", {
+    joinAdvice("to join the new cluster, with an empty directory", {
       id,
       data: "NEW",
       join: member,
@@ -126,10 +126,10 @@ export function joinSuccessorFix(id: NodeId, member: Address, why: string): Word
 
 /** `own` is the previous address of the removed node. */
 export function removedFix(id: NodeId, member: Address, own: Address): Words {
-  return startJoining("to add it again", { id, data: "NEW", join: member, listen: own });
+  return joinAdvice("to add it again", { id, data: "NEW", join: member, listen: own });
 }
 
-function checkFirst(id: NodeId, member: Address): Words {
+function checkNodeFix(id: NodeId, member: Address): Words {
   const check = `first check where node ${id} runs and whether it is reachable`;
   return {
     program: `${check}: call statusOfAll() on a client connected to ${member}`,
@@ -138,13 +138,13 @@ function checkFirst(id: NodeId, member: Address): Words {
 }
 
 /** The steps are conditional, because this node cannot know whether the member is still running. */
-function replaceIfLost(id: NodeId, member: Address): Words[] {
+function replaceLostFix(id: NodeId, member: Address): Words[] {
   const lost = `only if node ${id} is permanently down and its data directory is lost, and the ` +
     "other voters have a quorum";
   return [{
     program: `${lost}: remove member ${id} with changeMembership`,
     command: `${lost}: raft member replace ${id} NEW HOST:PORT -e ${shellQuote(member)}`,
-  }, startJoining("then, with an empty directory", { id: "NEW", data: "DIR", join: member })];
+  }, joinAdvice("then, with an empty directory", { id: "NEW", data: "DIR", join: member })];
 }
 
 /** For a node that has lost its data, while the other voters cannot commit its replacement. */
@@ -163,15 +163,15 @@ export function noQuorumToReplaceFix(id: NodeId, member: Address): Words[] {
 /** For a node whose id is registered with another data directory, if no details are available. */
 export function lostDirectoryFix(id: NodeId, member: Address): Words[] {
   return [
-    checkFirst(id, member),
-    startJoining("if it is running, this node needs its own id and an empty directory", {
+    checkNodeFix(id, member),
+    joinAdvice("if it is running, this node needs its own id and an empty directory", {
       id: "NEW",
       data: "DIR",
       join: member,
     }),
     "if the original data directory was only moved or is not mounted, start the node with " +
     "that directory",
-    ...replaceIfLost(id, member),
+    ...replaceLostFix(id, member),
   ];
 }
 
@@ -186,8 +186,8 @@ export function wrongBootstrapFix(
 ): Words[] {
   return [
     `mount or find the original data directory of node ${id}, and start the node with it`,
-    checkFirst(id, member),
-    ...replaceIfLost(id, member),
+    checkNodeFix(id, member),
+    ...replaceLostFix(id, member),
     cliOnlyAdvice(
       "if you intended a new cluster, use an empty directory and an id or address that the " +
         "other cluster does not use; or, to keep the data that was written here",
@@ -247,7 +247,7 @@ export const FORMER_CLUSTER_FIX = "this cluster was restored or recovered to rep
 export interface JoinAdvice {
   readonly start: EmptyStartSettings;
   /** `join` with a member's address, or `peers` with the list if that cluster is bootstrapping. */
-  readonly how: readonly ["join" | "peers", string];
+  readonly joinFlag: readonly ["join" | "peers", string];
   /** The member that the other cluster has registered at this node's address. */
   readonly holder: ConflictingMember | null;
 }
@@ -257,7 +257,7 @@ export interface JoinAdvice {
  * cluster if it may contain data. No step deletes or overwrites that data.
  */
 export function switchClusterFix(
-  { start, how, holder }: JoinAdvice,
+  { start, joinFlag: how, holder }: JoinAdvice,
   served: { readonly clusterId: ClusterId; readonly isAlone: boolean } | null,
 ): Words[] {
   const meant = "to move to the other cluster,";
@@ -266,7 +266,7 @@ export function switchClusterFix(
     ? `${meant} join it with an empty directory`
     : `then stop ${stop}, keep the old data, and join with an empty directory`;
   const join = holder === null ? emptyStartAdvice(before, { ...start, how }) : [
-    `${before}; the other cluster reports: ${conflictStatus(holder)}`,
+    `${before}; the other cluster reports: ${describeConflict(holder)}`,
     ...idInUseFix(holder, { member: how[1], start }),
   ];
   if (served === null) return join;
@@ -286,7 +286,8 @@ export function switchClusterFix(
 }
 
 export function movedFix(id: NodeId, address: Address): string {
-  return `the leader normally updates the address; otherwise run ${setAddress(id, address)}; if ` +
+  const command = setAddressCommand(id, address);
+  return `the leader normally updates the address; otherwise run ${command}; if ` +
     "there is no leader, restart all nodes with their current addresses in --peers";
 }
 

@@ -45,7 +45,7 @@ export function anyCluster({ clusterName }: Identity, target: Target): Probe {
 }
 
 /** Returns true if any process with this node's instance id responds at the target. */
-export async function isReachedAt({ runtime, directory }: Deps, target: Target): Promise<boolean> {
+export async function isOwnAddress({ runtime, directory }: Deps, target: Target): Promise<boolean> {
   const { identity } = directory;
   const hello = helloOfClient(identity, identity.nodeId);
   return (await tryHandshake(runtime, { ...target, hello }))?.instanceId === identity.instanceId;

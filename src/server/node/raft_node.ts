@@ -11,7 +11,7 @@ import {
   checkMemberChanges,
   checkNumber,
   checkObject,
-  checkTarget,
+  checkTransferTarget,
 } from "../../base/checks.ts";
 import { NoQuorumError, ShutdownError } from "../../base/errors.ts";
 import { STOP_TIMEOUT_MS } from "../../base/limits.ts";
@@ -50,7 +50,7 @@ import {
   makeRequestId,
   REQUEST_ID_RANDOM_BYTES,
 } from "../../core/state_machine/exactly_once/command_id.ts";
-import { isServed } from "../../core/state_machine/leader_service.ts";
+import { hasLeaderService } from "../../core/state_machine/leader_service.ts";
 import { agendaOf } from "../../core/state_machine/machine_agenda.ts";
 import { noSqlStoreError, onlySqlError } from "../../core/state_machine/state_machine_advice.ts";
 import type {
@@ -112,7 +112,7 @@ import { CatchUp } from "./status/catch_up.ts";
 import { MembershipEvents } from "./status/membership_events.ts";
 import type { NodeEmitter } from "./status/node_events.ts";
 import { QuotaWatch } from "./status/quota_watch.ts";
-import { nodeStatus, readRaft, type StatusSource } from "./status/raft_status.ts";
+import { nodeStatus, raftReadings, type StatusSource } from "./status/raft_status.ts";
 import { type Readiness, ReadinessWaiters } from "./status/readiness.ts";
 import { RecoveryHistory } from "./status/recovery_history.ts";
 import { UsageMeter } from "./status/usage_meter.ts";
@@ -170,7 +170,7 @@ export class RaftNode implements ServedNode {
   /** Returns a client that outlives this node. A graceful stop waits for its requests. */
   outerClient: () => RaftClient | null = () => null;
   /** These never change. A part can use only those that it declares. */
-  readonly #basics: Dependencies<
+  readonly #deps: Dependencies<
     "runtime" | "clock" | "logger" | "options" | "timing" | "directory" | "storage"
   >;
   readonly #port: Port;
@@ -180,7 +180,7 @@ export class RaftNode implements ServedNode {
   readonly #tasks: TaskScope;
   /** Aborted when the shutdown begins. */
   readonly #signal: AbortSignal;
-  readonly #afterApplied = new Set<() => void>();
+  readonly #applyListeners = new Set<() => void>();
   readonly #machine: NodeMachine;
   readonly #transport: TcpTransport;
   readonly #identityWriter: IdentityWriter;
@@ -192,20 +192,20 @@ export class RaftNode implements ServedNode {
   readonly #codeWarnings: CodeWarnings;
   readonly #ownProcess: OwnProcess;
   readonly #peers: PeerService;
-  readonly #forks: ForkWatch;
+  readonly #forkWatch: ForkWatch;
   readonly #backups: BackupService;
-  readonly #rules: ActiveRules;
+  readonly #accessRules: ActiveRules;
   readonly #access: AccessControl;
-  readonly #clients: ClientService;
-  readonly #waiters: ReadinessWaiters;
-  readonly #usage: UsageMeter;
+  readonly #clientService: ClientService;
+  readonly #readyWaiters: ReadinessWaiters;
+  readonly #usageMeter: UsageMeter;
   readonly #catchUp: CatchUp;
-  readonly #acceptance: AcceptanceWatch;
+  readonly #acceptanceWatch: AcceptanceWatch;
   readonly #witnessWatch: WitnessWatch;
   readonly #history: RecoveryHistory;
   readonly #configuredPeers: ConfiguredPeers;
   /** Null unless the state machine has a service on the leader. */
-  readonly #calls: CallService | null;
+  readonly #callService: CallService | null;
   /** These run the state machine's timers, effects and calls while this node is the leader. */
   readonly #leaderServices: readonly (AgendaService | CallService)[];
   /** Null until the node has bootstrapped, joined or resumed a cluster. */
@@ -215,8 +215,8 @@ export class RaftNode implements ServedNode {
   /** Null if the flight recorder is disabled. */
   #blackBox: BlackBox | null = null;
   /** The graceful phase of a stop. Null until it begins. */
-  #leaving: Promise<void> | null = null;
-  #ending: Promise<void> | null = null;
+  #gracefulStop: Promise<void> | null = null;
+  #shutdown: Promise<void> | null = null;
   #isStopAnnounced = false;
   /** The reason for the shutdown, for the errors of the embedded client. */
   #stopReasonText = "";
@@ -230,17 +230,17 @@ export class RaftNode implements ServedNode {
     const { directory } = storage;
     const logger = port.limitReports.logger = new Journal(options.logger, clock);
     const timing = timingOf(options);
-    const basics = this.#basics = { runtime, clock, logger, options, timing, directory, storage };
+    const basics = this.#deps = { runtime, clock, logger, options, timing, directory, storage };
     this.stopped = new Promise((resolve) => this.#resolveStopped = resolve);
     this.limiter = new WaitLimiter(clock);
     const timers = this.#tasks = new TaskScope(clock);
     const signal = this.#signal = timers.newSignal();
-    const afterApplied = this.#afterApplied;
+    const afterApplied = this.#applyListeners;
     const startedAtMs = clock.nowMs();
     const uptimeMs = (): number => Math.floor(clock.nowMs() - startedAtMs);
     const driver = (): DriverLoop | null => this.#driver;
     const ownAddress = (): Address => this.address;
-    const fail = (error: Error): void => void this.#end(error);
+    const fail = (error: Error): void => void this.#tearDownOnce(error);
     this.nodeId = options.nodeId;
     this.#port = port;
     this.#etcd = etcd;
@@ -282,9 +282,9 @@ export class RaftNode implements ServedNode {
       peerAddresses,
       superseded,
       onChanged: () => {
-        this.#waiters.check();
+        this.#readyWaiters.check();
         // The transport marks a connection as established only after this callback returns.
-        clock.defer(() => this.#addressUpdater.check());
+        clock.defer(() => this.#addressUpdater.updateNext());
       },
     });
     const cluster = { ...basics, ...network, driver, members, peerAddresses };
@@ -307,9 +307,9 @@ export class RaftNode implements ServedNode {
     // Forks and backups.
     const blackBox = (): BlackBox | null => this.#blackBox;
     const history = this.#history = new RecoveryHistory({ ...cluster, identityWriter, blackBox });
-    const recorded = (): Index => this.#backups.schedule?.forkRevision ?? 0;
+    const forkRevision = (): Index => this.#backups.schedule?.forkRevision ?? 0;
     const client = (): RaftClient => this.client;
-    const forks = this.#forks = new ForkWatch({
+    const forks = this.#forkWatch = new ForkWatch({
       ...basics,
       signal,
       driver,
@@ -317,12 +317,12 @@ export class RaftNode implements ServedNode {
       onSuccessor: (clusterId) => superseded.successorId = clusterId,
       clustersAtDestination: () => this.#backups.schedule?.otherClusters ?? [],
       floor: store &&
-        new RevisionFloor({ ...basics, driver, store, identityWriter, recorded, client }),
+        new RevisionFloor({ ...basics, driver, store, identityWriter, forkRevision, client }),
     });
     this.#backups = new BackupService({ ...basics, signal, requests: this, forks, history });
 
     // Client connections.
-    const rules = this.#rules = new ActiveRules({ ...cluster, identityWriter }, gate.access);
+    const rules = this.#accessRules = new ActiveRules({ ...cluster, identityWriter }, gate.access);
     const access = this.#access = new AccessControl({
       clock,
       logger,
@@ -332,9 +332,9 @@ export class RaftNode implements ServedNode {
       hasTls: port.certificate !== null,
       sessionOwner: (session) => gate.sessionOwner(session),
     });
-    port.rankMaxOf = (certificate) => access.rankMaxOf(certificate);
-    const record = (): Promise<void> => history.retireOwn(forks.otherAddresses);
-    this.#clients = new ClientService(runtime, {
+    port.rankMaxOf = (certificate) => access.maxRankFor(certificate);
+    const record = (): Promise<void> => history.retireOwnCluster(forks.otherAddresses);
+    this.#clientService = new ClientService(runtime, {
       node: this,
       port,
       access,
@@ -362,26 +362,26 @@ export class RaftNode implements ServedNode {
         // The transport marks the connection as established only after this callback returns.
         if (port.certificate !== null) clock.defer(() => rules.notifyWitness());
       },
-      onRulesNotice: (notice) => rules.receive(notice),
+      onRulesNotice: (notice) => rules.onNotice(notice),
     });
-    port.offer(peers);
+    port.addService(peers);
 
     // The work that a state machine does on the leader.
     const agenda = agendaOf(stateMachine);
     const agendaService = agenda && new AgendaService({ ...basics, driver }, agenda);
-    this.#calls = isServed(stateMachine)
+    this.#callService = hasLeaderService(stateMachine)
       ? new CallService({ ...basics, driver, fail }, stateMachine)
       : null;
-    this.#leaderServices = [agendaService, this.#calls].filter((service) => service !== null);
+    this.#leaderServices = [agendaService, this.#callService].filter((service) => service !== null);
 
     // The status.
-    this.#waiters = new ReadinessWaiters((readiness) => {
+    this.#readyWaiters = new ReadinessWaiters((readiness) => {
       if (readiness === "listening") return true;
       return readiness === "joined" ? members.isMember : this.leader !== null;
     });
-    this.#usage = new UsageMeter({ ...basics, driver }, store);
+    this.#usageMeter = new UsageMeter({ ...basics, driver }, store);
     this.#catchUp = new CatchUp({ ...basics, driver, init });
-    this.#acceptance = new AcceptanceWatch({ ...basics, port, transport, timers, driver });
+    this.#acceptanceWatch = new AcceptanceWatch({ ...basics, port, transport, timers, driver });
     const status = this.status = (): RaftStatus =>
       nodeStatus({ ...cluster, uptimeMs, init, sources, codeWarnings, witnessWatch });
     const witnessWatch = new WitnessWatch({ ...basics, transport, timers, driver, status, peers });
@@ -394,7 +394,7 @@ export class RaftNode implements ServedNode {
       this.#configuredPeers,
       store === null ? {} : new QuotaWatch({ logger, afterApplied, driver }, store),
       this.#replacement,
-      this.#acceptance,
+      this.#acceptanceWatch,
       peers,
       this.#backups,
       ...this.#leaderServices,
@@ -424,7 +424,7 @@ export class RaftNode implements ServedNode {
     try {
       await raft.#open();
     } catch (error) {
-      await raft.#end(null);
+      await raft.#tearDownOnce(null);
       throw error;
     }
     return raft;
@@ -432,12 +432,12 @@ export class RaftNode implements ServedNode {
 
   /** Restores the state and listens. */
   async #open(): Promise<void> {
-    const { options, storage } = this.#basics;
+    const { options, storage } = this.#deps;
     await this.#machine.open();
     const { persistent, startPosition } = this.#machine;
-    await this.#rules.load(startPosition.index);
-    await this.#codeWarnings.begin();
-    this.#blackBox = await openBlackBox(this.#basics);
+    await this.#accessRules.load(startPosition.index);
+    await this.#codeWarnings.checkAtStart();
+    this.#blackBox = await openBlackBox(this.#deps);
     const resumedIndex = persistent?.resumed?.meta.lastIncludedIndex;
     await options.observer?.opened({ ...nodeStart(storage), resumedIndex });
     await this.#port.listen((hello) => this.helloReply(hello));
@@ -450,14 +450,14 @@ export class RaftNode implements ServedNode {
 
   /** Accepts clients, and then bootstraps, joins or resumes the cluster. */
   #serve(): void {
-    const { logger, options: { serveClient, version = "", earlierEvents = [] } } = this.#basics;
+    const { logger, options: { serveClient, version = "", earlierEvents = [] } } = this.#deps;
     const { address, etcdAddress: etcd, apiAddress: api } = this;
-    this.#port.certificate?.reachedAt(address);
+    this.#port.certificate?.setAdvertised(address);
     const serve = ({ stream, hello, decoder, handOver }: InboundConnection): void =>
-      handOver(this.#clients.accept({ stream, hello, bufferedBytes: decoder.takeRest() }));
-    this.#port.offer(clientService(serveClient ?? serve));
+      handOver(this.#clientService.accept({ stream, hello, bufferedBytes: decoder.takeRest() }));
+    this.#port.addService(clientService(serveClient ?? serve));
     const host: ServingNode = {
-      ...this.#basics,
+      ...this.#deps,
       port: this.#port,
       driver: () => this.#driver,
       ownAddress: () => address,
@@ -470,21 +470,23 @@ export class RaftNode implements ServedNode {
     if (etcd !== null) logger.info("etcd v3 API listening", { event: "etcd_listening", etcd });
     this.#api?.serve(host);
     if (api !== null) logger.info("HTTP API listening", { event: "api_listening", api });
-    logger.note("started", "Started", { version, address });
-    for (const { name, message, fields } of earlierEvents) logger.note(name, message, fields);
+    logger.recordEvent("started", "Started", { version, address });
+    for (const { name, message, fields } of earlierEvents) {
+      logger.recordEvent(name, message, fields);
+    }
     this.#init.begin();
     this.#history.report();
     this.#configuredPeers.start();
-    void cleanQuarantine({ ...this.#basics, signal: this.#signal, driver: () => this.#driver });
+    void cleanQuarantine({ ...this.#deps, signal: this.#signal, driver: () => this.#driver });
     void this.#addressUpdater.checkAdvertised();
   }
 
   /** Returns the node addresses from the membership and from the start options. */
   #nodeAddresses(): Address[] {
-    const { formation, otherAddresses = [] } = this.#basics.options;
+    const { formation, otherAddresses = [] } = this.#deps.options;
     const members = this.#members.all;
     const first = members.length === 0
-      ? [...this.#init.members, ...this.#basics.directory.identity.members]
+      ? [...this.#init.members, ...this.#deps.directory.identity.members]
       : [];
     const known = [...members, ...first, ...otherAddresses];
     const asked = formation.kind === "join" && !this.#members.isMember ? formation.endpoints : [];
@@ -493,10 +495,10 @@ export class RaftNode implements ServedNode {
 
   /** Called after the node has bootstrapped, joined or resumed its cluster. */
   #startDriver(): void {
-    const { clock, directory, logger, options, timing } = this.#basics;
+    const { clock, directory, logger, options, timing } = this.#deps;
     const identityWriter = this.#identityWriter;
     const driver: DriverLoop = this.#driver = createDriver({
-      ...this.#basics,
+      ...this.#deps,
       port: this.#port,
       transport: this.#transport,
       init: this.#init,
@@ -504,26 +506,26 @@ export class RaftNode implements ServedNode {
       blackBox: this.#blackBox,
       callbacks: {
         roleChanged: () => {
-          this.#rules.roleChanged();
+          this.#accessRules.roleChanged();
           for (const service of this.#leaderServices) service.update();
-          this.#addressUpdater.check();
+          this.#addressUpdater.updateNext();
           this.#notifyApplication("leader");
         },
         membersChanged: () => {
           this.#members.applyConfiguration();
           this.#witnessWatch.scheduleCheck();
-          this.#rules.notifyWitness();
+          this.#accessRules.notifyWitness();
           membershipEvents.configurationChanged();
-          this.emitter?.changed("members");
+          this.emitter?.scheduleCheck("members");
           // The format or the state machine version may have been upgraded since the handshakes.
-          this.#transport.recheck((id, reply) => this.#members.checkRelease(id, reply));
+          this.#transport.recheckHandshakes((id, reply) => this.#members.checkRelease(id, reply));
         },
-        appended: (batch) => this.#rules.appended(batch),
-        truncated: (lastIndexKept) => this.#rules.truncated(lastIndexKept),
+        appended: (batch) => this.#accessRules.appended(batch),
+        truncated: (lastIndexKept) => this.#accessRules.truncated(lastIndexKept),
         applied: () => {
-          this.#rules.applied();
+          this.#accessRules.applied();
           for (const service of this.#leaderServices) service.update();
-          for (const listener of this.#afterApplied) listener();
+          for (const listener of this.#applyListeners) listener();
           membershipEvents.logIfCommitted();
         },
         saveFormat: async (formatVersion) => {
@@ -535,28 +537,30 @@ export class RaftNode implements ServedNode {
         },
         alarmRaised: () => {
           // The driver's constructor raises a stored alarm again.
-          if (this.#driver?.stateComparison.isInDoubt) this.#machine.persistent?.distrust();
+          if (this.#driver?.stateComparison.mayHaveDiverged) {
+            this.#machine.persistent?.requireRebuild();
+          }
           // A node that has diverged starts to refuse requests only after this callback.
           for (const service of this.#leaderServices) clock.defer(() => service.update());
-          this.emitter?.changed("alarm");
+          this.emitter?.scheduleCheck("alarm");
         },
-        failed: (error) => void this.#end(error),
+        failed: (error) => void this.#tearDownOnce(error),
       },
     });
     const membershipEvents = new MembershipEvents(driver.consensus, logger);
     this.#members.applyConfiguration();
     this.#witnessWatch.scheduleCheck();
     this.#replacement.start(driver);
-    warnIgnoredHolds({ logger, options, afterApplied: this.#afterApplied }, driver);
+    warnIgnoredHolds({ logger, options, afterApplied: this.#applyListeners }, driver);
     this.#catchUp.start();
     driver.start();
-    this.#forks.start();
+    this.#forkWatch.start();
     this.#history.save();
-    this.#acceptance.start(driver);
+    this.#acceptanceWatch.start(driver);
     const { stopped } = this;
     savePromiseLater({ ...timing, clock, identity: directory.identity, identityWriter, stopped });
     watchDirectory({ clock, directory, stopped }, driver);
-    const report = driver.witness?.diskChecked.bind(driver.witness);
+    const report = driver.witness?.setWriteFault.bind(driver.witness);
     if (report) watchWitnessDisk({ clock, directory, signal: this.#signal, report });
     this.#peers.start(driver);
     this.#notifyApplication("members");
@@ -564,8 +568,8 @@ export class RaftNode implements ServedNode {
   }
 
   #notifyApplication(change: "leader" | "members"): void {
-    this.#waiters.check();
-    this.emitter?.changed(change);
+    this.#readyWaiters.check();
+    this.emitter?.scheduleCheck(change);
   }
 
   /** A wildcard listen host is replaced with the node's advertised host. */
@@ -579,7 +583,7 @@ export class RaftNode implements ServedNode {
   }
 
   get address(): Address {
-    return this.#keptAddress ?? this.#basics.options.advertise ?? this.#port.address;
+    return this.#keptAddress ?? this.#deps.options.advertise ?? this.#port.address;
   }
 
   /** True from the start of the shutdown, which follows the graceful phase of a stop. */
@@ -588,7 +592,7 @@ export class RaftNode implements ServedNode {
   }
 
   get clusterId(): string {
-    return this.#basics.directory.identity.clusterId;
+    return this.#deps.directory.identity.clusterId;
   }
 
   get logTimeMs(): LogTimeMs {
@@ -602,7 +606,7 @@ export class RaftNode implements ServedNode {
 
   /** Null after the shutdown has begun, because the node receives no more updates. */
   get leader(): LeaderHint | null {
-    const leader = this.#ending === null ? this.#driver?.leaderContact.leader ?? null : null;
+    const leader = this.#shutdown === null ? this.#driver?.leaderContact.leader ?? null : null;
     // A node that was just restored from a backup has not registered its address yet.
     const isUnknown = leader?.id === this.nodeId && leader.address === "";
     return isUnknown ? { ...leader, address: this.address } : leader;
@@ -613,21 +617,21 @@ export class RaftNode implements ServedNode {
   }
 
   afterApplied(listener: () => void): void {
-    this.#afterApplied.add(listener);
+    this.#applyListeners.add(listener);
   }
 
   ready(readiness: Readiness, options: WaitOptions = {}): Promise<void> {
     const waiter = {};
-    return this.limiter.within(options, {
-      begin: () => this.#waiters.wait(readiness, waiter),
+    return this.limiter.runLimited(options, {
+      begin: () => this.#readyWaiters.wait(readiness, waiter),
       applied: "no",
-      expired: (timeoutMs) => {
+      timeoutError: (timeoutMs) => {
         const why = this.status().notes.join("; ") || "no leader is known";
         return new NoQuorumError(
           `Not ready after ${timeoutMs} ms, waiting for "${readiness}": ${why}`,
         );
       },
-      end: () => this.#waiters.forget(waiter),
+      end: () => this.#readyWaiters.forget(waiter),
     });
   }
 
@@ -639,7 +643,7 @@ export class RaftNode implements ServedNode {
     correlationId: number,
   ): void {
     if (this.#driver === null) sink.proposalFailed(correlationId, this.#init.notFormedError());
-    else if (this.#calls !== null) sink.proposalFailed(correlationId, onlySqlError());
+    else if (this.#callService !== null) sink.proposalFailed(correlationId, onlySqlError());
     else this.#driver.propose({ commandId, command, sink, correlationId });
   }
 
@@ -650,10 +654,10 @@ export class RaftNode implements ServedNode {
     correlationId: number,
   ): void {
     if (this.#driver === null) return sink.queryFailed(correlationId, this.#init.notFormedError());
-    if (this.#calls !== null && query !== READ_POINT) {
+    if (this.#callService !== null && query !== READ_POINT) {
       return sink.queryFailed(correlationId, onlySqlError());
     }
-    const arrivedAtMs = this.#basics.clock.nowMs();
+    const arrivedAtMs = this.#deps.clock.nowMs();
     this.#driver.query({ query, sink, correlationId, arrivedAtMs }, freshness);
   }
 
@@ -664,14 +668,14 @@ export class RaftNode implements ServedNode {
     correlationId: number,
   ): void {
     if (this.#driver === null) sink.watchFailed(correlationId, this.#init.notFormedError());
-    else if (this.#calls !== null) sink.watchFailed(correlationId, onlySqlError());
+    else if (this.#callService !== null) sink.watchFailed(correlationId, onlySqlError());
     else this.#driver.watch(watch, freshness, sink, correlationId);
   }
 
   call(request: Uint8Array, caller: Caller | null): Promise<Uint8Array> {
     if (this.#driver === null) return Promise.reject(this.#init.notFormedError());
     const { consensus, leaderContact } = this.#driver;
-    return this.#calls?.call(request, caller) ??
+    return this.#callService?.call(request, caller) ??
       Promise.reject(consensus.isWitness ? leaderContact.notLeader() : noSqlStoreError());
   }
 
@@ -692,13 +696,13 @@ export class RaftNode implements ServedNode {
   ): Promise<MembershipOutcome> {
     checkObject("the request", request, "an object with changes");
     const changes = checkMemberChanges(request.changes);
-    const driver = this.#startedDriver();
+    const driver = this.#requireDriver();
     if (!request.force && driver.isLeader) {
       this.#replacement.checkSpare(driver, changes);
       this.#replacement.checkNewWitness(driver, changes);
       await this.#addressUpdater.checkNewAddresses(changes);
     }
-    checkJoiner(this.#basics, driver, { ...request, changes });
+    checkJoiner(this.#deps, driver, { ...request, changes });
     const isAutomatic = request.isAutomatic === true || mayRemoveItself(this.#transport, changes);
     const configurationIndex = await driver.changeMembership({ ...request, changes, isAutomatic });
     const joiner = changes.find(({ id }) => id === ANY_ID);
@@ -708,7 +712,7 @@ export class RaftNode implements ServedNode {
 
   /** If the snapshot cannot be written, this throws a StorageError and the node keeps running. */
   async triggerSnapshot(): Promise<StoredSnapshot> {
-    return await this.#serverDriver().snapshotTaker.trigger();
+    return await this.#requireServer().snapshotTaker.trigger();
   }
 
   /**
@@ -717,23 +721,23 @@ export class RaftNode implements ServedNode {
    */
   async openSnapshot(consistency: Consistency = "linearizable"): Promise<SnapshotReader> {
     checkFreshness({ consistency });
-    const driver = this.#serverDriver();
+    const driver = this.#requireServer();
     const signal = this.#signal;
-    if (consistency === "stale") await awaitCompleteState({ ...this.#basics, signal }, driver);
+    if (consistency === "stale") await awaitCompleteState({ ...this.#deps, signal }, driver);
     else await awaitQuery(this, READ_POINT, LINEARIZABLE);
     return await driver.snapshotFaults.openNewest();
   }
 
   /** Resolves when this node could serve a query with this freshness. */
   async awaitReadPoint(freshness: QueryFreshness): Promise<void> {
-    this.#serverDriver();
+    this.#requireServer();
     await awaitQuery(this, READ_POINT, freshness);
   }
 
   /** Opens the snapshot and log entries that this node retains for `raft rehearse`. */
   async openRecording(version: number): Promise<RecordingReader> {
-    const { commitIndex } = this.#serverDriver();
-    return await openKeptRecording(this.#basics.storage, { version, commitIndex });
+    const { commitIndex } = this.#requireServer();
+    return await openKeptRecording(this.#deps.storage, { version, commitIndex });
   }
 
   /** Returns pages of the flight recorder. */
@@ -743,7 +747,7 @@ export class RaftNode implements ServedNode {
 
   /** Returns the events after the cursor `after`, waiting up to `waitMs` for new ones. */
   eventsSince(after: number, waitMs: number): Promise<readonly WireEvent[]> {
-    return this.#basics.logger.since(after, waitMs);
+    return this.#deps.logger.eventsSince(after, waitMs);
   }
 
   auditLogOf(client: AuditedClient): AuditLog {
@@ -760,22 +764,22 @@ export class RaftNode implements ServedNode {
   }
 
   usage(): NodeUsage {
-    return this.#usage.read();
+    return this.#usageMeter.read();
   }
 
   readings(): NodeReadings {
-    const { storage } = this.#basics;
+    const { storage } = this.#deps;
     const { schedule } = this.#backups;
     const { gate, store } = this.#machine;
     return {
       status: this.status(),
-      raft: this.#driver && readRaft(this.#driver),
+      raft: this.#driver && raftReadings(this.#driver),
       ...(this.#catchUp.lacksData && { lacksData: true }),
       log: storage.log.usage ?? null,
       snapshotBytes: storage.snapshots.latest?.totalBytes ?? 0,
-      clientConnections: this.#clients.connectionCount + (this.#etcd?.connectionCount ?? 0) +
+      clientConnections: this.#clientService.connectionCount + (this.#etcd?.connectionCount ?? 0) +
         (this.#api?.connectionCount ?? 0),
-      limitRefusals: this.#port.limitReports.counts,
+      limitRefusals: this.#port.limitReports.rejectionCounts,
       quota: store && store.quota,
       deniedRequests: this.#access.deniedCount,
       keys: store && store.keyCount,
@@ -789,7 +793,7 @@ export class RaftNode implements ServedNode {
   }
 
   async renewCertificate(): Promise<boolean> {
-    return await this.#port.certificate?.renew() ?? false;
+    return await this.#port.certificate?.reload() ?? false;
   }
 
   /** The embedded client, which is created lazily and closed with the node. */
@@ -798,33 +802,33 @@ export class RaftNode implements ServedNode {
     const { versioned } = this;
     this.#client = createEmbeddedClient(this.runtime, this, { versioned });
     // A client that is created after the shutdown would otherwise never be closed.
-    if (this.#ending !== null) this.#client.close(this.#stopReasonText);
+    if (this.#shutdown !== null) this.#client.close(this.#stopReasonText);
     return this.#client;
   }
 
   helloReply(hello: Hello): HelloReply {
-    this.#forks.onHandshake(hello);
+    this.#forkWatch.onHandshake(hello);
     return this.#peers.reply(hello);
   }
 
   /** With null, the target is the voter with the most up-to-date log. See `Raft`. */
   async transferLeadership(target: NodeId | null = null): Promise<TransferResult> {
-    checkTarget(target);
-    const driver = this.#startedDriver();
-    const chosen = this.#acceptance.targetFor(driver, target);
+    checkTransferTarget(target);
+    const driver = this.#requireDriver();
+    const chosen = this.#acceptanceWatch.transferTarget(driver, target);
     const transfer = () => driver.transferLeadership(chosen);
-    return await (this.#calls?.whilePaused(transfer) ?? transfer());
+    return await (this.#callService?.whilePaused(transfer) ?? transfer());
   }
 
   get holdsUpgrade(): boolean {
     const configuration = this.#driver?.consensus.configuration;
-    return configuration !== undefined && isHoldingUpgrade(this.#basics.options, configuration);
+    return configuration !== undefined && isHoldingUpgrade(this.#deps.options, configuration);
   }
 
   announceStop(): void {
-    if (this.#isStopAnnounced || this.#ending !== null) return;
+    if (this.#isStopAnnounced || this.#shutdown !== null) return;
     this.#isStopAnnounced = true;
-    this.#basics.logger.note("stopping", "Stopping");
+    this.#deps.logger.recordEvent("stopping", "Stopping");
   }
 
   /** A second call can shorten the graceful phase with its own options. */
@@ -832,49 +836,49 @@ export class RaftNode implements ServedNode {
     checkNumber("timeoutMs", timeoutMs, { min: 0 });
     // Record the event first, while subscribers are still connected.
     this.announceStop();
-    if (handOver && this.#ending === null) await this.#drainWithin(timeoutMs);
-    await this.#end(null);
+    if (handOver && this.#shutdown === null) await this.#drainWithin(timeoutMs);
+    await this.#tearDownOnce(null);
   }
 
   async #drainWithin(timeoutMs: number): Promise<void> {
     if (this.#driver === null) return;
     const ending = new AbortController();
     const expired = pause(timeoutMs, { clock: this.runtime.clock, signal: ending.signal });
-    this.#leaving ??= handOverAndDrain({
-      ...this.#basics,
+    this.#gracefulStop ??= handOverAndDrain({
+      ...this.#deps,
       port: this.#port,
       transport: this.#transport,
-      clients: this.#clients,
+      clients: this.#clientService,
       gateways: this.#gateways,
-      acceptance: this.#acceptance,
-      calls: this.#calls,
+      acceptance: this.#acceptanceWatch,
+      calls: this.#callService,
       client: this.outerClient() ?? this.#client,
     }, this.#driver);
-    await Promise.race([this.#leaving, expired, this.stopped]);
+    await Promise.race([this.#gracefulStop, expired, this.stopped]);
     ending.abort();
   }
 
   /** Throws on a witness or an uninitialized node. */
-  #serverDriver(): DriverLoop {
-    if (this.#basics.directory.identity.isWitness === true) throw witnessHasNoState(this.nodeId);
-    return this.#startedDriver();
+  #requireServer(): DriverLoop {
+    if (this.#deps.directory.identity.isWitness === true) throw witnessHasNoState(this.nodeId);
+    return this.#requireDriver();
   }
 
-  #startedDriver(): DriverLoop {
+  #requireDriver(): DriverLoop {
     if (this.#driver === null) throw this.#init.notFormedError();
     return this.#driver;
   }
 
-  #end(error: Error | null): Promise<void> {
-    return this.#ending ??= this.#tearDown(error);
+  #tearDownOnce(error: Error | null): Promise<void> {
+    return this.#shutdown ??= this.#tearDown(error);
   }
 
   async #tearDown(error: Error | null): Promise<void> {
     this.#stopReasonText = error === null
       ? "its node was stopped"
       : `its node failed: ${error.message}`;
-    if (error !== null && !(error instanceof RemovedError && this.#basics.options.isLeaving?.())) {
-      this.#basics.logger.error("Node is stopping because of an error", {
+    if (error !== null && !(error instanceof RemovedError && this.#deps.options.isLeaving?.())) {
+      this.#deps.logger.error("Node is stopping because of an error", {
         event: "failed",
         ...failureFields(error),
       });
@@ -882,27 +886,27 @@ export class RaftNode implements ServedNode {
     this.#tasks.close();
     for (const service of this.#leaderServices) void service.close();
     this.#driver?.stop(error);
-    this.emitter?.changed("leader");
-    const { options, storage } = this.#basics;
+    this.emitter?.scheduleCheck("leader");
+    const { options, storage } = this.#deps;
     options.stopping?.();
     this.#peers.stop();
     for (const gateway of this.#gateways) gateway.stop();
-    this.#clients.close();
+    this.#clientService.close();
     // Release pending event subscriptions, because they would keep the process alive.
-    this.#basics.logger.close();
+    this.#deps.logger.close();
     this.#client?.close(this.#stopReasonText);
     this.#peerAddresses.close();
-    await this.#identityWriter.settled();
+    await this.#identityWriter.close();
     this.#transport.close();
-    if (this.#driver === null) await this.#init.settled();
+    if (this.#driver === null) await this.#init.awaitWrites();
     if (this.#blackBox !== null) await this.#blackBox.close(error);
-    if (this.#calls !== null) await this.#calls.close();
+    if (this.#callService !== null) await this.#callService.close();
     const machineFailure = await this.#machine.close();
     const failure = await closeStorage(storage, this.#port) ?? machineFailure;
     this.#machine.release();
     const reason = error ?? failure;
     this.#resolveStopped({ error: reason });
-    this.#waiters.fail(reason ?? new ShutdownError("The node was stopped"));
+    this.#readyWaiters.fail(reason ?? new ShutdownError("The node was stopped"));
   }
 }
 

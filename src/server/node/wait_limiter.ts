@@ -26,7 +26,7 @@ interface Operation<Result> {
   readonly begin: () => Promise<Result>;
   /** For the error of an aborted wait: "no" if the operation cannot have taken effect. */
   readonly applied: "no" | "unknown";
-  readonly expired: (timeoutMs: number) => RaftError;
+  readonly timeoutError: (timeoutMs: number) => RaftError;
   /** Attached to the error. */
   readonly commandId?: Uint8Array;
   /** Called when a wait with a timeout or a signal ends. */
@@ -41,9 +41,9 @@ export class WaitLimiter {
     this.#clock = clock;
   }
 
-  within<Result>(
+  runLimited<Result>(
     options: WaitOptions,
-    { knownOptions, begin, applied, expired, commandId, end = () => {} }: Operation<Result>,
+    { knownOptions, begin, applied, timeoutError, commandId, end = () => {} }: Operation<Result>,
   ): Promise<Result> {
     return new Promise((resolve, reject) => {
       checkOptions(options, knownOptions);
@@ -56,7 +56,7 @@ export class WaitLimiter {
       const abortable = { aborted: (by: AbortSignal): void => fail(new AbortedError(by, applied)) };
       const timer = timeoutMs === null
         ? null
-        : this.#clock.setTimer(() => fail(expired(timeoutMs)), timeoutMs);
+        : this.#clock.setTimer(() => fail(timeoutError(timeoutMs)), timeoutMs);
       const finish = (settle: () => void): void => {
         if (timer !== null) this.#clock.clearTimer(timer);
         if (signal !== null) this.#abortWatch.remove(signal, abortable);

@@ -23,7 +23,7 @@ import type { Clock } from "../../base/runtime/runtime.ts";
 import type { KvAccessRule } from "../../core/wire/messages/kv_messages.ts";
 import type { KeysFailure } from "../../core/wire/messages/live_keys.ts";
 import type { LiveLoad, LiveView } from "../../core/wire/messages/live_view.ts";
-import { maySeeChanges, viewerOf } from "./keys/key_access.ts";
+import { authenticateViewer, maySeeChanges } from "./keys/key_access.ts";
 import { KeyPages } from "./keys/key_pages.ts";
 import { STARTING } from "../gateways/probe_pages.ts";
 import { TOKEN_NAME } from "./page_advice.ts";
@@ -38,7 +38,7 @@ export interface BrowserPagesOptions {
    * client may see events and keys. Returns null while the node is starting.
    */
   readonly view: (isTrusted: boolean, seen: number) => Promise<LiveView | null>;
-  readonly load: () => LiveLoad;
+  readonly loadHistory: () => LiveLoad;
   /** Returns what the node is waiting for before it can start, or null. */
   readonly waitReason?: () => string | null;
   /** Returns the client with which keys are read, or null while the node is starting. */
@@ -85,7 +85,7 @@ export class BrowserPages {
       case "/live":
         return await this.#livePage(request);
       case "/live/load":
-        return polledJsonPage(200, JSON.stringify(this.#options.load()));
+        return polledJsonPage(200, JSON.stringify(this.#options.loadHistory()));
       case "/live/keys":
       case "/live/key":
       case "/live/locks": {
@@ -99,7 +99,7 @@ export class BrowserPages {
 
   async #livePage(request: PageRequest): Promise<Page> {
     const { guard, clock } = this.#options;
-    const refusal = await guard.refusal(request);
+    const refusal = await guard.denialResponse(request);
     const isTrusted = refusal === null;
     const seen = Number(new URLSearchParams(request.query).get("after"));
     const view = await this.#options.view(isTrusted, seen) ??
@@ -128,14 +128,14 @@ export class BrowserPages {
   async #withheldChanges(view: LiveView, request: PageRequest): Promise<Withheld> {
     if (view.changes === null) return {};
     const { guard } = this.#options;
-    const viewer = await viewerOf(request, guard);
+    const viewer = await authenticateViewer(request, guard);
     const isAllowed = await maySeeChanges(viewer, () => this.#accessRulesFor(view)).catch(() =>
       null
     );
     if (isAllowed) return {};
     if (isAllowed === null) return { changes: null, refusal: RULES_UNKNOWN };
     const refusal = viewer.refusal ?? (viewer.hasToken ? TOKEN_REFUSED : KEYS_REFUSED);
-    return { changes: null, refusal, takesToken: guard.takesToken && !viewer.hasToken };
+    return { changes: null, refusal, takesToken: guard.acceptsToken && !viewer.hasToken };
   }
 
   /** The read is stale, like that of the changes, so that it also works without a quorum. */

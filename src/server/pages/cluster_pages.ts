@@ -47,13 +47,13 @@ export async function openClusterPages(
   const history = new LoadHistory(clock);
   const secret = token === undefined ? null : new TextEncoder().encode(token);
   const guard = new PageGuard(secret && (() => Promise.resolve(secret)));
-  const fault = await guard.fault();
+  const fault = await guard.tokenProblem();
   if (fault !== null) throw new InvalidRequestError(`Cannot use this token: ${fault}`);
   const pages = new BrowserPages({
     guard,
     clock,
     view: (isTrusted, seen) => watcher.view(isTrusted, seen),
-    load: () => history.read(),
+    loadHistory: () => history.read(),
     client: () => client,
   });
   const wanted = parseAddress(listen);

@@ -25,7 +25,7 @@ import { ClusterWatcher } from "./feeds/cluster_watcher.ts";
 import { LoadHistory } from "./feeds/load_history.ts";
 import { fetchPage } from "./fetch_handler.ts";
 import { NodePages } from "./node_pages.ts";
-import { cacheFor, PageGuard } from "./page_guard.ts";
+import { cachedReader, PageGuard } from "./page_guard.ts";
 import { type Page, type PageRequest, servePages } from "./page_server.ts";
 
 interface ShownNode {
@@ -86,7 +86,7 @@ export async function openHttpPages(options: HttpPagesOptions): Promise<HttpPage
   // Read the TLS files here, so that a bad file fails at startup and not on the first request.
   await tls?.read();
   const guard = new PageGuard(readToken);
-  const fault = await guard.fault();
+  const fault = await guard.tokenProblem();
   if (fault !== null) throw new InvalidRequestError(`Cannot use ${options.tokenName}: ${fault}`);
   let node: ShownNode | null = null;
   let waiting: string | null = null;
@@ -105,10 +105,10 @@ export async function openHttpPages(options: HttpPagesOptions): Promise<HttpPage
   const browserPages = new BrowserPages({
     waitReason: () => waiting,
     // Cache the token, because each open browser tab sends several requests per second.
-    guard: new PageGuard(readToken && cacheFor(TOKEN_MS, { read: readToken, clock })),
+    guard: new PageGuard(readToken && cachedReader(TOKEN_MS, { read: readToken, clock })),
     clock,
     view: async (isTrusted, seen) => await watcher?.view(isTrusted, seen) ?? null,
-    load: () => history.read(),
+    loadHistory: () => history.read(),
     client: () => node?.client ?? null,
   });
   const respond = async (path: string, request: PageRequest): Promise<Page> =>

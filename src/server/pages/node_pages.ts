@@ -10,7 +10,7 @@
  *
  * @module
  */
-import { viewWitness, witnessFields } from "../../client/administration/witness_view.ts";
+import { witnessFields, witnessFromStatuses } from "../../client/administration/witness_view.ts";
 import type { Presence } from "../../client/health/cluster_state.ts";
 import { assessFromNode } from "../../client/health/verdict.ts";
 import { type HttpResponse, TEXT_TYPE } from "../gateways/http/calls.ts";
@@ -31,7 +31,7 @@ import {
   isFromWitness,
   isStuckAlarm,
   knownMatchIndex,
-  lagOf,
+  memberLag,
   type StatusMember,
 } from "../../core/wire/messages/node_status.ts";
 import { PageGuard } from "./page_guard.ts";
@@ -80,7 +80,7 @@ export class NodePages {
       case "/status":
         return this.#statusPage();
       case "/events":
-        return await this.#guard.refusal(request) ?? await this.#eventsPage();
+        return await this.#guard.denialResponse(request) ?? await this.#eventsPage();
       default:
         return {
           status: 404,
@@ -172,7 +172,7 @@ function statusDocument(status: NodeReadings["status"]): Readonly<Record<string,
 
 /** Only the leader and the witness know whether the witness is idle. Others report "unknown". */
 function witnessDocument(status: NodeReadings["status"]): JsonObject | null {
-  const view = viewWitness([status]);
+  const view = witnessFromStatuses([status]);
   const isKnown = view?.state !== "at_rest" || status.role === "leader" || isFromWitness(status);
   return view && witnessFields(isKnown ? view : { ...view, state: "unknown" });
 }
@@ -210,7 +210,9 @@ function memberDocument(
     voter,
     reachable,
     matchIndex: match,
-    lag: isLed && match !== null ? lagOf({ lastIndex, witness }, { id, matchIndex: match }) : null,
+    lag: isLed && match !== null
+      ? memberLag({ lastIndex, witness }, { id, matchIndex: match })
+      : null,
     version,
     promotion: promotions.includes(id),
     snapshotIndex: isSelf && id !== witness?.id ? snapshotIndex : null,

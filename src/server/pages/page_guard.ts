@@ -30,7 +30,7 @@ export class PageGuard {
   }
 
   /** Returns the reason why the configured token is unusable, or null. */
-  async fault(): Promise<string | null> {
+  async tokenProblem(): Promise<string | null> {
     if (this.#readToken === null) return null;
     const { length } = decodeTrimmed(await this.#readToken());
     if (length >= TOKEN_CHARACTERS_MIN) return null;
@@ -38,16 +38,16 @@ export class PageGuard {
       `${TOKEN_CHARACTERS_MIN}`;
   }
 
-  get takesToken(): boolean {
+  get acceptsToken(): boolean {
     return this.#readToken !== null;
   }
 
   /** Returns the 401 or 403 response for an unauthorized request, or null. */
-  async refusal(request: PageRequest): Promise<HttpResponse | null> {
+  async denialResponse(request: PageRequest): Promise<HttpResponse | null> {
     const { certificate } = request;
     const objection = certificate === undefined ? NO_TOKEN : rejectionReason(certificate);
     if (objection === null || await this.hasToken(request)) return null;
-    if (!this.takesToken) return { status: 403, contentType: TEXT_TYPE, body: `${objection}\n` };
+    if (!this.acceptsToken) return { status: 403, contentType: TEXT_TYPE, body: `${objection}\n` };
     const reasons = certificate === undefined ? [TOKEN_REQUIRED] : [TOKEN_REQUIRED, objection];
     return { status: 401, contentType: TEXT_TYPE, body: `${reasons.join("\n")}\n` };
   }
@@ -60,7 +60,7 @@ export class PageGuard {
   }
 }
 
-export function cacheFor(
+export function cachedReader(
   durationMs: number,
   { read, clock }: {
     readonly read: () => Promise<Uint8Array>;

@@ -21,7 +21,7 @@ import {
   HTTP_REQUEST_BYTES_MAX,
   HTTP_REQUEST_MS_MAX,
 } from "../../base/limits.ts";
-import type { Opened } from "../node/port/named_listener.ts";
+import type { OpenListener } from "../node/port/named_listener.ts";
 import { afterExpiry } from "../../base/runtime/after_expiry.ts";
 import type {
   ByteStream,
@@ -80,9 +80,9 @@ function checkHostHeader(
 ): Pick<PageRequest, "hostProblem"> {
   const host = (header ?? "").replace(/:\d+$/, "");
   if (/^(?:localhost|\d+(?:\.\d+){3}|\[[\da-f:.]+\])$/i.test(host)) return {};
-  const problem = tls.facts === null
+  const problem = tls.certificateFacts === null
     ? "the node cannot read the host names in its certificate, so open the page by IP address"
-    : hostProblem(tls.facts.own, `${host}:443`);
+    : hostProblem(tls.certificateFacts.own, `${host}:443`);
   return problem === null ? {} : { hostProblem: problem };
 }
 
@@ -131,14 +131,17 @@ export function pageHeaders({ status, headers }: Page): Record<string, string> {
  *
  * @throws {NetworkError} If the server cannot listen on the address.
  */
-export async function servePages(at: HostAndPort, options: PageServerOptions): Promise<Opened> {
+export async function servePages(
+  at: HostAndPort,
+  options: PageServerOptions,
+): Promise<OpenListener> {
   const { network, tls } = options;
   const connections = new Set<PageConnection>();
   let connectionsMax = HTTP_CONNECTIONS_MAX;
   const listener = await (tls === undefined ? network : securedNetwork(network, tls)).listen({
     ...at,
     hearsRefused: true,
-    ...tls && { beforeHandshake: () => tls.latest() },
+    ...tls && { beforeHandshake: () => tls.reloadOrCurrent() },
     onConnection(stream) {
       if (connections.size >= connectionsMax) firstToEvict(connections)?.cut();
       const connection = new PageConnection(stream, { ...options, connections });
@@ -167,9 +170,11 @@ export async function servePages(at: HostAndPort, options: PageServerOptions): P
  */
 function firstToEvict(connections: ReadonlySet<PageConnection>): PageConnection | undefined {
   const all = [...connections].filter(({ isSending }) => !isSending);
-  return all.find(({ hasResponded, isWaiting }) => hasResponded && !isWaiting) ??
+  return all.find(({ hasResponded, isPreparingResponse }) =>
+    hasResponded && !isPreparingResponse
+  ) ??
     all.find(({ hasResponded }) => hasResponded) ??
-    all.find(({ isWaiting }) => !isWaiting) ??
+    all.find(({ isPreparingResponse }) => !isPreparingResponse) ??
     [...connections].find(({ isSending }) => isSending);
 }
 
@@ -181,7 +186,7 @@ interface PageConnectionOptions extends PageServerOptions {
 class PageConnection implements ByteStreamHandler {
   hasResponded = false;
   /** True while a response is being prepared. */
-  isWaiting = false;
+  isPreparingResponse = false;
   readonly #stream: ByteStream;
   readonly #options: PageConnectionOptions;
   /** Created when the first bytes arrive, because the client certificate is unknown until then. */
@@ -234,8 +239,8 @@ class PageConnection implements ByteStreamHandler {
     });
     const { certificate } = this.#stream;
     if (certificate) {
-      const expired = (): void => http.dismiss(expiryReason(certificate));
-      this.#cancelExpiry = afterExpiry(certificate, { clock, expired });
+      const onExpired = (): void => http.dismiss(expiryReason(certificate));
+      this.#cancelExpiry = afterExpiry(certificate, { clock, onExpired });
       onDistrust(this.#stream, (reason) => http.dismiss(reason));
     }
     return http;
@@ -245,16 +250,16 @@ class PageConnection implements ByteStreamHandler {
     const { connections } = this.#options;
     this.#stopIdleTimer();
     exchange.dropBody();
-    this.isWaiting = true;
+    this.isPreparingResponse = true;
     const page = await this.#pageFor(exchange);
     if (!connections.delete(this)) return;
     // Re-insert the connection at the end of the set, so that it is evicted last.
     connections.add(this);
-    this.isWaiting = false;
+    this.isPreparingResponse = false;
     this.hasResponded = true;
     // Start the idle timer first, because the response lets a pipelined request proceed at once.
     this.#startIdleTimer();
-    if (!this.#isKeepAlive(exchange, page)) this.#http!.dismissSoon();
+    if (!this.#isKeepAlive(exchange, page)) this.#http!.closeAfterResponse();
     exchange.addHeaders(this.#responseHeaders(page));
     exchange.respond(page.status, page.contentType, page.body);
   }

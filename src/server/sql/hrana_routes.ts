@@ -11,9 +11,9 @@ import {
   sqlResponse,
   VERSION_PATHS,
 } from "../gateways/api/sql_requests.ts";
-import { cursorLines, pipelineOfCursor } from "./protocol/cursor.ts";
+import { cursorToPipeline, toCursorResponse } from "./protocol/cursor.ts";
 import { IN_TRANSACTION } from "./protocol/pipeline.ts";
-import { decodeImport, FAILURE_STATUS, failureOf } from "./protocol/sql_call.ts";
+import { decodeFailure, decodeImport, FAILURE_STATUS } from "./protocol/sql_call.ts";
 import { type CallSender, deliverCall } from "./send_call.ts";
 
 /** @throws {Problem} If there is no such route, or the body is not valid for it. */
@@ -33,16 +33,16 @@ export async function serveHrana(
       ],
     });
   }
-  const call = isCursor ? pipelineOfCursor(body) : body;
+  const call = isCursor ? cursorToPipeline(body) : body;
   if (call === null || decodeImport(call) !== null) {
     throw invalidRequest("The body is not a JSON object", "send a Hrana request as JSON");
   }
   const reply = await deliverCall(sender, call);
-  const failure = failureOf(reply);
+  const failure = decodeFailure(reply);
   if (failure !== null) return sqlResponse(FAILURE_STATUS[failure.code] ?? 500, reply);
   if (client?.isAbandoned) await rollBackAbandonedStream(reply, sender);
   if (!isCursor) return sqlResponse(200, reply);
-  return { status: 200, contentType: "application/x-ndjson", body: cursorLines(reply) };
+  return { status: 200, contentType: "application/x-ndjson", body: toCursorResponse(reply) };
 }
 
 /** Otherwise each queued transaction of a client that has died would block writes for a timeout. */

@@ -22,7 +22,7 @@ export interface CallSender {
 }
 
 /** `timeoutMs` limits only the wait for a leader. */
-export function senderOf(target: Raft | RaftClient, options: RequestOptions): CallSender {
+export function createCallSender(target: Raft | RaftClient, options: RequestOptions): CallSender {
   const client = sendCall in target ? target : target.client;
   return { call: (request) => client[sendCall](request, options) };
 }

@@ -3,15 +3,15 @@
  *
  * @module
  */
-import { invalid } from "../../base/checks.ts";
+import { invalidArgument } from "../../base/checks.ts";
 import type { Bytes } from "../../base/types.ts";
 import { clusterClient, sendCall } from "../../client/proposer.ts";
 import type { RaftClient } from "../../client/raft_client.ts";
-import { problemOf } from "../gateways/api/problems.ts";
+import { errorToProblem } from "../gateways/api/problems.ts";
 import { sqlErrorResponse } from "../gateways/api/sql_requests.ts";
 import type { Raft } from "../library/raft.ts";
 import { serveHrana } from "./hrana_routes.ts";
-import { senderOf } from "./send_call.ts";
+import { createCallSender } from "./send_call.ts";
 
 /**
  * Returns a `fetch` function for a libSQL client, as in
@@ -25,7 +25,7 @@ export function sqlFetch(
   target: Raft | RaftClient,
 ): (input: Request | URL | string, init?: RequestInit) => Promise<Response> {
   if (![sendCall, clusterClient].some((key) => key in Object(target))) {
-    throw invalid("the target", target, "a Raft or a RaftClient");
+    throw invalidArgument("the target", target, "a Raft or a RaftClient");
   }
   return async (input, init) => {
     // Some libSQL clients use their own `Request` class, which the global one cannot copy.
@@ -36,10 +36,10 @@ export function sqlFetch(
     const bytes = new Uint8Array(await request.arrayBuffer());
     const { status, contentType, body } = await serveHrana(
       { method, path: new URL(url).pathname, body: bytes },
-      senderOf(target, { signal }),
+      createCallSender(target, { signal }),
     ).catch((error) => {
       signal?.throwIfAborted();
-      return sqlErrorResponse(problemOf(error));
+      return sqlErrorResponse(errorToProblem(error));
     });
     return new Response(body as string | Bytes, {
       status,

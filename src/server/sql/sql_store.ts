@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { checkNumber, checkObject, invalid } from "../../base/checks.ts";
+import { checkNumber, checkObject, invalidArgument } from "../../base/checks.ts";
 import { SQL_TIMEOUT_MS_MAX, SQL_TRANSACTION_BYTES_MIN } from "../../base/limits.ts";
 import type { StateMachine } from "../../core/state_machine/state_machine.ts";
 import { SQL_ROUTES } from "../gateways/api/sql_requests.ts";
@@ -25,7 +25,9 @@ export function sqlStore(limits: Partial<SqlLimits> = {}): StateMachine {
   const names = Object.keys(DEFAULT_SQL_LIMITS);
   const given = Object.entries(limits).filter(([, value]) => value !== undefined);
   for (const [name, value] of given) {
-    if (!names.includes(name)) throw invalid("the limit", name, `one of ${names.join(", ")}`);
+    if (!names.includes(name)) {
+      throw invalidArgument("the limit", name, `one of ${names.join(", ")}`);
+    }
     const range = name === "transactionBytes"
       ? { min: SQL_TRANSACTION_BYTES_MIN }
       : { min: 1, max: SQL_TIMEOUT_MS_MAX };

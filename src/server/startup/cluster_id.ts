@@ -28,7 +28,7 @@ export function deriveClusterId(
  * Derives the id of a cluster whose initial members discovered each other. The hash includes their
  * instance ids, so new data directories at the same addresses produce a different id.
  */
-export function clusterIdOf(clusterName: string, members: readonly Member[]): ClusterId {
+export function discoveredClusterId(clusterName: string, members: readonly Member[]): ClusterId {
   const named = members.map(({ id, address, instanceId }) => ({
     id,
     address: `${address}/${instanceId}`,

@@ -15,8 +15,8 @@ export type DataKind = MachineKind | "empty" | "unclear";
 
 export interface KindFacts {
   /** The kind of the state machine that the node was started with. */
-  readonly own: MachineKind;
-  readonly recorded: MachineKind | undefined;
+  readonly ownKind: MachineKind;
+  readonly recordedKind: MachineKind | undefined;
   /** True if the directory was emptied to receive the cluster's data again. */
   readonly isRejoining: boolean;
 }
@@ -26,18 +26,27 @@ export type KindDecision =
   | { readonly action: "refuse"; readonly needed: MachineKind };
 
 /** Returns null if the decision depends on the data. */
-export function decideKindByRecord({ own, recorded, isRejoining }: KindFacts): KindDecision | null {
-  if (recorded === own) return { action: "start", record: own };
+export function decideKindByRecord(
+  { ownKind, recordedKind, isRejoining }: KindFacts,
+): KindDecision | null {
+  if (recordedKind === ownKind) return { action: "start", record: ownKind };
   // The key-value store is the default, so the very first start may have used it by mistake.
-  if (recorded === undefined || (recorded === MachineKind.keyValue && !isRejoining)) return null;
-  return { action: "refuse", needed: recorded };
+  if (recordedKind === undefined || (recordedKind === MachineKind.keyValue && !isRejoining)) {
+    return null;
+  }
+  return { action: "refuse", needed: recordedKind };
 }
 
-export function decideKindByData({ own, recorded }: KindFacts, data: DataKind): KindDecision {
+export function decideKindByData(
+  { ownKind, recordedKind }: KindFacts,
+  data: DataKind,
+): KindDecision {
   // The log of the SQL store never contains stray commands.
-  if (data === "unclear" && own === MachineKind.sql) data = MachineKind.custom;
-  const needed = data === "empty" ? undefined : recorded ?? (data === "unclear" ? undefined : data);
-  return needed === undefined || needed === own
+  if (data === "unclear" && ownKind === MachineKind.sql) data = MachineKind.custom;
+  const needed = data === "empty"
+    ? undefined
+    : recordedKind ?? (data === "unclear" ? undefined : data);
+  return needed === undefined || needed === ownKind
     ? { action: "start", record: needed }
     : { action: "refuse", needed };
 }
@@ -53,7 +62,7 @@ export function kindOfCommands(kinds: readonly MachineKind[]): DataKind {
 }
 
 /** Older releases declare no kind, so only their format shows that they lack the SQL store. */
-export function oldestFormatOf(kind: MachineKind | undefined): Format {
+export function minFormatForKind(kind: MachineKind | undefined): Format {
   return kind === MachineKind.sql ? SQL_STORE_FORMAT : FORMAT_MIN;
 }
 

@@ -21,9 +21,9 @@
 import { isDrillId } from "../../base/drill_id.ts";
 import { type ClusterId, MachineKind } from "../../base/types.ts";
 import { chooseOrigin, type Origin } from "./choose_origin.ts";
-import { clusterIdOf, deriveClusterId } from "./cluster_id.ts";
+import { deriveClusterId, discoveredClusterId } from "./cluster_id.ts";
 import { agreeOnMembers, completeAgreement } from "./discovered_members.ts";
-import { chooseCreator } from "./listed_creator.ts";
+import { chooseClusterCreator } from "./listed_creator.ts";
 import {
   type SeenCluster,
   type StartupDecision,
@@ -56,7 +56,7 @@ export function decideStartup(given: StartupFacts): StartupDecision {
 function decideOnRunningCluster(facts: EmptyNodeFacts): StartupDecision | null {
   const { options: { clusterName, formation }, directory: { own }, probes, backups } = facts;
   if (formation.kind === "find" && own.isWritten && !own.restores) {
-    const agreedId = clusterIdOf(clusterName, own.founders);
+    const agreedId = discoveredClusterId(clusterName, own.founders);
     if (probes.some((probe) => probedClusterId(probe) === agreedId)) return bootstrap("agreed");
   }
   const members = probes.filter((one) =>
@@ -135,7 +135,7 @@ function decideOnNewCluster(facts: EmptyNodeFacts): StartupDecision {
     return agreeOnMembers(facts, { origin, address, expect: formation.expect! });
   }
   if (bootstrapsFromPeerList(facts, origin)) return bootstrap("listed");
-  return chooseCreator(facts, { origin, address });
+  return chooseClusterCreator(facts, { origin, address });
 }
 
 /** True for `--new` without `--restore`. */

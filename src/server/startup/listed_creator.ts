@@ -18,7 +18,7 @@ import type { EmptyNodeFacts } from "./startup_facts.ts";
  * The caller must have checked that no cluster is running and that there is no other reason to
  * wait.
  */
-export function chooseCreator(
+export function chooseClusterCreator(
   facts: EmptyNodeFacts,
   { origin, address }: { readonly origin: Origin; readonly address: Address },
 ): StartupDecision {

@@ -64,7 +64,7 @@ export function adviseOnTwoClusters(clusters: readonly SeenCluster[]): StartupAd
   );
 }
 
-export function adviseOn(reason: StartupReason, context: AdviceContext): StartupAdvice {
+export function adviseOnStartup(reason: StartupReason, context: AdviceContext): StartupAdvice {
   const { clusterName, discovery, destination, restoreAfterMs, restoreFrom } = context;
   const list = `raft backup ls ${shellQuote(destination)}`;
   const backupName = restoreFrom ?? clusterName;

@@ -141,7 +141,7 @@ export type EmptyNodeFacts = StartupFacts & {
   readonly directory: DirectoryState & { readonly kind: "empty" };
 };
 
-export function blankState(instanceId: BootstrapState["instanceId"]): BootstrapState {
+export function emptyBootstrapState(instanceId: BootstrapState["instanceId"]): BootstrapState {
   return { instanceId, knownClusterId: "", founders: [], isWritten: false, restores: false };
 }
 

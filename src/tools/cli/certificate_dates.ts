@@ -13,7 +13,7 @@ import { CERTIFICATE_WAIT_POLL_MS, CERTIFICATE_WAIT_REMIND_MS } from "../../base
 import type { HttpPages } from "../../server/pages/http_pages.ts";
 import type { Logger } from "../../core/observability/logger.ts";
 import type { Runtime, TlsFacts } from "../../base/runtime/runtime.ts";
-import { dateProblem } from "../../core/transport/certificate_expiry.ts";
+import { validityProblem } from "../../core/transport/certificate_expiry.ts";
 import { Credentials, type TlsFiles } from "../../core/transport/credentials.ts";
 import { hostNamedBy, nameProblem } from "../../core/transport/node_identity.ts";
 import type { NodeId } from "../../base/types.ts";
@@ -30,7 +30,7 @@ export interface CertificateWaitOptions {
   readonly http: Pick<HttpPages, "detach"> | undefined;
 }
 
-interface Problem {
+interface CertificateProblem {
   readonly reason: string;
   readonly fix: readonly string[];
 }
@@ -47,7 +47,8 @@ export async function awaitValidCertificate(
   if (files === undefined) return true;
   const runtime = await context.runtime();
   const { clock } = runtime;
-  const check = (): Promise<Problem | null> => findCertificateProblem(runtime, { files, nodeId });
+  const check = (): Promise<CertificateProblem | null> =>
+    findCertificateProblem(runtime, { files, nodeId });
   let problem = await check().catch(() => null);
   if (problem === null) return true;
   const waits = (why: string | null): void => {
@@ -90,10 +91,13 @@ export async function awaitValidCertificate(
 }
 
 /** Checks the dates of a client's certificate after the client failed to reach any node. */
-export async function checkClientDates(runtime: Runtime, files: TlsFiles): Promise<Problem | null> {
+export async function checkClientDates(
+  runtime: Runtime,
+  files: TlsFiles,
+): Promise<CertificateProblem | null> {
   const facts = await readTlsFacts(runtime, { files, holder: "client" }).catch(() => null);
   const nowMs = runtime.clock.wallMs();
-  const objection = facts === null ? null : dateProblem(facts, nowMs);
+  const objection = facts === null ? null : validityProblem(facts, nowMs);
   if (objection === null) return null;
   return {
     reason: `the client certificate is not valid at the current time: ${objection.reason}`,
@@ -107,11 +111,11 @@ export async function checkClientDates(runtime: Runtime, files: TlsFiles): Promi
 async function findCertificateProblem(
   runtime: Runtime,
   { files, nodeId }: { readonly files: TlsFiles; readonly nodeId: NodeId },
-): Promise<Problem | null> {
+): Promise<CertificateProblem | null> {
   const facts = await readTlsFacts(runtime, { files, holder: "node" });
   if (facts === null || nameProblem(facts.own, nodeId) !== null) return null;
   const nowMs = runtime.clock.wallMs();
-  const objection = dateProblem(facts, nowMs);
+  const objection = validityProblem(facts, nowMs);
   if (objection === null) return null;
   const holder = hostNamedBy(facts.own) ?? nodeId;
   const fix = certificateDatesFix(holder, { ...objection, nowMs }).map(cliText);
@@ -125,5 +129,5 @@ async function readTlsFacts(
 ): Promise<TlsFacts | null> {
   const credentials = new Credentials(files, { holder, clock, network, files: disk });
   await credentials.read();
-  return credentials.facts;
+  return credentials.certificateFacts;
 }

@@ -96,8 +96,8 @@ export interface CommandContext {
   /** The file from `--config` or `RAFT_CONFIG`. */
   readonly configurationFile: ConfigurationFile | null;
   /** Every global setting with its value and the source of that value. */
-  readonly resolved: readonly ResolvedField[];
-  /** Like `resolved`, followed by the settings of `group`. */
+  readonly resolvedGlobals: readonly ResolvedField[];
+  /** Like `resolvedGlobals`, followed by the settings of `group`. */
   resolvedWith(group: Settings): readonly ResolvedField[];
   readonly catalogue: Catalogue;
   /** The text styling for standard output. */
@@ -111,7 +111,7 @@ export interface CommandContext {
   readonly signal: AbortSignal;
   runtime(): Promise<Runtime>;
   /** For commands that open their own connections. */
-  readonly reach: Connection;
+  readonly connection: Connection;
   /** The client is opened on first use and closed after the command finishes. */
   cluster(): Promise<Cluster>;
   /** Returns 0 after the deadline. Time spent loading code does not count. */
@@ -128,15 +128,15 @@ export interface CommandContext {
   /** Disables the notice of a long wait, for requests that may outlast the timeout. */
   stopWaitingNotice(): void;
   /** Prints a line only with `--verbose`. */
-  detail(line: string): void;
+  verbose(line: string): void;
   /** Prints a progress line to stdout, or to stderr with `-o json`. */
   show(line: string): void;
   /** Prints one JSON document on its own line, for streamed results. */
-  emit(document: JsonObject): Promise<void>;
+  emitJson(document: JsonObject): Promise<void>;
   /** Prints one of several results. The command must then return `isPrinted: true`. */
   print(result: CommandResult): Promise<void>;
   /** Streams a result with many items. The command must then return `isPrinted: true`. */
-  items(): ItemPrinter;
+  itemPrinter(): ItemPrinter;
   runLine: RunLine;
 }
 

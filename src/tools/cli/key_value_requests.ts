@@ -54,7 +54,7 @@ export function writeOptions(
  * the user has set applies to the whole command.
  */
 export function pageOptions(context: CommandContext): QueryOptions {
-  const timeout = context.resolved.find(({ field }) => field.key === "timeoutMs");
+  const timeout = context.resolvedGlobals.find(({ field }) => field.key === "timeoutMs");
   const options = readOptions(context);
   if (timeout?.source !== "default") return options;
   return { ...options, timeoutMs: context.globals.timeoutMs };
@@ -108,7 +108,7 @@ function describeCondition(condition: KvCondition): string {
   }
 }
 
-export function explainCondition(
+export function explainConditionError(
   error: unknown,
   { context, key, condition }: {
     readonly context: CommandContext;
@@ -130,7 +130,7 @@ export function explainCondition(
   });
 }
 
-export function explainLease(error: unknown): never {
+export function explainLeaseError(error: unknown): never {
   if (!(error instanceof LeaseNotFoundError)) throw error;
   throw new CommandFailure(`lease ${error.leaseId} does not exist`, {
     exit: ExitCode.notFound,

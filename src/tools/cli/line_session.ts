@@ -27,7 +27,7 @@ import {
   errorDocument,
   type ErrorReport,
   type FailedCommand,
-  reportError,
+  toErrorReport,
 } from "./errors/error_report.ts";
 import { CommandFailure, ExitCode } from "./errors/exit_codes.ts";
 import {
@@ -59,13 +59,13 @@ export interface LineSessionOptions {
   readonly catalogue: Catalogue;
   readonly program: ProgramVersion;
   /** Loads the runtime adapter. Called at most once. */
-  readonly detect: () => Promise<Runtime>;
+  readonly detectRuntime: () => Promise<Runtime>;
   /** Loads only the clock and the network, which is faster. Called at most once. */
-  readonly detectDialing: () => Promise<DialingRuntime>;
+  readonly detectDialingRuntime: () => Promise<DialingRuntime>;
   /** Creates a client, which connects on its first request. */
   readonly connect: (options: ConnectOptions) => Promise<Cluster>;
   /** Checks the validity period of the client certificate against this host's clock. */
-  readonly checkClock: typeof checkClientDates;
+  readonly checkClientDates: typeof checkClientDates;
 }
 
 export interface RunOptions {
@@ -74,12 +74,12 @@ export interface RunOptions {
   /** Aborted when the user interrupts the command. */
   readonly signal?: AbortSignal;
   /** The global flags of the enclosing `raft shell`. Flags on this command line override them. */
-  readonly inherited?: RawFlags;
+  readonly inheritedFlags?: RawFlags;
   /** Default: the catalogue of the session. */
   readonly catalogue?: Catalogue;
 }
 
-interface Line {
+interface RunningCommand {
   readonly parsed: ParsedLine;
   readonly globals: GlobalValues;
   readonly sources: SettingSources;
@@ -88,14 +88,14 @@ interface Line {
   readonly output: OutputOptions;
   readonly startMs: number;
   /** Receives the output that the command prints while it runs. */
-  readonly printed: OutputStream | CollectedOutput;
+  readonly outputStream: OutputStream | CollectedOutput;
   /**
    * True if the session has stopped waiting for the interrupted command. Further messages are
    * discarded.
    */
   isAbandoned: boolean;
   /** Null until the command uses the cluster. Stays null without a terminal or with `--quiet`. */
-  notice: WaitingNotice | null;
+  waitingNotice: WaitingNotice | null;
 }
 
 const formatFlags = /^(?:--json|(?:-o|--output)=?(text|json|table)?)$/;
@@ -140,7 +140,7 @@ export class LineSession {
     const { host } = this.#options;
     const { catalogue = this.#options.catalogue } = options;
     const startMs = host.nowMs();
-    const inherited = options.inherited ?? {};
+    const inherited = options.inheritedFlags ?? {};
     let output: OutputOptions = {
       format: guessFormat(
         words,
@@ -172,19 +172,26 @@ export class LineSession {
         isQuiet: globals.quiet,
       };
       await this.#warnOnce(globals, { file: sources.file, command: parsed.command });
-      const printed = options.print ? host.standardOutput : new CollectedOutput();
-      const initial = { options, output, printed, startMs, isAbandoned: false, notice: null };
-      const line: Line = { parsed, globals, sources, catalogue, ...initial };
+      const outputStream = options.print ? host.standardOutput : new CollectedOutput();
+      const initial = {
+        options,
+        output,
+        outputStream,
+        startMs,
+        isAbandoned: false,
+        waitingNotice: null,
+      };
+      const line: RunningCommand = { parsed, globals, sources, catalogue, ...initial };
       const result = await this.#runCommand(line);
       const renderer = this.#renderer(color);
       if (options.print) await printResult(renderer, result, output);
       const { document, exit = ExitCode.ok } = result;
       return {
         exit,
-        document: printed instanceof CollectedOutput ? printed.addTo(document) : document,
+        document: outputStream instanceof CollectedOutput ? outputStream.addTo(document) : document,
       };
     } catch (error) {
-      let report = await this.#addClockHint(reportError(error, failed), { ...failed, tls });
+      let report = await this.#addClockHint(toErrorReport(error, failed), { ...failed, tls });
       if (runsSql) report = { ...report, fix: report.fix.map(withSqlStore) };
       if (tls !== undefined) {
         // Other commands use a client certificate, with which no node can start.
@@ -225,7 +232,7 @@ export class LineSession {
     const isUnanswered = report.code === "unreachable" ||
       (report.code === "condition" && name.startsWith("wait"));
     if (tls === undefined || !isUnanswered) return report;
-    const hint = await this.#options.checkClock(await this.#detectRuntime(), tls);
+    const hint = await this.#options.checkClientDates(await this.#detectRuntime(), tls);
     if (hint === null) return report;
     return { ...report, why: [...report.why, hint.reason], fix: [...hint.fix, ...report.fix] };
   }
@@ -295,7 +302,7 @@ export class LineSession {
     const variables = mayNeedWarnings(environment)
       ? await import("./settings/variable_warnings.ts")
       : null;
-    for (const warning of variables?.unknownVariables(environment) ?? []) this.#log(warning);
+    for (const warning of variables?.unknownVariableWarnings(environment) ?? []) this.#log(warning);
     // Warn about duplicate keys and trailing carriage returns only on a terminal. Such values still
     // work, and some scripts treat any output on stderr as a failure. `raft config show` always
     // reports duplicate keys, and `raft start` logs its own warning about them.
@@ -318,7 +325,7 @@ export class LineSession {
     standardError.write(`${wrapMessage(line, { width, indent: 2 })}\n`).catch(() => {});
   }
 
-  async #runCommand(line: Line): Promise<CommandResult> {
+  async #runCommand(line: RunningCommand): Promise<CommandResult> {
     const { parsed, globals, sources, catalogue } = line;
     const { command } = parsed;
     if (command === null) {
@@ -350,8 +357,8 @@ export class LineSession {
     const running = command.run(context, { arguments: checked, options });
     const { signal } = line.options;
     const ended = signal ? this.#awaitUnlessAborted(line, running, signal) : running;
-    const result = await ended.finally(() => line.notice?.end());
-    context.detail(`took ${Math.round(this.#options.host.nowMs() - line.startMs)}ms`);
+    const result = await ended.finally(() => line.waitingNotice?.end());
+    context.verbose(`took ${Math.round(this.#options.host.nowMs() - line.startMs)}ms`);
     const { exit = ExitCode.ok, quietText = exit === ExitCode.ok ? "" : undefined } = result;
     const isSilenced = globals.quiet && command.isConfirmationOnly === true &&
       quietText !== undefined;
@@ -360,7 +367,7 @@ export class LineSession {
 
   /** If `signal` is aborted, gives the command a short time to finish and then abandons it. */
   async #awaitUnlessAborted(
-    line: Line,
+    line: RunningCommand,
     running: Promise<CommandResult>,
     signal: AbortSignal,
   ): Promise<CommandResult> {
@@ -390,9 +397,9 @@ export class LineSession {
     return { document: { stopped: true }, exit: ExitCode.failed, isPrinted: true };
   }
 
-  #createContext(line: Line, command: Command): CommandContext {
+  #createContext(line: RunningCommand, command: Command): CommandContext {
     const { host, program } = this.#options;
-    const { globals, sources, catalogue, options, printed } = line;
+    const { globals, sources, catalogue, options, outputStream } = line;
     // Restart the timeout after the client code is loaded, because loading can take a second on a
     // busy host.
     let { startMs } = line;
@@ -413,7 +420,7 @@ export class LineSession {
       isLoaded = true;
       if (host.standardError.isTerminal && !globals.quiet) {
         const { clock } = await this.#detectDialingRuntime();
-        line.notice ??= new WaitingNotice({ clock, cluster, remainingMs, info });
+        line.waitingNotice ??= new WaitingNotice({ clock, cluster, remainingMs, info });
       }
       return cluster;
     };
@@ -432,7 +439,7 @@ export class LineSession {
       isJson,
       isInShell: options.isInShell ?? false,
       signal: options.signal ?? NEVER_STOPPED,
-      get resolved() {
+      get resolvedGlobals() {
         return resolveFields(globalSettings, sources);
       },
       resolvedWith: (group) => {
@@ -443,41 +450,42 @@ export class LineSession {
         ];
       },
       runtime: () => this.#detectRuntime(),
-      reach: connection,
+      connection: connection,
       cluster: connect,
       remainingMs,
       info,
       warn: (text) => this.#log(text),
-      reportWaiting: (what, why) => line.notice?.reportWaiting(what, why),
-      stopWaitingNotice: () => line.notice?.end(),
-      detail: (text) => globals.verbose ? info(text) : undefined,
+      reportWaiting: (what, why) => line.waitingNotice?.reportWaiting(what, why),
+      stopWaitingNotice: () => line.waitingNotice?.end(),
+      verbose: (text) => globals.verbose ? info(text) : undefined,
       show: (text) => {
         if (isJson || line.isAbandoned) info(text);
-        else printed.write(`${text}\n`).catch(() => {});
+        else outputStream.write(`${text}\n`).catch(() => {});
       },
-      items: () => new ItemPrinter(abortableOutput(printed, options.signal), line.output),
+      itemPrinter: () =>
+        new ItemPrinter(abortableOutput(outputStream, options.signal), line.output),
       print: (result) => {
-        const renderer = { ...this.#renderer(globals.color), output: printed };
+        const renderer = { ...this.#renderer(globals.color), output: outputStream };
         return renderResult(renderer, result, line.output);
       },
-      emit: (document: JsonObject) => printed.write(formatJson(document, false)),
+      emitJson: (document: JsonObject) => outputStream.write(formatJson(document, false)),
       runLine: (words, { flags, ...given }) => {
         // Each nested command line has its own notice.
-        line.notice?.end();
+        line.waitingNotice?.end();
         const { config: _config, help: _help, field: _field, ...own } = sources.flags;
-        const inherited = { ...own, ...flags };
-        return this.run(words, { catalogue, ...given, isInShell: true, inherited });
+        const inheritedFlags = { ...own, ...flags };
+        return this.run(words, { catalogue, ...given, isInShell: true, inheritedFlags });
       },
     };
   }
 
   #detectRuntime(): Promise<Runtime> {
-    this.#runtime ??= this.#options.detect();
+    this.#runtime ??= this.#options.detectRuntime();
     return this.#runtime;
   }
 
   #detectDialingRuntime(): Promise<DialingRuntime> {
-    this.#dialingRuntime ??= this.#options.detectDialing();
+    this.#dialingRuntime ??= this.#options.detectDialingRuntime();
     return this.#dialingRuntime;
   }
 

@@ -22,11 +22,11 @@ export async function main(host: HostProcess, program: ProgramVersion): Promise<
     host,
     catalogue,
     program,
-    detect: async () => (await import("../../base/runtime/detect.ts")).detectRuntime(),
-    detectDialing: async () =>
-      (await import("../../base/runtime/detect.ts")).detectCommandRuntime(),
+    detectRuntime: async () => (await import("../../base/runtime/detect.ts")).detectRuntime(),
+    detectDialingRuntime: async () =>
+      (await import("../../base/runtime/detect.ts")).detectCliRuntime(),
     connect: async (options) => (await import("./cluster_client.ts")).connectCluster(options),
-    checkClock: async (runtime, files) =>
+    checkClientDates: async (runtime, files) =>
       (await import("./certificate_dates.ts")).checkClientDates(runtime, files),
   });
   const { exit } = await session.run(host.arguments, { print: true });

@@ -120,7 +120,7 @@ export async function readAllLines(chunks: AsyncIterable<Uint8Array>): Promise<s
  *
  * @param instead The alternatives to suggest in the error.
  */
-export function standardInputOf(
+export function requireStandardInput(
   { standardInput }: Pick<HostProcess, "standardInput">,
   instead: readonly string[],
 ): AsyncIterable<Uint8Array> {
@@ -128,7 +128,7 @@ export function standardInputOf(
   throw new UsageError("Cannot read standard input: it is closed", { fix: instead });
 }
 
-/** Stops early after more than `bytesMax` bytes. Throws like {@linkcode standardInputOf}. */
+/** Stops early after more than `bytesMax` bytes. Throws like {@linkcode requireStandardInput}. */
 export async function readStandardInput(
   host: Pick<HostProcess, "standardInput">,
   instead: readonly string[],
@@ -136,7 +136,7 @@ export async function readStandardInput(
 ): Promise<Uint8Array> {
   const chunks: Uint8Array[] = [];
   let bytes = 0;
-  for await (const chunk of standardInputOf(host, instead)) {
+  for await (const chunk of requireStandardInput(host, instead)) {
     chunks.push(chunk);
     bytes += chunk.length;
     if (bytes > bytesMax) break;

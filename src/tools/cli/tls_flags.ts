@@ -24,16 +24,18 @@ export function tlsFilesOf(
 }
 
 /** Returns the path of the trusted CA certificates, or null if none is configured. */
-export function authoritiesFileOf({ directory, caFile }: TlsFiles = {}): string | null {
+export function caFilePath({ directory, caFile }: TlsFiles = {}): string | null {
   return caFile ?? (directory === undefined ? null : `${directory}/ca.crt`);
 }
 
 /** Converts `tls` back into flags. The paths are absolute, so that they work from any directory. */
 export function flagsOfTls(
   { directory, caFile, certificateFile, keyFile, revokedFile }: TlsFiles,
-  files: { absolute(path: string): string },
+  files: { absolutePath(path: string): string },
 ): string[] {
   const paths = { dir: directory, ca: caFile, cert: certificateFile, key: keyFile };
   return Object.entries({ ...paths, revoked: revokedFile })
-    .flatMap(([name, path]) => path === undefined ? [] : [`--tls-${name}`, files.absolute(path)]);
+    .flatMap(([name, path]) =>
+      path === undefined ? [] : [`--tls-${name}`, files.absolutePath(path)]
+    );
 }

@@ -10,7 +10,7 @@ import { FileError } from "../../base/runtime/runtime.ts";
 import { toBytes } from "./bytes_text.ts";
 import type { CommandContext } from "./command.ts";
 import { CommandFailure, ExitCode } from "./errors/exit_codes.ts";
-import { fileFailureOf } from "./errors/file_failure.ts";
+import { findFileFailure } from "./errors/file_failure.ts";
 import { expandValueFile } from "./settings/home_paths.ts";
 import { readStandardInput } from "./terminal.ts";
 
@@ -61,7 +61,7 @@ async function readFile(context: CommandContext, path: string, command: string) 
     return await host.files.read(expanded);
   } catch (error) {
     if (!(error instanceof FileError)) throw error;
-    const { exit, fix } = fileFailureOf(error) ?? { exit: ExitCode.failed, fix: [] };
+    const { exit, fix } = findFileFailure(error) ?? { exit: ExitCode.failed, fix: [] };
     throw new CommandFailure(error.message, { exit, fix: [...fix, LITERAL_HINT], cause: error });
   }
 }

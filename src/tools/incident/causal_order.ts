@@ -15,7 +15,7 @@
  * @module
  */
 import { clockOffsets } from "./clock_offsets.ts";
-import { type MessageEnd, type Run, timeOf } from "./runs.ts";
+import { type MessageEnd, messageTimeMs, type Run } from "./runs.ts";
 
 /** The minimum latency that is assumed for a message. */
 const LATENCY_MS_MIN = 0.01;
@@ -23,7 +23,7 @@ const LATENCY_MS_MIN = 0.01;
 /** An arrival may appear this long before its send, because clock alignment is imprecise. */
 const SKEW_MS = 2;
 
-interface Group {
+interface MessageGroup {
   readonly sends: MessageEnd[];
   readonly arrivals: MessageEnd[];
 }
@@ -37,7 +37,7 @@ interface Group {
 export function orderTurns(tracks: readonly (readonly Run[])[]): Run[] {
   const groups = groupByMessageKey(tracks.flat());
   for (const { sends: [send], arrivals: [arrival] } of groups) {
-    if (arrival!.isDated) arrival!.cause = send!;
+    if (arrival!.identifiesSendTime) arrival!.matchingSend = send!;
     send!.isRepeat = !isSurelyFirstSend(send!);
   }
   mergeTracks(tracks, clockOffsets(tracks));
@@ -51,11 +51,11 @@ export function orderTurns(tracks: readonly (readonly Run[])[]): Run[] {
  */
 function isSurelyFirstSend(send: MessageEnd): boolean {
   const { timesMs, beginning: { options, heartbeatMs } } = send.run;
-  return options !== undefined || timeOf(send) - timesMs[0]! > 2 * heartbeatMs;
+  return options !== undefined || messageTimeMs(send) - timesMs[0]! > 2 * heartbeatMs;
 }
 
-function groupByMessageKey(runs: readonly Run[]): Group[] {
-  const groups = new Map<string | null, Group>();
+function groupByMessageKey(runs: readonly Run[]): MessageGroup[] {
+  const groups = new Map<string | null, MessageGroup>();
   for (const send of runs.flatMap((run) => run.sends)) {
     const group = groups.get(send.key);
     if (group !== undefined) group.sends.push(send);
@@ -71,18 +71,18 @@ function groupByMessageKey(runs: readonly Run[]): Group[] {
  * Pairs each arrival, starting with the last, with the latest send that could have caused it.
  * Unpaired sends were lost, and unpaired arrivals are duplicates.
  */
-function pairSendsWithArrivals({ sends, arrivals: all }: Group): void {
-  if (sends.length === 1 && all.length === 1 && all[0]!.cause !== null) return;
-  for (const ends of [sends, all]) ends.sort((a, b) => timeOf(a) - timeOf(b));
-  for (const arrival of all) arrival.cause = null;
+function pairSendsWithArrivals({ sends, arrivals: all }: MessageGroup): void {
+  if (sends.length === 1 && all.length === 1 && all[0]!.matchingSend !== null) return;
+  for (const ends of [sends, all]) ends.sort((a, b) => messageTimeMs(a) - messageTimeMs(b));
+  for (const arrival of all) arrival.matchingSend = null;
   for (const send of sends.slice(1)) send.isRepeat = true;
   const arrivals = all.filter((one) => mayMatch(one, sends[0]!));
   let last = sends.length - 1;
   for (let index = arrivals.length - 1; index >= 0; index -= 1) {
     const arrival = arrivals[index]!;
-    while (last > 0 && timeOf(sends[last]!) > timeOf(arrival) + SKEW_MS) last -= 1;
+    while (last > 0 && messageTimeMs(sends[last]!) > messageTimeMs(arrival) + SKEW_MS) last -= 1;
     // Reserve the first send for the first arrival, regardless of the timestamps.
-    if (last > 0 || index === 0) arrival.cause = sends[last--]!;
+    if (last > 0 || index === 0) arrival.matchingSend = sends[last--]!;
   }
 }
 
@@ -91,8 +91,8 @@ function pairSendsWithArrivals({ sends, arrivals: all }: Group): void {
  * arrival, the send must be in the recording, so the timestamps are ignored.
  */
 function mayMatch(arrival: MessageEnd, send: MessageEnd): boolean {
-  if (timeOf(send) <= timeOf(arrival) + SKEW_MS) return true;
-  const atMs = timeOf(arrival);
+  if (messageTimeMs(send) <= messageTimeMs(arrival) + SKEW_MS) return true;
+  const atMs = messageTimeMs(arrival);
   return send.run.track.some(({ timesMs, beginning: { options, electionTimeoutMs } }) =>
     timesMs[0]! < atMs - (options === undefined ? electionTimeoutMs : 0) && atMs <= timesMs.at(-1)!
   );
@@ -121,7 +121,7 @@ class Cursor {
   /**
    * The time of the next turn by this track's clock and offset. Infinity at the end of the track.
    */
-  get ownMs(): number {
+  get nextTurnMs(): number {
     return this.run === undefined ? Infinity : this.run.timesMs[this.#turnIndex]! + this.#offsetMs;
   }
 
@@ -129,47 +129,47 @@ class Cursor {
    * The earliest time for the next turn at which all its messages have been sent. Infinity while
    * one of those sends is not merged.
    */
-  get dueMs(): number {
+  get earliestMergeMs(): number {
     const arrivals = this.run?.arrivals ?? [];
-    let atMs = this.ownMs;
-    for (let at = this.#arrivalIndex; arrivals[at]?.turn === this.#turnIndex; at += 1) {
-      const { cause } = arrivals[at]!;
-      if (cause === null) continue;
-      if (!this.#isTurnMerged(cause)) return Infinity;
-      atMs = Math.max(atMs, timeOf(cause) + LATENCY_MS_MIN);
+    let atMs = this.nextTurnMs;
+    for (let at = this.#arrivalIndex; arrivals[at]?.turnIndex === this.#turnIndex; at += 1) {
+      const { matchingSend } = arrivals[at]!;
+      if (matchingSend === null) continue;
+      if (!this.#isTurnMerged(matchingSend)) return Infinity;
+      atMs = Math.max(atMs, messageTimeMs(matchingSend) + LATENCY_MS_MIN);
     }
     return atMs;
   }
 
   /** An arrival in the next turn whose send has not been merged yet. */
-  get awaited(): MessageEnd | undefined {
+  get blockedArrival(): MessageEnd | undefined {
     const arrivals = this.run?.arrivals ?? [];
-    for (let at = this.#arrivalIndex; arrivals[at]?.turn === this.#turnIndex; at += 1) {
-      const { cause } = arrivals[at]!;
-      if (cause !== null && !this.#isTurnMerged(cause)) return arrivals[at];
+    for (let at = this.#arrivalIndex; arrivals[at]?.turnIndex === this.#turnIndex; at += 1) {
+      const { matchingSend } = arrivals[at]!;
+      if (matchingSend !== null && !this.#isTurnMerged(matchingSend)) return arrivals[at];
     }
     return undefined;
   }
 
-  /** The latency of the `awaited` message, according to the estimated offsets. */
+  /** The latency of the `blockedArrival` message, according to the estimated offsets. */
   get latencyMs(): number {
-    const cause = this.awaited!.cause!;
-    const sentMs = timeOf(cause) + (this.#clockOffsets.get(cause.run) ?? 0);
-    return timeOf(this.awaited!) + (this.#clockOffsets.get(this.run!) ?? 0) - sentMs;
+    const cause = this.blockedArrival!.matchingSend!;
+    const sentMs = messageTimeMs(cause) + (this.#clockOffsets.get(cause.run) ?? 0);
+    return messageTimeMs(this.blockedArrival!) + (this.#clockOffsets.get(this.run!) ?? 0) - sentMs;
   }
 
   /** Assigns the time `atMs` to the next turn, and advances the cursor. */
-  take(atMs: number): void {
+  mergeTurn(atMs: number): void {
     const run = this.run!;
-    while (run.arrivals[this.#arrivalIndex]?.turn === this.#turnIndex) this.#arrivalIndex += 1;
+    while (run.arrivals[this.#arrivalIndex]?.turnIndex === this.#turnIndex) this.#arrivalIndex += 1;
     this.#offsetMs = atMs - run.timesMs[this.#turnIndex]!;
     run.timesMs[this.#turnIndex] = atMs;
     this.#mergedTurnCounts.set(run, this.#turnIndex += 1);
     if (this.#turnIndex === run.timesMs.length) this.#nextRun();
   }
 
-  #isTurnMerged({ run, turn }: MessageEnd): boolean {
-    return turn < (this.#mergedTurnCounts.get(run) ?? 0);
+  #isTurnMerged({ run, turnIndex }: MessageEnd): boolean {
+    return turnIndex < (this.#mergedTurnCounts.get(run) ?? 0);
   }
 
   #nextRun(): void {
@@ -188,17 +188,17 @@ function mergeTracks(
   const cursors = tracks.map((runs) => new Cursor(runs, { doneCounts, offsets }));
   const order: Run[] = [];
   for (let nowMs = -Infinity;;) {
-    const first = minCursorBy(cursors, (one) => one.ownMs);
+    const first = minCursorBy(cursors, (one) => one.nextTurnMs);
     if (first === null) return order;
     const cycle = findCycle(first, cursors);
     if (cycle.length > 0) {
-      likelyMispairedCursor(cycle).awaited!.cause = null;
+      likelyMispairedCursor(cycle).blockedArrival!.matchingSend = null;
       continue;
     }
-    const next = minCursorBy(cursors, (one) => one.dueMs)!;
-    nowMs = Math.max(nowMs, next.dueMs);
+    const next = minCursorBy(cursors, (one) => one.earliestMergeMs)!;
+    nowMs = Math.max(nowMs, next.earliestMergeMs);
     order.push(next.run!);
-    next.take(nowMs);
+    next.mergeTurn(nowMs);
   }
 }
 
@@ -208,10 +208,10 @@ function mergeTracks(
  * recording began, because the preceding gap may contain an identical one.
  */
 function likelyMispairedCursor(cycle: readonly Cursor[]): Cursor {
-  const repeated = cycle.filter(({ awaited }) => awaited!.cause!.isRepeat);
-  const preVotes = cycle.filter(({ awaited }) => awaited!.isPreVote);
+  const repeated = cycle.filter(({ blockedArrival }) => blockedArrival!.matchingSend!.isRepeat);
+  const preVotes = cycle.filter(({ blockedArrival }) => blockedArrival!.isPreVote);
   return minCursorBy(repeated, (one) => one.latencyMs) ??
-    minCursorBy(preVotes, (one) => one.awaited!.cause!.recordedMs) ??
+    minCursorBy(preVotes, (one) => one.blockedArrival!.matchingSend!.recordedMs) ??
     minCursorBy(cycle, (one) => one.latencyMs)!;
 }
 
@@ -221,10 +221,10 @@ function likelyMispairedCursor(cycle: readonly Cursor[]): Cursor {
  */
 function findCycle(first: Cursor, cursors: readonly Cursor[]): Cursor[] {
   const path: Cursor[] = [];
-  for (let cursor = first; cursor.awaited !== undefined;) {
+  for (let cursor = first; cursor.blockedArrival !== undefined;) {
     if (path.includes(cursor)) return path.slice(path.indexOf(cursor));
     path.push(cursor);
-    const { track } = cursor.awaited.cause!.run;
+    const { track } = cursor.blockedArrival.matchingSend!.run;
     cursor = cursors.find(({ run }) => run?.track === track)!;
   }
   return [];

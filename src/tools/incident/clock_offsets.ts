@@ -8,7 +8,7 @@
  *
  * @module
  */
-import { type Run, timeOf } from "./runs.ts";
+import { messageTimeMs, type Run } from "./runs.ts";
 
 /**
  * The limit per direction. The earliest messages are used, because clock drift affects them least.
@@ -121,11 +121,13 @@ function collectMessageDelays(runs: readonly Run[]): Delays {
   };
   for (const run of runs) {
     for (const arrival of run.arrivals) {
-      const { cause } = arrival;
-      if (cause === null || cause.isRepeat) continue;
-      between(run, cause.run);
-      const samples = between(cause.run, run);
-      if (samples.length < SAMPLES_MAX) samples.push(timeOf(arrival) - timeOf(cause));
+      const { matchingSend } = arrival;
+      if (matchingSend === null || matchingSend.isRepeat) continue;
+      between(run, matchingSend.run);
+      const samples = between(matchingSend.run, run);
+      if (samples.length < SAMPLES_MAX) {
+        samples.push(messageTimeMs(arrival) - messageTimeMs(matchingSend));
+      }
     }
   }
   return delays;

@@ -118,14 +118,16 @@ export async function openIncident(bytes: Uint8Array): Promise<Incident> {
     const reader = new TurnReader(header);
     yield rest.map((line) => reader.read(line));
     for await (const lines of parts) yield lines.map((line) => reader.read(line));
-    if (reader.count !== header.turnsCount) {
-      throw damaged(`it has ${reader.count} records, expected ${header.turnsCount}`);
+    if (reader.turnsCount !== header.turnsCount) {
+      throw corruptIncidentError(
+        `it has ${reader.turnsCount} records, expected ${header.turnsCount}`,
+      );
     }
   }
   return { header, turns: turns() };
 }
 
-export function damaged(why: string, options?: ErrorOptions): BadDataError {
+export function corruptIncidentError(why: string, options?: ErrorOptions): BadDataError {
   const fix = ["copy the original file again, in binary mode"];
   return new BadDataError(`The incident file is damaged: ${why}`, fix, options);
 }
@@ -138,7 +140,9 @@ async function* readLineBatches(bytes: Uint8Array): AsyncGenerator<string[], und
     const lines = decoder.decode(part, { stream: true }).split("\n");
     lines[0] = rest + lines[0];
     rest = lines.pop()!;
-    if (rest.length > INCIDENT_LINE_CHARACTERS_MAX) throw damaged("a line is too long");
+    if (rest.length > INCIDENT_LINE_CHARACTERS_MAX) {
+      throw corruptIncidentError("a line is too long");
+    }
     const filled = lines.filter((line) => line.trim() !== "");
     if (filled.length > 0) yield filled;
   }
@@ -163,7 +167,7 @@ async function* decompressedChunks(bytes: Uint8Array): AsyncGenerator<Uint8Array
     .getReader();
   for (;;) {
     const { done, value } = await reader.read().catch((cause) => {
-      throw damaged("it cannot be fully decompressed", { cause });
+      throw corruptIncidentError("it cannot be fully decompressed", { cause });
     });
     if (done) return;
     yield value as Uint8Array;
@@ -184,7 +188,7 @@ function parseHeader(line: string): IncidentHeader {
   }
   const { startsAtMs, durationMs, turnsCount, tracks } = header;
   if (!Array.isArray(tracks) || !isNumberArray([startsAtMs, durationMs, turnsCount, ...tracks])) {
-    throw damaged("its header lacks a field");
+    throw corruptIncidentError("its header lacks a field");
   }
   return header as IncidentHeader;
 }
@@ -202,7 +206,7 @@ function isNumberArray(values: unknown): boolean {
 }
 
 class TurnReader {
-  count = 0;
+  turnsCount = 0;
   readonly #header: IncidentHeader;
   #sendsCount = 0;
   #lastMs = 0;
@@ -212,13 +216,13 @@ class TurnReader {
   }
 
   read(text: string): IncidentTurn {
-    this.count += 1;
+    this.turnsCount += 1;
     const line = parseJsonOrNull(text);
     const [track, atMs, stored, causes = []] = (Array.isArray(line) ? line : []) as unknown[];
     const nodeId = typeof track === "number" ? this.#header.tracks[track] : undefined;
     const isTurn = nodeId !== undefined && typeof atMs === "number" && atMs >= this.#lastMs &&
       Array.isArray(stored) && stored.every(isStoredRecord) && isNumberArray(causes);
-    if (!isTurn) throw damaged(`line ${this.count + 1} is not a valid record`);
+    if (!isTurn) throw corruptIncidentError(`line ${this.turnsCount + 1} is not a valid record`);
     this.#lastMs = atMs;
     const distances = (causes as number[]).values();
     const records = stored.map(decodeStored).map((record): IncidentRecord => {

@@ -20,7 +20,7 @@ import {
   type RunEnd,
 } from "./incident_file.ts";
 import { Pseudonyms } from "./pseudonyms.ts";
-import { decodeStored, type Run, sectionsOf, tracksOf } from "./runs.ts";
+import { buildTracks, decodeStored, parseSections, type Run } from "./runs.ts";
 
 export interface RecorderData {
   /** The origin of the data, for error messages. */
@@ -46,9 +46,9 @@ export async function makeIncident(
   boxes: readonly RecorderData[],
   { hasNames = false }: { readonly hasNames?: boolean } = {},
 ): Promise<BuiltIncident> {
-  const sections = boxes.map(({ pages }) => sectionsOf(pages));
+  const sections = boxes.map(({ pages }) => parseSections(pages));
   checkRecordings(boxes, sections);
-  const tracks = tracksOf(sections.flat());
+  const tracks = buildTracks(sections.flat());
   const lastWallsMs = tracks.map((runs) => runs.at(-1)!)
     .map(({ timesMs, wallAheadMs }) => timesMs.at(-1)! + wallAheadMs.last);
   const order = orderTurns(tracks);
@@ -66,12 +66,12 @@ export async function makeIncident(
     rows: ROW_FIELDS,
   };
   const bytes = await packIncident(header, incidentLines(tracks, order));
-  return { header, bytes, nodeIds: sections.map((own) => own.at(-1)?.beginning.nodeId ?? null) };
+  return { header, bytes, nodeIds: sections.map((own) => own.at(-1)?.beginRecord.nodeId ?? null) };
 }
 
 function checkRecordings(
   boxes: readonly RecorderData[],
-  sections: readonly ReturnType<typeof sectionsOf>[],
+  sections: readonly ReturnType<typeof parseSections>[],
 ): void {
   const newer = boxes.find(({ pages }) => findSections(pages).hasNewerPages);
   if (newer !== undefined) {
@@ -87,9 +87,9 @@ function checkRecordings(
     ]);
   }
   // One flight recorder can contain several cluster ids, because a recovery changes the id.
-  const known = new Set(sections[first]!.map(({ beginning }) => beginning.clusterId));
+  const known = new Set(sections[first]!.map(({ beginRecord }) => beginRecord.clusterId));
   const other = sections.findIndex((own) =>
-    own.length > 0 && !own.some(({ beginning }) => known.has(beginning.clusterId))
+    own.length > 0 && !own.some(({ beginRecord }) => known.has(beginRecord.clusterId))
   );
   if (other < 0) return;
   throw new InvalidRequestError(
@@ -103,8 +103,8 @@ function checkRecordings(
 function latestNodeAddresses(runs: readonly Run[]): Record<NodeId, Address> {
   const changes = runs.flatMap((run) => {
     const own = [];
-    for (const { stored } of run.turns()) {
-      for (const one of stored as BoxRecord[]) if (one.type === "members") own.push(one);
+    for (const { records } of run.turns()) {
+      for (const one of records as BoxRecord[]) if (one.type === "members") own.push(one);
     }
     return own;
   }).sort((a, b) => a.index - b.index);
@@ -127,7 +127,7 @@ function* incidentLines(
 ): Generator<IncidentLine> {
   const pseudonyms = new Pseudonyms();
   const hide = (one: Stored): Stored =>
-    Array.isArray(one) ? one : pseudonyms.hide(decodeStored(one));
+    Array.isArray(one) ? one : pseudonyms.anonymize(decodeStored(one));
   const counts = { turnsCount: 0, sendsCount: 0, arrivalsCount: 0 };
   const progress = new Map<Run, RunProgress>(
     tracks.flatMap((runs, track) =>
@@ -141,14 +141,16 @@ function* incidentLines(
     const turn = written.turnsCount++;
     const causes: number[] = [];
     // The inputs of a turn precede its outputs, so arrivals come first.
-    while (run.arrivals[written.arrivalsCount]?.turn === turn) {
-      const { cause } = run.arrivals[written.arrivalsCount++]!;
-      causes.push(cause === null ? 0 : sendsCount + 1 - cause.number);
+    while (run.arrivals[written.arrivalsCount]?.turnIndex === turn) {
+      const { matchingSend } = run.arrivals[written.arrivalsCount++]!;
+      causes.push(matchingSend === null ? 0 : sendsCount + 1 - matchingSend.sendNumber);
     }
-    while (run.sends[written.sendsCount]?.turn === turn) {
-      run.sends[written.sendsCount++]!.number = sendsCount += 1;
+    while (run.sends[written.sendsCount]?.turnIndex === turn) {
+      run.sends[written.sendsCount++]!.sendNumber = sendsCount += 1;
     }
-    const stored: (Stored | RunEnd)[] = (written.turns.next().value as StoredTurn).stored.map(hide);
+    const stored: (Stored | RunEnd)[] = (written.turns.next().value as StoredTurn).records.map(
+      hide,
+    );
     if (written.turnsCount === run.timesMs.length) stored.push({ type: "end" });
     const atMs = roundToHundredths(run.timesMs[turn]! - firstMs);
     yield causes.length > 0 ? [written.track, atMs, stored, causes] : [written.track, atMs, stored];

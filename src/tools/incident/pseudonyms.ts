@@ -31,7 +31,7 @@ export class Pseudonyms {
   readonly #pseudonymNumbers = new Map<string, number>();
 
   /** Returns an anonymized copy of the record. */
-  hide(record: BoxRecord): BoxRecord {
+  anonymize(record: BoxRecord): BoxRecord {
     return this.#anonymizeValue("", record) as BoxRecord;
   }
 

@@ -11,7 +11,7 @@
  */
 import type { BeginRecord, BoxRecord } from "../../core/black_box/box_record.ts";
 import { jsonOf, RecordBuffer } from "../../core/black_box/record_buffer.ts";
-import { recordOf, type Row } from "../../core/black_box/rows.ts";
+import { type Row, rowToRecord } from "../../core/black_box/rows.ts";
 import { Consensus } from "../../core/consensus/consensus.ts";
 import { INCIDENT_FINDINGS_MAX } from "../../base/limits.ts";
 import type { NodeId } from "../../base/types.ts";
@@ -68,7 +68,7 @@ export async function replayIncident(file: Uint8Array): Promise<Replay> {
   for await (const some of turns) {
     for (const { track, nodeId, atMs, records } of some) {
       for (const record of records) {
-        const found = cores[track]!.take(record);
+        const found = cores[track]!.replay(record);
         if (found === null) continue;
         counts[found.kind] += 1;
         if (findings.length < INCIDENT_FINDINGS_MAX) findings.push({ ...found, nodeId, atMs });
@@ -102,7 +102,7 @@ class ReplayedCore {
     this.#tally = tally;
   }
 
-  take(record: IncidentRecord): Found | null {
+  replay(record: IncidentRecord): Found | null {
     try {
       return record.type === "begin" ? this.#replayBeginRecord(record) : this.#replayRecord(record);
     } catch (error) {
@@ -123,7 +123,7 @@ class ReplayedCore {
     // Otherwise a field that is missing from checkpoints could hide a difference.
     if (options !== undefined) this.#core = new Consensus(options);
     else this.#core ??= Consensus.resume(checkpoint);
-    this.#buffer.noteState(this.#core);
+    this.#buffer.recordState(this.#core);
     this.#buffer.take();
     this.#stateRecordsToSkip = STATE_RECORDS;
     this.#turnInputs = [];
@@ -166,7 +166,7 @@ class ReplayedCore {
   #compareEffects(core: Consensus): Found | null {
     this.#buffer.effects(core, core.takeEffects());
     const today = this.#buffer.take().map((item): BoxRecord =>
-      typeof item === "string" ? JSON.parse(item) : recordOf(item as Row)
+      typeof item === "string" ? JSON.parse(item) : rowToRecord(item as Row)
     );
     const recorded = this.#recordedOutputs;
     // Both lists end with an `effects` record. Lists of different lengths therefore differ before

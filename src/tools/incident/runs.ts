@@ -11,15 +11,15 @@
  */
 import type { BeginRecord, BoxRecord } from "../../core/black_box/box_record.ts";
 import { type Stored, type StoredTurn, unpack } from "../../core/black_box/packing.ts";
-import { contentOf, findSections } from "../../core/black_box/pages.ts";
-import { recordOf } from "../../core/black_box/rows.ts";
+import { findSections, sectionRecordBytes } from "../../core/black_box/pages.ts";
+import { rowToRecord } from "../../core/black_box/rows.ts";
 import type { Message } from "../../core/consensus/messages.ts";
 import type { NodeId } from "../../base/types.ts";
 
 /** The send or the arrival of a message. */
 export interface MessageEnd {
   readonly run: Run;
-  readonly turn: number;
+  readonly turnIndex: number;
   /**
    * Derived from the message content, and equal for the send and the arrival. Null if the other end
    * bypasses the consensus core and is not recorded.
@@ -29,7 +29,7 @@ export interface MessageEnd {
    * True if the content identifies the send time: all messages with this key are sent within one
    * heartbeat interval.
    */
-  readonly isDated: boolean;
+  readonly identifiesSendTime: boolean;
   /**
    * Pre-votes are repeated indefinitely, so any gap in the recording may contain an identical one.
    */
@@ -37,20 +37,20 @@ export interface MessageEnd {
   /** The time from the start of the run to the previous turn. */
   readonly recordedMs: number;
   /** For an arrival: the matching send, or null if it is unknown. */
-  cause: MessageEnd | null;
+  matchingSend: MessageEnd | null;
   /** For a send: true if an identical message was sent earlier, or may have been. */
   isRepeat: boolean;
   /** For a send: its position among all sends, starting at 1. It is 0 until the send is written. */
-  number: number;
+  sendNumber: number;
 }
 
 /** The result changes when the clocks of the runs are aligned. */
-export function timeOf({ run, turn }: MessageEnd): number {
-  return run.timesMs[turn]!;
+export function messageTimeMs({ run, turnIndex }: MessageEnd): number {
+  return run.timesMs[turnIndex]!;
 }
 
 export function decodeStored(stored: Stored): BoxRecord {
-  return Array.isArray(stored) ? recordOf(stored) : stored as BoxRecord;
+  return Array.isArray(stored) ? rowToRecord(stored) : stored as BoxRecord;
 }
 
 export class Run {
@@ -73,11 +73,11 @@ export class Run {
     this.track = track;
   }
 
-  add(content: Uint8Array): void {
+  addSection(content: Uint8Array): void {
     this.#contents.push(content);
     const { nodeId } = this.beginning;
-    for (const { atMs, stored } of unpack(content)) {
-      for (const record of stored.map(decodeStored)) {
+    for (const { atMs, records } of unpack(content)) {
+      for (const record of records.map(decodeStored)) {
         if (record.type === "send") {
           const { send } = record;
           const message = "message" in send ? send.message : null;
@@ -109,20 +109,20 @@ export class Run {
   ): MessageEnd {
     const fields = message === null ? null : keyFieldsOf(message);
     const key = fields && [link.from, link.to, link.hasEntries ? 1 : 0, ...fields].join();
-    const isDated = message !== null && isDatedMessage(message);
-    const turn = this.timesMs.length;
-    const recordedMs = turn === 0 ? 0 : this.timesMs.at(-1)! - this.timesMs[0]!;
+    const isDated = message !== null && identifiesSendTime(message);
+    const turnIndex = this.timesMs.length;
+    const recordedMs = turnIndex === 0 ? 0 : this.timesMs.at(-1)! - this.timesMs[0]!;
     const isPreVote = message !== null && "preVote" in message && message.preVote;
     return {
       run: this,
-      turn,
+      turnIndex,
       key,
-      isDated,
+      identifiesSendTime: isDated,
       isPreVote,
       recordedMs,
-      cause: null,
+      matchingSend: null,
       isRepeat: false,
-      number: 0,
+      sendNumber: 0,
     };
   }
 }
@@ -167,7 +167,7 @@ function keyFieldsOf(message: Message): (number | string | boolean | null)[] | n
  * AppendEntries, and a vote is requested only once per term. Pre-votes do not qualify, because they
  * are repeated indefinitely.
  */
-export function isDatedMessage(message: Message): boolean {
+export function identifiesSendTime(message: Message): boolean {
   if (message.type === "appendEntriesRequest") return true;
   if (message.type === "appendEntriesResponse") return message.accepted;
   return message.type === "requestVoteRequest" && !message.preVote;
@@ -177,40 +177,40 @@ interface Section {
   readonly number: number;
   readonly isFollowed: boolean;
   readonly content: Uint8Array;
-  readonly beginning: BeginRecord;
+  readonly beginRecord: BeginRecord;
 }
 
 /** Skips any section that does not start with a `begin` record. */
-export function sectionsOf(pages: Uint8Array): Section[] {
+export function parseSections(pages: Uint8Array): Section[] {
   return findSections(pages).sections.flatMap((found) => {
-    const content = contentOf(pages, found);
+    const content = sectionRecordBytes(pages, found);
     const [first] = unpack(content);
-    const beginning = first?.stored[0] as BoxRecord | undefined;
-    if (beginning?.type !== "begin") return [];
-    return [{ number: found.number, isFollowed: found.isFollowed, content, beginning }];
+    const beginRecord = first?.records[0] as BoxRecord | undefined;
+    if (beginRecord?.type !== "begin") return [];
+    return [{ number: found.number, isFollowed: found.adjoinsNext, content, beginRecord }];
   });
 }
 
 /** Sorts the tracks by node id. If a section occurs twice, the longer copy is used. */
-export function tracksOf(sections: readonly Section[]): Run[][] {
+export function buildTracks(sections: readonly Section[]): Run[][] {
   const sorted = [...sections].sort((a, b) =>
-    a.beginning.nodeId - b.beginning.nodeId ||
-    a.beginning.instanceId.localeCompare(b.beginning.instanceId) || a.number - b.number ||
-    a.beginning.wallMs - b.beginning.wallMs || b.content.length - a.content.length
+    a.beginRecord.nodeId - b.beginRecord.nodeId ||
+    a.beginRecord.instanceId.localeCompare(b.beginRecord.instanceId) || a.number - b.number ||
+    a.beginRecord.wallMs - b.beginRecord.wallMs || b.content.length - a.content.length
   );
   const tracks: Run[][] = [];
   let last: Section | null = null;
   for (const section of sorted) {
-    const { number, beginning, content } = section;
-    const isSameTrack = last?.beginning.instanceId === beginning.instanceId &&
-      last.beginning.nodeId === beginning.nodeId;
+    const { number, beginRecord, content } = section;
+    const isSameTrack = last?.beginRecord.instanceId === beginRecord.instanceId &&
+      last.beginRecord.nodeId === beginRecord.nodeId;
     if (!isSameTrack) tracks.push([]);
-    else if (last?.number === number && last.beginning.wallMs === beginning.wallMs) continue;
+    else if (last?.number === number && last.beginRecord.wallMs === beginRecord.wallMs) continue;
     const runs = tracks.at(-1)!;
     const continues = isSameTrack && last?.isFollowed === true && last.number + 1 === number &&
-      beginning.checkpoint !== undefined;
-    if (!continues) runs.push(new Run(beginning, runs));
-    runs.at(-1)!.add(content);
+      beginRecord.checkpoint !== undefined;
+    if (!continues) runs.push(new Run(beginRecord, runs));
+    runs.at(-1)!.addSection(content);
     last = section;
   }
   return tracks;

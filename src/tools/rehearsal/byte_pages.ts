@@ -12,7 +12,7 @@ export class BytePages {
   #usedBytes = 0;
 
   /** Copies `bytes` into a page and returns a view of the copy. */
-  keep(bytes: Uint8Array): Uint8Array {
+  storeCopy(bytes: Uint8Array): Uint8Array {
     if (this.#usedBytes + bytes.length > this.#page.length) {
       this.#page = new Uint8Array(Math.max(PAGE_BYTES, bytes.length));
       this.#usedBytes = 0;

@@ -162,7 +162,7 @@ async function downloadRecording(source: Source, spool: Spool): Promise<Recordin
 
 async function downloadSnapshot(source: Source, spool: Spool): Promise<RecordedSnapshot> {
   const scanner = new SnapshotScanner();
-  const writer = spool.begin();
+  const writer = spool.openWriter();
   try {
     for (let offset = 0; offset < source.snapshotBytes;) {
       const bytes = await requestChunk(source, { type: "readSnapshot", correlationId: 0, offset });

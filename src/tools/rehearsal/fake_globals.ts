@@ -6,7 +6,7 @@
  * prevent this, one run's clock is more than a year ahead, and each of its random numbers is 1
  * minus the number in the other run.
  *
- * `around` replaces the globals only during a synchronous call, so other code never sees the
+ * `withFakes` replaces the globals only during a synchronous call, so other code never sees the
  * replacements.
  *
  * @module
@@ -36,7 +36,7 @@ export class FakeGlobals {
   }
 
   /** Replaces the clock and `Math.random` until `work` returns. */
-  around<Result>(work: () => Result): Result {
+  withFakes<Result>(work: () => Result): Result {
     const leave = this.#installFakes();
     try {
       return work();
@@ -46,10 +46,10 @@ export class FakeGlobals {
   }
 
   /**
-   * Like `around`, but keeps the replacements until the promise from `work` settles. Safe only if
+   * Like `withFakes`, but keeps the replacements until the promise from `work` settles. Safe only if
    * nothing else runs in this process.
    */
-  async during<Result>(work: () => Result | Promise<Result>): Promise<Result> {
+  async withFakesAsync<Result>(work: () => Result | Promise<Result>): Promise<Result> {
     const leave = this.#installFakes();
     try {
       return await work();

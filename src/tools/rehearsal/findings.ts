@@ -5,14 +5,14 @@
  * @module
  */
 import { describeValue } from "../../base/checks.ts";
-import { topFrames } from "../../base/errors.ts";
+import { topStackFrames } from "../../base/errors.ts";
 import { plainRequest } from "../../client/typed_machine/annotations.ts";
 import { COMMAND_ID_BYTES } from "../../core/state_machine/exactly_once/command_gate.ts";
 import { MACHINE_VERSION_MIN, machineVersionOf } from "../../base/types.ts";
 import { MachineRun, type RunContext } from "./machine_run.ts";
 import type { Step } from "./recording.ts";
 import type { RehearsalCheck, RehearsalFinding } from "./rehearsal_report.ts";
-import { escaped, shown, shownPair } from "./format_bytes.ts";
+import { escapeControlChars, formatResult, formatResultPair } from "./format_bytes.ts";
 import { type StateDifference, stateDifference } from "./state_difference.ts";
 
 /** A reference run, and the run that is checked against it. */
@@ -21,16 +21,16 @@ export type RunPair = readonly [expected: MachineRun, found: MachineRun];
 export interface Subject {
   readonly check: RehearsalCheck;
   /** The start of a finding's message, such as "The new code". */
-  readonly who: string;
+  readonly codeLabel: string;
   readonly fix: string;
   /** Reported instead if the reference code cannot restore a snapshot from the checked run. */
   readonly restoreFailureSubject?: Subject;
 }
 
-/** `matchedAt` is the last position at which the states were known to match, or -1. */
+/** `lastMatchPosition` is the last position at which the states were known to match, or -1. */
 interface Divergence extends StateDifference {
   readonly position: number;
-  readonly matchedAt: number;
+  readonly lastMatchPosition: number;
 }
 
 /** Each round of the search for the diverging step splits the range into this many parts. */
@@ -47,7 +47,7 @@ const FAILED_TO = {
 export class Findings {
   readonly faults: RehearsalFinding[] = [];
   readonly warnings: RehearsalFinding[] = [];
-  readonly checks = new Set<RehearsalCheck>();
+  readonly performedChecks = new Set<RehearsalCheck>();
   readonly #runContext: RunContext;
   /** The runs whose exception is already reported. */
   readonly #reportedRuns = new WeakSet<MachineRun>();
@@ -66,12 +66,15 @@ export class Findings {
   }
 
   fail(finding: RehearsalFinding): void {
-    this.checks.add(finding.check);
+    this.performedChecks.add(finding.check);
     this.faults.push(finding);
   }
 
   /** Returns the log index and the state machine version after the first `position` steps. */
-  after(steps: readonly Step[], position: number): Pick<RehearsalFinding, "index" | "version"> {
+  locationAfter(
+    steps: readonly Step[],
+    position: number,
+  ): Pick<RehearsalFinding, "index" | "version"> {
     const meta = this.#runContext.snapshot?.meta;
     let version = meta === undefined ? MACHINE_VERSION_MIN : machineVersionOf(meta.configuration);
     for (const step of steps.slice(0, position)) {
@@ -80,26 +83,29 @@ export class Findings {
     return { index: steps[position - 1]?.index ?? meta?.lastIncludedIndex ?? 0, version };
   }
 
-  at(steps: readonly Step[], position: number): Omit<RehearsalFinding, "check" | "message"> {
+  locationAt(
+    steps: readonly Step[],
+    position: number,
+  ): Omit<RehearsalFinding, "check" | "message"> {
     const step = steps[position]!;
     const command = step.type === "command"
       ? step.label ?? plainRequest(step.payload.subarray(COMMAND_ID_BYTES))
       : step.type === "tick"
       ? "a tick"
       : `the upgrade to version ${step.version}`;
-    return { ...this.after(steps, position + 1), command: shown(command) };
+    return { ...this.locationAfter(steps, position + 1), command: formatResult(command) };
   }
 
   /** The run must have failed. */
-  thrown(run: MachineRun, { check, who, fix }: Subject): RehearsalFinding {
-    const { during, error } = run.failure!;
+  exceptionFinding(run: MachineRun, { check, codeLabel, fix }: Subject): RehearsalFinding {
+    const { phase, error } = run.failure!;
     this.#reportedRuns.add(run);
     const { steps } = run.plan;
-    const where = during === "step"
-      ? this.at(steps, run.position)
-      : this.after(steps, run.position);
+    const where = phase === "step"
+      ? this.locationAt(steps, run.position)
+      : this.locationAfter(steps, run.position);
     const found = escapedErrorMessage(error);
-    const message = `${who} ${FAILED_TO[during]}`;
+    const message = `${codeLabel} ${FAILED_TO[phase]}`;
     return { check, message, ...where, found, stack: rootCauseFrames(error), fix };
   }
 
@@ -109,34 +115,38 @@ export class Findings {
    */
   async compare(runs: RunPair, subject: Subject): Promise<boolean> {
     const [expected, found] = runs;
-    const { check, who, fix } = subject;
+    const { check, codeLabel, fix } = subject;
     const { steps } = found.plan;
     const count = this.faults.length;
-    this.checks.add(check);
+    this.performedChecks.add(check);
     const end = Math.min(expected.position, found.position);
     let equal = 0;
-    while (equal < end && expected.digests[equal] === found.digests[equal]) equal += 1;
+    while (equal < end && expected.resultChecksums[equal] === found.resultChecksums[equal]) {
+      equal += 1;
+    }
     if (equal < end) {
-      const results = shownPair(expected.resultAt(equal), found.resultAt(equal));
-      const message = `${who} returns a different result`;
-      this.fail({ check, message, ...this.at(steps, equal), ...results, fix });
+      const results = formatResultPair(expected.resultAt(equal), found.resultAt(equal));
+      const message = `${codeLabel} returns a different result`;
+      this.fail({ check, message, ...this.locationAt(steps, equal), ...results, fix });
     } else if (found.failure !== null && !this.#reportedRuns.has(found)) {
       const isAsExpected = expected.failure !== null && found.position >= expected.position;
-      if (!isAsExpected) this.fail(this.thrown(found, subject));
+      if (!isAsExpected) this.fail(this.exceptionFinding(found, subject));
     }
     // Also compare the states, because an earlier state difference is closer to the cause.
     const first = await this.#findDivergence(runs, equal);
     if (first !== null) {
       const diff = await this.#narrowDivergence(runs, first);
-      const { what, harmlessReason, position, matchedAt } = diff;
-      const isOfStep = position > 0 && matchedAt === position - 1 && !found.plan.restarts;
-      const where = isOfStep ? this.at(steps, position - 1) : this.after(steps, position);
+      const { valueName, harmlessReason, position, lastMatchPosition } = diff;
+      const isOfStep = position > 0 && lastMatchPosition === position - 1 && !found.plan.restarts;
+      const where = isOfStep
+        ? this.locationAt(steps, position - 1)
+        : this.locationAfter(steps, position);
       const finding = { check, ...where, expected: diff.expected, found: diff.found };
-      const message = `${who} has a different ${what}`;
+      const message = `${codeLabel} has a different ${valueName}`;
       const { restoreFailureSubject } = subject;
       if (diff.restoreError !== undefined && restoreFailureSubject !== undefined) {
-        const { check, who, fix } = restoreFailureSubject;
-        const message = `${who} throws: ${escapedErrorMessage(diff.restoreError)}`;
+        const { check, codeLabel, fix } = restoreFailureSubject;
+        const message = `${codeLabel} throws: ${escapedErrorMessage(diff.restoreError)}`;
         this.fail({ ...finding, check, message, stack: rootCauseFrames(diff.restoreError), fix });
       } else if (harmlessReason === null) this.fail({ ...finding, message, fix });
       else this.warn({ ...finding, message: `${message}, but ${harmlessReason}` });
@@ -158,16 +168,18 @@ export class Findings {
     const isRepeated = isSameCode && !found.plan.restarts;
     const options = { code, isSameCode, isRepeated, trustsHash, queries: this.#runContext.queries };
     let excused: Divergence | null = null;
-    let matchedAt = -1;
+    let lastMatchPosition = -1;
     for (const [position, state] of found.states) {
       const wanted = expected.states.get(position);
       if (wanted === undefined || position > end) continue;
-      const difference = await this.#runContext.spool.scoped(() =>
+      const difference = await this.#runContext.spool.withCleanup(() =>
         stateDifference([wanted, state], options)
       );
-      if (difference?.harmlessReason === null) return { ...difference, position, matchedAt };
-      excused ??= difference && { ...difference, position, matchedAt: -1 };
-      matchedAt = position;
+      if (difference?.harmlessReason === null) {
+        return { ...difference, position, lastMatchPosition };
+      }
+      excused ??= difference && { ...difference, position, lastMatchPosition: -1 };
+      lastMatchPosition = position;
     }
     return excused;
   }
@@ -177,16 +189,18 @@ export class Findings {
    * disappears.
    */
   async #narrowDivergence(runs: RunPair, diff: Divergence): Promise<Divergence> {
-    const { matchedAt, position } = diff;
-    if (matchedAt < 0 || position - matchedAt <= 1 || runs[1].plan.restarts) return diff;
-    const stopPositions = spread({ from: matchedAt, to: position }, NARROWING_PARTS);
-    const closer = await this.#runContext.spool.scoped(async () => {
-      const expected = await MachineRun.of(this.#runContext, {
+    const { lastMatchPosition, position } = diff;
+    if (lastMatchPosition < 0 || position - lastMatchPosition <= 1 || runs[1].plan.restarts) {
+      return diff;
+    }
+    const stopPositions = evenPositions({ from: lastMatchPosition, to: position }, NARROWING_PARTS);
+    const closer = await this.#runContext.spool.withCleanup(async () => {
+      const expected = await MachineRun.execute(this.#runContext, {
         ...runs[0].plan,
         stopPositions,
         timerErrorsMax: 0,
       });
-      const found = await MachineRun.of(this.#runContext, {
+      const found = await MachineRun.execute(this.#runContext, {
         ...runs[1].plan,
         stopPositions,
         timerErrorsMax: 0,
@@ -194,26 +208,30 @@ export class Findings {
       return await this.#findDivergence([expected, found], position);
     });
     const isCloser = closer?.harmlessReason === null &&
-      closer.position - closer.matchedAt < position - matchedAt;
-    return isCloser && closer.matchedAt >= 0 ? await this.#narrowDivergence(runs, closer) : diff;
+      closer.position - closer.lastMatchPosition < position - lastMatchPosition;
+    return isCloser && closer.lastMatchPosition >= 0
+      ? await this.#narrowDivergence(runs, closer)
+      : diff;
   }
 }
 
 /** Returns the positions that split a range into `parts` equal parts, including both ends. */
-export function spread({ from, to }: { from: number; to: number }, parts: number): number[] {
+export function evenPositions({ from, to }: { from: number; to: number }, parts: number): number[] {
   const cut = (_: unknown, part: number): number => from + Math.round((to - from) * part / parts);
   return [...new Set(Array.from({ length: parts + 1 }, cut))];
 }
 
 function escapedErrorMessage(error: unknown): string {
-  return escaped(error instanceof Error ? error.message || error.name : describeValue(error));
+  return escapeControlChars(
+    error instanceof Error ? error.message || error.name : describeValue(error),
+  );
 }
 
 /** Returns the stack frames of the root cause, up to the call into the state machine. */
 function rootCauseFrames(error: unknown): string[] {
   if (!(error instanceof Error)) return [];
   if (error.cause instanceof Error) return rootCauseFrames(error.cause);
-  const frames = topFrames(error);
+  const frames = topStackFrames(error);
   const own = frames.findIndex((line) => /command_gate|active_version|machine_run/.test(line));
   return own < 0 ? frames : frames.slice(0, own);
 }

@@ -5,14 +5,14 @@
  */
 import { toText } from "../../base/runtime/escaped_text.ts";
 import type { StepResult } from "./machine_run.ts";
-import { equalPrefix, readable, type SpooledBytes } from "./spool.ts";
+import { asSpooledBytes, commonPrefixLength, type SpooledBytes } from "./spool.ts";
 
 /** `BEFORE_BYTES` of the shown bytes precede the first difference. */
 const SHOWN_BYTES = 160;
 const BEFORE_BYTES = 40;
 const CHARACTER_BYTES_MAX = 4;
 
-export interface ShownPair {
+export interface FormattedPair {
   readonly expected: string;
   readonly found: string;
 }
@@ -21,23 +21,25 @@ export interface ShownPair {
  * Formats bytes as text if possible, otherwise as hexadecimal. A long value is shortened to the
  * part around its first difference from `other`.
  */
-export function shown(value: StepResult, other: StepResult = ""): string {
-  if (typeof value === "string") return `(${escaped(value)})`;
-  const prefix = typeof other === "string" ? 0 : equalPrefix(readable(value), readable(other));
+export function formatResult(value: StepResult, other: StepResult = ""): string {
+  if (typeof value === "string") return `(${escapeControlChars(value)})`;
+  const prefix = typeof other === "string"
+    ? 0
+    : commonPrefixLength(asSpooledBytes(value), asSpooledBytes(other));
   return excerptAround(
-    readable(value),
+    asSpooledBytes(value),
     Math.max(value.length, other.length) > SHOWN_BYTES ? prefix : 0,
   );
 }
 
-export function shownPair(expected: StepResult, found: StepResult): ShownPair {
-  return { expected: shown(expected, found), found: shown(found, expected) };
+export function formatResultPair(expected: StepResult, found: StepResult): FormattedPair {
+  return { expected: formatResult(expected, found), found: formatResult(found, expected) };
 }
 
-/** Like `shownPair`, but holds only the shown parts in memory. */
-export function shownStates(expected: SpooledBytes, found: SpooledBytes): ShownPair {
+/** Like `formatResultPair`, but holds only the shown parts in memory. */
+export function formatStatePair(expected: SpooledBytes, found: SpooledBytes): FormattedPair {
   const isLong = Math.max(expected.length, found.length) > SHOWN_BYTES;
-  const prefix = isLong ? equalPrefix(expected, found) : 0;
+  const prefix = isLong ? commonPrefixLength(expected, found) : 0;
   return { expected: excerptAround(expected, prefix), found: excerptAround(found, prefix) };
 }
 
@@ -53,7 +55,7 @@ function excerptAround(value: SpooledBytes, difference: number): string {
   const part = window.subarray(characterStartOffset(window, start - from), end);
   const text = toText(part);
   const hex = Array.from(part, (byte) => byte.toString(16).padStart(2, "0")).join("");
-  const line = text === null ? `hex:${hex}` : escaped(text);
+  const line = text === null ? `hex:${hex}` : escapeControlChars(text);
   if (part.length === length) return line;
   return `${start > 0 ? "…" : ""}${line}${from + end < length ? "…" : ""} (${length} bytes)`;
 }
@@ -66,7 +68,7 @@ function characterStartOffset(bytes: Uint8Array, offset: number): number {
 }
 
 /** Escapes control characters for printing in a terminal. */
-export function escaped(text: string): string {
+export function escapeControlChars(text: string): string {
   return text.replace(
     /\p{Cc}/gu,
     (character) => `\\x${character.charCodeAt(0).toString(16).padStart(2, "0")}`,

@@ -50,7 +50,7 @@ export interface MachineSnapshot {
 
 /** `isAlone` is true if nothing else runs in this process. See `RehearsalOptions.isAlone`. */
 interface Factory {
-  readonly make: MachineMaker;
+  readonly createMachine: MachineMaker;
   readonly isAlone: boolean;
   readonly machines: TemporaryMachines;
   readonly spool: Spool;
@@ -83,7 +83,7 @@ export class MachineCode {
    * @throws {InvalidRequestError} If the factory does not return a state machine.
    */
   static async of(name: string, factory: Factory): Promise<MachineCode> {
-    const machine = await factory.make();
+    const machine = await factory.createMachine();
     checkMethods(`the result of ${name}`, machine, METHODS);
     const replica = {
       machine: await factory.machines.open(machine),
@@ -93,8 +93,10 @@ export class MachineCode {
     // The first run will report an exception from `takeSnapshot`.
     const bytesOf = (one: Replica) => orElse(() => code.snapshotOf(one).bytes, null);
     const first = bytesOf(replica);
-    if (first === bytesOf(await code.make(new FakeGlobals("later")))) code.#initialSnapshot = first;
-    await code.release();
+    if (first === bytesOf(await code.openReplica(new FakeGlobals("later")))) {
+      code.#initialSnapshot = first;
+    }
+    await code.closeReplica();
     return code;
   }
 
@@ -102,12 +104,13 @@ export class MachineCode {
    * Releases the previous instance, and opens a new one. Does not reset the state, so the caller
    * must restore a snapshot into the instance.
    */
-  async make(globals: FakeGlobals): Promise<Replica> {
-    await this.release();
+  async openReplica(globals: FakeGlobals): Promise<Replica> {
+    await this.closeReplica();
     this.reclaimMemory();
-    const { make, isAlone, machines } = this.#factory;
-    const machine = await (isAlone ? globals.during(make) : globals.around(make));
-    await globals.around(() => machines.open(machine));
+    const { createMachine, isAlone, machines } = this.#factory;
+    const machine =
+      await (isAlone ? globals.withFakesAsync(createMachine) : globals.withFakes(createMachine));
+    await globals.withFakes(() => machines.open(machine));
     return this.#currentReplica = { machine, gate: new CommandGate(machine) };
   }
 
@@ -115,29 +118,32 @@ export class MachineCode {
    * Creates an instance in the initial state. Restores the initial snapshot if instances share
    * their state.
    */
-  async makeInitial(globals: FakeGlobals): Promise<Replica> {
-    const replica = await this.make(globals);
+  async openInitialReplica(globals: FakeGlobals): Promise<Replica> {
+    const replica = await this.openReplica(globals);
     const first = this.#initialSnapshot;
     if (first !== null && first !== this.snapshotOf(replica).bytes) {
-      await replica.machine.restoreSnapshot(chunksOf(first), ...replica.gate.activeVersion.args);
+      await replica.machine.restoreSnapshot(
+        chunksOf(first),
+        ...replica.gate.activeVersion.versionArgs,
+      );
     }
     return replica;
   }
 
-  async makeFrom(snapshot: MachineSnapshot): Promise<Replica> {
-    const replica = await this.make(new FakeGlobals("still"));
+  async restoreReplica(snapshot: MachineSnapshot): Promise<Replica> {
+    const replica = await this.openReplica(new FakeGlobals("still"));
     await restoreMachine(replica, snapshot);
     this.reclaimMemory();
     return replica;
   }
 
   /** Closes the current instance, if there is one. */
-  async release(): Promise<void> {
+  async closeReplica(): Promise<void> {
     const replica = this.#currentReplica;
     if (replica === null) return;
     this.#currentReplica = null;
     if (hasLifecycle(replica.machine) || isPersistent(replica.machine)) {
-      await replica.gate.endCalls();
+      await replica.gate.abortSnapshotCalls();
       await this.#factory.machines.close(replica.machine);
     } else if (this.#hasLargeSnapshot && this.#initialSnapshot !== null) {
       // `raft rehearse` imports the module again for each instance, and modules are never unloaded.
@@ -161,7 +167,7 @@ export class MachineCode {
 
   /** Fixes the clock, because a state machine may write the current time into its snapshots. */
   snapshotOf({ machine, gate: { format, activeVersion } }: Replica): MachineSnapshot {
-    const bytes = this.#spoolChunks(() => beginSnapshot(machine, ...activeVersion.args));
+    const bytes = this.#spoolChunks(() => beginSnapshot(machine, ...activeVersion.versionArgs));
     this.#hasLargeSnapshot ||= bytes.length > REHEARSAL_MEMORY_BYTES_MAX;
     return { bytes, format, version: activeVersion.version };
   }
@@ -169,12 +175,12 @@ export class MachineCode {
   /** Returns null if the state machine has no `canonicalState` method. */
   canonicalStateOf({ machine, gate: { activeVersion } }: Replica): SpooledBytes | null {
     if (machine.canonicalState === undefined) return null;
-    return this.#spoolChunks(() => canonicalChunks(machine, ...activeVersion.args));
+    return this.#spoolChunks(() => canonicalChunks(machine, ...activeVersion.versionArgs));
   }
 
   #spoolChunks(begin: () => Iterator<Uint8Array, void>): SpooledBytes {
     this.reclaimMemory();
-    return new FakeGlobals("still").around(() => this.#factory.spool.store(begin()));
+    return new FakeGlobals("still").withFakes(() => this.#factory.spool.store(begin()));
   }
 }
 
@@ -184,5 +190,5 @@ async function restoreMachine(
 ): Promise<void> {
   gate.activeVersion.restore(version);
   gate.useFormat(format);
-  await machine.restoreSnapshot(chunksOf(bytes), ...gate.activeVersion.args);
+  await machine.restoreSnapshot(chunksOf(bytes), ...gate.activeVersion.versionArgs);
 }

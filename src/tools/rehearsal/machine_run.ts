@@ -21,7 +21,7 @@ import { firePendingTimers } from "./pending_timers.ts";
 import type { CommandStep, RecordedSnapshot, Step } from "./recording.ts";
 import { type ClockMode, FakeGlobals } from "./fake_globals.ts";
 import { chunksOf, type Spool, type SpooledBytes } from "./spool.ts";
-import { loggedStampOf, restamped } from "./upgraded_steps.ts";
+import { loggedStampOf, restampCommand } from "./upgraded_steps.ts";
 
 /** The inputs and services shared by all runs of a rehearsal. */
 export interface RunContext {
@@ -81,7 +81,7 @@ export interface ObservedState {
 
 /** An exception from the state machine. `look` is the phase that captures the state. */
 export interface RunFailure {
-  readonly during: "start" | "step" | "look" | "restart" | "close";
+  readonly phase: "start" | "step" | "look" | "restart" | "close";
   readonly error: unknown;
 }
 
@@ -104,16 +104,16 @@ export class MachineRun {
   readonly plan: RunPlan;
   readonly globals: FakeGlobals;
   /** The checksum of each step's result. */
-  readonly digests: Uint32Array;
-  readonly timesMs: Float32Array;
+  readonly resultChecksums: Uint32Array;
+  readonly stepDurationsMs: Float32Array;
   /** By position. No state is captured while the code does not support the active version. */
   readonly states = new Map<number, ObservedState>();
-  readonly saved = new Map<number, SavedState>();
+  readonly savedStates = new Map<number, SavedState>();
   /** The number of steps applied so far, including those before `plan.from`. */
   position: number;
   failure: RunFailure | null = null;
   /** The first command that `plan.checksRefusal` found. */
-  refused: { readonly position: number; readonly reason: string } | null = null;
+  firstRejection: { readonly position: number; readonly reason: string } | null = null;
   timerErrors: readonly string[] = [];
   readonly #context: RunContext;
   readonly #results: StepResult[] = [];
@@ -127,12 +127,12 @@ export class MachineRun {
     this.plan = plan;
     this.position = plan.from?.position ?? 0;
     this.globals = new FakeGlobals(plan.clockMode);
-    this.digests = new Uint32Array(plan.steps.length);
-    this.timesMs = new Float32Array(plan.steps.length);
+    this.resultChecksums = new Uint32Array(plan.steps.length);
+    this.stepDurationsMs = new Float32Array(plan.steps.length);
   }
 
   /** Executes a run up to its last stop, or until the state machine throws. */
-  static async of(context: RunContext, plan: RunPlan): Promise<MachineRun> {
+  static async execute(context: RunContext, plan: RunPlan): Promise<MachineRun> {
     const run = new MachineRun(context, plan);
     await run.#run();
     await run.#runAndRecordFailure("close", () => run.#releaseMachines());
@@ -154,7 +154,7 @@ export class MachineRun {
         const from = this.position;
         await this.#runAndRecordFailure(
           "step",
-          () => this.globals.around(() => this.#applyBatch(before, stop)),
+          () => this.globals.withFakes(() => this.#applyBatch(before, stop)),
         );
         await this.#yieldAndReportProgress(this.position - from);
       }
@@ -185,19 +185,19 @@ export class MachineRun {
   }
 
   async #releaseMachines(): Promise<void> {
-    await this.plan.code.release();
-    await this.plan.restarts?.code.release();
+    await this.plan.code.closeReplica();
+    await this.plan.restarts?.code.closeReplica();
   }
 
   async #runAndRecordFailure<Result>(
-    during: RunFailure["during"],
+    phase: RunFailure["phase"],
     work: () => Result | Promise<Result>,
   ): Promise<Result | null> {
     try {
       return await work();
     } catch (error) {
       this.#context.spool.throwIfFailed();
-      this.failure ??= { during, error };
+      this.failure ??= { phase, error };
       return null;
     }
   }
@@ -206,14 +206,16 @@ export class MachineRun {
     const { snapshot } = this.#context;
     const { code, from = snapshot && { ...snapshot, taken: snapshot.meta.configuration } } =
       this.plan;
-    return await (from === null ? code.makeInitial(this.globals) : this.#restore(code, from));
+    return await (from === null
+      ? code.openInitialReplica(this.globals)
+      : this.#restore(code, from));
   }
 
   async #restore(
     code: MachineCode,
     { bytes, taken }: Omit<SavedState, "position">,
   ): Promise<Replica> {
-    const replica = await code.make(this.globals);
+    const replica = await code.openReplica(this.globals);
     await replica.gate.restoreSnapshot(chunksOf(bytes), taken);
     return replica;
   }
@@ -226,7 +228,7 @@ export class MachineRun {
     let beforeMs = clock.nowMs();
     for (const endMs = beforeMs + SLICE_MS; this.position < end && beforeMs < endMs;) {
       const step = this.plan.steps[this.position]!;
-      if (this.plan.checksRefusal && this.refused === null && step.type === "command") {
+      if (this.plan.checksRefusal && this.firstRejection === null && step.type === "command") {
         this.#checkRefusal(replica, step);
         beforeMs = clock.nowMs();
       }
@@ -237,7 +239,7 @@ export class MachineRun {
       const result = this.#apply(replica, step);
       this.#recordResult(result);
       const afterMs = clock.nowMs();
-      this.timesMs[this.position] = afterMs - beforeMs;
+      this.stepDurationsMs[this.position] = afterMs - beforeMs;
       beforeMs = afterMs;
       this.position += 1;
     }
@@ -246,22 +248,22 @@ export class MachineRun {
   #checkRefusal({ gate }: Replica, step: CommandStep): void {
     const { payload } = step;
     const [id, command] = [payload.subarray(0, COMMAND_ID_BYTES), payload.slice(COMMAND_ID_BYTES)];
-    const needed = gate.versionOf(id, command);
+    const needed = gate.requiredVersion(id, command);
     const reason = needed > gate.activeVersion.version
       ? `versionOf reports that it needs version ${needed}`
       : gate.stamping !== null && loggedStampOf(step) !== null
-      ? restamped(step, gate.stamping, { version: gate.activeVersion.version }).refusal ?? null
-      : gate.refusal(id, command);
-    if (reason !== null) this.refused = { position: this.position, reason };
+      ? restampCommand(step, gate.stamping, { version: gate.activeVersion.version }).refusal ?? null
+      : gate.refusalReason(id, command);
+    if (reason !== null) this.firstRejection = { position: this.position, reason };
   }
 
   #recordResult(result: StepResult): void {
     const isText = typeof result === "string";
     const digest = digestOfBytes(isText ? ENCODER.encode(result) : result);
-    this.digests[this.position] = isText ? ~digest : digest;
+    this.resultChecksums[this.position] = isText ? ~digest : digest;
     this.#resultBytes += result.length + RESULT_OVERHEAD_BYTES;
     if (this.#resultBytes > REHEARSAL_RESULT_BYTES_MAX) return;
-    this.#results.push(isText ? result : this.#resultPages.keep(result));
+    this.#results.push(isText ? result : this.#resultPages.storeCopy(result));
   }
 
   #apply({ gate }: Replica, step: Step): StepResult {
@@ -273,7 +275,10 @@ export class MachineRun {
       // cluster they would never reach `apply`.
       const refusal = this.#upgradedVersion === 0 || gate.stamping !== null
         ? step.refusal ?? null
-        : gate.refusal(payload.subarray(0, COMMAND_ID_BYTES), payload.slice(COMMAND_ID_BYTES));
+        : gate.refusalReason(
+          payload.subarray(0, COMMAND_ID_BYTES),
+          payload.slice(COMMAND_ID_BYTES),
+        );
       if (refusal !== null) return `refused: ${refusal}`;
       const outcome = gate.applyEntry(payload, context);
       return "result" in outcome ? outcome.result : `not applied: ${outcome.type}`;
@@ -298,7 +303,7 @@ export class MachineRun {
     const taken = formatAndVersion(replica);
     const upgraded = this.#upgradedVersion;
     this.plan.code.reclaimMemory();
-    const bytes = new FakeGlobals("now").around(() => {
+    const bytes = new FakeGlobals("now").withFakes(() => {
       const begun = gate.takeSnapshot();
       try {
         const meanwhile = this.plan.steps.slice(this.position, this.position + CONCURRENT_STEPS);
@@ -314,7 +319,7 @@ export class MachineRun {
     if (earlier === undefined) return await this.#restore(code, { bytes, taken });
     // Restore the snapshot over an older state, as a lagging follower does. This checks that
     // nothing of the older state remains.
-    const lagging = await code.makeFrom(earlier.snapshot);
+    const lagging = await code.restoreReplica(earlier.snapshot);
     await lagging.gate.restoreSnapshot(chunksOf(bytes), taken);
     return lagging;
   }
@@ -333,19 +338,19 @@ export class MachineRun {
         return (error as Error).message;
       }
     };
-    const seen = new FakeGlobals("still").around(() => {
+    const seen = new FakeGlobals("still").withFakes(() => {
       const hash = gate.stateHash().machine;
       return { hash: hash && { ...hash }, deadlineMs: gate.nextDeadlineMs() };
     });
     const taken = code.snapshotOf(replica);
     const canonical = code.canonicalStateOf(replica);
-    const queryResults = new FakeGlobals("still").around(() => queries.map(ask));
+    const queryResults = new FakeGlobals("still").withFakes(() => queries.map(ask));
     this.states.set(this.position, { ...seen, snapshot: taken, canonical, queryResults });
     const { position } = this;
     if (this.plan.savePositions?.includes(position)) {
       code.reclaimMemory();
       const bytes = spool.store(gate.takeSnapshot());
-      this.saved.set(position, { position, bytes, taken: formatAndVersion(replica) });
+      this.savedStates.set(position, { position, bytes, taken: formatAndVersion(replica) });
     }
     return replica;
   }

@@ -22,15 +22,17 @@ export function firePendingTimers(
   if (agenda === null || stamping === null) return [];
   const errors: string[] = [];
   const { lastTimeMs } = stamping;
-  const count = agenda.dueCount(lastTimeMs + HORIZON_MS, REHEARSAL_TIMERS_MAX);
+  const count = agenda.dueTimerCount(lastTimeMs + HORIZON_MS, REHEARSAL_TIMERS_MAX);
   // All timers fire at one date, as after an outage. Otherwise a recurring timer could use every turn.
   let delayMs = 1;
-  while (agenda.dueCount(lastTimeMs + delayMs, count) < count) delayMs *= 2;
+  while (agenda.dueTimerCount(lastTimeMs + delayMs, count) < count) delayMs *= 2;
   for (let index = last.index + 1; index <= last.index + count; index += 1) {
     const context = { index, term: last.term, logTimeMs: last.logTimeMs + delayMs, version };
     const stamp = { wallMs: lastTimeMs + delayMs, isAgreed: true, seed: `${index}` };
     const entry = stamping.stamp(agenda.timerCommand, { ...context, ...stamp });
-    const error = "reason" in entry ? entry.reason : agenda.errorIn(machine.apply(entry, context));
+    const error = "reason" in entry
+      ? entry.reason
+      : agenda.errorInResult(machine.apply(entry, context));
     if (error !== null) errors.push(error);
     if (errors.length >= errorsMax) break;
   }

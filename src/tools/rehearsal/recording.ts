@@ -88,7 +88,7 @@ export class Recording {
         index,
         term,
         logTimeMs,
-        payload: this.#pages.keep(payload),
+        payload: this.#pages.storeCopy(payload),
       });
     } else if (kind === EntryKind.tick) this.steps.push({ type: "tick", index, term, logTimeMs });
     else if (kind === EntryKind.configuration) {

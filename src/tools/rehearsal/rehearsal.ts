@@ -18,14 +18,14 @@ import { InvalidRequestError } from "../../base/errors.ts";
 import { REHEARSAL_SNAPSHOT_BYTES_MAX, REHEARSAL_STOPS_MAX } from "../../base/limits.ts";
 import { describeVersions } from "../../core/state_machine/versioned_state_machine.ts";
 import type { MachineVersion } from "../../base/types.ts";
-import { Findings, spread, type Subject } from "./findings.ts";
+import { evenPositions, Findings, type Subject } from "./findings.ts";
 import type { MachineCode } from "./machine_code.ts";
 import { MachineRun, type RunContext, type RunPlan } from "./machine_run.ts";
 import type { Recording } from "./recording.ts";
 import type { RehearsalReport, RehearsedVersion } from "./rehearsal_report.ts";
-import { shown } from "./format_bytes.ts";
+import { formatResult } from "./format_bytes.ts";
 import { checkSpeed } from "./speed_check.ts";
-import { upgradedSteps } from "./upgraded_steps.ts";
+import { stepsWithUpgrade } from "./upgraded_steps.ts";
 
 export interface RehearsalInput {
   readonly recording: Recording;
@@ -37,24 +37,24 @@ export interface RehearsalInput {
 
 const THROWS: Subject = {
   check: "throws",
-  who: "The new code",
+  codeLabel: "The new code",
   fix: "return an error result for an invalid command, or reject it in refusal(); an exception " +
     "would leave every node stuck at this entry",
 };
 const OLD_SNAPSHOT: Subject = {
   check: "old_snapshot",
-  who: "Given a snapshot from the old code, the new code",
+  codeLabel: "Given a snapshot from the old code, the new code",
   fix: "restoreSnapshot must be able to read every snapshot written at the version passed to it",
 };
 const ROLLBACK: Subject = {
   check: "way_back",
-  who: "Given a snapshot from the new code, the old code",
+  codeLabel: "Given a snapshot from the new code, the old code",
   fix: "takeSnapshot must write the format of the version passed to it; a new format needs a new " +
     "version",
 };
 const ROUND_TRIP: Subject = {
   check: "round_trip",
-  who: "After restoring its own snapshot, the new code",
+  codeLabel: "After restoring its own snapshot, the new code",
   fix: "a snapshot must contain all state that later results depend on, including key order. It " +
     "must not include commands applied while it is being written. restoreSnapshot must replace " +
     "the whole state. If equal states can produce different bytes, implement " +
@@ -74,7 +74,7 @@ export class Rehearsal {
   readonly #knownTimerErrors = new Set<string>();
   /** The state machine version that is active at the last entry. */
   readonly version: MachineVersion;
-  next: RehearsedVersion | null = null;
+  upgradeResult: RehearsedVersion | null = null;
   applyMs: RehearsalReport["applyMs"] = { old: null, new: null };
 
   constructor(context: RunContext, input: RehearsalInput) {
@@ -82,11 +82,11 @@ export class Rehearsal {
     this.#context = context;
     this.#input = input;
     this.findings = new Findings(context);
-    this.version = this.findings.after(steps, steps.length).version;
+    this.version = this.findings.locationAfter(steps, steps.length).version;
   }
 
   /** The estimated number of runs, for progress reporting. */
-  get runCount(): number {
+  get estimatedRunCount(): number {
     const { code, oldCode } = this.#input;
     return 3 + (oldCode === null ? 0 : 1) + (code.versions.newest > this.version ? 4.5 : 0);
   }
@@ -106,21 +106,23 @@ export class Rehearsal {
       checksRefusal: true,
       timerErrorsMax: this.#timerErrorsMax,
     });
-    if (snapshot !== null && old === null) findings.checks.add("old_snapshot");
+    if (snapshot !== null && old === null) findings.performedChecks.add("old_snapshot");
     if (!this.#checkThrows(run)) return;
-    if (run.refused !== null) {
+    if (run.firstRejection !== null) {
       const message = "The new code would reject a command that the cluster accepted";
-      const { position, reason } = run.refused;
-      const where = findings.at(steps, position);
-      findings.warn({ check: "throws", message, ...where, found: shown(reason) });
+      const { position, reason } = run.firstRejection;
+      const where = findings.locationAt(steps, position);
+      findings.warn({ check: "throws", message, ...where, found: formatResult(reason) });
     }
     const isSame = old !== null && await this.#checkSameBehavior(old, run);
     const { spool } = this.#context;
-    const { runs, passed } = await spool.scoped(() => this.#checkRepeatable(run));
+    const { runs, passed } = await spool.withCleanup(() => this.#checkRepeatable(run));
     if (isSame && passed) await this.#checkSnapshotCompatibility(old, run);
-    const before = old && ((at: number): number => at < old.position ? old.timesMs[at]! : NaN);
-    checkSpeed(findings, { runs, before, heartbeatMs });
-    const sum = ({ timesMs }: MachineRun): number => timesMs.reduce((all, ms) => all + ms, 0);
+    const baselineMs = old &&
+      ((at: number): number => at < old.position ? old.stepDurationsMs[at]! : NaN);
+    checkSpeed(findings, { runs, baselineMs, heartbeatMs });
+    const sum = ({ stepDurationsMs }: MachineRun): number =>
+      stepDurationsMs.reduce((all, ms) => all + ms, 0);
     this.applyMs = { old: old && sum(old), new: sum(run) };
     if (passed && hasNext) await this.#checkNextVersion(run);
   }
@@ -131,14 +133,17 @@ export class Rehearsal {
 
   #runPlan(plan: Pick<RunPlan, "code" | "steps"> & Partial<RunPlan>): Promise<MachineRun> {
     const stopPositions = this.#chooseStopPositions(plan.from?.position ?? 0, plan.steps.length);
-    return MachineRun.of(this.#context, { stopPositions, clockMode: "now", ...plan });
+    return MachineRun.execute(this.#context, { stopPositions, clockMode: "now", ...plan });
   }
 
   #chooseStopPositions(from: number, to: number): number[] {
     const { stateBytes, steps } = this.#input.recording;
     const fitting = Math.floor(REHEARSAL_SNAPSHOT_BYTES_MAX / stateBytes);
     const parts = Math.min(REHEARSAL_STOPS_MAX, fitting) * (to - from) / (steps.length || 1);
-    return spread({ from, to }, Math.max(2, Math.min(REHEARSAL_STOPS_MAX, Math.round(parts))));
+    return evenPositions(
+      { from, to },
+      Math.max(2, Math.min(REHEARSAL_STOPS_MAX, Math.round(parts))),
+    );
   }
 
   async #runOldCode(code: MachineCode): Promise<MachineRun> {
@@ -156,8 +161,8 @@ export class Rehearsal {
     }
     const run = await this.#runPlan({ code, steps: recording.steps, timerErrorsMax: Infinity });
     for (const error of run.timerErrors) this.#knownTimerErrors.add(error);
-    if (run.failure === null || ["step", "close"].includes(run.failure.during)) return run;
-    const { message, found } = this.findings.thrown(run, { ...THROWS, who: "it" });
+    if (run.failure === null || ["step", "close"].includes(run.failure.phase)) return run;
+    const { message, found } = this.findings.exceptionFinding(run, { ...THROWS, codeLabel: "it" });
     throw new InvalidRequestError(`${cannot}: ${message}: ${found}`, {
       fix,
       cause: run.failure.error,
@@ -167,7 +172,7 @@ export class Rehearsal {
   /** Reports the run's exception as a fault. Returns false if no further check is possible. */
   #checkThrows(run: MachineRun): boolean {
     const { findings } = this;
-    if (run.failure?.during !== "start") findings.checks.add("throws");
+    if (run.failure?.phase !== "start") findings.performedChecks.add("throws");
     // This is not a fault, because a handler may throw on purpose.
     const unknown = run.timerErrors.filter((error) => !this.#knownTimerErrors.has(error));
     for (const error of unknown.slice(0, TIMER_WARNINGS_MAX)) {
@@ -175,19 +180,19 @@ export class Rehearsal {
       findings.warnings.push({
         check: "throws",
         message: "A pending timer would fail with the new code",
-        ...findings.after(run.plan.steps, run.position),
-        found: shown(error),
+        ...findings.locationAfter(run.plan.steps, run.position),
+        found: formatResult(error),
         fix: "keep the timer's command defined; it must accept the stored input and work on the " +
           "state of this version; a failed timer is not retried",
       });
     }
     if (run.failure === null) return true;
-    const isReading = run.failure.during === "start" && this.#context.snapshot !== null;
-    const fault = findings.thrown(run, isReading ? OLD_SNAPSHOT : THROWS);
+    const isReading = run.failure.phase === "start" && this.#context.snapshot !== null;
+    const fault = findings.exceptionFinding(run, isReading ? OLD_SNAPSHOT : THROWS);
     const { oldest, newest } = run.plan.code.versions;
     if (fault.version >= oldest && fault.version <= newest) {
       findings.fail(fault);
-      return run.failure.during !== "start";
+      return run.failure.phase !== "start";
     }
     const message = `The new code supports ${describeVersions({ oldest, newest })}, but not ` +
       `version ${fault.version}`;
@@ -214,18 +219,18 @@ export class Rehearsal {
         `context.version is ${later} or more`;
     const subject = {
       check: "same_rules",
-      who: "The new code",
+      codeLabel: "The new code",
       fix,
       restoreFailureSubject: ROLLBACK,
     } as const;
     const isEqual = await findings.compare([old, run], subject);
     // The entries after the exception were not compared, so do not list the check as performed.
-    if (isEqual && run.failure !== null) findings.checks.delete("same_rules");
+    if (isEqual && run.failure !== null) findings.performedChecks.delete("same_rules");
     if (old.failure !== null && run.position > old.position) {
-      const oldSubject = { ...subject, who: "The old code", fix: OLD_THROWS_FIX };
-      const { found: expected = "", ...thrown } = findings.thrown(old, oldSubject);
+      const oldSubject = { ...subject, codeLabel: "The old code", fix: OLD_THROWS_FIX };
+      const { found: expected = "", ...thrown } = findings.exceptionFinding(old, oldSubject);
       const message = `${thrown.message}, but the new code does not`;
-      const found = shown(run.resultAt(old.position));
+      const found = formatResult(run.resultAt(old.position));
       findings.fail({ ...thrown, message, expected, found });
     }
     return !findings.hasFailed("same_rules") && run.position === steps.length;
@@ -243,7 +248,7 @@ export class Rehearsal {
     const reads = read.length === 0 ? "" : `, which reads ${read.join(" and ")},`;
     const subject: Subject = {
       check: "deterministic",
-      who: `On a second run, the new code${reads}`,
+      codeLabel: `On a second run, the new code${reads}`,
       fix: "replicas would diverge: use context.logTimeMs for the time, pass random values in " +
         "the command, and do not change state in a query or a snapshot",
     };
@@ -259,7 +264,11 @@ export class Rehearsal {
     if (read.length > 0) {
       const message = `The new code reads ${read.join(" and ")}, but this did not affect the ` +
         "results of this rehearsal";
-      findings.warn({ check: "deterministic", message, ...findings.after(steps, run.position) });
+      findings.warn({
+        check: "deterministic",
+        message,
+        ...findings.locationAfter(steps, run.position),
+      });
     }
     // Runs with an upgrade overlap, so they use fewer restarts. A restart is expensive, because it
     // copies the deduplication cache.
@@ -274,7 +283,7 @@ export class Rehearsal {
   async #checkSnapshotCompatibility(old: MachineRun, run: MachineRun): Promise<void> {
     const { findings } = this;
     const { steps, stopPositions } = run.plan;
-    findings.checks.add("old_snapshot").add("way_back");
+    findings.performedChecks.add("old_snapshot").add("way_back");
     // If both releases write identical snapshots, restoring the other's snapshot tests nothing new.
     const isEqual = [...run.states].every(([position, { snapshot }]) =>
       snapshot.bytes === (old.states.get(position)?.snapshot.bytes ?? snapshot.bytes)
@@ -289,7 +298,7 @@ export class Rehearsal {
         const plan = { code: from.plan.code, steps, stopPositions: remaining, restarts };
         const compare = async () =>
           await findings.compare([to, await this.#runPlan(plan)], subject);
-        if (!await this.#context.spool.scoped(compare)) break;
+        if (!await this.#context.spool.withCleanup(compare)) break;
       }
     }
   }
@@ -305,19 +314,20 @@ export class Rehearsal {
     const { findings } = this;
     const { code, heartbeatMs } = this.#input;
     const count = findings.faults.length;
-    for (const from of [undefined, ...present.saved.values()]) {
+    for (const from of [undefined, ...present.savedStates.values()]) {
       const position = from?.position ?? 0;
       if (from?.position === 0) continue;
-      const steps = await upgradedSteps(this.#input, position, this.#context);
-      const { runs } = await this.#context.spool.scoped(async () => {
+      const steps = await stepsWithUpgrade(this.#input, position, this.#context);
+      const { runs } = await this.#context.spool.withCleanup(async () => {
         const timerErrorsMax = position === present.position ? this.#timerErrorsMax : 0;
         const run = await this.#runPlan({ code, steps, from, timerErrorsMax });
-        this.next ??= this.#summarizeUpgradeChanges(present, run);
+        this.upgradeResult ??= this.#summarizeUpgradeChanges(present, run);
         this.#checkThrows(run);
         return await this.#checkRepeatable(run);
       });
-      const before = (at: number): number => at === position ? NaN : present.timesMs[at - 1]!;
-      checkSpeed(findings, { runs, before, heartbeatMs });
+      const baselineMs = (at: number): number =>
+        at === position ? NaN : present.stepDurationsMs[at - 1]!;
+      checkSpeed(findings, { runs, baselineMs, heartbeatMs });
       if (findings.faults.length > count) return;
     }
   }
@@ -328,7 +338,8 @@ export class Rehearsal {
    */
   #summarizeUpgradeChanges(present: MachineRun, upgraded: MachineRun): RehearsedVersion {
     const { steps, code: { versions: { newest: version } } } = upgraded.plan;
-    const isChanged = (at: number): boolean => upgraded.digests[at + 1] !== present.digests[at];
+    const isChanged = (at: number): boolean =>
+      upgraded.resultChecksums[at + 1] !== present.resultChecksums[at];
     const changed = Array.from({ length: upgraded.position - 1 }, (_, at) => at).filter(isChanged);
     const [first] = changed;
     if (first === undefined) return { version, changedAnswers: 0, firstChange: null };
@@ -336,9 +347,9 @@ export class Rehearsal {
     const firstChange = {
       check: "same_rules",
       message: `Version ${version} returns a different result`,
-      ...this.findings.at(steps, first + 1),
-      expected: shown(expected, found),
-      found: shown(found, expected),
+      ...this.findings.locationAt(steps, first + 1),
+      expected: formatResult(expected, found),
+      found: formatResult(found, expected),
     } as const;
     return { version, changedAnswers: changed.length, firstChange };
   }

@@ -10,7 +10,7 @@ import {
   checkNumber,
   checkOptions,
   checkText,
-  invalid,
+  invalidArgument,
 } from "../../base/checks.ts";
 import { AbortedError, InvalidRequestError } from "../../base/errors.ts";
 import {
@@ -119,7 +119,7 @@ export async function rehearse(options: RehearsalOptions): Promise<RehearsalRepo
   checkRehearsalOptions(options);
   const machines = new TemporaryMachines(systemTemporaryFiles, detectRuntime);
   const spool = new Spool(systemTemporaryFiles);
-  return await spool.scoped(() =>
+  return await spool.withCleanup(() =>
     machines.closeAfter(() => runRehearsal(options, { machines, spool }))
   );
 }
@@ -131,10 +131,10 @@ async function runRehearsal(
   const { createMachine, createOldMachine, queries = [], onProgress, signal } = options;
   const shared = { isAlone: options.isAlone ?? false, machines, spool };
   const runtime = options.runtime ?? await detectRuntime();
-  const code = await MachineCode.of("createMachine", { make: createMachine, ...shared });
+  const code = await MachineCode.of("createMachine", { createMachine: createMachine, ...shared });
   const oldCode = createOldMachine === undefined
     ? null
-    : await MachineCode.of("createOldMachine", { make: createOldMachine, ...shared });
+    : await MachineCode.of("createOldMachine", { createMachine: createOldMachine, ...shared });
   const oldest = Math.max(code.versions.oldest, oldCode?.versions.oldest ?? 0);
   const recording = await loadRecording(runtime, options, { version: oldest, spool });
   const input = {
@@ -155,7 +155,7 @@ async function runRehearsal(
       if (signal?.aborted === true) throw new AbortedError(signal, "no");
       if (count === 0) return;
       done += count;
-      onProgress?.(done, Math.max(done, Math.ceil(rehearsal.runCount * length)));
+      onProgress?.(done, Math.max(done, Math.ceil(rehearsal.estimatedRunCount * length)));
     },
   }, input);
   await rehearsal.run();
@@ -165,7 +165,7 @@ async function runRehearsal(
 
 function checkRehearsalOptions(options: RehearsalOptions): void {
   checkOptions(options, {
-    call: "rehearse",
+    callName: "rehearse",
     names: new Set(NAMES),
     report: (name) => {
       throw new InvalidRequestError(
@@ -177,7 +177,7 @@ function checkRehearsalOptions(options: RehearsalOptions): void {
   for (const name of ["createMachine", "createOldMachine", "onProgress"] as const) {
     const isLeftOut = options[name] === undefined && name !== "createMachine";
     if (!isLeftOut && typeof options[name] !== "function") {
-      throw invalid(name, options[name], "a function");
+      throw invalidArgument(name, options[name], "a function");
     }
   }
   const given = SOURCES.filter((name) => options[name] !== undefined);
@@ -190,7 +190,7 @@ function checkRehearsalOptions(options: RehearsalOptions): void {
   const { queries = [], heartbeatMs = HEARTBEAT_MS_DEFAULT, cluster } = options;
   if (cluster === undefined) checkText(given[0]!, options[given[0]!]);
   else checkList("cluster.endpoints", cluster?.endpoints);
-  if (!Array.isArray(queries)) throw invalid("queries", queries, "an array");
+  if (!Array.isArray(queries)) throw invalidArgument("queries", queries, "an array");
   for (const query of queries) checkBytes("a query", query);
   checkNumber("heartbeatMs", heartbeatMs, { min: 1 });
 }
@@ -209,7 +209,8 @@ function buildReport(
   rehearsal: Rehearsal,
   { recording, oldCode }: RehearsalInput,
 ): RehearsalReport {
-  const { findings: { faults, warnings, checks }, version, next, applyMs } = rehearsal;
+  const { findings: { faults, warnings, performedChecks }, version, upgradeResult: next, applyMs } =
+    rehearsal;
   const { origin, steps, snapshot, lastIndex, epochWallMs } = recording;
   const commands = steps.filter(({ type }) => type === "command");
   const logTime = commands.length === 0
@@ -234,7 +235,7 @@ function buildReport(
     ok: faults.length === 0,
     faults,
     warnings,
-    checks: [...checks],
+    checks: [...performedChecks],
     notes,
     origin,
     snapshotIndex: snapshot?.meta.lastIncludedIndex ?? 0,

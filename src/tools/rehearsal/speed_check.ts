@@ -18,21 +18,23 @@ const WARNING_FACTOR = 2;
 
 const FIX = "do less work per entry: a node is blocked while it applies an entry";
 
-/** `before` returns the baseline duration of a step in milliseconds, or NaN if unknown. */
-interface Timed {
+/** `baselineMs` returns the baseline duration of a step in milliseconds, or NaN if unknown. */
+interface TimedRuns {
   readonly runs: readonly MachineRun[];
-  readonly before: ((position: number) => number) | null;
+  readonly baselineMs: ((position: number) => number) | null;
   readonly heartbeatMs: number;
 }
 
-export function checkSpeed(findings: Findings, { runs, before, heartbeatMs }: Timed): void {
+export function checkSpeed(findings: Findings, { runs, baselineMs, heartbeatMs }: TimedRuns): void {
   const { plan: { steps, from }, position: end } = runs[0]!;
   const sum = { ms: 0, beforeMs: 0 };
   let isFound = false;
   for (let position = from?.position ?? 0; position < end; position += 1) {
     let ms = Infinity;
-    for (const run of runs) if (position < run.position) ms = Math.min(ms, run.timesMs[position]!);
-    const beforeMs = before?.(position) ?? NaN;
+    for (const run of runs) {
+      if (position < run.position) ms = Math.min(ms, run.stepDurationsMs[position]!);
+    }
+    const beforeMs = baselineMs?.(position) ?? NaN;
     if (steps[position]!.type !== "raise") {
       sum.ms += ms;
       sum.beforeMs += beforeMs;
@@ -43,7 +45,7 @@ export function checkSpeed(findings: Findings, { runs, before, heartbeatMs }: Ti
       ? `The new code takes longer than the heartbeat interval (${heartbeatMs} ms) to apply one ` +
         "entry"
       : `The new code takes more than ${FAULT_FACTOR} times as long as the old code for one entry`;
-    const where = findings.at(steps, position);
+    const where = findings.locationAt(steps, position);
     const finding = {
       check: "speed",
       message,
@@ -54,13 +56,13 @@ export function checkSpeed(findings: Findings, { runs, before, heartbeatMs }: Ti
     if (isFound) findings.fail({ ...finding, fix: FIX });
     else findings.warn({ ...finding, message: `${message}, but so does the old code` });
   }
-  if (steps.some(({ type }) => type !== "configuration")) findings.checks.add("speed");
+  if (steps.some(({ type }) => type !== "configuration")) findings.performedChecks.add("speed");
   const factor = sum.ms / sum.beforeMs;
   if (isFound || !(factor >= WARNING_FACTOR) || sum.ms - sum.beforeMs < heartbeatMs) return;
   const isFault = factor >= FAULT_FACTOR && sum.ms - sum.beforeMs >= FAULT_FACTOR * heartbeatMs;
   const message = `The new code takes more than ${isFault ? FAULT_FACTOR : WARNING_FACTOR} times ` +
     "as long as the old code for all entries together";
-  const where = findings.after(steps, end);
+  const where = findings.locationAfter(steps, end);
   const finding = {
     check: "speed",
     message,

@@ -44,18 +44,18 @@ export class Spool {
   }
 
   store(chunks: Iterator<Uint8Array, void>): SpooledBytes {
-    const writer = this.begin();
+    const writer = this.openWriter();
     for (const chunk of { [Symbol.iterator]: () => chunks }) writer.append(chunk);
     return writer.finish();
   }
 
   async storeAsync(chunks: AsyncIterable<Uint8Array>): Promise<SpooledBytes> {
-    const writer = this.begin();
+    const writer = this.openWriter();
     for await (const chunk of chunks) writer.append(chunk);
     return writer.finish();
   }
 
-  begin(): SpoolWriter {
+  openWriter(): SpoolWriter {
     const entry: Entry = { file: null, stored: null };
     this.#entries.add(entry);
     let pending: Uint8Array[] = [];
@@ -80,7 +80,7 @@ export class Spool {
       finish: () => {
         if (entry.file !== null) flush();
         const read = entry.file === null
-          ? readable(joinBytes(pending)).read
+          ? asSpooledBytes(joinBytes(pending)).read
           : this.#createReader(entry.file);
         pending = [];
         return this.#deduplicateEntry(entry, { bytes: { length, read }, checksum });
@@ -89,7 +89,7 @@ export class Spool {
   }
 
   /** Runs `work`, and then deletes everything that was first stored during that time. */
-  async scoped<Result>(work: () => Promise<Result>): Promise<Result> {
+  async withCleanup<Result>(work: () => Promise<Result>): Promise<Result> {
     const before = new Set(this.#entries);
     try {
       return await work();
@@ -106,7 +106,7 @@ export class Spool {
   #deduplicateEntry(entry: Entry, own: NonNullable<Entry["stored"]>): SpooledBytes {
     for (const { stored } of this.#entries) {
       if (stored?.checksum !== own.checksum || stored.bytes.length !== own.bytes.length) continue;
-      if (equalPrefix(stored.bytes, own.bytes) < own.bytes.length) continue;
+      if (commonPrefixLength(stored.bytes, own.bytes) < own.bytes.length) continue;
       this.#delete(entry);
       return stored.bytes;
     }
@@ -135,7 +135,7 @@ export class Spool {
 }
 
 /** Wraps an array without copying it or adding it to a spool. */
-export function readable(bytes: Uint8Array): SpooledBytes {
+export function asSpooledBytes(bytes: Uint8Array): SpooledBytes {
   return {
     length: bytes.length,
     read: (target, position) => target.set(bytes.subarray(position, position + target.length)),
@@ -158,7 +158,7 @@ export function* blocksOf(bytes: SpooledBytes): Generator<Uint8Array, void> {
 }
 
 /** Returns the number of leading bytes that are equal. */
-export function equalPrefix(one: SpooledBytes, other: SpooledBytes): number {
+export function commonPrefixLength(one: SpooledBytes, other: SpooledBytes): number {
   const others = blocksOf(other);
   let length = 0;
   for (const block of blocksOf(one)) {

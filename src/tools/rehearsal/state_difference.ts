@@ -13,12 +13,17 @@ import { plainRequest } from "../../client/typed_machine/annotations.ts";
 import { isReordered } from "./content_order.ts";
 import type { MachineCode } from "./machine_code.ts";
 import type { ObservedState, StepResult } from "./machine_run.ts";
-import { shown, type ShownPair, shownPair, shownStates } from "./format_bytes.ts";
+import {
+  formatResult,
+  formatResultPair,
+  formatStatePair,
+  type FormattedPair,
+} from "./format_bytes.ts";
 import type { SpooledBytes } from "./spool.ts";
 
-export interface StateDifference extends ShownPair {
+export interface StateDifference extends FormattedPair {
   /** The value that differs, such as "snapshot". It follows "has a different" in a message. */
-  readonly what: string;
+  readonly valueName: string;
   /** The reason why the difference may be harmless, or null if it is a fault. */
   readonly harmlessReason: string | null;
   /** The exception that the reference code threw while restoring the `found` snapshot. */
@@ -44,15 +49,15 @@ export async function stateDifference(
   [one, other]: readonly [expected: ObservedState, found: ObservedState],
   options: Comparison,
 ): Promise<StateDifference | null> {
-  const differs = (what: string, [expected, found]: readonly [StepResult, StepResult]) =>
+  const differs = (valueName: string, [expected, found]: readonly [StepResult, StepResult]) =>
     isSameResult(expected, found)
       ? null
-      : { what, ...shownPair(expected, found), harmlessReason: null };
+      : { valueName, ...formatResultPair(expected, found), harmlessReason: null };
   const hasHashes = one.hash !== null && one.hash.version === other.hash?.version;
   const hasCanonical = one.canonical !== null && other.canonical !== null;
   const seen = [
     ...options.queries.map(plainRequest).map((query, at) =>
-      differs(`result for the query ${shown(query)}`, [
+      differs(`result for the query ${formatResult(query)}`, [
         one.queryResults[at]!,
         other.queryResults[at]!,
       ])
@@ -96,20 +101,20 @@ async function restoreAndSnapshotTwice(
   state: ObservedState,
 ): Promise<[SpooledBytes, SpooledBytes]> {
   try {
-    const replica = await code.makeFrom(state.snapshot);
+    const replica = await code.restoreReplica(state.snapshot);
     return [code.snapshotOf(replica).bytes, code.snapshotOf(replica).bytes];
   } finally {
-    await code.release();
+    await code.closeReplica();
   }
 }
 
 function bytesDifference(
-  what: string,
+  valueName: string,
   [expected, found]: readonly [SpooledBytes, SpooledBytes],
 ): StateDifference | null {
   return expected === found
     ? null
-    : { what, ...shownStates(expected, found), harmlessReason: null };
+    : { valueName, ...formatStatePair(expected, found), harmlessReason: null };
 }
 
 function isSameResult(one: StepResult, other: StepResult): boolean {

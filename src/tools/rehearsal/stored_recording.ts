@@ -15,18 +15,21 @@ import {
   refuseWitness,
   refuseWitnessSnapshot,
 } from "../../core/storage/directory/witness_files.ts";
-import { findSnapshots, readOwner } from "../../core/storage/inspection/directory_contents.ts";
+import {
+  findSnapshots,
+  readDirectoryIdentity,
+} from "../../core/storage/inspection/directory_contents.ts";
 import { LogView } from "../../core/storage/inspection/log_view.ts";
 import { readEntries } from "../../core/storage/inspection/log_walk.ts";
-import { earliestStart } from "../../core/storage/snapshots/older_snapshots.ts";
+import { earliestReplayStart } from "../../core/storage/snapshots/older_snapshots.ts";
 import {
   readBackup,
-  readBackupEnds,
+  readBackupInfo,
   readSnapshotState,
 } from "../../core/storage/snapshots/snapshot_file.ts";
 import { snapshotPath } from "../../core/storage/snapshots/snapshot_format.ts";
 import type { StoredSnapshot } from "../../core/storage/snapshots/snapshot_store.ts";
-import { gapOf } from "../../core/storage/stores.ts";
+import { describeLogGap } from "../../core/storage/stores.ts";
 import { openIfExists } from "../../core/storage/sync_file.ts";
 import type { MachineVersion } from "../../base/types.ts";
 import { type RecordedSnapshot, Recording } from "./recording.ts";
@@ -36,7 +39,7 @@ export async function recordBackup(
   runtime: Runtime,
   { path, spool }: Omit<DirectorySource, "version">,
 ): Promise<Recording> {
-  const { meta } = await readBackupEnds(runtime, path);
+  const { meta } = await readBackupInfo(runtime, path);
   refuseWitnessSnapshot(path, meta);
   const recording = new Recording(`the backup ${path}`, meta.lastIncludedIndex);
   recording.snapshot = { meta, bytes: await spool.storeAsync(readBackup(runtime, path)) };
@@ -60,7 +63,7 @@ export async function recordDirectory(
   runtime: Runtime,
   source: DirectorySource,
 ): Promise<Recording> {
-  refuseWitness(source.path, await readOwner(runtime, source.path));
+  refuseWitness(source.path, await readDirectoryIdentity(runtime, source.path));
   for (let count = 0; count < REHEARSAL_READS_MAX; count += 1) {
     const view = await LogView.open(runtime, source.path);
     const recording = await recordFromLogView(view, source).finally(() => view.close());
@@ -83,11 +86,11 @@ async function recordFromLogView(
   if (newest?.error) throw newest.error;
   const snapshots = found.flatMap(({ snapshot }) => snapshot ?? []);
   const firstIndex = view.segments[0]?.firstIndex ?? 1;
-  const gap = gapOf({ firstIndex }, newest?.snapshot?.meta ?? null);
+  const gap = describeLogGap({ firstIndex }, newest?.snapshot?.meta ?? null);
   if (gap !== null) {
     throw new BadDataError(`Cannot use the log of "${path}": it ${gap}`, DAMAGED_DIRECTORY_FIX);
   }
-  const start = earliestStart(snapshots, { firstIndex, version });
+  const start = earliestReplayStart(snapshots, { firstIndex, version });
   const from = start?.meta.lastIncludedIndex ?? 0;
   const recording = new Recording(`the data directory ${path}`, from);
   if (start !== null) {

@@ -14,7 +14,7 @@ import {
   splitAnnotation,
   withoutAnnotation,
 } from "../../client/typed_machine/annotations.ts";
-import { textOf } from "../../client/typed_machine/messages.ts";
+import { decodeUtf8OrEmpty } from "../../client/typed_machine/messages.ts";
 import {
   COMMAND_ID_BYTES,
   encodeCommandPayload,
@@ -31,12 +31,12 @@ const SLICE_STEPS = 1024;
 
 export function loggedStampOf(step: Step): LoggedStamp | null {
   if (step.type !== "command") return null;
-  const [stamp] = splitAnnotation(textOf(step.payload.subarray(COMMAND_ID_BYTES)));
+  const [stamp] = splitAnnotation(decodeUtf8OrEmpty(step.payload.subarray(COMMAND_ID_BYTES)));
   return Array.isArray(stamp) ? stamp as unknown as LoggedStamp : null;
 }
 
 /** Validates a command as a leader does. `fallback` is required if the entry has no stamp. */
-export function restamped(
+export function restampCommand(
   step: CommandStep,
   stamping: MachineStamping,
   { version, fallback }: Pick<StampContext, "version"> & { readonly fallback?: Stamp },
@@ -60,7 +60,7 @@ function estimateEpochWallMs({ steps, snapshot, epochWallMs }: Recording, nowMs:
 }
 
 /** Returns the recorded steps, with an upgrade to the newest version of `code` at `position`. */
-export async function upgradedSteps(
+export async function stepsWithUpgrade(
   { recording, code }: { readonly recording: Recording; readonly code: MachineCode },
   position: number,
   { runtimeClock, onStepsApplied }: {
@@ -81,7 +81,7 @@ export async function upgradedSteps(
   const stampAt = ({ index, logTimeMs }: ApplyContext): Stamp => {
     return { wallMs: Math.floor(epochMs + logTimeMs), isAgreed: true, seed: `${index}` };
   };
-  const { gate } = await code.make(new FakeGlobals("still"));
+  const { gate } = await code.openReplica(new FakeGlobals("still"));
   // The upgrade requires the new code on every node, and that code supports stamps.
   gate.useFormat(TYPED_FORMAT);
   for (let at = position; at < steps.length; at += 1) {
@@ -89,7 +89,7 @@ export async function upgradedSteps(
     const stamp = stampAt(step);
     if (step.type === "raise") steps[at] = { ...step, format: TYPED_FORMAT, stamp };
     if (step.type === "command") {
-      steps[at] = restamped(step, gate.stamping!, { version, fallback: stamp });
+      steps[at] = restampCommand(step, gate.stamping!, { version, fallback: stamp });
     }
     if (at % SLICE_STEPS !== 0) continue;
     await nextTurn(runtimeClock);

@@ -24,6 +24,6 @@ const INTERNAL_ERRORS = [
 ];
 
 /** Any other error from a request indicates a bug. */
-export function isExpected(error: unknown): error is RaftError {
+export function isExpectedError(error: unknown): error is RaftError {
   return error instanceof RaftError && !INTERNAL_ERRORS.some((type) => error instanceof type);
 }

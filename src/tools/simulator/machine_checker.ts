@@ -27,8 +27,8 @@ import type {
 } from "../../core/state_machine/state_machine.ts";
 import { ActiveVersion } from "../../core/state_machine/active_version.ts";
 import {
+  declaredVersions,
   type VersionedStateMachine,
-  versionsOf,
 } from "../../core/state_machine/versioned_state_machine.ts";
 import {
   type Format,
@@ -55,10 +55,10 @@ export interface CheckerOptions {
   /** If true, earlier releases may throw while they apply an entry. */
   readonly mendsThrows: boolean;
   /** Called when an earlier release throws such an allowed exception on a node. */
-  readonly threw: (node: NodeId) => void;
+  readonly onAllowedThrow: (node: NodeId) => void;
   /** Returns the active version at an index according to the node's log, or null if unknown. */
   readonly versionAt: (node: NodeId, index: Index) => MachineVersion | null;
-  readonly found: (error: unknown) => void;
+  readonly onError: (error: unknown) => void;
 }
 
 /**
@@ -102,8 +102,8 @@ interface Instance extends Replica {
   upgradeStamp?: Stamp | null;
 }
 
-interface Expected extends VersionContext {
-  readonly answers: Results;
+interface ExpectedResults extends VersionContext {
+  readonly results: Results;
   readonly release: Release | null;
 }
 
@@ -112,7 +112,7 @@ const AT_LAST_ENTRY = { logTimeMs: 0 };
 const NO_RESULT = new Uint8Array(0);
 
 export class MachineChecker {
-  readonly lines: string[] = [];
+  readonly operationLines: string[] = [];
   /** The latest version that any node has applied. */
   version: MachineVersion;
   /** True if every release is typed. A release without stamps cannot read streamed snapshots. */
@@ -123,9 +123,9 @@ export class MachineChecker {
   /** A model is dropped if it throws or does not support the active version. */
   readonly #referenceModels = new Set<Replica & { readonly active: ActiveVersion }>();
   /** Keyed by index and version, because one entry can upgrade through several versions. */
-  readonly #expectedResults = new Map<string, Expected>();
+  readonly #expectedResults = new Map<string, ExpectedResults>();
   /** The query results at each save of a persistent state machine, by the key of its mark. */
-  readonly #resultsAtSave = new Map<string, Omit<Expected, "release">>();
+  readonly #resultsAtSave = new Map<string, Omit<ExpectedResults, "release">>();
 
   constructor(options: CheckerOptions) {
     this.#options = options;
@@ -136,7 +136,7 @@ export class MachineChecker {
   }
 
   /** Creates the models. Call `close` even if this method throws. */
-  async begin(): Promise<void> {
+  async openModels(): Promise<void> {
     const { releases, createModel } = this.#options;
     const { version } = this;
     const able = createModel ? [null] : releases.filter(({ oldest }) => oldest <= version);
@@ -147,7 +147,7 @@ export class MachineChecker {
     }
     const [first] = this.#referenceModels;
     const results = [NO_RESULT, ...this.#queryAll(first!)];
-    this.#expectedResults.set("first", { answers: results, version, release: first!.release });
+    this.#expectedResults.set("first", { results: results, version, release: first!.release });
   }
 
   close(): Promise<void> {
@@ -155,7 +155,7 @@ export class MachineChecker {
   }
 
   /** The returned wrapper has no `openState`, because the node's own disk is simulated. */
-  create(node: NodeId, release: Release): StateMachine {
+  createMachine(node: NodeId, release: Release): StateMachine {
     const machine: Replica["machine"] = release.create();
     const calls = this.#machines.open(node, machine);
     const version = release.oldest;
@@ -180,7 +180,10 @@ export class MachineChecker {
         // No other check detects a failed snapshot, because the node just keeps a longer log.
         const what = () => "taking a snapshot failed";
         const begin = () => beginSnapshot(machine, ...args as []);
-        const chunks = this.#callAndReportErrors(what, () => calls?.snapshot(begin) ?? begin());
+        const chunks = this.#callAndReportErrors(
+          what,
+          () => calls?.trackSnapshot(begin) ?? begin(),
+        );
         return {
           next: () => this.#callAndReportErrors(what, () => chunks.next()),
           return: () => chunks.return!(),
@@ -190,7 +193,7 @@ export class MachineChecker {
         instance.version = args[0]?.version ?? MACHINE_VERSION_MIN;
         this.#checkCall(instance, "restores a snapshot", args[0]);
         const restore = (from: AsyncIterable<Uint8Array>) => this.#restore(instance, from);
-        await (calls?.restore(chunks, restore) ?? restore(chunks));
+        await (calls?.trackRestore(chunks, restore) ?? restore(chunks));
         instance.hasRestored = true;
         this.#checkRestored(instance);
         this.#runUserCheck(instance, "after restoring a snapshot");
@@ -204,7 +207,7 @@ export class MachineChecker {
       Object.assign(watched, this.#wrapPersistenceMethods(instance, machine));
     }
     if (this.usesStamps) forwardTypedHooks(instance, watched);
-    const machineVersions = versionsOf(machine);
+    const machineVersions = declaredVersions(machine);
     return machineVersions === null ? watched : Object.assign(watched, {
       machineVersions,
       versionOf: versionOf?.bind(machine),
@@ -245,7 +248,7 @@ export class MachineChecker {
           instance.version <= instance.release.newest;
         if (!mark || !isSupported) return mark;
         const found = this.#queryAll(instance);
-        if (!saved?.answers.every((result, pos) => resultsAgree(result, found[pos]!))) {
+        if (!saved?.results.every((result, pos) => resultsAgree(result, found[pos]!))) {
           damaged("the files do not contain the state that was saved with their mark");
         }
         return mark;
@@ -253,7 +256,7 @@ export class MachineChecker {
       saveState: async (mark) => {
         this.#checkCall(instance, "saves its state", instance);
         this.#resultsAtSave.set(keyOf(mark), {
-          answers: this.#queryAll(instance),
+          results: this.#queryAll(instance),
           version: instance.version,
         });
         await checked(() => machine.saveState(mark));
@@ -280,7 +283,7 @@ export class MachineChecker {
         ? `${command} threw`
         : `apply failed on ${describeBytes(command)}`;
       if (isDiskFault(cause)) throw cause;
-      if (this.#mayThrow(instance)) this.#options.threw(instance.node);
+      if (this.#mayThrow(instance)) this.#options.onAllowedThrow(instance.node);
       else this.#reportException(what + this.#releaseSuffix(instance.release), cause);
       instance.stuckIndex = index;
       throw cause;
@@ -298,10 +301,12 @@ export class MachineChecker {
       } applies entry ${index} as version ${instance.version}`;
       this.#reportViolation(`${what}, but the active version is ${version}`);
     }
-    if (typeof command === "string" || this.#newestRelease.neededBy(command) <= version) return;
+    if (typeof command === "string" || this.#newestRelease.requiredVersion(command) <= version) {
+      return;
+    }
     this.#reportViolation(
       `entry ${index}, ${describeBytes(command)}, needs version ${
-        this.#newestRelease.neededBy(command)
+        this.#newestRelease.requiredVersion(command)
       } ` +
         `but was accepted while version ${version} was active`,
     );
@@ -339,7 +344,7 @@ export class MachineChecker {
     };
     const { machine, version } = instance;
     try {
-      await machine.restoreSnapshot(read(), ...versionsOf(machine) ? [{ version }] : []);
+      await machine.restoreSnapshot(read(), ...declaredVersions(machine) ? [{ version }] : []);
     } catch (cause) {
       const hint = this.#options.releases.length === 1 ? "" : ` of version ${version}, which ` +
         "must have the same format in every release that supports this version";
@@ -354,9 +359,9 @@ export class MachineChecker {
   }
 
   #compareWithExpected(instance: Instance, entry: Entry, found: Results): void {
-    const { answers: wanted, release } = this.#expectedResultsAt(entry, {
+    const { results: wanted, release } = this.#expectedResultsAt(entry, {
       ...instance,
-      answers: found,
+      results: found,
     });
     const at = found.findIndex((result, pos) => !resultsAgree(result, wanted[pos]!));
     if (at < 0) return;
@@ -383,27 +388,27 @@ export class MachineChecker {
   }
 
   /** The models apply an entry when the first node reaches it, and their results are cached. */
-  #expectedResultsAt(entry: Entry, own: Expected & Instance): Expected {
+  #expectedResultsAt(entry: Entry, own: ExpectedResults & Instance): ExpectedResults {
     const { version } = own;
     const key = `${entry.context.index} ${version}`;
     const before = this.#expectedResults.get(key);
     if (before !== undefined) return before;
-    let known: Expected | undefined;
+    let known: ExpectedResults | undefined;
     for (const model of this.#referenceModels) {
       const result = this.#applyToModel(model, entry, own);
       if (result === null) this.#referenceModels.delete(model);
       else {known ??= {
-          answers: [result, ...this.#queryAll(model)],
+          results: [result, ...this.#queryAll(model)],
           version,
           release: model.release,
         };}
     }
-    known ??= { ...own, answers: own.answers.map((result) => result?.slice() ?? null) };
+    known ??= { ...own, results: own.results.map((result) => result?.slice() ?? null) };
     this.#expectedResults.set(key, known);
     const result = typeof entry.command === "string"
       ? ""
-      : ` → ${describeBytes(known.answers[0]!)}`;
-    this.lines.push(`entry ${entry.context.index}  ${describeEntry(entry)}${result}`);
+      : ` → ${describeBytes(known.results[0]!)}`;
+    this.operationLines.push(`entry ${entry.context.index}  ${describeEntry(entry)}${result}`);
     return known;
   }
 
@@ -423,7 +428,10 @@ export class MachineChecker {
       if (active.isVersioned) active.upgradeTo(version, context);
       if (command === "upgrade") return NO_RESULT;
       const own = typeof command === "string" ? command : command.slice();
-      return applyEntry(machine, { command: own, context: { ...context, ...active.args[0] } })
+      return applyEntry(machine, {
+        command: own,
+        context: { ...context, ...active.versionArgs[0] },
+      })
         .slice();
     } catch (cause) {
       const who = release === null ? "the model" : release.name;
@@ -434,11 +442,11 @@ export class MachineChecker {
 
   #checkRestored(instance: Instance): void {
     const found = this.#queryAll(instance);
-    for (const { answers: [, ...state], version } of this.#expectedResults.values()) {
+    for (const { results: [, ...state], version } of this.#expectedResults.values()) {
       const isSame = state.every((result, pos) => resultsAgree(result, found[pos]!));
       if (isSame && version === instance.version) return;
     }
-    const [, ...last] = [...this.#expectedResults.values()].at(-1)!.answers;
+    const [, ...last] = [...this.#expectedResults.values()].at(-1)!.results;
     const describe = (results: Results) => results.map((one) => one ? describeBytes(one) : "none");
     this.#reportViolation(
       `${
@@ -458,7 +466,7 @@ export class MachineChecker {
   }
 
   #queryAll({ machine, release, version }: Replica): Results {
-    const context = versionsOf(machine) ? { ...AT_LAST_ENTRY, version } : AT_LAST_ENTRY;
+    const context = declaredVersions(machine) ? { ...AT_LAST_ENTRY, version } : AT_LAST_ENTRY;
     return this.#options.queries.map((query) => {
       try {
         const run = () => machine.query(query, context);
@@ -502,7 +510,7 @@ export class MachineChecker {
 
   #reportViolation(message: string, cause?: unknown): void {
     const violation = new PropertyViolation("State machine", message);
-    this.#options.found(Object.assign(violation, { cause }));
+    this.#options.onError(Object.assign(violation, { cause }));
   }
 }
 

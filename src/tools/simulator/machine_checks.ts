@@ -3,7 +3,13 @@
  * otherwise cause confusing failures elsewhere.
  */
 import { plainBytes } from "../../base/bytes.ts";
-import { checkBytes, checkMethods, describeValue, invalid, isBytes } from "../../base/checks.ts";
+import {
+  checkBytes,
+  checkMethods,
+  describeValue,
+  invalidArgument,
+  isBytes,
+} from "../../base/checks.ts";
 import type { StateMachine } from "../../core/state_machine/state_machine.ts";
 
 export const MACHINE_METHODS: readonly (keyof StateMachine)[] = [
@@ -26,6 +32,8 @@ export function checkMachineTest(
 ): void {
   checkMethods("the options", options, ["createMachine", "createCommand"]);
   checkMethods("the result of createMachine", options.createMachine(), MACHINE_METHODS);
-  if (!Array.isArray(options.queries)) throw invalid("queries", options.queries, "an array");
+  if (!Array.isArray(options.queries)) {
+    throw invalidArgument("queries", options.queries, "an array");
+  }
   for (const query of options.queries) checkBytes("a query", query);
 }

@@ -8,10 +8,10 @@ import { sleep } from "../../base/runtime/next_turn.ts";
 import { MACHINE_VERSION_MIN, machineVersionOf } from "../../base/types.ts";
 import { agendaOf, type EffectFunctions } from "../../core/state_machine/machine_agenda.ts";
 import {
-  pause,
+  pauseRandomly,
   proposeUntilKnown,
   type SimulationSubject,
-  spawn,
+  spawnWorker,
   type SubjectContext,
   type Worker,
   type Workload,
@@ -19,7 +19,7 @@ import {
 } from "./clients/workload.ts";
 import { Rollout } from "./rollout.ts";
 import type { SimulatedNode } from "./cluster/simulated_cluster.ts";
-import { isExpected } from "./expected_error.ts";
+import { isExpectedError } from "./expected_error.ts";
 import { type CheckerOptions, MachineChecker } from "./machine_checker.ts";
 import type { Prng } from "./prng.ts";
 
@@ -34,16 +34,17 @@ const AGENDA_GRACE_MS = 3_000;
 const AGENDA_GRACE_ENTRIES_MAX = 1_000;
 const AGENDA_POLL_MS = 20;
 
-export interface MachineTest extends Omit<CheckerOptions, "threw" | "versionAt" | "found"> {
+export interface MachineTest
+  extends Omit<CheckerOptions, "onAllowedThrow" | "versionAt" | "onError"> {
   readonly createCommand: (prng: Prng) => Uint8Array;
   readonly effects?: EffectFunctions | undefined;
   /** Increments a named counter of rollout events. */
-  readonly count: (what: string) => void;
+  readonly countEvent: (what: string) => void;
 }
 
 interface Run extends SubjectContext {
   readonly test: MachineTest;
-  readonly watch: MachineChecker;
+  readonly checker: MachineChecker;
   /** Null if there is only one release. */
   readonly rollout: Rollout | null;
   isAgendaRunning: boolean;
@@ -51,16 +52,16 @@ interface Run extends SubjectContext {
 
 export function machineSubject(
   test: MachineTest,
-  found: (error: unknown) => void,
+  onError: (error: unknown) => void,
 ): SimulationSubject {
-  const { releases, count } = test;
+  const { releases, countEvent } = test;
   const first = releases[0]!;
   let run: Run;
   let hasThrown = false;
-  const watch = new MachineChecker({
+  const checker = new MachineChecker({
     ...test,
-    found,
-    threw: (id) => {
+    onError,
+    onAllowedThrow: (id) => {
       hasThrown = true;
       probeStuckNode(run.cluster.nodes[id - 1]!);
     },
@@ -72,27 +73,27 @@ export function machineSubject(
   });
   return {
     // Older raft binaries do not support state machine versions or stamps.
-    ...(first.newest > MACHINE_VERSION_MIN || watch.usesStamps ? { olderChance: 0 } : {}),
+    ...(first.newest > MACHINE_VERSION_MIN || checker.usesStamps ? { olderChance: 0 } : {}),
     begin: (ctx) => {
       const rollout = releases.length > 1 ? new Rollout(ctx, test) : null;
-      run = { ...ctx, test, watch, rollout, isAgendaRunning: watch.usesStamps };
+      run = { ...ctx, test, checker, rollout, isAgendaRunning: checker.usesStamps };
     },
-    prepare: () => watch.begin(),
-    close: () => watch.close(),
-    unfinished: () => run.rollout?.unfinished ?? null,
+    prepare: () => checker.openModels(),
+    close: () => checker.close(),
+    unfinished: () => run.rollout?.pendingStep ?? null,
     createMachine: (id) => {
-      const machine = watch.create(id, run.rollout?.start(id).release ?? first);
+      const machine = checker.createMachine(id, run.rollout?.recordStart(id).release ?? first);
       limitTimersAndEffects(machine, run);
       return machine;
     },
     effects: test.effects,
-    holdsVersion: (id) => run.rollout?.programAt(id)?.holdVersion ?? false,
+    holdsVersion: (id) => run.rollout?.currentProgram(id)?.holdVersion ?? false,
     explains: (id, what) => {
       if (what !== "stuck" && !(what instanceof StateMachineError)) {
-        return run.rollout?.explains(id, what) ?? false;
+        return run.rollout?.isExpectedFailure(id, what) ?? false;
       }
       // `MachineChecker` has already reported any exception that is not allowed.
-      if (hasThrown) count(what === "stuck" ? "stuck_alarms" : "stuck_alone");
+      if (hasThrown) countEvent(what === "stuck" ? "stuck_alarms" : "stuck_alone");
       return hasThrown;
     },
     hire: (options) => new MachineClients(run, options),
@@ -103,9 +104,9 @@ export function machineSubject(
 function limitTimersAndEffects(machine: object, run: Run): void {
   const agenda = agendaOf(machine);
   if (agenda === null) return;
-  const [dateAt, policyOf] = [agenda.dateAt.bind(agenda), agenda.policyOf.bind(agenda)];
+  const [dateAt, policyOf] = [agenda.dateAt.bind(agenda), agenda.effectPolicy.bind(agenda)];
   agenda.dateAt = (logTimeMs) => run.isAgendaRunning ? dateAt(logTimeMs) : null;
-  agenda.policyOf = (name, version) => run.isAgendaRunning ? policyOf(name, version) : null;
+  agenda.effectPolicy = (name, version) => run.isAgendaRunning ? policyOf(name, version) : null;
 }
 
 /**
@@ -135,7 +136,7 @@ class MachineClients implements Workload {
     this.#options = options;
     this.#activeWorkerCount = options.clientCount;
     for (let number = 1; number <= options.clientCount; number += 1) {
-      this.#runWorker(spawn(`client-${number}`, options)).catch(options.found);
+      this.#runWorker(spawnWorker(`client-${number}`, options)).catch(options.found);
     }
   }
 
@@ -145,7 +146,7 @@ class MachineClients implements Workload {
 
   probe(served: () => void): void {
     // A run with a witness probes several times, and each host needs its own name.
-    const worker = spawn(`client-probe${"+".repeat(this.#probeCount++)}`, this.#options);
+    const worker = spawnWorker(`client-probe${"+".repeat(this.#probeCount++)}`, this.#options);
     const write = async (): Promise<void> => {
       while (!await this.#propose(worker, this.#drawCommand(worker)));
       served();
@@ -160,16 +161,17 @@ class MachineClients implements Workload {
   }
 
   lastOperations(): string[] {
-    return this.#run.watch.lines.slice(-LINES_SHOWN);
+    return this.#run.checker.operationLines.slice(-LINES_SHOWN);
   }
 
   async #stopTimersAndEffects({ runtime: { clock } }: Worker): Promise<void> {
     const run = this.#run;
     const endMs = clock.nowMs() + AGENDA_GRACE_MS;
-    const entriesMax = run.watch.lines.length + AGENDA_GRACE_ENTRIES_MAX;
+    const entriesMax = run.checker.operationLines.length + AGENDA_GRACE_ENTRIES_MAX;
     while (run.isAgendaRunning) {
       await sleep(clock, AGENDA_POLL_MS);
-      run.isAgendaRunning &&= clock.nowMs() < endMs && run.watch.lines.length < entriesMax;
+      run.isAgendaRunning &&= clock.nowMs() < endMs &&
+        run.checker.operationLines.length < entriesMax;
     }
   }
 
@@ -177,7 +179,7 @@ class MachineClients implements Workload {
     while (!this.stopping) {
       if (worker.prng.chance(QUERY_CHANCE)) await this.#query(worker);
       else await this.#sendCommand(worker, this.#drawCommand(worker));
-      await pause(worker, PAUSE_MS_MAX);
+      await pauseRandomly(worker, PAUSE_MS_MAX);
     }
     worker.client.close();
     this.#activeWorkerCount -= 1;
@@ -195,17 +197,17 @@ class MachineClients implements Workload {
    * it.
    */
   #sendCommand(worker: Worker, command: Uint8Array): Promise<unknown> | void {
-    const { test: { releases, count }, watch, rollout, cluster } = this.#run;
-    const needed = releases.at(-1)!.neededBy(command);
-    if (rollout === null || needed <= watch.version) return this.#propose(worker, command);
-    const isRefused = releases.every((one) => one.newest >= needed || one.refuses(command));
+    const { test: { releases, countEvent }, checker, rollout, cluster } = this.#run;
+    const needed = releases.at(-1)!.requiredVersion(command);
+    if (rollout === null || needed <= checker.version) return this.#propose(worker, command);
+    const isRefused = releases.every((one) => one.newest >= needed || one.rejectsCommand(command));
     if (isRefused && worker.prng.chance(0.5)) {
-      count("early_commands_from_outside");
+      countEvent("early_commands_from_outside");
       return this.#propose(worker, command);
     }
     const { id, running, machine: { runtime } } = worker.prng.pick(cluster.nodes);
-    if (running === null || !runtime || rollout.programAt(id)!.release.newest < needed) return;
-    count("early_commands_at_nodes");
+    if (running === null || !runtime || rollout.currentProgram(id)!.release.newest < needed) return;
+    countEvent("early_commands_at_nodes");
     // Do not await this proposal, because it never settles if the node's process crashes.
     runtime.process.schedule(() => {
       const inside = { ...worker, runtime, client: running.raft.client };
@@ -235,7 +237,7 @@ class MachineClients implements Workload {
       await client.query(prng.pick(queries));
       this.answeredCount += 1;
     } catch (error) {
-      if (!isExpected(error)) throw error;
+      if (!isExpectedError(error)) throw error;
     }
   }
 }

@@ -30,7 +30,7 @@ export class NodeMachines {
     this.#closeMachine(node);
     if (!hasLifecycle(machine) || isPersistent(machine)) return null;
     const calls = new UnfinishedCalls();
-    this.#machineByNode.set(node, { machine: this.#temporaryMachines.openNow(machine), calls });
+    this.#machineByNode.set(node, { machine: this.#temporaryMachines.openSync(machine), calls });
     return calls;
   }
 
@@ -47,7 +47,9 @@ export class NodeMachines {
     const current = this.#machineByNode.get(node);
     if (current === undefined) return;
     this.#machineByNode.delete(node);
-    const closed = current.calls.end().then(() => this.#temporaryMachines.close(current.machine));
+    const closed = current.calls.abortAll().then(() =>
+      this.#temporaryMachines.close(current.machine)
+    );
     // `closeAll` reports the error.
     closed.catch(() => {});
     this.#pendingCloses.push(closed);

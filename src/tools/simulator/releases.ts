@@ -1,5 +1,5 @@
 /** The releases of an application's state machine that are deployed to a simulated cluster. */
-import { checkMethods, invalid } from "../../base/checks.ts";
+import { checkMethods, invalidArgument } from "../../base/checks.ts";
 import { InvalidRequestError } from "../../base/errors.ts";
 import type { VersionAwareMachine } from "../../core/state_machine/machine_snapshot.ts";
 import type { StateMachine } from "../../core/state_machine/state_machine.ts";
@@ -20,7 +20,7 @@ export class Release implements MachineVersions {
 
   constructor(name: string, create: () => StateMachine) {
     if (typeof create !== "function") {
-      throw invalid(name, create, "a function that creates a state machine");
+      throw invalidArgument(name, create, "a function that creates a state machine");
     }
     this.name = name;
     this.create = create;
@@ -31,13 +31,13 @@ export class Release implements MachineVersions {
     this.newest = this.#activeVersion.versions.newest;
   }
 
-  neededBy(command: Uint8Array): MachineVersion {
+  requiredVersion(command: Uint8Array): MachineVersion {
     return this.#activeVersion.neededBy(command);
   }
 
   /** True if a leader that runs this release rejects `command`. */
-  refuses(command: Uint8Array): boolean {
-    if (this.neededBy(command) > this.newest) return true;
+  rejectsCommand(command: Uint8Array): boolean {
+    if (this.requiredVersion(command) > this.newest) return true;
     const args = this.#activeVersion.isVersioned ? [{ version: this.newest }] : [];
     try {
       return (this.inspector.refusal?.(command, ...args) ?? null) !== null;

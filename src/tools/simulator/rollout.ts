@@ -18,7 +18,7 @@ import { PropertyViolation } from "./checkers/raft_properties.ts";
 import type { SubjectContext } from "./clients/workload.ts";
 import type { Prng } from "./prng.ts";
 import type { Release } from "./releases.ts";
-import { isRefusing, type SimulatedNode } from "./cluster/simulated_cluster.ts";
+import { isDownFromCorruption, type SimulatedNode } from "./cluster/simulated_cluster.ts";
 
 const POLL_MS = 100;
 
@@ -32,10 +32,10 @@ export interface Program {
   readonly release: Release;
   readonly holdVersion: boolean;
   /** True if the node may refuse to run, because the release may lack a required version. */
-  readonly isRisky: boolean;
+  readonly mayRefuseToRun: boolean;
 }
 
-interface Start {
+interface NodeStartRecord {
   readonly program: Program;
   readonly atMs: number;
 }
@@ -45,26 +45,26 @@ type Steps = Generator<number, void>;
 
 export class Rollout {
   /** Describes the current step for failure messages. Null after the rollout is complete. */
-  unfinished: string | null = "the first release is deployed";
+  pendingStep: string | null = "the first release is deployed";
   readonly #ctx: SubjectContext;
   readonly #countEvent: (what: string) => void;
   readonly #prng: Prng;
   readonly #pauseMs: number;
   /** What each node will run at its next start. */
   readonly #nextPrograms = new Map<NodeId, Program>();
-  readonly #startsByNode = new Map<NodeId, Start[]>();
+  readonly #startsByNode = new Map<NodeId, NodeStartRecord[]>();
   /** The upgrade entries that were already checked, keyed by index and term. */
   readonly #checkedUpgradeEntries = new Set<string>();
 
   constructor(
     ctx: SubjectContext,
-    { releases, count }: {
+    { releases, countEvent }: {
       readonly releases: readonly Release[];
-      readonly count: (what: string) => void;
+      readonly countEvent: (what: string) => void;
     },
   ) {
     this.#ctx = ctx;
-    this.#countEvent = count;
+    this.#countEvent = countEvent;
     this.#prng = ctx.world.prng.fork("rollout");
     this.#pauseMs = this.#prng.pick(PAUSES_MS);
     for (const { id } of ctx.cluster.nodes) {
@@ -80,18 +80,18 @@ export class Rollout {
     ctx.world.scheduler.schedule(go, 0);
   }
 
-  start(id: NodeId): Program {
+  recordStart(id: NodeId): Program {
     const program = this.#nextPrograms.get(id)!;
     this.#startsByNode.get(id)!.push({ program, atMs: this.#ctx.world.scheduler.nowMs });
     return program;
   }
 
-  programAt(id: NodeId): Program | undefined {
+  currentProgram(id: NodeId): Program | undefined {
     return this.#startsByNode.get(id)!.at(-1)?.program;
   }
 
-  explains(id: NodeId, error: Error): boolean {
-    const isRefused = this.programAt(id)?.isRisky === true &&
+  isExpectedFailure(id: NodeId, error: Error): boolean {
+    const isRefused = this.currentProgram(id)?.mayRefuseToRun === true &&
       hasReasonCode(error, "machine_version_missing");
     if (isRefused) {
       this.#countEvent(error instanceof DeniedError ? "refused_joins" : "refused_starts");
@@ -120,7 +120,7 @@ export class Rollout {
         yield* this.#deployWrongRelease("back_too_late", before);
       }
     }
-    this.unfinished = null;
+    this.pendingStep = null;
   }
 
   /**
@@ -134,7 +134,7 @@ export class Rollout {
     const nodes = holdVersion ? all : all.slice(0, prng.range(1, all.length));
     yield* this.#deploy({ ...defaultProgram(next), holdVersion }, nodes);
     yield prng.range(0, holdVersion ? SOAK_MS_MAX : this.#pauseMs);
-    yield* this.#deploy({ ...defaultProgram(before), isRisky: !holdVersion }, nodes);
+    yield* this.#deploy({ ...defaultProgram(before), mayRefuseToRun: !holdVersion }, nodes);
     yield prng.range(0, SOAK_MS_MAX);
     this.#countEvent(holdVersion ? "held_and_back" : "back_without_hold");
   }
@@ -147,7 +147,7 @@ export class Rollout {
     this.#countEvent(what);
     // The node may accept the wrong release. Hold the version so that a rollback stays possible.
     const holdVersion = release.newest > right.release.newest;
-    yield* this.#deploy({ release, holdVersion, isRisky: true }, [node]);
+    yield* this.#deploy({ release, holdVersion, mayRefuseToRun: true }, [node]);
     yield this.#prng.range(0, SOAK_MS_MAX);
     yield* this.#deploy(right, [node]);
   }
@@ -158,8 +158,8 @@ export class Rollout {
     const prng = this.#prng;
     const what = `${program.release.name}${program.holdVersion ? ", and holds the version" : ""}`;
     for (const node of prng.shuffle([...nodes])) {
-      this.unfinished = `node ${node.id} gets ${what}`;
-      timeline.add(this.unfinished);
+      this.pendingStep = `node ${node.id} gets ${what}`;
+      timeline.add(this.pendingStep);
       this.#nextPrograms.set(node.id, program);
       node.isUpgraded = true;
       if (node.running !== null && prng.chance(0.5)) void node.running.stop({ handOver: true });
@@ -167,7 +167,7 @@ export class Rollout {
         cluster.crash(node, "kill");
         cluster.startAfter(node, prng.range(0, this.#pauseMs));
       }
-      while (node.up && this.programAt(node.id) !== program) yield POLL_MS;
+      while (node.up && this.currentProgram(node.id) !== program) yield POLL_MS;
       yield prng.range(0, this.#pauseMs);
     }
   }
@@ -178,7 +178,7 @@ export class Rollout {
       const { leader } = cluster;
       const status = leader?.running?.status();
       const waits = status?.machine?.waits.map(({ id, reason }) => ` (node ${id}: ${reason})`);
-      this.unfinished = `version ${version} is not active${waits?.join("") ?? ""}`;
+      this.pendingStep = `version ${version} is not active${waits?.join("") ?? ""}`;
       // A single node whose state machine throws stops as soon as it becomes leader, so read the
       // version from its log.
       const alone = cluster.nodes.length === 1 ? cluster.nodes[0]!.watch.configuration : null;
@@ -199,7 +199,7 @@ export class Rollout {
       });
       if (needing.length === 0) return;
       const node = this.#prng.pick(needing);
-      this.unfinished = `node ${node.id} still needs a version before ${version}`;
+      this.pendingStep = `node ${node.id} still needs a version before ${version}`;
       node.running?.raft.triggerSnapshot().catch(() => {});
       this.#replaceCorruptMember();
     }
@@ -208,7 +208,7 @@ export class Rollout {
   /** Replaces a member that cannot start because its data is corrupt. */
   #replaceCorruptMember(): void {
     const { cluster } = this.#ctx;
-    const node = cluster.nodes.find((one) => isRefusing(one) && !one.lost);
+    const node = cluster.nodes.find((one) => isDownFromCorruption(one) && !one.lost);
     if (node !== undefined && cluster.members.replace(node.id)) {
       this.#countEvent("members_replaced");
     }
@@ -243,7 +243,7 @@ export class Rollout {
 }
 
 function defaultProgram(release: Release): Program {
-  return { release, holdVersion: false, isRisky: false };
+  return { release, holdVersion: false, mayRefuseToRun: false };
 }
 
 function highestAgreedVersion({ release, holdVersion }: Program): MachineVersion {

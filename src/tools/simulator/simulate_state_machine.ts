@@ -2,7 +2,7 @@
  * Tests an application's state machine in simulated clusters, with crashes, network partitions and
  * disk failures.
  */
-import { checkNumber, checkObject, invalid } from "../../base/checks.ts";
+import { checkNumber, checkObject, invalidArgument } from "../../base/checks.ts";
 import { InvalidRequestError } from "../../base/errors.ts";
 import {
   detectMicrotaskDrain,
@@ -158,11 +158,11 @@ export async function simulateStateMachine<Machine extends StateMachine, Effects
   const files = await detectTemporaryFiles();
   const results: SeedResult[] = [];
   const rollouts: Record<string, number> = {};
-  const count = (what: string): void => void (rollouts[what] = (rollouts[what] ?? 0) + 1);
+  const countEvent = (what: string): void => void (rollouts[what] = (rollouts[what] ?? 0) + 1);
   const test: MachineTest = {
     releases,
     files,
-    count,
+    countEvent,
     effects: checkedEffects(options.effects ?? {}, releases),
     queries: options.queries,
     mendsThrows: options.mendsThrows === true,
@@ -204,10 +204,10 @@ function checkedEffects(effects: object, releases: readonly Release[]): EffectFu
   checkObject("effects", effects);
   for (const [name, run] of Object.entries(effects)) {
     if (!releases.some(({ inspector, newest }) => agendaOf(inspector)?.hasEffect(name, newest))) {
-      throw invalid("a name in effects", name, "an effect that the state machine defines");
+      throw invalidArgument("a name in effects", name, "an effect that the state machine defines");
     }
     if (run !== undefined && typeof run !== "function") {
-      throw invalid(`effects.${name}`, run, "a function");
+      throw invalidArgument(`effects.${name}`, run, "a function");
     }
   }
   return effects as EffectFunctions;

@@ -12,7 +12,11 @@ import { PropertyViolation } from "./checkers/raft_properties.ts";
 import { mixedWorkload } from "./clients/mixed_workload.ts";
 import { SimulatedClients } from "./clients/simulated_clients.ts";
 import type { SimulationSubject, SubjectContext, Workload } from "./clients/workload.ts";
-import { isRefusing, SimulatedCluster, type SimulatedNode } from "./cluster/simulated_cluster.ts";
+import {
+  isDownFromCorruption,
+  SimulatedCluster,
+  type SimulatedNode,
+} from "./cluster/simulated_cluster.ts";
 import { Timeline } from "./cluster/timeline.ts";
 import { allFaultKinds } from "./faults/fault_table.ts";
 import { SimulatedFaults } from "./faults/simulated_faults.ts";
@@ -133,8 +137,14 @@ class Simulation {
       blackBoxBytes: hooks.blackBoxes?.bytes,
     });
     this.#cluster = cluster;
-    const only = options.faults === undefined ? null : new Set(options.faults);
-    this.#faults = new SimulatedFaults({ ...plan.faults, world, cluster, timeline, only });
+    const selectedFaults = options.faults === undefined ? null : new Set(options.faults);
+    this.#faults = new SimulatedFaults({
+      ...plan.faults,
+      world,
+      cluster,
+      timeline,
+      selectedFaults,
+    });
     this.#describeUnfinishedWork = subject?.unfinished ?? (() => null);
     subject?.begin?.(this.#context);
     cluster.startAll();
@@ -277,7 +287,9 @@ class Simulation {
   /** Also true if there is no witness, or if a node is permanently down. */
   #isWitnessIdle(): boolean {
     const { witness, nodes } = this.#cluster;
-    if (witness === null || this.#destroyedNode !== null || nodes.some(isRefusing)) return true;
+    if (witness === null || this.#destroyedNode !== null || nodes.some(isDownFromCorruption)) {
+      return true;
+    }
     return witness.watch.log.entries.length === 0 &&
       nodes.every(({ running, watch: { configuration } }) =>
         running !== null && configuration?.voters.length === nodes.length &&
@@ -292,7 +304,7 @@ class Simulation {
   /** Excludes the destroyed server, and corrupt servers that are not being repaired. */
   #liveServers(): SimulatedNode[] {
     return this.#cluster.servers.filter((node) =>
-      node !== this.#destroyedNode && (node.lost || !isRefusing(node))
+      node !== this.#destroyedNode && (node.lost || !isDownFromCorruption(node))
     );
   }
 
@@ -323,7 +335,7 @@ class Simulation {
       faults: this.#faults.events,
       timeline: this.#timeline.entries,
       electionTimeoutsToServe: servedMs / this.#plan.electionTimeoutMs,
-      refusingNodes: this.#cluster.nodes.filter(isRefusing).length,
+      refusingNodes: this.#cluster.nodes.filter(isDownFromCorruption).length,
       undecidedKeys,
     };
   }

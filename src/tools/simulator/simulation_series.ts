@@ -181,35 +181,35 @@ export async function shrinkFailure(
   options: ShrinkOptions,
 ): Promise<ShrinkResult> {
   const shrinker = new Shrinker(failure, options);
-  await shrinker.endEarly();
-  await shrinker.dropKinds();
+  await shrinker.shortenDuration();
+  await shrinker.dropFaultKinds();
   await shrinker.dropFaults();
   await shrinker.dropClients();
-  await shrinker.endEarly();
-  return { failure: shrinker.best, runCount: shrinker.runCount };
+  await shrinker.shortenDuration();
+  return { failure: shrinker.smallestFailure, runCount: shrinker.runCount };
 }
 
 class Shrinker {
-  best: SimulationFailure;
+  smallestFailure: SimulationFailure;
   runCount = 0;
   #isStopped = false;
   readonly #options: ShrinkOptions;
 
   constructor(failure: SimulationFailure, options: ShrinkOptions) {
-    this.best = failure;
+    this.smallestFailure = failure;
     this.#options = options;
   }
 
-  async endEarly(): Promise<void> {
-    const { options, atMs } = this.best.fields;
+  async shortenDuration(): Promise<void> {
+    const { options, atMs } = this.smallestFailure.fields;
     const durationMs = Math.ceil(atMs) + 1;
     if (durationMs < options.durationMs) await this.#tryShrinkStep({ durationMs });
   }
 
-  async dropKinds(): Promise<void> {
-    const kinds = new Set(this.best.fields.faults.map(({ kind }) => kind));
+  async dropFaultKinds(): Promise<void> {
+    const kinds = new Set(this.smallestFailure.fields.faults.map(({ kind }) => kind));
     for (const dropped of kinds) {
-      const { faults } = this.best.fields;
+      const { faults } = this.smallestFailure.fields;
       const left = faults.filter(({ kind }) => kind !== dropped);
       if (left.length < faults.length) {
         await this.#tryShrinkStep({ faults: left.map(({ number }) => number) });
@@ -219,11 +219,11 @@ class Shrinker {
 
   /** Tries removing consecutive groups of faults, halving the group size down to one. */
   async dropFaults(): Promise<void> {
-    const count = this.best.fields.faults.length;
+    const count = this.smallestFailure.fields.faults.length;
     for (let size = Math.ceil(count / 2); size >= 1; size = size === 1 ? 0 : Math.ceil(size / 2)) {
       let start = 0;
-      while (start < this.best.fields.faults.length) {
-        const numbers = this.best.fields.faults.map(({ number }) => number);
+      while (start < this.smallestFailure.fields.faults.length) {
+        const numbers = this.smallestFailure.fields.faults.map(({ number }) => number);
         const left = [...numbers.slice(0, start), ...numbers.slice(start + size)];
         if (!await this.#tryShrinkStep({ faults: left })) start += size;
       }
@@ -232,7 +232,7 @@ class Shrinker {
 
   async dropClients(): Promise<void> {
     for (;;) {
-      const { clientCount } = this.best.fields.plan.workload;
+      const { clientCount } = this.smallestFailure.fields.plan.workload;
       if (clientCount <= 1) return;
       const half = Math.floor(clientCount / 2);
       if (await this.#tryShrinkStep({ clientCount: half })) continue;
@@ -242,19 +242,19 @@ class Shrinker {
     }
   }
 
-  /** If the changed run also fails, stores it as `best` and returns true. */
+  /** If the changed run also fails, stores it as `smallestFailure` and returns true. */
   async #tryShrinkStep(change: Partial<SimulationOptions>): Promise<boolean> {
     const { runsMax, run } = this.#options;
     if (this.runCount >= runsMax || this.#isStopped) return false;
     this.runCount += 1;
     try {
-      await run({ ...this.best.fields.options, ...change });
+      await run({ ...this.smallestFailure.fields.options, ...change });
       return false;
     } catch (error) {
       this.#isStopped = error instanceof SimulationStopped;
       if (this.#isStopped) return false;
       if (!(error instanceof SimulationFailure)) throw error;
-      this.best = error;
+      this.smallestFailure = error;
       return true;
     }
   }

@@ -38,12 +38,13 @@ export function asVersion(
     skipTo: (next) => void (version = next),
     apply: (command, context) => machine.apply(command, current().applyContext(context)),
     query: (query, context) => machine.query(query, current().queryContext(context)),
-    takeSnapshot: () => machine.takeSnapshot(...current().args),
+    takeSnapshot: () => machine.takeSnapshot(...current().versionArgs),
     restoreSnapshot: (chunks) => {
       active.restore(version);
-      return machine.restoreSnapshot(chunks, ...active.args);
+      return machine.restoreSnapshot(chunks, ...active.versionArgs);
     },
-    ...(refusal && { refusal: (command) => refusal.call(machine, command, ...current().args) }),
+    ...(refusal &&
+      { refusal: (command) => refusal.call(machine, command, ...current().versionArgs) }),
     ...(nextDeadlineMs && {
       nextDeadlineMs: () => {
         current();
@@ -51,8 +52,8 @@ export function asVersion(
       },
     }),
     ...(tick && { tick: (context) => tick.call(machine, current().applyContext(context)) }),
-    ...(stateHash && { stateHash: () => stateHash.call(machine, ...current().args) }),
+    ...(stateHash && { stateHash: () => stateHash.call(machine, ...current().versionArgs) }),
     ...(canonicalState &&
-      { canonicalState: () => canonicalState.call(machine, ...current().args) }),
+      { canonicalState: () => canonicalState.call(machine, ...current().versionArgs) }),
   };
 }

@@ -6,11 +6,11 @@
 import assert from "node:assert/strict";
 import type { Clock } from "../../base/runtime/runtime.ts";
 import {
-  beforeTicks,
   connectPair,
   type ContractTest,
   contractTest,
   withOnePair,
+  withTickTimeout,
 } from "./_runtime_harness.ts";
 
 export const clockContract: readonly ContractTest[] = [
@@ -130,7 +130,7 @@ export const clockContract: readonly ContractTest[] = [
     clock.defer(() => {
       for (const { client } of pairs) client.stream.write(new Uint8Array(10));
     });
-    await Promise.all(pairs.map(({ server }) => server.received(10)));
+    await Promise.all(pairs.map(({ server }) => server.waitForBytes(10)));
     while (deferred === 0) await new Promise<void>((resolve) => clock.defer(resolve));
     assert.equal(deferred, pairs.length, "defer ran between events that were ready together");
     for (const { client, server, listener } of pairs) {
@@ -151,7 +151,7 @@ export const clockContract: readonly ContractTest[] = [
       };
       clock.defer(next);
     });
-    await beforeTicks(clock, chain);
+    await withTickTimeout(clock, chain);
   }),
 
   contractTest("defer starves neither timers nor the network", (harness) => {
@@ -164,7 +164,7 @@ export const clockContract: readonly ContractTest[] = [
       again();
       client.stream.write(new Uint8Array(10));
       try {
-        await Promise.all([server.received(10), timeAfterDelay(clock, 5)]);
+        await Promise.all([server.waitForBytes(10), timeAfterDelay(clock, 5)]);
       } finally {
         running = false;
       }

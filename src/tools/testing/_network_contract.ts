@@ -4,22 +4,22 @@ import { joinBytes } from "../../base/bytes.ts";
 import { NetworkError } from "../../base/runtime/runtime.ts";
 import {
   assertPattern,
-  beforeTicks,
   type ContractTest,
   contractTest,
   patternBytes,
-  roundTrips,
   type StreamPair,
   StreamRecorder,
+  waitRoundTrips,
   withOnePair,
-  withPair,
+  withPairBothWays,
+  withTickTimeout,
 } from "./_runtime_harness.ts";
 
 const MIB = 1024 * 1024;
 
 /** The test runs twice, the second time with the two sides swapped. */
 function streamPairTest(name: string, body: (pair: StreamPair) => Promise<void>): ContractTest {
-  return contractTest(name, (harness) => withPair(harness, body));
+  return contractTest(name, (harness) => withPairBothWays(harness, body));
 }
 
 /** Adds a second connection, on which the test makes round trips to let pending I/O run. */
@@ -30,7 +30,7 @@ function barrierTest(
   return contractTest(
     name,
     (harness) =>
-      withOnePair(harness, (barrier) => withPair(harness, (pair) => body(pair, barrier))),
+      withOnePair(harness, (barrier) => withPairBothWays(harness, (pair) => body(pair, barrier))),
   );
 }
 
@@ -46,7 +46,7 @@ export const networkContract: readonly ContractTest[] = [
   streamPairTest("network carries bytes both ways", async ({ client, server }) => {
     server.onData = (chunk) => server.stream.write(chunk);
     client.stream.write(patternBytes(1000));
-    await client.received(1000);
+    await client.waitForBytes(1000);
     assertPattern(client.bytes());
     assertPattern(server.bytes());
   }),
@@ -60,7 +60,7 @@ export const networkContract: readonly ContractTest[] = [
         client.stream.write(patternBytes(length, sent));
         sent += length;
       }
-      await server.received(sent);
+      await server.waitForBytes(sent);
       assert.equal(server.receivedBytes, sent);
       assertPattern(server.bytes());
     },
@@ -70,7 +70,7 @@ export const networkContract: readonly ContractTest[] = [
     const totalBytes = options.transferBytes ?? 64 * MIB;
     // The length is a multiple of the pattern's period, so the buffer can be sent repeatedly.
     const block = patternBytes(251 * 1024);
-    return withPair(harness, async ({ client, server }) => {
+    return withPairBothWays(harness, async ({ client, server }) => {
       let checked = 0;
       server.onData = (chunk) => {
         assertPattern(chunk, checked % 251);
@@ -79,7 +79,7 @@ export const networkContract: readonly ContractTest[] = [
       };
       let sent = 0;
       for (; sent < totalBytes; sent += block.length) client.stream.write(block);
-      await server.received(sent);
+      await server.waitForBytes(sent);
       assert.equal(checked, sent);
     });
   }),
@@ -94,7 +94,7 @@ export const networkContract: readonly ContractTest[] = [
       if (client.stream.write(memory)) memory.fill(255);
       else memory = new Uint8Array(block.length);
     }
-    await server.received(sent);
+    await server.waitForBytes(sent);
     assertPattern(server.bytes());
   }),
 
@@ -104,13 +104,13 @@ export const networkContract: readonly ContractTest[] = [
     for (let trip = 0; trip < 50; trip += 1) {
       const wanted = server.receivedBytes + 3000;
       client.stream.write(new Uint8Array(3000).fill(trip));
-      await server.received(wanted);
+      await server.waitForBytes(wanted);
     }
     assert.deepEqual(server.bytes(), joinBytes(copies));
     // The receiver may modify delivered chunks without affecting later chunks.
     for (const chunk of server.chunks) chunk.fill(255);
     client.stream.write(new Uint8Array(100).fill(7));
-    await server.received(150_100);
+    await server.waitForBytes(150_100);
     assert.deepEqual(server.bytes().slice(-100), new Uint8Array(100).fill(7));
   }),
 
@@ -118,7 +118,7 @@ export const networkContract: readonly ContractTest[] = [
   streamPairTest("network gives chunks whose slices are copies", async ({ client, server }) => {
     server.onData = (chunk) => server.stream.write(chunk);
     client.stream.write(patternBytes(1000));
-    await client.received(1000);
+    await client.waitForBytes(1000);
     for (const chunk of [...client.chunks, ...server.chunks]) {
       assert.equal(Object.getPrototypeOf(chunk), Uint8Array.prototype);
       const kept = chunk.slice(0, 1);
@@ -132,7 +132,7 @@ export const networkContract: readonly ContractTest[] = [
       assert.equal(client.stream.remoteAddress, `${harness.host}:${listener.port}`);
       assert.match(server.stream.remoteAddress, /^.+:[0-9]+$/);
       assert.notEqual(server.stream.remoteAddress, client.stream.remoteAddress);
-      await roundTrips({ client, server, listener }, 1);
+      await waitRoundTrips({ client, server, listener }, 1);
     });
   }),
 
@@ -151,10 +151,10 @@ export const networkContract: readonly ContractTest[] = [
       try {
         const { port } = listener;
         const stream = await runtime.network.connect({ host, port, timeoutMs: 10_000 });
-        await roundTrips(barrier, 10);
+        await waitRoundTrips(barrier, 10);
         const client = new StreamRecorder(stream);
         assert.equal(client.receivedBytes, 0, "data was called from within start");
-        await client.ended();
+        await client.waitForClose();
         assert.equal(client.receivedBytes, 5000);
         assertPattern(client.bytes());
         assert.equal(client.closedError, null);
@@ -171,16 +171,16 @@ export const networkContract: readonly ContractTest[] = [
       const block = patternBytes(251 * 1024);
       let sent = 0;
       for (; sent < 32 * MIB; sent += block.length) client.stream.write(block);
-      await roundTrips(barrier, 20);
+      await waitRoundTrips(barrier, 20);
       assert.equal(server.receivedBytes, 0, "data was called while paused");
       // The kernel buffers absorb a few MiB. The rest must stay queued.
       const buffered = client.stream.writeBufferedBytes;
       assert.ok(buffered > 16 * MIB, `Buffered ${buffered} of ${sent} bytes`);
       assert.ok(buffered <= sent, `Buffered ${buffered} of ${sent} bytes`);
       server.stream.resume();
-      await server.received(sent);
+      await server.waitForBytes(sent);
       assertPattern(server.bytes());
-      while (client.stream.writeBufferedBytes > 0) await roundTrips(barrier, 1);
+      while (client.stream.writeBufferedBytes > 0) await waitRoundTrips(barrier, 1);
     },
   ),
 
@@ -204,7 +204,7 @@ export const networkContract: readonly ContractTest[] = [
       stream.write(new Uint8Array(200).fill(index));
       return client;
     }));
-    await Promise.all(clients.map((client) => client.received(200)));
+    await Promise.all(clients.map((client) => client.waitForBytes(200)));
     clients.forEach((client, index) => {
       assert.deepEqual(client.bytes(), new Uint8Array(200).fill(index));
       client.stream.destroy();
@@ -262,7 +262,7 @@ export const networkContract: readonly ContractTest[] = [
   contractTest("listener close keeps accepted connections", (harness) => {
     return withOnePair(harness, async (pair) => {
       await pair.listener.close();
-      await roundTrips(pair, 3);
+      await waitRoundTrips(pair, 3);
       const { host, runtime } = harness;
       const dial = runtime.network.connect({ host, port: pair.listener.port, timeoutMs: 10_000 });
       await assert.rejects(dial, NetworkError);
@@ -275,7 +275,7 @@ export const streamEndContract: readonly ContractTest[] = [
     const bytes = patternBytes(8 * MIB);
     client.stream.write(bytes);
     client.stream.close();
-    await Promise.all([server.ended(), client.ended()]);
+    await Promise.all([server.waitForClose(), client.waitForClose()]);
     assert.equal(server.receivedBytes, bytes.length);
     assertPattern(server.bytes());
     assert.equal(server.closedError, null);
@@ -293,10 +293,10 @@ export const streamEndContract: readonly ContractTest[] = [
       // server would discard them.
       client.stream.pause();
       client.stream.write(new Uint8Array(4 * MIB));
-      await server.received(1);
-      await roundTrips(barrier, 20);
+      await server.waitForBytes(1);
+      await waitRoundTrips(barrier, 20);
       client.stream.resume();
-      await client.ended();
+      await client.waitForClose();
       assert.equal(client.receivedBytes, 1000);
       assertPattern(client.bytes());
       assert.equal(client.closedError, null);
@@ -305,19 +305,19 @@ export const streamEndContract: readonly ContractTest[] = [
 
   streamPairTest("close ends the other side without an error", async ({ client, server }) => {
     server.stream.close();
-    await client.ended();
+    await client.waitForClose();
     assert.equal(client.closedError, null);
-    await server.ended();
+    await server.waitForClose();
     assert.equal(server.closedError, null);
   }),
 
   contractTest("close ends a stream whose own reading is paused", (harness) => {
-    return withPair(harness, async ({ client, server }) => {
+    return withPairBothWays(harness, async ({ client, server }) => {
       server.stream.pause();
       client.stream.write(patternBytes(8 * MIB));
       server.stream.close();
       const { clock } = harness.runtime;
-      await beforeTicks(clock, Promise.all([server.ended(), client.ended()]));
+      await withTickTimeout(clock, Promise.all([server.waitForClose(), client.waitForClose()]));
       assert.equal(server.receivedBytes, 0);
     });
   }),
@@ -331,7 +331,7 @@ export const streamEndContract: readonly ContractTest[] = [
         "the socket buffers accepted all the data, so no write is pending",
       );
       client.stream.close();
-      await client.ended();
+      await client.waitForClose();
       assert.equal(client.closedError, null);
     });
   }),
@@ -341,11 +341,11 @@ export const streamEndContract: readonly ContractTest[] = [
     async ({ client, server }, barrier) => {
       client.stream.close();
       client.stream.close();
-      await Promise.all([client.ended(), server.ended()]);
+      await Promise.all([client.waitForClose(), server.waitForClose()]);
       client.stream.destroy();
       server.stream.close();
       server.stream.destroy();
-      await roundTrips(barrier, 10);
+      await waitRoundTrips(barrier, 10);
       assert.equal(client.closedCalls, 1);
       assert.equal(server.closedCalls, 1);
     },
@@ -358,7 +358,7 @@ export const streamEndContract: readonly ContractTest[] = [
       server.stream.write(patternBytes(100));
       client.stream.close();
       server.stream.close();
-      await Promise.all([client.ended(), server.ended()]);
+      await Promise.all([client.waitForClose(), server.waitForClose()]);
       assert.deepEqual([client.closedCalls, server.closedCalls], [1, 1]);
       assert.deepEqual([client.closedError, server.closedError], [null, null]);
     },
@@ -366,10 +366,10 @@ export const streamEndContract: readonly ContractTest[] = [
 
   streamPairTest("destroy ends both sides", async (pair) => {
     const { client, server } = pair;
-    await roundTrips(pair, 1);
+    await waitRoundTrips(pair, 1);
     client.stream.destroy();
     assert.equal(client.closedCalls, 0, "closed was called from within destroy");
-    await Promise.all([client.ended(), server.ended()]);
+    await Promise.all([client.waitForClose(), server.waitForClose()]);
     assert.deepEqual([client.closedCalls, server.closedCalls], [1, 1]);
     assert.equal(client.closedError, null);
   }),
@@ -377,7 +377,7 @@ export const streamEndContract: readonly ContractTest[] = [
   streamPairTest("destroy delivers nothing more", async ({ client, server }) => {
     server.onData = () => server.stream.destroy();
     client.stream.write(new Uint8Array(8 * MIB));
-    await Promise.all([client.ended(), server.ended()]);
+    await Promise.all([client.waitForClose(), server.waitForClose()]);
     assert.equal(server.chunks.length, 1);
     assert.equal(server.closedError, null);
   }),
@@ -386,7 +386,7 @@ export const streamEndContract: readonly ContractTest[] = [
     client.stream.write(patternBytes(100));
     client.stream.close();
     client.stream.write(patternBytes(100));
-    await Promise.all([client.ended(), server.ended()]);
+    await Promise.all([client.waitForClose(), server.waitForClose()]);
     client.stream.write(patternBytes(100));
     server.stream.write(patternBytes(100));
     assert.equal(server.receivedBytes, 100);
@@ -400,7 +400,7 @@ export const streamEndContract: readonly ContractTest[] = [
       server.stream.destroy();
       while (client.closedCalls === 0) {
         client.stream.write(patternBytes(64 * 1024));
-        await roundTrips(barrier, 1);
+        await waitRoundTrips(barrier, 1);
         client.stream.resume();
       }
       assert.equal(client.closedCalls, 1);

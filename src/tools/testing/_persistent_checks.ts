@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { detectRuntime, detectTemporaryFiles } from "../../base/runtime/detect.ts";
 import { FileError, type Runtime } from "../../base/runtime/runtime.ts";
 import type { PersistentStateMachine } from "../../core/state_machine/persistent_state_machine.ts";
-import { versionsOf } from "../../core/state_machine/versioned_state_machine.ts";
+import { declaredVersions } from "../../core/state_machine/versioned_state_machine.ts";
 import { Prng } from "../simulator/prng.ts";
 import { isDiskFault } from "../simulator/world/simulated_disk.ts";
 import { SimulatedWorld } from "../simulator/world/simulated_runtime.ts";
@@ -56,7 +56,10 @@ class SaveRun {
     }
   }
 
-  async check(machine: PersistentStateMachine, environment: FileEnvironment): Promise<void> {
+  async checkReopened(
+    machine: PersistentStateMachine,
+    environment: FileEnvironment,
+  ): Promise<void> {
     // A node does not open files whose first save has not finished.
     if (this.#savedCommandCount === 0) return;
     const mark = await openMachine(machine, environment);
@@ -95,7 +98,7 @@ class SaveRun {
 }
 
 function asOldestVersion(machine: PersistentStateMachine): ReturnType<typeof asVersion> {
-  return asVersion(machine, versionsOf(machine)?.oldest ?? null);
+  return asVersion(machine, declaredVersions(machine)?.oldest ?? null);
 }
 
 /** The marks span several disk sectors, and each is shorter than the one before. */
@@ -127,7 +130,7 @@ export async function checkReopening(test: PersistentTest): Promise<void> {
   try {
     await run.write(used, environment).finally(() => used.closeFiles());
     for (const machine of [test.create(), used]) {
-      await run.check(machine, environment).finally(() => machine.closeFiles());
+      await run.checkReopened(machine, environment).finally(() => machine.closeFiles());
     }
     await openMachine(used, empty).then(() => run.checkInitial(used)).finally(() =>
       used.closeFiles()
@@ -174,7 +177,7 @@ export async function checkFaults(test: PersistentTest, fault: "power" | "space"
     const run = new SaveRun(test);
     await runUntilEnd((environment) => run.write(test.create(), environment)).catch(rethrowDefect);
     host.disk.faults.onCall = null;
-    await runUntilEnd((environment) => run.check(test.create(), environment));
+    await runUntilEnd((environment) => run.checkReopened(test.create(), environment));
   }
 }
 

@@ -104,11 +104,11 @@ export class StreamRecorder implements ByteStreamHandler {
   }
 
   /** Resolves after `bytes` bytes have arrived in total. Rejects if the stream closes first. */
-  received(bytes: number): Promise<void> {
+  waitForBytes(bytes: number): Promise<void> {
     return this.#waitForBytesOrClose(bytes);
   }
 
-  ended(): Promise<void> {
+  waitForClose(): Promise<void> {
     return this.#waitForBytesOrClose(null);
   }
 
@@ -157,7 +157,7 @@ export async function connectPair(harness: RuntimeHarness): Promise<StreamPair> 
  * Runs `body` twice, the second time with the sides swapped, because a runtime may implement the
  * dialing and accepting sides differently.
  */
-export async function withPair(
+export async function withPairBothWays(
   harness: RuntimeHarness,
   body: (pair: StreamPair) => Promise<void>,
 ): Promise<void> {
@@ -182,15 +182,15 @@ export async function withOnePair(
 }
 
 /** Gives data in transit time to arrive, without depending on a clock. */
-export async function roundTrips(pair: StreamPair, count: number): Promise<void> {
+export async function waitRoundTrips(pair: StreamPair, count: number): Promise<void> {
   const { client, server } = pair;
   for (let trip = 0; trip < count; trip += 1) {
     const atServer = server.receivedBytes + 1;
     const atClient = client.receivedBytes + 1;
     client.stream.write(new Uint8Array(1));
-    await server.received(atServer);
+    await server.waitForBytes(atServer);
     server.stream.write(new Uint8Array(1));
-    await client.received(atClient);
+    await client.waitForBytes(atClient);
   }
 }
 
@@ -223,7 +223,7 @@ const TICK_MS = 5;
  * Rejects if 100 consecutive short timers fire before `promise` settles. Unlike a fixed timeout,
  * this tolerates a stall of the host, which counts as only one timer.
  */
-export function beforeTicks<Result>(clock: Clock, promise: Promise<Result>): Promise<Result> {
+export function withTickTimeout<Result>(clock: Clock, promise: Promise<Result>): Promise<Result> {
   return new Promise((resolve, reject) => {
     let ticks = 0;
     const tick = (): void => {

@@ -42,8 +42,8 @@ function* internalCommands(
   }
   if (index % COMMANDS_PER_OUTCOME !== 0) return;
   let oldest: string | undefined;
-  agenda.followEffects(({ id }) => oldest ??= id);
-  agenda.followEffects(null);
+  agenda.setEffectListener(({ id }) => oldest ??= id);
+  agenda.setEffectListener(null);
   if (oldest !== undefined) {
     yield agenda.failureCommand(oldest, new Error("Contract tests run no effects"));
   }

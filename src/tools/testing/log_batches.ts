@@ -27,7 +27,7 @@ export function batchTimestampMs(index: Index): LogTimeMs {
 }
 
 /** Returns the byte value that fills the payload of an entry. */
-export function batchByte(index: Index, term: Term): number {
+export function payloadFillByte(index: Index, term: Term): number {
   return 1 + ((index * 7 + term * 31) % 255);
 }
 
@@ -38,7 +38,7 @@ export function createBatch(options: BatchOptions): RecordBatch {
   for (let at = 0; at < count; at += 1) {
     const index = firstIndex + at;
     const start = at * size + RECORD_HEADER_BYTES;
-    bytes.fill(batchByte(index, term), start, start + payloadBytes);
+    bytes.fill(payloadFillByte(index, term), start, start + payloadBytes);
     const timestampMs = batchTimestampMs(index);
     sealRecord(bytes, at * size, { index, term, timestampMs, kind, payloadBytes });
   }

@@ -21,7 +21,7 @@ import type {
   StateMachine,
 } from "../../core/state_machine/state_machine.ts";
 import { TemporaryMachines } from "../../core/state_machine/temporary_machines.ts";
-import { versionsOf } from "../../core/state_machine/versioned_state_machine.ts";
+import { declaredVersions } from "../../core/state_machine/versioned_state_machine.ts";
 import { FakeGlobals } from "../rehearsal/fake_globals.ts";
 import { describeBytes } from "../simulator/describe_bytes.ts";
 import { checkMachineTest, resultBytes } from "../simulator/machine_checks.ts";
@@ -112,7 +112,7 @@ export function stateMachineChecks(options: StateMachineContractOptions): StateM
 /** Returns `[null]` if the state machine declares no versions. */
 function versionsToTest(options: StateMachineContractOptions): (MachineVersion | null)[] {
   try {
-    const versions = versionsOf(options.createMachine());
+    const versions = declaredVersions(options.createMachine());
     if (versions === null) return [null];
     const { oldest, newest } = versions;
     return Array.from({ length: newest - oldest + 1 }, (_, at) => oldest + at);
@@ -137,7 +137,7 @@ class World {
   readonly machines: TemporaryMachines;
 
   /** Shifts `Date` ahead, to detect reads of the system clock. */
-  readonly future = new FakeGlobals("later");
+  readonly futureGlobals = new FakeGlobals("later");
 
   readonly log: StampedLog;
 
@@ -162,7 +162,7 @@ class World {
     return new World(this.options, { ...this, version: this.version! - 1 });
   }
 
-  async create(machine: StateMachine = this.options.createMachine()): Promise<Replica> {
+  async createReplica(machine: StateMachine = this.options.createMachine()): Promise<Replica> {
     const stamped = withStamps(await this.machines.open(machine), this.log);
     return { machine: asVersion(stamped, this.version), index: 0 };
   }
@@ -182,7 +182,7 @@ class World {
   }
 
   /** Drops the commands that require a later version. */
-  commands(seed: string, count = COMMAND_COUNT): Uint8Array[] {
+  drawCommands(seed: string, count = COMMAND_COUNT): Uint8Array[] {
     const prng = new Prng(seed);
     const machine = asVersion(this.inspector, this.version);
     return Array.from({ length: count }, () => {
@@ -208,25 +208,25 @@ class World {
   }
 
   async replay(commands: readonly Uint8Array[]): Promise<Replica> {
-    const replica = await this.create();
+    const replica = await this.createReplica();
     for (const command of commands) this.apply(replica, command);
     return replica;
   }
 
   async restore(chunks: readonly Uint8Array[], index: number): Promise<Replica> {
-    const replica = await this.create();
+    const replica = await this.createReplica();
     await restoreInto(replica, chunks);
     replica.index = index;
     return replica;
   }
 
-  results({ machine }: Replica): Uint8Array[] {
+  queryResults({ machine }: Replica): Uint8Array[] {
     return this.options.queries.map((query) => runQuery(machine, query));
   }
 
   compare(found: Replica, wanted: Replica, why: string): void {
-    const results = this.results(found);
-    for (const [pos, result] of this.results(wanted).entries()) {
+    const results = this.queryResults(found);
+    for (const [pos, result] of this.queryResults(wanted).entries()) {
       const query = this.options.queries[pos]!;
       assertSameBytes(
         results[pos]!,
@@ -243,7 +243,7 @@ class World {
   }
 
   /** Returns the value of `canonicalStateBytes` for the state in a snapshot that `of` took. */
-  async stateIn(chunks: readonly Uint8Array[], of: Replica): Promise<Uint8Array> {
+  async snapshotState(chunks: readonly Uint8Array[], of: Replica): Promise<Uint8Array> {
     if (of.machine.canonicalState === undefined) return joinBytes(chunks);
     return canonicalStateBytes(await this.restore(chunks, 0));
   }
@@ -373,7 +373,7 @@ function withInvalidField(command: Uint8Array, prng: Prng): Uint8Array[] {
 
 function malformedInputs(world: World): Uint8Array[] {
   const prng = new Prng("garbage");
-  const commands = world.commands("damaged", GARBAGE_COUNT);
+  const commands = world.drawCommands("damaged", GARBAGE_COUNT);
   const damaged = commands.map((command) => {
     const copy = command.slice(0, prng.range(0, command.length));
     for (let flips = prng.range(0, 3); flips > 0 && copy.length > 0; flips -= 1) {
@@ -413,12 +413,12 @@ type Check = readonly [name: string, body: (world: World) => void | Promise<void
 
 const checks: readonly Check[] = [
   ["shows its state in the answers to the queries", async (world) => {
-    const replica = await world.create();
-    const first = world.results(replica).map(describeBytes).join();
+    const replica = await world.createReplica();
+    const first = world.queryResults(replica).map(describeBytes).join();
     const initial = replica.machine.canonicalState ? canonicalStateBytes(replica) : null;
-    for (const command of world.commands("shown")) {
+    for (const command of world.drawCommands("shown")) {
       world.apply(replica, command);
-      if (world.results(replica).map(describeBytes).join() === first) continue;
+      if (world.queryResults(replica).map(describeBytes).join() === first) continue;
       if (initial === null || !isSameBytes(canonicalStateBytes(replica), initial)) return;
       fail("canonicalState is the same for different states: it must yield the whole state");
     }
@@ -429,22 +429,22 @@ const checks: readonly Check[] = [
     );
   }],
   ["starts empty", async (world) => {
-    const commands = world.commands("empty");
+    const commands = world.drawCommands("empty");
     const machine = world.options.createMachine();
-    const used = await world.create(machine);
+    const used = await world.createReplica(machine);
     const initial = canonicalStateBytes(used);
     for (const command of commands) world.apply(used, command);
     await world.machines.close(machine);
     const why = "A new state machine did not start in the initial state: a restarted node " +
       "replays its log, so commands would be applied twice. Keep files only in the directory " +
       "that openState receives";
-    assertSameBytes(canonicalStateBytes(await world.create()), initial, why);
+    assertSameBytes(canonicalStateBytes(await world.createReplica()), initial, why);
   }],
   ["gives the same answers and the same snapshot on every replica", async (world) => {
-    const one = await world.create();
-    const other = await world.create();
-    for (const [at, command] of world.commands("determinism").entries()) {
-      const result = world.future.around(() => world.apply(other, command));
+    const one = await world.createReplica();
+    const other = await world.createReplica();
+    for (const [at, command] of world.drawCommands("determinism").entries()) {
+      const result = world.futureGlobals.withFakes(() => world.apply(other, command));
       assertSameBytes(world.apply(one, command), result, () => {
         const which = `command ${at + 1}, ${describeBytes(command)},`;
         return `Replicas returned different results for ${which}. ${DETERMINISM}`;
@@ -453,8 +453,8 @@ const checks: readonly Check[] = [
     world.compare(one, other, `Replicas differ after the same commands. ${DETERMINISM}`);
   }],
   ["keeps no view of a command", async (world) => {
-    const commands = world.commands("views");
-    const replica = await world.create();
+    const commands = world.drawCommands("views");
+    const replica = await world.createReplica();
     const batch = new Uint8Array(commands.reduce((most, { length }) => Math.max(most, length), 0));
     for (const command of commands) {
       batch.set(command);
@@ -468,11 +468,11 @@ const checks: readonly Check[] = [
   [
     "does the same with commands that lie together in one array and are told ahead",
     async (world) => {
-      const wanted = await world.create();
-      const replica = await world.create();
+      const wanted = await world.createReplica();
+      const replica = await world.createReplica();
       // Only a state machine with these hooks receives commands in a shared buffer.
       if (replica.machine.applyAt === undefined && replica.machine.prepare === undefined) return;
-      const commands = [...world.commands("together"), ...malformedInputs(world)];
+      const commands = [...world.drawCommands("together"), ...malformedInputs(world)];
       for (let at = 0; at < commands.length; at += COMMANDS_AHEAD_MAX) {
         const together = commands.slice(at, at + COMMANDS_AHEAD_MAX);
         const ahead = packCommands(together);
@@ -490,12 +490,12 @@ const checks: readonly Check[] = [
     },
   ],
   ["restores a snapshot that is cut at any place", async (world) => {
-    const original = await world.create();
+    const original = await world.createReplica();
     const restored: Replica[] = [];
     const why = "A replica that restored a snapshot diverged from the replica that took it: " +
       "state that later commands depend on is missing from the snapshot, or is restored in a " +
       "different order";
-    for (const [number, command] of world.commands("restored").entries()) {
+    for (const [number, command] of world.drawCommands("restored").entries()) {
       const result = world.apply(original, command);
       for (const replica of restored) assertSameBytes(world.apply(replica, command), result, why);
       if (number % 40 !== 39) continue;
@@ -518,17 +518,22 @@ const checks: readonly Check[] = [
     const why =
       "restoreSnapshot did not replace all of the previous state: a node that has fallen behind " +
       "restores the leader's snapshot into a machine that has applied commands";
-    for (const source of [await world.replay(world.commands("source")), await world.create()]) {
-      const other = await world.replay(world.commands("other"));
+    for (
+      const source of [
+        await world.replay(world.drawCommands("source")),
+        await world.createReplica(),
+      ]
+    ) {
+      const other = await world.replay(world.drawCommands("other"));
       await restoreInto(other, [snapshotBytes(source)]);
       world.compare(other, source, why);
     }
   }],
   ["hides later commands from a snapshot under way", async (world) => {
-    const replica = await world.create();
+    const replica = await world.createReplica();
     const views: { chunks: Uint8Array[]; rest: Iterator<Uint8Array, void>; want: Uint8Array }[] =
       [];
-    for (const [number, command] of world.commands("isolation").entries()) {
+    for (const [number, command] of world.drawCommands("isolation").entries()) {
       if (number % 30 === 0) {
         const want = canonicalStateBytes(replica);
         views.push({ chunks: [], rest: beginSnapshot(replica.machine), want });
@@ -544,11 +549,15 @@ const checks: readonly Check[] = [
       "they would be applied twice: create all chunks from a copy of the state, or return a " +
       "single chunk";
     for (const { chunks, rest, want } of views) {
-      assertSameBytes(await world.stateIn([...chunks, ...copyAllChunks(rest)], replica), want, why);
+      assertSameBytes(
+        await world.snapshotState([...chunks, ...copyAllChunks(rest)], replica),
+        want,
+        why,
+      );
     }
   }],
   ["allows a snapshot to be given up", async (world) => {
-    const replica = await world.replay(world.commands("abandoned"));
+    const replica = await world.replay(world.drawCommands("abandoned"));
     const want = canonicalStateBytes(replica);
     const started = beginSnapshot(replica.machine);
     started.next();
@@ -561,7 +570,7 @@ const checks: readonly Check[] = [
     );
   }],
   ["answers garbage, the same on every replica", async (world) => {
-    const sane = world.commands("sane");
+    const sane = world.drawCommands("sane");
     const one = await world.replay(sane);
     const other = await world.replay(sane);
     for (const command of malformedInputs(world)) {
@@ -585,8 +594,8 @@ const checks: readonly Check[] = [
     }
   }],
   ["changes nothing in a query", async (world) => {
-    const commands = world.commands("queries");
-    const replica = await world.create();
+    const commands = world.drawCommands("queries");
+    const replica = await world.createReplica();
     const queries = [...world.options.queries, ...malformedInputs(world).slice(0, 20)];
     for (const [number, command] of commands.entries()) {
       if (number % 10 === 0) { for (const query of queries) runQuery(replica.machine, query); }
@@ -597,13 +606,13 @@ const checks: readonly Check[] = [
     world.compare(replica, await world.replay(commands), why);
   }],
   ["has no end of ticks, and the same deadline where a snapshot was restored", async (world) => {
-    const replica = await world.create();
+    const replica = await world.createReplica();
     const { machine } = replica;
     if (machine.nextDeadlineMs === undefined) {
       if (machine.tick === undefined) return;
       fail("The machine has tick, but no nextDeadlineMs: it will never receive a tick");
     }
-    for (const [number, command] of world.commands("deadlines").entries()) {
+    for (const [number, command] of world.drawCommands("deadlines").entries()) {
       world.apply(replica, command);
       if (number % 50 !== 0) continue;
       const deadlineMs = machine.nextDeadlineMs();
@@ -626,9 +635,9 @@ const checks: readonly Check[] = [
     }
   }],
   ["has one hash for one state, also where a snapshot was restored", async (world) => {
-    const one = await world.create();
+    const one = await world.createReplica();
     if (one.machine.stateHash === undefined) return;
-    const other = await world.create();
+    const other = await world.createReplica();
     const seen = new Set<string>();
     const hashOf = ({ machine }: Replica): string => {
       const { version, value } = machine.stateHash!();
@@ -646,7 +655,7 @@ const checks: readonly Check[] = [
           "a false divergence and stop serving",
       );
     };
-    const commands = world.commands("hash");
+    const commands = world.drawCommands("hash");
     for (const [number, command] of commands.entries()) {
       world.apply(one, command);
       world.apply(other, command);
@@ -660,7 +669,7 @@ const checks: readonly Check[] = [
         "after restoring a snapshot",
       );
     }
-    const changed = await world.replay([...world.commands("other"), ...commands]);
+    const changed = await world.replay([...world.drawCommands("other"), ...commands]);
     if (seen.size > 1 && hashOf(changed) !== hashOf(one)) return;
     fail(
       `stateHash is the same for different states, ${hashOf(one)}: diverged replicas would not ` +
@@ -668,7 +677,7 @@ const checks: readonly Check[] = [
     );
   }],
   ["refuses what is no snapshot of it", async (world) => {
-    const bytes = snapshotBytes(await world.replay(world.commands("refused")));
+    const bytes = snapshotBytes(await world.replay(world.drawCommands("refused")));
     const prng = new Prng("no snapshot");
     const wrong = [
       ...[0, 1, Math.floor(bytes.length / 2), bytes.length - 1].map((end) => bytes.slice(0, end)),
@@ -676,7 +685,7 @@ const checks: readonly Check[] = [
       ...[1, 8, 100, 5_000].map((length) => prng.fill(new Uint8Array(length))),
     ];
     for (const snapshot of wrong) {
-      const replica = await world.create();
+      const replica = await world.createReplica();
       try {
         await replica.machine.restoreSnapshot(asyncChunks([snapshot]));
       } catch {
@@ -696,7 +705,7 @@ function persistenceChecks({ createMachine, queries }: StateMachineContractOptio
   if (!orElse(() => isPersistent(createMachine()), true)) return [];
   const testOf = (world: World): PersistentTest => ({
     create: createMachine as () => PersistentStateMachine,
-    commands: world.commands("files"),
+    commands: world.drawCommands("files"),
     queries,
   });
   const withFault = (fault: "power" | "space") => async (world: World) => {
@@ -715,16 +724,16 @@ function persistenceChecks({ createMachine, queries }: StateMachineContractOptio
 const upgradeChecks: readonly Check[] = [
   ["upgrades every replica alike, also one that restored a snapshot", async (world) => {
     const { before } = world;
-    const one = await before.replay(before.commands("before"));
-    const other = await before.replay(before.commands("before"));
+    const one = await before.replay(before.drawCommands("before"));
+    const other = await before.replay(before.drawCommands("before"));
     const restored = await before.restore([snapshotBytes(one)], one.index);
     world.upgrade(one);
-    world.future.around(() => world.upgrade(other));
+    world.futureGlobals.withFakes(() => world.upgrade(other));
     world.upgrade(restored);
     world.compare(other, one, `Replicas differ after upgrade. ${DETERMINISM}`);
     const why = "upgrade produces a different state after restoring a snapshot: it must use only " +
       "state that snapshots of the previous version contain";
-    for (const command of world.commands("after")) {
+    for (const command of world.drawCommands("after")) {
       assertSameBytes(world.apply(restored, command), world.apply(one, command), why);
     }
     world.compare(restored, one, why);
@@ -732,17 +741,17 @@ const upgradeChecks: readonly Check[] = [
     world.compare(await world.restore([snapshotBytes(one)], one.index), one, lost);
   }],
   ["hides an upgrade from a snapshot under way", async (world) => {
-    const replica = await world.before.replay(world.before.commands("before"));
+    const replica = await world.before.replay(world.before.drawCommands("before"));
     const want = canonicalStateBytes(replica);
     const chunks = beginSnapshot(replica.machine);
     world.upgrade(replica);
     const why = "upgrade changed a snapshot that was started before the upgrade: create all " +
       "chunks from a copy of the state";
-    assertSameBytes(await world.before.stateIn(copyAllChunks(chunks), replica), want, why);
+    assertSameBytes(await world.before.snapshotState(copyAllChunks(chunks), replica), want, why);
   }],
   ["restores a snapshot over a state of the version before", async (world) => {
-    const source = await world.replay(world.commands("source"));
-    const { machine, index } = await world.before.replay(world.before.commands("other"));
+    const source = await world.replay(world.drawCommands("source"));
+    const { machine, index } = await world.before.replay(world.before.drawCommands("other"));
     machine.skipTo!(world.version!);
     await restoreInto({ machine, index }, [snapshotBytes(source)]);
     const why = "restoreSnapshot kept state from the previous version: a node that has fallen " +

@@ -7,7 +7,7 @@
 import { InvalidRequestError, RefusedError } from "../../base/errors.ts";
 import { randomHexId } from "../../base/runtime/runtime.ts";
 import { FORMAT_MAX, type Stamp } from "../../base/types.ts";
-import { givenIdOf } from "../../client/idempotency_key.ts";
+import { explicitCommandId } from "../../client/idempotency_key.ts";
 import type {
   ProposeOptions,
   ProposeOutcome,
@@ -56,7 +56,7 @@ export class TestReplica implements Proposer {
   }
 
   /** Moves the state into `machine` through a snapshot, and activates its newest version. */
-  async moveTo(machine: StateMachine): Promise<void> {
+  async migrateTo(machine: StateMachine): Promise<void> {
     const [from, to] = [this.gate, new CommandGate(machine)];
     async function* chunks(): AsyncGenerator<Uint8Array, void> {
       for (const chunk of { [Symbol.iterator]: () => from.takeSnapshot() }) yield chunk.slice();
@@ -73,7 +73,7 @@ export class TestReplica implements Proposer {
     options: ProposeOptions = {},
   ): Promise<ProposeOutcome<Uint8Array>> {
     const { gate, logTimeMs } = this;
-    const commandId = givenIdOf(options) ?? this.#requestIds.next(logTimeMs);
+    const commandId = explicitCommandId(options) ?? this.#requestIds.next(logTimeMs);
     const { version } = gate.activeVersion;
     let entry = gate.stamping!.stamp(command, { ...this.#createStamp(), logTimeMs, version });
     if ("reason" in entry) {

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { checkNumber, invalid } from "../../base/checks.ts";
+import { checkNumber, invalidArgument } from "../../base/checks.ts";
 import type { StateMachineDefinition } from "../../client/typed_machine/definition.ts";
 import { HandlerError } from "../../client/typed_machine/messages.ts";
 import { checkOptionNames } from "../../client/typed_machine/operations.ts";
@@ -70,7 +70,7 @@ type Machine = StateMachine & { readonly state: unknown };
 function createMachine(definition: Definition): Machine {
   const machine = definition?.create?.();
   if (machine && agendaOf(machine) !== null) return machine;
-  throw invalid("the definition", definition, "the result of defineStateMachine");
+  throw invalidArgument("the definition", definition, "the result of defineStateMachine");
 }
 
 class MachineTest {
@@ -120,7 +120,7 @@ class MachineTest {
 
   readonly deploy = async (next: Definition, { effects = {} } = {}): Promise<this> => {
     const machine = createMachine(next);
-    await this.#replica.moveTo(machine);
+    await this.#replica.migrateTo(machine);
     this.#definition = next;
     this.#machine = machine;
     this.#effects = { ...this.#effects, ...effects };
@@ -140,7 +140,7 @@ class MachineTest {
         return attempt;
       }),
     ]);
-    agenda.useEffects(Object.fromEntries(tracked));
+    agenda.replaceEffects(Object.fromEntries(tracked));
     const host: AgendaHost = {
       agenda,
       clock: replica.clock,
@@ -150,11 +150,11 @@ class MachineTest {
       version: () => replica.gate.activeVersion.version,
       jitter: () => 0,
       propose: async (command) => {
-        const error = agenda.errorIn((await replica.propose(command)).result);
+        const error = agenda.errorInResult((await replica.propose(command)).result);
         if (error !== null) this.#errors.push(new HandlerError(error));
         return true;
       },
-      detach: (callback) => replica.clock.defer(callback),
+      deferDetached: (callback) => replica.clock.defer(callback),
       effectFailed: (_message, _reason, thrown) => {
         const { name, code } = Object(thrown);
         if (name === "AssertionError" || code === EFFECT_BLOCKED) this.#errors.push(thrown);

@@ -16,10 +16,10 @@ describe("RequestWindow", () => {
   it("assigns correlation ids starting at 1, and take returns each request only once", () => {
     const window = new RequestWindow<ConnectionRequest>();
     const [first, second] = [request(), request()];
-    assert.equal(window.next, 1);
+    assert.equal(window.nextId, 1);
     window.add(first);
     window.add(second);
-    assert.equal(window.next, 3);
+    assert.equal(window.nextId, 3);
     assert.equal(window.get(2), second);
     assert.equal(window.take(2), second);
     assert.equal(window.take(2), null);
@@ -58,7 +58,7 @@ describe("RequestWindow", () => {
       if (i === 5_000) window.add(slow[1]!);
       const quick = request();
       window.add(quick);
-      assert.equal(window.take(window.next - 1), quick);
+      assert.equal(window.take(window.nextId - 1), quick);
     }
     const slowIds = [1, 5_002];
     assert.deepEqual(window.correlationIds(), slowIds);
@@ -80,13 +80,13 @@ describe("RequestWindow", () => {
     for (let step = 0; step < 20_000; step += 1) {
       if (draw(100) < (step % 2_000 < 1_000 ? 60 : 45)) {
         const added = request();
-        if (draw(50) === 0) window.skipTo(window.next + draw(1_000_000));
-        model.set(window.next, added);
+        if (draw(50) === 0) window.skipTo(window.nextId + draw(1_000_000));
+        model.set(window.nextId, added);
         window.add(added);
       } else {
         // Usually take one of the oldest requests, and sometimes a random one.
         const [oldest = 1] = model.keys();
-        const correlationId = draw(10) < 7 ? oldest + draw(3) : 1 + draw(window.next);
+        const correlationId = draw(10) < 7 ? oldest + draw(3) : 1 + draw(window.nextId);
         assert.equal(window.take(correlationId), model.get(correlationId) ?? null);
         model.delete(correlationId);
       }

@@ -1,12 +1,12 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { crc32, crc32OfWords, seededOnly } from "../../../src/base/runtime/checksum.ts";
+import { crc32, crc32OfWords, ifSupportsSeed } from "../../../src/base/runtime/checksum.ts";
 import { Prng } from "../../../src/tools/simulator/prng.ts";
 
-describe("seededOnly", () => {
+describe("ifSupportsSeed", () => {
   it("rejects a CRC-32 function that ignores its seed", () => {
-    assert.equal(seededOnly(crc32), crc32);
-    assert.equal(seededOnly((bytes) => crc32(bytes)), undefined);
+    assert.equal(ifSupportsSeed(crc32), crc32);
+    assert.equal(ifSupportsSeed((bytes) => crc32(bytes)), undefined);
   });
 });
 

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { viewWitness } from "../../../src/client/administration/witness_view.ts";
+import { witnessFromStatuses } from "../../../src/client/administration/witness_view.ts";
 import { UNKNOWN_WITNESS } from "../../../src/server/node/status/witness_watch.ts";
 
-describe("viewWitness", () => {
+describe("witnessFromStatuses", () => {
   it("ignores the outdated status of a server that does not know yet that it was demoted", () => {
     // Node 1 holds the only copy of the data and is down.
     const members = (voters: number[]) =>
@@ -11,7 +11,7 @@ describe("viewWitness", () => {
     const both = { term: 3, drained: [], witness: { ...UNKNOWN_WITNESS, id: 3 } };
     const behind = { commitIndex: 8, members: members([1, 2, 3]), promotions: [] };
     const newer = { commitIndex: 72, members: members([1]), promotions: [2] };
-    const { state, risks, alarms } = viewWitness([
+    const { state, risks, alarms } = witnessFromStatuses([
       { nodeId: 2, role: "candidate", ...both, ...behind },
       { nodeId: 3, role: "learner", ...both, ...newer },
     ])!;

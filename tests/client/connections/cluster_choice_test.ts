@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { RaftClient } from "../../../src/client/raft_client.ts";
-import { commandFixOf, DeniedError } from "../../../src/base/errors.ts";
+import { cliFixLines, DeniedError } from "../../../src/base/errors.ts";
 import { ScriptedCluster } from "../scripted_node.ts";
 
 const COMMAND = new Uint8Array([1, 2, 3]);
@@ -36,7 +36,7 @@ async function checkRefused(cluster: ScriptedCluster, request: Promise<unknown>)
   assert.match(error.message, new RegExp(`n1:7238 in cluster ${OTHER}`));
   assert.match(error.message, /n[23]:7238.* in cluster (?!b)/);
   // The suggested fix names commands for CLI users and options for library users.
-  assert.match(commandFixOf(error).join("\n"), /raft status -e n1:7238\n.* --bootstrap /);
+  assert.match(cliFixLines(error).join("\n"), /raft status -e n1:7238\n.* --bootstrap /);
   assert.match(error.fix.join("\n"), /formation\.kind "bootstrap"/);
 }
 

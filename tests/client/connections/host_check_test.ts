@@ -10,7 +10,9 @@ describe("HostCheck", () => {
     const cluster = await ScriptedCluster.start(1);
     cluster.node(1).machine.runtime!.process.pause();
     const { clock, random, network } = cluster.runtime;
-    const credentials = { latest: () => assert.fail("TLS is not used") } as unknown as Credentials;
+    const credentials = {
+      reloadOrCurrent: () => assert.fail("TLS is not used"),
+    } as unknown as Credentials;
     const runtime = { clock, random, network: securedNetwork(network, credentials) };
     const check = new HostCheck(runtime, addressOf(1), 1_000);
     await cluster.run(100);

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { MemberStatus } from "../../../src/client/administration/probe_members.ts";
 import {
-  divergedRead,
+  divergedReadMessage,
   divergenceMessage,
   UNDECIDED_STATE_FIX,
 } from "../../../src/core/driver/driver_advice.ts";
@@ -243,7 +243,7 @@ describe("the health verdict", () => {
       const text of [
         stuckAdvice({ passed: [2], unknown: [2] }),
         divergenceMessage(2, 7),
-        libraryText(divergedRead(2, 7)),
+        libraryText(divergedReadMessage(2, 7)),
         UNDECIDED_STATE_FIX,
       ]
     ) assert.match(text, /quorum.*raft recover rejoin/);

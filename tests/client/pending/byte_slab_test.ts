@@ -15,7 +15,7 @@ describe("ByteSlab", () => {
     for (const chunkBytes of [200, 8_192, 8_193, 65_536]) {
       for (const length of [33, 128, 1_025, 40_000].filter((bytes) => bytes <= chunkBytes)) {
         const view = new Uint8Array(chunkBytes).fill(7).subarray(0, length);
-        const kept = new ByteSlab().detach(view);
+        const kept = new ByteSlab().retainResult(view);
         assert.deepEqual(kept, view);
         assert.ok(kept.buffer.byteLength <= Math.max(8_192, 2 * length), `${length}/${chunkBytes}`);
       }
@@ -24,6 +24,6 @@ describe("ByteSlab", () => {
 
   it("detach does not copy if the chunk is no larger than a slab", () => {
     const view = new Uint8Array(8_192).subarray(72, 200);
-    assert.equal(new ByteSlab().detach(view), view);
+    assert.equal(new ByteSlab().retainResult(view), view);
   });
 });

@@ -46,7 +46,7 @@ class LedgerRun {
       files,
       createModel: undefined,
       mendsThrows: false,
-      count: () => {},
+      countEvent: () => {},
       queries: [ledger.encode.count("requested")],
       createCommand: (prng) => this.#createCommand(prng),
       check: (machine) => this.#check((machine as ReturnType<typeof ledger>).state),

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { unpack } from "../../../src/core/black_box/packing.ts";
-import { decodeStored, sectionsOf } from "../../../src/tools/incident/runs.ts";
+import { decodeStored, parseSections } from "../../../src/tools/incident/runs.ts";
 import { BLACK_BOX_BYTES_MIN } from "../../../src/base/limits.ts";
 import { FileError } from "../../../src/base/runtime/runtime.ts";
 import type { SimulatedNode } from "../../../src/tools/simulator/cluster/simulated_cluster.ts";
@@ -23,8 +23,8 @@ async function loneWorld() {
 
 /** Returns the records in the node's flight recorder file. */
 function savedBy({ machine }: SimulatedNode) {
-  return sectionsOf(machine.disk.content(PATH)!).flatMap(({ content }) => [...unpack(content)])
-    .flatMap(({ stored }) => stored.map(decodeStored));
+  return parseSections(machine.disk.content(PATH)!).flatMap(({ content }) => [...unpack(content)])
+    .flatMap(({ records }) => records.map(decodeStored));
 }
 
 const failsBox = ({ path }: { path: string }) =>
@@ -65,7 +65,7 @@ describe("BlackBox", () => {
     await world.propose(COMMAND);
     await world.pass(400);
     assert.equal(savedIndex(node), node.running!.status().commitIndex);
-    const sections = sectionsOf(node.machine.disk.content(PATH)!);
+    const sections = parseSections(node.machine.disk.content(PATH)!);
     assert.deepEqual(sections.map(({ isFollowed }) => isFollowed), [true, true, false]);
   });
 

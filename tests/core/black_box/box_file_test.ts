@@ -56,8 +56,8 @@ describe("readSavedFile", () => {
   it("shrinks the black box file to its newest sections if the file is larger than the current size limit", async () => {
     const { disk, file, add } = await openBox();
     for (let i = 0; i < 10; i += 1) await add(10);
-    const { previous } = await readSavedFile(file, 35 * PAGE_BYTES);
-    assert.deepEqual(findSections(previous).sections.map(({ number }) => number), [8, 9, 10]);
-    assert.deepEqual(disk.bytes.slice(0, disk.size), previous);
+    const { previousBytes } = await readSavedFile(file, 35 * PAGE_BYTES);
+    assert.deepEqual(findSections(previousBytes).sections.map(({ number }) => number), [8, 9, 10]);
+    assert.deepEqual(disk.bytes.slice(0, disk.size), previousBytes);
   });
 });

@@ -14,14 +14,14 @@ const row = fc.integer({ min: 1, max: 30 }).chain((kind) =>
 );
 const note = fc.record({ type: fc.constant("event"), event: fc.string({ unit: "grapheme" }) })
   .map((fields) => ({ ...fields }));
-const turns = fc.array(fc.record({ atMs: fc.nat(), stored: fc.array(fc.oneof(row, note)) }), {
+const turns = fc.array(fc.record({ atMs: fc.nat(), records: fc.array(fc.oneof(row, note)) }), {
   maxLength: 40,
 }).map((all) => all.map((turn) => ({ ...turn })));
 
-function packed(all: readonly { atMs: number; stored: readonly object[] }[]): Uint8Array {
+function packed(all: readonly { atMs: number; records: readonly object[] }[]): Uint8Array {
   const parts: Uint8Array[] = [];
-  new Packer((bytes) => parts.push(bytes.slice())).pack(all.flatMap(({ atMs, stored }) => [
-    ...stored.map((one) => Array.isArray(one) ? one : JSON.stringify(one)),
+  new Packer((bytes) => parts.push(bytes.slice())).pack(all.flatMap(({ atMs, records }) => [
+    ...records.map((one) => Array.isArray(one) ? one : JSON.stringify(one)),
     atMs,
   ]));
   return joinBytes(parts);
@@ -50,7 +50,7 @@ describe("Packer", () => {
   it("needs only three bytes for a row that differs from the previous row by a small increment in one field", () => {
     const sent = (index: number) => [15, 2, 5_000_000_000 + index, 184, 7];
     const sizeOf = (count: number) =>
-      packed([{ atMs: 0, stored: Array.from({ length: count }, (_, i) => sent(i)) }]).length;
+      packed([{ atMs: 0, records: Array.from({ length: count }, (_, i) => sent(i)) }]).length;
     assert.equal(sizeOf(5_001) - sizeOf(1), 3 * 5_000);
   });
 });

@@ -1,6 +1,11 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { contentOf, findSections, PAGE_BYTES, Pages } from "../../../src/core/black_box/pages.ts";
+import {
+  findSections,
+  PAGE_BYTES,
+  Pages,
+  sectionRecordBytes,
+} from "../../../src/core/black_box/pages.ts";
 import { joinBytes } from "../../../src/base/bytes.ts";
 import { BLACK_BOX_CALM_MS } from "../../../src/base/limits.ts";
 
@@ -18,8 +23,8 @@ function add(
 }
 
 function readAll(pages: Pages): Uint8Array {
-  const parts = [pages.read(0)];
-  while (parts.at(-1)!.nextStretch > 0) parts.push(pages.read(parts.at(-1)!.nextStretch));
+  const parts = [pages.readSections(0)];
+  while (parts.at(-1)!.nextStretch > 0) parts.push(pages.readSections(parts.at(-1)!.nextStretch));
   return joinBytes(parts.map(({ bytes }) => bytes));
 }
 
@@ -29,15 +34,18 @@ describe("Pages", () => {
   it("keeps the newest sections that fit in its capacity, and returns the recorded bytes over several read calls", () => {
     const pages = new Pages(200 * PAGE_BYTES, NOTHING);
     for (let number = 1; number <= 50; number += 1) add(pages, number, { count: 10 });
-    assert.notEqual(pages.read(0).nextStretch, 0);
+    assert.notEqual(pages.readSections(0).nextStretch, 0);
     const bytes = readAll(pages);
     assert.equal(bytes.length, 200 * PAGE_BYTES);
     assert.deepEqual(numbersIn(bytes), Array.from({ length: 20 }, (_, i) => 31 + i));
     for (const section of findSections(bytes).sections) {
-      assert.deepEqual(contentOf(bytes, section), new Uint8Array(40_000).fill(section.number));
-      assert.equal(section.isFollowed, section.number < 50);
+      assert.deepEqual(
+        sectionRecordBytes(bytes, section),
+        new Uint8Array(40_000).fill(section.number),
+      );
+      assert.equal(section.adjoinsNext, section.number < 50);
     }
-    assert.ok(Math.max(...pages.dirty) < 200);
+    assert.ok(Math.max(...pages.dirtySlots) < 200);
   });
 
   it("keeps recent sections, and older ones only if they contain a fault or are next to one", () => {
@@ -58,7 +66,7 @@ describe("Pages", () => {
     const pages = new Pages(4 * PAGE_BYTES, NOTHING);
     add(pages, 1, { count: 9 });
     const { sections: [cut] } = findSections(readAll(pages));
-    assert.deepEqual([cut!.slots.length, cut!.isFollowed], [4, false]);
+    assert.deepEqual([cut!.pageSlots.length, cut!.adjoinsNext], [4, false]);
     add(pages, 2);
     assert.deepEqual(numbersIn(readAll(pages)), [2]);
   });
@@ -73,7 +81,7 @@ describe("Pages", () => {
     add(pages, 4);
     const { sections } = findSections(readAll(pages));
     assert.deepEqual(
-      sections.map(({ number, slots, isFollowed }) => [number, slots.length, isFollowed]),
+      sections.map(({ number, pageSlots, adjoinsNext }) => [number, pageSlots.length, adjoinsNext]),
       [[1, 3, true], [2, 1, false], [4, 1, false]],
     );
   });
@@ -86,6 +94,6 @@ describe("findSections", () => {
     const older = pages.copy([0]);
     pages.append(new Uint8Array(5_000), 1);
     const bytes = joinBytes([older, pages.copy([1, 2])]);
-    assert.equal(contentOf(bytes, findSections(bytes).sections[0]!).length, 4_000);
+    assert.equal(sectionRecordBytes(bytes, findSections(bytes).sections[0]!).length, 4_000);
   });
 });

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import {
   isWildcard,
-  normalAddress,
+  normalizeAddress,
   parseAddress,
   parseAddressList,
   parsePeers,
@@ -13,7 +13,7 @@ describe("parseAddress", () => {
     assert.deepEqual(parseAddress("node-1.example:7238"), { host: "node-1.example", port: 7238 });
     assert.deepEqual(parseAddress("10.0.0.1:1"), { host: "10.0.0.1", port: 1 });
     assert.deepEqual(parseAddress("[fe80::1%eth0]:65535"), { host: "fe80::1%eth0", port: 65535 });
-    assert.equal(normalAddress(" [::1]:7238 "), "[::1]:7238");
+    assert.equal(normalizeAddress(" [::1]:7238 "), "[::1]:7238");
   });
 
   it("explains why an address is invalid", () => {

@@ -45,7 +45,7 @@ describe("append_entries", () => {
       const armed = node.timers.get("election");
       const answer = responseTo(node, { term: 2, prevLogIndex, prevLogTerm, terms: [2] });
       assert.equal(answer.accepted, false);
-      assert.deepEqual(node.terms, [1, 2]);
+      assert.deepEqual(node.logTerms, [1, 2]);
       assert.equal(node.core.leaderId, 2);
       assert.notEqual(node.timers.get("election"), armed);
     }
@@ -146,7 +146,7 @@ describe("append_entries", () => {
     matchOf(node, { terms: [1, 1] });
     matchOf(node, { prevLogIndex: 1, prevLogTerm: 1, terms: [1] });
     matchOf(node, { prevLogIndex: 2, prevLogTerm: 1 });
-    assert.deepEqual(node.terms, [1, 1, 1, 1]);
+    assert.deepEqual(node.logTerms, [1, 1, 1, 1]);
     assert.equal(node.core.lastIndex, 4);
   });
 
@@ -155,7 +155,7 @@ describe("append_entries", () => {
       const kept = [1, ...terms.slice(0, -1)];
       const node = loneNode({ terms: [...kept, 2, 2], currentTerm: 3 });
       matchOf(node, { term: 3, prevLogIndex: 1, prevLogTerm: 1, terms });
-      assert.deepEqual(node.terms, [...kept, 3]);
+      assert.deepEqual(node.logTerms, [...kept, 3]);
       assert.deepEqual(node.storage.entries, node.log);
     }
   });

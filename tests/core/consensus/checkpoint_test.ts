@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { readdirSync, readFileSync } from "node:fs";
 import { describe, it } from "node:test";
-import { optionsOf, saveState } from "../../../src/core/consensus/checkpoint.ts";
+import { optionsFromCheckpoint, saveState } from "../../../src/core/consensus/checkpoint.ts";
 import { Consensus } from "../../../src/core/consensus/consensus.ts";
 import { Progress } from "../../../src/core/consensus/progress.ts";
 import { ConsensusState } from "../../../src/core/consensus/state.ts";
@@ -41,7 +41,7 @@ describe("Consensus.checkpoint", () => {
   });
 
   it("stores every public field of the state", () => {
-    const state = new ConsensusState(optionsOf(loneLeader().core.checkpoint()));
+    const state = new ConsensusState(optionsFromCheckpoint(loneLeader().core.checkpoint()));
     const progress = new Progress(1, 0, new WitnessProgress(1, true));
     state.leader.progress.set(2, progress);
     const markers: string[] = [];

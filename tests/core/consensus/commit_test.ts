@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { CoreCluster, proposalOf } from "../../../src/tools/simulator/cores/cluster.ts";
+import { CoreCluster, proposalInput } from "../../../src/tools/simulator/cores/cluster.ts";
 import { configurationOf } from "../../../src/tools/simulator/cores/log.ts";
 import { acknowledgeAll, loneLeader, loneNode } from "../../kit/core_lone_node.ts";
 import { accepted, appendEntries } from "../../kit/core_messages.ts";
@@ -8,7 +8,7 @@ import { accepted, appendEntries } from "../../kit/core_messages.ts";
 describe("commit", () => {
   it("commits entries that are durable on a quorum", () => {
     const node = loneLeader({ voters: [1, 2, 3, 4, 5] });
-    node.run(proposalOf(["a"]));
+    node.run(proposalInput(["a"]));
     node.receive(2, accepted({ matchIndex: 2 }));
     assert.equal(node.core.commitIndex, 0);
     node.receive(3, accepted({ matchIndex: 1 }));
@@ -46,7 +46,7 @@ describe("commit", () => {
       );
       cluster.deliver(({ to }) => to !== 4 || !cluster.node(1).core.isLeader);
     }
-    assert.deepEqual([1, 2, 3, 4].map((id) => cluster.node(id).terms[1]), [2, 2, 2, undefined]);
+    assert.deepEqual([1, 2, 3, 4].map((id) => cluster.node(id).logTerms[1]), [2, 2, 2, undefined]);
     assert.equal(cluster.node(1).core.term, 4);
     assert.equal(cluster.node(1).core.commitIndex, 0, "the entry of term 2 is not counted");
     // (d): S1 crashes, and S5 overwrites entry 2 everywhere.
@@ -56,7 +56,7 @@ describe("commit", () => {
     cluster.stabilize();
     assert.equal(cluster.node(5).core.term, 4, "its first attempt updates its term");
     cluster.elect(5);
-    assert.deepEqual([2, 3, 4, 5].map((id) => cluster.node(id).terms[1]), [3, 3, 3, 3]);
+    assert.deepEqual([2, 3, 4, 5].map((id) => cluster.node(id).logTerms[1]), [3, 3, 3, 3]);
     cluster.heal();
     cluster.restart(1);
     cluster.heartbeat(5);
@@ -118,7 +118,7 @@ describe("commit", () => {
 
   it("sorts match indexes numerically to find the median (bug: indexes sorted as strings)", () => {
     const node = loneLeader({ voters: [1, 2, 3, 4, 5] });
-    for (let count = 0; count < 11; count += 1) node.run(proposalOf(Array(10).fill("a")));
+    for (let count = 0; count < 11; count += 1) node.run(proposalInput(Array(10).fill("a")));
     for (const [from, matchIndex] of [[2, 9], [3, 100], [4, 10], [5, 2]] as const) {
       node.receive(from, accepted({ matchIndex }));
     }

@@ -3,10 +3,10 @@ import { describe, it } from "node:test";
 import { cliText } from "../../../src/base/advice.ts";
 import type { ChangeFacts } from "../../../src/core/consensus/change_facts.ts";
 import {
-  jointOf,
+  enterJoint,
+  leaveJoint,
   planChange as planWithCodes,
-  withoutJoint,
-  withoutVotes,
+  withDemoted,
   withPromoted,
 } from "../../../src/core/consensus/configuration_change.ts";
 import { allMembers } from "../../../src/core/consensus/quorum.ts";
@@ -413,9 +413,9 @@ describe("planChange with a witness", () => {
 
   it("keeps a removed witness marked as the witness during joint consensus", () => {
     const { target } = planChange(pair, changes("remove 9"), allUp);
-    const joint = jointOf(pair, target!);
+    const joint = enterJoint(pair, target!);
     assert.equal(joint.witness, 9);
-    assert.deepEqual(withoutJoint(joint), without);
+    assert.deepEqual(leaveJoint(joint), without);
   });
 
   it("draining a server demotes it if there are four servers, but leaves it a voter if there are only two", () => {
@@ -491,7 +491,7 @@ function after(
   given: Partial<ChangeFacts> = {},
 ): Configuration {
   const { target, refusal } = planChange(current, wanted, { ...allUp, ...given });
-  return withoutJoint(jointOf(current, target ?? assert.fail(refusal.message)));
+  return leaveJoint(enterJoint(current, target ?? assert.fail(refusal.message)));
 }
 
 describe("planChange with automatic id assignment", () => {
@@ -529,8 +529,8 @@ describe("planChange with automatic id assignment", () => {
 
   it("preserves the record of the highest node id ever assigned through joint consensus, demotion and promotion", () => {
     const { target } = planChange(latest, changes("remove 3"), allUp);
-    assert.equal(jointOf(latest, target!).lastId, 3);
-    const left = withoutVotes(withoutJoint(jointOf(latest, target!)), [2]);
+    assert.equal(enterJoint(latest, target!).lastId, 3);
+    const left = withDemoted(leaveJoint(enterJoint(latest, target!)), [2]);
     assert.deepEqual([left.lastId, withPromoted(left, [2]).lastId], [3, 3]);
   });
 
@@ -591,8 +591,8 @@ describe("planChange with automatic id assignment", () => {
             assert.notEqual(change.id, ANY_ID);
             continue;
           }
-          const joint = decodeConfiguration(encodeConfiguration(jointOf(current, target)));
-          current = withoutJoint(joint);
+          const joint = decodeConfiguration(encodeConfiguration(enterJoint(current, target)));
+          current = leaveJoint(joint);
           assert.deepEqual(current, target);
           if (change.id !== ANY_ID) continue;
           const { id } = allMembers(current).find(own)!;

@@ -174,7 +174,7 @@ describe("read_index", () => {
     const readId = cluster.read(1);
     cluster.drop();
     cluster.heartbeat(1);
-    assert.equal(cluster.outcome(1, readId)?.readIndex, 1);
+    assert.equal(cluster.readOutcome(1, readId)?.readIndex, 1);
   });
 
   it("a read at any node includes every previously acknowledged write", () => {
@@ -185,7 +185,7 @@ describe("read_index", () => {
       for (const id of [1, 2, 3]) {
         const readId = cluster.read(id);
         cluster.stabilize();
-        assert.equal(cluster.outcome(id, readId)?.readIndex, index, `read at node ${id}`);
+        assert.equal(cluster.readOutcome(id, readId)?.readIndex, index, `read at node ${id}`);
       }
     }
   });
@@ -196,9 +196,9 @@ describe("read_index", () => {
       const readId = cluster.read(2);
       if (isAsked) cluster.deliver();
       cluster.disconnect(1, 2);
-      assert.deepEqual(cluster.outcome(2, readId), { readId, readIndex: null, reason: "lost" });
+      assert.deepEqual(cluster.readOutcome(2, readId), { readId, readIndex: null, reason: "lost" });
       cluster.stabilize();
-      assert.equal(cluster.checker.readsWaiting, 0, "a late response is ignored");
+      assert.equal(cluster.checker.pendingReadCount, 0, "a late response is ignored");
     }
   });
 
@@ -207,7 +207,7 @@ describe("read_index", () => {
     const readId = cluster.read(2);
     cluster.disconnect(2, 3);
     cluster.stabilize();
-    assert.equal(cluster.outcome(2, readId)?.readIndex, 1);
+    assert.equal(cluster.readOutcome(2, readId)?.readIndex, 1);
   });
 
   it("reads fail immediately if no leader is known", () => {
@@ -284,10 +284,10 @@ describe("read_index", () => {
       for (let readId = 1; readId <= READS_WAITING_MAX + 1; readId += 1) {
         node.step({ type: "readIndex", readId });
       }
-      node.perform();
+      node.flushEffects();
       assert.equal(node.reads.length, node === follower ? 1 : 0);
       node.step({ type: "readIndex", readId: READS_WAITING_MAX + 2 });
-      node.perform();
+      node.flushEffects();
       assert.equal(node.reads.length, node === follower ? 2 : 1);
     }
   });
@@ -311,11 +311,11 @@ function filledQueue(): ReadQueue {
 describe("ReadQueue", () => {
   it("forget(peer) removes that peer's reads, and keeps the other reads and the confirmation round in progress", () => {
     const queue = filledQueue();
-    queue.forget(2);
+    queue.dropReadsFrom(2);
     assert.deepEqual(queue.round?.reads, [{ from: 0, readId: 2 }]);
     assert.equal(queue.round?.readSequence, 4);
     assert.deepEqual(queue.waiting, [{ from: 0, readId: 3 }]);
-    new ReadQueue().forget(2);
+    new ReadQueue().dropReadsFrom(2);
   });
 
   it("drain removes and returns all reads, those of the current round first", () => {

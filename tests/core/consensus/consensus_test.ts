@@ -72,7 +72,7 @@ describe("consensus", () => {
     const node = loneNode();
     node.step({ type: "message", from: 2, message: appendEntries({ terms: [1] }) });
     assert.deepEqual([node.outgoing, node.log, node.storage.currentTerm], [[], [], 0]);
-    node.perform();
+    node.flushEffects();
     assert.deepEqual([node.log.length, node.storage.currentTerm], [1, 1]);
   });
 

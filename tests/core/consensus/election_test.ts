@@ -122,7 +122,7 @@ describe("election", () => {
       assert.equal(node.core.isLeader, true);
       assert.deepEqual([node.storage.currentTerm, node.storage.votedFor], [4, 1]);
       assert.equal(node.core.commitIndex, 3, "the no-op commits older entries");
-      assert.deepEqual(node.terms, [1, 1, 4]);
+      assert.deepEqual(node.logTerms, [1, 1, 4]);
       assert.equal(node.appliedIndex, 3);
     }
   });
@@ -372,7 +372,7 @@ describe("election", () => {
     for (const timer of ["heartbeat", "quorum", "commitNotice"] as const) {
       node.core.step({ type: "timer", timer });
     }
-    node.perform();
+    node.flushEffects();
     assert.deepEqual(node.takeOutgoing(), []);
     assert.equal(node.core.status().role, "follower");
   });

@@ -24,7 +24,7 @@ import {
   rejected,
 } from "../../kit/core_messages.ts";
 import type { CoreNode } from "../../../src/tools/simulator/cores/node.ts";
-import { proposalOf } from "../../../src/tools/simulator/cores/cluster.ts";
+import { proposalInput } from "../../../src/tools/simulator/cores/cluster.ts";
 
 /** Node 1 leads term 2, has committed up to 6 and compacted up to 5. Node 3 has not responded. */
 function compactedLeader(): CoreNode {
@@ -32,7 +32,7 @@ function compactedLeader(): CoreNode {
   acknowledgeAll(node, [2]);
   node.takeSnapshot();
   node.stepCompaction(5);
-  node.perform();
+  node.flushEffects();
   node.takeOutgoing();
   return node;
 }
@@ -45,8 +45,8 @@ function needSnapshot(node: CoreNode): void {
 /** Delivers an InstallSnapshot request and stores the complete snapshot. */
 function receive(node: CoreNode, message: ReturnType<typeof installSnapshot>): void {
   node.receive(2, message);
-  while (node.receptions.length > 0) node.stepReception();
-  node.perform();
+  while (node.receptions.length > 0) node.stepSnapshotInstall();
+  node.flushEffects();
 }
 
 const AS_LEARNER = configurationOf([2, 3], { learners: [1] });
@@ -58,7 +58,7 @@ function restoring(snapshot: CoreSnapshot): { node: CoreNode; matchIndex: number
   node.receptions.length = 0;
   node.storage.snapshot = snapshot;
   node.step({ type: "snapshotReceived", snapshot, source: snapshot });
-  node.perform();
+  node.flushEffects();
   node.takeOutgoing();
   node.receive(2, appendEntries({ prevLogIndex: 2, prevLogTerm: 1, terms: [1, 1] }));
   const answer = onlySent(node, "appendEntriesResponse");
@@ -73,14 +73,14 @@ describe("install_snapshot at a follower", () => {
     node.takeOutgoing();
     receive(node, installSnapshot(snapshotOf([1, 1])));
     assert.equal(onlySent(node, "installSnapshotResponse").status, "installed");
-    assert.deepEqual([node.terms, node.baseIndex, node.core.commitIndex], [[1, 1, 1], 0, 3]);
+    assert.deepEqual([node.logTerms, node.baseIndex, node.core.commitIndex], [[1, 1, 1], 0, 3]);
   });
 
   it("keeps a log that has the snapshot's last entry, and commits up to it (bug: stale snapshot)", () => {
     const node = loneNode({ terms: [1, 1, 1, 1] });
     receive(node, installSnapshot(snapshotOf([1, 1, 1])));
     assert.equal(onlySent(node, "installSnapshotResponse").status, "installed");
-    assert.deepEqual([node.terms.length, node.baseIndex], [4, 0]);
+    assert.deepEqual([node.logTerms.length, node.baseIndex], [4, 0]);
     assert.deepEqual([node.core.commitIndex, node.appliedIndex], [3, 3]);
   });
 
@@ -89,7 +89,7 @@ describe("install_snapshot at a follower", () => {
     receive(node, installSnapshot(snapshotOf([1, 1, 3])));
     const answer = onlySent(node, "installSnapshotResponse");
     assert.deepEqual([answer.status, answer.lastIncludedIndex], ["installed", 3]);
-    assert.deepEqual([node.terms, node.baseIndex, node.appliedIndex], [[1, 1, 3], 3, 3]);
+    assert.deepEqual([node.logTerms, node.baseIndex, node.appliedIndex], [[1, 1, 3], 3, 3]);
     assert.deepEqual([node.core.commitIndex, node.core.lastIndex], [3, 3]);
   });
 
@@ -168,7 +168,7 @@ describe("install_snapshot at a follower", () => {
     assert.equal(onlySent(node, "installSnapshotResponse").status, "installed");
     node.crash();
     node.restart();
-    assert.deepEqual([node.terms, node.appliedIndex], [[1, 1, 3], 3]);
+    assert.deepEqual([node.logTerms, node.appliedIndex], [[1, 1, 3], 3]);
   });
 
   it("a learner does not acknowledge entries after the snapshot until it has restored it, so it is not promoted early", () => {
@@ -178,7 +178,7 @@ describe("install_snapshot at a follower", () => {
     node.step({ type: "snapshotRestored", index: 1 });
     assert.deepEqual(sentTo(node, 2), [], "it was another snapshot");
     node.step({ type: "snapshotRestored", index: 2 });
-    node.perform();
+    node.flushEffects();
     const answer = onlySent(node, "appendEntriesResponse");
     assert.ok(answer.accepted && answer.matchIndex === 4);
   });
@@ -187,7 +187,7 @@ describe("install_snapshot at a follower", () => {
     const { node, matchIndex } = restoring(snapshotOf([1, 1]));
     assert.equal(matchIndex, 4);
     node.step({ type: "snapshotRestored", index: 2 });
-    node.perform();
+    node.flushEffects();
     assert.deepEqual(sentTo(node, 2), []);
   });
 
@@ -196,8 +196,8 @@ describe("install_snapshot at a follower", () => {
     node.receive(2, installSnapshot(snapshotOf([1, 1])));
     node.fire("leaderContact");
     node.fire("election");
-    node.stepReception();
-    node.perform();
+    node.stepSnapshotInstall();
+    node.flushEffects();
     assert.equal(node.core.status().role, "follower");
     assert.equal(node.core.lastIndex, 2);
   });
@@ -207,11 +207,11 @@ describe("install_snapshot at a follower", () => {
     node.receive(2, installSnapshot(snapshotOf([1, 1, 1, 1])));
     node.fire("leaderContact");
     lead(node);
-    const terms = node.terms;
-    node.stepReception();
-    node.perform();
+    const terms = node.logTerms;
+    node.stepSnapshotInstall();
+    node.flushEffects();
     assert.ok(node.core.isLeader);
-    assert.deepEqual(node.terms, terms);
+    assert.deepEqual(node.logTerms, terms);
   });
 });
 
@@ -238,7 +238,7 @@ describe("install_snapshot at a leader", () => {
     node.fetchesAtOnce = false;
     needSnapshot(node);
     node.stepSnapshotSend(true);
-    node.perform();
+    node.flushEffects();
     assert.equal(node.snapshotSends.length, 0);
     node.fire("heartbeat");
     assert.equal(node.snapshotSends.length, 1);
@@ -272,7 +272,7 @@ describe("install_snapshot at a leader", () => {
   it("compacts only applied entries", () => {
     const node = loneLeader({ terms: [1, 1, 1] });
     acknowledgeAll(node, [2]);
-    node.run(proposalOf(["not committed"]));
+    node.run(proposalInput(["not committed"]));
     assert.equal(node.core.compactableIndex, 4);
     assert.throws(
       () => node.core.step({ type: "compacted", index: 5 }),
@@ -297,13 +297,13 @@ describe("replication sessions", () => {
     const membership = new Membership([{ index: 1, configuration: all }]);
     membership.append({ index: 5, configuration: configurationOf([1, 2]) });
     membership.append({ index: 9, configuration: all });
-    assert.deepEqual([1, 2, 3].map((id) => membership.sessionOf(id)), [1, 1, 9]);
+    assert.deepEqual([1, 2, 3].map((id) => membership.replicationSession(id)), [1, 1, 9]);
     membership.committed(9);
-    assert.deepEqual([1, 2, 3].map((id) => membership.sessionOf(id)), [1, 1, 9]);
+    assert.deepEqual([1, 2, 3].map((id) => membership.replicationSession(id)), [1, 1, 9]);
     membership.append({ index: 2 ** 32 + 7, configuration: configurationOf([1, 2, 3, 4]) });
-    assert.equal(membership.sessionOf(4), 7);
+    assert.equal(membership.replicationSession(4), 7);
     membership.truncateSuffix(9);
-    assert.throws(() => membership.sessionOf(4), /not in the configuration/);
+    assert.throws(() => membership.replicationSession(4), /not in the configuration/);
   });
 });
 

@@ -1,6 +1,10 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { checkBasic, checkDelta, observe } from "../../../src/core/consensus/invariants.ts";
+import {
+  captureForInvariants,
+  checkStateInvariants,
+  checkStepInvariants,
+} from "../../../src/core/consensus/invariants.ts";
 import { becomeCandidate, becomeLeader } from "../../../src/core/consensus/role.ts";
 import { ConsensusState } from "../../../src/core/consensus/state.ts";
 import {
@@ -73,33 +77,33 @@ const brokenDeltas: [RegExp, () => ConsensusState, (state: ConsensusState) => vo
 
 describe("invariants", () => {
   it("hold at the start and for a new leader", () => {
-    checkBasic(followerState());
-    checkBasic(leaderState());
+    checkStateInvariants(followerState());
+    checkStateInvariants(leaderState());
   });
 
   for (const [message, create, change] of broken) {
-    it(`checkBasic detects: ${message.source}`, () => {
+    it(`checkStateInvariants detects: ${message.source}`, () => {
       const state = create();
       change(state);
-      assert.throws(() => checkBasic(state), message);
+      assert.throws(() => checkStateInvariants(state), message);
     });
   }
 
   for (const [message, create, change] of brokenDeltas) {
-    it(`checkDelta detects: ${message.source}`, () => {
+    it(`checkStepInvariants detects: ${message.source}`, () => {
       const state = create();
-      const before = observe(state);
-      checkDelta(before, state);
+      const before = captureForInvariants(state);
+      checkStepInvariants(before, state);
       change(state);
-      assert.throws(() => checkDelta(before, state), message);
+      assert.throws(() => checkStepInvariants(before, state), message);
     });
   }
 
-  it("checkDelta detects a decreasing commit index", () => {
+  it("checkStepInvariants detects a decreasing commit index", () => {
     const state = followerState();
     state.commitIndex = 2;
-    const before = observe(state);
+    const before = captureForInvariants(state);
     state.commitIndex = 1;
-    assert.throws(() => checkDelta(before, state), /commit index decreased to 1/);
+    assert.throws(() => checkStepInvariants(before, state), /commit index decreased to 1/);
   });
 });

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { Membership } from "../../../src/core/consensus/membership.ts";
 import type { NodeId } from "../../../src/base/types.ts";
-import { type CoreCluster, proposalOf } from "../../../src/tools/simulator/cores/cluster.ts";
+import { type CoreCluster, proposalInput } from "../../../src/tools/simulator/cores/cluster.ts";
 import { configurationOf } from "../../../src/tools/simulator/cores/log.ts";
 import { acknowledgeAll, lead, loneLeader, loneNode, roleOf } from "../../kit/core_lone_node.ts";
 import { accepted, appendEntries, vote } from "../../kit/core_messages.ts";
@@ -47,8 +47,8 @@ describe("Consensus.outgoingVoters", () => {
     const seen = new Set<string>();
     beginChange(cluster);
     assert.deepEqual(cluster.node(1).core.outgoingVoters, OLD);
-    const stepped = cluster.stepped.bind(cluster);
-    cluster.stepped = (node, input) => {
+    const stepped = cluster.onStepped.bind(cluster);
+    cluster.onStepped = (node, input) => {
       stepped(node, input);
       const { latest, committed } = core.membership;
       const isJoint = latest.configuration.votersOld.length > 0;
@@ -182,7 +182,7 @@ describe("joint consensus", () => {
   it("appends the new configuration only after the joint one is committed", () => {
     const node = loneLeader();
     acknowledgeAll(node, [2, 3]);
-    node.run(proposalOf(["before it"]));
+    node.run(proposalInput(["before it"]));
     const changes = [{ action: "demote", id: 3, address: "", instanceId: "" }] as const;
     node.run({ type: "changeMembership", changes, force: false, source: null });
     assert.deepEqual(votersAt(node), [[1, 2], [1, 2, 3]]);

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { proposalOf } from "../../../src/tools/simulator/cores/cluster.ts";
+import { proposalInput } from "../../../src/tools/simulator/cores/cluster.ts";
 import { configurationOf } from "../../../src/tools/simulator/cores/log.ts";
 import {
   acknowledgeAll,
@@ -39,7 +39,7 @@ describe("leadership_transfer", () => {
 
   it("brings the target up to date before it sends TimeoutNow (bug: broken leadership transfer)", () => {
     const node = readyLeader();
-    node.run(proposalOf(["a"]));
+    node.run(proposalInput(["a"]));
     node.receive(3, accepted({ matchIndex: 2 }));
     transfer(node);
     assert.deepEqual(timeoutNowTo(node), [], "node 2 lacks an entry");
@@ -57,7 +57,7 @@ describe("leadership_transfer", () => {
     transfer(node, 3);
     assert.deepEqual(node.transfers, [{ source: "asked", failure: "target_down" }]);
     assert.equal(node.core.status().transferTarget, null);
-    node.run(proposalOf(["a"]));
+    node.run(proposalInput(["a"]));
     assert.deepEqual(node.refusals, []);
     transfer(node, null);
     assert.equal(node.core.status().transferTarget, 2, "the voter that is up takes over");
@@ -70,7 +70,7 @@ describe("leadership_transfer", () => {
   it("sends TimeoutNow only after the leader's own entries are durable and applied, so that its clients get their responses", () => {
     const node = readyLeader({ syncsAtOnce: false });
     node.sync();
-    node.run(proposalOf(["a"]));
+    node.run(proposalInput(["a"]));
     acknowledgeAll(node, [2, 3]);
     transfer(node);
     assert.deepEqual(timeoutNowTo(node), [], "entry 2 is not durable here");
@@ -81,14 +81,14 @@ describe("leadership_transfer", () => {
   it("rejects proposals during a transfer and accepts them after it times out (bug: broken leadership transfer)", () => {
     const node = readyLeader();
     transfer(node);
-    node.run(proposalOf(["a"]));
+    node.run(proposalInput(["a"]));
     assert.deepEqual(node.refusals, [{ source: ["a"], reason: "transferring" }]);
     assert.ok(node.timers.has("transfer"));
     assert.equal(node.core.status().transferTarget, 2);
     node.fire("transfer");
     assert.deepEqual(node.transfers, [{ source: "asked", failure: "timed_out" }]);
     assert.equal(node.core.status().transferTarget, null);
-    node.run(proposalOf(["b"]));
+    node.run(proposalInput(["b"]));
     assert.equal(node.refusals.length, 1);
   });
 
@@ -164,7 +164,7 @@ describe("leadership_transfer", () => {
   it("by default chooses the most up-to-date voter, preferring active ones", () => {
     const configuration = configurationOf([1, 2, 3, 4], { learners: [5] });
     const node = loneLeader({ configuration });
-    node.run(proposalOf(["a", "b"]));
+    node.run(proposalInput(["a", "b"]));
     node.receive(5, accepted({ matchIndex: 3 }));
     node.receive(2, accepted({ matchIndex: 3 }));
     node.receive(4, accepted({ matchIndex: 3 }));

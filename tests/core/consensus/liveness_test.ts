@@ -122,7 +122,7 @@ describe("liveness", () => {
   it("replaces a leader that can send but not receive", () => {
     const all = timed({ nodes: 3 });
     const deaf = untilLeader(all);
-    for (const node of all.cluster.nodesUp) all.cluster.cuts.add(`${node.id}>${deaf.id}`);
+    for (const node of all.cluster.nodesUp) all.cluster.cutLinks.add(`${node.id}>${deaf.id}`);
     all.clock.runUntil(
       () => all.cluster.leader !== null && all.cluster.leader !== deaf,
       NEW_LEADER,
@@ -134,7 +134,7 @@ describe("liveness", () => {
   it("a leader that can receive but not send is replaced and steps down", () => {
     const all = timed({ nodes: 3 });
     const mute = untilLeader(all);
-    for (const node of all.cluster.nodesUp) all.cluster.cuts.add(`${mute.id}>${node.id}`);
+    for (const node of all.cluster.nodesUp) all.cluster.cutLinks.add(`${mute.id}>${node.id}`);
     all.clock.runUntil(() => !mute.core.isLeader && all.cluster.leader !== null, NEW_LEADER);
     all.cluster.heal();
     untilApplied(all, untilLeader(all));

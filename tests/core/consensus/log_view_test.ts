@@ -93,7 +93,7 @@ describe("log_view", () => {
         check(view, model);
         for (let from = base.index + 1; from <= view.lastIndex + 1; from += 1) {
           const entries = entriesOfTerms(model.naive.terms.slice(from) as Term[]);
-          assert.deepEqual(view.runsFrom(from), termRunsOf(entries, from));
+          assert.deepEqual(view.termRunsFrom(from), termRunsOf(entries, from));
         }
       }),
       { numRuns: 200 },
@@ -155,18 +155,18 @@ describe("durability", () => {
     durability.appended(1, 2);
     durability.appended(2, 5);
     durability.appended(4, 6);
-    durability.completed(3);
+    durability.syncCompleted(3);
     assert.equal(durability.durableIndex, 5);
-    durability.completed(4);
+    durability.syncCompleted(4);
     assert.equal(durability.durableIndex, 6);
   });
 
   it("completed() leaves the durable index unchanged if it is called with an old or repeated sequence number", () => {
     const durability = new Durability(3);
     durability.appended(5, 4);
-    durability.completed(5);
-    durability.completed(5);
-    durability.completed(2);
+    durability.syncCompleted(5);
+    durability.syncCompleted(5);
+    durability.syncCompleted(2);
     assert.equal(durability.durableIndex, 4);
   });
 
@@ -174,7 +174,7 @@ describe("durability", () => {
     const durability = new Durability(0);
     durability.appended(1, 2);
     durability.appended(1, 4);
-    durability.completed(1);
+    durability.syncCompleted(1);
     assert.equal(durability.durableIndex, 4);
   });
 
@@ -183,9 +183,9 @@ describe("durability", () => {
     durability.appended(1, 5);
     durability.truncated(2);
     durability.appended(2, 6);
-    durability.completed(1);
+    durability.syncCompleted(1);
     assert.equal(durability.durableIndex, 2, "only what both logs share");
-    durability.completed(2);
+    durability.syncCompleted(2);
     assert.equal(durability.durableIndex, 6);
   });
 
@@ -220,7 +220,7 @@ describe("durability", () => {
           durability.truncated(writers.length);
         } else {
           completed = Math.max(completed, Math.floor(one.part * (sequence + 1) / 101));
-          durability.completed(completed);
+          durability.syncCompleted(completed);
         }
         const firstUnsynced = writers.findIndex((writer) => writer > completed);
         const expected = firstUnsynced < 0 ? writers.length : firstUnsynced;

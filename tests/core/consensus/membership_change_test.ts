@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { ChangeOutcome } from "../../../src/core/consensus/effects.ts";
 import type { Configuration, NodeId } from "../../../src/base/types.ts";
-import { CoreCluster, proposalOf } from "../../../src/tools/simulator/cores/cluster.ts";
+import { CoreCluster, proposalInput } from "../../../src/tools/simulator/cores/cluster.ts";
 import { configurationOf } from "../../../src/tools/simulator/cores/log.ts";
 import { loneLeader } from "../../kit/core_lone_node.ts";
 import { electedCluster } from "../../kit/core_elected_cluster.ts";
@@ -180,7 +180,7 @@ describe("membership change", () => {
 
   it("back-pressure does not block the entry that ends joint consensus (bug: stuck joint configuration)", () => {
     const cluster = newCluster(3, 3);
-    const full = { ...proposalOf(["a"]), bytes: 1e12 } as ReturnType<typeof proposalOf>;
+    const full = { ...proposalInput(["a"]), bytes: 1e12 } as ReturnType<typeof proposalInput>;
     cluster.change(1, [{ action: "demote", id: 3 }]);
     cluster.node(1).run(full);
     cluster.node(1).run(full);

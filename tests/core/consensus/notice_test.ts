@@ -1,7 +1,7 @@
 /** A notice is a heartbeat that needs no response. Caught-up followers respond in rotation. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { proposalOf } from "../../../src/tools/simulator/cores/cluster.ts";
+import { proposalInput } from "../../../src/tools/simulator/cores/cluster.ts";
 import { acknowledgeAll, loneLeader, loneNode, sentTo } from "../../kit/core_lone_node.ts";
 import { accepted, appendEntries } from "../../kit/core_messages.ts";
 import type { CoreNode } from "../../../src/tools/simulator/cores/node.ts";
@@ -71,7 +71,7 @@ describe("notices (heartbeats that need no response)", () => {
 
   it("a lagging or disconnected follower must respond to every heartbeat", () => {
     const node = leader();
-    node.run(proposalOf(["a"]));
+    node.run(proposalInput(["a"]));
     acknowledgeAll(node, [2, 3, 4]);
     node.takeOutgoing();
     for (const asked of rotation(node)) assert.ok(asked.includes(5), String(asked));
@@ -98,7 +98,7 @@ describe("notices (heartbeats that need no response)", () => {
 
   it("a message that only updates the commit index needs no response", () => {
     const node = leader();
-    node.run(proposalOf(["a"]));
+    node.run(proposalInput(["a"]));
     acknowledgeAll(node, [2, 3, 4, 5]);
     node.takeOutgoing();
     node.fire("commitNotice");

@@ -6,19 +6,19 @@ import { vote } from "../../kit/core_messages.ts";
 describe("outbox", () => {
   it("take returns all collected effects once, and starts an empty record with the next sequence number", () => {
     const outbox = new Outbox();
-    assert.equal(outbox.record.sequence, 1);
-    outbox.record.hardState = { currentTerm: 2, votedFor: 3 };
-    outbox.record.format = 2;
-    outbox.record.logChanges.push({ type: "truncateSuffix", lastIndexKept: 4 });
+    assert.equal(outbox.effects.sequence, 1);
+    outbox.effects.hardState = { currentTerm: 2, votedFor: 3 };
+    outbox.effects.format = 2;
+    outbox.effects.logChanges.push({ type: "truncateSuffix", lastIndexKept: 4 });
     outbox.send(2, vote());
-    outbox.record.appliableIndex = 5;
-    outbox.record.reads.push({ readId: 1, readIndex: 5 });
-    outbox.record.refusals.push({ source: "a", reason: "overloaded" });
-    outbox.record.changes.push({ source: "b", type: "lost" });
-    outbox.record.transfers.push({ source: "b", failure: "timed_out" });
-    outbox.record.roundStarted = { term: 2, readSequence: 7 };
-    outbox.record.roundPromised = { term: 2, readSequence: 6, promiseMs: 1 };
-    outbox.record.softState = { role: "leader", term: 2, leaderId: 1 };
+    outbox.effects.appliableIndex = 5;
+    outbox.effects.reads.push({ readId: 1, readIndex: 5 });
+    outbox.effects.refusals.push({ source: "a", reason: "overloaded" });
+    outbox.effects.changes.push({ source: "b", type: "lost" });
+    outbox.effects.transfers.push({ source: "b", failure: "timed_out" });
+    outbox.effects.roundStarted = { term: 2, readSequence: 7 };
+    outbox.effects.roundPromised = { term: 2, readSequence: 6, promiseMs: 1 };
+    outbox.effects.softState = { role: "leader", term: 2, leaderId: 1 };
     assert.deepEqual(outbox.take(), {
       sequence: 1,
       hardState: { currentTerm: 2, votedFor: 3 },
@@ -57,13 +57,13 @@ describe("outbox", () => {
 
   it("a record that was taken does not change any more", () => {
     const outbox = new Outbox();
-    outbox.record.reads.push({ readId: 1, readIndex: 5 });
+    outbox.effects.reads.push({ readId: 1, readIndex: 5 });
     const taken = outbox.take();
-    outbox.record.reads.push({ readId: 2, readIndex: 6 });
+    outbox.effects.reads.push({ readId: 2, readIndex: 6 });
     outbox.send(2, vote());
-    outbox.record.logChanges.push({ type: "truncateSuffix", lastIndexKept: 4 });
-    outbox.record.refusals.push({ source: "a", reason: "overloaded" });
-    outbox.record.transfers.push({ source: "b", failure: "timed_out" });
+    outbox.effects.logChanges.push({ type: "truncateSuffix", lastIndexKept: 4 });
+    outbox.effects.refusals.push({ source: "a", reason: "overloaded" });
+    outbox.effects.transfers.push({ source: "b", failure: "timed_out" });
     const { reads, messagesNow, logChanges, refusals, transfers } = taken;
     const counts = [reads, messagesNow, logChanges, refusals, transfers];
     assert.deepEqual(counts.map((list) => list.length), [1, 0, 0, 0, 0]);
@@ -87,7 +87,7 @@ describe("outbox", () => {
     const outbox = new Outbox();
     for (const to of [3, 2, 3]) outbox.send(to, vote());
     for (const lastIndexKept of [7, 4]) {
-      outbox.record.logChanges.push({ type: "truncateSuffix", lastIndexKept });
+      outbox.effects.logChanges.push({ type: "truncateSuffix", lastIndexKept });
     }
     const { messagesNow, logChanges } = outbox.take();
     assert.deepEqual(messagesNow.map(({ to }) => to), [3, 2, 3]);

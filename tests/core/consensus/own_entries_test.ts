@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { UNCOMMITTED_BYTES_MAX } from "../../../src/base/limits.ts";
 import { EntryKind } from "../../../src/base/types.ts";
-import { proposalOf } from "../../../src/tools/simulator/cores/cluster.ts";
+import { proposalInput } from "../../../src/tools/simulator/cores/cluster.ts";
 import { acknowledgeAll, loneLeader, loneNode } from "../../kit/core_lone_node.ts";
 import { appendEntries, vote } from "../../kit/core_messages.ts";
 
@@ -13,7 +13,7 @@ function bytesOf(bytes: number) {
 describe("proposal", () => {
   it("appends a batch at the end of the leader's log, in its term", () => {
     const node = loneLeader({ terms: [1] });
-    node.run(proposalOf(["a", "b"]));
+    node.run(proposalInput(["a", "b"]));
     assert.deepEqual(node.log.slice(2), [{ term: 2, payload: "a" }, { term: 2, payload: "b" }]);
   });
 
@@ -73,12 +73,12 @@ describe("proposal", () => {
   });
 
   it("throws for an empty batch", () => {
-    assert.throws(() => loneLeader().run(proposalOf([])), /cannot propose 0/);
+    assert.throws(() => loneLeader().run(proposalInput([])), /cannot propose 0/);
   });
 
   it("reports lost leadership immediately, with the new term and no leader (bug: proposals left pending)", () => {
     const node = loneLeader();
-    node.run(proposalOf(["a"]));
+    node.run(proposalInput(["a"]));
     node.core.step({ type: "message", from: 2, message: vote({ term: 4, voteGranted: false }) });
     const { softState } = node.core.takeEffects();
     assert.deepEqual(softState, { role: "follower", term: 4, leaderId: null });

@@ -6,7 +6,7 @@ import { INFLIGHT_BYTES_MAX, INFLIGHT_MESSAGES_MAX } from "../../../src/base/lim
 /** Creates the progress of a follower in replicate mode. */
 function replicating(matchIndex: number): Progress {
   const progress = new Progress(matchIndex + 1, 0);
-  progress.accept(matchIndex, 0);
+  progress.acknowledgeUpTo(matchIndex, 0);
   return progress;
 }
 
@@ -20,43 +20,43 @@ describe("progress", () => {
   it("probes first, one message at a time", () => {
     const progress = new Progress(5, 0);
     assert.equal(progress.mode, "probe");
-    assert.equal(progress.ready, true);
+    assert.equal(progress.canSendEntries, true);
     send(progress, 9);
-    assert.equal(progress.ready, false);
+    assert.equal(progress.canSendEntries, false);
     assert.equal(progress.nextIndex, 5, "the probe may be rejected");
   });
 
   it("accept switches to pipelined replication", () => {
     const progress = new Progress(5, 0);
     send(progress, 9);
-    progress.accept(9, 0);
+    progress.acknowledgeUpTo(9, 0);
     assert.deepEqual([progress.matchIndex, progress.nextIndex], [9, 10]);
     send(progress, 12);
     send(progress, 15);
     assert.equal(progress.nextIndex, 16);
     assert.equal(progress.inflights.count, 2);
-    assert.equal(progress.ready, true);
+    assert.equal(progress.canSendEntries, true);
   });
 
   it("accept never lowers the match index", () => {
     const progress = replicating(9);
-    progress.accept(4, 0);
+    progress.acknowledgeUpTo(4, 0);
     assert.deepEqual([progress.matchIndex, progress.nextIndex], [9, 10]);
   });
 
   it("allows no new send to a follower while one is in progress, in both probe and replicate mode", () => {
     for (const progress of [new Progress(1, 0), replicating(3)]) {
       progress.sending = true;
-      assert.equal(progress.ready, false);
+      assert.equal(progress.canSendEntries, false);
     }
   });
 
   it("pauses when the window is full and resumes after an acknowledgement (bug: unbounded queue)", () => {
     const progress = replicating(0);
     for (let index = 1; index <= INFLIGHT_MESSAGES_MAX; index += 1) send(progress, index);
-    assert.equal(progress.ready, false);
-    progress.accept(1, 0);
-    assert.equal(progress.ready, true);
+    assert.equal(progress.canSendEntries, false);
+    progress.acknowledgeUpTo(1, 0);
+    assert.equal(progress.canSendEntries, true);
   });
 
   it("probeFrom clears the in-flight messages", () => {
@@ -65,23 +65,23 @@ describe("progress", () => {
     progress.probeFrom(4);
     assert.deepEqual([progress.mode, progress.nextIndex], ["probe", 4]);
     assert.equal(progress.inflights.count, 0);
-    assert.equal(progress.ready, true);
+    assert.equal(progress.canSendEntries, true);
     assert.throws(() => progress.probeFrom(3), /not above match/);
   });
 
-  it("probeEmpty holds back entries until the follower responds", () => {
+  it("startEmptyProbe holds back entries until the follower responds", () => {
     const progress = replicating(3);
     send(progress, 8);
-    progress.probeEmpty(20);
+    progress.startEmptyProbe(20);
     assert.deepEqual([progress.mode, progress.nextIndex], ["probe", 21]);
-    assert.deepEqual([progress.isEmptyProbeDue, progress.ready], [true, false]);
+    assert.deepEqual([progress.isEmptyProbeDue, progress.canSendEntries], [true, false]);
     progress.probeInFlight = true;
-    assert.deepEqual([progress.isEmptyProbeDue, progress.ready], [false, false]);
+    assert.deepEqual([progress.isEmptyProbeDue, progress.canSendEntries], [false, false]);
     progress.probeFrom(6);
-    assert.deepEqual([progress.isEmptyProbeDue, progress.ready], [false, true]);
-    progress.probeEmpty(20);
-    progress.accept(20, 0);
-    assert.deepEqual([progress.isEmptyProbeDue, progress.ready, progress.nextIndex], [
+    assert.deepEqual([progress.isEmptyProbeDue, progress.canSendEntries], [false, true]);
+    progress.startEmptyProbe(20);
+    progress.acknowledgeUpTo(20, 0);
+    assert.deepEqual([progress.isEmptyProbeDue, progress.canSendEntries, progress.nextIndex], [
       false,
       true,
       21,
@@ -92,11 +92,11 @@ describe("progress", () => {
     const progress = replicating(3);
     progress.sending = true;
     progress.probeFrom(4);
-    assert.equal(progress.ready, false, "one send at a time");
+    assert.equal(progress.canSendEntries, false, "one send at a time");
     progress.sent(8, 1);
-    assert.equal(progress.ready, true);
+    assert.equal(progress.canSendEntries, true);
     send(progress, 8);
-    assert.equal(progress.ready, false, "probe is in flight");
+    assert.equal(progress.canSendEntries, false, "probe is in flight");
   });
 
   it("sent does not advance nextIndex past unsent entries", () => {
@@ -105,7 +105,7 @@ describe("progress", () => {
     progress.sending = true;
     // After a reconnect, a heartbeat is acknowledged before the driver reports the earlier send.
     progress.probeFrom(4);
-    progress.accept(3, 0);
+    progress.acknowledgeUpTo(3, 0);
     progress.sent(60, 1);
     assert.equal(progress.nextIndex, 4);
   });
@@ -115,16 +115,16 @@ describe("progress", () => {
       progress.sending = true;
       progress.sent(3, 0);
       assert.deepEqual([progress.mode, progress.nextIndex], ["probe", 4]);
-      assert.equal(progress.ready, false);
+      assert.equal(progress.canSendEntries, false);
       progress.probeInFlight = false;
-      assert.equal(progress.ready, true);
+      assert.equal(progress.canSendEntries, true);
     }
   });
 
   it("sent() neither lowers nextIndex nor counts a message as in flight if its entries were already acknowledged", () => {
     const progress = replicating(3);
     progress.sending = true;
-    progress.accept(9, 0);
+    progress.acknowledgeUpTo(9, 0);
     progress.sent(7, 1);
     assert.equal(progress.nextIndex, 10);
     assert.equal(progress.inflights.count, 0);

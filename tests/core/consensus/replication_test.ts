@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { AppendEntriesRequest } from "../../../src/core/consensus/messages.ts";
 import { INFLIGHT_MESSAGES_MAX } from "../../../src/base/limits.ts";
-import { CoreCluster, proposalOf } from "../../../src/tools/simulator/cores/cluster.ts";
+import { CoreCluster, proposalInput } from "../../../src/tools/simulator/cores/cluster.ts";
 import { acknowledgeAll, loneLeader, sentTo } from "../../kit/core_lone_node.ts";
 import { accepted, appendEntries, rejected } from "../../kit/core_messages.ts";
 import type { CoreNode } from "../../../src/tools/simulator/cores/node.ts";
@@ -48,14 +48,14 @@ describe("replication", () => {
 
   it("pipelines entries once a follower's log is known to match", () => {
     const node = leaderOf2();
-    for (let count = 0; count < 3; count += 1) node.run(proposalOf(["a"]));
+    for (let count = 0; count < 3; count += 1) node.run(proposalInput(["a"]));
     assert.deepEqual(rangesTo2(node), ["1:2", "2:3", "3:4"]);
   });
 
   it("probes with one message at a time while the match is not known", () => {
     const node = loneLeader({ terms: [1, 1] });
-    node.run(proposalOf(["a"]));
-    node.run(proposalOf(["b"]));
+    node.run(proposalInput(["a"]));
+    node.run(proposalInput(["b"]));
     assert.deepEqual(rangesTo2(node), [], "the no-op is unacknowledged");
     node.receive(2, accepted({ term: 2, matchIndex: 3 }));
     assert.deepEqual(rangesTo2(node), ["3:5"]);
@@ -80,14 +80,14 @@ describe("replication", () => {
   it("skips a heartbeat if it sends entries at the same time", () => {
     const node = leaderOf2();
     node.step({ type: "timer", timer: "heartbeat" });
-    node.step(proposalOf(["a"]));
-    node.perform();
+    node.step(proposalInput(["a"]));
+    node.flushEffects();
     assert.deepEqual(rangesTo2(node), ["1:2"]);
   });
 
   it("heartbeats go out while entries are being fetched", () => {
     const node = leaderOf2({ fetchesAtOnce: false });
-    node.run(proposalOf(["a"]));
+    node.run(proposalInput(["a"]));
     node.fire("heartbeat");
     assert.deepEqual(rangesTo2(node), ["1:"]);
   });
@@ -95,21 +95,21 @@ describe("replication", () => {
   it("fetches no more entries until the previous ones are sent (bug: unbounded queue)", () => {
     const node = leaderOf2({ entriesPerMessageMax: 2 });
     node.fetchesAtOnce = false;
-    node.run(proposalOf(["a", "b", "c"]));
-    node.run(proposalOf(["d"]));
+    node.run(proposalInput(["a", "b", "c"]));
+    node.run(proposalInput(["d"]));
     assert.equal(node.fetches.filter(({ to }) => to === 2).length, 1);
     node.fetches = node.fetches.filter(({ to }) => to === 2);
     node.stepFetch();
-    node.perform();
+    node.flushEffects();
     assert.deepEqual(rangesTo2(node), ["1:3"], "limited by the driver's message size");
     node.stepFetch();
-    node.perform();
+    node.flushEffects();
     assert.deepEqual(rangesTo2(node), ["3:5"]);
   });
 
   it("pauses when the window is full and resumes after an acknowledgement (bug: unbounded queue)", () => {
     const node = leaderOf2();
-    for (let count = 0; count <= INFLIGHT_MESSAGES_MAX; count += 1) node.run(proposalOf(["a"]));
+    for (let count = 0; count <= INFLIGHT_MESSAGES_MAX; count += 1) node.run(proposalInput(["a"]));
     assert.equal(appendsTo2(node).length, INFLIGHT_MESSAGES_MAX);
     node.receive(2, accepted({ matchIndex: 2 }));
     assert.equal(appendsTo2(node).length, 1);
@@ -117,7 +117,9 @@ describe("replication", () => {
 
   it("once an unresponsive follower has the maximum number of messages in flight, it gets only empty heartbeats (bug: unbounded replication)", () => {
     const node = leaderOf2();
-    for (let count = 0; count < 2 * INFLIGHT_MESSAGES_MAX; count += 1) node.run(proposalOf(["a"]));
+    for (let count = 0; count < 2 * INFLIGHT_MESSAGES_MAX; count += 1) {
+      node.run(proposalInput(["a"]));
+    }
     node.takeOutgoing();
     node.fire("heartbeat");
     assert.ok(appendsTo2(node).every((message) => message.entries === null));
@@ -144,7 +146,7 @@ describe("replication", () => {
 
   it("after a lost connection, resends only the entries that did not arrive", () => {
     const node = leaderOf2();
-    for (let count = 0; count < 3; count += 1) node.run(proposalOf(["a"]));
+    for (let count = 0; count < 3; count += 1) node.run(proposalInput(["a"]));
     node.takeOutgoing();
     node.run({ type: "connectionLost", peer: 2 });
     assert.deepEqual(rangesTo2(node), ["4:"], "an empty probe comes first");
@@ -181,11 +183,11 @@ describe("replication", () => {
   it("sends no entries until the follower responds to an empty probe", () => {
     const node = leaderOf2();
     node.run({ type: "connectionLost", peer: 2 });
-    node.run(proposalOf(["a"]));
+    node.run(proposalInput(["a"]));
     assert.deepEqual(rangesTo2(node), ["1:"]);
     node.fire("heartbeat");
     assert.deepEqual(rangesTo2(node), ["1:"], "the probe or its response may be lost");
-    node.run(proposalOf(["b"]));
+    node.run(proposalInput(["b"]));
     assert.deepEqual(rangesTo2(node), []);
     node.receive(2, accepted({ matchIndex: 1 }));
     assert.deepEqual(rangesTo2(node), ["1:3"]);
@@ -208,7 +210,7 @@ describe("replication", () => {
 
   it("resends the in-flight entries only once if the follower rejects several pipelined messages", () => {
     const node = leaderOf2();
-    for (let count = 0; count < 3; count += 1) node.run(proposalOf(["a"]));
+    for (let count = 0; count < 3; count += 1) node.run(proposalInput(["a"]));
     assert.deepEqual(rangesTo2(node), ["1:2", "2:3", "3:4"]);
     for (const prevLogIndex of [2, 3]) {
       node.receive(2, rejected({ prevLogIndex, hintIndex: 1, hintTerm: 1 }));
@@ -220,11 +222,11 @@ describe("replication", () => {
 
   it("recovers from a stale response that was sent before a lost connection", () => {
     const node = leaderOf2();
-    for (let count = 0; count < 3; count += 1) node.run(proposalOf(["a"]));
+    for (let count = 0; count < 3; count += 1) node.run(proposalInput(["a"]));
     node.run({ type: "connectionLost", peer: 2 });
     node.receive(2, accepted({ matchIndex: 2 }));
     node.takeOutgoing();
-    node.run(proposalOf(["b"]));
+    node.run(proposalInput(["b"]));
     assert.deepEqual(rangesTo2(node), ["4:5"], "assumes that all three arrived");
     node.receive(2, rejected({ prevLogIndex: 4, hintIndex: 2, hintTerm: 1 }));
     node.fire("heartbeat");
@@ -238,23 +240,23 @@ describe("replication", () => {
   it("a log read that completes after the connection was lost does not delay the next probe", () => {
     const node = leaderOf2();
     node.fetchesAtOnce = false;
-    node.run(proposalOf(["a"]));
+    node.run(proposalInput(["a"]));
     node.run({ type: "connectionLost", peer: 2 });
     assert.deepEqual(rangesTo2(node), ["2:"]);
     node.receive(2, rejected({ prevLogIndex: 2, hintIndex: 1, hintTerm: 1 }));
     node.fetches = node.fetches.filter(({ to }) => to === 2);
     node.stepFetch(true);
-    node.perform();
+    node.flushEffects();
     assert.equal(node.fetches.length, 1, "the probe does not wait for a heartbeat");
   });
 
   it("retries sending entries only at the next heartbeat if the driver could not reach the peer", () => {
     const node = leaderOf2();
     node.fetchesAtOnce = false;
-    node.run(proposalOf(["a"]));
+    node.run(proposalInput(["a"]));
     node.fetches = [];
     node.run({ type: "sent", peer: 2, term: 1, lastIndex: 1, bytes: 0 });
-    node.run(proposalOf(["b"]));
+    node.run(proposalInput(["b"]));
     assert.deepEqual(node.fetches, []);
     node.fire("heartbeat");
     assert.equal(node.fetches.filter(({ to }) => to === 2).length, 1);
@@ -262,7 +264,7 @@ describe("replication", () => {
 
   it("the match index follows acknowledgements and never decreases (bug: wrong match index)", () => {
     const node = leaderOf2();
-    node.run(proposalOf(["a", "b"]));
+    node.run(proposalInput(["a", "b"]));
     const matchOf2 = (): number | undefined =>
       node.core.status().followers.find(({ id }) => id === 2)?.matchIndex;
     node.receive(2, accepted({ matchIndex: 2 }));
@@ -290,8 +292,8 @@ describe("replication", () => {
   it("ignores a stale rejection", () => {
     const node = leaderOf2();
     node.receive(2, rejected({ prevLogIndex: 1, hintIndex: 0 }));
-    node.run(proposalOf(["a"]));
-    node.run(proposalOf(["b"]));
+    node.run(proposalInput(["a"]));
+    node.run(proposalInput(["b"]));
     assert.deepEqual(rangesTo2(node), ["1:2", "2:3"], "it still replicates");
     const probing = loneLeader({ terms: [1, 1, 1] });
     probing.receive(2, rejected({ term: 2, prevLogIndex: 2, hintIndex: 1, hintTerm: 1 }));
@@ -322,7 +324,7 @@ describe("replication", () => {
     const cluster = new CoreCluster({ nodes: 3, logs: { 1: Array(300).fill(1), 2: [1] } });
     cluster.isolate(3);
     cluster.elect(1);
-    assert.deepEqual(cluster.node(2).terms, cluster.node(1).terms);
+    assert.deepEqual(cluster.node(2).logTerms, cluster.node(1).logTerms);
     const rejections = cluster.trace().match(/2 sends to 1: appendEntriesResponse accepted false/g);
     assert.equal(rejections?.length, 1);
   });
@@ -334,14 +336,14 @@ describe("replication", () => {
     assert.deepEqual(appendsTo2(node).map((message) => message.leaderCommit), [1]);
     node.fire("commitNotice");
     assert.deepEqual(appendsTo2(node), []);
-    node.run(proposalOf(["a"]));
+    node.run(proposalInput(["a"]));
     node.receive(2, accepted({ matchIndex: 2 }));
     assert.ok(node.timers.has("commitNotice"), "every commit arms the timer");
   });
 
   it("sends no separate commit index update to a follower that already got that commit index along with entries", () => {
     const node = leaderOf2();
-    node.run(proposalOf(["a"]));
+    node.run(proposalInput(["a"]));
     assert.deepEqual(appendsTo2(node).map((message) => message.leaderCommit), [1]);
     node.fire("commitNotice");
     assert.deepEqual(appendsTo2(node), []);
@@ -352,7 +354,7 @@ describe("replication", () => {
     for (let count = 0; count < 10; count += 1) {
       cluster.propose(1, "a");
       cluster.deliver();
-      for (const node of cluster.nodesUp) if (node.unsyncedCount > 1) node.sync(1);
+      for (const node of cluster.nodesUp) if (node.unsyncedBatchCount > 1) node.sync(1);
     }
     cluster.stabilize();
     assert.equal(cluster.node(1).core.commitIndex, 11);

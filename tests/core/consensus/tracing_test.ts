@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { Consensus } from "../../../src/core/consensus/consensus.ts";
 import type { Transition } from "../../../src/core/consensus/tracing.ts";
-import { memberChange, proposalOf } from "../../../src/tools/simulator/cores/cluster.ts";
+import { memberChange, proposalInput } from "../../../src/tools/simulator/cores/cluster.ts";
 import { configurationOf } from "../../../src/tools/simulator/cores/log.ts";
 import { snapshotOf } from "../../kit/core_fixtures.ts";
 import {
@@ -84,7 +84,7 @@ describe("tracing", () => {
       message: accepted({ term: 2, matchIndex: 2, session: 1 }),
     });
     take();
-    core.step(proposalOf(["a", "b"]));
+    core.step(proposalInput(["a", "b"]));
     core.takeEffects();
     core.step({ type: "sent", peer: 2, term: 2, lastIndex: 4, bytes: 100 });
     const sent = lines.find((line) => line.name === "SendAppendEntriesRequest");

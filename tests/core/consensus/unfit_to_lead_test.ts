@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { proposalOf } from "../../../src/tools/simulator/cores/cluster.ts";
+import { proposalInput } from "../../../src/tools/simulator/cores/cluster.ts";
 import { configurationOf } from "../../../src/tools/simulator/cores/log.ts";
 import { loneLeader, loneNode, onlySent, roleOf } from "../../kit/core_lone_node.ts";
 import { accepted, appendEntries, requestVote, vote } from "../../kit/core_messages.ts";
@@ -14,13 +14,13 @@ describe("a node whose disk is full", () => {
     const node = loneLeader({ configuration: configurationOf([1]) });
     const { lastIndex } = node.core;
     node.run(FULL);
-    node.run(proposalOf(["a"]));
+    node.run(proposalInput(["a"]));
     assert.deepEqual(node.refusals.map(({ reason }) => reason), ["no_room"]);
     assert.equal(node.core.lastIndex, lastIndex, "nothing is appended");
     node.run({ type: "propose", kind: 4, count: 1, bytes: 40, source: null });
     assert.equal(node.core.lastIndex, lastIndex + 1, "ticks must not wait for free space");
     node.run(FREE);
-    node.run(proposalOf(["b"]));
+    node.run(proposalInput(["b"]));
     assert.equal(node.core.lastIndex, lastIndex + 2);
   });
 
@@ -65,13 +65,13 @@ describe("a node whose disk is full", () => {
     const node = loneLeader({});
     node.receive(2, accepted({ matchIndex: node.core.lastIndex, storageFull: true }));
     node.receive(3, accepted({ matchIndex: node.core.lastIndex }));
-    node.run(proposalOf(["a"]));
+    node.run(proposalInput(["a"]));
     assert.deepEqual(node.refusals, [], "2 of 3 have space");
     node.receive(3, accepted({ matchIndex: 1, storageFull: true }));
-    node.run(proposalOf(["b"]));
+    node.run(proposalInput(["b"]));
     assert.deepEqual(node.refusals.map(({ reason }) => reason), ["no_room"]);
     node.receive(2, accepted({ matchIndex: 1 }));
-    node.run(proposalOf(["c"]));
+    node.run(proposalInput(["c"]));
     assert.equal(node.refusals.length, 1);
   });
 
@@ -79,7 +79,7 @@ describe("a node whose disk is full", () => {
     const node = loneLeader({});
     for (const id of [2, 3]) node.receive(id, accepted({ matchIndex: 1, storageFull: id === 2 }));
     node.run({ type: "connectionLost", peer: 3 });
-    node.run(proposalOf(["a"]));
+    node.run(proposalInput(["a"]));
     assert.deepEqual(node.refusals.map(({ reason }) => reason), ["no_room"]);
   });
 
@@ -124,7 +124,7 @@ describe("a node whose storage stalls", () => {
     const cluster = electedCluster({ nodes: 3 });
     const node = cluster.node(1);
     node.syncsAtOnce = false;
-    node.run(proposalOf(["a"]));
+    node.run(proposalInput(["a"]));
     cluster.deliver();
     cluster.deliver();
     node.run({ type: "storageStalled" });

@@ -19,8 +19,8 @@ function sendBase(witness: CoreNode, terms: readonly Term[]): void {
   const base = snapshotOf(terms, { index: 0, configuration });
   witness.receive(1, installSnapshot(base, { term: terms.at(-1)! }));
   if (witness.receptions.length === 0) return;
-  witness.stepReception();
-  witness.perform();
+  witness.stepSnapshotInstall();
+  witness.flushEffects();
 }
 
 /** Starts an election at server `id` and delivers all messages except TimeoutNow. */
@@ -107,7 +107,7 @@ describe("witness", () => {
   it("does not campaign early after the leader's process exits", () => {
     const cluster = idleWitness();
     stop(cluster, 1);
-    cluster.notifyGone(1, [3]);
+    cluster.notifyPeerExited(1, [3]);
     cluster.node(3).fire("succession");
     assert.equal(roleOf(cluster.node(3)), "follower");
   });
@@ -135,7 +135,9 @@ describe("witness", () => {
     assert.deepEqual(witness.refusals.map(({ reason }) => reason), ["not_leader"]);
     const reads = [2, 3].map((id) => ({ id, readId: cluster.read(id) }));
     cluster.stabilize();
-    for (const { id, readId } of reads) assert.equal(cluster.outcome(id, readId)?.readIndex, null);
+    for (const { id, readId } of reads) {
+      assert.equal(cluster.readOutcome(id, readId)?.readIndex, null);
+    }
     const change = cluster.change(3, [{ action: "remove", id: 1 }]);
     assert.equal(change?.type === "refused" && change.refusal.reason, "not_leader");
     witness.run({ type: "transferLeadership", target: 2, source: null });
@@ -144,7 +146,7 @@ describe("witness", () => {
 
   it("fails a local read without contacting the leader", () => {
     const cluster = idleWitness();
-    assert.equal(cluster.outcome(3, cluster.read(3))?.readIndex, null);
+    assert.equal(cluster.readOutcome(3, cluster.read(3))?.readIndex, null);
     assert.deepEqual(cluster.inFlight, []);
   });
 

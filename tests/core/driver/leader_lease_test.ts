@@ -33,7 +33,7 @@ class TestClock implements Clock {
 function heldLease(clock: TestClock, promiseMs = PROMISE_MS): LeaderLease {
   const lease = new LeaderLease(clock);
   lease.roundStarted({ term: 3, readSequence: 1 });
-  lease.roundPromised({ term: 3, readSequence: 1, promiseMs });
+  lease.onQuorumAck({ term: 3, readSequence: 1, promiseMs });
   return lease;
 }
 
@@ -44,7 +44,7 @@ describe("LeaderLease", () => {
     lease.roundStarted({ term: 3, readSequence: 1 });
     clock.trueMs = 300;
     assert.equal(lease.isHeldIn(3), false);
-    lease.roundPromised({ term: 3, readSequence: 1, promiseMs: PROMISE_MS });
+    lease.onQuorumAck({ term: 3, readSequence: 1, promiseMs: PROMISE_MS });
     assert.equal(lease.isHeldIn(3), true);
     assert.equal(lease.isHeldIn(4), false);
     clock.trueMs = leaseDurationMs(PROMISE_MS) - 1;
@@ -60,7 +60,7 @@ describe("LeaderLease", () => {
     lease.roundStarted({ term: 3, readSequence: 2 });
     clock.trueMs = 900;
     assert.equal(lease.isHeldIn(3), false);
-    lease.roundPromised({ term: 3, readSequence: 2, promiseMs: PROMISE_MS });
+    lease.onQuorumAck({ term: 3, readSequence: 2, promiseMs: PROMISE_MS });
     assert.equal(lease.isHeldIn(3), true);
   });
 
@@ -69,7 +69,7 @@ describe("LeaderLease", () => {
     const lease = heldLease(clock);
     lease.roundStarted({ term: 4, readSequence: 1 });
     assert.equal(lease.isHeldIn(4), false);
-    lease.roundPromised({ term: 3, readSequence: 1, promiseMs: PROMISE_MS });
+    lease.onQuorumAck({ term: 3, readSequence: 1, promiseMs: PROMISE_MS });
     assert.deepEqual([lease.isHeldIn(3), lease.isHeldIn(4)], [false, false]);
   });
 
@@ -123,9 +123,9 @@ describe("LeaderLease", () => {
       clock.trueMs = readSequence;
       lease.roundStarted({ term: 3, readSequence });
     }
-    lease.roundPromised({ term: 3, readSequence: 1, promiseMs: PROMISE_MS });
+    lease.onQuorumAck({ term: 3, readSequence: 1, promiseMs: PROMISE_MS });
     assert.equal(lease.isHeldIn(3), false, "the time of round 1 was forgotten");
-    lease.roundPromised({ term: 3, readSequence: 2, promiseMs: 9 * PROMISE_MS });
+    lease.onQuorumAck({ term: 3, readSequence: 2, promiseMs: 9 * PROMISE_MS });
     assert.equal(lease.isHeldIn(3), true);
   });
 });

@@ -26,7 +26,7 @@ describe("LogTime", () => {
     const logTime = new LogTime(clock, 1_000);
     clock.atMs += 60_000;
     assert.equal(logTime.now(), 1_000);
-    logTime.appended(1_200);
+    logTime.onAppended(1_200);
     assert.equal(logTime.now(), 1_200);
   });
 
@@ -34,7 +34,7 @@ describe("LogTime", () => {
     const clock = new ManualClock();
     const logTime = new LogTime(clock, 1_000);
     clock.atMs += 60_000;
-    logTime.elected();
+    logTime.onElected();
     assert.equal(logTime.now(), 1_000);
     clock.atMs += 1.75;
     assert.equal(logTime.now(), 1_001);
@@ -45,13 +45,13 @@ describe("LogTime", () => {
   it("never decreases across a step-down and a new election", () => {
     const clock = new ManualClock();
     const logTime = new LogTime(clock, 1_000);
-    logTime.elected();
+    logTime.onElected();
     clock.atMs += 500;
-    logTime.appended(logTime.now());
-    logTime.steppedDown();
+    logTime.onAppended(logTime.now());
+    logTime.onSteppedDown();
     assert.equal(logTime.now(), 1_500);
     clock.atMs += 10_000;
-    logTime.elected();
+    logTime.onElected();
     assert.equal(logTime.now(), 1_500, "time without a leader does not count");
     clock.atMs += 3;
     assert.equal(logTime.now(), 1_503);
@@ -60,17 +60,17 @@ describe("LogTime", () => {
   it("falls back from the leader's running clock to the timestamp of the last log entry when the leader steps down", () => {
     const clock = new ManualClock();
     const logTime = new LogTime(clock, 1_000);
-    logTime.elected();
+    logTime.onElected();
     clock.atMs += 700;
     assert.equal(logTime.now(), 1_700);
-    logTime.steppedDown();
+    logTime.onSteppedDown();
     assert.equal(logTime.now(), 1_000);
   });
 
   it("throws if elected twice without stepping down", () => {
     const logTime = new LogTime(new ManualClock(), 0);
-    logTime.elected();
-    assert.throws(() => logTime.elected(), AssertionError);
+    logTime.onElected();
+    assert.throws(() => logTime.onElected(), AssertionError);
   });
 });
 
@@ -88,23 +88,23 @@ class TickWorld {
   );
 
   constructor() {
-    this.logTime.elected();
+    this.logTime.onElected();
     this.driver.push = () => {
       this.ticks.push(this.logTime.now());
-      this.logTime.appended(this.logTime.now());
+      this.logTime.onAppended(this.logTime.now());
     };
   }
 
   watch(deadlineMs: number | null): void {
     this.deadlineMs = deadlineMs;
-    this.timer.update();
+    this.timer.reschedule();
   }
 
   /** Simulates applying the last tick, after which the next deadline is `deadlineMs`. */
   applied(deadlineMs: number | null): void {
     this.deadlineMs = deadlineMs;
-    this.timer.ticked(this.ticks.at(-1)!);
-    this.timer.update();
+    this.timer.onTickApplied(this.ticks.at(-1)!);
+    this.timer.reschedule();
   }
 }
 
@@ -175,7 +175,7 @@ describe("TickTimer", () => {
     world.watch(60_000);
     for (let i = 0; i < 20; i += 1) {
       await world.clock.pass(900);
-      world.logTime.appended(world.logTime.now());
+      world.logTime.onAppended(world.logTime.now());
     }
     assert.deepEqual(world.ticks, []);
     world.watch(null);

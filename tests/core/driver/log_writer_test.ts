@@ -80,7 +80,7 @@ describe("LogWriter", () => {
     world.completed();
     await clock.pass(2 * STALL_MS);
     assert.equal(writer.isStalled, false, "no sync is pending");
-    const { count, totalSeconds, buckets } = writer.durations.read();
+    const { count, totalSeconds, buckets } = writer.syncDurations.read();
     assert.deepEqual([count, totalSeconds], [2, (STALL_MS + 3) / 1000]);
     assert.deepEqual(buckets.filter((bucket) => bucket.count === 1).map(({ seconds }) => seconds), [
       ...[0.004, 0.008, 0.016, 0.032, 0.064, 0.128, 0.256, 0.512, 1],

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { AssertionError } from "../../../src/base/assert.ts";
-import { offsetOf, type RecordParts, TailCache } from "../../../src/core/driver/tail_cache.ts";
+import { recordOffset, type RecordParts, TailCache } from "../../../src/core/driver/tail_cache.ts";
 import { TAIL_CACHE_BYTES_KEPT } from "../../../src/base/limits.ts";
 import type { RecordBatch } from "../../../src/core/storage/log/log.ts";
 import { recordHeader } from "../../../src/core/storage/log/record.ts";
@@ -66,21 +66,21 @@ describe("TailCache", () => {
   it("releases unneeded batches, but keeps a minimum number of recent bytes", () => {
     const half = Math.ceil(TAIL_CACHE_BYTES_KEPT / 2 / RECORD_BYTES);
     const cache = cacheOf(1e9, 1, half, 1, half, half);
-    cache.release(0);
+    cache.evictUpTo(0);
     assert.equal(cache.firstIndex, 1);
-    cache.release(half);
+    cache.evictUpTo(half);
     assert.equal(cache.firstIndex, 2, "the second batch still has needed entries");
-    cache.release(3 * half + 2);
+    cache.evictUpTo(3 * half + 2);
     assert.equal(cache.firstIndex, half + 3, "two halves stay");
     assert.equal(cache.batchAt(half + 2), null);
     cache.push(batch(3 * half + 3, 2 * half));
-    cache.release(3 * half + 2);
+    cache.evictUpTo(3 * half + 2);
     assert.equal(cache.firstIndex, 3 * half + 3);
-    cache.release(Infinity);
+    cache.evictUpTo(Infinity);
     assert.equal(cache.firstIndex, 3 * half + 3, "the last batch stays");
     assert.deepEqual(indexesOf(cache.range(3 * half + 3, 3 * half + 3, 1)), [3 * half + 3]);
     cache.truncateSuffix(0);
-    cache.release(Infinity);
+    cache.evictUpTo(Infinity);
     assert.equal(cache.firstIndex, Infinity);
   });
 
@@ -157,7 +157,7 @@ describe("TailCache", () => {
           const found = cache.batchAt(index);
           assert.equal(found !== null, index >= cache.firstIndex && index <= log.length);
           if (found === null) continue;
-          const header = recordHeader(found.bytes, offsetOf(found, index));
+          const header = recordHeader(found.bytes, recordOffset(found, index));
           assert.deepEqual([header.index, header.term], [index, log[index - 1]]);
         }
         const held = Math.max(0, log.length - cache.firstIndex + 1);

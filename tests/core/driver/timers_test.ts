@@ -79,7 +79,7 @@ class TimersWorld {
   }
 
   arm(timer: Timer): void {
-    this.timers.change({ timer, armed: true });
+    this.timers.applyChange({ timer, armed: true });
   }
 
   /** Simulates a message from the leader at `atMs`. */
@@ -98,7 +98,7 @@ class TimersWorld {
   }
 
   cancel(timer: Timer): void {
-    this.timers.change({ timer, armed: false });
+    this.timers.applyChange({ timer, armed: false });
   }
 }
 
@@ -164,13 +164,13 @@ describe("Timers", () => {
     world.arm("promise");
     world.clock.advance(1_000);
     world.arm("promise");
-    assert.equal(world.timers.takeObsolete("promise"), true);
+    assert.equal(world.timers.takeObsoleteExpiry("promise"), true);
     world.clock.advance(2_000);
-    assert.equal(world.timers.takeObsolete("promise"), false);
+    assert.equal(world.timers.takeObsoleteExpiry("promise"), false);
     world.arm("promise");
     world.clock.advance(3_000);
     world.cancel("promise");
-    assert.equal(world.timers.takeObsolete("promise"), true);
+    assert.equal(world.timers.takeObsoleteExpiry("promise"), true);
     assert.deepEqual(world.names(), ["promise", "promise", "promise"]);
   });
 

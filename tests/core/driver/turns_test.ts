@@ -50,7 +50,9 @@ class GatheringWorld {
 
   #consider(): void {
     const [waitingCount, inLogCount] = [this.#waitingCount, this.#inLogCount];
-    if (this.#gathering.mayGrow({ waitingCount, pendingCount: waitingCount + inLogCount })) return;
+    if (
+      this.#gathering.shouldWaitForMore({ waitingCount, pendingCount: waitingCount + inLogCount })
+    ) return;
     this.batches.push(waitingCount);
     this.#inLogCount += waitingCount;
     this.#waitingCount = 0;

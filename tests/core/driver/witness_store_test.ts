@@ -21,7 +21,7 @@ test("WitnessStore reports the same status after a restart", async () => {
   const before = await open();
   const batch = createBatch({ firstIndex: 1, count: 100, term: 1, payloadBytes: 1_001 });
   before.log.append(batch);
-  before.store.appended(batch);
+  before.store.onAppended(batch);
   await syncLog(before.log);
   await before.log.close();
 

@@ -79,7 +79,7 @@ it("LogOutput drops lines while the output is blocked, and reports the count", a
       written.push(line);
       return new Promise((resolve) => takers.push(resolve));
     },
-    lost: (count) => {
+    onLinesDropped: (count) => {
       lost.push(count);
       output.write("some are missing");
     },

@@ -32,7 +32,7 @@ function start(
   return Raft.start({ nodeId: 1, dataPath, listen, formation, stateMachine, ...small });
 }
 
-describe("CommandGate.endCalls", () => {
+describe("CommandGate.abortSnapshotCalls", () => {
   const closable = () => Object.assign(new CounterMachine(), { closeState: () => {} });
 
   it("abandons a snapshot, which then fails instead of ending early", async () => {
@@ -49,7 +49,7 @@ describe("CommandGate.endCalls", () => {
     const gate = new CommandGate(machine);
     const chunks = gate.takeSnapshot();
     assert.equal(isOpen, true);
-    await gate.endCalls();
+    await gate.abortSnapshotCalls();
     assert.equal(isOpen, false);
     assert.throws(() => [...{ [Symbol.iterator]: () => chunks }], { name: "ShutdownError" });
   });
@@ -71,7 +71,7 @@ describe("CommandGate.endCalls", () => {
       }());
     });
     assert.equal(isRestoring, true);
-    await gate.endCalls();
+    await gate.abortSnapshotCalls();
     assert.equal(isRestoring, false);
   });
 });

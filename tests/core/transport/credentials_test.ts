@@ -50,7 +50,7 @@ describe("Credentials", () => {
 
   it("prefer the key pair named after the role (node or client), and fall back to tls.crt and tls.key", async () => {
     const certificateOf = async (holder: "node" | "client") =>
-      atob((await open(holder).latest()).certificate.split("\n")[1]!);
+      atob((await open(holder).reloadOrCurrent()).certificate.split("\n")[1]!);
     for (const name of ["node", "tls"]) {
       write(`${name}.crt`, name);
       write(`${name}.key`, name);
@@ -74,7 +74,7 @@ describe("Credentials", () => {
     assert.equal(await credentials.read(), false);
     write("node.key", "two");
     await assert.rejects(credentials.read(), /the key does not match the certificate/);
-    assert.equal((await credentials.latest()).key, pem("PRIVATE KEY", "one"));
+    assert.equal((await credentials.reloadOrCurrent()).key, pem("PRIVATE KEY", "one"));
     write("node.crt", "two");
     assert.equal(await credentials.read(), true);
     assert.deepEqual(seen, ["one", "two"]);
@@ -99,7 +99,7 @@ describe("Credentials", () => {
     rmSync(join(directory, "ca.crt"));
     writeFileSync(list, `${second}\nend\n`);
     await assert.rejects(credentials.read(), /ca\.crt/);
-    assert.deepEqual([...credentials.revoked], [second]);
+    assert.deepEqual([...credentials.revokedIds], [second]);
   });
 
   it("find the revocation list next to the CA file, and do not start with a damaged or missing one", async () => {
@@ -120,7 +120,7 @@ describe("Credentials", () => {
     writeFileSync(list, id);
     await assert.rejects(open("node", source).read(), RevocationListError);
     writeFileSync(list, `${id}\nend`);
-    assert.deepEqual((await open("node", source).latest()).revoked, [id]);
+    assert.deepEqual((await open("node", source).reloadOrCurrent()).revoked, [id]);
   });
 
   it("keep the CAs if their file ends in the middle of a certificate", async () => {

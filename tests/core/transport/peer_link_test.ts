@@ -1,7 +1,7 @@
 /** The outbound connection to a peer: handshake, sending, failure detection and reconnecting. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { fromRemoteNode } from "../../../src/base/advice.ts";
+import { markAsRemoteText } from "../../../src/base/advice.ts";
 import type { AppendEntriesRequest } from "../../../src/core/consensus/messages.ts";
 import { DeniedError } from "../../../src/base/errors.ts";
 import {
@@ -138,7 +138,7 @@ describe("PeerLink", () => {
     await world.until(() => world.peer.last.received.length === 1);
     assert.deepEqual(world.peer.last.received, [{ type: "hello", hello: helloFrom(1, 2) }]);
     assert.deepEqual(world.replies, [replyOf(2)]);
-    assert.deepEqual(link.reply, replyOf(2));
+    assert.deepEqual(link.helloReply, replyOf(2));
     assert.equal(link.address, "node-2:7238");
   });
 
@@ -180,7 +180,7 @@ describe("PeerLink", () => {
     assert.deepEqual([...new Set(world.events)], ["refused"]);
     assert.equal(world.replies[0]!.refusal, "wrongInstance");
     assert.ok(world.errors[0] instanceof DeniedError);
-    assert.equal(world.errors[0]!.message, fromRemoteNode("not here"));
+    assert.equal(world.errors[0]!.message, markAsRemoteText("not here"));
   });
 
   it("times out and redials if the peer does not respond to the handshake", async () => {
@@ -354,7 +354,7 @@ describe("PeerLink", () => {
     await world.pass(2_900);
     link.checkLiveness();
     assert.deepEqual(world.events, ["connected"]);
-    link.received(1);
+    link.recordReceived(1);
     await world.pass(200);
     link.checkLiveness();
     await world.pass(100);
@@ -377,7 +377,7 @@ describe("PeerLink", () => {
     const spend = async (durationMs: number) => {
       for (let spentMs = 0; spentMs < durationMs; spentMs += 100) {
         await world.pass(100);
-        link.received(1);
+        link.recordReceived(1);
         link.checkLiveness();
       }
     };

@@ -20,11 +20,11 @@ function sendOn(bytesPerMs: number, rounds: number): { window: SendWindow; delay
   for (let round = 0; round < rounds; round += 1) {
     const { bytes } = window;
     sentBytes += bytes;
-    window.sent(sentBytes, bytes);
+    window.recordSent(sentBytes, bytes);
     const delayMs = bytes / bytesPerMs;
     delaysMs.push(delayMs);
     nowMs += RTT_MS + delayMs;
-    window.received(sentBytes, true);
+    window.recordAck(sentBytes, true);
   }
   return { window, delaysMs };
 }

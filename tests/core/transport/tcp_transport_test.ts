@@ -53,13 +53,13 @@ class TransportNode {
         },
         connected: (peer) => this.events.push(`connected ${peer}`),
         lost: (peer) => this.events.push(`lost ${peer}`),
-        gone: (peer) => this.events.push(`gone ${peer}`),
+        peerDown: (peer) => this.events.push(`gone ${peer}`),
         refused: (peer) => this.events.push(`refused ${peer}`),
         failed: (peer, error) => this.errors.push({ peer, message: error.message }),
       },
     });
     this.port = new Port(runtime, { nodeId: 1, listen: { host: "0.0.0.0", port: PORT } });
-    this.port.offer({
+    this.port.addService({
       take: (connection) => {
         this.transport.accept(connection, { ...replyOf(id), protocol: this.protocol });
         return true;

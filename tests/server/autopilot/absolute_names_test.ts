@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { withAbsoluteNames } from "../../../src/server/autopilot/absolute_names.ts";
-import { discoverBy } from "../../../src/server/autopilot/discovery.ts";
+import { createDiscovery } from "../../../src/server/autopilot/discovery.ts";
 import { parseAddressList } from "../../../src/core/config/address.ts";
 import { UsageError } from "../../../src/core/config/usage_error.ts";
 
@@ -18,7 +18,7 @@ async function discover(source: string, file = ""): Promise<[readonly string[], 
     connect: ({ host }) => lookUp(host).then(() => Promise.reject(new Error("refused"))),
     routes: { lookUp, lookUpOwn: lookUp, sourceFor: async () => null },
   }, absoluteNames);
-  const found = await discoverBy(source, {
+  const found = await createDiscovery(source, {
     listen: { host: "0.0.0.0", port: 7 },
     advertise: undefined,
     routes: network.routes!,

@@ -36,7 +36,7 @@ describe("runAutopilot", () => {
       await world.runFor(LONG_WAIT_MS);
       assert.match(one.waitReason!, /^host-3:7238 is unreachable, and may be a member/);
       world.retire(three);
-      await world.until(
+      await world.waitUntil(
         () => /found 2 nodes of 3: host-1.*host-2/.test(one.waitReason!),
         "it says so",
       );
@@ -54,7 +54,7 @@ describe("runAutopilot", () => {
       assert.equal(world.configuration, null);
       assert.match(founder.waitReason!, /found 1 node of 2/);
       world.add({ command: founder.command }).start();
-      await world.until(() => world.hasVoters(3) && world.isMember(learner), "all have joined");
+      await world.waitUntil(() => world.hasVoters(3) && world.isMember(learner), "all have joined");
       assert.equal(world.configuration!.witness, idOf(witness));
       assert.deepEqual([world.learnerIds, world.configuration!.spares], [
         [idOf(learner)],
@@ -98,16 +98,16 @@ describe("runAutopilot", () => {
         assert.deepEqual([first.identity, other.identity], [null, null]);
         world.retire(other);
         world.add().start();
-        await world.until(() => world.hasVoters(2), "the cluster has formed");
+        await world.waitUntil(() => world.hasVoters(2), "the cluster has formed");
         const late = world.add({ command: other.command });
         late.start();
         await world.end(late);
-        assert.ok(hasReasonCode(late.outcome, "machine_kind_differs"));
+        assert.ok(hasReasonCode(late.exitReason, "machine_kind_differs"));
       },
 
     "finds its cluster again when all addresses have changed": async () => {
       const world = await FleetWorld.create(4);
-      await move(world, world.machines.map(() => world.newHost()));
+      await move(world, world.machines.map(() => world.newHostName()));
     },
 
     "finds its cluster again when the addresses are swapped": async () => {
@@ -125,7 +125,7 @@ describe("runAutopilot", () => {
       const greetedMs: number[] = [];
       const onConnection = () => void greetedMs.push(world.nowMs);
       await world.result(machine.boot(host).network.listen({ host, port: 7238, onConnection }));
-      await world.until(() => greetedMs.length >= 3, `${member!.name} greets`);
+      await world.waitUntil(() => greetedMs.length >= 3, `${member!.name} greets`);
       assert.ok(greetedMs[2]! - greetedMs[1]! < DISCOVERY_MS + 100, greetedMs.join());
     },
 
@@ -136,16 +136,19 @@ describe("runAutopilot", () => {
       first.resolver.list = [first.address];
       second.resolver.list = [second.address];
       // The safety checkers support only one cluster.
-      world.checkersOf = () => null;
+      world.checkersForNode = () => null;
       second.start();
-      await world.until(() => second.hasLeader, "the second cluster runs");
+      await world.waitUntil(() => second.hasLeader, "the second cluster runs");
       const alarms = () => [first, second].map(({ node }) => node!.status().forkedClusterIds);
       first.resolver.list = [first.address, second.address];
-      await world.until(() => alarms().every((ids) => ids?.length === 1), "both raise the alarm");
+      await world.waitUntil(
+        () => alarms().every((ids) => ids?.length === 1),
+        "both raise the alarm",
+      );
       await world.runFor(30_000);
       assert.deepEqual(alarms().map((ids) => ids?.length), [1, 1]);
       first.resolver.list = [first.address];
-      await world.until(() => alarms().every((ids) => !ids?.length), "both clear the alarm");
+      await world.waitUntil(() => alarms().every((ids) => !ids?.length), "both clear the alarm");
     },
 
     "takes over a cluster created with --peers and replaces its machines": async () => {

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import {
-  discoverBy,
+  createDiscovery,
   type Discovery,
-  isFile,
+  isFilePath,
   parseEntries,
 } from "../../../src/server/autopilot/discovery.ts";
 import { parseAddress } from "../../../src/core/config/address.ts";
@@ -21,7 +21,7 @@ class Machine {
       return found ? Promise.resolve(found) : Promise.reject(new Error(`No name ${host}`));
     };
     const sourceFor = (to: string) => Promise.resolve(to.startsWith("10.") ? "10.0.0.2" : null);
-    return discoverBy(source, {
+    return createDiscovery(source, {
       listen: parseAddress(listen),
       advertise: advertise || undefined,
       routes: { lookUp, lookUpOwn: lookUp, sourceFor },
@@ -33,10 +33,10 @@ class Machine {
   }
 }
 
-describe("isFile", () => {
+describe("isFilePath", () => {
   it("treats text with a slash as a path, unless it is a URL", () => {
-    assert.deepEqual(["./nodes", "/etc/nodes", "C:\\nodes"].map(isFile), [true, true, true]);
-    assert.deepEqual(["nodes.txt", "a:1,b:2", "http://a:1"].map(isFile), [false, false, false]);
+    assert.deepEqual(["./nodes", "/etc/nodes", "C:\\nodes"].map(isFilePath), [true, true, true]);
+    assert.deepEqual(["nodes.txt", "a:1,b:2", "http://a:1"].map(isFilePath), [false, false, false]);
   });
 });
 

@@ -26,7 +26,7 @@ describe("the initial data format of a cluster that uses discovery", () => {
   it("is the newest format, even if an initial member is destroyed during bootstrap", async () => {
     const world = await beginBootstrap();
     world.retire(world.machines.findLast((machine) => !hasIdentity(machine))!);
-    await world.until(() => world.machines.some(({ hasLeader }) => hasLeader), "a node leads");
+    await world.waitUntil(() => world.machines.some(({ hasLeader }) => hasLeader), "a node leads");
     assert.equal(world.configuration!.format, FORMAT_MAX);
     await world.join();
     await world.healthy();

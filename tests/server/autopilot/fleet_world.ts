@@ -98,14 +98,14 @@ export class FleetWorld extends SimulatedFleet {
   }
 
   healthy(voterCount: number = 3): Promise<void> {
-    return this.until(() => this.isHealthy(voterCount), "the cluster is healthy");
+    return this.waitUntil(() => this.isHealthy(voterCount), "the cluster is healthy");
   }
 
   /** Starts one more machine, and waits until it is a member. */
   async join(command?: FleetCommand): Promise<FleetMachine> {
     const machine = this.add(command && { command });
     machine.start();
-    await this.until(() => this.isMember(machine) && machine.hasLeader, "it joins");
+    await this.waitUntil(() => this.isMember(machine) && machine.hasLeader, "it joins");
     return machine;
   }
 
@@ -113,7 +113,7 @@ export class FleetWorld extends SimulatedFleet {
   async result<T>(promise: Promise<T>): Promise<T> {
     let isSettled = false;
     promise.then(() => isSettled = true, () => isSettled = true);
-    await this.until(() => isSettled, "an outcome");
+    await this.waitUntil(() => isSettled, "an outcome");
     return await promise;
   }
 
@@ -148,7 +148,7 @@ export class FleetWorld extends SimulatedFleet {
   /** Kills a machine, corrupts one byte on its disk and restarts it. */
   bitRot(machine: FleetMachine, what: "log" | "identity" = "log"): void {
     machine.crash("kill");
-    this.damage(machine, what);
+    this.corruptFile(machine, what);
     machine.start();
   }
 
@@ -159,8 +159,8 @@ export class FleetWorld extends SimulatedFleet {
 
   /** Waits until the machine's autopilot exits. Returns "stopped" or the error message. */
   async end(machine: FleetMachine): Promise<string> {
-    await this.until(() => machine.outcome !== null, "it ends");
-    return machine.outcome === "stopped" ? "stopped" : machine.outcome!.message;
+    await this.waitUntil(() => machine.exitReason !== null, "it ends");
+    return machine.exitReason === "stopped" ? "stopped" : machine.exitReason!.message;
   }
 }
 
@@ -180,7 +180,7 @@ export function oldDirsOf({ machine: { disk } }: FleetMachine): string[] {
 }
 
 /** The `reason` fields of the machine's log messages that start with `what`. */
-export function reasonsOf({ logged }: FleetMachine, what: string): string {
-  return logged.filter(({ message }) => message.startsWith(what))
+export function reasonsOf({ logLines }: FleetMachine, what: string): string {
+  return logLines.filter(({ message }) => message.startsWith(what))
     .map(({ fields }) => fields["reason"]).join("\n");
 }

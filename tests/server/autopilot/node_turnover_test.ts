@@ -24,7 +24,7 @@ async function stopTogether(world: FleetWorld, machines: FleetMachine[], timeout
       world.retire(machine);
     }).map((stop, at) =>
       // The autopilot may end the process before the stop resolves.
-      Promise.race([stop, new Promise<void>((resolve) => machines[at]!.onEnd = resolve)])
+      Promise.race([stop, new Promise<void>((resolve) => machines[at]!.onProcessEnd = resolve)])
     ),
   ));
   assert.ok(world.nowMs - startMs <= timeoutMs, `took ${world.nowMs - startMs} ms`);
@@ -56,7 +56,7 @@ async function addSlowSpares(world: FleetWorld, count: number): Promise<FleetMac
     for (const { host } of old) world.world.network.link(host, spare.host).bytesPerMs = 100;
     spare.start();
   }
-  await world.until(
+  await world.waitUntil(
     () => spares.every(({ hasLeader }) => hasLeader),
     "the spares follow the leader",
   );
@@ -70,7 +70,7 @@ async function isReady(world: FleetWorld, { node }: FleetMachine): Promise<boole
 
 async function assertTakenOver(world: FleetWorld, spares: FleetMachine[]): Promise<void> {
   assert.deepEqual(world.voterIds, spares.map(idOf).sort((a, b) => a - b));
-  await world.until(() => spares.some(({ node }) => node?.isLeader), "a former spare leads");
+  await world.waitUntil(() => spares.some(({ node }) => node?.isLeader), "a former spare leads");
   assert.ok(await world.hasData());
 }
 
@@ -82,7 +82,7 @@ describe("/readyz", () => {
     assert.equal(await isReady(world, spare), false);
     spare.crash("kill");
     spare.start();
-    await world.until(() => spare.node !== null, "the spare restarts");
+    await world.waitUntil(() => spare.node !== null, "the spare restarts");
     assert.equal(await isReady(world, spare), false);
     await world.healthy();
     await world.runFor(2_000);
@@ -100,12 +100,12 @@ describe("/readyz", () => {
       world.world.network.link(host, joiner.host).bytesPerMs = 100;
     }
     joiner.start();
-    await world.until(() => joiner.node !== null, "the node starts");
+    await world.waitUntil(() => joiner.node !== null, "the node starts");
     assert.equal(await isReady(world, joiner), false);
-    await world.until(() => joiner.hasLeader, "the node follows the leader");
+    await world.waitUntil(() => joiner.hasLeader, "the node follows the leader");
     await world.runFor(4_000);
     assert.equal(await isReady(world, joiner), false);
-    await world.until(() => world.voterIds.includes(4), "the node is promoted");
+    await world.waitUntil(() => world.voterIds.includes(4), "the node is promoted");
     await world.runFor(2_000);
     assert.equal(await isReady(world, joiner), true);
   });
@@ -118,7 +118,7 @@ describe("/readyz", () => {
     const node = { ...commandWith().node, ...named };
     const joiner = world.add({ command: { findOptions: null, canSelfRepair: false, node } });
     joiner.start();
-    await world.until(() => joiner.node !== null, "the node starts");
+    await world.waitUntil(() => joiner.node !== null, "the node starts");
     await world.runFor(5_000);
     assert.equal(await isReady(world, joiner), false);
   });
@@ -130,7 +130,7 @@ describe("/readyz", () => {
     assert.equal(await isReady(world, witness), true);
     for (const machine of world.machines) machine.crash("kill");
     witness.start();
-    await world.until(() => witness.node !== null, "the witness restarts");
+    await world.waitUntil(() => witness.node !== null, "the witness restarts");
     assert.equal(await isReady(world, witness), true);
   });
 
@@ -142,7 +142,7 @@ describe("/readyz", () => {
     voter.crash("kill");
     world.world.network.cut(links);
     voter.start();
-    await world.until(() => voter.node !== null, "the voter restarts");
+    await world.waitUntil(() => voter.node !== null, "the voter restarts");
     // The replay reads the log from the disk.
     voter.machine.disk.stall(5_000);
     assert.equal(await isReady(world, voter), false);

@@ -23,7 +23,7 @@ function planOf(
   facts: Partial<ReplacementFacts> = {},
 ): string {
   const first = configurationOf(membersOf(1, 2, 3), FORMAT_MAX);
-  const { step, waits } = planReplacement({
+  const { step, waitReason } = planReplacement({
     configuration: { ...first, learners: membersOf(4), spares: [4], ...changed },
     voters: 3,
     replaceAfterMs: 1_000,
@@ -35,7 +35,7 @@ function planOf(
     ...facts,
   });
   const changes = step?.changes.map(({ action, id }) => `${action} ${id}`) ?? [];
-  return [...changes, ...waits === null ? [] : [waits]].join(", ");
+  return [...changes, ...waitReason === null ? [] : [waitReason]].join(", ");
 }
 
 const TWO = { voters: membersOf(1, 2), learners: membersOf(3, 4) };

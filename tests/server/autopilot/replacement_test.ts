@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { describe } from "node:test";
 import { DeniedError } from "../../../src/base/errors.ts";
-import { removalOf } from "../../../src/base/types.ts";
+import { removalCause } from "../../../src/base/types.ts";
 import { NodePages } from "../../../src/server/pages/node_pages.ts";
 import type { FleetMachine } from "../../../src/tools/simulator/fleet/fleet_machine.ts";
 import {
@@ -44,7 +44,7 @@ describe("Replacement", () => {
       dead.crash("kill");
       await world.runFor(REPLACE_AFTER_MS - 100);
       assert.deepEqual(world.voterIds, [1, 2, 3]);
-      await world.until(() => !world.rules.isMember(id), "it is replaced");
+      await world.waitUntil(() => !world.rules.isMember(id), "it is replaced");
       await world.runFor(100);
       const told =
         `Replaced node ${id} with spare 4, because node ${id} has been unreachable for more`;
@@ -61,13 +61,13 @@ describe("Replacement", () => {
       await world.runFor(REPLACE_AFTER_MS);
       const [slow, lost] = [world.add(), world.add()];
       for (const one of [slow, lost]) {
-        one.onStep = () => one.crashAtCall ||= one.machine.disk.callCount + 1;
+        one.onStep = () => one.crashAtDiskCall ||= one.machine.disk.callCount + 1;
         one.start();
-        await world.until(() => !one.isUp, "it has an id");
+        await world.waitUntil(() => !one.isUp, "it has an id");
       }
       await world.runFor(LONG_MS);
       slow.start();
-      await world.until(() => !world.rules.isMember(3), "the other one is removed");
+      await world.waitUntil(() => !world.rules.isMember(3), "the other one is removed");
       assert.deepEqual([idOf(slow), world.learnerIds], [2, [2]]);
     },
 
@@ -99,7 +99,7 @@ describe("Replacement", () => {
     "replaces a dead server in a cluster with a witness": async () => {
       const world = await FleetWorld.create(2, { expect: 2, voters: 2 });
       const witness = await world.join(commandWith({ joinsAs: "addWitness" }));
-      await world.until(() => world.hasVoters(3), "the witness votes");
+      await world.waitUntil(() => world.hasVoters(3), "the witness votes");
       await world.join();
       world.retire(world.followers.find((one) => one !== witness)!);
       await world.write();
@@ -147,7 +147,7 @@ describe("Replacement", () => {
       const second = world.add({ command });
       second.start();
       await world.end(second);
-      assert.ok(second.outcome instanceof DeniedError);
+      assert.ok(second.exitReason instanceof DeniedError);
       assert.deepEqual(world.voterIds, [1, 2, 3]);
     },
 
@@ -157,7 +157,7 @@ describe("Replacement", () => {
       await world.healthy();
       assert.equal(await healthStatusOf(world), "degraded");
       await world.join();
-      await world.until(() => world.voterIds.includes(4), "the third server votes");
+      await world.waitUntil(() => world.voterIds.includes(4), "the third server votes");
       await world.runFor(REPLACE_AFTER_MS);
       assert.equal(await healthStatusOf(world), "healthy");
     },
@@ -186,7 +186,7 @@ describe("Replacement", () => {
     "replaces two of five voters that fail together, with one spare at first": async () => {
       const world = await FleetWorld.create(6, { expect: 5, voters: 5 });
       for (const dead of world.followers.slice(0, 2)) world.retire(dead);
-      await world.until(() => world.voterIds.includes(6), "the spare votes");
+      await world.waitUntil(() => world.voterIds.includes(6), "the spare votes");
       await world.join();
       await world.healthy(5);
       assert.ok(await world.hasData());
@@ -213,7 +213,7 @@ describe("Replacement", () => {
       await world.change("remove", removed);
       assert.match(await world.end(removed), /was removed from cluster "fleet"/);
       assert.deepEqual(oldDirsOf(removed), []);
-      await world.until(() => world.hasVoters(3), "the spare votes");
+      await world.waitUntil(() => world.hasVoters(3), "the spare votes");
       // The node needs no peer to remember the cause of its removal.
       world.world.network.cut({ from: [removed.host], to: world.machines.map(({ host }) => host) });
       removed.start();
@@ -231,7 +231,7 @@ describe("Replacement", () => {
       for (const removed of world.followers) {
         const id = idOf(removed);
         await world.change("remove", removed);
-        assert.equal(removalOf(world.configuration!, id), "operator");
+        assert.equal(removalCause(world.configuration!, id), "operator");
         await world.end(removed);
       }
     },
@@ -244,10 +244,10 @@ describe("Replacement", () => {
       const previous = world.machines.filter((one) => one !== removed);
       for (let count = 0; count < 3; count += 1) await world.join();
       for (const old of previous) {
-        await world.until(() => world.hasVoters(3), "three machines vote");
+        await world.waitUntil(() => world.hasVoters(3), "three machines vote");
         world.retire(old);
       }
-      await world.until(() => world.hasVoters(3), "the new machines vote");
+      await world.waitUntil(() => world.hasVoters(3), "the new machines vote");
       removed.start();
       assert.match(await world.end(removed), /was removed from cluster "fleet"/);
       assert.equal(removed.storedIdentity!.isRemovedByOperator, true);
@@ -271,7 +271,7 @@ describe("Replacement", () => {
       await world.result(
         removed.node!.client.changeMembership(changes, { isAutomatic: true }).catch(() => {}),
       );
-      await world.until(() => idOf(removed) === 5, "it rejoins");
+      await world.waitUntil(() => idOf(removed) === 5, "it rejoins");
       await world.healthy();
     },
 
@@ -289,12 +289,12 @@ describe("Replacement", () => {
       const [paused] = world.followers;
       const id = idOf(paused);
       paused.machine.runtime!.process.pause();
-      await world.until(() => !world.rules.isMember(id), "it is replaced");
+      await world.waitUntil(() => !world.rules.isMember(id), "it is replaced");
       paused.machine.runtime!.process.resume();
       await world.healthy();
       await world.runFor(LONG_MS);
       world.world.network.cut({ from: [paused.host], to: world.machines.map(({ host }) => host) });
-      await world.until(() => !world.rules.isMember(5), "the spare is removed");
+      await world.waitUntil(() => !world.rules.isMember(5), "the spare is removed");
       world.world.network.mendAll();
       await world.healthy();
       assert.equal(idOf(paused), 6);

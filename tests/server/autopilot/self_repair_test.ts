@@ -6,7 +6,7 @@ import {
   FLEET_DATA_PATH,
   type FleetMachine,
 } from "../../../src/tools/simulator/fleet/fleet_machine.ts";
-import { setMark } from "../../../src/core/storage/directory/directory_steps.ts";
+import { createMarkerFile } from "../../../src/core/storage/directory/directory_steps.ts";
 import { readIdentity, writeIdentity } from "../../../src/core/storage/directory/identity_file.ts";
 import { rejoinDirectory } from "../../../src/core/storage/repair/rejoin_directory.ts";
 import { numbersOf } from "../../kit/slice.ts";
@@ -68,7 +68,7 @@ describe("selfRepair", () => {
       const world = await FleetWorld.create(3);
       const [machine] = world.followers;
       world.retire(machine);
-      machine.host = world.newHost();
+      machine.host = world.newHostName();
       world.register(machine);
       world.bitRot(machine, "identity");
       await world.healthy();
@@ -99,7 +99,7 @@ describe("selfRepair", () => {
       await world.runFor(LONG_MS);
       assert.deepEqual([world.voterIds, oldDirsOf(spare)], [[1, 2, 3], []]);
       voter.start();
-      await world.until(() => world.isMember(spare) && spare.hasLeader, "it is back");
+      await world.waitUntil(() => world.isMember(spare) && spare.hasLeader, "it is back");
       assert.deepEqual(world.voterIds, [1, 2, 3]);
     },
 
@@ -108,7 +108,7 @@ describe("selfRepair", () => {
       const spare = await world.join();
       await world.change("drain", spare);
       world.bitRot(spare, "identity");
-      await world.until(() => world.isMember(spare) && spare.hasLeader, "it is back");
+      await world.waitUntil(() => world.isMember(spare) && spare.hasLeader, "it is back");
       assert.deepEqual([idOf(spare), world.configuration!.drained], [4, [4]]);
     },
 
@@ -142,9 +142,9 @@ describe("selfRepair", () => {
       const world = await FleetWorld.create(2, { expect: 2, replaceAfterMs: null });
       const witness = await world.join(commandWith({ joinsAs: "addWitness" }));
       for (const machine of [witness, world.leader]) {
-        await world.until(() => world.hasVoters(3), "all vote");
+        await world.waitUntil(() => world.hasVoters(3), "all vote");
         world.bitRot(machine, "identity");
-        await world.until(() => world.hasVoters(3), "it votes again");
+        await world.waitUntil(() => world.hasVoters(3), "it votes again");
         assert.deepEqual([world.voterIds, oldDirsOf(machine)], [[1, 2, 3], ["replaced-unknown1"]]);
       }
       assert.ok(await world.hasData());
@@ -156,13 +156,13 @@ describe("selfRepair", () => {
         const [machine] = world.followers;
         const id = idOf(machine);
         await world.change("drain", machine);
-        machine.onStep = () => machine.crashAtCall ||= machine.machine.disk.callCount + calls;
+        machine.onStep = () => machine.crashAtDiskCall ||= machine.machine.disk.callCount + calls;
         world.bitRot(machine, "identity");
-        await world.until(() => !machine.isUp || machine.node !== null, "it crashes, or runs");
+        await world.waitUntil(() => !machine.isUp || machine.node !== null, "it crashes, or runs");
         const hasCrashed = !machine.isUp;
-        machine.crashAtCall = -1;
+        machine.crashAtDiskCall = -1;
         if (hasCrashed) machine.start();
-        await world.until(() => world.isMember(machine) && machine.hasLeader, "it is back");
+        await world.waitUntil(() => world.isMember(machine) && machine.hasLeader, "it is back");
         assert.deepEqual([idOf(machine), world.configuration!.drained], [id, [id]]);
         assert.deepEqual(oldDirsOf(machine), ["replaced-unknown1"]);
         if (!hasCrashed) break;
@@ -174,7 +174,7 @@ describe("selfRepair", () => {
       const [machine] = world.followers;
       await world.change("drain", machine);
       world.bitRot(machine);
-      await world.until(() => world.isMember(machine) && machine.hasLeader, "it is back");
+      await world.waitUntil(() => world.isMember(machine) && machine.hasLeader, "it is back");
       await world.runFor(LONG_MS);
       assert.deepEqual(world.configuration!.drained, [idOf(machine)]);
       machine.crash("kill");
@@ -209,7 +209,9 @@ describe("selfRepair", () => {
       const machine = world.add();
       await world.runOn(machine, async ({ files }) => {
         await files.makeDirectory(`${FLEET_DATA_PATH}/log`);
-        for (const name of ["identity", "log/syslog"]) await setMark(files, FLEET_DATA_PATH, name);
+        for (const name of ["identity", "log/syslog"]) {
+          await createMarkerFile(files, FLEET_DATA_PATH, name);
+        }
       });
       machine.start();
       await world.runFor(LONG_MS);
@@ -235,9 +237,9 @@ describe("selfRepair", () => {
       const world = await FleetWorld.create(5, { expect: 5, voters: 5, replaceAfterMs: null });
       const [first, second] = world.followers;
       // The first node crashes after giving up its vote, and stays down.
-      first.onStep = () => first.crashAtCall = first.machine.disk.callCount + 1;
+      first.onStep = () => first.crashAtDiskCall = first.machine.disk.callCount + 1;
       world.bitRot(first);
-      await world.until(() => !first.isUp, "the first begins its repair");
+      await world.waitUntil(() => !first.isUp, "the first begins its repair");
       world.bitRot(second);
       await world.runFor(LONG_MS);
       assert.match(second.waitReason!, new RegExp(`until node ${idOf(first)} has become a voter`));
@@ -252,9 +254,9 @@ describe("selfRepair", () => {
       const [machine] = world.followers;
       const id = idOf(machine);
       world.bitRot(machine);
-      await world.until(() => world.learnerIds.includes(id), "it has no vote", { everyMs: 1 });
+      await world.waitUntil(() => world.learnerIds.includes(id), "it has no vote", { everyMs: 1 });
       machine.machine.runtime!.process.pause();
-      await world.until(() => !world.rules.isMember(id), "it is removed");
+      await world.waitUntil(() => !world.rules.isMember(id), "it is removed");
       machine.machine.runtime!.process.resume();
       await world.healthy();
       assert.equal(idOf(machine), 4);
@@ -269,7 +271,7 @@ describe("selfRepair", () => {
         await writeIdentity(runtime, FLEET_DATA_PATH, { ...identity, deviatesSince: 5 });
       });
       machine.start();
-      await world.until(() => machine.node !== null, "it runs");
+      await world.waitUntil(() => machine.node !== null, "it runs");
       assert.deepEqual(oldDirsOf(machine), []);
       assert.match(await refusalOf(world, machine), /state has diverged/);
     },

@@ -4,7 +4,7 @@ import { describe, it } from "node:test";
 import type { ProbeOutcome } from "../../../src/server/autopilot/admin_client.ts";
 import type { AutopilotOptions } from "../../../src/server/autopilot/autopilot_options.ts";
 import { StartupProbes } from "../../../src/server/autopilot/startup_probes.ts";
-import { blankState } from "../../../src/server/startup/startup_facts.ts";
+import { emptyBootstrapState } from "../../../src/server/startup/startup_facts.ts";
 import { helloOfClient } from "../../../src/core/transport/dial.ts";
 import { type Hello, refuseHello } from "../../../src/core/wire/messages/hello.ts";
 import { FleetWorld } from "./fleet_world.ts";
@@ -18,10 +18,10 @@ async function probesBack(dial: Partial<Hello>): Promise<boolean> {
     { runtime, signal, clusterName: "c" } as never as AutopilotOptions,
   );
   const prober = { clusterName: "c", address: "own:7238", instanceId: "ab" };
-  const run = () => world.result(probes.run(prober, { configured: [], recorded: [] }));
+  const run = () => world.result(probes.runRound(prober, { configured: [], recorded: [] }));
   await run();
   for (let count = 0; count < 30; count += 1) {
-    probes.noteDial({
+    probes.noteInboundHello({
       ...helloOfClient({ clusterId: "", clusterName: "c" }),
       address: "far:7238",
       ...dial,
@@ -57,12 +57,12 @@ describe("StartupProbes", () => {
       status: { configurationIndex: 1, members: [], leaderAddress: "wiped:7238" },
     }, {
       address: "wiped:7238",
-      reply: { ...reply, newcomer: { ...blankState("cd"), knownClusterId: "ef" } },
+      reply: { ...reply, newcomer: { ...emptyBootstrapState("cd"), knownClusterId: "ef" } },
       status: null,
     }] as never as ProbeOutcome[];
     probes.admin.probe = (addresses) =>
       Promise.resolve(outcomes.filter(({ address }) => [...addresses].includes(address)));
-    const round = await world.result(probes.run(
+    const round = await world.result(probes.runRound(
       { clusterName: "c", address: "own:7238", instanceId: "ab" },
       { configured: [], recorded: ["follower:7238"] },
     ));

@@ -23,7 +23,7 @@ function restart(machine: FleetMachine, holdVersion = false): void {
 
 async function deploy(world: FleetWorld, machine: FleetMachine, holdVersion = false) {
   restart(machine, holdVersion);
-  await world.until(() => machine.hasLeader, "it follows a leader");
+  await world.waitUntil(() => machine.hasLeader, "it follows a leader");
 }
 
 function withOptions(command: FleetCommand, options: Partial<FleetCommand["node"]>): FleetCommand {
@@ -60,7 +60,10 @@ describe("an upgrade that a node blocks with holdVersion or holdFormat", () => {
     const command = `raft member remove ${idOf(holder)}`;
     assert.ok(world.leader.node!.status().notes.some((note) => note.includes(command)));
     await world.change("remove", holder);
-    await world.until(() => machineVersionOf(world.configuration!) === 2, "version 2 is in use");
+    await world.waitUntil(
+      () => machineVersionOf(world.configuration!) === 2,
+      "version 2 is in use",
+    );
   });
 
   it("stays blocked under a leader that never had a connection to that node", async () => {
@@ -69,7 +72,10 @@ describe("an upgrade that a node blocks with holdVersion or holdFormat", () => {
     for (const machine of world.machines) if (machine !== holder) restart(machine);
     await assertHeldBySpare(world, holder);
     await deploy(world, holder);
-    await world.until(() => machineVersionOf(world.configuration!) === 2, "version 2 is in use");
+    await world.waitUntil(
+      () => machineVersionOf(world.configuration!) === 2,
+      "version 2 is in use",
+    );
   });
 
   it("stays blocked if that node fails before any other node runs the new release", async () => {

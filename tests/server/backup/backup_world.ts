@@ -1,6 +1,6 @@
 /** Runs CLI commands on virtual time. All machines mount the same disk at /backups. */
 import assert from "node:assert/strict";
-import { type Backup, backupsOf } from "../../../src/server/backup/backup_names.ts";
+import { type Backup, backupsInListing } from "../../../src/server/backup/backup_names.ts";
 import type { FileSystem } from "../../../src/base/runtime/runtime.ts";
 import type { SimulatedMachine } from "../../../src/tools/simulator/world/simulated_runtime.ts";
 import type { RunningLine } from "../../tools/cli/line_world.ts";
@@ -48,7 +48,7 @@ export class BackupWorld extends NodeLines {
 
   /** The verified backups, oldest first. */
   get backups(): Backup[] {
-    return backupsOf(this.names.map((name) => ({ name, bytes: 0 })))
+    return backupsInListing(this.names.map((name) => ({ name, bytes: 0 })))
       .filter(({ isVerified }) => isVerified);
   }
 

@@ -1,7 +1,7 @@
 /** Tests several clusters that share a name and a backup destination. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { fileOf } from "../../../src/server/backup/backup_names.ts";
+import { backupFileName } from "../../../src/server/backup/backup_names.ts";
 import {
   type DestinationScan,
   scanDestination,
@@ -232,7 +232,9 @@ describe("a retention period that is shorter than the backup interval", () => {
     for (let number = 2; number <= 40; number += 1) {
       const name = { ...first!, number, timeMs: first!.timeMs - (41 - number) * 86_400_000 };
       for (const kind of ["snapshot", "verified"] as const) {
-        await world.result(world.storeFiles.open(`${SHARE}/${fileOf(name, kind)}`, "create"));
+        await world.result(
+          world.storeFiles.open(`${SHARE}/${backupFileName(name, kind)}`, "create"),
+        );
       }
     }
     await begin(world, 1, `${BACKUP} --backup-every 24h --backup-keep 6m`);

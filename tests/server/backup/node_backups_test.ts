@@ -1,7 +1,7 @@
 /** Tests scheduled backups that are in progress during a change of leader. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { backupsOf } from "../../../src/server/backup/backup_names.ts";
+import { backupsInListing } from "../../../src/server/backup/backup_names.ts";
 import { scanDestination } from "../../../src/server/backup/destination_survey.ts";
 import { FolderDestination } from "../../../src/server/backup/folder_destination.ts";
 import { BackupSchedule } from "../../../src/server/backup/node_backups.ts";
@@ -35,7 +35,7 @@ async function deposedWriter() {
       restoreLatest: true,
       allowNew: true,
       refusesRestore: () => false,
-    }).keep({
+    }).start({
       cluster: { clusterName, clusterId },
       logger: silentLogger,
       stopping: signal,
@@ -56,7 +56,7 @@ async function deposedWriter() {
   await world.until(() => state.begun.length === 2);
   state.leader = 2;
   const backups = async () =>
-    backupsOf(await world.result(io.list(""))).filter((one) => one.isVerified);
+    backupsInListing(await world.result(io.list(""))).filter((one) => one.isVerified);
   const latest = async () =>
     (await world.result(scanDestination(io, { clusterName, runtime }))).latest;
   return { world, state, schedules, start, release, backups, latest };

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { fileOf } from "../../../src/server/backup/backup_names.ts";
+import { backupFileName } from "../../../src/server/backup/backup_names.ts";
 import { FolderDestination } from "../../../src/server/backup/folder_destination.ts";
 import { restoreBackup } from "../../../src/server/backup/restore_backup.ts";
 import { BadDataError } from "../../../src/base/errors.ts";
@@ -30,7 +30,7 @@ describe("restoreBackup", () => {
         world.result(restoreBackup(target, { backup, nodeId: 1 })),
         BadDataError,
       );
-      assert.ok(error.fix.join().includes(fileOf(backup, "verified")), error.fix.join());
+      assert.ok(error.fix.join().includes(backupFileName(backup, "verified")), error.fix.join());
       // The second flip repairs the byte.
       world.store.disk.corrupt(flip);
     }

@@ -2,11 +2,11 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import {
   type Backup,
-  backupsOf,
-  fileOf,
-  latestOf,
+  backupFileName,
+  backupsInListing,
+  clusterFilePrefix,
+  latestVerifiedBackup,
   parseBackupName,
-  prefixOf,
 } from "../../../src/server/backup/backup_names.ts";
 import { expiredBackups } from "../../../src/server/backup/retention.ts";
 import { parseRetention } from "../../../src/core/config/retention_policy.ts";
@@ -30,7 +30,7 @@ function backupAt(number: number, fields: Partial<Backup> = {}): Backup {
     token: "00000000",
     ...fields,
   };
-  return { bytes: 1, isVerified: true, ...name, file: fileOf(name, "snapshot") };
+  return { bytes: 1, isVerified: true, ...name, file: backupFileName(name, "snapshot") };
 }
 
 function kept(backups: readonly Backup[], rule: string): Backup[] {
@@ -89,7 +89,7 @@ describe("expiredBackups", () => {
         const left = kept(backups, rule);
         const safe = backups.filter((one) => !own.includes(one) || one === own.at(-1));
         for (const one of safe) assert.ok(left.includes(one), one.file);
-        assert.equal(latestOf(left), latestOf(backups));
+        assert.equal(latestVerifiedBackup(left), latestVerifiedBackup(backups));
       }),
       VALUES,
     );
@@ -103,7 +103,10 @@ describe("expiredBackups", () => {
           const seen = backups.filter((_, at) => sees[at]);
           return expiredBackups(seen, { clusterId: OWN, keep: parseRetention(rule) });
         });
-        assert.equal(latestOf(backups.filter((one) => !gone.includes(one))), latestOf(backups));
+        assert.equal(
+          latestVerifiedBackup(backups.filter((one) => !gone.includes(one))),
+          latestVerifiedBackup(backups),
+        );
       }),
       VALUES,
     );
@@ -123,11 +126,16 @@ describe("backup file names", () => {
       fc.property(fc.string({ unit: "grapheme" }), (clusterName) => {
         const backup = backupAt(7, { clusterName });
         assert.match(backup.file, /^[\w=.-]+$/);
-        assert.ok(!prefixOf(`${clusterName}.1`).startsWith(prefixOf(clusterName)));
-        const files = [backup.file, fileOf(backup, "verified")].map((name) => ({ name, bytes: 1 }));
-        assert.deepEqual(backupsOf(files), [backup]);
-        assert.deepEqual(backupsOf(files.slice(0, 1)), [{ ...backup, isVerified: false }]);
-        assert.deepEqual(backupsOf(files.slice(1)), []);
+        assert.ok(
+          !clusterFilePrefix(`${clusterName}.1`).startsWith(clusterFilePrefix(clusterName)),
+        );
+        const files = [backup.file, backupFileName(backup, "verified")].map((name) => ({
+          name,
+          bytes: 1,
+        }));
+        assert.deepEqual(backupsInListing(files), [backup]);
+        assert.deepEqual(backupsInListing(files.slice(0, 1)), [{ ...backup, isVerified: false }]);
+        assert.deepEqual(backupsInListing(files.slice(1)), []);
       }),
       VALUES,
     );
@@ -142,6 +150,6 @@ describe("backup file names", () => {
   it("determine the latest backup by write order, even if it comes from another cluster and has a lower index and an earlier time", () => {
     const fresh = backupAt(3, { clusterId: OTHER, index: 1, timeMs: 0 });
     const unverified = backupAt(4, { isVerified: false });
-    assert.equal(latestOf([backupAt(1), backupAt(2), fresh, unverified]), fresh);
+    assert.equal(latestVerifiedBackup([backupAt(1), backupAt(2), fresh, unverified]), fresh);
   });
 });

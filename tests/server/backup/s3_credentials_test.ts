@@ -1,6 +1,9 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { credentialsOf, parseCredentials } from "../../../src/server/backup/s3_credentials.ts";
+import {
+  credentialsFromVariables,
+  parseCredentials,
+} from "../../../src/server/backup/s3_credentials.ts";
 import { UsageError } from "../../../src/core/config/usage_error.ts";
 
 const CREDENTIALS = { accessKeyId: "KEY-ID", secretAccessKey: "very/secret=" };
@@ -57,11 +60,14 @@ describe("parseCredentials", () => {
   }
 });
 
-describe("credentialsOf", () => {
+describe("credentialsFromVariables", () => {
   it("ignores AWS variables, and does not print an invalid value", () => {
     const others = { AWS_ACCESS_KEY_ID: "a", AWS_SECRET_ACCESS_KEY: "b" };
-    assert.throws(() => credentialsOf(others, "here"), /no access key id in here/);
+    assert.throws(() => credentialsFromVariables(others, "here"), /no access key id in here/);
     const isDiscreet = ({ message }: Error): boolean => !message.includes("cret");
-    assert.throws(() => credentialsOf({ RAFT_S3_ACCESS_KEY_ID: "se\ncret" }, "here"), isDiscreet);
+    assert.throws(
+      () => credentialsFromVariables({ RAFT_S3_ACCESS_KEY_ID: "se\ncret" }, "here"),
+      isDiscreet,
+    );
   });
 });

@@ -8,8 +8,8 @@ import { RaftError } from "../../../src/base/errors.ts";
 import { S3_PART_BYTES, S3_THROTTLED_MS_MAX, S3_TIMEOUT_MS } from "../../../src/base/limits.ts";
 import { detectRuntime } from "../../../src/base/runtime/detect.ts";
 import {
+  canStreamWithLength,
   type EnvironmentProxy,
-  streamsWithLength,
 } from "../../../src/base/runtime/fetch_behavior.ts";
 import { ManualClock } from "../../kit/manual_clock.ts";
 import { type Reply, S3Mock } from "./s3_mock.ts";
@@ -56,7 +56,7 @@ function itWithStore(
       clock,
       random: { uint32: () => 2 ** 31, fill: (target) => target },
       credentials: () => Promise.resolve({ ...credentials }),
-      streamsUploads: streamsWithLength(runtime),
+      streamsUploads: canStreamWithLength(runtime),
       proxy,
     }).open(stopping.signal);
     try {

@@ -1,7 +1,7 @@
 /** The inactivity timeout of S3 requests, with a fake `fetch` and virtual time. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { exchange, type S3Response } from "../../../src/server/backup/s3_exchange.ts";
+import { type S3Response, sendS3Request } from "../../../src/server/backup/s3_exchange.ts";
 import { S3_BYTES_PER_MS_MIN, S3_TIMEOUT_MS } from "../../../src/base/limits.ts";
 import { ManualClock } from "../../kit/manual_clock.ts";
 
@@ -19,7 +19,7 @@ async function send(
       clock.advance(clock.atMs + delayMs);
       request.signal!.throwIfAborted();
     }, request)) as typeof fetch;
-  const response = exchange({
+  const response = sendS3Request({
     url: new URL("http://127.0.0.1/bucket"),
     method: body === null ? "GET" : "PUT",
     headers: new Headers(),
@@ -27,7 +27,7 @@ async function send(
     responseBytesMax: 100,
     signal: null,
   }, { clock, streamsUploads: true });
-  // `exchange` calls `fetch` before it first yields.
+  // `sendS3Request` calls `fetch` before it first yields.
   globalThis.fetch = realFetch;
   return await response.finally(() => assert.equal(clock.waiting, 0));
 }

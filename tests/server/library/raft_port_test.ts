@@ -186,7 +186,7 @@ describe("RaftPort", () => {
       const node = { stopped: Promise.resolve(), stop: () => Promise.resolve() };
       const options = { ...shared.options, dataPath: "/none", clusterName };
       const started = shared.start(options, async (group) => {
-        group.offer(clientService(({ stream }) => {
+        group.addService(clientService(({ stream }) => {
           accepted.push(clusterName);
           stream.close();
         }));

@@ -91,7 +91,7 @@ describe("ActivityRecorder", () => {
     const recorder = new ActivityRecorder({ consensus, clock, timers, transport: silentTransport });
     recorder.read();
     for (let time = 0; time < 1_000; time += 1) {
-      recorder.sent(2 + time % 2, appendEntries(3));
+      recorder.recordSent(2 + time % 2, appendEntries(3));
       clock.atMs += 1;
     }
     const { messages, messageCount } = recorder.read();

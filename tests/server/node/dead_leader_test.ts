@@ -75,8 +75,8 @@ class DeathWorld extends ClusterWorld {
           path: "etcdserverpb.KV/Put",
           request: PutRequest,
           response: PutResponse,
-          received: answered,
-          ended: (status) => reject(new Error(`The put ended with ${status}`)),
+          onResponse: answered,
+          onEnd: (status) => reject(new Error(`The put ended with ${status}`)),
         }).send({ key: Uint8Array.of(1) }, { isLast: true });
       });
     };

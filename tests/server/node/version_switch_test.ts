@@ -6,7 +6,7 @@ import {
   InvalidRequestError,
   RefusedError,
 } from "../../../src/base/errors.ts";
-import { versionsOf } from "../../../src/core/state_machine/versioned_state_machine.ts";
+import { declaredVersions } from "../../../src/core/state_machine/versioned_state_machine.ts";
 import { recoverDirectory } from "../../../src/core/storage/repair/recover_directory.ts";
 import { restoreDirectory } from "../../../src/core/storage/repair/restore_directory.ts";
 import type { NodeId } from "../../../src/base/types.ts";
@@ -272,7 +272,7 @@ describe("state machine versioning", () => {
     const wrong = [2, null, [1, 2], { oldest: 0, newest: 1 }, { oldest: 2, newest: 1 }];
     for (const machineVersions of [...wrong, { oldest: 1, newest: 20261226 }]) {
       const machine = { ...unversioned(1), machineVersions };
-      assert.throws(() => versionsOf(machine), InvalidRequestError);
+      assert.throws(() => declaredVersions(machine), InvalidRequestError);
     }
   });
 });

@@ -13,7 +13,7 @@ import type {
   SimulatedNode,
 } from "../../../src/tools/simulator/cluster/simulated_cluster.ts";
 import { SnapshotDirectory } from "../../../src/core/storage/snapshots/snapshot_directory.ts";
-import { encodeBase } from "../../../src/core/storage/snapshots/snapshot_format.ts";
+import { encodeWitnessBase } from "../../../src/core/storage/snapshots/snapshot_format.ts";
 import { WITNESS_FORMAT } from "../../../src/base/types.ts";
 import { encodeKvQuery } from "../../../src/core/wire/messages/kv_codec.ts";
 import { bytesOf, configuration, identity } from "../../core/wire/wire_samples.ts";
@@ -317,7 +317,7 @@ describe("a witness", () => {
       world.result(receive(snapshot, true)),
       /a witness does not accept application data/,
     );
-    const base = encodeBase(meta);
+    const base = encodeWitnessBase(meta);
     await assert.rejects(world.result(receive(base, false)), /it is a witness snapshot/);
     assert.deepEqual(await world.result(receive(base, true)), { ...meta, isBase: true });
   });

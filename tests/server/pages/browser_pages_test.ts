@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { BrowserPages } from "../../../src/server/pages/browser_pages.ts";
-import { cacheFor, PageGuard } from "../../../src/server/pages/page_guard.ts";
+import { cachedReader, PageGuard } from "../../../src/server/pages/page_guard.ts";
 import type { LiveView } from "../../../src/core/wire/messages/live_view.ts";
 
 const TOKEN = "a-token-of-many-characters";
@@ -15,7 +15,7 @@ describe("BrowserPages", () => {
     const pages = new BrowserPages({
       guard: new PageGuard(readToken),
       clock: { wallMs: () => 0 } as never,
-      load: () => ({ intervalMs: 1, samples: [] }),
+      loadHistory: () => ({ intervalMs: 1, samples: [] }),
       client: () => null,
       view: () => Promise.resolve(view),
     });
@@ -34,11 +34,14 @@ describe("BrowserPages", () => {
   });
 });
 
-describe("cacheFor", () => {
+describe("cachedReader", () => {
   it("returns the cached value until it expires, and then reads the value again", async () => {
     const clock = { atMs: 5, nowMs: () => clock.atMs };
     let reads = 0;
-    const read = cacheFor(1_000, { clock, read: () => Promise.resolve(Uint8Array.of(++reads)) });
+    const read = cachedReader(1_000, {
+      clock,
+      read: () => Promise.resolve(Uint8Array.of(++reads)),
+    });
     assert.deepEqual([await read(), await read()], [Uint8Array.of(1), Uint8Array.of(1)]);
     clock.atMs += 1_000;
     assert.deepEqual(await read(), Uint8Array.of(2));

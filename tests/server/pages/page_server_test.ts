@@ -7,7 +7,7 @@ import {
   HTTP_REQUEST_BYTES_MAX,
   HTTP_REQUEST_MS_MAX,
 } from "../../../src/base/limits.ts";
-import type { Opened } from "../../../src/server/node/port/named_listener.ts";
+import type { OpenListener } from "../../../src/server/node/port/named_listener.ts";
 import { type Page, type PageRequest, servePages } from "../../../src/server/pages/page_server.ts";
 import { detectRuntime } from "../../../src/base/runtime/detect.ts";
 import { FileError, type ListenOptions, NetworkError } from "../../../src/base/runtime/runtime.ts";
@@ -61,7 +61,7 @@ for (const secure of [null, {}]) {
 
 function testPages(secure: tls.ConnectionOptions | null): void {
   const options = secure === null ? {} : { tls: credentialsOf(() => certificate) };
-  let server: Opened;
+  let server: OpenListener;
   const paths: string[] = [];
   let asked = (): void => {};
 
@@ -202,7 +202,7 @@ function testPages(secure: tls.ConnectionOptions | null): void {
 
 describe("servePages with TLS", () => {
   const asked = "GET / HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n";
-  let server: Opened;
+  let server: OpenListener;
   let latest: CertificateTexts;
 
   beforeEach(async () => {

@@ -10,8 +10,8 @@ import {
   START_SERVICE,
 } from "../../../src/core/state_machine/leader_service.ts";
 import { hasBaton, IN_TRANSACTION } from "../../../src/server/sql/protocol/pipeline.ts";
-import { failureOf } from "../../../src/server/sql/protocol/sql_call.ts";
-import { deliverCall, senderOf } from "../../../src/server/sql/send_call.ts";
+import { decodeFailure } from "../../../src/server/sql/protocol/sql_call.ts";
+import { createCallSender, deliverCall } from "../../../src/server/sql/send_call.ts";
 import { ClusterWorld } from "../node/cluster_world.ts";
 
 const callOf = (sql: string, baton: string | null = null): Uint8Array =>
@@ -54,7 +54,7 @@ async function setUp(route: string = "directly") {
   const client = new RaftClient(runtime, { endpoints: [cluster.addressOf(follower.id)] });
   const target = route === "from a node" ? follower.running!.raft.client : client;
   const send = async (call: Uint8Array): Promise<string> =>
-    failureOf(await deliverCall(senderOf(target, {}), call))?.code ?? "ok";
+    decodeFailure(await deliverCall(createCallSender(target, {}), call))?.code ?? "ok";
   assert.equal(await world.result(send(WRITE)), "ok");
   service.count = 0;
   return { world, cluster, leader, service, client, send };
@@ -116,7 +116,7 @@ describe("a call whose reply is lost", () => {
         { type: "execute", stmt: { sql: "INSERT INTO t VALUES (1)" } },
       ];
       const reply = await deliverCall(sender, toBytes(JSON.stringify({ requests })));
-      assert.equal(failureOf(reply)?.code, code, JSON.stringify(stmt));
+      assert.equal(decodeFailure(reply)?.code, code, JSON.stringify(stmt));
     }
   });
 });

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { toDrillId } from "../../../src/base/drill_id.ts";
-import { clusterIdOf } from "../../../src/server/startup/cluster_id.ts";
+import { discoveredClusterId } from "../../../src/server/startup/cluster_id.ts";
 import { decideStartup } from "../../../src/server/startup/decide_startup.ts";
 import type { BackupFacts, Probe } from "../../../src/server/startup/startup_facts.ts";
 import type { BootstrapState } from "../../../src/core/wire/messages/bootstrap_state.ts";
@@ -199,7 +199,7 @@ describe("decideStartup with discovery", () => {
       "members_not_agreed",
     );
     assert.equal(codeOf([peer(1, written), peer(4), peer(5)], { own }), "members_not_agreed");
-    assert.equal(codeOf([member(1, clusterIdOf("c", initial))], { own }), "bootstrap");
+    assert.equal(codeOf([member(1, discoveredClusterId("c", initial))], { own }), "bootstrap");
   });
 
   it("waits for the first initial member to restore the backup, and withdraws from the member list if that member's disk was replaced", () => {
@@ -218,9 +218,9 @@ describe("decideStartup with discovery", () => {
   });
 });
 
-describe("clusterIdOf", () => {
+describe("discoveredClusterId", () => {
   it("differs for other data directories at the same addresses", () => {
     const others = initial.map((one) => ({ ...one, instanceId: stateOf(one.id + 3).instanceId }));
-    assert.notEqual(clusterIdOf("c", others), clusterIdOf("c", initial));
+    assert.notEqual(discoveredClusterId("c", others), discoveredClusterId("c", initial));
   });
 });

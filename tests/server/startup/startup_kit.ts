@@ -1,6 +1,6 @@
 /** Builders for the inputs of the startup decision. */
 import {
-  blankState,
+  emptyBootstrapState,
   type Probe,
   type ProbeResult,
   type ProbeSource,
@@ -14,7 +14,7 @@ export const addressOf = (number: number): string => `10.0.0.${number}:7238`;
 const instanceOf = (number: number) => String(number).padStart(32, "0");
 
 export function stateOf(number: number, more: Partial<BootstrapState> = {}): BootstrapState {
-  return { ...blankState(instanceOf(number)), ...more };
+  return { ...emptyBootstrapState(instanceOf(number)), ...more };
 }
 
 export function membersOf(...numbers: number[]): Member[] {

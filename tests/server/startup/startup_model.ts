@@ -7,7 +7,7 @@
  * host names, or let `--restore-after` expire. The delay before a commitment is not modelled, so any order can occur.
  */
 import { toDrillId } from "../../../src/base/drill_id.ts";
-import { clusterIdOf } from "../../../src/server/startup/cluster_id.ts";
+import { discoveredClusterId } from "../../../src/server/startup/cluster_id.ts";
 import { decideStartup } from "../../../src/server/startup/decide_startup.ts";
 import type { StartupDecision } from "../../../src/server/startup/startup_decision.ts";
 import {
@@ -132,7 +132,10 @@ function restarted({ own, number }: NumberedMachine): NumberedMachine {
 
 /** A machine that has decided to create the cluster that it is committed to. */
 function bootstrapping(machine: NumberedMachine): NumberedMachine {
-  const compute = (): Machine => ({ ...machine, creates: clusterIdOf("c", machine.own.founders) });
+  const compute = (): Machine => ({
+    ...machine,
+    creates: discoveredClusterId("c", machine.own.founders),
+  });
   return cached(changes, `bootstrapping ${machine.number}`, compute);
 }
 

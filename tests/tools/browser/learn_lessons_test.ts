@@ -83,7 +83,7 @@ describe("the interactive Raft lessons", () => {
       session.act({ type: "restart", node: 5 });
       passUntil(session, () => session.isSolved);
       session.advance(3_000);
-      const noteText = [...session.notes].map(({ text }) => text).join();
+      const noteText = [...session.revealedNotes].map(({ text }) => text).join();
       assert.doesNotMatch(noteText, /Node 5 can no longer win/);
     }
   });
@@ -136,11 +136,11 @@ describe("LearnSession", () => {
 
   it("keeps the draft command if the selected node rejects it", () => {
     const session = open("minority");
-    session.selected = 2;
-    session.draft = "blue";
+    session.selectedNodeId = 2;
+    session.draftCommand = "blue";
     perform(sendAction, session);
     assert.equal(session.command, "blue");
-    session.selected = 1;
+    session.selectedNodeId = 1;
     perform(sendAction, session);
     assert.equal(session.command, "x=3");
     assert.match(session.facts.events.at(-1)!.text, /Node 1 appends "blue"/);
@@ -151,7 +151,7 @@ describe("LearnSession", () => {
     const { nowMs } = session.facts;
     for (let frame = 0; frame < 100; frame++) session.advance(0.25);
     assert.equal(session.facts.nowMs, nowMs + 25);
-    session.draft = " ";
+    session.draftCommand = " ";
     perform(sendAction, session);
     assert.deepEqual(session.actions, []);
   });

@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { LivePicture } from "../../../src/tools/browser/live/live_picture.ts";
 import { rateText } from "../../../src/tools/browser/live/sampler.ts";
-import { missingTexts } from "../../../src/tools/browser/live/missing_logs.ts";
-import { commandsIn, situationOf } from "../../../src/tools/browser/live/situation.ts";
+import { explainMissingLogs } from "../../../src/tools/browser/live/missing_logs.ts";
+import { extractCommands, situationOf } from "../../../src/tools/browser/live/situation.ts";
 import { MockCluster } from "./kit/live_views.ts";
 
 describe("the status headline", () => {
@@ -124,7 +124,7 @@ describe("the status headline", () => {
       members: members.map((one) => [1, 3].includes(one.id) ? { ...one, activity: null } : one),
     };
     const view = cluster.view();
-    assert.deepEqual(missingTexts(view, new LivePicture().take(view, 0, 1)), [
+    assert.deepEqual(explainMissingLogs(view, new LivePicture().update(view, 0, 1)), [
       "Node 5 has not responded since this page was opened.",
       "Nodes 1 and 3 run an older version, which does not report log details.",
     ]);
@@ -136,8 +136,10 @@ describe("the status headline", () => {
   });
 
   it("extracts command lines from node messages", () => {
-    const found = commandsIn('Run "raft recover rejoin --data DIR" on it; or raft status, twice');
+    const found = extractCommands(
+      'Run "raft recover rejoin --data DIR" on it; or raft status, twice',
+    );
     assert.deepEqual(found, ["raft recover rejoin --data DIR", "raft status"]);
-    assert.deepEqual(commandsIn("it runs an older raft release: upgrade it"), []);
+    assert.deepEqual(extractCommands("it runs an older raft release: upgrade it"), []);
   });
 });

@@ -1,13 +1,13 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { LivePicture } from "../../../src/tools/browser/live/live_picture.ts";
-import { missingTexts } from "../../../src/tools/browser/live/missing_logs.ts";
+import { explainMissingLogs } from "../../../src/tools/browser/live/missing_logs.ts";
 import {
   type Situation,
   situationOf as situationIn,
   withEndpoints,
 } from "../../../src/tools/browser/live/situation.ts";
-import { gridOf } from "../../../src/tools/browser/parts/log_grid.ts";
+import { buildLogGrid } from "../../../src/tools/browser/parts/log_grid.ts";
 import type { Picture } from "../../../src/tools/browser/parts/picture.ts";
 import type { LiveWitness } from "../../../src/core/wire/messages/live_view.ts";
 import { MockCluster } from "./kit/live_views.ts";
@@ -24,7 +24,7 @@ function clusterOf(
 }
 
 function pictureOf(cluster: MockCluster): Picture {
-  return new LivePicture().take(cluster.view(), 0, 1);
+  return new LivePicture().update(cluster.view(), 0, 1);
 }
 
 function situationOf(cluster: MockCluster): Situation {
@@ -42,9 +42,9 @@ describe("the live page with a witness", () => {
   for (const [tone, but, cluster] of cases) {
     it(`reports that ${but}, and that no failure is tolerated`, () => {
       const { problems: _, ...shown } = situationOf(cluster);
-      const meaning =
+      const impact =
         "Writes are available, but one more failure can stop them. Node 1 is the leader.";
-      assert.deepEqual(shown, { tone, headline: `Degraded: ${but}`, meaning });
+      assert.deepEqual(shown, { tone, headline: `Degraded: ${but}`, impact });
     });
   }
 
@@ -53,13 +53,13 @@ describe("the live page with a witness", () => {
     const picture = pictureOf(cluster);
     assert.equal(situationOf(cluster).headline, "Healthy: node 1 is the leader");
     assert.deepEqual(picture.nodes[2]!.entries, []);
-    assert.deepEqual(missingTexts(cluster.view(), picture), []);
-    const { behind, cells } = gridOf(picture.nodes, 3).rows[2]!;
+    assert.deepEqual(explainMissingLogs(cluster.view(), picture), []);
+    const { behind, cells } = buildLogGrid(picture.nodes, 3).rows[2]!;
     assert.deepEqual([behind, ...cells.map(({ state }) => state)], [0, "none", "none", "none"]);
   });
 
   it("draws the entries of an active witness, with no snapshot before them", () => {
-    const { cells } = gridOf(pictureOf(clusterOf({ isCalled: true }, [2])).nodes, 4).rows[2]!;
+    const { cells } = buildLogGrid(pictureOf(clusterOf({ isCalled: true }, [2])).nodes, 4).rows[2]!;
     const states = ["none", "committed", "committed", "committed"];
     assert.deepEqual(cells.map(({ state }) => state), states);
   });

@@ -7,7 +7,7 @@ import {
 } from "../../../src/core/storage/storage_advice.ts";
 import { withFindAdvice } from "../../../src/tools/cli/commands/start/find_advice.ts";
 import { loadLeave, loadSupervisor } from "../../../src/server/library/optional_parts.ts";
-import { reportError } from "../../../src/tools/cli/errors/error_report.ts";
+import { toErrorReport } from "../../../src/tools/cli/errors/error_report.ts";
 import { RaftClient } from "../../../src/client/raft_client.ts";
 import { BadDataError } from "../../../src/base/errors.ts";
 import { ClusterWatcher } from "../../../src/server/pages/feeds/cluster_watcher.ts";
@@ -326,7 +326,7 @@ describe("raft start --self-repair", () => {
 describe("withFindAdvice", () => {
   it("advises restarting a damaged node with the same command, without --id", () => {
     for (const fix of [DAMAGED_DIRECTORY_FIX, DAMAGED_IDENTITY_FIX]) {
-      const report = reportError(withFindAdvice(new BadDataError("It is bad", fix), "d"));
+      const report = toErrorReport(withFindAdvice(new BadDataError("It is bad", fix), "d"));
       assert.deepEqual([report.exit, report.message], [9, "It is bad"]);
       assert.match(
         report.fix.join("\n"),

@@ -7,7 +7,10 @@ import { ConditionFailedError } from "../../../src/client/key_value/key_value_re
 import { KeyValueClient } from "../../../src/client/key_value/key_value_client.ts";
 import type { EndpointObservation } from "../../../src/client/pending/request_report.ts";
 import { InvalidRequestError, UnreachableError } from "../../../src/base/errors.ts";
-import { keyRange, prefixRange } from "../../../src/core/state_machine/key_value/key_range.ts";
+import {
+  prefixRange,
+  singleKeyRange,
+} from "../../../src/core/state_machine/key_value/key_range.ts";
 import type { Bytes } from "../../../src/base/types.ts";
 import type {
   MemberChange,
@@ -90,7 +93,7 @@ export class FakeCluster implements Cluster {
     copy: (range, options) => this.#storeClient.copy(range, options),
     getItem: (key, options) => this.#storeClient.getItem(key, options),
     items: (prefix, options) => this.#storeClient.items(prefix, options),
-    watch: (key, options) => this.watches.open(keyRange(bytesOf(key)), options),
+    watch: (key, options) => this.watches.open(singleKeyRange(bytesOf(key)), options),
     watchPrefix: (prefix, options) => this.watches.open(prefixRange(bytesOf(prefix)), options),
     watchRange: (key, end, options) =>
       this.watches.open({ key: bytesOf(key), end: bytesOf(end) }, options),

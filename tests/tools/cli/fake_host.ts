@@ -64,7 +64,7 @@ export class FakeInput implements InputStream {
 class FakeFiles implements UserFiles {
   readonly contents = new Map<string, Uint8Array>();
 
-  absolute(path: string): string {
+  absolutePath(path: string): string {
     return path.startsWith("/") ? path : `/here/${path}`;
   }
 
@@ -127,7 +127,7 @@ export class FakeHost implements HostProcess {
   environment: Record<string, string | undefined> = {};
   /** An offset that is added to the process clock. */
   aheadMs = 0;
-  readonly ownCommand = ["raft"];
+  readonly selfCommand = ["raft"];
   readonly standardInput = new FakeInput();
   readonly standardOutput = new FakeOutput();
   readonly standardError = new FakeOutput();

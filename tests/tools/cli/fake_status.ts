@@ -1,7 +1,10 @@
 import type { MemberStatus } from "../../../src/client/administration/probe_members.ts";
 import { UnreachableError } from "../../../src/base/errors.ts";
 import type { StatusResponse } from "../../../src/core/wire/messages/client_messages.ts";
-import { nodeStatusOf, type StatusMember } from "../../../src/core/wire/messages/node_status.ts";
+import {
+  nodeStatusFromWire,
+  type StatusMember,
+} from "../../../src/core/wire/messages/node_status.ts";
 import { plainStatus } from "../../kit/plain_messages.ts";
 
 export function memberOf(id: number, fields: Partial<StatusMember> = {}): StatusMember {
@@ -14,7 +17,7 @@ export function statusOf(
   fields: Partial<StatusResponse> & Pick<StatusResponse, "nodeId" | "role">,
 ): MemberStatus {
   const { nodeId } = fields;
-  const status = nodeStatusOf({
+  const status = nodeStatusFromWire({
     ...plainStatus,
     term: 3,
     leaderAddress: "127.0.0.1:7238",

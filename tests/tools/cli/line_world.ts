@@ -72,7 +72,7 @@ export class Program implements ProcessGroup {
     if (code !== undefined) this.end(code);
   }
 
-  foreignProcesses(): NamedProcess[] {
+  otherUserProcesses(): NamedProcess[] {
     return this.isAlive() && this.isOfOtherUser ? [{ pid: 77, name: "sudo" }] : [];
   }
 
@@ -196,10 +196,10 @@ export class LineWorld extends ClusterWorld {
       host,
       catalogue: loadedCatalogue,
       program: { version: "1.2.3", commit: "abc", library: () => Promise.resolve({}) },
-      detect: () => Promise.resolve(runtime),
-      detectDialing: () => Promise.resolve(runtime),
+      detectRuntime: () => Promise.resolve(runtime),
+      detectDialingRuntime: () => Promise.resolve(runtime),
       connect: connectCluster,
-      checkClock: checkClientDates,
+      checkClientDates: checkClientDates,
     });
     const startMs = this.nowMs;
     const words = typeof line === "string" ? line.split(" ") : line;

@@ -40,12 +40,12 @@ export async function runLine(line: string | readonly string[], world: World = {
   const detect = () =>
     world.runtime === undefined ? detectRuntime() : Promise.resolve(world.runtime);
   const session = new LineSession({
-    checkClock: checkClientDates,
+    checkClientDates: checkClientDates,
     host,
     catalogue: world.catalogue ?? catalogue,
     program: { version: "1.2.3", commit: "abc", library: () => import("../../../mod.ts") },
-    detect,
-    detectDialing: detect,
+    detectRuntime: detect,
+    detectDialingRuntime: detect,
     connect: () => {
       host.aheadMs += world.loadMs ?? 0;
       return Promise.resolve(cluster);

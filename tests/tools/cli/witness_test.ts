@@ -1,7 +1,7 @@
 /** CLI and client behaviour in a cluster of two servers and a witness. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { checkSync } from "../../../src/tools/cli/commands/doctor/machine_checks.ts";
+import { checkFsync } from "../../../src/tools/cli/commands/doctor/machine_checks.ts";
 import { RaftClient } from "../../../src/client/raft_client.ts";
 import { RefusedError } from "../../../src/base/errors.ts";
 import { WITNESS_PROBE_MS } from "../../../src/base/limits.ts";
@@ -260,8 +260,8 @@ describe("the data directory of a witness", () => {
     const syncLatency = { minMs: 0.03125, typicalMs: 0.0625, tailChance: 0, tailMs: 0 };
     const runtime = world.world.addMachine("pi", { syncLatency }).boot();
     await world.result(runtime.files.makeDirectory("data"));
-    assert.equal((await world.result(checkSync(runtime, "data"))).status, "ok");
-    assert.match((await world.result(checkSync(runtime, "data", true))).message, /too fast for/);
+    assert.equal((await world.result(checkFsync(runtime, "data"))).status, "ok");
+    assert.match((await world.result(checkFsync(runtime, "data", true))).message, /too fast for/);
   });
 
   slowIt("does not form a quorum with a server that is no longer a voter", async () => {

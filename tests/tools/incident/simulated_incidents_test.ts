@@ -5,7 +5,7 @@ import { findSections, PAGE_BYTES } from "../../../src/core/black_box/pages.ts";
 import type { IncidentTurn } from "../../../src/tools/incident/incident_file.ts";
 import { makeIncident, type RecorderData } from "../../../src/tools/incident/make_incident.ts";
 import { replayIncident } from "../../../src/tools/incident/replay_incident.ts";
-import { isDatedMessage } from "../../../src/tools/incident/runs.ts";
+import { identifiesSendTime } from "../../../src/tools/incident/runs.ts";
 import { BLACK_BOX_BYTES_MIN } from "../../../src/base/limits.ts";
 import type { FaultKind } from "../../../src/tools/simulator/faults/fault_table.ts";
 import { INCIDENT_SEEDS, seedsOf } from "../../kit/slice.ts";
@@ -23,8 +23,8 @@ const KINDS: FaultKind[] = [
 function withGaps(boxes: readonly RecorderData[]): RecorderData[] {
   return boxes.map(({ source, pages: whole }, box) => {
     const pages = whole.slice();
-    for (const { number, slots } of findSections(whole).sections) {
-      if ((number + box) % 3 === 0) pages[slots[0]! * PAGE_BYTES]! ^= 1;
+    for (const { number, pageSlots } of findSections(whole).sections) {
+      if ((number + box) % 3 === 0) pages[pageSlots[0]! * PAGE_BYTES]! ^= 1;
     }
     return { source, pages };
   });
@@ -129,7 +129,7 @@ function linkedGroupsOf(turns: readonly IncidentTurn[], durationMs: number): num
         wallMs = one.wallMs;
       } else if (one.type === "send") senders[one.number] = run;
       else if (one.type === "input" && one.input.type === "message" && one.cause !== 0) {
-        if (!isDatedMessage(one.input.message)) continue;
+        if (!identifiesSendTime(one.input.message)) continue;
         const sender = senders[one.cause]!;
         connected.join(run, sender);
         directions.add(`${sender}>${run}`);

@@ -6,8 +6,8 @@ import { isSameBytes } from "../../../src/base/bytes.ts";
 import { REHEARSAL_MEMORY_BYTES_MAX } from "../../../src/base/limits.ts";
 import { systemTemporaryFiles } from "../../../src/base/runtime/shared/system_temporary_files.ts";
 import { isReordered } from "../../../src/tools/rehearsal/content_order.ts";
-import { shownStates } from "../../../src/tools/rehearsal/format_bytes.ts";
-import { chunksOf, readable, Spool } from "../../../src/tools/rehearsal/spool.ts";
+import { formatStatePair } from "../../../src/tools/rehearsal/format_bytes.ts";
+import { asSpooledBytes, chunksOf, Spool } from "../../../src/tools/rehearsal/spool.ts";
 
 const encode = (text: string) => new TextEncoder().encode(text);
 const large = (middle: string) =>
@@ -22,13 +22,13 @@ describe("Spool", () => {
       return { ...file, close: () => void (file.close(), openCount -= 1) };
     };
     const spool = new Spool({ ...systemTemporaryFiles, createFile });
-    await spool.scoped(async () => {
+    await spool.withCleanup(async () => {
       const bytes = large("one");
       const one = spool.store([bytes].values());
       assert.equal(spool.store([bytes.subarray(0, 7), bytes.subarray(7)].values()), one);
       spool.store([encode("small")].values());
-      await spool.scoped(async () => {
-        const { expected, found } = shownStates(one, spool.store([large("two")].values()));
+      await spool.withCleanup(async () => {
+        const { expected, found } = formatStatePair(one, spool.store([large("two")].values()));
         assert.match(`${expected} ${found}`, /^…a{40}onez+… .* …a{40}twoz+…/);
         assert.equal(openCount, 2);
       });
@@ -59,7 +59,10 @@ describe("isReordered", () => {
     ] as const
   ) {
     it(`is ${expected} for ${one} and ${other}`, () => {
-      assert.equal(isReordered(readable(encode(one)), readable(encode(other))), expected);
+      assert.equal(
+        isReordered(asSpooledBytes(encode(one)), asSpooledBytes(encode(other))),
+        expected,
+      );
     });
   }
 });

@@ -20,7 +20,7 @@ import type {
   Network,
   Routes,
 } from "../runtime.ts";
-import { cannotListen, dialSocket, examineTls, SocketNetwork } from "../shared/socket_network.ts";
+import { dialSocket, examineTls, SocketNetwork, toListenError } from "../shared/socket_network.ts";
 import { SocketStream } from "../shared/socket_stream.ts";
 import { openFilesMax } from "../shared/system_machine.ts";
 import { nativeDialer } from "./bun_dial.ts";
@@ -79,7 +79,7 @@ export class BunNetwork implements Network {
       const open = { port: listener.port, openFilesMax: filesMax, close };
       return acceptor === null ? open : { ...open, setTls: (next) => acceptor.setTls(next) };
     } catch (error) {
-      throw cannotListen(options, error);
+      throw toListenError(options, error);
     }
   }
 

@@ -12,7 +12,7 @@ import { Linger } from "../shared/linger.ts";
 import {
   type AcceptedConnection,
   acceptedConnections,
-  watchSocket,
+  watchForStall,
 } from "../shared/stalled_connections.ts";
 import { networkError } from "../shared/system_error.ts";
 
@@ -54,7 +54,7 @@ export class BunStream implements ByteStream, BunSocketEvents {
     this.remoteAddress = remoteAddressOf(socket);
     socket.setNoDelay(true);
     socket.setKeepAlive(true, KEEP_ALIVE_MS);
-    this.#acceptedConnection = isDialed ? null : watchSocket(socket, this);
+    this.#acceptedConnection = isDialed ? null : watchForStall(socket, this);
   }
 
   get writeBufferedBytes(): number {
@@ -117,7 +117,7 @@ export class BunStream implements ByteStream, BunSocketEvents {
 
   received(chunk: Uint8Array): void {
     if (this.#isClosing || this.#isCloseReported) {
-      if (this.#lingerTimer !== null) this.#lingerTimer.hasReceived = true;
+      if (this.#lingerTimer !== null) this.#lingerTimer.hasDiscardedInput = true;
       return;
     }
     if (this.#handler !== null) return this.#handler.data(plainBytes(chunk));

@@ -25,18 +25,18 @@ import {
 /** TLS 1.3. */
 const MIN_VERSION = 0x0304;
 
-interface Security {
+interface TlsConfig {
   readonly secure: SecureOptions;
   readonly trust: Trust;
 }
 
-function buildTlsConfig(options: TlsOptions): Security {
+function buildTlsConfig(options: TlsOptions): TlsConfig {
   return { secure: secureOptions(options), trust: readTrust(options) };
 }
 
 export class BunTlsAcceptor {
   readonly #options: ListenOptions;
-  #tlsConfig: Security;
+  #tlsConfig: TlsConfig;
 
   /** Throws if the certificate or the key is unusable. */
   constructor(options: ListenOptions & { readonly tls: TlsOptions }) {
@@ -65,13 +65,13 @@ class PendingSocket implements BunSocketEvents {
   /** After the TLS upgrade, closing the raw socket has no effect. Close this socket instead. */
   #activeSocket: BunSocket;
   readonly #options: ListenOptions;
-  readonly #tlsConfig: () => Security;
+  readonly #tlsConfig: () => TlsConfig;
   #error: Error | null = null;
   /** The chunks received while waiting for `beforeHandshake`, or null if not waiting. */
   #clientHelloChunks: Uint8Array[] | null = null;
   #isEncrypted = false;
 
-  constructor(socket: UpgradableSocket, options: ListenOptions, security: () => Security) {
+  constructor(socket: UpgradableSocket, options: ListenOptions, security: () => TlsConfig) {
     socket.data = this;
     this.#socket = socket;
     this.#activeSocket = socket;
@@ -104,7 +104,7 @@ class PendingSocket implements BunSocketEvents {
     const reason = this.#error ?? error;
     // Defer, because the handler may have called `terminate`, which calls this synchronously.
     queueMicrotask(() =>
-      this.opening.lost(
+      this.opening.onSocketClosed(
         reason === null
           ? null
           : networkError(`TLS handshake with "${this.opening.remoteAddress}" failed`, reason),
@@ -159,7 +159,7 @@ class PendingSocket implements BunSocketEvents {
 
   #onHandshake(socket: SecureSocket, certError: Error | null, trust: Trust): void {
     const result = checkHandshake({
-      shown: socket.getPeerCertificate(false),
+      peerChain: socket.getPeerCertificate(false),
       verifyError: certError === null ? null : systemErrorCode(certError),
       isResumed: socket.isSessionReused(),
       ...trust,

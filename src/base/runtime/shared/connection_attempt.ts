@@ -15,7 +15,7 @@ interface AttemptOutcome {
 }
 
 /** The start of every error message about a connection attempt. */
-export function cannotConnect({ host, port }: ConnectOptions): string {
+export function connectErrorPrefix({ host, port }: ConnectOptions): string {
   return `Cannot connect to "${joinAddress({ host, port })}"`;
 }
 
@@ -25,7 +25,7 @@ export function superviseAttempt(
   start: (outcome: AttemptOutcome) => () => void,
 ): Promise<ByteStream> {
   const { timeoutMs, signal } = options;
-  const what = cannotConnect(options);
+  const what = connectErrorPrefix(options);
   return new Promise((resolve, reject) => {
     if (signal?.aborted === true) throw new NetworkError("ECANCELED", `${what}: canceled`);
     let cancel = (): void => {};

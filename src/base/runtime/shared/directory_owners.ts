@@ -40,7 +40,7 @@ export async function readOwners(
   const owner = { userId: status.uid, groupId: status.gid };
   const isRoot = self?.userId === ROOT_ID;
   const user = isRoot ? owner : self ?? owner;
-  const walk = new Walk(await realpath(path).catch(() => resolve(path)), { user, isRoot });
+  const walk = new OwnershipWalk(await realpath(path).catch(() => resolve(path)), { user, isRoot });
   const names = await readdir(path).catch(() => null);
   await walk.add(".", 0);
   for (const name of names?.filter(isWanted) ?? []) await walk.add(name, 1);
@@ -58,7 +58,7 @@ function isAccessDenied(call: Promise<unknown>): Promise<boolean> {
 
 type Subject = Pick<DirectoryOwners, "user" | "isRoot">;
 
-class Walk {
+class OwnershipWalk {
   readonly path: string;
   readonly entries: OwnedEntry[] = [];
   readonly #accessingUser: Subject;

@@ -61,7 +61,7 @@ interface BunJit {
   };
 }
 
-export function isCompiled(): boolean {
+export function isCompiledBinary(): boolean {
   return BINARY_ROOTS.some((root) => process.argv[1]?.startsWith(root) === true);
 }
 
@@ -88,7 +88,7 @@ function unsetVariables(settings: Readonly<Record<string, string>>): void {
  * key named `start`, costs a client only a few milliseconds.
  */
 export function applyEngineSettings(): void {
-  if (!isLongRunningCommand() || !isCompiled() || process.platform !== "linux") return;
+  if (!isLongRunningCommand() || !isCompiledBinary() || process.platform !== "linux") return;
   // The settings trade memory for speed, and a witness should stay small. Check the flag and the
   // variable, because the data directory is not known yet.
   if (hasArgument("--witness") || ["1", "true"].includes(process.env["RAFT_WITNESS"] ?? "")) return;
@@ -119,7 +119,7 @@ export function applyEngineSettings(): void {
  * with raised thresholds would keep them.
  */
 export function restoreJitThresholds(): void {
-  if (!isCompiled()) return;
+  if (!isCompiledBinary()) return;
   const { Bun } = globalThis as unknown as { Bun: BunJit };
   const restore = (): void => Bun.unsafe.setJITPolicy(1);
   if (isLongRunningCommand()) restore();

@@ -114,7 +114,7 @@ export function lockByDescriptor(
 /** A process that tries to acquire the lock, and the system calls that it uses. */
 export interface LockContender {
   readonly kernelLock: KernelLock | null;
-  readonly own: ProcessIdentity;
+  readonly identity: ProcessIdentity;
   readonly files: LockFiles;
   isAlive(other: ProcessIdentity): boolean;
   /** Listens on a Unix socket as proof that this process is alive. See lock_record.ts. */
@@ -162,10 +162,10 @@ async function createOwnContender(
   path: string,
   kernelLock: KernelLock | null,
 ): Promise<LockContender> {
-  const own = ownIdentity();
-  const isOtherAlive = (other: ProcessIdentity) => isAlive(other, own);
+  const identity = ownIdentity();
+  const isOtherAlive = (other: ProcessIdentity) => isAlive(other, identity);
   const files = { ...fs, createFileSync };
-  const parts = { kernelLock, own, files, isAlive: isOtherAlive, holdSocket };
+  const parts = { kernelLock, identity, files, isAlive: isOtherAlive, holdSocket };
   const starter: LockContender = { ...parts, closedSocket: null };
   const socket = new LockAttempt(path, starter).newestSocket();
   if (socket === null || await isSocketHeld(join(dirname(path), socket))) return starter;
@@ -244,7 +244,7 @@ class LockAttempt {
   }
 
   #temporaryPath(): string {
-    return `${this.#path}.new-${this.#contender.own.pid}-${new SystemRandom().uint32()}`;
+    return `${this.#path}.new-${this.#contender.identity.pid}-${new SystemRandom().uint32()}`;
   }
 
   #generationPath(generation: number): string {
@@ -278,8 +278,10 @@ class LockAttempt {
 
   /** True if the holder is in another pid namespace and its socket was not found closed. */
   #isHeldViaSocket({ socket, bootId, pidNamespace }: LockRecord): boolean {
-    const { own, closedSocket } = this.#contender;
-    if (socket === null || bootId !== own.bootId || pidNamespace === own.pidNamespace) return false;
+    const { identity, closedSocket } = this.#contender;
+    if (socket === null || bootId !== identity.bootId || pidNamespace === identity.pidNamespace) {
+      return false;
+    }
     return socket !== closedSocket;
   }
 
@@ -317,7 +319,7 @@ class LockAttempt {
         drop = this.#contender.holdSocket(path);
         if (drop !== null) socket = basename(path);
       }
-      const record = { ...this.#contender.own, kernelLock, socket, released: false };
+      const record = { ...this.#contender.identity, kernelLock, socket, released: false };
       this.#contender.files.writeSync(descriptor, formatLockRecord(record));
       this.#contender.files.fsyncSync(descriptor);
       return { temporary, drop };
@@ -335,7 +337,12 @@ class LockAttempt {
     const release = (): void => {
       if (released) return;
       released = true;
-      const record = { ...this.#contender.own, kernelLock: false, socket: null, released: true };
+      const record = {
+        ...this.#contender.identity,
+        kernelLock: false,
+        socket: null,
+        released: true,
+      };
       const temporary = this.#temporaryPath();
       try {
         // The data directory may have been replaced by one that another process has locked.
@@ -362,7 +369,7 @@ class LockAttempt {
   /** If flock is in use, a mere copy of this process's lock file gives false. */
   #isHeldByThisProcess(path: string): boolean {
     const record = parseLockRecord(this.#contender.files.readFileSync(path, "utf8"));
-    const { own: { pid, startTime }, kernelLock } = this.#contender;
+    const { identity: { pid, startTime }, kernelLock } = this.#contender;
     if (record?.pid !== pid || record.startTime !== startTime) return false;
     return !record.kernelLock || kernelLock?.isHeld(path) !== false;
   }
@@ -389,7 +396,9 @@ class LockAttempt {
     const text = orElse(() => this.#contender.files.readFileSync(path, "utf8"), "");
     const record = parseLockRecord(text);
     // The creator of a file from another pid namespace cannot be checked, and may still be running.
-    if (record === null || record.pidNamespace !== this.#contender.own.pidNamespace) return false;
+    if (record === null || record.pidNamespace !== this.#contender.identity.pidNamespace) {
+      return false;
+    }
     return !this.#contender.isAlive(record);
   }
 

@@ -4,7 +4,7 @@
  * @module
  */
 import { fs } from "../lazy_builtins.ts";
-import { explain } from "./system_error.ts";
+import { withFileError } from "./system_error.ts";
 
 export interface FileVersion {
   readonly path: string;
@@ -15,7 +15,7 @@ export interface FileVersion {
 
 /** Follows a symbolic link, appends each suffix to its target, and lists the files that exist. */
 export function fileVersions(named: string, suffixes: readonly string[]): Promise<FileVersion[]> {
-  return explain({ verb: "read", path: named }, async () => {
+  return withFileError({ verb: "read", path: named }, async () => {
     const target = await fs.promises.realpath(named);
     return suffixes.flatMap((suffix) => {
       const path = target + suffix;

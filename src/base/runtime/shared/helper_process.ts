@@ -11,7 +11,7 @@ import process from "node:process";
 import { plainBytes } from "../../bytes.ts";
 import { childProcess, fs } from "../lazy_builtins.ts";
 import type { HelperPipe, HelperProcess } from "../process.ts";
-import { isCompiled } from "./engine_settings.ts";
+import { isCompiledBinary } from "./engine_settings.ts";
 import { isAtTerminal } from "./system_group.ts";
 
 /** File descriptors in the helper process. */
@@ -24,7 +24,7 @@ export function startSystemHelper(
 ): HelperProcess {
   // /proc/self/exe runs the same binary even if the file has been replaced. It also gives the
   // helper a different process name, so `killall raft` does not kill it.
-  const isOnLinux = isCompiled() && process.platform === "linux";
+  const isOnLinux = isCompiledBinary() && process.platform === "linux";
   const child = childProcess.spawn(
     isOnLinux ? "/proc/self/exe" : program,
     [...firstArgs, ...args],

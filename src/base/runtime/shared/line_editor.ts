@@ -29,7 +29,7 @@ export function openSystemLineEditor(options: LineEditorOptions): LineEditor {
     removeHistoryDuplicates: true,
     completer: (text: string, done: (error: null, result: [string[], string]) => void): void => {
       options.complete(text).then(
-        ({ candidates, replaces }) => done(null, [[...candidates], replaces]),
+        ({ candidates, replacedText }) => done(null, [[...candidates], replacedText]),
         () => done(null, [[], text]),
       );
     },
@@ -51,7 +51,7 @@ export function openSystemLineEditor(options: LineEditorOptions): LineEditor {
       process.stdout.write("^C\n");
       return;
     }
-    process.stdout.write(editor.line === "" ? `^C\n${options.hint}\n` : "^C\n");
+    process.stdout.write(editor.line === "" ? `^C\n${options.exitHint}\n` : "^C\n");
     editor.write(null, { ctrl: true, name: "e" });
     editor.write(null, { ctrl: true, name: "u" });
     prompt();

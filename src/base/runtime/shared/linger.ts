@@ -27,7 +27,7 @@ const SMALL_BYTES = 64 * 1024;
 
 export class Linger {
   /** The stream sets this whenever it discards incoming data. */
-  hasReceived = false;
+  hasDiscardedInput = false;
   readonly #acceptedConnection: AcceptedConnection | null;
   readonly #closeSocket: () => void;
   #timer: ReturnType<typeof setTimeout>;
@@ -52,8 +52,8 @@ export class Linger {
     const accepted = this.#acceptedConnection;
     if (accepted === null) return this.#closeSocket();
     this.#waitedMs += TICK_MS;
-    this.#idleMs = this.hasReceived ? 0 : this.#idleMs + TICK_MS;
-    this.hasReceived = false;
+    this.#idleMs = this.hasDiscardedInput ? 0 : this.#idleMs + TICK_MS;
+    this.hasDiscardedInput = false;
     if (this.#idleMs < LINGER_MS && this.#waitedMs < RECEIVING_MS_MAX) {
       this.#timer = setTimeout(() => this.#checkLingerTimeout(), TICK_MS);
     } else if (accepted.unsentBytes > 0 || accepted.writtenBytes > SMALL_BYTES) {

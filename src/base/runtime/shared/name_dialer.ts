@@ -9,7 +9,7 @@
  */
 import { clearTimeout, setTimeout } from "node:timers";
 import { type ByteStream, type ConnectOptions, NetworkError } from "../runtime.ts";
-import { cannotConnect } from "./connection_attempt.ts";
+import { connectErrorPrefix } from "./connection_attempt.ts";
 import { networkError, systemErrorCode } from "./system_error.ts";
 import type { LookUp } from "./system_look_up.ts";
 
@@ -38,7 +38,7 @@ export class NameDialer {
 
   async dial(options: ConnectOptions): Promise<ByteStream> {
     const { timeoutMs, signal } = options;
-    const what = cannotConnect(options);
+    const what = connectErrorPrefix(options);
     const ending = new AbortController();
     const end = (): void => ending.abort();
     if (signal?.aborted === true) end();

@@ -36,11 +36,11 @@ export interface SqliteModule {
 
 export interface SqliteQuirks {
   /** `iterate` ends normally if the statement fails. */
-  readonly hidesErrors: boolean;
+  readonly iterateHidesErrors: boolean;
   /** A text result ends at its first NUL. */
   readonly truncatesText: boolean;
   /** Positional arguments skip `?1`, as they skip `:name`. */
-  readonly skipsNumbered: boolean;
+  readonly skipsNumberedParams: boolean;
 }
 
 let quirks: SqliteQuirks | undefined;
@@ -51,8 +51,12 @@ export function sqliteQuirks(): SqliteQuirks {
   const database = new (loadSqlite()!.DatabaseSync)(":memory:", {});
   const [text, first] = prepareNative(database, "SELECT char(0), ?1, ?").all(1)[0]!;
   database.close();
-  const hidesErrors = "Deno" in globalThis;
-  return quirks = { hidesErrors, truncatesText: text === "", skipsNumbered: first === null };
+  const iterateHidesErrors = "Deno" in globalThis;
+  return quirks = {
+    iterateHidesErrors,
+    truncatesText: text === "",
+    skipsNumberedParams: first === null,
+  };
 }
 
 /** Returns null if the runtime lacks the module, or has an early version of it. */

@@ -44,7 +44,7 @@ export class OpeningStream implements ByteStream {
   refusal: string | null = null;
   refusalCode: ReasonCode | undefined;
 
-  /** `destroy` must close the raw socket, and its owner must then call {@linkcode lost}. */
+  /** `destroy` must close the raw socket, and its owner must then call {@linkcode onSocketClosed}. */
   constructor(remoteAddress: string, options: ListenOptions, destroy: () => void) {
     this.remoteAddress = remoteAddress;
     this.#options = options;
@@ -121,7 +121,7 @@ export class OpeningStream implements ByteStream {
   /**
    * Called after the raw socket has closed. An underlying stream would notify the handler itself.
    */
-  lost(error: NetworkError | null): void {
+  onSocketClosed(error: NetworkError | null): void {
     if (this.#stream === null) this.#reportClosed(error);
   }
 

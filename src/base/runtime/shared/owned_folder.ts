@@ -84,7 +84,7 @@ export async function createReplacement(
   const folder = OwnedFolder.parentOf(path);
   if (folder === null) return await openFile(path, NEW_FILE, mode);
   try {
-    const before = folder.chosenByRoot(basename(of));
+    const before = folder.trustedOwnership(basename(of));
     if (before === null) return folder.chownFile(await openFile(folder.newPath, NEW_FILE, mode));
     const descriptor = await openFile(folder.newPath, NEW_FILE, 0o600);
     const bits = (mode & ~PRIVATE_BITS) === 0 ? PRIVATE_BITS : MODE_BITS;
@@ -165,7 +165,7 @@ export class OwnedFolder {
   }
 
   /** Returns the owner and mode of the file `name`, if only root can write to this folder. */
-  chosenByRoot(name: string): Required<Ownership> | null {
+  trustedOwnership(name: string): Required<Ownership> | null {
     if (this.#folderStats.uid !== ROOT_ID || (this.#folderStats.mode & SHARED) !== 0) return null;
     const found = fs.lstatSync(`${this.#path}/${name}`, { throwIfNoEntry: false });
     return found?.isFile() === true ? { uid: found.uid, gid: found.gid, mode: found.mode } : null;

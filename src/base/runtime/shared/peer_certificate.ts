@@ -59,14 +59,14 @@ export function readPeerCertificate(
         ? [formatIpAddress(content)]
         : [];
     }),
-    isForServers: allowsSide("listener", raw),
+    isForServers: keyUsageAllows("listener", raw),
     expiresAtMs: Date.parse(expiry),
-    ids: idsOf(raw),
+    ids: revocationIds(raw),
   };
 }
 
 /** Returns the key id and the serial number of a DER certificate. See revocation_list.ts. */
-export function idsOf(certificate: Uint8Array): [keyId: string, serial: string] {
+export function revocationIds(certificate: Uint8Array): [keyId: string, serial: string] {
   const bytes = signedFieldsWithoutVersion(certificate)[0]?.content ?? [];
   const serial = Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join("")
     .replace(/^0+/, "");
@@ -100,7 +100,7 @@ export function commonNameOf(name: DistinguishedName): string {
 }
 
 /** True if the extended key usage of a DER certificate allows the given side. */
-export function allowsSide(side: Side, certificate: Uint8Array): boolean {
+export function keyUsageAllows(side: Side, certificate: Uint8Array): boolean {
   const uses = readExtension(certificate, EXTENDED_KEY_USAGE)?.map(({ content }) => content.join());
   return uses === undefined || uses.includes(USES[side]) || uses.includes(ANY_USE);
 }
@@ -124,7 +124,7 @@ function formatIpAddress(bytes: Uint8Array): string {
   return new URL(`http://[${groups.join(":")}]`).hostname.slice(1, -1);
 }
 
-interface Value {
+interface DerValue {
   readonly tag: number;
   readonly content: Uint8Array;
   /** Includes the tag and the length. */
@@ -138,19 +138,19 @@ const EXTENSIONS = 0xa3;
 const PUBLIC_KEY_FIELD = 5;
 
 /** Like `parseSignedFields`, but without the optional version. */
-function signedFieldsWithoutVersion(certificate: Uint8Array): readonly Value[] {
+function signedFieldsWithoutVersion(certificate: Uint8Array): readonly DerValue[] {
   return parseSignedFields(certificate).filter(({ tag }) => tag !== VERSION);
 }
 
 /** Returns the fields of the signed part of a certificate (TBSCertificate). */
-function parseSignedFields(certificate: Uint8Array): readonly Value[] {
+function parseSignedFields(certificate: Uint8Array): readonly DerValue[] {
   const [whole] = parseDerValues(certificate);
   const [signed] = parseDerValues(whole?.content);
   return parseDerValues(signed?.content);
 }
 
 /** Returns the items of the extension with the OID `id`, or null if it is absent. */
-function readExtension(certificate: Uint8Array, id: string): readonly Value[] | null {
+function readExtension(certificate: Uint8Array, id: string): readonly DerValue[] | null {
   const part = parseSignedFields(certificate).find(({ tag }) => tag === EXTENSIONS);
   const [extensions] = parseDerValues(part?.content);
   for (const { content } of parseDerValues(extensions?.content)) {
@@ -167,8 +167,8 @@ function readExtension(certificate: Uint8Array, id: string): readonly Value[] | 
  * Parses consecutive DER values. It must never throw, because the TLS handshake does not verify the
  * content of each extension.
  */
-function parseDerValues(bytes: Uint8Array | undefined): readonly Value[] {
-  const values: Value[] = [];
+function parseDerValues(bytes: Uint8Array | undefined): readonly DerValue[] {
+  const values: DerValue[] = [];
   if (bytes === undefined) return values;
   for (let at = 0; at + 2 <= bytes.length;) {
     const start = at;

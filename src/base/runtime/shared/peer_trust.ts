@@ -27,7 +27,7 @@ export function recordVerification(peer: PeerCertificate, verification: Verifica
 }
 
 /** Returns a function that is false for a peer whose chain reaches none of `authorities`. */
-export function trustIn(
+export function createTrustCheck(
   authorities: readonly X509Certificate[],
 ): (peer: PeerCertificate) => boolean {
   const listed = new Set(authorities.map(caIdentity));

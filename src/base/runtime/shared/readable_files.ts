@@ -6,9 +6,10 @@
 import { readdir, readFile } from "node:fs/promises";
 import { plainBytes } from "../../bytes.ts";
 import type { ReadableFiles } from "../runtime.ts";
-import { explain } from "./system_error.ts";
+import { withFileError } from "./system_error.ts";
 
 export const readableFiles: ReadableFiles = {
-  read: (path) => explain({ verb: "read", path }, async () => plainBytes(await readFile(path))),
-  readDirectory: (path) => explain({ verb: "read", path }, () => readdir(path)),
+  read: (path) =>
+    withFileError({ verb: "read", path }, async () => plainBytes(await readFile(path))),
+  readDirectory: (path) => withFileError({ verb: "read", path }, () => readdir(path)),
 };

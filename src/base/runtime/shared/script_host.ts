@@ -101,7 +101,7 @@ export function writeOutput(bytes: Uint8Array): void {
  * Returns a function that reads the start of a file. The file is never closed, because that would
  * release all POSIX locks that this process holds on it.
  */
-export function openHeader(path: string): (into: Uint8Array) => number {
+export function openHeaderReader(path: string): (into: Uint8Array) => number {
   const file = fs.openSync(path, "r");
   return (into) => fs.readSync(file, into, 0, into.length, 0);
 }
@@ -114,7 +114,7 @@ export function utf8Length(text: string): number {
  * Counts discarded memory, and collects it at a limit. The runtime does not know the size of native
  * objects, and does not collect while this process waits for input.
  */
-export function addGarbage(bytes: number): void {
+export function trackGarbage(bytes: number): void {
   garbageBytes += bytes;
   if (garbageBytes < GARBAGE_BYTES_MAX) return;
   garbageBytes = 0;

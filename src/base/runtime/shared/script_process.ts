@@ -12,9 +12,9 @@ export interface ScriptOptions {
   readonly name: string;
   /** The file that the script works on. Its folder is the working and the temporary directory. */
   readonly file: string;
-  received(chunk: Uint8Array): void;
+  onData(chunk: Uint8Array): void;
   /** Called once, after the last chunk. */
-  exited(reason: string): void;
+  onExit(reason: string): void;
 }
 
 export interface ScriptProcess {
@@ -56,12 +56,12 @@ function evalCommand(): [program: string, ...args: string[]] {
   return [program, "--no-warnings", "--expose-gc", "-e"];
 }
 
-/** Never throws. A failure to start is reported to `exited`. */
+/** Never throws. A failure to start is reported to `onExit`. */
 export function startScript(script: string, options: ScriptOptions): ScriptProcess {
   try {
     return spawnScript(script, options);
   } catch (error) {
-    setTimeout(() => options.exited(String(error)), 0);
+    setTimeout(() => options.onExit(String(error)), 0);
     return { write: () => {}, kill: () => {} };
   }
 }
@@ -89,13 +89,13 @@ function spawnScript(script: string, options: ScriptOptions): ScriptProcess {
   const exit = (reason: string): void => {
     if (hasExited) return;
     hasExited = true;
-    options.exited(reason);
+    options.onExit(reason);
   };
   child.on("error", (error) => child.pid === undefined && exit(error.message));
   child.on("close", (code, signal) => exit(errors.trim() || (signal ?? `Exit code ${code}`)));
   // The streams are missing if the process could not be started.
   for (const stream of [child.stdin, child.stdout, child.stderr]) stream?.on("error", () => {});
-  child.stdout?.on("data", (chunk) => options.received(plainBytes(chunk)));
+  child.stdout?.on("data", (chunk) => options.onData(plainBytes(chunk)));
   child.stderr?.on("data", (chunk) => errors = (errors + chunk).slice(0, REASON_LENGTH_MAX));
   const queue: Uint8Array[] = [];
   const flush = (): void => void child.stdin?.write(joinBytes(queue.splice(0)));

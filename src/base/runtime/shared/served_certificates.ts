@@ -15,16 +15,16 @@ export interface FetchOptions {
   readonly port: number;
   readonly timeoutMs: number;
   /** The client certificate. A server logs connections that present none. */
-  readonly own: TlsOptions | null;
+  readonly clientTls: TlsOptions | null;
 }
 
 /**
  * Returns DER certificates, leaf first. Rejects with a `NetworkError` if the server is unreachable
  * or does not use TLS.
  */
-export function servedCertificates(options: FetchOptions): Promise<Uint8Array[]> {
-  const { host, port, timeoutMs, own } = options;
-  const identity = own === null ? {} : { cert: own.certificate, key: own.key };
+export function fetchServerChain(options: FetchOptions): Promise<Uint8Array[]> {
+  const { host, port, timeoutMs, clientTls } = options;
+  const identity = clientTls === null ? {} : { cert: clientTls.certificate, key: clientTls.key };
   return new Promise((resolve, reject) => {
     const dialing = { host, port, rejectUnauthorized: false, minVersion: "TLSv1.3" } as const;
     const socket = tls.connect({ ...dialing, ...identity });

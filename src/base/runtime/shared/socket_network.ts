@@ -22,7 +22,7 @@ import {
 } from "../runtime.ts";
 import { checkTlsSupport } from "../supported_versions.ts";
 import { SystemClock } from "../system_clock.ts";
-import { cannotConnect, superviseAttempt } from "./connection_attempt.ts";
+import { connectErrorPrefix, superviseAttempt } from "./connection_attempt.ts";
 import { ipFamily } from "./ip_family.ts";
 import { type DialAddress, NameDialer } from "./name_dialer.ts";
 import { NameResolver } from "./name_resolver.ts";
@@ -64,7 +64,7 @@ export class SocketNetwork implements Network {
       });
       // Later errors come from connections that cannot be accepted, for example because too many
       // files are open. They can be ignored, because the server keeps listening.
-      server.on("error", (error) => reject(cannotListen(options, error)));
+      server.on("error", (error) => reject(toListenError(options, error)));
       server.listen({ host, port, backlog: BACKLOG, exclusive: true }, () => {
         const close = (): Promise<void> => stopListening(server);
         const listener = { port: listeningPort(server), openFilesMax: filesMax, close };
@@ -107,22 +107,22 @@ export async function dialSocket(
   options: ConnectOptions,
   streamOf: StreamOf = (socket) => new SocketStream(socket),
 ): Promise<ByteStream> {
-  const what = cannotConnect(options);
+  const what = connectErrorPrefix(options);
   const dial = await createDialer(options, streamOf).catch((error) => {
     throw networkError(what, error);
   });
   return await superviseAttempt(options, (outcome) => {
-    const { socket, opened, open } = dial();
+    const { socket, connectEvent, createStream } = dial();
     // Never remove this listener, because a socket without one throws on later errors.
     socket.on("error", outcome.failed);
     socket.once("close", () => {
       const message = `${what}: the other side closed the connection (ECONNRESET)`;
       outcome.failed(new NetworkError("ECONNRESET", message));
     });
-    socket.once(opened, () => {
+    socket.once(connectEvent, () => {
       if (socket.destroyed) return;
       try {
-        outcome.opened(open());
+        outcome.opened(createStream());
       } catch (error) {
         outcome.failed(error);
       }
@@ -140,7 +140,7 @@ async function createDialer(
   const { host, port } = options;
   return () => {
     const socket = net.connect({ host, port, noDelay: true });
-    return { socket, opened: "connect", open: () => streamOf(socket) };
+    return { socket, connectEvent: "connect", createStream: () => streamOf(socket) };
   };
 }
 
@@ -151,11 +151,11 @@ async function createTlsAcceptor(options: ListenOptions): Promise<TlsAcceptor | 
   try {
     return new TlsAcceptor({ ...options, tls });
   } catch (error) {
-    throw cannotListen(options, error);
+    throw toListenError(options, error);
   }
 }
 
-export function cannotListen(
+export function toListenError(
   { host, port }: Pick<ListenOptions, "host" | "port">,
   error: unknown,
 ): NetworkError {

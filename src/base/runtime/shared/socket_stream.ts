@@ -24,16 +24,16 @@ import { Linger } from "./linger.ts";
 import {
   type AcceptedConnection,
   acceptedConnections,
-  watchSocket,
+  watchForStall,
 } from "./stalled_connections.ts";
 import { networkError } from "./system_error.ts";
 
 export interface Dialing {
   readonly socket: net.Socket;
   /** The event that signals an established connection. */
-  readonly opened: "connect" | "secureConnect";
+  readonly connectEvent: "connect" | "secureConnect";
   /** Call it after that event. Throws if the peer's certificate is rejected. */
-  readonly open: () => ByteStream;
+  readonly createStream: () => ByteStream;
 }
 
 export interface SocketStreamOptions {
@@ -59,7 +59,7 @@ export class SocketStream implements ByteStream {
   constructor(socket: net.Socket, options: SocketStreamOptions = {}) {
     const { certificate = null, isAccepted = false } = options;
     this.#socket = socket;
-    this.#acceptedConnection = isAccepted ? watchSocket(socket, this) : null;
+    this.#acceptedConnection = isAccepted ? watchForStall(socket, this) : null;
     socket.allowHalfOpen = isAccepted;
     this.certificate = certificate;
     socket.setNoDelay(true);
@@ -103,7 +103,7 @@ export class SocketStream implements ByteStream {
     }
     this.#socket.on("data", (chunk: Uint8Array) => {
       if (!this.#isClosing && !this.#isCloseReported) handler.data(plainBytes(chunk));
-      else if (this.#lingerTimer !== null) this.#lingerTimer.hasReceived = true;
+      else if (this.#lingerTimer !== null) this.#lingerTimer.hasDiscardedInput = true;
     });
   }
 

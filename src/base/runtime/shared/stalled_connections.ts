@@ -61,7 +61,7 @@ export class StalledConnections {
     this.#connections.add(connection);
     if (this.#timer !== null) return;
     this.#timer = setInterval(() => {
-      readConnectionTables().then((tables) => this.check(tables, performance.now()));
+      readConnectionTables().then((tables) => this.closeStalled(tables, performance.now()));
     }, CHECK_MS);
     this.#timer.unref();
   }
@@ -75,7 +75,7 @@ export class StalledConnections {
   }
 
   /** Closes the connections that have been stalled for too long, and returns their number. */
-  check(tables: string, nowMs: number): number {
+  closeStalled(tables: string, nowMs: number): number {
     const before = this.#samples;
     this.#samples = new Map();
     const rows = parseTcpTables(tables);
@@ -110,7 +110,7 @@ export class StalledConnections {
 export const acceptedConnections = new StalledConnections();
 
 /** The caller must remove the result from `acceptedConnections` after the socket has closed. */
-export function watchSocket(
+export function watchForStall(
   socket: Pick<Socket, "localPort" | "remoteAddress" | "remotePort" | "bytesWritten">,
   stream: Pick<ByteStream, "writeBufferedBytes" | "destroy">,
 ): AcceptedConnection {

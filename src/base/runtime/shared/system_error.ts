@@ -7,7 +7,7 @@
 import type { CodedReason } from "../../reason_codes.ts";
 import { fs, paths } from "../lazy_builtins.ts";
 import { FileError, NetworkError, NoInodesError } from "../runtime.ts";
-import { checkReachable } from "./working_directory.ts";
+import { checkPathResolvable } from "./working_directory.ts";
 
 /** The fields that Node, Deno and Bun all set on a system error. */
 interface SystemErrorParts {
@@ -127,11 +127,11 @@ export function fileError({ verb, path, error }: {
   return new FileError(systemErrorCode(error), path, message, { cause: error });
 }
 
-export async function explain<Result>(
+export async function withFileError<Result>(
   what: { readonly verb: string; readonly path: string },
   call: () => Promise<Result>,
 ): Promise<Result> {
-  checkReachable(what.path);
+  checkPathResolvable(what.path);
   try {
     return await call();
   } catch (error) {

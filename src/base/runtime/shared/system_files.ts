@@ -18,9 +18,9 @@ import {
 import { readOwners } from "./directory_owners.ts";
 import { acquireFileLock, findLockHolder, type KernelLock } from "./file_lock.ts";
 import { createFile, createFolders } from "./owned_folder.ts";
-import { explain, fileError, systemErrorCode } from "./system_error.ts";
+import { fileError, systemErrorCode, withFileError } from "./system_error.ts";
 import { mayChown } from "./this_user.ts";
-import { checkReachable } from "./working_directory.ts";
+import { checkPathResolvable } from "./working_directory.ts";
 
 /** Owner-only access, because the files contain user data. */
 const FILE_MODE = 0o600;
@@ -87,35 +87,35 @@ export class SystemFileSystem implements FileSystem {
       }
       return await openFile(path, OPEN_FLAGS[mode], FILE_MODE);
     };
-    const descriptor = await explain({ verb: "open", path }, open);
+    const descriptor = await withFileError({ verb: "open", path }, open);
     return new SystemFile(this.#systemCalls, descriptor, path);
   }
 
   async readDirectory(path: string): Promise<string[]> {
-    const names = await explain({ verb: "read the directory", path }, () => readdir(path));
+    const names = await withFileError({ verb: "read the directory", path }, () => readdir(path));
     return names.sort((left, right) => left < right ? -1 : left > right ? 1 : 0);
   }
 
   async makeDirectory(path: string): Promise<void> {
     const create = () => createFolders(path, DIRECTORY_MODE);
-    await explain({ verb: "create the directory", path }, create);
+    await withFileError({ verb: "create the directory", path }, create);
   }
 
   async rename(from: string, to: string): Promise<void> {
-    checkReachable(to);
-    await explain({ verb: `rename to "${to}" the file`, path: from }, () => rename(from, to));
+    checkPathResolvable(to);
+    await withFileError({ verb: `rename to "${to}" the file`, path: from }, () => rename(from, to));
   }
 
   async remove(path: string): Promise<void> {
-    await explain({ verb: "remove", path }, () => unlink(path));
+    await withFileError({ verb: "remove", path }, () => unlink(path));
   }
 
   async removeDirectory(path: string): Promise<void> {
-    await explain({ verb: "remove", path }, () => rmdir(path));
+    await withFileError({ verb: "remove", path }, () => rmdir(path));
   }
 
   async size(path: string): Promise<number | null> {
-    checkReachable(path);
+    checkPathResolvable(path);
     try {
       return (await stat(path)).size;
     } catch (error) {
@@ -133,7 +133,7 @@ export class SystemFileSystem implements FileSystem {
 
   /** Counts only the space that is available to unprivileged users. */
   async freeBytes(path: string): Promise<number | null> {
-    const { blocks, bavail, bsize } = await explain(
+    const { blocks, bavail, bsize } = await withFileError(
       { verb: "read the free space of", path },
       () => statfs(path),
     );
@@ -154,7 +154,7 @@ export class SystemFileSystem implements FileSystem {
   async syncDirectory(path: string): Promise<void> {
     if (process.platform === "win32") return;
     const open = () => openFile(path, fs.constants.O_RDONLY);
-    const descriptor = await explain({ verb: "open the directory", path }, open);
+    const descriptor = await withFileError({ verb: "open the directory", path }, open);
     try {
       await promisify(this.#systemCalls.sync ?? fs.fsync)(descriptor);
     } catch (error) {
@@ -167,17 +167,17 @@ export class SystemFileSystem implements FileSystem {
   }
 
   async lock(path: string): Promise<FileLock> {
-    checkReachable(path);
+    checkPathResolvable(path);
     return await acquireFileLock(path, await this.#systemCalls.loadKernelLock());
   }
 
   async lockHolder(path: string): Promise<LockHolder | null> {
-    checkReachable(path);
+    checkPathResolvable(path);
     return await findLockHolder(path, await this.#systemCalls.loadKernelLock());
   }
 
   async owners(path: string, isWanted: (name: string) => boolean): Promise<DirectoryOwners | null> {
-    checkReachable(path);
+    checkPathResolvable(path);
     return await readOwners(path, isWanted);
   }
 }
@@ -310,12 +310,12 @@ export class SystemFile implements File {
 
   async size(): Promise<number> {
     const what = { verb: "read the size of", path: this.path };
-    return (await explain(what, () => readStatus(this.#descriptor))).size;
+    return (await withFileError(what, () => readStatus(this.#descriptor))).size;
   }
 
   truncate(bytes: number): Promise<void> {
     const what = { verb: "truncate", path: this.path };
-    return explain(what, () => truncateFile(this.#descriptor, bytes));
+    return withFileError(what, () => truncateFile(this.#descriptor, bytes));
   }
 
   /** The system call blocks the calling thread. */
@@ -349,7 +349,7 @@ export class SystemFile implements File {
   async close(): Promise<void> {
     const descriptor = this.#descriptor;
     this.#openDescriptor = null;
-    await explain({ verb: "close", path: this.path }, () => closeFile(descriptor));
+    await withFileError({ verb: "close", path: this.path }, () => closeFile(descriptor));
   }
 
   #closedError(): FileError {

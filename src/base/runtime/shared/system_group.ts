@@ -25,7 +25,7 @@ export function isAtTerminal(): boolean {
   return isatty(0) && readProcess("self") !== null;
 }
 
-interface Member extends NamedProcess {
+interface GroupProcess extends NamedProcess {
   readonly isLive: boolean;
   readonly parent: number;
   readonly group: number;
@@ -39,7 +39,7 @@ interface Member extends NamedProcess {
  * The search uses the session because `timeout` and shell jobs change their process group. A daemon
  * starts a new session, so it is not included.
  */
-function findGroupProcesses(id: string): Member[] | null {
+function findGroupProcesses(id: string): GroupProcess[] | null {
   const own = readProcess("self");
   if (own === null) return null;
   const isMark = id.startsWith(MARK);
@@ -53,13 +53,16 @@ function findGroupProcesses(id: string): Member[] | null {
   return withDescendants(marked, members);
 }
 
-function readProcesses(): Member[] {
+function readProcesses(): GroupProcess[] {
   return fs.readdirSync("/proc")
     .flatMap((name) => /^\d+$/.test(name) ? readProcess(name) ?? [] : [])
     .filter(({ isLive }) => isLive);
 }
 
-function withDescendants(some: readonly Member[], others: readonly Member[]): Member[] {
+function withDescendants(
+  some: readonly GroupProcess[],
+  others: readonly GroupProcess[],
+): GroupProcess[] {
   const found = new Map(some.map((one) => [one.pid, one]));
   for (const pid of found.keys()) {
     for (const other of others) if (other.parent === pid) found.set(other.pid, other);
@@ -71,7 +74,7 @@ function withDescendants(some: readonly Member[], others: readonly Member[]): Me
  * Parses /proc/PID/stat. The name in parentheses may contain any character. Zombies are detected
  * because PID 1 in a container may never reap them.
  */
-function readProcess(name: string): Member | null {
+function readProcess(name: string): GroupProcess | null {
   try {
     const text = fs.readFileSync(`/proc/${name}/stat`, "latin1");
     const end = text.lastIndexOf(")");
@@ -139,7 +142,7 @@ export function startSystemGroup(options: GroupOptions): ProcessGroup {
       return startSystemGroup({ ...options, command: ["/bin/sh", program, ...args] });
     }
     const ended = Promise.reject(fileError({ verb: "run", path: program, error }));
-    return { id: "", ended, isAlive: () => false, signal: () => {}, foreignProcesses: () => [] };
+    return { id: "", ended, isAlive: () => false, signal: () => {}, otherUserProcesses: () => [] };
   }
   const id = child.pid === undefined ? "" : isAttached ? `${MARK}=${value}` : String(child.pid);
   const ended = new Promise<number>((resolve, reject) => {
@@ -154,7 +157,7 @@ export function startSystemGroup(options: GroupOptions): ProcessGroup {
     ended,
     isAlive: () => isGroupAlive(id),
     signal: (name) => signalGroup(id, name),
-    foreignProcesses: () => {
+    otherUserProcesses: () => {
       const isLive = child.pid !== undefined && child.exitCode === null &&
         child.signalCode === null;
       const members = id === "" ? null : findGroupProcesses(id);

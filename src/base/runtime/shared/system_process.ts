@@ -31,7 +31,7 @@ import type {
   UserModuleOptions,
 } from "../process.ts";
 import { processUsage } from "./process_usage.ts";
-import { isCompiled } from "./engine_settings.ts";
+import { isCompiledBinary } from "./engine_settings.ts";
 import { exactArguments, exactEnvironment } from "./exact_arguments.ts";
 import { isAtTerminal, signalGroup, startSystemGroup } from "./system_group.ts";
 import { openParentPipe, startSystemHelper } from "./helper_process.ts";
@@ -42,7 +42,7 @@ import { openToAppend, SystemUserFiles } from "./system_user_files.ts";
 
 function selfLaunchCommand(): string[] {
   const script = process.argv[1] ?? "";
-  if (isCompiled()) return [process.execPath];
+  if (isCompiledBinary()) return [process.execPath];
   if ("deno" in process.versions) return [process.execPath, "run", "-A", "--no-check", script];
   return [process.execPath, ...process.execArgv, script];
 }
@@ -61,7 +61,7 @@ export class SystemProcess implements HostProcess {
   readonly isAtTerminal: boolean = isAtTerminal();
   readonly arguments = exactArguments();
   readonly environment = exactEnvironment();
-  readonly ownCommand: readonly string[] = selfLaunchCommand();
+  readonly selfCommand: readonly string[] = selfLaunchCommand();
 
   get hostname(): string {
     return os.hostname();
@@ -138,7 +138,7 @@ export class SystemProcess implements HostProcess {
   }
 
   startHelper(args: readonly string[]): HelperProcess {
-    return startSystemHelper(this.ownCommand, args);
+    return startSystemHelper(this.selfCommand, args);
   }
 
   parentPipe(): HelperPipe {

@@ -17,7 +17,7 @@ import { plainBytes } from "../../bytes.ts";
 import { fs } from "../lazy_builtins.ts";
 import { loadBunReaderCheck } from "./bun_system_calls.ts";
 import type { InputStream, OutputStream } from "../process.ts";
-import { isCompiled } from "./engine_settings.ts";
+import { isCompiledBinary } from "./engine_settings.ts";
 import { inputStream } from "./input_stream.ts";
 import { fileError, systemErrorCode } from "./system_error.ts";
 
@@ -134,7 +134,7 @@ export class SystemOutput implements OutputStream {
     if (descriptor === 2) {
       return (this.isTerminal ? TerminalOutput.open(2) : null) ?? this.#getProcessStream();
     }
-    return isCompiled() && !this.isTerminal ? new BunOutput() : this.#getProcessStream();
+    return isCompiledBinary() && !this.isTerminal ? new BunOutput() : this.#getProcessStream();
   }
 
   #getProcessStream(): NodeJS.WriteStream {

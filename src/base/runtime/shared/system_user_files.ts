@@ -8,13 +8,13 @@ import { plainBytes } from "../../bytes.ts";
 import { orElse } from "../../or_else.ts";
 import { fs, os, paths, util } from "../lazy_builtins.ts";
 import type { AppendFile, FileStream, UserFiles } from "../process.ts";
-import { explain, fileError } from "./system_error.ts";
-import { checkReachable } from "./working_directory.ts";
+import { fileError, withFileError } from "./system_error.ts";
+import { checkPathResolvable } from "./working_directory.ts";
 
 const READ_BYTES = 64 * 1024;
 
 export function openToAppend(path: string): number {
-  checkReachable(path);
+  checkPathResolvable(path);
   try {
     return fs.openSync(path, "a");
   } catch (error) {
@@ -24,12 +24,12 @@ export function openToAppend(path: string): number {
 
 export class SystemUserFiles implements UserFiles {
   /** Returns `path` unchanged if the working directory was deleted. */
-  absolute(path: string): string {
+  absolutePath(path: string): string {
     return orElse(() => paths.resolve(path), path);
   }
 
   read(path: string): Promise<Uint8Array> {
-    return explain(
+    return withFileError(
       { verb: "read", path },
       async () => plainBytes(await fs.promises.readFile(path)),
     );
@@ -37,11 +37,11 @@ export class SystemUserFiles implements UserFiles {
 
   /** Reads without offsets, so that it also works for a pipe. */
   async *chunks(path: string): AsyncIterable<Uint8Array> {
-    const file = await explain({ verb: "open", path }, () => fs.promises.open(path, "r"));
+    const file = await withFileError({ verb: "open", path }, () => fs.promises.open(path, "r"));
     try {
       for (;;) {
         const bytes = new Uint8Array(READ_BYTES);
-        const { bytesRead } = await explain(
+        const { bytesRead } = await withFileError(
           { verb: "read", path },
           () => file.read(bytes, 0, READ_BYTES, null),
         );
@@ -59,19 +59,19 @@ export class SystemUserFiles implements UserFiles {
   }
 
   async openStream(path: string): Promise<FileStream> {
-    const file = await explain({ verb: "open", path }, () => fs.promises.open(path, "a"));
+    const file = await withFileError({ verb: "open", path }, () => fs.promises.open(path, "a"));
     return {
       write: async (bytes) => {
         for (let rest = bytes; rest.length > 0;) {
           const part = rest;
-          const { bytesWritten } = await explain(
+          const { bytesWritten } = await withFileError(
             { verb: "write", path },
             () => file.write(part, 0, part.length, null),
           );
           rest = part.subarray(bytesWritten);
         }
       },
-      close: () => explain({ verb: "close", path }, () => file.close()),
+      close: () => withFileError({ verb: "close", path }, () => file.close()),
     };
   }
 
@@ -81,11 +81,11 @@ export class SystemUserFiles implements UserFiles {
     { isPrivate = false, staysOwn = false } = {},
   ): Promise<void> {
     if (await this.isStream(path)) {
-      return await explain({ verb: "write", path }, () => fs.promises.appendFile(path, text));
+      return await withFileError({ verb: "write", path }, () => fs.promises.appendFile(path, text));
     }
     const { createReplacement } = await import("./owned_folder.ts");
     const fresh = `${path}.${process.pid}`;
-    return await explain({ verb: "write", path }, async () => {
+    return await withFileError({ verb: "write", path }, async () => {
       try {
         const mode = isPrivate ? 0o600 : 0o666;
         // A file with this name is either a leftover or a symlink that must not be followed.
@@ -105,7 +105,7 @@ export class SystemUserFiles implements UserFiles {
 
   async remove(path: string): Promise<void> {
     if (await this.isStream(path)) return;
-    await explain({ verb: "remove", path }, () => fs.promises.rm(path, { force: true }));
+    await withFileError({ verb: "remove", path }, () => fs.promises.rm(path, { force: true }));
   }
 
   openAppend(path: string): AppendFile {
@@ -126,16 +126,16 @@ export class SystemUserFiles implements UserFiles {
 
   async makeDirectory(path: string): Promise<void> {
     const { createFolders } = await import("./owned_folder.ts");
-    await explain({ verb: "create", path }, () => createFolders(path, 0o777));
+    await withFileError({ verb: "create", path }, () => createFolders(path, 0o777));
   }
 
   makeTemporaryDirectory(prefix: string): Promise<string> {
     const path = paths.join(os.tmpdir(), prefix);
-    return explain({ verb: "create", path }, () => fs.promises.mkdtemp(path));
+    return withFileError({ verb: "create", path }, () => fs.promises.mkdtemp(path));
   }
 
   removeDirectory(path: string): void {
-    checkReachable(path);
+    checkPathResolvable(path);
     fs.rmSync(path, { recursive: true, force: true });
   }
 }

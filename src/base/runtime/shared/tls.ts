@@ -136,7 +136,9 @@ export class TlsAcceptor {
     });
     this.#server.on("tlsClientError", function (this: ServerView, error, socket) {
       const { remoteAddress } = this.opening;
-      this.opening.lost(networkError(`TLS handshake with "${remoteAddress}" failed`, error));
+      this.opening.onSocketClosed(
+        networkError(`TLS handshake with "${remoteAddress}" failed`, error),
+      );
       socket.destroy();
     });
   }
@@ -152,9 +154,9 @@ export class TlsAcceptor {
     const remoteAddress = joinAddress({ host, port });
     const opening = new OpeningStream(remoteAddress, this.#options, () => socket.destroy());
     socket.on("error", (error) => {
-      opening.lost(networkError(`Connection to "${remoteAddress}" failed`, error));
+      opening.onSocketClosed(networkError(`Connection to "${remoteAddress}" failed`, error));
     });
-    socket.on("close", () => opening.lost(null));
+    socket.on("close", () => opening.onSocketClosed(null));
     socket.once("data", (first: Uint8Array) => {
       socket.pause();
       socket.unshift(first);
@@ -202,7 +204,7 @@ export function tlsDialler(options: ConnectOptions & { readonly tls: TlsOptions 
   const trust = readTrust(options.tls);
   return () => {
     const socket = tls.connect(secure);
-    const open = (): ByteStream => {
+    const createStream = (): ByteStream => {
       const result = verifySocketPeer(socket, { ...trust, side: "listener", host: serverName });
       if (!isFailure(result)) return new EncryptedStream(socket, { certificate: result });
       const { code, reason, reasonCode } = result;
@@ -212,7 +214,7 @@ export function tlsDialler(options: ConnectOptions & { readonly tls: TlsOptions 
       stream.close();
       throw Object.assign(new Error(reason), { code, reasonCode });
     };
-    return { socket, opened: "secureConnect", open };
+    return { socket, connectEvent: "secureConnect", createStream };
   };
 }
 
@@ -222,13 +224,13 @@ function verifySocketPeer(
 ): PeerCertificate | TlsFailure {
   const { authorized, authorizationError } = socket;
   const { host } = options;
-  const shown = socket.getPeerCertificate(true);
+  const peerChain = socket.getPeerCertificate(true);
   // Check the host again, because Bun 1.2 reports a certificate for another host as authorized.
-  const mismatch = authorized && host !== undefined && tls.checkServerIdentity(host, shown);
+  const mismatch = authorized && host !== undefined && tls.checkServerIdentity(host, peerChain);
   const error = mismatch || authorizationError;
   return checkHandshake({
     ...options,
-    shown,
+    peerChain,
     verifyError: authorized && !mismatch
       ? null
       : String((error as { code?: string } | null)?.code ?? error),

@@ -7,7 +7,7 @@ import { createPrivateKey, X509Certificate } from "node:crypto";
 import { type CertificateFacts, NetworkError, type TlsFacts, type TlsOptions } from "../runtime.ts";
 import { chainValidity, isRoot } from "./chain_validity.ts";
 import { readPeerCertificate } from "./peer_certificate.ts";
-import { trustIn } from "./peer_trust.ts";
+import { createTrustCheck } from "./peer_trust.ts";
 import type { Trust } from "./tls_reasons.ts";
 
 const CERTIFICATE = /-----BEGIN CERTIFICATE-----[^]*?-----END CERTIFICATE-----/g;
@@ -37,7 +37,7 @@ export function readTlsFacts({ ca, certificate, key }: TlsOptions): TlsFacts {
     authority: ends.reduce((last, one) => one.expiresAtMs > last.expiresAtMs ? one : last),
     isTrusted: issuers.length > 0,
     signers: (path?.signers ?? chain.slice(1)).map(extractCertificateFacts),
-    trusts: trustIn(authorities.filter(isCaCertificate)),
+    trusts: createTrustCheck(authorities.filter(isCaCertificate)),
   };
 }
 

@@ -14,16 +14,16 @@ import type { RefusalCode } from "../../reason_codes.ts";
 import type { PeerCertificate } from "../runtime.ts";
 import { chainValidity, type Validity } from "./chain_validity.ts";
 import {
-  allowsSide,
   chainOf,
   commonNameOf,
   hasExtensions,
+  keyUsageAllows,
   type RawCertificate,
   readPeerCertificate,
   type Side,
 } from "./peer_certificate.ts";
 import { recordVerification } from "./peer_trust.ts";
-import { noteVerified, wasVerified, wasVerifiedByCas } from "./verified_certificates.ts";
+import { noteVerified, wasVerified, wasVerifiedBySameCas } from "./verified_certificates.ts";
 
 export interface TlsFailure {
   readonly code: string;
@@ -45,7 +45,7 @@ export interface Trust {
 /** The outcome of a TLS handshake, as the runtime reports it. */
 export interface Handshake extends Trust {
   /** The peer's chain. Null or an empty object if the peer presented none. */
-  readonly shown: Partial<RawCertificate> | null | undefined;
+  readonly peerChain: Partial<RawCertificate> | null | undefined;
   /** The runtime's verification error code, or null if the runtime trusts the peer. */
   readonly verifyError: string | null;
   /** `verifyError` is meaningless for a resumed session. */
@@ -58,7 +58,7 @@ export interface Handshake extends Trust {
 
 export function checkHandshake(handshake: Handshake): PeerCertificate | TlsFailure {
   const { verifyError, side, isResumed, authorities } = handshake;
-  const chain = chainOf(handshake.shown);
+  const chain = chainOf(handshake.peerChain);
   const [shown] = chain;
   if (shown === undefined) {
     const reason = `the ${side === "dialer" ? "client" : side} presented no certificate`;
@@ -90,7 +90,7 @@ export function checkHandshake(handshake: Handshake): PeerCertificate | TlsFailu
   // Deno's crypto API cannot verify some signatures that its TLS handshake accepts, such as
   // RSA-PSS. If `chainValidity` finds no trusted chain, rely on a full handshake with the same CAs.
   const validity = found ??
-    (!isResumed || wasVerifiedByCas(peer) ? chainValidityPeriod(chain) : null);
+    (!isResumed || wasVerifiedBySameCas(peer) ? chainValidityPeriod(chain) : null);
   if (validity === null) return refuseFor("UNABLE_TO_VERIFY");
   if (validity.expiresAtMs <= nowMs) return refuseFor("EXPIRED");
   if (validity.startsAtMs > nowMs) return refuseFor("NOT_YET_VALID");
@@ -135,7 +135,7 @@ function rejectionReason(
       "certificate_not_yet_valid",
     ];
   }
-  if (!allowsSide(side, shown.raw)) {
+  if (!keyUsageAllows(side, shown.raw)) {
     const use = side === "dialer" ? "clientAuth" : "serverAuth";
     return [
       `is not valid for a ${side === "dialer" ? "client" : side}: its extended key usage ` +

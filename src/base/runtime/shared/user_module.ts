@@ -6,7 +6,7 @@
 import { resolve } from "node:path";
 import { pathToFileURL } from "node:url";
 import type { UserModuleOptions } from "../process.ts";
-import { checkReachable } from "./working_directory.ts";
+import { checkPathResolvable } from "./working_directory.ts";
 
 interface BunPlugins {
   plugin(plugin: {
@@ -22,12 +22,12 @@ interface BunPlugins {
  * library. On Node and Deno it resolves to the installed package.
  */
 export async function importUserModule(
-  { path, libraryName, library, copy }: UserModuleOptions,
+  { path, libraryName, loadLibrary, copy }: UserModuleOptions,
 ): Promise<Readonly<Record<string, unknown>>> {
-  checkReachable(path);
+  checkPathResolvable(path);
   if ("Bun" in globalThis) {
     const { Bun } = globalThis as unknown as { Bun: BunPlugins };
-    const load = async () => ({ exports: await library(), loader: "object" as const });
+    const load = async () => ({ exports: await loadLibrary(), loader: "object" as const });
     Bun.plugin({ name: libraryName, setup: (build) => build.module(libraryName, load) });
   }
   const { href } = pathToFileURL(resolve(path));

@@ -39,7 +39,7 @@ export function wasVerified(cert: PresentedCert): boolean {
 }
 
 /** True if the last verification of the certificate used the same set of CAs. */
-export function wasVerifiedByCas(cert: PresentedCert): boolean {
+export function wasVerifiedBySameCas(cert: PresentedCert): boolean {
   return verified.get(certificateCacheKey(cert)) === hashTrustedCas(cert);
 }
 

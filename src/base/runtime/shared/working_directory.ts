@@ -20,7 +20,7 @@ export function isWorkingDirectoryGone(): boolean {
 /** A deletion after startup causes normal "not found" errors. */
 const wasGoneAtStart = isWorkingDirectoryGone();
 
-export function checkReachable(path: string): void {
+export function checkPathResolvable(path: string): void {
   if (!wasGoneAtStart || paths.isAbsolute(path) || !isWorkingDirectoryGone()) return;
   const reason = "the path is relative, and the working directory was deleted";
   throw new FileError(NO_WORKING_DIRECTORY, path, `Cannot use "${path}": ${reason}`);

@@ -59,7 +59,7 @@ export class ApplyLag {
    * The last stored entry that the state machine should have applied. This can exceed the commit
    * index of a restarted node, which advances only after the node's log has matched the leader's.
    */
-  get dueIndex(): Index {
+  get targetIndex(): Index {
     const { commitIndex, lastIndex } = this.#options.consensus;
     return Math.max(commitIndex, Math.min(lastIndex, this.#leaderCommit));
   }
@@ -83,7 +83,7 @@ export class ApplyLag {
   }
 
   /** Call only while the core can accept inputs. */
-  report(): void {
+  reportLag(): void {
     const { isBehind } = this;
     if (isBehind === this.#reportedIsBehind) return;
     this.#reportedIsBehind = isBehind;
@@ -110,6 +110,6 @@ export class ApplyLag {
       // Clear `#isSlow` if the measured entry was applied in time, or if there is no backlog.
       this.#isSlow &&= isLate && appliedIndex < this.#timedIndex;
     } else if (isLate) this.#isSlow = true;
-    this.report();
+    this.reportLag();
   }
 }

@@ -52,7 +52,7 @@ import type { DriverOptions } from "../driver_options.ts";
 import type { LastWrite } from "../../wire/messages/node_status.ts";
 import type { AppliedPosition, Inbox } from "../inbox.ts";
 import type { Proposal, Proposals } from "../requests/proposals.ts";
-import { offsetOf, type TailCache } from "../tail_cache.ts";
+import { recordOffset, type TailCache } from "../tail_cache.ts";
 
 /** The maximum number of entries that are applied before yielding to the event loop. */
 const APPLY_SLICE_ENTRIES = 4096;
@@ -85,13 +85,13 @@ export const NOTHING_APPLIED: AppliedPosition = {
 
 export interface ApplyListener extends Pick<Inbox, "fail"> {
   /** Called after each entry at which all nodes hash their state. See `HashSchedule`. */
-  hashDue(index: Index): void;
-  ticked(logTimeMs: LogTimeMs): void;
+  onHashDue(index: Index): void;
+  onTickApplied(logTimeMs: LogTimeMs): void;
   /** Called after each batch of entries is applied. */
   applied(position: AppliedPosition): void;
-  restored(position: AppliedPosition): void;
+  onRestored(position: AppliedPosition): void;
   /** Called if the state machine throws while applying an entry. No further entries are applied. */
-  stuck(error: StateMachineError): void;
+  onApplyFailed(error: StateMachineError): void;
 }
 
 type ApplyLoopOptions =
@@ -134,7 +134,7 @@ export class ApplyLoop {
   #running = false;
   #stopped = false;
   #isPartiallyApplied = false;
-  /** The number of readers that have paused the loop with `hold`. */
+  /** The number of readers that have paused the loop with `setPaused`. */
   #pauseCount = 0;
   #isRestoring = false;
   #nextRestore: Restore | null = null;
@@ -146,7 +146,7 @@ export class ApplyLoop {
   /** Reused for every entry, to avoid allocations. */
   readonly #context = { index: 0, term: 0, logTimeMs: 0 };
 
-  /** The loop applies nothing until {@linkcode ApplyLoop.advance} is called. */
+  /** The loop applies nothing until {@linkcode ApplyLoop.applyUpTo} is called. */
   constructor(
     options: ApplyLoopOptions,
     listener: ApplyListener,
@@ -190,7 +190,7 @@ export class ApplyLoop {
    * Allows the entries up to `index` to be applied. Entries that are in memory may be applied
    * before this method returns.
    */
-  advance(index: Index): void {
+  applyUpTo(index: Index): void {
     assert(index >= this.#appliableIndex, "the appliable index decreased to {}", index);
     this.#appliableIndex = index;
     if (!this.#running) this.#run();
@@ -236,7 +236,7 @@ export class ApplyLoop {
    * Pauses (`true`) or resumes (`false`) the loop, so that a long read sees an unchanging state.
    * Calls can be nested.
    */
-  hold(isHeld: boolean): void {
+  setPaused(isHeld: boolean): void {
     this.#pauseCount += isHeld ? 1 : -1;
     assert(this.#pauseCount >= 0, "the apply loop was resumed more often than it was paused");
     if (this.#pauseCount === 0 && !this.#running) this.#run();
@@ -356,7 +356,7 @@ export class ApplyLoop {
       this.#setPosition(reached ?? next.position);
     }
     this.#isRestoring = false;
-    this.#listener.restored(this.position);
+    this.#listener.onRestored(this.position);
     if (!this.#running) this.#run();
   }
 
@@ -366,7 +366,7 @@ export class ApplyLoop {
     let index = this.#appliedIndex + 1;
     const last = Math.min(batch.lastIndex, this.#appliableIndex, this.#appliedIndex + countMax);
     const clockMask = this.#clockCheckMask;
-    let offset = offsetOf(batch, index);
+    let offset = recordOffset(batch, index);
     this.#appliedBytes -= offset;
     try {
       for (let groupEnd = index; index <= last && this.#pauseCount === 0; index += 1) {
@@ -383,7 +383,9 @@ export class ApplyLoop {
           return false;
         }
         this.#appliedIndex = index;
-        if (this.#hashSchedule.isNext(index, this.#appliedLogTimeMs)) this.#listener.hashDue(index);
+        if (this.#hashSchedule.advanceIfDue(index, this.#appliedLogTimeMs)) {
+          this.#listener.onHashDue(index);
+        }
         offset = recordEnd(batch.bytes, offset);
         // Stop after a long entry or at the end of the time slice, so that the changes so far are
         // reported before more entries are applied.
@@ -416,12 +418,12 @@ export class ApplyLoop {
       this.#configuration = { index: header.index, configuration };
       this.#options.gate.useFormat(configuration.format);
       this.#options.gate.stamping?.useUpgradeStamp(decodeUpgradeStamp(payload));
-      this.#options.gate.activeVersion.follow(configuration, context);
+      this.#options.gate.activeVersion.applyConfiguration(configuration, context);
     } else if (header.kind === EntryKind.command || header.kind === EntryKind.tick) {
       this.hasAppliedToMachine = true;
       if (header.kind === EntryKind.tick) {
         this.#options.gate.tick(context);
-        this.#listener.ticked(context.logTimeMs);
+        this.#listener.onTickApplied(context.logTimeMs);
       } else if (!this.#applyCommand(bytes, offset)) return false;
     }
     this.#appliedTerm = header.term;
@@ -436,7 +438,7 @@ export class ApplyLoop {
     const outcome = this.#options.gate.applyPart(bytes, context, start, end);
     if (outcome === null) return false;
     // A result from damaged files must not reach the client.
-    if (this.#options.persistent?.damage) throw this.#options.persistent.damage;
+    if (this.#options.persistent?.damageError) throw this.#options.persistent.damageError;
     this.#lastWriteIndex = context.index;
     this.#lastWriteAtMs = this.#runStartedAtMs;
     const proposal = this.#proposals.takeLogged(context.index);
@@ -455,10 +457,12 @@ export class ApplyLoop {
     if (isOwn || this.#stopped) return this.#fail(error);
     const { index } = recordHeader(bytes, offset);
     const thrown = error instanceof Error ? error.message || error.name : String(error);
-    const client = this.#proposals.loggedAt(index)?.sink.clientName;
+    const client = this.#proposals.peekLogged(index)?.sink.clientName;
     const entry = describeEntry(bytes, offset) + (client === undefined ? "" : `, from ${client}`);
     this.#stopped = true;
-    this.#listener.stuck(new StateMachineError(index, `${thrown} (${entry})`, { cause: error }));
+    this.#listener.onApplyFailed(
+      new StateMachineError(index, `${thrown} (${entry})`, { cause: error }),
+    );
   }
 
   #fail(error: unknown): void {
@@ -538,7 +542,7 @@ export class HashSchedule {
   }
 
   /** If the state must be hashed after this entry, schedules the next hash and returns true. */
-  isNext(index: Index, logTimeMs: LogTimeMs): boolean {
+  advanceIfDue(index: Index, logTimeMs: LogTimeMs): boolean {
     if (index < this.#nextIndex && logTimeMs < this.#nextLogTimeMs) return false;
     this.startAfter(index, logTimeMs);
     return true;
@@ -588,7 +592,7 @@ export class Prefetcher {
       }
       at = recordEnd(bytes, at);
     }
-    this.#gate.prepare(ahead);
+    this.#gate.prefetch(ahead);
     return end;
   }
 }

@@ -10,7 +10,7 @@ import type { WriteHistory } from "../../state_machine/hooked_state_machine.ts";
 
 interface CommandRange {
   readonly lastIndex: Index;
-  readonly names: Set<string>;
+  readonly commandNames: Set<string>;
 }
 
 export class CommandRanges {
@@ -18,12 +18,12 @@ export class CommandRanges {
   readonly #ranges: CommandRange[] = [];
 
   /** Ends the current range at `lastIndex`, which must be the last applied entry. */
-  add(lastIndex: Index, history: WriteHistory): void {
+  endRange(lastIndex: Index, history: WriteHistory): void {
     const ranges = this.#ranges;
-    const names = new Set(history.commandsAfter(ranges.at(-1)?.lastIndex ?? 0));
-    ranges.push({ lastIndex, names });
+    const commandNames = new Set(history.commandsAfter(ranges.at(-1)?.lastIndex ?? 0));
+    ranges.push({ lastIndex, commandNames });
     if (ranges.length <= STATE_HASHES_KEPT) return;
-    for (const name of ranges.shift()!.names) ranges[0]!.names.add(name);
+    for (const name of ranges.shift()!.commandNames) ranges[0]!.commandNames.add(name);
   }
 
   /** Describes the entries after `agreedIndex` up to `index`. Empty if no range ends at `index`. */
@@ -32,7 +32,7 @@ export class CommandRanges {
       lastIndex > agreedIndex && lastIndex <= index
     );
     if (ranges.at(-1)?.lastIndex !== index) return "";
-    const names = [...new Set(ranges.flatMap(({ names }) => [...names]))];
+    const names = [...new Set(ranges.flatMap(({ commandNames }) => [...commandNames]))];
     const firstIndex = agreedIndex + 1;
     const entries = firstIndex === index ? `entry ${index}` : `entries ${firstIndex} to ${index}`;
     return names.length === 0 ? entries : `${entries} (commands: ${names.join(", ")})`;

@@ -58,9 +58,10 @@ export async function restoreState(
   if (mark) {
     const fields = { event: "state_resumed", index: mark.meta.lastIncludedIndex };
     parts.logger.info("Resumed from the state machine's files", fields);
-    const wasStored = (storage.snapshots.latest?.meta.lastIncludedIndex ?? 0) >= mark.begunIndex;
-    const appliedBytes = wasStored ? mark.sinceBegunBytes : mark.sinceStoredBytes;
-    return { ...positionOf(mark.meta), appliedBytes };
+    const wasStored =
+      (storage.snapshots.latest?.meta.lastIncludedIndex ?? 0) >= mark.startedSnapshotIndex;
+    const appliedBytes = wasStored ? mark.bytesSinceSnapshotStart : mark.bytesSinceSnapshot;
+    return { ...snapshotPosition(mark.meta), appliedBytes };
   }
   const { directory } = storage;
   const { renumberTo } = directory.identity;
@@ -101,10 +102,10 @@ async function restoreLatestSnapshot(
       index,
     });
   }
-  return positionOf(meta);
+  return snapshotPosition(meta);
 }
 
-export function positionOf(meta: SnapshotMeta): AppliedPosition {
+export function snapshotPosition(meta: SnapshotMeta): AppliedPosition {
   return {
     index: meta.lastIncludedIndex,
     term: meta.lastIncludedTerm,
@@ -161,7 +162,7 @@ async function renumberLog(
     from,
     index,
   });
-  return positionOf(meta);
+  return snapshotPosition(meta);
 }
 
 interface Replay {
@@ -182,11 +183,11 @@ export async function replayLog(
   try {
     return await new Promise((resolve, reject) => {
       const listener = {
-        hashDue: () => {},
-        ticked: () => {},
+        onHashDue: () => {},
+        onTickApplied: () => {},
         applied: (reached: AppliedPosition) => reached.index === lastIndex && resolve(reached),
-        restored: () => {},
-        stuck: reject,
+        onRestored: () => {},
+        onApplyFailed: reject,
         fail: reject,
       };
       // A running node may compact the log meanwhile. The read must then reject, and not throw.
@@ -205,7 +206,7 @@ export async function replayLog(
       };
       // The state machine may need saves to limit its memory during a long replay.
       if (persistent) persistent.replaySource = () => replayMarkPosition(loop);
-      loop.advance(lastIndex);
+      loop.applyUpTo(lastIndex);
     });
   } finally {
     end();
@@ -216,5 +217,10 @@ export async function replayLog(
 function replayMarkPosition({ isReadable, position }: ApplyLoop): ReturnType<MarkSource> {
   const { appliedBytes: bytes } = position;
   if (!isReadable) return null;
-  return { ...position, sinceStoredBytes: bytes, begunIndex: 0, sinceBegunBytes: bytes };
+  return {
+    ...position,
+    bytesSinceSnapshot: bytes,
+    startedSnapshotIndex: 0,
+    bytesSinceSnapshotStart: bytes,
+  };
 }

@@ -27,7 +27,7 @@
  */
 import {
   COPY_STATE_FIX,
-  divergedRead,
+  divergedReadMessage,
   divergenceMessage,
   UNDECIDED_STATE_FIX,
 } from "../driver_advice.ts";
@@ -50,7 +50,7 @@ import type { StateHashes, StateHashMessage } from "../../wire/messages/peer_cod
 import type { DriverNode, DriverOptions } from "../driver_options.ts";
 import type { DriverView, Inbox } from "../inbox.ts";
 import type { Reads } from "../requests/reads.ts";
-import { namedNodes } from "../../../base/counted.ts";
+import { formatNodeIds } from "../../../base/counted.ts";
 import { CommandRanges } from "./command_ranges.ts";
 
 /** The version of the algorithm that hashes the deduplication tables (command_gate.ts). */
@@ -80,10 +80,10 @@ interface RaisedAlarm extends WireAlarm {
 
 export class StateComparison {
   /** True if the idle timer is not running. Only then must the driver call `applied`. */
-  awaitsEntries = true;
+  needsIdleTimer = true;
   readonly #options: StateComparisonOptions;
   readonly #driver: Pick<DriverView & Inbox, "push" | "readableIndex" | "term">;
-  readonly #reads: Pick<Reads, "refuse">;
+  readonly #reads: Pick<Reads, "refuseQueries">;
   readonly #nodeId: NodeId;
   /** The known state hashes by log index and node, including this node's own hashes. */
   readonly #hashes = new Map<Index, Map<NodeId, StateHashes>>();
@@ -104,7 +104,7 @@ export class StateComparison {
   constructor(
     options: StateComparisonOptions,
     driver: Pick<DriverView & Inbox, "push" | "readableIndex" | "term">,
-    reads: Pick<Reads, "refuse">,
+    reads: Pick<Reads, "refuseQueries">,
   ) {
     this.#options = options;
     this.#driver = driver;
@@ -127,7 +127,7 @@ export class StateComparison {
   }
 
   /** True if this node has diverged, or if no majority shows which state is correct. */
-  get isInDoubt(): boolean {
+  get mayHaveDiverged(): boolean {
     return this.#alarms.has(this.#nodeId) || this.#alarms.has(UNDECIDED);
   }
 
@@ -139,7 +139,7 @@ export class StateComparison {
   /**
    * Hashes the state, sends the hashes and compares them. `index` must be the last applied entry.
    */
-  hashAt(index: Index): void {
+  hashAndCompare(index: Index): void {
     if (this.#isClosed) return;
     this.#hashedIndex = index;
     const { gate } = this.#options;
@@ -153,7 +153,7 @@ export class StateComparison {
       origin: history?.origin || undefined,
     };
     if (history !== null) {
-      this.#commandRanges.add(index, history);
+      this.#commandRanges.endRange(index, history);
       // A difference from before the history began must not stop a node that replays its log.
       for (const known of this.#hashes.values()) {
         if (known.get(this.#nodeId)?.machineVersion === 0) known.delete(this.#nodeId);
@@ -169,8 +169,8 @@ export class StateComparison {
    * Starts the idle timer. If no more entries are applied before it expires, the state is hashed.
    */
   applied(index: Index): void {
-    if (!this.awaitsEntries || this.#isClosed || index <= this.#hashedIndex) return;
-    this.awaitsEntries = false;
+    if (!this.needsIdleTimer || this.#isClosed || index <= this.#hashedIndex) return;
+    this.needsIdleTimer = false;
     this.#idleTimerStartIndex = index;
     const delayMs = this.#hasWriteHistory ? WRITE_HASH_IDLE_MS : STATE_HASH_INTERVAL_MS;
     this.#idleTimer = this.#options.clock.setTimer(() => this.#onIdleTimeout(), delayMs);
@@ -182,10 +182,10 @@ export class StateComparison {
    */
   sendHashAfter(index: Index): void {
     const { readableIndex } = this.#driver;
-    if (this.#hashedIndex < index && readableIndex >= index) this.hashAt(readableIndex);
+    if (this.#hashedIndex < index && readableIndex >= index) this.hashAndCompare(readableIndex);
   }
 
-  restored(): void {
+  onRestored(): void {
     for (const known of this.#hashes.values()) known.delete(this.#nodeId);
     this.#hashedIndex = 0;
     if (this.#hasWriteHistory) this.applied(this.#driver.readableIndex);
@@ -203,7 +203,7 @@ export class StateComparison {
   }
 
   /** Discards the hashes of a peer whose process may have ended. The next one can differ. */
-  forget(peer: NodeId): void {
+  dropHashes(peer: NodeId): void {
     if (this.#isClosed) return;
     for (const known of this.#hashes.values()) known.delete(peer);
     this.#compareHashesAt(this.#hashedIndex);
@@ -222,8 +222,9 @@ export class StateComparison {
     }
     this.#recordHashes(index, from, message);
     // If this node is at the same index, as in an idle cluster, hash the state now for comparison.
-    if (index === this.#driver.readableIndex && index !== this.#hashedIndex) this.hashAt(index);
-    else this.#compareHashesAt(index);
+    if (index === this.#driver.readableIndex && index !== this.#hashedIndex) {
+      this.hashAndCompare(index);
+    } else this.#compareHashesAt(index);
   }
 
   /** Clears the alarms and hashes of data directories that were removed or replaced. */
@@ -249,10 +250,10 @@ export class StateComparison {
 
   #onIdleTimeout(): void {
     this.#idleTimer = null;
-    this.awaitsEntries = true;
+    this.needsIdleTimer = true;
     const index = this.#driver.readableIndex;
     if (index < 0) return;
-    if (index === this.#idleTimerStartIndex) this.hashAt(index);
+    if (index === this.#idleTimerStartIndex) this.hashAndCompare(index);
     else this.applied(index);
   }
 
@@ -364,7 +365,7 @@ export class StateComparison {
   }
 
   #stopServing(index: Index): void {
-    this.#reads.refuse(new NoQuorumError(divergedRead(this.#nodeId, index)));
+    this.#reads.refuseQueries(new NoQuorumError(divergedReadMessage(this.#nodeId, index)));
     this.#options.node.diverged(index);
     this.#driver.push({ type: "stateDeviates" });
   }
@@ -383,7 +384,7 @@ export class StateComparison {
     if (this.#alarms.has(UNDECIDED) || this.#isDivergenceResolved(nodes, index)) return;
     const origins = new Set(nodes.map((id) => hashes.get(id)!.origin));
     const groups = [...origins].map((origin) =>
-      namedNodes(nodes.filter((id) => hashes.get(id)!.origin === origin))
+      formatNodeIds(nodes.filter((id) => hashes.get(id)!.origin === origin))
     );
     const fix = this.#hasWriteHistory
       ? `run the same deterministic code on all nodes. If the alarm remains, ${COPY_STATE_FIX}`
@@ -428,7 +429,7 @@ export class StateComparison {
     }
     if ([...runners.values()].flat().length < 2) return "";
     return ` (${
-      [...runners].map(([name, ids]) => `${name} runs on ${namedNodes(ids)}`).join("; ")
+      [...runners].map(([name, ids]) => `${name} runs on ${formatNodeIds(ids)}`).join("; ")
     })`;
   }
 

@@ -28,7 +28,7 @@ import {
   type RaftError,
   RefusedError,
   type StateMachineError,
-  topFrames,
+  topStackFrames,
 } from "../../../base/errors.ts";
 import { STUCK_REASON_LENGTH_MAX } from "../../../base/limits.ts";
 import type { CodedReason } from "../../../base/reason_codes.ts";
@@ -95,7 +95,7 @@ export class StuckNodes {
   }
 
   /** Marks this node as stuck, and starts notifying the peers. */
-  begin({ index, message, cause }: StateMachineError): void {
+  markSelfStuck({ index, message, cause }: StateMachineError): void {
     this.#ownFailure = { index, reason: message.slice(0, STUCK_REASON_LENGTH_MAX) };
     const { consensus, logger, node } = this.#options;
     logger.error("This node is stuck: its state machine has failed", {
@@ -103,7 +103,7 @@ export class StuckNodes {
       node: consensus.nodeId,
       ...this.#ownFailure,
       stuck: true,
-      thrown: topFrames(cause).join(", ").slice(0, STUCK_REASON_LENGTH_MAX),
+      thrown: topStackFrames(cause).join(", ").slice(0, STUCK_REASON_LENGTH_MAX),
     });
     this.#broadcastOwnFailure(this.#ownFailure);
     node.alarmRaised?.();
@@ -116,10 +116,10 @@ export class StuckNodes {
       this.#relayedHighestApplied = { id: passedBy, index };
     }
     this.#peerFailures.set(from, { index, reason, receivedMs: this.#options.clock.nowMs() });
-    this.applied(from, index - 1);
+    this.onPeerApplied(from, index - 1);
   }
 
-  applied(from: NodeId, index: Index): void {
+  onPeerApplied(from: NodeId, index: Index): void {
     if (!this.#nonWitnessIds.includes(from)) return;
     this.#peerAppliedIndexes.set(from, Math.max(index, this.#peerAppliedIndexes.get(from) ?? 0));
     if (index >= (this.#peerFailures.get(from)?.index ?? Infinity)) this.#peerFailures.delete(from);

@@ -12,10 +12,16 @@ import type { Logger } from "../../observability/logger.ts";
 import type { CommandGate } from "../../state_machine/exactly_once/command_gate.ts";
 import type { PersistentStateMachine } from "../../state_machine/persistent_state_machine.ts";
 import { MachineFiles } from "../../storage/directory/machine_files.ts";
-import { isShortage, storageError } from "../../storage/storage_errors.ts";
+import { isResourceShortage, storageError } from "../../storage/storage_errors.ts";
 import type { RaftStorage } from "../../storage/stores.ts";
 import type { AppliedPosition } from "../inbox.ts";
-import { decodeMark, encodeMark, type LogGrowth, markFault, type StateMark } from "./state_mark.ts";
+import {
+  cannotResumeReason,
+  decodeMark,
+  encodeMark,
+  type LogGrowth,
+  type StateMark,
+} from "./state_mark.ts";
 
 interface PersistentParts {
   readonly gate: CommandGate;
@@ -60,7 +66,7 @@ export class PersistentState {
   }
 
   /** Null unless the current files are known to be corrupt. */
-  get damage(): Error | null {
+  get damageError(): Error | null {
     return this.#damageError;
   }
 
@@ -102,10 +108,13 @@ export class PersistentState {
     const bytes = await this.#openFiles();
     if (bytes === null) return "the files have no saved log position (mark)";
     const mark = decodeMark(bytes);
-    const fault = this.#damageError?.message ?? markFault(mark, storage);
+    const fault = this.#damageError?.message ?? cannotResumeReason(mark, storage);
     if (fault !== null) return fault;
     const { tables, ...resumed } = mark;
-    await gate.resume(tables, { ...mark.meta.configuration, firstVersion: mark.firstVersion });
+    await gate.restoreTables(tables, {
+      ...mark.meta.configuration,
+      firstVersion: mark.firstVersion,
+    });
     this.resumed = resumed;
     this.#savedIndex = mark.meta.lastIncludedIndex;
     this.#isComplete = true;
@@ -124,7 +133,7 @@ export class PersistentState {
       this.#isComplete = false;
       this.#mayResumeFromFiles = true;
       await this.#openFiles();
-      if (!this.#isClosed) this.#parts.gate.reopen();
+      if (!this.#isClosed) this.#parts.gate.allowSnapshotCalls();
     });
   }
 
@@ -158,12 +167,12 @@ export class PersistentState {
     const tables = gate.encodeTables();
     try {
       await this.#machine.saveState(
-        encodeMark({ ...position, meta, tables, firstVersion: gate.activeVersion.first }),
+        encodeMark({ ...position, meta, tables, firstVersion: gate.activeVersion.firstVersion }),
       );
       if (this.#mayResumeFromFiles && !this.#isComplete) await this.#files.setComplete();
     } catch (error) {
       // After a failed write or sync, the content of the files is unknown.
-      if (error instanceof FileError && !isShortage(error)) this.reportDamage(error);
+      if (error instanceof FileError && !isResourceShortage(error)) this.reportDamage(error);
       else if (!this.#hasSaveFailed) {
         logger.warn("Could not save the state machine's files: the node will retry", {
           event: "state_save_failed",
@@ -199,13 +208,13 @@ export class PersistentState {
       },
     );
     // A snapshot of damaged files must never replace an intact one.
-    void this.#parts.gate.endCalls();
-    this.distrust();
+    void this.#parts.gate.abortSnapshotCalls();
+    this.requireRebuild();
     this.onDamage();
   }
 
   /** Makes the next start rebuild the state. */
-  distrust(): void {
+  requireRebuild(): void {
     if (!this.#mayResumeFromFiles) return;
     this.#mayResumeFromFiles = false;
     void this.#enqueue(() => this.#files.invalidate());
@@ -216,7 +225,7 @@ export class PersistentState {
     // A failed save only makes the next start slower.
     if (this.hasUnsaved) void this.save();
     this.#isClosed = true;
-    void this.#parts.gate.endCalls();
+    void this.#parts.gate.abortSnapshotCalls();
     const failure = await this.#enqueue(() => this.#closeFiles()).then(
       () => null,
       (error) => storageError("The state machine's closeFiles method failed", error),
@@ -246,7 +255,7 @@ export class PersistentState {
   async #closeFiles(): Promise<void> {
     if (this.#openFilesToken === null) return;
     this.#openFilesToken = null;
-    await this.#parts.gate.endCalls();
+    await this.#parts.gate.abortSnapshotCalls();
     await this.#machine.closeFiles();
   }
 

@@ -6,7 +6,7 @@
  */
 import { getUint64, joinBytes, putUint64 } from "../../../base/bytes.ts";
 import type { Index, MachineVersion } from "../../../base/types.ts";
-import { decodeChecked, encodeChecked } from "../../storage/checked_message.ts";
+import { decodeChecksummed, encodeChecksummed } from "../../storage/checked_message.ts";
 import {
   decodeHeader,
   encodeHeader,
@@ -23,15 +23,15 @@ const NUMBERS_BYTES = 32;
  * The log bytes that were applied since two snapshots, which are the same unless one is running.
  */
 export interface LogGrowth {
-  readonly sinceStoredBytes: number;
-  readonly begunIndex: Index;
-  readonly sinceBegunBytes: number;
+  readonly bytesSinceSnapshot: number;
+  readonly startedSnapshotIndex: Index;
+  readonly bytesSinceSnapshotStart: number;
 }
 
 export interface StateMark extends LogGrowth {
   /** The position. `snapshotId` holds the instance id of the data directory. */
   readonly meta: SnapshotMeta;
-  /** See `ActiveVersion.first`. */
+  /** See `ActiveVersion.firstVersion`. */
   readonly firstVersion: MachineVersion;
   /** The sessions and the deduplication cache, as at the start of a snapshot. */
   readonly tables: readonly Uint8Array[];
@@ -39,17 +39,17 @@ export interface StateMark extends LogGrowth {
 
 export function encodeMark(mark: StateMark): Uint8Array {
   const numbers = new Uint8Array(NUMBERS_BYTES);
-  putUint64(numbers, 0, mark.sinceStoredBytes);
-  putUint64(numbers, 8, mark.begunIndex);
-  putUint64(numbers, 16, mark.sinceBegunBytes);
+  putUint64(numbers, 0, mark.bytesSinceSnapshot);
+  putUint64(numbers, 8, mark.startedSnapshotIndex);
+  putUint64(numbers, 16, mark.bytesSinceSnapshotStart);
   putUint64(numbers, 24, mark.firstVersion);
   const body = joinBytes([numbers, encodeHeader(mark.meta), ...mark.tables]);
-  return encodeChecked({ magic: MAGIC, formatVersion: FORMAT_VERSION, generation: 0 }, body);
+  return encodeChecksummed({ magic: MAGIC, formatVersion: FORMAT_VERSION, generation: 0 }, body);
 }
 
 /** Throws if the mark is corrupt or has another format. */
 export function decodeMark(bytes: Uint8Array): StateMark {
-  const checked = decodeChecked(MAGIC, bytes);
+  const checked = decodeChecksummed(MAGIC, bytes);
   if (typeof checked === "string") throw new Error(`the saved log position is damaged: ${checked}`);
   const { formatVersion, message } = checked;
   if (formatVersion !== FORMAT_VERSION) {
@@ -57,9 +57,9 @@ export function decodeMark(bytes: Uint8Array): StateMark {
   }
   const rest = message.subarray(NUMBERS_BYTES);
   return {
-    sinceStoredBytes: getUint64(message, 0),
-    begunIndex: getUint64(message, 8),
-    sinceBegunBytes: getUint64(message, 16),
+    bytesSinceSnapshot: getUint64(message, 0),
+    startedSnapshotIndex: getUint64(message, 8),
+    bytesSinceSnapshotStart: getUint64(message, 16),
     firstVersion: getUint64(message, 24),
     meta: decodeHeader(rest),
     tables: [rest.subarray(headerBytes(rest))],
@@ -67,7 +67,7 @@ export function decodeMark(bytes: Uint8Array): StateMark {
 }
 
 /** Returns why the node cannot resume at `mark`, or null. The log must be as it was opened. */
-export function markFault(
+export function cannotResumeReason(
   { meta }: StateMark,
   { directory: { identity }, log, snapshots }: RaftStorage,
 ): string | null {

@@ -20,7 +20,7 @@
 import { holdsFormatFix } from "../driver_advice.ts";
 import type { Consensus } from "../../consensus/consensus.ts";
 import {
-  commandFixOf,
+  cliFixLines,
   InvalidRequestError,
   OverloadedError,
   RaftError,
@@ -36,7 +36,7 @@ import type { DriverView } from "../inbox.ts";
 import type { LeaderContact } from "./leader_contact.ts";
 import type { ClientShares } from "./client_shares.ts";
 import type { Proposal } from "./proposals.ts";
-import { describeWait } from "./upgrade_advice.ts";
+import { describeUpgradeWait } from "./upgrade_advice.ts";
 
 const COMMAND_BYTES_MAX = ENTRY_BYTES_MAX - COMMAND_ID_BYTES;
 
@@ -51,7 +51,7 @@ interface AdmissionParts {
 
 export class Admission {
   /** Set if the node is stuck. A leader then rejects every command with this error. */
-  refusal: RaftError | null = null;
+  stuckError: RaftError | null = null;
   readonly #options: AdmissionOptions;
   readonly #driver: DriverView;
   readonly #leaderContact: LeaderContact;
@@ -80,14 +80,16 @@ export class Admission {
     }
     const { gate, consensus } = this.#options;
     const { isLeader, configuration: { format } } = consensus;
-    if (this.refusal !== null) return isLeader ? this.refusal : this.#leaderContact.notLeader();
+    if (this.stuckError !== null) {
+      return isLeader ? this.stuckError : this.#leaderContact.notLeader();
+    }
     const early = gate.activeVersion.isVersioned ? this.#versionNotActiveError(proposal) : null;
     if (early !== null) return isLeader ? early : this.#leaderContact.notLeader();
     // Skip inspecting the command if the cluster already uses the newest format.
-    if (format < FORMAT_MAX && isLeader && gate.formatOf(command) > format) {
+    if (format < FORMAT_MAX && isLeader && gate.requiredFormat(command) > format) {
       return tooEarlyError(consensus);
     }
-    const refusal = gate.refusal(commandId, command);
+    const refusal = gate.refusalReason(commandId, command);
     // A follower redirects instead of rejecting, because a leader on a newer version may accept the
     // command.
     if (refusal !== null) {
@@ -104,7 +106,7 @@ export class Admission {
   #versionNotActiveError({ commandId, command }: Proposal): RaftError | null {
     const { gate, consensus } = this.#options;
     const { version, versions } = gate.activeVersion;
-    const needed = Math.max(versions.oldest, gate.versionOf(commandId, command));
+    const needed = Math.max(versions.oldest, gate.requiredVersion(commandId, command));
     if (needed <= version) return null;
     if (needed > versions.newest) {
       return new InvalidRequestError(
@@ -166,7 +168,7 @@ export class Admission {
 
   #quotaError({ commandId, command }: Proposal): RaftError | null {
     const { gate, limitReports } = this.#options;
-    const error = gate.shortage(commandId, command);
+    const error = gate.capacityError(commandId, command);
     if (error === null) return null;
     // The command may be a retry that a previous leader has already appended. It would then be
     // applied, so a definite rejection would be wrong.
@@ -175,8 +177,8 @@ export class Admission {
         "Cannot accept the command until the new leader has applied its log",
       );
     }
-    const fix = commandFixOf(error).join(", ");
-    limitReports.refused("quota", { client: "", reason: error.why.join("; "), fix });
+    const fix = cliFixLines(error).join(", ");
+    limitReports.reportRejection("quota", { client: "", reason: error.why.join("; "), fix });
     return error;
   }
 
@@ -184,7 +186,7 @@ export class Admission {
   #enforceClientLimit(proposal: Proposal): Proposal | RaftError {
     const { sink, commandId, command } = proposal;
     if (sink.clientName === undefined) return proposal;
-    const grant = this.#options.gate.grantOf(commandId, command);
+    const grant = this.#options.gate.grantKind(commandId, command);
     if (grant === null) return proposal;
     const counting = this.#clientShares.reserve(grant, sink.clientName, sink);
     return counting instanceof RaftError ? counting : { ...proposal, sink: counting };
@@ -199,7 +201,7 @@ export class Admission {
 /** Returns null if no member blocks the upgrade to the `needed` state machine version. */
 export function versionError(consensus: Consensus, needed: MachineVersion): RefusedError | null {
   const version = machineVersionOf(consensus.configuration);
-  const waits = needed > version ? consensus.versionWaits(needed).map(describeWait) : [];
+  const waits = needed > version ? consensus.versionWaits(needed).map(describeUpgradeWait) : [];
   if (waits.length === 0) return null;
   const why = waits.map(({ id, reason }) => `node ${id}: ${reason}`);
   return new RefusedError(
@@ -218,7 +220,7 @@ export function tooEarlyError(consensus: Consensus): RaftError {
     `node ${wait.id}: ${
       holders.includes(wait)
         ? "it is configured to block format upgrades"
-        : describeWait(wait).reason
+        : describeUpgradeWait(wait).reason
     }`
   );
   const fallback = consensus.isLeader

@@ -5,9 +5,9 @@
  * @module
  */
 import {
-  idInUse,
   idInUseFix,
-  setAddress,
+  idInUseMessage,
+  setAddressCommand,
   suggestNodeId,
   type Words,
 } from "../../../base/advice.ts";
@@ -16,7 +16,7 @@ import { MEMBERS_MAX } from "../../../base/limits.ts";
 import type { RefusalCode } from "../../../base/reason_codes.ts";
 import { type Address, INTEGER_MAX, type NodeId } from "../../../base/types.ts";
 import type { ChangeRefusal, RefusalCause } from "../../consensus/change_refusal.ts";
-import { describeWait } from "./upgrade_advice.ts";
+import { describeUpgradeWait } from "./upgrade_advice.ts";
 
 interface RefusalText {
   readonly message: string;
@@ -61,7 +61,9 @@ function refusalMessage(cause: RefusalCause): string {
       return `Cannot assign an id to a copy of the data directory of node ${cause.id}, ` +
         `which runs at ${cause.address}`;
     case "needs_format": {
-      const waits = cause.waits.map((wait) => `; node ${wait.id}: ${describeWait(wait).reason}`);
+      const waits = cause.waits.map((wait) =>
+        `; node ${wait.id}: ${describeUpgradeWait(wait).reason}`
+      );
       return `Cannot ${FEATURES[cause.feature]} until the cluster is upgraded to ` +
         `format ${cause.format}${waits.join("")}`;
     }
@@ -93,9 +95,9 @@ function refusalMessage(cause: RefusalCause): string {
       return `Node ${cause.member.id} is already a member, at ${cause.member.address}`;
     case "id_in_use": {
       const { holder, replaces } = cause;
-      if (replaces === null) return idInUse(holder, holder.instanceId || "unknown");
+      if (replaces === null) return idInUseMessage(holder, holder.instanceId || "unknown");
       const registered = holder.instanceId || "none";
-      return idInUse(
+      return idInUseMessage(
         holder,
         `${registered}, but this directory replaces ${joinWithCommas(replaces)}`,
       );
@@ -196,7 +198,7 @@ function refusalDetails(cause: RefusalCause): Partial<RefusalText> {
 export function setAddressFix(id: NodeId, address: Address): Words {
   return {
     program: 'to change only its address: changeMembership with the action "setAddress"',
-    command: `to change only its address: ${setAddress(id, address)}`,
+    command: `to change only its address: ${setAddressCommand(id, address)}`,
   };
 }
 

@@ -10,7 +10,7 @@
  * @module
  */
 import { cliText } from "../../../base/advice.ts";
-import { allowMoreFix } from "../driver_advice.ts";
+import { raiseLimitFix } from "../driver_advice.ts";
 import { type RaftError, RefusedError } from "../../../base/errors.ts";
 import { CLIENT_SHARE, LEASES_MAX, SESSIONS_MAX, WATCHES_MAX } from "../../../base/limits.ts";
 import type { LimitName, LimitReports } from "../../observability/limit_reports.ts";
@@ -46,7 +46,7 @@ class OwnedIds {
   }
 
   /** At the limit, first prunes ids that no longer exist, subject to a rate limit. */
-  isBelow(max: number, { nowMs, exists }: { nowMs: number; exists: Exists }): boolean {
+  isBelowLimit(max: number, { nowMs, exists }: { nowMs: number; exists: Exists }): boolean {
     if (this.count < max) return true;
     const elapsedMs = nowMs - this.#prunedAtMs + 1;
     if (elapsedMs * SCAN_IDS_PER_MS < this.#ids.size) return false;
@@ -113,7 +113,7 @@ export class ClientShares {
       : leasesPerClient ?? LEASES_MAX * CLIENT_SHARE;
     const holding = this.#getOrCreateShare(client)[grant];
     const isGranted = (id: Index): boolean => exists(grant, id);
-    if (!holding.isBelow(max, { nowMs: clock.nowMs(), exists: isGranted })) {
+    if (!holding.isBelowLimit(max, { nowMs: clock.nowMs(), exists: isGranted })) {
       return this.#clientLimitError(client, GRANT_TEXT[grant], max);
     }
     holding.pendingCount += 1;
@@ -149,9 +149,9 @@ export class ClientShares {
     max: number,
   ): RaftError {
     const reason = `${client} has reached the per-client limit for ${what}: ${max}`;
-    const fixes = [fix, allowMoreFix(option)];
+    const fixes = [fix, raiseLimitFix(option)];
     const report = { client, reason, fix: fixes.map(cliText).join(", ") };
-    this.#options.limitReports.refused(limit, report);
+    this.#options.limitReports.reportRejection(limit, report);
     return new RefusedError(`Cannot accept the request: ${reason}`, [], {
       fix: fixes,
       lacks: "share",

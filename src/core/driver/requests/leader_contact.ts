@@ -72,7 +72,7 @@ export class LeaderContact {
   get stateAgeMs(): number {
     const { consensus } = this.#options;
     if (consensus.isLeader && this.#isQuorumAlone) {
-      this.#freshness.proven(this.#now, consensus.term, consensus.commitIndex);
+      this.#freshness.addProof(this.#now, consensus.term, consensus.commitIndex);
     }
     this.#trackApplied();
     return this.#freshness.ageMs;
@@ -152,12 +152,12 @@ export class LeaderContact {
   #proveFreshnessAtElection(): void {
     const { consensus } = this.#options;
     if (this.#electedAt === null || !consensus.committedInTerm) return;
-    this.#freshness.proven(this.#electedAt, consensus.term, consensus.commitIndex);
+    this.#freshness.addProof(this.#electedAt, consensus.term, consensus.commitIndex);
     this.#electedAt = null;
   }
 
   #updateAgeToken(nowMs: number): void {
-    const token = this.#ageTokens.at(nowMs);
+    const token = this.#ageTokens.tokenAt(nowMs);
     if (token === this.#currentAgeToken) return;
     this.#currentAgeToken = token;
     this.#options.consensus.step({ type: "ageToken", token });
@@ -167,15 +167,15 @@ export class LeaderContact {
   #onAgeTokenConfirmed(token: number, term: Term, commitIndex: Index): void {
     if (token === this.#confirmedAgeToken) return;
     this.#confirmedAgeToken = token;
-    const moment = this.#ageTokens.momentOf(token);
+    const moment = this.#ageTokens.issuedAt(token);
     if (moment === null) return;
     this.#trackApplied();
-    this.#freshness.proven(moment, term, commitIndex);
+    this.#freshness.addProof(moment, term, commitIndex);
   }
 
   #trackApplied(): void {
     if (this.#driver.isRestoring) return;
-    this.#freshness.applied(this.#driver.appliedIndex, this.#driver.appliedTerm);
+    this.#freshness.onApplied(this.#driver.appliedIndex, this.#driver.appliedTerm);
   }
 }
 
@@ -200,7 +200,7 @@ export class AgeTokens {
   }
 
   /** Returns a token for `nowMs`, or for a slightly earlier time. The token is never 0. */
-  at(nowMs: number): number {
+  tokenAt(nowMs: number): number {
     if (nowMs - this.#latestAtMs < AGE_TOKEN_MS) return this.#latest;
     // Skip 0 on wraparound, because it means "no token".
     const step = this.#latest === 0xffffffff ? 2 : 1;
@@ -214,7 +214,7 @@ export class AgeTokens {
   }
 
   /** Returns null if the token is too old or was never issued. */
-  momentOf(token: number): Moment | null {
+  issuedAt(token: number): Moment | null {
     const distance = (this.#latest - token) >>> 0;
     if (token === 0 || distance >= Math.min(this.#tokenCount, AGE_TOKENS_KEPT)) return null;
     const slot = token % AGE_TOKENS_KEPT;
@@ -226,7 +226,7 @@ export class AgeTokens {
  * A leader's guarantee about `moment`: every entry committed before then is at or below
  * `commitIndex`, or precedes the first entry of `term`.
  */
-interface Proof {
+interface FreshnessProof {
   readonly moment: Moment;
   readonly term: Term;
   readonly commitIndex: Index;
@@ -237,8 +237,8 @@ export class Freshness {
   /** The latest time for which the state is known to include all committed entries. */
   #upToDateAt: Moment | null = null;
   /** The proof that is waiting for its entries to be applied, and the most recent proof. */
-  #proofAwaitingApply: Proof | null = null;
-  #latest: Proof | null = null;
+  #proofAwaitingApply: FreshnessProof | null = null;
+  #latest: FreshnessProof | null = null;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -251,12 +251,12 @@ export class Freshness {
     return Math.max(this.#clock.nowMs() - atMs, this.#clock.wallMs() - wallMs);
   }
 
-  proven(moment: Moment, term: Term, commitIndex: Index): void {
+  addProof(moment: Moment, term: Term, commitIndex: Index): void {
     this.#latest = { moment, term, commitIndex };
     this.#proofAwaitingApply ??= this.#latest;
   }
 
-  applied(index: Index, term: Term): void {
+  onApplied(index: Index, term: Term): void {
     for (;;) {
       const waiting = this.#proofAwaitingApply;
       if (waiting === null || waiting.commitIndex > index || waiting.term > term) return;

@@ -21,12 +21,12 @@ import type { LeaderContact } from "./leader_contact.ts";
 import { describeRefusal } from "./change_advice.ts";
 import type { MembershipRequest, TransferResult } from "./requests.ts";
 
-interface Change {
+interface PendingChange {
   readonly resolve: (configurationIndex: Index) => void;
   readonly reject: (error: RaftError) => void;
 }
 
-interface Transfer {
+interface PendingTransfer {
   /** The requested new leader, or null for the most up-to-date voter. */
   readonly target: NodeId | null;
   readonly result: Promise<TransferResult>;
@@ -64,8 +64,8 @@ const STOPPED_IN_CHANGE =
 export class LeaderRequests {
   readonly #driver: Inbox;
   readonly #leaderContact: LeaderContact;
-  readonly #pendingChanges = new Set<Change>();
-  readonly #pendingTransfers = new Set<Transfer>();
+  readonly #pendingChanges = new Set<PendingChange>();
+  readonly #pendingTransfers = new Set<PendingTransfer>();
 
   constructor(driver: Inbox, contact: LeaderContact) {
     this.#driver = driver;
@@ -73,16 +73,16 @@ export class LeaderRequests {
   }
 
   /** Resolves after the change is committed. `unconnected` lists the peers without a connection. */
-  change(request: MembershipRequest, unconnected: readonly NodeId[]): Promise<Index> {
+  changeMembership(request: MembershipRequest, unconnected: readonly NodeId[]): Promise<Index> {
     return new Promise((resolve, reject) => {
-      const change: Change = { resolve, reject };
+      const change: PendingChange = { resolve, reject };
       this.#pendingChanges.add(change);
       this.#driver.push({ type: "changeMembership", ...request, unconnected, source: change });
     });
   }
 
-  changed(outcome: ChangeOutcome): void {
-    const change = outcome.source as Change;
+  onChangeOutcome(outcome: ChangeOutcome): void {
+    const change = outcome.source as PendingChange;
     if (!this.#pendingChanges.delete(change)) return;
     if (outcome.type === "done") change.resolve(outcome.configurationIndex);
     else if (outcome.type === "refused") change.reject(this.#changeRefusalError(outcome.refusal));
@@ -94,19 +94,19 @@ export class LeaderRequests {
     for (const transfer of this.#pendingTransfers) {
       if (target === null || target === transfer.target) return transfer.result;
     }
-    let settle: Pick<Transfer, "resolve" | "reject"> | null = null;
+    let settle: Pick<PendingTransfer, "resolve" | "reject"> | null = null;
     const result = new Promise<TransferResult>((resolve, reject) => settle = { resolve, reject });
     // Avoid an unhandled rejection if the caller is no longer waiting.
     result.catch(() => {});
-    const transfer: Transfer = { target, result, ...settle! };
+    const transfer: PendingTransfer = { target, result, ...settle! };
     this.#pendingTransfers.add(transfer);
     this.#driver.push({ type: "transferLeadership", target, source: transfer });
     return result;
   }
 
   /** Ignores transfers that the core started by itself. */
-  transferred(outcome: TransferOutcome): void {
-    const transfer = outcome.source as Transfer;
+  onTransferOutcome(outcome: TransferOutcome): void {
+    const transfer = outcome.source as PendingTransfer;
     if (!this.#pendingTransfers.delete(transfer)) return;
     const [next] = this.#pendingTransfers;
     if (outcome.failure === null) {

@@ -66,7 +66,7 @@ export class Proposals {
     };
   }
 
-  get isWaiting(): boolean {
+  get hasWaiting(): boolean {
     return this.waitingCount > 0;
   }
 
@@ -110,7 +110,7 @@ export class Proposals {
    * commands. If not all fit, they are chosen round-robin across clients.
    */
   takeWaiting(bytesMax: number): Proposal[] {
-    assert(this.isWaiting, "no proposal is waiting");
+    assert(this.hasWaiting, "no proposal is waiting");
     const fits = this.waitingCount <= PROPOSALS_BATCH_MAX && this.#waitingBytes <= bytesMax;
     if (fits && this.#waitingProposals.length === this.#waitingCount) {
       const all = this.#waitingProposals;
@@ -146,7 +146,7 @@ export class Proposals {
     return this.#pendingBatch;
   }
 
-  logged(batch: ProposalBatch, firstIndex: Index): void {
+  markLogged(batch: ProposalBatch, firstIndex: Index): void {
     this.#pendingBatch = null;
     batch.firstIndex = firstIndex;
     this.#loggedCount += batch.proposals.length;
@@ -166,7 +166,7 @@ export class Proposals {
   }
 
   /** Like `takeLogged`, but does not remove the proposal. */
-  loggedAt(index: Index): Proposal | null {
+  peekLogged(index: Index): Proposal | null {
     const batch = this.#batchesInLog[this.#firstUnresolvedBatch];
     return batch?.proposals[index - batch.firstIndex] ?? null;
   }
@@ -179,7 +179,7 @@ export class Proposals {
   }
 
   /** Fails a batch that was not appended. Each command receives its own error instance. */
-  refuse({ proposals }: ProposalBatch, error: () => RaftError): void {
+  rejectBatch({ proposals }: ProposalBatch, error: () => RaftError): void {
     this.#pendingBatch = null;
     this.#refusedCount += proposals.length;
     for (const { sink, correlationId } of proposals) sink.proposalFailed(correlationId, error());
@@ -231,7 +231,7 @@ export class Proposals {
  */
 export class Backlog {
   /** The number and the sum of all observed times from appending a command to applying it. */
-  readonly timed: { count: number; totalMs: number } = { count: 0, totalMs: 0 };
+  readonly commitTimings: { count: number; totalMs: number } = { count: 0, totalMs: 0 };
   readonly #clock: Clock;
   readonly #proposals: Proposals;
   /** True while queued commands must wait until some commands in the log are applied. */
@@ -245,12 +245,12 @@ export class Backlog {
     this.#proposals = proposals;
   }
 
-  holds(mayHold: boolean): boolean {
+  shouldHoldProposals(mayHold: boolean): boolean {
     this.#isHoldingProposals = mayHold && this.#isFull;
     return this.#isHoldingProposals;
   }
 
-  appended(index: Index): void {
+  onAppended(index: Index): void {
     this.#timedEntry ??= { index, atMs: this.#clock.nowMs() };
   }
 
@@ -259,8 +259,8 @@ export class Backlog {
     if (this.#timedEntry !== null && index >= this.#timedEntry.index) {
       const tookMs = this.#clock.nowMs() - this.#timedEntry.atMs;
       this.#timedEntry = null;
-      this.timed.count += 1;
-      this.timed.totalMs += tookMs;
+      this.commitTimings.count += 1;
+      this.commitTimings.totalMs += tookMs;
       this.#minCommitLatencyMs = this.#minCommitLatencyMs === 0
         ? tookMs
         : Math.min(this.#minCommitLatencyMs, tookMs);

@@ -61,7 +61,7 @@ const TIMED_QUERY_STRIDE = 31;
 
 type ReadsOptions = Pick<DriverOptions, "clock" | "random" | "electionTimeoutMs"> & {
   readonly consensus: Pick<Consensus, "nodeId">;
-  readonly gate: Pick<CommandGate, "answersInParts" | "beginQuery" | "isTooEarly">;
+  readonly gate: Pick<CommandGate, "answersInParts" | "beginQuery" | "needsNewerFormat">;
 };
 
 /** A query that can be served, and waits only for the next time slice. */
@@ -83,7 +83,7 @@ type QueryBatch = { readonly queries: Query[]; readonly atMs: number };
 interface ReadsParts {
   readonly tooEarlyError: () => RaftError;
   /** Pauses or resumes applying entries. */
-  readonly hold: (isHeld: boolean) => void;
+  readonly setApplyPaused: (isHeld: boolean) => void;
 }
 
 export class Reads {
@@ -125,7 +125,7 @@ export class Reads {
     this.#nextReadId = options.random.uint32() * 65536 + 1;
   }
 
-  get isDue(): boolean {
+  get isBatchDue(): boolean {
     return this.#inFlightBatch === null && this.#unconfirmedQueries.length > 0;
   }
 
@@ -146,12 +146,12 @@ export class Reads {
       this.#queuedLongReads.length === 0;
   }
 
-  get refusal(): RaftError | null {
+  get refusalError(): RaftError | null {
     return this.#refusalError;
   }
 
   /** Rejects all future queries with this error, because the local state cannot be trusted. */
-  refuse(error: RaftError): void {
+  refuseQueries(error: RaftError): void {
     this.#refusalError = error;
   }
 
@@ -203,7 +203,7 @@ export class Reads {
     return readId;
   }
 
-  outcome(outcome: ReadOutcome): void {
+  onReadOutcome(outcome: ReadOutcome): void {
     const inFlight = this.#inFlightBatch;
     if (inFlight === null || inFlight.readId !== outcome.readId) return;
     this.#inFlightBatch = null;
@@ -302,7 +302,7 @@ export class Reads {
   /**
    * Retries a confirmation after one election timeout, and fails an unconfirmed query after two.
    */
-  expire(): void {
+  checkTimeouts(): void {
     const { clock, electionTimeoutMs } = this.#options;
     const nowMs = clock.nowMs();
     if (this.#inFlightBatch !== null && nowMs - this.#inFlightBatch.atMs >= electionTimeoutMs) {
@@ -362,7 +362,7 @@ export class Reads {
     if (this.#driver.isRestoring) return rejectWithNoQuorum([query], REBUILDING);
     let result: Uint8Array = READ_POINT;
     if (query.query !== READ_POINT) {
-      if (this.#options.gate.isTooEarly(query.query)) {
+      if (this.#options.gate.needsNewerFormat(query.query)) {
         return rejectQuery(query, this.#parts.tooEarlyError());
       }
       const denied = query.sink.judge?.queryError(query.query) ?? null;
@@ -416,7 +416,7 @@ export class Reads {
       return;
     }
     this.#longRead = { query, ageMs, index: this.#driver.appliedIndex, work };
-    this.#parts.hold(true);
+    this.#parts.setApplyPaused(true);
     this.#options.clock.defer(() => this.#stepLongRead());
   }
 
@@ -434,7 +434,7 @@ export class Reads {
     this.#respond(long, step.value);
     // Resume applying later, so that an immediate follow-up query sees the same state.
     this.#options.clock.defer(() => {
-      this.#parts.hold(false);
+      this.#parts.setApplyPaused(false);
       this.applied();
       this.#driver.wake();
     });

@@ -96,7 +96,7 @@ export class Stamper {
     return batch;
   }
 
-  stampOf(configuration: Configuration): Stamp | null {
+  upgradeStampFor(configuration: Configuration): Stamp | null {
     return needsStamp(configuration) ? this.#newStamp() : null;
   }
 

@@ -55,7 +55,7 @@ export class UnreadEvents {
     return this.#unreadBytesUpperBound < WATCHES_UNREAD_BYTES_MAX || connection.unreadBytes === 0;
   }
 
-  sent(connection: WatchConnection, bytes: number): void {
+  recordSent(connection: WatchConnection, bytes: number): void {
     if (this.#connections.size >= this.#pruneAtSize) this.#recountUnreadBytes();
     this.#connections.add(connection);
     this.#unreadBytesUpperBound += bytes;

@@ -12,7 +12,7 @@ export const UNREACHABLE = "it is not connected: start it; remove it only if it 
 const HOLDS_VERSION =
   "it was started with --hold-version (holdVersion in a program): restart it without that setting";
 
-export function describeWait(wait: UpgradeWait): FormatWait {
+export function describeUpgradeWait(wait: UpgradeWait): FormatWait {
   const { id } = wait;
   switch (wait.cause) {
     case "unreachable":

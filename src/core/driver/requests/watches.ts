@@ -91,7 +91,7 @@ class Reader implements WatchReader {
 
   told(watches: readonly NamedWatch[], result: Uint8Array): void {
     const { connection } = this.sink;
-    if (connection !== undefined) this.#unreadEvents.sent(connection, result.length);
+    if (connection !== undefined) this.#unreadEvents.recordSent(connection, result.length);
     this.sink.watchEvent(watches, result);
   }
 
@@ -140,9 +140,9 @@ interface WatchesParts {
   readonly leaderContact: LeaderContact;
   readonly reads: Reads;
   /** Submits a query, which is served as soon as the state is fresh enough. */
-  readonly submit: (query: Query, freshness: QueryFreshness) => void;
+  readonly submitQuery: (query: Query, freshness: QueryFreshness) => void;
   readonly tooEarlyError: () => RaftError;
-  readonly hold: (isHeld: boolean) => void;
+  readonly setApplyPaused: (isHeld: boolean) => void;
 }
 
 export class Watches {
@@ -249,7 +249,7 @@ export class Watches {
     this.#mayHaveMaxAgeWatch ||= consistency === "stale" && maxAgeMs > 0;
     const arrivedAtMs = this.#options.clock.nowMs();
     const query = { query: READ_POINT, sink: startSink, correlationId, arrivedAtMs };
-    this.#parts.submit(query, isBehind ? LINEARIZABLE : freshness);
+    this.#parts.submitQuery(query, isBehind ? LINEARIZABLE : freshness);
   }
 
   cancel(sink: WatchSink, correlationId: number | null): void {
@@ -273,8 +273,8 @@ export class Watches {
     if (this.#isAccessRecheckDue) this.#recheckAccess();
     this.hasReaders = this.#readers.size > 0;
     if (!this.hasReaders) return;
-    const { refusal } = this.#parts.reads;
-    if (refusal !== null) return this.failAll(() => refusal);
+    const { refusalError } = this.#parts.reads;
+    if (refusalError !== null) return this.failAll(() => refusalError);
     this.#deliverAppliedChanges();
     this.#deferCatchUp();
   }
@@ -287,12 +287,12 @@ export class Watches {
     const { clock, gate } = this.#options;
     if (this.#isDeliveringChanges || !gate.watches?.follow()) return;
     this.#isDeliveringChanges = true;
-    this.#parts.hold(true);
+    this.#parts.setApplyPaused(true);
     clock.defer(() => {
       this.#isDeliveringChanges = false;
       // If a snapshot is being restored, the watches are notified after the restore instead.
       if (this.#driver.readableIndex >= 0) this.applied();
-      this.#parts.hold(false);
+      this.#parts.setApplyPaused(false);
     });
   }
 
@@ -372,7 +372,7 @@ export class Watches {
 
   #staleError({ consistency, maxAgeMs }: QueryFreshness): RaftError | null {
     const { leaderContact, reads } = this.#parts;
-    if (reads.refusal !== null) return reads.refusal;
+    if (reads.refusalError !== null) return reads.refusalError;
     if (consistency === "stale") {
       const ageMs = maxAgeMs === 0 ? 0 : Math.ceil(this.#driver.stateAgeMs);
       return ageMs > maxAgeMs ? staleReadError(ageMs, maxAgeMs) : null;

@@ -8,11 +8,11 @@ import type { SendBase } from "../../consensus/effects.ts";
 import type { InstallSnapshotRequest } from "../../consensus/messages.ts";
 import { crc32 } from "../../../base/runtime/checksum.ts";
 import { randomHexId } from "../../../base/runtime/runtime.ts";
-import { encodeBase } from "../../storage/snapshots/snapshot_format.ts";
+import { encodeWitnessBase } from "../../storage/snapshots/snapshot_format.ts";
 import type { DriverOptions } from "../driver_options.ts";
 import type { LogTime } from "../log_time.ts";
 
-export function sendBase(
+export function sendWitnessBase(
   { to, term, session, base }: SendBase,
   { transport, random, clusterId, logTime, observer }:
     & Pick<DriverOptions, "transport" | "random" | "clusterId" | "observer">
@@ -22,7 +22,12 @@ export function sendBase(
   const snapshotId = randomHexId(random);
   // If the witness becomes leader, it continues from this log time. The last entry's time is safe,
   // because it does not precede the base's entry and is not in the future.
-  const data = encodeBase({ ...base, snapshotId, clusterId, logTimeMs: logTime.lastEntryMs });
+  const data = encodeWitnessBase({
+    ...base,
+    snapshotId,
+    clusterId,
+    logTimeMs: logTime.lastEntryMs,
+  });
   const request: InstallSnapshotRequest = {
     type: "installSnapshotRequest",
     term,

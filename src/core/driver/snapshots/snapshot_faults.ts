@@ -26,7 +26,7 @@ import type {
   SnapshotStore,
   StoredSnapshot,
 } from "../../storage/snapshots/snapshot_store.ts";
-import { isShortage, LostDirectoryError } from "../../storage/storage_errors.ts";
+import { isResourceShortage, LostDirectoryError } from "../../storage/storage_errors.ts";
 import type { Note } from "../../wire/messages/note_codes.ts";
 import type { DriverOptions } from "../driver_options.ts";
 import type { Inbox } from "../inbox.ts";
@@ -94,13 +94,13 @@ export class SnapshotFaults {
     };
   }
 
-  received(): void {
+  recordReceived(): void {
     this.#receptionFault = null;
     this.#receivedCount += 1;
   }
 
   /** Records that a snapshot from the leader could not be stored. */
-  notReceived(error: unknown): void {
+  recordReceiveFailure(error: unknown): void {
     if (error instanceof AssertionError || !(error instanceof Error)) {
       this.#driver.fail(asError(error));
       return;
@@ -138,7 +138,7 @@ export class SnapshotFaults {
     try {
       for await (const _ of snapshots.state(latest)) if (signal.aborted) return;
     } catch (error) {
-      while (!signal.aborted && this.#isLatest(latest)) await this.unusable(latest, error);
+      while (!signal.aborted && this.#isLatest(latest)) await this.replaceUnusable(latest, error);
     }
   }
 
@@ -153,7 +153,7 @@ export class SnapshotFaults {
       return snapshot;
     } catch (error) {
       if (isDirectoryLost(error)) throw error;
-      await this.unusable(snapshot, error);
+      await this.replaceUnusable(snapshot, error);
       const { latest } = this.#options.snapshots;
       if (latest === null || this.#isLatest(snapshot)) throw error;
       return latest;
@@ -207,7 +207,7 @@ export class SnapshotFaults {
           return await reader.read(offset, bytesMax);
         } catch (error) {
           // Do not wait for the replacement, so that the caller receives the error immediately.
-          void this.unusable(snapshot, error);
+          void this.replaceUnusable(snapshot, error);
           throw error;
         }
       },
@@ -216,7 +216,7 @@ export class SnapshotFaults {
   }
 
   /** Replaces a corrupt or unreadable snapshot. Resolves when sending may be retried. */
-  unusable(snapshot: StoredSnapshot, error: unknown): Promise<void> {
+  replaceUnusable(snapshot: StoredSnapshot, error: unknown): Promise<void> {
     if (error instanceof AssertionError) this.#driver.fail(error);
     if (error instanceof AssertionError || !this.#isLatest(snapshot)) return Promise.resolve();
     // Share one replacement, because transfers to several followers may fail on the same file.
@@ -241,7 +241,7 @@ export class SnapshotFaults {
       await this.#taker.replace(snapshot);
     } catch (failure) {
       if (failure instanceof ShutdownError) return;
-      const isFatal = failure instanceof StorageError && !isShortage(failure.cause);
+      const isFatal = failure instanceof StorageError && !isResourceShortage(failure.cause);
       if (isFatal) return this.#driver.fail(failure);
       await this.#waitBeforeRetry();
     }

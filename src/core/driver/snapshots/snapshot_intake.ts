@@ -36,7 +36,7 @@ export interface ReceivedSnapshot {
   readonly startMs: number;
 }
 
-type Faults = Pick<SnapshotFaults, "received" | "notReceived">;
+type Faults = Pick<SnapshotFaults, "recordReceived" | "recordReceiveFailure">;
 
 export class SnapshotIntake {
   readonly #options: SnapshotIntakeOptions;
@@ -90,7 +90,7 @@ export class SnapshotIntake {
       } catch (error) {
         this.#receiver = null;
         if (this.#stopped) break;
-        this.#faults.notReceived(error);
+        this.#faults.recordReceiveFailure(error);
         this.#respond(chunk, "refused", 0);
       }
     }
@@ -112,7 +112,7 @@ export class SnapshotIntake {
     const stored = await receiver.finish();
     if (this.#stopped) return;
     const source: ReceivedSnapshot = { stored, from: chunk.from, startMs: this.#receptionStartMs };
-    this.#faults.received();
+    this.#faults.recordReceived();
     // The core sends the final response to the leader.
     this.#driver.push({ type: "snapshotReceived", snapshot: stored.meta, source });
   }

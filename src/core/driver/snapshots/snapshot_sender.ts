@@ -50,12 +50,12 @@ interface Transfer {
   /** The core's effect that started the current attempt, or null between attempts. */
   effect: SendSnapshot | null;
   /** True after the follower has reported the offset to resume from. */
-  started: boolean;
+  hasResumeOffset: boolean;
   /** The offset of the next byte to send. */
-  offset: number;
+  nextOffset: number;
   /** The number of bytes that the follower has acknowledged as stored. */
   storedBytes: number;
-  reading: boolean;
+  isReading: boolean;
   retries: number;
   isRefused: boolean;
   timer: TimerHandle | null;
@@ -63,7 +63,7 @@ interface Transfer {
 
 const NO_BYTES = new Uint8Array(0);
 
-type Faults = Pick<SnapshotFaults, "unusable" | "refused">;
+type Faults = Pick<SnapshotFaults, "replaceUnusable" | "refused">;
 
 export class SnapshotSender {
   readonly #options: SnapshotSenderOptions;
@@ -89,7 +89,7 @@ export class SnapshotSender {
     // An attempt still in progress belongs to an older session, so its end need not be reported.
     this.#clearTimer(transfer);
     transfer.effect = effect;
-    transfer.started = false;
+    transfer.hasResumeOffset = false;
     transfer.retries = 0;
     this.#probeStoredBytes(transfer);
   }
@@ -109,20 +109,20 @@ export class SnapshotSender {
       return;
     }
     const { storedBytes } = response;
-    if (!transfer.started) {
-      transfer.started = true;
-      transfer.offset = storedBytes;
+    if (!transfer.hasResumeOffset) {
+      transfer.hasResumeOffset = true;
+      transfer.nextOffset = storedBytes;
     } else if (storedBytes < transfer.storedBytes) {
       // The follower has lost stored bytes. End this attempt, so that the next one probes again.
       return this.#endAttempt(transfer);
     } else if (transfer.retries > 0) {
       // This responds to a retried probe. Chunks that were sent before the probe and are not stored
       // were lost, so rewind.
-      transfer.offset = storedBytes;
+      transfer.nextOffset = storedBytes;
     }
     transfer.retries = 0;
     transfer.storedBytes = storedBytes;
-    transfer.offset = Math.max(transfer.offset, storedBytes);
+    transfer.nextOffset = Math.max(transfer.nextOffset, storedBytes);
     this.#armProbeTimer(transfer);
     this.#sendMoreChunks(transfer);
   }
@@ -182,10 +182,10 @@ export class SnapshotSender {
       reader: this.#options.snapshots.openReader(snapshot),
       startMs: clock.nowMs(),
       effect: null,
-      started: false,
-      offset: 0,
+      hasResumeOffset: false,
+      nextOffset: 0,
       storedBytes: 0,
-      reading: false,
+      isReading: false,
       retries: 0,
       isRefused: false,
       timer: null,
@@ -202,19 +202,21 @@ export class SnapshotSender {
   }
 
   #sendMoreChunks(transfer: Transfer): void {
-    const { snapshot: { totalBytes }, offset, storedBytes, effect } = transfer;
-    const isFull = offset - storedBytes >= SNAPSHOT_WINDOW_BYTES_MAX;
-    if (transfer.reading || !transfer.started || isFull || offset >= totalBytes) return;
-    transfer.reading = true;
+    const { snapshot: { totalBytes }, nextOffset, storedBytes, effect } = transfer;
+    const isFull = nextOffset - storedBytes >= SNAPSHOT_WINDOW_BYTES_MAX;
+    if (transfer.isReading || !transfer.hasResumeOffset || isFull || nextOffset >= totalBytes) {
+      return;
+    }
+    transfer.isReading = true;
     transfer.reader
-      .then((reader) => reader.read(offset, SNAPSHOT_SEND_BYTES_MAX))
+      .then((reader) => reader.read(nextOffset, SNAPSHOT_SEND_BYTES_MAX))
       .then((data) => {
-        transfer.reading = false;
+        transfer.isReading = false;
         if (transfer.effect === null) return;
         // Discard the chunk if the attempt or the offset changed during the disk read.
-        if (transfer.effect === effect && transfer.offset === offset) {
-          if (!this.#sendChunk(transfer, offset, data)) return;
-          transfer.offset = offset + data.length;
+        if (transfer.effect === effect && transfer.nextOffset === nextOffset) {
+          if (!this.#sendChunk(transfer, nextOffset, data)) return;
+          transfer.nextOffset = nextOffset + data.length;
         }
         this.#sendMoreChunks(transfer);
       }, (error) => this.#readFailed(transfer, error));
@@ -272,7 +274,7 @@ export class SnapshotSender {
     if (!this.#isCurrent(transfer)) return;
     const { effect, snapshot } = transfer;
     this.#closeTransfer(transfer);
-    this.#reportEndedAfter(effect, this.#faults.unusable(snapshot, error));
+    this.#reportEndedAfter(effect, this.#faults.replaceUnusable(snapshot, error));
   }
 
   /**

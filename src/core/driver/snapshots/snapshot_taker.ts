@@ -155,17 +155,17 @@ export class SnapshotTaker {
     return { ...this.#counts };
   }
 
-  get growth(): LogGrowth {
+  get logGrowth(): LogGrowth {
     const { appliedBytes } = this.#appliedPosition;
     return {
-      sinceStoredBytes: appliedBytes - this.#appliedBytesAtSnapshot,
-      begunIndex: this.#lastBaseline.index,
-      sinceBegunBytes: appliedBytes - this.#lastBaseline.appliedBytes,
+      bytesSinceSnapshot: appliedBytes - this.#appliedBytesAtSnapshot,
+      startedSnapshotIndex: this.#lastBaseline.index,
+      bytesSinceSnapshotStart: appliedBytes - this.#lastBaseline.appliedBytes,
     };
   }
 
   /** Starts no snapshot until `ready` resolves. Call it before any entry is applied. */
-  postpone(ready: Promise<void>): void {
+  postponeUntil(ready: Promise<void>): void {
     this.#isTaking = true;
     void ready.then(() => this.#onSnapshotFinished());
   }
@@ -177,19 +177,19 @@ export class SnapshotTaker {
     if (this.#isTaking || this.#isStopped || this.#driver.isRestoring) return;
     if (this.#isDue(position)) this.#beginSnapshot();
     else if (position.appliedBytes - this.#appliedBytesAtSpaceCheck >= SPACE_CHECK_BYTES) {
-      this.reclaim();
+      this.reclaimSpace();
     }
   }
 
   /** If disk space is low, deletes old snapshots, compacts the log or takes a snapshot. */
-  reclaim(): void {
+  reclaimSpace(): void {
     if (this.#isReclaiming || this.#isStopped || this.#driver.isRestoring) return;
     this.#isReclaiming = true;
     this.#appliedBytesAtSpaceCheck = this.#appliedPosition.appliedBytes;
     void this.#reclaimDiskSpace().finally(() => this.#isReclaiming = false);
   }
 
-  restored(position: AppliedPosition): void {
+  onRestored(position: AppliedPosition): void {
     const { persistent, snapshots: { latest } } = this.#options;
     this.#appliedPosition = position;
     // A rebuilt state is ahead of the snapshot, so the interval continues.
@@ -265,7 +265,7 @@ export class SnapshotTaker {
   }
 
   /** Rejects current and future requests, because the state is permanently inconsistent. */
-  refuse(error: Error): void {
+  refuseRequests(error: Error): void {
     this.#stuckError = error;
     for (const { reject } of this.#waiters.splice(0)) reject(error);
   }
@@ -336,7 +336,7 @@ export class SnapshotTaker {
   #recheckLater(): void {
     this.#spaceRecheckTimer ??= this.#options.clock.setTimer(() => {
       this.#spaceRecheckTimer = null;
-      this.reclaim();
+      this.reclaimSpace();
     }, RETRY_AFTER_MS);
   }
 
@@ -439,7 +439,7 @@ export class SnapshotTaker {
   #onSnapshotFinished(): void {
     this.#isTaking = false;
     this.#beginForWaiters();
-    this.reclaim();
+    this.reclaimSpace();
   }
 
   /** Resolves to a snapshot that starts after this call. */
@@ -453,7 +453,7 @@ export class SnapshotTaker {
 
   #beginForWaiters(): void {
     if (this.#waiters.length === 0 || this.#isTaking || this.#isStopped) return;
-    // Otherwise a later call to `applied` or `restored` starts the snapshot.
+    // Otherwise a later call to `applied` or `onRestored` starts the snapshot.
     if (this.#driver.readableIndex >= 0) this.#beginSnapshot();
   }
 

@@ -17,7 +17,7 @@ export interface AgendaHost {
   /** The longest wait before the date is read again, because the wall clock can jump. */
   readonly dateCheckMs: number;
   /** Like `clock.defer`, but the callback does not inherit the caller's `AsyncLocalStorage`. */
-  detach(callback: () => void): void;
+  deferDetached(callback: () => void): void;
   logTimeMs(): LogTimeMs;
   version(): MachineVersion;
   /** Returns a random number from 0 to 1. */

@@ -23,16 +23,16 @@ const WARNING_INTERVAL_MS = 10_000;
 
 interface Job {
   readonly id: string;
-  readonly lane: Lane;
+  readonly queue: EffectQueue;
   failureCount: number;
 }
 
 /** The effects of one name. A slow receiver does not delay the effects of other names. */
-class Lane {
+class EffectQueue {
   readonly name: string;
-  readonly ready: Fifo<Job> = new Fifo();
+  readonly readyJobs: Fifo<Job> = new Fifo();
   /** The jobs that have failed at least `FAILURES_REPORTED` times. */
-  readonly failing: Set<Job> = new Set();
+  readonly failingJobs: Set<Job> = new Set();
   runningCount = 0;
   /** The failed attempts of all jobs since the last success. */
   failureCount = 0;
@@ -46,7 +46,7 @@ class Lane {
 
 export class EffectRunner {
   readonly #host: AgendaHost;
-  readonly #lanes = new Map<string, Lane>();
+  readonly #queues = new Map<string, EffectQueue>();
   readonly #runningAttempts = new Set<AbortController>();
   readonly #timers = new Set<TimerHandle>();
   #isStartDue = false;
@@ -54,18 +54,18 @@ export class EffectRunner {
 
   constructor(host: AgendaHost) {
     this.#host = host;
-    host.agenda.followEffects((effect) => this.#addEffect(effect));
+    host.agenda.setEffectListener((effect) => this.#addEffect(effect));
   }
 
   /** The notes omit the error, because it may contain a secret, and health needs no credential. */
   get notes(): Note[] {
     const nowMs = this.#host.clock.nowMs();
-    return [...this.#lanes.values()].flatMap(({ name, failing, failureCount, failedAtMs }) => {
+    return [...this.#queues.values()].flatMap(({ name, failingJobs, failureCount, failedAtMs }) => {
       const isRecent = failureCount >= FAILURES_REPORTED && nowMs - failedAtMs < REPORT_MS;
-      if (failing.size === 0 && !isRecent) return [];
-      const detail = failing.size === 0
+      if (failingJobs.size === 0 && !isRecent) return [];
+      const detail = failingJobs.size === 0
         ? `its last ${failureCount} attempts failed`
-        : `${counted(failing.size, "request")} failed at least ${FAILURES_REPORTED} times`;
+        : `${counted(failingJobs.size, "request")} failed at least ${FAILURES_REPORTED} times`;
       return { code: "effect_failing", message: `The effect "${name}" keeps failing: ${detail}` };
     });
   }
@@ -73,38 +73,38 @@ export class EffectRunner {
   close(): void {
     const { agenda, clock } = this.#host;
     this.#isClosed = true;
-    agenda.followEffects(null);
+    agenda.setEffectListener(null);
     for (const timer of this.#timers) clock.clearTimer(timer);
     // The application's listeners must not run inside the driver.
     queueMicrotask(() => this.#runningAttempts.forEach((attempt) => attempt.abort()));
   }
 
   #addEffect({ id, name }: PendingEffect): void {
-    const lane = this.#lanes.get(name) ?? new Lane(name);
-    this.#lanes.set(name, lane);
-    this.#enqueue({ id, lane, failureCount: 0 });
+    const queue = this.#queues.get(name) ?? new EffectQueue(name);
+    this.#queues.set(name, queue);
+    this.#enqueue({ id, queue, failureCount: 0 });
   }
 
   #enqueue(job: Job): void {
-    job.lane.ready.add(job);
+    job.queue.readyJobs.add(job);
     this.#startSoon();
   }
 
   #startSoon(): void {
     if (this.#isStartDue || this.#isClosed) return;
     this.#isStartDue = true;
-    this.#host.detach(() => {
+    this.#host.deferDetached(() => {
       this.#isStartDue = false;
-      for (const lane of this.#lanes.values()) this.#startReadyJobs(lane);
+      for (const lane of this.#queues.values()) this.#startReadyJobs(lane);
     });
   }
 
-  #startReadyJobs(lane: Lane): void {
-    const policy = this.#host.agenda.policyOf(lane.name, this.#host.version());
+  #startReadyJobs(lane: EffectQueue): void {
+    const policy = this.#host.agenda.effectPolicy(lane.name, this.#host.version());
     if (policy === null || (this.#host.isDrill && !policy.runsInDrill)) return;
-    while (!this.#isClosed && lane.ready.size > 0 && lane.runningCount < policy.concurrency) {
-      const job = lane.ready.first!;
-      lane.ready.delete(job);
+    while (!this.#isClosed && lane.readyJobs.size > 0 && lane.runningCount < policy.concurrency) {
+      const job = lane.readyJobs.first!;
+      lane.readyJobs.delete(job);
       lane.runningCount += 1;
       void this.#runJob(job, policy).then(() => {
         lane.runningCount -= 1;
@@ -118,12 +118,12 @@ export class EffectRunner {
     let outcome: Uint8Array;
     try {
       outcome = await this.#runAttempt(job, policy);
-      job.lane.failureCount = 0;
+      job.queue.failureCount = 0;
     } catch (thrown) {
       if (this.#isClosed || this.#maybeScheduleRetry(job, policy, thrown)) return;
       outcome = this.#host.agenda.failureCommand(job.id, thrown);
     }
-    job.lane.failing.delete(job);
+    job.queue.failingJobs.delete(job);
     while (!this.#isClosed && !await this.#host.propose(outcome)) {
       if (this.#isClosed) return;
       await new Promise<void>((resolve) => this.#setTimer(PROPOSAL_RETRY_MS, resolve));
@@ -155,26 +155,26 @@ export class EffectRunner {
 
   /** Records a failure. Returns true if it has planned another attempt. */
   #maybeScheduleRetry(job: Job, { attempts, backoffMs }: EffectPolicy, thrown: unknown): boolean {
-    const { id, lane } = job;
+    const { id, queue } = job;
     const nowMs = this.#host.clock.nowMs();
     const count = job.failureCount += 1;
     const isPermanent = orElse(() => Object(thrown).permanent === true, false);
     // A permanent failure, such as a declined card, shows that the receiver works.
-    lane.failureCount = isPermanent ? 0 : lane.failureCount + 1;
-    lane.failedAtMs = nowMs;
+    queue.failureCount = isPermanent ? 0 : queue.failureCount + 1;
+    queue.failedAtMs = nowMs;
     const isBlocked = orElse(() => Object(thrown).code === EFFECT_BLOCKED, false);
     const isLast = isPermanent || (count >= attempts && !isBlocked);
-    if (isLast || nowMs - lane.warnedAtMs >= WARNING_INTERVAL_MS) {
-      lane.warnedAtMs = nowMs;
+    if (isLast || nowMs - queue.warnedAtMs >= WARNING_INTERVAL_MS) {
+      queue.warnedAtMs = nowMs;
       const next = isLast ? "giving up" : "retrying";
       this.#host.effectFailed(
-        `Effect "${lane.name}" failed in attempt ${count}, ${next} (id ${id})`,
+        `Effect "${queue.name}" failed in attempt ${count}, ${next} (id ${id})`,
         orElse(() => String(thrown), "unknown error"),
         thrown,
       );
     }
     if (isLast) return false;
-    if (count >= FAILURES_REPORTED) lane.failing.add(job);
+    if (count >= FAILURES_REPORTED) queue.failingJobs.add(job);
     const limitMs = Math.max(backoffMs, EFFECT_BACKOFF_MS_MAX);
     const delayMs = Math.min(backoffMs * 2 ** (count - 1), limitMs);
     this.#setTimer(delayMs * (1 + this.#host.jitter() / 4), () => this.#enqueue(job));

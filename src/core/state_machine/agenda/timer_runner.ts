@@ -42,7 +42,7 @@ export class TimerRunner {
     const dateMs = agenda.dateAt(this.#host.logTimeMs()) ?? -Infinity;
     if (dateMs < dueMs) return this.#checkAfter(Math.min(dueMs - dateMs, dateCheckMs));
     this.#plannedCheckMs = -Infinity;
-    const length = agenda.dueCount(dateMs, TIMER_COMMANDS_MAX);
+    const length = agenda.dueTimerCount(dateMs, TIMER_COMMANDS_MAX);
     const proposals = Array.from({ length }, () => this.#host.propose(agenda.timerCommand));
     void Promise.all(proposals).then((applied) => {
       if (applied.includes(false)) this.#checkAfter(PROPOSAL_RETRY_MS);

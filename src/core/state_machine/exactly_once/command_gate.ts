@@ -40,7 +40,7 @@ import { toByteString } from "../byte_string.ts";
 import { type DigestKind, digestOfBytes } from "../command_digest.ts";
 import { finishHash, hashInteger } from "../content_hash.ts";
 import type { HookedStateMachine, WriteHistory } from "../hooked_state_machine.ts";
-import { isServed } from "../leader_service.ts";
+import { hasLeaderService } from "../leader_service.ts";
 import type { LongWork } from "../long_work.ts";
 import { hasLifecycle, UnfinishedCalls } from "../machine_lifecycle.ts";
 import { beginSnapshot } from "../machine_snapshot.ts";
@@ -220,7 +220,7 @@ export class CommandGate {
       : null;
     this.activeVersion = new ActiveVersion(machine);
     this.#appliesInParts = this.#machine.appliesInParts === true;
-    this.#skipsDeduplication = isServed(machine);
+    this.#skipsDeduplication = hasLeaderService(machine);
     this.#deduplication = new Deduplication(options.limits);
     this.#sessions = new SessionTable(options.sessionLimits);
   }
@@ -244,16 +244,16 @@ export class CommandGate {
     this.#machine.renumber?.(index);
   }
 
-  formatOf(command: Uint8Array): Format {
+  requiredFormat(command: Uint8Array): Format {
     return this.#machine.formatOf?.(command) ?? FORMAT_MIN;
   }
 
   /** Returns the state machine version that a command requires. */
-  versionOf(id: Uint8Array, command: Uint8Array): MachineVersion {
+  requiredVersion(id: Uint8Array, command: Uint8Array): MachineVersion {
     return isSessionControl(id) ? MACHINE_VERSION_MIN : this.activeVersion.neededBy(command);
   }
 
-  isTooEarly(query: Uint8Array): boolean {
+  needsNewerFormat(query: Uint8Array): boolean {
     // The newest format allows every query, so skip parsing it.
     return this.#format < FORMAT_MAX && this.#format < (this.#machine.formatOfQuery?.(query) ?? 0);
   }
@@ -334,7 +334,7 @@ export class CommandGate {
     }
     const admission = this.#isPartiallyApplied || this.#skipsDeduplication
       ? "new"
-      : this.#deduplication.admit(bytes, context.logTimeMs, start);
+      : this.#deduplication.classifyCommand(bytes, context.logTimeMs, start);
     if (admission === "new") {
       const machine = this.#machine;
       const from = start + COMMAND_ID_BYTES;
@@ -361,8 +361,8 @@ export class CommandGate {
    * Prefetches data for the next payloads, each of which must be at least as long as a command id.
    * Modifies `ahead.starts`.
    */
-  prepare(ahead: CommandsAhead): void {
-    this.#deduplication.prepare(ahead);
+  prefetch(ahead: CommandsAhead): void {
+    this.#deduplication.prefetch(ahead);
     if (this.#machine.prepare === undefined) return;
     const { starts, count } = ahead;
     for (let at = 0; at < count; at += 1) starts[at]! += COMMAND_ID_BYTES;
@@ -407,7 +407,7 @@ export class CommandGate {
   }
 
   /** Validates a command before it is appended. Returns the reason for rejecting it, or null. */
-  refusal(id: Uint8Array, command: Uint8Array): string | null {
+  refusalReason(id: Uint8Array, command: Uint8Array): string | null {
     if (id.length !== COMMAND_ID_BYTES) return `The command id has ${id.length} bytes, expected 16`;
     if (isSessionCommand(id)) {
       const numbers = readSessionCommandId(id);
@@ -426,7 +426,7 @@ export class CommandGate {
    * Returns an error if the state machine has no capacity for the command. A retry of an applied
    * command always passes, because it writes nothing.
    */
-  shortage(id: Uint8Array, command: Uint8Array): RefusedError | null {
+  capacityError(id: Uint8Array, command: Uint8Array): RefusedError | null {
     if (isSessionControl(id)) return null;
     const shortage = this.#machine.shortage?.(command) ?? null;
     return shortage === null || this.hasResult(id) ? null : shortage;
@@ -442,7 +442,7 @@ export class CommandGate {
     return this.#sessions.ownerOf(number);
   }
 
-  grantOf(id: Uint8Array, command: Uint8Array): Grant | null {
+  grantKind(id: Uint8Array, command: Uint8Array): Grant | null {
     if (isSessionCommand(id)) {
       const numbers = readSessionCommandId(id);
       if (numbers?.session === 0) return "session";
@@ -452,7 +452,7 @@ export class CommandGate {
   }
 
   /** True if the session or lease that the entry at `index` created still exists. */
-  isGranted(grant: Grant, index: Index): boolean {
+  grantExists(grant: Grant, index: Index): boolean {
     if (grant === "session") return this.#sessions.has(index);
     return this.#machine.hasLease?.(index) ?? false;
   }
@@ -461,7 +461,7 @@ export class CommandGate {
   #machineRefusal(command: Uint8Array): string | null {
     let refusal: unknown;
     try {
-      refusal = this.#machine.refusal!(command, ...this.activeVersion.args);
+      refusal = this.#machine.refusal!(command, ...this.activeVersion.versionArgs);
     } catch (error) {
       return `The state machine failed on the command: ${messageOf(error)}`;
     }
@@ -513,7 +513,10 @@ export class CommandGate {
       hash = hashInteger(hash, this.#deduplication.emptyResultsHash);
     }
     const tables = finishHash(hash) >>> 0;
-    return { tables, machine: this.#machine.stateHash?.(...this.activeVersion.args) ?? null };
+    return {
+      tables,
+      machine: this.#machine.stateHash?.(...this.activeVersion.versionArgs) ?? null,
+    };
   }
 
   /** @throws {InvalidRequestError} If the state machine throws or does not return bytes. */
@@ -552,7 +555,7 @@ export class CommandGate {
     const memory = this.#frameMemory;
     const parts = this.#machine.takeSnapshotInParts?.(memory);
     const begin = () => parts?.main ?? beginSnapshot(this.#machine, ...version);
-    const machine = this.#unfinishedCalls?.snapshot(begin) ?? begin();
+    const machine = this.#unfinishedCalls?.trackSnapshot(begin) ?? begin();
     const sessions = encodeSessions(this.#sessions.view());
     const table = encodeDeduplication(this.#deduplication.view(), parts?.apart, memory);
     // A generator that was never started would not forward `return` to the inner iterators.
@@ -577,12 +580,12 @@ export class CommandGate {
   }
 
   /** Ends the unfinished snapshots and restores, so that the state machine can be closed. */
-  async endCalls(): Promise<void> {
-    await this.#unfinishedCalls?.end();
+  async abortSnapshotCalls(): Promise<void> {
+    await this.#unfinishedCalls?.abortAll();
   }
 
-  /** Allows snapshots and restores again after `endCalls`. */
-  reopen(): void {
+  /** Allows snapshots and restores again after `abortSnapshotCalls`. */
+  allowSnapshotCalls(): void {
     this.#unfinishedCalls = new UnfinishedCalls();
   }
 
@@ -595,7 +598,7 @@ export class CommandGate {
   }
 
   /** Restores the result of `encodeTables`, for a state machine that has kept its own state. */
-  async resume(
+  async restoreTables(
     tables: readonly Uint8Array[],
     taken: Configuration & { readonly firstVersion: MachineVersion },
   ): Promise<void> {
@@ -672,11 +675,11 @@ export class CommandGate {
     try {
       const chunks = apart.length === 0 ? source : concatChunks(source, apart);
       const restore = (from: AsyncIterable<Uint8Array>) =>
-        this.#machine.restoreSnapshot(from, ...this.activeVersion.args);
-      await (this.#unfinishedCalls?.restore(chunks, restore) ?? restore(chunks));
-      await source.finish();
+        this.#machine.restoreSnapshot(from, ...this.activeVersion.versionArgs);
+      await (this.#unfinishedCalls?.trackRestore(chunks, restore) ?? restore(chunks));
+      await source.drain();
     } catch (error) {
-      await source.finish();
+      await source.drain();
       if (error instanceof BadDataError || error instanceof AssertionError) throw error;
       const message = `The state machine cannot restore the snapshot: ${messageOf(error)}`;
       // A failed write says nothing about the snapshot.
@@ -696,7 +699,7 @@ export class CommandGate {
     if (id.sequence === 0) return this.#controlSession(id.session, command, context);
     const admission = this.#isPartiallyApplied
       ? "new"
-      : this.#sessions.admit(id, context.logTimeMs);
+      : this.#sessions.classifyCommand(id, context.logTimeMs);
     if (admission === "duplicate") {
       return this.#retryOutcome(this.#sessions.cachedResult(), payload, "quick");
     }

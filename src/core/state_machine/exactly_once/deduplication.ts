@@ -40,7 +40,7 @@ import { COMMANDS_AHEAD_MAX } from "../hooked_state_machine.ts";
 import type { CommandsAhead } from "../state_machine.ts";
 import { hashRequestId, RequestIdIndex } from "./request_id_index.ts";
 import type { ResultRecord } from "./result_page.ts";
-import { ResultQueue, type ResultQueueView, slotOf } from "./result_queue.ts";
+import { ResultQueue, type ResultQueueView, slotInPage } from "./result_queue.ts";
 import { requestIssueTimeMs } from "./command_id.ts";
 
 export const STALE_EVICTIONS_MAX = 16;
@@ -91,7 +91,7 @@ interface DeduplicationCounters {
   /** The highest log time that the cache has seen. */
   readonly nowMs: LogTimeMs;
   readonly floorMs: LogTimeMs;
-  readonly carriesSaved: number;
+  readonly requeueCredits: number;
 }
 
 export interface DeduplicationView extends DeduplicationCounters {
@@ -104,12 +104,12 @@ export class Deduplication {
   readonly #requestIdIndex: RequestIdIndex;
   #nowMs: LogTimeMs = 0;
   #floorMs: LogTimeMs = 0;
-  #carriesSaved = 0;
+  #requeueCredits = 0;
   /**
-   * The current command's record. `admit` sets `hash` and `sinceMs`, and `cacheResult` the rest.
+   * The current command's record. `classifyCommand` sets `hash` and `sinceMs`, and `cacheResult` the rest.
    */
   readonly #currentRecord: ResultRecord = {
-    hash: 0,
+    idHash: 0,
     index: 0,
     term: 0,
     sinceMs: 0,
@@ -118,7 +118,7 @@ export class Deduplication {
   };
   readonly #prefetchHashes = new Int32Array(COMMANDS_AHEAD_MAX);
   #prefetchSink = 0;
-  /** The queue position of the duplicate that the last `admit` call found. */
+  /** The queue position of the duplicate that the last `classifyCommand` call found. */
   #duplicatePosition = 0;
 
   constructor(limits: DeduplicationLimits = DEDUPLICATION_LIMITS) {
@@ -134,7 +134,7 @@ export class Deduplication {
   get hash(): number {
     let hash = hashInteger(HASH_SEED, this.#nowMs);
     hash = hashInteger(hash, this.#floorMs);
-    hash = hashInteger(hash, this.#carriesSaved);
+    hash = hashInteger(hash, this.#requeueCredits);
     hash = hashInteger(hash, this.#resultQueue.count);
     return hashInteger(hash, this.#resultQueue.contentHash);
   }
@@ -157,12 +157,12 @@ export class Deduplication {
    * {@linkcode cacheResult}. For a duplicate, `cachedResult` returns the result. `id` contains the
    * request id at `offset`.
    */
-  admit(id: Uint8Array, logTimeMs: LogTimeMs, offset = 0): Admission {
+  classifyCommand(id: Uint8Array, logTimeMs: LogTimeMs, offset = 0): Admission {
     const nowMs = this.#nowMs = Math.max(this.#nowMs, logTimeMs);
     this.#evictStale();
     const issueTimeMs = requestIssueTimeMs(id, offset);
     this.#currentRecord.sinceMs = issueTimeMs === 0 ? nowMs : issueTimeMs;
-    const hash = this.#currentRecord.hash = hashRequestId(id, offset);
+    const hash = this.#currentRecord.idHash = hashRequestId(id, offset);
     const slot = this.#findIndexSlot(id, hash, offset);
     if (slot >= 0) {
       const position = this.#requestIdIndex.positionAt(slot);
@@ -180,7 +180,7 @@ export class Deduplication {
     return issueTimeMs <= this.#floorMs ? "expired" : "new";
   }
 
-  /** Caches the result of the command that the last `admit` call reported as new. */
+  /** Caches the result of the command that the last `classifyCommand` call reported as new. */
   cacheResult(
     id: Uint8Array,
     entry: Pick<CachedResult, "index" | "term">,
@@ -193,8 +193,8 @@ export class Deduplication {
     record.term = entry.term;
     record.digest = digest;
     record.result = result.length <= this.limits.resultBytesMax ? result : null;
-    this.#requestIdIndex.add(record.hash, this.#resultQueue.push(id, record, offset));
-    if (this.#carriesSaved < CARRIES_SAVED_MAX) this.#carriesSaved += CARRIES_PER_COMMAND;
+    this.#requestIdIndex.add(record.idHash, this.#resultQueue.push(id, record, offset));
+    if (this.#requeueCredits < CARRIES_SAVED_MAX) this.#requeueCredits += CARRIES_PER_COMMAND;
     while (
       this.#resultQueue.count > this.limits.idsMax ||
       (this.#resultQueue.resultBytes > this.limits.totalResultBytesMax &&
@@ -204,16 +204,16 @@ export class Deduplication {
     }
   }
 
-  prepare({ bytes, starts, count }: CommandsAhead): void {
+  prefetch({ bytes, starts, count }: CommandsAhead): void {
     const hashes = this.#prefetchHashes;
     for (let at = 0; at < count; at += 1) hashes[at] = hashRequestId(bytes, starts[at]!);
     this.#prefetchSink = this.#requestIdIndex.prefetch(hashes, count);
   }
 
-  /** Returns the result of the duplicate that the last `admit` call found. */
+  /** Returns the result of the duplicate that the last `classifyCommand` call found. */
   cachedResult(): DigestedResult {
     const page = this.#resultQueue.pageAt(this.#duplicatePosition);
-    const slot = slotOf(this.#duplicatePosition);
+    const slot = slotInPage(this.#duplicatePosition);
     return {
       index: page.index(slot),
       term: page.term(slot),
@@ -226,7 +226,7 @@ export class Deduplication {
     return {
       nowMs: this.#nowMs,
       floorMs: this.#floorMs,
-      carriesSaved: this.#carriesSaved,
+      requeueCredits: this.#requeueCredits,
       queue: this.#resultQueue.view(),
     };
   }
@@ -239,7 +239,7 @@ export class Deduplication {
     );
     this.#nowMs = counters.nowMs;
     this.#floorMs = counters.floorMs;
-    this.#carriesSaved = counters.carriesSaved;
+    this.#requeueCredits = counters.requeueCredits;
   }
 
   /** Results must be restored oldest first. */
@@ -249,25 +249,25 @@ export class Deduplication {
       () => `the cache is full with ${this.#resultQueue.count} results`,
     );
     const { index, term, sinceMs, result, digest } = cached;
-    const hash = hashRequestId(id, 0);
+    const idHash = hashRequestId(id, 0);
     // A user-chosen id appears twice if it was reused after the window. The later result wins.
-    const slot = this.#findIndexSlot(id, hash);
+    const slot = this.#findIndexSlot(id, idHash);
     if (slot >= 0) this.#requestIdIndex.remove(slot);
-    const position = this.#resultQueue.push(id, { hash, index, term, sinceMs, digest, result });
-    this.#requestIdIndex.add(hash, position);
+    const position = this.#resultQueue.push(id, { idHash, index, term, sinceMs, digest, result });
+    this.#requestIdIndex.add(idHash, position);
   }
 
   #findIndexSlot(id: Uint8Array, hash: number, offset = 0): number {
-    let slot = this.#requestIdIndex.first(hash);
+    let slot = this.#requestIdIndex.firstSlot(hash);
     while (slot >= 0 && !this.#isIdAt(this.#requestIdIndex.positionAt(slot), id, offset)) {
-      slot = this.#requestIdIndex.next(slot, hash);
+      slot = this.#requestIdIndex.nextSlot(slot, hash);
     }
     return slot;
   }
 
   #isIdAt(position: number, id: Uint8Array, offset: number): boolean {
     const page = this.#resultQueue.pageAt(position);
-    const slot = slotOf(position);
+    const slot = slotInPage(position);
     // Positions wrap around, so an old index entry can point to an unused slot.
     if (slot >= page.count) return false;
     const start = page.idStart(slot);
@@ -278,7 +278,7 @@ export class Deduplication {
   }
 
   #isStale(position: number): boolean {
-    const sinceMs = this.#resultQueue.pageAt(position).sinceMs(slotOf(position));
+    const sinceMs = this.#resultQueue.pageAt(position).issuedAtMs(slotInPage(position));
     return sinceMs < this.#nowMs - this.limits.windowMs;
   }
 
@@ -293,12 +293,12 @@ export class Deduplication {
   #evictOldest(): void {
     const position = this.#resultQueue.head;
     const page = this.#resultQueue.pageAt(position);
-    const slot = slotOf(position);
-    const sinceMs = page.sinceMs(slot);
+    const slot = slotInPage(position);
+    const sinceMs = page.issuedAtMs(slot);
     const isChosen = requestIssueTimeMs(page.bytes, page.idStart(slot)) === 0;
     const isCarried = isChosen ? !this.#isStale(position) : sinceMs > this.#nowMs;
-    if (isCarried && this.#carriesSaved > 0) {
-      this.#carriesSaved -= 1;
+    if (isCarried && this.#requeueCredits > 0) {
+      this.#requeueCredits -= 1;
       this.#requeueOldest(position);
       return;
     }
@@ -308,18 +308,18 @@ export class Deduplication {
 
   #requeueOldest(position: number): void {
     const page = this.#resultQueue.pageAt(position);
-    const slot = slotOf(position);
-    const hash = page.idHash(slot);
+    const slot = slotInPage(position);
+    const idHash = page.idHash(slot);
     const record = {
-      hash,
+      idHash,
       index: page.index(slot),
       term: page.term(slot),
-      sinceMs: page.sinceMs(slot),
+      sinceMs: page.issuedAtMs(slot),
       digest: page.digest(slot),
       result: page.result(slot),
     };
     const moved = this.#resultQueue.push(page.bytes, record, page.idStart(slot));
     this.#resultQueue.shift();
-    this.#requestIdIndex.add(hash, moved);
+    this.#requestIdIndex.add(idHash, moved);
   }
 }

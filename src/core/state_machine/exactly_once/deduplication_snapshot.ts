@@ -2,7 +2,7 @@
  * The snapshot format of the deduplication cache. The first record holds the counters:
  *
  * ```
- * nowMs | floorMs | carriesSaved | number of results
+ * nowMs | floorMs | requeueCredits | number of results
  * ```
  *
  * One record per result follows, oldest first. Indexes and terms are stored as deltas from the
@@ -32,7 +32,7 @@ import { counted } from "../../../base/counted.ts";
 import { INTEGER_MAX, type LogTimeMs } from "../../../base/types.ts";
 import type { ByteSource } from "../byte_source.ts";
 import {
-  badSnapshot,
+  badSnapshotError,
   readSnapshotFrames,
   type SnapshotChunks,
   type SnapshotFormat,
@@ -80,11 +80,11 @@ function* encodeFrames(
   memory: SnapshotFrameMemory,
 ): Generator<Uint8Array, void> {
   const writer = new SnapshotFrameWriter(DEDUP_FORMAT, memory);
-  writer.putIntegers(view.nowMs, view.floorMs, view.carriesSaved, view.queue.count);
+  writer.putIntegers(view.nowMs, view.floorMs, view.requeueCredits, view.queue.count);
   let index = 0;
   let term = 0;
   for (const [number, page] of view.queue.pages.entries()) {
-    const count = view.queue.pageCounts[number]!;
+    const count = view.queue.usedSlotCounts[number]!;
     for (let slot = number === 0 ? view.queue.firstSlot : 0; slot < count; slot += 1) {
       const indexDelta = page.index(slot) - index;
       const termDelta = page.term(slot) - term;
@@ -96,7 +96,7 @@ function* encodeFrames(
       writer.putInteger(Math.abs(indexDelta));
       writer.putInteger(Math.abs(termDelta));
       const idStart = page.idStart(slot);
-      writer.putInteger(requestIssueTimeMs(page.bytes, idStart) === 0 ? page.sinceMs(slot) : 0);
+      writer.putInteger(requestIssueTimeMs(page.bytes, idStart) === 0 ? page.issuedAtMs(slot) : 0);
       writer.putInteger(page.resultBytes(slot));
       page.writeTo(writer, slot);
       index += indexDelta;
@@ -166,14 +166,14 @@ class Restorer {
   #readCounters(): boolean {
     const integers = this.#reader.peekIntegers(4);
     if (integers === null) return false;
-    const [nowMs = 0, floorMs = 0, carriesSaved = 0, count = 0] = integers;
+    const [nowMs = 0, floorMs = 0, requeueCredits = 0, count = 0] = integers;
     const { idsMax, windowMs } = this.#table.limits;
     if (count > idsMax) {
       throw corruptSnapshotError(`it has ${count} results, expected at most ${idsMax}`);
     }
-    if (carriesSaved >= CARRIES_SAVED_MAX + CARRIES_PER_COMMAND) {
+    if (requeueCredits >= CARRIES_SAVED_MAX + CARRIES_PER_COMMAND) {
       throw corruptSnapshotError(
-        `it has ${carriesSaved} carry records, expected at most ${CARRIES_SAVED_MAX}`,
+        `it has ${requeueCredits} carry records, expected at most ${CARRIES_SAVED_MAX}`,
       );
     }
     if (floorMs > nowMs + windowMs) {
@@ -182,7 +182,7 @@ class Restorer {
       );
     }
     this.#reader.takeBytes(0);
-    this.#table.restoreCounters({ nowMs, floorMs, carriesSaved });
+    this.#table.restoreCounters({ nowMs, floorMs, requeueCredits });
     this.#nowMs = nowMs;
     this.#expectedResultCount = count;
     return true;
@@ -224,5 +224,5 @@ function isValidIndexOrTerm(value: number): boolean {
 }
 
 function corruptSnapshotError(fault: string): Error {
-  return badSnapshot(DEDUP_FORMAT, fault);
+  return badSnapshotError(DEDUP_FORMAT, fault);
 }

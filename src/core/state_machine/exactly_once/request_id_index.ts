@@ -86,12 +86,12 @@ export class RequestIdIndex {
   }
 
   /** Returns the first slot with this hash, or -1. */
-  first(hash: number): number {
+  firstSlot(hash: number): number {
     return this.#scanForHash((hash & this.#bucketMask) << BUCKET_BITS, hash);
   }
 
   /** Returns the next slot with this hash, or -1. */
-  next(slot: number, hash: number): number {
+  nextSlot(slot: number, hash: number): number {
     return this.#scanForHash(slot + 2, hash);
   }
 

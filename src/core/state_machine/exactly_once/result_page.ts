@@ -58,7 +58,7 @@ const REVISION_END = 4 * (REVISION_WORD + 1);
 
 export interface ResultRecord {
   /** The hash of the request id. */
-  hash: number;
+  idHash: number;
   index: Index;
   term: Term;
   /** The timestamp in the request id or, for a user-chosen id, the log time of the command. */
@@ -117,10 +117,10 @@ export class ResultPage {
   emptyResultHash(slot: number): number {
     if (this.#details[this.#detailsBlockStart(slot) + LENGTH] !== 0) return 0;
     return hashResultRecord({
-      hash: this.idHash(slot),
+      idHash: this.idHash(slot),
       index: this.index(slot),
       term: this.term(slot),
-      sinceMs: this.sinceMs(slot),
+      sinceMs: this.issuedAtMs(slot),
       digest: this.digest(slot),
       result: null,
     });
@@ -140,7 +140,7 @@ export class ResultPage {
     return this.#integerAt(this.#detailsBlockStart(slot) + TERM);
   }
 
-  sinceMs(slot: number): LogTimeMs {
+  issuedAtMs(slot: number): LogTimeMs {
     const issueTimeMs = requestIssueTimeMs(this.bytes, RECORD_BYTES * slot);
     if (issueTimeMs !== 0) return issueTimeMs;
     return this.#integerAt(
@@ -275,7 +275,7 @@ function highWordOf(integer: number): number {
 }
 
 function hashResultRecord(
-  { hash: idHash, index, term, sinceMs, digest, result }: ResultRecord,
+  { idHash, index, term, sinceMs, digest, result }: ResultRecord,
 ): number {
   let hash = hashInteger(idHash, index);
   hash = hashInteger(hash, term);

@@ -20,7 +20,7 @@ export interface ResultQueueView {
   readonly count: number;
   readonly pages: readonly ResultPage[];
   /** The number of used slots in each page. */
-  readonly pageCounts: readonly number[];
+  readonly usedSlotCounts: readonly number[];
   /** The slot of the oldest result in the first page. */
   readonly firstSlot: number;
   /** Allows the view's pages to be reused. Call it at most once. */
@@ -111,7 +111,7 @@ export class ResultQueue {
     return {
       count: this.#count,
       pages,
-      pageCounts: this.#pages.map((page) => page.count),
+      usedSlotCounts: this.#pages.map((page) => page.count),
       firstSlot: this.#firstSlot,
       release: () => {
         for (const page of pages) {
@@ -142,6 +142,6 @@ export class ResultQueue {
   }
 }
 
-export function slotOf(position: number): number {
+export function slotInPage(position: number): number {
   return position & SLOT_MASK;
 }

@@ -13,11 +13,11 @@ import { isSessionCommand, readSessionCommandId, SESSION_NONCE_BYTES } from "./c
 
 const OWNER_OFFSET = SESSION_NONCE_BYTES / 2;
 
-export function ownerOf(name: string): number {
+export function ownerIdFor(name: string): number {
   return digestOfBytes(new TextEncoder().encode(name)) >>> 0;
 }
 
-export function ownerIn(nonce: Uint8Array): number {
+export function ownerIdInNonce(nonce: Uint8Array): number {
   return getUint32BigEndian(nonce, OWNER_OFFSET);
 }
 
@@ -25,6 +25,6 @@ export function ownerIn(nonce: Uint8Array): number {
 export function withOwner(id: Uint8Array, name: string): Uint8Array {
   if (!isSessionCommand(id) || readSessionCommandId(id)?.session !== 0) return id;
   const owned = id.slice();
-  putUint32BigEndian(owned, id.length - SESSION_NONCE_BYTES + OWNER_OFFSET, ownerOf(name));
+  putUint32BigEndian(owned, id.length - SESSION_NONCE_BYTES + OWNER_OFFSET, ownerIdFor(name));
   return owned;
 }

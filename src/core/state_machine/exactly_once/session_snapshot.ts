@@ -27,7 +27,7 @@ import { INTEGER_MAX } from "../../../base/types.ts";
 import type { ByteSource } from "../byte_source.ts";
 import { toByteString } from "../byte_string.ts";
 import {
-  badSnapshot,
+  badSnapshotError,
   readSnapshotFrames,
   type SnapshotFormat,
   SnapshotFrameWriter,
@@ -195,5 +195,5 @@ class Restorer {
 }
 
 function corruptSnapshotError(fault: string): Error {
-  return badSnapshot(SESSIONS_FORMAT, fault);
+  return badSnapshotError(SESSIONS_FORMAT, fault);
 }

@@ -38,7 +38,7 @@ import { finishHash, HASH_SEED, hashBytes, hashByteString, hashInteger } from ".
 import { DeadlineQueue, type QueuedDeadline } from "../../../base/collections/deadline_queue.ts";
 import type { SessionCommandId } from "./command_id.ts";
 import type { DigestedResult } from "./deduplication.ts";
-import { ownerIn } from "./session_owner.ts";
+import { ownerIdInNonce } from "./session_owner.ts";
 import type { ApplyContext } from "../state_machine.ts";
 
 /** These limits must be the same on all replicas. */
@@ -107,7 +107,7 @@ export class SessionTable {
   #nowMs: LogTimeMs = 0;
   #resultCount = 0;
   #resultBytes = 0;
-  /** Saved by `admit` for `cacheResult` and `cachedResult`. */
+  /** Saved by `classifyCommand` for `cacheResult` and `cachedResult`. */
   #admittedCommand: { readonly session: Session; readonly sequence: number } | null = null;
 
   constructor(limits: SessionLimits = SESSION_LIMITS) {
@@ -190,7 +190,7 @@ export class SessionTable {
   /** Returns the owner id (see session_owner.ts), or null if the session does not exist. */
   ownerOf(number: Index): number | null {
     const session = this.#sessions.get(number);
-    return session === undefined ? null : ownerIn(fromByteString(session.nonce));
+    return session === undefined ? null : ownerIdInNonce(fromByteString(session.nonce));
   }
 
   /** True if the command was applied and the client has not yet acknowledged its result. */
@@ -211,7 +211,7 @@ export class SessionTable {
    * Classifies the next command. The caller must apply a new command and call
    * {@linkcode cacheResult}. For a duplicate, `cachedResult` returns the result.
    */
-  admit(id: SessionCommandId, logTimeMs: LogTimeMs): SessionAdmission {
+  classifyCommand(id: SessionCommandId, logTimeMs: LogTimeMs): SessionAdmission {
     assert(id.sequence >= 1, () => `sequence number ${id.sequence} is below 1`);
     this.#admittedCommand = null;
     if (!this.keepAlive(id.session, logTimeMs)) return "expired";
@@ -225,7 +225,7 @@ export class SessionTable {
     return this.#resultCount >= this.limits.resultsTotalMax ? "full" : "new";
   }
 
-  /** Caches the result of the command that the last `admit` call reported as new. */
+  /** Caches the result of the command that the last `classifyCommand` call reported as new. */
   cacheResult(answer: DigestedResult & { result: Uint8Array }): void {
     assert(
       this.#admittedCommand !== null,
@@ -242,7 +242,7 @@ export class SessionTable {
     );
   }
 
-  /** Returns the result of the duplicate that the last `admit` call found. */
+  /** Returns the result of the duplicate that the last `classifyCommand` call found. */
   cachedResult(): DigestedResult {
     assert(
       this.#admittedCommand !== null,

@@ -110,7 +110,7 @@ interface Page {
   /** The head of the free list. Each free slot stores the offset of the next one. */
   freeSlot: number;
   /** True if the page is in its size class's list of pages with free slots. */
-  isListed: boolean;
+  isInFreeList: boolean;
 }
 
 interface EntryFields {
@@ -534,7 +534,7 @@ export class EntryPages {
     page.used -= 1;
     assert(page.used >= 0, () => `page ${number} has a negative entry count: ${page.used}`);
     if (page.used === 0) this.#freePage(number);
-    else if (!page.isListed) this.#markPageAvailable(page, number);
+    else if (!page.isInFreeList) this.#markPageAvailable(page, number);
   }
 
   #allocateSlot(sizeClass: number): EntryId {
@@ -550,7 +550,7 @@ export class EntryPages {
     } else page.freeSlot = page.words[(slot * UNIT_BYTES) >>> 2]!;
     page.used += 1;
     if (page.freeSlot === NO_SLOT && page.unusedOffset + size > PAGE_BYTES) {
-      page.isListed = false;
+      page.isInFreeList = false;
       listed.pop();
     }
     return ((number << SLOT_BITS) | slot) >>> 0;
@@ -587,13 +587,13 @@ export class EntryPages {
   }
 
   #markPageAvailable(page: Page, number: number): void {
-    page.isListed = true;
+    page.isInFreeList = true;
     this.#pagesWithFreeSlots[page.sizeClass]!.push(number);
   }
 
   #freePage(number: number): void {
-    const { isListed, sizeClass } = this.#pages[number]!;
-    if (isListed) {
+    const { isInFreeList, sizeClass } = this.#pages[number]!;
+    if (isInFreeList) {
       const listed = this.#pagesWithFreeSlots[sizeClass]!;
       // Keep the last available page, so that a single key does not repeatedly allocate and free
       // it.
@@ -637,7 +637,7 @@ function makePage(bytes: number, sizeClass: number): Page {
     used: 0,
     unusedOffset: 0,
     freeSlot: NO_SLOT,
-    isListed: false,
+    isInFreeList: false,
   };
 }
 

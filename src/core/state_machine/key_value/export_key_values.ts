@@ -10,7 +10,7 @@ import { DEDUPLICATION_LIMITS } from "../exactly_once/deduplication.ts";
 import { restoreDeduplication } from "../exactly_once/deduplication_snapshot.ts";
 import { SESSIONS_FORMAT } from "../exactly_once/session_snapshot.ts";
 import { isSqlSnapshot } from "../sql_magic.ts";
-import { badSnapshot, readSnapshotFrames } from "../snapshot_frames.ts";
+import { badSnapshotError, readSnapshotFrames } from "../snapshot_frames.ts";
 import { onlySqlError } from "../state_machine_advice.ts";
 import { HISTORY_FORMAT } from "./key_value_history_snapshot.ts";
 import type { KeyLeaseView } from "./key_value_leases.ts";
@@ -65,7 +65,7 @@ export async function* exportKeyValues(
       for await (const _ of readSnapshotFrames(source, format));
     }
     if (!await source.isAtEnd()) {
-      throw badSnapshot(KEY_VALUE_FORMAT, "there is unexpected data after its end");
+      throw badSnapshotError(KEY_VALUE_FORMAT, "there is unexpected data after its end");
     }
   } finally {
     await source.close();
@@ -106,11 +106,11 @@ class Batch implements KeyValueRecordSink {
     this.#nowMs = nowMs;
   }
 
-  lease(view: Pick<KeyLeaseView, "id" | "ttlMs" | "deadlineMs">): void {
+  addLease(view: Pick<KeyLeaseView, "id" | "ttlMs" | "deadlineMs">): void {
     this.#leases.set(view.id, view);
   }
 
-  entry(record: KeyValueRecord): void {
+  addEntry(record: KeyValueRecord): void {
     const { bytes, revision, createRevision, version, leaseId } = record;
     const lease = leaseId === 0 ? null : this.#leases.get(leaseId)!;
     const { deadlineMs } = lease ?? record;

@@ -25,10 +25,10 @@ const STEP = 2 * UNSORTED_MAX;
 
 interface Level {
   /** The completed runs, oldest first. */
-  runs: KeyRun[];
+  sortedRuns: KeyRun[];
   /** Combines the first two runs, or drops the removed entries from the first run. */
   merge: RunMerge | null;
-  merging: number;
+  mergingRunCount: number;
 }
 
 export class KeyOrder {
@@ -90,7 +90,7 @@ export class KeyOrder {
   runs(): KeyRun[] {
     if (this.#unsortedIds.length > UNSORTED_FEW) this.#sortBufferedKeys();
     const last = sortedRun(this.#pages, this.#unsortedIds);
-    return [...this.#levels.flatMap(({ runs }) => runs), this.#presortedRun, last];
+    return [...this.#levels.flatMap(({ sortedRuns }) => sortedRuns), this.#presortedRun, last];
   }
 
   #sortBufferedKeys(): void {
@@ -98,8 +98,8 @@ export class KeyOrder {
     this.#unsortedIds = [];
     const merge = new RunMerge(this.#pages, this.#presortedRun, sorted);
     merge.step(Infinity, this.#deadCount > 0);
-    this.#presortedRun = merge.take();
-    this.#releaseDeadEntries(merge.dropped);
+    this.#presortedRun = merge.takeMergedRun();
+    this.#releaseDeadEntries(merge.droppedIds);
   }
 
   #releaseDeadEntries(ids: readonly EntryId[]): void {
@@ -110,9 +110,9 @@ export class KeyOrder {
 
   #addRun(level: number, run: KeyRun): void {
     while (this.#levels.length <= level) {
-      this.#levels.push({ runs: [], merge: null, merging: 0 });
+      this.#levels.push({ sortedRuns: [], merge: null, mergingRunCount: 0 });
     }
-    if (run.count > 0) this.#levels[level]!.runs.push(run);
+    if (run.count > 0) this.#levels[level]!.sortedRuns.push(run);
   }
 
   #advanceMerges(): void {
@@ -128,20 +128,20 @@ export class KeyOrder {
   }
 
   #maybeBeginMerge(level: Level, isHalfDead: boolean): void {
-    const [first, second] = level.runs;
+    const [first, second] = level.sortedRuns;
     if (first === undefined || (second === undefined && !isHalfDead)) return;
-    level.merging = second === undefined ? 1 : 2;
+    level.mergingRunCount = second === undefined ? 1 : 2;
     level.merge = new RunMerge(this.#pages, first, second ?? EMPTY_RUN);
   }
 
   #completeMerge(at: number): void {
     const level = this.#levels[at]!;
     const merge = level.merge!;
-    const run = merge.take();
-    level.runs.splice(0, level.merging);
+    const run = merge.takeMergedRun();
+    level.sortedRuns.splice(0, level.mergingRunCount);
     level.merge = null;
     this.#addRun(run.count > UNSORTED_MAX * 2 ** at ? at + 1 : at, run);
-    this.#releaseDeadEntries(merge.dropped);
+    this.#releaseDeadEntries(merge.droppedIds);
   }
 }
 
@@ -276,7 +276,7 @@ function lowerBound(pages: EntryPages, run: KeyRun, key: Uint8Array): number {
  * merge is done, so the dropped entries must not be freed before then.
  */
 class RunMerge {
-  readonly dropped: EntryId[] = [];
+  readonly droppedIds: EntryId[] = [];
   readonly #pages: EntryPages;
   readonly #firstRun: KeyRun;
   readonly #secondRun: KeyRun;
@@ -315,7 +315,7 @@ class RunMerge {
       const from = takesOne ? one : other;
       const at = takesOne ? this.#firstRunPosition++ : this.#secondRunPosition++;
       const id = from.ids[at]!;
-      if (hasDead && pages.isDead(id)) this.dropped.push(id);
+      if (hasDead && pages.isDead(id)) this.droppedIds.push(id);
       else {
         copyRunEntry(from, at, this.#mergedRun, this.#count);
         this.#count += 1;
@@ -335,7 +335,7 @@ class RunMerge {
     this.#count += otherCount;
   }
 
-  take(): KeyRun {
+  takeMergedRun(): KeyRun {
     assert(this.isDone, "the merge has not finished");
     const { ids, high, low } = this.#mergedRun;
     const count = this.#count;

@@ -21,7 +21,7 @@ import { comesBefore } from "../byte_string.ts";
 const ONE_KEY = new Uint8Array(0);
 const NO_END = new Uint8Array(1);
 
-export function keyRange(key: Uint8Array): KvKeys {
+export function singleKeyRange(key: Uint8Array): KvKeys {
   return { key, end: ONE_KEY };
 }
 
@@ -36,7 +36,7 @@ export function prefixRange(prefix: Uint8Array): KvKeys {
 }
 
 export function rangeOfList({ prefix, after, limit, withValues }: KvList): KvRange {
-  const key = comesBefore(after, prefix) ? prefix : endOfRange(keyRange(after))!;
+  const key = comesBefore(after, prefix) ? prefix : endOfRange(singleKeyRange(after))!;
   return { ...PLAIN_RANGE, keys: { key, end: prefixRange(prefix).end }, limit, withValues };
 }
 
@@ -48,7 +48,7 @@ export function isUnbounded({ end }: KvKeys): boolean {
   return end.length === 1 && end[0] === 0;
 }
 
-export function isEverything(range: KvKeys): boolean {
+export function coversAllKeys(range: KvKeys): boolean {
   return range.key.length === 0 && isUnbounded(range);
 }
 

@@ -37,13 +37,13 @@ import { fromByteString, toByteString } from "../byte_string.ts";
 import type { LongWork } from "../long_work.ts";
 import { prefixRange } from "./key_range.ts";
 import {
-  attachmentOf,
   countKeys,
   deleteKey,
   deleteKeys,
   invalidResult,
   keyFault,
   type KeyValueData,
+  lifetimeAttachment,
   lifetimeRefusal,
   prefixFault,
   putKey,
@@ -125,7 +125,12 @@ function applyPut(data: KeyValueData, command: KvPut, revision: Index): KvResult
   if (!conditionHolds(table, condition, found)) return conditionFailed(table, found);
   const created = found === NO_ENTRY;
   const previous = command.returnPrevious && !created ? itemWithoutKey(table.entryOf(found)) : null;
-  putKey(data, key, { found, value, revision, attachment: attachmentOf(leases, key, lifetime) });
+  putKey(data, key, {
+    found,
+    value,
+    revision,
+    attachment: lifetimeAttachment(leases, key, lifetime),
+  });
   return { type: "put", revision, created, previous };
 }
 

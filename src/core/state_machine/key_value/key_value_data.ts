@@ -9,7 +9,7 @@ import type { Index } from "../../../base/types.ts";
 import type { KvInvalid, KvKeys, KvLifetime, KvResult } from "../../wire/messages/kv_messages.ts";
 import { toByteString } from "../byte_string.ts";
 import type { LongWork } from "../long_work.ts";
-import { isEverything } from "./key_range.ts";
+import { coversAllKeys } from "./key_range.ts";
 import { createAttachment, type KeyAttachment, type KeyValueLeases } from "./key_value_leases.ts";
 import type { KeyValueSettings } from "./key_value_settings.ts";
 import { type EntryId, type KeyValueTable, NO_ENTRY } from "./key_value_table.ts";
@@ -59,7 +59,7 @@ export function lifetimeRefusal(
 }
 
 /** Returns null if the key should never expire. */
-export function attachmentOf(
+export function lifetimeAttachment(
   leases: KeyValueLeases,
   key: Uint8Array,
   lifetime: KvLifetime | undefined,
@@ -78,17 +78,17 @@ export function putKey(
   const { found, attachment } = write;
   const before = found === NO_ENTRY ? null : table.attachmentOf(found);
   table.put(key, write);
-  if (before !== attachment) leases.replace(before, attachment);
+  if (before !== attachment) leases.replaceAttachment(before, attachment);
 }
 
 export function deleteKey({ table, leases }: KeyValueData, found: EntryId, revision: Index): void {
   const attachment = table.attachmentOf(found);
   table.delete(found, { op: "delete", revision });
-  if (attachment !== null) leases.replace(attachment, null);
+  if (attachment !== null) leases.replaceAttachment(attachment, null);
 }
 
 export function* countKeys({ table }: KeyValueData, keys: KvKeys): LongWork<number> {
-  if (isEverything(keys)) return table.count;
+  if (coversAllKeys(keys)) return table.count;
   let count = 0;
   for (const id of table.walk(keys)) {
     if (id !== NO_ENTRY) count += 1;
@@ -103,7 +103,7 @@ export function* deleteKeys(
   revision: Index,
 ): LongWork<number> {
   const { table, leases } = data;
-  if (!table.history.isOn && isEverything(keys)) {
+  if (!table.history.isOn && coversAllKeys(keys)) {
     const { count } = table;
     table.clear();
     leases.detachAll();

@@ -9,7 +9,7 @@
  * @module
  */
 import { unreachable } from "../../../base/assert.ts";
-import { halvesOf } from "../../wire/messages/etcd_id.ts";
+import { splitEtcdId } from "../../wire/messages/etcd_id.ts";
 import type {
   KvAccessRule,
   KvCommand,
@@ -18,7 +18,7 @@ import type {
   KvOperation,
   KvPut,
 } from "../../wire/messages/kv_messages.ts";
-import { type DigestKind, withTail } from "../command_digest.ts";
+import { type DigestKind, hashValueTail } from "../command_digest.ts";
 import {
   finishHash,
   HASH_SEED,
@@ -39,14 +39,14 @@ export function digestOfCommand(command: KvCommand, kind: DigestKind): number {
   if (kind === "legacy") return legacyDigestOfCommand(command);
   if (kind === "quick" && isPlainPutWithValue(command)) {
     const { key, value } = command;
-    return quickDigestOfPut(withTail(hashBytes(hashKey(HASH_SEED, key), value), value));
+    return quickDigestOfPut(hashValueTail(hashBytes(hashKey(HASH_SEED, key), value), value));
   }
   const fields = new FieldHash(kind);
   addCommand(fields, command);
   return toDigest(fields.hash);
 }
 
-/** `hash` is `withTail` of the key table's hash of a plain put, whose value must not be empty. */
+/** `hash` is `hashValueTail` of the key table's hash of a plain put, whose value must not be empty. */
 export function quickDigestOfPut(hash: number): number {
   // The kinds must differ, or the legacy digest of another command could equal the quick one.
   return toDigest(finishHash(hash));
@@ -81,7 +81,9 @@ class FieldHash {
         const hash = hashInteger(this.hash, field.length);
         const isFast = this.#kind === "quick" && field.length >= FAST_HASH_BYTES_MIN;
         if (typeof field === "string") this.hash = hashByteString(hash, field);
-        else this.hash = isFast ? withTail(hashBytes(hash, field), field) : hashKey(hash, field);
+        else {this.hash = isFast
+            ? hashValueTail(hashBytes(hash, field), field)
+            : hashKey(hash, field);}
       }
     }
   }
@@ -105,7 +107,11 @@ function addCommand(fields: FieldHash, command: KvCommand): void {
     case "leaseGrant":
       return fields.add(command.ttlMs);
     case "leaseGrantAs":
-      return fields.add(command.ttlMs, ...halvesOf(command.etcdId), command.remainingSeconds ?? 0);
+      return fields.add(
+        command.ttlMs,
+        ...splitEtcdId(command.etcdId),
+        command.remainingSeconds ?? 0,
+      );
     case "leaseKeepAlive":
     case "leaseRevoke":
       return fields.add(command.leaseId);

@@ -28,7 +28,7 @@ import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from "../../../base/limits.ts";
 import type { Index } from "../../../base/types.ts";
 import { fromByteString, toByteString } from "../byte_string.ts";
 import {
-  badSnapshot,
+  badSnapshotError,
   type SnapshotFormat,
   type SnapshotFrameMemory,
   SnapshotFrameWriter,
@@ -175,7 +175,7 @@ export class HistoryRestorer {
     if (version > 0) {
       const isAttached = leaseId !== 0 || deadlineMs !== 0;
       const until = leaseId === 0 ? { deadlineMs } : { leaseId };
-      previous = this.#table.restoreOlder(key, bytes.subarray(keyBytes), {
+      previous = this.#table.restoreOldVersion(key, bytes.subarray(keyBytes), {
         createRevision,
         revision: createRevision + age,
         version,
@@ -190,6 +190,6 @@ export class HistoryRestorer {
   }
 
   #corruptError(fault: string): Error {
-    return badSnapshot(HISTORY_FORMAT, fault);
+    return badSnapshotError(HISTORY_FORMAT, fault);
   }
 }

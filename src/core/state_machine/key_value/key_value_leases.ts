@@ -22,7 +22,7 @@ import * as sortedBtree from "sorted-btree";
 import { assert } from "../../../base/assert.ts";
 import { EXPIRIES_PER_ENTRY_MAX, LEASES_MAX } from "../../../base/limits.ts";
 import type { Index, LogTimeMs } from "../../../base/types.ts";
-import { halvesOf } from "../../wire/messages/etcd_id.ts";
+import { splitEtcdId } from "../../wire/messages/etcd_id.ts";
 import { endOfPrefix } from "../byte_string.ts";
 import { finishHash, HASH_SEED, hashInteger } from "../content_hash.ts";
 import { DeadlineQueue, type QueuedDeadline } from "../../../base/collections/deadline_queue.ts";
@@ -86,7 +86,7 @@ const KEYS_PER_BATCH = 256;
 /** Ids are padded to the hexadecimal length of 2^53 − 1, so that they sort numerically. */
 const ID_DIGITS = 14;
 
-/** Register the result with {@linkcode KeyValueLeases.replace}. */
+/** Register the result with {@linkcode KeyValueLeases.replaceAttachment}. */
 export function createAttachment(
   key: string,
   until: { readonly leaseId: Index } | { readonly deadlineMs: LogTimeMs },
@@ -137,7 +137,7 @@ export class KeyValueLeases implements LeaseIds {
   }
 
   /** Advances the clock. If this returns true, the caller must run `expire` first. */
-  advance(logTimeMs: LogTimeMs): boolean {
+  advanceClock(logTimeMs: LogTimeMs): boolean {
     if (logTimeMs > this.#nowMs) this.#nowMs = logTimeMs;
     return this.nextDeadlineMs <= this.#nowMs;
   }
@@ -218,7 +218,7 @@ export class KeyValueLeases implements LeaseIds {
     return count;
   }
 
-  replace(before: KeyAttachment | null, after: KeyAttachment | null): void {
+  replaceAttachment(before: KeyAttachment | null, after: KeyAttachment | null): void {
     if (before !== null) this.#detachKey(before);
     if (after === null) return;
     if (after.leaseId === 0) {
@@ -276,7 +276,7 @@ export class KeyValueLeases implements LeaseIds {
   }
 
   /**
-   * Restore leases in ascending order of id, then their keys with {@linkcode replace}, and then
+   * Restore leases in ascending order of id, then their keys with {@linkcode replaceAttachment}, and then
    * their etcd ids.
    */
   restore(view: KeyLeaseView): void {
@@ -300,7 +300,7 @@ export class KeyValueLeases implements LeaseIds {
   }
 
   /** True if the lease exists or is ending. */
-  isKnown(id: Index): boolean {
+  existsOrIsEnding(id: Index): boolean {
     return this.#leases.has(id) || this.#endingLeases.has(sortableLeaseId(id));
   }
 
@@ -413,6 +413,6 @@ function hashLease({ id, ttlMs, deadlineMs, etcdId }: KeyLease, isEnding: boolea
   let hash = hashInteger(HASH_SEED, id);
   hash = hashInteger(hash, ttlMs);
   hash = hashInteger(hash, deadlineMs);
-  if (etcdId !== 0n) hash = halvesOf(etcdId).reduce(hashInteger, hash);
+  if (etcdId !== 0n) hash = splitEtcdId(etcdId).reduce(hashInteger, hash);
   return finishHash(hashInteger(hash, isEnding ? 1 : 0));
 }

@@ -11,7 +11,7 @@
 import { unreachable } from "../../../base/assert.ts";
 import { counted } from "../../../base/counted.ts";
 import { RefusedError } from "../../../base/errors.ts";
-import { quotaFix, quotaUse } from "../state_machine_advice.ts";
+import { describeQuotaUsage, quotaFix } from "../state_machine_advice.ts";
 import type { KvOperation } from "../../wire/messages/kv_messages.ts";
 import { decodeKvCommand } from "../../wire/messages/kv_request_decoder.ts";
 import type { KeyValueData } from "./key_value_data.ts";
@@ -74,7 +74,7 @@ export function quotaRefusal(data: KeyValueData, bytes: Uint8Array): RefusedErro
     : `another ${counted(growth, "byte")} would exceed the storage quota`;
   return new RefusedError(
     `The write was not applied because ${why}`,
-    [quotaUse(usedBytes, quotaBytes)],
+    [describeQuotaUsage(usedBytes, quotaBytes)],
     { fix: quotaFix(bytesToFree(state)), lacks: "room" },
   );
 }

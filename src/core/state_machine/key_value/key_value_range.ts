@@ -70,7 +70,7 @@ export function* queryRange(
   const isByKey = order.by === "key" && !order.descending;
   const isFiltered = range.revisionMin + range.revisionMax + range.createRevisionMin +
       range.createRevisionMax > 0;
-  const compare = comparatorOf(order);
+  const compare = comparatorForOrder(order);
   let found: KeyValueEntry[] = [];
   let matching = 0;
   let count = 0;
@@ -138,7 +138,7 @@ function sortAndLimit(
 }
 
 /** The comparator does not break ties. */
-export function comparatorOf({ by, descending }: KvOrder): Comparator {
+export function comparatorForOrder({ by, descending }: KvOrder): Comparator {
   const sign = descending ? -1 : 1;
   if (by === "key" || by === "value") {
     return (one, other) => sign * compareBytes(one[by], other[by]);

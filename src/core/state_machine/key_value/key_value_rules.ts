@@ -43,7 +43,7 @@ import type {
   MachineAuthorizer,
   Missing,
 } from "../machine_access.ts";
-import { isEverything, isOneKey, isUnbounded, keyRange, prefixRange } from "./key_range.ts";
+import { coversAllKeys, isOneKey, isUnbounded, prefixRange, singleKeyRange } from "./key_range.ts";
 import type { KeyValueData } from "./key_value_data.ts";
 
 const plainPut: PlainPut = { keyStart: 0, keyEnd: 0, valueStart: 0, valueEnd: 0 };
@@ -152,7 +152,7 @@ class KeyValueAuthorizer implements MachineAuthorizer {
       case "put":
       case "delete":
       case "increment":
-        return this.#checkKeyRange("write", keyRange(command.key));
+        return this.#checkKeyRange("write", singleKeyRange(command.key));
       case "deletePrefix":
         return this.#checkKeyRange("write", prefixRange(command.prefix));
       case "leaseGrant":
@@ -179,7 +179,7 @@ class KeyValueAuthorizer implements MachineAuthorizer {
   #checkQuery(query: KvQuery): Missing | null {
     switch (query.type) {
       case "get":
-        return this.#checkKeyRange("read", keyRange(query.key));
+        return this.#checkKeyRange("read", singleKeyRange(query.key));
       case "list":
         return this.#checkKeyRange("read", prefixRange(query.prefix));
       case "lease":
@@ -220,7 +220,7 @@ class KeyValueAuthorizer implements MachineAuthorizer {
       case "range":
         return this.#checkKeyRange("read", step.keys);
       case "put":
-        return this.#checkKeyRange("write", keyRange(step.key));
+        return this.#checkKeyRange("write", singleKeyRange(step.key));
       case "delete":
         return this.#checkKeyRange("write", step.keys);
       case "transaction":
@@ -235,7 +235,7 @@ class KeyValueAuthorizer implements MachineAuthorizer {
       return result.results.every((one) => this.#mayReadResult(one));
     }
     return result.type !== "range" ||
-      result.entries.every(({ key }) => this.#checkKeyRange("read", keyRange(key)) === null);
+      result.entries.every(({ key }) => this.#checkKeyRange("read", singleKeyRange(key)) === null);
   }
 
   #checkLeaseKeys(
@@ -252,7 +252,7 @@ class KeyValueAuthorizer implements MachineAuthorizer {
       visit: (key) => {
         left -= 1;
         if (left < 0) isAllowed = may === "read";
-        else isAllowed = this.#checkKeyRange(may, keyRange(fromByteString(key))) === null;
+        else isAllowed = this.#checkKeyRange(may, singleKeyRange(fromByteString(key))) === null;
         return isAllowed && left >= 0;
       },
     });
@@ -269,7 +269,7 @@ class KeyValueAuthorizer implements MachineAuthorizer {
     bytes: Uint8Array,
     { keyStart, keyEnd }: PlainGet,
   ): Missing | null {
-    return this.#checkKeyRange(may, keyRange(bytes.subarray(keyStart, keyEnd)));
+    return this.#checkKeyRange(may, singleKeyRange(bytes.subarray(keyStart, keyEnd)));
   }
 
   #checkKeyRange(may: "read" | "write", keys: KvKeys): Missing | null {
@@ -309,7 +309,7 @@ function prefixCoversRange(prefix: Uint8Array, keys: KvKeys): boolean {
 }
 
 function describeKeys(keys: KvKeys): string {
-  if (isEverything(keys)) return "every key";
+  if (coversAllKeys(keys)) return "every key";
   const isTruncated = keys.key.length > SHOWN_BYTES;
   const text = new TextDecoder().decode(keys.key.subarray(0, SHOWN_BYTES));
   const key = JSON.stringify(isTruncated ? `${text}…` : text);

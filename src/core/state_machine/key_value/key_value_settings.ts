@@ -29,11 +29,11 @@ import type {
   KvResult,
   KvSetAccess,
 } from "../../wire/messages/kv_messages.ts";
-import { halvesOf, joinHalves } from "../../wire/messages/etcd_id.ts";
+import { joinEtcdId, splitEtcdId } from "../../wire/messages/etcd_id.ts";
 import type { ByteSource } from "../byte_source.ts";
 import { HASH_SEED, hashInteger } from "../content_hash.ts";
 import {
-  badSnapshot,
+  badSnapshotError,
   readSnapshotFrames,
   type SnapshotFormat,
   SnapshotFrameWriter,
@@ -103,7 +103,7 @@ export function encodeSettings(
   if (etcdIds.size > 0) writer.putInteger(etcdIds.size);
   for (const [id, etcdId] of etcdIds) {
     writer.putInteger(id);
-    for (const half of halvesOf(etcdId)) writer.putInteger(half);
+    for (const half of splitEtcdId(etcdId)) writer.putInteger(half);
   }
   writer.finish();
   const frames: Uint8Array[] = [];
@@ -125,19 +125,21 @@ export async function restoreSettings(
   const settings = new KeyValueSettings();
   const take = (count: number): readonly number[] => {
     const integers = reader.peekIntegers(count);
-    if (integers === null) throw badSnapshot(SETTINGS_FORMAT, "the data is truncated");
+    if (integers === null) throw badSnapshotError(SETTINGS_FORMAT, "the data is truncated");
     return integers;
   };
   const [revision = 0, quotaBytes = 0, fullness = 0, count = 0] = take(4);
   if (fullness !== 0 && fullness !== 1 && fullness !== 2) {
-    throw badSnapshot(SETTINGS_FORMAT, "the quota state is invalid");
+    throw badSnapshotError(SETTINGS_FORMAT, "the quota state is invalid");
   }
   reader.takeBytes(0);
   const rules: KvAccessRule[] = [];
   while (rules.length < count) {
     const [may = 0, nameBytes = 0, prefixBytes = 0] = take(3);
     const bytes = reader.takeBytes(nameBytes + prefixBytes);
-    if (bytes === null || may > 1) throw badSnapshot(SETTINGS_FORMAT, "an access rule is invalid");
+    if (bytes === null || may > 1) {
+      throw badSnapshotError(SETTINGS_FORMAT, "an access rule is invalid");
+    }
     rules.push({
       name: FROM_UTF_8.decode(bytes.subarray(0, nameBytes)),
       may: may === 1 ? "write" : "read",
@@ -150,10 +152,12 @@ export async function restoreSettings(
     for (let left = namedCount; left > 0; left -= 1) {
       const [id = 0, low = 0, high = 0] = take(3);
       reader.takeBytes(0);
-      leases.restoreEtcdId(id, joinHalves(low, high));
+      leases.restoreEtcdId(id, joinEtcdId(low, high));
     }
   }
-  if (!reader.isEmpty) throw badSnapshot(SETTINGS_FORMAT, "there is unexpected data after its end");
+  if (!reader.isEmpty) {
+    throw badSnapshotError(SETTINGS_FORMAT, "there is unexpected data after its end");
+  }
   settings.access = { type: "access", revision, rules };
   settings.quotaBytes = quotaBytes;
   settings.fullness = fullness;

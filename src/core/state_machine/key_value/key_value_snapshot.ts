@@ -25,7 +25,7 @@ import type { PlainPut } from "../../wire/messages/kv_codec.ts";
 import { ByteSource } from "../byte_source.ts";
 import { toByteString } from "../byte_string.ts";
 import {
-  badSnapshot,
+  badSnapshotError,
   readSnapshotFrames,
   type SnapshotFormat,
   type SnapshotFrameMemory,
@@ -108,8 +108,8 @@ export interface KeyValueRecord extends Readonly<PlainPut> {
 /** Receives the header, then the leases by id, then the keys in ascending order. */
 export interface KeyValueRecordSink {
   begin(nowMs: LogTimeMs, keyCount: number): void;
-  lease(view: KeyLeaseView): void;
-  entry(record: KeyValueRecord): void;
+  addLease(view: KeyLeaseView): void;
+  addEntry(record: KeyValueRecord): void;
 }
 
 /** Parses snapshot frames and passes the records to a sink. */
@@ -144,7 +144,7 @@ export class KeyValueRecords {
     if (
       this.#keysRead === this.#expectedKeyCount && this.#leasesLeft === 0 && this.#reader.isEmpty
     ) return;
-    throw badSnapshot(
+    throw badSnapshotError(
       KEY_VALUE_FORMAT,
       `it ends after ${counted(this.#keysRead, "key")}, expected ${
         Math.max(0, this.#expectedKeyCount)
@@ -171,12 +171,12 @@ export class KeyValueRecords {
     this.#reader.takeBytes(0);
     const isInOrder = id > this.#lastLeaseId && id <= this.revision;
     if (!isInOrder || ttlMs < 1 || ttlMs > TTL_MS_MAX || ending > 1) {
-      throw badSnapshot(
+      throw badSnapshotError(
         KEY_VALUE_FORMAT,
         `lease ${id}, which follows lease ${this.#lastLeaseId}, has a field out of range`,
       );
     }
-    this.#sink.lease({ id, ttlMs, deadlineMs, isEnding: ending === 1 });
+    this.#sink.addLease({ id, ttlMs, deadlineMs, isEnding: ending === 1 });
     this.#leaseIds.add(id);
     this.#lastLeaseId = id;
     this.#leasesLeft -= 1;
@@ -209,7 +209,7 @@ export class KeyValueRecords {
     if (leaseId !== 0 && (deadlineMs !== 0 || !this.#leaseIds.has(leaseId))) {
       throw this.#corruptEntryError(`invalid lease ${leaseId} or deadline ${deadlineMs}`);
     }
-    this.#sink.entry({
+    this.#sink.addEntry({
       bytes: this.#reader.bytes,
       keyStart,
       keyEnd: keyStart + keyBytes,
@@ -239,7 +239,7 @@ export class KeyValueRecords {
   }
 
   #corruptEntryError(fault: string): Error {
-    return badSnapshot(KEY_VALUE_FORMAT, `entry ${this.#keysRead} is corrupt: ${fault}`);
+    return badSnapshotError(KEY_VALUE_FORMAT, `entry ${this.#keysRead} is corrupt: ${fault}`);
   }
 }
 
@@ -255,14 +255,14 @@ export async function restoreKeyValueStore(
       leases.restoreLogTime(nowMs);
       table.beginRestore(keyCount);
     },
-    lease: (view) => leases.restore(view),
-    entry: (record) => {
+    addLease: (view) => leases.restore(view),
+    addEntry: (record) => {
       const { bytes, keyStart, keyEnd, leaseId, deadlineMs } = record;
       if (leaseId === 0 && deadlineMs === 0) return table.restore(bytes, record, null);
       const until = leaseId === 0 ? { deadlineMs } : { leaseId };
       const attachment = createAttachment(toByteString(bytes.subarray(keyStart, keyEnd)), until);
       table.restore(bytes, record, attachment);
-      leases.replace(null, attachment);
+      leases.replaceAttachment(null, attachment);
     },
   });
   try {
@@ -276,7 +276,7 @@ export async function restoreKeyValueStore(
     for await (const body of readSnapshotFrames(source, HISTORY_FORMAT)) history.push(body);
     history.finish();
     if (await source.isAtEnd()) return { ...state, settings };
-    throw badSnapshot(KEY_VALUE_FORMAT, "there is unexpected data after its end");
+    throw badSnapshotError(KEY_VALUE_FORMAT, "there is unexpected data after its end");
   } finally {
     await source.close();
   }
@@ -303,5 +303,5 @@ export async function readKeyValueSummary(source: ByteSource): Promise<KeyValueS
     const [revision = 0, , leases = 0, keys = 0] = integers;
     return { revision, keys, leases };
   }
-  throw badSnapshot(KEY_VALUE_FORMAT, "its first record is missing");
+  throw badSnapshotError(KEY_VALUE_FORMAT, "its first record is missing");
 }

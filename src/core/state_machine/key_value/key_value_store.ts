@@ -35,7 +35,7 @@ import {
 } from "../../wire/messages/kv_request_decoder.ts";
 import { NEWER_COMMAND, UNKNOWN_QUERY } from "../../wire/messages/legacy_text.ts";
 import { fromByteString } from "../byte_string.ts";
-import { type DigestKind, digestOfBytes, withTail } from "../command_digest.ts";
+import { type DigestKind, digestOfBytes, hashValueTail } from "../command_digest.ts";
 import { finishHash, HASH_SEED, hashInteger, hashKey, toDigest } from "../content_hash.ts";
 import {
   COMMANDS_AHEAD_MAX,
@@ -43,7 +43,7 @@ import {
   type SnapshotParts,
 } from "../hooked_state_machine.ts";
 import type { LeaseIds } from "../lease_ids.ts";
-import { finish, type LongWork } from "../long_work.ts";
+import { type LongWork, runToCompletion } from "../long_work.ts";
 import type { MachineAccess } from "../machine_access.ts";
 import type { MachineWatches } from "../machine_watches.ts";
 import { type SnapshotFrameMemory, withCleanup } from "../snapshot_frames.ts";
@@ -276,7 +276,7 @@ export class KeyValueStore implements HookedStateMachine {
     if (this.#remainingWork !== null) return this.#resumeLongCommand(this.#remainingWork);
     this.#revision = context.index + this.#data.table.history.revisionOffset;
     this.#saveQuotaFullness();
-    const answer = this.#data.leases.advance(context.logTimeMs)
+    const answer = this.#data.leases.advanceClock(context.logTimeMs)
       ? this.#expireAndApply(bytes, start, end)
       : this.#apply(bytes, start, end);
     if (answer instanceof Uint8Array) return answer;
@@ -350,7 +350,7 @@ export class KeyValueStore implements HookedStateMachine {
     if (valueEnd === valueStart) this.#lastDigest = this.digestOf(bytes.subarray(start, end));
     else if (this.#format < FULL_HASH_FORMAT) this.#lastDigest = toDigest(table.lastPutHash);
     else {this.#lastDigest = quickDigestOfPut(
-        withTail(table.lastPutHash, bytes, valueStart, valueEnd),
+        hashValueTail(table.lastPutHash, bytes, valueStart, valueEnd),
       );}
     return this.#putResult.encode(this.#revision, created);
   }
@@ -455,13 +455,13 @@ export class KeyValueStore implements HookedStateMachine {
     this.#revision = context.index + this.history.revisionOffset;
     this.#saveQuotaFullness();
     const { leases } = this.#data;
-    if (leases.advance(context.logTimeMs)) finish(leases.expire(this.#removeKey));
+    if (leases.advanceClock(context.logTimeMs)) runToCompletion(leases.expire(this.#removeKey));
   }
 
   /** Runs a query and returns its encoded result. See {@linkcode StateMachine.query}. */
   query(bytes: Uint8Array, context: QueryContext = AT_LAST_ENTRY): Uint8Array {
     const answer = this.#query(bytes, context);
-    return encodeKvResult("type" in answer ? answer : finish(answer));
+    return encodeKvResult("type" in answer ? answer : runToCompletion(answer));
   }
 
   /**

@@ -226,7 +226,7 @@ export class KeyValueTable {
   }
 
   /** Allocates an older version of a key for the history, without indexing it. */
-  restoreOlder(key: Uint8Array, value: Uint8Array, fields: EntryFields): EntryId {
+  restoreOldVersion(key: Uint8Array, value: Uint8Array, fields: EntryFields): EntryId {
     const pages = this.#pages;
     const id = pages.allocate(key.length, value.length);
     pages.writeKey(id, hashKey(HASH_SEED, key), key);
@@ -326,10 +326,10 @@ export class KeyValueTable {
   view(): KeyValueView {
     const view = new KeyValueView({
       pages: this.#pages,
-      runs: this.#keyOrder.runs(),
+      sortedRuns: this.#keyOrder.runs(),
       count: this.count,
       generation: this.#generation,
-      ended: (view) => this.#views = this.#views.filter((other) => other !== view),
+      onClosed: (view) => this.#views = this.#views.filter((other) => other !== view),
     });
     this.#generation += 1;
     this.#views.push(view);
@@ -426,7 +426,7 @@ export class KeyValueTable {
   #copyForViews(id: EntryId): void {
     const generation = this.#pages.generation(id);
     for (const view of this.#views) {
-      if (generation <= view.generation) view.preserve(id);
+      if (generation <= view.generation) view.copyBeforeWrite(id);
     }
   }
 }
@@ -445,10 +445,10 @@ function hashOfEntry(sum: number, fields: EntryFields): number {
 
 interface KeyValueViewOptions {
   readonly pages: EntryPages;
-  readonly runs: readonly KeyRun[];
+  readonly sortedRuns: readonly KeyRun[];
   readonly count: number;
   readonly generation: number;
-  readonly ended: (view: KeyValueView) => void;
+  readonly onClosed: (view: KeyValueView) => void;
 }
 
 const FIRST_KEY = new Uint8Array(0);
@@ -480,7 +480,7 @@ export class KeyValueView {
     this.pages = options.pages;
     this.count = options.count;
     this.generation = options.generation;
-    this.#cursor = new KeyCursor(options.pages, options.runs, FIRST_KEY);
+    this.#cursor = new KeyCursor(options.pages, options.sortedRuns, FIRST_KEY);
     options.pages.hold();
   }
 
@@ -511,7 +511,7 @@ export class KeyValueView {
   }
 
   /** Copies an entry that is about to change, unless the view has already read it. */
-  preserve(id: EntryId): void {
+  copyBeforeWrite(id: EntryId): void {
     const { pages } = this;
     if (this.#lastReturnedId !== NO_ENTRY && pages.compareKeys(id, this.#lastReturnedId) <= 0) {
       return;
@@ -527,7 +527,7 @@ export class KeyValueView {
     for (const copy of this.#preservedCopies.values()) this.pages.discard(copy);
     this.#preservedCopies.clear();
     this.pages.letGo();
-    this.#options.ended(this);
+    this.#options.onClosed(this);
   }
 
   #freeLastCopy(): void {

@@ -28,14 +28,14 @@ import type {
   KvTransaction,
   KvTransactionResult,
 } from "../../wire/messages/kv_messages.ts";
-import { isWriting } from "../../wire/messages/kv_transaction_codec.ts";
+import { hasWrites } from "../../wire/messages/kv_transaction_codec.ts";
 import type { LongWork } from "../long_work.ts";
-import { isOneKey, keyRange } from "./key_range.ts";
+import { isOneKey, singleKeyRange } from "./key_range.ts";
 import {
-  attachmentOf,
   deleteKeys,
   invalidResult,
   type KeyValueData,
+  lifetimeAttachment,
   lifetimeRefusal,
   putKey,
 } from "./key_value_data.ts";
@@ -78,7 +78,7 @@ export function* queryTransaction(
 ): LongWork<KvResult> {
   const fault = transactionFault(transaction);
   if (fault !== null) return invalidResult(fault);
-  if (isWriting(transaction)) {
+  if (hasWrites(transaction)) {
     return invalidResult("A transaction that writes must be sent as a command, not as a query");
   }
   return yield* applyTransaction(data, transaction, lastIndex + 1);
@@ -144,7 +144,7 @@ class Execution {
           const { lastRevision: revision } = table.history;
           this.#recordRefusal({ type: "keyNotFound", revision, key: key.slice() });
         }
-        if (step.returnPrevious) yield* this.#reserveResultBytes(keyRange(key));
+        if (step.returnPrevious) yield* this.#reserveResultBytes(singleKeyRange(key));
         return step;
       }
       case "delete":
@@ -224,7 +224,9 @@ class Execution {
     const before = found === NO_ENTRY ? null : table.entryOf(found);
     const previous = put.returnPrevious && before !== null ? toCopiedKvEntry(before) : null;
     const value = put.keepValue ? before!.value.slice() : put.value;
-    const attachment = put.keepLease ? before!.attachment : attachmentOf(leases, key, lifetime);
+    const attachment = put.keepLease
+      ? before!.attachment
+      : lifetimeAttachment(leases, key, lifetime);
     putKey(this.#data, key, { found, value, revision, attachment });
     return { type: "put", revision, created: before === null, previous };
   }

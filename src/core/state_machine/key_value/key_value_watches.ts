@@ -63,10 +63,10 @@ interface Cursor {
   /** This revision may be partly delivered. All earlier revisions are complete. */
   readonly revision: Index;
   /** The next change to deliver. Infinity for a future revision. */
-  readonly number: number;
+  readonly changeNumber: number;
 }
 
-const NO_CURSOR: Cursor = { revision: 0, number: 0 };
+const NO_CURSOR: Cursor = { revision: 0, changeNumber: 0 };
 const NO_CHANGES: number[] = [];
 
 /** A list item that stores its own index, so that removal takes constant time. */
@@ -94,8 +94,8 @@ class Topic {
   readonly #withoutDeletes: boolean;
   /** The position of this topic in the `WatchedKeys` index. */
   position: WatchedSlot | null = null;
-  readonly synced: WatchGroup[] = [];
-  readonly unsynced: WatchGroup[] = [];
+  readonly syncedGroups: WatchGroup[] = [];
+  readonly unsyncedGroups: WatchGroup[] = [];
   /** The numbers of the changes that are about to be delivered. */
   changes: number[] = NO_CHANGES;
 
@@ -106,7 +106,7 @@ class Topic {
     this.#withoutDeletes = withoutDeletes;
   }
 
-  wants(history: WatchedHistory, number: number): boolean {
+  acceptsChange(history: WatchedHistory, number: number): boolean {
     if (!this.#withoutPuts && !this.#withoutDeletes) return true;
     return history.change(number).op === "put" ? !this.#withoutPuts : !this.#withoutDeletes;
   }
@@ -127,7 +127,7 @@ class WatchGroup implements IndexedItem {
   /** Null if the group is synced. */
   position: Cursor | null = null;
   /** The last catch-up pass that included this group. */
-  pass = 0;
+  lastCatchUpPass = 0;
 
   constructor(topic: Topic, reader: WatchReader) {
     this.topic = topic;
@@ -204,8 +204,8 @@ export class KeyValueWatches implements MachineWatches {
   };
   /** Delivers the changes before `end`, which the history is about to discard. */
   readonly #beforeCompact = (end: number): void => {
-    if (end === this.#syncedCursor.number) return;
-    this.#sendSynced({ revision: this.#getHistory().revisionOf(end - 1) + 1, number: end });
+    if (end === this.#syncedCursor.changeNumber) return;
+    this.#sendSynced({ revision: this.#getHistory().revisionOf(end - 1) + 1, changeNumber: end });
   };
 
   /**
@@ -263,7 +263,7 @@ export class KeyValueWatches implements MachineWatches {
     // If `follow` leaves a backlog, the new watch waits until the synced cursor reaches it.
     if (this.#watchCount > 0) this.follow();
     else {
-      this.#setSyncedCursor({ revision: lastRevision + 1, number: end });
+      this.#setSyncedCursor({ revision: lastRevision + 1, changeNumber: end });
       this.#progressCursor = this.#syncedCursor;
       this.#catchUpCursor = null;
     }
@@ -313,16 +313,16 @@ export class KeyValueWatches implements MachineWatches {
     this.#assertLoaded();
     const history = this.#getHistory();
     const { lastRevision, start, end } = history;
-    const { number } = this.#syncedCursor;
-    const next = number + FOLLOW_CHANGES;
-    if (number >= start && next < end) {
-      this.#sendSynced({ revision: history.revisionOf(next), number: next });
+    const { changeNumber } = this.#syncedCursor;
+    const next = changeNumber + FOLLOW_CHANGES;
+    if (changeNumber >= start && next < end) {
+      this.#sendSynced({ revision: history.revisionOf(next), changeNumber: next });
       return true;
     }
-    this.#sendSynced({ revision: lastRevision + 1, number: end });
+    this.#sendSynced({ revision: lastRevision + 1, changeNumber: end });
     // Report progress before the last reported position is compacted, so that an idle watch can
     // resume on another node.
-    if (start > 0 && this.#progressCursor.number < (start + end) / 2) this.tellProgress();
+    if (start > 0 && this.#progressCursor.changeNumber < (start + end) / 2) this.tellProgress();
     return false;
   }
 
@@ -330,20 +330,21 @@ export class KeyValueWatches implements MachineWatches {
     this.#assertLoaded();
     const history = this.#getHistory();
     // Restart the pass if its position was compacted. This ends the watches that lost changes.
-    const isCompacted = this.#catchUpCursor !== null && this.#catchUpCursor.number < history.start;
+    const isCompacted = this.#catchUpCursor !== null &&
+      this.#catchUpCursor.changeNumber < history.start;
     const pass = isCompacted
       ? this.#beginCatchUpPass(history)
       : this.#catchUpCursor ?? this.#beginCatchUpPass(history);
     if (pass === null) return false;
-    const end = Math.min(pass.number + this.#changesPerPass, this.#syncedCursor.number);
+    const end = Math.min(pass.changeNumber + this.#changesPerPass, this.#syncedCursor.changeNumber);
     const topics = this.#matchChangesToTopics(
-      pass.number,
+      pass.changeNumber,
       end,
-      ({ unsynced }) => unsynced.length > 0,
+      ({ unsyncedGroups }) => unsyncedGroups.length > 0,
     );
-    const next = end === this.#syncedCursor.number
+    const next = end === this.#syncedCursor.changeNumber
       ? this.#syncedCursor
-      : { revision: history.revisionOf(end), number: end };
+      : { revision: history.revisionOf(end), changeNumber: end };
     this.#catchUpCursor = next;
     for (const topic of topics) this.#sendUnsynced(topic, next.revision);
     if (next === this.#syncedCursor) this.#endCatchUpPass();
@@ -373,7 +374,7 @@ export class KeyValueWatches implements MachineWatches {
       if (!named.has(reader) && reader.toldAll?.(result) !== true) named.add(reader);
     }
     if (named.size === 0) return;
-    const groups = [...this.#topics.values()].flatMap(({ synced }) => synced);
+    const groups = [...this.#topics.values()].flatMap(({ syncedGroups }) => syncedGroups);
     sendProgressTo(groups.filter(({ reader }) => named.has(reader)), revision);
   }
 
@@ -382,17 +383,18 @@ export class KeyValueWatches implements MachineWatches {
     const history = this.#getHistory();
     const synced = this.#syncedCursor;
     // The history can start after the synced cursor if a snapshot has replaced the state.
-    const isCompacted = synced.number < history.start;
+    const isCompacted = synced.changeNumber < history.start;
     const topics = isCompacted
       ? []
-      : this.#matchChangesToTopics(synced.number, next.number, ({ synced }) => synced.length > 0);
+      : this.#matchChangesToTopics(synced.changeNumber, next.changeNumber, ({ syncedGroups }) =>
+        syncedGroups.length > 0);
     this.#setSyncedCursor(next);
     for (const topic of topics) {
-      this.#sendChanges([...topic.synced], topic.takeChanges(), next.revision);
+      this.#sendChanges([...topic.syncedGroups], topic.takeChanges(), next.revision);
     }
     if (isCompacted) {
       for (const topic of this.#topics.values()) {
-        for (const group of [...topic.synced]) this.#markUnsynced(group, synced);
+        for (const group of [...topic.syncedGroups]) this.#markUnsynced(group, synced);
       }
     }
     for (const group of this.#futureGroups) {
@@ -409,7 +411,7 @@ export class KeyValueWatches implements MachineWatches {
       this.#removeUnsynced(group);
       this.#addUnsynced(group, {
         revision,
-        number: isLost ? synced.number : history.firstOf(revision),
+        changeNumber: isLost ? synced.changeNumber : history.firstOf(revision),
       });
     }
   }
@@ -417,7 +419,7 @@ export class KeyValueWatches implements MachineWatches {
   #setSyncedCursor(position: Cursor): void {
     this.#syncedCursor = position;
     const history = this.#getHistory();
-    history.watchedFrom = position.number;
+    history.watchedFrom = position.changeNumber;
     history.beforeForget = this.#beforeCompact;
   }
 
@@ -429,10 +431,10 @@ export class KeyValueWatches implements MachineWatches {
       if (!reader.takesMore) continue;
       for (const group of groups) {
         const position = group.position!;
-        if (position.number < history.start) this.#endAsCompacted(group, history);
+        if (position.changeNumber < history.start) this.#endAsCompacted(group, history);
         else {
-          group.pass = this.#catchUpPassNumber;
-          if (first === null || position.number < first.number) first = position;
+          group.lastCatchUpPass = this.#catchUpPassNumber;
+          if (first === null || position.changeNumber < first.changeNumber) first = position;
         }
       }
     }
@@ -443,7 +445,7 @@ export class KeyValueWatches implements MachineWatches {
   #endCatchUpPass(): void {
     this.#catchUpCursor = null;
     const caughtUp = [...this.#unsyncedGroups.values()].flatMap((groups) =>
-      [...groups].filter(({ pass }) => pass === this.#catchUpPassNumber)
+      [...groups].filter(({ lastCatchUpPass }) => lastCatchUpPass === this.#catchUpPassNumber)
     );
     sendProgressTo(
       caughtUp.map((group) => this.#markSynced(group)),
@@ -457,7 +459,7 @@ export class KeyValueWatches implements MachineWatches {
     const topics: Topic[] = [];
     for (let number = start; number < end; number += 1) {
       this.#topicsByKeyRange.visit(history.keyOf(number), (topic) => {
-        if (!isWatched(topic) || !topic.wants(history, number)) return;
+        if (!isWatched(topic) || !topic.acceptsChange(history, number)) return;
         if (topic.changes !== NO_CHANGES) return void topic.changes.push(number);
         topic.changes = [number];
         topics.push(topic);
@@ -470,17 +472,19 @@ export class KeyValueWatches implements MachineWatches {
   #sendUnsynced(topic: Topic, revision: Index): void {
     const changes = topic.takeChanges();
     const first = changes[0]!;
-    const groups = topic.unsynced.filter(({ pass }) => pass === this.#catchUpPassNumber);
+    const groups = topic.unsyncedGroups.filter(({ lastCatchUpPass }) =>
+      lastCatchUpPass === this.#catchUpPassNumber
+    );
     // Select the late groups first, because backpressure during delivery also advances cursors.
-    const late = groups.filter(({ position }) => position!.number > first);
+    const late = groups.filter(({ position }) => position!.changeNumber > first);
     this.#sendChanges(
-      groups.filter(({ position }) => position!.number <= first),
+      groups.filter(({ position }) => position!.changeNumber <= first),
       changes,
       revision,
     );
     for (const group of late) {
-      const { number } = group.position!;
-      this.#sendChanges([group], changes.filter((one) => one >= number), revision);
+      const { changeNumber } = group.position!;
+      this.#sendChanges([group], changes.filter((one) => one >= changeNumber), revision);
     }
   }
 
@@ -492,10 +496,12 @@ export class KeyValueWatches implements MachineWatches {
     const history = this.#getHistory();
     let active = groups;
     for (let at = 0; at < numbers.length;) {
-      const number = numbers[at]!;
+      const changeNumber = numbers[at]!;
       active = active.filter((group) => {
         const { takesMore } = group.reader;
-        if (!takesMore) this.#markUnsynced(group, { number, revision: history.revisionOf(number) });
+        if (!takesMore) {
+          this.#markUnsynced(group, { changeNumber, revision: history.revisionOf(changeNumber) });
+        }
         return takesMore;
       });
       if (active.length === 0) return;
@@ -537,28 +543,31 @@ export class KeyValueWatches implements MachineWatches {
 
   #groupForStartRevision(revision: Index, topic: Topic, reader: WatchReader): WatchGroup {
     const synced = this.#syncedCursor;
-    const number = revision > synced.revision ? Infinity : this.#getHistory().firstOf(revision);
-    if (number === synced.number) {
-      const found = topic.synced.find((group) => group.reader === reader);
+    const changeNumber = revision > synced.revision
+      ? Infinity
+      : this.#getHistory().firstOf(revision);
+    if (changeNumber === synced.changeNumber) {
+      const found = topic.syncedGroups.find((group) => group.reader === reader);
       if (found !== undefined) return found;
       const group = new WatchGroup(topic, reader);
-      addToIndexedList(topic.synced, group);
+      addToIndexedList(topic.syncedGroups, group);
       return group;
     }
     // A reconnecting client often resumes many watches at one revision, so try the last group.
-    const last = topic.unsynced.at(-1);
+    const last = topic.unsyncedGroups.at(-1);
     const isEqual = last !== undefined && last.reader === reader &&
-      last.position!.revision === revision && last.position!.number === number;
-    const isInTime = this.#catchUpCursor !== null && this.#catchUpCursor.number <= number;
-    if (isEqual && (last.pass !== this.#catchUpPassNumber || isInTime)) return last;
+      last.position!.revision === revision && last.position!.changeNumber === changeNumber;
+    const isInTime = this.#catchUpCursor !== null &&
+      this.#catchUpCursor.changeNumber <= changeNumber;
+    if (isEqual && (last.lastCatchUpPass !== this.#catchUpPassNumber || isInTime)) return last;
     const group = new WatchGroup(topic, reader);
-    this.#addUnsynced(group, { revision, number });
-    if (isInTime) group.pass = this.#catchUpPassNumber;
+    this.#addUnsynced(group, { revision, changeNumber });
+    if (isInTime) group.lastCatchUpPass = this.#catchUpPassNumber;
     return group;
   }
 
   #markUnsynced(group: WatchGroup, position: Cursor): void {
-    if (group.position === null) removeFromIndexedList(group.topic.synced, group);
+    if (group.position === null) removeFromIndexedList(group.topic.syncedGroups, group);
     else this.#removeUnsynced(group);
     this.#addUnsynced(group, position);
   }
@@ -567,17 +576,17 @@ export class KeyValueWatches implements MachineWatches {
   #addUnsynced(group: WatchGroup, position: Cursor): void {
     const { topic, reader } = group;
     group.position = position;
-    group.pass = 0;
-    addToIndexedList(topic.unsynced, group);
+    group.lastCatchUpPass = 0;
+    addToIndexedList(topic.unsyncedGroups, group);
     const groups = this.#unsyncedGroups.get(reader);
-    if (position.number === Infinity) this.#futureGroups.add(group);
+    if (position.changeNumber === Infinity) this.#futureGroups.add(group);
     else if (groups === undefined) this.#unsyncedGroups.set(reader, new Set([group]));
     else groups.add(group);
   }
 
   #removeUnsynced(group: WatchGroup): void {
     const { topic, reader } = group;
-    removeFromIndexedList(topic.unsynced, group);
+    removeFromIndexedList(topic.unsyncedGroups, group);
     if (this.#futureGroups.delete(group)) return;
     const groups = this.#unsyncedGroups.get(reader)!;
     groups.delete(group);
@@ -590,13 +599,13 @@ export class KeyValueWatches implements MachineWatches {
   #markSynced(group: WatchGroup): WatchGroup {
     const { topic, reader } = group;
     this.#removeUnsynced(group);
-    const others = topic.synced.find((other) => other.reader === reader);
+    const others = topic.syncedGroups.find((other) => other.reader === reader);
     if (others !== undefined) {
       for (const watch of group.watches) watch.join(others);
       return others;
     }
     group.position = null;
-    addToIndexedList(topic.synced, group);
+    addToIndexedList(topic.syncedGroups, group);
     return group;
   }
 
@@ -609,9 +618,9 @@ export class KeyValueWatches implements MachineWatches {
 
   #removeGroup(group: WatchGroup): void {
     const { topic } = group;
-    if (group.position === null) removeFromIndexedList(topic.synced, group);
+    if (group.position === null) removeFromIndexedList(topic.syncedGroups, group);
     else this.#removeUnsynced(group);
-    if (topic.synced.length > 0 || topic.unsynced.length > 0) return;
+    if (topic.syncedGroups.length > 0 || topic.unsyncedGroups.length > 0) return;
     this.#topicsByKeyRange.remove(topic.position!, topic);
     this.#topics.delete(topic.name);
   }

@@ -18,7 +18,7 @@ import type {
   KvOperation,
   KvTransaction,
 } from "../../wire/messages/kv_messages.ts";
-import { halvesOf } from "../../wire/messages/etcd_id.ts";
+import { splitEtcdId } from "../../wire/messages/etcd_id.ts";
 import { HASH_SEED, hashBytes, hashInteger, hashKey, toDigest } from "../content_hash.ts";
 
 // A plain put has no tag, so that its digest can reuse the table's hash of the key and value.
@@ -78,7 +78,7 @@ function hashCommand(command: KvCommand): number {
       return hashFields(command.type, command.ttlMs);
     case "leaseGrantAs": {
       const { ttlMs, etcdId, remainingSeconds = 0 } = command;
-      return hashFields(command.type, ttlMs, ...halvesOf(etcdId), remainingSeconds);
+      return hashFields(command.type, ttlMs, ...splitEtcdId(etcdId), remainingSeconds);
     }
     case "leaseKeepAlive":
     case "leaseRevoke":

@@ -94,7 +94,7 @@ class Writes {
   }
 
   /** Overlapping deletes do not count. */
-  findCommon(other: Writes): string | undefined {
+  findConflictingKey(other: Writes): string | undefined {
     return [...other.puts].find((key) => this.puts.has(key) || this.deletesKey(key)) ??
       [...this.puts].find((key) => other.deletesKey(key));
   }
@@ -120,7 +120,7 @@ function addWrites(steps: readonly KvOperation[], before: Writes): string | null
       if (repeated !== null) return repeated;
       writes.add(others);
     }
-    const common = before.findCommon(writes);
+    const common = before.findConflictingKey(writes);
     if (common !== undefined) return common;
     before.add(writes);
   }

@@ -14,7 +14,7 @@ import type { FileSystem, Runtime } from "../../../base/runtime/runtime.ts";
 import { FORMAT_MAX, SPARE_FORMAT } from "../../../base/types.ts";
 import type { BootstrapState } from "../../wire/messages/bootstrap_state.ts";
 import { decodeStartupState, encodeStartupState } from "../../wire/messages/storage_codec.ts";
-import { decodeChecked, encodeChecked } from "../checked_message.ts";
+import { decodeChecksummed, encodeChecksummed } from "../checked_message.ts";
 import { checkFormatVersion } from "../storage_errors.ts";
 import { openIfExists } from "../sync_file.ts";
 import { replaceFile } from "./replace_file.ts";
@@ -35,7 +35,7 @@ export async function writeBootstrap(
     formatVersion: state.formatMax ?? SPARE_FORMAT,
     generation: 0,
   };
-  const bytes = encodeChecked(header, encodeStartupState(state));
+  const bytes = encodeChecksummed(header, encodeStartupState(state));
   await replaceFile(files, path, { name: BOOTSTRAP_FILE, bytes });
 }
 
@@ -53,7 +53,7 @@ export async function readBootstrap(
     new BadDataError(`"${name}" is damaged: ${fault}`, [
       "remove that file: the node has no id yet, and has stored no cluster data",
     ]);
-  const checked = decodeChecked(BOOTSTRAP_FILE, bytes.subarray(0, count));
+  const checked = decodeChecksummed(BOOTSTRAP_FILE, bytes.subarray(0, count));
   if (typeof checked === "string") throw damaged(checked);
   checkFormatVersion(path, checked.formatVersion, FORMAT_MAX);
   try {

@@ -62,18 +62,18 @@ import { createLog } from "../log/log_recovery.ts";
 import { SegmentedLog } from "../log/segmented_log.ts";
 import { SnapshotDirectory } from "../snapshots/snapshot_directory.ts";
 import {
+  createMarkerFile,
   CREATING_MARK,
   makeSubdirectories,
   NEW_IDENTITY,
   REJOINING_MARK,
-  removeMark,
+  removeMarkerFile,
   RESTORING_MARK,
-  setMark,
   syncAncestors,
   takeLock,
   unexpectedNames,
 } from "./directory_steps.ts";
-import { checkUsable } from "./foreign_files.ts";
+import { checkFileAccess } from "./foreign_files.ts";
 import { refuseEtcdDirectory } from "./etcd_directory.ts";
 import { HardStateFile } from "./hard_state_file.ts";
 import { readIdentity, writeIdentity } from "./identity_file.ts";
@@ -117,7 +117,7 @@ export async function openDataDirectory(
     () => `node id ${nodeId} is not a positive integer`,
   );
   assert(path !== "", "the path is empty");
-  await checkUsable(runtime.files, path);
+  await checkFileAccess(runtime.files, path);
   await runtime.files.makeDirectory(path);
   // Inspect before locking too, so that no lock file is left in an unrelated directory.
   await inspectDirectory(runtime.files, path);
@@ -128,9 +128,9 @@ export async function openDataDirectory(
     if (!hasIdentity || mark !== null) await syncAncestors(runtime.files, path);
     await runtime.files.syncDirectory(path);
     if (!hasIdentity) await initializeDirectory(runtime, options);
-    else if (mark !== null) await removeMark(runtime.files, path, mark);
+    else if (mark !== null) await removeMarkerFile(runtime.files, path, mark);
     const identity = await readIdentity(runtime, path);
-    if (hasBootstrapFile) await removeMark(runtime.files, path, BOOTSTRAP_FILE);
+    if (hasBootstrapFile) await removeMarkerFile(runtime.files, path, BOOTSTRAP_FILE);
     checkNodeAndCluster(identity, options);
     if (identity.recovery !== null && options.isRecovering !== true) {
       throw new BadDataError(...recoveryInterrupted(path, identity.nodeId, identity.clusterId));
@@ -356,7 +356,7 @@ async function initializeDirectory(
 ): Promise<void> {
   const { path, nodeId, clusterName = "", segmentBytes = SEGMENT_BYTES_DEFAULT } = options;
   const { files } = runtime;
-  await setMark(files, path, CREATING_MARK);
+  await createMarkerFile(files, path, CREATING_MARK);
   await makeSubdirectories(files, path);
   await HardStateFile.create(runtime, `${path}/hard_state`);
   await createLog(runtime, { path, segmentBytes, firstIndex: 1 });
@@ -370,7 +370,7 @@ async function initializeDirectory(
     instanceId: randomHexId(runtime.random),
     ...options.first,
   });
-  await removeMark(files, path, CREATING_MARK);
+  await removeMarkerFile(files, path, CREATING_MARK);
 }
 
 function checkNodeAndCluster(identity: Identity, options: OpenDataDirectoryOptions): void {

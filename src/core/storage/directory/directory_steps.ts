@@ -18,7 +18,7 @@ import {
 import { type Index, INTEGER_MAX } from "../../../base/types.ts";
 import type { Identity } from "../../wire/messages/storage_codec.ts";
 import type { Log } from "../log/log.ts";
-import { checkLinks } from "./foreign_files.ts";
+import { checkForeignLinks } from "./foreign_files.ts";
 import type { HardState } from "./hard_state_store.ts";
 import { HardStateFile } from "./hard_state_file.ts";
 
@@ -31,7 +31,7 @@ export const REJOINING_MARK = "rejoining";
 
 export async function takeLock(files: FileSystem, path: string): Promise<FileLock> {
   // Links are checked here because all code that modifies a data directory takes the lock first.
-  await checkLinks(files, path);
+  await checkForeignLinks(files, path);
   try {
     return await files.lock(`${path}/lock`);
   } catch (error) {
@@ -64,12 +64,20 @@ export function unexpectedNames(names: readonly string[]): string[] {
   );
 }
 
-export async function setMark(files: FileSystem, path: string, mark: string): Promise<void> {
+export async function createMarkerFile(
+  files: FileSystem,
+  path: string,
+  mark: string,
+): Promise<void> {
   await (await files.open(`${path}/${mark}`, "write")).close();
   await files.syncDirectory(path);
 }
 
-export async function removeMark(files: FileSystem, path: string, mark: string): Promise<void> {
+export async function removeMarkerFile(
+  files: FileSystem,
+  path: string,
+  mark: string,
+): Promise<void> {
   await files.remove(`${path}/${mark}`);
   await files.syncDirectory(path);
 }

@@ -28,17 +28,17 @@ const WRITTEN = /^(?:\.|hard_state|\w+\.new|log|log\/.+|spare|snapshots)$/;
 const READ = /^(?:identity|state-machine|tls_settings|snapshots\/.+)$/;
 
 /** Throws a FileError if a file that the node needs belongs to another user and is inaccessible. */
-export async function checkUsable(files: FileSystem, path: string): Promise<void> {
+export async function checkFileAccess(files: FileSystem, path: string): Promise<void> {
   const owners = await readFileOwners(files, path);
   const error = owners === null || owners.isRoot ? null : ownershipError(owners, path);
   if (error !== null) throw error;
 }
 
 /**
- * Like {@linkcode checkUsable}, but returns the error. Root gets the error of the directory's
+ * Like {@linkcode checkFileAccess}, but returns the error. Root gets the error of the directory's
  * owner.
  */
-export async function findUnusable(files: FileSystem, path: string): Promise<FileError | null> {
+export async function findAccessError(files: FileSystem, path: string): Promise<FileError | null> {
   const owners = await readFileOwners(files, path);
   return owners === null ? null : ownershipError(owners, path);
 }
@@ -47,7 +47,7 @@ export async function findUnusable(files: FileSystem, path: string): Promise<Fil
  * Throws a FileError if root uses a user's directory that contains links to files of other users.
  * Root would otherwise overwrite or remove those files, or copy them into a file of that user.
  */
-export async function checkLinks(files: FileSystem, path: string): Promise<void> {
+export async function checkForeignLinks(files: FileSystem, path: string): Promise<void> {
   const owners = await readFileOwners(files, path);
   if (owners === null || !owners.isRoot || owners.user.userId === ROOT_ID) return;
   // If root owns the identity file, the node has always run as root. An example is a container with

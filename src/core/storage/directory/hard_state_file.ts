@@ -36,7 +36,7 @@ import { BadDataError, ProtocolError, type StorageError } from "../../../base/er
 import { parentDirectory } from "../../../base/runtime/file_path.ts";
 import type { File, Runtime } from "../../../base/runtime/runtime.ts";
 import { decodeHardState, encodeHardState } from "../../wire/messages/storage_codec.ts";
-import { checkedBytes, decodeChecked, encodeChecked } from "../checked_message.ts";
+import { checksummedSize, decodeChecksummed, encodeChecksummed } from "../checked_message.ts";
 import type { HardState, HardStateStore } from "./hard_state_store.ts";
 import { SECTOR_BYTES } from "../log/unit.ts";
 import { checkFormatVersion, storageError } from "../storage_errors.ts";
@@ -182,7 +182,7 @@ export async function readHardState(file: File): Promise<HardStateReading> {
     const bytes = block.subarray(0, Math.min(count, SECTOR_BYTES));
     const found = decodeCopy(file.path, bytes);
     // The length of an invalid copy is unknown, so check the padding only after its sector.
-    const end = typeof found === "string" ? SECTOR_BYTES : Number(checkedBytes(MAGIC, bytes));
+    const end = typeof found === "string" ? SECTOR_BYTES : Number(checksummedSize(MAGIC, bytes));
     const stray = block.findIndex((byte, at) => at >= end && byte !== 0);
     copies.push({ name, position, found, strayByteOffset: stray < 0 ? null : position + stray });
   }
@@ -238,7 +238,7 @@ async function writeCopies(file: File, bytes: Uint8Array): Promise<void> {
 
 function encodeCopy(state: HardState, generation: number): Uint8Array {
   const header = { magic: MAGIC, formatVersion: HARD_STATE_FORMAT_VERSION, generation };
-  const bytes = encodeChecked(header, encodeHardState(state));
+  const bytes = encodeChecksummed(header, encodeHardState(state));
   assert(
     bytes.length <= SECTOR_BYTES,
     () => `a copy of ${bytes.length} bytes does not fit in a sector`,
@@ -249,7 +249,7 @@ function encodeCopy(state: HardState, generation: number): Uint8Array {
 }
 
 function decodeCopy(path: string, bytes: Uint8Array): HardStateCopy["found"] {
-  const checked = decodeChecked(MAGIC, bytes);
+  const checked = decodeChecksummed(MAGIC, bytes);
   if (typeof checked === "string") return checked;
   checkFormatVersion(path, checked.formatVersion, HARD_STATE_FORMAT_VERSION);
   try {

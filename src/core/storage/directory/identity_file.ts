@@ -16,8 +16,8 @@ import {
   encodeIdentity,
   type Identity,
 } from "../../wire/messages/storage_codec.ts";
-import { decodeChecked, encodeChecked } from "../checked_message.ts";
-import { checkFormatVersion, isMissing } from "../storage_errors.ts";
+import { decodeChecksummed, encodeChecksummed } from "../checked_message.ts";
+import { checkFormatVersion, isFileMissing } from "../storage_errors.ts";
 import { replaceFile } from "./replace_file.ts";
 
 const MAGIC = "identity";
@@ -42,7 +42,7 @@ export async function writeIdentity(
   const { formatVersion } = identity;
   assert(formatVersion <= FORMAT_MAX, () => `format version ${formatVersion} is not supported`);
   const header = { magic: MAGIC, formatVersion, generation: 0 };
-  const bytes = encodeChecked(header, encodeIdentity(identity));
+  const bytes = encodeChecksummed(header, encodeIdentity(identity));
   assert(
     bytes.length <= IDENTITY_BYTES_MAX,
     () => `the identity is too large: ${bytes.length} bytes`,
@@ -52,7 +52,7 @@ export async function writeIdentity(
 
 /** Throws a BadDataError if the file is corrupt or has a newer format version. */
 export async function readIdentity(runtime: Runtime, path: string): Promise<Identity> {
-  const checked = decodeChecked(MAGIC, await readIdentityBytes(runtime, path));
+  const checked = decodeChecksummed(MAGIC, await readIdentityBytes(runtime, path));
   if (typeof checked === "string") throw damagedIdentityError(path, checked);
   checkFormatVersion(path, checked.formatVersion, FORMAT_MAX);
   try {
@@ -103,7 +103,7 @@ export async function readMembership(
       : null;
   } catch (error) {
     // Other problems with the path are reported when the directory is opened.
-    if (isMissing(error)) return null;
+    if (isFileMissing(error)) return null;
     throw error;
   }
 }

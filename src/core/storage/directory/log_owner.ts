@@ -30,12 +30,12 @@ export class LogOwner {
   }
 
   /** The index from which the caller must read the log, if the log still contains it. */
-  get fromIndex(): Index {
+  get scanStartIndex(): Index {
     return this.#snapshotIndex;
   }
 
   /** Processes the record at `offset`. Records must be passed in ascending order. */
-  take(bytes: Uint8Array, offset: number, { index, kind }: EntryHeader): void {
+  addRecord(bytes: Uint8Array, offset: number, { index, kind }: EntryHeader): void {
     // Entries before the snapshot's configuration may refer to a previous instance of the node.
     if (index < this.#snapshotIndex) return;
     if (kind === EntryKind.configuration) {
@@ -53,7 +53,7 @@ export class LogOwner {
   }
 
   /** Returns why the log is not proven to belong to this directory, or null if it is. */
-  mismatch(): string | null {
+  mismatchReason(): string | null {
     if (this.#ownershipFault !== null) return this.#ownershipFault;
     if (this.#latestBinding === null) return "its log contains no membership configuration";
     const { binding, source } = this.#latestBinding;

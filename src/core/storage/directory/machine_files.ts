@@ -13,7 +13,7 @@
  * @module
  */
 import type { FileSystem } from "../../../base/runtime/runtime.ts";
-import { setMark } from "./directory_steps.ts";
+import { createMarkerFile } from "./directory_steps.ts";
 import { MACHINE_DIRECTORY, removeTree } from "./machine_directory.ts";
 
 const MARKER = "complete";
@@ -42,7 +42,7 @@ export class MachineFiles {
   }
 
   setComplete(): Promise<void> {
-    return setMark(this.files, this.#parentPath, MARKER);
+    return createMarkerFile(this.files, this.#parentPath, MARKER);
   }
 
   /** Durably removes the marker. Returns the names that remain. */

@@ -18,7 +18,7 @@
  * next startup removes. The rename to its final name fails, because the source is missing.
  */
 import type { FileSystem, Runtime } from "../../../base/runtime/runtime.ts";
-import { isMissing, LostDirectoryError } from "../storage_errors.ts";
+import { isFileMissing, LostDirectoryError } from "../storage_errors.ts";
 import { identityPath, readIdentity } from "./identity_file.ts";
 
 interface Anchor {
@@ -87,7 +87,7 @@ export class OwnDirectory {
       this.#identityFileStamp = stamp;
       return null;
     } catch (error) {
-      if (isMissing(error)) return "was removed or renamed while the node was running";
+      if (isFileMissing(error)) return "was removed or renamed while the node was running";
       return isInPlace === false ? replaced : null;
     }
   }
@@ -108,7 +108,7 @@ export class OwnDirectory {
     try {
       return await call();
     } catch (error) {
-      if (isMissing(error)) await this.#throwIfLost(path);
+      if (isFileMissing(error)) await this.#throwIfLost(path);
       throw error;
     }
   }

@@ -1,6 +1,6 @@
 /** Replaces a small file atomically and durably. A crash leaves either the old or the new file. */
 import type { FileSystem } from "../../../base/runtime/runtime.ts";
-import { isShortage, NoSpaceError } from "../storage_errors.ts";
+import { isResourceShortage, NoSpaceError } from "../storage_errors.ts";
 import { syncFile } from "../sync_file.ts";
 
 /** If the disk is full, throws a NoSpaceError and leaves the old file unchanged. */
@@ -21,7 +21,7 @@ export async function replaceFile(
     }
     await files.rename(temporary, `${path}/${name}`);
   } catch (error) {
-    if (!isShortage(error)) throw error;
+    if (!isResourceShortage(error)) throw error;
     await files.remove(temporary).catch(() => {});
     throw new NoSpaceError(bytes.length, error);
   }

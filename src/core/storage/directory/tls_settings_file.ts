@@ -15,7 +15,7 @@ import { DeniedError } from "../../../base/errors.ts";
 import { FileError, type FileSystem } from "../../../base/runtime/runtime.ts";
 import { TLS_OPTIONAL_FLAG, TLS_PLACEHOLDER } from "../../../base/tls_advice.ts";
 import { NoSpaceError } from "../storage_errors.ts";
-import { checkUsable } from "./foreign_files.ts";
+import { checkFileAccess } from "./foreign_files.ts";
 import { replaceFile } from "./replace_file.ts";
 
 export const TLS_SETTINGS_FILE = "tls_settings";
@@ -50,7 +50,7 @@ function requiresTls(flags: readonly string[]): boolean {
 
 /** Throws a DeniedError if the directory last ran with required TLS. */
 export async function checkPlaintextAllowed(files: FileSystem, path: string): Promise<void> {
-  await checkUsable(files, path);
+  await checkFileAccess(files, path);
   const flags = await readTlsFlags(files, path);
   if (!requiresTls(flags)) return;
   throw new DeniedError(

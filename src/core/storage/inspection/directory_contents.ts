@@ -18,10 +18,10 @@ import { refuseEtcdDirectory } from "../directory/etcd_directory.ts";
 import { type HardStateReading, readHardState } from "../directory/hard_state_file.ts";
 import { readIdentity } from "../directory/identity_file.ts";
 import { BOOTSTRAP_FILE } from "../directory/bootstrap_file.ts";
-import { readSnapshotEnds } from "../snapshots/snapshot_file.ts";
+import { readSnapshotInfo } from "../snapshots/snapshot_file.ts";
 import { parseSnapshotName, type SnapshotName } from "../snapshots/snapshot_format.ts";
 import type { StoredSnapshot } from "../snapshots/snapshot_store.ts";
-import { isMissing } from "../storage_errors.ts";
+import { isFileMissing } from "../storage_errors.ts";
 import { openIfExists } from "../sync_file.ts";
 import type { LogSummary, StoredConfiguration } from "./log_summary.ts";
 
@@ -38,16 +38,16 @@ export interface FoundSnapshot {
   readonly error: BadDataError | null;
 }
 
-export function directoryHolder(runtime: Runtime, path: string): Promise<LockHolder | null> {
+export function directoryLockHolder(runtime: Runtime, path: string): Promise<LockHolder | null> {
   return runtime.files.lockHolder(`${path}/lock`);
 }
 
 /** Like `readIdentity`, but throws a helpful BadDataError if `path` is not a data directory. */
-export async function readOwner(runtime: Runtime, path: string): Promise<Identity> {
+export async function readDirectoryIdentity(runtime: Runtime, path: string): Promise<Identity> {
   try {
     return await readIdentity(runtime, path);
   } catch (error) {
-    if (!isMissing(error)) throw error;
+    if (!isFileMissing(error)) throw error;
     await refuseEtcdDirectory(runtime.files, path);
     if ((await listDirectoryOrEmpty(runtime, path)).includes(BOOTSTRAP_FILE)) {
       throw new BadDataError(
@@ -134,7 +134,7 @@ async function inspectSnapshotFile(
   const fileBytes = await file.size();
   if (name.state !== "snapshot") return { fileBytes, snapshot: null, error: null };
   try {
-    return { fileBytes, snapshot: await readSnapshotEnds(file, name), error: null };
+    return { fileBytes, snapshot: await readSnapshotInfo(file, name), error: null };
   } catch (error) {
     if (error instanceof BadDataError) return { fileBytes, snapshot: null, error };
     throw error;

@@ -16,12 +16,12 @@ import { decodeConfiguration } from "../../wire/messages/storage_codec.ts";
 import { isForMachine } from "../needed_versions.ts";
 import type { LogView, ViewedSegment } from "./log_view.ts";
 import {
-  entriesOf,
+  entriesInUnit,
+  findInvalidRecords,
   type LogEvent,
   type LogTail,
   type StoredEntry,
   walkLog,
-  wrongRecords,
 } from "./log_walk.ts";
 import type { Problem } from "./problem.ts";
 
@@ -83,17 +83,17 @@ export async function summarizeLog(
   const totalBytes = view.segments.reduce((sum, { fileBytes }) => sum + fileBytes, 0);
   let before = 0;
   for await (const event of walkLog(view, 0, isOffline)) {
-    if (event.type === "segment") summarizer.begin(event.segment);
+    if (event.type === "segment") summarizer.beginSegment(event.segment);
     else if (event.type === "unit") {
       const { segment: { name }, unit } = event;
       onProgress(before + unit.header.position, totalBytes);
-      for (const entry of entriesOf(name, unit)) summarizer.add(entry);
-      for (const problem of checksRecords ? wrongRecords(name, unit) : []) {
+      for (const entry of entriesInUnit(name, unit)) summarizer.addEntry(entry);
+      for (const problem of checksRecords ? findInvalidRecords(name, unit) : []) {
         summarizer.addProblem(problem);
       }
     } else if (event.type === "segmentEnd") {
       before += event.segment.fileBytes;
-      summarizer.finish(event);
+      summarizer.finishSegment(event);
     } else if (event.type === "problem") summarizer.addProblem(event.problem);
     else if (event.type === "compacted") summarizer.resetStart();
     else return { ...summarizer.result(), obsolete: view.obsolete, tail: event.tail };
@@ -116,14 +116,14 @@ class Summarizer {
   #segmentFirstTerm: Term = 0;
   #segmentLastTerm: Term = 0;
 
-  begin({ firstIndex }: ViewedSegment): void {
+  beginSegment({ firstIndex }: ViewedSegment): void {
     this.#firstIndex ??= firstIndex;
     this.#lastIndex = Math.max(this.#lastIndex, firstIndex - 1);
     this.#segmentFirstTerm = 0;
     this.#segmentLastTerm = 0;
   }
 
-  add(entry: StoredEntry): void {
+  addEntry(entry: StoredEntry): void {
     const { index, term } = entry;
     if (term > (this.#termRuns.at(-1)?.term ?? 0)) this.#termRuns.push({ term, firstIndex: index });
     this.#lastIndex = index;
@@ -135,7 +135,7 @@ class Summarizer {
     if (entry.kind === EntryKind.configuration) this.#addConfiguration(entry);
   }
 
-  finish({ segment, usedBytes, isSealed }: Extract<LogEvent, { type: "segmentEnd" }>): void {
+  finishSegment({ segment, usedBytes, isSealed }: Extract<LogEvent, { type: "segmentEnd" }>): void {
     const { name, firstIndex, fileBytes } = segment;
     const firstTerm = this.#segmentFirstTerm;
     const lastTerm = this.#segmentLastTerm;

@@ -19,7 +19,12 @@ import type { Index, Term } from "../../../base/types.ts";
 import type { EntryHeader } from "../log/log.ts";
 import { recordEnd, recordFault, recordHeader, recordPayload } from "../log/record.ts";
 import { Segment } from "../log/segment.ts";
-import { classifyEnd, type EndVerdict, scanRest, successorFault } from "../log/segment_verdict.ts";
+import {
+  classifySegmentEnd,
+  type EndVerdict,
+  scanSegmentTail,
+  successorFault,
+} from "../log/segment_verdict.ts";
 import { UNIT_HEADER_BYTES, unitBytes, type UnitHeader } from "../log/unit.ts";
 import {
   type GoodUnit,
@@ -172,7 +177,7 @@ class SegmentWalk {
     try {
       for (let hasMore = true; hasMore;) {
         const end = yield* this.#readValidUnits();
-        isSealed = end.stop === "seal";
+        isSealed = end.stopReason === "seal";
         hasMore = yield* this.#options.next === null
           ? this.#checkLastSegmentEnd(end)
           : this.#checkInnerSegmentEnd(end);
@@ -188,7 +193,7 @@ class SegmentWalk {
   async *#readValidUnits(): AsyncGenerator<LogEvent, ScanEnd> {
     const { segment } = this.#options;
     for (;;) {
-      const step = this.#cursor.next();
+      const step = this.#cursor.peek();
       if (step.type === "end") return step.end;
       if (step.type === "load") {
         await this.#cursor.load();
@@ -196,10 +201,10 @@ class SegmentWalk {
       }
       const { unit } = step;
       const { header, bytes } = unit;
-      const fault = this.#entries.addUnit(bytes, { header, index: this.#segment.index });
+      const fault = this.#entries.addUnit(bytes, { header, index: this.#segment.positionIndex });
       if (fault === null) {
         yield { type: "unit", segment, unit };
-        this.#cursor.take(header, this.#entries.nextIndex - 1);
+        this.#cursor.advancePast(header, this.#entries.nextIndex - 1);
       } else {
         yield this.#problemEvent(
           "bad_entries",
@@ -222,21 +227,21 @@ class SegmentWalk {
       yield this.#problemEvent("missing_segment", found.fault, range);
       return false;
     }
-    const { laterUnit } = await scanRest(this.#segment, end, this.#scanner);
+    const { laterUnit } = await scanSegmentTail(this.#segment, end, this.#scanner);
     yield* this.#reportCorruption(end, found.fault, (laterUnit ?? next).firstIndex - 1);
-    return this.#skipDamage(end.stop, laterUnit);
+    return this.#skipDamage(end.stopReason, laterUnit);
   }
 
   /** Returns true if reading can continue in this segment, which is the last. */
   async *#checkLastSegmentEnd(end: ScanEnd): AsyncGenerator<LogEvent, boolean> {
-    let verdict: EndVerdict = await classifyEnd(this.#segment, end, this.#scanner);
+    let verdict: EndVerdict = await classifySegmentEnd(this.#segment, end, this.#scanner);
     const reads = this.#options.isOffline ? 0 : REREADS;
     for (let read = 1; read <= reads && verdict.state !== "clean"; read += 1) {
       if (read > 1) await sleep(this.#view.runtime.clock, REREAD_PAUSE_MS);
       const again = await this.#rereadTail();
       if (again === null) return true;
       end = again;
-      verdict = await classifyEnd(this.#segment, end, this.#scanner);
+      verdict = await classifySegmentEnd(this.#segment, end, this.#scanner);
     }
     if (verdict.state === "clean") return false;
     if (verdict.state === "torn") {
@@ -253,10 +258,12 @@ class SegmentWalk {
     }
     const { laterUnit } = verdict;
     yield* this.#reportCorruption(end, fault, laterUnit === null ? null : laterUnit.firstIndex - 1);
-    if (laterUnit !== null) return this.#skipDamage(end.stop, laterUnit);
-    const rest = await scanRest(this.#segment, end, this.#scanner);
-    const { stop } = end;
-    const last = typeof stop === "object" ? stop.firstIndex + stop.recordCount - 1 : null;
+    if (laterUnit !== null) return this.#skipDamage(end.stopReason, laterUnit);
+    const rest = await scanSegmentTail(this.#segment, end, this.#scanner);
+    const { stopReason } = end;
+    const last = typeof stopReason === "object"
+      ? stopReason.firstIndex + stopReason.recordCount - 1
+      : null;
     this.#tail = this.#buildLogTail("damaged", {
       bytes: rest.end - this.#segment.end,
       fault,
@@ -267,26 +274,26 @@ class SegmentWalk {
 
   /** Reports the corruption after the valid units. `lastIndex` is the last affected entry. */
   async *#reportCorruption(
-    { stop }: ScanEnd,
+    { stopReason }: ScanEnd,
     fault: string,
     lastIndex: Index | null,
   ): AsyncGenerator<LogEvent, void> {
-    if (typeof stop !== "object") {
+    if (typeof stopReason !== "object") {
       const range = lastIndex !== null && lastIndex >= this.#nextIndex ? { lastIndex } : {};
       yield this.#problemEvent("bad_unit_header", fault, range);
       return;
     }
     const { name, end: offset } = this.#segment;
-    const bytes = unitBytes(stop);
-    if (!this.#scanner.holds(offset, bytes)) await this.#scanner.load(offset, bytes);
+    const bytes = unitBytes(stopReason);
+    if (!this.#scanner.isBuffered(offset, bytes)) await this.#scanner.load(offset, bytes);
     const unit = this.#scanner.view(offset, bytes);
-    for (const problem of unitProblems(unit, stop, name, fault)) {
+    for (const problem of unitProblems(unit, stopReason, name, fault)) {
       yield { type: "problem", problem };
     }
   }
 
   /** Returns false if no unit follows the corrupt data in this segment. */
-  #skipDamage(stop: ScanEnd["stop"], laterUnit: UnitHeader | null): boolean {
+  #skipDamage(stop: ScanEnd["stopReason"], laterUnit: UnitHeader | null): boolean {
     if (typeof stop === "object" && this.#segment.end + unitBytes(stop) <= this.#scanner.end) {
       this.#skipUnit(stop);
       return true;
@@ -315,7 +322,7 @@ class SegmentWalk {
   async #rereadTail(): Promise<ScanEnd | null> {
     this.#scanner.invalidate();
     for (;;) {
-      const step = this.#cursor.next();
+      const step = this.#cursor.peek();
       if (step.type === "unit") return null;
       if (step.type === "end") return step.end;
       await this.#cursor.load();
@@ -403,7 +410,10 @@ export interface StoredEntry extends EntryHeader {
   readonly offset: number;
 }
 
-export function* entriesOf(segment: string, { header, bytes }: GoodUnit): Generator<StoredEntry> {
+export function* entriesInUnit(
+  segment: string,
+  { header, bytes }: GoodUnit,
+): Generator<StoredEntry> {
   const end = UNIT_HEADER_BYTES + header.recordBytes;
   for (let offset = UNIT_HEADER_BYTES; offset < end; offset = recordEnd(bytes, offset)) {
     yield {
@@ -416,7 +426,10 @@ export function* entriesOf(segment: string, { header, bytes }: GoodUnit): Genera
 }
 
 /** Yields the invalid records of a unit with a correct checksum. They were written incorrectly. */
-export function* wrongRecords(segment: string, { header, bytes }: GoodUnit): Generator<Problem> {
+export function* findInvalidRecords(
+  segment: string,
+  { header, bytes }: GoodUnit,
+): Generator<Problem> {
   const end = UNIT_HEADER_BYTES + header.recordBytes;
   let index = header.firstIndex;
   for (let offset = UNIT_HEADER_BYTES; offset < end; offset = recordEnd(bytes, offset)) {
@@ -442,7 +455,7 @@ export async function* readEntries(
     if (event.type === "problem") throw problemError(event.problem);
     if (event.type === "segment" && event.segment.firstIndex > to) return;
     if (event.type !== "unit") continue;
-    for (const entry of entriesOf(event.segment.name, event.unit)) {
+    for (const entry of entriesInUnit(event.segment.name, event.unit)) {
       if (entry.index > to) return;
       if (entry.index >= from) yield entry;
       if (entry.index === to) return;

@@ -30,15 +30,15 @@ import {
 import { readSnapshotState } from "../snapshots/snapshot_file.ts";
 import { SnapshotFault } from "../snapshots/snapshot_format.ts";
 import { NewerFormatError } from "../storage_errors.ts";
-import { gapOf, staleTermOf } from "../stores.ts";
+import { describeLogGap, describeStaleTerm } from "../stores.ts";
 import { openIfExists } from "../sync_file.ts";
 import {
-  directoryHolder,
+  directoryLockHolder,
   findSnapshots,
   type FoundSnapshot,
   newestSnapshot,
+  readDirectoryIdentity,
   readHardStateCopies,
-  readOwner,
 } from "./directory_contents.ts";
 import { type LogSummary, summarizeLog } from "./log_summary.ts";
 import { LogView, type ViewedSegment } from "./log_view.ts";
@@ -102,7 +102,7 @@ class Verifier {
   async verify(): Promise<DirectoryReport> {
     this.#identity = await this.#readOrAddProblem(
       { segment: "identity", offset: 0, kind: "bad_identity" },
-      () => readOwner(this.#runtime, this.#path),
+      () => readDirectoryIdentity(this.#runtime, this.#path),
     );
     const log = await this.#readLog();
     const snapshots = await this.#readSnapshots();
@@ -111,14 +111,14 @@ class Verifier {
     const first = log.segments[0]?.name ?? "log";
     // An unusable snapshot or segment causes a gap, but is already reported.
     const isComplete = this.#problems.every(({ kind }) => !HIDING_ENTRIES.has(kind));
-    const gap = gapOf(log, meta);
+    const gap = describeLogGap(log, meta);
     if (isComplete && log.segments.length > 0 && gap !== null) {
       const range = { index: (meta?.lastIncludedIndex ?? 0) + 1, lastIndex: log.firstIndex - 1 };
       const message = `the log ${gap}`;
       this.#addProblem({ segment: first, offset: 0, ...range, kind: "missing_entries", message });
     }
     if (log.segments.length > 0) this.#checkConfigurations(log, meta?.configuration ?? null);
-    const stale = hardState === null ? null : staleTermOf(hardState, log, meta);
+    const stale = hardState === null ? null : describeStaleTerm(hardState, log, meta);
     if (stale !== null) {
       this.#addProblem({
         segment: "hard_state",
@@ -129,7 +129,7 @@ class Verifier {
     }
     const holder = await this.#readOrAddProblem(
       { segment: "lock", offset: 0, kind: "unreadable" },
-      () => directoryHolder(this.#runtime, this.#path),
+      () => directoryLockHolder(this.#runtime, this.#path),
     );
     const tornTail = log.tail.state === "torn" && holder === null;
     const problems = this.#problems;

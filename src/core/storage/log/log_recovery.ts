@@ -51,7 +51,12 @@ import {
   segmentFirstIndex,
 } from "./segment.ts";
 import { SegmentStore } from "./segment_store.ts";
-import { classifyEnd, isSameLog, selectSegments, successorFault } from "./segment_verdict.ts";
+import {
+  classifySegmentEnd,
+  isSameLog,
+  selectSegments,
+  successorFault,
+} from "./segment_verdict.ts";
 import { RecoveredEntries, type ScanEnd, SegmentScanner, UnitCursor } from "./unit_cursor.ts";
 
 interface RecoveredLog {
@@ -135,14 +140,14 @@ async function readEntries(
     if (next !== undefined) {
       const found = successorFault(segment, next, scan);
       if (found !== null) throw corruptSegmentEndError(segment, found.fault);
-      needsSeal = scan.stop !== "seal";
+      needsSeal = scan.stopReason !== "seal";
     } else if (!isNew) {
-      const verdict = await classifyEnd(segment, scan, scanner);
+      const verdict = await classifySegmentEnd(segment, scan, scanner);
       if (verdict.state === "torn") tornTailBytes = verdict.end - segment.end;
       else if (verdict.state !== "clean") throw corruptSegmentEndError(segment, verdict.fault);
     }
     // Do not reuse the sequence number of a torn unit.
-    const torn = typeof scan.stop === "object" ? scan.stop.sequence : 0;
+    const torn = typeof scan.stopReason === "object" ? scan.stopReason.sequence : 0;
     nextSequence = Math.max(nextSequence, scan.sequence + 1, torn + 1);
   }
   return { recovery: entries.recovery(tornTailBytes), needsSeal, nextSequence };
@@ -163,21 +168,21 @@ async function scanSegment(
   );
   const cursor = new UnitCursor(segment, scanner);
   for (;;) {
-    const step = cursor.next();
+    const step = cursor.peek();
     if (step.type === "end") return step.end;
     if (step.type === "load") {
       await cursor.load();
       continue;
     }
     const { header, bytes } = step.unit;
-    const fault = entries.addUnit(bytes, { header, index: segment.index });
+    const fault = entries.addUnit(bytes, { header, index: segment.positionIndex });
     if (fault !== null) {
       throw corruptSegmentEndError(
         segment,
         `write unit ${header.sequence} was written incorrectly: ${fault}`,
       );
     }
-    cursor.take(header, entries.nextIndex - 1);
+    cursor.advancePast(header, entries.nextIndex - 1);
   }
 }
 
@@ -259,7 +264,7 @@ export async function createLog(
 ): Promise<void> {
   const { store, segments } = await openLogFiles(runtime, options);
   assert(segments.length === 1, () => `the new log has ${segments.length} segments, expected 1`);
-  for (const segment of segments) await segment.retire();
+  for (const segment of segments) await segment.closeWhenUnused();
   await store.spares.close();
 }
 

@@ -35,7 +35,7 @@ export class WorkQueue {
   }
 
   /** Lowers the targets of pending syncs after a truncation. */
-  clip(lastIndex: Index): void {
+  clampSyncTargets(lastIndex: Index): void {
     for (const work of this.#queuedWork) {
       if (isSyncWaiter(work)) work.target = Math.min(work.target, lastIndex);
     }

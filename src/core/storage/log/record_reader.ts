@@ -10,7 +10,7 @@ import { crc32 } from "../../../base/runtime/checksum.ts";
 import type { Index } from "../../../base/types.ts";
 import type { ReadRange, RecordBatch } from "./log.ts";
 import { RECORD_HEADER_BYTES, recordEnd, recordFault } from "./record.ts";
-import { type Point, POINT_BYTES, type Segment } from "./segment.ts";
+import { POINT_BYTES, type SeekPoint, type Segment } from "./segment.ts";
 import {
   decodeUnitHeader,
   UNIT_HEADER_BYTES,
@@ -163,7 +163,7 @@ export async function readFromSegment(
     lastIndex <= segment.lastIndex,
     () => `index ${lastIndex} is after the last index ${segment.lastIndex}`,
   );
-  const expected = segment.index.bytesBetween(collector.nextIndex, lastIndex);
+  const expected = segment.positionIndex.bytesBetween(collector.nextIndex, lastIndex);
   // Do not preallocate for small reads, because the sparse index can overestimate their size.
   if (expected > 2 * POINT_BYTES) collector.reserve(expected);
   const wanted = Math.min(collector.bytesLeft, expected) + RECORD_HEADER_BYTES;
@@ -172,13 +172,13 @@ export async function readFromSegment(
   const scanner = new SegmentScanner(segment.file, { end: segment.end, buffer, windowBytes });
   const cursor = new RecordCursor(segment, { scanner, collector, lastIndex });
   for (;;) {
-    const needed = cursor.run();
+    const needed = cursor.consumeLoaded();
     if (needed === 0) break;
-    await scanner.load(cursor.point.position, needed);
+    await scanner.load(cursor.seekPoint.position, needed);
   }
   // The buffer is not returned after an error, because a read into it may still be in progress.
   collector.window.release(buffer);
-  segment.index.addReadEnd(cursor.point);
+  segment.positionIndex.addReadEnd(cursor.seekPoint);
 }
 
 /** Iterates synchronously over the records that a scanner has loaded. */
@@ -188,7 +188,7 @@ class RecordCursor {
   readonly #collector: RecordCollector;
   readonly #lastIndex: Index;
   /** The position of the next record, or the unit boundary before it. */
-  readonly #nextRecord: { -readonly [Key in keyof Point]: Point[Key] };
+  readonly #nextRecord: { -readonly [Key in keyof SeekPoint]: SeekPoint[Key] };
   /** Set only while the cursor is at the start of a unit. */
   #unitHeader: UnitHeader | null = null;
 
@@ -200,10 +200,10 @@ class RecordCursor {
     this.#scanner = options.scanner;
     this.#collector = options.collector;
     this.#lastIndex = options.lastIndex;
-    this.#nextRecord = { ...segment.index.find(options.collector.nextIndex) };
+    this.#nextRecord = { ...segment.positionIndex.find(options.collector.nextIndex) };
   }
 
-  get point(): Point {
+  get seekPoint(): SeekPoint {
     return this.#nextRecord;
   }
 
@@ -211,7 +211,7 @@ class RecordCursor {
    * Consumes the loaded data. Returns the number of bytes to load next, or 0 if the read is
    * complete.
    */
-  run(): number {
+  consumeLoaded(): number {
     while (this.#nextRecord.index <= this.#lastIndex && !this.#collector.isDone) {
       const needed = this.#nextRecord.position === this.#nextRecord.recordsEnd
         ? this.#enterUnit()
@@ -224,12 +224,12 @@ class RecordCursor {
   #enterUnit(): number {
     this.#nextRecord.position = this.#nextRecord.unitEnd;
     this.#nextRecord.recordsEnd = this.#nextRecord.unitEnd;
-    if (!this.#scanner.holds(this.#nextRecord.position, UNIT_HEADER_BYTES)) {
+    if (!this.#scanner.isBuffered(this.#nextRecord.position, UNIT_HEADER_BYTES)) {
       return UNIT_HEADER_BYTES;
     }
     const bytes = this.#scanner.view(this.#nextRecord.position, UNIT_HEADER_BYTES);
     if (bytes.length < UNIT_HEADER_BYTES) throw this.#corruptionError("unexpected end of file");
-    const { seed } = this.#segment;
+    const { checksumSeed: seed } = this.#segment;
     const header = decodeUnitHeader(bytes, 0, { seed, position: this.#nextRecord.position });
     if (typeof header === "string") {
       throw this.#corruptionError("the header of a write unit is damaged");
@@ -250,7 +250,9 @@ class RecordCursor {
     const { recordBytes, recordCount, recordChecksum, firstIndex } = unit;
     const isWanted = recordBytes <= this.#collector.bytesLeft &&
       this.#nextRecord.index + recordCount - 1 <= this.#lastIndex;
-    if (!isWanted || !this.#scanner.holds(this.#nextRecord.position, recordBytes)) return false;
+    if (!isWanted || !this.#scanner.isBuffered(this.#nextRecord.position, recordBytes)) {
+      return false;
+    }
     const held = this.#scanner.view(this.#nextRecord.position, recordBytes);
     if (held.length < recordBytes || firstIndex !== this.#nextRecord.index) return false;
     // On a mismatch, fall back to checking each record, which locates the corruption.
@@ -304,7 +306,7 @@ class RecordCursor {
       throw this.#corruptionError(`the record has an invalid size of ${bytes} bytes`, offset);
     }
     if (isHeaderHeld && offset + bytes <= held.length) return 0;
-    if (this.#scanner.holds(position, bytes)) {
+    if (this.#scanner.isBuffered(position, bytes)) {
       throw this.#corruptionError("unexpected end of file", offset);
     }
     return bytes;

@@ -163,14 +163,14 @@ export class Segment {
   readonly header: DecodedSegmentHeader;
   file: File;
   readonly name: string;
-  readonly seed: number;
-  readonly index = new PositionIndex();
+  readonly checksumSeed: number;
+  readonly positionIndex = new PositionIndex();
   /** `firstIndex - 1` if the segment is empty. */
   lastIndex: Index;
   /** The offset at which the next write unit starts. */
   end = SEGMENT_HEADER_BYTES;
   /** The OS was advised to drop the file from the page cache up to this offset. */
-  evictedTo = 0;
+  cacheEvictedOffset = 0;
   /** The checksum that the next write unit records as its predecessor. */
   lastChecksum: number;
   #readerCount = 0;
@@ -180,7 +180,7 @@ export class Segment {
     this.file = file;
     this.header = header;
     this.name = segmentName(header.firstIndex);
-    this.seed = segmentSeed(header.logId, header.firstIndex);
+    this.checksumSeed = segmentSeed(header.logId, header.firstIndex);
     this.lastIndex = header.firstIndex - 1;
     this.lastChecksum = header.checksum;
   }
@@ -209,7 +209,7 @@ export class Segment {
     const unitEnd = this.end + unit.bytes;
     let position = this.end + UNIT_HEADER_BYTES;
     for (const { firstIndex, bytes } of batches) {
-      this.index.add({ index: firstIndex, position, recordsEnd: unit.recordsEnd, unitEnd });
+      this.positionIndex.add({ index: firstIndex, position, recordsEnd: unit.recordsEnd, unitEnd });
       position += bytes.length;
     }
     assert(
@@ -236,7 +236,7 @@ export class Segment {
   }
 
   /** Closes the file, or leaves that to the last reader. */
-  async retire(): Promise<void> {
+  async closeWhenUnused(): Promise<void> {
     assert(!this.#retired, () => `segment "${this.name}" is already retired`);
     this.#retired = true;
     if (this.#readerCount === 0) await this.file.close();
@@ -250,7 +250,7 @@ export const POINT_BYTES = 64 * 1024;
 export const READ_ENDS_MAX = 16;
 
 /** The file offsets of a record and of the end of its write unit. */
-export interface Point {
+export interface SeekPoint {
   readonly index: Index;
   /** May equal `recordsEnd` if the record is the first of the next unit. */
   readonly position: number;
@@ -263,11 +263,11 @@ export interface Point {
  * point. Reads are usually small and sequential, so their end positions are cached as extra points.
  */
 export class PositionIndex {
-  readonly #seekPoints: Point[] = [];
-  readonly #recentReadEnds: Point[] = [];
+  readonly #seekPoints: SeekPoint[] = [];
+  readonly #recentReadEnds: SeekPoint[] = [];
   #oldestReadEnd = 0;
 
-  add(point: Point): void {
+  add(point: SeekPoint): void {
     const last = this.#seekPoints.at(-1);
     if (last !== undefined) {
       assert(point.index > last.index, "index {} is not after {}", point.index, last.index);
@@ -282,7 +282,7 @@ export class PositionIndex {
     this.#seekPoints.push(point);
   }
 
-  addReadEnd(point: Point): void {
+  addReadEnd(point: SeekPoint): void {
     assert(
       point.position <= point.recordsEnd && point.recordsEnd <= point.unitEnd,
       () =>
@@ -302,7 +302,7 @@ export class PositionIndex {
   }
 
   /** Returns the last point at or before the record with `index`. */
-  find(index: Index): Point {
+  find(index: Index): SeekPoint {
     const point = this.#seekPoints[this.#findSeekPoint(index)];
     assert(point !== undefined, () => `cannot find index ${index}: the segment has no records`);
     assert(

@@ -9,7 +9,7 @@
 import { assert } from "../../../base/assert.ts";
 import type { Runtime } from "../../../base/runtime/runtime.ts";
 import type { Index } from "../../../base/types.ts";
-import { isShortage, NoSpaceError } from "../storage_errors.ts";
+import { isResourceShortage, NoSpaceError } from "../storage_errors.ts";
 import { syncFile } from "../sync_file.ts";
 import type { RecordBatch } from "./log.ts";
 import { recordEnd, recordFault, recordHeader } from "./record.ts";
@@ -98,7 +98,7 @@ export class SegmentStore {
     const last = batches.at(-1);
     assert(first !== undefined && last !== undefined, "the unit is empty");
     const unit = encodeUnit({
-      seed: segment.seed,
+      seed: segment.checksumSeed,
       sequence: this.#takeSequence(),
       position: segment.end,
       previousChecksum: segment.lastChecksum,
@@ -114,21 +114,21 @@ export class SegmentStore {
     );
     // Let later units reuse the cached pages, because allocating new pages costs more than the
     // write. Old segment files cannot be recycled, because torn tail detection requires zeros.
-    if (segment.end - segment.evictedTo >= this.#options.segmentBytes * EVICT_FRACTION) {
+    if (segment.end - segment.cacheEvictedOffset >= this.#options.segmentBytes * EVICT_FRACTION) {
       segment.file.forget(0, segment.end);
-      segment.evictedTo = segment.end;
+      segment.cacheEvictedOffset = segment.end;
     }
     segment.file.write(unit.parts, segment.end);
     segment.addUnit(unit, batches);
     this.#meanUnitBytes += (unit.bytes - this.#meanUnitBytes) / MEAN_UNITS;
     const largeBytes = Math.min(LARGE_UNIT_BYTES, this.#options.segmentBytes / 64);
-    this.spares.areReserved = this.#meanUnitBytes >= largeBytes;
+    this.spares.skipsZeroFill = this.#meanUnitBytes >= largeBytes;
   }
 
   /** Durably writes the seal. The successor of the segment must already be durable. */
   async seal(segment: Segment): Promise<void> {
     const unit = encodeUnit({
-      seed: segment.seed,
+      seed: segment.checksumSeed,
       sequence: this.#takeSequence(),
       position: segment.end,
       previousChecksum: segment.lastChecksum,
@@ -152,7 +152,7 @@ export class SegmentStore {
    * Atomically replaces a segment with a copy that ends at `lastIndexKept`. The copy's higher
    * sequence number marks all later segments as obsolete.
    */
-  async rewrite(old: Segment, lastIndexKept: Index): Promise<Segment> {
+  async rewriteTruncated(old: Segment, lastIndexKept: Index): Promise<Segment> {
     assert(
       lastIndexKept < old.lastIndex,
       () => `there are no entries to truncate after ${lastIndexKept}`,
@@ -174,15 +174,15 @@ export class SegmentStore {
   async #copySegmentPrefix(old: Segment, copy: Segment, lastIndexKept: Index): Promise<void> {
     const scanner = new SegmentScanner(old.file, { end: old.end });
     for (let position = SEGMENT_HEADER_BYTES; copy.lastIndex < lastIndexKept;) {
-      const location = { seed: old.seed, position };
+      const location = { seed: old.checksumSeed, position };
       // Avoid an `await` if possible, because there can be many small units.
-      if (!scanner.holds(position, UNIT_HEADER_BYTES)) {
+      if (!scanner.isBuffered(position, UNIT_HEADER_BYTES)) {
         await scanner.load(position, UNIT_HEADER_BYTES);
       }
       const header = decodeUnitHeader(scanner.view(position, UNIT_HEADER_BYTES), 0, location);
       if (typeof header === "string") throw damagedSegmentError(old, position);
       const bytesOfUnit = unitBytes(header);
-      if (!scanner.holds(position, bytesOfUnit)) await scanner.load(position, bytesOfUnit);
+      if (!scanner.isBuffered(position, bytesOfUnit)) await scanner.load(position, bytesOfUnit);
       const unit = scanner.view(position, bytesOfUnit);
       let end = UNIT_HEADER_BYTES;
       let lastIndex = header.firstIndex - 1;
@@ -246,7 +246,7 @@ export class SegmentStore {
     try {
       await step();
     } catch (error) {
-      if (!isShortage(error)) throw error;
+      if (!isResourceShortage(error)) throw error;
       const { segment: { file, header }, path } = staged;
       await this.spares.discard({ file, path });
       throw new NoSpaceError(header.segmentBytes, error);

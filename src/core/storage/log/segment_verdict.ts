@@ -33,7 +33,7 @@ import {
   unitBytes,
   unitBytesFor,
   type UnitHeader,
-  unitMap,
+  weakSectorMap,
 } from "./unit.ts";
 import { type ScanEnd, type SegmentScanner, WINDOW_BYTES } from "./unit_cursor.ts";
 
@@ -50,17 +50,17 @@ export type EndVerdict =
   /** The segment is sealed, so a later segment must have existed. */
   | { readonly state: "missing segment"; readonly fault: string };
 
-export async function classifyEnd(
+export async function classifySegmentEnd(
   segment: Segment,
   scan: ScanEnd,
   scanner: SegmentScanner,
 ): Promise<EndVerdict> {
-  if (scan.stop === "seal") {
+  if (scan.stopReason === "seal") {
     const name = segmentName(segment.lastIndex + 1);
     const fault = `the segment is sealed, but the next segment, "${name}", is missing`;
     return { state: "missing segment", fault };
   }
-  const verdict = await classifyTail(segment, { ...scan, stop: scan.stop }, scanner);
+  const verdict = await classifyTail(segment, { ...scan, stopReason: scan.stopReason }, scanner);
   const { segmentBytes } = segment.header;
   if (verdict.state === "corrupt" || scanner.end >= segmentBytes) return verdict;
   return corruptVerdict(
@@ -75,19 +75,19 @@ function corruptVerdict(fault: string, laterUnit: UnitHeader | null = null): End
 
 async function classifyTail(
   segment: Segment,
-  scan: ScanEnd & { readonly stop: Exclude<ScanEnd["stop"], "seal"> },
+  scan: ScanEnd & { readonly stopReason: Exclude<ScanEnd["stopReason"], "seal"> },
   scanner: SegmentScanner,
 ): Promise<EndVerdict> {
-  const { stop, fault } = scan;
+  const { stopReason, fault } = scan;
   const { end: position } = segment;
-  const rest = await scanRest(segment, scan, scanner);
+  const rest = await scanSegmentTail(segment, scan, scanner);
   if (rest.laterUnit !== null) {
     const { sequence, position: later } = rest.laterUnit;
     const proof =
       `this data was already synced, because write unit ${sequence} follows it at offset ${later}`;
     return corruptVerdict(`${fault}; ${proof}`, rest.laterUnit);
   }
-  if (stop === "blank" || stop === "cut") {
+  if (stopReason === "blank" || stopReason === "cut") {
     if (rest.end <= position) return { state: "clean" };
     if (rest.end - position > unitBytesFor(UNIT_RECORD_BYTES_MAX)) {
       return corruptVerdict(
@@ -97,12 +97,12 @@ async function classifyTail(
     }
     return { state: "torn", end: rest.end };
   }
-  if (stop === "bad header") return corruptVerdict(fault);
-  const bytes = unitBytes(stop);
-  if (!scanner.holds(position, bytes)) await scanner.load(position, bytes);
+  if (stopReason === "bad header") return corruptVerdict(fault);
+  const bytes = unitBytes(stopReason);
+  if (!scanner.isBuffered(position, bytes)) await scanner.load(position, bytes);
   const unit = scanner.view(position, bytes);
   const lacksTrailer = isZero(unit, unit.length - UNIT_TRAILER_BYTES, unit.length);
-  if (unit.length < bytes || lacksTrailer || hasMissingSector(unit, stop)) {
+  if (unit.length < bytes || lacksTrailer || hasMissingSector(unit, stopReason)) {
     assert(rest.end > position, () => `the unit header at ${position} was not seen`);
     return { state: "torn", end: rest.end };
   }
@@ -120,7 +120,7 @@ function hasMissingSector(unit: Uint8Array, header: UnitHeader): boolean {
   const mapStart = header.position + UNIT_HEADER_BYTES + header.recordBytes;
   const firstSector = sectorOf(header.position);
   const sectors = sectorOf(header.position + unit.length - 1) - firstSector + 1;
-  const map = unitMap(unit, header);
+  const map = weakSectorMap(unit, header);
   const weak = map === null ? null : readWeakSectors(map, sectors);
   // Without a readable map, check only from the start of the map on. Those sectors are never weak.
   const start = weak === null ? sectorOf(mapStart) - firstSector : 0;
@@ -136,14 +136,14 @@ function hasMissingSector(unit: Uint8Array, header: UnitHeader): boolean {
 /**
  * Finds the end of the non-zero data after the valid units. Stops at the header of a later unit.
  */
-export async function scanRest(
-  { end: position, seed }: Segment,
+export async function scanSegmentTail(
+  { end: position, checksumSeed: seed }: Segment,
   { sequence }: ScanEnd,
   scanner: SegmentScanner,
 ): Promise<{ end: number; laterUnit: UnitHeader | null }> {
   let end = position;
   for (let at = position; at < scanner.end;) {
-    if (!scanner.holds(at, WINDOW_BYTES)) await scanner.load(at, WINDOW_BYTES);
+    if (!scanner.isBuffered(at, WINDOW_BYTES)) await scanner.load(at, WINDOW_BYTES);
     const chunk = scanner.view(at, WINDOW_BYTES);
     if (chunk.length === 0) break;
     for (let offset = leadingZeros(chunk); offset < chunk.length; offset += UNIT_HEADER_BYTES) {
@@ -211,7 +211,7 @@ export function successorFault(
   );
   const isChained = next.header.previousChecksum === segment.lastChecksum;
   if (isChained && next.firstIndex === segment.lastIndex + 1) return null;
-  if (scan.stop === "seal" || scan.stop === "blank") {
+  if (scan.stopReason === "seal" || scan.stopReason === "blank") {
     return { fault: `a segment is missing before "${next.name}"`, isMissing: true };
   }
   const fault = `${scan.fault}; this data was already synced, because "${next.name}" follows it`;

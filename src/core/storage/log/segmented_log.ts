@@ -122,7 +122,7 @@ export class SegmentedLog implements Log {
     this.#spaceWatch = new SpaceWatch(runtime, {
       directory: files.path,
       retry: () => this.#prepareSpare(),
-      changed: () => this.#onShortageChanged?.(),
+      onShortageChanged: () => this.#onShortageChanged?.(),
     });
     this.#segments = [...files.segments];
     this.recovery = files.recovery;
@@ -266,7 +266,7 @@ export class SegmentedLog implements Log {
     // the time it runs, the files may contain new entries at the same indexes.
     const isInFiles = lastIndexKept < this.#writtenIndex;
     this.#pendingRecords.truncateSuffix(lastIndexKept);
-    this.#workQueue.clip(lastIndexKept);
+    this.#workQueue.clampSyncTargets(lastIndexKept);
     this.#lastIndex = lastIndexKept;
     this.#writtenIndex = Math.min(this.#writtenIndex, lastIndexKept);
     this.#durableIndex = Math.min(this.#durableIndex, lastIndexKept);
@@ -346,7 +346,7 @@ export class SegmentedLog implements Log {
     this.#workQueue.fail(closed);
     await this.#store.spares.close();
     await this.#retiring;
-    for (const segment of this.#segments) await segment.retire();
+    for (const segment of this.#segments) await segment.closeWhenUnused();
   }
 
   get #activeSegment(): Segment {
@@ -375,7 +375,7 @@ export class SegmentedLog implements Log {
     ) {
       if (this.#pendingRecords.bytes > 0) this.#writeUnit();
     } else if (hasSpace && this.#spaceWatch.shortage !== null && this.#store.spares.isReady) {
-      this.#spaceWatch.succeeded();
+      this.#spaceWatch.onAllocated();
     }
   }
 
@@ -407,8 +407,8 @@ export class SegmentedLog implements Log {
 
   /** Handles the result of preallocating the next segment. */
   #onSparePrepared(error: NoSpaceError | null): void {
-    if (error !== null) return this.#spaceWatch.failed(error);
-    if (!this.#needsSpace) return this.#spaceWatch.succeeded();
+    if (error !== null) return this.#spaceWatch.onAllocationFailed(error);
+    if (!this.#needsSpace) return this.#spaceWatch.onAllocated();
     this.#needsSpace = false;
     this.#processQueue();
   }
@@ -465,7 +465,7 @@ export class SegmentedLog implements Log {
     this.#isBusy = false;
     if (this.#canWaitForSpace(error)) {
       this.#needsSpace = true;
-      this.#spaceWatch.failed(error);
+      this.#spaceWatch.onAllocationFailed(error);
     } else if (error !== null) this.#fail(error);
     this.#processQueue();
     if (!this.#isBusy && this.#onIdle !== null) this.#onIdle();
@@ -503,7 +503,7 @@ export class SegmentedLog implements Log {
     if (isEmpty) this.#segments.pop();
     else await this.#store.seal(old);
     this.#segments.push(segment);
-    if (isEmpty) await old.retire();
+    if (isEmpty) await old.closeWhenUnused();
     this.#store.spares.growTo(2 * segment.header.segmentBytes);
     this.#prepareSpare();
   }
@@ -529,10 +529,10 @@ export class SegmentedLog implements Log {
       old.firstIndex <= lastIndexKept + 1,
       () => `"${old.name}" starts too far after index ${lastIndexKept}`,
     );
-    const kept = await this.#store.rewrite(old, lastIndexKept);
+    const kept = await this.#store.rewriteTruncated(old, lastIndexKept);
     const [, ...later] = this.#segments.splice(at, this.#segments.length - at, kept);
     await this.#store.remove(later.map(({ name }) => name));
-    for (const segment of [old, ...later]) await segment.retire();
+    for (const segment of [old, ...later]) await segment.closeWhenUnused();
     this.#prepareSpare();
   }
 
@@ -544,7 +544,7 @@ export class SegmentedLog implements Log {
     do {
       let retired = null as Promise<void> | null;
       await this.#enqueueOperation(async () => {
-        retired = (await this.#removeFirstSegment(firstIndexKept))?.retire() ?? null;
+        retired = (await this.#removeFirstSegment(firstIndexKept))?.closeWhenUnused() ?? null;
         const earlier = this.#retiring;
         this.#retiring = retired?.catch(() => {}).then(() => earlier) ?? earlier;
       }, true);
@@ -560,7 +560,7 @@ export class SegmentedLog implements Log {
     for (;;) {
       const removed = await this.#removeFirstSegment(firstIndexKept);
       if (removed === null) return;
-      await removed.retire();
+      await removed.closeWhenUnused();
     }
   }
 
@@ -599,16 +599,16 @@ export class SegmentedLog implements Log {
     const old = this.#segments.splice(0, this.#segments.length, segment);
     if (this.#pendingFirstIndex === firstIndex) this.#pendingFirstIndex = null;
     await this.#store.remove(old.map(({ name }) => name));
-    for (const before of old) await before.retire();
+    for (const before of old) await before.closeWhenUnused();
     this.#prepareSpare();
   }
 }
 
 interface SpaceWatchOptions {
   readonly directory: string;
-  /** The retry must end with a call to `failed` or `succeeded`. */
+  /** The retry must end with a call to `onAllocationFailed` or `onAllocated`. */
   readonly retry: () => void;
-  readonly changed: () => void;
+  readonly onShortageChanged: () => void;
 }
 
 /**
@@ -633,7 +633,7 @@ class SpaceWatch {
     return this.#shortage;
   }
 
-  failed({ message: reason, isDisk, lacksInodes, neededBytes }: NoSpaceError): void {
+  onAllocationFailed({ message: reason, isDisk, lacksInodes, neededBytes }: NoSpaceError): void {
     assert(neededBytes > 0, () => `the shortage of ${neededBytes} bytes is not positive`);
     const isNew = this.#shortage === null;
     const freeBytes = this.#shortage?.freeBytes ?? null;
@@ -641,16 +641,16 @@ class SpaceWatch {
     if (this.#isClosed) return;
     // The delay is adjusted after the free space has been queried.
     if (this.#retryTimer === null) this.#armRetryTimer();
-    if (isNew) this.#options.changed();
+    if (isNew) this.#options.onShortageChanged();
     void this.#pollIsDiskFull();
   }
 
-  succeeded(): void {
+  onAllocated(): void {
     this.#clearRetryTimer();
     this.#retryDelayMs = SPACE_RETRY_MS;
     if (this.#shortage === null) return;
     this.#shortage = null;
-    if (!this.#isClosed) this.#options.changed();
+    if (!this.#isClosed) this.#options.onShortageChanged();
   }
 
   close(): void {

@@ -16,7 +16,7 @@ import { assert } from "../../../base/assert.ts";
 import { SEGMENT_BYTES_MIN, SEGMENT_BYTES_STEP, SEGMENT_FIRST_PART } from "../../../base/limits.ts";
 import { nextTurn } from "../../../base/runtime/next_turn.ts";
 import { type File, FileError, type Runtime } from "../../../base/runtime/runtime.ts";
-import { isShortage, NoSpaceError } from "../storage_errors.ts";
+import { isResourceShortage, NoSpaceError } from "../storage_errors.ts";
 import { syncFile, ZERO_SLICE_BYTES } from "../sync_file.ts";
 
 /** A file that reads as zeros. Its contents are durable, but its name is not yet. */
@@ -38,7 +38,7 @@ export class SpareSegments {
   readonly #fullSegmentBytes: number;
   #nextSpareBytes: number;
   /** If true, spares are reserved instead of filled with zeros. */
-  areReserved = false;
+  skipsZeroFill = false;
   /** The disk space that spares must leave free, so that a snapshot can be written. */
   keptFreeBytes = 0;
   /** `keptFreeBytes` is enforced only after the disk has had that much free space. */
@@ -146,7 +146,7 @@ export class SpareSegments {
       }
       return { file, path, bytes };
     } catch (error) {
-      throw isShortage(error) ? new NoSpaceError(neededBytes, error) : error;
+      throw isResourceShortage(error) ? new NoSpaceError(neededBytes, error) : error;
     }
   }
 
@@ -187,7 +187,7 @@ export class SpareSegments {
   }
 
   async #preallocateFile(file: File, bytes: number): Promise<void> {
-    if (this.areReserved && await file.reserve(bytes)) await syncFile(file);
+    if (this.skipsZeroFill && await file.reserve(bytes)) await syncFile(file);
     else await this.#writeZeros(file, bytes);
     assert(await file.size() === bytes, () => `the spare segment does not have ${bytes} bytes`);
   }

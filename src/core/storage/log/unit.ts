@@ -256,7 +256,7 @@ export function unitBodyFault(unit: Uint8Array, header: UnitHeader): string | nu
   if (computed !== header.recordChecksum) {
     return `checksum mismatch in the records: stored ${header.recordChecksum}, computed ${computed}`;
   }
-  if (unitMap(unit, header) === null) return "the checksum of the sector map is wrong";
+  if (weakSectorMap(unit, header) === null) return "the checksum of the sector map is wrong";
   const trailer = unit.length - UNIT_TRAILER_BYTES;
   if (!isZero(unit, recordsEnd + header.mapBytes, trailer)) return "the padding is not zero";
   if (getUint32(unit, trailer) !== header.checksum) return "the trailer is damaged";
@@ -265,7 +265,7 @@ export function unitBodyFault(unit: Uint8Array, header: UnitHeader): string | nu
 }
 
 /** Returns null if the checksum of the weak sector map is wrong. */
-export function unitMap(unit: Uint8Array, header: UnitHeader): Uint8Array | null {
+export function weakSectorMap(unit: Uint8Array, header: UnitHeader): Uint8Array | null {
   const start = UNIT_HEADER_BYTES + header.recordBytes;
   assert(
     start + header.mapBytes <= unit.length,

@@ -30,7 +30,7 @@ export interface ScanEnd {
   /** The sequence number of the last valid unit, or of the segment header if there is no unit. */
   readonly sequence: number;
   /** `blank` means zeros and `cut` the end of the file. A header means that its body is invalid. */
-  readonly stop: "blank" | "cut" | "bad header" | "seal" | UnitHeader;
+  readonly stopReason: "blank" | "cut" | "bad header" | "seal" | UnitHeader;
   /** Empty for a seal. */
   readonly fault: string;
 }
@@ -75,8 +75,8 @@ export class UnitCursor {
     return this.#sequence;
   }
 
-  /** Peeks without doing I/O. Returns the same unit until `take` is called. */
-  next(): CursorStep {
+  /** Peeks without doing I/O. Returns the same unit until `advancePast` is called. */
+  peek(): CursorStep {
     const segment = this.#segment;
     if (!this.#hasLoadedBytes(UNIT_HEADER_BYTES)) return LOAD;
     const header = this.#peekUnitHeader();
@@ -94,7 +94,7 @@ export class UnitCursor {
     const bodyFault = unitBodyFault(unit, header);
     if (bodyFault !== null) return this.#endStep(header, `${name} is damaged: ${bodyFault}`);
     if (header.kind === UnitKind.seal) {
-      return { type: "end", end: { sequence: header.sequence, stop: "seal", fault: "" } };
+      return { type: "end", end: { sequence: header.sequence, stopReason: "seal", fault: "" } };
     }
     return { type: "unit", unit: { header, bytes: unit } };
   }
@@ -105,7 +105,7 @@ export class UnitCursor {
   }
 
   /** Advances the segment past a unit whose last entry is `lastIndex`. */
-  take(header: UnitHeader, lastIndex: number): void {
+  advancePast(header: UnitHeader, lastIndex: number): void {
     const segment = this.#segment;
     assert(
       header.position === segment.end,
@@ -121,17 +121,17 @@ export class UnitCursor {
     segment.lastIndex = lastIndex;
   }
 
-  #endStep(stop: ScanEnd["stop"], fault: string): CursorStep {
-    return { type: "end", end: { sequence: this.#sequence, stop, fault } };
+  #endStep(stopReason: ScanEnd["stopReason"], fault: string): CursorStep {
+    return { type: "end", end: { sequence: this.#sequence, stopReason, fault } };
   }
 
   #hasLoadedBytes(bytes: number): boolean {
     this.#neededBytes = bytes;
-    return this.#scanner.holds(this.#segment.end, bytes);
+    return this.#scanner.isBuffered(this.#segment.end, bytes);
   }
 
   #peekUnitHeader(): UnitHeader | "blank" | "cut" | "bad header" {
-    const { end: position, seed } = this.#segment;
+    const { end: position, checksumSeed: seed } = this.#segment;
     const bytes = this.#scanner.view(position, UNIT_HEADER_BYTES);
     if (bytes.length < UNIT_HEADER_BYTES) return "cut";
     const header = decodeUnitHeader(bytes, 0, { seed, position });
@@ -287,7 +287,7 @@ export class SegmentScanner {
    * True if the range is buffered, ignoring any part beyond the end of the file. A caller that
    * checks this before `load` can process a whole window synchronously.
    */
-  holds(position: number, bytes: number): boolean {
+  isBuffered(position: number, bytes: number): boolean {
     const wanted = Math.max(0, Math.min(bytes, this.#endOffset - position));
     const offset = position - this.#bufferFileOffset;
     return offset >= 0 && offset + wanted <= this.#bufferedBytes;
@@ -296,7 +296,7 @@ export class SegmentScanner {
   /** Reads at least `bytes`, unless the file ends earlier. */
   async load(position: number, bytes: number): Promise<void> {
     assert(position >= 0, () => `position ${position} is negative`);
-    assert(!this.holds(position, bytes), () => `the bytes at ${position} were already read`);
+    assert(!this.isBuffered(position, bytes), () => `the bytes at ${position} were already read`);
     const rest = Math.max(0, this.#endOffset - position);
     const wanted = Math.min(bytes, rest);
     if (this.#buffer.length < wanted) this.#buffer = new Uint8Array(wanted);

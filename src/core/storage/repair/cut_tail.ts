@@ -35,7 +35,7 @@ export type TailFinding =
 
 interface CutTailOptions extends Pick<SummarizeOptions, "onProgress"> {
   /** The tail is cut only if this returns true. */
-  readonly decide: (finding: TailFinding) => boolean;
+  readonly shouldCut: (finding: TailFinding) => boolean;
 }
 
 /**
@@ -45,11 +45,11 @@ interface CutTailOptions extends Pick<SummarizeOptions, "onProgress"> {
 export async function cutTail(
   runtime: Runtime,
   path: string,
-  { decide, onProgress }: CutTailOptions,
+  { shouldCut, onProgress }: CutTailOptions,
 ): Promise<string | null> {
   return await withLock(runtime.files, path, async () => {
     const finding = await findTail(runtime, path, onProgress);
-    if (!decide(finding) || finding.type !== "bad tail") return null;
+    if (!shouldCut(finding) || finding.type !== "bad tail") return null;
     return await cutBadTail(runtime.files, path, finding.tail);
   });
 }

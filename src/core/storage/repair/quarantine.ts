@@ -39,10 +39,10 @@ import {
 import type { ClusterId } from "../../../base/types.ts";
 import type { Identity } from "../../wire/messages/storage_codec.ts";
 import {
+  createMarkerFile,
   CREATING_MARK,
   REJOINING_MARK,
-  removeMark,
-  setMark,
+  removeMarkerFile,
   SUBDIRECTORIES,
   withLock,
 } from "../directory/directory_steps.ts";
@@ -170,7 +170,7 @@ export async function beginQuarantine(
   await files.syncDirectory(path);
   // Files that a killed process deleted must not reappear next to the new note after a crash.
   await files.syncDirectory(`${path}/${name}`);
-  await setMark(files, `${path}/${name}`, `${reason}-at-${Math.floor(clock.wallMs())}`);
+  await createMarkerFile(files, `${path}/${name}`, `${reason}-at-${Math.floor(clock.wallMs())}`);
 }
 
 /**
@@ -248,9 +248,9 @@ export async function resetToJoiner(
       isWritten: false,
       restores: false,
     });
-    await setMark(files, path, CREATING_MARK);
+    await createMarkerFile(files, path, CREATING_MARK);
     if ((await files.readDirectory(path)).includes(REJOINING_MARK)) {
-      await removeMark(files, path, REJOINING_MARK);
+      await removeMarkerFile(files, path, REJOINING_MARK);
     }
     await files.rename(identityPath(path), identityPath(folder));
     await files.syncDirectory(folder);
@@ -272,7 +272,7 @@ export async function resetForRejoin(
   return await withLock(files, path, async () => {
     const folder = await quarantine(runtime, path, "damaged");
     const bytes = await readIdentityBytes(runtime, path);
-    await setMark(files, path, REJOINING_MARK);
+    await createMarkerFile(files, path, REJOINING_MARK);
     await writeIdentity(runtime, path, identity);
     await replaceFile(files, folder, { name: "identity", bytes });
     return folder;
@@ -286,7 +286,7 @@ export async function resetForRejoin(
 export async function completeQuarantines(files: FileSystem, path: string): Promise<void> {
   for (const { name, hasIdentity } of await findQuarantines(files, path)) {
     if (hasIdentity || !name.startsWith(quarantineName("unknown"))) continue;
-    await setMark(files, `${path}/${name}`, "identity");
+    await createMarkerFile(files, `${path}/${name}`, "identity");
   }
 }
 

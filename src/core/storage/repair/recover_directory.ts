@@ -31,13 +31,13 @@
  */
 import { storeFlags } from "../../../base/tls_advice.ts";
 import {
-  confirmRecovery,
   confirmRecoveryFix,
+  confirmRecoveryMessage,
   justStartFix,
   OTHER_SOURCE_FIX,
 } from "../storage_advice.ts";
 import { assert } from "../../../base/assert.ts";
-import { successorIdOf } from "../../../base/drill_id.ts";
+import { recoveredClusterId } from "../../../base/drill_id.ts";
 import { hasQuorum, memberOf } from "../../consensus/quorum.ts";
 import { BadDataError, RefusedError } from "../../../base/errors.ts";
 import { FORMER_CLUSTERS_MAX, RECOVERIES_KEPT } from "../../../base/limits.ts";
@@ -65,7 +65,7 @@ import { indexAfterRestore, type KeptState } from "../directory/directory_steps.
 import type { HardStateFile } from "../directory/hard_state_file.ts";
 import { readTlsFlags } from "../directory/tls_settings_file.ts";
 import { refuseWitness } from "../directory/witness_files.ts";
-import { readOwner } from "../inspection/directory_contents.ts";
+import { readDirectoryIdentity } from "../inspection/directory_contents.ts";
 import { syncLog } from "../log/log.ts";
 import { encodeEntry } from "../log/record.ts";
 import type { SegmentedLog } from "../log/segmented_log.ts";
@@ -116,7 +116,7 @@ interface Parts {
 }
 
 /** The last entry and the latest configuration, from the log or else from the snapshot. */
-interface Extent {
+interface StoredLogEnd {
   readonly lastIndex: Index;
   readonly lastTerm: Term;
   readonly logTimeMs: LogTimeMs;
@@ -137,7 +137,7 @@ export async function recoverDirectory(
 ): Promise<RecoverOutcome> {
   const { path, nodeId } = options;
   // Read the identity first, because opening would create a missing directory.
-  refuseWitness(path, await readOwner(runtime, path));
+  refuseWitness(path, await readDirectoryIdentity(runtime, path));
   const directory = await openDataDirectory(runtime, { path, nodeId, isRecovering: true });
   const opened: { close(): Promise<void> }[] = [directory];
   try {
@@ -170,7 +170,7 @@ export async function recoverDirectory(
   }
 }
 
-async function verifyStoredData(runtime: Runtime, parts: Parts): Promise<Extent> {
+async function verifyStoredData(runtime: Runtime, parts: Parts): Promise<StoredLogEnd> {
   const { directory: { path, identity }, log, hardState, snapshot } = parts;
   if (snapshot !== null) {
     const { clusterId } = snapshot;
@@ -211,7 +211,7 @@ async function verifyStoredData(runtime: Runtime, parts: Parts): Promise<Extent>
 
 function checkRecoveryAllowed(
   identity: Identity,
-  extent: Extent,
+  extent: StoredLogEnd,
   options: RecoverOptions & { readonly tlsFlags: readonly string[] },
 ): void {
   const { path, nodeId, confirm, tlsFlags } = options;
@@ -241,7 +241,7 @@ function checkRecoveryAllowed(
   if (isFirst && confirm === clusterName && clusterName !== "") return;
   const wanted = isFirst ? "id or its name" : "id, because it was recovered before";
   throw new RefusedError(
-    confirmRecovery({ path, confirm, wanted }),
+    confirmRecoveryMessage({ path, confirm, wanted }),
     [
       `node ${nodeId} of cluster "${clusterName}", ${clusterId}`,
       `its last entry is ${lastIndex}, in term ${lastTerm}; later entries on other nodes will ` +
@@ -257,14 +257,14 @@ function checkRecoveryAllowed(
 async function applyRecovery(
   runtime: Runtime,
   parts: Parts,
-  extent: Extent & { readonly renumberTo: Index },
+  extent: StoredLogEnd & { readonly renumberTo: Index },
 ): Promise<RecoverOutcome> {
   const { files, random } = runtime;
   const { directory, snapshot } = parts;
   const { identity, path } = directory;
   const target = identity.recovery ??
     {
-      clusterId: successorIdOf(identity.clusterId, randomHexId(random)),
+      clusterId: recoveredClusterId(identity.clusterId, randomHexId(random)),
       instanceId: randomHexId(random),
     };
   assert(
@@ -330,7 +330,7 @@ async function applyRecovery(
 /** Appends the configuration in a new term. */
 async function appendConfiguration(
   { log, hardState, directory }: Parts,
-  { lastIndex, lastTerm, logTimeMs }: Extent,
+  { lastIndex, lastTerm, logTimeMs }: StoredLogEnd,
   alone: Configuration,
 ): Promise<void> {
   const { id } = alone.voters[0]!;
@@ -348,7 +348,7 @@ async function appendConfiguration(
 
 function buildRecoverOutcome(
   { clusterId, clusterName, nodeId, renumberTo }: Identity,
-  { lastIndex, lastTerm, configuration }: Extent,
+  { lastIndex, lastTerm, configuration }: StoredLogEnd,
   { former, wasDone }: { readonly former: ClusterId; readonly wasDone: boolean },
 ): RecoverOutcome {
   const { voters, votersOld, learners } = configuration;

@@ -54,11 +54,11 @@ import { type FileSystem, randomHexId, type Runtime } from "../../../base/runtim
 import type { Index, InstanceId, Term } from "../../../base/types.ts";
 import type { Identity } from "../../wire/messages/storage_codec.ts";
 import {
+  createMarkerFile,
   makeHardState,
   makeSubdirectories,
   REJOINING_MARK,
-  removeMark,
-  setMark,
+  removeMarkerFile,
   SUBDIRECTORIES,
   withLock,
 } from "../directory/directory_steps.ts";
@@ -134,7 +134,7 @@ export async function rejoinDirectory(
     if (!isMarked) await checkSpace(runtime, options);
     if (!isCommitted) identity = await replaceInstance(runtime, identity, options);
     const kept = await rebuildStorage(runtime, identity, options);
-    await removeMark(files, path, REJOINING_MARK);
+    await removeMarkerFile(files, path, REJOINING_MARK);
     return buildRejoinOutcome(path, identity, kept);
   });
 }
@@ -193,7 +193,7 @@ async function replaceInstance(
   await files.syncDirectory(path);
   await copyTlsFlags(files, path, folder);
   await writeIdentity(runtime, folder, before);
-  await setMark(files, path, REJOINING_MARK);
+  await createMarkerFile(files, path, REJOINING_MARK);
   for (const name of SUBDIRECTORIES) await moveFiles(files, path, { aside: folder, name });
   const names = await files.readDirectory(path);
   if (names.includes("hard_state")) {
@@ -391,12 +391,12 @@ async function copyLog(
   const copy = new LogCopy(log, { start, owner }, logStartsAfter(view, start.index));
   let doneBytes = 0;
   try {
-    const fromIndex = Math.min(start.index, owner.fromIndex);
+    const fromIndex = Math.min(start.index, owner.scanStartIndex);
     for await (const event of walkLog(view, fromIndex, true)) {
       if (event.type === "unit") {
         onProgress(doneBytes += event.unit.bytes.length, totalBytes);
       }
-      if (!await copy.take(event)) break;
+      if (!await copy.copyEvent(event)) break;
     }
     const last = await copy.end();
     const { damage, reason } = copy;
@@ -433,7 +433,7 @@ class LogCopy {
   }
 
   /** Returns false if the copy must stop. */
-  async take(event: LogEvent): Promise<boolean> {
+  async copyEvent(event: LogEvent): Promise<boolean> {
     if (event.type === "problem") {
       const { segment: file, offset } = event.problem;
       if (!this.#continuesSnapshot) this.#damageBeforeStart ??= { file, offset };
@@ -464,7 +464,7 @@ class LogCopy {
       }
     }
     if (lastIndex === this.#snapshotPosition.index) return this.#snapshotPosition;
-    const objection = this.#owner.mismatch();
+    const objection = this.#owner.mismatchReason();
     if (objection !== null) {
       this.reason = objection;
       await this.#log.truncateSuffix(this.#snapshotPosition.index);
@@ -497,7 +497,7 @@ class LogCopy {
       () => `the first record has index ${recordHeader(records, 0).index}, expected ${firstIndex}`,
     );
     for (let offset = 0; offset < records.length; offset = recordEnd(records, offset)) {
-      this.#owner.take(records, offset, recordHeader(records, offset));
+      this.#owner.addRecord(records, offset, recordHeader(records, offset));
     }
     this.#log.append({ firstIndex, lastIndex, bytes: records });
     this.#unsyncedBytes += records.length;
@@ -513,7 +513,7 @@ class LogCopy {
     for (; offset < end; offset = recordEnd(bytes, offset)) {
       const record = recordHeader(bytes, offset);
       if (record.index > index) return offset;
-      this.#owner.take(bytes, offset, record);
+      this.#owner.addRecord(bytes, offset, record);
       if (record.index < index) continue;
       if (record.term === term) this.#continuesSnapshot = true;
       else this.reason = `entry ${index} in its log has term ${record.term}, expected ${term}`;

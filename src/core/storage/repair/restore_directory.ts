@@ -35,15 +35,15 @@ import {
   withMachineVersion,
 } from "../../../base/types.ts";
 import {
+  createMarkerFile,
   CREATING_MARK,
   indexAfterRestore,
   type KeptState,
   makeHardState,
   makeSubdirectories,
   NEW_IDENTITY,
-  removeMark,
+  removeMarkerFile,
   RESTORING_MARK,
-  setMark,
   syncAncestors,
   unexpectedNames,
   withLock,
@@ -135,10 +135,10 @@ async function buildRestoredDirectory(
   const { path, nodeId, clusterName, onProgress = () => {} } = options;
   const { segmentBytes = SEGMENT_BYTES_DEFAULT, isDrill = false } = options;
   const { files, random } = runtime;
-  await setMark(files, path, RESTORING_MARK);
+  await createMarkerFile(files, path, RESTORING_MARK);
   if (options.isAutomatic !== true) await markAsManual(files, path);
   if ((await files.readDirectory(path)).includes(CREATING_MARK)) {
-    await removeMark(files, path, CREATING_MARK);
+    await removeMarkerFile(files, path, CREATING_MARK);
   }
   await makeSubdirectories(files, path);
   const clusterId = isDrill ? toDrillId(randomHexId(random)) : randomHexId(random);
@@ -187,7 +187,7 @@ async function buildRestoredDirectory(
     formerClusterIds: isDrill ? [] : [from.clusterId],
     ...(options.isAutomatic === true && !isDrill && { automaticOriginId: from.clusterId }),
   });
-  await removeMark(files, path, RESTORING_MARK);
+  await removeMarkerFile(files, path, RESTORING_MARK);
   return { from, revision, totalBytes, clusterId };
 }
 

@@ -23,10 +23,10 @@ import {
 } from "../../../base/types.ts";
 import type { Identity } from "../../wire/messages/storage_codec.ts";
 import {
-  directoryHolder,
+  directoryLockHolder,
   latestConfiguration,
   newestSnapshot,
-  readOwner,
+  readDirectoryIdentity,
 } from "../inspection/directory_contents.ts";
 import type { StoredConfiguration } from "../inspection/log_summary.ts";
 import { type DirectoryReport, verifyDirectory } from "../inspection/verify_directory.ts";
@@ -69,7 +69,7 @@ export async function readSurvivor(
   path: string,
   onProgress: (doneBytes: number, totalBytes: number) => void = () => {},
 ): Promise<Survivor> {
-  const identity = await readOwner(runtime, path);
+  const identity = await readDirectoryIdentity(runtime, path);
   const report = await verifyDirectory(runtime, path, { isThorough: true, onProgress });
   const { log, snapshots, hardState } = report;
   const snapshot = newestSnapshot(snapshots)?.meta;
@@ -88,7 +88,7 @@ export async function readSurvivor(
       .filter(({ isHarmless }) => isHarmless !== true)
       .map(({ segment, message }) => `${segment}: ${message}`),
     excluded: exclusionReason(identity),
-    isInUse: await directoryHolder(runtime, path) !== null,
+    isInUse: await directoryLockHolder(runtime, path) !== null,
   };
 }
 
@@ -163,7 +163,7 @@ export interface RepairPeers {
   readonly isAlone: boolean;
   readonly areMajority: boolean;
   /** Text that states how many other voters exist and how many are needed. */
-  readonly numbers: string;
+  readonly quorumText: string;
 }
 
 /**
@@ -177,8 +177,9 @@ export function repairPeersOf({ identity, log, snapshots }: DirectoryReport): Re
   // The identity lists only the initial members, so it is the last resort.
   const configuration = stored?.configuration ?? configurationOf(members, FORMAT_MIN);
   if (configuration.voters.length === 0) {
-    const numbers = "it has no readable membership configuration, so the other members are unknown";
-    return { isAlone: false, areMajority: false, numbers };
+    const quorumText =
+      "it has no readable membership configuration, so the other members are unknown";
+    return { isAlone: false, areMajority: false, quorumText };
   }
   const halves = [configuration.voters, configuration.votersOld].filter(({ length }) => length > 0);
   const source = stored === null
@@ -187,7 +188,7 @@ export function repairPeersOf({ identity, log, snapshots }: DirectoryReport): Re
   return {
     isAlone: halves.flat().every(({ id }) => id === nodeId),
     areMajority: hasQuorum(configuration, (id) => id !== nodeId),
-    numbers: `${
+    quorumText: `${
       halves.map((half) => describeQuorum(half, nodeId)).join(", and ")
     }, according to ${source}`,
   };

@@ -29,7 +29,7 @@ import { BadDataError } from "../../../base/errors.ts";
 import { baseName } from "../../../base/runtime/file_path.ts";
 import { type Clock, type File, FileError } from "../../../base/runtime/runtime.ts";
 import type { Bytes } from "../../../base/types.ts";
-import { decodeChecked, encodeChecked } from "../checked_message.ts";
+import { decodeChecksummed, encodeChecksummed } from "../checked_message.ts";
 import { checkFormatVersion } from "../storage_errors.ts";
 import type { ObjectStore } from "./object_store.ts";
 import { SnapshotDirectory, type SnapshotFiles } from "./snapshot_directory.ts";
@@ -91,7 +91,7 @@ class ObjectFiles implements SnapshotFiles {
           DAMAGED_DIRECTORY_FIX,
         );
       }
-      await this.saveList();
+      await this.saveFileList();
     }
     this.#lastFileNumber = Math.max(0, ...this.#entries.map(({ number }) => number));
     await this.#removeUnusedParts();
@@ -130,13 +130,13 @@ class ObjectFiles implements SnapshotFiles {
     assert(entry !== undefined, () => `there is no "${from}"`);
     this.#entries = this.#entries.filter(({ name }) => name !== baseName(to));
     entry.name = baseName(to);
-    await this.saveList();
+    await this.saveFileList();
     await this.#removeUnusedParts();
   }
 
   async remove(path: string): Promise<void> {
     this.#entries = this.#entries.filter(({ name }) => name !== baseName(path));
-    await this.saveList();
+    await this.saveFileList();
     await this.#removeUnusedParts();
   }
 
@@ -163,7 +163,7 @@ class ObjectFiles implements SnapshotFiles {
   }
 
   /** `change` runs just before the list is serialized. */
-  saveList(change: () => void = () => {}): Promise<void> {
+  saveFileList(change: () => void = () => {}): Promise<void> {
     return this.put(LIST, () => {
       change();
       return encodeFileList(this.#entries);
@@ -308,7 +308,7 @@ class ObjectFile implements File {
 
   /** Records the file's length in the file list, after the queued parts have been stored. */
   #commitLength(bytes: number): Promise<void> {
-    return this.#files.saveList(() => {
+    return this.#files.saveFileList(() => {
       if (this.#failure !== null) throw this.#failure;
       this.#entry.bytes = bytes;
     });
@@ -331,11 +331,11 @@ function errorCodeAndMessage(error: unknown): { readonly code: string; readonly 
 
 function encodeFileList(entries: readonly FileEntry[]): Bytes {
   const header = { magic: MAGIC, formatVersion: OBJECT_FILES_FORMAT_VERSION, generation: 0 };
-  return encodeChecked(header, new TextEncoder().encode(JSON.stringify(entries)));
+  return encodeChecksummed(header, new TextEncoder().encode(JSON.stringify(entries)));
 }
 
 function decodeFileList(bytes: Uint8Array): FileEntry[] {
-  const checked = decodeChecked(MAGIC, bytes);
+  const checked = decodeChecksummed(MAGIC, bytes);
   if (typeof checked === "string") {
     throw new BadDataError(
       `The object "${LIST}" in the snapshot object store is damaged: ${checked}`,

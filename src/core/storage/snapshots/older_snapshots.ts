@@ -62,7 +62,7 @@ function positionToEvict(snapshots: readonly StoredSnapshot[], index: Index): nu
  * `version` and later can replay the log, or else the newest. Returns null if there is no snapshot,
  * or if the log can be replayed from index 1.
  */
-export function earliestStart(
+export function earliestReplayStart(
   snapshots: readonly StoredSnapshot[],
   { firstIndex, version }: { readonly firstIndex: Index; readonly version: MachineVersion },
 ): StoredSnapshot | null {

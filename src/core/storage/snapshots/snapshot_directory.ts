@@ -24,7 +24,7 @@ import {
 } from "../../../base/runtime/runtime.ts";
 import {
   asStorageError,
-  readSnapshotEnds,
+  readSnapshotInfo,
   readSnapshotState,
   snapshotError,
 } from "./snapshot_file.ts";
@@ -184,7 +184,7 @@ export class SnapshotDirectory implements SnapshotStore {
       for await (const chunk of reading) {
         yield chunk;
         // The time that the consumer spent on the chunk also counts towards the time slice.
-        if (slice.spend(chunk.length)) await slice.end();
+        if (slice.recordWork(chunk.length)) await slice.yieldNow();
       }
     } finally {
       await file.close();
@@ -342,7 +342,7 @@ export class SnapshotDirectory implements SnapshotStore {
   async #readHeaderAndTrailer(name: SnapshotName): Promise<StoredSnapshot> {
     const file = await this.#runtime.files.open(this.#snapshotPath(name), "read");
     try {
-      return await readSnapshotEnds(file, name);
+      return await readSnapshotInfo(file, name);
     } finally {
       await file.close();
     }

@@ -38,7 +38,7 @@ export const SNAPSHOT_READ_BYTES: number = 256 * 1024;
  * @throws {BadDataError} If the file is damaged, truncated or has a newer format.
  * @throws {StorageError} If the file cannot be read.
  */
-export async function readSnapshotEnds(
+export async function readSnapshotInfo(
   file: File,
   name: Pick<SnapshotName, "snapshotId" | "lastIncludedIndex"> | null,
 ): Promise<StoredSnapshot> {
@@ -196,7 +196,7 @@ export class SnapshotScanner {
   }
 
   /** Discards the buffered bytes after `verifiedBytes`. The caller must push them again. */
-  dropRest(): void {
+  dropUnverified(): void {
     this.#buffers = [];
     this.#bufferedBytes = 0;
     this.#neededBytes = this.#meta === null ? CHECKED_HEADER_BYTES : PART_HEADER_BYTES;
@@ -299,10 +299,10 @@ export async function* readBackup(
  *
  * @throws {BadDataError} If either is damaged, or the file has a newer format.
  */
-export async function readBackupEnds(runtime: Runtime, path: string): Promise<StoredSnapshot> {
+export async function readBackupInfo(runtime: Runtime, path: string): Promise<StoredSnapshot> {
   const file = await runtime.files.open(path, "read");
   try {
-    return await readSnapshotEnds(file, null);
+    return await readSnapshotInfo(file, null);
   } catch (error) {
     throw withBackupAdvice(error);
   } finally {
@@ -320,7 +320,7 @@ export async function verifyBackup(
   path: string,
   onProgress: BackupListener = () => {},
 ): Promise<StoredSnapshot> {
-  const snapshot = await readBackupEnds(runtime, path);
+  const snapshot = await readBackupInfo(runtime, path);
   for await (const _ of readBackup(runtime, path, onProgress));
   return snapshot;
 }

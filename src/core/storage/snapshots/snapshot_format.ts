@@ -60,7 +60,7 @@ import {
   type Term,
 } from "../../../base/types.ts";
 import { decodeSnapshotHeader, encodeSnapshotHeader } from "../../wire/messages/storage_codec.ts";
-import { checkedBytes, decodeChecked, encodeChecked } from "../checked_message.ts";
+import { checksummedSize, decodeChecksummed, encodeChecksummed } from "../checked_message.ts";
 
 /** This build writes this format version, and reads no newer one. */
 export const SNAPSHOT_FORMAT_VERSION = 1;
@@ -131,7 +131,7 @@ export function encodeHeader(meta: SnapshotMeta): Uint8Array {
     () => `configuration index ${configurationIndex} is after the snapshot`,
   );
   const message = encodeSnapshotHeader({ ...meta, formatVersion: SNAPSHOT_FORMAT_VERSION });
-  const bytes = encodeChecked(
+  const bytes = encodeChecksummed(
     { magic: MAGIC, formatVersion: SNAPSHOT_FORMAT_VERSION, generation: 0 },
     message,
   );
@@ -148,7 +148,7 @@ export function encodeHeader(meta: SnapshotMeta): Uint8Array {
  * @throws {SnapshotFault} If the bytes do not start a valid header.
  */
 export function headerBytes(bytes: Uint8Array): number {
-  const length = checkedBytes(MAGIC, bytes);
+  const length = checksummedSize(MAGIC, bytes);
   if (typeof length === "string") throw new SnapshotFault(0, `the header is damaged: ${length}`);
   if (length <= SNAPSHOT_HEADER_BYTES_MAX) return length;
   throw new SnapshotFault(12, `the header has an invalid size of ${length} bytes`);
@@ -160,7 +160,7 @@ export function headerBytes(bytes: Uint8Array): number {
  * @throws {SnapshotFault} If the header is invalid or has a newer format.
  */
 export function decodeHeader(bytes: Uint8Array): SnapshotMeta {
-  const checked = decodeChecked(MAGIC, bytes);
+  const checked = decodeChecksummed(MAGIC, bytes);
   if (typeof checked === "string") throw new SnapshotFault(0, `the header is damaged: ${checked}`);
   const { formatVersion, message } = checked;
   if (formatVersion > SNAPSHOT_FORMAT_VERSION) {
@@ -221,7 +221,7 @@ export function encodeTrailer(trailer: Trailer): Uint8Array {
 }
 
 /** Encodes the snapshot file of a witness (a "base"). */
-export function encodeBase(meta: Omit<SnapshotMeta, "isBase">): Uint8Array {
+export function encodeWitnessBase(meta: Omit<SnapshotMeta, "isBase">): Uint8Array {
   const header = encodeHeader({ ...meta, isBase: true });
   const totalBytes = header.length + TRAILER_BYTES;
   const previousChecksum = crc32(header);

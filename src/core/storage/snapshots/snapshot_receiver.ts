@@ -78,7 +78,7 @@ export class SnapshotFileReceiver implements SnapshotReceiver {
         this.#checkHeader();
         at += count;
       }
-      this.#scanner.dropRest();
+      this.#scanner.dropUnverified();
     } catch (error) {
       if (!(error instanceof SnapshotFault) && !(error instanceof ProtocolError)) throw error;
       this.#scanner = new SnapshotScanner();

@@ -46,7 +46,7 @@ export async function writeSnapshotFile(options: WriteSnapshotOptions): Promise<
     isDone = writeForTimeSlice(writer, { slice, chunks });
     if (writer.unsyncedBytes >= SNAPSHOT_UNSYNCED_BYTES_MAX) {
       await writer.sync();
-      await slice.end();
+      await slice.yieldNow();
     } else if (!isDone) await slice.sleep();
     if (isStopped()) throw new StorageError("Cannot write the snapshot: the node is stopping");
   }
@@ -75,7 +75,7 @@ export async function copySnapshot(
   try {
     const writer = new SnapshotFileWriter(file, encodeHeader(meta));
     for await (const chunk of readBackup(runtime, from, onProgress)) {
-      writer.put(chunk);
+      writer.writeState(chunk);
       if (writer.unsyncedBytes >= SNAPSHOT_UNSYNCED_BYTES_MAX) await writer.sync();
     }
     writer.finish();
@@ -103,9 +103,9 @@ function writeForTimeSlice(
   for (let isOver = false; !isOver;) {
     const next = chunks.next();
     if (next.done === true) return true;
-    writer.put(next.value);
+    writer.writeState(next.value);
     chunks.giveBack?.(next.value);
-    isOver = slice.spend(next.value.length);
+    isOver = slice.recordWork(next.value.length);
   }
   return false;
 }
@@ -132,7 +132,7 @@ class SnapshotFileWriter {
     return this.#bytes - this.#syncedBytes;
   }
 
-  put(state: Uint8Array): void {
+  writeState(state: Uint8Array): void {
     for (let at = 0; at < state.length; at += SNAPSHOT_CHUNK_BYTES_MAX) {
       const body = state.subarray(at, at + SNAPSHOT_CHUNK_BYTES_MAX);
       const position = { number: this.#chunkCount, previousChecksum: this.#checksum };
@@ -193,24 +193,24 @@ export class TimeSlice {
   }
 
   /** Records `bytes` of work. Returns true if the slice is used up and the caller should yield. */
-  spend(bytes: number): boolean {
+  recordWork(bytes: number): boolean {
     this.#bytes += bytes;
     return this.#bytes >= SLICE_BYTES || this.#clock.nowMs() >= this.#startMs + SLICE_MS;
   }
 
   /** Yields to the event loop, then starts the next slice. */
-  async end(): Promise<void> {
+  async yieldNow(): Promise<void> {
     await nextTurn(this.#clock);
     this.#beginSlice();
   }
 
   /**
-   * Like `end`, but for background work: sleeps for twice as long as the slice took. If the CPU is
+   * Like `yieldNow`, but for background work: sleeps for twice as long as the slice took. If the CPU is
    * busy, slices take longer, so the sleeps get longer too.
    */
   async sleep(): Promise<void> {
     const sleepMs = Math.min(SLEEP_MS_MAX, 2 * (this.#clock.nowMs() - this.#startMs));
-    if (sleepMs < SLEEP_MS_MIN) return await this.end();
+    if (sleepMs < SLEEP_MS_MIN) return await this.yieldNow();
     await new Promise<void>((resolve) => this.#clock.setTimer(resolve, sleepMs));
     this.#beginSlice();
   }

@@ -48,7 +48,7 @@ export async function openStreamedSnapshot(
   };
 }
 
-interface Reader {
+interface PendingRead {
   readonly bytes: number;
   readonly resolve: (bytes: Uint8Array) => void;
   readonly reject: (error: unknown) => void;
@@ -62,7 +62,7 @@ class PipeFile implements FileSink {
   #bufferedBytes = 0;
   #writtenBytes = 0;
   #requestedBytes = 0;
-  #pendingReads: Reader[] = [];
+  #pendingReads: PendingRead[] = [];
   #syncCallback: ((error: Error | null) => void) | null = null;
   #failure: unknown = null;
 

@@ -5,7 +5,7 @@
  * @module
  */
 import {
-  enumOf,
+  enumField,
   flag,
   integer,
   list,
@@ -48,13 +48,13 @@ export const StatusResponse = messageType("StatusResponse", {
 
 const ALARMS = ["NONE", "NOSPACE", "CORRUPT"] as const;
 export const AlarmRequest = messageType("AlarmRequest", {
-  action: enumOf(1, ["GET", "ACTIVATE", "DEACTIVATE"]),
+  action: enumField(1, ["GET", "ACTIVATE", "DEACTIVATE"]),
   memberId: named("memberID", wideUnsigned(2)),
-  alarm: enumOf(3, ALARMS),
+  alarm: enumField(3, ALARMS),
 });
 export const AlarmMember = messageType("AlarmMember", {
   memberId: named("memberID", wideUnsigned(1)),
-  alarm: enumOf(2, ALARMS),
+  alarm: enumField(2, ALARMS),
 });
 export const AlarmResponse = messageType("AlarmResponse", {
   header,

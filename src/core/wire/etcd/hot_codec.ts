@@ -24,31 +24,31 @@ const NO_BYTES = new Uint8Array(0);
 /** Reads protobuf fields in order. Unexpected input clears `isValid` and does not throw. */
 class Cursor {
   bytes: Uint8Array = NO_BYTES;
-  at = 0;
+  offset = 0;
   end = 0;
   isValid = true;
 
   begin(bytes: Uint8Array): void {
     this.bytes = bytes;
-    this.at = 0;
+    this.offset = 0;
     this.end = bytes.length;
     this.isValid = true;
   }
 
   /** Consumes the next byte if it equals `tag`. */
-  accept(tag: number): boolean {
-    if (this.at >= this.end || this.bytes[this.at] !== tag) return false;
-    this.at += 1;
+  consumeTag(tag: number): boolean {
+    if (this.offset >= this.end || this.bytes[this.offset] !== tag) return false;
+    this.offset += 1;
     return true;
   }
 
-  integer(): number {
+  readInteger(): number {
     let value = 0;
     let factor = 1;
     // Values of 2^49 or more fall back to the generic codec.
-    for (let count = 0; count < 7 && this.at < this.end; count += 1) {
-      const byte = this.bytes[this.at]!;
-      this.at += 1;
+    for (let count = 0; count < 7 && this.offset < this.end; count += 1) {
+      const byte = this.bytes[this.offset]!;
+      this.offset += 1;
       value += (byte & 127) * factor;
       if (byte < 128) return value;
       factor *= 128;
@@ -58,29 +58,29 @@ class Cursor {
   }
 
   /** Reads a length prefix and returns the offset at which the field's content ends. */
-  innerEnd(): number {
-    const end = this.integer() + this.at;
+  readFieldEnd(): number {
+    const end = this.readInteger() + this.offset;
     if (end <= this.end) return end;
     this.isValid = false;
-    return this.at;
+    return this.offset;
   }
 
-  chunk(): Uint8Array {
-    const end = this.innerEnd();
-    const chunk = this.bytes.subarray(this.at, end);
-    this.at = end;
+  readBytes(): Uint8Array {
+    const end = this.readFieldEnd();
+    const chunk = this.bytes.subarray(this.offset, end);
+    this.offset = end;
     return chunk;
   }
 
   /** Reads a required bytes field. */
-  field(tag: number): Uint8Array {
-    if (this.accept(tag)) return this.chunk();
+  readBytesField(tag: number): Uint8Array {
+    if (this.consumeTag(tag)) return this.readBytes();
     this.isValid = false;
     return NO_BYTES;
   }
 
   isAt(end: number): boolean {
-    return this.isValid && this.at === end;
+    return this.isValid && this.offset === end;
   }
 }
 
@@ -98,8 +98,8 @@ export function readHotPut(bytes: Uint8Array): PutRequest | null {
 }
 
 function readPut(): PutRequest {
-  const key = cursor.field(FIELD_1_BYTES);
-  const value = cursor.accept(FIELD_2_BYTES) ? cursor.chunk() : NO_BYTES;
+  const key = cursor.readBytesField(FIELD_1_BYTES);
+  const value = cursor.consumeTag(FIELD_2_BYTES) ? cursor.readBytes() : NO_BYTES;
   return { key, value, lease: 0n, prevKv: false, ignoreValue: false, ignoreLease: false };
 }
 
@@ -112,13 +112,13 @@ export function readHotRange(bytes: Uint8Array): RangeRequest | null {
 
 function readRange(): RangeRequest {
   return {
-    key: cursor.field(FIELD_1_BYTES),
+    key: cursor.readBytesField(FIELD_1_BYTES),
     rangeEnd: undefined,
     limit: 0,
     revision: 0,
     sortOrder: "NONE",
     sortTarget: "KEY",
-    serializable: cursor.accept(0x38) && cursor.integer() !== 0,
+    serializable: cursor.consumeTag(0x38) && cursor.readInteger() !== 0,
     keysOnly: false,
     countOnly: false,
     minModRevision: 0,
@@ -134,21 +134,21 @@ function readRange(): RangeRequest {
  */
 export function readHotTransaction(bytes: Uint8Array): TxnRequest | null {
   cursor.begin(bytes);
-  if (!cursor.accept(FIELD_1_BYTES)) return null;
-  const compareEnd = cursor.innerEnd();
+  if (!cursor.consumeTag(FIELD_1_BYTES)) return null;
+  const compareEnd = cursor.readFieldEnd();
   // The operator EQUAL is the protobuf default, so it is not sent. The target must be MOD (2).
-  if (!cursor.accept(0x10) || !cursor.accept(2)) return null;
-  const key = cursor.field(FIELD_3_BYTES);
-  if (!cursor.accept(0x30)) return null;
-  const compare = [revisionCompare(key, cursor.integer())];
-  if (!cursor.isAt(compareEnd) || !cursor.accept(FIELD_2_BYTES)) return null;
-  const thenEnd = cursor.innerEnd();
-  if (!cursor.accept(FIELD_2_BYTES) || cursor.innerEnd() !== thenEnd) return null;
+  if (!cursor.consumeTag(0x10) || !cursor.consumeTag(2)) return null;
+  const key = cursor.readBytesField(FIELD_3_BYTES);
+  if (!cursor.consumeTag(0x30)) return null;
+  const compare = [revisionCompare(key, cursor.readInteger())];
+  if (!cursor.isAt(compareEnd) || !cursor.consumeTag(FIELD_2_BYTES)) return null;
+  const thenEnd = cursor.readFieldEnd();
+  if (!cursor.consumeTag(FIELD_2_BYTES) || cursor.readFieldEnd() !== thenEnd) return null;
   const success = [buildRequestOp(readPut(), undefined)];
   if (!cursor.isAt(thenEnd)) return null;
   if (cursor.isAt(cursor.end)) return { compare, success, failure: [] };
-  if (!cursor.accept(FIELD_3_BYTES) || cursor.innerEnd() !== cursor.end) return null;
-  if (!cursor.accept(FIELD_1_BYTES) || cursor.innerEnd() !== cursor.end) return null;
+  if (!cursor.consumeTag(FIELD_3_BYTES) || cursor.readFieldEnd() !== cursor.end) return null;
+  if (!cursor.consumeTag(FIELD_1_BYTES) || cursor.readFieldEnd() !== cursor.end) return null;
   const failure = [buildRequestOp(undefined, readRange())];
   return cursor.isAt(cursor.end) ? { compare, success, failure } : null;
 }

@@ -6,7 +6,7 @@
 import {
   bytes,
   choice,
-  enumOf,
+  enumField,
   flag,
   integer,
   list,
@@ -45,8 +45,8 @@ export const RangeRequest = messageType("RangeRequest", {
   rangeEnd: optional(bytes(2)),
   limit: integer(3),
   revision: integer(4),
-  sortOrder: enumOf(5, ["NONE", "ASCEND", "DESCEND"]),
-  sortTarget: enumOf(6, ["KEY", "VERSION", "CREATE", "MOD", "VALUE"]),
+  sortOrder: enumField(5, ["NONE", "ASCEND", "DESCEND"]),
+  sortTarget: enumField(6, ["KEY", "VERSION", "CREATE", "MOD", "VALUE"]),
   serializable: flag(7),
   keysOnly: flag(8),
   countOnly: flag(9),
@@ -101,8 +101,8 @@ export const DeleteRangeResponse = messageType("DeleteRangeResponse", {
 export type DeleteRangeResponse = MessageValue<typeof DeleteRangeResponse>;
 
 export const Compare = messageType("Compare", {
-  result: enumOf(1, ["EQUAL", "GREATER", "LESS", "NOT_EQUAL"]),
-  target: enumOf(2, ["VERSION", "CREATE", "MOD", "VALUE", "LEASE"]),
+  result: enumField(1, ["EQUAL", "GREATER", "LESS", "NOT_EQUAL"]),
+  target: enumField(2, ["VERSION", "CREATE", "MOD", "VALUE", "LEASE"]),
   key: bytes(3),
   version: choice(integer(4)),
   createRevision: choice(integer(5)),

@@ -6,7 +6,7 @@
 import {
   bytes,
   choice,
-  enumOf,
+  enumField,
   flag,
   integer,
   list,
@@ -23,7 +23,7 @@ export const WatchCreateRequest = messageType("WatchCreateRequest", {
   rangeEnd: bytes(2),
   startRevision: integer(3),
   progressNotify: flag(4),
-  filters: list(enumOf(5, ["NOPUT", "NODELETE"])),
+  filters: list(enumField(5, ["NOPUT", "NODELETE"])),
   prevKv: flag(6),
   watchId: wide(7),
   fragment: flag(8),
@@ -41,7 +41,7 @@ export const WatchRequest = messageType("WatchRequest", {
 export type WatchRequest = MessageValue<typeof WatchRequest>;
 
 export const Event = messageType("Event", {
-  type: enumOf(1, ["PUT", "DELETE"]),
+  type: enumField(1, ["PUT", "DELETE"]),
   kv: message(2, () => KeyValue),
   prevKv: message(3, () => KeyValue),
 });

@@ -60,7 +60,7 @@ export function putInteger(bytes: Uint8Array, offset: number, value: number): vo
 }
 
 /** Describes one message type, which is a member of the root struct's union. */
-export interface Member {
+export interface UnionMember {
   readonly tag: number;
   /** The section sizes of the member's struct, as encoded by {@linkcode structSize}. */
   readonly size: number;
@@ -71,7 +71,7 @@ export function putEnvelope(
   bytes: Uint8Array,
   offset: number,
   frameBytes: number,
-  member: Member,
+  member: UnionMember,
   id: number,
 ): void {
   putUint32(bytes, offset + 4, (frameBytes - FRAME_HEADER_BYTES) >>> 3);
@@ -85,7 +85,7 @@ export function putEnvelope(
 export function startFrame(
   target: ByteBuilder,
   frameBytes: number,
-  member: Member,
+  member: UnionMember,
   id: number,
 ): number {
   const offset = target.reserve(frameBytes);
@@ -97,7 +97,7 @@ export function startFrame(
  * True if `frame` contains this message type in the fixed layout. The caller must already have
  * checked the frame's length against its header and verified its checksum.
  */
-export function holdsMember(frame: Uint8Array, member: Member): boolean {
+export function hasUnionMember(frame: Uint8Array, member: UnionMember): boolean {
   return frame.length >= MEMBER_OFFSET &&
     getUint32(frame, 8) === 0 && getUint32(frame, 12) === ROOT_POINTER_HIGH &&
     getUint32(frame, 32) === 0 && getUint32(frame, 36) === member.size &&
@@ -113,7 +113,7 @@ export function envelopeId(frame: Uint8Array): number {
  * Returns the length of the byte list that directly follows the pointer at `offset` and ends the
  * frame. Returns -1 if the pointer does not describe such a list.
  */
-export function lastBytesCount(frame: Uint8Array, offset: number): number {
+export function trailingDataLength(frame: Uint8Array, offset: number): number {
   const high = getUint32(frame, offset + 4);
   const count = high >>> 3;
   const fits = getUint32(frame, offset) === 1 && (high & 7) === 2 &&

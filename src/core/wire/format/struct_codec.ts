@@ -16,7 +16,7 @@ import { FORMAT_MIN } from "../../../base/types.ts";
 import { bytesToId, bytesToIds, idsToBytes, idToBytes } from "./id_bytes.ts";
 import type { BodyLayout, FieldLayout, StructLayout, UncheckedField } from "./message_check.ts";
 import { enumName, type StructView } from "./struct_view.ts";
-import { enumValue, type StructSize, type StructWriter, wholeMs } from "./struct_writer.ts";
+import { enumValue, roundUpMs, type StructSize, type StructWriter } from "./struct_writer.ts";
 
 export interface Field<Value> {
   readonly read: (struct: StructView) => Value;
@@ -55,7 +55,7 @@ function findSchemaField<Kind extends SchemaField["kind"]>(
   return field as SchemaField & { readonly kind: Kind };
 }
 
-export function fieldOf<Value>(
+export function structField<Value>(
   layout: StructLayout,
   name: string,
   encoding: Encoding<Value>,
@@ -63,7 +63,7 @@ export function fieldOf<Value>(
   return encoding(allLayoutFields(layout.body), name);
 }
 
-export function structOf<Value>(layout: StructLayout, table: Table<Value>): Codec<Value> {
+export function structCodec<Value>(layout: StructLayout, table: Table<Value>): Codec<Value> {
   let field: Field<Value> | undefined;
   return {
     size: layout,
@@ -74,7 +74,7 @@ export function structOf<Value>(layout: StructLayout, table: Table<Value>): Code
 }
 
 function bindTable<Value>(layout: StructLayout, table: Table<Value>): Field<Value> {
-  return fieldOf(layout, "", group(table));
+  return structField(layout, "", group(table));
 }
 
 /**
@@ -176,7 +176,7 @@ export function signedInteger(scope: Scope, name: string): Field<number> {
 }
 
 /** A UInt64 field for milliseconds, which are rounded up. */
-export const duration: Encoding<number> = converted(integer, (ms) => ms, wholeMs);
+export const duration: Encoding<number> = converted(integer, (ms) => ms, roundUpMs);
 
 export function uint32(scope: Scope, name: string): Field<number> {
   const byte = findSchemaField(scope, name, "uint32").offset;
@@ -319,11 +319,11 @@ export const memberIds: Encoding<readonly number[]> = converted(
 );
 
 /** The tag of the union in a struct. */
-export function tagOf(layout: StructLayout): Field<number> {
+export function unionTagField(layout: StructLayout): Field<number> {
   return uint16At(layout.body.tagByte);
 }
 
-export interface Member<Value> extends Field<Value> {
+export interface UnionMember<Value> extends Field<Value> {
   readonly tag: number;
 }
 
@@ -331,11 +331,11 @@ export interface Member<Value> extends Field<Value> {
  * One member of the union in a struct. `encoding` may also use the fields outside the union. The
  * caller writes the tag.
  */
-export function memberOf<Value>(
+export function unionMember<Value>(
   layout: StructLayout,
   name: string,
   encoding: Encoding<Value>,
-): Member<Value> {
+): UnionMember<Value> {
   const scope = allLayoutFields(layout.body);
   const member = findSchemaField(scope, name);
   const own = member.kind === "group" ? allLayoutFields(member.body) : [member];
@@ -350,19 +350,19 @@ export type Members<Value extends { readonly type: string }, Common = unknown> =
 };
 
 /** The object's `type` property selects the union member. */
-export function unionOf<Value extends { readonly type: string }, Common = unknown>(
+export function unionCodec<Value extends { readonly type: string }, Common = unknown>(
   layout: StructLayout,
   encodings: Members<Value, Common>,
   commonTable: Table<Common> = {} as Table<Common>,
 ): Codec<Value> {
   const { tagByte } = layout.body;
-  const common = structOf(layout, commonTable);
-  const members: Record<string, Member<object>> = {};
+  const common = structCodec(layout, commonTable);
+  const members: Record<string, UnionMember<object>> = {};
   const types: string[] = [];
-  const bind = (type: string): Member<object> => {
+  const bind = (type: string): UnionMember<object> => {
     const encoding = (encodings as unknown as Record<string, Encoding<object>>)[type];
     assert(encoding !== undefined, 'the table has no member "{}"', type);
-    return members[type] = memberOf(layout, type, encoding);
+    return members[type] = unionMember(layout, type, encoding);
   };
   return {
     size: layout,

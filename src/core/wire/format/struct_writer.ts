@@ -210,7 +210,7 @@ export class StructWriter {
 }
 
 /** Rounds up, so that an age is never under-reported. */
-export function wholeMs(durationMs: number): number {
+export function roundUpMs(durationMs: number): number {
   return Math.min(Math.ceil(Math.max(durationMs, 0)), INTEGER_MAX);
 }
 

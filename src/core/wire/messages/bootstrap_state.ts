@@ -15,7 +15,7 @@ import {
   integer,
   list,
   optional,
-  structOf,
+  structCodec,
   text,
   uint16,
 } from "../format/struct_codec.ts";
@@ -57,7 +57,7 @@ const checkedMembers = checked(MEMBERS, (founders) => {
   );
 });
 
-export const BOOTSTRAP_STATE = structOf<BootstrapState>(storageNewcomerLayout, {
+export const BOOTSTRAP_STATE = structCodec<BootstrapState>(storageNewcomerLayout, {
   instanceId: id,
   founders: checkedMembers,
   isWritten: bool,

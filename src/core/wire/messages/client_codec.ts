@@ -31,19 +31,19 @@ import { ClientMessage_Which as Which } from "../format/generated/tags.ts";
 import {
   byteListSize,
   envelopeId,
-  holdsMember,
+  hasUnionMember,
   ID_OFFSET,
-  lastBytesCount,
-  type Member,
   paddedBytes,
   putInteger,
   startFrame,
   structSize,
   TAG_OFFSET,
+  trailingDataLength,
+  type UnionMember,
 } from "../format/hot_frame.ts";
 import { ID_BYTES } from "../format/id_bytes.ts";
 import { viewFramed } from "../format/struct_view.ts";
-import { buildFramed, wholeMs } from "../format/struct_writer.ts";
+import { buildFramed, roundUpMs } from "../format/struct_writer.ts";
 import type {
   ClientMessage,
   ProposeRequest,
@@ -55,15 +55,15 @@ import type {
 import { CONSISTENCIES, MESSAGES, readCorrelationIds } from "./client_tables.ts";
 import { fillHandshake, readHandshake } from "./hello_codec.ts";
 
-const PROPOSE: Member = { tag: Which.PROPOSE, size: structSize(0, 2) };
+const PROPOSE: UnionMember = { tag: Which.PROPOSE, size: structSize(0, 2) };
 const PROPOSE_ID_OFFSET = 56;
 const PROPOSE_COMMAND_OFFSET = 72;
-const QUERY: Member = { tag: Which.QUERY, size: structSize(2, 1) };
+const QUERY: UnionMember = { tag: Which.QUERY, size: structSize(2, 1) };
 const QUERY_OFFSET = 64;
-const PROPOSE_ANSWER: Member = { tag: Which.PROPOSE_ANSWER, size: structSize(3, 1) };
-const QUERY_ANSWER: Member = { tag: Which.QUERY_ANSWER, size: structSize(3, 1) };
+const PROPOSE_ANSWER: UnionMember = { tag: Which.PROPOSE_ANSWER, size: structSize(3, 1) };
+const QUERY_ANSWER: UnionMember = { tag: Which.QUERY_ANSWER, size: structSize(3, 1) };
 const RESULT_OFFSET = 72;
-const WATCH_ANSWER: Member = { tag: Which.WATCH_ANSWER, size: structSize(1, 2) };
+const WATCH_ANSWER: UnionMember = { tag: Which.WATCH_ANSWER, size: structSize(1, 2) };
 const WATCH_OTHERS_OFFSET = 64;
 
 /**
@@ -158,7 +158,7 @@ function writePropose(target: ByteBuilder, request: ProposeRequest): void {
 }
 
 function readPropose(frame: Uint8Array): ProposeRequest | null {
-  if (frame.length < PROPOSE_COMMAND_OFFSET || !holdsMember(frame, PROPOSE)) return null;
+  if (frame.length < PROPOSE_COMMAND_OFFSET || !hasUnionMember(frame, PROPOSE)) return null;
   const correlationId = envelopeId(frame);
   if (correlationId > INTEGER_MAX) return null;
   if (getUint32(frame, 40) !== 5 || getUint32(frame, 44) !== byteListSize(ID_BYTES)) return null;
@@ -179,7 +179,7 @@ function writeQuery(target: ByteBuilder, request: QueryRequest): void {
   const offset = startFrame(target, frameBytes, QUERY, request.correlationId);
   const bytes = target.bytes;
   bytes[offset + 40] = consistency;
-  putInteger(bytes, offset + 48, wholeMs(request.maxAgeMs));
+  putInteger(bytes, offset + 48, roundUpMs(request.maxAgeMs));
   putUint32(bytes, offset + 56, 1);
   putUint32(bytes, offset + 60, byteListSize(query.length));
   bytes.set(query, offset + QUERY_OFFSET);
@@ -187,12 +187,12 @@ function writeQuery(target: ByteBuilder, request: QueryRequest): void {
 }
 
 function readQuery(frame: Uint8Array): QueryRequest | null {
-  if (frame.length < QUERY_OFFSET || !holdsMember(frame, QUERY)) return null;
+  if (frame.length < QUERY_OFFSET || !hasUnionMember(frame, QUERY)) return null;
   const correlationId = envelopeId(frame);
   if (correlationId > INTEGER_MAX) return null;
   const consistency = CONSISTENCIES[getUint32(frame, 40)];
   const maxAgeMs = getUint64(frame, 48);
-  const count = lastBytesCount(frame, 56);
+  const count = trailingDataLength(frame, 56);
   if (consistency === undefined || maxAgeMs > INTEGER_MAX || count < 0) return null;
   const query = frame.subarray(QUERY_OFFSET, QUERY_OFFSET + count);
   return { type: "query", correlationId, consistency, maxAgeMs, query };
@@ -229,7 +229,7 @@ function writeQueryResponse(target: ByteBuilder, response: QueryResponse): void 
   const bytes = target.bytes;
   putInteger(bytes, offset + 40, response.servedBy);
   putInteger(bytes, offset + 48, response.index);
-  putInteger(bytes, offset + 56, wholeMs(response.ageMs));
+  putInteger(bytes, offset + 56, roundUpMs(response.ageMs));
   putResult(bytes, offset, result);
   sealFrameAt(bytes, offset, frameBytes);
 }
@@ -265,7 +265,7 @@ function writeWatchResponse(target: ByteBuilder, response: WatchResponse): void 
 }
 
 function readWatchResponse(frame: Uint8Array): WatchResponse | null {
-  if (frame.length < WATCH_OTHERS_OFFSET || !holdsMember(frame, WATCH_ANSWER)) return null;
+  if (frame.length < WATCH_OTHERS_OFFSET || !hasUnionMember(frame, WATCH_ANSWER)) return null;
   const correlationId = envelopeId(frame);
   const servedBy = getUint64(frame, 40);
   const othersHigh = getUint32(frame, 52);
@@ -293,9 +293,9 @@ function putResult(bytes: Uint8Array, offset: number, result: Uint8Array): void 
   bytes.set(result, offset + RESULT_OFFSET);
 }
 
-function readResult(frame: Uint8Array, member: Member): Uint8Array | null {
-  if (frame.length < RESULT_OFFSET || !holdsMember(frame, member)) return null;
-  const count = lastBytesCount(frame, 64);
+function readResult(frame: Uint8Array, member: UnionMember): Uint8Array | null {
+  if (frame.length < RESULT_OFFSET || !hasUnionMember(frame, member)) return null;
+  const count = trailingDataLength(frame, 64);
   if (count < 0) return null;
   if (count > RESULT_COPIED_BYTES_MAX) {
     return frame.subarray(RESULT_OFFSET, RESULT_OFFSET + count);

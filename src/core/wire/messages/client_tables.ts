@@ -33,12 +33,12 @@ import {
   optional,
   optionalStruct,
   struct,
-  structOf,
+  structCodec,
   text,
   texts,
   uint16,
   uint32,
-  unionOf,
+  unionCodec,
 } from "../format/struct_codec.ts";
 import { legacyErrorArgs, legacyErrorCode, legacyWaitCode } from "./legacy_text.ts";
 import type {
@@ -197,13 +197,13 @@ const flagged = <Value>(
   };
 };
 
-const STORE_USAGE = structOf<NonNullable<NodeUsage["store"]>>(layouts.clientStoreUsageLayout, {
+const STORE_USAGE = structCodec<NonNullable<NodeUsage["store"]>>(layouts.clientStoreUsageLayout, {
   usedBytes: integer,
   quotaBytes: integer,
   keys: integer,
 });
 
-const USAGE = structOf<NodeUsage>(layouts.clientUsageLayout, {
+const USAGE = structCodec<NodeUsage>(layouts.clientUsageLayout, {
   dataBytes: integer,
   freeBytes: flagged("hasFreeBytes", integer, 0),
   timedCommits: integer,
@@ -211,7 +211,7 @@ const USAGE = structOf<NodeUsage>(layouts.clientUsageLayout, {
   store: nullable(STORE_USAGE),
 });
 
-const ACTIVITY = structOf<NodeActivity>(layouts.clientActivityLayout, {
+const ACTIVITY = structCodec<NodeActivity>(layouts.clientActivityLayout, {
   votedFor: integer,
   electionTimer: converted(
     group({
@@ -260,7 +260,7 @@ const unlessEmpty = <Value>(
   values: Encoding<readonly Value[]>,
 ): Encoding<readonly Value[] | undefined> => optional(values, [], ({ length }) => length === 0);
 
-const MACHINE = structOf<MachineStatus>(layouts.clientMachineStatusLayout, {
+const MACHINE = structCodec<MachineStatus>(layouts.clientMachineStatusLayout, {
   version: uint16,
   oldest: uint16,
   newest: uint16,
@@ -277,7 +277,7 @@ const diskFault = converted(
   (fault) => fault === undefined ? 0 : DISK_FAULTS.indexOf(fault) + 1,
 );
 
-const WITNESS = structOf<WitnessStatus>(layouts.clientWitnessStatusLayout, {
+const WITNESS = structCodec<WitnessStatus>(layouts.clientWitnessStatusLayout, {
   id: integer,
   isCalled: bool,
   isFull: bool,
@@ -292,7 +292,7 @@ const WITNESS = structOf<WitnessStatus>(layouts.clientWitnessStatusLayout, {
   diskFault: diskFault,
 });
 
-const LAST_WRITE = structOf(layouts.clientLastWriteLayout, {
+const LAST_WRITE = structCodec(layouts.clientLastWriteLayout, {
   index: integer,
   timeMs: integer,
   isReplayed: bool,
@@ -304,12 +304,12 @@ const noteCodes = converted<readonly string[], readonly NoteCode[]>(
   (codes) => codes,
 );
 
-const BACKUP = structOf<BackupStatus>(layouts.clientBackupStatusLayout, {
+const BACKUP = structCodec<BackupStatus>(layouts.clientBackupStatusLayout, {
   everyMs: duration,
   ageMs: flagged("hasAge", duration, 0),
 });
 
-const REVOCATIONS = structOf(layouts.clientRevocationStatusLayout, {
+const REVOCATIONS = structCodec(layouts.clientRevocationStatusLayout, {
   count: uint32,
   digest: text,
 });
@@ -317,7 +317,7 @@ const REVOCATIONS = structOf(layouts.clientRevocationStatusLayout, {
 /** The fields of a message without its envelope. */
 type Body<Whole> = Omit<Whole, "type" | "correlationId">;
 
-const STATUS_RESPONSE = structOf<Body<StatusResponse>>(layouts.clientStatusAnswerLayout, {
+const STATUS_RESPONSE = structCodec<Body<StatusResponse>>(layouts.clientStatusAnswerLayout, {
   nodeId: integer,
   role: choice(NODE_ROLES),
   term: integer,
@@ -392,7 +392,7 @@ const STATUS_RESPONSE = structOf<Body<StatusResponse>>(layouts.clientStatusAnswe
 type Message = Exclude<ClientMessage, Handshake>;
 
 /** Includes the fast-path messages, because another build may send them in a different layout. */
-export const MESSAGES = unionOf<Message, { correlationId: number }>(
+export const MESSAGES = unionCodec<Message, { correlationId: number }>(
   layouts.clientClientMessageLayout,
   {
     propose: struct({

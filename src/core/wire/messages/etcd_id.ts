@@ -7,11 +7,11 @@
  */
 
 /** Splits an id into the lower and upper 32 bits of its two's complement. */
-export function halvesOf(etcdId: bigint): readonly [low: number, high: number] {
+export function splitEtcdId(etcdId: bigint): readonly [low: number, high: number] {
   return [Number(BigInt.asUintN(32, etcdId)), Number(BigInt.asUintN(32, etcdId >> 32n))];
 }
 
-export function joinHalves(low: number, high: number): bigint {
+export function joinEtcdId(low: number, high: number): bigint {
   return BigInt.asIntN(64, (BigInt(high) << 32n) | BigInt(low));
 }
 

@@ -23,17 +23,17 @@ import {
   group,
   id,
   integer,
-  memberOf,
   named,
   omittable,
   optional,
   optionalStruct,
   struct,
-  structOf,
-  tagOf,
+  structCodec,
   text,
   uint16,
   uint32,
+  unionMember,
+  unionTagField,
 } from "../format/struct_codec.ts";
 import { type StructView, viewFramed } from "../format/struct_view.ts";
 import { buildFramed, type StructWriter } from "../format/struct_writer.ts";
@@ -59,7 +59,7 @@ import { RECOVERIES } from "./recovery_codec.ts";
  * client layout, because every client includes it anyway.
  */
 const ROOT = clientClientMessageLayout;
-const TAG = tagOf(ROOT);
+const TAG = unionTagField(ROOT);
 
 const ROLES = ["peer", "client", "bulk"] as const;
 const FORWARDINGS = ["none", "wanted", "done"] as const;
@@ -91,20 +91,20 @@ const machineVersions = optional(
   ({ oldest }) => oldest === 0,
 );
 
-const LOG_STATE = structOf<LogState>(peerLogStateLayout, {
+const LOG_STATE = structCodec<LogState>(peerLogStateLayout, {
   lastIndex: integer,
   lastTerm: integer,
   commitIndex: integer,
   commitTerm: integer,
 });
 
-const NODE_PROCESS = structOf<NodeProcess>(peerNodeProcessLayout, {
+const NODE_PROCESS = structCodec<NodeProcess>(peerNodeProcessLayout, {
   id: id,
   uptimeMs: integer,
   log: optionalStruct(LOG_STATE),
 });
 
-const CLONE_PAIR = structOf<ClonePair>(peerClonePairLayout, {
+const CLONE_PAIR = structCodec<ClonePair>(peerClonePairLayout, {
   survivorId: id,
   cloneId: id,
   survivorAddress: text,
@@ -113,7 +113,7 @@ const CLONE_PAIR = structOf<ClonePair>(peerClonePairLayout, {
   isOutdated: bool,
 });
 
-const HELLO_FIELDS = structOf<Hello>(peerHelloLayout, {
+const HELLO_FIELDS = structCodec<Hello>(peerHelloLayout, {
   protocolMin: uint16,
   protocolMax: uint16,
   role: choice(ROLES),
@@ -140,7 +140,7 @@ const HELLO_FIELDS = structOf<Hello>(peerHelloLayout, {
   recoveries: RECOVERIES,
 });
 
-const REPLY_FIELDS = structOf<HelloReply>(peerHelloReplyLayout, {
+const REPLY_FIELDS = structCodec<HelloReply>(peerHelloReplyLayout, {
   refusal: choice(HELLO_REFUSALS),
   protocol: uint16,
   reason: text,
@@ -171,14 +171,14 @@ const REPLY_FIELDS = structOf<HelloReply>(peerHelloReplyLayout, {
   ),
 });
 
-const MAGIC = structOf(peerHelloLayout, { magicFirst: uint32, magicSecond: uint32 });
+const MAGIC = structCodec(peerHelloLayout, { magicFirst: uint32, magicSecond: uint32 });
 
-const HELLO = memberOf(
+const HELLO = unionMember(
   ROOT,
   "hello",
   struct<Hello>({ size: peerHelloLayout, read: readHello, write: writeHello }),
 );
-const HELLO_REPLY = memberOf(ROOT, "helloReply", struct(REPLY_FIELDS));
+const HELLO_REPLY = unionMember(ROOT, "helloReply", struct(REPLY_FIELDS));
 
 /** Thrown if the dialer sends a rejection instead of a `Hello`, because it distrusts this node. */
 export class RefusedByDialerError extends ProtocolError {}

@@ -25,11 +25,11 @@ import { Result_Which } from "../format/generated/tags.ts";
 import { byteListSize, paddedBytes, structSize } from "../format/hot_frame.ts";
 import {
   choice,
-  fieldOf,
   integer,
   list,
   nullable,
   struct,
+  structField,
   uint16,
   uint32,
 } from "../format/struct_codec.ts";
@@ -100,14 +100,14 @@ function pointerTo(target: number, pointer: number): number {
   return ((target - pointer - 8) >>> 3) << 2;
 }
 
-const op = fieldOf(kvChangeLayout, "op", choice(OPS));
-const entry = fieldOf(kvChangeLayout, "entry", struct(ENTRY));
-const previous = fieldOf(kvChangeLayout, "previous", nullable(ENTRY));
-const deadlineHigh = fieldOf(kvChangeLayout, "deadlineHigh", uint16);
-const deadlineLow = fieldOf(kvChangeLayout, "deadlineLow", uint32);
+const op = structField(kvChangeLayout, "op", choice(OPS));
+const entry = structField(kvChangeLayout, "entry", struct(ENTRY));
+const previous = structField(kvChangeLayout, "previous", nullable(ENTRY));
+const deadlineHigh = structField(kvChangeLayout, "deadlineHigh", uint16);
+const deadlineLow = structField(kvChangeLayout, "deadlineLow", uint32);
 
-const revision = fieldOf(kvResultLayout, "revision", integer);
-const changes = fieldOf(
+const revision = structField(kvResultLayout, "revision", integer);
+const changes = structField(
   kvResultLayout,
   "changes",
   list<KvChange>({

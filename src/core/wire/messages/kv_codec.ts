@@ -37,10 +37,10 @@ import {
 import { Command_Which, Result_Which } from "../format/generated/tags.ts";
 import {
   byteListSize,
-  lastBytesCount,
   paddedBytes,
   putInteger,
   structSize,
+  trailingDataLength,
 } from "../format/hot_frame.ts";
 import { StructView, viewFlat } from "../format/struct_view.ts";
 import { buildFlat, type StructSize } from "../format/struct_writer.ts";
@@ -243,7 +243,7 @@ export function encodeGet(key: Uint8Array): Uint8Array {
 export function readPlainGet(query: Uint8Array, target: PlainGet): boolean {
   if (query.length < GET_KEY_OFFSET || getUint32(query, 4) !== GET_SIZE) return false;
   if (getUint32(query, 0) !== 0) return false;
-  const count = lastBytesCount(query, 8);
+  const count = trailingDataLength(query, 8);
   target.keyStart = GET_KEY_OFFSET;
   target.keyEnd = GET_KEY_OFFSET + count;
   return count >= 0;
@@ -308,7 +308,7 @@ export function readGetResult(bytes: Uint8Array): KvGetResult | null {
     return null;
   }
   if (getUint32(bytes, 0) !== 0 || getUint32(bytes, 16) !== (GET_RESULT_WORD | 1)) return null;
-  const count = lastBytesCount(bytes, 40);
+  const count = trailingDataLength(bytes, 40);
   const revision = getUint64(bytes, 8);
   const createRevision = getUint64(bytes, 24);
   const version = getUint64(bytes, 32);

@@ -24,7 +24,7 @@ import { kvCommandLayout, kvConditionLayout, kvQueryLayout } from "../format/gen
 import { paddedBytes, structSize } from "../format/hot_frame.ts";
 import { checkMessage, type StructLayout, UnknownMemberError } from "../format/message_check.ts";
 import { Command_Which, Query_Which } from "../format/generated/tags.ts";
-import { type Codec, tagOf } from "../format/struct_codec.ts";
+import { type Codec, unionTagField } from "../format/struct_codec.ts";
 import { StructView } from "../format/struct_view.ts";
 import {
   type PlainGet,
@@ -36,7 +36,7 @@ import {
 import { type KvCommand, type KvQuery, NO_CONDITION } from "./kv_messages.ts";
 import { COMMAND_TAG, COMMANDS, LATER_COMMANDS, LATER_QUERIES, QUERIES } from "./kv_tables.ts";
 
-const QUERY_TAG = tagOf(kvQueryLayout);
+const QUERY_TAG = unionTagField(kvQueryLayout);
 
 const plainPut: PlainPut = { keyStart: 0, keyEnd: 0, valueStart: 0, valueEnd: 0 };
 const plainGet: PlainGet = { keyStart: 0, keyEnd: 0 };

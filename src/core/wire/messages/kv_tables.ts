@@ -25,7 +25,6 @@ import {
   group,
   integer,
   list,
-  memberOf,
   type Members,
   named,
   nullable,
@@ -33,13 +32,14 @@ import {
   optional,
   signedInteger,
   struct,
-  structOf,
-  tagOf,
+  structCodec,
   text,
   uint32,
-  unionOf,
+  unionCodec,
+  unionMember,
+  unionTagField,
 } from "../format/struct_codec.ts";
-import { formatEtcdId, halvesOf, joinHalves, parseEtcdId } from "./etcd_id.ts";
+import { formatEtcdId, joinEtcdId, parseEtcdId, splitEtcdId } from "./etcd_id.ts";
 import {
   type KvAccessRule,
   type KvChanges,
@@ -76,7 +76,7 @@ import {
   transactionResult,
 } from "./kv_transaction_codec.ts";
 
-const CONDITION = unionOf<KvCondition>(kvConditionLayout, {
+const CONDITION = unionCodec<KvCondition>(kvConditionLayout, {
   none: group({}),
   revision: group({ revision: integer }),
   value: group({ value: data }),
@@ -100,13 +100,13 @@ const requiredLifetime = converted(
 
 const PUT = { key: data, value: data, condition, returnPrevious: bool };
 /** Keep `lifetime` first: the read order matters for malformed input (kv_request_decoder.ts). */
-const PUT_EXPIRING = memberOf(
+const PUT_EXPIRING = unionMember(
   kvCommandLayout,
   "putExpiring",
   group<Omit<KvPut, "type">>({ lifetime: requiredLifetime, ...PUT }),
 );
 
-export const COMMAND_TAG = tagOf(kvCommandLayout);
+export const COMMAND_TAG = unionTagField(kvCommandLayout);
 
 /** The commands that release 0.1.0 supports. kv_request_decoder.ts decodes them specially. */
 export type FirstCommand =
@@ -119,19 +119,22 @@ export type FirstCommand =
 export type LaterCommand = Exclude<KvCommand, FirstCommand>;
 
 /** The codec for all commands of release 0.1.0, except for puts with a TTL or lease. */
-const PERMANENT = unionOf<Exclude<FirstCommand, KvPut> | Omit<KvPut, "lifetime">>(kvCommandLayout, {
-  put: group(PUT),
-  delete: (scope, name) => ({
-    write: group({ key: data, condition })(scope, name).write,
-    // Read the condition before the key. The order matters: see kv_request_decoder.ts.
-    read: group({ condition, key: data })(scope, name).read,
-  }),
-  deletePrefix: group({ prefix: data, dryRun: bool }),
-  increment: group({ key: data, amount: signedInteger }),
-  leaseGrant: group({ ttlMs: integer }),
-  leaseKeepAlive: group({ leaseId: integer }),
-  leaseRevoke: group({ leaseId: integer }),
-});
+const PERMANENT = unionCodec<Exclude<FirstCommand, KvPut> | Omit<KvPut, "lifetime">>(
+  kvCommandLayout,
+  {
+    put: group(PUT),
+    delete: (scope, name) => ({
+      write: group({ key: data, condition })(scope, name).write,
+      // Read the condition before the key. The order matters: see kv_request_decoder.ts.
+      read: group({ condition, key: data })(scope, name).read,
+    }),
+    deletePrefix: group({ prefix: data, dryRun: bool }),
+    increment: group({ key: data, amount: signedInteger }),
+    leaseGrant: group({ ttlMs: integer }),
+    leaseKeepAlive: group({ leaseId: integer }),
+    leaseRevoke: group({ leaseId: integer }),
+  },
+);
 
 export const COMMANDS: Codec<FirstCommand> = {
   size: kvCommandLayout,
@@ -151,16 +154,16 @@ export const COMMANDS: Codec<FirstCommand> = {
 const etcdIdEncoding = (lowName: string, highName: string): Encoding<bigint> =>
   converted(
     group({ low: named(lowName, uint32), high: named(highName, uint32) }),
-    ({ low, high }) => joinHalves(low, high),
+    ({ low, high }) => joinEtcdId(low, high),
     (value) => {
-      const [low, high] = halvesOf(value);
+      const [low, high] = splitEtcdId(value);
       return { low, high };
     },
   );
 
 const etcdId = etcdIdEncoding("etcdIdLow", "etcdIdHigh");
 
-const ACCESS_RULE = structOf<KvAccessRule>(kvAccessRuleLayout, {
+const ACCESS_RULE = structCodec<KvAccessRule>(kvAccessRuleLayout, {
   name: text,
   may: choice(["read", "write"]),
   prefix: data,
@@ -180,7 +183,7 @@ const LATER_COMMAND_MEMBERS: Members<LaterCommand> = {
   raiseRevision: group({ above: integer, despiteKeys: bool }),
 };
 
-export const LATER_COMMANDS = unionOf<LaterCommand>(kvCommandLayout, LATER_COMMAND_MEMBERS);
+export const LATER_COMMANDS = unionCodec<LaterCommand>(kvCommandLayout, LATER_COMMAND_MEMBERS);
 
 export function isLaterCommand(command: KvCommand): command is LaterCommand {
   return command.type in LATER_COMMAND_MEMBERS;
@@ -190,7 +193,7 @@ export function isLaterCommand(command: KvCommand): command is LaterCommand {
 type FirstQuery = KvGet | KvList | KvLeaseQuery | KvLeasesQuery;
 type LaterQuery = Exclude<KvQuery, FirstQuery>;
 
-export const QUERIES = unionOf<FirstQuery>(kvQueryLayout, {
+export const QUERIES = unionCodec<FirstQuery>(kvQueryLayout, {
   get: group({ key: data }),
   list: group({
     prefix: data,
@@ -211,13 +214,13 @@ const LATER_QUERY_MEMBERS: Members<LaterQuery> = {
   copy: group({ keys, revision: integer }),
 };
 
-export const LATER_QUERIES = unionOf<LaterQuery>(kvQueryLayout, LATER_QUERY_MEMBERS);
+export const LATER_QUERIES = unionCodec<LaterQuery>(kvQueryLayout, LATER_QUERY_MEMBERS);
 
 export function isLaterQuery(query: KvQuery): query is LaterQuery {
   return query.type in LATER_QUERY_MEMBERS;
 }
 
-const ITEM = structOf<KvItem>(kvItemLayout, {
+const ITEM = structCodec<KvItem>(kvItemLayout, {
   revision: integer,
   createRevision: integer,
   version: integer,
@@ -225,7 +228,7 @@ const ITEM = structOf<KvItem>(kvItemLayout, {
   value: bytes,
 });
 /** The Lease struct is a list element and cannot grow, so the etcd id is stored separately. */
-const LEASE = structOf<Omit<KvLease, "etcdId">>(kvLeaseLayout, {
+const LEASE = structCodec<Omit<KvLease, "etcdId">>(kvLeaseLayout, {
   id: integer,
   ttlMs: integer,
   remainingMs: integer,
@@ -257,7 +260,7 @@ const leases = converted(
   }),
 );
 
-const HISTORY = structOf<Omit<KvHistoryResult, "type" | "revision">>(kvHistoryLayout, {
+const HISTORY = structCodec<Omit<KvHistoryResult, "type" | "revision">>(kvHistoryLayout, {
   changesMax: integer,
   bytesMax: integer,
   changes: integer,
@@ -265,7 +268,7 @@ const HISTORY = structOf<Omit<KvHistoryResult, "type" | "revision">>(kvHistoryLa
   keptFrom: integer,
 });
 
-const COPY = structOf<Omit<KvCopyResult, "type" | "revision">>(kvCopyLayout, {
+const COPY = structCodec<Omit<KvCopyResult, "type" | "revision">>(kvCopyLayout, {
   entries: list({
     leaseId: integer,
     deadlineMs: integer,
@@ -296,7 +299,7 @@ const withRevision =
   };
 
 /** kv_changes_codec.ts handles the changes for watches. */
-export const RESULTS = unionOf<Exclude<KvResult, KvChanges>>(kvResultLayout, {
+export const RESULTS = unionCodec<Exclude<KvResult, KvChanges>>(kvResultLayout, {
   put: group({ revision, created: bool, previous: nullable(ITEM) }),
   delete: group({ revision, count: integer }),
   increment: group({ revision, value: signedInteger }),
@@ -335,7 +338,7 @@ export const RESULTS = unionOf<Exclude<KvResult, KvChanges>>(kvResultLayout, {
   }),
 });
 
-export const WATCH = structOf<KvWatch>(kvWatchLayout, {
+export const WATCH = structCodec<KvWatch>(kvWatchLayout, {
   keys,
   from: integer,
   withPrevious: bool,

@@ -25,7 +25,6 @@ import {
   data,
   type Encoding,
   type Field,
-  fieldOf,
   group,
   integer,
   list,
@@ -33,9 +32,10 @@ import {
   nullable,
   type Scope,
   struct,
-  structOf,
+  structCodec,
+  structField,
   uint32,
-  unionOf,
+  unionCodec,
 } from "../format/struct_codec.ts";
 import type {
   KvCompare,
@@ -71,7 +71,7 @@ export function keys(scope: Scope): Field<KvKeys> {
   };
 }
 
-export const ENTRY: Codec<KvEntry> = structOf<KvEntry>(kvEntryLayout, {
+export const ENTRY: Codec<KvEntry> = structCodec<KvEntry>(kvEntryLayout, {
   revision: integer,
   createRevision: integer,
   version: integer,
@@ -85,7 +85,7 @@ const order = group<KvOrder>({
   descending: bool,
 });
 
-export const RANGE: Codec<Omit<KvRange, "type">> = structOf(kvRangeLayout, {
+export const RANGE: Codec<Omit<KvRange, "type">> = structCodec(kvRangeLayout, {
   keys,
   revision: integer,
   limit: uint32,
@@ -102,15 +102,15 @@ export const RANGE: Codec<Omit<KvRange, "type">> = structOf(kvRangeLayout, {
 const RELATIONS = { equal: "=", greater: ">", less: "<", notEqual: "!=" } as const;
 const RELATION_NAMES = { "=": "equal", ">": "greater", "<": "less", "!=": "notEqual" } as const;
 
-const target = fieldOf(
+const target = structField(
   kvCompareLayout,
   "target",
   choice(["version", "createRevision", "revision", "value", "lease"] as const),
 );
-const relation = fieldOf(kvCompareLayout, "relation", choice(Object.values(RELATION_NAMES)));
-const comparedValue = fieldOf(kvCompareLayout, "value", data);
-const comparedNumber = fieldOf(kvCompareLayout, "number", integer);
-const comparedKeys = fieldOf(kvCompareLayout, "keys", keys);
+const relation = structField(kvCompareLayout, "relation", choice(Object.values(RELATION_NAMES)));
+const comparedValue = structField(kvCompareLayout, "value", data);
+const comparedNumber = structField(kvCompareLayout, "number", integer);
+const comparedKeys = structField(kvCompareLayout, "keys", keys);
 
 const COMPARE: Codec<KvCompare> = {
   size: kvCompareLayout,
@@ -165,7 +165,7 @@ interface Branches {
   readonly else: number;
 }
 
-const OPERATION = unionOf<Exclude<KvOperation, KvTransaction> | Branches>(kvOperationLayout, {
+const OPERATION = unionCodec<Exclude<KvOperation, KvTransaction> | Branches>(kvOperationLayout, {
   range: struct(RANGE),
   put: struct<Omit<KvPutOperation, "type">>({
     key: data,
@@ -228,9 +228,9 @@ export const transaction: Encoding<Omit<KvTransaction, "type">> = converted(
   },
 );
 
-export function isWriting({ then, else: otherwise }: KvTransaction): boolean {
+export function hasWrites({ then, else: otherwise }: KvTransaction): boolean {
   return [...then, ...otherwise].some((step) =>
-    step.type === "transaction" ? isWriting(step) : step.type !== "range"
+    step.type === "transaction" ? hasWrites(step) : step.type !== "range"
   );
 }
 
@@ -249,7 +249,7 @@ type FlatResult =
   | BranchResult;
 
 /** Omits the revision, which all steps share with the transaction. */
-const OPERATION_RESULT = unionOf<FlatResult>(kvOperationResultLayout, {
+const OPERATION_RESULT = unionCodec<FlatResult>(kvOperationResultLayout, {
   range: group({
     entries: list(ENTRY),
     count: integer,

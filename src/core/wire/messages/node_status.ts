@@ -405,7 +405,7 @@ export function knownMatchIndex(
 }
 
 /** Returns a member's lag in entries, given the leader's status. An idle witness has lag 0. */
-export function lagOf(
+export function memberLag(
   { lastIndex, witness }: Pick<NodeStatus, "lastIndex" | "witness">,
   { id, matchIndex }: Pick<StatusMember, "id" | "matchIndex">,
 ): number {
@@ -413,7 +413,7 @@ export function lagOf(
 }
 
 /** True if the status comes from a witness that has used at least half of its capacity. */
-export function isFilling({ witness }: Pick<NodeStatus, "witness">): boolean {
+export function isWitnessHalfFull({ witness }: Pick<NodeStatus, "witness">): boolean {
   return witness !== undefined && witness.storedBytes > 0 &&
     2 * witness.storedBytes >= witness.storeBytesMax;
 }
@@ -445,7 +445,7 @@ export type WireStatus =
  */
 export type RaftStatus = NodeStatus;
 
-export function nodeStatusOf(
+export function nodeStatusFromWire(
   reported: Omit<WireStatus, "type" | "correlationId"> & { readonly correlationId?: number },
 ): NodeStatus {
   const { wallTimeMs: _, correlationId: _id, ...status } = reported;
@@ -456,7 +456,7 @@ export function nodeStatusOf(
     cluster: clusterId === "" ? null : { id: clusterId, name: clusterName || null },
     notes: [...status.notes, ...status.warnings ?? []],
     successor: transferTarget || null,
-    alarms: alarms.map(alarmOf),
+    alarms: alarms.map(alarmFromWire),
     activity: status.activity ?? null,
     type: "statusAnswer",
     requestId: 0,
@@ -469,7 +469,7 @@ export function knownLeader(
   return leader && { id: leader.id, address: leader.address || null };
 }
 
-export function alarmOf(alarm: WireAlarm): Alarm {
+export function alarmFromWire(alarm: WireAlarm): Alarm {
   return { ...alarm, node: alarm.nodeId || null };
 }
 

@@ -28,15 +28,15 @@ import {
   group,
   id,
   integer,
-  memberOf,
   named,
   optional,
   struct,
-  tagOf,
   text,
   uint16,
   uint32,
-  unionOf,
+  unionCodec,
+  unionMember,
+  unionTagField,
 } from "../format/struct_codec.ts";
 import { viewFramed } from "../format/struct_view.ts";
 import { buildFramed } from "../format/struct_writer.ts";
@@ -44,14 +44,14 @@ import type { Handshake } from "./hello.ts";
 import { fillHandshake, readHandshake } from "./hello_codec.ts";
 import {
   type AppendEntriesFrame,
-  checkedRequest,
+  checkAppendEntries,
   encodeKeepalive,
   type Keepalive,
-  keepaliveOf,
-  readAccepted,
+  keepaliveFromWire,
+  readAppendAccepted,
   readAppendEntries,
   readKeepalive,
-  writeAccepted,
+  writeAppendAccepted,
   writeAppendEntries,
 } from "./peer_hot_codec.ts";
 
@@ -123,7 +123,7 @@ const SNAPSHOT_STATUSES = ["receiving", "installed", "refused"] as const;
 type Body<Message> = Omit<Message, "type" | "term">;
 
 const RESPONSE_LAYOUT = layouts.peerAppendEntriesResponseLayout;
-const RESPONSE_TAG = tagOf(RESPONSE_LAYOUT);
+const RESPONSE_TAG = unionTagField(RESPONSE_LAYOUT);
 
 /** A property that the union tag implies. */
 const constant = <Value>(value: Value): Encoding<Value> => () => ({
@@ -137,7 +137,7 @@ const RESPONSE_FIELDS = {
   promiseMs: uint16,
   storageFull: bool,
 };
-const ACCEPTED = memberOf(
+const ACCEPTED = unionMember(
   RESPONSE_LAYOUT,
   "accepted",
   group<Body<AppendEntriesAccepted>>({
@@ -148,7 +148,7 @@ const ACCEPTED = memberOf(
     isApplyBehind: optional(bool, false),
   }),
 );
-const REJECTED = memberOf(
+const REJECTED = unionMember(
   RESPONSE_LAYOUT,
   "rejected",
   group({
@@ -171,7 +171,7 @@ const RESPONSE: Codec<Body<AppendEntriesResponse>> = {
 };
 
 const readIndex: Encoding<Index | null> = (scope, name) => {
-  const tag = tagOf(layouts.peerReadIndexResponseLayout);
+  const tag = unionTagField(layouts.peerReadIndexResponseLayout);
   const { read, write } = integer(scope, name);
   return {
     read: (struct) => tag.read(struct) === ReadWhich.READ_INDEX ? read(struct) : null,
@@ -194,8 +194,8 @@ const snapshotId = checked(id, (value) => {
   if (value === "") throw new ProtocolError("Cannot use a snapshot without an id");
 });
 
-const MESSAGE_TAG = tagOf(layouts.peerPeerMessageLayout);
-const KEEPALIVE = memberOf(
+const MESSAGE_TAG = unionTagField(layouts.peerPeerMessageLayout);
+const KEEPALIVE = unionMember(
   layouts.peerPeerMessageLayout,
   "signOfLife",
   struct({ receivedBytes: integer, intervalMs: uint32, acceptance: uint16 }),
@@ -205,7 +205,7 @@ const KEEPALIVE = memberOf(
  * The codec for all messages except handshakes and keepalives. It includes the fast-path messages,
  * because another build may send them in a different layout.
  */
-const MESSAGES = unionOf<PeerFrame, { term: number }>(layouts.peerPeerMessageLayout, {
+const MESSAGES = unionCodec<PeerFrame, { term: number }>(layouts.peerPeerMessageLayout, {
   requestVoteRequest: struct({
     lastLogIndex: integer,
     lastLogTerm: integer,
@@ -287,7 +287,7 @@ export function writePeerMessage(
   }
   assert(records.length === 0, 'a "{}" message has unexpected records', message.type);
   if (message.type === "appendEntriesResponse" && message.accepted && !message.storageFull) {
-    return writeAccepted(target, message);
+    return writeAppendAccepted(target, message);
   }
   const frame = buildFramed(layouts.peerPeerMessageLayout, (root) => {
     if (message.type === "hello" || message.type === "helloReply") fillHandshake(root, message);
@@ -314,7 +314,7 @@ export function encodePeerMessage(
  */
 export function decodePeerFrame(frame: Uint8Array): PeerFrame | Handshake | Keepalive {
   verifyFrame(frame);
-  return readAppendEntries(frame) ?? readAccepted(frame) ??
+  return readAppendEntries(frame) ?? readAppendAccepted(frame) ??
     readKeepalive(frame) ?? readAnyLayout(frame);
 }
 
@@ -322,10 +322,10 @@ function readAnyLayout(frame: Uint8Array): PeerFrame | Handshake | Keepalive {
   const root = viewFramed(frame, layouts.peerPeerMessageLayout);
   if (MESSAGE_TAG.read(root) === KEEPALIVE.tag) {
     const { receivedBytes, intervalMs, acceptance } = KEEPALIVE.read(root);
-    return keepaliveOf(receivedBytes, intervalMs, acceptance);
+    return keepaliveFromWire(receivedBytes, intervalMs, acceptance);
   }
   const message = readHandshake(root) ?? MESSAGES.read(root);
-  if (message.type === "appendEntriesRequest") return checkedRequest(message);
+  if (message.type === "appendEntriesRequest") return checkAppendEntries(message);
   if (message.type === "installSnapshotRequest") checkSnapshotChunk(message);
   return message;
 }

@@ -37,14 +37,14 @@ import { PeerMessage_Which as Which } from "../format/generated/tags.ts";
 import {
   byteListSize,
   envelopeId,
-  holdsMember,
-  lastBytesCount,
-  type Member,
+  hasUnionMember,
   MEMBER_OFFSET,
   putEnvelope,
   putInteger,
   startFrame,
   structSize,
+  trailingDataLength,
+  type UnionMember,
 } from "../format/hot_frame.ts";
 
 const RECORDS_OFFSET = 96;
@@ -57,12 +57,12 @@ const RECORD_BYTES_MIN = 40;
 
 const POINTER_OFFSET = RECORDS_OFFSET - 8;
 
-const REQUEST: Member = { tag: Which.APPEND_ENTRIES_REQUEST, size: structSize(6, 1) };
-const ACCEPTED: Member = { tag: Which.APPEND_ENTRIES_RESPONSE, size: structSize(4, 0) };
+const REQUEST: UnionMember = { tag: Which.APPEND_ENTRIES_REQUEST, size: structSize(6, 1) };
+const ACCEPTED: UnionMember = { tag: Which.APPEND_ENTRIES_RESPONSE, size: structSize(4, 0) };
 const ACCEPTED_BYTES = MEMBER_OFFSET + 32;
 const PROMISE_MS_MAX = 0xffff;
 
-const KEEPALIVE: Member = { tag: Which.SIGN_OF_LIFE, size: structSize(2, 0) };
+const KEEPALIVE: UnionMember = { tag: Which.SIGN_OF_LIFE, size: structSize(2, 0) };
 const KEEPALIVE_BYTES = MEMBER_OFFSET + 16;
 
 const NO_BYTES: Uint8Array = new Uint8Array(0);
@@ -201,7 +201,7 @@ function copyRecords(bytes: Uint8Array, offset: number, records: readonly Uint8A
  * have verified the checksum.
  */
 export function readAppendEntries(frame: Uint8Array): AppendEntriesFrame | null {
-  if (frame.length < RECORDS_OFFSET || !holdsMember(frame, REQUEST)) return null;
+  if (frame.length < RECORDS_OFFSET || !hasUnionMember(frame, REQUEST)) return null;
   const term = envelopeId(frame);
   const prevLogIndex = getUint64(frame, 40);
   const prevLogTerm = getUint64(frame, 48);
@@ -214,11 +214,11 @@ export function readAppendEntries(frame: Uint8Array): AppendEntriesFrame | null 
   if (getUint32(frame, POINTER_OFFSET) === 0 && getUint32(frame, POINTER_OFFSET + 4) === 0) {
     if (frame.length !== RECORDS_OFFSET) return null;
   } else {
-    const count = lastBytesCount(frame, POINTER_OFFSET);
+    const count = trailingDataLength(frame, POINTER_OFFSET);
     if (count < 0) return null;
     records = frame.subarray(RECORDS_OFFSET, RECORDS_OFFSET + count);
   }
-  return checkedRequest({
+  return checkAppendEntries({
     type: "appendEntriesRequest",
     term,
     prevLogIndex,
@@ -234,7 +234,7 @@ export function readAppendEntries(frame: Uint8Array): AppendEntriesFrame | null 
 }
 
 /** @throws {ProtocolError} If the records do not match `entryCount` or `prevLogIndex`. */
-export function checkedRequest(request: AppendEntriesFrame): AppendEntriesFrame {
+export function checkAppendEntries(request: AppendEntriesFrame): AppendEntriesFrame {
   const { entryCount, records, prevLogIndex } = request;
   if (entryCount === 0 && records.length === 0) return request;
   if (entryCount === 0 || records.length < entryCount * RECORD_BYTES_MIN) {
@@ -254,7 +254,7 @@ export function checkedRequest(request: AppendEntriesFrame): AppendEntriesFrame 
 }
 
 /** `message.storageFull` must be false. */
-export function writeAccepted(target: ByteBuilder, message: AppendEntriesAccepted): void {
+export function writeAppendAccepted(target: ByteBuilder, message: AppendEntriesAccepted): void {
   const offset = startFrame(target, ACCEPTED_BYTES, ACCEPTED, message.term);
   const bytes = target.bytes;
   putInteger(bytes, offset + 40, message.readSequence);
@@ -269,8 +269,8 @@ export function writeAccepted(target: ByteBuilder, message: AppendEntriesAccepte
   sealFrameAt(bytes, offset, ACCEPTED_BYTES);
 }
 
-export function readAccepted(frame: Uint8Array): AppendEntriesAccepted | null {
-  if (frame.length !== ACCEPTED_BYTES || !holdsMember(frame, ACCEPTED)) return null;
+export function readAppendAccepted(frame: Uint8Array): AppendEntriesAccepted | null {
+  if (frame.length !== ACCEPTED_BYTES || !hasUnionMember(frame, ACCEPTED)) return null;
   const term = envelopeId(frame);
   const readSequence = getUint64(frame, 40);
   const matchIndex = getUint64(frame, 48);
@@ -301,14 +301,18 @@ export function encodeKeepalive(message: Keepalive): Uint8Array {
 }
 
 export function readKeepalive(frame: Uint8Array): Keepalive | null {
-  if (frame.length !== KEEPALIVE_BYTES || !holdsMember(frame, KEEPALIVE)) return null;
+  if (frame.length !== KEEPALIVE_BYTES || !hasUnionMember(frame, KEEPALIVE)) return null;
   const receivedBytes = getUint64(frame, 40);
   if (receivedBytes > INTEGER_MAX) return null;
-  return keepaliveOf(receivedBytes, getUint32(frame, 48), getUint32(frame, 52) & 0xffff);
+  return keepaliveFromWire(receivedBytes, getUint32(frame, 48), getUint32(frame, 52) & 0xffff);
 }
 
 /** Takes the values on the wire. */
-export function keepaliveOf(receivedBytes: number, intervalMs: number, code: number): Keepalive {
+export function keepaliveFromWire(
+  receivedBytes: number,
+  intervalMs: number,
+  code: number,
+): Keepalive {
   const message = { type: "signOfLife", receivedBytes, intervalMs } as const;
   const acceptance = ACCEPTANCES[code] ?? "open";
   return acceptance === "open" ? message : { ...message, acceptance };

@@ -42,7 +42,6 @@ import {
   bool,
   converted,
   type Encoding,
-  fieldOf,
   group,
   id,
   ids,
@@ -52,7 +51,8 @@ import {
   omittable,
   optional,
   struct,
-  structOf,
+  structCodec,
+  structField,
   text,
   uint16,
   uint32,
@@ -239,7 +239,7 @@ const hasRules = converted(
   (value) => ({ knowsRules: value !== undefined, hasRules: value === true }),
 );
 
-const IDENTITY = structOf<Identity>(storageIdentityLayout, {
+const IDENTITY = structCodec<Identity>(storageIdentityLayout, {
   formatVersion: uint32,
   clusterId: id,
   clusterName: text,
@@ -269,37 +269,42 @@ const IDENTITY = structOf<Identity>(storageIdentityLayout, {
   earlierCluster,
 });
 
-const HARD_STATE = structOf<HardState>(storageHardStateLayout, {
+const HARD_STATE = structCodec<HardState>(storageHardStateLayout, {
   currentTerm: integer,
   votedFor: integer,
 });
 
 /** The fields of a configuration, by the format that added them. */
-const FIRST_FIELDS = structOf(storageConfigurationLayout, {
+const FIRST_FIELDS = structCodec(storageConfigurationLayout, {
   voters: members,
   votersOld: members,
   learners: members,
   promotions: memberIds,
 });
-const FORMAT_FIELDS = structOf(storageConfigurationLayout, {
+const FORMAT_FIELDS = structCodec(storageConfigurationLayout, {
   format: uint32,
   machineVersion: uint16,
   firstMachineVersion: uint16,
   drained: memberIds,
 });
-const WITNESS_FIELD = fieldOf(storageConfigurationLayout, "witness", integer);
-const SPARE_FIELDS = structOf(storageConfigurationLayout, { spares: memberIds, lastId: integer });
-const REMOVAL_FIELDS = structOf<Pick<Configuration, "removedAutomatically" | "removedByOperator">>(
+const WITNESS_FIELD = structField(storageConfigurationLayout, "witness", integer);
+const SPARE_FIELDS = structCodec(storageConfigurationLayout, {
+  spares: memberIds,
+  lastId: integer,
+});
+const REMOVAL_FIELDS = structCodec<
+  Pick<Configuration, "removedAutomatically" | "removedByOperator">
+>(
   storageConfigurationLayout,
   { removedAutomatically: omittable(memberIds), removedByOperator: omittable(memberIds) },
 );
-const STAMP_FIELDS = structOf<Stamp>(storageConfigurationLayout, {
+const STAMP_FIELDS = structCodec<Stamp>(storageConfigurationLayout, {
   seed: text,
   wallMs: integer,
   isAgreed: bool,
 });
 
-const SNAPSHOT_HEADER = structOf<SnapshotHeader>(storageSnapshotHeaderLayout, {
+const SNAPSHOT_HEADER = structCodec<SnapshotHeader>(storageSnapshotHeaderLayout, {
   formatVersion: uint32,
   clusterId: id,
   snapshotId: id,

@@ -15,11 +15,11 @@ import { ProtocolError } from "../../../base/errors.ts";
 import { LIST_BYTES_MAX, MESSAGE_DEPTH_MAX, MESSAGE_ITEMS_MAX } from "../../../base/limits.ts";
 import { EncodedItems } from "./encoded_items.ts";
 import {
+  clampToSafeInteger,
   type FieldKind,
   type FieldUse,
   type MessageType,
   type NamedField,
-  nearestInteger,
   type Sendable,
 } from "./message_type.ts";
 
@@ -52,7 +52,7 @@ interface Plan {
   /** Sorted by field number. */
   readonly slots: readonly Slot[];
   readonly slotsByNumber: ReadonlyMap<number, Slot>;
-  readonly choices: readonly string[];
+  readonly oneofFields: readonly string[];
 }
 
 /**
@@ -98,7 +98,7 @@ export function encodeChunks<Value>(
   return writer.take();
 }
 
-export function defaultOf(field: NamedField): unknown {
+export function fieldDefault(field: NamedField): unknown {
   if (field.use === "list") return NO_ITEMS;
   if (field.use === "choice" || field.use === "optional") return undefined;
   if (field.kind === "message") return undefined;
@@ -125,10 +125,10 @@ function cachedCodecPlan(type: MessageType): Plan {
   const slots = type.fields.map(buildFieldSlot);
   const plan: Plan = {
     name: type.name,
-    defaults: Object.fromEntries(type.fields.map((field) => [field.name, defaultOf(field)])),
+    defaults: Object.fromEntries(type.fields.map((field) => [field.name, fieldDefault(field)])),
     slots,
     slotsByNumber: new Map(slots.map((slot) => [slot.tag >>> 3, slot])),
-    choices: slots.filter(({ use }) => use === "choice").map(({ name }) => name),
+    oneofFields: slots.filter(({ use }) => use === "choice").map(({ name }) => name),
   };
   plans.set(type, plan);
   return plan;
@@ -193,7 +193,7 @@ class Reader {
       return;
     }
     const item = this.#fieldValue(slot, value[name]);
-    if (use === "choice") { for (const other of plan.choices) value[other] = undefined; }
+    if (use === "choice") { for (const other of plan.oneofFields) value[other] = undefined; }
     value[name] = item;
   }
 
@@ -226,7 +226,7 @@ class Reader {
       case "flag":
         return low !== 0 || high !== 0;
       case "integer":
-        return high === 0 ? low : nearestInteger((high | 0) * TWO_POW_32 + low);
+        return high === 0 ? low : clampToSafeInteger((high | 0) * TWO_POW_32 + low);
       case "wide":
         return high === 0 ? BigInt(low) : (BigInt(high | 0) << 32n) | BigInt(low);
       case "wideUnsigned":

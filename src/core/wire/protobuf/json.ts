@@ -9,12 +9,12 @@ import { describeValue } from "../../../base/checks.ts";
 import { ProtocolError } from "../../../base/errors.ts";
 import { MESSAGE_DEPTH_MAX } from "../../../base/limits.ts";
 import { fromBase64, toBase64 } from "../../../base/runtime/base64.ts";
-import { decodeMessage, defaultOf, isOmitted } from "./binary.ts";
+import { decodeMessage, fieldDefault, isOmitted } from "./binary.ts";
 import { EncodedItems } from "./encoded_items.ts";
 import {
+  clampToSafeInteger,
   type MessageType,
   type NamedField,
-  nearestInteger,
   type Sendable,
 } from "./message_type.ts";
 
@@ -147,7 +147,7 @@ function messageFromJson(type: MessageType, json: unknown, pos: Position): Value
     throw new ProtocolError(`Invalid message: it is more than ${MESSAGE_DEPTH_MAX} messages deep`);
   }
   const value: Values = {};
-  for (const field of type.fields) value[field.name] = defaultOf(field);
+  for (const field of type.fields) value[field.name] = fieldDefault(field);
   const names = fieldsByJsonName(type);
   for (const [name, held] of Object.entries(json as Values)) {
     const field = names.get(name);
@@ -203,7 +203,7 @@ function itemFromJson(field: NamedField, json: unknown, pos: Position): unknown 
     case "wideUnsigned":
       return integerFromJson(json, pos, { bits: 64, isSigned: false });
     case "integer":
-      return nearestInteger(Number(integerFromJson(json, pos, { bits: 64, isSigned: true })));
+      return clampToSafeInteger(Number(integerFromJson(json, pos, { bits: 64, isSigned: true })));
     case "short":
       return Number(integerFromJson(json, pos, { bits: 32, isSigned: false }));
   }

@@ -105,12 +105,12 @@ export const wideUnsigned = scalarFieldBuilder<bigint>("wideUnsigned");
  * Clamps a decoded int64 to the range of safe integers. Clients send the largest int64 to mean "no
  * limit", so such a value must not be rejected.
  */
-export function nearestInteger(value: number): number {
+export function clampToSafeInteger(value: number): number {
   return Math.max(Number.MIN_SAFE_INTEGER, Math.min(value, Number.MAX_SAFE_INTEGER));
 }
 
 /** `names` are the names of the values, in order. The first name is the default. */
-export function enumOf<const Names extends readonly string[]>(
+export function enumField<const Names extends readonly string[]>(
   number: number,
   names: Names,
 ): Field<Names[number]> {

@@ -13,7 +13,7 @@ import type { WatchConnection } from "../../../core/driver/requests/unread_event
 import type { RequestIds } from "../../../core/state_machine/exactly_once/command_id.ts";
 import type { Forwarders } from "../../node/clients/forwarder.ts";
 import type { ServingNode } from "../../node/gateway.ts";
-import type { Holder } from "../../node/port/memory_limit.ts";
+import type { BufferHolder } from "../../node/port/memory_limit.ts";
 import type { Port } from "../../node/port/port.ts";
 import type { HttpExchange, HttpResponse } from "../http/calls.ts";
 import { HttpConnection } from "../http/connection.ts";
@@ -24,7 +24,7 @@ import type { TokenClaims } from "./bearer_token.ts";
 import { browserRequestProblem } from "./browser_guard.ts";
 import { ClusterCalls } from "./cluster_calls.ts";
 import { EVENTS_MEDIA, rejectionStream } from "./event_source.ts";
-import { PROBES, serveProbe, statusOnly } from "./probes.ts";
+import { PROBES, serveProbe, withoutDetails } from "./probes.ts";
 import { Problem, PROBLEM_TYPE, protocolProblem, unauthenticated } from "./problems.ts";
 import { handleRequest, type RouterContext } from "./router.ts";
 import { sqlErrorResponse } from "./sql_requests.ts";
@@ -58,12 +58,12 @@ interface ApiConnectionOptions {
   readonly served: ServedApi | null;
   readonly acceptsTokens: boolean;
   /** The reason why the connection exceeds a limit, or null. */
-  readonly overLimit: string | null;
+  readonly overLimitReason: string | null;
   /** Called when the socket has closed. */
   readonly onSocketClosed: () => void;
 }
 
-export class ApiConnection implements Holder, WatchConnection {
+export class ApiConnection implements BufferHolder, WatchConnection {
   readonly stream: ByteStream;
   readonly #options: ApiConnectionOptions;
   readonly #http: HttpConnection;
@@ -97,7 +97,7 @@ export class ApiConnection implements Holder, WatchConnection {
       acceptsCalls: () => false,
       errorPage: served?.sqlRoutes ? sqlErrorPage : errorPage,
       received: () => {
-        port.memory.begin();
+        port.memory.startChecks();
         if (this.#clients.size > 0 || this.#refusal() === null) return;
         this.#rejectedClientTimer ??= clock.setTimer(() => this.cut(), HANDSHAKE_TIMEOUT_MS);
       },
@@ -136,7 +136,7 @@ export class ApiConnection implements Holder, WatchConnection {
   }
 
   /** Like `stop`, but also serves a request that is in transit. */
-  leave(): Promise<void> {
+  drain(): Promise<void> {
     return this.#http.drain("The node is stopping");
   }
 
@@ -157,7 +157,7 @@ export class ApiConnection implements Holder, WatchConnection {
     const page = probe.page(this.#options.served?.host.requests.readings() ?? STARTING);
     const isTrusted = (this.stream.refusal ?? null) === null &&
       browserRequestProblem(exchange, this.#context.knownHosts) === null;
-    serveProbe(exchange, isTrusted ? page : statusOnly(page));
+    serveProbe(exchange, isTrusted ? page : withoutDetails(page));
   }
 
   async #handleWithToken(exchange: Http1Exchange, token: string): Promise<void> {
@@ -181,7 +181,7 @@ export class ApiConnection implements Holder, WatchConnection {
   }
 
   #refusal({ hasToken = false } = {}): Problem | null {
-    const { served, overLimit, acceptsTokens } = this.#options;
+    const { served, overLimitReason, acceptsTokens } = this.#options;
     const { certificate, refusal = null, refusalCode } = this.stream;
     if (refusalCode === "certificate_missing") {
       const fix = acceptsTokens ? [SEND_TOKEN_FIX, TLS_FIX] : [TLS_FIX, ACCEPT_TOKENS_FIX];
@@ -195,7 +195,7 @@ export class ApiConnection implements Holder, WatchConnection {
       const detail = refusalCode === "tls_required" ? "This port requires TLS" : refusal;
       return new Problem("denied", detail, { fix: [TLS_FIX] });
     }
-    if (overLimit !== null) return new Problem("overloaded", overLimit);
+    if (overLimitReason !== null) return new Problem("overloaded", overLimitReason);
     return served === null ? new Problem("shutdown", "The node is starting") : null;
   }
 
@@ -218,7 +218,7 @@ export class ApiConnection implements Holder, WatchConnection {
     const caller = token === null
       ? access.callerOf(certificate, { forwarding: "none" })
       : { name: token.name, role: token.role };
-    const forwarder = forwarders.take(caller);
+    const forwarder = forwarders.acquire(caller);
     const origin = { caller, address: this.stream.remoteAddress };
     const cluster = new ClusterCalls({
       clock,

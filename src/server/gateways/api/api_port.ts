@@ -80,9 +80,9 @@ export class ApiPort implements Gateway {
     await this.#listener?.follow(nodes);
   }
 
-  async leave(): Promise<void> {
+  async drain(): Promise<void> {
     void this.#listener?.close();
-    await Promise.all([...this.#connections].map((connection) => connection.leave()));
+    await Promise.all([...this.#connections].map((connection) => connection.drain()));
     await this.#port.linger([...this.#connections].map(({ stream }) => stream));
   }
 
@@ -100,26 +100,26 @@ export class ApiPort implements Gateway {
       logger,
       cluster: identity.clusterName,
       authorities: () => certificate?.authorities ?? "",
-      isRevoked: (id) => certificate?.revoked.has(id) ?? true,
+      isRevoked: (id) => certificate?.revokedIds.has(id) ?? true,
     });
   }
 
   #accept(stream: ByteStream): void {
     const port = this.#port;
     const { clients, connections, memory } = port;
-    if (!connections.began(stream, clients)) {
-      stream.start({ data: () => {}, closed: () => connections.ended(stream) });
+    if (!connections.track(stream, clients)) {
+      stream.start({ data: () => {}, closed: () => connections.untrack(stream) });
       return stream.destroy();
     }
     const connection = new ApiConnection(stream, {
       port,
       served: this.#servedApi,
-      overLimit: connections.refusalOf(stream),
+      overLimitReason: connections.exceededLimit(stream),
       acceptsTokens: this.#options.tokens === true,
       onSocketClosed: () => {
         this.#connections.delete(connection);
         memory.delete(connection);
-        connections.ended(stream);
+        connections.untrack(stream);
       },
     });
     this.#connections.add(connection);

@@ -25,7 +25,7 @@ import {
   type GatewayProtocol,
   RetryLoop,
 } from "../retry_loop.ts";
-import { Problem, problemOf } from "./problems.ts";
+import { errorToProblem, Problem } from "./problems.ts";
 
 /** The first delay between the attempts of a call. It grows by a tenth of the time waited. */
 const CALL_RETRY_MS = 10;
@@ -68,13 +68,13 @@ interface Caller {
 const PROTOCOL: GatewayProtocol<Caller> = {
   timeoutMs: API_REQUEST_MS_MAX,
   waitsIfTooStale: false,
-  applied: ({ resolve, startIndex = 0 }, { index, term, duplicate, result }, attempts) => {
+  onApplied: ({ resolve, startIndex = 0 }, { index, term, duplicate, result }, attempts) => {
     // An attempt in doubt may have produced the result, unless the result is older than the request.
     const isReplayed = duplicate && attempts.isIdGiven &&
       (!attempts.isInDoubt || index <= startIndex);
     resolve({ index, term, duplicate, isReplayed, result: result.slice() } satisfies WriteOutcome);
   },
-  answered: (caller, { result, servedBy, index, ageMs }) =>
+  onQueryResult: (caller, { result, servedBy, index, ageMs }) =>
     caller.resolve({ result: result.slice(), servedBy, index, ageMs }),
   failed: (caller, failure) => caller.reject(failureProblem(failure)),
 };
@@ -151,18 +151,20 @@ export class ClusterCalls {
           return listener.takesMore;
         },
         watchEvent: (_, result) => {
-          if (!hasStarted) loop.take(correlationId)?.resolve();
+          if (!hasStarted) loop.endRead(correlationId)?.resolve();
           hasStarted = true;
           listener.notify(result);
         },
         watchFailed: (_, error) =>
-          hasStarted ? listener.failed(problemOf(error)) : loop.queryFailed(correlationId, error),
+          hasStarted
+            ? listener.failed(errorToProblem(error))
+            : loop.queryFailed(correlationId, error),
       };
       cancel = () => {
-        loop.take(correlationId)?.reject(new Problem("shutdown", "The watch was cancelled"));
+        loop.endRead(correlationId)?.reject(new Problem("shutdown", "The watch was cancelled"));
         requests.cancelWatch(sink, null);
       };
-      loop.read((id) => {
+      loop.startRead((id) => {
         correlationId = id;
         requests.watchTo(request.watch, request.freshness, sink, 0);
       }, { resolve, reject });
@@ -193,7 +195,7 @@ function isRetryable(error: unknown): error is RaftError {
 function failureProblem({ error, isTimeout, applied, attempts }: Failure): Problem {
   const problem = error === null
     ? new Problem("no_quorum", `The cluster did not respond within ${API_REQUEST_MS_MAX} ms`)
-    : problemOf(error);
+    : errorToProblem(error);
   if (applied !== "unknown" || attempts?.isInDoubt !== true) return problem.with({ applied });
   const options = {
     applied,

@@ -41,7 +41,7 @@ export async function streamWatch(
         const events = eventsOf(bytes);
         if (events === null) return;
         if (typeof events !== "string") return failed(events);
-        exchange.begin(200, EVENTS_MEDIA);
+        exchange.beginStream(200, EVENTS_MEDIA);
         exchange.write(events);
         if (exchange.method === "HEAD") resolve(null);
       },

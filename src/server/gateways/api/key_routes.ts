@@ -5,13 +5,13 @@
  */
 import { TTL_MS_MAX } from "../../../base/limits.ts";
 import type { Index } from "../../../base/types.ts";
-import { describeResult, encodeTransaction } from "../../../client/key_value/transaction.ts";
+import { encodeTransaction, toTransactionResult } from "../../../client/key_value/transaction.ts";
 import { transaction } from "../../../client/key_value/transaction_schema.ts";
 import { fromByteString } from "../../../core/state_machine/byte_string.ts";
 import {
   isInRange,
-  keyRange,
   rangeOfList,
+  singleKeyRange,
 } from "../../../core/state_machine/key_value/key_range.ts";
 import { valueFault } from "../../../core/state_machine/key_value/key_value_data.ts";
 import {
@@ -29,14 +29,14 @@ import {
   NO_CONDITION,
   PLAIN_RANGE,
 } from "../../../core/wire/messages/kv_messages.ts";
-import { isWriting } from "../../../core/wire/messages/kv_transaction_codec.ts";
+import { hasWrites } from "../../../core/wire/messages/kv_transaction_codec.ts";
 import { entryJson, parseTransaction, transactionJson } from "./json_forms.ts";
 import { compactedProblem, invalidRequest, Problem } from "./problems.ts";
 import { entityTag, matchesRevision, percentEncode } from "./request_text.ts";
 import {
   BYTES_MEDIA,
   bytesReply,
-  durationOf,
+  durationParameter,
   JSON_MEDIA,
   jsonReply,
   READ_PROBLEMS,
@@ -47,7 +47,7 @@ import {
   WRITE_PROBLEMS,
 } from "./route.ts";
 import { headers, parameters, results } from "./schemas.ts";
-import { conditionOf, guardedWrite, type RevisionSet } from "./write_condition.ts";
+import { conditionFromHeaders, guardedWrite, type RevisionSet } from "./write_condition.ts";
 
 type ResultOf<Type> = Extract<KvResult, { readonly type: Type }>;
 
@@ -76,7 +76,8 @@ const get = route({
     if (revision === undefined) {
       const result = await read(call, { type: "get", key });
       if (result.found) item = result;
-    } else [item] = (await read(call, { ...PLAIN_RANGE, keys: keyRange(key), revision })).entries;
+    } else {[item] =
+        (await read(call, { ...PLAIN_RANGE, keys: singleKeyRange(key), revision })).entries;}
     if (item === undefined) {
       throw new Problem("not_found", "The key does not exist", {
         fix: ["to list the keys: GET /v1/kv?prefix=PREFIX"],
@@ -117,8 +118,10 @@ const put = route({
     }
     const fault = valueFault(value);
     if (fault !== null) throw new Problem("too_large", fault);
-    const ttlMs = ttl === undefined ? 0 : durationOf(ttl, { name: "ttl", min: 1, max: TTL_MS_MAX });
-    const condition = conditionOf(call.headers);
+    const ttlMs = ttl === undefined
+      ? 0
+      : durationParameter(ttl, { name: "ttl", min: 1, max: TTL_MS_MAX });
+    const condition = conditionFromHeaders(call.headers);
     const command = {
       type: "put",
       key,
@@ -155,9 +158,13 @@ const remove = route({
   problems: [...WRITE_PROBLEMS, "condition_failed"],
   async handle(call) {
     const { key } = call;
-    const condition = conditionOf(call.headers);
+    const condition = conditionFromHeaders(call.headers);
     const { revision, count } = await ("revisions" in condition
-      ? writeIf(call, { type: "delete", keys: keyRange(key), returnPrevious: false }, condition)
+      ? writeIf(
+        call,
+        { type: "delete", keys: singleKeyRange(key), returnPrevious: false },
+        condition,
+      )
       : write(call, { type: "delete", key, condition }));
     return jsonReply({ revision, deleted: count });
   },
@@ -250,7 +257,7 @@ const transact = route({
   async handle(call) {
     const sent = parseTransaction(call.body);
     const command = encodeTransaction(sent);
-    const isWrite = isWriting(command);
+    const isWrite = hasWrites(command);
     const outcome = isWrite ? await sendCommand(call, encodeKvCommand(command)) : null;
     const result = outcome === null
       ? await read(call, command)
@@ -263,7 +270,7 @@ const transact = route({
         "The Idempotency-Key was already used for a transaction that read different keys",
       );
     }
-    const json = transactionJson(sent, describeResult(sent, result, isWrite));
+    const json = transactionJson(sent, toTransactionResult(sent, result, isWrite));
     return jsonReply({ succeeded: result.succeeded, revision: result.revision, ...json });
   },
 });

@@ -11,7 +11,7 @@ import {
   fields,
   flag,
   integer,
-  named,
+  namedSchema,
   optional,
 } from "../../../client/key_value/json_schema.ts";
 import { LeaseNotFoundError } from "../../../client/key_value/key_value_response.ts";
@@ -19,7 +19,7 @@ import { toByteString } from "../../../core/state_machine/byte_string.ts";
 import { invalidRequest } from "./problems.ts";
 import {
   type Call,
-  durationOf,
+  durationParameter,
   JSON_MEDIA,
   jsonReply,
   READ_PROBLEMS,
@@ -33,7 +33,7 @@ const leaseFields = {
   id: integer(1),
   ttlMs: described(integer(1), "The lease lasts this long after its grant or renewal was sent."),
 };
-const lease = named("Lease", z.object(leaseFields));
+const lease = namedSchema("Lease", z.object(leaseFields));
 
 const grant = storeRoute({
   operationId: "grantLease",
@@ -52,7 +52,7 @@ const grant = storeRoute({
   },
   problems: WRITE_PROBLEMS,
   async handle({ parameters: { ttl = "10s" } }, store) {
-    const ttlMs = durationOf(ttl, { name: "ttl", min: 1, max: TTL_MS_MAX });
+    const ttlMs = durationParameter(ttl, { name: "ttl", min: 1, max: TTL_MS_MAX });
     return jsonReply({ id: (await store.grantLease(ttlMs)).id, ttlMs }, 201);
   },
 });
@@ -84,7 +84,7 @@ const show = storeRoute({
     200: {
       description: "The lease.",
       media: JSON_MEDIA,
-      schema: named(
+      schema: namedSchema(
         "LeaseState",
         z.object({ ...leaseFields, remainingMs: integer(0), keyCount: integer(0) }),
       ),
@@ -109,7 +109,7 @@ const revoke = storeRoute({
     200: {
       description: "The lease no longer exists. revoked is false if it did not exist before.",
       media: JSON_MEDIA,
-      schema: named(
+      schema: namedSchema(
         "RevokeResult",
         z.object({ revoked: flag(), deleted: described(integer(0), "The number of keys.") }),
       ),

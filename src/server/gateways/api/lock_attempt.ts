@@ -23,8 +23,14 @@ import { ConditionFailedError } from "../../../client/key_value/key_value_respon
 import { type LockPlace, queueKey, queuePosition } from "../../../client/recipes/lock.ts";
 import { prefixRange } from "../../../core/state_machine/key_value/key_range.ts";
 import { decodeKvResult, encodeKvWatch } from "../../../core/wire/messages/kv_codec.ts";
-import { invalidRequest, Problem, PROBLEM_TYPE, type ProblemCode, problemOf } from "./problems.ts";
-import { type Call, freshnessOf } from "./route.ts";
+import {
+  errorToProblem,
+  invalidRequest,
+  Problem,
+  PROBLEM_TYPE,
+  type ProblemCode,
+} from "./problems.ts";
+import { type Call, requestedFreshness } from "./route.ts";
 
 interface LockAttemptOptions {
   readonly store: KeyValueClient;
@@ -178,7 +184,10 @@ export class LockAttempt {
       withoutPuts: true,
       withoutDeletes: false,
     });
-    const { started, cancel } = this.#call.cluster.watch({ watch, freshness: freshnessOf({}) }, {
+    const { started, cancel } = this.#call.cluster.watch({
+      watch,
+      freshness: requestedFreshness({}),
+    }, {
       takesMore: true,
       notify(bytes) {
         const result = decodeKvResult(bytes);
@@ -199,7 +208,7 @@ export class LockAttempt {
   }
 
   async #giveUp(error: unknown): Promise<never> {
-    const problem = problemOf(error);
+    const problem = errorToProblem(error);
     const isRetried = UNAVAILABLE.includes(problem.code) && !this.#isCancelled;
     if (isRetried || this.#isStopping) throw stillQueuedProblem(problem);
     if (this.#mayDeleteEntry) await this.#leaveQueue();
@@ -220,7 +229,7 @@ export class LockAttempt {
           throw stillQueuedProblem(new Problem("unknown_outcome", detail));
         }
         // A connected client receives the error. For any other client, only this node can clean up.
-        const problem = problemOf(error);
+        const problem = errorToProblem(error);
         const isOutage = problem.code === "no_quorum" || problem.code === "unknown_outcome";
         if (!isOutage || !this.#isCancelled || clock.nowMs() >= deadlineMs) {
           throw stillQueuedProblem(problem);

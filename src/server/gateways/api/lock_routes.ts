@@ -13,7 +13,7 @@ import {
   flag,
   integer,
   list,
-  named,
+  namedSchema,
   optional,
   text,
 } from "../../../client/key_value/json_schema.ts";
@@ -25,7 +25,7 @@ import { invalidRequest, Problem } from "./problems.ts";
 import {
   BYTES_MEDIA,
   type Call,
-  durationOf,
+  durationParameter,
   JSON_MEDIA,
   jsonReply,
   READ_PROBLEMS,
@@ -35,7 +35,7 @@ import {
 import { duration, headers, parameters } from "./schemas.ts";
 import { storeRoute, UNKEYED_WRITE_PROBLEMS } from "./store_route.ts";
 
-const entry = named(
+const entry = namedSchema(
   "LockEntry",
   z.object({
     token: described(integer(1), "The fencing token. Each holder has a greater one than the last."),
@@ -73,7 +73,7 @@ const acquire = storeRoute({
     const { body: value, parameters: { lease: leaseId, wait = "0s" } } = call;
     const fault = valueFault(value);
     if (fault !== null) throw new Problem("too_large", fault);
-    const waitMs = durationOf(wait, { name: "wait", min: 0, max: API_LOCK_WAIT_MS_MAX });
+    const waitMs = durationParameter(wait, { name: "wait", min: 0, max: API_LOCK_WAIT_MS_MAX });
     const attempt = new LockAttempt(call, {
       store,
       name: lockNameFromPath(call),
@@ -96,7 +96,7 @@ const show = storeRoute({
     200: {
       description: "The lock is held.",
       media: JSON_MEDIA,
-      schema: named("Lock", z.object({ name: text(), holder: entry, waiting: list(entry) })),
+      schema: namedSchema("Lock", z.object({ name: text(), holder: entry, waiting: list(entry) })),
     },
   },
   problems: [...READ_PROBLEMS, "not_found"],
@@ -128,7 +128,7 @@ const release = storeRoute({
     200: {
       description: "This acquisition has ended. If released is false, nothing was changed.",
       media: JSON_MEDIA,
-      schema: named("ReleaseResult", z.object({ released: flag() })),
+      schema: namedSchema("ReleaseResult", z.object({ released: flag() })),
       headers: ["Idempotent-Replayed"],
     },
   },

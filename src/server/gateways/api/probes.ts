@@ -41,7 +41,7 @@ export const PROBES: ReadonlyMap<string, Probe> = new Map([
 ]);
 
 /** The health document names the members, so a client that the API would reject does not get it. */
-export function statusOnly(page: HttpResponse): HttpResponse {
+export function withoutDetails(page: HttpResponse): HttpResponse {
   return page.contentType === JSON_TYPE ? { ...page, body: "{}\n" } : page;
 }
 

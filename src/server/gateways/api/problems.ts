@@ -4,8 +4,8 @@
  * @module
  */
 import { cliText } from "../../../base/advice.ts";
-import { type Applied, commandFixOf, RaftError, RefusedError } from "../../../base/errors.ts";
-import { withoutTokens } from "../../../base/without_tokens.ts";
+import { type Applied, cliFixLines, RaftError, RefusedError } from "../../../base/errors.ts";
+import { redactTokens } from "../../../base/without_tokens.ts";
 import type { Index } from "../../../base/types.ts";
 import { errorCodeOf } from "../../node/clients/error_code.ts";
 import { ForwardedError } from "../../node/clients/forwarder.ts";
@@ -121,7 +121,7 @@ export class Problem extends Error {
       keptFrom,
       idempotencyKey,
     });
-    return withoutTokens(text);
+    return redactTokens(text);
   }
 }
 
@@ -149,7 +149,7 @@ export function protocolProblem(status: number, detail: string): Problem {
   return new Problem("invalid_request", detail, { status, fix: [fix] });
 }
 
-export function problemOf(error: unknown): Problem {
+export function errorToProblem(error: unknown): Problem {
   if (error instanceof Problem) return error;
   if (!(error instanceof RaftError)) {
     return new Problem("internal", `Cannot handle the request: ${error}`, { applied: "unknown" });
@@ -157,7 +157,7 @@ export function problemOf(error: unknown): Problem {
   const answer = error instanceof ForwardedError ? error.answer : null;
   return new Problem(codeOf(error), error.message, {
     applied: error.applied,
-    fix: answer?.fix.map(cliText) ?? commandFixOf(error),
+    fix: answer?.fix.map(cliText) ?? cliFixLines(error),
     why: error instanceof RefusedError ? error.why : answer?.why ?? [],
   });
 }

@@ -60,7 +60,7 @@ export function entityTag(revision: Index): string {
  * A compressing proxy marks a tag as weak or appends the encoding, but the revision still identifies
  * the stored value. The quotes are optional, because shells often remove them.
  */
-export function revisionsOfTags(tags: string): Index[] {
+export function etagRevisions(tags: string): Index[] {
   return (tags.match(/(?:W\/)?"[^"]*"|[^\s,]+/g) ?? [])
     .map((tag) => Number(REVISION_TAG.exec(tag)?.[1]))
     .filter(Number.isSafeInteger);
@@ -68,10 +68,10 @@ export function revisionsOfTags(tags: string): Index[] {
 
 /** Implements the comparison of `If-Match` and `If-None-Match` for a key that exists. */
 export function matchesRevision(tags: string, revision: Index): boolean {
-  return tags === "*" || revisionsOfTags(tags).includes(revision);
+  return tags === "*" || etagRevisions(tags).includes(revision);
 }
 
 /** The header may be quoted, because the IETF draft defines it as a structured string. */
-export function commandIdOf(idempotencyKey: string): Uint8Array {
+export function parseIdempotencyKey(idempotencyKey: string): Uint8Array {
   return requestIdFromText(/^"(.+)"$/.exec(idempotencyKey)?.[1] ?? idempotencyKey);
 }

@@ -17,7 +17,7 @@ import type { ResponseBody } from "../http/calls.ts";
 import type { Http1Exchange } from "../http/http1/http1_exchange.ts";
 import type { ClusterCalls } from "./cluster_calls.ts";
 import { invalidRequest, type ProblemCode } from "./problems.ts";
-import { commandIdOf } from "./request_text.ts";
+import { parseIdempotencyKey } from "./request_text.ts";
 import type { Fields } from "./validation.ts";
 
 export const JSON_MEDIA = "application/json";
@@ -115,7 +115,7 @@ export function bytesReply(body: Uint8Array): Reply {
   return { status: 200, contentType: BYTES_MEDIA, body };
 }
 
-export function durationOf(
+export function durationParameter(
   text: string,
   { name, ...range }: QuantityRange & { readonly name: string },
 ): number {
@@ -131,19 +131,19 @@ interface FreshnessParameters {
   readonly maxAge?: string | undefined;
 }
 
-export function freshnessOf(
+export function requestedFreshness(
   { consistency = "linearizable", maxAge }: FreshnessParameters,
 ): QueryFreshness {
   if (maxAge === undefined) return { consistency, maxAgeMs: 0 };
   if (consistency !== "stale") throw invalidRequest("Cannot use maxAge without consistency=stale");
-  return { consistency, maxAgeMs: durationOf(maxAge, { name: "maxAge", min: 1 }) };
+  return { consistency, maxAgeMs: durationParameter(maxAge, { name: "maxAge", min: 1 }) };
 }
 
 export async function sendQuery(
   { cluster, parameters, responseHeaders }: Call<FreshnessParameters>,
   query: Uint8Array,
 ): Promise<QueryOutcome> {
-  const outcome = await cluster.query(query, freshnessOf(parameters));
+  const outcome = await cluster.query(query, requestedFreshness(parameters));
   if (parameters.consistency === "stale") responseHeaders["raft-age-ms"] = String(outcome.ageMs);
   return outcome;
 }
@@ -153,7 +153,10 @@ export async function sendCommand(
   command: Uint8Array,
 ): Promise<ProposalOutcome> {
   const key = call.headers["Idempotency-Key"];
-  const outcome = await call.cluster.propose(command, key === undefined ? null : commandIdOf(key));
+  const outcome = await call.cluster.propose(
+    command,
+    key === undefined ? null : parseIdempotencyKey(key),
+  );
   if (outcome.isReplayed) call.responseHeaders["idempotent-replayed"] = "true";
   return outcome;
 }

@@ -16,7 +16,7 @@ import { leaseRoutes } from "./lease_routes.ts";
 import { lockRoutes } from "./lock_routes.ts";
 import { machineRoutes } from "./machine_routes.ts";
 import { openApiDocument } from "./openapi.ts";
-import { invalidRequest, Problem, PROBLEM_TYPE, problemOf } from "./problems.ts";
+import { errorToProblem, invalidRequest, Problem, PROBLEM_TYPE } from "./problems.ts";
 import { percentDecode } from "./request_text.ts";
 import { JSON_MEDIA, jsonReply, type Reply, type Route, route } from "./route.ts";
 import { headers, parameters } from "./schemas.ts";
@@ -83,7 +83,7 @@ export async function handleRequest(
     if (fromPage !== null) throw fromPage;
     isAdmitted = true;
     if (isSql) {
-      if (context.sqlRoutes === null) throw problemOf(noSqlStoreError()).with({ status: 501 });
+      if (context.sqlRoutes === null) throw errorToProblem(noSqlStoreError()).with({ status: 501 });
       checkBodyIsPlain(exchange);
       const request = { method, path, body: await exchange.body(), client: exchange };
       const reply = await context.sqlRoutes(request, cluster);
@@ -106,14 +106,14 @@ export async function handleRequest(
     });
     if (reply !== null) exchange.respond(reply.status, reply.contentType, reply.body);
   } catch (error) {
-    let problem = problemOf(error);
+    let problem = errorToProblem(error);
     // This node refused the client, but another node may have applied an earlier attempt.
     if (!isAdmitted && method !== "GET" && exchange.header("idempotency-key") !== null) {
       problem = problem.with({ applied: "unknown" });
     }
     const events = rejectionStream(exchange, problem);
     if (events !== null) {
-      exchange.begin(200, EVENTS_MEDIA);
+      exchange.beginStream(200, EVENTS_MEDIA);
       exchange.write(events);
       return exchange.endAfter(REJECTION_MS);
     }

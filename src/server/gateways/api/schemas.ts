@@ -12,7 +12,7 @@ import {
   flag,
   integer,
   list,
-  named,
+  namedSchema,
   oneOf,
   optional,
   text,
@@ -134,9 +134,9 @@ const entryFields = {
   createRevision: integer(0),
   version: integer(0),
 };
-const entry = named("Entry", z.object(entryFields));
+const entry = namedSchema("Entry", z.object(entryFields));
 
-const stepResult: z.ZodMiniType = named(
+const stepResult: z.ZodMiniType = namedSchema(
   "StepResult",
   z.union([
     z.object({ created: flag(), previous: z.optional(entry) }),
@@ -150,13 +150,13 @@ const stepResult: z.ZodMiniType = named(
 
 /** The JSON responses. They are not validated at run time. */
 export const results = {
-  put: named("PutResult", z.object({ revision: integer(1), created: flag() })),
-  delete: named("DeleteResult", z.object({ revision: integer(0), deleted: integer(0, 1) })),
-  increment: named(
+  put: namedSchema("PutResult", z.object({ revision: integer(1), created: flag() })),
+  delete: namedSchema("DeleteResult", z.object({ revision: integer(0), deleted: integer(0, 1) })),
+  increment: namedSchema(
     "IncrementResult",
     z.object({ revision: integer(1), value: integer(Number.MIN_SAFE_INTEGER) }),
   ),
-  list: named(
+  list: namedSchema(
     "Page",
     z.object({
       revision: described(integer(0), "The revision at which the keys were read."),
@@ -165,11 +165,11 @@ export const results = {
       next: optional(text(), "The path and query of the next page. Present if more is true."),
     }),
   ),
-  transaction: named(
+  transaction: namedSchema(
     "TransactionResult",
     z.object({ succeeded: flag(), revision: integer(0), results: list(stepResult) }),
   ),
-  change: named(
+  change: namedSchema(
     "Change",
     z.object({
       op: oneOf("put", "delete", "expire"),
@@ -177,7 +177,7 @@ export const results = {
       previous: z.optional(entry),
     }),
   ),
-  problem: named(
+  problem: namedSchema(
     "Problem",
     z.object({
       type: text(),

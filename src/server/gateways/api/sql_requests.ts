@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { withoutTokens } from "../../../base/without_tokens.ts";
+import { redactTokens } from "../../../base/without_tokens.ts";
 import type { HttpExchange, HttpResponse } from "../http/calls.ts";
 import type { ClusterCalls } from "./cluster_calls.ts";
 import type { Problem } from "./problems.ts";
@@ -68,5 +68,5 @@ export function sqlErrorResponse({ status, message, options }: Problem): HttpRes
     code: CODES[status] ?? "BAD_REQUEST",
     message: fix.length === 0 ? message : `${message}: ${fix.join("; ")}`,
   };
-  return { status, contentType: JSON_TYPE, body: withoutTokens(JSON.stringify(error)) };
+  return { status, contentType: JSON_TYPE, body: redactTokens(JSON.stringify(error)) };
 }

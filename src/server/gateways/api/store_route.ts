@@ -9,8 +9,8 @@ import { LeaseNotFoundError } from "../../../client/key_value/key_value_response
 import { Problem, type ProblemCode } from "./problems.ts";
 import {
   type Call,
-  freshnessOf,
   type Reply,
+  requestedFreshness,
   type Route,
   route,
   sendCommand,
@@ -54,7 +54,7 @@ export function storeRoute<Parameters extends Fields, Headers extends Fields>(
 function keyValueClientFor(call: Call<unknown, Readonly<Record<string, unknown>>>): KeyValueClient {
   let key = call.headers["Idempotency-Key"] as string | undefined;
   return new KeyValueClient({
-    query: (query) => call.cluster.query(query, freshnessOf({})),
+    query: (query) => call.cluster.query(query, requestedFreshness({})),
     async propose(command) {
       const outcome = await sendCommand({ ...call, headers: { "Idempotency-Key": key } }, command);
       // A grant whose lease id is taken sends a second command, which needs its own request id.

@@ -14,7 +14,7 @@ import {
 import { EVENTS_MEDIA } from "./event_source.ts";
 import { streamWatch } from "./event_stream.ts";
 import { invalidRequest } from "./problems.ts";
-import { freshnessOf, READ_PROBLEMS, type Route, route } from "./route.ts";
+import { READ_PROBLEMS, requestedFreshness, type Route, route } from "./route.ts";
 import { headers, parameters } from "./schemas.ts";
 import { eventText } from "./watch_position.ts";
 
@@ -58,7 +58,7 @@ export const subscribeRoute: Route = route({
       index: Number(call.headers["Last-Event-ID"] ?? 0),
       body: encodeNamedQuery(call.key, call.parameters.input ?? "null"),
     });
-    return streamWatch(call, { watch, freshness: freshnessOf(call.parameters) }, (bytes) => {
+    return streamWatch(call, { watch, freshness: requestedFreshness(call.parameters) }, (bytes) => {
       const { index, body } = decodeLiveMessage(bytes)!;
       return eventText("message", { id: `${index}`, data: decoder.decode(body) });
     });

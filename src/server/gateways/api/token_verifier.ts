@@ -26,7 +26,7 @@ export interface TokenVerifierOptions {
 
 interface RunningRequest {
   readonly token: string;
-  readonly rejected: (problem: Problem) => void;
+  readonly onRejected: (problem: Problem) => void;
 }
 
 export class TokenVerifier {
@@ -61,9 +61,9 @@ export class TokenVerifier {
     return unauthenticated(`${what} expired at ${time}`, NEW_TOKEN_FIX);
   }
 
-  /** Calls `rejected` if the token becomes invalid. Returns a function that ends the checks. */
-  monitor(token: string, rejected: RunningRequest["rejected"]): () => void {
-    const request = { token, rejected };
+  /** Calls `onRejected` if the token becomes invalid. Returns a function that ends the checks. */
+  monitor(token: string, onRejected: RunningRequest["onRejected"]): () => void {
+    const request = { token, onRejected };
     this.#runningRequests.add(request);
     this.#scheduleRecheck();
     return () => void this.#runningRequests.delete(request);
@@ -85,7 +85,7 @@ export class TokenVerifier {
     for (const request of [...this.#runningRequests]) {
       const result = await this.verify(request.token);
       if (result instanceof Error && this.#runningRequests.delete(request)) {
-        request.rejected(result);
+        request.onRejected(result);
       }
     }
     this.#recheckTimer = null;

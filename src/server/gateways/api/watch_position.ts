@@ -14,11 +14,11 @@ import { invalidRequest } from "./problems.ts";
 
 export class WatchPosition {
   /** The revision from which the node must send changes. 0 means only future changes. */
-  readonly from: Index;
+  readonly fromRevision: Index;
   /** The revision in the client's last event id, or 0. */
   readonly resumedAfter: Index;
   /** True if that id is in the middle of its revision. */
-  readonly resumesWithin: boolean;
+  readonly resumesMidRevision: boolean;
   /** The first revision that was not sent completely, and the count of its changes so far. */
   #revision: Index;
   #changesInRevision = 0;
@@ -32,20 +32,20 @@ export class WatchPosition {
     if (!Number.isSafeInteger(resumed) || resumed === 0) {
       throw invalidRequest(`Invalid header "Last-Event-ID": no event has the id ${lastEventId}`);
     }
-    this.from = this.#revision = lastEventId === "" ? from : resumed;
+    this.fromRevision = this.#revision = lastEventId === "" ? from : resumed;
     this.resumedAfter = revision;
-    this.resumesWithin = count > 0;
+    this.resumesMidRevision = count > 0;
     this.#skipCount = count;
   }
 
   /** Returns the events for one notification. The text is never empty. */
-  eventsOf({ changes, revision: complete }: KvChanges): string {
+  formatEvents({ changes, revision: complete }: KvChanges): string {
     let text = "";
     for (const [at, change] of changes.entries()) {
       const { revision } = change;
       this.#changesInRevision = revision === this.#revision ? this.#changesInRevision + 1 : 1;
       this.#revision = revision;
-      if (revision === this.from && this.#changesInRevision <= this.#skipCount) continue;
+      if (revision === this.fromRevision && this.#changesInRevision <= this.#skipCount) continue;
       const isLast = revision <= complete && changes[at + 1]?.revision !== revision;
       text += eventText(change.op, {
         id: isLast ? `${revision}` : `${revision}.${this.#changesInRevision}`,
@@ -55,7 +55,7 @@ export class WatchPosition {
     if (text !== "") return text;
     const count = Math.max(
       this.#changesInRevision,
-      this.#revision === this.from ? this.#skipCount : 0,
+      this.#revision === this.fromRevision ? this.#skipCount : 0,
     );
     // The id must not move the client's position back to the start of a revision.
     const id = this.#revision > complete && count > 0

@@ -9,7 +9,7 @@
 import type * as z from "zod/mini";
 import type { Index } from "../../../base/types.ts";
 import { fromByteString } from "../../../core/state_machine/byte_string.ts";
-import { keyRange, prefixRange } from "../../../core/state_machine/key_value/key_range.ts";
+import { prefixRange, singleKeyRange } from "../../../core/state_machine/key_value/key_range.ts";
 import {
   decodeKvResult,
   encodeKvQuery,
@@ -21,7 +21,7 @@ import type { ClusterCalls } from "./cluster_calls.ts";
 import { EVENTS_MEDIA } from "./event_source.ts";
 import { streamWatch } from "./event_stream.ts";
 import { compactedProblem, invalidRequest, Problem } from "./problems.ts";
-import { type Call, freshnessOf, READ_PROBLEMS, type Route, route } from "./route.ts";
+import { type Call, READ_PROBLEMS, requestedFreshness, type Route, route } from "./route.ts";
 import { headers, parameters } from "./schemas.ts";
 import { WatchPosition } from "./watch_position.ts";
 
@@ -47,7 +47,7 @@ export const watchRoutes: readonly Route[] = [
     path: "/v1/watch/{key}",
     summary: "Stream the changes of a key",
     parameters: parameters.watchKey,
-    handle: (call) => streamChanges(call, keyRange(call.key)),
+    handle: (call) => streamChanges(call, singleKeyRange(call.key)),
   }),
   route({
     ...common,
@@ -66,14 +66,14 @@ async function streamChanges(
 ): Promise<null> {
   const { cluster, parameters: { from = 0, previous = false } } = call;
   const position = new WatchPosition(call.headers["Last-Event-ID"] ?? "", from);
-  const freshness = freshnessOf(call.parameters);
+  const freshness = requestedFreshness(call.parameters);
   // A future `from` produces ids in the future.
-  if (position.from > from || position.resumesWithin) {
+  if (position.fromRevision > from || position.resumesMidRevision) {
     await checkEventId(cluster, { position, keys, freshness });
   }
   const watch = encodeKvWatch({
     keys,
-    from: position.from,
+    from: position.fromRevision,
     withPrevious: previous,
     withoutPuts: false,
     withoutDeletes: false,
@@ -82,7 +82,7 @@ async function streamChanges(
     const result = decodeKvResult(bytes);
     if (result.type === "compacted") return compactedProblem(result.keptFrom);
     if (result.type === "invalid") return invalidRequest(result.message);
-    return result.type === "changes" ? position.eventsOf(result) : null;
+    return result.type === "changes" ? position.formatEvents(result) : null;
   });
 }
 
@@ -99,18 +99,18 @@ async function checkEventId(
   const query = encodeKvQuery({
     ...PLAIN_RANGE,
     // The client may read the first key of its watch. A key cannot be empty.
-    keys: keyRange(keys.key.length > 0 ? keys.key : Uint8Array.of(0)),
+    keys: singleKeyRange(keys.key.length > 0 ? keys.key : Uint8Array.of(0)),
     revision: position.resumedAfter,
     withValues: false,
   });
   let result = decodeKvResult((await cluster.query(query, freshness)).result);
   if (result.type === "futureRevision" && freshness.consistency === "stale") {
     // This node may only be behind.
-    result = decodeKvResult((await cluster.query(query, freshnessOf({}))).result);
+    result = decodeKvResult((await cluster.query(query, requestedFreshness({}))).result);
   }
   if (result.type === "futureRevision") throw unknownIdProblem(result.revision);
   // The store checks the revision before a watch's first one, which covers the other ids.
-  if (result.type === "compacted" && position.resumesWithin) {
+  if (result.type === "compacted" && position.resumesMidRevision) {
     throw compactedProblem(result.keptFrom);
   }
 }

@@ -8,7 +8,7 @@
  * @module
  */
 import type { Index } from "../../../base/types.ts";
-import { keyRange } from "../../../core/state_machine/key_value/key_range.ts";
+import { singleKeyRange } from "../../../core/state_machine/key_value/key_range.ts";
 import {
   type KvCondition,
   type KvOperation,
@@ -16,7 +16,7 @@ import {
   NO_CONDITION,
   PLAIN_RANGE,
 } from "../../../core/wire/messages/kv_messages.ts";
-import { revisionsOfTags } from "./request_text.ts";
+import { etagRevisions } from "./request_text.ts";
 
 /** A set of revisions that the key must have or must not have. A missing key has revision 0. */
 export interface RevisionSet {
@@ -24,7 +24,7 @@ export interface RevisionSet {
   readonly revisions: readonly Index[];
 }
 
-export function conditionOf(
+export function conditionFromHeaders(
   headers: Readonly<Record<string, string | undefined>>,
 ): KvCondition | RevisionSet {
   const { "If-Match": required, "If-None-Match": forbidden } = headers;
@@ -33,10 +33,10 @@ export function conditionOf(
     return required === undefined ? { type: "absent" } : { type: "oneOf", revisions: [] };
   }
   if (required === "*" && forbidden === undefined) return { type: "present" };
-  const excluded = revisionsOfTags(forbidden ?? "");
+  const excluded = etagRevisions(forbidden ?? "");
   if (required === undefined) return { type: "noneOf", revisions: excluded };
   if (required === "*") return { type: "noneOf", revisions: [0, ...excluded] };
-  const revisions = revisionsOfTags(required).filter((revision) => !excluded.includes(revision));
+  const revisions = etagRevisions(required).filter((revision) => !excluded.includes(revision));
   if (revisions.length === 1) return { type: "revision", revision: revisions[0]! };
   return { type: "oneOf", revisions };
 }
@@ -46,7 +46,7 @@ export function guardedWrite(
   write: KvOperation,
   { key, type, revisions }: RevisionSet & { readonly key: Uint8Array },
 ): KvTransaction {
-  const keys = keyRange(key);
+  const keys = singleKeyRange(key);
   const read = { ...PLAIN_RANGE, keys, withValues: false };
   // All comparisons must hold, so "one of" is expressed as the else branch of "none of".
   const compares = revisions.map((operand) => (

@@ -9,7 +9,7 @@ import type { Clock } from "../../../base/runtime/runtime.ts";
 import type { MessageType, Sendable } from "../../../core/wire/protobuf/message_type.ts";
 import type { Tally } from "../http/calls.ts";
 import type { EtcdClient } from "./cluster/etcd_client.ts";
-import type { Stopping } from "./stopping.ts";
+import type { ShutdownSignal } from "./stopping.ts";
 
 interface Call<Request, Response> {
   readonly request: MessageType<Request>;
@@ -30,7 +30,7 @@ export interface UnaryCall<Request = unknown, Response = unknown> extends Call<R
    * Throws or rejects with an {@linkcode EtcdError} or a `RaftError`. May return null and respond
    * through `reply` instead, because a promise makes a get about 10% slower.
    */
-  answer(
+  handle(
     client: EtcdClient,
     request: Request,
     reply: Reply<Response>,
@@ -162,9 +162,9 @@ export type ServedCall =
 
 export class ServedCalls {
   /** The methods by gRPC path, such as `/etcdserverpb.KV/Range`. */
-  readonly grpc: ReadonlyMap<string, ServedCall>;
+  readonly byGrpcPath: ReadonlyMap<string, ServedCall>;
   /** The methods by JSON gateway path, relative to `/v3/`. */
-  readonly json: ReadonlyMap<string, ServedCall>;
+  readonly byJsonPath: ReadonlyMap<string, ServedCall>;
 
   /** If `clock` is given, durations are measured for unary calls that cannot block indefinitely. */
   constructor({ unary: unaries = {}, streams = {} }: EtcdCalls, clock: Clock | null = null) {
@@ -180,13 +180,13 @@ export class ServedCalls {
     for (const served of grpc.values()) {
       for (const path of (served.unary ?? served.stream).json ?? []) json.set(path, served);
     }
-    this.grpc = grpc;
-    this.json = json;
+    this.byGrpcPath = grpc;
+    this.byJsonPath = json;
   }
 
   /** Returns the metrics of each method that has been called at least once. */
-  read(): readonly CallReadings[] {
-    return [...this.grpc].flatMap(([path, { stream, tally }]) => {
+  readMetrics(): readonly CallReadings[] {
+    return [...this.byGrpcPath].flatMap(([path, { stream, tally }]) => {
       const counted = tally.read();
       if (counted.begun === 0) return [];
       const [, service = "", method = ""] = path.split("/");
@@ -203,7 +203,7 @@ export interface CallContext {
    * On shutdown, streams end with an error that makes clients switch to another node. Unary calls
    * still get their responses.
    */
-  readonly stopping: Stopping;
+  readonly stopping: ShutdownSignal;
 }
 
 /** This function and `stream` exist so that the compiler infers the request and response types. */

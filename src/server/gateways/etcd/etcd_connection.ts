@@ -20,7 +20,7 @@ import type {
   HttpOptions,
 } from "../http/calls.ts";
 import { HttpConnection } from "../http/connection.ts";
-import type { Holder, MemoryLimit } from "../../node/port/memory_limit.ts";
+import type { BufferHolder, MemoryLimit } from "../../node/port/memory_limit.ts";
 import type { CallContext } from "./etcd_calls.ts";
 import { etcdError, GRPC_STATUS } from "./etcd_error.ts";
 import type { EtcdGateway } from "./etcd_gateway.ts";
@@ -30,10 +30,10 @@ import { handleHttp } from "./protocols/json_gateway.ts";
 export interface EtcdConnectionOptions
   extends Required<Pick<HttpOptions, "closed" | "onSocketClosed" | "acceptsCalls">> {
   /** The memory limit that all connections share. */
-  readonly memory: Pick<MemoryLimit, "begin" | "isReached">;
+  readonly memory: Pick<MemoryLimit, "startChecks" | "isReached">;
 }
 
-export class EtcdConnection implements HttpHandler, Holder, WatchConnection {
+export class EtcdConnection implements HttpHandler, BufferHolder, WatchConnection {
   readonly #stream: ByteStream;
   readonly #gateway: EtcdGateway;
   readonly #http: HttpConnection;
@@ -59,7 +59,7 @@ export class EtcdConnection implements HttpHandler, Holder, WatchConnection {
       handler: this,
       isMemoryFull: () => memory.isReached,
       received: () => {
-        memory.begin();
+        memory.startChecks();
         if (this.#refusal !== null) this.#armRejectedClientTimer();
       },
       closed: (problem) => {
@@ -118,7 +118,7 @@ export class EtcdConnection implements HttpHandler, Holder, WatchConnection {
   }
 
   /** Drains the connection. Resolves after all pending responses have been sent. */
-  leave(): Promise<void> {
+  drain(): Promise<void> {
     return this.#http.drain(etcdError("stopped").message);
   }
 
@@ -133,7 +133,7 @@ export class EtcdConnection implements HttpHandler, Holder, WatchConnection {
 
   #ensureCallContext(peer: HttpClient): CallContext {
     if (this.#context !== null) return this.#context;
-    const { client, release } = this.#gateway.admit(peer, this);
+    const { client, release } = this.#gateway.admitClient(peer, this);
     this.#releaseClient = release;
     const { calls, stopping } = this.#gateway;
     return this.#context = { client, calls, stopping };

@@ -20,7 +20,7 @@ import type { EtcdNode } from "./cluster/etcd_node.ts";
 import { NodeAdministration } from "./cluster/node_administration.ts";
 import { ServedCalls } from "./etcd_calls.ts";
 import { etcdCalls } from "./services/catalogue.ts";
-import { Stopping } from "./stopping.ts";
+import { ShutdownSignal } from "./stopping.ts";
 
 type StoreNode = ServingNode & { readonly store: NonNullable<ServingNode["store"]> };
 
@@ -30,7 +30,7 @@ export class EtcdGateway {
   readonly #forwarders: Forwarders;
   readonly #metrics: MetricsPage;
   /** Signals to long-lived streams that the node is shutting down. */
-  readonly stopping: Stopping = new Stopping();
+  readonly stopping: ShutdownSignal = new ShutdownSignal();
   readonly calls: ServedCalls;
 
   constructor(host: StoreNode) {
@@ -54,7 +54,7 @@ export class EtcdGateway {
    * Creates the cluster client for one connection. The caller must call `release` after the client
    * disconnects.
    */
-  admit(
+  admitClient(
     { certificate, remoteAddress }: HttpClient,
     connection: WatchConnection,
   ): { readonly client: EtcdClient; readonly release: () => void } {
@@ -63,7 +63,7 @@ export class EtcdGateway {
     const origin = { caller, address: remoteAddress };
     const authorizer = access.authorizerOf(origin, certificate);
     const audit = access.auditLogOf(origin);
-    const forwarder = this.#forwarders.take(caller);
+    const forwarder = this.#forwarders.acquire(caller);
     const client = new ClusterClient({
       node: this.#node,
       administration: new NodeAdministration(this.#host, { authorizer, audit }),
@@ -136,7 +136,7 @@ class NodeAdapter implements EtcdNode {
     return this.#host.driver()?.appliedIndex ?? 0;
   }
 
-  get lastChange(): number {
+  get lastRevision(): number {
     return this.#host.store.history.lastRevision;
   }
 

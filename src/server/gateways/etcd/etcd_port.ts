@@ -80,7 +80,7 @@ export class EtcdPort implements Gateway {
   }
 
   get calls(): readonly CallReadings[] {
-    return this.#gateway?.calls.read() ?? [];
+    return this.#gateway?.calls.readMetrics() ?? [];
   }
 
   serve(node: ServingNode): void {
@@ -100,9 +100,9 @@ export class EtcdPort implements Gateway {
   }
 
   /** Stops listening and drains all connections while the node is still running. */
-  async leave(): Promise<void> {
+  async drain(): Promise<void> {
     void this.#listener?.close();
-    const leaving = [...this.#connections.keys()].map((connection) => connection.leave());
+    const leaving = [...this.#connections.keys()].map((connection) => connection.drain());
     // End the streams only after draining has started, so that clients reopen them on another node.
     this.#gateway?.stopping.begin();
     await Promise.all(leaving);
@@ -162,7 +162,7 @@ export class EtcdPort implements Gateway {
       closed: () => {},
       onSocketClosed: () => {
         this.#startupConnections.delete(connection);
-        connections.ended(stream);
+        connections.untrack(stream);
       },
     });
     this.#startupConnections.add(connection);
@@ -170,9 +170,10 @@ export class EtcdPort implements Gateway {
 
   #accept(stream: ByteStream): void {
     const { clients, connections, memory } = this.#port;
-    const isTaken = connections.began(stream, clients) && connections.refusalOf(stream) === null;
+    const isTaken = connections.track(stream, clients) &&
+      connections.exceededLimit(stream) === null;
     if (!isTaken) {
-      stream.start({ data: () => {}, closed: () => connections.ended(stream) });
+      stream.start({ data: () => {}, closed: () => connections.untrack(stream) });
       return stream.destroy();
     }
     const gateway = this.#gateway;
@@ -188,7 +189,7 @@ export class EtcdPort implements Gateway {
       onSocketClosed: () => {
         this.#connections.delete(connection);
         memory.delete(connection);
-        connections.ended(stream);
+        connections.untrack(stream);
       },
     });
     this.#connections.set(connection, stream);

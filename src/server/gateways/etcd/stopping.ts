@@ -5,7 +5,7 @@
  * @module
  */
 
-export class Stopping {
+export class ShutdownSignal {
   readonly #listeners = new Set<() => void>();
   #hasBegun = false;
 

@@ -16,7 +16,7 @@ export interface HttpClient {
 }
 
 /** No method throws or blocks. */
-interface Incoming {
+interface IncomingRequest {
   readonly client: HttpClient;
   /** Excludes the query string. */
   readonly path: string;
@@ -35,7 +35,7 @@ interface Incoming {
   isLongLived?: boolean;
 }
 
-export interface GrpcCall extends Incoming {
+export interface GrpcCall extends IncomingRequest {
   /** Call this once, before the handler returns. */
   listen(listener: GrpcListener): void;
   /**
@@ -85,7 +85,7 @@ export interface ExchangeListener extends Pick<GrpcListener, "cancelled" | "drai
 /** A list of chunks avoids concatenating a large body. */
 export type ResponseBody = BytesOrText | readonly Uint8Array[];
 
-export interface HttpExchange extends Incoming {
+export interface HttpExchange extends IncomingRequest {
   /** In upper case. */
   readonly method: string;
   /** Excludes the `?`. */
@@ -94,7 +94,7 @@ export interface HttpExchange extends Incoming {
   body(): Promise<Uint8Array>;
   respond(status: number, contentType: string, body: ResponseBody): void;
   /** Starts a streaming response, which continues until `end` is called. */
-  begin(status: number, contentType: string): void;
+  beginStream(status: number, contentType: string): void;
   write(chunk: string | Uint8Array): void;
   end(): void;
   listen(listener: ExchangeListener): void;
@@ -166,5 +166,5 @@ export interface HttpProtocol extends ByteStreamHandler {
    */
   dismiss(reason: string): void;
   /** Announces `dismiss`. HTTP/1.1 then closes the connection with the next response. */
-  dismissSoon?(): void;
+  closeAfterResponse?(): void;
 }

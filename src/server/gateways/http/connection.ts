@@ -133,12 +133,12 @@ export class HttpConnection implements ByteStreamHandler {
     if (!certificate) return;
     onDistrust(this.#stream, (reason) => protocol.dismiss(reason));
     const { clock } = this.#options;
-    const after = (laterMs: number, expired: () => void): void => {
+    const after = (laterMs: number, onExpired: () => void): void => {
       const expiresAtMs = certificate.expiresAtMs + laterMs;
-      this.#expiryTimerCancels.push(afterExpiry({ expiresAtMs }, { clock, expired }));
+      this.#expiryTimerCancels.push(afterExpiry({ expiresAtMs }, { clock, onExpired }));
     };
     after(EXPIRED_GRACE_MS, () => this.cut());
-    after(-EXPIRY_NOTICE_MS, () => protocol.dismissSoon?.());
+    after(-EXPIRY_NOTICE_MS, () => protocol.closeAfterResponse?.());
     after(0, () => protocol.dismiss(this.#expiryReason = expiryReason(certificate)));
   }
 

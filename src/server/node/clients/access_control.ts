@@ -12,7 +12,7 @@
  */
 import type { Authorizer } from "../../../core/driver/requests/requests.ts";
 import {
-  allowFix,
+  grantAccessFix,
   NODES_WITHOUT_TLS_FIX,
   SHOW_CERTIFICATE_FIX,
 } from "../../../base/security_advice.ts";
@@ -29,7 +29,7 @@ import {
   isSessionControl,
   readSessionCommandId,
 } from "../../../core/state_machine/exactly_once/command_id.ts";
-import { ownerOf, withOwner } from "../../../core/state_machine/exactly_once/session_owner.ts";
+import { ownerIdFor, withOwner } from "../../../core/state_machine/exactly_once/session_owner.ts";
 import type {
   MachineAccess,
   MachineAuthorizer,
@@ -119,7 +119,7 @@ export class AccessControl {
     if (caller?.role === "operator") return null;
     return new ClientAuthorizer(caller, this.#options, {
       deny: (missing) => this.#deny(client, missing),
-      isJoining: (change) => isOwnJoinRequest(certificate, change, this.#options.members()),
+      isOwnJoin: (change) => isOwnJoinRequest(certificate, change, this.#options.members()),
     });
   }
 
@@ -134,7 +134,7 @@ export class AccessControl {
   }
 
   /** Returns the highest connection rank that a certificate supports. */
-  rankMaxOf(certificate: PeerCertificate): Rank {
+  maxRankFor(certificate: PeerCertificate): Rank {
     const caller = this.callerOf(certificate, { forwarding: "none" });
     // A joining node is not a member yet, so its certificate cannot be matched to an address.
     const mayBeJoining = certificate.isForServers && caller?.role === null;
@@ -187,7 +187,7 @@ interface AuthorizerHooks {
   /** Counts and logs a denial, and returns the error for the client. */
   readonly deny: (missing: Missing) => DeniedError;
   /** True if the membership change is a node's request to add itself. */
-  readonly isJoining: (change: MemberChange) => boolean;
+  readonly isOwnJoin: (change: MemberChange) => boolean;
 }
 
 export class ClientAuthorizer implements Authorizer {
@@ -215,7 +215,7 @@ export class ClientAuthorizer implements Authorizer {
   }
 
   /** Returns null if the request is allowed. */
-  errorOf(kind: RequestKind, bytes: Uint8Array = NO_BYTES): RaftError | null {
+  accessError(kind: RequestKind, bytes: Uint8Array = NO_BYTES): RaftError | null {
     const facts = this.#facts;
     const missing = decideAccess(kind, facts, bytes);
     if (missing === null) return null;
@@ -231,35 +231,35 @@ export class ClientAuthorizer implements Authorizer {
     const { machine } = this.#options;
     const isAboutRules = machine !== null && !machine.isPlain(command, 0) &&
       machine.administrativeCommand(command)?.type === "setAccess";
-    if (isAboutRules) return this.errorOf("setRules");
+    if (isAboutRules) return this.accessError("setRules");
     if (this.#facts.role === null && this.#facts.rules === "none") return null;
     if (!this.#ownsSession(id)) return new SessionExpiredError(NO_SESSION, "unknown");
-    return this.errorOf(isSessionControl(id) ? "session" : "propose", command);
+    return this.accessError(isSessionControl(id) ? "session" : "propose", command);
   }
 
   replayError(result: Uint8Array): RaftError | null {
-    return this.errorOf("replay", result);
+    return this.accessError("replay", result);
   }
 
   queryError(query: Uint8Array): RaftError | null {
-    return this.errorOf("query", query);
+    return this.accessError("query", query);
   }
 
   watchError(watch: Uint8Array): RaftError | null {
-    return this.errorOf("watch", watch);
+    return this.accessError("watch", watch);
   }
 
   /** A node may always request to add itself. */
   membershipError(changes: readonly MemberChange[]): RaftError | null {
-    const isJoining = changes.length > 0 && changes.every(this.#hooks.isJoining);
-    return isJoining ? null : this.errorOf("changeMembership");
+    const isJoining = changes.length > 0 && changes.every(this.#hooks.isOwnJoin);
+    return isJoining ? null : this.accessError("changeMembership");
   }
 
   /** Without this check, a client could read or corrupt another client's cached results. */
   #ownsSession(id: Uint8Array): boolean {
     const session = isSessionCommand(id) ? readSessionCommandId(id)?.session ?? 0 : 0;
     if (session === 0 || this.#caller === null) return true;
-    return this.#options.sessionOwner(session) === ownerOf(this.#caller.name);
+    return this.#options.sessionOwner(session) === ownerIdFor(this.#caller.name);
   }
 }
 
@@ -290,6 +290,6 @@ function deniedError(
     return new DeniedError(message, { fix: [`use another server, or ${OPERATOR_FIX}`] });
   }
   return new DeniedError(`Cannot ${may} ${what}: no access rule allows this for ${who}`, {
-    fix: [allowFix({ name, may })],
+    fix: [grantAccessFix({ name, may })],
   });
 }

@@ -54,13 +54,13 @@ export class ActiveRules {
     }
     if (this.#machine === null) return "none";
     if (this.#rulesInLog !== null && !this.#hasCompleteHistory) return "unknown";
-    const access = this.#rulesInLog === null ? this.#machine.rules : this.#rulesInLog.newest;
+    const access = this.#rulesInLog === null ? this.#machine.rules : this.#rulesInLog.latestRules;
     return access === null ? "unknown" : access.rules.length > 0 ? "known" : "none";
   }
 
   /** Only for a state machine that supports rules. */
   get access(): KvAccessResult {
-    return this.#rulesInLog?.newest ?? this.#machine!.rules;
+    return this.#rulesInLog?.latestRules ?? this.#machine!.rules;
   }
 
   /** Call this before the node serves clients. */
@@ -73,12 +73,12 @@ export class ActiveRules {
   }
 
   truncated(lastIndexKept: Index): void {
-    if (this.#rulesInLog?.keep(0, lastIndexKept)) this.#onRulesChanged();
+    if (this.#rulesInLog?.retainRange(0, lastIndexKept)) this.#onRulesChanged();
   }
 
   applied(): void {
     if (this.#rulesInLog === null || this.#rulesInLog.isEmpty) return;
-    if (this.#rulesInLog.keep(this.#deps.driver()!.appliedIndex + 1, Infinity)) {
+    if (this.#rulesInLog.retainRange(this.#deps.driver()!.appliedIndex + 1, Infinity)) {
       this.#onRulesChanged();
     }
   }
@@ -103,7 +103,7 @@ export class ActiveRules {
     transport.flush();
   }
 
-  receive({ term, hasRules }: RulesNotice): void {
+  onNotice({ term, hasRules }: RulesNotice): void {
     const newestTerm = Math.max(this.#noticeTerm, this.#deps.driver()?.consensus.term ?? 0);
     if (!this.#isTlsWitness || term < newestTerm) return;
     this.#noticeTerm = term;

@@ -78,8 +78,8 @@ export class ClientService {
   readonly #forwarders: Forwarders;
   readonly #connections = new Map<ClientServiceConnection, ByteStream>();
   /** Connections that are paused until their client has read its responses. */
-  readonly #paused = new Set<ClientServiceConnection>();
-  #isTimerSet = false;
+  readonly #pausedClients = new Set<ClientServiceConnection>();
+  #isPollScheduled = false;
   #isClosed = false;
   #onEmpty: () => void = () => {};
 
@@ -98,7 +98,7 @@ export class ClientService {
 
   /** Responds to the handshake, and returns the handler for all further events of the stream. */
   accept(client: AcceptedClient): ByteStreamHandler {
-    const reply = this.#reply(client.hello);
+    const reply = this.#helloReply(client.hello);
     const builder = new ByteBuilder();
     writeClientMessage(builder, { type: "helloReply", reply });
     client.stream.write(builder.take());
@@ -116,7 +116,7 @@ export class ClientService {
     const { node, access, port = {} } = this.#options;
     const caller = access?.callerOf(client.stream.certificate, client.hello) ?? null;
     const isForwarded = client.hello.forwarding === "wanted";
-    const served = isForwarded ? this.#forwarders.take(caller) : { node, release: () => {} };
+    const served = isForwarded ? this.#forwarders.acquire(caller) : { node, release: () => {} };
     const { certificate, remoteAddress: address } = client.stream;
     const isFromNode = client.hello.forwarding === "done" &&
       access?.isNodeCertificate(certificate) === true;
@@ -138,7 +138,7 @@ export class ClientService {
       capabilities: client.hello,
       supportsEveryWatch: reply.protocol >= EVERY_WATCH_PROTOCOL,
       supportsKeepalive: reply.protocol >= KEEPALIVE_PROTOCOL,
-      paused: (paused) => this.#onPaused(paused),
+      onPaused: (paused) => this.#onPaused(paused),
       closed: (closed, fault) => {
         served.release();
         cancelExpiry();
@@ -147,7 +147,7 @@ export class ClientService {
     });
     this.#connections.set(connection, client.stream);
     port.memory?.add(connection);
-    cancelExpiry = this.#endAtExpiry(connection, client.stream);
+    cancelExpiry = this.#closeAtCertExpiry(connection, client.stream);
     onDistrust(client.stream, (reason) => connection.dismiss(reason, null));
     if (client.bufferedBytes.length > 0) connection.data(client.bufferedBytes);
     return connection;
@@ -157,7 +157,7 @@ export class ClientService {
    * Stops accepting clients and requests, and closes each connection after its last response.
    * Resolves with the closed streams.
    */
-  async leave(): Promise<readonly ByteStream[]> {
+  async drain(): Promise<readonly ByteStream[]> {
     this.#isClosed = true;
     const streams = [...this.#connections.values()];
     for (const connection of [...this.#connections.keys()]) connection.dismiss(STOPPING, null);
@@ -176,16 +176,16 @@ export class ClientService {
     );
   }
 
-  #endAtExpiry(connection: ClientServiceConnection, { certificate }: ByteStream): () => void {
+  #closeAtCertExpiry(connection: ClientServiceConnection, { certificate }: ByteStream): () => void {
     if (!certificate) return () => {};
-    const expired = (): void => {
+    const onExpired = (): void => {
       if (this.#options.access?.isNodeCertificate(certificate) === true) return;
       connection.dismiss(expiryReason(certificate));
     };
-    return afterExpiry(certificate, { clock: this.#clock, expired });
+    return afterExpiry(certificate, { clock: this.#clock, onExpired });
   }
 
-  #reply(hello: Hello): HelloReply {
+  #helloReply(hello: Hello): HelloReply {
     const reply = this.#options.node.helloReply(hello);
     if (reply.refusal !== "none") return reply;
     return this.#isClosed ? { ...reply, refusal: "notReady", reason: STOPPING } : reply;
@@ -195,7 +195,7 @@ export class ClientService {
     this.#connections.delete(connection);
     this.#statusBatch.remove(connection);
     this.#options.port?.memory?.delete(connection);
-    this.#paused.delete(connection);
+    this.#pausedClients.delete(connection);
     if (this.#connections.size === 0) this.#onEmpty();
     if (fault === null) return;
     this.#options.warn(
@@ -205,17 +205,17 @@ export class ClientService {
   }
 
   #onPaused(connection: ClientServiceConnection): void {
-    this.#paused.add(connection);
-    if (this.#isTimerSet) return;
-    this.#isTimerSet = true;
+    this.#pausedClients.add(connection);
+    if (this.#isPollScheduled) return;
+    this.#isPollScheduled = true;
     this.#clock.setTimer(() => this.#checkPaused(), SLOW_READER_CHECK_MS);
   }
 
   /** Polls the paused connections, because a `ByteStream` has no drain event. */
   #checkPaused(): void {
-    this.#isTimerSet = false;
-    for (const connection of [...this.#paused]) {
-      this.#paused.delete(connection);
+    this.#isPollScheduled = false;
+    for (const connection of [...this.#pausedClients]) {
+      this.#pausedClients.delete(connection);
       connection.resumeIfDrained();
     }
   }

@@ -97,7 +97,7 @@ import {
 import type { NodeActivity } from "../../../core/wire/messages/node_activity.ts";
 import { queryNotice } from "../../../core/wire/messages/query_notice.ts";
 import { describeReceiveFailure } from "../../../core/wire/receive_failure.ts";
-import type { Holder } from "../port/memory_limit.ts";
+import type { BufferHolder } from "../port/memory_limit.ts";
 import type { ClientAuthorizer } from "./access_control.ts";
 import type { AuditLog } from "./audit_log.ts";
 import { BackupSession } from "./backup_session.ts";
@@ -163,18 +163,18 @@ export interface ClientServiceConnectionOptions {
   /** Returns null if a status request should be served at once. */
   readonly statusBatch: () => StatusBatch | null;
   /** Called when reading is paused. The owner must then call `resumeIfDrained` periodically. */
-  readonly paused: (connection: ClientServiceConnection) => void;
+  readonly onPaused: (connection: ClientServiceConnection) => void;
   /** Called once when the connection has ended. `fault` describes the client's error, if any. */
   readonly closed: (connection: ClientServiceConnection, fault: string | null) => void;
 }
 
 export class ClientServiceConnection
-  implements ByteStreamHandler, ProposalSink, QuerySink, WatchSink, Holder {
+  implements ByteStreamHandler, ProposalSink, QuerySink, WatchSink, BufferHolder {
   readonly judge: ClientAuthorizer | null;
   readonly #options: ClientServiceConnectionOptions;
   readonly #stream: ByteStream;
   readonly #node: Requests;
-  readonly #leader: LeaderRequests;
+  readonly #toLeader: LeaderRequests;
   readonly #decoder = new FrameDecoder();
   readonly #builder = new ByteBuilder();
   readonly #backup: BackupSession;
@@ -205,7 +205,7 @@ export class ClientServiceConnection
   readonly #largeRequests = new Map<number, number>();
   #largeBytes = 0;
   /** True while requests are being processed, so that synchronous responses share one write. */
-  #isHandling = false;
+  #isHandlingFrames = false;
   #isFlushScheduled = false;
   #isPaused = false;
   /** True if a command or query has arrived since the last status request. */
@@ -213,10 +213,10 @@ export class ClientServiceConnection
   #isClosed = false;
   #keepaliveAtMs = -Infinity;
   /** True if the last message written to the stream is a query notice. */
-  #isNoticeLast = false;
+  #lastSentWasNotice = false;
   /** The error for new requests after `dismiss`. */
-  #dismissal: ShutdownError | null = null;
-  #dismissedTimer: TimerHandle | null = null;
+  #shutdownError: ShutdownError | null = null;
+  #shutdownTimer: TimerHandle | null = null;
   /** Pending long polls for events. A graceful close does not wait for them. */
   #eventWaitsCount = 0;
 
@@ -225,7 +225,7 @@ export class ClientServiceConnection
     this.#options = options;
     this.#stream = options.stream;
     this.#node = options.node;
-    this.#leader = options.audit?.watch(options.leaderRequests) ?? options.leaderRequests;
+    this.#toLeader = options.audit?.watch(options.leaderRequests) ?? options.leaderRequests;
     // An embedded client has no `HOST:PORT` address, so its name is undefined.
     this.clientName = options.caller?.name || splitAtPort(options.stream.remoteAddress)?.host;
     this.#backup = new BackupSession(options.node);
@@ -240,7 +240,7 @@ export class ClientServiceConnection
     this.#decoder.push(chunk);
     this.#handleFrames();
     if (this.#decoder.partialBytes < LARGE_REQUEST_BYTES) return;
-    this.#options.port.memory?.begin();
+    this.#options.port.memory?.startChecks();
     this.#sendKeepalive();
   }
 
@@ -251,20 +251,20 @@ export class ClientServiceConnection
   }
 
   cut(): void {
-    this.#end(null);
+    this.#finishClose(null);
     this.#stream.destroy();
   }
 
   /** Responses to pending requests are dropped. */
   closed(_error: Error | null): void {
-    this.#end(null);
+    this.#finishClose(null);
   }
 
   close(fault: string | null = null): void {
     if (this.#isClosed) return;
     this.#flush();
     this.#stream.close();
-    this.#end(fault);
+    this.#finishClose(fault);
   }
 
   /**
@@ -272,36 +272,36 @@ export class ClientServiceConnection
    * is null if the client has made no error.
    */
   dismiss(reason: string, fault: string | null = reason): void {
-    if (this.#isClosed || this.#dismissal !== null) return;
+    if (this.#isClosed || this.#shutdownError !== null) return;
     const { clock } = this.#options;
-    this.#dismissal = new ShutdownError(`Closing the connection: ${reason}`);
-    this.#sendDismissal("unknown");
+    this.#shutdownError = new ShutdownError(`Closing the connection: ${reason}`);
+    this.#sendShutdown("unknown");
     this.#node.cancelWatch(this, null);
     const endMs = clock.nowMs() + EXPIRED_GRACE_MS;
     const check = (): void => {
       const isAnswered = this.#pendingCount === this.#eventWaitsCount;
       const isDone = isAnswered && this.unreadBytes === 0 && !this.#backup.isActive;
       if (!isDone && clock.nowMs() < endMs) {
-        this.#dismissedTimer = clock.setTimer(check, DISMISSED_CHECK_MS);
+        this.#shutdownTimer = clock.setTimer(check, DISMISSED_CHECK_MS);
         return;
       }
-      if (isAnswered) this.#sendDismissal("no");
+      if (isAnswered) this.#sendShutdown("no");
       this.close(fault);
     };
     check();
   }
 
-  #sendDismissal(applied: "unknown" | "no"): void {
+  #sendShutdown(applied: "unknown" | "no"): void {
     if (!this.#options.supportsKeepalive) return;
-    writeClientMessage(this.#builder, { ...this.#errorResponse(0, this.#dismissal!), applied });
+    writeClientMessage(this.#builder, { ...this.#errorResponse(0, this.#shutdownError!), applied });
     this.#flushSoon();
   }
 
-  /** Calls `paused` again if the client has not read enough. */
+  /** Calls `onPaused` again if the client has not read enough. */
   resumeIfDrained(): void {
     if (this.#isClosed || !this.#isPaused) return;
     if (this.#stream.writeBufferedBytes > RESUME_BYTES) {
-      this.#options.paused(this);
+      this.#options.onPaused(this);
       return;
     }
     this.#isPaused = false;
@@ -312,12 +312,12 @@ export class ClientServiceConnection
 
   proposalApplied(correlationId: number, outcome: ProposalOutcome): void {
     this.#pendingCount--;
-    if (this.#largeBytes > 0) this.#releaseLarge(correlationId);
+    if (this.#largeBytes > 0) this.#releaseLargeRequest(correlationId);
     if (this.#isClosed) return;
     if (outcome.result.length > RESULT_BYTES_MAX) {
       this.#writeError(
         correlationId,
-        new AnswerForgottenError(`Applied, but ${tooLarge(outcome)}`),
+        new AnswerForgottenError(`Applied, but ${tooLargeText(outcome)}`),
       );
       return;
     }
@@ -334,7 +334,7 @@ export class ClientServiceConnection
 
   proposalFailed(correlationId: number, error: RaftError): void {
     this.#pendingCount--;
-    if (this.#largeBytes > 0) this.#releaseLarge(correlationId);
+    if (this.#largeBytes > 0) this.#releaseLargeRequest(correlationId);
     this.#writeError(correlationId, error);
   }
 
@@ -344,10 +344,10 @@ export class ClientServiceConnection
    * connection is closed.
    */
   beforeBlockingQuery(): boolean {
-    if (this.#options.supportsKeepalive && !this.#isNoticeLast && !this.#isClosed) {
+    if (this.#options.supportsKeepalive && !this.#lastSentWasNotice && !this.#isClosed) {
       writeClientMessage(this.#builder, queryNotice(this.#node.nodeId));
       this.#flush();
-      this.#isNoticeLast = true;
+      this.#lastSentWasNotice = true;
     }
     return !this.#isClosed;
   }
@@ -358,7 +358,7 @@ export class ClientServiceConnection
     if (outcome.result.length > RESULT_BYTES_MAX) {
       this.#writeError(
         correlationId,
-        new TooLargeError(`Cannot send the response: ${tooLarge(outcome)}`, {
+        new TooLargeError(`Cannot send the response: ${tooLargeText(outcome)}`, {
           fix: ["request less data at once"],
         }),
       );
@@ -439,7 +439,7 @@ export class ClientServiceConnection
   }
 
   #handleFrames(): void {
-    this.#isHandling = true;
+    this.#isHandlingFrames = true;
     try {
       while (!this.#isPaused && !this.#isClosed) {
         const frame = this.#decoder.next();
@@ -450,16 +450,16 @@ export class ClientServiceConnection
       if (!(error instanceof ProtocolError)) throw error;
       this.#disconnect(describeReceiveFailure(error));
     } finally {
-      this.#isHandling = false;
+      this.#isHandlingFrames = false;
     }
   }
 
   #handle(message: ClientMessage): void {
-    if (this.#dismissal !== null && "correlationId" in message) {
+    if (this.#shutdownError !== null && "correlationId" in message) {
       if (message.type === "cancelWatch") return;
       // Let a started snapshot download finish.
       const isDownload = message.type === "readSnapshot" && this.#backup.isActive;
-      if (!isDownload) return this.#writeError(message.correlationId, this.#dismissal);
+      if (!isDownload) return this.#writeError(message.correlationId, this.#shutdownError);
     }
     this.#isBusyClient ||= message.type === "propose" || message.type === "query";
     // The driver checks these three requests, because their permissions depend on the state.
@@ -475,7 +475,7 @@ export class ClientServiceConnection
     }
     const denied = message.type === "changeMembership"
       ? this.judge?.membershipError(message.changes)
-      : this.judge?.errorOf(message.type);
+      : this.judge?.accessError(message.type);
     if (denied) return this.#writeError(message.correlationId, denied);
     const { correlationId } = message;
     switch (message.type) {
@@ -484,7 +484,7 @@ export class ClientServiceConnection
       case "cancelWatch":
         return this.#node.cancelWatch(this, correlationId);
       case "events":
-        return this.#administer(correlationId, () => this.#readEvents(message));
+        return this.#handleAdmin(correlationId, () => this.#readEvents(message));
       case "readBlackBox":
         return this.#sendBlackBox(message);
       case "status":
@@ -498,9 +498,9 @@ export class ClientServiceConnection
         });
       case "changeMembership":
       case "transferLeadership":
-        return this.#administer(correlationId, () => this.#perform(message));
+        return this.#handleAdmin(correlationId, () => this.#runAction(message));
       case "triggerSnapshot":
-        return this.#audited("trigger_snapshot", correlationId, () => this.#perform(message));
+        return this.#audited("trigger_snapshot", correlationId, () => this.#runAction(message));
       case "retire":
         return this.#retire(message);
       case "openSnapshot":
@@ -512,9 +512,9 @@ export class ClientServiceConnection
           () => this.#backup.openRecording(message),
         );
       case "readEntries":
-        return this.#administer(correlationId, () => this.#backup.readEntries(message));
+        return this.#handleAdmin(correlationId, () => this.#backup.readEntries(message));
       case "readSnapshot":
-        return this.#administer(correlationId, () => this.#backup.read(message));
+        return this.#handleAdmin(correlationId, () => this.#backup.read(message));
       default:
         return unreachable(message);
     }
@@ -522,9 +522,9 @@ export class ClientServiceConnection
 
   #propose(request: ProposeRequest): void {
     const { correlationId, commandId, command } = request;
-    if (!this.#admit(correlationId)) return;
+    if (!this.#admitRequest(correlationId)) return;
     if (command.length >= LARGE_COMMAND_BYTES && !this.#admitLarge(correlationId, command)) return;
-    this.#leader.proposeTo(
+    this.#toLeader.proposeTo(
       this.judge?.ownId(commandId) ?? commandId,
       command,
       this,
@@ -533,9 +533,9 @@ export class ClientServiceConnection
   }
 
   #call({ correlationId, request }: CallRequest): void {
-    if (!this.#admit(correlationId)) return;
+    if (!this.#admitRequest(correlationId)) return;
     if (request.length >= LARGE_COMMAND_BYTES && !this.#admitLarge(correlationId, request)) return;
-    this.#leader.call(request, this.#options.caller).then(
+    this.#toLeader.call(request, this.#options.caller).then(
       (reply) => this.#sendReply(correlationId, reply),
       (error) =>
         this.proposalFailed(
@@ -547,7 +547,7 @@ export class ClientServiceConnection
 
   /** A call cannot be repeated like a query, so its reply waits for space in the write buffer. */
   #sendReply(correlationId: number, result: Uint8Array): void {
-    this.#releaseLarge(correlationId);
+    this.#releaseLargeRequest(correlationId);
     if (this.unreadBytes > PAUSE_BYTES) {
       this.#largeRequests.set(correlationId, result.length);
       this.#largeBytes += result.length;
@@ -565,17 +565,17 @@ export class ClientServiceConnection
         `and the limit is ${CLIENT_REQUEST_BYTES_MAX}`;
       const fix = "wait for responses before sending more";
       const client = this.clientName ?? "";
-      this.#options.limitReports.refused("bytes_in_flight", { client, reason, fix });
+      this.#options.limitReports.reportRejection("bytes_in_flight", { client, reason, fix });
       this.proposalFailed(correlationId, new OverloadedError(`${reason}: ${fix}`));
       return false;
     }
-    this.#releaseLarge(correlationId);
+    this.#releaseLargeRequest(correlationId);
     this.#largeRequests.set(correlationId, length);
     this.#largeBytes += length;
     return true;
   }
 
-  #releaseLarge(correlationId: number): void {
+  #releaseLargeRequest(correlationId: number): void {
     const bytes = this.#largeRequests.get(correlationId);
     if (bytes === undefined) return;
     this.#largeRequests.delete(correlationId);
@@ -583,13 +583,13 @@ export class ClientServiceConnection
   }
 
   #query(request: QueryRequest): void {
-    if (!this.#admit(request.correlationId)) return;
+    if (!this.#admitRequest(request.correlationId)) return;
     this.#node.queryTo(request.query, request, this, request.correlationId);
   }
 
   /** Administrative requests are rare, so a promise per request is acceptable. */
-  #administer(correlationId: number, perform: () => Promise<SlowResponse>): void {
-    if (!this.#admit(correlationId)) return;
+  #handleAdmin(correlationId: number, perform: () => Promise<SlowResponse>): void {
+    if (!this.#admitRequest(correlationId)) return;
     perform().then((answer) => {
       this.#pendingCount--;
       if (!this.#isClosed) this.#send(answer);
@@ -603,7 +603,7 @@ export class ClientServiceConnection
   }
 
   #audited(action: string, correlationId: number, perform: () => Promise<SlowResponse>): void {
-    this.#administer(
+    this.#handleAdmin(
       correlationId,
       () => this.#options.audit?.record(action, perform()) ?? perform(),
     );
@@ -652,7 +652,7 @@ export class ClientServiceConnection
     this.#eventWaitsCount++;
     try {
       const events = await node.eventsSince(after, Math.min(waitMs, EVENTS_WAIT_MS_MAX));
-      if (this.#dismissal !== null) throw this.#dismissal;
+      if (this.#shutdownError !== null) throw this.#shutdownError;
       return { type: "eventsAnswer", correlationId, nodeId: node.nodeId, events };
     } finally {
       this.#eventWaitsCount--;
@@ -672,21 +672,21 @@ export class ClientServiceConnection
     this.#send({ type: "blackBoxData", correlationId, nextStretch, bytes });
   }
 
-  async #perform(request: AdminRequest): Promise<AdminResponse> {
+  async #runAction(request: AdminRequest): Promise<AdminResponse> {
     const { correlationId } = request;
     switch (request.type) {
       case "changeMembership": {
         // Only a joining node sets `instanceId`. The leader needs that node's formats and versions.
         const isJoining = request.changes.some(({ instanceId }) => instanceId !== "");
         const { formatMax, machineKind, machineVersions } = this.#options.capabilities;
-        const outcome = await this.#leader.changeMembership(
+        const outcome = await this.#toLeader.changeMembership(
           isJoining ? { ...request, formatMax, machineKind, machineVersions } : request,
         );
         return { type: "membershipAnswer", correlationId, ...outcome };
       }
       case "transferLeadership": {
         const target = request.target === 0 ? null : request.target;
-        const { leaderId, term } = await this.#leader.transferLeadership(target);
+        const { leaderId, term } = await this.#toLeader.transferLeadership(target);
         return { type: "transferAnswer", correlationId, leaderId, term };
       }
       case "triggerSnapshot": {
@@ -699,7 +699,7 @@ export class ClientServiceConnection
     }
   }
 
-  #admit(correlationId: number): boolean {
+  #admitRequest(correlationId: number): boolean {
     if (this.#pendingCount < CLIENT_REQUESTS_MAX) {
       this.#pendingCount++;
       return true;
@@ -749,7 +749,7 @@ export class ClientServiceConnection
       this.#pendingCount,
     );
     // If no other response is pending, nothing more can be batched.
-    const isLast = this.#pendingCount === 0 && !this.#isHandling;
+    const isLast = this.#pendingCount === 0 && !this.#isHandlingFrames;
     if (isLast || this.#builder.length >= FLUSH_BYTES) this.#flush();
     else this.#flushSoon();
   }
@@ -762,10 +762,10 @@ export class ClientServiceConnection
 
   #flush(): void {
     if (this.#isClosed || this.#builder.length === 0) return;
-    this.#isNoticeLast = false;
+    this.#lastSentWasNotice = false;
     this.#builder.sendTo(this.#stream);
     const waitingBytes = this.#stream.writeBufferedBytes;
-    if (waitingBytes > WATCH_UNREAD_BYTES_MAX) this.#options.port.memory?.begin();
+    if (waitingBytes > WATCH_UNREAD_BYTES_MAX) this.#options.port.memory?.startChecks();
     if (waitingBytes > WRITE_BUFFER_BYTES_MAX) {
       this.#disconnect(
         `the client is not reading its responses: ${waitingBytes} bytes are buffered`,
@@ -773,26 +773,26 @@ export class ClientServiceConnection
     } else if (waitingBytes > PAUSE_BYTES && !this.#isPaused) {
       this.#isPaused = true;
       this.#stream.pause();
-      this.#options.paused(this);
+      this.#options.onPaused(this);
     }
   }
 
   #disconnect(fault: string): void {
     if (this.#isClosed) return;
-    this.#end(fault);
+    this.#finishClose(fault);
     this.#stream.destroy();
   }
 
-  #end(fault: string | null): void {
+  #finishClose(fault: string | null): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
-    if (this.#dismissedTimer !== null) this.#options.clock.clearTimer(this.#dismissedTimer);
+    if (this.#shutdownTimer !== null) this.#options.clock.clearTimer(this.#shutdownTimer);
     this.#backup.close();
     this.#node.cancelWatch(this, null);
     this.#options.closed(this, fault);
   }
 }
 
-function tooLarge({ result }: { readonly result: Uint8Array }): string {
+function tooLargeText({ result }: { readonly result: Uint8Array }): string {
   return `the state machine returned ${result.length} bytes, and the limit is ${RESULT_BYTES_MAX}`;
 }

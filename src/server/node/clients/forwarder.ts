@@ -66,7 +66,7 @@ interface Link {
   readonly leader: { readonly id: NodeId; readonly address: Address };
   readonly connection: ClientConnection;
   refusedAtMs: number | null;
-  waitingCount: number;
+  pendingCount: number;
 }
 
 /** The requests that only the leader can serve. */
@@ -75,7 +75,7 @@ export type LeaderRequests = Pick<
   "proposeTo" | "call" | "changeMembership" | "transferLeadership"
 >;
 
-type OutboundLimit = Pick<ConnectionLimits, "beganOutbound" | "endedOutbound">;
+type OutboundLimit = Pick<ConnectionLimits, "reserveOutbound" | "releaseOutbound">;
 
 interface ForwarderOptions {
   readonly runtime: Runtime;
@@ -88,10 +88,10 @@ class Forwarder implements LeaderRequests {
   readonly #options: ForwarderOptions;
   /** Null for anonymous clients. */
   readonly #caller: Caller | null;
-  #link: Link | null = null;
+  #leaderLink: Link | null = null;
   /** Includes connections to former leaders with pending responses. */
   readonly #connections = new Set<ClientConnection>();
-  #bytes = 0;
+  #heldBytes = 0;
   #isClosed = false;
 
   constructor(options: ForwarderOptions, caller: Caller | null) {
@@ -111,7 +111,7 @@ class Forwarder implements LeaderRequests {
     this.#send(link, message, command.length, (answer) => {
       if (answer instanceof RaftError) sink.proposalFailed(correlationId, answer);
       else if (answer.type === "proposeAnswer") sink.proposalApplied(correlationId, answer);
-      else sink.proposalFailed(correlationId, unexpected(answer));
+      else sink.proposalFailed(correlationId, wrongTypeError(answer));
     });
   }
 
@@ -145,7 +145,7 @@ class Forwarder implements LeaderRequests {
    */
   close(): void {
     this.#isClosed = true;
-    this.#link = null;
+    this.#leaderLink = null;
     for (const connection of [...this.#connections]) connection.close();
   }
 
@@ -154,7 +154,7 @@ class Forwarder implements LeaderRequests {
     const { leader, nodeId } = this.#options.node;
     if (leader === null || leader.id === nodeId || leader.address === "") return null;
     const { id, address } = leader;
-    const link = this.#link;
+    const link = this.#leaderLink;
     if (link !== null && link.leader.id === id && link.leader.address === address) {
       const { connection, refusedAtMs } = link;
       if (refusedAtMs !== null) {
@@ -162,8 +162,8 @@ class Forwarder implements LeaderRequests {
       } else if (!connection.isClosed && !connection.isIdleTooLong) return link;
     }
     if (link !== null) closeIfIdle(link);
-    const isAllowed = this.#options.limit?.beganOutbound() ?? true;
-    return this.#link = isAllowed ? this.#connect({ id, address }) : null;
+    const isAllowed = this.#options.limit?.reserveOutbound() ?? true;
+    return this.#leaderLink = isAllowed ? this.#connect({ id, address }) : null;
   }
 
   #connect(leader: Link["leader"]): Link {
@@ -189,13 +189,13 @@ class Forwarder implements LeaderRequests {
         connectionClosed: ({ kind }) => {
           timer.clear();
           this.#connections.delete(connection);
-          this.#options.limit?.endedOutbound();
+          this.#options.limit?.releaseOutbound();
           if (kind === "denied") link.refusedAtMs = this.#options.runtime.clock.nowMs();
         },
       },
     });
     this.#connections.add(connection);
-    const link: Link = { leader, connection, refusedAtMs: null, waitingCount: 0 };
+    const link: Link = { leader, connection, refusedAtMs: null, pendingCount: 0 };
     return link;
   }
 
@@ -207,7 +207,7 @@ class Forwarder implements LeaderRequests {
     return new Promise((resolve, reject) => {
       this.#send(link, message, message.type === "call" ? message.request.length : 0, (answer) => {
         if (answer instanceof RaftError) reject(answer);
-        else if (answer.type !== expected) reject(unexpected(answer));
+        else if (answer.type !== expected) reject(wrongTypeError(answer));
         else resolve(answer as ClientResponse & { type: Type });
       });
     });
@@ -220,10 +220,10 @@ class Forwarder implements LeaderRequests {
     settle: (answer: ClientResponse | RaftError) => void,
   ): void {
     const done = (answer: ClientResponse | RaftError): void => {
-      this.#bytes -= bytes;
-      link.waitingCount -= 1;
+      this.#heldBytes -= bytes;
+      link.pendingCount -= 1;
       settle(answer);
-      if (link !== this.#link || this.#isClosed) closeIfIdle(link);
+      if (link !== this.#leaderLink || this.#isClosed) closeIfIdle(link);
     };
     const request: ConnectionRequest = {
       message,
@@ -232,9 +232,9 @@ class Forwarder implements LeaderRequests {
         done(answer.type === "errorAnswer" ? new ForwardedError(answer) : answer),
       failed: (failure) => done(failureError(link.leader, failure)),
     };
-    const isFull = this.#bytes > 0 && this.#bytes + bytes > PROPOSALS_WAITING_BYTES_MAX;
-    this.#bytes += bytes;
-    link.waitingCount += 1;
+    const isFull = this.#heldBytes > 0 && this.#heldBytes + bytes > PROPOSALS_WAITING_BYTES_MAX;
+    this.#heldBytes += bytes;
+    link.pendingCount += 1;
     if (isFull || !link.connection.send(request)) {
       const reason = "too many forwarded requests are pending";
       done(new OverloadedError(`Cannot forward the request to the leader: ${reason}`));
@@ -245,23 +245,23 @@ class Forwarder implements LeaderRequests {
 /** Clients with the same name and role share one forwarder. */
 export class Forwarders {
   readonly #options: ForwarderOptions;
-  readonly #inUse = new Map<string, { readonly forwarder: Forwarder; count: number }>();
+  readonly #byCaller = new Map<string, { readonly forwarder: Forwarder; count: number }>();
 
   constructor(runtime: Runtime, node: Requests, limit?: OutboundLimit) {
     this.#options = { runtime, node, limit };
   }
 
   /** Call `release` when the client disconnects. */
-  take(caller: Caller | null): { readonly node: LeaderRequests; readonly release: () => void } {
+  acquire(caller: Caller | null): { readonly node: LeaderRequests; readonly release: () => void } {
     const key = JSON.stringify(caller);
-    const used = this.#inUse.get(key) ??
+    const used = this.#byCaller.get(key) ??
       { forwarder: new Forwarder(this.#options, caller), count: 0 };
-    this.#inUse.set(key, used);
+    this.#byCaller.set(key, used);
     used.count += 1;
     const release = (): void => {
       used.count -= 1;
       if (used.count > 0) return;
-      this.#inUse.delete(key);
+      this.#byCaller.delete(key);
       used.forwarder.close();
     };
     return { node: used.forwarder, release };
@@ -269,12 +269,12 @@ export class Forwarders {
 
   /** Pending requests fail with an unknown outcome. */
   close(): void {
-    for (const { forwarder } of this.#inUse.values()) forwarder.close();
+    for (const { forwarder } of this.#byCaller.values()) forwarder.close();
   }
 }
 
-function closeIfIdle({ connection, waitingCount }: Link): void {
-  if (waitingCount === 0) connection.close();
+function closeIfIdle({ connection, pendingCount }: Link): void {
+  if (pendingCount === 0) connection.close();
 }
 
 function failureError({ id, address }: Link["leader"], failure: SendFailure): RaftError {
@@ -288,7 +288,7 @@ function failureError({ id, address }: Link["leader"], failure: SendFailure): Ra
   return new NoQuorumError(message);
 }
 
-function unexpected({ type }: ClientResponse): RaftError {
+function wrongTypeError({ type }: ClientResponse): RaftError {
   return new LeadershipLostError(
     `The leader sent an unexpected "${type}" response: the outcome is unknown`,
   );

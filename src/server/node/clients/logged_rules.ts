@@ -39,7 +39,7 @@ export class LoggedRules {
   }
 
   /** The rules after the last log entry, or null if only applying the log can determine them. */
-  get newest(): KvAccessResult | null {
+  get latestRules(): KvAccessResult | null {
     const applied = this.#machine.rules;
     if (this.#changes.length === 0) return applied;
     let newest = applied;
@@ -82,7 +82,7 @@ export class LoggedRules {
   }
 
   /** Forgets the changes outside this range of indexes. Returns true if there were any. */
-  keep(firstIndex: Index, lastIndex: Index): boolean {
+  retainRange(firstIndex: Index, lastIndex: Index): boolean {
     const before = this.#changes.length;
     this.#changes = this.#changes.filter(({ index }) => index >= firstIndex && index <= lastIndex);
     return this.#changes.length < before;

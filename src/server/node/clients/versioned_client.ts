@@ -6,7 +6,7 @@
  * @module
  */
 import { isBytes } from "../../../base/checks.ts";
-import { givenIdOf } from "../../../client/idempotency_key.ts";
+import { explicitCommandId } from "../../../client/idempotency_key.ts";
 import type { ProposeOptions, ProposeOutcome } from "../../../client/proposer.ts";
 import {
   CLIENT_TIMEOUT_MS,
@@ -55,18 +55,18 @@ export class VersionedClient extends RaftClient {
     const { version, versions } = gate.activeVersion;
     const active = Math.max(version, versions.oldest);
     const needed = Math.max(
-      gate.versionOf(isBytes(commandId) ? commandId : NEW_ID, command),
+      gate.requiredVersion(isBytes(commandId) ? commandId : NEW_ID, command),
       active < versions.newest ? gate.stamping?.neededVersion(command, active) ?? 0 : 0,
     );
     if (needed <= active) return super.propose(command, options);
     const copy = new Uint8Array(command);
     const { timeoutMs = CLIENT_TIMEOUT_MS, signal } = options;
     const wait = { isOver: false };
-    return limiter.within({ timeoutMs, signal }, {
+    return limiter.runLimited({ timeoutMs, signal }, {
       // The leader rejects a command that needs a version beyond the newest.
       begin: () => this.#awaitVersion(Math.min(needed, versions.newest), wait),
       applied: "no",
-      expired: () =>
+      timeoutError: () =>
         new NoQuorumError(
           `Cannot send the command after ${timeoutMs} ms: it needs version ${needed} of the ` +
             "state machine, but the cluster has not been upgraded from version " +
@@ -74,7 +74,7 @@ export class VersionedClient extends RaftClient {
         ),
       end: () => void (wait.isOver = true),
     }).then(() => super.propose(copy, options), (error) => {
-      const givenId = givenIdOf(options);
+      const givenId = explicitCommandId(options);
       if (!isBytes(givenId) || (options as AttemptOptions)[reportsAttemptOnly]) throw error;
       return throwRetryError(error, { commandId: givenId, signal });
     });

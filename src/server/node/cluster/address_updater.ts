@@ -12,13 +12,13 @@
  *
  * @module
  */
-import { fromRemoteNode } from "../../../base/advice.ts";
+import { markAsRemoteText } from "../../../base/advice.ts";
 import { splitAddress } from "../../../base/address.ts";
 import { allMembers, memberOf } from "../../../core/consensus/quorum.ts";
 import { ChangeInProgressError, ProtocolError, RefusedError } from "../../../base/errors.ts";
 import { helloOfClient } from "../../../core/transport/dial.ts";
 import type { Address, MemberChange, NodeId } from "../../../base/types.ts";
-import { isReachedAt, probeNode } from "../probe_node.ts";
+import { isOwnAddress, probeNode } from "../probe_node.ts";
 import type { Members } from "./members.ts";
 import type { Dependencies } from "../dependencies.ts";
 import type { DriverLoop } from "../../../core/driver/driver_loop.ts";
@@ -49,7 +49,7 @@ export class AddressUpdater {
     const { options: { knownAs }, logger } = this.#deps;
     const address = this.#deps.ownAddress();
     if (knownAs === undefined || knownAs === address) return null;
-    if (await isReachedAt(this.#deps, { address: knownAs })) return knownAs;
+    if (await isOwnAddress(this.#deps, { address: knownAs })) return knownAs;
     const message = "This node's address has changed: it is unreachable at its registered address";
     const next =
       "the node advertises the new address, and the leader registers it after connecting to it";
@@ -65,7 +65,7 @@ export class AddressUpdater {
     const { port: { address: listens }, logger, signal } = this.#deps;
     const address = this.#deps.ownAddress();
     if (signal.aborted || splitAddress(address)?.port === splitAddress(listens)?.port) return;
-    if (await isReachedAt(this.#deps, { address, signal }) || signal.aborted) return;
+    if (await isOwnAddress(this.#deps, { address, signal }) || signal.aborted) return;
     logger.warn("This node is unreachable at its advertised address", {
       event: "own_address_unreachable",
       address,
@@ -75,14 +75,14 @@ export class AddressUpdater {
   }
 
   /** On the leader, starts the update of one outdated address. */
-  check(): void {
+  updateNext(): void {
     const driver = this.#deps.driver();
     const address = this.#deps.ownAddress();
     if (this.#isUpdating || driver === null || !driver.consensus.isLeader) return;
     const { nodeId: id, configuration } = driver.consensus;
     const known = memberOf(configuration, id)?.address;
     const isFree = known === "" || allMembers(configuration).length === 1;
-    if (known === undefined || known === address || !isFree) return this.#checkOthers(driver);
+    if (known === undefined || known === address || !isFree) return this.#updateMovedPeer(driver);
     const change: MemberChange = { action: "setAddress", id, address, instanceId: "" };
     const { clock, logger, timing } = this.#deps;
     this.#isUpdating = true;
@@ -97,7 +97,7 @@ export class AddressUpdater {
       // A new leader has not committed an entry yet, so retry soon. After any other error, the next
       // election triggers the retry.
       if (!(error instanceof ChangeInProgressError)) return;
-      clock.setTimer(() => this.check(), timing.heartbeatMs);
+      clock.setTimer(() => this.updateNext(), timing.heartbeatMs);
     });
   }
 
@@ -112,7 +112,7 @@ export class AddressUpdater {
       try {
         const hello = helloOfClient(this.#deps.directory.identity, id);
         const { reply } = await probeNode(this.#deps.runtime, { address, hello });
-        if (reply.refusal !== "none") throw new ProtocolError(fromRemoteNode(reply.reason));
+        if (reply.refusal !== "none") throw new ProtocolError(markAsRemoteText(reply.reason));
         this.#deps.members.checkInstance(id, reply.instanceId);
       } catch (error) {
         const cause = error instanceof Error ? error : new Error(String(error));
@@ -128,23 +128,23 @@ export class AddressUpdater {
     }
   }
 
-  #checkOthers(driver: DriverLoop): void {
+  #updateMovedPeer(driver: DriverLoop): void {
     const { clock, logger, timing } = this.#deps;
     const next = this.#moved(driver).find(({ id, address }) => this.#failed.get(id) !== address);
     if (next === undefined) return;
     const { id, address } = next;
     this.#isUpdating = true;
-    this.#move(driver, { action: "setAddress", id, address, instanceId: "" }).then(() => {
+    this.#changeAddress(driver, { action: "setAddress", id, address, instanceId: "" }).then(() => {
       this.#isUpdating = false;
       logger.info("Updated a member's address", { event: "member_address_updated", id, address });
-      this.check();
+      this.updateNext();
     }, (error) => {
       this.#isUpdating = false;
       const isBusy = error instanceof ChangeInProgressError;
       if (!isBusy) this.#failed.set(id, address);
       clock.setTimer(() => {
         this.#failed.delete(id);
-        this.check();
+        this.updateNext();
       }, isBusy ? timing.heartbeatMs : MOVE_RETRY_MS);
     });
   }
@@ -160,11 +160,11 @@ export class AddressUpdater {
     });
   }
 
-  async #move(driver: DriverLoop, change: MemberChange): Promise<void> {
+  async #changeAddress(driver: DriverLoop, change: MemberChange): Promise<void> {
     const { consensus } = driver;
     const { nodeId } = consensus;
     const known = memberOf(consensus.configuration, nodeId)?.address ?? "";
-    if (change.id === nodeId && await isReachedAt(this.#deps, { address: known })) {
+    if (change.id === nodeId && await isOwnAddress(this.#deps, { address: known })) {
       throw new RefusedError(`Node ${nodeId} is still reachable at ${known}`, [], {
         fix: ["restart the node at its new address first, with the same data directory and id"],
       });

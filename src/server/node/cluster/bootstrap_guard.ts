@@ -18,7 +18,7 @@ import { helloOfClient } from "../../../core/transport/dial.ts";
 import type { Address, NodeId } from "../../../base/types.ts";
 import type { StatusResponse } from "../../../core/wire/messages/client_messages.ts";
 import type { Hello } from "../../../core/wire/messages/hello.ts";
-import { isReachedAt, tryStatus } from "../probe_node.ts";
+import { isOwnAddress, tryStatus } from "../probe_node.ts";
 import type { Members } from "./members.ts";
 import type { Dependencies } from "../dependencies.ts";
 
@@ -33,21 +33,21 @@ export class BootstrapGuard {
   readonly #deps: Deps;
   #isChecking = false;
   /** When a member of each cluster without a confirmed leader first connected. */
-  readonly #firstMs = new Map<string, number>();
+  readonly #firstContactMs = new Map<string, number>();
 
   constructor(deps: Deps) {
     this.#deps = deps;
   }
 
   /** Called after this node has rejected a connection from another cluster. */
-  dialed(hello: Hello): void {
+  onForeignHello(hello: Hello): void {
     const isForThisNode = hello.targetNodeId === this.#deps.directory.identity.nodeId;
     // Ignore a node that is still bootstrapping (index 0), because its peer list may be wrong.
     if (!isForThisNode || hello.configurationIndex === 0 || this.#isChecking || !this.#isNew) {
       return;
     }
     this.#isChecking = true;
-    this.#evaluate(hello).then((member) => {
+    this.#findOldCluster(hello).then((member) => {
       this.#isChecking = false;
       if (member === null || !this.#isNew) return;
       this.#deps.members.stopWrongBootstrap({ clusterId: hello.clusterId, member });
@@ -65,7 +65,7 @@ export class BootstrapGuard {
   }
 
   /** Returns the sender's address if this node is a member of the sender's cluster. */
-  async #evaluate(hello: Hello): Promise<Address | null> {
+  async #findOldCluster(hello: Hello): Promise<Address | null> {
     const { nodeId } = this.#deps.directory.identity;
     const sender = await this.#statusOf(hello, hello.nodeId, hello.address);
     const isLed = sender !== null && sender.role !== "leader" && sender.leaderId > 0;
@@ -75,19 +75,19 @@ export class BootstrapGuard {
     const status = leader ?? sender;
     if (status !== null) {
       const known = status.members.find(({ id }) => id === nodeId);
-      if (known === undefined || !await this.#isAt(known.address)) return null;
+      if (known === undefined || !await this.#isOwnAddress(known.address)) return null;
     }
     const member = hello.address || "HOST:PORT";
     if (status?.role === "leader") return member;
     const { clock, timing } = this.#deps;
-    const firstMs = this.#firstMs.get(hello.clusterId) ?? clock.nowMs();
-    this.#firstMs.set(hello.clusterId, firstMs);
+    const firstMs = this.#firstContactMs.get(hello.clusterId) ?? clock.nowMs();
+    this.#firstContactMs.set(hello.clusterId, firstMs);
     return clock.nowMs() - firstMs >= timing.electionTimeoutMs ? member : null;
   }
 
   /** Returns true if `address` leads to this node. Peers also try alternative addresses. */
-  async #isAt(address: Address): Promise<boolean> {
-    return address === this.#deps.ownAddress() || await isReachedAt(this.#deps, { address });
+  async #isOwnAddress(address: Address): Promise<boolean> {
+    return address === this.#deps.ownAddress() || await isOwnAddress(this.#deps, { address });
   }
 
   async #statusOf(hello: Hello, id: NodeId, address: Address | ""): Promise<StatusResponse | null> {

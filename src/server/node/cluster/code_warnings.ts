@@ -7,12 +7,12 @@
  * @module
  */
 import { OTHER_CODE_FIX } from "../../../base/advice.ts";
-import { namedNodes } from "../../../base/counted.ts";
+import { formatNodeIds } from "../../../base/counted.ts";
 import { CODE_NAME_LENGTH_MAX, CODE_RUNS_KEPT } from "../../../base/limits.ts";
 import { crc32 } from "../../../base/runtime/checksum.ts";
 import { KeyValueStore } from "../../../core/state_machine/key_value/key_value_store.ts";
-import { isServed } from "../../../core/state_machine/leader_service.ts";
-import { versionsOf } from "../../../core/state_machine/versioned_state_machine.ts";
+import { hasLeaderService } from "../../../core/state_machine/leader_service.ts";
+import { declaredVersions } from "../../../core/state_machine/versioned_state_machine.ts";
 import { firstForMachine } from "../../../core/storage/needed_versions.ts";
 import { NoSpaceError } from "../../../core/storage/storage_errors.ts";
 import type { Code, Index, NodeId } from "../../../base/types.ts";
@@ -26,25 +26,25 @@ import type { Dependencies } from "../dependencies.ts";
 
 /** Returns the fingerprint of custom state machine code, if the options give one. */
 export function codeOf({ stateMachine, code, version, witness }: NodeOptions): Code | undefined {
-  if (witness === true || isServed(stateMachine)) return undefined;
+  if (witness === true || hasLeaderService(stateMachine)) return undefined;
   if (stateMachine === undefined || stateMachine.constructor === KeyValueStore) return undefined;
-  return code ?? codeOfVersion(version);
+  return code ?? versionFingerprint(version);
 }
 
-function codeOfVersion(version = ""): Code | undefined {
+function versionFingerprint(version = ""): Code | undefined {
   if (version === "") return undefined;
   const sum = crc32(new TextEncoder().encode(version)).toString(16);
   return `version ${sum} ${version.slice(0, CODE_NAME_LENGTH_MAX)}`;
 }
 
 /** Fingerprints are comparable only if the same method computed them. */
-export function isOther(one: Code, other: Code): boolean {
+export function codeDiffers(one: Code, other: Code): boolean {
   const [method, sum] = one.split(" ");
   const [otherMethod, otherSum] = other.split(" ");
   return method === otherMethod && sum !== otherSum;
 }
 
-export function nameOf(code: Code): string {
+export function codeLabel(code: Code): string {
   return `"${code.split(" ").slice(2).join(" ")}"`;
 }
 
@@ -55,21 +55,22 @@ export class CodeWarnings {
   /** This node's fingerprint. Undefined disables the warnings. */
   readonly #code: Code | undefined;
   /** The log ranges whose commands were first applied by different state machine code. */
-  readonly #earlierCode: { readonly code: Code; readonly lastIndex: Index }[] = [];
+  readonly #oldCodeRanges: { readonly code: Code; readonly lastIndex: Index }[] = [];
   /** The peers that run different code. */
-  readonly #peers = new Map<NodeId, Code>();
+  readonly #differingPeers = new Map<NodeId, Code>();
 
   constructor(deps: Deps) {
     this.#deps = deps;
-    this.#code = versionsOf(deps.options.stateMachine) === null ? codeOf(deps.options) : undefined;
+    const versions = declaredVersions(deps.options.stateMachine);
+    this.#code = versions === null ? codeOf(deps.options) : undefined;
   }
 
   get notes(): string[] {
-    const peers = [...this.#peers].filter(([id]) => this.#deps.transport.isConnected(id));
+    const peers = [...this.#differingPeers].filter(([id]) => this.#deps.transport.isConnected(id));
     const codes = [...new Set(peers.map(([, code]) => code))];
     const idsOf = (code: Code): NodeId[] => peers.flatMap(([id, one]) => one === code ? id : []);
     const warnings = [
-      ...this.#logWarnings(),
+      ...this.#oldCodeWarnings(),
       ...codes.map((code) => this.#peerWarning(idsOf(code).sort((a, b) => a - b), code)),
     ];
     return warnings.length === 0 ? [] : [`${warnings.join("; ")}; ${OTHER_CODE_FIX}`];
@@ -79,7 +80,7 @@ export class CodeWarnings {
    * Warns if different code wrote part of the log, and records the current code in the identity
    * file. Call this before any entry is applied.
    */
-  async begin(): Promise<void> {
+  async checkAtStart(): Promise<void> {
     const own = this.#code;
     if (own === undefined) return;
     const { directory, log } = this.#deps.storage;
@@ -92,9 +93,9 @@ export class CodeWarnings {
       // Skip code that wrote no commands, such as a release that was rolled back immediately.
       if (await firstForMachine(log, { firstIndex, lastIndex }) === null) continue;
       kept.push(run);
-      if (isOther(run.code, own)) this.#earlierCode.push({ code: run.code, lastIndex });
+      if (codeDiffers(run.code, own)) this.#oldCodeRanges.push({ code: run.code, lastIndex });
     }
-    for (const reason of this.#logWarnings()) this.#warn(reason);
+    for (const reason of this.#oldCodeWarnings()) this.#warn(reason);
     const last = runs.at(-1);
     if (last?.code === own && last.firstIndex <= log.lastIndex + 1) return;
     const codes = [...kept, { firstIndex: log.lastIndex + 1, code: own }].slice(-CODE_RUNS_KEPT);
@@ -112,17 +113,17 @@ export class CodeWarnings {
     // An older peer sends no fingerprint, only its `version`. An older binary derives that from the
     // text of the state machine file.
     const isOlder = (peerInfo.protocol ?? Infinity) < STUCK_PROTOCOL;
-    const code = isOlder ? codeOfVersion(peerInfo.version) : peerInfo.code;
+    const code = isOlder ? versionFingerprint(peerInfo.version) : peerInfo.code;
     // A peer that declares versions is admitted only if it supports this node's version.
     if (
-      code === undefined || peerInfo.machineVersions !== undefined || !isOther(code, this.#code)
+      code === undefined || peerInfo.machineVersions !== undefined || !codeDiffers(code, this.#code)
     ) {
       // An older peer's hello has no code, and must not erase the code from its hello reply.
-      if (peerInfo.protocol !== undefined) this.#peers.delete(peer);
+      if (peerInfo.protocol !== undefined) this.#differingPeers.delete(peer);
       return;
     }
-    const isLogged = [...this.#peers.values()].includes(code);
-    this.#peers.set(peer, code);
+    const isLogged = [...this.#differingPeers.values()].includes(code);
+    this.#differingPeers.set(peer, code);
     if (!isLogged) this.#warn(this.#peerWarning([peer], code));
   }
 
@@ -130,20 +131,20 @@ export class CodeWarnings {
     return this.#deps.storage.snapshots.latest?.meta.lastIncludedIndex ?? 0;
   }
 
-  #logWarnings(): string[] {
-    const runs = this.#earlierCode.filter(({ lastIndex }) => lastIndex > this.#snapshotIndex);
+  #oldCodeWarnings(): string[] {
+    const runs = this.#oldCodeRanges.filter(({ lastIndex }) => lastIndex > this.#snapshotIndex);
     if (runs.length === 0) return [];
-    const names = [...new Set(runs.map(({ code }) => nameOf(code)))].join(" and ");
+    const names = [...new Set(runs.map(({ code }) => codeLabel(code)))].join(" and ");
     return [
       `state machine code ${names} wrote this node's log up to entry ${runs.at(-1)!.lastIndex}, ` +
-      `and code ${nameOf(this.#code!)} replays it: if their logic differs, the state will not ` +
+      `and code ${codeLabel(this.#code!)} replays it: if their logic differs, the state will not ` +
       "match the results that clients received",
     ];
   }
 
   #peerWarning(ids: readonly NodeId[], code: Code): string {
-    return `state machine code ${nameOf(code)} runs on ${namedNodes(ids)}, and code ` +
-      `${nameOf(this.#code!)} on this node: if their logic differs, the replicas will diverge`;
+    return `state machine code ${codeLabel(code)} runs on ${formatNodeIds(ids)}, and code ` +
+      `${codeLabel(this.#code!)} on this node: if their logic differs, the replicas will diverge`;
   }
 
   #warn(reason: string): void {

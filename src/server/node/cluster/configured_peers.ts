@@ -183,7 +183,7 @@ export class ConfiguredPeers {
     if (status?.configurationIndex === 0 && here !== undefined) {
       const list = members.map(({ id, address }) => `${id}=${address}`).join(",");
       const start = await emptyStartSettings(deps, { id: here.id, clusterName });
-      return { start, how: ["peers", list], holder: null };
+      return { start, joinFlag: ["peers", list], holder: null };
     }
     // The status shows a reserved member slot as a learner that has acknowledged no entry.
     const isReserved = here !== undefined && !here.voter && here.matchIndex === 0;
@@ -191,7 +191,7 @@ export class ConfiguredPeers {
     const id = status === null ? "NEW" : isReserved ? here.id : free;
     const holder = here === undefined || isReserved ? null : await conflictingMemberOf(deps, here);
     const start = await emptyStartSettings(deps, { id, clusterName });
-    return { start, how: ["join", address], holder };
+    return { start, joinFlag: ["join", address], holder };
   }
 
   #recordProbeResult(

@@ -47,9 +47,9 @@ export class ForkWatch {
   readonly #probeQueue = new Set<Address>();
   #forks = new Map<ClusterId, ForkSide>();
   /** The clusters in `#forks` that the last round of probes did not reach. */
-  #missedForks = new Set<ClusterId>();
+  #unreachableForks = new Set<ClusterId>();
   /** The time of the last contact with each cluster. `directMs` excludes its introductions. */
-  readonly #links = new Map<ClusterId, { readonly lastMs: number; readonly directMs: number }>();
+  readonly #contacts = new Map<ClusterId, { readonly lastMs: number; readonly directMs: number }>();
   #isWatching = false;
 
   constructor(deps: Deps) {
@@ -76,7 +76,7 @@ export class ForkWatch {
     if (this.#forks.size === 0) return this.#deps.floor?.notes ?? [];
     return [...this.#forks.keys()].map((id) => ({
       code: "forked_cluster",
-      message: `ALARM: ${this.#describe(id)}`,
+      message: `ALARM: ${this.#describeFork(id)}`,
     }));
   }
 
@@ -90,7 +90,7 @@ export class ForkWatch {
   onHandshake(other: Hello | HelloReply): void {
     if (!this.#isFork(other)) return;
     const isIntroduction = "role" in other && other.dialedAddress === undefined;
-    this.#link(other.clusterId, { isDirect: !isIntroduction });
+    this.#recordContact(other.clusterId, { isDirect: !isIntroduction });
     this.#queueProbe(other.address);
     void this.watch();
   }
@@ -106,12 +106,12 @@ export class ForkWatch {
     }
   }
 
-  #link(clusterId: ClusterId, { isDirect }: { readonly isDirect: boolean }): void {
+  #recordContact(clusterId: ClusterId, { isDirect }: { readonly isDirect: boolean }): void {
     const lastMs = this.#deps.clock.nowMs();
-    const before = this.#links.get(clusterId);
-    if (before === undefined && this.#links.size >= MEMBERS_MAX) return;
+    const before = this.#contacts.get(clusterId);
+    if (before === undefined && this.#contacts.size >= MEMBERS_MAX) return;
     const directMs = isDirect ? lastMs : before?.directMs ?? -Infinity;
-    this.#links.set(clusterId, { lastMs, directMs });
+    this.#contacts.set(clusterId, { lastMs, directMs });
   }
 
   #isFork({ clusterId, clusterName }: Pick<Hello, "clusterId" | "clusterName">): boolean {
@@ -124,10 +124,10 @@ export class ForkWatch {
     const { directory: { identity }, logger, driver } = this.#deps;
     if (driver() === null || !identity.born || identity.isWitness === true) return;
     const recorded = this.#deps.clustersAtDestination();
-    for (const [clusterId, { lastMs }] of this.#links) {
-      if (this.#deps.clock.nowMs() - lastMs > LINK_TTL_MS) this.#links.delete(clusterId);
+    for (const [clusterId, { lastMs }] of this.#contacts) {
+      if (this.#deps.clock.nowMs() - lastMs > LINK_TTL_MS) this.#contacts.delete(clusterId);
     }
-    for (const { clusterId } of recorded) this.#link(clusterId, { isDirect: true });
+    for (const { clusterId } of recorded) this.#recordContact(clusterId, { isDirect: true });
     const addresses = new Set([
       ...this.#probeQueue,
       ...recorded.flatMap((one) => one.addresses),
@@ -146,9 +146,9 @@ export class ForkWatch {
     const before = this.#forks;
     // The alarm survives one round of failed probes.
     const missed = [...before.values()].filter(({ clusterId, seen }) =>
-      seen === "node" && !forks.has(clusterId) && !this.#missedForks.has(clusterId)
+      seen === "node" && !forks.has(clusterId) && !this.#unreachableForks.has(clusterId)
     );
-    this.#missedForks = new Set(missed.map(({ clusterId }) => clusterId));
+    this.#unreachableForks = new Set(missed.map(({ clusterId }) => clusterId));
     for (const side of missed) {
       forks.set(side.clusterId, side);
       for (const address of addresses) this.#queueProbe(address);
@@ -156,7 +156,7 @@ export class ForkWatch {
     this.#forks = forks;
     for (const id of forks.keys()) {
       if (before.has(id)) continue;
-      logger.error("The cluster has forked", { event: "fork", reason: this.#describe(id) });
+      logger.error("The cluster has forked", { event: "fork", reason: this.#describeFork(id) });
     }
     for (const clusterId of before.keys()) {
       if (forks.has(clusterId)) continue;
@@ -173,7 +173,7 @@ export class ForkWatch {
     if (status === null || !this.#isFork(status) || signal.aborted) return;
     if (status.configurationIndex === 0 || isFromWitness(status)) return;
     const { clusterId, lastWrite: last } = status;
-    const link = this.#links.get(clusterId);
+    const link = this.#contacts.get(clusterId);
     if (link === undefined) return;
     // A cluster that has applied no command has issued no fencing token.
     if (last !== undefined) {
@@ -198,7 +198,7 @@ export class ForkWatch {
     this.#probeQueue.add(address);
   }
 
-  #describe(otherId: ClusterId): string {
+  #describeFork(otherId: ClusterId): string {
     const { clusterId, clusterName } = this.#deps.directory.identity;
     const last = this.#deps.driver()?.applyLoop.lastWrite;
     return forkAlarmText(clusterName, {

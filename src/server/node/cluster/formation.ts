@@ -21,7 +21,7 @@
  * @module
  */
 import { assert } from "../../../base/assert.ts";
-import { readyVersion, upgradedTo } from "../../../core/consensus/version_upgrade.ts";
+import { newestAcceptedVersion, upgradedTo } from "../../../core/consensus/version_upgrade.ts";
 import type { LogContents } from "../../../core/driver/log_contents.ts";
 import { needsStamp, newStamp } from "../../../core/driver/requests/stamper.ts";
 import { stampingOf } from "../../../core/state_machine/machine_stamping.ts";
@@ -41,7 +41,7 @@ import {
   VERSIONED_FORMAT,
 } from "../../../base/types.ts";
 import { encodeConfiguration } from "../../../core/wire/messages/storage_codec.ts";
-import { oldestFormatOf } from "../../startup/decide_kind.ts";
+import { minFormatForKind } from "../../startup/decide_kind.ts";
 import { declarationOf } from "../options/derived_options.ts";
 import { syncLog } from "../../../core/storage/log/log.ts";
 import type { Dependencies } from "../dependencies.ts";
@@ -56,14 +56,14 @@ type Deps = Dependencies<"runtime" | "options" | "directory" | "storage">;
 export class Formation {
   readonly #deps: Deps;
   /** The initial members, including this node. */
-  readonly #listed: readonly PeerAddress[];
-  readonly #instances = new Map<NodeId, InstanceId>();
+  readonly #initialMembers: readonly PeerAddress[];
+  readonly #instanceIds = new Map<NodeId, InstanceId>();
   /** The nodes whose instance id is durably stored. */
-  readonly #stored: Set<NodeId>;
+  readonly #storedNodeIds: Set<NodeId>;
   /** The nodes that have durably stored this node's instance id. */
   readonly #acceptedBy = new Set<NodeId>();
   /** Serializes the writes to the identity file. */
-  #saving: Promise<void> = Promise.resolve();
+  #saveQueue: Promise<void> = Promise.resolve();
   #resolve: () => void = () => {};
   #reject: (error: unknown) => void = () => {};
   /**
@@ -75,46 +75,46 @@ export class Formation {
   /** Resumes from the members that are already stored in the identity file. */
   constructor(deps: Deps, listed: readonly PeerAddress[]) {
     this.#deps = deps;
-    this.#listed = listed;
+    this.#initialMembers = listed;
     const { identity } = deps.directory;
-    for (const member of identity.members) this.#instances.set(member.id, member.instanceId);
-    this.#instances.set(identity.nodeId, identity.instanceId);
-    this.#stored = new Set(this.#instances.keys());
+    for (const member of identity.members) this.#instanceIds.set(member.id, member.instanceId);
+    this.#instanceIds.set(identity.nodeId, identity.instanceId);
+    this.#storedNodeIds = new Set(this.#instanceIds.keys());
     this.#acceptedBy.add(identity.nodeId);
-    if (identity.isAgreed) { for (const id of this.#stored) this.#acceptedBy.add(id); }
+    if (identity.isAgreed) { for (const id of this.#storedNodeIds) this.#acceptedBy.add(id); }
     this.complete = new Promise((resolve, reject) => {
       this.#resolve = resolve;
       this.#reject = reject;
     });
-    this.#check();
+    this.#resolveIfComplete();
   }
 
   /** The nodes with which the handshake has not yet succeeded in both directions. */
   get missing(): NodeId[] {
-    const ids = this.#listed.map(({ id }) => id);
-    return ids.filter((id) => !this.#instances.has(id) || !this.#acceptedBy.has(id));
+    const ids = this.#initialMembers.map(({ id }) => id);
+    return ids.filter((id) => !this.#instanceIds.has(id) || !this.#acceptedBy.has(id));
   }
 
   /** Settles after the pending writes of instance ids. */
-  get saved(): Promise<void> {
-    return this.#saving;
+  get pendingSaves(): Promise<void> {
+    return this.#saveQueue;
   }
 
-  lists(id: NodeId): boolean {
-    return this.#listed.some((member) => member.id === id);
+  isListed(id: NodeId): boolean {
+    return this.#initialMembers.some((member) => member.id === id);
   }
 
-  get others(): NodeId[] {
+  get peerIds(): NodeId[] {
     const { nodeId } = this.#deps.directory.identity;
-    return this.#listed.map(({ id }) => id).filter((id) => id !== nodeId);
+    return this.#initialMembers.map(({ id }) => id).filter((id) => id !== nodeId);
   }
 
   addressOf(id: NodeId): Address | "" {
-    return this.#listed.find((member) => member.id === id)?.address ?? "";
+    return this.#initialMembers.find((member) => member.id === id)?.address ?? "";
   }
 
   instanceOf(id: NodeId): InstanceId | null {
-    return this.#instances.get(id) ?? null;
+    return this.#instanceIds.get(id) ?? null;
   }
 
   /**
@@ -122,41 +122,41 @@ export class Formation {
    *
    * @returns A promise for the write. Null if the id is already stored, or the node is not listed.
    */
-  record(id: NodeId, instanceId: InstanceId): Promise<void> | null {
-    if (!this.lists(id)) return null;
-    const known = this.#instances.get(id);
+  saveInstance(id: NodeId, instanceId: InstanceId): Promise<void> | null {
+    if (!this.isListed(id)) return null;
+    const known = this.#instanceIds.get(id);
     assert(
       known === undefined || known === instanceId,
       () => `node ${id} has two instance ids`,
     );
     if (known === undefined) {
-      this.#instances.set(id, instanceId);
-      this.#saving = this.#saving.then(() => this.#save());
-      this.#saving.then(() => {
-        this.#stored.add(id);
-        this.#check();
+      this.#instanceIds.set(id, instanceId);
+      this.#saveQueue = this.#saveQueue.then(() => this.#save());
+      this.#saveQueue.then(() => {
+        this.#storedNodeIds.add(id);
+        this.#resolveIfComplete();
       }, (error) => this.#reject(error));
     }
-    return this.#stored.has(id) ? null : this.#saving;
+    return this.#storedNodeIds.has(id) ? null : this.#saveQueue;
   }
 
   /** Records that node `id` has durably stored this node's instance id. */
-  accepted(id: NodeId, instanceId: InstanceId): void {
+  markAcceptedBy(id: NodeId, instanceId: InstanceId): void {
     this.#acceptedBy.add(id);
-    this.record(id, instanceId)?.catch(() => {});
-    this.#check();
+    this.saveInstance(id, instanceId)?.catch(() => {});
+    this.#resolveIfComplete();
   }
 
   /** Writes the first log entry and the first term, and only then marks the node as initialized. */
   async bootstrap(): Promise<void> {
-    await this.#saving;
+    await this.#saveQueue;
     const { directory, log, hardState } = this.#deps.storage;
     assert(this.missing.length === 0, () => `bootstrap began without nodes ${this.missing}`);
     assert(
       log.lastIndex === 0,
       () => `the log has ${log.lastIndex} entries before bootstrap`,
     );
-    const first = this.#first();
+    const first = this.#firstConfiguration();
     log.append(
       encodeEntry(EntryKind.configuration, encodeConfiguration(first, this.#stampOf(first)), {
         firstIndex: 1,
@@ -170,7 +170,7 @@ export class Formation {
     }
     await directory.saveIdentity({
       ...directory.identity,
-      formatVersion: this.#first().format,
+      formatVersion: this.#firstConfiguration().format,
       members: this.#members(),
       machineKind: declarationOf(this.#deps.options).machineKind,
       born: true,
@@ -178,7 +178,7 @@ export class Formation {
   }
 
   /** Summarizes the log that {@linkcode bootstrap} writes. */
-  contents(): LogContents {
+  initialLog(): LogContents {
     return {
       baseIndex: 0,
       baseTerm: 0,
@@ -186,12 +186,12 @@ export class Formation {
       commitIndex: 0,
       lastTimestampMs: FIRST_LOG_TIME_MS,
       termRuns: [{ term: FIRST_TERM, firstIndex: 1 }],
-      configurations: [{ index: 1, configuration: this.#first() }],
+      configurations: [{ index: 1, configuration: this.#firstConfiguration() }],
     };
   }
 
-  #check(): void {
-    const isStored = this.#listed.every(({ id }) => this.#stored.has(id));
+  #resolveIfComplete(): void {
+    const isStored = this.#initialMembers.every(({ id }) => this.#storedNodeIds.has(id));
     if (isStored && this.missing.length === 0) this.#resolve();
   }
 
@@ -204,17 +204,17 @@ export class Formation {
    * at least `SPARE_FORMAT`. The format is never upgraded while a member is unreachable, so a member
    * that is destroyed early would otherwise block the upgrade until an operator removes it.
    */
-  #first(): Configuration {
+  #firstConfiguration(): Configuration {
     const voters = this.#members();
     const program = declarationOf(this.#deps.options);
     const { isAgreed, formatVersion } = this.#deps.directory.identity;
     const agreed = isAgreed ? Math.max(SPARE_FORMAT, formatVersion) : FORMAT_MIN;
-    const least = Math.max(agreed, oldestFormatOf(program.machineKind));
+    const least = Math.max(agreed, minFormatForKind(program.machineKind));
     if (voters.length > 1) return configurationOf(voters, least);
     const format = program.holdsFormat ? least : program.formatMax;
     const first = configurationOf(voters, format);
     if (format < VERSIONED_FORMAT) return first;
-    return upgradedTo(first, readyVersion(program), [program]);
+    return upgradedTo(first, newestAcceptedVersion(program), [program]);
   }
 
   /** A sole member starts with its newest version, so the first entry can run `upgrade`. */
@@ -225,9 +225,9 @@ export class Formation {
   }
 
   #members(): Member[] {
-    return this.#listed
-      .filter(({ id }) => this.#instances.has(id))
-      .map(({ id, address }) => ({ id, address, instanceId: this.#instances.get(id)! }))
+    return this.#initialMembers
+      .filter(({ id }) => this.#instanceIds.has(id))
+      .map(({ id, address }) => ({ id, address, instanceId: this.#instanceIds.get(id)! }))
       .sort((a, b) => a.id - b.id);
   }
 

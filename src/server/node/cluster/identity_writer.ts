@@ -28,7 +28,7 @@ export class IdentityWriter {
   }
 
   /** Delays all later changes until `what` resolves. They fail if the node stops first. */
-  waitFor(what: () => Promise<void>): void {
+  delayUntil(what: () => Promise<void>): void {
     this.#saveQueue = this.#saveQueue.then(() =>
       Promise.race([what(), this.#closed.then(throwShutdownError)])
     );
@@ -47,7 +47,7 @@ export class IdentityWriter {
   }
 
   /** Stops retrying, and waits for the pending writes to finish or fail. */
-  async settled(): Promise<void> {
+  async close(): Promise<void> {
     this.#closing.abort();
     await this.#saveQueue.catch(() => {});
   }

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { knowsMember, type LogContents, logContents } from "../../../core/driver/log_contents.ts";
+import { hasMember, type LogContents, logContents } from "../../../core/driver/log_contents.ts";
 import { nodeStart } from "../../../core/driver/observer.ts";
 import { NoQuorumError } from "../../../base/errors.ts";
 import type { PeerAddress } from "../../../core/transport/transport.ts";
@@ -55,8 +55,8 @@ export class Initialization {
   }
 
   /** Waits for the writes of a bootstrap. Call it at shutdown, before closing the storage. */
-  async settled(): Promise<void> {
-    await Promise.allSettled([this.#formation?.saved, this.#bootstrapWrite]);
+  async awaitWrites(): Promise<void> {
+    await Promise.allSettled([this.#formation?.pendingSaves, this.#bootstrapWrite]);
   }
 
   /**
@@ -79,8 +79,8 @@ export class Initialization {
   }
 
   /** The summary of the log from which the Raft core starts. */
-  contents(): LogContents {
-    if (this.#formation !== null) return this.#formation.contents();
+  initialLog(): LogContents {
+    if (this.#formation !== null) return this.#formation.initialLog();
     const { storage: { log, snapshots }, directory: { identity }, options } = this.#deps;
     return logContents(log, {
       snapshot: snapshots.latest?.meta ?? null,
@@ -90,8 +90,8 @@ export class Initialization {
   }
 
   /** Records that a peer accepted this node's handshake during bootstrap. */
-  accepted(peer: NodeId, instanceId: InstanceId): void {
-    this.#formation?.accepted(peer, instanceId);
+  markAcceptedBy(peer: NodeId, instanceId: InstanceId): void {
+    this.#formation?.markAcceptedBy(peer, instanceId);
   }
 
   notFormedError(): NoQuorumError {
@@ -131,7 +131,7 @@ export class Initialization {
   #join(formation: JoinFormation): void {
     // The log lists this node if it crashed before storing the `born` flag. Start without a join
     // request, because the other members may need this node for a quorum.
-    if (knowsMember(this.contents(), this.#deps.directory.identity)) this.#deps.done();
+    if (hasMember(this.initialLog(), this.#deps.directory.identity)) this.#deps.done();
     else this.#requestJoin(formation);
   }
 
@@ -146,10 +146,10 @@ export class Initialization {
       // authoritative.
       if (this.#deps.signal.aborted || !members.isJoinPending) return;
       if (outcome === null) {
-        return members.leave("reported by the leader in response to the join request");
+        return members.onRemoved("reported by the leader in response to the join request");
       }
       const { clusterId, configurationIndex } = outcome;
-      await members.joined(outcome);
+      await members.saveJoin(outcome);
       if (this.#deps.signal.aborted) return;
       this.#deps.logger.info("Join request accepted", {
         event: "join_accepted",

@@ -12,10 +12,10 @@
  *
  * @module
  */
-import { fromRemoteNode, type Words } from "../../../base/advice.ts";
+import { markAsRemoteText, type Words } from "../../../base/advice.ts";
 import { certificateFix } from "../../../base/security_advice.ts";
 import { olderClusterError } from "../../../core/state_machine/state_machine_advice.ts";
-import { oldestFormatOf } from "../../startup/decide_kind.ts";
+import { minFormatForKind } from "../../startup/decide_kind.ts";
 import {
   findMembersFix,
   rejoinFix,
@@ -97,8 +97,8 @@ export class Joiner {
   readonly #identity: Identity;
   readonly #formation: JoinFormation;
   /** The last failure reason of each endpoint. */
-  readonly #reasons = new Map<Address, string>();
-  readonly #foreign: ForeignReplies;
+  readonly #failureReasons = new Map<Address, string>();
+  readonly #foreignReplies: ForeignReplies;
   /** The cluster of the endpoints, as determined in the current round. */
   #chosenClusterId: ClusterId | null = null;
 
@@ -107,7 +107,7 @@ export class Joiner {
     this.#deps = deps;
     this.#identity = deps.directory.identity;
     this.#formation = formation;
-    this.#foreign = new ForeignReplies(deps.directory.identity, formation.endpoints);
+    this.#foreignReplies = new ForeignReplies(deps.directory.identity, formation.endpoints);
     this.joined = this.#run();
   }
 
@@ -121,12 +121,12 @@ export class Joiner {
       const endpoint: Address = hint === "" ? endpoints[round % endpoints.length]! : hint;
       const conflict = hint === "" ? await this.#findConflict() : null;
       const attempt: Attempt = conflict ?? await this.#attempt(endpoint);
-      this.#foreign.tried(endpoint);
+      this.#foreignReplies.markTried(endpoint);
       if ("outcome" in attempt) return attempt.outcome;
       const { reason } = attempt;
       this.reason = reason;
       // Every retry repeats the reason, so log only changes.
-      if (this.#reasons.get(endpoint) !== reason) {
+      if (this.#failureReasons.get(endpoint) !== reason) {
         const level = attempt.hint === "" ? "info" : "debug";
         this.#deps.logger[level]("Join request not accepted yet", {
           event: "join_waiting",
@@ -140,8 +140,8 @@ export class Joiner {
           { event: "join_failing", endpoints: endpoints.join(","), reason },
         );
       }
-      if (this.#reasons.size >= MEMBERS_MAX) this.#reasons.clear();
-      this.#reasons.set(endpoint, reason);
+      if (this.#failureReasons.size >= MEMBERS_MAX) this.#failureReasons.clear();
+      this.#failureReasons.set(endpoint, reason);
       // Follow a redirect immediately, but never two in a row, because redirects can form a loop.
       const isRedirect = attempt.hint !== "" && attempt.hint !== endpoint && hint === "";
       hint = isRedirect ? attempt.hint : "";
@@ -183,14 +183,14 @@ export class Joiner {
         hello: { ...helloOfClient(this.#identity), ...declarationOf(this.#deps.options) },
         request: (reply) => {
           problem = this.#checkReply(endpoint, reply);
-          return problem === "" ? this.#request() : null;
+          return problem === "" ? this.#joinRequest() : null;
         },
         connectTimeoutMs: HANDSHAKE_TIMEOUT_MS,
         timeoutMs: ATTEMPT_TIMEOUT_MS,
         signal: this.#deps.signal,
       });
       if (answer === null) return { reason: problem, hint: "" };
-      if (answer.type === "errorAnswer") return await this.#refused(answer, endpoint);
+      if (answer.type === "errorAnswer") return await this.#onRejection(answer, endpoint);
       if (answer.type !== "membershipAnswer") {
         throw new ProtocolError(`Unexpected "${answer.type}" response to the join request`);
       }
@@ -205,7 +205,7 @@ export class Joiner {
       const isUntrusted = error instanceof NetworkError && error.code.startsWith("ETLS");
       if (isUntrusted) {
         const refusal = { reason, reasonCode: error.reasonCode };
-        this.#foreign.untrusted(endpoint, refusal, this.#deps.clock.nowMs());
+        this.#foreignReplies.onTlsFailure(endpoint, refusal, this.#deps.clock.nowMs());
       }
       return { reason, hint: "" };
     }
@@ -213,11 +213,11 @@ export class Joiner {
 
   /** Returns the reason not to send the join request, or an empty string. */
   #checkReply(endpoint: Address, reply: HelloReply): string {
-    const foreign = this.#foreign.responded(endpoint, reply, this.#deps.clock.nowMs());
+    const foreign = this.#foreignReplies.recordReply(endpoint, reply, this.#deps.clock.nowMs());
     if (foreign !== null) return foreign;
-    if (reply.refusal !== "none") return fromRemoteNode(reply.reason);
+    if (reply.refusal !== "none") return markAsRemoteText(reply.reason);
     const { machineKind } = declarationOf(this.#deps.options);
-    if (reply.formatMax < oldestFormatOf(machineKind)) throw olderClusterError(endpoint);
+    if (reply.formatMax < minFormatForKind(machineKind)) throw olderClusterError(endpoint);
     // The leader address in a redirect may since have been reused by another cluster.
     if ((this.#chosenClusterId ??= reply.clusterId) !== reply.clusterId) {
       return `${endpoint} belongs to cluster ${reply.clusterId}, not ${this.#chosenClusterId}`;
@@ -231,7 +231,7 @@ export class Joiner {
       : "";
   }
 
-  #request(): ClientMessage {
+  #joinRequest(): ClientMessage {
     const { nodeId: id, instanceId, replaces, joinIndex, isWitness, keepsDrain } = this.#identity;
     const address = this.#deps.ownAddress();
     const request = {
@@ -255,11 +255,11 @@ export class Joiner {
     return { ...request, changes: [change] };
   }
 
-  async #refused(answer: ErrorResponse, endpoint: Address): Promise<Attempt> {
+  async #onRejection(answer: ErrorResponse, endpoint: Address): Promise<Attempt> {
     const { code, message, leaderAddress, reasonCode } = answer;
     if (code === "notFound" && this.#identity.joinIndex > 0) return { outcome: null };
     if (!FINAL_CODES.has(code)) {
-      return { reason: fromRemoteNode(message), hint: code === "notLeader" ? leaderAddress : "" };
+      return { reason: markAsRemoteText(message), hint: code === "notLeader" ? leaderAddress : "" };
     }
     const what = "The cluster rejected this node";
     if (reasonCode === "id_in_use") {
@@ -290,7 +290,7 @@ export class ForeignReplies {
   /**
    * True if the node's own cluster has responded. Unreachable members are then expected to return.
    */
-  #hasReachedOwn = false;
+  #sawOwnCluster = false;
   /** An endpoint of the cluster that has replaced the node's own. */
   #successor: { readonly address: Address; readonly reason: string } | null = null;
 
@@ -304,10 +304,10 @@ export class ForeignReplies {
    *
    * @throws {DeniedError} If only other clusters have responded for `FOREIGN_TIMEOUT_MS`.
    */
-  responded(endpoint: Address, reply: HelloReply, nowMs: number): string | null {
-    const what = this.#foreign(endpoint, reply);
+  recordReply(endpoint: Address, reply: HelloReply, nowMs: number): string | null {
+    const what = this.#foreignReason(endpoint, reply);
     if (what === null) {
-      if (reply.clusterId !== "") this.#hasReachedOwn = true;
+      if (reply.clusterId !== "") this.#sawOwnCluster = true;
       this.#sinceMs = null;
       this.#successor = null;
       return null;
@@ -316,8 +316,8 @@ export class ForeignReplies {
       this.#successor = { address: endpoint, reason: reply.reason };
     }
     if (reply.refusal === "wrongCertificate") {
-      this.untrusted(endpoint, { reason: what, reasonCode: reply.reasonCode }, nowMs);
-    } else this.#refused(endpoint, what, nowMs);
+      this.onTlsFailure(endpoint, { reason: what, reasonCode: reply.reasonCode }, nowMs);
+    } else this.#onRejection(endpoint, what, nowMs);
     return what;
   }
 
@@ -326,33 +326,33 @@ export class ForeignReplies {
    * A certificate outside its validity period does not count, because it may belong to the right
    * cluster.
    */
-  untrusted(
+  onTlsFailure(
     endpoint: Address,
     { reason, reasonCode }: Pick<HelloReply, "reason" | "reasonCode">,
     nowMs: number,
   ): void {
     if (isValidityCode(reasonCode)) this.#sinceMs = null;
-    else this.#refused(endpoint, reason, nowMs, [certificateFix(this.#identity.nodeId)]);
+    else this.#onRejection(endpoint, reason, nowMs, [certificateFix(this.#identity.nodeId)]);
   }
 
-  #refused(endpoint: Address, what: string, nowMs: number, fix: readonly Words[] = []): void {
+  #onRejection(endpoint: Address, what: string, nowMs: number, fix: readonly Words[] = []): void {
     if (this.#sinceMs === null) {
       this.#sinceMs = nowMs;
       this.#tried.clear();
     }
     const isFullRound = this.#endpoints.every((one) => one === endpoint || this.#tried.has(one));
-    const isOver = this.#successor !== null || !this.#hasReachedOwn;
+    const isOver = this.#successor !== null || !this.#sawOwnCluster;
     if (isOver && isFullRound && nowMs - this.#sinceMs >= FOREIGN_TIMEOUT_MS) {
-      throw this.#error(what, fix);
+      throw this.#deniedError(what, fix);
     }
   }
 
-  tried(endpoint: Address): void {
+  markTried(endpoint: Address): void {
     if (this.#sinceMs !== null && this.#endpoints.includes(endpoint)) this.#tried.add(endpoint);
   }
 
   /** Returns an error message if the reply comes from another cluster. */
-  #foreign(endpoint: Address, reply: HelloReply): string | null {
+  #foreignReason(endpoint: Address, reply: HelloReply): string | null {
     const { clusterId, clusterName } = this.#identity;
     if (reply.refusal === "wrongCertificate") return `Cannot join at ${endpoint}: ${reply.reason}`;
     const isRefused = reply.refusal === "wrongCluster" || reply.refusal === "formerCluster";
@@ -365,7 +365,7 @@ export class ForeignReplies {
   }
 
   /** The error suggests an address to join only if a cluster has replaced the node's own. */
-  #error(what: string, fix: readonly Words[]): DeniedError {
+  #deniedError(what: string, fix: readonly Words[]): DeniedError {
     const { nodeId, clusterId } = this.#identity;
     if (this.#successor !== null) {
       const { address, reason } = this.#successor;

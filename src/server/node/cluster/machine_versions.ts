@@ -20,7 +20,7 @@ import {
   ONE_MACHINE_VERSION,
 } from "../../../base/types.ts";
 import type { MachineStatus } from "../../../core/wire/messages/node_status.ts";
-import { describeWait } from "../../../core/driver/requests/upgrade_advice.ts";
+import { describeUpgradeWait } from "../../../core/driver/requests/upgrade_advice.ts";
 import { isOtherKind } from "../../startup/decide_kind.ts";
 import { declarationOf } from "../options/derived_options.ts";
 import type { Dependencies } from "../dependencies.ts";
@@ -32,7 +32,7 @@ type Deps = Dependencies<"options" | "storage">;
 export function machineStatus(deps: Deps, driver: DriverLoop): MachineStatus | null {
   if (driver.consensus.isWitness) return null;
   const { isVersioned, version, versions } = driver.gate.activeVersion;
-  const waits = driver.consensus.versionWaits().map(describeWait);
+  const waits = driver.consensus.versionWaits().map(describeUpgradeWait);
   if (!isVersioned && waits.length === 0) return null;
   return { version, ...versions, needed: neededVersion(deps, driver), waits };
 }
@@ -81,5 +81,7 @@ export function checkJoiner(deps: Deps, driver: DriverLoop, request: MembershipR
 /** Returns the oldest version that this node's snapshot and log need. See `lastUnsentIndex`. */
 function neededVersion({ storage }: Deps, { gate }: DriverLoop): MachineVersion {
   const { latest } = storage.snapshots;
-  return latest === null ? gate.activeVersion.first : machineVersionOf(latest.meta.configuration);
+  return latest === null
+    ? gate.activeVersion.firstVersion
+    : machineVersionOf(latest.meta.configuration);
 }

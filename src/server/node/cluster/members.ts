@@ -11,7 +11,7 @@
  */
 import { splitAddress } from "../../../base/address.ts";
 import { certificateFix } from "../../../base/security_advice.ts";
-import { oldestFormatOf } from "../../startup/decide_kind.ts";
+import { minFormatForKind } from "../../startup/decide_kind.ts";
 import { movedFix, WRONG_CLUSTER_FIX } from "../membership_advice.ts";
 import type { MembershipView } from "../../../core/consensus/consensus.ts";
 import { allMembers, isSameMembers, memberOf } from "../../../core/consensus/quorum.ts";
@@ -30,7 +30,7 @@ import {
   type Member,
   type NodeId,
   type Removal,
-  removalOf,
+  removalCause,
 } from "../../../base/types.ts";
 import type { Hello, HelloReply } from "../../../core/wire/messages/hello.ts";
 import type { Note } from "../../../core/wire/messages/note_codes.ts";
@@ -47,7 +47,7 @@ import type { SupersededCluster } from "./superseded_cluster.ts";
 import { UntrustedPeers } from "./untrusted_peers.ts";
 import type { Dependencies } from "../dependencies.ts";
 
-interface Provisional extends PeerAddress {
+interface ProvisionalPeer extends PeerAddress {
   readonly instanceId: InstanceId | "";
   readonly configurationIndex: Index;
 }
@@ -65,9 +65,9 @@ type Deps =
 
 export class Members {
   readonly #deps: Deps;
-  readonly #provisionalPeers = new Map<NodeId, Provisional>();
+  readonly #provisionalPeers = new Map<NodeId, ProvisionalPeer>();
   /** Disconnected provisional peers that have a member's id but a different data directory. */
-  readonly #disconnectedProvisionalPeers = new Map<NodeId, Provisional>();
+  readonly #disconnectedProvisionalPeers = new Map<NodeId, ProvisionalPeer>();
   /** The peers that reject this node because they have another data directory registered for it. */
   readonly #rejectingPeers = new Set<NodeId>();
   readonly #untrustedPeers: UntrustedPeers;
@@ -95,7 +95,7 @@ export class Members {
   }
 
   /** Durably stores the result of an accepted join request. */
-  async joined(outcome: JoinOutcome): Promise<void> {
+  async saveJoin(outcome: JoinOutcome): Promise<void> {
     const { clusterId, clusterName, configurationIndex: joinIndex } = outcome;
     const { machineKind = this.#deps.directory.identity.machineKind } = outcome;
     await this.#deps.identityWriter.save({ clusterId, clusterName, joinIndex, machineKind });
@@ -133,7 +133,7 @@ export class Members {
   }
 
   isKnown(id: NodeId): boolean {
-    if (this.membership === null && this.#formation !== null) return this.#formation.lists(id);
+    if (this.membership === null && this.#formation !== null) return this.#formation.isListed(id);
     return this.#find(id) !== null;
   }
 
@@ -146,7 +146,7 @@ export class Members {
   /** Returns the cause of the last committed removal of `id`, if it is recorded. */
   removalOf(id: NodeId): Removal | undefined {
     const committed = this.membership?.committed ?? null;
-    return committed === null ? undefined : removalOf(committed.configuration, id);
+    return committed === null ? undefined : removalCause(committed.configuration, id);
   }
 
   /** How up to date this node's view of the membership is. */
@@ -170,15 +170,15 @@ export class Members {
    * Records a peer whose hello has passed the checks. If this returns a promise, the reply must
    * wait for it.
    */
-  accepted(hello: Hello): Promise<void> | null {
+  recordHello(hello: Hello): Promise<void> | null {
     const { nodeId: id, instanceId, address, configurationIndex } = hello;
     const view = this.membership;
-    if (view === null) return this.#formation?.record(id, instanceId) ?? null;
+    if (view === null) return this.#formation?.saveInstance(id, instanceId) ?? null;
     const known = this.#find(id);
     // If a newer configuration has changed the member's address, connect back to the new one.
     const hasMoved = known?.address !== address && configurationIndex > view.latest.index;
     if (known?.instanceId === instanceId && splitAddress(address) !== null) {
-      this.#deps.peerAddresses.advertised(id, address);
+      this.#deps.peerAddresses.onAdvertised(id, address);
     }
     const isProvisional = known?.instanceId !== instanceId || hasMoved;
     const isFull = this.#provisionalPeers.size >= MEMBERS_MAX && !this.#provisionalPeers.has(id);
@@ -210,7 +210,7 @@ export class Members {
   /** The format and the state machine version in this node's latest configuration. */
   get activeVersions(): { readonly format: Format; readonly machineVersion: MachineVersion } {
     const configuration = this.membership?.latest.configuration ??
-      configurationOf([], oldestFormatOf(declarationOf(this.#deps.options).machineKind));
+      configurationOf([], minFormatForKind(declarationOf(this.#deps.options).machineKind));
     return { format: configuration.format, machineVersion: machineVersionOf(configuration) };
   }
 
@@ -222,28 +222,28 @@ export class Members {
 
   /** Called after a peer has accepted this node's handshake. */
   connected(peer: NodeId): void {
-    this.#deps.peerAddresses.reached(peer);
+    this.#deps.peerAddresses.onConnected(peer);
     this.#deps.onChanged();
-    this.#deps.superseded.accepted(peer);
+    this.#deps.superseded.onAcceptedBy(peer);
     this.#rejectingPeers.delete(peer);
-    this.#untrustedPeers.reached(peer);
+    this.#untrustedPeers.markTrusted(peer);
   }
 
   /** Stops the node if certificate errors show that it can never connect. */
-  failed(peer: NodeId, error: Error): void {
+  onDialFailed(peer: NodeId, error: Error): void {
     const formation = this.membership === null ? this.#formation : null;
     const { nodeId } = this.#deps.options;
     const others = this.all.map(({ id }) => id).filter((id) => id !== nodeId);
-    const failure = this.#untrustedPeers.failed(peer, error, {
-      ids: formation?.others ?? others,
+    const failure = this.#untrustedPeers.onDialFailed(peer, error, {
+      ids: formation?.peerIds ?? others,
       isForming: formation !== null,
     });
     if (failure !== null) this.#deps.fail(failure);
   }
 
   /** Drops a disconnected provisional peer, which reconnects if it is still running. */
-  lost(peer: NodeId): void {
-    this.#deps.peerAddresses.lost(peer);
+  onPeerLost(peer: NodeId): void {
+    this.#deps.peerAddresses.onDisconnected(peer);
     const provisional = this.#provisionalPeers.get(peer);
     if (provisional === undefined) return;
     this.#provisionalPeers.delete(peer);
@@ -253,13 +253,13 @@ export class Members {
   }
 
   /** Stops the node if a peer's rejection shows that continuing could harm the cluster. */
-  refused(peer: NodeId, reply: HelloReply): void {
+  onRejectedBy(peer: NodeId, reply: HelloReply): void {
     if (reply.refusal === "removedMember") {
       // The member slot of a joining node may have been reserved again. The node repeats its join
       // request, and the leader decides.
       if (this.isJoinPending) return;
       if (this.#isMemberAfter(reply.configurationIndex)) return;
-      return this.leave(`reported by node ${peer}`, reply.removal);
+      return this.onRemoved(`reported by node ${peer}`, reply.removal);
     }
     const isUncertified = reply.refusal === "wrongCertificate";
     const isWrongCluster = reply.refusal === "wrongCluster" || reply.refusal === "formerCluster";
@@ -271,7 +271,7 @@ export class Members {
     if (this.membership !== null) {
       if (reply.refusal === "wrongInstance") this.#warnRejected(peer, reply);
       const { configuration } = this.membership.latest;
-      const error = this.#deps.superseded.rejected(peer, reply, configuration);
+      const error = this.#deps.superseded.onRejectedBy(peer, reply, configuration);
       if (error !== null) this.#deps.fail(error);
       return;
     }
@@ -314,9 +314,9 @@ export class Members {
     // Do not dial a reserved member slot, because a node at that address is not the member yet.
     for (const { id, address, instanceId } of this.#deps.driver()!.consensus.peers) {
       if (instanceId === "" || id === nodeId) continue;
-      peers.set(id, { id, address: this.#deps.peerAddresses.of(id, address) });
+      peers.set(id, { id, address: this.#deps.peerAddresses.dialAddress(id, address) });
     }
-    this.#deps.peerAddresses.keep(new Set(peers.keys()));
+    this.#deps.peerAddresses.retainPeers(new Set(peers.keys()));
     for (const [id, provisional] of this.#provisionalPeers) {
       if (logListsPeer(view, provisional)) this.#provisionalPeers.delete(id);
       else peers.set(id, provisional);
@@ -324,7 +324,7 @@ export class Members {
     peers.delete(nodeId);
     transport.setPeers([...peers.values()]);
     if (view.isRemoved) {
-      this.leave("recorded in this node's log", this.removalOf(nodeId));
+      this.onRemoved("recorded in this node's log", this.removalOf(nodeId));
       return;
     }
     this.#saveMembers(view);
@@ -360,7 +360,7 @@ export class Members {
     if (memberOf(configuration, identity.nodeId) === null) return;
     // Sync the log first. After a crash, an initialized node whose log lacks this configuration
     // would appear to have been removed.
-    if (!identity.born) this.#deps.identityWriter.waitFor(() => syncLog(this.#deps.storage.log));
+    if (!identity.born) this.#deps.identityWriter.delayUntil(() => syncLog(this.#deps.storage.log));
     this.#deps.identityWriter.save({ members, born: true, replaces: [] });
   }
 
@@ -393,7 +393,7 @@ export class Members {
   }
 
   /** Records the removal and stops the node. `how` describes how the removal was detected. */
-  leave(how: string, removal?: Removal): void {
+  onRemoved(how: string, removal?: Removal): void {
     if (this.#isLeaving) return;
     const level = this.#deps.options.isLeaving?.() ? "info" : "error";
     this.#deps.logger[level]("This node was removed from the cluster", { event: "removed", how });
@@ -421,7 +421,7 @@ export class Members {
 }
 
 /** Returns true if the log now lists a provisional peer with its data directory and address. */
-function logListsPeer({ latest }: MembershipView, provisional: Provisional): boolean {
+function logListsPeer({ latest }: MembershipView, provisional: ProvisionalPeer): boolean {
   const known = memberOf(latest.configuration, provisional.id);
   if (known === null || known.instanceId !== provisional.instanceId) return false;
   return known.address === provisional.address || latest.index >= provisional.configurationIndex;

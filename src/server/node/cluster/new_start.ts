@@ -7,10 +7,10 @@
  */
 import {
   type ConflictingMember,
-  conflictStatus,
+  describeConflict,
   type EmptyStartSettings,
-  idInUse,
   idInUseFix,
+  idInUseMessage,
   suggestNodeId,
 } from "../../../base/advice.ts";
 import {
@@ -88,8 +88,8 @@ export async function idInUseError(
   const fix = holder.isUp || others.length >= majority(voters.length)
     ? withRoleFlags(deps.directory.identity, idInUseFix(holder, { member, start }))
     : noQuorumToReplaceFix(nodeId, member);
-  if (!isOtherCluster) return new DeniedError(`${what}: ${idInUse(holder)}`, { fix });
-  const message = `${what}: ${conflictStatus(holder)}, in that peer's cluster. ${reason}`;
+  if (!isOtherCluster) return new DeniedError(`${what}: ${idInUseMessage(holder)}`, { fix });
+  const message = `${what}: ${describeConflict(holder)}, in that peer's cluster. ${reason}`;
   return new DeniedError(message, { fix: [WRONG_CLUSTER_FIX, ...fix] });
 }
 

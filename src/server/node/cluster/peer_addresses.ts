@@ -45,7 +45,7 @@ export class PeerAddresses {
     this.#deps = deps;
   }
 
-  of(id: NodeId, configured: Address): Address {
+  dialAddress(id: NodeId, configured: Address): Address {
     let route = this.#routes.get(id);
     if (route === undefined || route.configured !== configured) {
       this.#clearRouteTimer(route);
@@ -59,7 +59,7 @@ export class PeerAddresses {
   }
 
   /** Switches to the address that a member advertises, unless the member is connected. */
-  advertised(id: NodeId, address: Address): void {
+  onAdvertised(id: NodeId, address: Address): void {
     const route = this.#routes.get(id);
     if (route === undefined || route.advertised === address) return;
     route.advertised = address;
@@ -69,7 +69,7 @@ export class PeerAddresses {
     this.#deps.changed();
   }
 
-  reached(id: NodeId): void {
+  onConnected(id: NodeId): void {
     const route = this.#routes.get(id);
     if (route === undefined) return;
     route.reached = route.address;
@@ -77,7 +77,7 @@ export class PeerAddresses {
   }
 
   /** Resumes the address rotation after a connection has closed or failed. */
-  lost(id: NodeId): void {
+  onDisconnected(id: NodeId): void {
     const route = this.#routes.get(id);
     if (route !== undefined) this.#scheduleNextAddress(id, route);
   }
@@ -104,7 +104,7 @@ export class PeerAddresses {
   }
 
   /** Discards the state of all peers that are not in `ids`. */
-  keep(ids: ReadonlySet<NodeId>): void {
+  retainPeers(ids: ReadonlySet<NodeId>): void {
     for (const [id, route] of this.#routes) {
       if (ids.has(id)) continue;
       this.#clearRouteTimer(route);
@@ -114,7 +114,7 @@ export class PeerAddresses {
 
   close(): void {
     this.#isClosed = true;
-    this.keep(new Set());
+    this.retainPeers(new Set());
   }
 
   #candidateAddresses(id: NodeId, { configured, reached, advertised }: Route): Address[] {

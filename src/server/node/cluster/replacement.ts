@@ -228,12 +228,12 @@ export class Replacement {
         ),
       newWitnessAddress: isWitnessWaiting ? newWitness.address : null,
     };
-    const { step, waits } = planReplacement(facts);
+    const { step, waitReason } = planReplacement(facts);
     this.#blockedRemovalNotes = blockedRemovalNotes(facts);
-    if (waits !== null && waits !== this.#waitReason) {
-      logger.warn("The cluster is missing voters", { event: "voters_wait", reason: waits });
+    if (waitReason !== null && waitReason !== this.#waitReason) {
+      logger.warn("The cluster is missing voters", { event: "voters_wait", reason: waitReason });
     }
-    this.#waitReason = waits;
+    this.#waitReason = waitReason;
     if (step !== null) this.#submitMembershipChange(driver, step);
   }
 

@@ -13,7 +13,7 @@
 import { formatDuration } from "../../../core/config/units.ts";
 import { hasQuorum, memberOf } from "../../../core/consensus/quorum.ts";
 import { votingServers } from "../../../core/consensus/witness_quorum.ts";
-import { counted, isOrAre, namedNodes } from "../../../base/counted.ts";
+import { counted, formatNodeIds, isOrAre } from "../../../base/counted.ts";
 import { FIRST_RESPONSE_MS } from "../../../base/limits.ts";
 import {
   type Address,
@@ -61,16 +61,16 @@ export interface ReplacementStep {
 export interface ReplacementPlan {
   readonly step: ReplacementStep | null;
   /** The reason why missing voters cannot be added yet. */
-  readonly waits: string | null;
+  readonly waitReason: string | null;
 }
 
-const NOTHING: ReplacementPlan = { step: null, waits: null };
+const NOTHING: ReplacementPlan = { step: null, waitReason: null };
 
 /** Replacing or adding a voter has priority over removing a witness or a learner. */
 export function planReplacement(facts: ReplacementFacts): ReplacementPlan {
   const unreachable = unreachableServers(facts);
-  const plan = unreachable.length === 0 ? fill(facts) : replace(facts, unreachable);
-  return { ...plan, step: plan.step ?? removeWitness(facts) ?? removeLearner(facts) };
+  const plan = unreachable.length === 0 ? planPromotion(facts) : planVoterSwap(facts, unreachable);
+  return { ...plan, step: plan.step ?? planWitnessRemoval(facts) ?? planLearnerRemoval(facts) };
 }
 
 export function blockedRemovalNotes(facts: ReplacementFacts): Note[] {
@@ -107,7 +107,7 @@ function isQuorumUp({ configuration, unreachableMs }: SpareFacts): boolean {
 }
 
 /** Promotes a spare if there are too few voters. Called only if all voting servers are up. */
-function fill(facts: ReplacementFacts): ReplacementPlan {
+function planPromotion(facts: ReplacementFacts): ReplacementPlan {
   const { drained, spares = [] } = facts.configuration;
   const voters = votingServers(facts.configuration);
   // Drained voters and learners that are catching up will get their vote later.
@@ -116,43 +116,43 @@ function fill(facts: ReplacementFacts): ReplacementPlan {
   if (seats >= facts.voters) return NOTHING;
   const had = `the cluster has ${counted(seats, "voter")} of ${facts.voters}`;
   const spare = chooseSpare(facts);
-  if (spare === undefined) return { step: null, waits: `${had}: ${noSpareReason(facts)}` };
+  if (spare === undefined) return { step: null, waitReason: `${had}: ${noSpareReason(facts)}` };
   const message = `Promoted spare ${spare} to voter, because ${had}`;
   return {
     step: { event: "spare_promoted", changes: [change("promote", spare)], message },
-    waits: null,
+    waitReason: null,
   };
 }
 
-function replace(facts: ReplacementFacts, unreachable: readonly NodeId[]): ReplacementPlan {
-  const dead = unreachable.find((id) => isDue(facts, id));
+function planVoterSwap(facts: ReplacementFacts, unreachable: readonly NodeId[]): ReplacementPlan {
+  const dead = unreachable.find((id) => isOverdue(facts, id));
   if (dead === undefined) return NOTHING;
   const why = outageText(facts, dead);
   if (!isQuorumUp(facts)) {
     const others = facts.configuration.voters.map(({ id }) => id)
       .filter((id) => id !== dead && facts.unreachableMs(id) !== null);
-    const waits = `${why}, and cannot be replaced while ${namedNodes(others)} ` +
+    const waitReason = `${why}, and cannot be replaced while ${formatNodeIds(others)} ` +
       `${isOrAre(others.length)} also unreachable: start one of the unreachable nodes`;
-    return { step: null, waits };
+    return { step: null, waitReason };
   }
   const spare = chooseSpare(facts);
   if (spare === undefined) {
     // If enough voters are up, no spare is needed. The health report advises the removal.
     const upCount = votingServers(facts.configuration).length - unreachable.length;
     if (upCount >= facts.voters) return NOTHING;
-    return { step: null, waits: `${why}: ${noSpareReason(facts)}` };
+    return { step: null, waitReason: `${why}: ${noSpareReason(facts)}` };
   }
   const leaves = facts.mayBlockUpgrade(dead) ? demotionToSpare(dead) : [change("remove", dead)];
   const changes = [change("promote", spare), ...leaves];
   const message = `Replaced node ${dead} with spare ${spare}, because ${why}`;
-  return { step: { event: "voter_replaced", changes, message }, waits: null };
+  return { step: { event: "voter_replaced", changes, message }, waitReason: null };
 }
 
 /**
  * Removes an unreachable witness so that a new one can join. The servers commit this change without
  * the old witness, so a majority of them has every entry that the old witness may have stored.
  */
-function removeWitness(facts: ReplacementFacts): ReplacementStep | null {
+function planWitnessRemoval(facts: ReplacementFacts): ReplacementStep | null {
   const { configuration, newWitnessAddress, unreachableMs } = facts;
   const { witness } = configuration;
   if (witness === undefined || newWitnessAddress === null || unreachableMs(witness) === null) {
@@ -160,7 +160,7 @@ function removeWitness(facts: ReplacementFacts): ReplacementStep | null {
   }
   // A new witness at the same address proves that the old one no longer runs there.
   const isGone = memberOf(configuration, witness)?.address === newWitnessAddress ||
-    isDue(facts, witness);
+    isOverdue(facts, witness);
   if (!isGone || facts.mayBlockUpgrade(witness)) return null;
   if (!isQuorumUp(facts)) return null;
   const message = `Removed unreachable witness ${witness} for a new one at ${newWitnessAddress}`;
@@ -168,7 +168,7 @@ function removeWitness(facts: ReplacementFacts): ReplacementStep | null {
 }
 
 /** Removes a failed spare, or a failed learner that was waiting for promotion to voter. */
-function removeLearner(facts: ReplacementFacts): ReplacementStep | null {
+function planLearnerRemoval(facts: ReplacementFacts): ReplacementStep | null {
   const { format, promotions } = facts.configuration;
   const learners = deadLearners(facts);
   const dead = learners.find((id) => !facts.mayBlockUpgrade(id));
@@ -191,7 +191,7 @@ function deadLearners(facts: ReplacementFacts): NodeId[] {
   // join with a new id and be too slow again.
   const mayBeStarting = (id: NodeId) =>
     facts.isStarting(id) && facts.unreachableMs(id)! < FIRST_RESPONSE_MS;
-  return learners.filter((id) => isDue(facts, id) && !mayBeStarting(id));
+  return learners.filter((id) => isOverdue(facts, id) && !mayBeStarting(id));
 }
 
 function demotionToSpare(id: NodeId): MemberChange[] {
@@ -224,10 +224,10 @@ function noSpareReason({ configuration, unreachableMs }: ReplacementFacts): stri
   return up.length === 0
     ? "no spare is available; to add a spare (a standby node), start another node with the " +
       "same command"
-    : `waiting until ${namedNodes(up, "spare")} can be promoted to voter`;
+    : `waiting until ${formatNodeIds(up, "spare")} can be promoted to voter`;
 }
 
-function isDue({ unreachableMs, replaceAfterMs }: ReplacementFacts, id: NodeId): boolean {
+function isOverdue({ unreachableMs, replaceAfterMs }: ReplacementFacts, id: NodeId): boolean {
   return replaceAfterMs !== null && (unreachableMs(id) ?? -1) >= replaceAfterMs;
 }
 

@@ -26,7 +26,7 @@ interface Deps extends Dependencies<"logger" | "options" | "directory" | "storag
   readonly store: KeyValueStore;
   readonly identityWriter: IdentityWriter;
   /** The other side's highest revision according to the backup destination, or 0. */
-  readonly recorded: () => Index;
+  readonly forkRevision: () => Index;
   readonly client: () => RaftClient;
 }
 
@@ -91,7 +91,7 @@ export class RevisionFloor {
   get #targetFloor(): Index {
     const { driver, options } = this.#deps;
     const recorded = driver()?.leaderContact.leader?.id === options.nodeId
-      ? this.#deps.recorded()
+      ? this.#deps.forkRevision()
       : 0;
     return Math.max(this.#floor, this.#floorFor(recorded));
   }

@@ -8,7 +8,7 @@
 import { decideStartup } from "../../startup/decide_startup.ts";
 import { classifyReply } from "../../startup/probe_result.ts";
 import type { StartupDecision } from "../../startup/startup_decision.ts";
-import { blankState, type Probe } from "../../startup/startup_facts.ts";
+import { emptyBootstrapState, type Probe } from "../../startup/startup_facts.ts";
 import { helloOfClient } from "../../../core/transport/dial.ts";
 import type { Address } from "../../../base/types.ts";
 import type { Identity } from "../../../core/wire/messages/storage_codec.ts";
@@ -30,7 +30,7 @@ export function startupAction(
     options: { clusterName, nodeId, address: null, formation },
     directory: born || replaces.length > 0
       ? { kind: "member" }
-      : { kind: "empty", own: blankState(instanceId), formingClusterId: null },
+      : { kind: "empty", own: emptyBootstrapState(instanceId), formingClusterId: null },
     probes,
     discoveryFailure: null,
     backups: null,

@@ -65,7 +65,7 @@ export class SupersededCluster {
   }
 
   /** Records a peer's rejection. Returns the error with which the node must stop, or null. */
-  rejected(peer: NodeId, reply: HelloReply, configuration: Configuration): DeniedError | null {
+  onRejectedBy(peer: NodeId, reply: HelloReply, configuration: Configuration): DeniedError | null {
     const { clock, directory: { identity }, discovery, timing } = this.#deps;
     const leaderContact = this.#deps.driver()?.leaderContact;
     const timeoutMs = 3 * timing.electionTimeoutMs;
@@ -109,7 +109,7 @@ export class SupersededCluster {
     return peers.length > 1 ? this.#otherClusterError(reply, peers) : null;
   }
 
-  accepted(peer: NodeId): void {
+  onAcceptedBy(peer: NodeId): void {
     this.#rejections.delete(peer);
   }
 

@@ -30,7 +30,7 @@ export class UntrustedPeers {
   }
 
   /** Records that this node and a peer have accepted each other's certificates. */
-  reached(peer: NodeId): void {
+  markTrusted(peer: NodeId): void {
     this.#hasReachedAnyPeer = true;
     this.#errors.delete(peer);
   }
@@ -38,7 +38,7 @@ export class UntrustedPeers {
   /**
    * Records a failed connection attempt. Returns the error with which the node must stop, or null.
    */
-  failed(peer: NodeId, error: Error, { ids, isForming }: Others): DeniedError | null {
+  onDialFailed(peer: NodeId, error: Error, { ids, isForming }: Others): DeniedError | null {
     if ((error as Partial<RaftError>).code !== "ETLSCERTIFICATE") {
       this.#errors.delete(peer);
       return null;

@@ -11,13 +11,13 @@ import {
   checkEnum,
   checkList,
   checkMethods,
-  checkNames,
   checkNumber,
   checkObject,
   checkText,
-  invalid,
+  invalidArgument,
   type KnownOptions,
   type NumberRange,
+  reportUnknownOptions,
 } from "../../../base/checks.ts";
 import { InvalidRequestError } from "../../../base/errors.ts";
 import {
@@ -35,7 +35,7 @@ import { FORMAT_MIN } from "../../../base/types.ts";
 import { knownOptions, warnAboutTlsOptions } from "../../../client/known_options.ts";
 import { KeyValueStore } from "../../../core/state_machine/key_value/key_value_store.ts";
 import { isPersistent } from "../../../core/state_machine/persistent_state_machine.ts";
-import { versionsOf } from "../../../core/state_machine/versioned_state_machine.ts";
+import { declaredVersions } from "../../../core/state_machine/versioned_state_machine.ts";
 import { checkTlsSource } from "../../../core/transport/credentials.ts";
 import { timingOf } from "./derived_options.ts";
 import type {
@@ -152,7 +152,7 @@ const FORMATIONS: Readonly<Record<ClusterFormation["kind"], KnownOptions>> = {
 };
 
 /** Parses `listen`, which defaults to this node's address in `formation.peers`. */
-export function withListen(options: StartOptions): NodeOptions {
+export function resolveListen(options: StartOptions): NodeOptions {
   checkObject("the options", options);
   const { listen, formation, nodeId } = options;
   if (typeof listen === "object") return options as NodeOptions;
@@ -162,21 +162,21 @@ export function withListen(options: StartOptions): NodeOptions {
   const address = listen ?? peers.find(({ id }) => id === nodeId)?.address;
   const parts = typeof address === "string" ? splitAtPort(address) : null;
   if (parts !== null) return { ...options, listen: { host: parts.host, port: parts.port } };
-  throw invalid("listen", address, `HOST:PORT, or node ${nodeId} in formation.peers`);
+  throw invalidArgument("listen", address, `HOST:PORT, or node ${nodeId} in formation.peers`);
 }
 
 /** Warns about unknown option names in a call to `Raft.start`. */
 export function checkStartNames(options: Pick<NodeOptions, "etcd" | "api">): void {
-  checkNames(options, START);
-  if (typeof options.etcd === "object") checkNames(options.etcd ?? {}, ETCD);
-  if (typeof options.api === "object") checkNames(options.api ?? {}, API);
+  reportUnknownOptions(options, START);
+  if (typeof options.etcd === "object") reportUnknownOptions(options.etcd ?? {}, ETCD);
+  if (typeof options.api === "object") reportUnknownOptions(options.api ?? {}, API);
 }
 
 export function checkNodeOptions(options: NodeOptions): void {
   const { nodeId, dataPath, listen, advertise, clusterName, version } = options;
   checkNumber("nodeId", nodeId, { min: 1, isInteger: true });
   checkText("dataPath", dataPath);
-  if (dataPath === "") throw invalid("dataPath", dataPath, "the path of a directory");
+  if (dataPath === "") throw invalidArgument("dataPath", dataPath, "the path of a directory");
   checkText("listen.host", listen?.host);
   checkNumber("listen.port", listen.port, { min: 0, max: PORT_MAX, isInteger: true });
   // If the listening port is 0, `advertise` may have port 0 too, for a node that no peer dials.
@@ -184,7 +184,7 @@ export function checkNodeOptions(options: NodeOptions): void {
   if (advertise !== undefined && !isChosen) checkAddress("advertise", advertise);
   if (clusterName !== undefined) checkText("clusterName", clusterName);
   if (version !== undefined) checkText("version", version);
-  checkNames(listen, LISTEN);
+  reportUnknownOptions(listen, LISTEN);
   if (options.tls !== undefined) {
     checkTlsSource(options.tls);
     warnAboutTlsOptions(options.tls);
@@ -195,7 +195,7 @@ export function checkNodeOptions(options: NodeOptions): void {
   checkNumbers(options);
   for (const other of options.otherAddresses ?? []) {
     checkObject("otherAddresses", other, 'objects such as { address: "10.0.0.1:7238" }');
-    checkNames(other, PEER);
+    reportUnknownOptions(other, PEER);
     const { id = 1, address } = other;
     checkNumber("an id in otherAddresses", id, { min: 1, isInteger: true });
     checkAddress("an address in otherAddresses", address);
@@ -205,7 +205,7 @@ export function checkNodeOptions(options: NodeOptions): void {
   if (stateMachine !== undefined && isPersistent(stateMachine)) {
     checkMethods("stateMachine", stateMachine, ["closeFiles"]);
   }
-  versionsOf(stateMachine);
+  declaredVersions(stateMachine);
   if (logger !== undefined) checkMethods("logger", logger, LOGGER_METHODS);
   const given = OPENERS.filter((name) => options[name] !== undefined);
   checkMethods("the options", options, given);
@@ -216,14 +216,17 @@ function checkApi(api: ApiOptions, { tls }: NodeOptions): void {
   checkText("api.host", api.host);
   checkNumber("api.port", api.port, { min: 0, max: PORT_MAX, isInteger: true });
   const { allowedHosts = [], tokens = false } = api;
-  if (typeof tokens !== "boolean") throw invalid("api.tokens", tokens, "true or false");
+  if (typeof tokens !== "boolean") throw invalidArgument("api.tokens", tokens, "true or false");
   if (tokens && tls === undefined) {
-    throw invalid("api.tokens", tokens, "false, because tokens require the tls option");
+    throw invalidArgument("api.tokens", tokens, "false, because tokens require the tls option");
   }
-  if (!Array.isArray(allowedHosts)) throw invalid("api.allowedHosts", allowedHosts, "an array");
+  if (!Array.isArray(allowedHosts)) {
+    throw invalidArgument("api.allowedHosts", allowedHosts, "an array");
+  }
   for (const host of allowedHosts) {
     if (typeof host === "string" && isHostName(host)) continue;
-    throw invalid("a host in api.allowedHosts", host, "a host name without a scheme or a port");
+    const expected = "a host name without a scheme or a port";
+    throw invalidArgument("a host in api.allowedHosts", host, expected);
   }
 }
 
@@ -244,7 +247,7 @@ function checkEtcd({ etcd, stateMachine }: NodeOptions): void {
 function checkFormation(formation: ClusterFormation): void {
   checkObject("formation", formation, 'an object such as { kind: "bootstrap" }');
   checkEnum("formation.kind", formation.kind, ["bootstrap", "peers", "join", "existing"]);
-  checkNames(formation, FORMATIONS[formation.kind]);
+  reportUnknownOptions(formation, FORMATIONS[formation.kind]);
   if (formation.kind === "join") {
     checkList("formation.endpoints", formation.endpoints);
     for (const endpoint of formation.endpoints) checkAddress("formation.endpoints", endpoint);
@@ -254,7 +257,7 @@ function checkFormation(formation: ClusterFormation): void {
   checkList("formation.peers", peers);
   for (const peer of peers) {
     checkObject("a peer", peer, 'an object such as { id: 1, address: "10.0.0.1:7238" }');
-    checkNames(peer, PEER);
+    reportUnknownOptions(peer, PEER);
     const { id, address } = peer;
     checkNumber("the id of a peer", id, { min: 1, isInteger: true });
     checkAddress("the address of a peer", address);
@@ -278,7 +281,7 @@ function checkNumbers(options: NodeOptions): void {
   }
   const { blackBoxBytes = 0 } = options;
   if (blackBoxBytes > 0 && blackBoxBytes < BLACK_BOX_BYTES_MIN) {
-    throw invalid(
+    throw invalidArgument(
       "blackBoxBytes",
       blackBoxBytes,
       `at least ${BLACK_BOX_BYTES_MIN}, or 0 to disable the flight recorder`,

@@ -9,7 +9,7 @@ import {
   MACHINE_VERSION_MAX,
 } from "../../../base/limits.ts";
 import { type Format, FORMAT_MAX, MACHINE_VERSION_MIN } from "../../../base/types.ts";
-import { versionsOf } from "../../../core/state_machine/versioned_state_machine.ts";
+import { declaredVersions } from "../../../core/state_machine/versioned_state_machine.ts";
 import type { Hello, MachineFields } from "../../../core/wire/messages/hello.ts";
 import type { NodeOptions } from "./node_options.ts";
 import { TLS_OPTIONAL_FLAG, TLS_PLACEHOLDER } from "../../../base/tls_advice.ts";
@@ -38,7 +38,7 @@ export function declarationOf(
     const machineVersions = { oldest: MACHINE_VERSION_MIN, newest: MACHINE_VERSION_MAX };
     return { ...formats, machineVersions };
   }
-  const machineVersions = versionsOf(options.stateMachine);
+  const machineVersions = declaredVersions(options.stateMachine);
   return {
     ...formats,
     machineKind: kindOfMachine(options.stateMachine),

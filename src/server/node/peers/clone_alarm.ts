@@ -17,7 +17,7 @@ type Deps = Dependencies<"clock" | "logger">;
 
 export class CloneAlarm {
   readonly #deps: Deps;
-  readonly #latest = new Map<NodeId, { readonly pair: ClonePair; readonly atMs: number }>();
+  readonly #latestClones = new Map<NodeId, { readonly pair: ClonePair; readonly atMs: number }>();
 
   constructor(deps: Deps) {
     this.#deps = deps;
@@ -25,7 +25,7 @@ export class CloneAlarm {
 
   get notes(): Note[] {
     const sinceMs = this.#deps.clock.nowMs() - ALARM_MS;
-    return [...this.#latest].filter(([, { atMs }]) => atMs > sinceMs)
+    return [...this.#latestClones].filter(([, { atMs }]) => atMs > sinceMs)
       .map(([nodeId, { pair }]) => ({
         code: "cloned_node",
         message: cloneAlarmText(nodeId, pair),
@@ -35,8 +35,8 @@ export class CloneAlarm {
   /** Raises or extends the alarm. Each clone is logged only once. */
   raise(nodeId: NodeId, pair: ClonePair): void {
     const { clock, logger } = this.#deps;
-    const isLogged = this.#latest.get(nodeId)?.pair.cloneId === pair.cloneId;
-    this.#latest.set(nodeId, { pair, atMs: clock.nowMs() });
+    const isLogged = this.#latestClones.get(nodeId)?.pair.cloneId === pair.cloneId;
+    this.#latestClones.set(nodeId, { pair, atMs: clock.nowMs() });
     if (isLogged) return;
     logger.error("Alarm: two processes are running as the same member", {
       event: "clone",

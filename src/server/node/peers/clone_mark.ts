@@ -10,7 +10,7 @@
 import { DeniedError } from "../../../base/errors.ts";
 import type { FileSystem } from "../../../base/runtime/runtime.ts";
 import type { DataDirectory } from "../../../core/storage/directory/data_directory.ts";
-import { setMark } from "../../../core/storage/directory/directory_steps.ts";
+import { createMarkerFile } from "../../../core/storage/directory/directory_steps.ts";
 import type { ClonePair } from "../../../core/wire/messages/hello.ts";
 import { cloneFix } from "./clone_advice.ts";
 
@@ -31,7 +31,7 @@ export class ClonedNodeError extends DeniedError {
 }
 
 export function markAsClone(files: FileSystem, directory: Directory): Promise<void> {
-  return setMark(files, directory.path, markerFileName(directory));
+  return createMarkerFile(files, directory.path, markerFileName(directory));
 }
 
 export async function checkNotClone(files: FileSystem, directory: Directory): Promise<void> {

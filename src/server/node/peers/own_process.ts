@@ -31,48 +31,48 @@ type Deps =
 
 export class OwnProcess {
   readonly #deps: Deps;
-  readonly #id: string;
+  readonly #processId: string;
   /** The first pair that was proposed for each other process, keyed by its id. */
-  readonly #firstProposals = new Map<string, ClonePair>();
+  readonly #firstClonePairs = new Map<string, ClonePair>();
   /** The acknowledgement of the last clone notice from each peer. */
-  readonly #acks = new Map<NodeId, ClonePair>();
+  readonly #cloneAcks = new Map<NodeId, ClonePair>();
   /** On a clone, resolves with the exit error after the data directory is marked. */
   #exitError: Promise<Error> | null = null;
 
   constructor(deps: Deps) {
     this.#deps = deps;
-    this.#id = randomHexId(deps.runtime.random);
+    this.#processId = randomHexId(deps.runtime.random);
   }
 
   get current(): NodeProcess {
     const driver = this.#deps.driver();
     const uptimeMs = this.#deps.uptimeMs();
-    if (driver === null) return { id: this.#id, uptimeMs };
+    if (driver === null) return { id: this.#processId, uptimeMs };
     const { lastIndex, lastTerm, commitIndex } = driver.consensus;
     const commitTerm = driver.consensus.termAt(commitIndex) ?? 0;
-    return { id: this.#id, uptimeMs, log: { lastIndex, lastTerm, commitIndex, commitTerm } };
+    return { id: this.#processId, uptimeMs, log: { lastIndex, lastTerm, commitIndex, commitTerm } };
   }
 
-  ackFor(peer: NodeId): ClonePair | undefined {
-    return this.#acks.get(peer);
+  cloneAckFor(peer: NodeId): ClonePair | undefined {
+    return this.#cloneAcks.get(peer);
   }
 
   /** Returns the first proposal for a pair, or undefined if this process is not in the pair. */
-  acknowledge(notice: ClonePair | undefined): ClonePair | undefined {
-    const otherId = notice === undefined ? null : otherInPair(notice, this.#id);
+  ackCloneNotice(notice: ClonePair | undefined): ClonePair | undefined {
+    const otherId = notice === undefined ? null : otherInPair(notice, this.#processId);
     if (notice === undefined || otherId === null) return undefined;
-    const proposal = this.#firstProposals.get(otherId) ?? { ...notice, isConfirmed: false };
-    remember(this.#firstProposals, otherId, proposal);
+    const proposal = this.#firstClonePairs.get(otherId) ?? { ...notice, isConfirmed: false };
+    remember(this.#firstClonePairs, otherId, proposal);
     return proposal;
   }
 
   /** Never pass the hello of a client, because only nodes may make this process exit. */
-  receive({ clusterId, nodeId, cloneNotice }: Hello | HelloReply): void {
+  onHandshake({ clusterId, nodeId, cloneNotice }: Hello | HelloReply): void {
     if (cloneNotice === undefined || clusterId !== this.#deps.directory.identity.clusterId) return;
-    const ack = this.acknowledge(cloneNotice);
+    const ack = this.ackCloneNotice(cloneNotice);
     if (ack === undefined) return;
-    this.#acks.set(nodeId, ack);
-    if (cloneNotice.isConfirmed) this.#resolve(cloneNotice);
+    this.#cloneAcks.set(nodeId, ack);
+    if (cloneNotice.isConfirmed) this.#resolveClonePair(cloneNotice);
   }
 
   /**
@@ -87,7 +87,7 @@ export class OwnProcess {
     if (address === "" || address === port.address) return;
     const { lastIndex, recovery } = this.#deps.storage.log;
     const lastTerm = recovery.termRuns.at(-1)?.term ?? 0;
-    const compared = this.#compareWith(
+    const compared = this.#checkCloneAt(
       address,
       (other) =>
         identity.members.length > 1 && (lastIndex > other.lastIndex || lastTerm > other.lastTerm),
@@ -99,43 +99,43 @@ export class OwnProcess {
   }
 
   /** `mayBeAhead` returns true if a leader may yet confirm that the other process is outdated. */
-  async #compareWith(address: Address, mayBeAhead: (other: LogState) => boolean): Promise<void> {
+  async #checkCloneAt(address: Address, mayBeAhead: (other: LogState) => boolean): Promise<void> {
     const { clock, directory: { identity }, port, runtime, signal, timing } = this.#deps;
     const { nodeId, instanceId } = identity;
     const send = (hello: Hello) => tryHandshake(runtime, { address, hello, signal });
     const asClient = helloOfClient(identity, nodeId);
     const first = await send(asClient);
-    if (first?.instanceId !== instanceId || first.process?.id === this.#id) return;
+    if (first?.instanceId !== instanceId || first.process?.id === this.#processId) return;
     // The other process runs an older release without clone notices, so this process exits.
-    if (first.process === undefined) return this.#stop({ survivorAddress: address });
+    if (first.process === undefined) return this.#stopAsClone({ survivorAddress: address });
     const { id: otherId, uptimeMs, log } = first.process;
     if (log !== undefined && mayBeAhead(log)) {
       // Let the node start. The peers normally decide before this delay has passed.
       const delayMs = CONFIRMATION_ELECTION_TIMEOUTS * timing.electionTimeoutMs;
-      void pause(delayMs, { clock, signal }).then(() => this.#compareWith(address, () => false));
+      void pause(delayMs, { clock, signal }).then(() => this.#checkCloneAt(address, () => false));
       return;
     }
     const nowMs = clock.nowMs();
     const ownAddress = this.#deps.options.advertise ?? port.address;
-    const proposal = this.acknowledge(proposePair(
+    const proposal = this.ackCloneNotice(proposePair(
       { id: otherId, address, startedAtMs: nowMs - uptimeMs, log },
       { ...this.current, address: ownAddress, startedAtMs: nowMs - this.#deps.uptimeMs() },
       { nodeId, consensus: this.#deps.driver()?.consensus },
     ))!;
     const second = await send({ ...asClient, cloneNotice: proposal });
     if (second?.process?.id !== otherId || second.cloneAck === undefined) return;
-    const pair = confirmPair(new Map([[this.#id, proposal], [otherId, second.cloneAck]]))!;
+    const pair = confirmPair(new Map([[this.#processId, proposal], [otherId, second.cloneAck]]))!;
     // The other copy acts only on notices from peers, which must present a node certificate.
     await send({ ...asClient, role: "peer", nodeId, instanceId, address, cloneNotice: pair });
-    this.#resolve(pair);
+    this.#resolveClonePair(pair);
   }
 
-  #resolve(pair: ClonePair): void {
-    if (pair.cloneId === this.#id) this.#stop(pair);
+  #resolveClonePair(pair: ClonePair): void {
+    if (pair.cloneId === this.#processId) this.#stopAsClone(pair);
     else this.#deps.alarm.raise(this.#deps.directory.identity.nodeId, pair);
   }
 
-  #stop(survivor: Survivor): void {
+  #stopAsClone(survivor: Survivor): void {
     if (this.#exitError !== null || this.#deps.signal.aborted) return;
     const { directory, logger, fail, runtime } = this.#deps;
     const error = new ClonedNodeError(directory, survivor);

@@ -43,16 +43,16 @@ interface Instance {
   readonly instanceId: InstanceId | "";
   readonly processes: Map<string, PeerProcess>;
   /** The acknowledgements of clone notices, keyed by pair of processes and then by process id. */
-  readonly acks: Map<string, Map<string, ClonePair>>;
+  readonly cloneAcks: Map<string, Map<string, ClonePair>>;
   /** The confirmed clone pairs, keyed by the id of the clone. */
   readonly clones: Map<string, ClonePair>;
   /** The process whose connection was accepted last. */
-  accepted: SeenProcess | null;
+  lastAccepted: SeenProcess | null;
   acceptedAtMs: number;
   /** A new process that may replace the connected one, which no longer responds at its address. */
   successorId: string | null;
   /** Callbacks that release the delayed handshakes. */
-  readonly waits: Set<() => void>;
+  readonly heldHandshakes: Set<() => void>;
 }
 
 type Deps =
@@ -74,29 +74,29 @@ export class PeerProcesses {
 
   /**
    * Records the sender of a hello, and probes the peer's previous process if that is still
-   * connected. If this returns a promise, await it before calling `admit`.
+   * connected. If this returns a promise, await it before calling `admitProcess`.
    */
-  check(hello: Hello): Promise<void> | null {
-    const seen = this.#record(hello);
+  checkForClone(hello: Hello): Promise<void> | null {
+    const seen = this.#recordProcess(hello);
     if (seen === null || hello.role !== "peer") return null;
     const { instance, dialer } = seen;
-    const linked = this.#linkedProcess(hello.nodeId, instance);
+    const linked = this.#dialedProcess(hello.nodeId, instance);
     if (linked === null || linked.id === dialer.id || instance.clones.has(dialer.id)) return null;
     if (instance.clones.has(linked.id)) return null;
     const { clock } = this.#deps;
     return new Promise((resolve) => {
       const end = (): void => {
         clock.clearTimer(timer);
-        instance.waits.delete(end);
+        instance.heldHandshakes.delete(end);
         resolve();
       };
       const timer = clock.setTimer(end, WAIT_MS_MAX);
-      instance.waits.add(end);
+      instance.heldHandshakes.add(end);
       void this.#probe(hello.nodeId, instance).then(async (reply) => {
         // After a failed probe, wait until the old connection closes or the timer expires.
         if (reply === null) return;
         if (reply.process?.id !== linked.id) instance.successorId = dialer.id;
-        const notice = this.#notice(hello.nodeId, [linked, dialer]);
+        const notice = this.#cloneNotice(hello.nodeId, [linked, dialer]);
         if (notice !== undefined) await this.#probe(hello.nodeId, instance, notice);
         end();
       });
@@ -104,9 +104,9 @@ export class PeerProcesses {
   }
 
   /**
-   * Accepts or rejects a process after `check`. Returns the fields to override in the hello reply.
+   * Accepts or rejects a process after `checkForClone`. Returns the fields to override in the hello reply.
    */
-  admit(hello: Hello): Partial<HelloReply> {
+  admitProcess(hello: Hello): Partial<HelloReply> {
     const { nodeId, process: sender, role } = hello;
     const instance = this.#instances.get(nodeId);
     const dialer = sender && instance?.processes.get(sender.id);
@@ -114,41 +114,41 @@ export class PeerProcesses {
     const pair = instance.clones.get(dialer.id);
     if (pair !== undefined) {
       this.#deps.alarm.raise(nodeId, pair);
-      return { ...refusal(cloneAlarmText(nodeId, pair)), cloneNotice: pair };
+      return { ...notReadyReply(cloneAlarmText(nodeId, pair)), cloneNotice: pair };
     }
     const isRival = (other: SeenProcess | null): other is SeenProcess =>
       other !== null && other.id !== dialer.id && !instance.clones.has(other.id);
-    const busy = refusal(`Another process is still connected as node ${nodeId}`);
-    if (role === "bulk") return isRival(instance.accepted) ? busy : {};
-    const linked = this.#linkedProcess(nodeId, instance);
-    const rival = [linked, instance.accepted].find(isRival);
+    const busy = notReadyReply(`Another process is still connected as node ${nodeId}`);
+    if (role === "bulk") return isRival(instance.lastAccepted) ? busy : {};
+    const linked = this.#dialedProcess(nodeId, instance);
+    const rival = [linked, instance.lastAccepted].find(isRival);
     const notice = rival === undefined
       ? {}
-      : { cloneNotice: this.#notice(nodeId, [rival, dialer]) };
+      : { cloneNotice: this.#cloneNotice(nodeId, [rival, dialer]) };
     if (isRival(linked) && instance.successorId !== dialer.id) return { ...busy, ...notice };
     // After an ordinary restart, the new process started after the previous one was accepted. An
     // earlier start means that both ran at the same time.
-    const hasOverlapped = instance.accepted?.id !== dialer.id &&
+    const hasOverlapped = instance.lastAccepted?.id !== dialer.id &&
       dialer.startedAtMs < instance.acceptedAtMs;
     if (hasOverlapped) void this.#startNewTerm();
-    instance.accepted = dialer;
+    instance.lastAccepted = dialer;
     instance.acceptedAtMs = this.#deps.clock.nowMs();
     return notice;
   }
 
   connected(reply: HelloReply): void {
-    const seen = this.#record(reply);
+    const seen = this.#recordProcess(reply);
     const pair = seen?.instance.clones.get(seen.dialer.id);
     if (pair !== undefined) throw new DeniedError(cloneAlarmText(reply.nodeId, pair));
   }
 
   /** Releases the delayed handshakes of a peer. */
-  lost(peer: NodeId): void {
-    for (const end of this.#instances.get(peer)?.waits ?? []) end();
+  onPeerLost(peer: NodeId): void {
+    for (const end of this.#instances.get(peer)?.heldHandshakes ?? []) end();
   }
 
   close(): void {
-    for (const peer of this.#instances.keys()) this.lost(peer);
+    for (const peer of this.#instances.keys()) this.onPeerLost(peer);
   }
 
   /** Performs a handshake at the address of the outgoing connection, and records the reply. */
@@ -162,7 +162,7 @@ export class PeerProcesses {
     if (address === null) return null;
     const hello = { ...helloOfClient(identity, peer), cloneNotice };
     const reply = await tryHandshake(runtime, { address, hello, signal });
-    if (reply?.instanceId === instanceId) this.#record(reply);
+    if (reply?.instanceId === instanceId) this.#recordProcess(reply);
     return reply;
   }
 
@@ -171,7 +171,7 @@ export class PeerProcesses {
    * was seen running. A process keeps the first pair that it receives. A pair that is based on an
    * older log state would ignore the entries that were committed before the other process returned.
    */
-  #notice(nodeId: NodeId, pair: readonly [SeenProcess, SeenProcess]): ClonePair | undefined {
+  #cloneNotice(nodeId: NodeId, pair: readonly [SeenProcess, SeenProcess]): ClonePair | undefined {
     const { clock } = this.#deps;
     const driver = this.#deps.driver();
     const [first, second] = pair.map(({ id }) => this.#instances.get(nodeId)?.processes.get(id));
@@ -185,7 +185,7 @@ export class PeerProcesses {
   }
 
   /** Returns the process at the other end of the outgoing connection to `peer`. */
-  #linkedProcess(peer: NodeId, instance: Instance): SeenProcess | null {
+  #dialedProcess(peer: NodeId, instance: Instance): SeenProcess | null {
     const { transport } = this.#deps;
     const id = transport.isConnected(peer) ? transport.peerReply(peer)?.process?.id : undefined;
     const linked = id === undefined ? undefined : instance.processes.get(id);
@@ -196,11 +196,11 @@ export class PeerProcesses {
   }
 
   /** Returns null if the sender is an older release that sends no process id. */
-  #record(
+  #recordProcess(
     { nodeId, instanceId, address, process: sender, cloneAck }: Hello | HelloReply,
   ): { readonly instance: Instance; readonly dialer: SeenProcess } | null {
     if (sender === undefined) return null;
-    const instance = this.#instanceOf(nodeId, instanceId);
+    const instance = this.#ensureInstance(nodeId, instanceId);
     const seenAtMs = this.#deps.clock.nowMs();
     // Keep the earliest estimate, because network delay can only make the start appear later.
     const startedAtMs = Math.min(
@@ -214,16 +214,16 @@ export class PeerProcesses {
     const otherId = cloneAck === undefined ? null : otherInPair(cloneAck, sender.id);
     if (cloneAck !== undefined && otherId !== null) {
       const key = sender.id < otherId ? sender.id + otherId : otherId + sender.id;
-      const acks = instance.acks.get(key) ?? new Map<string, ClonePair>();
-      remember(instance.acks, key, acks.set(sender.id, cloneAck));
+      const acks = instance.cloneAcks.get(key) ?? new Map<string, ClonePair>();
+      remember(instance.cloneAcks, key, acks.set(sender.id, cloneAck));
       const pair = confirmPair(acks);
-      if (pair !== null) this.#exclude(nodeId, { instance, pair });
+      if (pair !== null) this.#disconnectClone(nodeId, { instance, pair });
     }
     return { instance, dialer };
   }
 
   /** Disconnects a confirmed clone. When it reconnects, the hello reply makes it exit. */
-  #exclude(
+  #disconnectClone(
     nodeId: NodeId,
     { instance, pair }: { readonly instance: Instance; readonly pair: ClonePair },
   ): void {
@@ -231,8 +231,8 @@ export class PeerProcesses {
     remember(instance.clones, pair.cloneId, pair);
     this.#deps.alarm.raise(nodeId, pair);
     const { transport } = this.#deps;
-    if (instance.accepted?.id === pair.cloneId) transport.endAccepted(nodeId);
-    transport.recheck((_peer, { process: sender }) => {
+    if (instance.lastAccepted?.id === pair.cloneId) transport.closeInbound(nodeId);
+    transport.recheckHandshakes((_peer, { process: sender }) => {
       if (sender?.id === pair.cloneId) throw new DeniedError(cloneAlarmText(nodeId, pair));
     });
   }
@@ -255,19 +255,19 @@ export class PeerProcesses {
     }
   }
 
-  #instanceOf(nodeId: NodeId, instanceId: InstanceId | ""): Instance {
+  #ensureInstance(nodeId: NodeId, instanceId: InstanceId | ""): Instance {
     const known = this.#instances.get(nodeId);
     if (known?.instanceId === instanceId) return known;
-    this.lost(nodeId);
+    this.onPeerLost(nodeId);
     const instance: Instance = {
       instanceId,
       processes: new Map(),
-      acks: new Map(),
+      cloneAcks: new Map(),
       clones: new Map(),
-      accepted: null,
+      lastAccepted: null,
       acceptedAtMs: -Infinity,
       successorId: null,
-      waits: new Set(),
+      heldHandshakes: new Set(),
     };
     this.#instances.set(nodeId, instance);
     return instance;
@@ -277,6 +277,6 @@ export class PeerProcesses {
 /**
  * Every release understands `notReady`, and it never makes the peer give up or leave the cluster.
  */
-function refusal(reason: string): Partial<HelloReply> {
+function notReadyReply(reason: string): Partial<HelloReply> {
   return { refusal: "notReady", reason, protocol: 0 };
 }

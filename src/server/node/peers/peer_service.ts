@@ -48,7 +48,7 @@ type Deps =
   & {
     readonly members: Members;
     readonly peerAddresses: PeerAddresses;
-    readonly init: Pick<Initialization, "accepted">;
+    readonly init: Pick<Initialization, "markAcceptedBy">;
     readonly history: RecoveryHistory;
     readonly codeWarnings: CodeWarnings;
     readonly ownProcess: OwnProcess;
@@ -62,26 +62,26 @@ type Deps =
 
 export class PeerService implements Service, TransportHandler {
   readonly #deps: Deps;
-  readonly #counts = new Map<NodeId, PeerCounts & { readonly roundTrips: DurationHistogram }>();
+  readonly #metrics = new Map<NodeId, PeerCounts & { readonly roundTrips: DurationHistogram }>();
   /** The last logged failure of each peer, so that an unreachable peer does not flood the log. */
-  readonly #failures = new Map<NodeId, string>();
+  readonly #loggedFailures = new Map<NodeId, string>();
   /** The time at which a node without data last responded at a peer's address. */
-  readonly #emptyAtMs = new Map<NodeId, number>();
+  readonly #seenEmptyAtMs = new Map<NodeId, number>();
 
   constructor(deps: Deps) {
     this.#deps = deps;
   }
 
   countsOf(peer: NodeId): PeerCounts {
-    const counts = this.#counts.get(peer) ??
+    const counts = this.#metrics.get(peer) ??
       { sentBytes: 0, receivedBytes: 0, droppedCount: 0, roundTrips: new DurationHistogram() };
-    this.#counts.set(peer, counts);
+    this.#metrics.set(peer, counts);
     return counts;
   }
 
   get readings(): readonly PeerReadings[] {
     return this.#deps.members.all.flatMap(({ id }) => {
-      const counts = this.#counts.get(id);
+      const counts = this.#metrics.get(id);
       return counts === undefined ? [] : [{ ...counts, id, roundTrips: counts.roundTrips.read() }];
     });
   }
@@ -97,7 +97,7 @@ export class PeerService implements Service, TransportHandler {
       forwarding: "none",
       configurationIndex: this.#deps.members.viewState.latestIndex,
       cloneNotice: this.#deps.processes.confirmedPair(peer),
-      cloneAck: this.#deps.ownProcess.ackFor(peer),
+      cloneAck: this.#deps.ownProcess.cloneAckFor(peer),
       recoveries: this.#deps.history.records,
     };
   }
@@ -120,7 +120,7 @@ export class PeerService implements Service, TransportHandler {
       logTimeMs: driver()?.logTimeMs ?? 1,
       version: options.version ?? "",
       ...(etcdUrl === null ? {} : { etcdUrl }),
-      cloneAck: this.#deps.ownProcess.acknowledge(hello.cloneNotice),
+      cloneAck: this.#deps.ownProcess.ackCloneNotice(hello.cloneNotice),
       removal: hello.clusterId === identity.clusterId ? members.removalOf(hello.nodeId) : undefined,
     };
   }
@@ -154,34 +154,34 @@ export class PeerService implements Service, TransportHandler {
       this.#deps.history.receiveRetirement(connection);
       return false;
     }
-    const reply = problem === null ? this.reply(hello) : this.#deny(hello, problem);
-    if (problem === null) this.#deps.ownProcess.receive(hello);
+    const reply = problem === null ? this.reply(hello) : this.#denialReply(hello, problem);
+    if (problem === null) this.#deps.ownProcess.onHandshake(hello);
     if (reply.refusal !== "none") {
       this.#deps.port.refuse(connection, reply);
       if (hello.role === "peer" && reply.refusal === "wrongCluster") {
-        this.#deps.bootstrapGuard.dialed(hello);
+        this.#deps.bootstrapGuard.onForeignHello(hello);
       }
       return true;
     }
-    const check = this.#deps.processes.check(hello);
-    if (check === null) this.#admit(connection, reply);
+    const check = this.#deps.processes.checkForClone(hello);
+    if (check === null) this.#admitPeer(connection, reply);
     // The membership may change during the check, so evaluate the hello again.
-    else this.#defer(connection, check, () => this.#admit(connection, this.reply(hello)));
+    else this.#holdUntil(connection, check, () => this.#admitPeer(connection, this.reply(hello)));
     return true;
   }
 
   /** Accepts the connection of a peer, unless it comes from a clone. */
-  #admit(connection: InboundConnection, membersReply: HelloReply): void {
+  #admitPeer(connection: InboundConnection, membersReply: HelloReply): void {
     const { hello } = connection;
     const reply = membersReply.refusal === "none"
-      ? { ...membersReply, ...this.#deps.processes.admit(hello) }
+      ? { ...membersReply, ...this.#deps.processes.admitProcess(hello) }
       : membersReply;
     if (reply.refusal !== "none") return this.#deps.port.refuse(connection, reply);
     // Reply only after the peer's instance id is stored, because the peer relies on this node
     // remembering it after a crash.
-    const stored = this.#deps.members.accepted(hello);
+    const stored = this.#deps.members.recordHello(hello);
     if (stored === null) this.#accept(connection, reply);
-    else this.#defer(connection, stored, () => this.#accept(connection, reply));
+    else this.#holdUntil(connection, stored, () => this.#accept(connection, reply));
   }
 
   /** The certificate must belong to this cluster and, for a peer, match the node in the hello. */
@@ -197,7 +197,7 @@ export class PeerService implements Service, TransportHandler {
     return dialerProblem(shown, { id, address: this.#deps.members.addressOf(id) || hello.address });
   }
 
-  #deny(hello: Hello, problem: string): HelloReply {
+  #denialReply(hello: Hello, problem: string): HelloReply {
     const reason =
       `Node ${this.#deps.directory.identity.nodeId} rejected the connection: ${problem}`;
     return { ...this.reply(hello), refusal: "wrongCertificate", reason, protocol: 0 };
@@ -207,7 +207,7 @@ export class PeerService implements Service, TransportHandler {
   message(from: NodeId, frame: PeerFrame): void {
     const driver = this.#deps.driver();
     if (frame.type === "stateHash") {
-      driver?.stuckNodes.applied(from, frame.index);
+      driver?.stuckNodes.onPeerApplied(from, frame.index);
       return driver?.stateComparison.receive(from, frame);
     }
     if (frame.type === "stuck") {
@@ -224,8 +224,8 @@ export class PeerService implements Service, TransportHandler {
   connected(peer: NodeId, reply: HelloReply): void {
     const driver = this.#deps.driver();
     const { members } = this.#deps;
-    this.#deps.ownProcess.receive(reply);
-    this.#emptyAtMs.delete(peer);
+    this.#deps.ownProcess.onHandshake(reply);
+    this.#seenEmptyAtMs.delete(peer);
     members.checkInstance(peer, reply.instanceId);
     this.#deps.processes.connected(reply);
     members.checkRelease(peer, reply);
@@ -238,7 +238,7 @@ export class PeerService implements Service, TransportHandler {
       address: reply.address,
     });
     // After bootstrap, the log determines the instance ids.
-    if (driver === null) this.#deps.init.accepted(peer, reply.instanceId);
+    if (driver === null) this.#deps.init.markAcceptedBy(peer, reply.instanceId);
     driver?.clusterClock.connected(peer);
     // Messages sent before this connection were dropped. Make the core resend them now.
     driver?.push({ type: "connectionLost", peer });
@@ -249,38 +249,38 @@ export class PeerService implements Service, TransportHandler {
   lost(peer: NodeId): void {
     this.#deps.logger.warn("Lost the connection to a peer", { event: "disconnected", peer });
     this.#deps.driver()?.push({ type: "connectionLost", peer });
-    this.#deps.driver()?.stateComparison.forget(peer);
-    this.#deps.members.lost(peer);
-    this.#deps.processes.lost(peer);
+    this.#deps.driver()?.stateComparison.dropHashes(peer);
+    this.#deps.members.onPeerLost(peer);
+    this.#deps.processes.onPeerLost(peer);
   }
 
   /** Records in the core's trace that an extra heartbeat overtook entries in flight. */
   sentAhead(peer: NodeId, message: AppendEntriesRequest): void {
-    this.#deps.driver()?.consensus.heartbeatRepeated(peer, message);
+    this.#deps.driver()?.consensus.traceExtraHeartbeat(peer, message);
   }
 
   /** Called if no process listens at the address at which a peer is dialed. */
-  gone(peer: NodeId): void {
+  peerDown(peer: NodeId): void {
     // A failure at an alternative address does not prove that the peer is down.
     if (!this.#deps.peerAddresses.isAtKnownAddress(peer)) return;
     this.#deps.driver()?.push({ type: "peerGone", peer });
   }
 
   refused(peer: NodeId, reply: HelloReply): void {
-    this.#deps.ownProcess.receive(reply);
+    this.#deps.ownProcess.onHandshake(reply);
     this.#recordEmptyPeer(peer, reply);
     this.#deps.onReply(peer, reply);
-    this.#deps.members.refused(peer, reply);
+    this.#deps.members.onRejectedBy(peer, reply);
     // The reply comes from a shared port that serves only other clusters, so the peer is down.
-    if (reply.refusal === "notReady" && reply.instanceId === "") this.gone(peer);
+    if (reply.refusal === "notReady" && reply.instanceId === "") this.peerDown(peer);
   }
 
   failed(peer: NodeId, error: Error): void {
-    this.#deps.members.lost(peer);
-    this.#deps.members.failed(peer, error);
+    this.#deps.members.onPeerLost(peer);
+    this.#deps.members.onDialFailed(peer, error);
     const reason = describeReceiveFailure(error);
-    if (this.#failures.get(peer) === reason) return;
-    this.#failures.set(peer, reason);
+    if (this.#loggedFailures.get(peer) === reason) return;
+    this.#loggedFailures.set(peer, reason);
     // `notReady` is normal if nodes start at the same time, and the connection is retried.
     if (error instanceof HelloRefusedError && error.refusal === "notReady") {
       this.#deps.logger.info("Waiting for a peer to become ready", {
@@ -299,7 +299,7 @@ export class PeerService implements Service, TransportHandler {
 
   get statusFields(): Partial<RaftStatus> {
     const { clock, transport } = this.#deps;
-    const emptyMembers = [...this.#emptyAtMs]
+    const emptyMembers = [...this.#seenEmptyAtMs]
       .filter(([id, atMs]) => clock.nowMs() - atMs < EMPTY_TTL_MS && !transport.isConnected(id))
       .map(([id]) => id);
     return emptyMembers.length === 0 ? {} : { emptyMembers };
@@ -311,8 +311,8 @@ export class PeerService implements Service, TransportHandler {
     const isEmpty = refusal === "notReady" && clusterId === "" &&
       reasonCode !== "cluster_not_on_port";
     if (isEmpty && this.#deps.driver() !== null) {
-      this.#emptyAtMs.set(peer, this.#deps.clock.nowMs());
-    } else this.#emptyAtMs.delete(peer);
+      this.#seenEmptyAtMs.set(peer, this.#deps.clock.nowMs());
+    } else this.#seenEmptyAtMs.delete(peer);
   }
 
   /** The fields that a hello and a hello reply have in common. */
@@ -335,15 +335,15 @@ export class PeerService implements Service, TransportHandler {
 
   #accept(connection: InboundConnection, reply: HelloReply): void {
     const { nodeId } = connection.hello;
-    this.#failures.delete(nodeId);
+    this.#loggedFailures.delete(nodeId);
     this.#deps.history.add(connection.hello.recoveries);
     this.#deps.codeWarnings.checkPeer(nodeId, connection.hello);
-    this.#deps.port.accepted(nodeId);
-    if (connection.hello.role === "peer") this.#deps.driver()?.stateComparison.forget(nodeId);
+    this.#deps.port.forgetRejection(nodeId);
+    if (connection.hello.role === "peer") this.#deps.driver()?.stateComparison.dropHashes(nodeId);
     this.#deps.transport.accept(connection, reply);
   }
 
-  #defer(connection: InboundConnection, ready: Promise<void>, proceed: () => void): void {
+  #holdUntil(connection: InboundConnection, ready: Promise<void>, proceed: () => void): void {
     const { stream } = connection;
     let isGone = false;
     connection.handOver({

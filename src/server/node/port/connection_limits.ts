@@ -17,7 +17,7 @@
  */
 import { hostOf } from "../../../base/address.ts";
 import { cliText } from "../../../base/advice.ts";
-import { allowMoreFix } from "../../../core/driver/driver_advice.ts";
+import { raiseLimitFix } from "../../../core/driver/driver_advice.ts";
 import { assert } from "../../../base/assert.ts";
 import {
   ADDRESS_CONNECTIONS_SHARE,
@@ -71,17 +71,17 @@ interface Slot {
 /** Counts the client connections of one node. */
 export class ServedClients {
   count = 0;
-  readonly #counts = new Map<string, number>();
+  readonly #countsByHost = new Map<string, number>();
 
-  at(host: string): number {
-    return this.#counts.get(host) ?? 0;
+  countFrom(host: string): number {
+    return this.#countsByHost.get(host) ?? 0;
   }
 
   add(host: string, change: 1 | -1): void {
     this.count += change;
-    const count = this.at(host) + change;
-    if (count === 0) this.#counts.delete(host);
-    else this.#counts.set(host, count);
+    const count = this.countFrom(host) + change;
+    if (count === 0) this.#countsByHost.delete(host);
+    else this.#countsByHost.set(host, count);
   }
 }
 
@@ -91,7 +91,7 @@ export class ConnectionLimits {
   readonly #reports: LimitReports;
   readonly #slots = new Map<ByteStream, Slot>();
   /** Each of these sets lists its oldest connection first. */
-  readonly #admitted: Readonly<Record<Rank, Set<ByteStream>>> = {
+  readonly #byRank: Readonly<Record<Rank, Set<ByteStream>>> = {
     client: new Set(),
     forwarder: new Set(),
     operator: new Set(),
@@ -109,13 +109,13 @@ export class ConnectionLimits {
   /** The number of connections rejected in the current overload, or 0. */
   #rejectedCount = 0;
   /** The client limit that applied at the last rejection. */
-  #overloadMax = 0;
+  #limitAtOverload = 0;
 
   constructor(bounds: ConnectionBounds, logger: Logger, reports: LimitReports) {
     this.#bounds = bounds;
     this.#logger = logger;
     this.#reports = reports;
-    this.#limit = limitOf(bounds, Infinity);
+    this.#limit = computeLimits(bounds, Infinity);
   }
 
   get streams(): Iterable<ByteStream> {
@@ -128,7 +128,7 @@ export class ConnectionLimits {
 
   setOpenFileLimit(openFilesMax: number | null): void {
     this.#openFilesMax = openFilesMax;
-    this.#countOutbound(0);
+    this.#adjustOutbound(0);
     const { connectionsMax } = this.#limit;
     if (connectionsMax >= FEW_CONNECTIONS || !this.#isShortOfFiles) return;
     this.#logger.warn("Connection limit reduced because the open file limit is low", {
@@ -139,11 +139,11 @@ export class ConnectionLimits {
   }
 
   /** Reserves client slots for another node that shares the port. */
-  share(clients: ServedClients): void {
+  addSharingNode(clients: ServedClients): void {
     this.#sharingNodes.add(clients);
   }
 
-  unshare(clients: ServedClients): void {
+  removeSharingNode(clients: ServedClients): void {
     this.#sharingNodes.delete(clients);
   }
 
@@ -152,9 +152,9 @@ export class ConnectionLimits {
    * caller must close the new connection instead.
    *
    * @param clients Given for a port that serves only clients. The connection is then admitted or
-   *   rejected immediately; see `refusalOf`.
+   *   rejected immediately; see `exceededLimit`.
    */
-  began(stream: ByteStream, clients?: ServedClients): boolean {
+  track(stream: ByteStream, clients?: ServedClients): boolean {
     const host = hostOf(stream.remoteAddress);
     const handshakes = this.#handshakes.get(host) ?? new Set();
     this.#handshakes.set(host, handshakes.add(stream));
@@ -162,13 +162,13 @@ export class ConnectionLimits {
     if (clients !== undefined) this.admit(stream, "client", clients);
     let surplus: ByteStream;
     if (this.#slots.size > this.#limit.connectionsMax) {
-      if (this.refusalOf(stream) === null) this.#overloaded();
+      if (this.exceededLimit(stream) === null) this.#recordOverload();
       surplus = this.#evictionCandidate(stream);
     } else if (handshakes.size > this.#perAddressMax + MEMBERS_MAX) {
       this.#refuseHost(host);
       surplus = idlest(handshakes, stream) ?? stream;
     } else return true;
-    if (surplus === stream) this.ended(stream);
+    if (surplus === stream) this.untrack(stream);
     else this.#evict(surplus);
     return surplus !== stream;
   }
@@ -179,8 +179,8 @@ export class ConnectionLimits {
     // An evicted connection can still deliver data that it had received.
     if (slot === undefined) return limitReason(this.#limit.connectionsMax);
     const host = hostOf(stream.remoteAddress);
-    slot.refusal = rank === "client" ? this.#clientRefusal(host, clients) : this.#freeSlot(rank);
-    this.#move(stream, slot.refusal === null ? this.#admitted[rank] : this.#rejected);
+    slot.refusal = rank === "client" ? this.#clientRefusal(host, clients) : this.#evictIfFull(rank);
+    this.#moveToGroup(stream, slot.refusal === null ? this.#byRank[rank] : this.#rejected);
     if (slot.refusal === null && rank === "client") {
       slot.clients = clients;
       clients.add(host, 1);
@@ -189,18 +189,18 @@ export class ConnectionLimits {
   }
 
   /** Returns the limit that a connection exceeds, or null. */
-  refusalOf(stream: ByteStream): string | null {
+  exceededLimit(stream: ByteStream): string | null {
     return this.#slots.get(stream)?.refusal ?? null;
   }
 
   /** Takes the rank away from a connection that is closing, because it was rejected. */
   reject(stream: ByteStream): void {
-    this.#move(stream, this.#rejected);
+    this.#moveToGroup(stream, this.#rejected);
   }
 
   /** True if the node rejects new clients from every address. */
   isFull(clients: ServedClients): boolean {
-    const { size } = this.#admitted.operator;
+    const { size } = this.#byRank.operator;
     // Operators do not count towards the client limit, so a status request does not change it.
     return this.#admittedCount - size >= this.#clientsMax(clients) ||
       this.#admittedCount >= this.#limit.admittedMax;
@@ -209,33 +209,33 @@ export class ConnectionLimits {
   /** Returns the reason if only the limit per address rejects new clients from the same host. */
   addressLimitOf({ remoteAddress }: ByteStream, clients: ServedClients): string | null {
     const host = hostOf(remoteAddress);
-    const isLimited = clients.at(host) >= this.#perAddressMax && !this.isFull(clients);
-    return isLimited ? this.#hostReason(host) : null;
+    const isLimited = clients.countFrom(host) >= this.#perAddressMax && !this.isFull(clients);
+    return isLimited ? this.#hostLimitReason(host) : null;
   }
 
-  ended(stream: ByteStream): void {
-    this.#move(stream, null);
-    this.#checkRecovery();
+  untrack(stream: ByteStream): void {
+    this.#moveToGroup(stream, null);
+    this.#checkOverloadEnd();
   }
 
   /**
    * Counts a connection that forwards requests to the leader. There is one for each client name, so
    * they need the file descriptors of clients. Returns false if none is left.
    */
-  beganOutbound(): boolean {
+  reserveOutbound(): boolean {
     const { connectionsMax } = this.#limit;
-    this.#countOutbound(1);
+    this.#adjustOutbound(1);
     const limit = this.#limit;
     if (limit.connectionsMax === connectionsMax || this.#admittedCount <= limit.clientsMax) {
       return true;
     }
-    this.#overloaded();
-    this.#countOutbound(-1);
+    this.#recordOverload();
+    this.#adjustOutbound(-1);
     return false;
   }
 
-  endedOutbound(): void {
-    this.#countOutbound(-1);
+  releaseOutbound(): void {
+    this.#adjustOutbound(-1);
   }
 
   /** Suppresses the "Accepting new connections again" message during shutdown. */
@@ -243,15 +243,15 @@ export class ConnectionLimits {
     this.#rejectedCount = 0;
   }
 
-  #countOutbound(change: number): void {
+  #adjustOutbound(change: number): void {
     this.#outboundCount += change;
     const files = this.#openFilesMax;
     const excess = Math.max(0, this.#outboundCount - FORWARDER_FILES_RESERVED);
-    this.#limit = limitOf(this.#bounds, files === null ? Infinity : filesFor(files) - excess);
+    this.#limit = computeLimits(this.#bounds, files === null ? Infinity : fdBudget(files) - excess);
   }
 
   get #admittedCount(): number {
-    return RANKS.reduce((sum, rank) => sum + this.#admitted[rank].size, 0);
+    return RANKS.reduce((sum, rank) => sum + this.#byRank[rank].size, 0);
   }
 
   #clientsMax(clients: ServedClients): number {
@@ -261,20 +261,20 @@ export class ConnectionLimits {
   #clientRefusal(host: string, clients: ServedClients): string | null {
     if (this.isFull(clients)) {
       const clientsMax = this.#clientsMax(clients);
-      this.#overloaded(clientsMax);
+      this.#recordOverload(clientsMax);
       return limitReason(clientsMax);
     }
-    return clients.at(host) >= this.#perAddressMax ? this.#refuseHost(host) : null;
+    return clients.countFrom(host) >= this.#perAddressMax ? this.#refuseHost(host) : null;
   }
 
   /** Returns a reason if there is no room. The newest connection of the lowest rank is closed. */
-  #freeSlot(rank: Rank): string | null {
+  #evictIfFull(rank: Rank): string | null {
     const { admittedMax } = this.#limit;
     if (this.#admittedCount < admittedMax) return null;
-    this.#overloaded();
-    const lower = RANKS.slice(0, RANKS.indexOf(rank)).find((one) => this.#admitted[one].size > 0);
+    this.#recordOverload();
+    const lower = RANKS.slice(0, RANKS.indexOf(rank)).find((one) => this.#byRank[one].size > 0);
     if (lower === undefined) return rank === "peer" ? null : limitReason(admittedMax);
-    this.#evict([...this.#admitted[lower]].at(-1)!);
+    this.#evict([...this.#byRank[lower]].at(-1)!);
     return null;
   }
 
@@ -287,12 +287,12 @@ export class ConnectionLimits {
   }
 
   #evict(stream: ByteStream): void {
-    this.#move(stream, null);
+    this.#moveToGroup(stream, null);
     stream.destroy();
   }
 
   /** With null, forgets the connection. */
-  #move(stream: ByteStream, group: Set<ByteStream> | null): void {
+  #moveToGroup(stream: ByteStream, group: Set<ByteStream> | null): void {
     const slot = this.#slots.get(stream);
     if (slot === undefined) return;
     const host = hostOf(stream.remoteAddress);
@@ -325,21 +325,21 @@ export class ConnectionLimits {
     return reserved;
   }
 
-  #hostReason(host: string): string {
+  #hostLimitReason(host: string): string {
     return `${host} has reached the limit of ${this.#perAddressMax} client connections per address`;
   }
 
   #refuseHost(host: string): string {
-    const reason = this.#hostReason(host);
-    const fix = `close some, ${cliText(allowMoreFix("connectionsPerAddress"))}`;
-    this.#reports.refused("connections_per_address", { client: host, reason, fix });
+    const reason = this.#hostLimitReason(host);
+    const fix = `close some, ${cliText(raiseLimitFix("connectionsPerAddress"))}`;
+    this.#reports.reportRejection("connections_per_address", { client: host, reason, fix });
     return `${reason}: ${fix}`;
   }
 
   /** Logs only the first rejection of an overload, because rejected clients keep retrying. */
-  #overloaded(clientsMax = this.#limit.clientsMax): void {
-    this.#reports.count("connections");
-    this.#overloadMax = clientsMax;
+  #recordOverload(clientsMax = this.#limit.clientsMax): void {
+    this.#reports.countRejection("connections");
+    this.#limitAtOverload = clientsMax;
     this.#rejectedCount += 1;
     if (this.#rejectedCount > 1) return;
     const openFilesMax = this.#openFilesMax;
@@ -352,10 +352,10 @@ export class ConnectionLimits {
     });
   }
 
-  #checkRecovery(): void {
+  #checkOverloadEnd(): void {
     const refusedCount = this.#rejectedCount;
     // End the overload only at 75% of the limit, so that one client cannot flood the log.
-    if (refusedCount === 0 || this.#slots.size > this.#overloadMax * 0.75) return;
+    if (refusedCount === 0 || this.#slots.size > this.#limitAtOverload * 0.75) return;
     this.#rejectedCount = 0;
     this.#logger.info("Accepting new connections again", {
       event: "connection_limit_ended",
@@ -380,12 +380,12 @@ function limitReason(max: number): string {
 }
 
 /** Returns the number of file descriptors that connections may use. */
-function filesFor(openFilesMax: number): number {
+function fdBudget(openFilesMax: number): number {
   const reserved = Math.max(RESERVED_FILES_MIN, openFilesMax * RESERVED_FILES_SHARE);
   return openFilesMax === Infinity ? Infinity : Math.floor(openFilesMax - reserved);
 }
 
-function limitOf(bounds: ConnectionBounds, files: number): Limit {
+function computeLimits(bounds: ConnectionBounds, files: number): Limit {
   const connectionsMax = Math.max(1, Math.min(bounds.connectionsMax ?? CONNECTIONS_MAX, files));
   const reserved = Math.min(MEMBERS_MAX, Math.floor(connectionsMax * PEER_CONNECTIONS_SHARE));
   const clientsMax = connectionsMax - reserved;

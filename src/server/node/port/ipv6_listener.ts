@@ -11,9 +11,9 @@ import { hostOf, joinAddress } from "../../../base/address.ts";
 import { ROUTE_CACHE_MS, ROUTE_RETRY_MS } from "../../../base/limits.ts";
 import { NetworkError, type Routes, type TimerHandle } from "../../../base/runtime/runtime.ts";
 import type { Address } from "../../../base/types.ts";
-import { ABSENT_CODES, type NamedListenerOptions, type Opened } from "./named_listener.ts";
+import { ABSENT_CODES, type NamedListenerOptions, type OpenListener } from "./named_listener.ts";
 
-export interface Ipv6ListenerOptions extends NamedListenerOptions<Opened> {
+export interface Ipv6ListenerOptions extends NamedListenerOptions<OpenListener> {
   readonly routes: Routes;
   readonly port: number;
   readonly onListening: (address: Address) => void;
@@ -21,7 +21,7 @@ export interface Ipv6ListenerOptions extends NamedListenerOptions<Opened> {
 
 export class Ipv6Listener {
   readonly #options: Ipv6ListenerOptions;
-  readonly #listeners = new Map<string, Opened>();
+  readonly #listeners = new Map<string, OpenListener>();
   /** The hosts whose failure has been logged. */
   readonly #failedHosts = new Set<string>();
   /** The advertised host. Null until it is known, and after `close`. */

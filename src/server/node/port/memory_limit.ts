@@ -16,7 +16,7 @@ import type { Clock, TimerHandle } from "../../../base/runtime/runtime.ts";
 const CHECK_MS = 250;
 
 /** A client connection whose memory counts towards the limit. */
-export interface Holder {
+export interface BufferHolder {
   /** The name in the client's certificate, or its address if it has no certificate. */
   readonly clientName?: string | undefined;
   /** An estimate. */
@@ -25,7 +25,7 @@ export interface Holder {
 }
 
 export class MemoryLimit {
-  readonly #bufferHolders = new Set<Holder>();
+  readonly #bufferHolders = new Set<BufferHolder>();
   readonly #clock: Clock;
   readonly #reports: LimitReports;
   #timer: TimerHandle | null = null;
@@ -45,16 +45,16 @@ export class MemoryLimit {
     return this.heldBytes > CLIENTS_HELD_BYTES_MAX;
   }
 
-  add(holder: Holder): void {
+  add(holder: BufferHolder): void {
     this.#bufferHolders.add(holder);
   }
 
-  delete(holder: Holder): void {
+  delete(holder: BufferHolder): void {
     this.#bufferHolders.delete(holder);
   }
 
   /** Call this when a connection buffers data. The checks stop when no data is buffered. */
-  begin(): void {
+  startChecks(): void {
     this.#timer ??= this.#clock.setTimer(() => {
       this.#timer = null;
       this.#enforceLimit();
@@ -72,7 +72,7 @@ export class MemoryLimit {
       heldBytes += bytes;
       clients.set(clientName, (clients.get(clientName) ?? 0) + bytes);
     }
-    if (heldBytes > 0) this.begin();
+    if (heldBytes > 0) this.startChecks();
     if (heldBytes <= CLIENTS_HELD_BYTES_MAX) return;
     const [client, bytes] = [...clients].reduce((a, b) => b[1] > a[1] ? b : a);
     const reason = `this client uses ${bytes} of the ${heldBytes} bytes buffered for all clients`;
@@ -83,7 +83,7 @@ export class MemoryLimit {
     for (const holder of largestFirst) {
       if (heldBytes <= CLIENTS_HELD_BYTES_MAX) return;
       heldBytes -= holder.heldBytes;
-      this.#reports.refused("bytes_of_clients", { client, reason, fix });
+      this.#reports.reportRejection("bytes_of_clients", { client, reason, fix });
       holder.cut();
     }
   }

@@ -19,7 +19,7 @@ import {
   type HostAndPort,
   hostOf,
   isLoopbackHost,
-  isNameOfLoopback,
+  isLoopbackOrAlias,
   joinAddress,
 } from "../../../base/address.ts";
 import { hostNameFix } from "../membership_advice.ts";
@@ -33,12 +33,12 @@ import {
 } from "../../../base/runtime/runtime.ts";
 import type { Address } from "../../../base/types.ts";
 
-export interface Opened {
+export interface OpenListener {
   readonly port: number;
   close(): Promise<void>;
 }
 
-export interface NamedListenerOptions<One extends Opened> {
+export interface NamedListenerOptions<One extends OpenListener> {
   /** Rejects with a NetworkError. */
   readonly open: (at: HostAndPort) => Promise<One>;
   /** If undefined, the host is passed to `open` unresolved. */
@@ -62,15 +62,15 @@ const PORT_CHOICES_MAX = 5;
  * Returns the local addresses from which this host reaches `host`. Returns an empty list if `host`
  * resolves only to loopback, and null if no suitable route is known.
  */
-export async function sourcesFor(
+export async function sourceIpsFor(
   routes: Omit<Routes, "lookUpOwn">,
   host: string,
 ): Promise<readonly string[] | null> {
-  return await sourcesTo(routes, await routes.lookUp(host).catch(() => []));
+  return await sourceIpsTo(routes, await routes.lookUp(host).catch(() => []));
 }
 
-/** Like `sourcesFor`, for addresses that are already resolved. */
-async function sourcesTo(
+/** Like `sourceIpsFor`, for addresses that are already resolved. */
+async function sourceIpsTo(
   routes: Pick<Routes, "sourceFor">,
   addresses: readonly string[],
 ): Promise<readonly string[] | null> {
@@ -99,35 +99,35 @@ interface Route {
   /** The remote host's addresses when the route was looked up, sorted and joined. */
   to: string;
   /** The time of the next lookup. */
-  dueMs: number;
+  nextLookupMs: number;
 }
 
-export class NamedListener<One extends Opened> {
-  readonly first: One;
+export class NamedListener<One extends OpenListener> {
+  readonly firstListener: One;
   readonly #host: string;
   readonly #options: NamedListenerOptions<One>;
   /** The listeners on the addresses that the host name resolves to. */
-  readonly #named: ReadonlyMap<string, One>;
+  readonly #hostListeners: ReadonlyMap<string, One>;
   /** The listeners on the interfaces that route to other nodes. */
   readonly #external = new Map<string, One>();
-  readonly #sources = new Map<string, Route>();
+  readonly #routes = new Map<string, Route>();
   /** The addresses whose bind failure has already been logged. */
-  readonly #failed = new Set<string>();
-  #exposed: (address: Address) => void = () => {};
+  readonly #failedHosts = new Set<string>();
+  #onExposed: (address: Address) => void = () => {};
   /** Serializes the opening and closing of listeners. */
-  #changing: Promise<void> = Promise.resolve();
+  #updateQueue: Promise<void> = Promise.resolve();
   #timer: TimerHandle | null = null;
   #isClosed = false;
 
   private constructor(host: string, named: Map<string, One>, options: NamedListenerOptions<One>) {
     this.#host = host;
-    this.#named = named;
-    this.first = [...named.values()][0]!;
+    this.#hostListeners = named;
+    this.firstListener = [...named.values()][0]!;
     this.#options = options;
   }
 
   /** Rejects with a NetworkError. */
-  static async open<One extends Opened>(
+  static async open<One extends OpenListener>(
     { host, port }: HostAndPort,
     options: NamedListenerOptions<One>,
   ): Promise<NamedListener<One>> {
@@ -149,14 +149,14 @@ export class NamedListener<One extends Opened> {
   }
 
   get address(): Address {
-    return this.#at(this.#host);
+    return this.#addressOn(this.#host);
   }
 
   /** Calls `exposed` for every current and future listening address that is not loopback. */
   onExposed(exposed: (address: Address) => void): void {
-    this.#exposed = exposed;
-    for (const host of [...this.#named.keys(), ...this.#external.keys()]) {
-      if (!isLoopbackHost(host)) exposed(this.#at(host));
+    this.#onExposed = exposed;
+    for (const host of [...this.#hostListeners.keys(), ...this.#external.keys()]) {
+      if (!isLoopbackHost(host)) exposed(this.#addressOn(host));
     }
   }
 
@@ -168,9 +168,9 @@ export class NamedListener<One extends Opened> {
   async follow({ own, all }: NodeAddresses): Promise<void> {
     const { routes, clock, logger } = this.#options;
     const name = this.#host.toLowerCase();
-    const isOwnName = hostOf(own).toLowerCase() === name && !isNameOfLoopback(name);
+    const isOwnName = hostOf(own).toLowerCase() === name && !isLoopbackOrAlias(name);
     if (routes === undefined || !isOwnName || this.#isClosed) return;
-    if (![...this.#named.keys()].every(isLoopbackHost)) return;
+    if (![...this.#hostListeners.keys()].every(isLoopbackHost)) return;
     const others = (): string[] =>
       all().map((address) => hostOf(address).toLowerCase()).filter((host) => host !== name);
     await new Promise<void>((resolve) => {
@@ -178,13 +178,13 @@ export class NamedListener<One extends Opened> {
         resolve();
         if (this.#isClosed) return;
         this.#timer = clock.setTimer(again, ROUTE_RETRY_MS);
-        void this.#refresh(routes, others());
+        void this.#refreshRoutes(routes, others());
       };
       this.#timer = clock.setTimer(again, ROUTE_RETRY_MS);
-      void this.#refresh(routes, others()).then(resolve);
+      void this.#refreshRoutes(routes, others()).then(resolve);
     });
-    const unknown = [...this.#sources].filter(([, { hosts }]) => hosts === null);
-    if (this.#external.size > 0 || this.#failed.size > 0) return;
+    const unknown = [...this.#routes].filter(([, { hosts }]) => hosts === null);
+    if (this.#external.size > 0 || this.#failedHosts.size > 0) return;
     // All nodes run on this host.
     if (unknown.length === 0 && all().some((address) => address !== own)) return;
     logger.warn(
@@ -192,7 +192,7 @@ export class NamedListener<One extends Opened> {
       {
         event: "name_is_loopback",
         address: this.address,
-        listens: [...this.#named.keys()].join(", "),
+        listens: [...this.#hostListeners.keys()].join(", "),
         ...unknown.length === 0 ? { fix: hostNameFix(this.#host) } : {
           next: "the node will listen on a network interface when there is a route to " +
             `${unknown.map(([host]) => host).join(", ")}`,
@@ -206,39 +206,39 @@ export class NamedListener<One extends Opened> {
     this.#isClosed = true;
     if (this.#timer !== null) this.#options.clock.clearTimer(this.#timer);
     this.#timer = null;
-    const closing = [...this.#named.values()].map((one) => one.close());
-    await Promise.all([...closing, this.#change()]);
+    const closing = [...this.#hostListeners.values()].map((one) => one.close());
+    await Promise.all([...closing, this.#syncListeners()]);
   }
 
-  #at(host: string): Address {
-    return joinAddress({ host, port: this.first.port });
+  #addressOn(host: string): Address {
+    return joinAddress({ host, port: this.firstListener.port });
   }
 
   /**
    * Refreshes each route independently, so that one hanging DNS lookup does not delay the others.
    */
-  async #refresh(routes: Routes, hosts: readonly string[]): Promise<void> {
+  async #refreshRoutes(routes: Routes, hosts: readonly string[]): Promise<void> {
     const { clock } = this.#options;
-    for (const host of this.#sources.keys()) if (!hosts.includes(host)) this.#sources.delete(host);
+    for (const host of this.#routes.keys()) if (!hosts.includes(host)) this.#routes.delete(host);
     await Promise.all(hosts.map(async (host) => {
-      const known = this.#sources.get(host) ?? { hosts: null, to: "", dueMs: -Infinity };
-      if (known.dueMs > clock.nowMs()) return;
-      known.dueMs = Infinity;
-      this.#sources.set(host, known);
+      const known = this.#routes.get(host) ?? { hosts: null, to: "", nextLookupMs: -Infinity };
+      if (known.nextLookupMs > clock.nowMs()) return;
+      known.nextLookupMs = Infinity;
+      this.#routes.set(host, known);
       const addresses = await routes.lookUp(host).catch(() => []);
       const to = [...addresses].sort((a, b) => a < b ? -1 : 1).join();
       const isKnown = known.hosts !== null && to === known.to;
-      const found = isKnown ? known.hosts : await sourcesTo(routes, addresses);
+      const found = isKnown ? known.hosts : await sourceIpsTo(routes, addresses);
       // Keep the previous route during a DNS outage.
       if (found !== null) [known.hosts, known.to] = [found, to];
-      known.dueMs = clock.nowMs() + (found === null ? 0 : ROUTE_CACHE_MS);
-      await this.#change();
+      known.nextLookupMs = clock.nowMs() + (found === null ? 0 : ROUTE_CACHE_MS);
+      await this.#syncListeners();
     }));
   }
 
-  #change(): Promise<void> {
-    return this.#changing = this.#changing.then(async () => {
-      const sources = this.#isClosed ? [] : [...this.#sources.values()];
+  #syncListeners(): Promise<void> {
+    return this.#updateQueue = this.#updateQueue.then(async () => {
+      const sources = this.#isClosed ? [] : [...this.#routes.values()];
       const wanted = new Set(sources.flatMap(({ hosts }) => hosts ?? []));
       for (const [host, one] of this.#external) {
         if (wanted.has(host)) continue;
@@ -251,12 +251,12 @@ export class NamedListener<One extends Opened> {
 
   async #openExternal(host: string): Promise<void> {
     const { open, logger } = this.#options;
-    const fields = { name: this.#host, address: this.#at(host) };
+    const fields = { name: this.#host, address: this.#addressOn(host) };
     try {
-      this.#external.set(host, await open({ host, port: this.first.port }));
+      this.#external.set(host, await open({ host, port: this.firstListener.port }));
     } catch (error) {
-      if (this.#failed.has(host)) return;
-      this.#failed.add(host);
+      if (this.#failedHosts.has(host)) return;
+      this.#failedHosts.add(host);
       const reason = error instanceof Error ? error.message : String(error);
       logger.error("Cannot listen on the interface that routes to the other nodes, retrying", {
         event: "listen_failed",
@@ -265,17 +265,17 @@ export class NamedListener<One extends Opened> {
       });
       return;
     }
-    this.#failed.delete(host);
+    this.#failedHosts.delete(host);
     logger.info(
       "Also listening on a network interface, because the host name resolves only to loopback",
       { event: "listening", ...fields },
     );
-    this.#exposed(fields.address);
+    this.#onExposed(fields.address);
   }
 }
 
 /** Listens on those `hosts` that are local, all on the same port. Throws if none is local. */
-async function openAll<One extends Opened>(
+async function openAll<One extends OpenListener>(
   hosts: ReadonlySet<string>,
   { open, port }: Pick<NamedListenerOptions<One>, "open"> & { readonly port: number },
 ): Promise<Map<string, One>> {

@@ -18,10 +18,10 @@ import type { Logger } from "../../../core/observability/logger.ts";
 import type { CertificateReadings } from "../../../core/observability/node_readings.ts";
 import type { Clock, Runtime, TlsFacts } from "../../../base/runtime/runtime.ts";
 import {
-  dateProblem,
-  dayOf,
   formatTimeLeft,
+  formatUtcDate,
   isRenewalDue,
+  validityProblem,
 } from "../../../core/transport/certificate_expiry.ts";
 import { Credentials, type TlsSource } from "../../../core/transport/credentials.ts";
 import { hostNamedBy, hostProblem, nameProblem } from "../../../core/transport/node_identity.ts";
@@ -80,7 +80,7 @@ export class NodeCertificate {
 
   /** Null until the certificate is loaded. */
   get facts(): TlsFacts | null {
-    return this.#credentials.facts;
+    return this.#credentials.certificateFacts;
   }
 
   /** The trusted CA certificates as PEM text. Empty until they are loaded. */
@@ -89,8 +89,8 @@ export class NodeCertificate {
   }
 
   /** The ids of the revoked certificates and tokens. */
-  get revoked(): ReadonlySet<string> {
-    return this.#credentials.revoked;
+  get revokedIds(): ReadonlySet<string> {
+    return this.#credentials.revokedIds;
   }
 
   /** Calls `changed` after new files were loaded. Returns a function that unsubscribes. */
@@ -123,7 +123,7 @@ export class NodeCertificate {
   }
 
   /** Sets the advertised address. Throws a DeniedError if the certificate does not match it. */
-  reachedAt(address: Address): void {
+  setAdvertised(address: Address): void {
     this.#address = address;
     if (this.facts !== null) this.#checkSubject(this.facts);
   }
@@ -132,7 +132,7 @@ export class NodeCertificate {
    * Reloads the certificate, and returns true if it has changed. If the new one cannot be used,
    * this rejects and the previous one stays in use.
    */
-  renew(): Promise<boolean> {
+  reload(): Promise<boolean> {
     this.#reloadFailure = "";
     return this.#reloadCredentials();
   }
@@ -168,11 +168,11 @@ export class NodeCertificate {
   get isValid(): boolean {
     const { facts } = this;
     return facts === null ||
-      (!this.#isRevoked && dateProblem(facts, this.#clock.wallMs()) === null);
+      (!this.#isRevoked && validityProblem(facts, this.#clock.wallMs()) === null);
   }
 
   get #isRevoked(): boolean {
-    return this.facts?.own.ids?.some((id) => this.revoked.has(id)) ?? false;
+    return this.facts?.own.ids?.some((id) => this.revokedIds.has(id)) ?? false;
   }
 
   get readings(): CertificateReadings | null {
@@ -213,8 +213,8 @@ export class NodeCertificate {
 
   /** Returns true if the revocation list has changed. */
   #updateRevocations(): boolean {
-    const count = this.revoked.size;
-    const digest = count === 0 ? "" : revocationDigest(this.revoked);
+    const count = this.revokedIds.size;
+    const digest = count === 0 ? "" : revocationDigest(this.revokedIds);
     if (digest === this.revocations.digest) return false;
     this.revocations = { count, digest };
     this.#options.logger.info("Loaded the revocation list", {
@@ -228,7 +228,7 @@ export class NodeCertificate {
     const { own, expiresAtMs } = this.facts ?? {};
     this.#options.logger.info("Loaded a new certificate", {
       event: "certificate",
-      ...(own === undefined ? {} : { name: own.commonName, expires: dayOf(expiresAtMs!) }),
+      ...(own === undefined ? {} : { name: own.commonName, expires: formatUtcDate(expiresAtMs!) }),
     });
   }
 
@@ -241,8 +241,8 @@ export class NodeCertificate {
 
   #expiryText(expiresAtMs: number): string {
     const leftMs = expiresAtMs - this.#clock.wallMs();
-    if (leftMs <= 0) return `expired on ${dayOf(expiresAtMs)}`;
-    return `expires in ${formatTimeLeft(leftMs)}, on ${dayOf(expiresAtMs)}`;
+    if (leftMs <= 0) return `expired on ${formatUtcDate(expiresAtMs)}`;
+    return `expires in ${formatTimeLeft(leftMs)}, on ${formatUtcDate(expiresAtMs)}`;
   }
 
   /** False if the advertised host is unknown or a wildcard, or if peers verify `serverName`. */
@@ -266,17 +266,17 @@ export class NodeCertificate {
   #checkDates(facts: TlsFacts): void {
     const { nodeId, logger } = this.#options;
     const nowMs = this.#clock.wallMs();
-    const problem = dateProblem(facts, nowMs);
+    const problem = validityProblem(facts, nowMs);
     if (problem === null) return;
     const { reason } = problem;
     const fix = certificateDatesFix(hostNamedBy(facts.own) ?? nodeId, { ...problem, nowMs });
     // An invalid CA date causes only a warning at startup, but must not replace a valid chain.
-    const isFormerValid = this.facts !== null && dateProblem(this.facts, nowMs) === null;
+    const isFormerValid = this.facts !== null && validityProblem(this.facts, nowMs) === null;
     // The expiry of the certificate in use must not prevent the removal of a CA.
     const isSame = facts.own.ids !== undefined &&
       facts.own.ids.join() === this.facts?.own.ids?.join();
     if (isSame && !isFormerValid) return;
-    if (isFormerValid || dateProblem({ ...facts, signers: [] }, nowMs) !== null) {
+    if (isFormerValid || validityProblem({ ...facts, signers: [] }, nowMs) !== null) {
       throw this.#unusableCertificateError(reason, fix);
     }
     logger.warn("Peers and clients will reject this node's certificate until its chain is valid", {

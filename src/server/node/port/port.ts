@@ -127,7 +127,7 @@ export class Port {
   }
 
   /** The service receives the connections that no earlier service takes. */
-  offer(service: Service): void {
+  addService(service: Service): void {
     this.#services.push(service);
   }
 
@@ -141,7 +141,7 @@ export class Port {
     };
     this.#listener = await this.openListener(this.#options.listen, options);
     this.#listener.onExposed((address) => this.warnAboutPlaintext(address));
-    this.connections.setOpenFileLimit(this.#listener.first.openFilesMax);
+    this.connections.setOpenFileLimit(this.#listener.firstListener.openFilesMax);
     const { network, clock } = this.runtime;
     if (this.#options.listen.host !== "0.0.0.0" || network.routes === undefined) return;
     this.#ipv6 = new Ipv6Listener({
@@ -149,7 +149,7 @@ export class Port {
       routes: network.routes,
       clock,
       logger: this.#logger,
-      port: this.#listener.first.port,
+      port: this.#listener.firstListener.port,
       onListening: (address) => this.warnAboutPlaintext(address),
     });
   }
@@ -225,7 +225,7 @@ export class Port {
   }
 
   /** Makes the next rejection of this node appear in the log again. */
-  accepted(nodeId: NodeId): void {
+  forgetRejection(nodeId: NodeId): void {
     this.#lastLoggedRejections.delete(nodeId);
   }
 
@@ -236,7 +236,7 @@ export class Port {
     let firstChunk: Uint8Array | null = null;
     let handler: ByteStreamHandler | null = null;
     const handOver = (next: ByteStreamHandler): void => void (handler = next);
-    const isTaken = this.connections.began(stream);
+    const isTaken = this.connections.track(stream);
     const timer = clock.setTimer(() => {
       if (handler !== null) return;
       this.#logClose(stream, `no handshake within ${HANDSHAKE_TIMEOUT_MS} ms`);
@@ -271,7 +271,7 @@ export class Port {
       },
       closed: (error) => {
         clock.clearTimer(timer);
-        this.connections.ended(stream);
+        this.connections.untrack(stream);
         if (handler !== null) return handler.closed(error);
         const isTls = error instanceof NetworkError && error.code.startsWith("ETLS");
         if (isTls) this.logOnce(stream, error.message);

@@ -51,7 +51,7 @@ export class SharedPort extends Port {
     this.options = options;
   }
 
-  get reachedAt(): Address {
+  get advertisedAddress(): Address {
     return this.options.advertise ?? this.address;
   }
 
@@ -59,7 +59,7 @@ export class SharedPort extends Port {
     try {
       await this.certificate?.open();
       await this.listen((hello) => this.#unknownClusterReply(hello));
-      this.certificate?.reachedAt(this.reachedAt);
+      this.certificate?.setAdvertised(this.advertisedAddress);
     } catch (error) {
       await this.close();
       throw error;
@@ -68,8 +68,8 @@ export class SharedPort extends Port {
 
   /** Adds the listeners that peers need. The first call also covers later groups. */
   followGroups(): Promise<void> {
-    const all = (): Address[] => [...this.groups].flatMap((group) => group.nodes());
-    return this.#following ??= this.follow({ own: this.reachedAt, all });
+    const all = (): Address[] => [...this.groups].flatMap((group) => group.nodeAddresses());
+    return this.#following ??= this.follow({ own: this.advertisedAddress, all });
   }
 
   /** Calls `begin` with a new group port. The node is stopped when the shared port stops. */
@@ -155,7 +155,7 @@ export class SharedPort extends Port {
       ...refuseHello("notReady", reason),
       reasonCode: "cluster_not_on_port",
       nodeId,
-      address: this.reachedAt,
+      address: this.advertisedAddress,
     };
   }
 }
@@ -163,7 +163,7 @@ export class SharedPort extends Port {
 /** One group's view of the shared port. Closing it leaves the shared listener open. */
 class GroupPort extends Port {
   /** Returns the addresses of the nodes in this group's cluster. */
-  nodes: NodeAddresses["all"] = () => [];
+  nodeAddresses: NodeAddresses["all"] = () => [];
   readonly #sharedPort: SharedPort;
   readonly #clusterName: string | undefined;
   readonly #streams = new WeakSet<ByteStream>();
@@ -190,13 +190,13 @@ class GroupPort extends Port {
       const error = `Cannot find this cluster by the name "${name}": it was created without a name`;
       return Promise.reject(new InvalidRequestError(`${error}, so omit clusterName`));
     }
-    this.connections.share(this.clients);
+    this.connections.addSharingNode(this.clients);
     this.#sharedPort.groups.add(this);
     return Promise.resolve();
   }
 
   override follow({ all }: NodeAddresses): Promise<void> {
-    this.nodes = all;
+    this.nodeAddresses = all;
     return this.#sharedPort.followGroups();
   }
 
@@ -207,7 +207,7 @@ class GroupPort extends Port {
 
   override close(): Promise<void> {
     this.#sharedPort.groups.delete(this);
-    this.connections.unshare(this.clients);
+    this.connections.removeSharingNode(this.clients);
     for (const stream of this.connections.streams) {
       if (this.#streams.has(stream)) stream.destroy();
     }

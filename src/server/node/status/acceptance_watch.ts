@@ -59,7 +59,7 @@ export class AcceptanceWatch {
    *
    * @throws {RefusedError} If no client could write to the requested target, or to any target.
    */
-  targetFor(driver: DriverLoop, requested: NodeId | null): NodeId | null {
+  transferTarget(driver: DriverLoop, requested: NodeId | null): NodeId | null {
     const { consensus } = driver;
     if (!consensus.isLeader || requested === consensus.nodeId) return requested;
     const isInvalid = (id: NodeId): boolean => this.#acceptanceOf(id) === "invalidCertificate";

@@ -38,7 +38,7 @@ export class MembershipEvents {
       const spare = configuration.spares?.includes(id) === true && { spare: true };
       return { id, address, voter: isVoter(configuration, id), ...kind, ...spare };
     });
-    this.#logger.note("members", "Cluster membership updated", {
+    this.#logger.recordEvent("members", "Cluster membership updated", {
       index,
       members,
       drained,

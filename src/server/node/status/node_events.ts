@@ -8,14 +8,14 @@
  *
  * @module
  */
-import { checkEnum, invalid } from "../../../base/checks.ts";
+import { checkEnum, invalidArgument } from "../../../base/checks.ts";
 import type { LeaderHint } from "../../../core/driver/requests/requests.ts";
 import type { Logger } from "../../../core/observability/logger.ts";
 import type { Clock } from "../../../base/runtime/runtime.ts";
 import type { Index, NodeId, Term } from "../../../base/types.ts";
 import {
   type Alarm,
-  alarmOf,
+  alarmFromWire,
   isStuckAlarm,
   type KnownLeader,
   knownLeader,
@@ -197,23 +197,23 @@ export class NodeEmitter {
     if (name === "alarm") {
       // Emit the existing alarms too, because a node may get stuck before a listener is added.
       this.#lastStateKeys.set(name, "");
-      return this.changed(name);
+      return this.scheduleCheck(name);
     }
     if (this.#lastStateKeys.has(name)) return;
     this.#lastStateKeys.set(name, views[name](this.#node).key);
-    if (name === "applied") this.#node.afterApplied(() => this.changed(name));
+    if (name === "applied") this.#node.afterApplied(() => this.scheduleCheck(name));
   }
 
   /** Observes the node that was started in place of the previous one. */
   restarted(node: ObservedNode): void {
     this.#node = node;
-    if (this.#lastStateKeys.has("applied")) node.afterApplied(() => this.changed("applied"));
-    for (const name of this.#lastStateKeys.keys()) this.changed(name);
+    if (this.#lastStateKeys.has("applied")) node.afterApplied(() => this.scheduleCheck("applied"));
+    for (const name of this.#lastStateKeys.keys()) this.scheduleCheck(name);
     this.#emit(new RestartEvent(node.nodeId));
   }
 
   /** Schedules a check for this event at the end of the event loop iteration. */
-  changed(name: StateEventName): void {
+  scheduleCheck(name: StateEventName): void {
     if (!this.#lastStateKeys.has(name) || this.#pendingEventNames.has(name)) return;
     this.#pendingEventNames.add(name);
     if (this.#pendingEventNames.size === 1) this.#deps.clock.defer(() => this.#emitPendingEvents());
@@ -223,9 +223,9 @@ export class NodeEmitter {
    * Wraps a listener so that its errors are logged instead of thrown. All nodes emit an event such
    * as a leader change at the same time, so a bug in a listener would otherwise crash all of them.
    */
-  guarded(listener: RaftListener<never>): (event: Event) => void {
+  wrapListener(listener: RaftListener<never>): (event: Event) => void {
     if (typeof listener !== "function" && typeof listener.handleEvent !== "function") {
-      throw invalid("the listener", listener, "a function");
+      throw invalidArgument("the listener", listener, "a function");
     }
     let guard = this.#guardedListeners.get(listener);
     if (guard === undefined) {
@@ -261,7 +261,7 @@ export class NodeEmitter {
     for (const item of status.alarms) {
       const isOwn = item.nodeId === this.#node.nodeId;
       const isStuck = isStuckAlarm(status, item);
-      this.#emit(new AlarmEvent({ alarm: alarmOf(item), isOwn, isStuck }));
+      this.#emit(new AlarmEvent({ alarm: alarmFromWire(item), isOwn, isStuck }));
     }
   }
 

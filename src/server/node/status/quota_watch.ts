@@ -7,7 +7,7 @@
  *
  * @module
  */
-import { quotaNote, quotaUse } from "../../../core/state_machine/state_machine_advice.ts";
+import { describeQuotaUsage, quotaNote } from "../../../core/state_machine/state_machine_advice.ts";
 import type { Fullness } from "../../../core/state_machine/key_value/key_value_settings.ts";
 import type { KeyValueStore } from "../../../core/state_machine/key_value/key_value_store.ts";
 import type { Note } from "../../../core/wire/messages/note_codes.ts";
@@ -32,7 +32,7 @@ export class QuotaWatch {
   get notes(): Note[] {
     const { fullness, usedBytes, quotaBytes } = this.#store.quota;
     if (fullness === 0) return [];
-    const message = quotaNote(STATES[fullness], quotaUse(usedBytes, quotaBytes));
+    const message = quotaNote(STATES[fullness], describeQuotaUsage(usedBytes, quotaBytes));
     return [{ code: fullness === 1 ? "store_nearly_full" : "store_full", message }];
   }
 
@@ -44,7 +44,7 @@ export class QuotaWatch {
     this.#reportedFullness = fullness;
     if (!this.#deps.driver()?.consensus.isLeader) return;
     const { logger } = this.#deps;
-    const fields = { event: "quota", reason: quotaUse(usedBytes, quotaBytes) };
+    const fields = { event: "quota", reason: describeQuotaUsage(usedBytes, quotaBytes) };
     if (fullness > before) logger.warn(STATES[fullness], fields);
     else logger.info("Store usage has dropped relative to its quota", fields);
   };

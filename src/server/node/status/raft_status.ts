@@ -3,13 +3,13 @@
  *
  * @module
  */
-import { viewWitness } from "../../../client/administration/witness_view.ts";
+import { witnessFromStatuses } from "../../../client/administration/witness_view.ts";
 import type { ConsensusStatus } from "../../../core/consensus/consensus.ts";
 import { allMembers, isVoter } from "../../../core/consensus/quorum.ts";
 import type { RaftStatus } from "../../../core/driver/requests/requests.ts";
 import type { RaftReadings } from "../../../core/observability/node_readings.ts";
 import type { NodeId } from "../../../base/types.ts";
-import { isServed } from "../../../core/state_machine/leader_service.ts";
+import { hasLeaderService } from "../../../core/state_machine/leader_service.ts";
 import type { StatusMember } from "../../../core/wire/messages/node_status.ts";
 import type { Note } from "../../../core/wire/messages/note_codes.ts";
 import { noteFields } from "../../../core/wire/messages/status_notes.ts";
@@ -18,7 +18,7 @@ import { codeOf, type CodeWarnings } from "../cluster/code_warnings.ts";
 import { machineStatus } from "../cluster/machine_versions.ts";
 import { clockNotes } from "./clock_notes.ts";
 import { UNKNOWN_WITNESS, type WitnessWatch } from "./witness_watch.ts";
-import { describeWait } from "../../../core/driver/requests/upgrade_advice.ts";
+import { describeUpgradeWait } from "../../../core/driver/requests/upgrade_advice.ts";
 import type { Dependencies } from "../dependencies.ts";
 import type { DriverLoop } from "../../../core/driver/driver_loop.ts";
 
@@ -84,7 +84,7 @@ export function nodeStatus(deps: Deps): RaftStatus {
     transferTarget: core.transferTarget ?? 0,
     alarms: [...driver.stateComparison.alarms, ...driver.stuckNodes.alarms],
     format: core.configuration.format,
-    formatWaits: core.formatWaits.map(describeWait),
+    formatWaits: core.formatWaits.map(describeUpgradeWait),
     ...(machine && { machine }),
     ...(lastWrite && { lastWrite }),
     ...(stuck.length > 0 && { stuck }),
@@ -108,7 +108,7 @@ export function nodeStatus(deps: Deps): RaftStatus {
     })),
   };
   // Report witness alarms as notes, because older clients interpret every alarm as divergence.
-  const alarms = witness === null ? [] : viewWitness([status])?.alarms ?? [];
+  const alarms = witness === null ? [] : witnessFromStatuses([status])?.alarms ?? [];
   const own = alarms.filter(({ node }) => node === core.nodeId)
     .map(({ name, message }): Note => ({ code: name, message }));
   if (own.length > 0) Object.assign(status, noteFields([...own, ...allNotes]));
@@ -156,10 +156,10 @@ function formingStatus(deps: Deps): RaftStatus {
 function applyLagNotes(driver: DriverLoop): readonly Note[] {
   const { appliedIndex, applyLag, stuckNodes } = driver;
   if (applyLag?.isBehind !== true || stuckNodes.isStuck) return [];
-  const { dueIndex } = applyLag;
-  if (appliedIndex >= dueIndex) return [];
+  const { targetIndex } = applyLag;
+  if (appliedIndex >= targetIndex) return [];
   const message =
-    `its state machine is behind: it has applied ${appliedIndex} of ${dueIndex} entries`;
+    `its state machine is behind: it has applied ${appliedIndex} of ${targetIndex} entries`;
   return [{ code: "apply_behind", message }];
 }
 
@@ -171,7 +171,7 @@ function commonFields(deps: Deps) {
   const code = codeOf(options);
   const program = { version: options.version ?? "", ...(code !== undefined && { code }) };
   const list = port.certificate && { revocations: port.certificate.revocations };
-  const store = isServed(options.stateMachine) && { runsSql: true };
+  const store = hasLeaderService(options.stateMachine) && { runsSql: true };
   return { nodeId, clusterId, clusterName, ...program, ...list, ...store, uptimeMs, wallTimeMs };
 }
 
@@ -197,7 +197,7 @@ function reachabilityOf(
   };
 }
 
-export function readRaft(driver: DriverLoop): RaftReadings {
+export function raftReadings(driver: DriverLoop): RaftReadings {
   const {
     consensus,
     gate,
@@ -213,7 +213,7 @@ export function readRaft(driver: DriverLoop): RaftReadings {
     durableIndex: consensus.status().durableIndex,
     leaderChanges: leaderContact.leaderChangeCount,
     stateAgeMs: Number.isFinite(stateAgeMs) ? stateAgeMs : null,
-    syncs: logWriter.durations.read(),
+    syncs: logWriter.syncDurations.read(),
     proposals: proposals.readings,
     snapshots: { ...snapshotTaker.readings, ...snapshotFaults.readings },
     deviates: stateComparison.divergedSince > 0,

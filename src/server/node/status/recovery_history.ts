@@ -72,7 +72,7 @@ export class RecoveryHistory {
     return record;
   }
 
-  /** Accepts the notice of `retireOwn`. With TLS, it must come from a node and not from a client. */
+  /** Accepts the notice of `retireOwnCluster`. With TLS, it must come from a node and not from a client. */
   receiveRetirement({ hello, stream: { certificate } }: InboundConnection): void {
     const { clusterId, clusterName } = this.#deps.directory.identity;
     const record = hello.recoveries?.[0];
@@ -86,7 +86,7 @@ export class RecoveryHistory {
    * Records the retirement of this node's cluster, and notifies the members of the clusters at
    * `otherSides`. A member that misses the notice receives it from its peers later.
    */
-  async retireOwn(otherSides: readonly Address[]): Promise<void> {
+  async retireOwnCluster(otherSides: readonly Address[]): Promise<void> {
     const { clock, directory: { identity }, ownAddress, runtime, storage: { log } } = this.#deps;
     const { clusterId, nodeId } = identity;
     const record = this.addRetirement({ clusterId, nodeId, index: log.lastIndex });
@@ -122,7 +122,7 @@ export class RecoveryHistory {
         ...(formerClusterId && { formerClusterId }),
       };
       const message = recoveryText(record);
-      this.#deps.logger.keep(recoveryKey(record), { name, message, fields, wallMs });
+      this.#deps.logger.pinEvent(recoveryKey(record), { name, message, fields, wallMs });
     }
     this.#deps.blackBox()?.setRecoveries(this.records);
   }

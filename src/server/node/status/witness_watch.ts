@@ -9,12 +9,12 @@
  *
  * @module
  */
-import { viewWitness } from "../../../client/administration/witness_view.ts";
+import { witnessFromStatuses } from "../../../client/administration/witness_view.ts";
 import { assessFromNode } from "../../../client/health/verdict.ts";
 import type { ConsensusStatus } from "../../../core/consensus/consensus.ts";
 import { allMembers } from "../../../core/consensus/quorum.ts";
 import { votingServers } from "../../../core/consensus/witness_quorum.ts";
-import { namedNodes } from "../../../base/counted.ts";
+import { formatNodeIds } from "../../../base/counted.ts";
 import type { RaftStatus } from "../../../core/driver/requests/requests.ts";
 import type { PeerReadings } from "../../../core/observability/node_readings.ts";
 import type { Index, NodeId } from "../../../base/types.ts";
@@ -54,7 +54,7 @@ export class WitnessWatch {
   #lastReplicatedAtMs: number | null = null;
   readonly #startedMs: number;
   /** The conditions that have begun and not yet ended, so that each transition is logged once. */
-  readonly #conditions = new Set<string>();
+  readonly #activeConditions = new Set<string>();
 
   constructor(deps: Deps) {
     this.#deps = deps;
@@ -68,7 +68,7 @@ export class WitnessWatch {
     const driver = this.#deps.driver();
     if (this.#isScheduled) return;
     if (driver?.consensus.configuration.witness === undefined) {
-      return this.#conditions.clear();
+      return this.#activeConditions.clear();
     }
     this.#isScheduled = true;
     timers.setTimer(() => {
@@ -121,17 +121,17 @@ export class WitnessWatch {
     }
     this.#dueIndex = index;
     this.#lastSample = { index: commitIndex, wallMs: Math.floor(this.#deps.clock.wallMs()) };
-    this.#report(core, this.#deps.status());
+    this.#logTransitions(core, this.#deps.status());
   }
 
-  #report(core: ConsensusStatus, status: RaftStatus): void {
+  #logTransitions(core: ConsensusStatus, status: RaftStatus): void {
     const { logger } = this.#deps;
-    const view = viewWitness([status]);
+    const view = witnessFromStatuses([status]);
     if (view === null) return;
     const begins = (name: string, isTrue: boolean): boolean =>
-      isTrue && !this.#conditions.has(name) && !!this.#conditions.add(name);
+      isTrue && !this.#activeConditions.has(name) && !!this.#activeConditions.add(name);
     const ends = (name: string, isOver: boolean): boolean =>
-      isOver && this.#conditions.delete(name);
+      isOver && this.#activeConditions.delete(name);
     const [filling, oneCopy] = ["witness_filling", "one_copy"].map((name) =>
       view.alarms.find((alarm) => alarm.name === name)
     );
@@ -145,7 +145,7 @@ export class WitnessWatch {
     if (begins("called", standsInFor.length > 0 && state !== "unknown")) {
       const fields = { event: "witness_called", witness, standsInFor };
       logger.warn(
-        `Witness activated: it acknowledges writes instead of ${namedNodes(standsInFor)}`,
+        `Witness activated: it acknowledges writes instead of ${formatNodeIds(standsInFor)}`,
         fields,
       );
     }
@@ -157,7 +157,7 @@ export class WitnessWatch {
     for (const { id: node, voter: isListed } of status.members) {
       // A server that is being demoted is still listed as a voter of the old configuration.
       const voter = isListed && !status.promotions.includes(node);
-      const wasMissed = this.#conditions.has(`missed ${node}`);
+      const wasMissed = this.#activeConditions.has(`missed ${node}`);
       if (begins(`vote ${node}`, wasMissed && status.promotions.includes(node))) {
         logger.warn(
           "A server that missed writes loses its vote until it catches up, so the witness no " +

@@ -11,7 +11,7 @@
 import type { RecordingReader } from "../../../core/driver/requests/requests.ts";
 import { NotFoundError } from "../../../base/errors.ts";
 import { APPEND_BYTES_MAX } from "../../../base/limits.ts";
-import { earliestStart } from "../../../core/storage/snapshots/older_snapshots.ts";
+import { earliestReplayStart } from "../../../core/storage/snapshots/older_snapshots.ts";
 import type { RaftStorage } from "../../../core/storage/stores.ts";
 import type { Index, MachineVersion } from "../../../base/types.ts";
 
@@ -25,7 +25,7 @@ export async function openKeptRecording(
 ): Promise<RecordingReader> {
   const { latest, older = [] } = snapshots;
   const all = latest === null ? [] : [...older, latest];
-  const start = earliestStart(all, { firstIndex: log.firstIndex, version });
+  const start = earliestReplayStart(all, { firstIndex: log.firstIndex, version });
   const firstIndex = (start?.meta.lastIncludedIndex ?? 0) + 1;
   const lastIndex = Math.max(firstIndex - 1, Math.min(commitIndex, log.lastIndex));
   const snapshot = start && await snapshots.openReader(start).catch((cause) => {

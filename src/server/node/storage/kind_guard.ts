@@ -62,16 +62,16 @@ export async function checkDataKind(storage: RaftStorage, options: NodeOptions):
     throw wrongStateMachineError(directory, { ...facts, ...decision });
   }
   const machineKind = decision.action === "start" ? decision.record : undefined;
-  if (machineKind === facts.recorded) return;
+  if (machineKind === facts.recordedKind) return;
   await directory.saveIdentity({ ...directory.identity, machineKind }).catch((error) => {
     // The next start can add a missing record, but it would trust an outdated one.
-    if (!(error instanceof NoSpaceError) || facts.recorded !== undefined) throw error;
+    if (!(error instanceof NoSpaceError) || facts.recordedKind !== undefined) throw error;
   });
 }
 
 function machineKindFacts({ identity }: DataDirectory, { stateMachine }: NodeOptions): KindFacts {
   const isRejoining = identity.replaces.length > 0;
-  return { own: kindOfMachine(stateMachine), recorded: identity.machineKind, isRejoining };
+  return { ownKind: kindOfMachine(stateMachine), recordedKind: identity.machineKind, isRejoining };
 }
 
 async function readSnapshotKind(
@@ -107,15 +107,15 @@ async function readLogKind(log: Log): Promise<DataKind> {
 /** This must not be a BadDataError, because the autopilot would try to repair the directory. */
 function wrongStateMachineError(
   { path }: DataDirectory,
-  { own, needed, recorded }: KindFacts & { readonly needed: MachineKind },
+  { ownKind, needed, recordedKind }: KindFacts & { readonly needed: MachineKind },
 ): InvalidRequestError {
-  const isGuess = recorded === undefined && ![own, needed].includes(MachineKind.sql);
+  const isGuess = recordedKind === undefined && ![ownKind, needed].includes(MachineKind.sql);
   const inferred = "if this node has always run this state machine, take a snapshot with the " +
     "previous raft release, and upgrade again";
   return new InvalidRequestError(
-    `Cannot run ${describeKind(own)} on "${path}": its data belongs to ${describeKind(needed)}`,
+    `Cannot run ${describeKind(ownKind)} on "${path}": its data belongs to ${describeKind(needed)}`,
     {
-      fix: [otherKindFix(needed, own), ...isGuess ? [inferred] : []],
+      fix: [otherKindFix(needed, ownKind), ...isGuess ? [inferred] : []],
       reasonCode: "machine_kind_differs",
     },
   );

@@ -74,7 +74,7 @@ export class NodeMachine {
     if (this.persistent !== undefined) return await this.persistent.close();
     if (!hasLifecycle(this.stateMachine)) return null;
     try {
-      await this.gate.endCalls();
+      await this.gate.abortSnapshotCalls();
       if (this.#isOpen) closeMachine(this.stateMachine);
       return null;
     } catch (error) {

@@ -10,7 +10,7 @@ import { checkMethods, checkObject } from "../../../base/checks.ts";
 import { BadDataError, InvalidRequestError } from "../../../base/errors.ts";
 import { randomHexId, type Runtime } from "../../../base/runtime/runtime.ts";
 import { checkVersions } from "../../../core/state_machine/active_version.ts";
-import { versionsOf } from "../../../core/state_machine/versioned_state_machine.ts";
+import { declaredVersions } from "../../../core/state_machine/versioned_state_machine.ts";
 import {
   type DataDirectory,
   openDataDirectory,
@@ -147,7 +147,7 @@ async function checkMachineVersions(
   { dataPath, stateMachine }: NodeOptions,
   { log, meta }: { readonly log: Log; readonly meta: SnapshotMeta | null },
 ): Promise<void> {
-  const own = versionsOf(stateMachine) ?? ONE_MACHINE_VERSION;
+  const own = declaredVersions(stateMachine) ?? ONE_MACHINE_VERSION;
   // The exact first version matters only if the state machine has dropped old versions.
   const needed = await neededVersions(log, meta, { isExact: own.oldest > MACHINE_VERSION_MIN });
   if (needed !== null) checkVersions(`use "${dataPath}"`, { needed, own });

@@ -51,7 +51,7 @@ export async function savePromiseDuration(
  * Returns how long a node must not vote after it starts. If no duration is stored, one election
  * timeout is assumed.
  */
-export function startupPromiseMsOf(
+export function startupNoVoteMs(
   { promiseMs }: Pick<DataDirectory["identity"], "promiseMs">,
   { electionTimeoutMs }: Pick<RaftTiming, "electionTimeoutMs">,
 ): number {
@@ -69,7 +69,7 @@ export function savePromiseLater(
 ): void {
   const promiseMs = promiseMsOf(timing);
   if (identity.promiseMs === promiseMs) return;
-  const startupPromiseMs = startupPromiseMsOf(identity, timing);
+  const startupPromiseMs = startupNoVoteMs(identity, timing);
   const timer = clock.setTimer(
     () => identityWriter.saveUnlessClosed({ promiseMs }),
     startupPromiseMs,

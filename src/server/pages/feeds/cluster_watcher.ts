@@ -31,7 +31,7 @@ import {
 } from "../../../core/wire/messages/node_status.ts";
 import { ChangeFeed } from "./change_feed.ts";
 import { EventFeed } from "./event_feed.ts";
-import { liveWitnessOf, notesBesideWitness } from "./live_witness.ts";
+import { nonWitnessNotes, witnessViewFields } from "./live_witness.ts";
 
 const POLL_MS = 250;
 
@@ -67,7 +67,7 @@ interface Target {
   status: NodeStatus | null;
   receivedMs: number;
   /** The time at which the next response becomes overdue. */
-  dueMs: number;
+  overdueAtMs: number;
 }
 
 export class ClusterWatcher {
@@ -179,7 +179,7 @@ export class ClusterWatcher {
   async #requestStatus(endpoint: Address): Promise<void> {
     const { client, clock } = this.#options;
     const target = this.#targets.get(endpoint) ??
-      { isPending: false, status: null, receivedMs: 0, dueMs: 0 };
+      { isPending: false, status: null, receivedMs: 0, overdueAtMs: 0 };
     this.#targets.set(endpoint, target);
     if (target.isPending) return;
     target.isPending = true;
@@ -192,7 +192,7 @@ export class ClusterWatcher {
       });
       const receivedMs = clock.nowMs();
       target.receivedMs = receivedMs;
-      target.dueMs = receivedMs + this.#intervalMs + LATE_MS + 2 * (receivedMs - sentMs);
+      target.overdueAtMs = receivedMs + this.#intervalMs + LATE_MS + 2 * (receivedMs - sentMs);
     } catch {
       // The client records the cause, and the member will be shown as unreachable.
     }
@@ -244,7 +244,7 @@ export class ClusterWatcher {
     if (target === undefined || target.status === null) return false;
     const seen = client.observations.find((one) => one.address === address);
     if (seen?.reached === false) return false;
-    return clock.nowMs() < target.dueMs;
+    return clock.nowMs() < target.overdueAtMs;
   }
 
   /** The received status with the newest configuration. The higher term breaks a tie. */
@@ -287,7 +287,7 @@ export class ClusterWatcher {
     const statuses = [...unique].sort((a, b) => a.nodeId - b.nodeId);
     const leader =
       statuses.filter(({ role }) => role === "leader").sort((a, b) => b.term - a.term)[0];
-    const { witness, alarms } = liveWitnessOf(statuses);
+    const { witness, alarms } = witnessViewFields(statuses);
     const state = clusterStateOf(this.#probes);
     const [backup] = statuses.flatMap(({ backup }) => backup ?? [])
       .sort((a, b) => (a.ageMs ?? Number.MAX_VALUE) - (b.ageMs ?? Number.MAX_VALUE));
@@ -307,7 +307,7 @@ export class ClusterWatcher {
       leaderId: state?.leaderId ?? null,
       alarms: [...alarmMessages(statuses), ...alarms],
       notes: statuses.flatMap((status) =>
-        notesBesideWitness(status).map((note) => `node ${status.nodeId}: ${note}`)
+        nonWitnessNotes(status).map((note) => `node ${status.nodeId}: ${note}`)
       ),
       events: this.#eventFeed.events,
       changes: this.#hasKeyValueStore ? this.#changeFeed.changes : null,

@@ -33,7 +33,7 @@ export class EventFeed {
 
   /** The latest events, oldest first. */
   get events(): readonly LiveEvent[] {
-    const taken = this.#eventFollower.take(this.#clock.wallMs() - EVENT_HOLD_MS);
+    const taken = this.#eventFollower.takeEvents(this.#clock.wallMs() - EVENT_HOLD_MS);
     if (taken.length > 0) {
       // An event that arrives late can be older than events already in the list.
       const all = [...this.#events, ...taken.map(toLiveEvent)].sort((a, b) => a.atMs - b.atMs);

@@ -4,14 +4,14 @@
  *
  * @module
  */
-import { viewWitness } from "../../../client/administration/witness_view.ts";
+import { witnessFromStatuses } from "../../../client/administration/witness_view.ts";
 import type { LiveView } from "../../../core/wire/messages/live_view.ts";
 import type { NodeStatus } from "../../../core/wire/messages/node_status.ts";
 
-export function liveWitnessOf(
+export function witnessViewFields(
   statuses: readonly NodeStatus[],
 ): Pick<LiveView, "witness" | "alarms"> {
-  const view = viewWitness(statuses);
+  const view = witnessFromStatuses(statuses);
   if (view === null) return { alarms: [] };
   const { id, state, text: doing, storedBytes } = view;
   const oneCopy = view.alarms.find(({ name }) => name === "one_copy");
@@ -25,7 +25,7 @@ export function liveWitnessOf(
 }
 
 /** Returns the node's notes, except those that duplicate a witness alarm. */
-export function notesBesideWitness(status: NodeStatus): readonly string[] {
-  const alarms = viewWitness([status])?.alarms ?? [];
+export function nonWitnessNotes(status: NodeStatus): readonly string[] {
+  const alarms = witnessFromStatuses([status])?.alarms ?? [];
   return status.notes.filter((note) => !alarms.some(({ message }) => message === note));
 }

@@ -25,7 +25,7 @@ export interface Viewer {
 
 const EVERY_KEY = [new Uint8Array(0)];
 
-export async function viewerOf(request: PageRequest, guard: PageGuard): Promise<Viewer> {
+export async function authenticateViewer(request: PageRequest, guard: PageGuard): Promise<Viewer> {
   // A browser attaches a certificate or a cached password to requests that other sites make.
   if (request.isCrossOrigin) return { callers: [], hasToken: false, refusal: CROSS_ORIGIN };
   const hasToken = await guard.hasToken(request);
@@ -36,7 +36,9 @@ export async function viewerOf(request: PageRequest, guard: PageGuard): Promise<
     const caller = callerOf(certificate)!;
     callers.push(isNodeCertificate(certificate, []) ? { ...caller, role: "operator" } : caller);
   }
-  const refusal = callers.length > 0 ? null : credentialsRequiredMessage(guard.takesToken, problem);
+  const refusal = callers.length > 0
+    ? null
+    : credentialsRequiredMessage(guard.acceptsToken, problem);
   return { callers, hasToken, refusal };
 }
 
@@ -58,10 +60,10 @@ export async function maySeeChanges(
   viewer: Viewer,
   readRules: () => Promise<readonly KvAccessRule[]>,
 ): Promise<boolean> {
-  return isCovered(new Uint8Array(0), await readablePrefixes(viewer, readRules));
+  return hasAnyPrefix(new Uint8Array(0), await readablePrefixes(viewer, readRules));
 }
 
 /** True if `name`, and therefore every key that starts with it, has one of the prefixes. */
-export function isCovered(name: Uint8Array, prefixes: readonly Uint8Array[]): boolean {
+export function hasAnyPrefix(name: Uint8Array, prefixes: readonly Uint8Array[]): boolean {
   return prefixes.some((prefix) => prefix.every((byte, at) => name[at] === byte));
 }

@@ -86,10 +86,10 @@ export class KeyNames {
   }
 
   /** Returns links to the last levels of `key` that end with a slash, outermost first. */
-  trailOf(key: Uint8Array): KeyLink[] {
+  breadcrumbs(key: Uint8Array): KeyLink[] {
     const trail: KeyLink[] = [];
-    for (let end = levelStart(key); end > 0 && trail.length < TRAIL_LEVELS_MAX;) {
-      const start = levelStart(key.subarray(0, end - 1));
+    for (let end = lastSegmentStart(key); end > 0 && trail.length < TRAIL_LEVELS_MAX;) {
+      const start = lastSegmentStart(key.subarray(0, end - 1));
       // The outermost link also shows the levels that have no link of their own.
       const shownFrom = trail.length === TRAIL_LEVELS_MAX - 1 ? 0 : start;
       trail.unshift(this.linkTo(key.subarray(0, end), key.subarray(shownFrom, end)));
@@ -99,7 +99,7 @@ export class KeyNames {
   }
 
   /** @throws {InvalidRequestError} If the id is malformed or no longer remembered. */
-  bytesOf(id: string): Uint8Array {
+  keyForId(id: string): Uint8Array {
     if (!id.startsWith(DIGEST_MARK)) return parseKeyText(id);
     const key = this.#keysByDigest.get(id);
     if (key !== undefined) return key;
@@ -124,6 +124,6 @@ export class KeyNames {
 }
 
 /** Returns the position after the last slash, or 0. */
-export function levelStart(key: Uint8Array): number {
+export function lastSegmentStart(key: Uint8Array): number {
   return key.lastIndexOf(SLASH) + 1;
 }

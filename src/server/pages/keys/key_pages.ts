@@ -17,9 +17,9 @@ import type {
 import { keysDeniedMessage } from "../page_advice.ts";
 import type { PageGuard } from "../page_guard.ts";
 import type { PageRequest } from "../page_server.ts";
-import { isCovered, readablePrefixes, type Viewer, viewerOf } from "./key_access.ts";
+import { authenticateViewer, hasAnyPrefix, readablePrefixes, type Viewer } from "./key_access.ts";
 import { KeyNames } from "./key_names.ts";
-import { readKey, readLevel } from "./key_reads.ts";
+import { listKeyLevel, readKey } from "./key_reads.ts";
 import { scanLocks } from "./lock_scan.ts";
 
 export type KeyPath = "/live/keys" | "/live/key" | "/live/locks";
@@ -66,9 +66,9 @@ export class KeyPages {
 
   async #admitAndRead(path: KeyPath, request: PageRequest): Promise<KeyDocument> {
     const { guard, clock } = this.#options;
-    const viewer = await viewerOf(request, guard);
+    const viewer = await authenticateViewer(request, guard);
     if (viewer.refusal !== null) {
-      return { code: "unauthorized", message: viewer.refusal, takesToken: guard.takesToken };
+      return { code: "unauthorized", message: viewer.refusal, takesToken: guard.acceptsToken };
     }
     if (this.#requestCount >= REQUESTS_MAX) {
       return { code: "busy", message: "Too many key requests are running: try again in a moment" };
@@ -98,7 +98,7 @@ export class KeyPages {
   ): Promise<KeyDocument> {
     const { clock } = this.#options;
     const names = this.#keyNames;
-    const bytesOf = (field: string): Uint8Array => names.bytesOf(query.get(field) ?? "");
+    const bytesOf = (field: string): Uint8Array => names.keyForId(query.get(field) ?? "");
     const name = bytesOf(path === "/live/key" ? "key" : "prefix");
     const client = await this.#options.client();
     if ("code" in client) return client;
@@ -108,7 +108,7 @@ export class KeyPages {
       viewer,
       async () => (await store.access(options)).rules,
     );
-    if (!isCovered(name, readable)) {
+    if (!hasAnyPrefix(name, readable)) {
       const links = new Map(readable.map((one) => names.linkTo(one)).map((one) => [one.id, one]));
       const message = keysDeniedMessage(viewer.callers.map((caller) => caller.name));
       return { code: "denied", message, readable: [...links.values()] };
@@ -116,7 +116,7 @@ export class KeyPages {
     const reader = { store, names, options };
     switch (path) {
       case "/live/keys":
-        return await readLevel(reader, { prefix: name, after: bytesOf("after") });
+        return await listKeyLevel(reader, { prefix: name, after: bytesOf("after") });
       case "/live/key":
         if (name.length === 0) throw new InvalidRequestError("Cannot read an empty key");
         return await readKey(reader, {
@@ -125,7 +125,10 @@ export class KeyPages {
         });
       case "/live/locks": {
         const endMs = clock.nowMs() + SCAN_MS;
-        return await scanLocks({ ...reader, client, isLate: () => clock.nowMs() > endMs }, name);
+        return await scanLocks(
+          { ...reader, client, isPastDeadline: () => clock.nowMs() > endMs },
+          name,
+        );
       }
     }
   }

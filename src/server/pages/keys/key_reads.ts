@@ -11,10 +11,10 @@ import { listLevel } from "../../../client/key_value/list_level.ts";
 import type { RequestOptions } from "../../../client/proposer.ts";
 import { RevisionCompactedError } from "../../../base/errors.ts";
 import type { Index } from "../../../base/types.ts";
-import { keyRange } from "../../../core/state_machine/key_value/key_range.ts";
+import { singleKeyRange } from "../../../core/state_machine/key_value/key_range.ts";
 import type { KvItem, KvLease } from "../../../core/wire/messages/kv_messages.ts";
 import type { LiveItem, LiveKey, LiveLevel } from "../../../core/wire/messages/live_keys.ts";
-import { type KeyNames, keyText, levelStart, shownValue } from "./key_names.ts";
+import { type KeyNames, keyText, lastSegmentStart, shownValue } from "./key_names.ts";
 
 export interface KeyReader {
   readonly store: KeyValueClient;
@@ -27,15 +27,15 @@ const HISTORY_REVISIONS = 20;
 const VALUE_BYTES = 64 * 1024;
 const HISTORY_VALUE_BYTES = 2 * 1024;
 
-export async function readLevel(
+export async function listKeyLevel(
   { store, names, options }: KeyReader,
   { prefix, after }: Readonly<Record<"prefix" | "after", Uint8Array>>,
 ): Promise<LiveLevel> {
   const listing = { ...options, after, limit: LEVEL_ENTRIES, withValues: false };
   const { entries, more } = await listLevel(store, prefix, listing);
-  const start = levelStart(prefix);
+  const start = lastSegmentStart(prefix);
   return {
-    trail: names.trailOf(prefix),
+    trail: names.breadcrumbs(prefix),
     entries: entries.map(({ key, isPrefix }) => ({
       // A key that equals the prefix would have an empty label.
       ...names.linkTo(key, key.length > start ? key.subarray(start) : key),
@@ -58,7 +58,7 @@ export async function readKey(
     ...(before !== null && { revision: before - 1 }),
   });
   return {
-    trail: names.trailOf(key),
+    trail: names.breadcrumbs(key),
     name: keyText(key),
     item,
     history: revisions.map(({ op, revision, value }) => ({
@@ -74,7 +74,7 @@ export async function readKey(
 async function readItem(reader: KeyReader, key: Uint8Array): Promise<LiveItem | null> {
   const { store, options } = reader;
   // Only a copy includes the deadline, and only an item includes the revisions.
-  const copy = await store.copy({ keys: keyRange(key), revision: 0 }, options);
+  const copy = await store.copy({ keys: singleKeyRange(key), revision: 0 }, options);
   const [entry] = copy.entries;
   const item = entry && await itemAtRevision(reader, key, copy.revision);
   if (!entry || !item) return null;

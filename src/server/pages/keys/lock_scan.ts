@@ -4,10 +4,10 @@
  *
  * @module
  */
-import { resultOf } from "../../../client/key_value/key_value_response.ts";
-import { holderOf } from "../../../client/key_value/lock_holder.ts";
+import { expectResult } from "../../../client/key_value/key_value_response.ts";
+import { parseLockHolder } from "../../../client/key_value/lock_holder.ts";
 import type { Proposer } from "../../../client/proposer.ts";
-import { belongsToQueue } from "../../../client/recipes/lock.ts";
+import { isLockQueueKey } from "../../../client/recipes/lock.ts";
 import {
   inspectJob,
   jobKeys,
@@ -22,14 +22,14 @@ import { rangeOfList } from "../../../core/state_machine/key_value/key_range.ts"
 import { encodeKvQuery } from "../../../core/wire/messages/kv_codec.ts";
 import type { KvEntry } from "../../../core/wire/messages/kv_messages.ts";
 import type { LiveJob, LiveLock, LiveLocks } from "../../../core/wire/messages/live_keys.ts";
-import { isCovered } from "./key_access.ts";
-import { keyText, levelStart, shownValue } from "./key_names.ts";
+import { hasAnyPrefix } from "./key_access.ts";
+import { keyText, lastSegmentStart, shownValue } from "./key_names.ts";
 import { type KeyReader, readLease } from "./key_reads.ts";
 
 export interface LockScanner extends KeyReader {
   readonly client: Proposer;
   /** True after the time for the scan has passed. */
-  readonly isLate: () => boolean;
+  readonly isPastDeadline: () => boolean;
 }
 
 /** The maximum number of locks, and of jobs, in one response. */
@@ -53,7 +53,7 @@ export async function scanLocks(scanner: LockScanner, prefix: Uint8Array): Promi
   let stoppedAt: Uint8Array | null = null;
   scan: for await (const entries of scanPrefixPages(scanner, prefix)) {
     for (const entry of entries) {
-      if (queues.size >= FOUND_MAX || jobNames.length >= FOUND_MAX || scanner.isLate()) {
+      if (queues.size >= FOUND_MAX || jobNames.length >= FOUND_MAX || scanner.isPastDeadline()) {
         stoppedAt = entry.key;
         break scan;
       }
@@ -66,7 +66,7 @@ export async function scanLocks(scanner: LockScanner, prefix: Uint8Array): Promi
   }
   // The holder is unknown if a part of the queue is outside the scanned keys.
   const isScanned = (queue: Uint8Array): boolean =>
-    isCovered(queue, [prefix]) && (stoppedAt === null || !isCovered(stoppedAt, [queue]));
+    hasAnyPrefix(queue, [prefix]) && (stoppedAt === null || !hasAnyPrefix(stoppedAt, [queue]));
   const whole = [...queues.values()].filter((queue) => isScanned(queue.prefix));
   const locks = await Promise.all(whole.map((queue) => readLiveLock(scanner, queue)));
   const jobs = await Promise.all(jobNames.map((name) => readLiveJob(scanner, name, prefix)));
@@ -88,7 +88,10 @@ async function* scanPrefixPages(
 ): AsyncGenerator<readonly KvEntry[], void> {
   for (let after: Uint8Array = new Uint8Array(0);;) {
     const query = rangeOfList({ type: "list", prefix, after, limit: 0, withValues: false });
-    const { entries, more } = resultOf(await client.query(encodeKvQuery(query), options), "range");
+    const { entries, more } = expectResult(
+      await client.query(encodeKvQuery(query), options),
+      "range",
+    );
     yield entries;
     if (!more || entries.length === 0) return;
     after = entries.at(-1)!.key;
@@ -100,10 +103,10 @@ async function addToLockQueue(
   queues: Map<string, Queue>,
   entry: KvEntry,
 ): Promise<void> {
-  const start = levelStart(entry.key);
-  // `belongsToQueue` also accepts a request to break a lock, whose last level is not a number.
+  const start = lastSegmentStart(entry.key);
+  // `isLockQueueKey` also accepts a request to break a lock, whose last level is not a number.
   const isNumbered = /^-?[0-9a-f]+$/.test(decoder.decode(entry.key.subarray(start)));
-  if (!isNumbered || !await belongsToQueue(store, entry, options)) return;
+  if (!isNumbered || !await isLockQueueKey(store, entry, options)) return;
   const prefix = entry.key.slice(0, start);
   const id = keyText(prefix);
   const queue = queues.get(id) ?? { prefix, holder: entry, length: 0 };
@@ -146,7 +149,7 @@ async function readLiveJob(
   name: string,
   prefix: Uint8Array,
 ): Promise<LiveJob | null> {
-  const { state: { last }, isInterrupted } = isCovered(encoder.encode(`${name}/`), [prefix])
+  const { state: { last }, isInterrupted } = hasAnyPrefix(encoder.encode(`${name}/`), [prefix])
     ? await inspectJob(store, name, options)
     : { state: await readJob(store, name, options), isInterrupted: false };
   const record = encoder.encode(name + RECORD_SUFFIX);
@@ -161,7 +164,7 @@ async function readLiveJob(
 }
 
 function holderText(value: Uint8Array): string {
-  const holder = holderOf(value);
+  const holder = parseLockHolder(value);
   const shown = typeof holder?.pid === "number"
     ? encoder.encode(`process ${holder.pid} on ${holder.host}`)
     : value;

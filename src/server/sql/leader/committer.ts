@@ -26,15 +26,15 @@ const OUTCOME_RETRIES = 100;
 export class SupersededError extends Error {}
 
 export interface HeldReply {
-  /** The request made the WAL's commits after `from`, up to `to`. Both are equal for a read. */
-  readonly from: number;
-  readonly to: number;
+  /** The request made the WAL's commits after `commitsBefore`, up to `commitsAfter`. Both are equal for a read. */
+  readonly commitsBefore: number;
+  readonly commitsAfter: number;
   settle(outcome: "committed" | "discarded" | "unknown"): void;
 }
 
 export class Committer {
   /** The end of the newest transaction that a process has reported. */
-  latest: WalPosition = EMPTY_WAL;
+  latestPosition: WalPosition = EMPTY_WAL;
   #committedPosition = EMPTY_WAL;
   /** No commit of the WAL after this one can ever take effect, unless it is proposed later. */
   #proposedCommits = 0;
@@ -64,8 +64,8 @@ export class Committer {
   }
 
   /** `position` covers everything that the reply has seen. */
-  hold(position: WalPosition, reply: HeldReply): void {
-    if (position.commits > this.latest.commits) this.latest = position;
+  holdReply(position: WalPosition, reply: HeldReply): void {
+    if (position.commits > this.latestPosition.commits) this.latestPosition = position;
     this.#heldReplies.push(reply);
     this.#commitLoop ??= this.#runCommitLoop();
   }
@@ -76,12 +76,13 @@ export class Committer {
     this.#interruptReadIndex(new SupersededError());
   }
 
-  /** Settles the remaining replies. Call it after `stop`, and after the last `hold`. */
+  /** Settles the remaining replies. Call it after `stop`, and after the last `holdReply`. */
   async close(): Promise<void> {
     await this.#commitLoop;
-    for (const { from, to, settle } of this.#heldReplies.splice(0)) {
-      if (from === to || from >= this.#proposedCommits) settle("discarded");
-      else settle(to <= this.#committedPosition.commits ? "committed" : "unknown");
+    for (const { commitsBefore, commitsAfter, settle } of this.#heldReplies.splice(0)) {
+      if (commitsBefore === commitsAfter || commitsBefore >= this.#proposedCommits) {
+        settle("discarded");
+      } else settle(commitsAfter <= this.#committedPosition.commits ? "committed" : "unknown");
     }
     await this.#wal.close();
   }
@@ -92,8 +93,8 @@ export class Committer {
     try {
       while (this.#heldReplies.length > 0 && !this.#isStopped) {
         const { length } = this.#heldReplies;
-        if (this.latest.commits > this.#committedPosition.commits) {
-          await this.#replicateWalUpTo(this.latest);
+        if (this.latestPosition.commits > this.#committedPosition.commits) {
+          await this.#replicateWalUpTo(this.latestPosition);
         } else await this.#confirmLeadership();
         for (const reply of this.#heldReplies.splice(0, length)) reply.settle("committed");
       }
@@ -107,7 +108,7 @@ export class Committer {
   async #confirmLeadership(): Promise<void> {
     await new Promise((resolve, reject) => {
       this.#interruptReadIndex = reject;
-      this.#parts.host.confirm().then(resolve, reject);
+      this.#parts.host.readBarrier().then(resolve, reject);
     });
     if (this.#files.state.version !== this.#committedVersion) throw new SupersededError();
   }

@@ -11,7 +11,7 @@ import { PartEncoder } from "../pages/page_change.ts";
 import { wasApplied } from "../pages/page_machine.ts";
 import type { ImportChunk, SqlFailure } from "../protocol/sql_call.ts";
 import { IMPORT_CHUNK_BYTES, PAGE_BYTES } from "../protocol/sql_limits.ts";
-import { OUTCOME_UNKNOWN, reasonOf, unavailable } from "./service_advice.ts";
+import { errorMessage, OUTCOME_UNKNOWN, unavailable } from "./service_advice.ts";
 import type { ServiceParts } from "./service_parts.ts";
 
 const DENIED: SqlFailure = {
@@ -41,7 +41,7 @@ export class DatabaseImport {
   }
 
   /** Resolves with true after the last chunk. */
-  async add(chunk: ImportChunk, caller: ServiceCaller): Promise<boolean | SqlFailure> {
+  async addChunk(chunk: ImportChunk, caller: ServiceCaller): Promise<boolean | SqlFailure> {
     if (caller.may !== "operate") return DENIED;
     if (!isValidChunk(chunk)) return MALFORMED;
     const { host, machine: { files } } = this.#parts;
@@ -66,7 +66,7 @@ export class DatabaseImport {
       return wasApplied(await host.propose(command)) ? isLast : INTERRUPTED;
     } catch (error) {
       const isRejected = error instanceof RaftError && error.applied === "no";
-      return isLast && !isRejected ? OUTCOME_UNKNOWN : unavailable(reasonOf(error));
+      return isLast && !isRejected ? OUTCOME_UNKNOWN : unavailable(errorMessage(error));
     }
   }
 }

@@ -15,7 +15,7 @@ import type { SqlFailure } from "../protocol/sql_call.ts";
 import { PAGE_BYTES } from "../protocol/sql_limits.ts";
 import type { WalPosition } from "../protocol/sql_process.ts";
 import { Committer, SupersededError } from "./committer.ts";
-import { DISK_FULL, reasonOf, unavailable } from "./service_advice.ts";
+import { DISK_FULL, errorMessage, unavailable } from "./service_advice.ts";
 import { Scheduler } from "./scheduler.ts";
 import type { ServiceParts } from "./service_parts.ts";
 import { EMPTY_WAL, framesBetween } from "./wal_reader.ts";
@@ -47,7 +47,7 @@ export class OpenDatabase {
     this.scheduler = new Scheduler(parts, {
       databasePath: files.databasePath,
       committer: this.#committer,
-      wrote: (position) => this.#checkpointIfDue(position),
+      afterWriteTask: (position) => this.#checkpointIfDue(position),
       restart: () => this.end(),
     });
   }
@@ -102,7 +102,7 @@ export class OpenDatabase {
   #startFlush(flush: Promise<void>): void {
     this.#flushInProgress = flush.then(() => {
       this.#flushInProgress = null;
-      this.#checkpointIfDue(this.scheduler.written);
+      this.#checkpointIfDue(this.scheduler.writtenPosition);
       this.scheduler.dispatch();
     });
   }
@@ -122,8 +122,10 @@ export class OpenDatabase {
     const { scheduler } = this;
     await scheduler.pauseWrites();
     if (this.isEnded) return;
-    const position = this.#lastCheckpointPosition = scheduler.written;
-    await new Promise((settle) => this.#committer.hold(position, { from: 0, to: 0, settle }));
+    const position = this.#lastCheckpointPosition = scheduler.writtenPosition;
+    await new Promise((settle) =>
+      this.#committer.holdReply(position, { commitsBefore: 0, commitsAfter: 0, settle })
+    );
     if (this.isEnded) return;
     const beforeWrite = async (): Promise<boolean> => {
       const isComplete = await scheduler.checkpoint();
@@ -135,7 +137,7 @@ export class OpenDatabase {
     try {
       await this.#files.flush({ beforeWrite });
     } catch (error) {
-      const message = `Cannot checkpoint the SQL database: ${reasonOf(error)}`;
+      const message = `Cannot checkpoint the SQL database: ${errorMessage(error)}`;
       if (!this.isEnded) this.#parts.host.warn(message, "sql_checkpoint_failed");
       scheduler.resumeWrites();
     }
@@ -146,5 +148,5 @@ function toWriteFailure(error: unknown): SqlFailure | null {
   if (error instanceof SupersededError) return null;
   if (error instanceof RaftError && LEADERSHIP_CODES.includes(error.code)) return null;
   if (error instanceof RefusedError && error.lacks === "room") return DISK_FULL;
-  return unavailable(reasonOf(error));
+  return unavailable(errorMessage(error));
 }

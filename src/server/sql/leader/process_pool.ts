@@ -27,7 +27,7 @@ export interface Worker<Task> {
   hasReported: boolean;
   isKilled: boolean;
   /** The task for which the process was killed, and the reason. */
-  culprit: { readonly task: Task; readonly failure: SqlFailure } | null;
+  killCause: { readonly task: Task; readonly failure: SqlFailure } | null;
 }
 
 interface PoolListener<Task> {
@@ -51,7 +51,7 @@ export class ProcessPool<Task> {
   }
 
   /** Returns a process that can run a read soon, or null. */
-  reader(
+  pickReader(
     purpose: "reads" | "streams",
     { mustBeIdle, except }: { mustBeIdle: boolean; except: Worker<Task> | undefined },
   ): Worker<Task> | null {
@@ -112,7 +112,7 @@ export class ProcessPool<Task> {
       sinceMs: clock.nowMs(),
       hasReported: false,
       isKilled: false,
-      culprit: null,
+      killCause: null,
     };
     this.workers.add(worker);
     return worker;

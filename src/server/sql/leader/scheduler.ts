@@ -34,7 +34,7 @@ interface SchedulerOwner {
   readonly databasePath: string;
   readonly committer: Committer;
   /** Called after each task that had the write lock. */
-  wrote(position: WalPosition): void;
+  afterWriteTask(position: WalPosition): void;
   /** Discards the WAL, and restarts all processes. It must call `stop`. */
   restart(): void;
 }
@@ -45,7 +45,7 @@ export class Scheduler {
   readonly writeQueue: Fifo<Waiter> = new Fifo();
   readonly readQueue: Fifo<Waiter> = new Fifo();
   /** The end of the WAL after the last reported task that had the write lock. */
-  written: WalPosition = EMPTY_WAL;
+  writtenPosition: WalPosition = EMPTY_WAL;
   /** The stream that keeps the write lock between its requests, or may do so. */
   #writeLockHolder: Stream | null = null;
   /** The unreported tasks that may write. They are all in `#writingWorker`. */
@@ -78,7 +78,7 @@ export class Scheduler {
       (writes ? this.writeQueue : this.readQueue).add({ call, stream: null });
       return this.dispatch();
     }
-    const stream = this.streams.take(pipeline.baton, caller);
+    const stream = this.streams.redeemBaton(pipeline.baton, caller);
     if ("code" in stream) call.reply(stream);
     else this.#runCall(call, stream, stream === this.#writeLockHolder);
   }
@@ -100,8 +100,8 @@ export class Scheduler {
     while (this.readQueue.size > 0 && this.#heldReplyBytes < CALLS_PENDING_BYTES_MAX) {
       const waiter = this.readQueue.first!;
       const { call } = waiter;
-      const worker = this.pool.reader(call.pipeline.closes ? "reads" : "streams", {
-        mustBeIdle: call.wasMoved,
+      const worker = this.pool.pickReader(call.pipeline.closesStream ? "reads" : "streams", {
+        mustBeIdle: call.needsIdleProcess,
         except: this.#writeLockHolder?.worker,
       });
       if (worker === null) break;
@@ -148,8 +148,8 @@ export class Scheduler {
   }
 
   /** Stops the running task of the process, which fails with `failure`. */
-  abort(worker: Worker<Task>, failure: SqlFailure): void {
-    worker.culprit ??= { task: worker.tasks[0]!, failure };
+  abortTask(worker: Worker<Task>, failure: SqlFailure): void {
+    worker.killCause ??= { task: worker.tasks[0]!, failure };
     if (this.mayBeWriting(worker)) this.#owner.restart();
     else this.pool.kill(worker);
   }
@@ -174,7 +174,7 @@ export class Scheduler {
   }
 
   #openStream(call: Call, worker: Worker<Task>): Stream | null {
-    if (!call.pipeline.closes && this.streams.open.size >= STREAMS_MAX) {
+    if (!call.pipeline.closesStream && this.streams.bySecret.size >= STREAMS_MAX) {
       const { host: { clock }, limits } = this.#parts;
       const abandoned = this.streams.longestIdle(clock.nowMs() - limits.idleTimeoutMs);
       if (abandoned === null) {
@@ -189,7 +189,7 @@ export class Scheduler {
   #grantWriteLock({ call, stream: suspended }: Waiter): void {
     const stream = suspended ?? this.#openStream(call, this.pool.writer);
     if (stream === null) return;
-    if (!call.pipeline.closes) this.#writeLockHolder = stream;
+    if (!call.pipeline.closesStream) this.#writeLockHolder = stream;
     if (suspended === null) this.#runCall(call, stream, true);
     else {this.#sendTask({ call, stream, mayWrite: true }, {
         type: "resume",
@@ -206,7 +206,7 @@ export class Scheduler {
       body,
       writes,
     });
-    if (!pipeline.closes || stream !== this.#writeLockHolder) return;
+    if (!pipeline.closesStream || stream !== this.#writeLockHolder) return;
     this.#writeLockHolder = null;
     this.dispatch();
   }
@@ -225,10 +225,10 @@ export class Scheduler {
     // SQLite has rebuilt the WAL's index after a crash, so the position no longer counts commits.
     if (report.position.commits === 0 && report.position.frames > 0) this.#owner.restart();
     if (reportsCorruption(report)) void this.#parts.machine.checkFiles();
-    const before = mayWrite ? this.written : report.position;
+    const before = mayWrite ? this.writtenPosition : report.position;
     if (mayWrite) {
       this.#writeTaskCount -= 1;
-      this.written = report.position;
+      this.writtenPosition = report.position;
       if (stream === this.#writeLockHolder && report.stream !== "writing") {
         this.#writeLockHolder = null;
       }
@@ -243,7 +243,7 @@ export class Scheduler {
       this.drop(stream);
       this.writeQueue.add({ call, stream: null });
     } else this.writeQueue.add({ call, stream });
-    if (mayWrite) this.#owner.wrote(report.position);
+    if (mayWrite) this.#owner.afterWriteTask(report.position);
     this.dispatch();
   }
 
@@ -262,18 +262,18 @@ export class Scheduler {
     else if (!isSameState) stream.stateSinceMs = clock.nowMs();
     stream.state = report.stream;
     const respond = (): void => {
-      stream.repliedMs = clock.nowMs();
-      call.reply(this.streams.respond(stream, report));
+      stream.lastReplyAtMs = clock.nowMs();
+      call.reply(this.streams.buildResponse(stream, report));
     };
     // The first reply of a write transaction has confirmed its view, and its last reply will again.
-    const isInside = isSameState && report.stream === "writing" && call.pipeline.isSingle;
+    const isInside = isSameState && report.stream === "writing" && call.pipeline.isSingleStatement;
     if (isInside && committer.isCommitted(position)) return respond();
     const isTooLarge = framesBetween(before, position) * PAGE_BYTES > limits.transactionBytes;
     if (isTooLarge) this.#owner.restart();
     this.#heldReplyBytes += report.body.length;
-    committer.hold(position, {
-      from: before.commits,
-      to: position.commits,
+    committer.holdReply(position, {
+      commitsBefore: before.commits,
+      commitsAfter: position.commits,
       settle: (outcome) => {
         this.#heldReplyBytes -= report.body.length;
         if (outcome === "committed") respond();
@@ -291,12 +291,12 @@ export class Scheduler {
       this.#parts.host.warn(`A SQLite process ended unexpectedly: ${reason}`, "sql_process_ended");
       // The statement may have caused the crash, so it does not run again.
       if (running !== undefined) {
-        worker.culprit ??= { task: running, failure: processEnded(reason) };
+        worker.killCause ??= { task: running, failure: processEnded(reason) };
       }
     }
     // The process may have left a transaction in the WAL that the WAL's index does not show.
     if (this.mayBeWriting(worker)) this.#owner.restart();
-    for (const stream of this.streams.open.values()) {
+    for (const stream of this.streams.bySecret.values()) {
       if (stream.worker === worker) this.streams.remove(stream);
     }
     for (const waiter of this.writeQueue.toArray()) {
@@ -306,16 +306,16 @@ export class Scheduler {
     this.dispatch();
   }
 
-  #abandonTask(task: Task, { tasks: [running], culprit }: Worker<Task>): void {
+  #abandonTask(task: Task, { tasks: [running], killCause }: Worker<Task>): void {
     const { call } = task;
     if (call === null) return task.finished?.(null);
     const discard = (): void =>
-      task === culprit?.task ? call.reply(culprit.failure) : call.restart();
+      task === killCause?.task ? call.reply(killCause.failure) : call.restart();
     if (task !== running || !task.mayWrite) return discard();
     // A read may have seen a commit of this task, and caused it to be replicated.
-    this.#owner.committer.hold(this.written, {
-      from: this.written.commits,
-      to: Infinity,
+    this.#owner.committer.holdReply(this.writtenPosition, {
+      commitsBefore: this.writtenPosition.commits,
+      commitsAfter: Infinity,
       settle: (outcome) => outcome === "discarded" ? discard() : call.reply(OUTCOME_UNKNOWN),
     });
   }

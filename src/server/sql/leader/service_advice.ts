@@ -88,6 +88,6 @@ export function transactionTooLarge({ transactionBytes }: SqlLimits): SqlFailure
   };
 }
 
-export function reasonOf(error: unknown): string {
+export function errorMessage(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }

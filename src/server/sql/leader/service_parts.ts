@@ -24,7 +24,7 @@ export interface Call {
   readonly caller: ServiceCaller;
   readonly arrivedMs: number;
   /** True after the call was taken from behind a slow statement. It then needs an idle process. */
-  wasMoved: boolean;
+  needsIdleProcess: boolean;
   reply(reply: Uint8Array | SqlFailure): void;
   /** Starts the call again if it has no baton, and fails it otherwise. It must have had no effect. */
   restart(): void;

@@ -17,9 +17,9 @@ import {
 } from "../protocol/sql_limits.ts";
 import { DatabaseImport } from "./database_import.ts";
 import {
+  errorMessage,
   NOT_A_PIPELINE,
   OVERLOADED,
-  reasonOf,
   REQUEST_TOO_LARGE,
   STREAM_EXPIRED,
   unavailable,
@@ -72,7 +72,7 @@ export class SqlService implements LeaderService {
         pipeline,
         caller,
         arrivedMs: this.#parts.host.clock.nowMs(),
-        wasMoved: false,
+        needsIdleProcess: false,
         reply: (reply) => {
           this.#adjustPendingTotals(-1, body);
           resolve(reply instanceof Uint8Array ? reply : encodeFailure(reply));
@@ -113,8 +113,8 @@ export class SqlService implements LeaderService {
   }
 
   async #importChunk(chunk: ImportChunk, caller: ServiceCaller): Promise<Uint8Array> {
-    const result = await this.#import.add(chunk, caller).catch((error) =>
-      unavailable(reasonOf(error))
+    const result = await this.#import.addChunk(chunk, caller).catch((error) =>
+      unavailable(errorMessage(error))
     );
     if (result === true) this.#database?.end();
     return typeof result === "boolean" ? IMPORTED : encodeFailure(result);
@@ -157,7 +157,7 @@ export class SqlService implements LeaderService {
 
   #reportUnavailable(error: unknown): void {
     const { host } = this.#parts;
-    const message = `The leader cannot open the SQL database: ${reasonOf(error)}`;
+    const message = `The leader cannot open the SQL database: ${errorMessage(error)}`;
     if (this.notes.length === 0) host.warn(message, "sql_unavailable");
     this.notes = [{ code: "sql_unavailable", message }];
     for (const call of this.#callsAwaitingOpen.splice(0)) call.reply(unavailable(message));

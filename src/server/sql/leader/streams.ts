@@ -38,12 +38,12 @@ export interface Stream {
   stateSinceMs: number;
   /** Null while a request is in progress. */
   baton: string | null;
-  repliedMs: number;
+  lastReplyAtMs: number;
 }
 
 export class Streams {
   /** The streams that outlive their first request, by their secret. */
-  readonly open: Map<string, Stream> = new Map();
+  readonly bySecret: Map<string, Stream> = new Map();
   readonly #random: Random;
   #lastStreamNumber = 0;
   #batonCount = 0;
@@ -55,21 +55,21 @@ export class Streams {
   create({ caller, pipeline }: Call, worker: Worker<Task>): Stream {
     const stream: Stream = {
       number: ++this.#lastStreamNumber,
-      secret: pipeline.closes ? "" : randomHexId(this.#random),
+      secret: pipeline.closesStream ? "" : randomHexId(this.#random),
       caller,
       worker,
       state: "idle",
       stateSinceMs: 0,
       baton: null,
-      repliedMs: 0,
+      lastReplyAtMs: 0,
     };
-    if (!pipeline.closes) this.open.set(stream.secret, stream);
+    if (!pipeline.closesStream) this.bySecret.set(stream.secret, stream);
     return stream;
   }
 
   /** Uses up the baton. */
-  take(baton: string, { name, may }: ServiceCaller): Stream | SqlFailure {
-    const stream = this.open.get(baton.split(".", 1)[0]!);
+  redeemBaton(baton: string, { name, may }: ServiceCaller): Stream | SqlFailure {
+    const stream = this.bySecret.get(baton.split(".", 1)[0]!);
     if (stream === undefined) return STREAM_EXPIRED;
     const isOwner = stream.caller.name === name && stream.caller.may === may;
     if (stream.baton !== baton || !isOwner) return BATON_INVALID;
@@ -78,7 +78,7 @@ export class Streams {
   }
 
   /** Returns the pipeline response, with the next baton unless the request closed the stream. */
-  respond(stream: Stream, report: SqlReport): Uint8Array {
+  buildResponse(stream: Stream, report: SqlReport): Uint8Array {
     if (report.stream === "closed") return joinBytes([CLOSED_START, report.body, RESPONSE_END]);
     const suffix = report.stream === "idle" ? "" : IN_TRANSACTION;
     stream.baton = `${stream.secret}.${++this.#batonCount}${suffix}`;
@@ -88,16 +88,16 @@ export class Streams {
   /** Considers only the streams whose last reply was before `beforeMs`. */
   longestIdle(beforeMs: number): Stream | null {
     let found: Stream | null = null;
-    for (const stream of this.open.values()) {
+    for (const stream of this.bySecret.values()) {
       const isIdle = stream.state === "idle" && stream.baton !== null;
-      if (isIdle && stream.repliedMs < (found?.repliedMs ?? beforeMs)) found = stream;
+      if (isIdle && stream.lastReplyAtMs < (found?.lastReplyAtMs ?? beforeMs)) found = stream;
     }
     return found;
   }
 
   remove(stream: Stream): void {
     stream.state = "closed";
-    this.open.delete(stream.secret);
+    this.bySecret.delete(stream.secret);
   }
 }
 

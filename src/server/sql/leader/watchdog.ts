@@ -59,9 +59,9 @@ export class Watchdog {
 
   #expireStreams(nowMs: number): void {
     const { idleTimeoutMs, statementTimeoutMs } = this.#parts.limits;
-    for (const stream of this.#scheduler.streams.open.values()) {
+    for (const stream of this.#scheduler.streams.bySecret.values()) {
       if (stream.baton === null) continue;
-      const idleMs = nowMs - stream.repliedMs;
+      const idleMs = nowMs - stream.lastReplyAtMs;
       const isTooOld = nowMs - stream.stateSinceMs > TRANSACTION_TIMEOUTS * statementTimeoutMs;
       const isExpired = stream.state === "idle"
         ? idleMs > Math.max(STREAM_IDLE_MS, idleTimeoutMs)
@@ -86,7 +86,7 @@ export class Watchdog {
     const { limits } = this.#parts;
     const { pool, streams, readQueue } = this.#scheduler;
     if (pool.runningMs(worker) > limits.statementTimeoutMs) {
-      return this.#scheduler.abort(worker, statementTimeout(limits));
+      return this.#scheduler.abortTask(worker, statementTimeout(limits));
     }
     if (!pool.isStalled(worker) && nowMs - worker.sinceMs < PROCESS_IDLE_MS) return;
     // A new read has no effects, so it can also run in another process.
@@ -94,13 +94,13 @@ export class Watchdog {
       const { call, stream, mayWrite } = task;
       if (call === null || mayWrite || call.pipeline.baton !== null) continue;
       task.call = null;
-      call.wasMoved = true;
+      call.needsIdleProcess = true;
       this.#scheduler.drop(stream!);
       readQueue.add({ call, stream: null });
     }
     const isNeeded = this.#scheduler.mayBeWriting(worker) ||
       worker.tasks.some(({ call }) => call !== null) ||
-      [...streams.open.values()].some((stream) => stream.worker === worker);
+      [...streams.bySecret.values()].some((stream) => stream.worker === worker);
     if (!isNeeded) pool.kill(worker);
   }
 
@@ -116,7 +116,7 @@ export class Watchdog {
     const walBytes = await files.size(`${databasePath}-wal`).catch(() => null) ?? 0;
     const freeBytes = await files.freeBytes(dataPath).catch(() => null) ?? Infinity;
     this.#isCheckingDisk = false;
-    const newBytes = (walBytes / FRAME_BYTES - this.#scheduler.written.frames) * PAGE_BYTES;
+    const newBytes = (walBytes / FRAME_BYTES - this.#scheduler.writtenPosition.frames) * PAGE_BYTES;
     busy.forEach((worker, at) => {
       const task = tasks[at]!;
       if (worker.tasks[0] !== task || task.finished !== undefined) return;
@@ -124,9 +124,9 @@ export class Watchdog {
       if (first === undefined) this.#diskBaselines.set(task, { walBytes, freeBytes });
       // The WAL keeps its size when it restarts, so its size counts only while it grows.
       else if (task.mayWrite && walBytes > first.walBytes && newBytes > limits.transactionBytes) {
-        this.#scheduler.abort(worker, transactionTooLarge(limits));
+        this.#scheduler.abortTask(worker, transactionTooLarge(limits));
       } else if (freeBytes < Math.min(FREE_BYTES_MIN, first.freeBytes / 2)) {
-        this.#scheduler.abort(worker, DISK_FULL);
+        this.#scheduler.abortTask(worker, DISK_FULL);
       }
     });
   }

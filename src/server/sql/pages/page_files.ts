@@ -12,7 +12,7 @@ import { nextTurn, sleep } from "../../../base/runtime/next_turn.ts";
 import type { File, FileSystem } from "../../../base/runtime/runtime.ts";
 import type { PersistentContext } from "../../../core/state_machine/persistent_state_machine.ts";
 import { replaceFile } from "../../../core/storage/directory/replace_file.ts";
-import { isMissing, NoSpaceError } from "../../../core/storage/storage_errors.ts";
+import { isFileMissing, NoSpaceError } from "../../../core/storage/storage_errors.ts";
 import { syncFile } from "../../../core/storage/sync_file.ts";
 import { PAGE_BYTES } from "../protocol/sql_limits.ts";
 import { pageChecksum } from "./page_change.ts";
@@ -111,7 +111,7 @@ export class PageFiles {
   /** A page after the end of the database consists of zeros. Do not modify the result. */
   read(number: number, state: PageState = this.state): Uint8Array {
     if (number > state.pageCount) return ZERO_PAGE;
-    const page = state.changed.get(number);
+    const page = state.dirtyPages.get(number);
     return page === undefined ? this.readRange(state, number, 1) : this.readJournal(number, page);
   }
 
@@ -122,7 +122,7 @@ export class PageFiles {
     this.#databaseFile.readNow!(bytes, (first - 1) * PAGE_BYTES);
     for (let number = first; number < first + count; number += 1) {
       const at = (number - first) * PAGE_BYTES;
-      const page = state.changed.get(number);
+      const page = state.dirtyPages.get(number);
       if (page !== undefined) bytes.set(this.readJournal(number, page), at);
       else {this.#verifyPageChecksum(
           number,
@@ -169,8 +169,8 @@ export class PageFiles {
   async save(mark: Uint8Array): Promise<void> {
     const { files, dataPath } = this.context;
     const state = copyState(this.state);
-    this.journal.write(state.changed.values());
-    this.journal.write(state.staged.values());
+    this.journal.write(state.dirtyPages.values());
+    this.journal.write(state.stagedPages.values());
     await syncFile(this.journal.file);
     try {
       await replaceFile(files, dataPath, { name: RECORD, bytes: encodeRecord(state, mark) });
@@ -186,7 +186,7 @@ export class PageFiles {
   async flush(hooks: FlushHooks = {}): Promise<void> {
     const state = this.#flushingState = copyState(this.state);
     try {
-      if (state.changed.size > 0) await this.context.save();
+      if (state.dirtyPages.size > 0) await this.context.save();
       for (const view of [...this.#snapshotStates]) await this.#preserveSnapshotPages(view, state);
       if (await hooks.beforeWrite?.() === false) return;
       await this.#writeChangedPages(state);
@@ -195,10 +195,12 @@ export class PageFiles {
     } finally {
       this.#flushingState = null;
     }
-    const { changed } = this.state;
-    state.changed.forEach((page, number) => changed.get(number) === page && changed.delete(number));
+    const { dirtyPages } = this.state;
+    state.dirtyPages.forEach((page, number) =>
+      dirtyPages.get(number) === page && dirtyPages.delete(number)
+    );
     // Otherwise the journal of an idle node would stay large, and a restart would repeat the flush.
-    if (state.changed.size * PAGE_BYTES > 4 * UNSYNCED_BYTES_MAX) await this.context.save();
+    if (state.dirtyPages.size * PAGE_BYTES > 4 * UNSYNCED_BYTES_MAX) await this.context.save();
   }
 
   /** Writes consecutive pages into the database file. */
@@ -235,19 +237,22 @@ export class PageFiles {
 
   /** Copies the pages that `view` reads from the database file, and that the flush will destroy. */
   async #preserveSnapshotPages(view: PageState, flushed: PageState): Promise<void> {
-    const numbers = [...flushed.changed.keys()];
+    const numbers = [...flushed.dirtyPages.keys()];
     for (let number = view.pageCount; number > flushed.pageCount; number -= 1) numbers.push(number);
     for (const number of numbers) {
       if (!this.#snapshotStates.has(view)) return;
-      if (number > view.pageCount || view.changed.has(number)) continue;
-      view.changed.set(number, this.journal.add(view.checksums[number]!, this.read(number, view)));
-      if (view.changed.size % SLICE_PAGES === 0) await nextTurn(this.context.clock);
+      if (number > view.pageCount || view.dirtyPages.has(number)) continue;
+      view.dirtyPages.set(
+        number,
+        this.journal.add(view.checksums[number]!, this.read(number, view)),
+      );
+      if (view.dirtyPages.size % SLICE_PAGES === 0) await nextTurn(this.context.clock);
     }
   }
 
   async #writeChangedPages(state: PageState): Promise<void> {
     let count = 0;
-    for (const number of [...state.changed.keys()].sort((a, b) => a - b)) {
+    for (const number of [...state.dirtyPages.keys()].sort((a, b) => a - b)) {
       await this.write(number, [this.read(number, state)]);
       if (++count % SLICE_PAGES === 0) await nextTurn(this.context.clock);
     }
@@ -264,8 +269,8 @@ export class PageFiles {
       ]
     ) {
       if (state === null) continue;
-      yield* state.changed.values();
-      yield* state.staged.values();
+      yield* state.dirtyPages.values();
+      yield* state.stagedPages.values();
     }
   }
 
@@ -282,6 +287,6 @@ async function removeIfExists(files: FileSystem, path: string): Promise<void> {
   try {
     await files.remove(path);
   } catch (error) {
-    if (!isMissing(error)) throw error;
+    if (!isFileMissing(error)) throw error;
   }
 }

@@ -44,7 +44,7 @@ export class PageJournal {
   }
 
   /** Avoids writing a page that a newer version has replaced. The page stays readable. */
-  replaced(page: JournalPage): void {
+  markReplaced(page: JournalPage): void {
     this.#pagesInMemory.delete(page);
   }
 

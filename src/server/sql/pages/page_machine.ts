@@ -19,7 +19,7 @@ import { emptyDatabase } from "./database_header.ts";
 import { decodePartHeader, pageChecksum, type PartHeader, patchedPages } from "./page_change.ts";
 import { PageFiles } from "./page_files.ts";
 import type { JournalPage } from "./page_journal.ts";
-import { restoreInto, snapshotOf } from "./page_snapshot.ts";
+import { restorePageFiles, snapshotChunks } from "./page_snapshot.ts";
 
 /** A new leader must flush its changed pages before it serves, so their number stays small. */
 const FLUSH_PAGES = 1024;
@@ -53,7 +53,7 @@ export class PageMachine implements PersistentStateMachine {
     const mark = await files.load();
     this.#sumChecksums();
     if (mark === null) {
-      files.state.staged.set(1, this.#newPage(1, emptyDatabase()));
+      files.state.stagedPages.set(1, this.#newPage(1, emptyDatabase()));
       this.#publishStagedPages(1);
     }
     return mark;
@@ -65,10 +65,10 @@ export class PageMachine implements PersistentStateMachine {
     const { files } = this;
     const { state, journal } = files;
     if (header.version !== state.version) return VOID;
-    if (header.part === 0) state.staged.clear();
+    if (header.part === 0) state.stagedPages.clear();
     else if (header.changeId !== state.stagedId || header.part !== state.stagedParts) return VOID;
     for (const { number, checksum, bytes } of patchedPages(command, (page) => files.read(page))) {
-      state.staged.set(number, journal.add(checksum, bytes));
+      state.stagedPages.set(number, journal.add(checksum, bytes));
     }
     state.stagedId = header.changeId;
     state.stagedParts = header.part + 1;
@@ -94,7 +94,7 @@ export class PageMachine implements PersistentStateMachine {
   }
 
   takeSnapshot(): Iterator<Uint8Array, void> {
-    return snapshotOf(this.files);
+    return snapshotChunks(this.files);
   }
 
   restoreSnapshot(chunks: AsyncIterable<Uint8Array>): Promise<void> {
@@ -104,7 +104,7 @@ export class PageMachine implements PersistentStateMachine {
       await old.remove();
       const files = this.#files = await PageFiles.open(old.context);
       await files.load();
-      await restoreInto(files, chunks);
+      await restorePageFiles(files, chunks);
       this.#sumChecksums();
     });
   }
@@ -166,12 +166,12 @@ export class PageMachine implements PersistentStateMachine {
     }
     for (let number = state.pageCount + 1; number <= pageCount; number += 1) {
       // SQLite never writes the page at 1 GiB, which it reserves for file locks.
-      if (state.staged.has(number)) continue;
+      if (state.stagedPages.has(number)) continue;
       this.#setPage(number, this.#newPage(number, new Uint8Array(PAGE_BYTES)));
     }
     for (let number = state.pageCount; number > pageCount; number -= 1) this.#setPage(number, null);
-    state.staged.forEach((page, number) => number <= pageCount && this.#setPage(number, page));
-    state.staged.clear();
+    state.stagedPages.forEach((page, number) => number <= pageCount && this.#setPage(number, page));
+    state.stagedPages.clear();
     state.stagedId = state.stagedParts = 0;
     state.pageCount = pageCount;
   }
@@ -181,11 +181,11 @@ export class PageMachine implements PersistentStateMachine {
   }
 
   #setPage(number: number, page: JournalPage | null): void {
-    const { state: { changed, checksums }, journal } = this.files;
-    const old = changed.get(number);
-    if (old !== undefined) journal.replaced(old);
-    if (page === null) changed.delete(number);
-    else changed.set(number, page);
+    const { state: { dirtyPages, checksums }, journal } = this.files;
+    const old = dirtyPages.get(number);
+    if (old !== undefined) journal.markReplaced(old);
+    if (page === null) dirtyPages.delete(number);
+    else dirtyPages.set(number, page);
     const checksum = page?.checksum ?? 0;
     this.#checksumSum = (this.#checksumSum - checksums[number]! + checksum) >>> 0;
     checksums[number] = checksum;
@@ -198,7 +198,7 @@ export class PageMachine implements PersistentStateMachine {
   /** On the leader, the SQL service holds the files and decides when to flush. */
   #flushIfDue(): void {
     const files = this.#files;
-    if (files === null || this.#fileUsers.size > 0 || files.state.changed.size < FLUSH_PAGES) {
+    if (files === null || this.#fileUsers.size > 0 || files.state.dirtyPages.size < FLUSH_PAGES) {
       return;
     }
     const { clock } = files.context;

@@ -13,14 +13,14 @@ import { pageChecksum } from "./page_change.ts";
 import { type PageFiles, SLICE_PAGES } from "./page_files.ts";
 import { decodeHeader, encodeHeader, newState, STATE_HEADER_BYTES } from "./page_state.ts";
 
-export function* snapshotOf(files: PageFiles): Generator<Uint8Array, void> {
+export function* snapshotChunks(files: PageFiles): Generator<Uint8Array, void> {
   const view = files.openView();
   try {
     yield encodeHeader(view);
     for (let first = 1; first <= view.pageCount; first += SLICE_PAGES) {
       yield files.readRange(view, first, SLICE_PAGES);
     }
-    for (const [number, page] of view.staged) {
+    for (const [number, page] of view.stagedPages) {
       const chunk = new Uint8Array(4 + PAGE_BYTES);
       putUint32(chunk, 0, number);
       chunk.set(files.readJournal(number, page), 4);
@@ -32,7 +32,7 @@ export function* snapshotOf(files: PageFiles): Generator<Uint8Array, void> {
 }
 
 /** The files must be new. */
-export async function restoreInto(
+export async function restorePageFiles(
   files: PageFiles,
   chunks: AsyncIterable<Uint8Array>,
 ): Promise<void> {
@@ -50,7 +50,7 @@ export async function restoreInto(
     const chunk = await readExactly(source, 4 + PAGE_BYTES);
     const number = getUint32(chunk, 0);
     const bytes = chunk.slice(4);
-    state.staged.set(number, files.journal.add(pageChecksum(number, bytes), bytes));
+    state.stagedPages.set(number, files.journal.add(pageChecksum(number, bytes), bytes));
   }
   if (!await source.isAtEnd()) throw sizeMismatchError();
   await files.sync();
@@ -58,7 +58,7 @@ export async function restoreInto(
 }
 
 /** Yields the database in a snapshot as a plain SQLite file, which needs no WAL beside it. */
-export async function* databaseOfSnapshot(
+export async function* snapshotToDatabase(
   chunks: AsyncIterable<Uint8Array>,
 ): AsyncGenerator<Uint8Array, void> {
   const source = new ByteSource(chunks);
@@ -68,7 +68,7 @@ export async function* databaseOfSnapshot(
     setJournalMode(firstPage, "rollback");
     yield firstPage;
     yield* readPages(source, header.pageCount - 1);
-    await source.finish();
+    await source.drain();
   } finally {
     await source.close();
   }

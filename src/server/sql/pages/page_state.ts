@@ -5,7 +5,7 @@
  */
 import { getUint32, getUint64, putUint32, putUint64 } from "../../../base/bytes.ts";
 import { BadDataError } from "../../../base/errors.ts";
-import { decodeChecked, encodeChecked } from "../../../core/storage/checked_message.ts";
+import { decodeChecksummed, encodeChecksummed } from "../../../core/storage/checked_message.ts";
 import { SQL_FORMAT, SQL_MAGIC } from "./page_change.ts";
 import type { JournalPage } from "./page_journal.ts";
 
@@ -25,19 +25,24 @@ export interface PageState extends StateHeader {
   /** Indexed by page number, which starts at 1. All other elements are 0. */
   checksums: Uint32Array;
   /** The pages that may differ from those in the database file. */
-  readonly changed: Map<number, JournalPage>;
+  readonly dirtyPages: Map<number, JournalPage>;
   /** The pages of the incomplete change. They become visible with its last part. */
-  readonly staged: Map<number, JournalPage>;
+  readonly stagedPages: Map<number, JournalPage>;
 }
 
 export function newState(header: StateHeader): PageState {
   const checksums = new Uint32Array(header.pageCount + 1);
-  return { ...header, checksums, changed: new Map(), staged: new Map() };
+  return { ...header, checksums, dirtyPages: new Map(), stagedPages: new Map() };
 }
 
 export function copyState(state: PageState): PageState {
   const checksums = state.checksums.slice(0, state.pageCount + 1);
-  return { ...state, checksums, changed: new Map(state.changed), staged: new Map(state.staged) };
+  return {
+    ...state,
+    checksums,
+    dirtyPages: new Map(state.dirtyPages),
+    stagedPages: new Map(state.stagedPages),
+  };
 }
 
 export function encodeHeader(state: PageState): Uint8Array {
@@ -48,7 +53,7 @@ export function encodeHeader(state: PageState): Uint8Array {
   putUint32(bytes, 16, state.pageCount);
   putUint32(bytes, 20, state.stagedId);
   putUint32(bytes, 24, state.stagedParts);
-  putUint32(bytes, 28, state.staged.size);
+  putUint32(bytes, 28, state.stagedPages.size);
   return bytes;
 }
 
@@ -74,13 +79,13 @@ export function decodeHeader(bytes: Uint8Array): { header: StateHeader; stagedCo
 
 /** The state must be a copy, and all its pages must have a slot in the journal. */
 export function encodeRecord(state: PageState, mark: Uint8Array): Uint8Array {
-  const { checksums, changed, staged } = state;
+  const { checksums, dirtyPages, stagedPages } = state;
   let at = STATE_HEADER_BYTES + 4 + checksums.byteLength;
-  const bytes = new Uint8Array(at + 12 * (staged.size + changed.size) + mark.length);
+  const bytes = new Uint8Array(at + 12 * (stagedPages.size + dirtyPages.size) + mark.length);
   bytes.set(encodeHeader(state));
-  putUint32(bytes, STATE_HEADER_BYTES, changed.size);
+  putUint32(bytes, STATE_HEADER_BYTES, dirtyPages.size);
   bytes.set(new Uint8Array(checksums.buffer), STATE_HEADER_BYTES + 4);
-  for (const pages of [staged, changed]) {
+  for (const pages of [stagedPages, dirtyPages]) {
     pages.forEach(({ checksum, content }, number) => {
       putUint32(bytes, at, number);
       putUint32(bytes, at + 4, checksum);
@@ -89,11 +94,14 @@ export function encodeRecord(state: PageState, mark: Uint8Array): Uint8Array {
     });
   }
   bytes.set(mark, at);
-  return encodeChecked({ magic: RECORD_MAGIC, formatVersion: SQL_FORMAT, generation: 0 }, bytes);
+  return encodeChecksummed(
+    { magic: RECORD_MAGIC, formatVersion: SQL_FORMAT, generation: 0 },
+    bytes,
+  );
 }
 
 export function decodeRecord(record: Uint8Array): { state: PageState; mark: Uint8Array } {
-  const checked = decodeChecked(RECORD_MAGIC, record);
+  const checked = decodeChecksummed(RECORD_MAGIC, record);
   if (typeof checked === "string") throw new Error(`The SQL state file is corrupt: ${checked}`);
   const bytes = checked.message;
   const { header, stagedCount } = decodeHeader(bytes);
@@ -103,7 +111,7 @@ export function decodeRecord(record: Uint8Array): { state: PageState; mark: Uint
   const count = stagedCount + getUint32(bytes, STATE_HEADER_BYTES);
   for (let read = 0; read < count; read += 1, at += 12) {
     const page = { checksum: getUint32(bytes, at + 4), content: getUint32(bytes, at + 8) };
-    (read < stagedCount ? state.staged : state.changed).set(getUint32(bytes, at), page);
+    (read < stagedCount ? state.stagedPages : state.dirtyPages).set(getUint32(bytes, at), page);
   }
   return { state, mark: bytes.slice(at) };
 }

@@ -15,7 +15,7 @@ const ROW_START = '{"type":"row","row":';
 const MARKED_NUMBER = /\{"\\u0000":"(-?1e999|-0\.0)"\}/g;
 
 /** Returns null unless the body is a JSON object. The leader validates the batch. */
-export function pipelineOfCursor(body: Uint8Array): Uint8Array | null {
+export function cursorToPipeline(body: Uint8Array): Uint8Array | null {
   if (isTooComplex(body)) return null;
   try {
     const { baton = null, batch } = JSON.parse(decoder.decode(body));
@@ -27,7 +27,7 @@ export function pipelineOfCursor(body: Uint8Array): Uint8Array | null {
   }
 }
 
-export function cursorLines(reply: Uint8Array): string {
+export function toCursorResponse(reply: Uint8Array): string {
   // The rows stay text, because parsing a large result would block the node. The patterns here
   // cannot match inside a string, where quotes are escaped.
   const [start, ...parts] = decoder.decode(reply).split('"rows":[');

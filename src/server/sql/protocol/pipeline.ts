@@ -19,9 +19,9 @@ const decoder = new TextDecoder();
 export interface Pipeline {
   readonly baton: string | null;
   /** True if the stream ends with this request. */
-  readonly closes: boolean;
+  readonly closesStream: boolean;
   /** True if the request runs at most one statement. */
-  readonly isSingle: boolean;
+  readonly isSingleStatement: boolean;
   /** The text of each statement. It is empty if it is unknown, or may contain several statements. */
   readonly statements: readonly string[];
 }
@@ -41,7 +41,7 @@ export function readPipeline(call: Uint8Array): Pipeline | null {
   if (!Array.isArray(requests) || (baton !== null && typeof baton !== "string")) return null;
   const statements: string[] = [];
   let stored: Map<unknown, unknown> | undefined;
-  let closes = false;
+  let closesStream = false;
   const add = (step: Json): void => {
     const sql = step?.stmt?.sql ?? stored?.get(step?.stmt?.sql_id);
     // A BEGIN that may be skipped or rejected proves nothing about the next statement.
@@ -52,7 +52,7 @@ export function readPipeline(call: Uint8Array): Pipeline | null {
   for (const request of requests as Json[]) {
     const type: unknown = request?.type;
     const steps = request?.batch?.steps;
-    if (type === "close") closes = true;
+    if (type === "close") closesStream = true;
     else if (type === "execute") add(request);
     else if (type === "sequence") statements.push("");
     else if (type === "batch" && Array.isArray(steps)) steps.forEach(add);
@@ -61,8 +61,9 @@ export function readPipeline(call: Uint8Array): Pipeline | null {
       stored.set(request?.sql_id, stored.has(request?.sql_id) ? "" : request?.sql);
     }
   }
-  const isSingle = statements.length <= 1 && !requests.some((one) => one?.type === "sequence");
-  return { baton, closes, isSingle, statements };
+  const isSingleStatement = statements.length <= 1 &&
+    !requests.some((one) => one?.type === "sequence");
+  return { baton, closesStream, isSingleStatement, statements };
 }
 
 function stepMightNotRun(step: Json): boolean {

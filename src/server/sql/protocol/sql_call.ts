@@ -44,7 +44,7 @@ export function encodeFailure({ code, message }: SqlFailure): Uint8Array {
 }
 
 /** Returns null for a pipeline response, without parsing it. Its first key is `baton`. */
-export function failureOf(reply: Uint8Array): SqlFailure | null {
+export function decodeFailure(reply: Uint8Array): SqlFailure | null {
   return reply[2] === "c".charCodeAt(0) ? JSON.parse(decoder.decode(reply)) : null;
 }
 

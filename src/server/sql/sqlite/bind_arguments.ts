@@ -38,7 +38,9 @@ export function bindArguments({ parameters }: Statement, { args, namedArgs }: Ar
       throwInvalidArguments(`No argument for parameter ${index + 1} (${name})`);
     }
     if (name !== "?") named[name] = value;
-    if (name === "?" || (name[0] === "?" && !sqliteQuirks().skipsNumbered)) positional.push(value);
+    if (name === "?" || (name[0] === "?" && !sqliteQuirks().skipsNumberedParams)) {
+      positional.push(value);
+    }
   });
   for (const name of unused) {
     throwInvalidArguments(`The statement has no parameter named "${name}"`);

@@ -7,10 +7,10 @@
  */
 import {
   abortIfOrphaned,
-  addGarbage,
   guardProcess,
   scriptFile,
   serveInput,
+  trackGarbage,
   writeOutput,
 } from "../../../base/runtime/shared/script_host.ts";
 import type { SqlReport, SqlTask } from "../protocol/sql_process.ts";
@@ -39,14 +39,14 @@ function runTask(task: SqlTask, database: Database): Outcome {
   }
   try {
     if (stream.hasPipeline !== (task.type === "resume")) throw new Error(`Unexpected ${task.type}`);
-    if (task.type === "run") stream.load(decodeRequests(task.body));
+    if (task.type === "run") stream.loadPipeline(decodeRequests(task.body));
   } catch (error) {
     stream.close();
     return ["invalid", "closed", (error as Error).message.slice(0, 200)];
   }
-  const results = stream.proceed(task.type === "run" ? task.writes : "allow");
+  const results = stream.runPipeline(task.type === "run" ? task.writes : "allow");
   if (stream.state !== "closed") streams.set(task.stream, stream);
-  if (streams.size > CACHING_STREAMS_MAX && stream.state !== "writing") stream.shrink();
+  if (streams.size > CACHING_STREAMS_MAX && stream.state !== "writing") stream.shrinkCaches();
   return results === null ? ["blocked", stream.state] : ["done", stream.state, results];
 }
 
@@ -56,9 +56,9 @@ const reader = new FrameReader((frame) => {
   opened ??= new Database(scriptFile);
   const [status, stream, text = "[]"] = runTask(decodeTask(frame), opened);
   const body = encoder.encode(text);
-  writeOutput(encodeReport({ status, stream, position: opened.position(), body }));
+  writeOutput(encodeReport({ status, stream, position: opened.walPosition(), body }));
   // Decoding and encoding make several copies.
-  if (frame.length + body.length > MIB) addGarbage(4 * (frame.length + body.length));
+  if (frame.length + body.length > MIB) trackGarbage(4 * (frame.length + body.length));
 });
 
 const limit = `${PROCESS_BYTES_MAX / MIB} MiB`;

@@ -11,7 +11,7 @@ import {
   prepareNative,
   type SqlValue,
 } from "../../../base/runtime/shared/node_sqlite.ts";
-import { abortIfOrphaned, addGarbage } from "../../../base/runtime/shared/script_host.ts";
+import { abortIfOrphaned, trackGarbage } from "../../../base/runtime/shared/script_host.ts";
 import { MIB, VALUE_BYTES_MAX, WAL_FILE_BYTES_MAX } from "./child_limits.ts";
 import { refusal } from "./sql_error.ts";
 import { CACHED_LENGTH_MAX, type Statement } from "./statement.ts";
@@ -36,7 +36,7 @@ export class Connection {
   #mayHaveSessionState = false;
   #hasResetTable = false;
   /** The value of `total_changes()` when the current stream received the connection. */
-  earlierChanges = 0n;
+  totalChangesAtStart = 0n;
   /** True after the stream has run a `PRAGMA foreign_keys` that takes effect. */
   hasSetForeignKeys = false;
 
@@ -69,7 +69,7 @@ export class Connection {
   }
 
   /** False if any other connection could continue the stream. */
-  get hasState(): boolean {
+  get hasStreamState(): boolean {
     return this.#hasWritten || this.#mayHaveSessionState || this.isInTransaction;
   }
 
@@ -78,7 +78,7 @@ export class Connection {
   }
 
   /** Must be called before each statement of a client. */
-  enter({ sql, kind, pragma }: Statement, isWritable: boolean): void {
+  beforeStatement({ sql, kind, pragma }: Statement, isWritable: boolean): void {
     if (kind === "schema" || pragma?.changesConnection || MAY_SEE_RESET_TABLE.test(sql)) {
       this.#mayHaveSessionState = true;
       if (this.#hasResetTable) {
@@ -102,7 +102,7 @@ export class Connection {
   }
 
   /** Runs a fixed statement of the store, and returns its first row. */
-  row(sql: string): SqlValue[] {
+  queryRow(sql: string): SqlValue[] {
     let prepared = this.#internalStatements.get(sql);
     if (prepared === undefined) {
       this.#internalStatements.set(sql, prepared = prepareNative(this.#nativeDatabase, sql));
@@ -111,7 +111,7 @@ export class Connection {
   }
 
   /** Runs a statement of the store without caching it. */
-  rows(sql: string, args: readonly SqlValue[] = []): SqlValue[][] {
+  queryRows(sql: string, args: readonly SqlValue[] = []): SqlValue[][] {
     return this.withPrepared({ sql, kind: "query" }, (prepared) => prepared.all(...args), {
       isFresh: true,
     });
@@ -119,7 +119,7 @@ export class Connection {
 
   /** SQLite prepares with its cached schema, which another connection may have made outdated. */
   #refreshSchema(): void {
-    this.row("SELECT 1 FROM main.sqlite_master LIMIT 0");
+    this.queryRow("SELECT 1 FROM main.sqlite_master LIMIT 0");
   }
 
   /**
@@ -160,7 +160,7 @@ export class Connection {
   }
 
   /** Frees the cached pages and most cached statements. */
-  shrink(): void {
+  shrinkCaches(): void {
     this.#evictStatements(CACHE_BYTES_MAX / 16);
     this.#nativeDatabase.exec("PRAGMA shrink_memory");
   }
@@ -168,16 +168,16 @@ export class Connection {
   /** Returns false if the connection must be closed instead. */
   reset(): boolean {
     try {
-      if (this.isInTransaction) this.row("ROLLBACK");
+      if (this.isInTransaction) this.queryRow("ROLLBACK");
       if (this.#mayHaveSessionState) return false;
       if (!this.#hasWritten) return true;
       this.#setWritable(true);
       if (!this.#hasResetTable) this.#nativeDatabase.exec(`CREATE TABLE ${RESET_TABLE} (unused)`);
       this.#hasResetTable = true;
-      this.row(`REPLACE INTO ${RESET_TABLE} (rowid) VALUES (0)`);
+      this.queryRow(`REPLACE INTO ${RESET_TABLE} (rowid) VALUES (0)`);
       // This resets `changes()`.
-      this.row(`DELETE FROM ${RESET_TABLE} WHERE 0`);
-      this.earlierChanges = this.row("SELECT total_changes()")[0] as bigint;
+      this.queryRow(`DELETE FROM ${RESET_TABLE} WHERE 0`);
+      this.totalChangesAtStart = this.queryRow("SELECT total_changes()")[0] as bigint;
       this.#hasWritten = false;
       return true;
     } catch {
@@ -197,6 +197,6 @@ export class Connection {
 }
 
 function discardStatement(prepared: NativeStatement, bytes: number): void {
-  if (prepared.close === undefined) addGarbage(bytes);
+  if (prepared.close === undefined) trackGarbage(bytes);
   else prepared.close();
 }

@@ -5,7 +5,7 @@
  * @module
  */
 import { getUint32 } from "../../../base/bytes.ts";
-import { abort, openHeader, sleep } from "../../../base/runtime/shared/script_host.ts";
+import { abort, openHeaderReader, sleep } from "../../../base/runtime/shared/script_host.ts";
 import type { WalPosition } from "../protocol/sql_process.ts";
 import { HEAP_BYTES_MAX } from "./child_limits.ts";
 import { Connection } from "./connection.ts";
@@ -30,12 +30,12 @@ export class Database {
     this.#path = path;
     this.#keepOpenConnection = new Connection(path);
     this.#keepOpenConnection.configure();
-    if (this.#keepOpenConnection.row("PRAGMA journal_mode")[0] !== "wal") {
+    if (this.#keepOpenConnection.queryRow("PRAGMA journal_mode")[0] !== "wal") {
       abort(`${path} is not in WAL mode`);
     }
-    this.#keepOpenConnection.row(`PRAGMA busy_timeout = ${CHECKPOINT_WAIT_MS}`);
-    this.#keepOpenConnection.row(`PRAGMA hard_heap_limit = ${HEAP_BYTES_MAX}`);
-    this.#readWalIndexHeaders = openHeader(`${path}-shm`);
+    this.#keepOpenConnection.queryRow(`PRAGMA busy_timeout = ${CHECKPOINT_WAIT_MS}`);
+    this.#keepOpenConnection.queryRow(`PRAGMA hard_heap_limit = ${HEAP_BYTES_MAX}`);
+    this.#readWalIndexHeaders = openHeaderReader(`${path}-shm`);
   }
 
   acquire(isWritable: boolean): Connection {
@@ -62,14 +62,16 @@ export class Database {
   /** Returns false if the checkpoint is incomplete. */
   checkpoint(): boolean {
     try {
-      const [busy, frames, moved] = this.#keepOpenConnection.row("PRAGMA wal_checkpoint(RESTART)");
+      const [busy, frames, moved] = this.#keepOpenConnection.queryRow(
+        "PRAGMA wal_checkpoint(RESTART)",
+      );
       return busy === 0n && frames === moved;
     } catch {
       return false;
     }
   }
 
-  position(): WalPosition {
+  walPosition(): WalPosition {
     const bytes = this.#walIndexHeaders;
     for (let waitedMs = 0; waitedMs < HEADER_WAIT_MS; waitedMs += 1) {
       // Byte 12 is `isInit`.

@@ -30,11 +30,11 @@ export function dropTable(connection: Connection, sql: string, drop: () => strin
     rejectForeignKeyActions(connection, sql);
     return drop();
   }
-  connection.rows("PRAGMA foreign_keys = OFF");
+  connection.queryRows("PRAGMA foreign_keys = OFF");
   try {
     return drop();
   } finally {
-    connection.rows("PRAGMA foreign_keys = ON");
+    connection.queryRows("PRAGMA foreign_keys = ON");
   }
 }
 
@@ -43,8 +43,8 @@ function rejectForeignKeyActions(connection: Connection, sql: string): void {
   const tokens = Array.from({ length: 7 }, () => tokenizer.next()).filter((token) => token !== "");
   const table = unquote(tokens.at(-1)!);
   const schema = tokens.at(-2) === "." ? unquote(tokens.at(-3)!) : null;
-  for (const [child, query] of connection.rows(REFERENCES, [table, schema])) {
-    if (connection.rows(query as string).length === 0) continue;
+  for (const [child, query] of connection.queryRows(REFERENCES, [table, schema])) {
+    if (connection.queryRows(query as string).length === 0) continue;
     throw new SqlError(
       "SQLITE_CONSTRAINT",
       `Dropping "${table}" would delete or change rows of "${child}" through a foreign key. ` +

@@ -9,7 +9,7 @@ import { utf8Length } from "../../../base/runtime/shared/script_host.ts";
 import { SQL_RESULT_BYTES_MAX } from "../protocol/sql_limits.ts";
 import { MIB } from "./child_limits.ts";
 import type { StreamRequest } from "./requests.ts";
-import { codeOf, SqlError } from "./sql_error.ts";
+import { SqlError, sqlErrorCode } from "./sql_error.ts";
 
 /** Reserved for each result, so that a write that has committed can always be reported. */
 const REQUEST_BYTES = 192;
@@ -33,7 +33,7 @@ export class ResultEncoder {
   }
 
   /** Stops reading at the first row that does not fit. */
-  rows(rows: Iterable<SqlValue[]>): string {
+  encodeRows(rows: Iterable<SqlValue[]>): string {
     const parts: string[] = [];
     for (const row of rows) {
       this.#consumeFreeBytes(2);
@@ -42,7 +42,7 @@ export class ResultEncoder {
     return `[${parts.join()}]`;
   }
 
-  json(value: unknown): string {
+  encodeJson(value: unknown): string {
     const json = JSON.stringify(value);
     this.#consumeFreeBytes(utf8Length(json));
     return json;
@@ -50,9 +50,12 @@ export class ResultEncoder {
 
   /** Never throws. */
   error(error: unknown): string {
-    const code = codeOf(error);
+    const code = sqlErrorCode(error);
     try {
-      return this.json({ message: (error as Error).message.slice(0, MESSAGE_LENGTH_MAX), code });
+      return this.encodeJson({
+        message: (error as Error).message.slice(0, MESSAGE_LENGTH_MAX),
+        code,
+      });
     } catch {
       return JSON.stringify({
         message: "The error message was omitted, because the response is " +

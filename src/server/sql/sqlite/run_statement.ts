@@ -32,19 +32,19 @@ export function runStatement(
 ): string {
   statement = rewriteTotalChanges(statement, connection);
   const { kind } = statement;
-  const { hidesErrors, truncatesText } = sqliteQuirks();
+  const { iterateHidesErrors, truncatesText } = sqliteQuirks();
   const args = bindArguments(statement, input);
   let boundBytes = 0;
   for (const value of input.args) boundBytes += textOrBlobLength(value);
   for (const [, value] of input.namedArgs) boundBytes += textOrBlobLength(value);
   const tableOf = (source: Iterable<SqlValue[]>, columns: () => object[]): string => {
     let rows = "[]";
-    if (input.wantsRows) rows = encoder.rows(source);
+    if (input.wantsRows) rows = encoder.encodeRows(source);
     else for (const _ of source);
     // The columns are read last, because SQLite notices a new schema when the statement runs.
-    return `"cols":${encoder.json(columns())},"rows":${rows}`;
+    return `"cols":${encoder.encodeJson(columns())},"rows":${rows}`;
   };
-  if (kind === "query" && (hidesErrors || truncatesText) && canWrap(statement.sql)) {
+  if (kind === "query" && (iterateHidesErrors || truncatesText) && canWrap(statement.sql)) {
     // The transaction gives both statements the same schema.
     return resultJson(withSavepoint(connection, () => {
       const columns = connection.withPrepared(statement, describeColumns, { isFresh: true });
@@ -56,14 +56,14 @@ export function runStatement(
     }));
   }
   const readTable = (prepared: NativeStatement): string => {
-    if (hidesErrors && kind === "query" && input.wantsRows) {
+    if (iterateHidesErrors && kind === "query" && input.wantsRows) {
       // `all` reports errors but cannot stop early, so check the size first.
       const { freeBytes } = encoder;
-      encoder.rows(prepared.iterate(...args));
+      encoder.encodeRows(prepared.iterate(...args));
       encoder.freeBytes = freeBytes;
     }
     return tableOf(
-      prepared[hidesErrors ? "all" : "iterate"](...args),
+      prepared[iterateHidesErrors ? "all" : "iterate"](...args),
       () => describeColumns(prepared),
     );
   };
@@ -71,7 +71,7 @@ export function runStatement(
     if (kind === "change" && statement.hasReturning) {
       // SQLite makes all changes before it returns a row, and stopping early would commit them.
       const table = withSavepoint(connection, () => readTable(prepared));
-      return resultJson(table, connection.row("SELECT changes(), last_insert_rowid()"));
+      return resultJson(table, connection.queryRow("SELECT changes(), last_insert_rowid()"));
     }
     if (kind === "change") {
       const { changes, lastInsertRowid } = prepared.run(...args);
@@ -86,7 +86,7 @@ export function runStatement(
     return resultJson(NO_ROWS);
   };
   const execute = (): string => connection.withPrepared(statement, run, { boundBytes });
-  if (statement.head.startsWith("drop table ")) {
+  if (statement.leadingTokens.startsWith("drop table ")) {
     return dropTable(connection, statement.sql, execute);
   }
   return execute();
@@ -94,8 +94,8 @@ export function runStatement(
 
 /** SQLite enables `auto_vacuum` at once only in a new file, but an empty store already has a page. */
 function applyAutoVacuum(connection: Connection): void {
-  if (connection.isInTransaction || connection.row("PRAGMA page_count")[0] !== 1n) return;
-  connection.rows("VACUUM");
+  if (connection.isInTransaction || connection.queryRow("PRAGMA page_count")[0] !== 1n) return;
+  connection.queryRows("VACUUM");
 }
 
 function textOrBlobLength(value: unknown): number {
@@ -117,26 +117,26 @@ export function describeStatement(connection: Connection, statement: Statement):
 /** Runs a statement in a savepoint, and undoes it if its result cannot be encoded. */
 function withSavepoint(connection: Connection, read: () => string): string {
   const isOutermost = !connection.isInTransaction;
-  connection.row("SAVEPOINT _raft_statement");
+  connection.queryRow("SAVEPOINT _raft_statement");
   try {
     return read();
   } catch (error) {
     // After an error of SQLite, the statement's conflict clause has decided what remains.
     const isOwn = error instanceof SqlError || !("errcode" in (error as object));
-    if (isOwn && connection.isInTransaction) connection.row("ROLLBACK TO _raft_statement");
+    if (isOwn && connection.isInTransaction) connection.queryRow("ROLLBACK TO _raft_statement");
     throw error;
   } finally {
     try {
-      if (connection.isInTransaction) connection.row("RELEASE _raft_statement");
+      if (connection.isInTransaction) connection.queryRow("RELEASE _raft_statement");
     } finally {
       // A deferred foreign key fails the commit, and leaves the transaction open.
-      if (isOutermost && connection.isInTransaction) connection.row("ROLLBACK");
+      if (isOutermost && connection.isInTransaction) connection.queryRow("ROLLBACK");
     }
   }
 }
 
 /** `total_changes()` cannot be reset, so each call subtracts the changes of earlier streams. */
-function rewriteTotalChanges(statement: Statement, { earlierChanges }: Connection): Statement {
+function rewriteTotalChanges(statement: Statement, { totalChangesAtStart }: Connection): Statement {
   const { sql, kind } = statement;
   if ((kind !== "query" && kind !== "change") || !/total_changes/i.test(sql)) return statement;
   const tokens = new Tokenizer(sql);
@@ -146,7 +146,7 @@ function rewriteTotalChanges(statement: Statement, { earlierChanges }: Connectio
     if (unquote(token).toLowerCase() !== "total_changes") continue;
     if (tokens.next() !== "(" || tokens.next() !== ")") continue;
     const call = sql.slice(start, tokens.end);
-    result += `${sql.slice(copied, start)}(/*raft*/${call}/*raft*/-${earlierChanges})`;
+    result += `${sql.slice(copied, start)}(/*raft*/${call}/*raft*/-${totalChangesAtStart})`;
     copied = tokens.end;
   }
   return { ...statement, sql: result + sql.slice(copied) };

@@ -25,7 +25,7 @@ export function refusal(what: string, why: string): SqlError {
   return new SqlError("SQLITE_AUTH", `${what} is not allowed, because ${why}`);
 }
 
-export function codeOf(error: unknown): string {
+export function sqlErrorCode(error: unknown): string {
   if (error instanceof SqlError) return error.code;
   const { errcode } = error as { readonly errcode?: number };
   if (errcode === IOERR_SHMSIZE) return "SQLITE_FULL";

@@ -32,8 +32,8 @@ export function startSqliteProcess(databasePath: string, listener: SqlProcessLis
   const child = startScript(program, {
     name: "raft-sqlite",
     file: databasePath,
-    received: (chunk) => reader.push(chunk),
-    exited: (reason) => listener.exited(reason),
+    onData: (chunk) => reader.push(chunk),
+    onExit: (reason) => listener.exited(reason),
   });
   return { send: (task) => child.write(encodeTask(task)), kill: child.kill };
 }

@@ -34,7 +34,7 @@ export interface Statement {
   readonly sql: string;
   readonly kind: Kind;
   /** The first tokens, in lower case and separated by spaces. */
-  readonly head: string;
+  readonly leadingTokens: string;
   /** A prediction. SQLite enforces the access mode. */
   readonly writes: boolean;
   readonly hasReturning: boolean;
@@ -56,7 +56,7 @@ export function parseStatement(sql: string): Statement {
     const message = "The SQL text has more than one statement. Send a batch or a sequence";
     throw new SqlError("SQL_MANY_STATEMENTS", message);
   }
-  const statement = classify(first);
+  const statement = classifyStatement(first);
   if (cache.size === CACHED_TEXTS_MAX) cache.clear();
   if (sql.length <= CACHED_LENGTH_MAX) cache.set(sql, statement);
   return statement;
@@ -73,7 +73,7 @@ export function* splitStatements(sql: string): Generator<string, void> {
 }
 
 /** @param sql One result of `splitStatements`. */
-export function classify(sql: string): Statement {
+export function classifyStatement(sql: string): Statement {
   if (sql.length * 3 > STATEMENT_BYTES_MAX && encoder.encode(sql).length > STATEMENT_BYTES_MAX) {
     const limit = `${STATEMENT_BYTES_MAX / MIB} MiB`;
     throw new SqlError("SQLITE_TOOBIG", `The statement exceeds ${limit}. Pass data as parameters`);
@@ -97,12 +97,12 @@ export function classify(sql: string): Statement {
       throw refusal("sqlite_dbpage", "it can corrupt the database");
     }
   }
-  const head = first.map((token) => token.slice(0, 40).toLowerCase()).join(" ");
-  const kind = statementKind(verb, head.startsWith("explain "));
+  const leadingTokens = first.map((token) => token.slice(0, 40).toLowerCase()).join(" ");
+  const kind = statementKind(verb, leadingTokens.startsWith("explain "));
   const pragma = kind === "pragma" ? checkPragma(first.slice(1)) : null;
   const writes = pragma?.writes ?? (kind === "change" || kind === "schema");
   const parameters = assignParameterPositions(variables);
-  return { sql: pragma?.sql ?? sql, kind, head, writes, hasReturning, parameters, pragma };
+  return { sql: pragma?.sql ?? sql, kind, leadingTokens, writes, hasReturning, parameters, pragma };
 }
 
 function statementKind(verb: string, isExplain: boolean): Kind {

@@ -11,8 +11,8 @@ import type { Database } from "./database.ts";
 import type { Arguments, Condition, SqlSource, Step, StreamRequest } from "./requests.ts";
 import { ResultEncoder } from "./result_encoder.ts";
 import { describeStatement, runStatement } from "./run_statement.ts";
-import { codeOf, SqlError } from "./sql_error.ts";
-import { classify, parseStatement, splitStatements, type Statement } from "./statement.ts";
+import { SqlError, sqlErrorCode } from "./sql_error.ts";
+import { classifyStatement, parseStatement, splitStatements, type Statement } from "./statement.ts";
 
 /** Yields to wait for the write lock, and returns JSON. */
 type Work = Generator<void, string>;
@@ -50,23 +50,23 @@ export class Stream {
   }
 
   /** Runs nothing yet. Throws if the results could not fit into a response. */
-  load(requests: readonly StreamRequest[]): void {
+  loadPipeline(requests: readonly StreamRequest[]): void {
     this.#encoder = new ResultEncoder(requests);
     this.#pipelineInProgress = this.#runPipeline(requests);
   }
 
   /** Returns the results, or null if the pipeline is suspended. */
-  proceed(writes: Writes): string | null {
+  runPipeline(writes: Writes): string | null {
     this.#writePermission = writes;
     const { done, value } = this.#pipelineInProgress!.next();
     // Thousands of streams can wait for the write lock, so they must not each hold a connection.
-    if (this.#connection?.hasState === false) this.#releaseConnection();
+    if (this.#connection?.hasStreamState === false) this.#releaseConnection();
     if (done) this.#pipelineInProgress = null;
     return done ? value : null;
   }
 
-  shrink(): void {
-    this.#connection?.shrink();
+  shrinkCaches(): void {
+    this.#connection?.shrinkCaches();
   }
 
   close(): void {
@@ -106,14 +106,16 @@ export class Stream {
       case "describe": {
         const statement = this.#parseSource(request);
         this.#connection ??= this.#database.acquire(false);
-        return `,"result":${this.#encoder.json(describeStatement(this.#connection, statement))}`;
+        return `,"result":${
+          this.#encoder.encodeJson(describeStatement(this.#connection, statement))
+        }`;
       }
       case "get_autocommit":
         return `,"is_autocommit":${this.#state === "idle"}`;
       case "sequence":
         for (const sql of splitStatements(this.#resolveSqlText(request.source))) {
           const { freeBytes } = this.#encoder;
-          yield* this.#executeStatement(classify(sql), NO_ARGUMENTS);
+          yield* this.#executeStatement(classifyStatement(sql), NO_ARGUMENTS);
           this.#encoder.freeBytes = freeBytes;
         }
         return "";
@@ -167,7 +169,8 @@ export class Stream {
       if (step.condition !== null && !this.#conditionHolds(step.condition, outcomes)) continue;
       try {
         let statement = this.#parseSource(step);
-        const wouldWait = this.#writePermission === "ask" && BEGIN_DEFERRED.test(statement.head);
+        const wouldWait = this.#writePermission === "ask" &&
+          BEGIN_DEFERRED.test(statement.leadingTokens);
         if (wouldWait && this.#transactionOnlyReads(steps, index + 1)) {
           statement = parseStatement("BEGIN READONLY");
         }
@@ -202,9 +205,9 @@ export class Stream {
     let lastEnd = -1;
     try {
       for (let index = start; index < steps.length; index += 1) {
-        const { writes, head, kind } = this.#parseSource(steps[index]!);
+        const { writes, leadingTokens, kind } = this.#parseSource(steps[index]!);
         if (writes || kind === "begin") return false;
-        if (!ENDS_TRANSACTION.test(head)) continue;
+        if (!ENDS_TRANSACTION.test(leadingTokens)) continue;
         const { condition } = steps[index]!;
         // Clients end a batch with a ROLLBACK that runs unless the COMMIT has succeeded.
         const unless = condition?.type === "not" ? condition.cond : null;
@@ -218,7 +221,7 @@ export class Stream {
   }
 
   *#executeStatement(statement: Statement, input: Arguments): Work {
-    const { kind, head, pragma } = statement;
+    const { kind, leadingTokens, pragma } = statement;
     if (pragma?.name === "query_only") {
       if (pragma.value !== null) this.#isQueryOnly = /^(on|yes|true|[1-9]\d*)$/i.test(pragma.value);
       statement = parseStatement(`SELECT ${Number(this.#isQueryOnly)} AS query_only`);
@@ -227,7 +230,8 @@ export class Stream {
       !this.#isQueryOnly;
     // SQLite would take READONLY for the name of the transaction.
     if (
-      kind === "begin" && (BEGIN_READ_ONLY.test(head) || (!mayWrite && BEGIN_LOCKING.test(head)))
+      kind === "begin" &&
+      (BEGIN_READ_ONLY.test(leadingTokens) || (!mayWrite && BEGIN_LOCKING.test(leadingTokens)))
     ) {
       statement = parseStatement("BEGIN");
       mayWrite = false;
@@ -240,7 +244,7 @@ export class Stream {
         return this.#runOnConnection(statement, { input, isWritable: false });
       } catch (error) {
         // A query can write too, for example through `pragma_optimize`.
-        if (codeOf(error) !== "SQLITE_READONLY") throw error;
+        if (sqlErrorCode(error) !== "SQLITE_READONLY") throw error;
         if (!mayWrite) throw this.#readOnlyError();
       }
     }
@@ -259,14 +263,14 @@ export class Stream {
     options: { input: Arguments; isWritable: boolean },
   ): string {
     const { input, isWritable } = options;
-    if (this.#connection?.isWritable === !isWritable && !this.#connection.hasState) {
+    if (this.#connection?.isWritable === !isWritable && !this.#connection.hasStreamState) {
       this.#releaseConnection();
     }
     const connection = this.#connection ??= this.#database.acquire(isWritable);
     const encoder = this.#encoder;
     const { freeBytes } = encoder;
     try {
-      connection.enter(statement, isWritable);
+      connection.beforeStatement(statement, isWritable);
       return runStatement(connection, statement, { input, encoder });
     } catch (error) {
       encoder.freeBytes = freeBytes;

@@ -8,7 +8,12 @@ import { useMemo, useState } from "preact/hooks";
 import type { IncidentReport } from "../../incident/report/report.ts";
 import { dayAndTime, timeOfDay } from "../../incident/report/wording.ts";
 import { Announcement } from "../parts/announcement.tsx";
-import { type KeyEffects, KeyList, type KeyListProps, useKeys } from "../parts/keys.tsx";
+import {
+  type ShortcutHandlers,
+  ShortcutList,
+  type ShortcutListProps,
+  useShortcuts,
+} from "../parts/keys.tsx";
 import { Logs } from "../parts/logs.tsx";
 import { Panel } from "../parts/panel.tsx";
 import type { Picture } from "../parts/picture.ts";
@@ -25,7 +30,7 @@ import { type Player, speeds, usePlayer } from "./use_player.ts";
 /** The minimum real time for which a message is shown in flight. */
 const VISIBLE_MS = 300;
 
-const keys: KeyListProps["keys"] = [
+const keys: ShortcutListProps["keys"] = [
   ["P or space", "Play, pause"],
   ["← →", "Previous and next event"],
   ["B", "Backwards, forwards"],
@@ -33,7 +38,9 @@ const keys: KeyListProps["keys"] = [
   ["+ -", "Zoom the timeline"],
 ];
 
-function playerShortcuts({ toggle, step, reverse, zoom, speed, setSpeed }: Player): KeyEffects {
+function playerShortcuts(
+  { toggle, step, reverse, zoom, speed, setSpeed }: Player,
+): ShortcutHandlers {
   const shift = (by: number) => () => setSpeed(speeds[speeds.indexOf(speed) + by] ?? speed);
   const effects = new Map([
     ["P", toggle],
@@ -79,7 +86,7 @@ function Cluster({ player, picture }: { player: Player; picture: Picture }): JSX
 
 export function IncidentPage({ report }: { readonly report: IncidentReport }): JSX.Element {
   const player = usePlayer(report);
-  const [isOn, setOn] = useKeys(playerShortcuts(player));
+  const [isOn, setOn] = useShortcuts(playerShortcuts(player));
   const { nowMs, speed, isBackwards, reverse, share } = player;
   const picture = pictureOf(report, { nowMs, shownMs: speed * VISIBLE_MS });
   const [from, until] = [0, report.durationMs].map((atMs) => dayAndTime(report.startsAtMs + atMs));
@@ -108,7 +115,7 @@ export function IncidentPage({ report }: { readonly report: IncidentReport }): J
         <Logs picture={picture} columnsMax={ENTRIES_MAX} />
       </Panel>
       {useMemo(() => <Contents report={report} />, [report])}
-      <KeyList keys={keys} isOn={isOn} setOn={setOn} />
+      <ShortcutList keys={keys} isOn={isOn} setOn={setOn} />
       <TimeBar
         {...{ ...player, speeds }}
         stepNames={["Previous event", "Next event"]}

@@ -12,7 +12,7 @@ import {
   type Span,
   WEIGHTS,
 } from "../../incident/report/report.ts";
-import { durationOf, durationText, timeOfDay } from "../../incident/report/wording.ts";
+import { durationText, outageDurationText, timeOfDay } from "../../incident/report/wording.ts";
 import { Panel } from "../parts/panel.tsx";
 import { termClass } from "../parts/term_class.ts";
 import { useWidth } from "../parts/use_width.ts";
@@ -95,10 +95,10 @@ function barsOfNode({ id, states, runs }: ReportNode, { report }: Player, y: num
 
 /** Renders the part of the timeline that does not change during playback. */
 function renderLanes(player: Player, { x, width }: { x: Scale; width: number }): JSX.Element {
-  const { report, axis, view } = player;
+  const { report, axis, visibleRange } = player;
   const footY = laneY(report, report.nodes.length);
   const outages = report.outages.map((outage) => {
-    const duration = durationOf(outage);
+    const duration = outageDurationText(outage);
     const isConfirmed = outage.certainty !== "unconfirmed";
     const labels = [`${isConfirmed ? "unavailable" : "no commit seen"} for ${duration}`, duration];
     const look = isConfirmed ? "fault" : "notable";
@@ -137,7 +137,9 @@ function renderLanes(player: Player, { x, width }: { x: Scale; width: number }):
         </circle>
       ))}
       {Array.from({ length: ticksCount }, (_, tick) => {
-        const atMs = axis.timeAt(view[0] + (view[1] - view[0]) * tick / ticksCount);
+        const atMs = axis.timeAt(
+          visibleRange[0] + (visibleRange[1] - visibleRange[0]) * tick / ticksCount,
+        );
         return (
           <g key={tick} transform={`translate(${x(atMs)} ${footY})`}>
             <line class="rule" y2={FOOT_PX} />
@@ -150,7 +152,7 @@ function renderLanes(player: Player, { x, width }: { x: Scale; width: number }):
 }
 
 export function Timeline(player: Player): JSX.Element {
-  const { report, axis, view: [from, until], nowMs, seek, zoom } = player;
+  const { report, axis, visibleRange: [from, until], nowMs, seek, zoom } = player;
   const [frame, width] = useWidth<HTMLDivElement>();
   const pixels = Math.max(1, width - LABEL_PX);
   const x: Scale = (atMs) => LABEL_PX + pixels * (axis.positionOf(atMs) - from) / (until - from);
@@ -198,7 +200,9 @@ export function Timeline(player: Player): JSX.Element {
   );
 }
 
-export function Slider({ report, axis, view: [from, until], nowMs, seek }: Player): JSX.Element {
+export function Slider(
+  { report, axis, visibleRange: [from, until], nowMs, seek }: Player,
+): JSX.Element {
   const stepMs = (until - from) / SLIDER_STEPS;
   return (
     <input

@@ -17,7 +17,7 @@ const [VIEW_MS_MIN, MARGIN_MS] = [2, 500];
 interface Playback {
   readonly nowMs: number;
   /** The range of axis positions that the timeline shows. */
-  readonly view: Span;
+  readonly visibleRange: Span;
   readonly isPlaying: boolean;
   readonly isBackwards: boolean;
   readonly speed: number;
@@ -61,13 +61,13 @@ function seekPlayback(
 ): Playback {
   const nowMs = Math.max(0, Math.min(atMs, report.durationMs));
   const center = axis.positionOf(nowMs);
-  const [from, until] = at.view;
+  const [from, until] = at.visibleRange;
   const half = (until - from) / 2;
   const isInView = from <= center && center <= until;
   return {
     ...at,
     nowMs,
-    view: isInView ? at.view : clampView(axis, [center - half, center + half]),
+    visibleRange: isInView ? at.visibleRange : clampView(axis, [center - half, center + half]),
   };
 }
 
@@ -77,8 +77,10 @@ function initialState(report: IncidentReport, axis: Axis): Playback {
   const episode = Number.isFinite(linkedMs)
     ? report.episodes.findLast(({ span }) => span[0] <= linkedMs && linkedMs <= span[1])
     : report.episodes.find(({ isMain }) => isMain);
-  const view = episode === undefined ? [0, axis.length] as const : episodeViewSpan(axis, episode);
-  const at = { nowMs: 0, view, isPlaying: false, isBackwards: false, speed: 0.25 };
+  const visibleRange = episode === undefined
+    ? [0, axis.length] as const
+    : episodeViewSpan(axis, episode);
+  const at = { nowMs: 0, visibleRange, isPlaying: false, isBackwards: false, speed: 0.25 };
   const atMs = Number.isFinite(linkedMs) ? linkedMs : episode?.span[0] ?? report.durationMs / 2;
   return seekPlayback({ report, axis }, at, atMs);
 }
@@ -137,14 +139,15 @@ export function usePlayer(report: IncidentReport): Player {
     zoom: (factor) =>
       set((at) => {
         const center = axis.positionOf(at.nowMs);
-        const half = Math.min(2 * axis.length, factor * (at.view[1] - at.view[0])) / 2;
-        return { ...at, view: clampView(axis, [center - half, center + half]) };
+        const half = Math.min(2 * axis.length, factor * (at.visibleRange[1] - at.visibleRange[0])) /
+          2;
+        return { ...at, visibleRange: clampView(axis, [center - half, center + half]) };
       }),
     play: (episode) =>
       set((at) => {
         const shown = {
           ...at,
-          view: episodeViewSpan(axis, episode),
+          visibleRange: episodeViewSpan(axis, episode),
           isPlaying: true,
           isBackwards: false,
         };

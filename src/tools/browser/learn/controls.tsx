@@ -14,7 +14,7 @@ import type { OpenSession } from "./use_session.ts";
 const COMMAND_LENGTH_MAX = 12;
 
 function ActionButton(
-  { control, session, change }: OpenSession & { readonly control: UserAction },
+  { control, session, updateSession }: OpenSession & { readonly control: UserAction },
 ): JSX.Element {
   return (
     <button
@@ -22,7 +22,7 @@ function ActionButton(
       aria-keyshortcuts={control.key}
       // Unlike `disabled`, `aria-disabled` lets the button keep the keyboard focus.
       aria-disabled={control.actionOf(session) === null}
-      onClick={() => change((session) => perform(control, session))}
+      onClick={() => updateSession((session) => perform(control, session))}
     >
       {control.labelOf(session)}
       <Key name={control.key} />
@@ -30,13 +30,13 @@ function ActionButton(
   );
 }
 
-function CommandForm({ session, change }: OpenSession): JSX.Element {
+function CommandForm({ session, updateSession }: OpenSession): JSX.Element {
   return (
     <form
       class="row"
       onSubmit={(event) => {
         event.preventDefault();
-        change((session) => perform(sendAction, session));
+        updateSession((session) => perform(sendAction, session));
       }}
     >
       <input
@@ -45,7 +45,8 @@ function CommandForm({ session, change }: OpenSession): JSX.Element {
         maxLength={COMMAND_LENGTH_MAX}
         value={session.command}
         required
-        onInput={({ currentTarget }) => change((session) => session.draft = currentTarget.value)}
+        onInput={({ currentTarget }) =>
+          updateSession((session) => session.draftCommand = currentTarget.value)}
       />
       <button type="submit" aria-keyshortcuts={sendAction.key}>
         {sendAction.labelOf(session)}
@@ -55,7 +56,7 @@ function CommandForm({ session, change }: OpenSession): JSX.Element {
   );
 }
 
-function SplitForm({ session, change }: OpenSession): JSX.Element {
+function SplitForm({ session, updateSession }: OpenSession): JSX.Element {
   const [side, setSide] = useState<readonly number[]>([1, 2]);
   return (
     <details>
@@ -63,7 +64,7 @@ function SplitForm({ session, change }: OpenSession): JSX.Element {
       <form
         onSubmit={(event) => {
           event.preventDefault();
-          change((session) => session.act({ type: "split", nodes: side }));
+          updateSession((session) => session.act({ type: "split", nodes: side }));
         }}
       >
         <fieldset class="row">

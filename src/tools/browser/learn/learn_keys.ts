@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { KeyEffects, KeyListProps } from "../parts/keys.tsx";
+import type { ShortcutHandlers, ShortcutListProps } from "../parts/keys.tsx";
 import { healAction, nodeActions, perform, sendAction, type UserAction } from "./user_actions.ts";
 import type { LearnSession } from "./learn_session.ts";
 import type { OpenSession } from "./use_session.ts";
@@ -16,7 +16,7 @@ function handlerForKey(key: string): ((session: LearnSession) => void) | undefin
   if (/^[1-9]$/.test(key)) {
     return (session) => {
       const exists = session.facts.picture.nodes.some(({ id }) => id === Number(key));
-      if (exists) session.selected = Number(key);
+      if (exists) session.selectedNodeId = Number(key);
     };
   }
   if (key === "ArrowLeft") return (session) => session.step(-1);
@@ -27,14 +27,14 @@ function handlerForKey(key: string): ((session: LearnSession) => void) | undefin
   return undefined;
 }
 
-export function keyEffectsOf({ change }: OpenSession): KeyEffects {
+export function shortcutHandlers({ updateSession }: OpenSession): ShortcutHandlers {
   return (key) => {
     const effect = handlerForKey(key);
-    return effect && (() => change(effect));
+    return effect && (() => updateSession(effect));
   };
 }
 
-export const learnKeys: KeyListProps["keys"] = [
+export const learnKeys: ShortcutListProps["keys"] = [
   ["1 to 9", "Select a node"],
   ["P or space", "Play, pause"],
   ["← →", "Step back and forward"],

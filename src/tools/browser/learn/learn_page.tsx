@@ -6,7 +6,7 @@
 import type { JSX } from "preact";
 import { useEffect, useRef } from "preact/hooks";
 import { Announcement } from "../parts/announcement.tsx";
-import { KeyList, useKeys } from "../parts/keys.tsx";
+import { ShortcutList, useShortcuts } from "../parts/keys.tsx";
 import { Logs } from "../parts/logs.tsx";
 import { Notice } from "../parts/notice.tsx";
 import { Panel } from "../parts/panel.tsx";
@@ -14,16 +14,16 @@ import { Ring } from "../parts/ring.tsx";
 import { pictureSentence } from "../parts/sentences.ts";
 import { SteadyText } from "../parts/steady_text.tsx";
 import { Controls } from "./controls.tsx";
-import { keyEffectsOf, learnKeys } from "./learn_keys.ts";
+import { learnKeys, shortcutHandlers } from "./learn_keys.ts";
 import type { Lesson } from "./lesson.ts";
 import { LessonList } from "./lesson_list.tsx";
 import { LessonText } from "./lesson_text.tsx";
-import { secondsOf, TimeControls } from "./time_controls.tsx";
+import { formatSeconds, TimeControls } from "./time_controls.tsx";
 import { type OpenSession, useSession } from "./use_session.ts";
 
 const EVENTS_MAX = 30;
 
-function EventList({ session, change }: OpenSession): JSX.Element {
+function EventList({ session, updateSession }: OpenSession): JSX.Element {
   const { startMs } = session.tape.scenario;
   const events = session.facts.events.filter(({ atMs }) => atMs >= startMs);
   const newest = events.slice(-EVENTS_MAX).reverse();
@@ -36,9 +36,9 @@ function EventList({ session, change }: OpenSession): JSX.Element {
             <button
               type="button"
               title="Go back to this moment"
-              onClick={() => change((session) => session.seek(atMs))}
+              onClick={() => updateSession((session) => session.seek(atMs))}
             >
-              <time>{secondsOf(atMs - startMs)}</time>
+              <time>{formatSeconds(atMs - startMs)}</time>
               <span>{text}</span>
             </button>
           </li>
@@ -65,8 +65,8 @@ function Question({ lesson }: { readonly lesson: Lesson }): JSX.Element {
 
 export function LearnPage(): JSX.Element {
   const open = useSession();
-  const [isOn, setOn] = useKeys(keyEffectsOf(open));
-  const { session, solved, linkError, change } = open;
+  const [isOn, setOn] = useShortcuts(shortcutHandlers(open));
+  const { session, solved, linkError, updateSession } = open;
   const { violation } = session.facts;
   const state = pictureSentence(session.facts.picture);
   const alarm = violation === null
@@ -88,7 +88,7 @@ export function LearnPage(): JSX.Element {
         <div class="words">
           <Question lesson={session.lesson} />
           <LessonText key={session.lesson.id} {...open} />
-          <KeyList keys={learnKeys} isOn={isOn} setOn={setOn} />
+          <ShortcutList keys={learnKeys} isOn={isOn} setOn={setOn} />
         </div>
         <div class="stage">
           <section class="world" aria-label="The cluster">
@@ -101,7 +101,7 @@ export function LearnPage(): JSX.Element {
             <Ring
               picture={session.facts.picture}
               selected={session.node}
-              onSelect={(id) => change((session) => session.selected = id)}
+              onSelect={(id) => updateSession((session) => session.selectedNodeId = id)}
             />
           </section>
           <TimeControls {...open} />

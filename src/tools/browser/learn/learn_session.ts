@@ -15,14 +15,14 @@ export class LearnSession {
   /** True if the goal has been reached at any time. Rewinding does not reset it. */
   isSolved = false;
   /** The lesson paragraphs whose display condition has been met. */
-  readonly notes = new Set<Note>();
+  readonly revealedNotes = new Set<Note>();
   /** These lists cover the whole recording, including the part after the displayed time. */
   events: readonly WorldEvent[];
   actions: readonly TimedAction[];
   /** The node that the user selected. If null, the controls apply to the leader. */
-  selected: number | null = null;
+  selectedNodeId: number | null = null;
   /** The command that the user has typed. If null, a suggested command is used. */
-  draft: string | null = null;
+  draftCommand: string | null = null;
 
   /** The elapsed time below one millisecond, which the simulation cannot represent. */
   #fractionMs = 0;
@@ -38,12 +38,12 @@ export class LearnSession {
   }
 
   get node(): number {
-    return this.selected ?? leaderOf(this.facts.picture)?.id ?? 1;
+    return this.selectedNodeId ?? leaderOf(this.facts.picture)?.id ?? 1;
   }
 
   get command(): string {
     const sent = this.facts.actions.filter(({ action }) => action.type === "propose").length;
-    return this.draft ?? `x=${sent + 1}`;
+    return this.draftCommand ?? `x=${sent + 1}`;
   }
 
   advance(elapsedMs: number): void {
@@ -73,11 +73,11 @@ export class LearnSession {
     if (action.type === "propose") {
       // Keep a rejected command in the input field, so that the user can send it to another node.
       const isTaken = this.facts.picture.nodes.some(({ lastIndex }, at) => lastIndex > ends[at]!);
-      this.draft = isTaken ? null : action.text;
+      this.draftCommand = isTaken ? null : action.text;
     } else if ("node" in action) {
       // Keep the node selected. Otherwise the selection would move to the new leader after the user
       // kills the old one.
-      this.selected = action.node;
+      this.selectedNodeId = action.node;
     }
   }
 
@@ -88,7 +88,7 @@ export class LearnSession {
       this.actions = this.facts.actions;
     }
     for (const note of this.lesson.notes) {
-      if (note.when?.(this.facts) ?? true) this.notes.add(note);
+      if (note.when?.(this.facts) ?? true) this.revealedNotes.add(note);
     }
     this.isSolved ||= this.lesson.goal?.isReached(this.facts) ?? false;
   }

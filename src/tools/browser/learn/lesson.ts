@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { type DrawnNode, leaderOf, type Picture, sidesOf } from "../parts/picture.ts";
+import { type DrawnNode, leaderOf, partitionSides, type Picture } from "../parts/picture.ts";
 import type { Scenario, WorldFacts } from "./world.ts";
 
 /** Explanatory text. A term between two asterisks is displayed as a newly defined term. */
@@ -43,7 +43,7 @@ export interface Lesson {
 export function unreachableNodes(picture: Picture): DrawnNode[] {
   const leader = leaderOf(picture);
   if (leader === undefined) return [];
-  const side = sidesOf(picture).find((ids) => ids.includes(leader.id)) ?? [];
+  const side = partitionSides(picture).find((ids) => ids.includes(leader.id)) ?? [];
   return picture.nodes.filter(({ id }) => !side.includes(id));
 }
 

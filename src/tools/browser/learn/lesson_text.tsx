@@ -66,7 +66,7 @@ export function LessonText(open: OpenSession): JSX.Element {
   return (
     <section class="lesson" aria-labelledby="question">
       <div aria-live="polite">
-        {lesson.notes.filter((note) => session.notes.has(note)).map(({ text }) => (
+        {lesson.notes.filter((note) => session.revealedNotes.has(note)).map(({ text }) => (
           <p key={text}>
             <MarkupText markup={text} />
           </p>

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { leaderOf, type Picture, sidesOf } from "../parts/picture.ts";
+import { leaderOf, partitionSides, type Picture } from "../parts/picture.ts";
 import { haveSameLog, type Lesson, termAt, unreachableNodes } from "./lesson.ts";
 import type { WorldFacts } from "./world.ts";
 import { figure8, Script, type Setup } from "./world_scenarios.ts";
@@ -111,7 +111,7 @@ const minority: Lesson = {
 };
 
 function isHealed(picture: Picture): boolean {
-  return sidesOf(picture)[0]?.length === picture.nodes.length;
+  return partitionSides(picture)[0]?.length === picture.nodes.length;
 }
 
 const heal: Lesson = {

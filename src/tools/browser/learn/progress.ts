@@ -7,7 +7,7 @@
 
 const NAME = "raft-learn-solved";
 
-export function loadSolved(): ReadonlySet<string> {
+export function loadSolvedLessons(): ReadonlySet<string> {
   try {
     return new Set((localStorage.getItem(NAME) ?? "").split(" ").filter((id) => id !== ""));
   } catch {
@@ -15,7 +15,7 @@ export function loadSolved(): ReadonlySet<string> {
   }
 }
 
-export function saveSolved(ids: ReadonlySet<string>): void {
+export function saveSolvedLessons(ids: ReadonlySet<string>): void {
   try {
     localStorage.setItem(NAME, [...ids].join(" "));
   } catch {

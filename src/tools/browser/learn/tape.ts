@@ -47,14 +47,14 @@ export class Tape {
   seek(atMs: number): void {
     const { startMs } = this.scenario;
     const wantedMs = Math.min(Math.max(startMs, Math.round(atMs)), worldSettings.lengthMaxMs);
-    if (wantedMs > this.endMs) this.#worldRun.goTo(wantedMs);
+    if (wantedMs > this.endMs) this.#worldRun.advanceTo(wantedMs);
     this.nowMs = Math.min(wantedMs, this.endMs);
   }
 
   /** Moves to the next or previous message delivery or timeout. */
   step(direction: 1 | -1): void {
-    if (direction === -1) return this.seek(this.#worldRun.lastBefore(this.nowMs));
-    const nextMs = this.#worldRun.firstAfter(this.nowMs);
+    if (direction === -1) return this.seek(this.#worldRun.previousFrameMs(this.nowMs));
+    const nextMs = this.#worldRun.nextFrameMs(this.nowMs);
     if (nextMs !== undefined) return this.seek(nextMs);
     this.#worldRun.step();
     this.seek(this.endMs);

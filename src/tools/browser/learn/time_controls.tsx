@@ -15,11 +15,11 @@ const LINE_MS_MIN = 30_000;
 /** Marks are rounded to this many positions, because the bar cannot display more. */
 const MARKS_MAX = 400;
 
-export function secondsOf(atMs: number): string {
+export function formatSeconds(atMs: number): string {
   return `${(atMs / 1_000).toFixed(1)} s`;
 }
 
-function TimeSlider({ session, change }: OpenSession): JSX.Element {
+function TimeSlider({ session, updateSession }: OpenSession): JSX.Element {
   const { startMs } = session.tape.scenario;
   const { nowMs } = session.facts;
   let lengthMs = LINE_MS_MIN;
@@ -41,29 +41,29 @@ function TimeSlider({ session, change }: OpenSession): JSX.Element {
       <input
         type="range"
         aria-label="Time"
-        aria-valuetext={secondsOf(nowMs - startMs)}
+        aria-valuetext={formatSeconds(nowMs - startMs)}
         min={0}
         max={lengthMs}
         step={100}
         value={nowMs - startMs}
         onInput={({ currentTarget }) =>
-          change((session) => session.seek(startMs + Number(currentTarget.value)))}
+          updateSession((session) => session.seek(startMs + Number(currentTarget.value)))}
       />
     </div>
   );
 }
 
 export function TimeControls(props: OpenSession): JSX.Element {
-  const { session, change, speed, setSpeed } = props;
+  const { session, updateSession, speed, setSpeed } = props;
   const { facts, tape, isPlaying } = session;
   return (
     <TimeBar
       {...{ isPlaying, speed, speeds, setSpeed }}
-      toggle={() => change((session) => session.isPlaying = !session.isPlaying)}
-      step={(direction) => change((session) => session.step(direction))}
+      toggle={() => updateSession((session) => session.isPlaying = !session.isPlaying)}
+      step={(direction) => updateSession((session) => session.step(direction))}
       stepNames={["Step back", "Step forward"]}
       isAtStart={facts.nowMs <= tape.scenario.startMs}
-      time={secondsOf(facts.nowMs - tape.scenario.startMs)}
+      time={formatSeconds(facts.nowMs - tape.scenario.startMs)}
     >
       <TimeSlider {...props} />
     </TimeBar>

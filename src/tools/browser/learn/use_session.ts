@@ -7,7 +7,7 @@
 import { useEffect, useRef, useState } from "preact/hooks";
 import { usePlaying } from "../parts/use_playing.ts";
 import { lessons } from "./lessons.ts";
-import { loadSolved, saveSolved } from "./progress.ts";
+import { loadSolvedLessons, saveSolvedLessons } from "./progress.ts";
 import { LearnSession } from "./learn_session.ts";
 import { Tape, tapeFromText } from "./tape.ts";
 
@@ -18,7 +18,7 @@ export interface OpenSession {
   readonly setSpeed: (speed: number) => void;
   readonly linkError: string | null;
   /** Applies a change to the session and redraws the page. */
-  readonly change: (what: (session: LearnSession) => void) => void;
+  readonly updateSession: (what: (session: LearnSession) => void) => void;
   readonly restart: () => void;
   /** Stores the recording and the current time in the page's URL, and returns that URL. */
   readonly share: () => string;
@@ -47,12 +47,12 @@ export function useSession(): OpenSession {
   const [speed, setSpeed] = useState(0.5);
   const [, setDrawn] = useState(0);
   const redraw = () => setDrawn((drawn) => drawn + 1);
-  const solved = useRef(loadSolved());
+  const solved = useRef(loadSolvedLessons());
   const { session, linkError } = opened;
   const { id } = session.lesson;
   if (session.isSolved && !solved.current.has(id)) {
     solved.current = new Set([...solved.current, id]);
-    saveSolved(solved.current);
+    saveSolvedLessons(solved.current);
   }
   useEffect(() => {
     const open = () => setOpened(sessionFromFragment(location.hash));
@@ -69,7 +69,7 @@ export function useSession(): OpenSession {
     speed,
     setSpeed,
     linkError,
-    change(what) {
+    updateSession(what) {
       what(session);
       redraw();
     },

@@ -6,7 +6,7 @@
 import { unreachable } from "../../../base/assert.ts";
 import type { MemberAction, NodeId } from "../../../base/types.ts";
 import { memberChange, refusalMessage } from "../../simulator/cores/cluster.ts";
-import { listOf } from "../../incident/report/wording.ts";
+import { joinWithAnd } from "../../incident/report/wording.ts";
 import type { Action } from "./world.ts";
 import type { WorldCluster } from "./world_cluster.ts";
 
@@ -37,7 +37,7 @@ function applyAction(cluster: WorldCluster, action: Action): string {
         return "No partition: all nodes are on the same side";
       }
       cutLinksBetween(cluster, some, others);
-      return `The network is partitioned: ${listOf(some)} cannot reach ${listOf(others)}`;
+      return `The network is partitioned: ${joinWithAnd(some)} cannot reach ${joinWithAnd(others)}`;
     }
     case "heal":
       heal(cluster);
@@ -86,7 +86,7 @@ function cutLinksBetween(
 ) {
   for (const a of some) {
     for (const b of others) {
-      if (cluster.cuts.has(`${a}>${b}`)) continue;
+      if (cluster.cutLinks.has(`${a}>${b}`)) continue;
       cluster.cut(a, b);
       cluster.disconnect(a, b);
     }
@@ -98,7 +98,7 @@ function cutLinksBetween(
  * been lost.
  */
 function heal(cluster: WorldCluster): void {
-  const pairs = [...cluster.cuts].map((cut) => cut.split(">").map(Number));
+  const pairs = [...cluster.cutLinks].map((cut) => cut.split(">").map(Number));
   cluster.heal();
   for (const [a, b] of pairs) if (a! < b!) cluster.disconnect(a!, b!);
 }

@@ -14,8 +14,8 @@ import type { Deadline, WorldCluster } from "./world_cluster.ts";
 import { worldSettings } from "./world_settings.ts";
 
 export interface NodeCapture {
-  readonly drawn: Omit<DrawnNode, "timer">;
-  readonly deadline: Deadline | null;
+  readonly drawnNode: Omit<DrawnNode, "timer">;
+  readonly electionDeadline: Deadline | null;
   /** The role that the core reports, or null if the node is down. */
   readonly role: Role | null;
   readonly leaderId: NodeId | null;
@@ -39,7 +39,7 @@ export function captureNode(
   const leaderId = core?.leaderId ?? null;
   const campaigns = role !== null && role !== "follower";
   return {
-    drawn: {
+    drawnNode: {
       id,
       role: isMember ? drawnRole(role, isVoter) : "unreachable",
       note: nodeStatusNote(cluster, node, isMember),
@@ -50,11 +50,11 @@ export function captureNode(
       firstIndex: node.baseIndex + 1,
       lastIndex: log.length,
       // A node that is down is drawn with its last commit index, which a restart resets.
-      commitIndex: core?.commitIndex ?? before!.drawn.commitIndex,
-      entries: drawnEntries(log, before?.drawn),
-      reaches: isUp && isMember ? cluster.reachedFrom(id) : [],
+      commitIndex: core?.commitIndex ?? before!.drawnNode.commitIndex,
+      entries: drawnEntries(log, before?.drawnNode),
+      reaches: isUp && isMember ? cluster.reachablePeers(id) : [],
     },
-    deadline: isUp && isVoter ? cluster.electionDeadline(id) ?? null : null,
+    electionDeadline: isUp && isVoter ? cluster.electionDeadline(id) ?? null : null,
     role,
     leaderId,
     configuration,
@@ -81,7 +81,7 @@ function nodeStatusNote(cluster: WorldCluster, node: CoreNode, isMember: boolean
 
 function drawnEntries(
   log: readonly CoreEntry[],
-  before: NodeCapture["drawn"] | undefined,
+  before: NodeCapture["drawnNode"] | undefined,
 ): readonly DrawnEntry[] {
   // Two logs with the same last index and term are identical (Log Matching, §5.3).
   const isSame = before?.lastIndex === log.length &&
@@ -91,18 +91,20 @@ function drawnEntries(
   return log.slice(first).map((entry, position) => ({
     index: first + position + 1,
     term: entry.term,
-    text: textOf(entry),
+    text: entryLabel(entry),
   }));
 }
 
-export function textOf({ configuration, isNoop, payload }: CoreEntry): string {
+export function entryLabel({ configuration, isNoop, payload }: CoreEntry): string {
   if (configuration === undefined) return isNoop === true ? "new term" : payload;
   if (configuration.votersOld.length > 0) return "joint";
   const { voters, learners } = configuration;
-  return learners.length > 0 ? `${idsOf(learners).join(" ")} learns` : idsOf(voters).join(" ");
+  return learners.length > 0
+    ? `${sortedMemberIds(learners).join(" ")} learns`
+    : sortedMemberIds(voters).join(" ");
 }
 
 /** Returns the ids in ascending order. */
-export function idsOf(members: Configuration["voters"]): NodeId[] {
+export function sortedMemberIds(members: Configuration["voters"]): NodeId[] {
   return members.map(({ id }) => id).sort((a, b) => a - b);
 }

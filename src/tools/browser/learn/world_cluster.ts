@@ -17,7 +17,7 @@ import type { NodeId } from "../../../base/types.ts";
 import type { Scenario } from "./world.ts";
 import { timerMs, worldSettings } from "./world_settings.ts";
 
-export interface Transit extends InFlight {
+export interface TimedMessage extends InFlight {
   readonly number: number;
   /** The displayed departure time. Queueing on the link can make it later than the real send. */
   readonly sentMs: number;
@@ -28,14 +28,14 @@ export interface Transit extends InFlight {
 
 export interface Deadline {
   /** Identifies one arming of the timer. It changes when the timer is reset. */
-  readonly arming: number;
+  readonly generation: number;
   readonly atMs: number;
   readonly durationMs: number;
 }
 
 type NextStep =
   & { readonly atMs: number }
-  & ({ readonly transit: Transit } | { readonly id: NodeId; readonly timer: Timer });
+  & ({ readonly transit: TimedMessage } | { readonly id: NodeId; readonly timer: Timer });
 
 export class WorldCluster extends CoreCluster {
   nowMs = 0;
@@ -45,7 +45,7 @@ export class WorldCluster extends CoreCluster {
   /** The nodes that stopped after learning that they were removed. */
   readonly removed = new Set<NodeId>();
   /** Lost messages, kept for drawing until the time at which they would have arrived. */
-  #lostMessages: Transit[] = [];
+  #lostMessages: TimedMessage[] = [];
   readonly #timerDeadlines = new Map<NodeId, Map<Timer, Deadline>>();
   readonly #random = new Map<NodeId, Prng>();
   #sentCount = 0;
@@ -70,27 +70,27 @@ export class WorldCluster extends CoreCluster {
   }
 
   /** The messages to draw, both in flight and lost. */
-  get transits(): Transit[] {
-    return [...this.inFlight as Transit[], ...this.#lostMessages];
+  get visibleMessages(): TimedMessage[] {
+    return [...this.inFlight as TimedMessage[], ...this.#lostMessages];
   }
 
   /** The time of the next step, or Infinity if no step is pending. */
-  get nextMs(): number {
+  get nextStepMs(): number {
     this.#cachedNextStep ??= this.#findNextStep();
     return Math.max(this.#cachedNextStep?.atMs ?? Infinity, this.nowMs + 1);
   }
 
-  goTo(atMs: number): void {
-    while (this.nextMs <= atMs) this.advance();
+  advanceTo(atMs: number): void {
+    while (this.nextStepMs <= atMs) this.runNextStep();
     this.nowMs = atMs;
   }
 
-  advance(): void {
-    this.nowMs = this.nextMs;
+  runNextStep(): void {
+    this.nowMs = this.nextStepMs;
     const due = this.#cachedNextStep;
     if (!due) return;
     if ("transit" in due) {
-      this.take((one) => one === due.transit);
+      this.takeMessage((one) => one === due.transit);
       if (this.#isFromRemoved(due.transit)) this.#stopRemoved(due.transit.from);
       else this.deliverOne(due.transit);
     } else {
@@ -107,20 +107,20 @@ export class WorldCluster extends CoreCluster {
     for (const node of this.nodes.values()) {
       const deadlines = this.#timerDeadlines.get(node.id)!;
       for (const timer of deadlines.keys()) if (!node.timers.has(timer)) deadlines.delete(timer);
-      for (const [timer, arming] of node.timers) {
+      for (const [timer, generation] of node.timers) {
         const baseMs = timerMs[timer];
-        if (baseMs === null || deadlines.get(timer)?.arming === arming) continue;
+        if (baseMs === null || deadlines.get(timer)?.generation === generation) continue;
         const durationMs = timer === "election"
           ? this.#random.get(node.id)!.range(baseMs, 2 * baseMs)
           : baseMs;
-        deadlines.set(timer, { arming, atMs: this.nowMs + durationMs, durationMs });
+        deadlines.set(timer, { generation, atMs: this.nowMs + durationMs, durationMs });
       }
     }
   }
 
-  reachedFrom(id: NodeId): NodeId[] {
+  reachablePeers(id: NodeId): NodeId[] {
     return this.nodesUp.map((other) => other.id)
-      .filter((other) => other !== id && !this.cuts.has(`${id}>${other}`));
+      .filter((other) => other !== id && !this.cutLinks.has(`${id}>${other}`));
   }
 
   /** The message is lost if the link is cut or the receiver is down. */
@@ -144,7 +144,7 @@ export class WorldCluster extends CoreCluster {
 
   /** Keeps the dropped messages, to draw them as lost. */
   override drop(which: (one: InFlight) => boolean = () => true): void {
-    for (const one of this.inFlight as Transit[]) {
+    for (const one of this.inFlight as TimedMessage[]) {
       if (!which(one)) continue;
       one.lostMs = Math.min(one.lostMs, this.nowMs);
       this.#lostMessages.push(one);
@@ -153,24 +153,25 @@ export class WorldCluster extends CoreCluster {
   }
 
   /** Disables tracing, because `WorldRun` records everything that the page displays. */
-  override note(): void {}
+  override addTraceLine(): void {}
 
   override restart(id: NodeId): void {
     this.removed.delete(id);
     super.restart(id);
   }
 
-  override stepped(node: CoreNode, input: Input): void {
+  override onStepped(node: CoreNode, input: Input): void {
     this.changedNodes.add(node.id);
-    super.stepped(node, input);
+    super.onStepped(node, input);
   }
 
   /** True if the sender has been removed, and only the receiver knows this. */
-  #isFromRemoved({ from, to }: Transit): boolean {
+  #isFromRemoved({ from, to }: TimedMessage): boolean {
     const [sender, receiver] = [this.node(from), this.node(to)];
     const isMember = (node: CoreNode) =>
       node.isUp && memberOf(node.core.configuration, from) !== null;
-    return receiver.isUp && isMember(sender) && !isMember(receiver) && !this.checker.needs(sender);
+    return receiver.isUp && isMember(sender) && !isMember(receiver) &&
+      !this.checker.isNodeNeeded(sender);
   }
 
   #stopRemoved(id: NodeId): void {
@@ -179,13 +180,13 @@ export class WorldCluster extends CoreCluster {
     this.crash(id);
   }
 
-  #messagesOnLink(from: NodeId, to: NodeId): Transit[] {
-    return (this.inFlight as Transit[]).filter((one) => one.from === from && one.to === to);
+  #messagesOnLink(from: NodeId, to: NodeId): TimedMessage[] {
+    return (this.inFlight as TimedMessage[]).filter((one) => one.from === from && one.to === to);
   }
 
   #findNextStep(): NextStep | null {
     let next: NextStep | null = null;
-    for (const transit of this.inFlight as Transit[]) {
+    for (const transit of this.inFlight as TimedMessage[]) {
       const { arrivesMs: atMs } = transit;
       if (next === null || atMs < next.atMs) next = { atMs, transit };
     }

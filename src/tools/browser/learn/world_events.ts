@@ -8,8 +8,8 @@ import type { Message } from "../../../core/consensus/messages.ts";
 import type { CoreEntriesSource } from "../../simulator/cores/log.ts";
 import type { Configuration } from "../../../base/types.ts";
 import type { DrawnMessageKind } from "../parts/picture.ts";
-import { listOf } from "../../incident/report/wording.ts";
-import { idsOf, type NodeCapture, textOf } from "./world_capture.ts";
+import { joinWithAnd } from "../../incident/report/wording.ts";
+import { entryLabel, type NodeCapture, sortedMemberIds } from "./world_capture.ts";
 
 /** Returns null if nothing notable changed. */
 export function describeChange(
@@ -17,7 +17,7 @@ export function describeChange(
   after: NodeCapture,
   nowMs: number,
 ): string | null {
-  const { role, drawn: { id, term, isVoter, note } } = after;
+  const { role, drawnNode: { id, term, isVoter, note } } = after;
   const name = `Node ${id}`;
   if (before.role === null) return null;
   // The kill action adds its own event.
@@ -25,7 +25,7 @@ export function describeChange(
   if (role === "leader" && before.role !== "leader") {
     return `${name} wins a majority and becomes the leader in term ${term}`;
   }
-  const isNewTerm = term > before.drawn.term;
+  const isNewTerm = term > before.drawnNode.term;
   if (role !== "leader" && before.role === "leader") {
     if (isNewTerm) return `${name} sees the higher term ${term} and steps down`;
     if (!isVoter) return `${name} is no longer a voter and steps down`;
@@ -33,28 +33,30 @@ export function describeChange(
   }
   if (role === "candidate" && isNewTerm) return `${name} requests votes in term ${term}`;
   if (role === "preCandidate" && !before.hasCampaigned) {
-    const { atMs, durationMs } = before.deadline ?? { atMs: Infinity, durationMs: 0 };
+    const { atMs, durationMs } = before.electionDeadline ?? { atMs: Infinity, durationMs: 0 };
     const silence = (durationMs / 1_000).toFixed(1);
     const reason = atMs <= nowMs ? `has had no heartbeat for ${silence} s and ` : "";
     return `${name} ${reason}requests pre-votes`;
   }
-  return describeLostEntries(before.drawn, after.drawn);
+  return describeLostEntries(before.drawnNode, after.drawnNode);
 }
 
 export function describeMembers(before: Configuration, after: Configuration): string | null {
   // A joint configuration is only an intermediate step (§6).
   if (after.votersOld.length > 0) return null;
-  const known = idsOf([...before.voters, ...before.learners]);
-  const learners = idsOf(after.learners).filter((id) => !known.includes(id));
+  const known = sortedMemberIds([...before.voters, ...before.learners]);
+  const learners = sortedMemberIds(after.learners).filter((id) => !known.includes(id));
   if (learners.length > 0) {
-    return `Node ${listOf(learners)} joins as a learner: it receives the log but cannot vote yet`;
+    return `Node ${
+      joinWithAnd(learners)
+    } joins as a learner: it receives the log but cannot vote yet`;
   }
-  return `The voters are now ${listOf(idsOf(after.voters))}`;
+  return `The voters are now ${joinWithAnd(sortedMemberIds(after.voters))}`;
 }
 
 function describeLostEntries(
-  before: NodeCapture["drawn"],
-  after: NodeCapture["drawn"],
+  before: NodeCapture["drawnNode"],
+  after: NodeCapture["drawnNode"],
 ): string | null {
   if (before.entries === after.entries) return null;
   const first = after.entries[0]?.index ?? 1;
@@ -66,7 +68,7 @@ function describeLostEntries(
     `${lost.map(({ text }) => text).join(", ")}`;
 }
 
-export function kindOf(message: Message): DrawnMessageKind {
+export function messageKind(message: Message): DrawnMessageKind {
   switch (message.type) {
     case "appendEntriesRequest":
       return message.entries === null ? "heartbeat" : "entries";
@@ -82,13 +84,13 @@ export function kindOf(message: Message): DrawnMessageKind {
   }
 }
 
-export function labelOf(message: Message): string {
+export function messageLabel(message: Message): string {
   const { term } = message;
   switch (message.type) {
     case "appendEntriesRequest": {
       const { entries, prevLogIndex, leaderCommit } = message;
       if (entries === null) return `heartbeat of term ${term}, committed up to ${leaderCommit}`;
-      const texts = (entries.source as CoreEntriesSource).entries.map(textOf).join(", ");
+      const texts = (entries.source as CoreEntriesSource).entries.map(entryLabel).join(", ");
       return `after entry ${prevLogIndex}: ${texts}`;
     }
     case "appendEntriesResponse":

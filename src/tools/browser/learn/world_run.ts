@@ -9,19 +9,19 @@ import { countUntil } from "../parts/count_until.ts";
 import type { DrawnNode, Picture } from "../parts/picture.ts";
 import type { Action, Scenario, TimedAction, WorldEvent, WorldFacts } from "./world.ts";
 import { perform } from "./world_actions.ts";
-import { type Transit, WorldCluster } from "./world_cluster.ts";
-import { captureNode, idsOf, type NodeCapture } from "./world_capture.ts";
-import { describeChange, describeMembers, kindOf, labelOf } from "./world_events.ts";
+import { type TimedMessage, WorldCluster } from "./world_cluster.ts";
+import { captureNode, type NodeCapture, sortedMemberIds } from "./world_capture.ts";
+import { describeChange, describeMembers, messageKind, messageLabel } from "./world_events.ts";
 
 interface Frame {
   readonly atMs: number;
-  readonly captures: readonly NodeCapture[];
-  readonly transits: readonly Transit[];
+  readonly nodeCaptures: readonly NodeCapture[];
+  readonly messages: readonly TimedMessage[];
   /** The number of committed entries. */
-  readonly committed: number;
+  readonly committedCount: number;
   readonly configuration: Configuration;
   /** The number of events recorded up to this frame. */
-  events: number;
+  eventCount: number;
 }
 
 export class WorldRun {
@@ -39,20 +39,20 @@ export class WorldRun {
     this.#cluster = new WorldCluster(scenario);
     this.#recordFrame();
     this.play(scenario.before);
-    this.goTo(scenario.startMs);
+    this.advanceTo(scenario.startMs);
   }
 
   play(actions: readonly TimedAction[]): void {
     for (const { atMs, action } of actions) {
-      this.goTo(atMs);
+      this.advanceTo(atMs);
       this.act(action);
     }
   }
 
-  goTo(atMs: number): void {
-    while (this.violation === null && this.#cluster.nextMs <= atMs) {
+  advanceTo(atMs: number): void {
+    while (this.violation === null && this.#cluster.nextStepMs <= atMs) {
       this.#catchSafetyViolation(() => {
-        this.#cluster.advance();
+        this.#cluster.runNextStep();
         this.nowMs = this.#cluster.nowMs;
         this.#recordFrame();
       });
@@ -61,7 +61,7 @@ export class WorldRun {
   }
 
   step(): void {
-    this.goTo(this.#cluster.nextMs);
+    this.advanceTo(this.#cluster.nextStepMs);
   }
 
   /**
@@ -73,12 +73,12 @@ export class WorldRun {
     if (later >= 0) this.actions.length = later;
     this.#cluster = new WorldCluster(this.#scenario);
     for (const { atMs: doneMs, action } of this.actions) {
-      this.#cluster.goTo(doneMs);
+      this.#cluster.advanceTo(doneMs);
       perform(this.#cluster, action);
     }
-    this.#cluster.goTo(atMs);
+    this.#cluster.advanceTo(atMs);
     this.#frames.length = this.#frameIndexAt(atMs) + 1;
-    this.events.length = this.#frames.at(-1)!.events;
+    this.events.length = this.#frames.at(-1)!.eventCount;
     this.violation = null;
     this.nowMs = atMs;
   }
@@ -89,22 +89,22 @@ export class WorldRun {
     this.actions.push({ atMs: this.nowMs, action });
     this.#catchSafetyViolation(() => {
       const position = this.events.length;
-      this.#cluster.goTo(this.nowMs);
+      this.#cluster.advanceTo(this.nowMs);
       const text = perform(this.#cluster, action);
       this.#recordFrame(true);
       // List the action before the events that it caused.
       this.events.splice(position, 0, { atMs: this.nowMs, text });
-      this.#frames.at(-1)!.events = this.events.length;
+      this.#frames.at(-1)!.eventCount = this.events.length;
     });
   }
 
   /** Returns the time of the last frame before `atMs`, or 0 if there is none. */
-  lastBefore(atMs: number): number {
+  previousFrameMs(atMs: number): number {
     return this.#frames[this.#frameIndexAt(atMs - 1)]?.atMs ?? 0;
   }
 
   /** Returns the time of the first frame after `atMs`, or undefined if none is recorded yet. */
-  firstAfter(atMs: number): number | undefined {
+  nextFrameMs(atMs: number): number | undefined {
     return this.#frames[this.#frameIndexAt(atMs) + 1]?.atMs;
   }
 
@@ -114,11 +114,11 @@ export class WorldRun {
     return {
       nowMs: atMs,
       picture: frameToPicture(frame, atMs),
-      committed: committed.slice(0, frame.committed)
+      committed: committed.slice(0, frame.committedCount)
         .filter(({ configuration, isNoop }) => configuration === undefined && isNoop !== true)
         .map(({ payload }) => payload),
-      voters: idsOf(frame.configuration.voters),
-      events: this.events.slice(0, frame.events),
+      voters: sortedMemberIds(frame.configuration.voters),
+      events: this.events.slice(0, frame.eventCount),
       violation: atMs < this.nowMs ? null : this.violation,
     };
   }
@@ -131,7 +131,7 @@ export class WorldRun {
       this.violation = error instanceof Error ? error.message : String(error);
       this.#addEvent(`Safety violation (a bug in this program): ${this.violation}`);
       const last = this.#frames.at(-1)!;
-      this.#frames.push({ ...last, atMs: this.nowMs, events: this.events.length });
+      this.#frames.push({ ...last, atMs: this.nowMs, eventCount: this.events.length });
     }
   }
 
@@ -143,8 +143,8 @@ export class WorldRun {
   #recordFrame(isAction = false): void {
     const cluster = this.#cluster;
     const last = this.#frames.at(-1);
-    const captures = [...cluster.nodes.values()].map((node, position) => {
-      const before = last?.captures[position];
+    const nodeCaptures = [...cluster.nodes.values()].map((node, position) => {
+      const before = last?.nodeCaptures[position];
       if (before !== undefined && !isAction && !cluster.changedNodes.has(node.id)) return before;
       const capture = captureNode(cluster, node, before);
       const text = before === undefined ? null : describeChange(before, capture, this.nowMs);
@@ -154,7 +154,7 @@ export class WorldRun {
     cluster.changedNodes.clear();
     const { committed } = cluster.checker;
     let configuration = last?.configuration ?? cluster.node(1).core.configuration;
-    for (let position = last?.committed ?? 0; position < committed.length; position += 1) {
+    for (let position = last?.committedCount ?? 0; position < committed.length; position += 1) {
       const entry = committed[position]!;
       if (entry.configuration !== undefined) {
         const text = describeMembers(configuration, entry.configuration);
@@ -167,11 +167,11 @@ export class WorldRun {
     if (last?.atMs === this.nowMs) this.#frames.pop();
     this.#frames.push({
       atMs: this.nowMs,
-      captures,
-      transits: cluster.transits,
-      committed: committed.length,
+      nodeCaptures,
+      messages: cluster.visibleMessages,
+      committedCount: committed.length,
       configuration,
-      events: this.events.length,
+      eventCount: this.events.length,
     });
   }
 
@@ -181,18 +181,18 @@ export class WorldRun {
   }
 }
 
-function frameToPicture({ captures, transits }: Frame, nowMs: number): Picture {
+function frameToPicture({ nodeCaptures, messages }: Frame, nowMs: number): Picture {
   return {
     nowMs,
-    nodes: captures.map((capture) => drawnNode(capture, nowMs)),
-    messages: transits.filter(({ sentMs, arrivesMs, lostMs }) =>
+    nodes: nodeCaptures.map((capture) => drawnNode(capture, nowMs)),
+    messages: messages.filter(({ sentMs, arrivesMs, lostMs }) =>
       sentMs <= nowMs && (lostMs > nowMs || arrivesMs > nowMs)
     ).map(({ number, from, to, message, sentMs, arrivesMs, lostMs }) => ({
       key: `${number}`,
       from,
       to,
-      kind: kindOf(message),
-      text: labelOf(message),
+      kind: messageKind(message),
+      text: messageLabel(message),
       sentMs,
       arrivesMs,
       isLost: lostMs <= nowMs,
@@ -200,8 +200,8 @@ function frameToPicture({ captures, transits }: Frame, nowMs: number): Picture {
   };
 }
 
-function drawnNode({ drawn, deadline }: NodeCapture, nowMs: number): DrawnNode {
-  if (deadline === null) return { ...drawn, timer: null };
-  const { atMs, durationMs } = deadline;
+function drawnNode({ drawnNode: drawn, electionDeadline }: NodeCapture, nowMs: number): DrawnNode {
+  if (electionDeadline === null) return { ...drawn, timer: null };
+  const { atMs, durationMs } = electionDeadline;
   return { ...drawn, timer: { leftMs: Math.max(0, atMs - nowMs), durationMs } };
 }

@@ -13,7 +13,7 @@ interface Timed {
 
 export interface Line<Sample> {
   readonly name: string;
-  readonly isMarked: boolean;
+  readonly isHighlighted: boolean;
   readonly valueOf: (sample: Sample) => number | null;
 }
 
@@ -58,10 +58,10 @@ export function Chart<Sample extends Timed>(
       </figcaption>
       <div class="plot" onPointerMove={point} onPointerLeave={() => setPointedMs(null)}>
         <svg viewBox={`0 0 ${WIDTH} ${HEIGHT}`} preserveAspectRatio="none" aria-hidden="true">
-          {lines.map(({ name, isMarked, valueOf }) => (
+          {lines.map(({ name, isHighlighted, valueOf }) => (
             <path
               key={name}
-              class={isMarked ? "marked" : ""}
+              class={isHighlighted ? "marked" : ""}
               d={samplesToSvgPath(samples, (sample) => {
                 const value = valueOf(sample);
                 return value === null ? null : [xOf(sample.atMs), HEIGHT * (1 - value / top)];

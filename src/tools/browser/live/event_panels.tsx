@@ -22,7 +22,7 @@ export function Events(
       <ol>
         {events.slice(-LINES_MAX).reverse().map(({ key, atMs, name, message }) => (
           <li key={key} class={name}>
-            <time dateTime={new Date(atMs).toISOString()}>{timeOf(atMs)}</time>
+            <time dateTime={new Date(atMs).toISOString()}>{formatTimeOfDay(atMs)}</time>
             <span>{message}</span>
           </li>
         ))}
@@ -107,7 +107,7 @@ export function TokenForm(props: TokenFormProps): JSX.Element {
 }
 
 /** Formats the time of day. Includes the date if the time is at least 24 hours ago. */
-export function timeOf(atMs: number): string {
+export function formatTimeOfDay(atMs: number): string {
   const date = new Date(atMs);
   const time = date.toLocaleTimeString("en-GB");
   return Date.now() - atMs < DAY_MS

@@ -7,8 +7,8 @@
 import { counted, plural } from "../../../base/counted.ts";
 import type { FindingCode, HealthFinding } from "../../../core/wire/messages/health_verdict.ts";
 import type { LiveView } from "../../../core/wire/messages/live_view.ts";
-import { durationOf, sizeOf } from "./quantities.ts";
-import { failureOf, leaderOf } from "./situation.ts";
+import { formatDuration, formatSize } from "./quantities.ts";
+import { failureLabel, leaderOf } from "./situation.ts";
 
 export interface Figure {
   readonly title: string;
@@ -45,7 +45,7 @@ function severityTone(finding: HealthFinding | undefined): Figure["tone"] {
 function faultToleranceFigure(view: LiveView): Figure {
   const { failuresTolerated, status } = view.health;
   const voters = view.members.filter(({ isVoter }) => isVoter);
-  const working = voters.filter((voter) => failureOf(voter, view) === null);
+  const working = voters.filter((voter) => failureLabel(voter, view) === null);
   const isAtRisk = failuresTolerated === 0 && voters.length > 1;
   return {
     title: "Failures tolerated",
@@ -69,11 +69,11 @@ function storeSizeFigure(view: LiveView): Figure {
     return { title, tone, value: "–", detail: runsSql ? "SQL store" : "Custom state machine" };
   }
   const { usedBytes, quotaBytes, keys } = store;
-  const value = sizeOf(usedBytes);
+  const value = formatSize(usedBytes);
   const count = `${keys.toLocaleString("en")} ${plural(keys, "key")}`;
   if (quotaBytes === 0) return { title, tone, value, detail: `No quota, ${count}` };
   const share = usedBytes / quotaBytes;
-  const detail = `${Math.floor(100 * share)}% of ${sizeOf(quotaBytes)}, ${count}`;
+  const detail = `${Math.floor(100 * share)}% of ${formatSize(quotaBytes)}, ${count}`;
   return { title, tone, value, detail, share };
 }
 
@@ -85,10 +85,10 @@ function freeDiskFigure(view: LiveView): Figure {
     return freeBytes === null ? [] : { id, freeBytes };
   }).sort((a, b) => a.freeBytes - b.freeBytes);
   if (lowest === undefined) return { title, tone, ...UNKNOWN };
-  const value = sizeOf(lowest.freeBytes);
+  const value = formatSize(lowest.freeBytes);
   // Nodes that share a disk differ by a few bytes, which must not make the node id flicker.
   const { id } = view.members.find(({ activity }) =>
-    sizeOf(activity?.usage?.freeBytes ?? NaN) === value
+    formatSize(activity?.usage?.freeBytes ?? NaN) === value
   )!;
   return { title, tone, value, detail: `Lowest, on node ${id}` };
 }
@@ -105,7 +105,7 @@ function lastBackupFigure(view: LiveView): Figure {
   return {
     title,
     tone,
-    value: backup.ageMs === null ? "None yet" : `${durationOf(backup.ageMs)} ago`,
-    detail: `${isLate ? "Overdue: due" : "Due"} every ${durationOf(backup.everyMs)}`,
+    value: backup.ageMs === null ? "None yet" : `${formatDuration(backup.ageMs)} ago`,
+    detail: `${isLate ? "Overdue: due" : "Due"} every ${formatDuration(backup.everyMs)}`,
   };
 }

@@ -7,11 +7,11 @@ import type { JSX } from "preact";
 import { Command } from "../parts/command.tsx";
 import { Panel } from "../parts/panel.tsx";
 import { SteadyText } from "../parts/steady_text.tsx";
-import { commandsIn, type Remedy, type Situation, type Tone } from "./situation.ts";
+import { extractCommands, type Remedy, type Situation, type Tone } from "./situation.ts";
 import "./headline.css";
 
 /** The height is the same in every state, so that the drawing below does not move. */
-export function Headline({ tone, headline, meaning }: Omit<Situation, "problems">): JSX.Element {
+export function Headline({ tone, headline, impact }: Omit<Situation, "problems">): JSX.Element {
   return (
     <div class={`headline ${tone}`}>
       <svg viewBox="0 0 24 24" aria-hidden="true">
@@ -22,7 +22,7 @@ export function Headline({ tone, headline, meaning }: Omit<Situation, "problems"
         <SteadyText text={withNonBreakingNodeIds(headline)} />
       </h1>
       <p>
-        <SteadyText text={meaning} />
+        <SteadyText text={impact} />
       </p>
     </div>
   );
@@ -48,9 +48,9 @@ export function Problems(
   return (
     <Panel title="To do" class={`troubles ${tone}`}>
       <ul>
-        {problems.map(({ key, what, remedies }) => (
+        {problems.map(({ key, description, remedies }) => (
           <li key={key}>
-            <p>{what}</p>
+            <p>{description}</p>
             <Remedies remedies={remedies} />
           </li>
         ))}
@@ -67,7 +67,7 @@ export function Notes({ notes }: { readonly notes: readonly string[] }): JSX.Ele
         {notes.map((note) => (
           <li key={note}>
             <p>{note}</p>
-            <Remedies remedies={commandsIn(note).map((command) => ({ text: "", command }))} />
+            <Remedies remedies={extractCommands(note).map((command) => ({ text: "", command }))} />
           </li>
         ))}
       </ul>

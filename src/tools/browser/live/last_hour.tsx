@@ -9,7 +9,7 @@ import type { LiveLoad } from "../../../core/wire/messages/live_view.ts";
 import { Panel } from "../parts/panel.tsx";
 import { Chart } from "./chart.tsx";
 import { untilVisible } from "./feed.ts";
-import { countOf, latencyText, rateText } from "./sampler.ts";
+import { formatCount, latencyText, rateText } from "./sampler.ts";
 import { fetchFromNode } from "./fetch_from_node.ts";
 
 const POLL_MS = 5_000;
@@ -28,16 +28,20 @@ export function LastHour(): JSX.Element {
             samples={samples}
             span={SPAN}
             scaleMin={10}
-            lines={[{ name: "entries", isMarked: true, valueOf: (one) => one.entriesPerSecond }]}
+            lines={[{
+              name: "entries",
+              isHighlighted: true,
+              valueOf: (one) => one.entriesPerSecond,
+            }]}
             caption={(sample) => rateText(sample?.entriesPerSecond)}
-            format={countOf}
+            format={formatCount}
           />
           <Chart
             title="Write latency"
             samples={samples}
             span={SPAN}
             scaleMin={1}
-            lines={[{ name: "time", isMarked: true, valueOf: ({ commitMs }) => commitMs }]}
+            lines={[{ name: "time", isHighlighted: true, valueOf: ({ commitMs }) => commitMs }]}
             caption={(sample) => latencyText(sample?.commitMs)}
             format={(value) => `${value} ms`}
           />

@@ -7,7 +7,7 @@ import { type JSX, render } from "preact";
 import { useMemo } from "preact/hooks";
 import type { LiveView } from "../../../core/wire/messages/live_view.ts";
 import { Announcement } from "../parts/announcement.tsx";
-import { timeOf } from "./event_panels.tsx";
+import { formatTimeOfDay } from "./event_panels.tsx";
 import { useFeed } from "./feed.ts";
 import { Headline } from "./headline.tsx";
 import { KeyView } from "./keys/key_view.tsx";
@@ -18,8 +18,8 @@ import { Observer, type PageState } from "./observer.ts";
 import { Overview } from "./overview.tsx";
 import { RaftView } from "./raft_view.tsx";
 import { linkTo, useRoute } from "./route.ts";
-import { leaderOf, serverDown } from "./situation.ts";
-import { useTab } from "./tab.ts";
+import { leaderOf, serverDownSituation } from "./situation.ts";
+import { useTabStatus } from "./tab.ts";
 import { useToken } from "./token.ts";
 import "../parts/theme.css";
 import "./live.css";
@@ -34,11 +34,11 @@ function Page(): JSX.Element {
   const [token, setToken] = useToken();
   const route = useRoute();
   const observer = useMemo(() => new Observer(), []);
-  const { newest, isUnreachable } = useFeed(token, (view) => observer.take(view));
+  const { newest, isUnreachable } = useFeed(token, (view) => observer.update(view));
   const headline = isUnreachable
     ? "The server of this page is unreachable"
     : newest?.situation.headline ?? "Connecting to the cluster";
-  useTab(headline, isUnreachable ? "waiting" : newest?.situation.tone ?? "waiting");
+  useTabStatus(headline, isUnreachable ? "waiting" : newest?.situation.tone ?? "waiting");
   const current = VIEWS.has(route.view) ? route.view : "";
   return (
     <>
@@ -61,26 +61,26 @@ function Page(): JSX.Element {
             <Headline
               tone="waiting"
               headline={headline}
-              meaning="This page retries automatically."
+              impact="This page retries automatically."
             />
           )
-          : <Cluster seen={newest} {...{ isUnreachable, route, token, setToken }} />}
+          : <Cluster pageState={newest} {...{ isUnreachable, route, token, setToken }} />}
       </main>
     </>
   );
 }
 
 interface ClusterProps extends KeysProps {
-  readonly seen: PageState;
+  readonly pageState: PageState;
   readonly isUnreachable: boolean;
 }
 
-function Cluster({ seen, isUnreachable, ...props }: ClusterProps): JSX.Element {
-  const { view } = seen;
+function Cluster({ pageState, isUnreachable, ...props }: ClusterProps): JSX.Element {
+  const { view } = pageState;
   const situation = isUnreachable
-    ? serverDown(view, timeOf(view.atMs))
-    : { ...seen.situation, meaning: `${seen.situation.meaning} ${termText(view)}` };
-  const state = { ...seen, situation };
+    ? serverDownSituation(view, formatTimeOfDay(view.atMs))
+    : { ...pageState.situation, impact: `${pageState.situation.impact} ${termText(view)}` };
+  const state = { ...pageState, situation };
   return (
     <>
       <Headline {...situation} />
@@ -108,7 +108,7 @@ function termText(view: LiveView): string {
   const leader = leaderOf(view);
   const elected = view.events?.findLast(({ name }) => name === "leader");
   if (leader === null) return "";
-  const since = elected?.nodes.includes(leader.id) ? ` since ${timeOf(elected.atMs)}` : "";
+  const since = elected?.nodes.includes(leader.id) ? ` since ${formatTimeOfDay(elected.atMs)}` : "";
   return `Term ${leader.status!.term}${since}.`;
 }
 

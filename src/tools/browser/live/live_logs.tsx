@@ -8,7 +8,7 @@ import type { LiveView } from "../../../core/wire/messages/live_view.ts";
 import { Logs } from "../parts/logs.tsx";
 import { Panel } from "../parts/panel.tsx";
 import type { Picture } from "../parts/picture.ts";
-import { missingTexts, witnessText } from "./missing_logs.ts";
+import { explainMissingLogs, witnessText } from "./missing_logs.ts";
 
 interface LiveLogsProps {
   readonly view: LiveView;
@@ -25,7 +25,7 @@ export function LiveLogs({ view, picture, entriesPerBox }: LiveLogsProps): JSX.E
         <Logs picture={{ ...picture, nodes: shown }} entriesPerBox={entriesPerBox} />
       )}
       {witness !== null && <p class="none">{witness}</p>}
-      {missingTexts(view, picture).map((reason) => <p key={reason} class="none">{reason}</p>)}
+      {explainMissingLogs(view, picture).map((reason) => <p key={reason} class="none">{reason}</p>)}
     </Panel>
   );
 }

@@ -21,16 +21,16 @@ const GAP_MS = 220;
 const ENTRIES_MAX = 60;
 
 /** The last known state of a node, kept while the node is unreachable. */
-type Known = Pick<LiveMember, "status" | "activity">;
+type LastKnownState = Pick<LiveMember, "status" | "activity">;
 
 export class LivePicture {
-  readonly #lastKnownByNode = new Map<number, Known>();
+  readonly #lastKnownByNode = new Map<number, LastKnownState>();
   readonly #messageCounts = new Map<number, number>();
   readonly #messageDrawnAtMs = new Map<string, number>();
   #messages: readonly DrawnMessage[] = [];
 
   /** Merges a new view, and returns the picture at `nowMs`. */
-  take(view: LiveView, nowMs: number, entriesPerBox: number): Picture {
+  update(view: LiveView, nowMs: number, entriesPerBox: number): Picture {
     for (const { id, status, activity } of view.members) {
       if (status !== null) this.#lastKnownByNode.set(id, { status, activity });
     }
@@ -84,7 +84,11 @@ function messageText({ kind, entries, firstIndex, agrees }: ShownMessage): strin
 }
 
 /** A witness shows only the entries after its base snapshot, because it stores no others. */
-function asWitness(node: DrawnNode, { isCalled }: LiveWitness, { status }: Known): DrawnNode {
+function asWitness(
+  node: DrawnNode,
+  { isCalled }: LiveWitness,
+  { status }: LastKnownState,
+): DrawnNode {
   const stores = status !== null && status.lastIndex >= status.firstIndex;
   return {
     ...node,
@@ -95,7 +99,7 @@ function asWitness(node: DrawnNode, { isCalled }: LiveWitness, { status }: Known
 
 function drawNode(
   { id, isVoter, status, lag }: LiveMember,
-  known: Known,
+  known: LastKnownState,
   { entriesPerBox, leader }: {
     readonly entriesPerBox: number;
     readonly leader: LiveMember | null;

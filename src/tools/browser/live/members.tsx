@@ -7,9 +7,9 @@ import type { JSX } from "preact";
 import type { LiveMember, LiveView, LiveWitness } from "../../../core/wire/messages/live_view.ts";
 import { Command } from "../parts/command.tsx";
 import { Panel } from "../parts/panel.tsx";
-import { durationOf, sizeOf } from "./quantities.ts";
-import { countOf } from "./sampler.ts";
-import { failureOf } from "./situation.ts";
+import { formatDuration, formatSize } from "./quantities.ts";
+import { formatCount } from "./sampler.ts";
+import { failureLabel } from "./situation.ts";
 import "./members.css";
 
 export function Members(
@@ -17,7 +17,7 @@ export function Members(
 ): JSX.Element {
   const { witness } = view;
   // Failed members come first, so that they are visible without scrolling.
-  const rows = view.members.map((member) => ({ member, failure: failureOf(member, view) }))
+  const rows = view.members.map((member) => ({ member, failure: failureLabel(member, view) }))
     .sort((a, b) => Number(a.failure === null) - Number(b.failure === null));
   return (
     <Panel title="Members" actions={<Command text={command} />} class="members">
@@ -82,11 +82,11 @@ function Row({ member, failure, witness }: RowProps): JSX.Element {
               <small>{isIdle ? witness.doing : lagText(member, lag)}</small>
             </td>
             <td class="more">
-              {typeof usage?.freeBytes === "number" ? `${sizeOf(usage.freeBytes)} free` : "–"}
-              <small>{usage && `${sizeOf(usage.dataBytes)} used`}</small>
+              {typeof usage?.freeBytes === "number" ? `${formatSize(usage.freeBytes)} free` : "–"}
+              <small>{usage && `${formatSize(usage.dataBytes)} used`}</small>
             </td>
             <td class="more">
-              {durationOf(status.uptimeMs)}
+              {formatDuration(status.uptimeMs)}
               <small>{status.version}</small>
             </td>
           </>
@@ -97,5 +97,5 @@ function Row({ member, failure, witness }: RowProps): JSX.Element {
 
 function lagText({ status }: LiveMember, lag: number | null): string {
   if (lag === null || status?.role === "leader") return "";
-  return lag === 0 ? "up to date" : `${countOf(lag)} behind`;
+  return lag === 0 ? "up to date" : `${formatCount(lag)} behind`;
 }

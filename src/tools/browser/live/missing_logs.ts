@@ -6,30 +6,30 @@
 import type { LiveMember, LiveView } from "../../../core/wire/messages/live_view.ts";
 import type { Picture } from "../parts/picture.ts";
 import { capitalize } from "../../incident/report/wording.ts";
-import { nodesOf } from "../parts/sentences.ts";
+import { formatNodeIds } from "../parts/sentences.ts";
 
 interface Reason {
-  readonly holds: (member: LiveMember) => boolean;
+  readonly appliesTo: (member: LiveMember) => boolean;
   /** The explanation in singular and in plural form. */
   readonly texts: readonly [string, string];
 }
 
 const reasons: readonly Reason[] = [
   {
-    holds: ({ status }) => status === null,
+    appliesTo: ({ status }) => status === null,
     texts: [
       "has not responded since this page was opened",
       "have not responded since this page was opened",
     ],
   },
   {
-    holds: ({ activity }) => activity === null,
+    appliesTo: ({ activity }) => activity === null,
     texts: [
       "runs an older version, which does not report log details",
       "run an older version, which does not report log details",
     ],
   },
-  { holds: () => true, texts: ["has no entries yet", "have no entries yet"] },
+  { appliesTo: () => true, texts: ["has no entries yet", "have no entries yet"] },
 ];
 
 export function witnessText({ witness }: LiveView): string | null {
@@ -37,15 +37,17 @@ export function witnessText({ witness }: LiveView): string | null {
 }
 
 /** Returns one sentence for each reason why a member's log is not shown. */
-export function missingTexts(view: LiveView, { nodes }: Pick<Picture, "nodes">): string[] {
+export function explainMissingLogs(view: LiveView, { nodes }: Pick<Picture, "nodes">): string[] {
   const empty = nodes.filter(({ entries }) => entries.length === 0).map(({ id }) => id);
   // The log of the witness is empty in a healthy cluster.
   const missing = view.members.filter(({ id }) => empty.includes(id) && id !== view.witness?.id);
   return reasons.flatMap((reason) => {
-    const ids = missing.filter((member) => reasons.find(({ holds }) => holds(member)) === reason)
+    const ids = missing.filter((member) =>
+      reasons.find(({ appliesTo }) => appliesTo(member)) === reason
+    )
       .map(({ id }) => id);
     return ids.length === 0
       ? []
-      : `${capitalize(nodesOf(ids))} ${reason.texts[ids.length === 1 ? 0 : 1]}.`;
+      : `${capitalize(formatNodeIds(ids))} ${reason.texts[ids.length === 1 ? 0 : 1]}.`;
   });
 }

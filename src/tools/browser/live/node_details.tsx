@@ -6,7 +6,7 @@
 import type { JSX } from "preact";
 import type { LiveMember, LiveView } from "../../../core/wire/messages/live_view.ts";
 import { Command } from "../parts/command.tsx";
-import { listOf } from "../../incident/report/wording.ts";
+import { joinWithAnd } from "../../incident/report/wording.ts";
 import { withEndpoints } from "./situation.ts";
 import "./node_details.css";
 
@@ -18,7 +18,7 @@ export function NodeDetails(
   const { address, status, activity } = member;
   const facts: [string, string][] = status === null ? [] : [
     ["Voted for", activity?.votedFor ? `node ${activity.votedFor}` : "none"],
-    ["Connected to", status.reaches.length === 0 ? "none" : listOf(status.reaches)],
+    ["Connected to", status.reaches.length === 0 ? "none" : joinWithAnd(status.reaches)],
     id === view.witness?.id ? ["Witness state", view.witness.doing] : [
       "Snapshot index",
       status.snapshotIndex === 0 ? "none" : status.snapshotIndex.toLocaleString("en"),

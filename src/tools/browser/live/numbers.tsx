@@ -6,7 +6,7 @@
 import type { JSX } from "preact";
 import { Panel } from "../parts/panel.tsx";
 import { Chart } from "./chart.tsx";
-import { countOf, latencyText, rateText, type Sample, WINDOW_MS } from "./sampler.ts";
+import { formatCount, latencyText, rateText, type Sample, WINDOW_MS } from "./sampler.ts";
 
 const SPAN = { minMs: 15_000, maxMs: WINDOW_MS };
 
@@ -28,18 +28,18 @@ export function Numbers({ samples, selected, command }: NumbersProps): JSX.Eleme
           scaleMin={10}
           lines={[{
             name: "entries",
-            isMarked: true,
+            isHighlighted: true,
             valueOf: ({ entriesPerSecond }) => entriesPerSecond,
           }]}
           caption={(sample) => rateText(sample?.entriesPerSecond)}
-          format={countOf}
+          format={formatCount}
         />
         <Chart
           title="Commit latency"
           samples={samples}
           span={SPAN}
           scaleMin={1}
-          lines={[{ name: "time", isMarked: true, valueOf: ({ commitMs }) => commitMs }]}
+          lines={[{ name: "time", isHighlighted: true, valueOf: ({ commitMs }) => commitMs }]}
           caption={(sample) => latencyText(sample?.commitMs)}
           format={(value) => `${value} ms`}
         />
@@ -51,11 +51,11 @@ export function Numbers({ samples, selected, command }: NumbersProps): JSX.Eleme
             scaleMin={10}
             lines={followers.map((id) => ({
               name: String(id),
-              isMarked: id === selected,
+              isHighlighted: id === selected,
               valueOf: ({ lags }: Sample) => lags.get(id) ?? null,
             }))}
             caption={lagText}
-            format={countOf}
+            format={formatCount}
           />
         )}
       </div>
@@ -67,5 +67,5 @@ function lagText(sample: Sample | undefined): string {
   const lags = [...sample?.lags ?? []].filter(([, lag]) => lag !== null);
   if (lags.length === 0) return "–";
   const [id, lag] = lags.reduce((worst, one) => one[1]! > worst[1]! ? one : worst);
-  return lag === 0 ? "none" : `node ${id}: ${countOf(lag)}`;
+  return lag === 0 ? "none" : `node ${id}: ${formatCount(lag)}`;
 }

@@ -27,12 +27,12 @@ export class Observer {
   readonly #sampler = new Sampler();
   #entriesPerBox = 1;
 
-  take(view: LiveView): PageState {
+  update(view: LiveView): PageState {
     // Use the monotonic clock, because the charts would freeze if the wall clock were set back.
     const nowMs = performance.now();
-    const samples = this.#sampler.take(view, nowMs);
+    const samples = this.#sampler.addSample(view, nowMs);
     const entriesPerBox = this.#adjustEntriesPerBox(samples.at(-1)?.entriesPerSecond ?? 0);
-    const picture = this.#picture.take(view, nowMs, entriesPerBox);
+    const picture = this.#picture.update(view, nowMs, entriesPerBox);
     return { view, picture, situation: situationOf(view), samples, entriesPerBox };
   }
 

@@ -26,7 +26,7 @@ export class Sampler {
   #samples: readonly Sample[] = [];
 
   /** Adds at most one sample per second, and returns all samples. */
-  take(view: LiveView, nowMs: number): readonly Sample[] {
+  addSample(view: LiveView, nowMs: number): readonly Sample[] {
     const last = this.#lastCommitReading;
     if (last !== null && nowMs - last.atMs < SAMPLE_MS) return this.#samples;
     const commitIndex = Math.max(0, ...view.members.map(({ status }) => status?.commitIndex ?? 0));
@@ -52,14 +52,14 @@ export class Sampler {
 }
 
 /** Formats a count compactly, such as "1,240", "98k" or "1.2M". */
-export function countOf(count: number | null | undefined): string {
+export function formatCount(count: number | null | undefined): string {
   if (count === null || count === undefined) return "–";
   if (count < 10_000) return Math.round(count).toLocaleString("en");
   return count < 1e6 ? `${(count / 1e3).toFixed(0)}k` : `${(count / 1e6).toFixed(1)}M`;
 }
 
 export function rateText(entriesPerSecond: number | null | undefined): string {
-  return `${countOf(entriesPerSecond)} ${plural(Math.round(entriesPerSecond ?? 0), "entry")}/s`;
+  return `${formatCount(entriesPerSecond)} ${plural(Math.round(entriesPerSecond ?? 0), "entry")}/s`;
 }
 
 export function latencyText(durationMs: number | null | undefined): string {

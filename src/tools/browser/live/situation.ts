@@ -11,7 +11,7 @@ import type {
 } from "../../../core/wire/messages/health_verdict.ts";
 import type { LiveMember, LiveView } from "../../../core/wire/messages/live_view.ts";
 import { capitalize } from "../../incident/report/wording.ts";
-import { nodesOf } from "../parts/sentences.ts";
+import { formatNodeIds } from "../parts/sentences.ts";
 import { flagsText, TLS_PLACEHOLDER } from "../../../base/tls_advice.ts";
 
 /**
@@ -26,7 +26,7 @@ export interface Remedy {
 
 export interface Problem {
   readonly key: string;
-  readonly what: string;
+  readonly description: string;
   readonly remedies: readonly Remedy[];
 }
 
@@ -34,7 +34,7 @@ export interface Situation {
   readonly tone: Tone;
   readonly headline: string;
   /** Explains the impact on the users of the cluster. */
-  readonly meaning: string;
+  readonly impact: string;
   readonly problems: readonly Problem[];
 }
 
@@ -64,7 +64,7 @@ export function otherNotes({ notes, health }: LiveView): string[] {
 }
 
 /** `view` is the last response of the page's server, and `time` is when it arrived. */
-export function serverDown(view: LiveView, time: string): Situation {
+export function serverDownSituation(view: LiveView, time: string): Situation {
   const server = view.members.find(({ id }) => id === view.servedBy);
   const endpoints = view.endpoints.filter((endpoint) => endpoint !== server?.address);
   const who = isDemo(view)
@@ -81,8 +81,12 @@ export function serverDown(view: LiveView, time: string): Situation {
   return {
     tone: "waiting",
     headline: `No response from ${who}`,
-    meaning: `The data shown is from ${time}. The page reconnects automatically.`,
-    problems: [{ key: "server", what: "This page is not receiving updates.", remedies: [remedy] }],
+    impact: `The data shown is from ${time}. The page reconnects automatically.`,
+    problems: [{
+      key: "server",
+      description: "This page is not receiving updates.",
+      remedies: [remedy],
+    }],
   };
 }
 
@@ -103,14 +107,16 @@ function formingSituation({ members }: LiveView): Situation {
   const tls = members.some(({ status }) => status?.usesTls) ? flagsText(TLS_PLACEHOLDER) : "";
   const store = members.some(({ status }) => status?.runsSql) ? " --store sql" : "";
   const absent = members.filter(({ status }) => status === null);
-  const missing = absent.length === 0 ? "" : ` Waiting for ${nodesOf(absent.map(({ id }) => id))}.`;
+  const missing = absent.length === 0
+    ? ""
+    : ` Waiting for ${formatNodeIds(absent.map(({ id }) => id))}.`;
   return {
     tone: "waiting",
     headline: "No cluster yet",
-    meaning: `The cluster forms after all initial members have started.${missing}`,
+    impact: `The cluster forms after all initial members have started.${missing}`,
     problems: absent.map(({ id, address }) => ({
       key: `missing ${id}`,
-      what: `Node ${id} at ${address} has not responded yet.`,
+      description: `Node ${id} at ${address} has not responded yet.`,
       remedies: [{
         text: "Start the node on that machine, with the same --peers list",
         command: `raft start --id ${id} --listen ${address} --peers ${peers}${store}${tls}`,
@@ -120,7 +126,7 @@ function formingSituation({ members }: LiveView): Situation {
 }
 
 /** Extracts the `raft …` commands, which are quoted or end at the next comma or semicolon. */
-export function commandsIn(sentence: string): string[] {
+export function extractCommands(sentence: string): string[] {
   // In phrases such as "an older raft release", "raft" is the product name and not a command.
   const named = sentence.matchAll(/"(raft [^"]+)"|\b(raft (?!release|itself)[a-z][^;,"]*)/g);
   return [...named].map(([, quoted, plain]) => (quoted ?? plain!).trim());
@@ -137,36 +143,36 @@ function summarizeHealth(view: LiveView): Summary {
   const { health, leaderId, members } = view;
   const has = (code: FindingCode): boolean => health.findings.some((one) => one.code === code);
   if (members.length === 0) {
-    const meaning = "The nodes have not formed a cluster yet.";
-    return { tone: "waiting", headline: "No cluster yet", meaning };
+    const impact = "The nodes have not formed a cluster yet.";
+    return { tone: "waiting", headline: "No cluster yet", impact };
   }
   if (health.status === "unknown") {
-    const meaning = "The server of this page cannot reach any node.";
-    return { tone: "alarm", headline: "No node responds", meaning };
+    const impact = "The server of this page cannot reach any node.";
+    return { tone: "alarm", headline: "No node responds", impact };
   }
   if (has("witness_leading")) {
-    const meaning = "The witness updates a server, then transfers leadership to it. Writes are " +
+    const impact = "The witness updates a server, then transfers leadership to it. Writes are " +
       "delayed.";
-    return { tone: "waiting", headline: "The witness is temporary leader", meaning };
+    return { tone: "waiting", headline: "The witness is temporary leader", impact };
   }
   if (has("no_leader") && !has("no_quorum")) {
-    const meaning = "A majority of the voters is connected. Writes are delayed for a moment.";
-    return { tone: "waiting", headline: "Election in progress", meaning };
+    const impact = "A majority of the voters is connected. Writes are delayed for a moment.";
+    return { tone: "waiting", headline: "Election in progress", impact };
   }
   if (health.canWrite !== true) {
     const cause = health.findings.find(({ code }) => code !== "no_leader")!;
     const headline = has("no_quorum")
       ? "No quorum: writes are unavailable"
       : "Writes are unavailable";
-    return { tone: "alarm", headline, meaning: `${capitalize(cause.message)}.` };
+    return { tone: "alarm", headline, impact: `${capitalize(cause.message)}.` };
   }
   const meaning = toleranceText(health.failuresTolerated);
   if (health.status === "healthy") {
-    return { tone: "well", headline: `Healthy: node ${leaderId} is the leader`, meaning };
+    return { tone: "well", headline: `Healthy: node ${leaderId} is the leader`, impact: meaning };
   }
   const tone = health.findings[0]!.severity === "critical" ? "alarm" : "warning";
   const headline = `Degraded: ${problemText(view)}`;
-  return { tone, headline, meaning: `${meaning} Node ${leaderId} is the leader.` };
+  return { tone, headline, impact: `${meaning} Node ${leaderId} is the leader.` };
 }
 
 function toleranceText(failures: number | null): string {
@@ -197,7 +203,7 @@ const FAILURES: ReadonlyMap<FindingCode, string> = new Map([
 ]);
 
 /** Returns the label of a failed member, or null if the member works. */
-export function failureOf({ id, status }: LiveMember, { health }: LiveView): string | null {
+export function failureLabel({ id, status }: LiveMember, { health }: LiveView): string | null {
   const finding = health.findings.find(({ code, nodes }) =>
     FAILURES.has(code) && nodes.includes(id)
   );
@@ -215,8 +221,8 @@ function problemText({ health: { findings }, witness }: LiveView): string {
     const nodes = nodesWith(...codes).sort((a, b) => a - b);
     if (nodes.length === 0) continue;
     if (nodes.length > NAMED_MAX) return `${nodes.length} nodes ${several}`;
-    if (nodes.length > 1) return `${nodesOf(nodes)} ${several}`;
-    return `${nodes[0] === witness?.id ? "the witness" : nodesOf(nodes)} ${one}`;
+    if (nodes.length > 1) return `${formatNodeIds(nodes)} ${several}`;
+    return `${nodes[0] === witness?.id ? "the witness" : formatNodeIds(nodes)} ${one}`;
   }
   return nodesWith("witness_active").length > 0
     ? "the witness is active"
@@ -225,12 +231,12 @@ function problemText({ health: { findings }, witness }: LiveView): string {
 
 function findingToProblem(finding: HealthFinding, view: LiveView): Problem {
   const { code, nodes, message, actions } = finding;
-  const named = commandsIn(message).map((command) => ({ text: "", command }));
+  const named = extractCommands(message).map((command) => ({ text: "", command }));
   const remedies = isDemo(view)
     ? demoRemedies(finding)
     : [...named, ...actions.map((action) => actionToRemedy(action, view))];
   // One node can have several findings with the same code, so the key includes the message.
-  return { key: `${code} ${nodes.join()} ${message}`, what: capitalize(message), remedies };
+  return { key: `${code} ${nodes.join()} ${message}`, description: capitalize(message), remedies };
 }
 
 function actionToRemedy({ code, text, command }: HealthAction, view: LiveView): Remedy {

@@ -14,7 +14,7 @@ const colors: Readonly<Record<Tone, string>> = {
   alarm: "#d93a30",
 };
 
-export function useTab(title: string, tone: Tone): void {
+export function useTabStatus(title: string, tone: Tone): void {
   useEffect(() => {
     document.title = `${title} · Raft`;
   }, [title]);

@@ -9,14 +9,14 @@ import { useEffect, useState } from "preact/hooks";
 interface CommandProps {
   readonly text: string;
   /** The full text to copy if the displayed text is shortened. Default: `text`. */
-  readonly copied?: string;
+  readonly clipboardText?: string;
 }
 
-export function Command({ text, copied = text }: CommandProps): JSX.Element {
+export function Command({ text, clipboardText = text }: CommandProps): JSX.Element {
   return (
     <div class="command">
       <code>{text}</code>
-      <CopyButton text={copied} label={`Copy: ${text}`} />
+      <CopyButton text={clipboardText} label={`Copy: ${text}`} />
     </div>
   );
 }

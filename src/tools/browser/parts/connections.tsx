@@ -6,9 +6,9 @@
  */
 import type { JSX } from "preact";
 import { type DrawnNode, isConnected } from "./picture.ts";
-import { type Point, radiusOf, type RingLayout, type Side } from "./ring_layout.ts";
+import { type PartitionSide, type Point, radiusOf, type RingLayout } from "./ring_layout.ts";
 
-export function Sides({ layout }: { readonly layout: RingLayout }): JSX.Element {
+export function PartitionSides({ layout }: { readonly layout: RingLayout }): JSX.Element {
   return (
     <g class="sides" aria-hidden="true">
       {layout.sides.map((side) => (
@@ -22,7 +22,7 @@ export function Sides({ layout }: { readonly layout: RingLayout }): JSX.Element 
 const COUNTED_SIDES_MAX = 3;
 
 function PartitionOutline(
-  { side, layout }: { readonly side: Side; readonly layout: RingLayout },
+  { side, layout }: { readonly side: PartitionSide; readonly layout: RingLayout },
 ): JSX.Element {
   const { width, radius, sides } = layout;
   const centers = side.nodes.map((id) => layout.centers.get(id)!);
@@ -30,8 +30,8 @@ function PartitionOutline(
   // Duplicate a single point, because SVG draws no stroke for a polygon with one point.
   const outline = (points.length === 1 ? [...points, ...points] : points).join(" ");
   const lowest = centers.reduce((a, b) => b.y > a.y ? b : a);
-  const isMajority = 2 * side.votes > side.allVotes;
-  const text = `${side.votes} of ${side.allVotes}${isMajority ? ": majority" : ""}`;
+  const isMajority = 2 * side.voterCount > side.totalVoterCount;
+  const text = `${side.voterCount} of ${side.totalVoterCount}${isMajority ? ": majority" : ""}`;
   const length = text.length * 7 + 14;
   const x = Math.max(length / 2, Math.min(width - length / 2, lowest.x));
   return (

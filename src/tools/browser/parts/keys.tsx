@@ -18,10 +18,10 @@ function isHandledByTarget({ key, target }: KeyboardEvent): boolean {
 }
 
 /** Returns the action for a key, or undefined if the key is not a shortcut. */
-export type KeyEffects = (key: string) => (() => void) | undefined;
+export type ShortcutHandlers = (key: string) => (() => void) | undefined;
 
 /** Returns whether the shortcuts are enabled, and a function that changes this. */
-export function useKeys(effectOf: KeyEffects): [boolean, (isOn: boolean) => void] {
+export function useShortcuts(effectOf: ShortcutHandlers): [boolean, (isOn: boolean) => void] {
   const [isOn, setOn] = useState(true);
   const newest = useRef(effectOf);
   newest.current = effectOf;
@@ -46,13 +46,13 @@ export function Key({ name }: { readonly name: string }): JSX.Element {
   return <kbd aria-hidden="true">{name}</kbd>;
 }
 
-export interface KeyListProps {
+export interface ShortcutListProps {
   readonly keys: readonly (readonly [key: string, summary: string])[];
   readonly isOn: boolean;
   readonly setOn: (isOn: boolean) => void;
 }
 
-export function KeyList({ keys, isOn, setOn }: KeyListProps): JSX.Element {
+export function ShortcutList({ keys, isOn, setOn }: ShortcutListProps): JSX.Element {
   return (
     <details class="keys">
       <summary>Keys</summary>

@@ -45,7 +45,7 @@ function referenceNode(nodes: readonly DrawnNode[]): DrawnNode | undefined {
     [...nodes].sort((a, b) => lastTerm(b) - lastTerm(a) || b.lastIndex - a.lastIndex)[0];
 }
 
-export function gridOf(nodes: readonly DrawnNode[], columnsMax: number): LogGrid {
+export function buildLogGrid(nodes: readonly DrawnNode[], columnsMax: number): LogGrid {
   const last = Math.max(0, ...nodes.map(({ lastIndex }) => lastIndex));
   const starts = nodes.flatMap(({ entries }) => entries.slice(0, 1).map(({ index }) => index));
   const first = Math.max(1, last - columnsMax + 1, Math.min(last, ...starts));

@@ -5,7 +5,7 @@
  */
 import type { JSX } from "preact";
 import { useLayoutEffect, useMemo, useRef } from "preact/hooks";
-import { type Cell, type CellState, gridOf, type LogGrid } from "./log_grid.ts";
+import { buildLogGrid, type Cell, type CellState, type LogGrid } from "./log_grid.ts";
 import type { DrawnNode, Picture } from "./picture.ts";
 import { roleLabel } from "./sentences.ts";
 import { termClass } from "./term_class.ts";
@@ -26,7 +26,10 @@ export function Logs(
   const [frame, frameWidth] = useWidth<HTMLDivElement>();
   const [table, tableWidth] = useWidth<HTMLTableElement>();
   const isAtEnd = useRef(true);
-  const grid = useMemo(() => gridOf(nodes, columnsMax), [nodes.map(logKey).join(" "), columnsMax]);
+  const grid = useMemo(() => buildLogGrid(nodes, columnsMax), [
+    nodes.map(logKey).join(" "),
+    columnsMax,
+  ]);
   const rows = useMemo(() => <Rows {...{ grid, entriesPerBox }} />, [grid, entriesPerBox]);
   const lastIndex = Math.max(0, ...nodes.map((node) => node.lastIndex));
   // If the table is scrolled to the end, keep it there as new entries are appended.

@@ -19,7 +19,7 @@ export function useReducedMotion(): boolean {
 }
 
 /** Calls `draw` after each render, and on every animation frame while `isRunning` is true. */
-export function useFrames(draw: () => void, isRunning: boolean): void {
+export function useAnimationFrames(draw: () => void, isRunning: boolean): void {
   const newest = useRef(draw);
   newest.current = draw;
   useLayoutEffect(() => draw());

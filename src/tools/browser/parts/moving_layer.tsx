@@ -7,7 +7,7 @@
 import type { JSX } from "preact";
 import { useRef } from "preact/hooks";
 import { MessageMark } from "./message_mark.tsx";
-import { useFrames, useReducedMotion } from "./motion.ts";
+import { useAnimationFrames, useReducedMotion } from "./motion.ts";
 import { placeMessages, placeTimers } from "./moving_parts.ts";
 import type { DrawnMessage, Picture } from "./picture.ts";
 import { radiusOf, type RingLayout } from "./ring_layout.ts";
@@ -27,7 +27,7 @@ export function MovingLayer({ picture, layout, scale, now }: MovingLayerProps): 
   // With reduced motion, show one static mark per link and message kind instead of the animation.
   const isStill = useReducedMotion() && now !== undefined;
   const messages = isStill ? onePerLinkAndKind(picture.messages) : picture.messages;
-  useFrames(() => {
+  useAnimationFrames(() => {
     const nowMs = isStill ? null : now?.() ?? picture.nowMs;
     placeTimers(timers.current!.children, picture, nowMs);
     placeMessages(marks.current!.children, { messages, layout, scale, nowMs });

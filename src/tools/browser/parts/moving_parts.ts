@@ -33,14 +33,17 @@ export function placeTimers(timers: Elements, picture: Picture, nowMs: number | 
 }
 
 /** If `nowMs` is null, the messages are drawn at a fixed position. */
-interface Flight {
+interface MessageAnimation {
   readonly messages: readonly DrawnMessage[];
   readonly layout: RingLayout;
   readonly scale: number;
   readonly nowMs: number | null;
 }
 
-export function placeMessages(marks: Elements, { messages, layout, scale, nowMs }: Flight): void {
+export function placeMessages(
+  marks: Elements,
+  { messages, layout, scale, nowMs }: MessageAnimation,
+): void {
   const size = scale * Math.max(0.7, Math.min(1, layout.radius / 50));
   messages.forEach((message, i) => {
     const { style } = marks[i] as SVGElement;

@@ -7,7 +7,7 @@ import type { JSX } from "preact";
 import { useMemo } from "preact/hooks";
 import type { DrawnNode } from "./picture.ts";
 import type { Point } from "./ring_layout.ts";
-import { lastLineOf, nodeSentence, roleLabel } from "./sentences.ts";
+import { nodeSentence, nodeStatusLine, roleLabel } from "./sentences.ts";
 import { termClass } from "./term_class.ts";
 
 interface NodeDiscProps {
@@ -36,7 +36,7 @@ export function NodeDisc(
   const sentence = nodeSentence(node);
   const isSmall = radius < RADIUS_SMALL_PX;
   return useMemo(() => {
-    const last = lastLineOf(node);
+    const last = nodeStatusLine(node);
     const sizeMax = witnessState !== undefined ? 18 : isSmall ? 14.5 : 13;
     const size = Math.min(sizeMax, LINE_WIDTH_MAX / LETTER_WIDTH / last.length);
     const length = last.length * size * LETTER_WIDTH + 10;

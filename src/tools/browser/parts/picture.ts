@@ -71,7 +71,7 @@ export function leaderOf({ nodes }: Pick<Picture, "nodes">): DrawnNode | undefin
  * Returns the sides of a network partition: the groups of reachable nodes that are connected
  * directly or through other nodes.
  */
-export function sidesOf({ nodes }: Pick<Picture, "nodes">): number[][] {
+export function partitionSides({ nodes }: Pick<Picture, "nodes">): number[][] {
   const reachable = nodes.filter(({ role }) => role !== "unreachable");
   const sides: number[][] = [];
   const seen = new Set<number>();

@@ -6,7 +6,7 @@
  */
 import type { JSX } from "preact";
 import { useMemo } from "preact/hooks";
-import { Connections, Sides } from "./connections.tsx";
+import { Connections, PartitionSides } from "./connections.tsx";
 import { MessageLegend } from "./message_mark.tsx";
 import { MovingLayer } from "./moving_layer.tsx";
 import { NodeDisc } from "./node_disc.tsx";
@@ -47,7 +47,7 @@ export function Ring({ picture, selected, onSelect, now }: RingProps): JSX.Eleme
               onClick={({ target }) => selectTargetNode(target, onSelect)}
               onKeyDown={(event) => handleNodeKey(event, onSelect)}
             >
-              <Sides layout={layout} />
+              <PartitionSides layout={layout} />
               <Connections nodes={nodes} layout={layout} />
               {nodes.map((node) => (
                 <NodeDisc

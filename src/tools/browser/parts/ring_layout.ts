@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { type DrawnNode, sidesOf } from "./picture.ts";
+import { type DrawnNode, partitionSides } from "./picture.ts";
 
 /** A point in the drawing, relative to its top left corner. */
 export interface Point {
@@ -12,11 +12,11 @@ export interface Point {
   readonly y: number;
 }
 
-export interface Side {
+export interface PartitionSide {
   readonly nodes: readonly number[];
   /** The number of voters on this side. */
-  readonly votes: number;
-  readonly allVotes: number;
+  readonly voterCount: number;
+  readonly totalVoterCount: number;
 }
 
 export interface RingLayout {
@@ -27,7 +27,7 @@ export interface RingLayout {
   /** The centre of each node, by node id. */
   readonly centers: ReadonlyMap<number, Point>;
   /** Empty if there is no partition. */
-  readonly sides: readonly Side[];
+  readonly sides: readonly PartitionSide[];
 }
 
 /**
@@ -75,14 +75,14 @@ type Points = ReadonlyMap<number, Point>;
 
 export function layOutRing(nodes: readonly DrawnNode[], width: number): RingLayout {
   const height = nodes.length < 3 ? Math.min(width / 2, FEW_HEIGHT_PX) : Math.round(0.9 * width);
-  const sides = sidesOf({ nodes });
+  const sides = partitionSides({ nodes });
   if (sides.length < 2) {
     const { radius, centers } = fitToArea(placeOnCircle(nodes), width, height);
     return { width, height, radius, centers, sides: [] };
   }
   const votesOf = (ids: readonly number[]) =>
     nodes.filter(({ id, isVoter }) => isVoter && ids.includes(id)).length;
-  const allVotes = votesOf(nodes.map(({ id }) => id));
+  const totalVoterCount = votesOf(nodes.map(({ id }) => id));
   // An unreachable node belongs to no side, so it is placed in a group of its own.
   const unreachable = nodes.filter(({ role }) => role === "unreachable").map(({ id }) => [id]);
   const groups = [...sides, ...unreachable].sort(([a], [b]) => a! - b!);
@@ -90,13 +90,13 @@ export function layOutRing(nodes: readonly DrawnNode[], width: number): RingLayo
     .map((points) => fitToArea(points, width, height - VOTES_PX));
   const apart = fitted.filter((one) => smallestGroupGap(one, groups) >= GAP_PX);
   const { radius, centers } = (apart.length > 0 ? apart : fitted.slice(-1))
-    .reduce((best, next) => next.nearest > GAIN_MIN * best.nearest ? next : best);
+    .reduce((best, next) => next.nearestDistance > GAIN_MIN * best.nearestDistance ? next : best);
   return {
     width,
     height,
     radius,
     centers,
-    sides: sides.map((side) => ({ nodes: side, votes: votesOf(side), allVotes })),
+    sides: sides.map((side) => ({ nodes: side, voterCount: votesOf(side), totalVoterCount })),
   };
 }
 
@@ -156,7 +156,7 @@ function bestRotation(nodes: readonly DrawnNode[], angles: ReadonlyMap<number, n
 }
 
 /** Returns the smallest gap between the outlines of any two groups. */
-function smallestGroupGap({ radius, centers }: Fitted, groups: readonly number[][]): number {
+function smallestGroupGap({ radius, centers }: FittedPoints, groups: readonly number[][]): number {
   const at = (id: number) => centers.get(id)!;
   const distances = groups.flatMap((group) =>
     groups.filter((other) => other !== group).flatMap((other) =>
@@ -177,12 +177,12 @@ function distanceToSegment(point: Point, from: Point, to: Point): number {
 }
 
 /** `nearest` is the smallest distance between the centres of two nodes. */
-interface Fitted extends Pick<RingLayout, "radius" | "centers"> {
-  readonly nearest: number;
+interface FittedPoints extends Pick<RingLayout, "radius" | "centers"> {
+  readonly nearestDistance: number;
 }
 
 /** Scales the points to fill the drawing area, and chooses a node radius that fits between them. */
-function fitToArea(points: Points, width: number, height: number): Fitted {
+function fitToArea(points: Points, width: number, height: number): FittedPoints {
   const all = [...points.values()];
   const [left, right] = [Math.min(...all.map(({ x }) => x)), Math.max(...all.map(({ x }) => x))];
   const [top, bottom] = [Math.min(...all.map(({ y }) => y)), Math.max(...all.map(({ y }) => y))];
@@ -212,5 +212,5 @@ function fitToArea(points: Points, width: number, height: number): Fitted {
     y: Math.round(height / 2 + (y - (top + bottom) / 2) * scale),
   });
   const centers = new Map([...points].map(([id, point]) => [id, place(point)]));
-  return { radius, centers, nearest: nearest * scale };
+  return { radius, centers, nearestDistance: nearest * scale };
 }

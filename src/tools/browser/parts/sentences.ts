@@ -3,8 +3,14 @@
  *
  * @module
  */
-import { listOf } from "../../incident/report/wording.ts";
-import { type DrawnNode, type DrawnRole, leaderOf, type Picture, sidesOf } from "./picture.ts";
+import { joinWithAnd } from "../../incident/report/wording.ts";
+import {
+  type DrawnNode,
+  type DrawnRole,
+  leaderOf,
+  partitionSides,
+  type Picture,
+} from "./picture.ts";
 
 const roleLabels: Readonly<Record<DrawnRole, string>> = {
   leader: "Leader",
@@ -25,7 +31,7 @@ export function roleLabel(
 const CHARACTERS_MAX = 10;
 
 /** Returns the term, the state of a witness, or the reason why the node is unreachable. */
-export function lastLineOf({ role, note, term, witnessState }: DrawnNode): string {
+export function nodeStatusLine({ role, note, term, witnessState }: DrawnNode): string {
   if (witnessState !== undefined && (role === "follower" || role === "learner")) {
     return witnessState;
   }
@@ -37,7 +43,7 @@ export function lastLineOf({ role, note, term, witnessState }: DrawnNode): strin
 /** Starts with the node's visible text, so that voice control users can select the node by it. */
 export function nodeSentence(node: DrawnNode): string {
   const { id, role, note, votedFor } = node;
-  const last = lastLineOf(node);
+  const last = nodeStatusLine(node);
   const label = roleLabel(node).toLowerCase();
   const voted = votedFor === id ? "voted for itself" : `voted for node ${votedFor}`;
   return [
@@ -49,8 +55,8 @@ export function nodeSentence(node: DrawnNode): string {
 }
 
 /** Formats node ids as "node 1" or "nodes 1 and 2". */
-export function nodesOf(ids: readonly number[]): string {
-  return `${ids.length === 1 ? "node" : "nodes"} ${listOf(ids)}`;
+export function formatNodeIds(ids: readonly number[]): string {
+  return `${ids.length === 1 ? "node" : "nodes"} ${joinWithAnd(ids)}`;
 }
 
 export function pictureSentence(picture: Pick<Picture, "nodes">): string {
@@ -58,6 +64,6 @@ export function pictureSentence(picture: Pick<Picture, "nodes">): string {
   const leads = leader === undefined
     ? "There is no leader."
     : `Node ${leader.id} is the leader in term ${leader.term}.`;
-  const sides = sidesOf(picture).map((ids) => ids.join(" "));
+  const sides = partitionSides(picture).map((ids) => ids.join(" "));
   return sides.length < 2 ? leads : `${leads} The network is partitioned: ${sides.join(" | ")}.`;
 }

@@ -69,7 +69,7 @@ function ShareResult(
         on any web server. Links copied from there work for other people too. To open this moment,
         append this to the URL of any copy:
       </p>
-      <Command text={shown} copied={hash} />
+      <Command text={shown} clipboardText={hash} />
     </>
   );
 }

@@ -69,6 +69,6 @@ export function startChild(host: HostProcess, options: ChildOptions): ProcessGro
     id: group.id,
     isAlive: () => group.isAlive(),
     signal: (name) => group.signal(name),
-    foreignProcesses: () => group.foreignProcesses(),
+    otherUserProcesses: () => group.otherUserProcesses(),
   };
 }

@@ -31,7 +31,7 @@ export interface GuardedChildOptions {
   readonly environment: Readonly<Record<string, string>>;
   readonly lease: LeaseTime;
   /** The name of the resource that the lease protects, for messages, such as `lock "backup"`. */
-  readonly what: string;
+  readonly resourceLabel: string;
   /** Called once if a process of the command runs as another user and cannot be signalled. */
   readonly onUnstoppable: (who: string) => void;
   /** Called if the command has exited but some of its descendants are still running. */
@@ -46,7 +46,7 @@ export interface GuardedChild {
   readonly ended: Promise<number | null>;
   /** True if the supervisor stopped the command because no renewal reached it in time. */
   readonly wasStoppedOnExpiry: boolean;
-  renewed(lease: LeaseTime): void;
+  reportRenewal(lease: LeaseTime): void;
   /** Sends SIGTERM to the command now and SIGKILL within 2.4 seconds. */
   stop(): void;
   /** Kills the command immediately, for use when another holder may already be running. */
@@ -55,10 +55,11 @@ export interface GuardedChild {
 
 /** The command inherits standard input. */
 export function startGuardedChild(host: HostProcess, options: GuardedChildOptions): GuardedChild {
-  const { command, environment, lease, what, onUnstoppable, onDescendantsLeft } = options;
+  const { command, environment, lease, resourceLabel: what, onUnstoppable, onDescendantsLeft } =
+    options;
   const supervisor = host.startHelper([SUPERVISOR_FLAG]);
   const { pipe } = supervisor;
-  const renewed = (lease: LeaseTime): void => {
+  const reportRenewal = (lease: LeaseTime): void => {
     // Read the clock before `remainingMs`. A pause between the two reads then makes the deadline
     // too early, which is safe.
     const nowMs = host.uptimeMs();
@@ -84,7 +85,7 @@ export function startGuardedChild(host: HostProcess, options: GuardedChildOption
       if (message.type === "ready") {
         if (stoppedBy !== null) break;
         isStarted = true;
-        renewed(lease);
+        reportRenewal(lease);
         sendMessage(pipe, { type: "start", what, command, environment });
       }
       if (message.type === "started") group = message.group;
@@ -106,12 +107,12 @@ export function startGuardedChild(host: HostProcess, options: GuardedChildOption
     get wasStoppedOnExpiry(): boolean {
       return wasStoppedOnExpiry;
     },
-    renewed,
+    reportRenewal,
     stop(): void {
       if (!isStarted) return pipe.close();
       const ttlMs = Math.min(lease.ttlMs, STOP_TTL_MS_MAX);
-      renewed({ ttlMs, remainingMs: Math.min(lease.remainingMs, ttlMs / 3) });
+      reportRenewal({ ttlMs, remainingMs: Math.min(lease.remainingMs, ttlMs / 3) });
     },
-    kill: () => isStarted ? renewed({ ttlMs: lease.ttlMs, remainingMs: 0 }) : pipe.close(),
+    kill: () => isStarted ? reportRenewal({ ttlMs: lease.ttlMs, remainingMs: 0 }) : pipe.close(),
   };
 }

@@ -14,9 +14,9 @@ import { CommandFailure, ExitCode } from "../errors/exit_codes.ts";
 import { onStopSignals } from "../terminal.ts";
 import { type GuardedChildOptions, startGuardedChild } from "./guarded_child.ts";
 
-export interface Held {
+export interface HeldResource {
   /** The name of the resource for messages, such as `lock "backup"`. */
-  readonly what: string;
+  readonly resourceLabel: string;
   readonly lease: KeptLease;
 }
 
@@ -28,9 +28,9 @@ function isLeaseGone({ lost }: KeptLease): boolean {
   return lost.aborted && lost.reason instanceof LeaseNotFoundError;
 }
 
-function leaseLostError({ what, lease }: Held, exit: ExitCode): CommandFailure {
+function leaseLostError({ resourceLabel, lease }: HeldResource, exit: ExitCode): CommandFailure {
   const reason = lease.lost.reason as Error | undefined;
-  return new CommandFailure(`${what} was lost`, {
+  return new CommandFailure(`${resourceLabel} was lost`, {
     exit,
     why: [
       isLeaseGone(lease)
@@ -54,25 +54,27 @@ function leaseLostError({ what, lease }: Held, exit: ExitCode): CommandFailure {
  */
 export async function runWithLease(
   { host, info, isInShell }: CommandContext,
-  held: Held,
+  held: HeldResource,
   program: Program,
 ): Promise<CommandResult> {
   if (isInShell) throw new UsageError("Cannot run an external command inside raft shell");
-  const { what, lease } = held;
+  const { resourceLabel, lease } = held;
   const { lost } = lease;
   const child = startGuardedChild(host, {
     ...program,
     lease,
-    what,
+    resourceLabel,
     onUnstoppable: (who) =>
       info(
-        `${who} runs as another user, so raft may be unable to stop it if ${what} is lost: ` +
+        `${who} runs as another user, so raft may be unable to stop it if ${resourceLabel} is lost: ` +
           "run sudo raft … -- CMD instead of raft … -- sudo CMD",
       ),
     onDescendantsLeft: () =>
-      info(`the command exited, but its child processes are still running: ${what} is still held`),
+      info(
+        `the command exited, but its child processes are still running: ${resourceLabel} is still held`,
+      ),
   });
-  const release = lease.onRenewal(child.renewed);
+  const release = lease.onRenewal(child.reportRenewal);
   // If the cluster is only unreachable, the lease is still valid. The supervisor then stops the
   // command gracefully before the lease expires.
   const react = (): void => {
@@ -98,7 +100,7 @@ export async function runWithLease(
  *
  * @throws {CommandFailure} If the lease is lost first.
  */
-export async function holdLease(context: CommandContext, held: Held): Promise<void> {
+export async function holdLease(context: CommandContext, held: HeldResource): Promise<void> {
   const { standardInput } = context.host;
   const { lost } = held.lease;
   await new Promise<void>((resolve) => {

@@ -122,7 +122,7 @@ class Supervisor {
   /** Writes directly to stderr, because the main CLI process may have exited. */
   #reportUnstoppable(): void {
     const found =
-      this.#child?.foreignProcesses().filter(({ pid }) => !this.#reportedPids.has(pid)) ?? [];
+      this.#child?.otherUserProcesses().filter(({ pid }) => !this.#reportedPids.has(pid)) ?? [];
     if (found.length === 0) return;
     found.forEach(({ pid }) => this.#reportedPids.add(pid));
     const lines = [
@@ -149,7 +149,7 @@ class Supervisor {
       this.#nextScanMs = this.#reportedPids.size < 3 ? nowMs + SCAN_FIRST_MS : Infinity;
       return this.#reportUnstoppable();
     }
-    const found = this.#child!.foreignProcesses();
+    const found = this.#child!.otherUserProcesses();
     if (found.length === 0) return;
     this.#nextScanMs = Infinity;
     sendMessage(this.#pipe, { type: "outOfReach", who: describeProcesses(found) });

@@ -11,7 +11,7 @@ import type { StatusOfAllOptions } from "../../../client/raft_client.ts";
 import type { HealthVerdict } from "../../../core/wire/messages/health_verdict.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandFailure, ExitCode } from "../errors/exit_codes.ts";
-import { type ClusterView, viewCluster } from "./cluster_view.ts";
+import { buildClusterView, type ClusterView } from "./cluster_view.ts";
 import { probeTimeouts } from "./probe_timeouts.ts";
 
 export const HEALTH_EXITS: Readonly<Record<HealthVerdict["status"], ExitCode>> = {
@@ -34,32 +34,32 @@ export interface HealthCheck {
  */
 export async function checkHealth(
   context: CommandContext,
-  times: StatusOfAllOptions = reserveReadTime(probeTimeouts(context)),
+  timeouts: StatusOfAllOptions = reserveReadTime(probeTimeouts(context)),
 ): Promise<HealthCheck> {
   const cluster = await context.cluster();
   let probes: readonly MemberStatus[];
   let view: ClusterView;
   try {
-    probes = await cluster.statusOfAll(times);
-    view = viewCluster(probes);
+    probes = await cluster.statusOfAll(timeouts);
+    view = buildClusterView(probes);
   } catch (error) {
     if (!(error instanceof CommandFailure) || error.exit === ExitCode.denied) throw error;
     return { verdict: unknownVerdict(error.message, error.fix), view: null, failures: error.why };
   }
-  return { verdict: await confirmVerdict(context, { view, probes, times }), view, failures: [] };
+  return { verdict: await confirmVerdict(context, { view, probes, timeouts }), view, failures: [] };
 }
 
 interface ProbeRound {
   readonly view: ClusterView;
   readonly probes: readonly MemberStatus[];
-  readonly times: StatusOfAllOptions;
+  readonly timeouts: StatusOfAllOptions;
 }
 
 /** If the statuses show a quorum, a linearizable read confirms it. */
 export async function confirmVerdict(
   context: CommandContext,
-  { view: { state }, probes, times }: ProbeRound,
+  { view: { state }, probes, timeouts }: ProbeRound,
 ): Promise<HealthVerdict> {
   const remainingMs = context.remainingMs();
-  return await confirmQuorum(await context.cluster(), { state, probes, times, remainingMs });
+  return await confirmQuorum(await context.cluster(), { state, probes, timeouts, remainingMs });
 }

@@ -24,22 +24,22 @@ import {
   type MemberState,
   type Presence,
 } from "../../../client/health/cluster_state.ts";
-import { namedNodes } from "../../../base/counted.ts";
+import { formatNodeIds } from "../../../base/counted.ts";
 import { DeniedError } from "../../../base/errors.ts";
 import { type Address, FORMAT_MIN, type NodeId } from "../../../base/types.ts";
 import {
   type Alarm,
-  alarmOf,
+  alarmFromWire,
   type FormatWait,
   isFromWitness,
   knownMatchIndex,
-  lagOf,
+  memberLag,
   type NodeStatus,
 } from "../../../core/wire/messages/node_status.ts";
 import { denialAdvice } from "../errors/denial_advice.ts";
 import { CommandFailure, ExitCode } from "../errors/exit_codes.ts";
-import { describeFailure, unanswered } from "../errors/unanswered.ts";
-import { type MachineView, viewMachine } from "./machine_view.ts";
+import { describeFailure, explainNoResponse } from "../errors/unanswered.ts";
+import { buildMachineView, type MachineView } from "./machine_view.ts";
 
 /** `unknown` means that the member did not respond. */
 export type MemberRole = NodeStatus["role"] | "unknown";
@@ -108,9 +108,9 @@ export interface ClusterView {
 function noResponseError(statuses: readonly MemberStatus[]): CommandFailure {
   const denied = statuses.some(({ error }) => error instanceof DeniedError);
   const why = statuses.map(({ address, failure }) => `${address}  ${describeFailure(failure)}`);
-  const { what, fix } = unanswered(statuses.map(({ failure }) => failure?.code));
+  const { messagePrefix, fix } = explainNoResponse(statuses.map(({ failure }) => failure?.code));
   return new CommandFailure(
-    denied ? "refused by every endpoint" : what,
+    denied ? "refused by every endpoint" : messagePrefix,
     {
       exit: denied ? ExitCode.denied : ExitCode.unreachable,
       why,
@@ -128,7 +128,7 @@ function matchIndexOf(member: MemberState, { leader }: ClusterState): number | n
 
 function viewMember(member: MemberState, state: ClusterState): MemberView {
   const { id, address, voter, own, presence } = member;
-  const { leader, leaderId, reference } = state;
+  const { leader, leaderId, newestStatus } = state;
   const matchIndex = matchIndexOf(member, state);
   return {
     id,
@@ -137,16 +137,16 @@ function viewMember(member: MemberState, state: ClusterState): MemberView {
     isMember: true,
     voter,
     isWaiting: voter && !member.isAdmitted,
-    promotion: reference.promotions.includes(id),
-    isSpare: reference.spares?.includes(id) ?? false,
+    promotion: newestStatus.promotions.includes(id),
+    isSpare: newestStatus.spares?.includes(id) ?? false,
     reachable: own !== null && (leader === null || member.reachable),
     presence,
     matchIndex,
-    lag: leader !== null && matchIndex !== null ? lagOf(leader, { id, matchIndex }) : null,
+    lag: leader !== null && matchIndex !== null ? memberLag(leader, { id, matchIndex }) : null,
     applyLag: leader !== null && own !== null && !isFromWitness(own)
       ? Math.max(0, leader.commitIndex - own.appliedIndex)
       : null,
-    snapshotIndex: id === reference.witness?.id ? null : own?.snapshotIndex ?? null,
+    snapshotIndex: id === newestStatus.witness?.id ? null : own?.snapshotIndex ?? null,
     version: own?.version ?? member.version,
   };
 }
@@ -172,10 +172,10 @@ function viewNonMember(status: NodeStatus, address: Address): MemberView {
 }
 
 /** Throws a {@linkcode CommandFailure} if no node responded. */
-export function viewCluster(probes: readonly MemberStatus[]): ClusterView {
+export function buildClusterView(probes: readonly MemberStatus[]): ClusterView {
   const state = clusterStateOf(probes);
   if (state === null) throw noResponseError(probes);
-  const { reference, statuses, leaderId } = state;
+  const { newestStatus, statuses, leaderId } = state;
   const members = state.members.map((member) => viewMember(member, state));
   const nonMembers = probes.flatMap(({ status, address }) =>
     status !== null && !members.some(({ id }) => id === status.nodeId)
@@ -183,25 +183,25 @@ export function viewCluster(probes: readonly MemberStatus[]): ClusterView {
       : []
   );
   const leaderAddress = members.find(({ id }) => id === leaderId)?.address ??
-    reference.leaderAddress;
+    newestStatus.leaderAddress;
   return {
     state,
-    cluster: reference.clusterName,
-    clusterId: reference.clusterId,
+    cluster: newestStatus.clusterName,
+    clusterId: newestStatus.clusterId,
     leader: leaderId === null ? null : { id: leaderId, address: leaderAddress },
-    term: reference.term,
+    term: newestStatus.term,
     commitIndex: Math.max(...statuses.map(({ commitIndex }) => commitIndex)),
     members: [...members, ...nonMembers].sort((a, b) => a.id - b.id),
-    configurationIndex: reference.configurationIndex,
-    joint: reference.joint,
-    transferTarget: reference.successor,
+    configurationIndex: newestStatus.configurationIndex,
+    joint: newestStatus.joint,
+    transferTarget: newestStatus.successor,
     ...viewAlarms(state),
     warnings: uniqueWarnings(statuses),
-    machine: viewMachine(reference, statuses),
+    machine: buildMachineView(newestStatus, statuses),
     // Nodes of the oldest release do not report a format. They use the first format.
-    format: reference.configurationIndex === 0 ? 0 : Math.max(reference.format, FORMAT_MIN),
-    formatWaits: reference.formatWaits,
-    drained: reference.drained,
+    format: newestStatus.configurationIndex === 0 ? 0 : Math.max(newestStatus.format, FORMAT_MIN),
+    formatWaits: newestStatus.formatWaits,
+    drained: newestStatus.drained,
     voterCount: members.filter(({ voter }) => voter).length,
   };
 }
@@ -222,7 +222,7 @@ function viewAlarms(
   const ofStuck = stuck.flatMap(({ nodes, index, ...entry }) =>
     nodes.map((nodeId) => ({ nodeId, index, message: stuckMessage([nodeId], entry) }))
   );
-  const alarms = [...divergenceAlarms(statuses), ...ofStuck].map(alarmOf);
+  const alarms = [...divergenceAlarms(statuses), ...ofStuck].map(alarmFromWire);
   const witness = witnessOfState(state);
   const alarmMessages = assessCluster(state).findings
     .flatMap(({ code, message }) => ALARM_CODES.includes(code) ? message : []);
@@ -235,7 +235,9 @@ function uniqueWarnings(statuses: readonly NodeStatus[]): string[] {
   const all = [...new Set(sorted.flatMap(({ warnings = [] }) => warnings))];
   const merged = all.map((warning) => {
     const reporters = sorted.filter(({ warnings }) => warnings?.includes(warning));
-    return `${namedNodes(reporters.map(({ nodeId }) => nodeId))}: ${withoutOtherCodeFix(warning)}`;
+    return `${formatNodeIds(reporters.map(({ nodeId }) => nodeId))}: ${
+      withoutOtherCodeFix(warning)
+    }`;
   });
   const hasFix = all.some((warning) => withoutOtherCodeFix(warning) !== warning);
   return hasFix ? [...merged, OTHER_CODE_FIX] : merged;
@@ -246,7 +248,7 @@ export function isStuck({ stuck }: Pick<ClusterView, "stuck">, id: NodeId): bool
 }
 
 /** Returns the role of a member for display, such as `follower`, `spare` or `witness, idle`. */
-export function roleOf(
+export function roleLabel(
   { witness }: Pick<ClusterView, "witness">,
   { id, role, isSpare }: Pick<MemberView, "id" | "role" | "isSpare">,
 ): string {
@@ -256,7 +258,7 @@ export function roleOf(
 }
 
 /** `soon` means that the member will vote after it has caught up or has been admitted. */
-export function voteOf(
+export function voteLabel(
   { voter, isWaiting, promotion }: Pick<MemberView, "voter" | "isWaiting" | "promotion">,
 ): string {
   if (isWaiting || promotion) return "soon";

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { namedNodes } from "../../../base/counted.ts";
+import { formatNodeIds } from "../../../base/counted.ts";
 import { MACHINE_VERSION_MIN, type MachineVersion, type NodeId } from "../../../base/types.ts";
 import type {
   FormatWait,
@@ -36,7 +36,10 @@ const UNVERSIONED: MemberMachine = {
 };
 
 /** Covers the servers in the configuration of `chosen`. Returns null if none reports versions. */
-export function viewMachine(chosen: NodeStatus, all: readonly NodeStatus[]): MachineView | null {
+export function buildMachineView(
+  chosen: NodeStatus,
+  all: readonly NodeStatus[],
+): MachineView | null {
   const servers = chosen.members.filter(({ id }) => id !== chosen.witness?.id);
   const statuses = all.filter(({ nodeId, configurationIndex }) =>
     configurationIndex > 0 && servers.some(({ id }) => id === nodeId)
@@ -78,14 +81,18 @@ export function requiredVersionNotes(
   if (neededBy.length > 0) {
     const oldest = Math.min(...neededBy.map((id) => members.get(id)!.needed));
     notes.push(
-      `the log or snapshot of ${namedNodes(neededBy)} still requires the code of state machine ` +
+      `the log or snapshot of ${
+        formatNodeIds(neededBy)
+      } still requires the code of state machine ` +
         `version ${oldest} and later; before you delete that code, take a new snapshot: ` +
-        `${snapshotFix(neededBy)}`,
+        `${snapshotAdvice(neededBy)}`,
     );
   }
   if (unknown.length > 0) {
     notes.push(
-      `cannot determine which state machine version is still required by ${namedNodes(unknown)} ` +
+      `cannot determine which state machine version is still required by ${
+        formatNodeIds(unknown)
+      } ` +
         "(unreachable)",
     );
   }
@@ -98,6 +105,6 @@ export function requiredVersionNotes(
 }
 
 /** After a new snapshot, these members no longer require older state machine versions. */
-export function snapshotFix(ids: readonly NodeId[]): string {
+export function snapshotAdvice(ids: readonly NodeId[]): string {
   return ids.map((id) => `raft snapshot trigger ${id}`).join("; ");
 }

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { conflictStatus, suggestNodeId } from "../../../base/advice.ts";
+import { describeConflict, suggestNodeId } from "../../../base/advice.ts";
 import type {
   ClusterMember,
   Membership,
@@ -21,7 +21,7 @@ import type { MemberAction, MemberChange } from "../../../core/wire/messages/cli
 import type { CommandContext } from "../command.ts";
 import { CommandFailure, type CommandFailureOptions, ExitCode } from "../errors/exit_codes.ts";
 import { commandHint } from "../line/suggested_command.ts";
-import { ownStatusOf } from "./own_status.ts";
+import { fetchMemberStatus } from "./own_status.ts";
 
 /** Slightly longer than the leader's maximum delay between attempts to reconnect to a peer. */
 const REDIAL_MS = 1_200;
@@ -35,7 +35,7 @@ function refusedError(
   return new CommandFailure(message, { ...options, exit: ExitCode.refused });
 }
 
-export async function membersOf(context: CommandContext): Promise<Membership> {
+export async function fetchMembership(context: CommandContext): Promise<Membership> {
   const cluster = await context.cluster();
   return await cluster.members({ timeoutMs: context.remainingMs() });
 }
@@ -75,7 +75,7 @@ export function checkAddress({ members }: Membership, id: NodeId, address: Addre
     throw refusedError(
       `Cannot use ${address} for node ${id}: node ${holder.id} already has that address`,
       {
-        why: [conflictStatus({ ...holder, isUp: holder.reachable })],
+        why: [describeConflict({ ...holder, isUp: holder.reachable })],
         fix: [
           "use another address: each member needs its own",
           ...(holder.reachable ? [] : [
@@ -101,7 +101,7 @@ export interface NewMember {
   readonly id: NodeId;
   readonly address: Address;
   /** The id of the member that the new node replaces. */
-  readonly leaving?: NodeId;
+  readonly replacedId?: NodeId;
   /** The other flags of the user's command, to repeat in suggested commands. */
   readonly flags?: string;
 }
@@ -109,19 +109,19 @@ export interface NewMember {
 /** Throws if the node is already a member at a different address, or if its address is unusable. */
 export function checkNewMember(
   context: CommandContext,
-  { membership, id, address, leaving, flags = "" }: NewMember,
+  { membership, id, address, replacedId, flags = "" }: NewMember,
 ): void {
   const known = membership.members.find((other) => other.id === id);
   if (known !== undefined && known.address !== address) {
     const free = suggestNodeId(membership.members.map((other) => other.id));
     // Suggest `replace` only if the member to replace is down. A user who mistyped one id may have
     // mistyped both.
-    const isDown = membership.members.some((other) => other.id === leaving && !other.reachable);
-    const verb = isDown ? `replace ${leaving}` : "add";
+    const isDown = membership.members.some((other) => other.id === replacedId && !other.reachable);
+    const verb = isDown ? `replace ${replacedId}` : "add";
     throw refusedError(
       `Cannot add node ${id} at ${address}: it is already a member at ${known.address}`,
       {
-        why: [conflictStatus({ ...known, isUp: known.reachable })],
+        why: [describeConflict({ ...known, isUp: known.reachable })],
         fix: [
           "if this is a new node, use an unused id: " +
           commandHint(context, [`member ${verb} ${free} ${address}${flags}`]),
@@ -131,7 +131,7 @@ export function checkNewMember(
       },
     );
   }
-  const members = membership.members.filter((other) => other.id !== leaving);
+  const members = membership.members.filter((other) => other.id !== replacedId);
   checkAddress({ ...membership, members }, id, address);
 }
 
@@ -156,7 +156,7 @@ export async function changeMembers(
     const options = { force, isDrain, timeoutMs };
     return (await cluster.changeMembership(changes, options)).configurationIndex;
   } catch (error) {
-    throw explainChange(error, request);
+    throw explainChangeError(error, request);
   }
 }
 
@@ -176,7 +176,7 @@ function responseLostError(
 }
 
 /** Adds an explanation and suggested fixes to the errors of a membership change. */
-export function explainChange(error: unknown, request: ChangeRequest): unknown {
+export function explainChangeError(error: unknown, request: ChangeRequest): unknown {
   if (error instanceof UnknownOutcomeError) {
     return responseLostError(error, "the membership change may have been applied", [
       "check the result: raft member ls",
@@ -225,7 +225,7 @@ export async function requireQuorumWithout(
 ): Promise<void> {
   const { clock } = await context.runtime();
   const endMs = clock.nowMs() + Math.min(REDIAL_MS, context.remainingMs() / 2);
-  for (let now = membership;; now = await membersOf(context)) {
+  for (let now = membership;; now = await fetchMembership(context)) {
     const refusal = quorumErrorWithoutMember(await withWitnessDiskFault(context, now, id), id);
     if (refusal === null) return;
     if (clock.nowMs() >= endMs) throw refusal;
@@ -242,7 +242,7 @@ async function withWitnessDiskFault(
   const { witness, members } = membership;
   const member = members.find((one) => one.id === witness?.id);
   if (witness === undefined || member === undefined || member.id === id) return membership;
-  const diskFault = (await ownStatusOf(context, member))?.witness?.diskFault;
+  const diskFault = (await fetchMemberStatus(context, member))?.witness?.diskFault;
   return { ...membership, witness: { ...witness, diskFault } };
 }
 

@@ -10,7 +10,7 @@ import type { CommandContext } from "../command.ts";
 import { STATUS_WAIT_MS } from "../../../client/health/check_health.ts";
 
 /** Returns null if the member is down or this client cannot reach it. */
-export async function ownStatusOf(
+export async function fetchMemberStatus(
   context: CommandContext,
   { id, address, reachable }: ClusterMember,
 ): Promise<NodeStatus | null> {

@@ -10,7 +10,7 @@ import type { CommandContext } from "../command.ts";
 /** For a single survey. An explicit `--timeout` gives every member the full time. */
 export function probeTimeouts(context: CommandContext): StatusOfAllOptions {
   const timeoutMs = context.remainingMs();
-  const timeout = context.resolved.find(({ field }) => field.flag === "timeout");
+  const timeout = context.resolvedGlobals.find(({ field }) => field.flag === "timeout");
   const isGiven = timeout !== undefined && timeout.source !== "default";
   return isGiven ? { timeoutMs } : { timeoutMs, patienceMs: STATUS_WAIT_MS };
 }

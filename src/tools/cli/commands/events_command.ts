@@ -12,7 +12,7 @@ import { DeniedError, RaftError } from "../../../base/errors.ts";
 import { nextTurn } from "../../../base/runtime/next_turn.ts";
 import type { Clock } from "../../../base/runtime/runtime.ts";
 import type { Address } from "../../../base/types.ts";
-import { viewCluster } from "../cluster/cluster_view.ts";
+import { buildClusterView } from "../cluster/cluster_view.ts";
 import { pollTimeouts, probeTimeouts } from "../cluster/probe_timeouts.ts";
 import { type CommandContext, declareCommand } from "../command.ts";
 import { pause } from "../../../base/runtime/pause.ts";
@@ -21,7 +21,7 @@ import { timeLeftMs } from "../output/repeated_view.ts";
 /** Interval between checks for new or restarted members during `--follow`. */
 const PROBE_MS = 2_000;
 
-class Reporter {
+class EventPrinter {
   readonly #context: CommandContext;
   readonly #cluster: Pick<RaftClient, "events" | "statusOfAll">;
   readonly #clock: Clock;
@@ -39,7 +39,7 @@ class Reporter {
     this.#eventFollower = new EventFollower({ client: cluster, clock });
   }
 
-  async fetchPast(nodes: readonly Address[]): Promise<void> {
+  async fetchPastEvents(nodes: readonly Address[]): Promise<void> {
     const { signal } = this.#context;
     const times = { waitMs: 0, timeoutMs: this.#context.remainingMs(), signal };
     await Promise.all(
@@ -51,12 +51,12 @@ class Reporter {
     );
   }
 
-  async printPast(): Promise<void> {
+  async printPastEvents(): Promise<void> {
     await this.#printEventsUntil(Infinity);
   }
 
   /** Subscribes to new events. Resolves after the requests have been issued. */
-  async listen(nodes: readonly Address[]): Promise<void> {
+  async subscribe(nodes: readonly Address[]): Promise<void> {
     for (const endpoint of nodes) void this.#eventFollower.follow(endpoint, this.#context.signal);
     await nextTurn(this.#clock);
   }
@@ -80,8 +80,8 @@ class Reporter {
       void this.#subscribeToMembers();
     }
     release();
-    // `viewCluster` throws an error that explains why access was denied.
-    if (this.#deniedProbes !== null) viewCluster(this.#deniedProbes);
+    // `buildClusterView` throws an error that explains why access was denied.
+    if (this.#deniedProbes !== null) buildClusterView(this.#deniedProbes);
   }
 
   /** Subscribes to the events of new or restarted members. */
@@ -103,8 +103,8 @@ class Reporter {
   /** `untilMs` is a wall clock time. Returns false if the output pipe is closed. */
   async #printEventsUntil(untilMs: number): Promise<boolean> {
     const { style } = this.#context;
-    const printer = this.#context.items();
-    for (const { timeMs, event, message, fields } of this.#eventFollower.take(untilMs)) {
+    const printer = this.#context.itemPrinter();
+    for (const { timeMs, event, message, fields } of this.#eventFollower.takeEvents(untilMs)) {
       const time = new Date(timeMs).toISOString();
       printer.add({
         document: () => ({ time, event, ...fields, message }),
@@ -112,7 +112,7 @@ class Reporter {
       });
     }
     await printer.flush();
-    return !printer.isAbandoned;
+    return !printer.isPipeClosed;
   }
 }
 
@@ -136,14 +136,14 @@ export const events = declareCommand({
     const { clock } = await context.runtime();
     const statuses = await cluster.statusOfAll(probeTimeouts(context));
     // Throws if no node responded.
-    viewCluster(statuses);
+    buildClusterView(statuses);
     const nodes = statuses.flatMap(({ address, status }) => status === null ? [] : [address]);
-    const reporter = new Reporter(context, { cluster, clock });
-    await reporter.fetchPast(nodes);
+    const reporter = new EventPrinter(context, { cluster, clock });
+    await reporter.fetchPastEvents(nodes);
     // Subscribe before printing the past events. A script that reads the output may stop a node
     // immediately, and that node's last events would otherwise be lost.
-    if (follow) await reporter.listen(nodes);
-    await reporter.printPast();
+    if (follow) await reporter.subscribe(nodes);
+    await reporter.printPastEvents();
     if (follow) await reporter.follow();
     return { document: {}, isPrinted: true };
   },

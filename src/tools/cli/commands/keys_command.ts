@@ -33,8 +33,8 @@ import {
 import { declareCommand } from "../command.ts";
 import { CommandFailure, ExitCode } from "../errors/exit_codes.ts";
 import {
-  explainCondition,
-  explainLease,
+  explainConditionError,
+  explainLeaseError,
   lifetimeFields,
   prefixHint,
   readOptions,
@@ -228,8 +228,8 @@ export const put = declareCommand({
     };
     const { revision, created, previous, term, index } = await keyValue
       .put(bytes, valueBytes, send)
-      .catch((error) => explainCondition(error, { context, key: bytes, condition }))
-      .catch(explainLease);
+      .catch((error) => explainConditionError(error, { context, key: bytes, condition }))
+      .catch(explainLeaseError);
     const before = previous === null
       ? null
       : { ...valueFields(previous.value), revision: previous.revision };

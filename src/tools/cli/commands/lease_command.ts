@@ -14,7 +14,7 @@ import { runWithLease } from "../child/run_with_lease.ts";
 import { type CommandContext, declareCommand } from "../command.ts";
 import { counted } from "../../../base/counted.ts";
 import {
-  explainLease,
+  explainLeaseError,
   pageOptions,
   readOptions,
   requestIdSetting,
@@ -81,12 +81,12 @@ export const leaseKeep = declareCommand({
     const { keyValue } = await context.cluster();
     if (command !== undefined) {
       const runtime = await context.runtime();
-      const lease = await keepLease(keyValue, { leaseId: id, runtime }).catch(explainLease);
-      const held = { what: `lease ${id}`, lease };
+      const lease = await keepLease(keyValue, { leaseId: id, runtime }).catch(explainLeaseError);
+      const held = { resourceLabel: `lease ${id}`, lease };
       return await runWithLease(context, held, { command, environment: {} });
     }
     const send = writeOptions(context, options.requestId);
-    const lease = await keyValue.keepLeaseAlive(id, send).catch(explainLease);
+    const lease = await keyValue.keepLeaseAlive(id, send).catch(explainLeaseError);
     const { ttlMs, remainingMs, keyCount, revision } = lease;
     return {
       document: { id, ttlMs, remainingMs, keyCount, revision },
@@ -108,7 +108,7 @@ export const leaseRevoke = declareCommand({
   async run(context, { arguments: { id }, options }) {
     const { keyValue } = await context.cluster();
     const send = writeOptions(context, options.requestId);
-    const { count, revision } = await keyValue.revokeLease(id, send).catch(explainLease);
+    const { count, revision } = await keyValue.revokeLease(id, send).catch(explainLeaseError);
     return {
       document: { id, deleted: count, revision },
       text: `revoked lease ${id}, deleted ${counted(count, "key")}`,
@@ -157,7 +157,9 @@ export const leaseShow = declareCommand({
     })),
   }),
   async run(context, { arguments: { id }, options: { limit } }) {
-    const { lease, items, more } = await readLeaseWithKeys(context, id, limit).catch(explainLease);
+    const { lease, items, more } = await readLeaseWithKeys(context, id, limit).catch(
+      explainLeaseError,
+    );
     const { ttlMs, remainingMs, keyCount, etcdId } = lease;
     const other = etcdId === undefined ? "" : ` (etcd: ${etcdId})`;
     const head =

@@ -10,9 +10,9 @@ import { integer, optional, settings } from "../../../core/config/settings.ts";
 import { UsageError } from "../../../core/config/usage_error.ts";
 import type { Address, NodeId } from "../../../base/types.ts";
 import {
-  explainChange,
+  explainChangeError,
+  fetchMembership,
   memberChange,
-  membersOf,
   requireMember,
   witnessNotes,
 } from "../cluster/member_change.ts";
@@ -21,7 +21,7 @@ import { commandHint } from "../line/suggested_command.ts";
 
 /** Throws if the endpoints may lead to several nodes, because the wrong node could be removed. */
 async function nodeAtEndpoint(context: CommandContext): Promise<NodeId> {
-  const { endpoints } = context.reach;
+  const { endpoints } = context.connection;
   const listIds = `list the node ids: ${commandHint(context, ["member ls"])}`;
   if (endpoints.length > 1) {
     throw new UsageError("Cannot determine which node should leave: there are several endpoints", {
@@ -85,13 +85,13 @@ export const leave = declareCommand({
   }),
   async run(context, { arguments: { id: named } }) {
     const id = named ?? await nodeAtEndpoint(context);
-    const membership = await membersOf(context);
+    const membership = await fetchMembership(context);
     const { address, voter } = requireMember(membership, id);
     const { clock } = await context.runtime();
     const options = { id, membership, clock, timeoutMs: context.remainingMs() };
     const { spareId, configurationIndex } = await leaveCluster(await context.cluster(), options)
       .catch((error) => {
-        throw explainChange(error, { membership, changes: [memberChange("remove", id)] });
+        throw explainChangeError(error, { membership, changes: [memberChange("remove", id)] });
       });
     const vote = spareId !== null
       ? `: node ${spareId} replaces it as a voter`

@@ -98,7 +98,7 @@ async function* readPages(
 class Listing {
   readonly #flags: ListFlags;
   more = false;
-  last: LevelEntry | undefined;
+  lastEntry: LevelEntry | undefined;
   /** The lowest revision of any page. The listing includes every write up to this revision. */
   revision = Infinity;
   /** The highest revision of any page. Writes after `revision` may be missing from the listing. */
@@ -110,14 +110,14 @@ class Listing {
     this.#flags = flags;
   }
 
-  add({ entries, more, revision, revisionEnd }: LevelPage): void {
+  addPage({ entries, more, revision, revisionEnd }: LevelPage): void {
     this.more = more;
-    this.last = entries.at(-1) ?? this.last;
+    this.lastEntry = entries.at(-1) ?? this.lastEntry;
     this.revision = Math.min(this.revision, revision);
     this.revisionEnd = Math.max(this.revisionEnd, revisionEnd);
   }
 
-  lines(entries: readonly LevelEntry[]): string[] {
+  formatLines(entries: readonly LevelEntry[]): string[] {
     const names = entries.map(({ key }) => printable(key));
     if (!this.#flags.values) return names;
     this.#keyColumnWidth = names.reduce(
@@ -141,7 +141,7 @@ class Listing {
           "consistent view, use raft export",
       );
     }
-    if (this.more && this.last !== undefined) {
+    if (this.more && this.lastEntry !== undefined) {
       const next = commandHint(context, [
         "ls",
         ...(values ? ["--values"] : []),
@@ -150,12 +150,12 @@ class Listing {
         ...(match === undefined ? [] : [flagWithValue("--match", match)]),
         ...(oneLevel ? ["--one-level"] : []),
         ...(separator === undefined ? [] : [flagWithValue("--separator", separator)]),
-        flagWithValue("--after", this.last.key),
+        flagWithValue("--after", this.lastEntry.key),
         ...(prefix === "" ? [] : [toBytes(prefix)]),
       ]);
       notes.push(`next page: ${next}`);
     }
-    if (this.last === undefined && match === undefined && prefix.includes("*")) {
+    if (this.lastEntry === undefined && match === undefined && prefix.includes("*")) {
       const command = commandHint(context, ["ls", flagWithValue("--match", prefix)]);
       notes.push(`no key has this prefix; to use the text as a pattern: ${command}`);
     }
@@ -175,17 +175,17 @@ function entryToJson(item: LevelEntry, values: boolean): JsonObject {
 /** Prints each page as it arrives, because the full listing may not fit in memory. */
 async function printLines(context: CommandContext, flags: ListFlags): Promise<CommandResult> {
   const listing = new Listing(flags);
-  const sink = context.items();
+  const sink = context.itemPrinter();
   for await (const page of readPages(context, flags)) {
-    listing.add(page);
-    listing.lines(page.entries).forEach((line, position) =>
+    listing.addPage(page);
+    listing.formatLines(page.entries).forEach((line, position) =>
       sink.add({
         document: () => entryToJson(page.entries[position]!, flags.values),
         line: () => line,
       })
     );
     await sink.flush();
-    if (sink.isAbandoned) return { document: {}, isPrinted: true };
+    if (sink.isPipeClosed) return { document: {}, isPrinted: true };
   }
   listing.notes(context).forEach((note) => context.info(note));
   return { document: {}, isPrinted: true };
@@ -195,11 +195,11 @@ async function collectListing(context: CommandContext, flags: ListFlags): Promis
   const listing = new Listing(flags);
   const entries: LevelEntry[] = [];
   for await (const page of readPages(context, flags)) {
-    listing.add(page);
+    listing.addPage(page);
     entries.push(...page.entries);
   }
   const { values } = flags;
-  const { more, revision, revisionEnd, last } = listing;
+  const { more, revision, revisionEnd, lastEntry } = listing;
   const documents = (isPrefix: boolean): JsonObject[] =>
     entries.filter((entry) => entry.isPrefix === isPrefix).map((entry) =>
       entryToJson(entry, values)
@@ -208,12 +208,14 @@ async function collectListing(context: CommandContext, flags: ListFlags): Promis
   return {
     document: {
       items: documents(false),
-      ...(isLevel ? { prefixes: documents(true), last: last ? keyFields(last.key) : null } : {}),
+      ...(isLevel
+        ? { prefixes: documents(true), last: lastEntry ? keyFields(lastEntry.key) : null }
+        : {}),
       more,
       revision,
       ...(revision < revisionEnd ? { revisionEnd } : {}),
     },
-    text: listing.lines(entries).map((line) => `${line}\n`).join(""),
+    text: listing.formatLines(entries).map((line) => `${line}\n`).join(""),
     table: {
       columns: values ? ["key", "value", "revision"] : ["key", "revision"],
       rows: entries.map((item) => [

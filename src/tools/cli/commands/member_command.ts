@@ -5,7 +5,7 @@
  * @module
  */
 import type { Membership } from "../../../client/administration/membership.ts";
-import { witnessReasons } from "../../../client/administration/witness_view.ts";
+import { witnessProblems } from "../../../client/administration/witness_view.ts";
 import {
   address as addressSetting,
   integer,
@@ -16,13 +16,13 @@ import {
 import { CLUSTER_DEFAULT } from "../../../core/config/start_settings.ts";
 import { UsageError } from "../../../core/config/usage_error.ts";
 import type { Address, NodeId } from "../../../base/types.ts";
-import { pendingChanges, viewCluster, voteOf } from "../cluster/cluster_view.ts";
+import { buildClusterView, pendingChanges, voteLabel } from "../cluster/cluster_view.ts";
 import {
   changeMembers,
   checkAddress,
   checkNewMember,
+  fetchMembership,
   memberChange,
-  membersOf,
   moveLeadership,
   requireMember,
   requireQuorumWithout,
@@ -62,7 +62,7 @@ function startCommand(
   const plain = `raft start --id ${id} --listen ${address} --join ${join.join(",")}${flags}` +
     (clusterName === CLUSTER_DEFAULT ? "" : ` --cluster ${clusterName}`);
   const command = runsSql ? withSqlStore(plain) : plain;
-  return context.reach.tls === undefined ? command : withTlsFlags(command);
+  return context.connection.tls === undefined ? command : withTlsFlags(command);
 }
 
 export const memberLs = declareCommand({
@@ -79,13 +79,13 @@ export const memberLs = declareCommand({
   },
   async run(context) {
     const cluster = await context.cluster();
-    const view = viewCluster(await cluster.statusOfAll(probeTimeouts(context)));
+    const view = buildClusterView(await cluster.statusOfAll(probeTimeouts(context)));
     const members = view.members.filter(({ isMember }) => isMember);
     const { witness } = view;
     const hasKinds = witness !== null || members.some(({ isSpare }) => isSpare);
     const columns = hasKinds ? [...COLUMNS, "kind"] : COLUMNS;
     const rows = members.map((member) => [
-      ...[String(member.id), member.address, voteOf(member)],
+      ...[String(member.id), member.address, voteLabel(member)],
       ...hasKinds
         ? [member.id === witness?.id ? "witness" : member.isSpare ? "spare" : "server"]
         : [],
@@ -107,7 +107,7 @@ export const memberLs = declareCommand({
       table: { columns, rows },
       notes: [
         ...(view.leader === null ? ["no leader: this list may be out of date"] : []),
-        ...witnessReasons(witness),
+        ...witnessProblems(witness),
         ...pendingChanges(view),
       ],
     };
@@ -149,7 +149,7 @@ export const memberAdd = declareCommand({
         ],
       });
     }
-    const membership = await membersOf(context);
+    const membership = await fetchMembership(context);
     const flags = learner ? " --learner" : witness ? " --witness" : "";
     checkNewMember(context, { membership, id, address, flags });
     const known = membership.members.find((member) => member.id === id);
@@ -182,7 +182,7 @@ export const memberPromote = declareCommand({
   },
   arguments: idArgument,
   async run(context, { arguments: { id } }) {
-    const membership = await membersOf(context);
+    const membership = await fetchMembership(context);
     const { wasVoter, document } = await changeVote(context, { action: "promote", id, membership });
     const promoted = `node ${id} becomes a voter once it has caught up`;
     return { document, text: wasVoter ? `node ${id} is already a voter` : promoted };
@@ -204,7 +204,7 @@ export const memberDemote = declareCommand({
   },
   arguments: idArgument,
   async run(context, { arguments: { id } }) {
-    const membership = await membersOf(context);
+    const membership = await fetchMembership(context);
     const { document } = await changeVote(context, { action: "demote", id, membership });
     return { document, text: `node ${id} is now a learner`, notes: witnessNotes(membership, id) };
   },
@@ -230,7 +230,7 @@ export const memberRemove = declareCommand({
     force: toggle({ summary: "Remove the node even if the cluster loses its quorum" }),
   }),
   async run(context, { arguments: { id }, options: { force } }) {
-    const membership = await membersOf(context);
+    const membership = await fetchMembership(context);
     const { address } = requireMember(membership, id);
     const configurationIndex = await changeMembers(context, {
       membership,
@@ -278,11 +278,11 @@ export const memberReplace = declareCommand({
         },
       );
     }
-    const membership = await membersOf(context);
+    const membership = await fetchMembership(context);
     requireMember(membership, old);
     const members = membership.members.filter((member) => member.id !== old);
     const others = { ...membership, members };
-    checkNewMember(context, { membership, id, address, leaving: old });
+    checkNewMember(context, { membership, id, address, replacedId: old });
     const isWitness = old === membership.witness?.id;
     const changes = [
       memberChange("remove", old),
@@ -333,7 +333,7 @@ export const memberSet = declareCommand({
     }),
   }),
   async run(context, { arguments: { id }, options: { address, force } }) {
-    const membership = await membersOf(context);
+    const membership = await fetchMembership(context);
     requireMember(membership, id);
     checkAddress(membership, id, address);
     const changes = [memberChange("setAddress", id, address)];
@@ -369,7 +369,7 @@ export const transfer = declareCommand({
     id: optional(integer({ placeholder: "ID", summary: "The id of the new leader", min: 1 })),
   }),
   async run(context, { arguments: { id } }) {
-    const membership = await membersOf(context);
+    const membership = await fetchMembership(context);
     const { leaderId, term } = await moveLeadership(context, membership, id);
     const address = membership.members.find((member) => member.id === leaderId)?.address ?? "";
     const before = membership.leaderId;
@@ -399,7 +399,7 @@ export const drain = declareCommand({
   },
   arguments: idArgument,
   async run(context, { arguments: { id } }) {
-    let membership = await membersOf(context);
+    let membership = await fetchMembership(context);
     const { voter } = requireMember(membership, id);
     const isWitness = id === membership.witness?.id;
     const voters = membership.members.filter((member) => member.voter);
@@ -412,7 +412,7 @@ export const drain = declareCommand({
     if (membership.leaderId === id) {
       const { leaderId } = await moveLeadership(context, membership);
       context.info(`node ${leaderId} is now the leader`);
-      membership = await membersOf(context);
+      membership = await fetchMembership(context);
     }
     if (keepsVote) {
       const { leaderId: leader, configurationIndex } = membership;
@@ -447,7 +447,7 @@ export const undrain = declareCommand({
   examples: { "raft undrain 2": "give node 2 its vote back after maintenance" },
   arguments: idArgument,
   async run(context, { arguments: { id } }) {
-    const membership = await membersOf(context);
+    const membership = await fetchMembership(context);
     if (id === membership.witness?.id) {
       const document = { id, configurationIndex: membership.configurationIndex };
       return {

@@ -29,7 +29,7 @@ import {
   requireDirectory,
   requireUsableDirectory,
 } from "./log/data_directory.ts";
-import { obstacleOf, rejoinRefusal } from "./log/directory_advice.ts";
+import { findBlockingProblem, rejoinRefusal } from "./log/directory_advice.ts";
 import { issuedRevisions } from "../../../server/backup/issued_revisions.ts";
 import type { JsonObject } from "../format/json.ts";
 import { type Progress, withProgress } from "../output/progress_bar.ts";
@@ -440,7 +440,7 @@ export const recoverRejoin = declareCommand({
     const runtime = await context.runtime();
     await requireUsableDirectory(runtime, path);
     const report = await readReport(context, path, { isThorough: !force });
-    const obstacle = obstacleOf(report);
+    const obstacle = findBlockingProblem(report);
     if (obstacle !== null) {
       const { problem, verdict, exit, fix } = obstacle;
       throw new CommandFailure(`Cannot prepare "${path}" to rejoin: it ${verdict}`, {

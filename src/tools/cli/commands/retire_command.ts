@@ -4,23 +4,23 @@
  * @module
  */
 import {
-  findSide,
+  findMembersToRetire,
   type RetiredMember,
-  retireSide,
+  retireMembers,
   type SideMember,
 } from "../../../client/administration/retire_cluster.ts";
 import { securedRuntime } from "../../../client/connections/secured_runtime.ts";
 import { optional, settings, text } from "../../../core/config/settings.ts";
 import { UsageError } from "../../../core/config/usage_error.ts";
 import { DeniedError, RaftError, RefusedError } from "../../../base/errors.ts";
-import { describeLast } from "../../../client/administration/fork_advice.ts";
+import { describeLastActivity } from "../../../client/administration/fork_advice.ts";
 import { declareCommand } from "../command.ts";
 import { ExitCode } from "../errors/exit_codes.ts";
 import { commandHint } from "../line/suggested_command.ts";
 
 function describeMember({ id, address, status }: SideMember): string {
   if (status instanceof RaftError) return `node ${id} at ${address}: ${status.message}`;
-  return `node ${id} at ${address} would stop; ${describeLast("write", status.lastWrite)}`;
+  return `node ${id} at ${address} would stop; ${describeLastActivity("write", status.lastWrite)}`;
 }
 
 function describeResult({ id, address, error, backupFailure }: RetiredMember): string {
@@ -66,10 +66,10 @@ export const recoverRetire = declareCommand({
         ],
       });
     }
-    const { endpoints, clusterName = "", tls } = context.reach;
+    const { endpoints, clusterName = "", tls } = context.connection;
     const runtime = securedRuntime(await context.runtime(), tls);
     const target = { clusterId, clusterName, timeoutMs: context.globals.timeoutMs };
-    const members = await findSide(runtime, { ...target, endpoints });
+    const members = await findMembersToRetire(runtime, { ...target, endpoints });
     const isConfirmed = confirm === clusterId ||
       members.some(({ status }) =>
         !(status instanceof RaftError) && confirm !== "" && confirm === status.clusterName
@@ -83,7 +83,7 @@ export const recoverRetire = declareCommand({
         { fix: [commandHint(context, confirmed, { endpoints })] },
       );
     }
-    const results = await retireSide(runtime, { ...target, members });
+    const results = await retireMembers(runtime, { ...target, members });
     const left = results.filter(({ error }) => error !== null);
     const denied = left.find(({ error }) => error instanceof DeniedError);
     if (denied !== undefined && left.length === results.length) throw denied.error;

@@ -5,13 +5,13 @@
  */
 import {
   witnessFields,
-  witnessOf,
-  witnessReasons,
+  witnessFromMembership,
+  witnessProblems,
 } from "../../../client/administration/witness_view.ts";
 import { canCommit } from "../../../client/health/finding.ts";
 import { isEmptyNode } from "../../../client/pending/probe_failure.ts";
 import { assessCluster } from "../../../client/health/verdict.ts";
-import { capacityText, fixLines, verdictFields } from "../../../client/health/verdict_text.ts";
+import { availabilityText, fixLines, verdictFields } from "../../../client/health/verdict_text.ts";
 import type { StatusOfAllOptions } from "../../../client/raft_client.ts";
 import { settings, toggle } from "../../../core/config/settings.ts";
 import { formatDuration } from "../../../core/config/units.ts";
@@ -24,13 +24,13 @@ import { checkHealth, confirmVerdict, HEALTH_EXITS } from "../cluster/cluster_he
 import { reserveReadTime } from "../../../client/health/check_health.ts";
 import {
   ALARM_CODES,
+  buildClusterView,
   type ClusterView,
   isStuck,
   type MemberView,
   pendingChanges,
-  roleOf,
-  viewCluster,
-  voteOf,
+  roleLabel,
+  voteLabel,
 } from "../cluster/cluster_view.ts";
 import {
   type MachineView,
@@ -84,8 +84,8 @@ function memberRow(member: MemberView, view: ClusterView): string[] {
   return [
     String(id),
     address,
-    isStuck(view, id) ? `${role} (STUCK)` : roleOf(view, member),
-    voteOf(member),
+    isStuck(view, id) ? `${role} (STUCK)` : roleLabel(view, member),
+    voteLabel(member),
     reachable ? "yes" : member.presence === "connected" ? "indirect" : isEmpty ? "no data" : "NO",
     String(matchIndex ?? "-"),
     String(lag ?? "-"),
@@ -173,7 +173,7 @@ function statusLines(view: ClusterView, verdict: HealthVerdict, style: Style): s
     "",
     alignColumns([columns.map((name) => name.toUpperCase()), ...rows]),
     "",
-    `${colorHealthStatus(verdict.status, style)}; ${capacityText(verdict)}`,
+    `${colorHealthStatus(verdict.status, style)}; ${availabilityText(verdict)}`,
     ...backup === undefined ? [] : [backupText(backup)],
     ...alarms.map(({ message }) => style.red(`ALARM: ${message}`)),
     ...[...notes].map((note) => style.yellow(`note: ${note}`)),
@@ -217,14 +217,14 @@ export const status = declareCommand({
   },
 });
 
-async function fetchStatus(context: CommandContext, times: StatusOfAllOptions) {
+async function fetchStatus(context: CommandContext, timeouts: StatusOfAllOptions) {
   const cluster = await context.cluster();
-  const probes = await cluster.statusOfAll(times);
-  const view = viewCluster(probes);
+  const probes = await cluster.statusOfAll(timeouts);
+  const view = buildClusterView(probes);
   const { state, stuck, machine, witness } = view;
   // A voter that is connected but did not respond may be paused, so confirm the quorum with a read.
   const verdict = state.members.some(({ voter, presence }) => voter && presence === "connected")
-    ? await confirmVerdict(context, { view, probes, times })
+    ? await confirmVerdict(context, { view, probes, timeouts })
     : assessCluster(state);
   const backup = latestBackupStatus(view);
   const replacements = state.leader?.replacements;
@@ -312,11 +312,11 @@ export const health = declareCommand({
       text: [
         colorHealthStatus(status, context.style),
         ...reasons.map((reason) => `  - ${reason}`),
-        ...isHealthy || status === "unknown" ? [] : [capacityText(verdict)],
+        ...isHealthy || status === "unknown" ? [] : [availabilityText(verdict)],
         ...fix.map((step) => `fix: ${step}`),
       ],
       // Print the fault tolerance on stderr, because scripts expect stdout to be exactly `healthy`.
-      notes: isHealthy && !context.isJson ? [capacityText(verdict)] : [],
+      notes: isHealthy && !context.isJson ? [availabilityText(verdict)] : [],
       exit: HEALTH_EXITS[status],
     };
   },
@@ -340,7 +340,7 @@ export const leader = declareCommand({
       document: { id, address, term, transferTarget: successor },
       text: `${id} ${address} (term ${term})`,
       notes: [
-        ...witnessReasons(witnessOf(membership)),
+        ...witnessProblems(witnessFromMembership(membership)),
         ...successor === null ? [] : [`leadership is being transferred to node ${successor}`],
       ],
     };

@@ -8,7 +8,12 @@ import { witnessFields } from "../../../client/administration/witness_view.ts";
 import { settings } from "../../../core/config/settings.ts";
 import { formatDuration } from "../../../core/config/units.ts";
 import type { NodeId } from "../../../base/types.ts";
-import { type ClusterView, type MemberView, roleOf, viewCluster } from "../cluster/cluster_view.ts";
+import {
+  buildClusterView,
+  type ClusterView,
+  type MemberView,
+  roleLabel,
+} from "../cluster/cluster_view.ts";
 import { repeatTimeouts } from "../cluster/probe_timeouts.ts";
 import { type CommandResult, declareCommand } from "../command.ts";
 import { repeatSettings, showRepeatedly } from "../output/repeated_view.ts";
@@ -40,7 +45,7 @@ function duration(durationMs: number | null): string {
 
 function memberLoadRow(member: MemberLoad, view: ClusterView): string[] {
   const { id, address, reachable, lag, ...load } = member;
-  const role = roleOf(view, { ...member, isSpare: member.spare === true });
+  const role = roleLabel(view, { ...member, isSpare: member.spare === true });
   return [
     String(id),
     address,
@@ -58,7 +63,7 @@ class Sampler {
   #samples = new Map<NodeId, Sample>();
 
   sample(statuses: readonly MemberStatus[], atMs: number, style: Style): CommandResult {
-    const view = viewCluster(statuses);
+    const view = buildClusterView(statuses);
     const samples = new Map<NodeId, Sample>();
     const members = view.members.map((member): MemberLoad => {
       const { id, address, role, reachable, lag, isSpare } = member;

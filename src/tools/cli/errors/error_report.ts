@@ -9,7 +9,7 @@ import {
   leaderlessMajority,
   type RequestReport,
   requestReportOf,
-  unreachedLeader,
+  unreachableLeader,
 } from "../../../client/pending/request_report.ts";
 import { seeHelp, UsageError } from "../../../core/config/usage_error.ts";
 import {
@@ -42,15 +42,15 @@ import {
 } from "../../../base/errors.ts";
 import type { CodedReason } from "../../../base/reason_codes.ts";
 import { FileError, LockedError, NetworkError } from "../../../base/runtime/runtime.ts";
-import { withoutTokens } from "../../../base/without_tokens.ts";
+import { redactTokens } from "../../../base/without_tokens.ts";
 import { formatRequestId } from "../../../core/state_machine/exactly_once/command_id.ts";
 import { type JsonObject, NoSuchFieldError } from "../format/json.ts";
-import { columnsOf, type Style, wrapMessage } from "../format/style.ts";
+import { displayWidth, type Style, wrapMessage } from "../format/style.ts";
 import { denialAdviceFor } from "./denial_advice.ts";
 import { CommandFailure, ExitCode, exitCodeName } from "./exit_codes.ts";
-import { fileFailureOf } from "./file_failure.ts";
+import { findFileFailure } from "./file_failure.ts";
 import { withRetryAdvice } from "./retry_advice.ts";
-import { unanswered } from "./unanswered.ts";
+import { explainNoResponse } from "./unanswered.ts";
 
 export interface ErrorReport {
   readonly exit: ExitCode;
@@ -170,7 +170,7 @@ function notJoinedAdvice(report: RequestReport | null): readonly string[] | null
 function explainNoQuorum(error: Error, command: FailedCommand): Fields {
   const { isWrite } = command;
   const report = requestReportOf(error);
-  const lostLeader = report === null ? null : unreachedLeader(report.observations);
+  const lostLeader = report === null ? null : unreachableLeader(report.observations);
   if (report !== null && lostLeader !== null) {
     return explainLeaderUnreachable(lostLeader, report, command);
   }
@@ -261,10 +261,10 @@ function explainRefused(error: Error, command: FailedCommand): Fields {
 function explainUnreachable(error: Error & CodedReason, command: FailedCommand): Fields {
   const report = requestReportOf(error);
   const codes = report?.observations.map(({ failure }) => failure?.code);
-  const { what, fix } = unanswered(codes ?? [probeFailureCodeOf(error.reasonCode)]);
+  const { messagePrefix, fix } = explainNoResponse(codes ?? [probeFailureCodeOf(error.reasonCode)]);
   return {
     exit: ExitCode.unreachable,
-    message: `${what}: ${
+    message: `${messagePrefix}: ${
       command.requestId === undefined ? "nothing was applied" : notAppliedText(command)
     }`,
     why: report?.why ?? [error.message],
@@ -370,11 +370,11 @@ const mappers: readonly (readonly [abstract new (...args: never[]) => Error, Fie
     return { exit: ExitCode.badData, fix };
   }],
   [StorageError, (error) =>
-    fileFailureOf(error) ?? {
+    findFileFailure(error) ?? {
       exit: ExitCode.badData,
       fix: ["check the disk, then restart the node: it verifies its stored data at startup"],
     }],
-  [FileError, (error) => fileFailureOf(error) ?? { exit: ExitCode.failed }],
+  [FileError, (error) => findFileFailure(error) ?? { exit: ExitCode.failed }],
   [NetworkError, { exit: ExitCode.failed, retryable: true }],
   [InternalError, (error) => {
     const { cause, applied } = error as InternalError;
@@ -418,13 +418,13 @@ function buildErrorReport(
   };
   return {
     ...report,
-    message: withoutTokens(report.message),
-    why: report.why.map(withoutTokens),
-    fix: report.fix.map(withoutTokens),
+    message: redactTokens(report.message),
+    why: report.why.map(redactTokens),
+    fix: report.fix.map(redactTokens),
   };
 }
 
-export function reportError(
+export function toErrorReport(
   thrown: unknown,
   command: FailedCommand = { isWrite: false },
 ): ErrorReport {
@@ -480,7 +480,7 @@ export function formatErrorText(report: ErrorReport, style: Style): string {
   const { width } = style;
   const message = wrapMessage(` ${report.message}`, { width, used: label.length, indent: 2 });
   const lines = `${label}${message}`.split("\n");
-  const lastColumns = columnsOf(lines.at(-1)!);
+  const lastColumns = displayWidth(lines.at(-1)!);
   const column = Math.min(CODE_COLUMN, width - code.length);
   const gap = lastColumns + 2 + code.length > width
     ? `\n${" ".repeat(Math.max(2, column))}`

@@ -98,12 +98,12 @@ const FAILURES: ReadonlyMap<string, FileFailure> = new Map([
   }],
 ]);
 
-export function fileFailureFor(code: string): FileFailure | null {
+export function fileFailureForCode(code: string): FileFailure | null {
   return FAILURES.get(code) ?? null;
 }
 
 /** Looks for a known file error in the `cause` chain. */
-export function fileFailureOf(error: Error): FileFailure | null {
+export function findFileFailure(error: Error): FileFailure | null {
   let cause: unknown = error;
   for (let depth = 0; depth < CAUSES_MAX && cause instanceof Error; depth += 1) {
     // Invalid contents are more specific than any file error that they wrap.

@@ -1,9 +1,9 @@
 /** Error messages and advice for a request that no node could serve. */
 import type { ProbeFailure, ProbeFailureCode } from "../../../client/pending/probe_failure.ts";
 
-/** `what` starts the error message. */
-export interface Unanswered {
-  readonly what: string;
+/** `messagePrefix` starts the error message. */
+export interface NoResponseAdvice {
+  readonly messagePrefix: string;
   readonly fix: readonly string[];
 }
 
@@ -14,10 +14,12 @@ export function describeFailure(failure: ProbeFailure | null): string {
   return code === "uninitialized" ? `not ready: This node has no id yet: ${detail}` : detail;
 }
 
-export function unanswered(codes: readonly (ProbeFailureCode | undefined)[]): Unanswered {
+export function explainNoResponse(
+  codes: readonly (ProbeFailureCode | undefined)[],
+): NoResponseAdvice {
   if (codes.includes("cluster_not_on_port")) {
     return {
-      what: "no node serves the requested cluster",
+      messagePrefix: "no node serves the requested cluster",
       fix: [
         "select an existing cluster with --cluster NAME or RAFT_CLUSTER",
         "if the cluster is still starting, wait longer: --timeout 1m",
@@ -26,7 +28,7 @@ export function unanswered(codes: readonly (ProbeFailureCode | undefined)[]): Un
   }
   if (codes.includes("not_ready") || codes.includes("uninitialized")) {
     return {
-      what: "no node is ready",
+      messagePrefix: "no node is ready",
       fix: [
         "if the node has just started, wait longer: --timeout 1m",
         "the node's log shows what it is waiting for",
@@ -35,7 +37,7 @@ export function unanswered(codes: readonly (ProbeFailureCode | undefined)[]): Un
   }
   if (codes.includes("wrong_protocol")) {
     return {
-      what: "no Raft node responded",
+      messagePrefix: "no Raft node responded",
       fix: [
         "this port belongs to another program, or is a node's --api, --http or --etcd port: " +
         "use the node's --listen address",
@@ -43,7 +45,7 @@ export function unanswered(codes: readonly (ProbeFailureCode | undefined)[]): Un
     };
   }
   return {
-    what: "no endpoint responded",
+    messagePrefix: "no endpoint responded",
     fix: [
       "check the addresses: -e HOST:PORT,… or RAFT_ENDPOINTS",
       "if no node is running there, start one (see raft help start); for a local test cluster: " +

@@ -41,7 +41,7 @@ export class ItemPrinter {
   }
 
   /** True if the reader has closed the output pipe. */
-  get isAbandoned(): boolean {
+  get isPipeClosed(): boolean {
     return this.#output.readerIsGone;
   }
 

@@ -87,14 +87,15 @@ function wrap(
   line: string,
   { width, used = 0, indent, commandAt }: WrapOptions & { readonly commandAt: number },
 ): string {
-  if (used + columnsOf(line) <= width) return line;
+  if (used + displayWidth(line) <= width) return line;
   const lines: string[] = [];
   let current = /^\s*/.exec(line)![0];
   let limit = width - used;
   const layout = (word: string, isInCommand: boolean, isLast: boolean): void => {
     const isFirst = current.trim() === "";
     // If the command continues, reserve two columns for a space and a backslash.
-    const needed = columnsOf(current) + 1 + columnsOf(word) + (isInCommand && !isLast ? 2 : 0);
+    const needed = displayWidth(current) + 1 + displayWidth(word) +
+      (isInCommand && !isLast ? 2 : 0);
     if (isFirst || needed <= limit) {
       current += isFirst ? word : ` ${word}`;
       return;
@@ -123,7 +124,7 @@ export function labeledLines(
 }
 
 /** Ignores colour codes, and assumes that each character is one column wide. */
-export function columnsOf(text: string): number {
+export function displayWidth(text: string): number {
   // deno-lint-ignore no-control-regex
   return [...text.replace(/\x1b\[\d+m/g, "")].length;
 }

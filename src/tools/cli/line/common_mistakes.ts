@@ -30,7 +30,7 @@ const NO_COMMANDS: ReadonlyMap<string, readonly string[]> = new Map([
   ...["auth", "login", "user", "role", "passwd"].map((word) => [word, AUTH] as const),
 ]);
 
-export function adviceFor(word: string): readonly string[] {
+export function commonMistakeAdvice(word: string): readonly string[] {
   return NO_COMMANDS.get(word.toLowerCase()) ?? [];
 }
 

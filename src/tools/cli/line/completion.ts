@@ -1,6 +1,6 @@
 /** Tab completion for bash, zsh, fish and `raft shell`, generated from the command declarations. */
 import { globalSettings } from "../../../core/config/global_settings.ts";
-import { fieldsOf, type SettingField, shownFields } from "../../../core/config/settings.ts";
+import { fieldsOf, type SettingField, visibleFields } from "../../../core/config/settings.ts";
 import type { LineCompletion } from "../../../base/runtime/process.ts";
 import type { Catalogue, Command } from "../command.ts";
 import { shownFlags } from "./flag_sections.ts";
@@ -15,7 +15,7 @@ export type CompletionShell = (typeof completionShells)[number];
 const HELP = "help";
 
 /** The completions that are available after one command or command group. */
-interface Node {
+interface CompletionNode {
   /** The command name typed so far, such as `wait leader`. Empty at the top level. */
   readonly path: string;
   /** The subcommands or argument values that can follow, each with its description. */
@@ -37,7 +37,7 @@ function takesPath({ placeholder }: SettingField): boolean {
   return placeholder === "FILE" || placeholder === "DIR";
 }
 
-function fileCompletionMode(command: Command): Node["files"] {
+function fileCompletionMode(command: Command): CompletionNode["files"] {
   const fields = fieldsOf(command.arguments);
   if (fields.some(takesPath)) return "named";
   if (fields.some(({ isProgram }) => isProgram)) return "program";
@@ -46,10 +46,10 @@ function fileCompletionMode(command: Command): Node["files"] {
 }
 
 /** Returns a node for the top level, and for every group, command and `help GROUP`. */
-function buildCompletionNodes(commands: readonly Command[]): Node[] {
-  const globals = shownFields(globalSettings);
+function buildCompletionNodes(commands: readonly Command[]): CompletionNode[] {
+  const globals = visibleFields(globalSettings);
   const groups = new Map<string, [string, string][]>();
-  const leaves: Node[] = commands.map((command) => {
+  const leaves: CompletionNode[] = commands.map((command) => {
     const [first = "", second] = command.name.split(" ");
     if (second !== undefined) {
       groups.set(first, [...groups.get(first) ?? [], [second, command.summary]]);
@@ -62,7 +62,7 @@ function buildCompletionNodes(commands: readonly Command[]): Node[] {
     };
   });
   // Some groups are also commands. For example, both `lock` and `lock ls` exist.
-  const groupNodes = [...groups].map(([path, words]): Node => {
+  const groupNodes = [...groups].map(([path, words]): CompletionNode => {
     const own = leaves.find((leaf) => leaf.path === path);
     return { path, flags: globals, files: "none", ...own, words: [...own?.words ?? [], ...words] };
   });
@@ -84,7 +84,7 @@ function buildCompletionNodes(commands: readonly Command[]): Node[] {
   ];
 }
 
-function choiceFlags(nodes: readonly Node[]): SettingField[] {
+function choiceFlags(nodes: readonly CompletionNode[]): SettingField[] {
   const byFlag = new Map<string, SettingField>();
   for (const field of nodes.flatMap(({ flags }) => flags)) {
     if (field.choices !== undefined) byFlag.set(field.flag, field);
@@ -92,13 +92,16 @@ function choiceFlags(nodes: readonly Node[]): SettingField[] {
   return [...byFlag.values()];
 }
 
-function pathFlags(nodes: readonly Node[]): string[] {
+function pathFlags(nodes: readonly CompletionNode[]): string[] {
   const fields = nodes.flatMap(({ flags }) => flags);
   const paths = fields.filter(takesPath);
   return [...new Set(paths.map(({ flag }) => `--${flag}`))];
 }
 
-function flagValueCases(nodes: readonly Node[], reply: (words: string) => string): string {
+function flagValueCases(
+  nodes: readonly CompletionNode[],
+  reply: (words: string) => string,
+): string {
   return choiceFlags(nodes).map(({ flag, short, choices }) => {
     const names = short === undefined ? `--${flag}` : `--${flag}|-${short}`;
     return `    ${names}) ${reply((choices ?? []).join(" "))}; return ;;`;
@@ -109,7 +112,7 @@ function flagValueCases(nodes: readonly Node[], reply: (words: string) => string
  * Returns shell code that collects the command name typed so far in the variable `named`. The
  * variable cannot be called "path", because zsh ties that name to `$PATH`.
  */
-function commandNameLoop(nodes: readonly Node[]): string {
+function commandNameLoop(nodes: readonly CompletionNode[]): string {
   const names = nodes.filter(({ path }) => path !== "").map(({ path }) => `"${path}"`).join("|");
   return `  local named="" word
   for word in "\${words_before[@]}"; do
@@ -119,11 +122,11 @@ function commandNameLoop(nodes: readonly Node[]): string {
   done`;
 }
 
-function joinWordNames(words: Node["words"]): string {
+function joinWordNames(words: CompletionNode["words"]): string {
   return words.map(([word]) => word).join(" ");
 }
 
-function bashCommandCases(nodes: readonly Node[]): string {
+function bashCommandCases(nodes: readonly CompletionNode[]): string {
   return nodes.map(({ path, words, flags, files }) => {
     const names = joinWordNames(words);
     const long = flags.map(({ flag }) => `--${flag}`).join(" ");
@@ -132,7 +135,7 @@ function bashCommandCases(nodes: readonly Node[]): string {
 }
 
 /** Bash splits `--flag=value` into three words, so the script looks for the flag before the `=`. */
-function bashScript(nodes: readonly Node[]): string {
+function bashScript(nodes: readonly CompletionNode[]): string {
   return `# TAB completion of raft for bash
 _raft_files() {
   compopt -o filenames 2> /dev/null
@@ -175,7 +178,7 @@ complete -F _raft raft
 `;
 }
 
-function zshList(words: Node["words"]): string {
+function zshList(words: CompletionNode["words"]): string {
   const quoted = words.map(([word, summary]) => summary === "" ? word : `${word}:${summary}`);
   return `(${quoted.map((one) => `'${one.replaceAll("'", "'\\''")}'`).join(" ")})`;
 }
@@ -188,15 +191,15 @@ function zshFlags(fields: readonly SettingField[]): string {
  * Omits global flags, which the script lists once. A command's own flag is included even if it has
  * the name of a global flag.
  */
-function zshCases(nodes: readonly Node[]): string {
-  const globals = new Set(shownFields(globalSettings).map(({ flag, summary }) => flag + summary));
+function zshCases(nodes: readonly CompletionNode[]): string {
+  const globals = new Set(visibleFields(globalSettings).map(({ flag, summary }) => flag + summary));
   return nodes.map(({ path, words, flags, files }) => {
     const own = zshFlags(flags.filter(({ flag, summary }) => !globals.has(flag + summary)));
     return `    "${path}") names=${zshList(words)}; flags=${own}; files="${files}" ;;`;
   }).join("\n");
 }
 
-function zshScript(nodes: readonly Node[]): string {
+function zshScript(nodes: readonly CompletionNode[]): string {
   return `#compdef raft
 # TAB completion of raft for zsh
 _raft() {
@@ -215,7 +218,7 @@ ${commandNameLoop(nodes)}
   case "$named" in
 ${zshCases(nodes)}
   esac
-  for one in ${zshFlags(shownFields(globalSettings)).slice(1, -1)}; do
+  for one in ${zshFlags(visibleFields(globalSettings)).slice(1, -1)}; do
     (( \${flags[(I)\${one%%:*}:*]} )) || flags+=("$one")
   done
   if [[ "$files \${words_before[*]} " == "program "*" -- "* ]]; then
@@ -257,14 +260,14 @@ function fishFlag(field: SettingField, condition: string): string {
 const FISH_AT = "(string match -q '@*' -- (commandline -ct); and " +
   "printf '@%s\\n' (__fish_complete_path (string sub -s 2 -- (commandline -ct))))";
 
-function fishScript(nodes: readonly Node[]): string {
+function fishScript(nodes: readonly CompletionNode[]): string {
   const groups = new Set(
     nodes.map(({ path }) => path.split(" ")).filter(({ length }) => length > 1)
       .map(([group]) => group!),
   );
   const lines = ["# TAB completion of raft for fish", "complete -c raft -f"];
-  const globals = new Set(shownFields(globalSettings).map(({ flag }) => flag));
-  for (const field of shownFields(globalSettings)) lines.push(fishFlag(field, ""));
+  const globals = new Set(visibleFields(globalSettings).map(({ flag }) => flag));
+  for (const field of visibleFields(globalSettings)) lines.push(fishFlag(field, ""));
   for (const { path, words, flags, files } of nodes) {
     const command = path.split(" ").map((word) => `__fish_seen_subcommand_from ${word}`);
     const seen = [
@@ -304,7 +307,7 @@ async function completeArgument(
   command: Command,
   { words, partial, findKeys }: { words: readonly string[]; partial: string; findKeys: FindKeys },
 ): Promise<readonly string[]> {
-  const fields = [...shownFlags(command), ...shownFields(globalSettings)];
+  const fields = [...shownFlags(command), ...visibleFields(globalSettings)];
   if (partial.startsWith("-")) return fields.map(({ flag }) => `--${flag}`);
   const previous = words.at(-1) ?? "";
   const flag = fields.find(({ flag, short }) =>
@@ -331,7 +334,7 @@ export async function completeLine(
     candidates: [...new Set(candidates)].filter((one) => one.startsWith(partial)).map((one) =>
       `${one} `
     ),
-    replaces: partial,
+    replacedText: partial,
   });
   if (words[0] === "raft") words.shift();
   const isHelp = words[0] === HELP;

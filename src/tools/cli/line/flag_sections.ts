@@ -5,7 +5,7 @@
  * @module
  */
 import { globalSettings } from "../../../core/config/global_settings.ts";
-import { type SettingField, shownFields } from "../../../core/config/settings.ts";
+import { type SettingField, visibleFields } from "../../../core/config/settings.ts";
 import { startSettings } from "../../../core/config/start_settings.ts";
 import { startTopics } from "../../../core/config/start_topics.ts";
 import type { Command } from "../command.ts";
@@ -19,14 +19,14 @@ export interface FlagSection {
 
 /** Returns the visible flags of a command, without the global flags. */
 export function shownFlags(command: Command): SettingField[] {
-  return [...dataFlagOf(command), ...shownFields(command.options)];
+  return [...dataFlagOf(command), ...visibleFields(command.options)];
 }
 
 export function flagSections(command: Command): FlagSection[] {
   const fields = shownFlags(command);
   if (command.options !== startSettings) return fields.length > 0 ? [{ topic: null, fields }] : [];
   // The command's own flags come first, because its --cluster replaces the global one.
-  const known = [...fields, ...shownFields(globalSettings)];
+  const known = [...fields, ...visibleFields(globalSettings)];
   return Object.entries(startTopics).map(([topic, keys]) => ({
     topic,
     fields: keys.map((key) => known.find((field) => field.key === key)!),

@@ -9,7 +9,7 @@ import {
   fieldsOf,
   placeholderOf,
   type SettingField,
-  shownFields,
+  visibleFields,
 } from "../../../core/config/settings.ts";
 import { UsageError } from "../../../core/config/usage_error.ts";
 import type { Catalogue, Command, Examples } from "../command.ts";
@@ -17,7 +17,7 @@ import { namedExitCodes } from "../errors/exit_codes.ts";
 import { type Style, wrapCommand, wrapMessage, wrapText } from "../format/style.ts";
 import { COMPARISON_HEADING, comparisonFor } from "./command_comparisons.ts";
 import { flagSections } from "./flag_sections.ts";
-import { adviceFor } from "./common_mistakes.ts";
+import { commonMistakeAdvice } from "./common_mistakes.ts";
 import { usageLine } from "../settings/usage_line.ts";
 
 const WIDTH_MAX = 96;
@@ -199,7 +199,7 @@ async function overviewPage(
 
 function flagsPage(style: Style): string {
   return `${style.bold("Global flags")}\n\n` +
-    formatTwoColumns(flagRows(shownFields(globalSettings)), style) +
+    formatTwoColumns(flagRows(visibleFields(globalSettings)), style) +
     wrapAll(
       `\n${PRECEDENCE}\nDurations (500ms, 5s, 2m) and sizes (64KiB, 16MiB) need a unit.\n` +
         "A flag that is followed by another flag instead of its value is an error (exit code 2). " +
@@ -343,7 +343,7 @@ export async function helpPage(
   }
   const chosen = await commandWithChoice(name, catalogue);
   if (chosen !== undefined) return commandHelp(chosen, style);
-  const advice = adviceFor(name);
+  const advice = commonMistakeAdvice(name);
   const near = advice.length > 0
     ? undefined
     : nearestMatch(name, [...catalogue.map((one) => one.name), ...helpTopics]);

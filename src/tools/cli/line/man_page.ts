@@ -8,7 +8,7 @@ import {
   fieldsOf,
   placeholderOf,
   type SettingField,
-  shownFields,
+  visibleFields,
 } from "../../../core/config/settings.ts";
 import type { Catalogue, Command } from "../command.ts";
 import { namedExitCodes } from "../errors/exit_codes.ts";
@@ -86,7 +86,7 @@ export async function manPage(catalogue: Catalogue, version: string): Promise<st
     `.SH "${COMPARISON_HEADING.toUpperCase()}"\n`,
     ...commandComparisons.map(comparisonPart),
     ...parts,
-    `.SH "GLOBAL FLAGS"\n${flagItems(shownFields(globalSettings))}`,
+    `.SH "GLOBAL FLAGS"\n${flagItems(visibleFields(globalSettings))}`,
     `.PP\n${escapeTroff(PRECEDENCE)}\n`,
     `.SH "EXIT STATUS"\n${
       namedExitCodes.map(({ code, name, meaning }) =>

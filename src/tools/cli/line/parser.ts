@@ -22,7 +22,7 @@ import { seeHelp, UsageError } from "../../../core/config/usage_error.ts";
 import type { Catalogue, Command } from "../command.ts";
 import { applyDataFlag, dataFlagOf } from "./data_flag.ts";
 import { rejectFlagAsValue } from "./missing_value.ts";
-import { adviceFor, pasteAdvice } from "./common_mistakes.ts";
+import { commonMistakeAdvice, pasteAdvice } from "./common_mistakes.ts";
 import { usageLine } from "../settings/usage_line.ts";
 
 /** Unvalidated values from the command line, keyed by the property name of the setting. */
@@ -235,7 +235,7 @@ const OTHER_NAMES: ReadonlyMap<string, string> = new Map([
 function unknownCommandError(catalogue: Catalogue, prefix: string, word: string): UsageError {
   const words = subcommands(catalogue, prefix);
   const full = prefix === "" ? "" : `${prefix} `;
-  const advice = [...(prefix === "" ? adviceFor(word) : []), ...pasteAdvice(word)];
+  const advice = [...(prefix === "" ? commonMistakeAdvice(word) : []), ...pasteAdvice(word)];
   const near = advice.length > 0 ? undefined : nearestMatch(word, words);
   const suggestion = OTHER_NAMES.get(`${full}${word}`) ?? (near && `${full}${near}`);
   return new UsageError(`Unknown command "${full}${word}"`, {

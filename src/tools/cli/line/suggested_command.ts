@@ -30,14 +30,14 @@ export function flagWithValue(flag: string, value: string | Uint8Array): string 
  * quoted, and moved after `--` if any starts with a dash.
  */
 export function commandHint(
-  { resolved, host }: CommandContext,
+  { resolvedGlobals, host }: CommandContext,
   words: readonly (string | Uint8Array)[],
   { endpoints }: { readonly endpoints?: readonly string[] } = {},
 ): string {
   const flags = new Map<string, string>();
-  for (const { field: { flag }, raw, source } of resolved) {
+  for (const { field: { flag }, raw, source } of resolvedGlobals) {
     if (!CONNECTION_FLAG.test(flag) || source === "default" || typeof raw !== "string") continue;
-    const value = PATH.test(flag) ? host.files.absolute(raw) : raw;
+    const value = PATH.test(flag) ? host.files.absolutePath(raw) : raw;
     flags.set(flag === "endpoints" ? "-e" : `--${flag}`, value);
   }
   if (endpoints !== undefined) flags.set("-e", endpoints.join(","));

@@ -8,7 +8,7 @@ import { pause } from "../../../base/runtime/pause.ts";
 import { duration, integer, optional } from "../../../core/config/settings.ts";
 import type { Clock } from "../../../base/runtime/runtime.ts";
 import type { CommandContext, CommandResult } from "../command.ts";
-import { errorDocument, formatErrorText, reportError } from "../errors/error_report.ts";
+import { errorDocument, formatErrorText, toErrorReport } from "../errors/error_report.ts";
 
 /** Clears the terminal and moves the cursor to the top left corner. */
 const CLEAR = "\x1b[2J\x1b[H";
@@ -36,7 +36,7 @@ export const repeatSettings = {
  * configuration file is ignored, because it is intended for ordinary requests.
  */
 export function timeLeftMs(context: CommandContext): number {
-  const timeout = context.resolved.find(({ field }) => field.key === "timeoutMs");
+  const timeout = context.resolvedGlobals.find(({ field }) => field.key === "timeoutMs");
   return timeout?.source === "flag" ? context.remainingMs() : Infinity;
 }
 
@@ -74,7 +74,7 @@ export async function showRepeatedly(
       const startMs = clock.nowMs();
       const result = await poll().catch((error): CommandResult => {
         if (shown === 0) throw error;
-        const report = reportError(error);
+        const report = toErrorReport(error);
         return { document: errorDocument(report), text: formatErrorText(report, style) };
       });
       if (signal.aborted) break;

@@ -10,7 +10,7 @@ import { shellWord, toBytes } from "../bytes_text.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandFailure, ExitCode } from "../errors/exit_codes.ts";
 
-export interface Target {
+export interface SaveTarget {
   write(bytes: Uint8Array): Promise<void>;
   finish(): Promise<void>;
   discard(): Promise<void>;
@@ -18,7 +18,7 @@ export interface Target {
 
 interface SaveOptions {
   /** The kind of data, which is also the extension of a generated file name. */
-  readonly what: "snapshot" | "incident" | "database";
+  readonly dataKind: "snapshot" | "incident" | "database";
   /** The destination as the user typed it. */
   readonly named: string;
   readonly overwrite: boolean;
@@ -28,13 +28,13 @@ interface SaveOptions {
 export async function openTarget(
   context: CommandContext,
   options: SaveOptions,
-): Promise<{ readonly file: string; readonly target: Target }> {
-  const { what, named, overwrite } = options;
+): Promise<{ readonly file: string; readonly target: SaveTarget }> {
+  const { dataKind, named, overwrite } = options;
   if (named === "-") {
     if (context.globals.field === undefined) {
-      return { file: named, target: standardOutputTarget(context, what) };
+      return { file: named, target: standardOutputTarget(context, dataKind) };
     }
-    throw new UsageError(`Cannot use --field while the ${what} is written to standard output`, {
+    throw new UsageError(`Cannot use --field while the ${dataKind} is written to standard output`, {
       fix: ["remove --field, or save to a FILE"],
     });
   }
@@ -46,7 +46,10 @@ export async function openTarget(
 }
 
 /** A closed pipe is an error here, because the saved data would be incomplete. */
-function standardOutputTarget({ host: { standardOutput } }: CommandContext, what: string): Target {
+function standardOutputTarget(
+  { host: { standardOutput } }: CommandContext,
+  what: string,
+): SaveTarget {
   const checkReader = (): void => {
     if (!standardOutput.readerIsGone) return;
     throw new CommandFailure(`the ${what} was not saved: the output pipe was closed`, {
@@ -68,7 +71,7 @@ function standardOutputTarget({ host: { standardOutput } }: CommandContext, what
   };
 }
 
-async function openStreamTarget({ host }: CommandContext, path: string): Promise<Target> {
+async function openStreamTarget({ host }: CommandContext, path: string): Promise<SaveTarget> {
   const stream = await host.files.openStream(path);
   return {
     write: (bytes) => stream.write(bytes),
@@ -80,12 +83,12 @@ async function openStreamTarget({ host }: CommandContext, path: string): Promise
 /** Returns the path to write. For a directory, generates a file name from the current time. */
 async function resolveTargetPath(
   context: CommandContext,
-  { what, named: path }: SaveOptions,
+  { dataKind, named: path }: SaveOptions,
 ): Promise<string> {
   const runtime = await context.runtime();
   if (await isDirectory(runtime, path)) {
     const time = new Date(runtime.clock.wallMs()).toISOString().replace(/:|\.\d+/g, "");
-    return `${path.replace(/\/+$/, "")}/raft-${time}.${what}`;
+    return `${path.replace(/\/+$/, "")}/raft-${time}.${dataKind}`;
   }
   if (!path.endsWith("/")) return path;
   throw new CommandFailure(`directory "${path}" is missing or unreadable: nothing was saved`, {

@@ -8,7 +8,7 @@ import {
   placeholderOf,
   type SettingField,
   type Settings,
-  shownFields,
+  visibleFields,
 } from "../../../core/config/settings.ts";
 
 function argumentLabel(field: SettingField): string {
@@ -22,7 +22,7 @@ export function usageLine(
   command: { readonly name: string; readonly arguments: Settings; readonly options: Settings },
 ): string {
   const fields = fieldsOf(command.arguments);
-  const hasOptions = shownFields(command.options).length > 0;
+  const hasOptions = visibleFields(command.options).length > 0;
   return [
     "raft",
     command.name,

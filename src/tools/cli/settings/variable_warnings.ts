@@ -53,7 +53,7 @@ export function isServiceVariable(
 }
 
 /** Returns a warning for each unknown `RAFT_…` variable. */
-export function unknownVariables(
+export function unknownVariableWarnings(
   environment: Readonly<Record<string, string | undefined>>,
 ): string[] {
   const known = new Set(["RAFT_CONFIG", ...CREDENTIAL_VARIABLES]);

@@ -19,7 +19,7 @@ export interface Evidence {
 export interface Interval {
   readonly span: Span;
   readonly members: Members;
-  readonly recorders: readonly NodeId[];
+  readonly recordingNodes: readonly NodeId[];
   /** The faults of individual voters that were active throughout the interval. */
   readonly faults: readonly Moment[];
   readonly cuts: readonly Cut[];
@@ -28,7 +28,10 @@ export interface Interval {
 const NO_MEMBERS: Members = { atMs: 0, voters: [], voterSets: [], learners: [], witness: 0 };
 
 /** Divides a time span into intervals. A span of length 0 yields one interval. */
-export function intervalsOf(span: Span, { context, moments, cuts: allCuts }: Evidence): Interval[] {
+export function splitIntoIntervals(
+  span: Span,
+  { context, moments, cuts: allCuts }: Evidence,
+): Interval[] {
   const [fromMs, untilMs] = span;
   const nodes = [...context.nodes.values()];
   const faults = moments.filter((one) => isNodeFault(one) && overlaps(spanOf(one), span));
@@ -36,7 +39,9 @@ export function intervalsOf(span: Span, { context, moments, cuts: allCuts }: Evi
   const changes = [
     ...faults.flatMap((fault) => [...spanOf(fault), fault.provenFromMs ?? fault.atMs]),
     ...cuts.flatMap((cut) => cut.span),
-    ...nodes.flatMap(({ runs }) => runs.filter((run) => overlaps(run, span)).flat()),
+    ...nodes.flatMap(({ recordedSpans }) =>
+      recordedSpans.filter((run) => overlaps(run, span)).flat()
+    ),
     ...context.members.map(({ atMs }) => atMs),
   ].filter((atMs) => fromMs < atMs && atMs < untilMs);
   const starts = [fromMs, ...new Set(changes)].sort((a, b) => a - b);
@@ -47,7 +52,7 @@ export function intervalsOf(span: Span, { context, moments, cuts: allCuts }: Evi
     return {
       span: [startMs, endMs],
       members,
-      recorders: nodes.filter((node) => node.hasRecorded(startMs, endMs)).map(({ id }) => id),
+      recordingNodes: nodes.filter((node) => node.hasRecorded(startMs, endMs)).map(({ id }) => id),
       faults: faults.filter((one) => covers(spanOf(one)) && members.voters.includes(one.nodes[0]!)),
       cuts: cuts.filter((cut) => covers(cut.span)),
     };
@@ -62,9 +67,9 @@ export function withProvenFaults(interval: Interval): Interval {
 
 /** Returns the voters that were neither recording nor proven to be down. */
 export function unobservedVoters(interval: Interval): NodeId[] {
-  const { members, recorders, faults } = withProvenFaults(interval);
+  const { members, recordingNodes, faults } = withProvenFaults(interval);
   const down = faults.filter(isDown);
-  return members.voters.filter((id) => !recorders.includes(id) && !anyFaultAffects(down, id));
+  return members.voters.filter((id) => !recordingNodes.includes(id) && !anyFaultAffects(down, id));
 }
 
 /**
@@ -103,7 +108,7 @@ export function overlaps(a: Span, b: Span): boolean {
 }
 
 /** Returns the total length in milliseconds. The spans must not overlap. */
-export function lengthOf(spans: readonly Span[]): number {
+export function totalDurationMs(spans: readonly Span[]): number {
   return spans.reduce((sum, [fromMs, untilMs]) => sum + untilMs - fromMs, 0);
 }
 

@@ -19,7 +19,7 @@ export interface Blockage {
   untilMs: number;
   /** True if the sender was the leader when the blockage began. */
   readonly isFromLeader: boolean;
-  count: number;
+  messageCount: number;
   lostCount: number;
   /** The longest delay among the messages that arrived. */
   longestDelayMs: number;
@@ -30,7 +30,7 @@ export interface Blockage {
 }
 
 /** A group of blockages that overlap in time. */
-interface Fault {
+interface BlockageGroup {
   readonly blockages: Blockage[];
   readonly fromMs: number;
   untilMs: number;
@@ -38,7 +38,7 @@ interface Fault {
 
 /** Adds the blockages to the timeline. Returns the links to draw as partitioned. */
 export function reportBlockages(blockages: readonly Blockage[], context: Context): Cut[] {
-  const faults: Fault[] = [];
+  const faults: BlockageGroup[] = [];
   const unexplained = blockages.filter((one) => !isExplainedByPauseOrStart(one, context));
   for (const blockage of unexplained.sort((a, b) => a.fromMs - b.fromMs)) {
     const { fromMs, untilMs } = blockage;
@@ -56,16 +56,16 @@ function isExplainedByPauseOrStart(
   context: Context,
 ): boolean {
   const { heartbeatMs, electionTimeoutMs } = context;
-  return [context.node(from), context.node(to)].some(({ pauses, starts }) =>
+  return [context.node(from), context.node(to)].some(({ pauses, startTimesMs }) =>
     // Allow a margin after a pause or a start, because connecting takes time.
-    [...pauses, ...starts.map((atMs) => [atMs, atMs] as const)].some(([beginMs, endMs]) =>
+    [...pauses, ...startTimesMs.map((atMs) => [atMs, atMs] as const)].some(([beginMs, endMs]) =>
       fromMs >= beginMs - 2 * heartbeatMs && fromMs <= endMs + electionTimeoutMs &&
       untilMs <= endMs + 2 * electionTimeoutMs
     )
   );
 }
 
-function reportFault({ blockages, fromMs, untilMs }: Fault, context: Context): Cut[] {
+function reportFault({ blockages, fromMs, untilMs }: BlockageGroup, context: Context): Cut[] {
   const links = [...new Map(blockages.map((one) => [`${one.from} to ${one.to}`, one])).values()];
   const nodes = [...new Set(links.flatMap(({ from, to }) => [from, to]))];
   const lostCount = blockages.reduce((sum, one) => sum + one.lostCount, 0);
@@ -77,9 +77,9 @@ function reportFault({ blockages, fromMs, untilMs }: Fault, context: Context): C
   // Treat a long delay of several messages as a partition. The sender was not paused, because it
   // kept sending, and a pause of the receiver would have been detected after this long.
   const isHeldLong = heldMs >= 1.5 * context.electionTimeoutMs &&
-    links.some(({ count }) => count > 4);
+    links.some(({ messageCount }) => messageCount > 4);
   if (lostCount === 0 && !isHeldLong) {
-    context.reportOnce("held", {
+    context.addOrMergeEvent("held", {
       ...about,
       kind: "held_up",
       weight: heldMs >= context.electionTimeoutMs ? WEIGHTS.fault : WEIGHTS.notable,
@@ -92,7 +92,7 @@ function reportFault({ blockages, fromMs, untilMs }: Fault, context: Context): C
   }
   if (!isHeldLong && untilMs - fromMs < context.electionTimeoutMs / 2) {
     const text = `The network lost ${counted(lostCount, "message")} ${where}.`;
-    context.reportOnce("lost", { ...about, kind: "lost", weight: WEIGHTS.notable, text });
+    context.addOrMergeEvent("lost", { ...about, kind: "lost", weight: WEIGHTS.notable, text });
     return [];
   }
   const isOver = blockages.some((one) => one.isOver);
@@ -110,10 +110,10 @@ function reportFault({ blockages, fromMs, untilMs }: Fault, context: Context): C
   const text = `${details.text} ${count}${
     isOver ? "" : " The recording does not show a recovery."
   }`;
-  context.report({ ...about, ...details, weight: WEIGHTS.fault, text });
+  context.addEvent({ ...about, ...details, weight: WEIGHTS.fault, text });
   if (isOver) {
     const text = `The network between ${nodesText(nodes)} recovered.`;
-    context.report({ kind: "recovered", atMs: untilMs, nodes, weight: WEIGHTS.detail, text });
+    context.addEvent({ kind: "recovered", atMs: untilMs, nodes, weight: WEIGHTS.detail, text });
   }
   return links.map(({ from, to }) => ({ from, to, span: [fromMs, untilMs] }));
 }

@@ -8,7 +8,7 @@
  */
 import type { NodeId } from "../../../base/types.ts";
 import {
-  damaged,
+  corruptIncidentError,
   type Incident,
   type IncidentHeader,
   type IncidentRecord,
@@ -47,7 +47,7 @@ export async function buildReport({ header, turns }: Incident): Promise<Incident
   for await (const some of turns) {
     for (const { nodeId, atMs, records } of some) {
       if (!(startsAtMs >= 0 && startsAtMs + atMs < WALL_MS_MAX)) {
-        throw damaged("it contains an invalid timestamp");
+        throw corruptIncidentError("it contains an invalid timestamp");
       }
       const node = context.node(nodeId);
       context.nowMs = atMs;
@@ -58,17 +58,21 @@ export async function buildReport({ header, turns }: Incident): Promise<Incident
           const { heartbeatMs, electionTimeoutMs } = record;
           Object.assign(context, { isInitialState: true, heartbeatMs, electionTimeoutMs });
         } else if (isNotableRecord(record, context)) {
-          for (const sampler of [links.messages, context.logs, context.states]) sampler.mark();
+          for (const sampler of [links.messages, context.logStates, context.nodeStates]) {
+            sampler.markImportant();
+          }
         }
         for (const analyzer of analyzers) analyzer.visit(record, node);
-        context.take(record, node);
+        context.applyRecord(record, node);
       }
     }
   }
-  const recorded = mergeSpans([...context.nodes.values()].flatMap(({ runs }) => runs));
-  if (recorded.length === 0) throw damaged("it contains no events");
+  const recorded = mergeSpans(
+    [...context.nodes.values()].flatMap(({ recordedSpans }) => recordedSpans),
+  );
+  if (recorded.length === 0) throw corruptIncidentError("it contains no events");
   for (const analyzer of analyzers) analyzer.finish?.();
-  const moments = context.moments();
+  const moments = context.sortedEvents();
   return {
     startsAtMs,
     durationMs: context.nowMs,
@@ -76,18 +80,18 @@ export async function buildReport({ header, turns }: Incident): Promise<Incident
     ...summarize(moments, {
       context,
       recorded,
-      recoveries: recoveries.found,
-      outages: outages.found,
+      recoveries: recoveries.detectedRecoveries,
+      outages: outages.detectedOutages,
       wasWritable: outages.wasWritable,
     }),
-    recoveries: recoveries.found,
-    outages: outages.found,
+    recoveries: recoveries.detectedRecoveries,
+    outages: outages.detectedOutages,
     moments,
     nodes: buildReportNodes(context, header),
     members: context.members,
     cuts: links.cuts,
-    messages: links.messages.take().sort((a, b) => a[0] - b[0]),
-    messagesCount: links.messages.count,
+    messages: links.messages.retainedItems().sort((a, b) => a[0] - b[0]),
+    messagesCount: links.messages.addedCount,
   };
 }
 
@@ -114,20 +118,22 @@ function mergeSpans(spans: readonly Span[]): Span[] {
 }
 
 function buildReportNodes(context: Context, { names }: IncidentHeader): ReportNode[] {
-  const [states, logs] = [context.states.take(), context.logs.take()];
+  const [states, logs] = [context.nodeStates.retainedItems(), context.logStates.retainedItems()];
   const own = <Thing>(all: readonly (readonly [NodeId, Thing])[], id: NodeId): Thing[] =>
     all.filter(([of]) => of === id).map(([, item]) => item);
-  return [...context.nodes.values()].sort((a, b) => a.id - b.id).map(({ id, runs }) => {
-    const name = names?.[id];
-    return {
-      id,
-      // Allow only printable ASCII, so that a name cannot send control sequences to a terminal.
-      name: typeof name === "string"
-        ? name.slice(0, NAME_CHARACTERS_MAX).replace(/[^ -~]/g, "?")
-        : "",
-      runs,
-      states: own(states, id).sort((a, b) => a.atMs - b.atMs),
-      logs: own(logs, id),
-    };
-  });
+  return [...context.nodes.values()].sort((a, b) => a.id - b.id).map(
+    ({ id, recordedSpans: runs }) => {
+      const name = names?.[id];
+      return {
+        id,
+        // Allow only printable ASCII, so that a name cannot send control sequences to a terminal.
+        name: typeof name === "string"
+          ? name.slice(0, NAME_CHARACTERS_MAX).replace(/[^ -~]/g, "?")
+          : "",
+        runs,
+        states: own(states, id).sort((a, b) => a.atMs - b.atMs),
+        logs: own(logs, id),
+      };
+    },
+  );
 }

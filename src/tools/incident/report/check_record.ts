@@ -5,7 +5,7 @@
  * @module
  */
 import { RECOVERY_EVENTS } from "../../../base/recovery_record.ts";
-import { damaged, type IncidentRecord } from "../incident_file.ts";
+import { corruptIncidentError, type IncidentRecord } from "../incident_file.ts";
 
 /** Ensures that every year has four digits. */
 export const WALL_MS_MAX = Date.UTC(9999, 0);
@@ -14,7 +14,9 @@ const ROLES: readonly unknown[] = ["follower", "preCandidate", "candidate", "lea
 
 /** Throws a `BadDataError` if a field that the timeline reads is missing or invalid. */
 export function checkRecord(record: IncidentRecord, atMs: number): void {
-  if (!isValid(record)) throw damaged(`the event at ${atMs} ms has a missing or invalid field`);
+  if (!isValid(record)) {
+    throw corruptIncidentError(`the event at ${atMs} ms has a missing or invalid field`);
+  }
 }
 
 function isValid(one: IncidentRecord): boolean {

@@ -17,7 +17,7 @@ import {
   TIMELINE_STATES_MAX,
 } from "../../../base/limits.ts";
 import type { Index, NodeId, Term, TermRun } from "../../../base/types.ts";
-import { damaged, type IncidentRecord } from "../incident_file.ts";
+import { corruptIncidentError, type IncidentRecord } from "../incident_file.ts";
 import type { LogState, Members, Moment, NodeState, Span } from "./report.ts";
 import { Downsampler } from "./downsampler.ts";
 import { durationText } from "./wording.ts";
@@ -47,11 +47,11 @@ const IDLE_MARGIN_MS = 2_000;
 /** The state of one node at the current position in the recording. */
 export class NodeView {
   readonly id: NodeId;
-  readonly runs: [fromMs: number, untilMs: number][] = [];
+  readonly recordedSpans: [fromMs: number, untilMs: number][] = [];
   /** The periods in which a timer was due, but the node did not run. */
   readonly pauses: Span[] = [];
   isRecording = false;
-  readonly starts: number[] = [];
+  readonly startTimesMs: number[] = [];
   /** True if the latest start was the first start with this data directory. */
   isNew = false;
   role: NodeState["role"] = "unknown";
@@ -64,7 +64,7 @@ export class NodeView {
   commitIndex: Index = 0;
   isFull = false;
   /** The last log change or fault. Both make the flight recorder keep writing. */
-  activeMs = -Infinity;
+  lastActivityMs = -Infinity;
   /**
    * The inputs since the last `effects` record, except AppendEntries messages of the current term.
    */
@@ -75,7 +75,7 @@ export class NodeView {
   }
 
   hasRecorded(fromMs: number, untilMs: number): boolean {
-    const run = this.runs.findLast(([beginMs]) => beginMs <= fromMs);
+    const run = this.recordedSpans.findLast(([beginMs]) => beginMs <= fromMs);
     return run !== undefined && run[1] >= untilMs;
   }
 
@@ -84,7 +84,7 @@ export class NodeView {
    * node may then have kept running for any length of time.
    */
   mayBeIdle(atMs: number): boolean {
-    return atMs - this.activeMs > IDLE_MS - IDLE_MARGIN_MS;
+    return atMs - this.lastActivityMs > IDLE_MS - IDLE_MARGIN_MS;
   }
 
   /** True if `inputs` has an input of this type, or the expiry of the timer with this name. */
@@ -95,7 +95,7 @@ export class NodeView {
   }
 }
 
-interface Repeated {
+interface RepeatedEvent {
   /**
    * The most serious event of the series, with the start time of the first. `lengthMs` is the
    * duration of the most serious event.
@@ -116,17 +116,17 @@ export class Context {
   bootstrapMs: number | null = null;
   readonly nodes = new Map<NodeId, NodeView>();
   readonly members: Members[] = [];
-  readonly states = new Downsampler<readonly [NodeId, NodeState]>(TIMELINE_STATES_MAX / 4);
-  readonly logs = new Downsampler<readonly [NodeId, LogState]>(TIMELINE_STATES_MAX);
+  readonly nodeStates = new Downsampler<readonly [NodeId, NodeState]>(TIMELINE_STATES_MAX / 4);
+  readonly logStates = new Downsampler<readonly [NodeId, LogState]>(TIMELINE_STATES_MAX);
   droppedCount = 0;
   #timelineEvents: Moment[] = [];
-  readonly #repeatedEvents = new Map<string, Repeated>();
+  readonly #repeatedEvents = new Map<string, RepeatedEvent>();
 
   node(id: NodeId): NodeView {
     let node = this.nodes.get(id);
     if (node !== undefined) return node;
     if (this.nodes.size === TIMELINE_NODES_MAX) {
-      throw damaged(`it has over ${TIMELINE_NODES_MAX} nodes`);
+      throw corruptIncidentError(`it has over ${TIMELINE_NODES_MAX} nodes`);
     }
     this.nodes.set(id, node = new NodeView(id));
     return node;
@@ -137,20 +137,20 @@ export class Context {
   }
 
   /** Adds an event to the timeline. Events may be added in any order. */
-  report(moment: Moment): void {
+  addEvent(moment: Moment): void {
     if (this.#timelineEvents.push(moment) >= 2 * TIMELINE_EVENTS_MAX) this.#dropLeastSevere();
   }
 
   /** Reports an event that concerns one node. The default time is now. */
-  reportNode(id: NodeId, { kind, atMs = this.nowMs, weight, text }: NodeMoment): void {
-    this.report({ kind, atMs, nodes: [id], weight, text });
+  addNodeEvent(id: NodeId, { kind, atMs = this.nowMs, weight, text }: NodeMoment): void {
+    this.addEvent({ kind, atMs, nodes: [id], weight, text });
   }
 
   /**
    * Adds an event, or merges it with a recent event that has the same `key`. The most serious
    * occurrence supplies the text.
    */
-  reportOnce(key: string, moment: Moment): void {
+  addOrMergeEvent(key: string, moment: Moment): void {
     const before = this.#repeatedEvents.get(key);
     const untilMs = moment.untilMs ?? moment.atMs;
     if (before !== undefined && moment.atMs - before.untilMs < REPEAT_MS) {
@@ -175,7 +175,7 @@ export class Context {
    * Returns the events in chronological order. Among simultaneous events the most serious comes
    * first, because it is treated as the cause.
    */
-  moments(): Moment[] {
+  sortedEvents(): Moment[] {
     for (const repeated of this.#repeatedEvents.values()) this.#reportRepeated(repeated);
     this.#repeatedEvents.clear();
     this.#dropLeastSevere();
@@ -185,20 +185,24 @@ export class Context {
   /** Saves the node's current state, which the report page shows from `atMs` on. */
   saveState(node: NodeView, atMs: number = this.nowMs): void {
     const { id, role, term, votedFor, termRuns } = node;
-    this.states.add([id, { atMs, role, term, votedFor, termRuns }], atMs, id);
+    this.nodeStates.add([id, { atMs, role, term, votedFor, termRuns }], atMs, id);
   }
 
   /** Updates the node's state, after all analyzers have processed the record. */
-  take(record: IncidentRecord, node: NodeView): void {
-    if (!node.isRecording && node.runs.push([this.nowMs, this.nowMs]) > TIMELINE_RUNS_MAX) {
-      throw damaged(`node ${node.id} has more than ${TIMELINE_RUNS_MAX} recording periods`);
+  applyRecord(record: IncidentRecord, node: NodeView): void {
+    if (
+      !node.isRecording && node.recordedSpans.push([this.nowMs, this.nowMs]) > TIMELINE_RUNS_MAX
+    ) {
+      throw corruptIncidentError(
+        `node ${node.id} has more than ${TIMELINE_RUNS_MAX} recording periods`,
+      );
     }
-    node.runs.at(-1)![1] = this.nowMs;
+    node.recordedSpans.at(-1)![1] = this.nowMs;
     node.isRecording = record.type !== "end";
     const isActivity = (record.type === "begin" && record.options !== undefined) ||
       (record.type === "event" && FAULT_EVENTS.has(record.event)) ||
       (record.type === "effects" && record.lastIndex !== node.lastIndex);
-    if (isActivity) node.activeMs = this.nowMs;
+    if (isActivity) node.lastActivityMs = this.nowMs;
     switch (record.type) {
       case "role": {
         const { role, term, votedFor, leaderId } = record;
@@ -233,7 +237,7 @@ export class Context {
 
   /** Infers the state of a node that is not recording from a message that it sent to `receiver`. */
   #inferSenderState(node: NodeView, message: Message, receiver: NodeView): void {
-    if (node.isRecording || (node.runs.at(-1)?.[1] ?? -Infinity) > this.nowMs - 1) return;
+    if (node.isRecording || (node.recordedSpans.at(-1)?.[1] ?? -Infinity) > this.nowMs - 1) return;
     let { role, term, termRuns } = node;
     if (message.type === "appendEntriesRequest") {
       [role, term] = ["leader", message.term];
@@ -268,15 +272,15 @@ export class Context {
     node.lastIndex = lastIndex;
     node.commitIndex = commitIndex;
     const { id, baseIndex } = node;
-    this.logs.add([id, [this.nowMs, baseIndex, lastIndex, commitIndex]], this.nowMs, id);
+    this.logStates.add([id, [this.nowMs, baseIndex, lastIndex, commitIndex]], this.nowMs, id);
   }
 
-  #reportRepeated({ first, untilMs, count }: Repeated): void {
-    if (count === 1) return this.report(first);
+  #reportRepeated({ first, untilMs, count }: RepeatedEvent): void {
+    if (count === 1) return this.addEvent(first);
     const text = `${first.text} This happened ${count} times in ${
       durationText(untilMs - first.atMs)
     }.`;
-    this.report({ ...first, untilMs, text });
+    this.addEvent({ ...first, untilMs, text });
   }
 
   #dropLeastSevere(): void {

@@ -14,27 +14,27 @@ const NEAR_COUNT = 1_024;
 /** The priority next to a mark. It equals that of a category's first item in 2^20 ms. */
 const MARK_PRIORITY = 20;
 
-interface Kept<Thing> {
+interface KeptItem<Thing> {
   readonly item: Thing;
   priority: number;
 }
 
 export class Downsampler<Thing> {
   /** The total number of items added, including dropped items. */
-  count = 0;
+  addedCount = 0;
   readonly #countMax: number;
   readonly #lastMsByKey = new Map<number | string, number>();
-  #keptItems: Kept<Thing>[] = [];
+  #keptItems: KeptItem<Thing>[] = [];
   #sinceMarkCount = Infinity;
 
-  /** `take` returns at most `countMax` items. About twice as many are buffered. */
+  /** `retainedItems` returns at most `countMax` items. About twice as many are buffered. */
   constructor(countMax: number) {
     this.#countMax = countMax;
   }
 
   /** Items with a null category are dropped last. */
   add(item: Thing, atMs: number, category: number | string | null): void {
-    this.count += 1;
+    this.addedCount += 1;
     let priority = 2 * MARK_PRIORITY;
     if (category !== null) {
       // The item is the first of its category in an interval of about 2^level ms.
@@ -48,7 +48,7 @@ export class Downsampler<Thing> {
   }
 
   /** Raises the priority of the items just before and after the current position. */
-  mark(): void {
+  markImportant(): void {
     const count = Math.min(NEAR_COUNT, this.#sinceMarkCount, this.#keptItems.length);
     for (let back = 0; back < count; back += 1) {
       const kept = this.#keptItems.at(-1 - back)!;
@@ -58,7 +58,7 @@ export class Downsampler<Thing> {
   }
 
   /** Returns the retained items, in the order in which they were added. */
-  take(): Thing[] {
+  retainedItems(): Thing[] {
     this.#downsample(0);
     return this.#keptItems.map(({ item }) => item);
   }
@@ -77,7 +77,7 @@ export class Downsampler<Thing> {
     const [first, last] = [ranks.indexOf(least), ranks.lastIndexOf(least)];
     const share = (this.#countMax - (ranks.length - 1 - last)) / (last - first + 1);
     let owed = 0;
-    const isKept = ({ priority }: Kept<Thing>): boolean =>
+    const isKept = ({ priority }: KeptItem<Thing>): boolean =>
       priority === least ? Math.floor(owed) < Math.floor(owed += share) : priority > least;
     this.#keptItems = this.#keptItems.filter(isKept).concat(spared);
   }

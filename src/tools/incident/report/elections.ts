@@ -26,20 +26,20 @@ const OPEN_TERMS_MAX = 32;
 const STOPPING_MS = 5_000;
 
 /** Why a node started an election. `text` follows "because", and `weight` is one of `WEIGHTS`. */
-interface Reason {
+interface CampaignReason {
   readonly text: string;
   readonly weight: number;
 }
 
 interface Candidacy {
   readonly atMs: number;
-  readonly reason: Reason;
+  readonly reason: CampaignReason;
   readonly votes: Map<NodeId, boolean>;
 }
 
 interface Election {
   readonly candidates: Map<NodeId, Candidacy>;
-  won: { readonly by: NodeId; readonly atMs: number } | null;
+  victory: { readonly by: NodeId; readonly atMs: number } | null;
   /** The leadership transfer that the leader of this term started, if any. */
   handover: { atMs: number; from: NodeId; to: NodeId; why: string; isRequested: boolean } | null;
 }
@@ -110,7 +110,7 @@ export class Elections implements Analyzer {
   #electionForTerm(term: Term): Election {
     let election = this.#elections.get(term);
     if (election !== undefined) return election;
-    election = { candidates: new Map(), won: null, handover: null };
+    election = { candidates: new Map(), victory: null, handover: null };
     if (term <= this.#reportedTerm) return election;
     if (this.#elections.size === OPEN_TERMS_MAX) {
       this.#reportElection(Math.min(...this.#elections.keys()));
@@ -138,13 +138,13 @@ export class Elections implements Analyzer {
     }
     if (now.leaderId === null) return;
     this.#endPreVote(node, view);
-    this.#electionForTerm(now.term).won ??= { by: now.leaderId, atMs: nowMs };
+    this.#electionForTerm(now.term).victory ??= { by: now.leaderId, atMs: nowMs };
     this.#firstTermWithLeader = Math.min(this.#firstTermWithLeader, now.term);
     if (view.leader?.id === now.leaderId) return;
     view.leader = { id: now.leaderId, contactMs: nowMs, isGone: false };
   }
 
-  #transferReason({ inputs }: NodeView): Reason | null {
+  #transferReason({ inputs }: NodeView): CampaignReason | null {
     const transfer = inputs.find((one) =>
       one.type === "message" && one.message.type === "timeoutNow"
     );
@@ -153,19 +153,19 @@ export class Elections implements Analyzer {
     return { text, weight: WEIGHTS.notable };
   }
 
-  #campaignReason(node: NodeView, { leader }: ElectionView): Reason {
+  #campaignReason(node: NodeView, { leader }: ElectionView): CampaignReason {
     const { nowMs, bootstrapMs } = this.#context;
     const weight = WEIGHTS.trouble;
     const isFirst = bootstrapMs !== null && this.#firstTermWithLeader === Infinity;
     if (isFirst) return { text: "the cluster was new and had no leader", weight: WEIGHTS.detail };
     const before = this.#elections.get(node.term);
-    if (before !== undefined && before.won === null && before.candidates.size > 0) {
+    if (before !== undefined && before.victory === null && before.candidates.size > 0) {
       const isSplit = before.candidates.size > 1;
       const what = isSplit ? "the votes were split in" : "it knew of no winner of";
       return { text: `${what} term ${node.term}`, weight };
     }
     if (leader === null) {
-      const since = node.starts.length === 0 ? "it knew" : "it had started and knew";
+      const since = node.startTimesMs.length === 0 ? "it knew" : "it had started and knew";
       return { text: `${since} of no leader`, weight: WEIGHTS.notable };
     }
     if (leader.id === node.id) {
@@ -233,9 +233,9 @@ export class Elections implements Analyzer {
     if (response.preVote) return;
     // A rejection carries the voter's term, which can differ from the term of the election.
     const term = response.voteGranted ? response.term : this.#context.node(to).term;
-    const { candidates, won } = this.#elections.get(term) ?? {};
+    const { candidates, victory } = this.#elections.get(term) ?? {};
     // A vote long after the win did not affect the result.
-    if (won && this.#context.nowMs - won.atMs > this.#context.heartbeatMs) return;
+    if (victory && this.#context.nowMs - victory.atMs > this.#context.heartbeatMs) return;
     const votes = candidates?.get(to)?.votes;
     if (votes?.get(by) !== true) votes?.set(by, response.voteGranted === true);
   }
@@ -258,7 +258,7 @@ export class Elections implements Analyzer {
     const isExplained = stepDownFault(node) !== null || this.#elections.get(node.term)?.handover;
     const weight = isExplained ? WEIGHTS.detail : hasNoQuorum ? WEIGHTS.trouble : WEIGHTS.notable;
     const text = `Node ${node.id} stepped down because ${why}.`;
-    context.reportNode(node.id, { kind: "stepped_down", weight, text });
+    context.addNodeEvent(node.id, { kind: "stepped_down", weight, text });
   }
 
   #endPreVote({ id }: NodeView, view: ElectionView, end = "No election followed."): void {
@@ -273,7 +273,7 @@ export class Elections implements Analyzer {
       ? " No node responded."
       : "";
     const isNotable = count > 1 && reason.weight === WEIGHTS.trouble;
-    this.#context.reportOnce(`asks ${id}`, {
+    this.#context.addOrMergeEvent(`asks ${id}`, {
       kind: "pre_vote",
       atMs,
       untilMs: lastMs,
@@ -285,7 +285,7 @@ export class Elections implements Analyzer {
 
   #reportElection(term: Term): void {
     const context = this.#context;
-    const { candidates, won, handover } = this.#elections.get(term)!;
+    const { candidates, victory, handover } = this.#elections.get(term)!;
     this.#elections.delete(term);
     this.#reportedTerm = Math.max(this.#reportedTerm, term);
     for (const [id, { atMs, reason, votes }] of candidates) {
@@ -295,25 +295,25 @@ export class Elections implements Analyzer {
         ? "no vote but its own"
         : `the ${granters.length === 1 ? "vote" : "votes"} of ${nodesText(granters)}`;
       const refused = refusers.length === 0 ? "" : `; ${nodesText(refusers)} refused`;
-      const end = won?.by === id
-        ? `It became leader ${durationText(Math.max(0, won.atMs - atMs))} later, with ${got}`
+      const end = victory?.by === id
+        ? `It became leader ${durationText(Math.max(0, victory.atMs - atMs))} later, with ${got}`
         : `The recording does not show that it won. It received ${got}`;
       const text = `Node ${id} started an election in term ${term}${why}. ${end}${refused}.`;
-      context.report({ kind: "term", atMs, nodes: [id], weight: reason.weight, text });
+      context.addEvent({ kind: "term", atMs, nodes: [id], weight: reason.weight, text });
     }
-    if (won !== null) {
-      const isSeen = candidates.has(won.by);
+    if (victory !== null) {
+      const isSeen = candidates.has(victory.by);
       const weight = !isSeen && term > this.#firstTermWithLeader ? WEIGHTS.notable : WEIGHTS.detail;
       const caveat = isSeen ? "" : "; its election is not recorded";
-      const text = `Node ${won.by} was the leader in term ${term}${caveat}.`;
-      context.reportNode(won.by, { kind: "elected", atMs: won.atMs, weight, text });
+      const text = `Node ${victory.by} was the leader in term ${term}${caveat}.`;
+      context.addNodeEvent(victory.by, { kind: "elected", atMs: victory.atMs, weight, text });
     }
     if (handover === null) return;
     const { atMs, from, to, why } = handover;
     const clause = `node ${from} transferred leadership to node ${to}`;
     const text = `${capitalize(clause)}${why && ` because ${why}`}.`;
     const nodes = [from, to];
-    context.report({ kind: "handover", atMs, nodes, weight: WEIGHTS.notable, clause, text });
+    context.addEvent({ kind: "handover", atMs, nodes, weight: WEIGHTS.notable, clause, text });
   }
 }
 

@@ -9,7 +9,7 @@ import type { Timer } from "../../../core/consensus/input.ts";
 import { TIMELINE_RUNS_MAX } from "../../../base/limits.ts";
 import type { Index, NodeId } from "../../../base/types.ts";
 import type { IncidentHeader, IncidentRecord } from "../incident_file.ts";
-import { labelOf } from "./liveness.ts";
+import { nodeRoleLabel } from "./liveness.ts";
 import type { Analyzer, Context, NodeView } from "./context.ts";
 import { type Condition, WEIGHTS } from "./report.ts";
 import { durationText } from "./wording.ts";
@@ -37,23 +37,23 @@ class Host {
   timing = { heartbeatMs: 0, electionTimeoutMs: 0 };
   isWitness = false;
   /** The latest time at which each armed timer should fire. */
-  readonly dueMs = new Map<Timer, number>();
+  readonly timerDeadlinesMs = new Map<Timer, number>();
   /**
    * The time of the last `effects` record. `storesVote` is true if that turn had to persist a term
    * or a vote.
    */
-  turnMs = 0;
+  lastTurnMs = 0;
   storesVote = false;
   willStoreVote = false;
   durableIndex: Index = 0;
   /**
-   * The start of the pending fsync. `isStalled` is true if the node has declared its disk stalled.
+   * The start of the pending fsync. `isDiskStalled` is true if the node has declared its disk stalled.
    */
-  sync: Onset | null = null;
-  isStalled = false;
-  /** The start of the current disk-full period. `fullMs` is the end of the previous one. */
-  full: Onset | null = null;
-  fullMs = -Infinity;
+  pendingSync: Onset | null = null;
+  isDiskStalled = false;
+  /** The start of the current disk-full period. `diskFullEndedMs` is the end of the previous one. */
+  diskFullOnset: Onset | null = null;
+  diskFullEndedMs = -Infinity;
   /**
    * The consensus core sees a missing data directory as a full disk. Only a `directory_gone` event
    * distinguishes the two.
@@ -81,12 +81,12 @@ export class Hosts implements Analyzer {
       case "input": {
         const { input } = record;
         this.#detectPause(node, host);
-        if (input.type === "timer") host.dueMs.delete(input.timer);
+        if (input.type === "timer") host.timerDeadlinesMs.delete(input.timer);
         else if (input.type === "durable") this.#endSync(node, host, true);
         else if (input.type === "storageRoom") this.#setDiskFull(node, host, input.isFull);
         else if (input.type === "storageStalled") {
-          host.sync ??= { atMs: nowMs, nodeLabel: labelOf(node) };
-          host.isStalled = true;
+          host.pendingSync ??= { atMs: nowMs, nodeLabel: nodeRoleLabel(node) };
+          host.isDiskStalled = true;
         }
         return;
       }
@@ -129,98 +129,102 @@ export class Hosts implements Analyzer {
     for (const { timer, armed } of effects.timers) {
       const timeouts = timer === "election" ? electionTimeouts : timer === "leaderContact" ? 1 : 0;
       const afterMs = timer === "heartbeat" ? heartbeatMs : timeouts * electionTimeoutMs;
-      if (armed && afterMs > 0) host.dueMs.set(timer, nowMs + afterMs);
-      else host.dueMs.delete(timer);
+      if (armed && afterMs > 0) host.timerDeadlinesMs.set(timer, nowMs + afterMs);
+      else host.timerDeadlinesMs.delete(timer);
     }
-    host.turnMs = nowMs;
+    host.lastTurnMs = nowMs;
     host.storesVote = host.willStoreVote;
     host.willStoreVote = false;
     if (effects.durableIndex < effects.lastIndex) {
-      host.sync ??= { atMs: nowMs, nodeLabel: labelOf(node) };
-    } else if (!host.isStalled) host.sync = null;
+      host.pendingSync ??= { atMs: nowMs, nodeLabel: nodeRoleLabel(node) };
+    } else if (!host.isDiskStalled) host.pendingSync = null;
   }
 
   /** Reports a pause if a timer is long overdue and the node recorded no turn meanwhile. */
   #detectPause(node: NodeView, host: Host): void {
     const context = this.#context;
     const { nowMs } = context;
-    const { turnMs: atMs, dueMs } = host;
+    const { lastTurnMs: atMs, timerDeadlinesMs } = host;
     if (
       nowMs - atMs < this.#slowThresholdMs ||
-      nowMs - Math.min(...dueMs.values()) < this.#slowThresholdMs
+      nowMs - Math.min(...timerDeadlinesMs.values()) < this.#slowThresholdMs
     ) return;
-    dueMs.clear();
+    timerDeadlinesMs.clear();
     if (node.pauses.length < TIMELINE_RUNS_MAX) node.pauses.push([atMs, nowMs]);
     // Discard the pending fsync, because it may have finished at any time during the pause.
-    if (host.sync !== null && !host.isStalled) host.sync = null;
-    const why = host.isStalled
+    if (host.pendingSync !== null && !host.isDiskStalled) host.pendingSync = null;
+    const why = host.isDiskStalled
       ? "it was waiting for its disk"
       : host.storesVote
       ? "it had to store a term or a vote, so its disk or its process may have stalled"
       : "its process or its machine was suspended or overloaded";
     const isLong = nowMs - atMs >= context.electionTimeoutMs;
-    context.reportOnce(`still ${node.id}`, {
+    context.addOrMergeEvent(`still ${node.id}`, {
       kind: "stood_still",
       condition: "paused",
       atMs,
       untilMs: nowMs,
       nodes: [node.id],
-      weight: host.isStalled ? WEIGHTS.detail : isLong ? WEIGHTS.fault : WEIGHTS.notable,
-      text: `${labelOf(node)} was paused for ${durationText(nowMs - atMs)}: ${why}.`,
+      weight: host.isDiskStalled ? WEIGHTS.detail : isLong ? WEIGHTS.fault : WEIGHTS.notable,
+      text: `${nodeRoleLabel(node)} was paused for ${durationText(nowMs - atMs)}: ${why}.`,
     });
   }
 
   #endSync(node: NodeView, host: Host, isDone: boolean): void {
     const context = this.#context;
-    const { sync, isStalled, fullMs } = host;
-    host.sync = null;
-    host.isStalled = false;
+    const { pendingSync, isDiskStalled, diskFullEndedMs } = host;
+    host.pendingSync = null;
+    host.isDiskStalled = false;
     // The disk-full event already covers an fsync that waited for free space.
-    if (sync === null || host.full !== null || fullMs >= sync.atMs) return;
-    if ((!isStalled && context.nowMs - sync.atMs < this.#slowThresholdMs)) return;
-    const tookMs = context.nowMs - sync.atMs;
-    const disk = `The disk of n${sync.nodeLabel.slice(1)}`;
-    const about = { atMs: sync.atMs, untilMs: context.nowMs, nodes: [node.id] };
+    if (
+      pendingSync === null || host.diskFullOnset !== null || diskFullEndedMs >= pendingSync.atMs
+    ) return;
+    if ((!isDiskStalled && context.nowMs - pendingSync.atMs < this.#slowThresholdMs)) return;
+    const tookMs = context.nowMs - pendingSync.atMs;
+    const disk = `The disk of n${pendingSync.nodeLabel.slice(1)}`;
+    const about = { atMs: pendingSync.atMs, untilMs: context.nowMs, nodes: [node.id] };
     const took = isDone
       ? `a sync took ${durationText(tookMs)}`
       : `a sync was still unfinished after ${durationText(tookMs)}, where the node's recorded ` +
         "events end";
-    const cost = sync.nodeLabel.includes("leader")
+    const cost = pendingSync.nodeLabel.includes("leader")
       ? " A leader must sync a write before it acknowledges it."
       : "";
-    if (isStalled) {
+    if (isDiskStalled) {
       const what = isDone ? "stalled" : "stalled or failed";
       const text = `${disk} ${what}: ${took}.${cost}`;
       const kind = "disk_stalled";
-      context.report({ ...about, kind, condition: kind, weight: WEIGHTS.fault, text });
+      context.addEvent({ ...about, kind, condition: kind, weight: WEIGHTS.fault, text });
       if (isDone) this.#reportRecovered(node, `The disk of node ${node.id} responded again.`);
       return;
     }
     const weight = tookMs >= context.electionTimeoutMs ? WEIGHTS.fault : WEIGHTS.notable;
     const text = `${disk} was slow: ${took}.${cost}`;
     const moment = { ...about, kind: "slow_sync", condition: "disk_slow", weight, text } as const;
-    context.reportOnce(`sync ${node.id}`, moment);
+    context.addOrMergeEvent(`sync ${node.id}`, moment);
   }
 
   #setDiskFull(node: NodeView, host: Host, isFull: boolean): void {
-    const failedSync = host.isStalled ? host.sync : null;
-    if (isFull) host.full ??= failedSync ?? { atMs: this.#context.nowMs, nodeLabel: labelOf(node) };
-    else this.#endDiskFull(node, host, true);
+    const failedSync = host.isDiskStalled ? host.pendingSync : null;
+    if (isFull) {
+      host.diskFullOnset ??= failedSync ??
+        { atMs: this.#context.nowMs, nodeLabel: nodeRoleLabel(node) };
+    } else this.#endDiskFull(node, host, true);
   }
 
   #endDiskFull(node: NodeView, host: Host, hasSpace: boolean): void {
-    const { full } = host;
-    if (full === null) return;
-    host.full = null;
+    const { diskFullOnset } = host;
+    if (diskFullOnset === null) return;
+    host.diskFullOnset = null;
     const { nowMs } = this.#context;
-    host.fullMs = nowMs;
-    const later = `${durationText(nowMs - full.atMs)} later`;
+    host.diskFullEndedMs = nowMs;
+    const later = `${durationText(nowMs - diskFullOnset.atMs)} later`;
     const isWitness = this.#context.members.at(-1)?.witness === node.id;
     const [condition, what]: [Condition, string] = host.isDirectoryGone
-      ? ["directory_gone", `The data directory of n${full.nodeLabel.slice(1)} was missing`]
+      ? ["directory_gone", `The data directory of n${diskFullOnset.nodeLabel.slice(1)} was missing`]
       : isWitness
       ? ["no_space", `The witness, node ${node.id}, had no space for entries`]
-      : ["disk_full", `The disk of n${full.nodeLabel.slice(1)} was full`];
+      : ["disk_full", `The disk of n${diskFullOnset.nodeLabel.slice(1)} was full`];
     host.isDirectoryGone = false;
     const recovery = condition === "directory_gone"
       ? "The directory was available, and the node could store entries again"
@@ -228,10 +232,10 @@ export class Hosts implements Analyzer {
     const end = hasSpace
       ? `${recovery} ${later}`
       : `That had not changed ${later}, when the node's recording ended`;
-    this.#context.report({
+    this.#context.addEvent({
       kind: "disk_full",
       condition,
-      atMs: full.atMs,
+      atMs: diskFullOnset.atMs,
       untilMs: nowMs,
       nodes: [node.id],
       weight: WEIGHTS.fault,
@@ -241,7 +245,7 @@ export class Hosts implements Analyzer {
   }
 
   #reportRecovered({ id }: NodeView, text: string): void {
-    this.#context.reportNode(id, { kind: "recovered", weight: WEIGHTS.detail, text });
+    this.#context.addNodeEvent(id, { kind: "recovered", weight: WEIGHTS.detail, text });
   }
 
   #reportClockJump({ id }: NodeView, jumpMs: number): void {
@@ -250,7 +254,7 @@ export class Hosts implements Analyzer {
     const why = jumpMs > 0
       ? "its time was changed, or the machine was suspended"
       : "its time was changed";
-    this.#context.reportOnce(`jump ${id}`, {
+    this.#context.addOrMergeEvent(`jump ${id}`, {
       kind: "clock_jump",
       atMs: this.#context.nowMs,
       nodes: [id],
@@ -270,6 +274,6 @@ export class Hosts implements Analyzer {
     const off = `${durationText(Math.abs(aheadMs))} ${aheadMs > 0 ? "ahead of" : "behind"}`;
     const text = `The clock of node ${id} was ${off} the times in this report. The timestamps in ` +
       "its log differ by that amount.";
-    this.#context.report({ kind: "clock_off", atMs, nodes: [id], weight: WEIGHTS.notable, text });
+    this.#context.addEvent({ kind: "clock_off", atMs, nodes: [id], weight: WEIGHTS.notable, text });
   }
 }

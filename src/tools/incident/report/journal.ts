@@ -96,7 +96,7 @@ export class Journal implements Analyzer {
   ): void {
     const rejectsWrites = key === "proposal no_room" || key === "proposal overloaded";
     const moment = { kind, atMs: this.#context.nowMs, nodes: [id], weight, rejectsWrites };
-    this.#context.reportOnce(`${key} ${id}`, { ...moment, text: `Node ${id} ${what}.` });
+    this.#context.addOrMergeEvent(`${key} ${id}`, { ...moment, text: `Node ${id} ${what}.` });
   }
 
   #onNodeEvent(node: NodeView, { event, peer, node: about = node.id, index }: BoxEvent): void {
@@ -151,7 +151,7 @@ export class Journal implements Analyzer {
     const isForming = bootstrapMs !== null && atMs - bootstrapMs < FORMING_MS &&
       before.voters.every((id) => voters.includes(id)) && removed.length === 0;
     const what = changes.map(([ids, did]) => `${nodesText(ids)} ${did}`).join(", ");
-    context.report({
+    context.addEvent({
       kind: "members",
       atMs,
       nodes: changes.flatMap(([ids]) => ids),

@@ -170,14 +170,14 @@ export class Links implements Analyzer {
       fromMs: sentMs,
       untilMs: sentMs,
       isFromLeader,
-      count: 0,
+      messageCount: 0,
       lostCount: 0,
       longestDelayMs: 0,
       isReverseWorking: false,
       isOver: false,
     };
     blockage.untilMs = Math.max(blockage.untilMs, sentMs);
-    blockage.count += 1;
+    blockage.messageCount += 1;
     if (fate === "lost") blockage.lostCount += 1;
     else blockage.longestDelayMs = Math.max(blockage.longestDelayMs, fate);
     blockage.isReverseWorking ||= reverseTimelySendMs > blockage.fromMs + context.heartbeatMs;

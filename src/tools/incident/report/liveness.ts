@@ -20,11 +20,11 @@ import { durationText, nodesText } from "./wording.ts";
 /** The evidence about a node that is not recording, collected since its last known activity. */
 interface Absence {
   /** The time of the node's last known activity. */
-  readonly aliveMs: number | null;
-  /** True if the recording that provided `aliveMs` would also have shown any later activity. */
-  readonly isAliveCurrent: boolean;
+  readonly lastAliveMs: number | null;
+  /** True if the recording that provided `lastAliveMs` would also have shown any later activity. */
+  readonly isLastAliveReliable: boolean;
   /** The node's shutdown, if it recorded one. */
-  readonly stop: Moment | null;
+  readonly stopEvent: Moment | null;
   /** When a connection to the node was first closed (`firstClose`) and first refused (`firstRefusal`). */
   firstClose: Observation | null;
   firstRefusal: Observation | null;
@@ -36,12 +36,12 @@ interface Absence {
   /** True if one sender has waited for a response for longer than an election timeout. */
   hasTimedOut: boolean;
   /** When the node completed a handshake. A starting node does this before it begins to record. */
-  reachedMs: number | null;
+  handshakeAtMs: number | null;
 }
 
 interface Observation {
   readonly atMs: number;
-  readonly by: NodeView;
+  readonly observer: NodeView;
 }
 
 /**
@@ -70,7 +70,7 @@ export class Liveness implements Analyzer {
     else if (record.type === "end") {
       this.#absences.set(node.id, {
         ...createAbsence(nowMs, node),
-        stop: this.#stopEvents.get(node.id) ?? null,
+        stopEvent: this.#stopEvents.get(node.id) ?? null,
       });
       this.#stopEvents.delete(node.id);
     } else if (record.type === "event") {
@@ -79,7 +79,7 @@ export class Liveness implements Analyzer {
       }
       if (record.event !== "disconnected") return;
       const lost = this.#absenceAfterHandshake(record.peer ?? node.id);
-      if (lost !== null) lost.firstClose ??= { atMs: nowMs, by: node };
+      if (lost !== null) lost.firstClose ??= { atMs: nowMs, observer: node };
     } else if (record.type === "send") {
       const { send } = record;
       if ("message" in send && send.message.type.endsWith("Request")) {
@@ -89,10 +89,10 @@ export class Liveness implements Analyzer {
       const { input, cause } = record;
       if (input.type === "message" && cause === 0) this.#onMessage(input.from, node);
       const reached = input.type === "peerReached" ? this.#currentAbsence(input.peer) : null;
-      if (reached !== null && !isJustStopped(reached, nowMs)) reached.reachedMs ??= nowMs;
+      if (reached !== null && !isJustStopped(reached, nowMs)) reached.handshakeAtMs ??= nowMs;
       const gone = input.type === "peerGone" ? this.#absenceAfterHandshake(input.peer) : null;
       if (gone === null) return;
-      gone.firstRefusal ??= { atMs: nowMs, by: node };
+      gone.firstRefusal ??= { atMs: nowMs, observer: node };
       if (!gone.refusedNodeIds.includes(node.id)) gone.refusedNodeIds.push(node.id);
     }
   }
@@ -109,13 +109,13 @@ export class Liveness implements Analyzer {
     if (this.#context.node(id).isRecording) return null;
     if (!this.#absences.has(id)) this.#absences.set(id, createAbsence(null, null));
     const absent = this.#absences.get(id)!;
-    const isExpired = this.#context.nowMs - (absent.reachedMs ?? Infinity) > STARTUP_MS;
+    const isExpired = this.#context.nowMs - (absent.handshakeAtMs ?? Infinity) > STARTUP_MS;
     return isExpired ? this.#absenceAfterHandshake(id) : absent;
   }
 
   /** Like `#currentAbsence`, but first ends the current absence if the node has completed a handshake. */
   #absenceAfterHandshake(id: NodeId): Absence | null {
-    const reachedMs = this.#absences.get(id)?.reachedMs ?? null;
+    const reachedMs = this.#absences.get(id)?.handshakeAtMs ?? null;
     if (reachedMs !== null) {
       this.#reportAbsence(this.#context.node(id), "sign");
       this.#absences.set(id, createAbsence(reachedMs, null));
@@ -126,7 +126,7 @@ export class Liveness implements Analyzer {
   #onRequest(id: NodeId, sender: NodeView): void {
     const { nowMs, electionTimeoutMs } = this.#context;
     const absent = this.#currentAbsence(id);
-    if (absent === null || absent.reachedMs !== null) return;
+    if (absent === null || absent.handshakeAtMs !== null) return;
     // Start a new period after a long pause, because the senders' recordings can also have gaps.
     const continues = absent.requestSpan !== null &&
       (nowMs - absent.requestSpan[1] < 3 * electionTimeoutMs || absent.hasTimedOut);
@@ -134,7 +134,7 @@ export class Liveness implements Analyzer {
     // Only the sender receives the response, and only while it is running and recording.
     const sinceMs = absent.waitingSince.get(sender.id) ?? -Infinity;
     const listensSinceMs = Math.max(
-      sender.runs.at(-1)?.[0] ?? nowMs,
+      sender.recordedSpans.at(-1)?.[0] ?? nowMs,
       sender.pauses.at(-1)?.[1] ?? 0,
     );
     if (!continues || sinceMs < listensSinceMs) absent.waitingSince.set(sender.id, nowMs);
@@ -162,12 +162,12 @@ export class Liveness implements Analyzer {
     const isFirst = [...context.nodes.values()].every(({ term }) => term <= 1);
     if (isNew && isFirst) context.bootstrapMs ??= context.nowMs;
     const isReset = isNew && node.lastIndex > 1;
-    if (!node.isRecording) node.starts.push(context.nowMs);
+    if (!node.isRecording) node.startTimesMs.push(context.nowMs);
     Object.assign(node, { isNew, inputs: [] });
     const how = isReset ? " with a new data directory" : isNew ? " for the first time" : "";
     const weight = isReset || !(isNew || isMissed) ? WEIGHTS.notable : WEIGHTS.detail;
     const text = `Node ${node.id} started${how}.`;
-    context.reportNode(node.id, { kind: "started", weight, text });
+    context.addNodeEvent(node.id, { kind: "started", weight, text });
   }
 
   /** Reports the absence and returns true if it was a shutdown or a failure. */
@@ -176,9 +176,9 @@ export class Liveness implements Analyzer {
     const absent = this.#absences.get(node.id);
     const moment = absent === undefined
       ? null
-      : absent.stop ?? this.#describeAbsence(node, absent, how);
+      : absent.stopEvent ?? this.#describeAbsence(node, absent, how);
     if (moment === null) return false;
-    const untilMs = how === "sign" ? absent!.reachedMs ?? context.nowMs : context.nowMs;
+    const untilMs = how === "sign" ? absent!.handshakeAtMs ?? context.nowMs : context.nowMs;
     const later = `${moment.provenFromMs === undefined ? "" : "up to "}${
       durationText(untilMs - moment.atMs)
     } later`;
@@ -187,7 +187,7 @@ export class Liveness implements Analyzer {
       sign: `It was reachable again ${later}.`,
       none: "It had not returned when the recording ended.",
     }[how];
-    context.report({ ...moment, untilMs, text: `${moment.text} ${end}` });
+    context.addEvent({ ...moment, untilMs, text: `${moment.text} ${end}` });
     node.role = moment.kind === "silent" ? "silent" : "down";
     context.saveState(node, moment.atMs);
     return true;
@@ -196,14 +196,14 @@ export class Liveness implements Analyzer {
   #describeAbsence(node: NodeView, absent: Absence, how: AbsenceEnd): Moment | null {
     const { electionTimeoutMs, bootstrapMs, nowMs } = this.#context;
     const {
-      aliveMs,
+      lastAliveMs,
       firstClose,
       firstRefusal,
       refusedNodeIds,
       requestSpan,
       hasTimedOut: isUnreachable,
     } = absent;
-    const hasRestarted = how === "start" && aliveMs !== null && node.runs.length > 0 &&
+    const hasRestarted = how === "start" && lastAliveMs !== null && node.recordedSpans.length > 0 &&
       node.role !== "down" && node.role !== "silent";
     if (firstRefusal === null && !isUnreachable && !hasRestarted) return null;
     const isDown = firstRefusal !== null || hasRestarted;
@@ -218,14 +218,14 @@ export class Liveness implements Analyzer {
     );
     // Do not report a late start in a new cluster, because its nodes start one after another and
     // wait for each other. A node completes handshakes before it processes messages.
-    const isStarting = aliveMs === null || (!isDown && node.role === "unknown");
+    const isStarting = lastAliveMs === null || (!isDown && node.role === "unknown");
     if (isStarting && how !== "none" && bootstrapMs !== null) return null;
-    if (aliveMs === null) {
+    if (lastAliveMs === null) {
       const text =
         `Node ${node.id} was already unreachable when it first appears in the recording.`;
       return { ...about, atMs: noticedMs, text };
     }
-    const who = labelOf(node);
+    const who = nodeRoleLabel(node);
     const refused = `${nodesText(refusedNodeIds)} found its port closed`;
     const first = firstClose !== null && firstClose.atMs <= (firstRefusal?.atMs ?? Infinity)
       ? firstClose
@@ -233,10 +233,10 @@ export class Liveness implements Analyzer {
     // Connections close immediately if a process ends, but only much later if its host fails.
     const isPrompt = first !== null && isDown &&
       (!isUnreachable || first.atMs - requestSpan![0] < electionTimeoutMs) &&
-      (first === firstClose || first.by.hasRecorded(aliveMs, first.atMs)) &&
-      this.#wasObserverRunning(first, aliveMs);
+      (first === firstClose || first.observer.hasRecorded(lastAliveMs, first.atMs)) &&
+      this.#wasObserverRunning(first, lastAliveMs);
     if (isPrompt && firstRefusal !== null) {
-      const text = node.runs.length === 0
+      const text = node.recordedSpans.length === 0
         ? `The process of n${who.slice(1)} ended: ${refused}. The recording does not show ` +
           "whether it was stopped or killed."
         : `The process of n${who.slice(1)} ended without a clean shutdown: ${refused}.`;
@@ -251,50 +251,50 @@ export class Liveness implements Analyzer {
       ? `${who} became unreachable, and later ${refused}.`
       : `${who} became unreachable: ${refused}.`;
     if (isPrompt) return { ...about, atMs: first.atMs, text };
-    const isDated = (hasRestarted && absent.isAliveCurrent) ||
-      noticedMs - aliveMs <= electionTimeoutMs;
-    if (isDated) return { ...about, atMs: aliveMs, text };
+    const isDated = (hasRestarted && absent.isLastAliveReliable) ||
+      noticedMs - lastAliveMs <= electionTimeoutMs;
+    if (isDated) return { ...about, atMs: lastAliveMs, text };
     const caveat = `That happened at an unrecorded time in the next ${
-      durationText(noticedMs - aliveMs)
+      durationText(noticedMs - lastAliveMs)
     }.`;
-    return { ...about, atMs: aliveMs, provenFromMs: noticedMs, text: `${text} ${caveat}` };
+    return { ...about, atMs: lastAliveMs, provenFromMs: noticedMs, text: `${text} ${caveat}` };
   }
 
   /**
    * An observer that was down or paused notices a failure late, so its observation does not give
    * the time of the failure.
    */
-  #wasObserverRunning({ atMs, by }: Observation, sinceMs: number): boolean {
+  #wasObserverRunning({ atMs, observer }: Observation, sinceMs: number): boolean {
     const { electionTimeoutMs } = this.#context;
-    return !by.starts.some((startMs) => sinceMs < startMs && startMs <= atMs) &&
-      !by.pauses.some(([fromMs, untilMs]) =>
+    return !observer.startTimesMs.some((startMs) => sinceMs < startMs && startMs <= atMs) &&
+      !observer.pauses.some(([fromMs, untilMs]) =>
         untilMs - fromMs > electionTimeoutMs && Math.abs(untilMs - atMs) < electionTimeoutMs &&
         fromMs < atMs
       );
   }
 }
 
-/** `source` is the node whose recording shows the activity at `aliveMs`. */
-function createAbsence(aliveMs: number | null, source: NodeView | null): Absence {
+/** `source` is the node whose recording shows the activity at `lastAliveMs`. */
+function createAbsence(lastAliveMs: number | null, source: NodeView | null): Absence {
   return {
-    aliveMs,
-    isAliveCurrent: aliveMs !== null && source !== null && !source.mayBeIdle(aliveMs),
-    stop: null,
+    lastAliveMs,
+    isLastAliveReliable: lastAliveMs !== null && source !== null && !source.mayBeIdle(lastAliveMs),
+    stopEvent: null,
     firstClose: null,
     firstRefusal: null,
     refusedNodeIds: [],
     requestSpan: null,
     waitingSince: new Map(),
     hasTimedOut: false,
-    reachedMs: null,
+    handshakeAtMs: null,
   };
 }
 
-function isJustStopped({ stop }: Absence, nowMs: number): boolean {
-  return stop !== null && nowMs < stop.atMs + IN_FLIGHT_MS;
+function isJustStopped({ stopEvent }: Absence, nowMs: number): boolean {
+  return stopEvent !== null && nowMs < stopEvent.atMs + IN_FLIGHT_MS;
 }
 
-export function labelOf({ id, role }: NodeView): string {
+export function nodeRoleLabel({ id, role }: NodeView): string {
   return role === "leader" ? `Node ${id}, the leader,` : `Node ${id}`;
 }
 
@@ -305,6 +305,6 @@ function describeStop(node: NodeView, { code, systemCode }: BoxEvent, atMs: numb
     return { ...about, kind: "stopped", condition: "stopped", weight: WEIGHTS.notable, text };
   }
   const suffix = systemCode === undefined ? "" : ` (${systemCode})`;
-  const text = `${labelOf(node)} stopped with the error "${code}"${suffix}.`;
+  const text = `${nodeRoleLabel(node)} stopped with the error "${code}"${suffix}.`;
   return { ...about, kind: "failed", condition: "down", weight: WEIGHTS.fault, text };
 }

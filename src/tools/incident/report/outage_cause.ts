@@ -9,14 +9,14 @@ import {
   type Evidence,
   hasConnectedQuorum,
   type Interval,
-  intervalsOf,
   isNodeFault,
-  lengthOf,
   overlaps,
   spanOf,
+  splitIntoIntervals,
+  totalDurationMs,
 } from "./availability.ts";
 import type { Condition, Moment, OutageCause, Span } from "./report.ts";
-import { listOf, nodesText } from "./wording.ts";
+import { joinWithAnd, nodesText } from "./wording.ts";
 
 export interface Cause {
   readonly code: OutageCause;
@@ -39,16 +39,22 @@ const PREDICATES: Readonly<Record<Condition, readonly [string, string]>> = {
 };
 
 /** `leaderId` is the leader before the outage, or null if unknown. */
-export function causeOf(
+export function findOutageCause(
   span: Span,
   { leaderId, evidence }: { readonly leaderId: NodeId | null; readonly evidence: Evidence },
 ): Cause {
   const { context: { electionTimeoutMs }, moments } = evidence;
-  const withoutQuorum = intervalsOf(span, evidence).filter((one) => !hasConnectedQuorum(one));
-  const lostMs = lengthOf(withoutQuorum.map((one) => one.span));
+  const withoutQuorum = splitIntoIntervals(span, evidence).filter((one) =>
+    !hasConnectedQuorum(one)
+  );
+  const lostMs = totalDurationMs(withoutQuorum.map((one) => one.span));
   // A brief overlap of two faults does not explain a long outage.
-  if (withoutQuorum.length > 0 && lostMs >= Math.min(electionTimeoutMs, lengthOf([span]) / 10)) {
-    const longest = withoutQuorum.reduce((a, b) => lengthOf([b.span]) > lengthOf([a.span]) ? b : a);
+  if (
+    withoutQuorum.length > 0 && lostMs >= Math.min(electionTimeoutMs, totalDurationMs([span]) / 10)
+  ) {
+    const longest = withoutQuorum.reduce((a, b) =>
+      totalDurationMs([b.span]) > totalDurationMs([a.span]) ? b : a
+    );
     return lostQuorumCause(longest, moments);
   }
   const beginning: Span = [span[0], Math.min(span[1], span[0] + electionTimeoutMs)];
@@ -81,7 +87,7 @@ function lostQuorumCause(interval: Interval, moments: readonly Moment[]): Cause 
       ...(servers.length > 0 ? [nodesText(servers)] : []),
       ...(ids.includes(witness) ? [`the witness (node ${witness})`] : []),
     ];
-    return `${listOf(subjects)} ${PREDICATES[condition][ids.length === 1 ? 0 : 1]}`;
+    return `${joinWithAnd(subjects)} ${PREDICATES[condition][ids.length === 1 ? 0 : 1]}`;
   });
   const partitions = cuts.length === 0 || !hasConnectedQuorum({ ...interval, cuts: [] })
     ? []
@@ -92,6 +98,6 @@ function lostQuorumCause(interval: Interval, moments: readonly Moment[]): Cause 
   return {
     code: "quorum_lost",
     nodes: [...nodes].sort((a, b) => a - b),
-    text: listOf([...clauses, ...partitions.map(({ clause }) => clause!)]),
+    text: joinWithAnd([...clauses, ...partitions.map(({ clause }) => clause!)]),
   };
 }

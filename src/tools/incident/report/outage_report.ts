@@ -12,18 +12,18 @@ import type { NodeId } from "../../../base/types.ts";
 import {
   type Evidence,
   type Interval,
-  intervalsOf,
   isObserved,
   isQuorumDown,
-  lengthOf,
   overlaps,
   spanOf,
+  splitIntoIntervals,
+  totalDurationMs,
   unobservedVoters,
   withProvenFaults,
 } from "./availability.ts";
-import { type Cause, causeOf } from "./outage_cause.ts";
+import { type Cause, findOutageCause } from "./outage_cause.ts";
 import { type Outage, type Span, WEIGHTS } from "./report.ts";
-import { capitalize, durationOf, durationText, nodesText } from "./wording.ts";
+import { capitalize, durationText, nodesText, outageDurationText } from "./wording.ts";
 
 /** The time between two proofs that the cluster could accept a write (see outages.ts). */
 export interface UnprovenPeriod {
@@ -42,71 +42,87 @@ export interface UnprovenPeriod {
  * Periods are split into parts at gaps in which no node recorded and the state of the quorum is
  * unknown.
  */
-interface Part {
+interface PeriodPart {
   readonly period: UnprovenPeriod;
   readonly span: Span;
   /** The recording gap just before this part, if any. */
-  readonly gap: readonly Interval[];
+  readonly precedingGap: readonly Interval[];
   readonly intervals: readonly Interval[];
 }
 
-export function outagesOf(period: UnprovenPeriod, evidence: Evidence): Outage[] {
+export function findOutages(period: UnprovenPeriod, evidence: Evidence): Outage[] {
   return splitUnprovenPeriod(period, evidence).filter((part) => isOutage(part, evidence))
     .map((part) => describeOutage(part, evidence));
 }
 
-function splitUnprovenPeriod(period: UnprovenPeriod, evidence: Evidence): Part[] {
+function splitUnprovenPeriod(period: UnprovenPeriod, evidence: Evidence): PeriodPart[] {
   const groups: { gap: Interval[]; intervals: Interval[] }[] = [{ gap: [], intervals: [] }];
-  for (const interval of intervalsOf(period.span, evidence)) {
+  for (const interval of splitIntoIntervals(period.span, evidence)) {
     const last = groups.at(-1)!;
-    if (interval.recorders.length > 0 || isObserved(interval)) last.intervals.push(interval);
+    if (interval.recordingNodes.length > 0 || isObserved(interval)) last.intervals.push(interval);
     else if (last.intervals.length === 0) last.gap.push(interval);
     else groups.push({ gap: [interval], intervals: [] });
   }
   return groups.filter(({ intervals }) => intervals.length > 0).map(({ gap, intervals }) => (
-    { period, span: [intervals[0]!.span[0], intervals.at(-1)!.span[1]], gap, intervals }
+    {
+      period,
+      span: [intervals[0]!.span[0], intervals.at(-1)!.span[1]],
+      precedingGap: gap,
+      intervals,
+    }
   ));
 }
 
-function isOutage({ period, span, gap, intervals }: Part, evidence: Evidence): boolean {
+function isOutage(
+  { period, span, precedingGap, intervals }: PeriodPart,
+  evidence: Evidence,
+): boolean {
   const { context, moments } = evidence;
-  const isWholePeriod = gap.length === 0 && span[1] === period.span[1];
-  const beginsWithRecording = gap.length > 0 || !period.isStartProven;
-  const atEnd = period.isEndProven ? [] : intervalsOf([span[1], span[1]], evidence);
-  return lengthOf([span]) > context.electionTimeoutMs ||
+  const isWholePeriod = precedingGap.length === 0 && span[1] === period.span[1];
+  const beginsWithRecording = precedingGap.length > 0 || !period.isStartProven;
+  const atEnd = period.isEndProven ? [] : splitIntoIntervals([span[1], span[1]], evidence);
+  return totalDurationMs([span]) > context.electionTimeoutMs ||
     (isWholePeriod && period.newLeaderId !== null) ||
     (beginsWithRecording &&
       moments.some((one) => one.kind === "term" && overlaps(spanOf(one), span))) ||
-    [...gap.slice(-1), ...[...intervals, ...atEnd].map(withProvenFaults)].some(isQuorumDown);
+    [...precedingGap.slice(-1), ...[...intervals, ...atEnd].map(withProvenFaults)].some(
+      isQuorumDown,
+    );
 }
 
 /**
  * In an idle cluster, the last proof can be several heartbeats older than the fault. So if a
  * notable event closely follows the proof, the outage starts at that event.
  */
-function outageStartMs({ period, span, gap }: Part, { context, moments }: Evidence): number {
-  if (!period.isStartProven || gap.length > 0) return span[0];
+function outageStartMs(
+  { period, span, precedingGap }: PeriodPart,
+  { context, moments }: Evidence,
+): number {
+  if (!period.isStartProven || precedingGap.length > 0) return span[0];
   const latestMs = Math.min(span[1], span[0] + context.electionTimeoutMs / 2);
   return moments.find(({ weight, atMs }) =>
     weight >= WEIGHTS.notable && span[0] <= atMs && atMs <= latestMs
   )?.atMs ?? span[0];
 }
 
-function describeOutage(part: Part, evidence: Evidence): Outage {
-  const { period, gap } = part;
+function describeOutage(part: PeriodPart, evidence: Evidence): Outage {
+  const { period, precedingGap } = part;
   const { electionTimeoutMs, nodes } = evidence.context;
   const span: Span = [outageStartMs(part, evidence), part.span[1]];
-  const intervals = intervalsOf(span, evidence);
+  const intervals = splitIntoIntervals(span, evidence);
   const isLast = span[1] === period.span[1];
   const isOngoing = isLast && !period.isEndProven;
-  const isStartKnown = period.isStartProven && gap.length === 0;
+  const isStartKnown = period.isStartProven && precedingGap.length === 0;
 
   const unobserved = intervals.filter((one) => !isObserved(one));
-  const [totalMs, unobservedMs] = [lengthOf([span]), lengthOf(unobserved.map((one) => one.span))];
+  const [totalMs, unobservedMs] = [
+    totalDurationMs([span]),
+    totalDurationMs(unobserved.map((one) => one.span)),
+  ];
   // Tolerate a little unobserved time, because the recordings of the nodes start and end at
   // slightly different times.
   const isConfirmed = unobservedMs <= Math.min(electionTimeoutMs, totalMs) / 2;
-  const unrecorded = intervals.filter(({ recorders }) => recorders.length === 0);
+  const unrecorded = intervals.filter(({ recordingNodes }) => recordingNodes.length === 0);
   // A crash can lose the last seconds of a recording, so a crashed node may have run for longer
   // than its recording shows. A clean shutdown is always recorded.
   const mayBeShorter = unrecorded.some((interval) =>
@@ -125,14 +141,17 @@ function describeOutage(part: Part, evidence: Evidence): Outage {
   const provenSpan = durationMs === totalMs ? span : longestObservedSpan(intervals);
 
   const isUndated = !isStartKnown &&
-    [...nodes.values()].some(({ starts }) => starts.includes(span[0]));
+    [...nodes.values()].some(({ startTimesMs }) => startTimesMs.includes(span[0]));
   const causeSpan: Span = [
-    (isUndated ? gap.at(-1)?.span[0] : null) ?? provenSpan[0],
+    (isUndated ? precedingGap.at(-1)?.span[0] : null) ?? provenSpan[0],
     provenSpan[1],
   ];
-  const cause = causeOf(causeSpan, { leaderId: isStartKnown ? period.leaderId : null, evidence });
+  const cause = findOutageCause(causeSpan, {
+    leaderId: isStartKnown ? period.leaderId : null,
+    evidence,
+  });
   const isBrief = certainty === "exact" && durationMs < electionTimeoutMs;
-  const recorders = new Set(intervals.flatMap((one) => one.recorders));
+  const recorders = new Set(intervals.flatMap((one) => one.recordingNodes));
   const unknown = new Set(unobserved.flatMap(unobservedVoters));
   const unobservedTime = certainty === "unconfirmed"
     ? `${durationText(unobservedMs)} of that time`
@@ -141,17 +160,17 @@ function describeOutage(part: Part, evidence: Evidence): Outage {
     !isConfirmed && unknown.size > 0 &&
     `The recording has no events of ${nodesText(unknown)} for ${unobservedTime}, so it cannot ` +
       "show whether writes succeeded there.",
-    gap.length > 0 &&
+    precedingGap.length > 0 &&
     `No node recorded the preceding ${
-        durationText(lengthOf(gap.map((one) => one.span)))
+        durationText(totalDurationMs(precedingGap.map((one) => one.span)))
       }, so the ` +
       "outage may have begun in that time.",
-    gap.length === 0 && !period.isStartProven &&
+    precedingGap.length === 0 && !period.isStartProven &&
     "The recording does not show when the outage began.",
     !isLast && "The recording has a gap at the end of the outage.",
     mayBeShorter &&
     `No node recorded ${
-        durationText(lengthOf(unrecorded.map((one) => one.span)))
+        durationText(totalDurationMs(unrecorded.map((one) => one.span)))
       } of the outage, ` +
       "so it may have been shorter: a crash can lose the last seconds of a recording.",
   ];
@@ -177,7 +196,9 @@ function longestObservedSpan(intervals: readonly Interval[]): Span {
   for (const interval of intervals) {
     startMs = isObserved(interval) ? startMs ?? interval.span[0] : null;
     const endMs = interval.span[1];
-    if (startMs !== null && endMs - startMs > lengthOf([longest])) longest = [startMs, endMs];
+    if (startMs !== null && endMs - startMs > totalDurationMs([longest])) {
+      longest = [startMs, endMs];
+    }
   }
   return longest;
 }
@@ -186,7 +207,7 @@ function impactText(
   outage: Pick<Outage, "certainty" | "durationMs" | "isOngoing">,
   { isBrief, recorders }: { readonly isBrief: boolean; readonly recorders: ReadonlySet<NodeId> },
 ): string {
-  const duration = durationOf(outage);
+  const duration = outageDurationText(outage);
   if (outage.certainty === "unconfirmed") {
     const end = outage.isOngoing ? ", until the recording ended" : "";
     return `${capitalize(nodesText(recorders))} saw no write commit for ${duration}${end}`;

@@ -12,12 +12,12 @@
 import { TIMELINE_EVENTS_MAX } from "../../../base/limits.ts";
 import type { Index, NodeId, Term } from "../../../base/types.ts";
 import type { IncidentRecord } from "../incident_file.ts";
-import { outagesOf, type UnprovenPeriod } from "./outage_report.ts";
+import { findOutages, type UnprovenPeriod } from "./outage_report.ts";
 import type { Analyzer, Context, NodeView } from "./context.ts";
 import { type Cut, type Outage, WEIGHTS } from "./report.ts";
 
 /** A time at which a write could commit. The start of the recording is stored with a null term. */
-interface Proof {
+interface QuorumProof {
   readonly atMs: number;
   readonly term: Term | null;
   readonly leaderId: NodeId | null;
@@ -25,7 +25,7 @@ interface Proof {
 
 export class Outages implements Analyzer {
   /** The outages, oldest first. Set by `finish`. */
-  found: readonly Outage[] = [];
+  detectedOutages: readonly Outage[] = [];
   /** True if the recording proves at least once that a write could commit. */
   wasWritable = false;
   readonly #context: Context;
@@ -33,7 +33,7 @@ export class Outages implements Analyzer {
   readonly #unprovenPeriods: UnprovenPeriod[] = [];
   /** The time at which each node last acknowledged the leader of the latest term. */
   readonly #lastAckMsByNode = new Map<NodeId, number>();
-  #lastQuorumProof: Proof | null = null;
+  #lastQuorumProof: QuorumProof | null = null;
   /** True if there was a time after the last proof at which no node was recording. */
   #hasRecordingGap = false;
   #commitIndex: Index = 0;
@@ -49,7 +49,7 @@ export class Outages implements Analyzer {
     if (record.type === "log" && context.isInitialState) {
       this.#commitIndex = Math.max(this.#commitIndex, record.commitIndex);
       // The first election of a new cluster is not an outage.
-      if (node.isNew && node.starts.at(-1) === nowMs) return;
+      if (node.isNew && node.startTimesMs.at(-1) === nowMs) return;
       this.#lastQuorumProof ??= { atMs: nowMs, term: null, leaderId: null };
     } else if (record.type === "effects") {
       const { leaderId } = node;
@@ -88,11 +88,11 @@ export class Outages implements Analyzer {
   finish(): void {
     const context = this.#context;
     if (this.#lastQuorumProof !== null) this.#addUnprovenPeriod(this.#lastQuorumProof, null);
-    const evidence = { context, moments: context.moments(), cuts: this.#network.cuts };
-    this.found = this.#unprovenPeriods.flatMap((period) => outagesOf(period, evidence));
-    for (const { span, isUndated, durationMs, cause, headline } of this.found) {
+    const evidence = { context, moments: context.sortedEvents(), cuts: this.#network.cuts };
+    this.detectedOutages = this.#unprovenPeriods.flatMap((period) => findOutages(period, evidence));
+    for (const { span, isUndated, durationMs, cause, headline } of this.detectedOutages) {
       const isSerious = durationMs >= context.electionTimeoutMs || cause === "quorum_lost";
-      context.report({
+      context.addEvent({
         kind: isUndated ? "undated_outage" : "no_commit",
         atMs: span[0],
         untilMs: span[1],
@@ -131,7 +131,7 @@ export class Outages implements Analyzer {
   }
 
   /** `next` is null if the recording ends without another proof. */
-  #addUnprovenPeriod(last: Proof, next: Proof | null): void {
+  #addUnprovenPeriod(last: QuorumProof, next: QuorumProof | null): void {
     if (next !== null && this.#unprovenPeriods.length === TIMELINE_EVENTS_MAX) {
       this.#context.droppedCount += 1;
       return;

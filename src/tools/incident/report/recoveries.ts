@@ -16,7 +16,7 @@ import { dayAndTime } from "./wording.ts";
 
 export class Recoveries implements Analyzer {
   /** Oldest first. Set by `finish`. */
-  found: readonly ReportRecovery[] = [];
+  detectedRecoveries: readonly ReportRecovery[] = [];
   readonly #context: Context;
   readonly #header: IncidentHeader;
   #records: readonly RecoveryRecord[] = [];
@@ -33,15 +33,15 @@ export class Recoveries implements Analyzer {
 
   finish(): void {
     const context = this.#context;
-    this.found = this.#records.map((record) => ({
+    this.detectedRecoveries = this.#records.map((record) => ({
       event: record.event,
       atMs: record.timeMs - this.#header.startsAtMs,
       index: record.index,
       text: `${recoveryText(record, ` at ${dayAndTime(record.timeMs)} UTC`)}.`,
     }));
-    for (const { atMs, text } of this.found) {
+    for (const { atMs, text } of this.detectedRecoveries) {
       if (atMs < 0 || atMs > context.nowMs) continue;
-      context.report({ kind: "event", atMs, nodes: [], weight: WEIGHTS.fault, text });
+      context.addEvent({ kind: "event", atMs, nodes: [], weight: WEIGHTS.fault, text });
     }
   }
 }

@@ -6,7 +6,7 @@
  */
 import { counted } from "../../../base/counted.ts";
 import { TIMELINE_EPISODES_MAX } from "../../../base/limits.ts";
-import { lengthOf } from "./availability.ts";
+import { totalDurationMs } from "./availability.ts";
 import type { Context } from "./context.ts";
 import {
   type Episode,
@@ -17,7 +17,7 @@ import {
   type Span,
   WEIGHTS,
 } from "./report.ts";
-import { durationOf, durationText, nodesText } from "./wording.ts";
+import { durationText, nodesText, outageDurationText } from "./wording.ts";
 
 /** The limit on events listed for one episode. */
 const LISTED_MAX = 6;
@@ -42,7 +42,7 @@ interface Facts {
   readonly wasWritable: boolean;
 }
 
-interface Ranked {
+interface RankedEpisode {
   readonly episode: Omit<Episode, "isMain">;
   readonly outage: Outage | undefined;
   /** The text of the episode's most serious event. */
@@ -84,7 +84,7 @@ export function summarize(
   return { headline, verdict, episodes, limits: recordingCaveats(context, recorded) };
 }
 
-function importanceOf({ episode, outage }: Ranked): number {
+function importanceOf({ episode, outage }: RankedEpisode): number {
   const isSerious = outage !== undefined && episode.weight >= WEIGHTS.trouble;
   return episode.weight + (isSerious ? WEIGHTS.fault : 0);
 }
@@ -104,7 +104,7 @@ function impactSentences(moments: readonly Moment[], facts: Facts): string[] {
   const rejection = moments.find(({ rejectsWrites }) => rejectsWrites)?.text ?? "";
   if (outages.length > 0) return [...outageSentences(outages), rejection];
   if (rejection !== "") return [rejection];
-  const recordedMs = lengthOf(recorded);
+  const recordedMs = totalDurationMs(recorded);
   const subject = `The recording (${durationText(recordedMs)})`;
   if (!wasWritable) return [`${subject} does not show whether the cluster could accept writes.`];
   const gapsMs = context.nowMs - recordedMs;
@@ -119,7 +119,7 @@ function outageSentences(outages: readonly Outage[]): string[] {
   const sentences = [first.headline, ...first.caveats];
   const confirmed = others.filter(({ certainty }) => certainty !== "unconfirmed");
   if (confirmed.length > 0) {
-    const duration = durationOf(confirmed[0]!);
+    const duration = outageDurationText(confirmed[0]!);
     sentences.push(
       confirmed.length === 1
         ? `One other outage lasted ${duration}.`
@@ -163,7 +163,7 @@ function groupNearbyEvents(moments: readonly Moment[], context: Context): Moment
   return groups;
 }
 
-function buildEpisode(group: readonly Moment[], facts: Facts): Ranked {
+function buildEpisode(group: readonly Moment[], facts: Facts): RankedEpisode {
   const starts = new Set(group.filter(isOutage).map(({ atMs }) => atMs));
   const outages = facts.outages.filter(({ span }) => starts.has(span[0]));
   const [outage] = outages.toReversed().sort(compareOutages);
@@ -204,10 +204,12 @@ function describeLastLeader({ nodes }: Context): string {
 
 function recordingCaveats(context: Context, recorded: readonly Span[]): string[] {
   const nodes = [...context.nodes.values()].sort((a, b) => a.id - b.id);
-  const absent = nodes.filter(({ runs }) => runs.length === 0).map(({ id }) => id);
-  const recordedMs = lengthOf(recorded);
-  const partial = nodes.filter(({ runs }) =>
-    runs.length > 0 && recordedMs - lengthOf(runs) > MISSING_MS
+  const absent = nodes.filter(({ recordedSpans }) => recordedSpans.length === 0).map(({ id }) =>
+    id
+  );
+  const recordedMs = totalDurationMs(recorded);
+  const partial = nodes.filter(({ recordedSpans }) =>
+    recordedSpans.length > 0 && recordedMs - totalDurationMs(recordedSpans) > MISSING_MS
   );
   const gapsMs = context.nowMs - recordedMs;
   return [
@@ -215,9 +217,9 @@ function recordingCaveats(context: Context, recorded: readonly Span[]): string[]
     `There is no recording of ${
       nodesText(absent)
     }. The report shows what the other nodes received.`,
-    ...partial.map(({ id, runs }) =>
+    ...partial.map(({ id, recordedSpans }) =>
       `The recording of node ${id} is missing ${
-        durationText(recordedMs - lengthOf(runs))
+        durationText(recordedMs - totalDurationMs(recordedSpans))
       } that other ` +
       "nodes recorded."
     ),

@@ -24,7 +24,7 @@ const QUALIFIERS: Readonly<Record<Outage["certainty"], string>> = {
 };
 
 /** Example: "at least 2.1 s". */
-export function durationOf(outage: Pick<Outage, "certainty" | "durationMs">): string {
+export function outageDurationText(outage: Pick<Outage, "certainty" | "durationMs">): string {
   return QUALIFIERS[outage.certainty] + durationText(outage.durationMs);
 }
 
@@ -41,11 +41,11 @@ export function dayAndTime(wallMs: number): string {
 /** Formats node ids as "node 1" or "nodes 1, 2 and 3". */
 export function nodesText(nodes: Iterable<NodeId>): string {
   const ids = [...nodes].sort((a, b) => a - b);
-  return `${ids.length === 1 ? "node" : "nodes"} ${listOf(ids)}`;
+  return `${ids.length === 1 ? "node" : "nodes"} ${joinWithAnd(ids)}`;
 }
 
 /** Joins items as "1", "1 and 2" or "1, 2 and 3". */
-export function listOf(items: readonly (string | number)[]): string {
+export function joinWithAnd(items: readonly (string | number)[]): string {
   return items.length < 2 ? items.join("") : `${items.slice(0, -1).join(", ")} and ${items.at(-1)}`;
 }
 

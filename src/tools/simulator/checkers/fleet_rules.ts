@@ -19,7 +19,7 @@ import type { ConfigurationAt } from "./raft_rules.ts";
 
 export class FleetRules {
   /** The latest committed configuration, or null before the first commit. */
-  committed: ConfigurationAt | null = null;
+  committedConfiguration: ConfigurationAt | null = null;
   #clusterId: ClusterId | "" = "";
   /** The instances that have used each node id: the original data directory and its repairs. */
   readonly #instancesByNodeId = new Map<NodeId, Set<InstanceId>>();
@@ -41,8 +41,8 @@ export class FleetRules {
   }
 
   onCommitted(next: ConfigurationAt): void {
-    if (next.index <= (this.committed?.index ?? 0)) return;
-    this.committed = next;
+    if (next.index <= (this.committedConfiguration?.index ?? 0)) return;
+    this.committedConfiguration = next;
     for (const { id, instanceId } of allMembers(next.configuration)) {
       if (instanceId !== "") this.#claimNodeId(id, instanceId);
     }
@@ -71,7 +71,7 @@ export class FleetRules {
    * @param sinceMs A node that has not responded since this time counts as unreachable. The leader
    *   has had enough time to detect that.
    */
-  onJoint(
+  onJointConfiguration(
     { voters, votersOld }: Configuration,
     { leaderId, sinceMs }: { readonly leaderId: NodeId; readonly sinceMs: number },
   ): void {
@@ -91,19 +91,19 @@ export class FleetRules {
   }
 
   onQuarantine(instanceId: InstanceId): void {
-    const { voters = [], votersOld = [] } = this.committed?.configuration ?? {};
+    const { voters = [], votersOld = [] } = this.committedConfiguration?.configuration ?? {};
     const voter = [...voters, ...votersOld].find((one) => one.instanceId === instanceId);
     if (voter === undefined) return;
     throw new PropertyViolation(
       "Repair rule",
       `node ${voter.id} quarantines its files, but is a voter in the configuration at index ` +
-        `${this.committed!.index}`,
+        `${this.committedConfiguration!.index}`,
     );
   }
 
   isMember(id: NodeId): boolean {
-    return this.committed !== null &&
-      allMembers(this.committed.configuration).some((member) => member.id === id);
+    return this.committedConfiguration !== null &&
+      allMembers(this.committedConfiguration.configuration).some((member) => member.id === id);
   }
 
   #claimNodeId(id: NodeId, instanceId: InstanceId): void {

@@ -281,7 +281,7 @@ export interface SearchResult<State> {
   readonly linearizable: boolean | null;
   readonly steps: number;
   /** The longest valid order that was found, as indexes into `operations`. */
-  readonly longest: readonly number[];
+  readonly longestOrder: readonly number[];
   readonly longestState: State;
 }
 
@@ -414,8 +414,8 @@ interface Frame<State> {
   /** The model's state before the operation. */
   readonly state: State;
   /** Backtracking restores `#nextUnknownIndex` and `#earliestReturnOrder` from these fields. */
-  readonly unknownAt: number;
-  readonly orderMax: number;
+  readonly nextUnknownIndex: number;
+  readonly earliestReturnOrder: number;
   /** True if this operation does not change the state, so no alternative needs to be tried. */
   readonly isForced: boolean;
 }
@@ -473,7 +473,7 @@ class Search<State, Input, Output> {
     const result = (linearizable: boolean | null, steps: number) => ({
       linearizable,
       steps,
-      longest: this.#longestOrder,
+      longestOrder: this.#longestOrder,
       longestState: this.#longestState,
     });
     for (let steps = 0;; steps++) {
@@ -536,8 +536,8 @@ class Search<State, Input, Output> {
     this.#stack.push({
       operation,
       state: this.#state,
-      unknownAt: this.#nextUnknownIndex,
-      orderMax: this.#earliestReturnOrder,
+      nextUnknownIndex: this.#nextUnknownIndex,
+      earliestReturnOrder: this.#earliestReturnOrder,
       isForced,
     });
     this.#isLinearized[operation] = true;
@@ -580,8 +580,8 @@ class Search<State, Input, Output> {
     this.#isLinearized[operation] = false;
     this.#triedSets.toggle(operation);
     this.#state = frame.state;
-    this.#nextUnknownIndex = frame.unknownAt;
-    this.#earliestReturnOrder = frame.orderMax;
+    this.#nextUnknownIndex = frame.nextUnknownIndex;
+    this.#earliestReturnOrder = frame.earliestReturnOrder;
     if (this.#hasKnownOutcome[operation] !== true) return;
     this.#remainingEvents.restore(returnEventId(operation));
     this.#remainingEvents.restore(callEventId(operation));
@@ -609,9 +609,9 @@ function describeCounterexample<State, Input, Output>(
       lines.push(`${describeCall(operation, index)}  ${model.describe(operation)}`);
     }
   });
-  const order = result.longest.map((index) => `#${index + 1}`);
+  const order = result.longestOrder.map((index) => `#${index + 1}`);
   const shown = order.length > LINES_MAX ? ["…", ...order.slice(-LINES_MAX)] : order;
-  const done = new Set(result.longest);
+  const done = new Set(result.longestOrder);
   const stuck = operations.flatMap((operation, index) =>
     done.has(index) || operation.output === null ? [] : [`#${index + 1}`]
   );

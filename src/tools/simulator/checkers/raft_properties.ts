@@ -255,11 +255,11 @@ interface ElectedLog {
   readonly term: Term;
   readonly lastIncludedIndex: Index;
   readonly lastIndex: Index;
-  readonly runs: readonly TermRun[];
+  readonly termRuns: readonly TermRun[];
 }
 
 /** `commitTerm` is the lowest term in which any node knew that the entry was committed. */
-interface Committed {
+interface CommittedEntry {
   readonly term: Term;
   commitTerm: Term;
 }
@@ -272,7 +272,7 @@ interface Committed {
  * against the known leaders.
  */
 export class LeaderCompleteness {
-  readonly #committedEntries = new Map<Index, Committed>();
+  readonly #committedEntries = new Map<Index, CommittedEntry>();
   #highestCommittedIndex: Index = 0;
   readonly #leaders: ElectedLog[] = [];
 
@@ -315,23 +315,23 @@ export class LeaderCompleteness {
 
 function summarizeLeaderLog(observation: LeaderObservation): ElectedLog {
   const { nodeId, term, log } = observation;
-  const runs = log.entries
+  const termRuns = log.entries
     .filter(({ term }, at) => log.entries[at - 1]?.term !== term)
     .map(({ term, index }) => ({ term, firstIndex: index }));
   const { lastIncludedIndex } = log;
-  return { nodeId, term, lastIncludedIndex, lastIndex: lastIndexOf(log), runs };
+  return { nodeId, term, lastIncludedIndex, lastIndex: lastIndexOf(log), termRuns };
 }
 
 function lastIndexOf(log: ObservedLog): Index {
   return log.lastIncludedIndex + log.entries.length;
 }
 
-function checkLeaderHasEntry(leader: ElectedLog, index: Index, entry: Committed): void {
+function checkLeaderHasEntry(leader: ElectedLog, index: Index, entry: CommittedEntry): void {
   // A snapshot contains only committed entries, and State Machine Safety checks its content.
   if (entry.commitTerm >= leader.term || index <= leader.lastIncludedIndex) return;
   let held: Term | null = null;
   if (index <= leader.lastIndex) {
-    for (const run of leader.runs) if (run.firstIndex <= index) held = run.term;
+    for (const run of leader.termRuns) if (run.firstIndex <= index) held = run.term;
   }
   if (held === entry.term) return;
   const instead = held === null ? `ends at ${leader.lastIndex}` : `has term ${held} there`;

@@ -75,7 +75,7 @@ export class Persistence {
   }
 
   /** `log` is the sender's current log. */
-  onSaid(message: Message, log: ObservedLog, to: NodeId): void {
+  onSent(message: Message, log: ObservedLog, to: NodeId): void {
     const isPreVote = (message.type === "requestVoteRequest" ||
       message.type === "requestVoteResponse") && message.preVote;
     if (isPreVote) return;
@@ -94,7 +94,7 @@ export class Persistence {
     }
   }
 
-  onInstalled(): void {
+  onSnapshotInstalled(): void {
     this.#lastAcknowledgedEntry = { index: 0, term: 0 };
   }
 
@@ -189,9 +189,9 @@ export class PromiseRule {
       case "requestVoteRequest":
         if (message.preVote) return;
         if (message.leadershipTransfer) this.#transferElections.add(`${message.term}/${nodeId}`);
-        return this.#check(sent, nodeId);
+        return this.#checkVote(sent, nodeId);
       case "requestVoteResponse":
-        if (message.voteGranted && !message.preVote) this.#check(sent, to);
+        if (message.voteGranted && !message.preVote) this.#checkVote(sent, to);
     }
   }
 
@@ -216,7 +216,7 @@ export class PromiseRule {
     this.#promisedUntilMs.set(instanceId, Math.max(before, sentMs + lastsMs));
   }
 
-  #check({ nodeId, instanceId, message, nowMs }: SentMessage, candidateId: NodeId): void {
+  #checkVote({ nodeId, instanceId, message, nowMs }: SentMessage, candidateId: NodeId): void {
     const untilMs = this.#promisedUntilMs.get(instanceId) ?? -Infinity;
     if (nowMs >= untilMs || this.#transferElections.has(`${message.term}/${candidateId}`)) return;
     throw new PropertyViolation(
@@ -271,7 +271,7 @@ export class AcknowledgementRule {
 }
 
 /** The last log index of each term. */
-type Ends = Map<Term, Index>;
+type LastIndexByTerm = Map<Term, Index>;
 
 /**
  * Tracks which entries in one data directory would survive a power loss. An entry is durable if it
@@ -285,9 +285,9 @@ export class DurableCopy {
   base: LogEnd | null = null;
   /** True if injected corruption may have silently removed durable entries. */
   mayHaveLost = false;
-  #durableTermEnds: Ends = new Map();
+  #durableTermEnds: LastIndexByTerm = new Map();
   /** The entries covered by each fsync in progress, oldest first. */
-  #syncingTermEnds: Ends[] = [];
+  #syncingTermEnds: LastIndexByTerm[] = [];
   #snapshotIndex: Index = 0;
   /** The last index recorded in `#durableTermEnds` or `#syncingTermEnds`. */
   #lastRecordedIndex: Index = 0;
@@ -303,7 +303,7 @@ export class DurableCopy {
 
   /** `entries` is the current log after `baseIndex`. */
   syncBegins(baseIndex: Index, entries: readonly ObservedEntry[]): void {
-    const ends: Ends = new Map();
+    const ends: LastIndexByTerm = new Map();
     this.#recordTermEnds(ends, entries.slice(Math.max(0, this.#lastRecordedIndex - baseIndex)));
     this.#syncingTermEnds.push(ends);
   }
@@ -337,7 +337,7 @@ export class DurableCopy {
     return index <= (this.#durableTermEnds.get(term) ?? 0);
   }
 
-  #recordTermEnds(ends: Ends, entries: readonly ObservedEntry[]): void {
+  #recordTermEnds(ends: LastIndexByTerm, entries: readonly ObservedEntry[]): void {
     for (const { index, term } of entries) {
       ends.set(term, index);
       this.#lastRecordedIndex = index;
@@ -359,7 +359,7 @@ export class CommitRule {
   }
 
   /** `log` is the sender's current log. */
-  onSaid(message: Message, log: ObservedLog): void {
+  onSent(message: Message, log: ObservedLog): void {
     if (message.type !== "appendEntriesRequest") return;
     const { term, leaderCommit } = message;
     if (term !== this.#term) {
@@ -386,7 +386,7 @@ export class CommitRule {
  * A new data directory with the same node id is a different voter, because it has none of the old
  * directory's votes or entries.
  */
-export function checkChange(before: ConfigurationAt, after: ConfigurationAt): void {
+export function checkConfigurationChange(before: ConfigurationAt, after: ConfigurationAt): void {
   const unbound = after.configuration.voters.find(({ instanceId }) => instanceId === "");
   if (unbound !== undefined) {
     throw new PropertyViolation(
@@ -505,12 +505,14 @@ export class QuorumRule {
     // A newly committed configuration entry must be durable on a quorum of the configuration that
     // was in effect before this event.
     for (const { index: at } of all) {
-      if (at > this.#committedIndex && at <= index) this.#check({ ...commit, index: at }, [before]);
+      if (at > this.#committedIndex && at <= index) {
+        this.#checkCommitQuorum({ ...commit, index: at }, [before]);
+      }
     }
     // The leader may have committed before or after it started a membership change in the same
     // event. Accept a quorum of any of these configurations.
     const later = all.filter((one) => one.index > before.index);
-    this.#check(commit, [before, ...later]);
+    this.#checkCommitQuorum(commit, [before, ...later]);
     this.#committedIndex = index;
     const configuration = all.findLast((one) => one.index <= index)?.configuration;
     this.#lastCommittedEntry = configuration ? { index, term: commit.term, configuration } : null;
@@ -552,7 +554,10 @@ export class QuorumRule {
     );
   }
 
-  #check({ nodeId, index, term }: LeaderCommit, configurations: readonly ConfigurationAt[]): void {
+  #checkCommitQuorum(
+    { nodeId, index, term }: LeaderCommit,
+    configurations: readonly ConfigurationAt[],
+  ): void {
     let lacking: string | null = null;
     for (const { configuration } of configurations) {
       lacking = voterSetWithoutMajority(configuration, (member) => {

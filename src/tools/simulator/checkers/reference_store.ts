@@ -53,9 +53,9 @@ export class ReferenceStore {
   /** The log index of the last applied command or tick. */
   lastIndex: Index = 0;
   /** The first revision in the nodes' history. Null until a node has enabled its history. */
-  historyFrom: Index | null = null;
+  firstHistoryRevision: Index | null = null;
   /** A violation message, set if a node read its state while an entry was only partly applied. */
-  tornRead: string | null = null;
+  tornReadMessage: string | null = null;
   readonly #changesByKey = new Map<string, KvChange[]>();
   readonly #leases = new Map<Index, Lease>();
   /** The expiry times of the keys that have their own TTL instead of a lease. */
@@ -67,14 +67,14 @@ export class ReferenceStore {
   /** Returns the revision that the store reports after applying the entry at `index`. */
   lastRevisionAt(index: Index): Index {
     const last = this.changes.findLast(({ revision }) => revision <= index);
-    return Math.max(last?.revision ?? 0, (this.historyFrom ?? 1) - 1);
+    return Math.max(last?.revision ?? 0, (this.firstHistoryRevision ?? 1) - 1);
   }
 
   /** Checks a "compacted" response. Throws if the node should have retained `revision`. */
   checkCompacted(revision: Index, { keptFrom }: Pick<KvCompacted, "keptFrom">): void {
     const compacted = this.changes.findLast((change) => change.revision < keptFrom);
     const kept = this.changes.filter((change) => change.revision >= (compacted?.revision ?? 0));
-    const isBounded = kept.length > this.#changesMax || keptFrom === this.historyFrom;
+    const isBounded = kept.length > this.#changesMax || keptFrom === this.firstHistoryRevision;
     if (revision < keptFrom && isBounded) return;
     throw new PropertyViolation(
       "Older revisions",
@@ -113,7 +113,7 @@ export class ReferenceStore {
     const entries: KvEntry[] = [];
     for (const changes of this.#changesByKey.values()) {
       const { key } = changes[0]!;
-      const entry = holds(keys, key) ? entryAtRevision(changes, revision) : null;
+      const entry = rangeContains(keys, key) ? entryAtRevision(changes, revision) : null;
       if (entry !== null) entries.push(entry);
     }
     return entries.sort((a, b) => (comesBefore(a.key, b.key) ? -1 : 1));
@@ -340,7 +340,7 @@ const encoder = new TextEncoder();
 const ALL: KvKeys = { key: NO_BYTES, end: new Uint8Array(1) };
 const ABSENT_ENTRY: KvEntry = { key: NO_BYTES, revision: 0, ...ABSENT };
 
-export function holds({ key: first, end }: KvKeys, key: Uint8Array): boolean {
+export function rangeContains({ key: first, end }: KvKeys, key: Uint8Array): boolean {
   if (end.length === 0) return isSameBytes(key, first);
   const isOpen = end.length === 1 && end[0] === 0;
   return !comesBefore(key, first) && (isOpen || comesBefore(key, end));

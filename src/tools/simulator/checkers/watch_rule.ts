@@ -8,15 +8,15 @@ import type { Index } from "../../../base/types.ts";
 import { toByteString } from "../../../core/state_machine/byte_string.ts";
 import type { KvChange, KvEntry, KvKeys } from "../../../core/wire/messages/kv_messages.ts";
 import { describeBytes } from "../describe_bytes.ts";
-import { holds, type ReferenceStore } from "./reference_store.ts";
+import { rangeContains, type ReferenceStore } from "./reference_store.ts";
 import { PropertyViolation } from "./raft_properties.ts";
 
 export interface WatchedRange {
   readonly name: string;
   readonly keys: KvKeys;
   /** The first revision whose changes the watch must deliver. */
-  readonly from: Index;
-  /** True if the watch first delivers the keys that existed before revision `from`. */
+  readonly fromRevision: Index;
+  /** True if the watch first delivers the keys that existed before revision `fromRevision`. */
   readonly initial: boolean;
   readonly withPrevious: boolean;
 }
@@ -35,22 +35,23 @@ export class WatchRule {
   #nextChangeIndex: number;
 
   constructor(referenceStore: ReferenceStore, range: WatchedRange) {
-    const { keys, from, initial } = range;
+    const { keys, fromRevision, initial } = range;
     this.#referenceStore = referenceStore;
     this.#range = range;
-    this.#initialEntries = initial ? referenceStore.rangeAt(keys, from - 1) : [];
-    const position = referenceStore.changes.findIndex(({ revision }) => revision >= from);
+    this.#initialEntries = initial ? referenceStore.rangeAt(keys, fromRevision - 1) : [];
+    const position = referenceStore.changes.findIndex(({ revision }) => revision >= fromRevision);
     this.#nextChangeIndex = position < 0 ? referenceStore.changes.length : position;
   }
 
   /** The next change that the watch must deliver, or null if the watch is caught up. */
-  get next(): KvChange | null {
+  get expectedChange(): KvChange | null {
     const entry = this.#initialEntries[this.#initialSeenCount];
     if (entry !== undefined) return { op: "put", ...entry, previous: null };
     const { changes } = this.#referenceStore;
     const { keys, withPrevious } = this.#range;
     while (
-      this.#nextChangeIndex < changes.length && !holds(keys, changes[this.#nextChangeIndex]!.key)
+      this.#nextChangeIndex < changes.length &&
+      !rangeContains(keys, changes[this.#nextChangeIndex]!.key)
     ) {
       this.#nextChangeIndex += 1;
     }
@@ -59,19 +60,21 @@ export class WatchRule {
   }
 
   /** Checks that a delivered change is the expected one, and advances to the next change. */
-  received(change: KvChange): void {
-    const { next } = this;
-    if (next === null || !isSameMessage(next, change)) this.#failUnexpectedChange(change, next);
+  onChange(change: KvChange): void {
+    const { expectedChange } = this;
+    if (expectedChange === null || !isSameMessage(expectedChange, change)) {
+      this.#failUnexpectedChange(change, expectedChange);
+    }
     if (this.#initialSeenCount < this.#initialEntries.length) this.#initialSeenCount += 1;
     else this.#nextChangeIndex += 1;
   }
 
   #failUnexpectedChange(received: KvChange, next: KvChange | null): never {
-    const { name, from } = this.#range;
+    const { name, fromRevision } = this.#range;
     const wanted = next === null ? "no event was pending" : `"${describeChange(next)}" was next`;
     throw new PropertyViolation(
       "Watch",
-      `${name}, watching from revision ${from}, received "${
+      `${name}, watching from revision ${fromRevision}, received "${
         describeChange(received)
       }", but ${wanted}`,
     );
@@ -90,7 +93,7 @@ export function isSameMessage(one: unknown, other: unknown): boolean {
 }
 
 /** Formats a message as JSON with sorted fields, so that equal messages have the same text. */
-export function textOf(message: object): string {
+export function toSortedJson(message: object): string {
   return JSON.stringify(message, (_, value) => {
     if (value instanceof Uint8Array) return toByteString(value);
     if (typeof value !== "object" || value === null || Array.isArray(value)) return value;

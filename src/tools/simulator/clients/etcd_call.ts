@@ -32,9 +32,9 @@ export interface EtcdCallOptions<Request, Response> {
   readonly response: MessageType<Response>;
   /** The initial flow control window of the stream, in bytes. Default: the HTTP/2 default. */
   readonly windowBytes?: number;
-  readonly received: (response: Response) => void;
+  readonly onResponse: (response: Response) => void;
   /** The last callback. `status` is the gRPC status code, or null if the call was aborted. */
-  readonly ended: (status: number | null) => void;
+  readonly onEnd: (status: number | null) => void;
 }
 
 export class EtcdCall<Request, Response> implements ByteStreamHandler {
@@ -122,7 +122,7 @@ export class EtcdCall<Request, Response> implements ByteStreamHandler {
     this.#unreadBytes += end - start;
     this.#messageReader.push(bytes, start, end);
     for (let next = this.#messageReader.next(); next !== null; next = this.#messageReader.next()) {
-      this.#options.received(decodeMessage(this.#options.response, next));
+      this.#options.onResponse(decodeMessage(this.#options.response, next));
       if (this.#hasEnded) return;
     }
     if (this.#isReading) this.#updateWindow();
@@ -149,7 +149,7 @@ export class EtcdCall<Request, Response> implements ByteStreamHandler {
     if (this.#hasEnded) return;
     this.#hasEnded = true;
     this.#stream.close();
-    this.#options.ended(status);
+    this.#options.onEnd(status);
   }
 }
 

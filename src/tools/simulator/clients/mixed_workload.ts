@@ -96,7 +96,7 @@ class ObservedStore extends KeyValueStore {
   /** A read while an entry is partly applied could return a state that never existed. */
   #detectTornRead(what: string): void {
     if (!this.#isApplying) return;
-    this.#referenceStore.tornRead ??=
+    this.#referenceStore.tornReadMessage ??=
       `${what} was requested while entry ${this.#lastIndex} was applied`;
   }
 
@@ -107,7 +107,7 @@ class ObservedStore extends KeyValueStore {
 
   override useFormat(format: Format): void {
     super.useFormat(format);
-    if (this.history.isOn) this.#referenceStore.historyFrom ??= this.history.keptFrom;
+    if (this.history.isOn) this.#referenceStore.firstHistoryRevision ??= this.history.keptFrom;
   }
 }
 
@@ -181,8 +181,8 @@ class MixedClients implements Workload {
   }
 
   check(): number {
-    const { tornRead } = this.#referenceStore;
-    if (tornRead !== null) throw new PropertyViolation("Whole entries", tornRead);
+    const { tornReadMessage } = this.#referenceStore;
+    if (tornReadMessage !== null) throw new PropertyViolation("Whole entries", tornReadMessage);
     for (const lock of LOCKS) checkFencing(this.#referenceStore, lock, GUARDED + lock);
     for (const writer of this.#gatewayWriters) writer.check();
     return this.#clients.check();

@@ -32,14 +32,14 @@ import {
 } from "../checkers/linearizability.ts";
 import { RevisionAgreement, type SeenRevision } from "../checkers/read_rules.ts";
 import { machineName } from "../cluster/simulated_cluster.ts";
-import { isExpected } from "../expected_error.ts";
+import { isExpectedError } from "../expected_error.ts";
 import type { Prng } from "../prng.ts";
 import type { WorkloadFeature } from "../simulation_plan.ts";
 import { SimulatedTransfers } from "./simulated_transfers.ts";
 import {
-  pause,
+  pauseRandomly,
   proposeUntilKnown,
-  spawn,
+  spawnWorker,
   type Worker,
   type Workload,
   type WorkloadOptions,
@@ -149,7 +149,7 @@ export class SimulatedClients implements Workload {
   }
 
   #addWorker(name: string): KeyValueWorker {
-    return { ...spawn(name, this.#options), lastSeen: new Map() };
+    return { ...spawnWorker(name, this.#options), lastSeen: new Map() };
   }
 
   async #runWorker(worker: KeyValueWorker): Promise<void> {
@@ -158,7 +158,7 @@ export class SimulatedClients implements Workload {
       const isBurst = this.#features.has("bursts") && prng.chance(BURST_CHANCE);
       const count = isBurst ? prng.range(2, BURST_MAX) : 1;
       await Promise.all(Array.from({ length: count }, () => this.#runRandomOperation(worker)));
-      await pause(worker, this.#options.pauseMs);
+      await pauseRandomly(worker, this.#options.pauseMs);
     }
     worker.client.close();
     this.#activeWorkerCount -= 1;
@@ -183,7 +183,7 @@ export class SimulatedClients implements Workload {
       await this.#accountTransfers.transfer(worker);
       this.answeredCount += 1;
     } catch (error) {
-      if (!isExpected(error)) throw error;
+      if (!isExpectedError(error)) throw error;
     }
   }
 
@@ -218,7 +218,7 @@ export class SimulatedClients implements Workload {
       this.#completeCall(worker, { key, input, pending }, toModelOutput(decodeKvResult(result)));
       return true;
     } catch (error) {
-      if (!isExpected(error)) throw error;
+      if (!isExpectedError(error)) throw error;
       pending.notApplied();
       return false;
     }
@@ -246,7 +246,7 @@ export class SimulatedClients implements Workload {
       if (seen !== undefined) this.#revisionAgreement.onSeen({ key, ...seen });
       this.answeredCount += 1;
     } catch (error) {
-      if (!isExpected(error)) throw error;
+      if (!isExpectedError(error)) throw error;
     }
   }
 

@@ -10,7 +10,7 @@
  */
 import { hostOf } from "../../../base/address.ts";
 import { type ByteStream, NetworkError } from "../../../base/runtime/runtime.ts";
-import { keyRange, prefixRange } from "../../../core/state_machine/key_value/key_range.ts";
+import { prefixRange, singleKeyRange } from "../../../core/state_machine/key_value/key_range.ts";
 import type { Index } from "../../../base/types.ts";
 import type { KeyValue } from "../../../core/wire/etcd/key_value_messages.ts";
 import { type Event, WatchRequest, WatchResponse } from "../../../core/wire/etcd/watch_messages.ts";
@@ -19,14 +19,14 @@ import { PropertyViolation } from "../checkers/raft_properties.ts";
 import { describeChange, WatchRule } from "../checkers/watch_rule.ts";
 import { ETCD_PORT } from "../cluster/simulated_cluster.ts";
 import { EtcdCall } from "./etcd_call.ts";
-import { MixedClient, type MixedOptions, pause } from "./workload.ts";
+import { MixedClient, type MixedOptions, pauseRandomly } from "./workload.ts";
 
 const encoder = new TextEncoder();
 /** All keys, a frequently written prefix, and a single key. */
 const RANGES: readonly KvKeys[] = [
   prefixRange(encoder.encode("")),
   prefixRange(encoder.encode("key-")),
-  keyRange(encoder.encode("t/2")),
+  singleKeyRange(encoder.encode("t/2")),
 ];
 const CONNECT_TIMEOUT_MS = 1_000;
 const RETRY_PAUSE_MS_MAX = 500;
@@ -35,23 +35,23 @@ const SLOW_PAUSE_MS_MAX = 800;
 const SLOW_WINDOW_BYTES = 500;
 
 /** The state of a watch, which is preserved across reconnections. */
-interface Watched {
+interface WatchState {
   readonly keys: KvKeys;
   readonly prevKv: boolean;
   /** Null until a node has confirmed the watch. */
   rule: WatchRule | null;
   /** The revision from which the watch resumes, or 0 to watch only future changes. */
-  next: Index;
+  nextRevision: Index;
 }
 
 /**
  * `calledCount` is the number of streams opened. `answeredCount` is the number of events received.
  */
 export class SimulatedEtcdWatcher extends MixedClient {
-  readonly #watchedRanges: readonly Watched[];
+  readonly #watchedRanges: readonly WatchState[];
   readonly #isSlowReader: boolean;
   #watchCall: EtcdCall<WatchRequest, WatchResponse> | null = null;
-  #watchesById = new Map<bigint, Watched>();
+  #watchesById = new Map<bigint, WatchState>();
   /** The highest revision received on the current stream. */
   #seenRevision: Index = 0;
 
@@ -62,7 +62,7 @@ export class SimulatedEtcdWatcher extends MixedClient {
       keys,
       prevKv: prng.chance(0.5),
       rule: null,
-      next: 0,
+      nextRevision: 0,
     }));
     this.#isSlowReader = prng.chance(0.3);
     this.#runWatchLoop().catch(options.found);
@@ -70,13 +70,13 @@ export class SimulatedEtcdWatcher extends MixedClient {
 
   /** True if every watch has received all its changes, or if the history is not enabled yet. */
   get idle(): boolean {
-    if (this.options.referenceStore.historyFrom === null) return true;
-    return this.#watchedRanges.every(({ rule }) => rule !== null && rule.next === null);
+    if (this.options.referenceStore.firstHistoryRevision === null) return true;
+    return this.#watchedRanges.every(({ rule }) => rule !== null && rule.expectedChange === null);
   }
 
   get unfinished(): string {
     if (this.idle) return "";
-    const missing = this.#watchedRanges.map(({ rule }) => rule?.next ?? null);
+    const missing = this.#watchedRanges.map(({ rule }) => rule?.expectedChange ?? null);
     const next = missing.find((change) => change !== null) ?? null;
     const what = next === null ? "confirmation of its watches" : `"${describeChange(next)}"`;
     return `${this.worker.name} is waiting for ${what}; `;
@@ -92,7 +92,7 @@ export class SimulatedEtcdWatcher extends MixedClient {
       } catch (error) {
         if (!(error instanceof NetworkError)) throw error;
       }
-      await pause(this.worker, RETRY_PAUSE_MS_MAX);
+      await pauseRandomly(this.worker, RETRY_PAUSE_MS_MAX);
     }
   }
 
@@ -107,8 +107,8 @@ export class SimulatedEtcdWatcher extends MixedClient {
         request: WatchRequest,
         response: WatchResponse,
         ...(this.#isSlowReader ? { windowBytes: SLOW_WINDOW_BYTES } : {}),
-        received: (response) => this.#onResponse(response),
-        ended: () => resolve(),
+        onResponse: (response) => this.#onResponse(response),
+        onEnd: () => resolve(),
       });
       this.#watchCall = call;
       this.#createNextWatch();
@@ -119,7 +119,7 @@ export class SimulatedEtcdWatcher extends MixedClient {
   #createNextWatch(): void {
     const watched = this.#watchedRanges[this.#watchesById.size];
     if (watched === undefined) return;
-    const { keys: { key, end: rangeEnd }, prevKv, next: startRevision } = watched;
+    const { keys: { key, end: rangeEnd }, prevKv, nextRevision: startRevision } = watched;
     const createRequest = { key, rangeEnd, prevKv, startRevision, progressNotify: true };
     this.#watchCall!.send({ createRequest });
   }
@@ -133,10 +133,12 @@ export class SimulatedEtcdWatcher extends MixedClient {
     else {
       const watched = this.#watchesById.get(watchId)!;
       if (events.length === 0) this.#checkProgress(revision);
-      for (const event of events) watched.rule!.received(toKvChange(event, watched.rule!.next));
+      for (const event of events) {
+        watched.rule!.onChange(toKvChange(event, watched.rule!.expectedChange));
+      }
       this.answeredCount += events.length;
       this.#checkCaughtUp(watched, revision);
-      watched.next = revision + 1;
+      watched.nextRevision = revision + 1;
       this.#maybeRequestProgressOrPause();
     }
     this.#seenRevision = Math.max(this.#seenRevision, revision);
@@ -146,16 +148,16 @@ export class SimulatedEtcdWatcher extends MixedClient {
     const { referenceStore } = this.options;
     const watched = this.#watchedRanges[this.#watchesById.size]!;
     this.#watchesById.set(watchId, watched);
-    const { keys, prevKv: withPrevious, next } = watched;
+    const { keys, prevKv: withPrevious, nextRevision } = watched;
     const from = revision + 1;
     // Check against the cluster's last index, because a watch on a node without a leader may start
     // later than that node's own state. Revision 1 is always allowed: the first entry changes no
     // key, and represents the time before all changes.
     const last = Math.max(referenceStore.lastIndex, 1) + 1;
     if (from > last) this.#fail(`began at ${from}, but should have begun at ${last} or earlier`);
-    if (next === 0) watched.next = from;
+    if (nextRevision === 0) watched.nextRevision = from;
     const { name } = this.worker;
-    const range = { name, keys, from: watched.next, initial: false, withPrevious };
+    const range = { name, keys, fromRevision: watched.nextRevision, initial: false, withPrevious };
     watched.rule ??= new WatchRule(referenceStore, range);
     this.#createNextWatch();
   }
@@ -168,7 +170,7 @@ export class SimulatedEtcdWatcher extends MixedClient {
     this.#checkProgress(revision);
     for (const watched of this.#watchesById.values()) {
       this.#checkCaughtUp(watched, revision);
-      watched.next = revision + 1;
+      watched.nextRevision = revision + 1;
     }
   }
 
@@ -180,24 +182,26 @@ export class SimulatedEtcdWatcher extends MixedClient {
     );
   }
 
-  #checkCaughtUp({ rule, next: from }: Watched, revision: Index): void {
+  #checkCaughtUp({ rule, nextRevision: from }: WatchState, revision: Index): void {
     if (revision + 1 < from) this.#fail(`was set back from ${from} to ${revision + 1}`);
-    const { next } = rule!;
-    if (next === null || next.revision > revision) return;
+    const { expectedChange } = rule!;
+    if (expectedChange === null || expectedChange.revision > revision) return;
     this.#fail(
       `received a progress notification for revision ${revision}, but missed ` +
-        `"${describeChange(next)}"`,
+        `"${describeChange(expectedChange)}"`,
     );
   }
 
   /** A node may cancel a watch only because its next revision was compacted. */
   #onCancelled(watchId: bigint, { compactRevision, cancelReason }: WatchResponse): void {
     const watched = this.#watchesById.get(watchId)!;
-    if (compactRevision <= watched.next) {
-      this.#fail(`lost its watch from ${watched.next} on: ${compactRevision} ${cancelReason}`);
+    if (compactRevision <= watched.nextRevision) {
+      this.#fail(
+        `lost its watch from ${watched.nextRevision} on: ${compactRevision} ${cancelReason}`,
+      );
     }
     watched.rule = null;
-    watched.next = 0;
+    watched.nextRevision = 0;
     this.#watchCall!.abort();
   }
 

@@ -12,7 +12,7 @@ import { fromByteString, toByteString } from "../../../core/state_machine/byte_s
 import type { Applied } from "../../../base/errors.ts";
 import { PropertyViolation } from "../checkers/raft_properties.ts";
 import { API_PORT, ETCD_PORT } from "../cluster/simulated_cluster.ts";
-import { MixedClient, type MixedOptions, pause } from "./workload.ts";
+import { MixedClient, type MixedOptions, pauseRandomly } from "./workload.ts";
 
 const CONNECT_TIMEOUT_MS = 1_000;
 /** Longer than the timeouts of both gateways. */
@@ -59,7 +59,7 @@ export class SimulatedGatewayWriter extends MixedClient {
       const outcome = await (isEtcd ? this.#putEtcd(value) : this.#putHttp(value));
       this.#writeOutcomes.set(value, outcome);
       if (outcome === "yes") this.answeredCount += 1;
-      await pause(worker, this.options.pauseMs);
+      await pauseRandomly(worker, this.options.pauseMs);
     }
     worker.client.close();
     this.idle = true;

@@ -10,8 +10,8 @@
 import { KeyValueClient } from "../../../client/key_value/key_value_client.ts";
 import { acquireLock, type HeldLock, tryLock } from "../../../client/recipes/lock.ts";
 import { PropertyViolation } from "../checkers/raft_properties.ts";
-import { isExpected } from "../expected_error.ts";
-import { MixedClient, type MixedOptions, pause } from "./workload.ts";
+import { isExpectedError } from "../expected_error.ts";
+import { MixedClient, type MixedOptions, pauseRandomly } from "./workload.ts";
 
 /** Each client that holds or waits for a lock has a key under `NAME/`. */
 export const LOCKS = ["lock/1", "lock/2"] as const;
@@ -52,9 +52,9 @@ export class SimulatedHolder extends MixedClient {
         const lock = await this.#acquireLock(prng.pick(LOCKS));
         if (lock !== null) await this.#holdLock(lock);
       } catch (error) {
-        if (!isExpected(error)) throw error;
+        if (!isExpectedError(error)) throw error;
       }
-      await pause(this.worker, WORK_MS_MAX);
+      await pauseRandomly(this.worker, WORK_MS_MAX);
     }
     client.close();
     this.idle = true;
@@ -89,7 +89,7 @@ export class SimulatedHolder extends MixedClient {
       // Sometimes keep writing after the lock is lost, to check that fencing rejects those writes.
       if (lock.lost.aborted && prng.chance(0.5)) break;
       await this.#writeUnderLock(lock);
-      await pause(this.worker, WORK_MS_MAX);
+      await pauseRandomly(this.worker, WORK_MS_MAX);
     }
     if (this.#heldLocks.get(lock.name) === lock) this.#heldLocks.delete(lock.name);
     await lock.release();
@@ -103,7 +103,7 @@ export class SimulatedHolder extends MixedClient {
       });
       if (succeeded) this.answeredCount += 1;
     } catch (error) {
-      if (!isExpected(error)) throw error;
+      if (!isExpectedError(error)) throw error;
     }
   }
 

@@ -21,10 +21,10 @@ import {
   PLAIN_RANGE,
 } from "../../../core/wire/messages/kv_messages.ts";
 import { PropertyViolation } from "../checkers/raft_properties.ts";
-import { isSameMessage, textOf } from "../checkers/watch_rule.ts";
-import { isExpected } from "../expected_error.ts";
+import { isSameMessage, toSortedJson } from "../checkers/watch_rule.ts";
+import { isExpectedError } from "../expected_error.ts";
 import type { Prng } from "../prng.ts";
-import { MixedClient, type MixedOptions, pause, proposeUntilKnown } from "./workload.ts";
+import { MixedClient, type MixedOptions, pauseRandomly, proposeUntilKnown } from "./workload.ts";
 
 const KEYS = ["t/1", "t/2", "t/3", "t/4"] as const;
 const PREFIXES = ["t/", "t/", "t/1", ""] as const;
@@ -66,7 +66,7 @@ export class SimulatedTransactions extends MixedClient {
         const bounds = { changesMax: historyMax!, bytesMax: Number.MAX_SAFE_INTEGER };
         isBounded = await this.#propose({ type: "keepHistory", ...bounds }) !== null;
       }
-      await pause(worker, pauseMs);
+      await pauseRandomly(worker, pauseMs);
     }
     worker.client.close();
     this.idle = true;
@@ -79,8 +79,10 @@ export class SimulatedTransactions extends MixedClient {
     if (isSameMessage(answer.result, wanted)) return;
     throw new PropertyViolation(
       "Transaction",
-      `the transaction at entry ${answer.index} returned ${textOf(answer.result)}, expected ` +
-        textOf(wanted!),
+      `the transaction at entry ${answer.index} returned ${
+        toSortedJson(answer.result)
+      }, expected ` +
+        toSortedJson(wanted!),
     );
   }
 
@@ -125,7 +127,7 @@ export class SimulatedTransactions extends MixedClient {
       this.answeredCount += 1;
       this.#checkRange({ keys, revision, index, servedBy }, decodeKvResult(result));
     } catch (error) {
-      if (!isExpected(error)) throw error;
+      if (!isExpectedError(error)) throw error;
     }
   }
 
@@ -134,9 +136,11 @@ export class SimulatedTransactions extends MixedClient {
     result: ReturnType<typeof decodeKvResult>,
   ): void {
     const { keys, revision, index, servedBy } = request;
-    const { historyFrom } = this.options.referenceStore;
+    const { firstHistoryRevision } = this.options.referenceStore;
     // A cluster with an older data format has no history, so it rejects the read as invalid.
-    if (result.type === "invalid" && (historyFrom === null || index < historyFrom)) return;
+    if (
+      result.type === "invalid" && (firstHistoryRevision === null || index < firstHistoryRevision)
+    ) return;
     if (result.type === "compacted") {
       return this.options.referenceStore.checkCompacted(revision, result);
     }
@@ -148,8 +152,10 @@ export class SimulatedTransactions extends MixedClient {
     if (isSameMessage(found, wanted)) return;
     throw new PropertyViolation(
       "Older revisions",
-      `node ${servedBy} returned ${textOf(found)} for revision ${revision} at index ${index}, ` +
-        `expected ${textOf(wanted)}`,
+      `node ${servedBy} returned ${
+        toSortedJson(found)
+      } for revision ${revision} at index ${index}, ` +
+        `expected ${toSortedJson(wanted)}`,
     );
   }
 }

@@ -8,7 +8,7 @@
  *
  * @module
  */
-import { keyRange, prefixRange } from "../../../core/state_machine/key_value/key_range.ts";
+import { prefixRange, singleKeyRange } from "../../../core/state_machine/key_value/key_range.ts";
 import type { Index } from "../../../base/types.ts";
 import {
   decodeKvResult,
@@ -121,7 +121,12 @@ function moveAmount({ prng }: Worker, accounts: readonly KvEntry[]): Steps {
   const to = prng.pick(accounts.filter((account) => account !== from));
   const amount = prng.range(1, 50);
   const compares = [from, to].map(({ key, revision }) => {
-    return { keys: keyRange(key), target: "revision", relation: "=", operand: revision } as const;
+    return {
+      keys: singleKeyRange(key),
+      target: "revision",
+      relation: "=",
+      operand: revision,
+    } as const;
   });
   const [first, second] = [
     putBalance(from.key, decodeBalance(from.value) - amount),

@@ -7,14 +7,14 @@
 import { KeyValueClient } from "../../../client/key_value/key_value_client.ts";
 import type { KeyValueWatch, WatchOptions } from "../../../client/key_value/key_value_watch.ts";
 import { RevisionCompactedError } from "../../../base/errors.ts";
-import { keyRange, prefixRange } from "../../../core/state_machine/key_value/key_range.ts";
+import { prefixRange, singleKeyRange } from "../../../core/state_machine/key_value/key_range.ts";
 import type { Index } from "../../../base/types.ts";
 import { PropertyViolation } from "../checkers/raft_properties.ts";
 import { describeChange, WatchRule } from "../checkers/watch_rule.ts";
-import { isExpected } from "../expected_error.ts";
+import { isExpectedError } from "../expected_error.ts";
 import type { Prng } from "../prng.ts";
 import type { KvChange } from "../../../core/wire/messages/kv_messages.ts";
-import { MixedClient, type MixedOptions, pause } from "./workload.ts";
+import { MixedClient, type MixedOptions, pauseRandomly } from "./workload.ts";
 
 /** Covers all keys, and both frequently and rarely written prefixes. */
 const PREFIXES = ["", "", "key-", "t/", "t/1", "lock/"] as const;
@@ -52,13 +52,13 @@ export class SimulatedWatcher extends MixedClient {
 
   /** True if the watch has received all its changes, or if the history is not enabled yet. */
   get idle(): boolean {
-    if (this.options.referenceStore.historyFrom === null) return true;
-    return this.#watchRule !== null && this.#watchRule.next === null;
+    if (this.options.referenceStore.firstHistoryRevision === null) return true;
+    return this.#watchRule !== null && this.#watchRule.expectedChange === null;
   }
 
   get unfinished(): string {
     if (this.idle) return "";
-    const next = this.#watchRule?.next;
+    const next = this.#watchRule?.expectedChange;
     const what = next ? `"${describeChange(next)}"` : "confirmation of its watch";
     return `${this.worker.name} is waiting for ${what}; `;
   }
@@ -87,19 +87,19 @@ export class SimulatedWatcher extends MixedClient {
       try {
         await this.#consumeWatch(watch, prefix, options);
       } catch (error) {
-        if (!isExpected(error)) throw error;
+        if (!isExpectedError(error)) throw error;
         if (error instanceof RevisionCompactedError) this.#previousWatch = null;
       }
       watch.close();
       this.#watchRule = null;
-      await pause(this.worker, RETRY_PAUSE_MS_MAX);
+      await pauseRandomly(this.worker, RETRY_PAUSE_MS_MAX);
     }
   }
 
   #drawStartRevision(mode: StartMode, prng: Prng): Index | null {
-    const { lastIndex, historyFrom } = this.options.referenceStore;
-    if (mode !== "past" || historyFrom === null) return null;
-    return Math.max(historyFrom, lastIndex - prng.range(0, PAST_MAX));
+    const { lastIndex, firstHistoryRevision } = this.options.referenceStore;
+    if (mode !== "past" || firstHistoryRevision === null) return null;
+    return Math.max(firstHistoryRevision, lastIndex - prng.range(0, PAST_MAX));
   }
 
   /** Checks a random number of changes, and then closes the watch. */
@@ -113,23 +113,31 @@ export class SimulatedWatcher extends MixedClient {
     const { name, prng, runtime } = this.worker;
     const { initial = false, withPrevious = false } = options;
     const keys = prefix === null
-      ? keyRange(encoder.encode(KEY))
+      ? singleKeyRange(encoder.encode(KEY))
       : prefixRange(encoder.encode(prefix));
     await watch.ready();
     // The timer ensures that a watch on rarely written keys also ends.
     runtime.clock.setTimer(() => watch.close(), prng.range(1, WATCH_MS_MAX));
     const present = initial ? await readInitialKeys(watch) : [];
     if (present === null) return;
-    const from = options.from ?? watch.revision + 1;
-    if (options.from === undefined) this.#checkStartRevision(from, committedIndex);
-    this.#watchRule = new WatchRule(referenceStore, { name, keys, from, initial, withPrevious });
-    for (const change of present) this.#watchRule.received(change);
+    const fromRevision = options.from ?? watch.revision + 1;
+    if (options.from === undefined) this.#checkStartRevision(fromRevision, committedIndex);
+    this.#watchRule = new WatchRule(referenceStore, {
+      name,
+      keys,
+      fromRevision,
+      initial,
+      withPrevious,
+    });
+    for (const change of present) this.#watchRule.onChange(change);
     for (let left = prng.range(1, CHANGES_MAX); left > 0; left -= 1) {
       const { value: change } = await watch.next();
       if (change === undefined) break;
-      this.#watchRule.received(change);
+      this.#watchRule.onChange(change);
       this.answeredCount += 1;
-      if (this.#isSlowReader && prng.chance(0.3)) await pause(this.worker, SLOW_PAUSE_MS_MAX);
+      if (this.#isSlowReader && prng.chance(0.3)) {
+        await pauseRandomly(this.worker, SLOW_PAUSE_MS_MAX);
+      }
     }
     watch.close();
     this.#previousWatch = { prefix, revision: watch.revision };

@@ -16,7 +16,7 @@ import type { SafetyCheckers } from "../checkers/safety_checkers.ts";
 import { payloadHash } from "../cluster/node_watch.ts";
 import type { SimulatedCluster, SimulatedClusterOptions } from "../cluster/simulated_cluster.ts";
 import type { Timeline } from "../cluster/timeline.ts";
-import { isExpected } from "../expected_error.ts";
+import { isExpectedError } from "../expected_error.ts";
 import type { Prng } from "../prng.ts";
 import type { PartyPlan, WorkloadPlan } from "../simulation_plan.ts";
 import type { SimulatedRuntime, SimulatedWorld } from "../world/simulated_runtime.ts";
@@ -96,13 +96,16 @@ export interface Worker {
 }
 
 /** Adds a simulated host and creates a client on it. */
-export function spawn(name: string, { world, endpoints, timeoutMs }: WorkloadOptions): Worker {
+export function spawnWorker(
+  name: string,
+  { world, endpoints, timeoutMs }: WorkloadOptions,
+): Worker {
   const runtime = world.addMachine(name).boot();
   const client = new RaftClient({ runtime, endpoints, timeoutMs });
   return { name, runtime, prng: world.prng.fork(name), client };
 }
 
-export function pause({ runtime, prng }: Worker, msMax: number): Promise<void> {
+export function pauseRandomly({ runtime, prng }: Worker, msMax: number): Promise<void> {
   return sleep(runtime.clock, prng.range(0, msMax));
 }
 
@@ -132,14 +135,14 @@ export async function proposeUntilKnown(
       observations.onAcknowledged({ index, payloadHash: hashWith(commandId), label });
       return { index, result };
     } catch (error) {
-      if (!isExpected(error)) throw error;
+      if (!isExpectedError(error)) throw error;
       if (error.applied === "no") {
         if (id !== null) observations.retryRule.onRejected({ payloadHash: hashWith(id), label });
         return "notApplied";
       }
       id = error.commandId;
       if (id === null || left === 0) return "unknown";
-      await pause(worker, RETRY_PAUSE_MS_MAX);
+      await pauseRandomly(worker, RETRY_PAUSE_MS_MAX);
     }
   }
 }
@@ -153,6 +156,6 @@ export abstract class MixedClient {
 
   constructor(name: string, options: MixedOptions) {
     this.options = options;
-    this.worker = spawn(name, options);
+    this.worker = spawnWorker(name, options);
   }
 }

@@ -107,7 +107,7 @@ export class NodeRules {
   installed(lastIncludedIndex: Index): void {
     this.#lastChangeEvent = this.#options.eventCount();
     this.#durableCopy?.installed(lastIncludedIndex);
-    this.#persistenceRule.onInstalled();
+    this.#persistenceRule.onSnapshotInstalled();
     this.#recordDurableBase();
   }
 
@@ -128,8 +128,8 @@ export class NodeRules {
   said(message: Message, to: NodeId): void {
     const { nodeId, watch, checkers, nowMs } = this.#options;
     const { log } = watch;
-    this.#persistenceRule.onSaid(message, log, to);
-    this.#commitRule.onSaid(message, log);
+    this.#persistenceRule.onSent(message, log, to);
+    this.#commitRule.onSent(message, log);
     checkers.promiseRule.onSaid({
       nodeId,
       instanceId: this.#instanceId,

@@ -33,7 +33,7 @@ import {
   PropertyViolation,
 } from "../checkers/raft_properties.ts";
 import {
-  checkChange,
+  checkConfigurationChange,
   type ConfigurationAt,
   type LeaderConfigurations,
   type LogEnd,
@@ -285,7 +285,7 @@ export class NodeWatch implements RaftObserver {
     this.#savePreviousConfiguration();
     const configuration = decodeConfiguration(recordPayload(bytes, offset));
     const before = this.#configurations.at(-1);
-    if (before !== undefined) checkChange(before, { index, configuration });
+    if (before !== undefined) checkConfigurationChange(before, { index, configuration });
     this.#configurations.push({ index, configuration });
   }
 

@@ -38,7 +38,11 @@ import {
   FORMAT_MIN,
   type NodeId,
 } from "../../../base/types.ts";
-import { type Alarm, alarmOf, type WireAlarm } from "../../../core/wire/messages/node_status.ts";
+import {
+  type Alarm,
+  alarmFromWire,
+  type WireAlarm,
+} from "../../../core/wire/messages/node_status.ts";
 import { type ObservedLog, PropertyViolation } from "../checkers/raft_properties.ts";
 import { SafetyCheckers } from "../checkers/safety_checkers.ts";
 import type { Prng } from "../prng.ts";
@@ -559,7 +563,9 @@ export class SimulatedCluster {
       return { witness: true, ...(witnessStoreBytes === undefined ? {} : { witnessStoreBytes }) };
     }
     const stateMachine = createMachine?.(node.id);
-    if (stateMachine !== undefined) agendaOf(stateMachine)?.useEffects(this.#options.effects ?? {});
+    if (stateMachine !== undefined) {
+      agendaOf(stateMachine)?.replaceEffects(this.#options.effects ?? {});
+    }
     return {
       ...(stateMachine === undefined ? {} : { stateMachine }),
       holdVersion: holdsVersion?.(node.id) ?? false,
@@ -581,20 +587,20 @@ export class SimulatedCluster {
 
   #createObserver(node: SimulatedNode, runtime: SimulatedRuntime): TappedObserver {
     return new TappedObserver(node, {
-      alive: () => runtime.process.alive,
+      isProcessAlive: () => runtime.process.alive,
       onError: (error) => this.defects.push(error),
-      isIntact: () => node.rot?.mayHide !== true,
-      installed: (lastIncludedIndex) => {
+      isDataIntact: () => node.rot?.mayHide !== true,
+      onSnapshotInstalled: (lastIncludedIndex) => {
         const what = node === this.witness ? "base" : "snapshot";
         this.#addToTimeline(`node ${node.id} installs a ${what} of index ${lastIncludedIndex}`);
         node.rules.installed(lastIncludedIndex);
       },
-      appended: () => {
+      onAppended: () => {
         node.rules.appended();
         for (const tap of [...this.taps]) tap.appended?.(node);
       },
-      alarmed: (alarm, kind) => this.#onAlarm(node, alarm, kind),
-      roleChanged: (state) => {
+      onAlarm: (alarm, kind) => this.#onAlarm(node, alarm, kind),
+      onRoleChanged: (state) => {
         this.#addToTimeline(`node ${node.id} is ${describeRole(state)}`);
         for (const tap of [...this.taps]) tap.roleChanged?.(node, state);
         node.rules.roleChanged(state);
@@ -605,7 +611,7 @@ export class SimulatedCluster {
   /** An alarm is a defect unless the test's own state machine is allowed to cause it. */
   #onAlarm(node: SimulatedNode, alarm: WireAlarm, kind: AlarmKind): void {
     this.#addToTimeline(`node ${node.id} raises an alarm: ${alarm.message}`);
-    this.alarms.push(alarmOf(alarm));
+    this.alarms.push(alarmFromWire(alarm));
     const { createMachine, mustAgree, explains } = this.#options;
     if (createMachine !== undefined && mustAgree !== true) return;
     const isStuck = kind === "stuck";
@@ -663,12 +669,12 @@ export class SimulatedCluster {
 const DATA_PATH = "data";
 
 /** Returns true if the node is down because it detected the injected corruption of its data. */
-export function isRefusing(node: SimulatedNode): boolean {
+export function isDownFromCorruption(node: SimulatedNode): boolean {
   return !node.up && node.rot !== null && node.lastError instanceof BadDataError;
 }
 
 function staysDown(node: SimulatedNode): boolean {
-  return node.removed || node.inRepair || isRefusing(node);
+  return node.removed || node.inRepair || isDownFromCorruption(node);
 }
 
 export function machineName(id: NodeId): string {

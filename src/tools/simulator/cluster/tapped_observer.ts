@@ -22,17 +22,17 @@ import type { NodeRules } from "./node_rules.ts";
 
 export interface ObserverTaps {
   /** After a simulated crash, code of the process can still run, but it must have no effect. */
-  readonly alive: () => boolean;
+  readonly isProcessAlive: () => boolean;
   /** Receives an error that a safety check threw. */
   readonly onError: (error: unknown) => void;
   /**
    * Returns false if injected corruption may have silently dropped data that the node had stored.
    */
-  readonly isIntact: () => boolean;
-  readonly installed: (lastIncludedIndex: Index) => void;
-  readonly appended: () => void;
-  readonly alarmed: (alarm: WireAlarm, kind: AlarmKind) => void;
-  readonly roleChanged: (state: SoftState) => void;
+  readonly isDataIntact: () => boolean;
+  readonly onSnapshotInstalled: (lastIncludedIndex: Index) => void;
+  readonly onAppended: () => void;
+  readonly onAlarm: (alarm: WireAlarm, kind: AlarmKind) => void;
+  readonly onRoleChanged: (state: SoftState) => void;
   readonly committed?: (index: Index) => void;
   readonly said?: (message: Message) => void;
 }
@@ -51,10 +51,10 @@ export class TappedObserver implements RaftObserver {
 
   /** A read error propagates to the node and is not recorded as a defect. */
   async opened(start: NodeStart): Promise<void> {
-    if (!this.#taps.alive()) return;
+    if (!this.#taps.isProcessAlive()) return;
     await this.#nodeWatch.opened(start);
     this.#reportIfAlive(() =>
-      this.#rules.opened(start.hardState, start.instanceId, this.#taps.isIntact())
+      this.#rules.opened(start.hardState, start.instanceId, this.#taps.isDataIntact())
     );
   }
 
@@ -67,7 +67,7 @@ export class TappedObserver implements RaftObserver {
 
   appended(batch: RecordBatch): void {
     this.#reportIfAlive(() => this.#nodeWatch.appended(batch));
-    if (this.#taps.alive()) this.#taps.appended();
+    if (this.#taps.isProcessAlive()) this.#taps.onAppended();
   }
 
   truncated(lastIndexKept: Index): void {
@@ -81,7 +81,7 @@ export class TappedObserver implements RaftObserver {
 
   installed(meta: SnapshotMeta): void {
     this.#reportIfAlive(() => this.#nodeWatch.installed(meta));
-    this.#reportIfAlive(() => this.#taps.installed(meta.lastIncludedIndex));
+    this.#reportIfAlive(() => this.#taps.onSnapshotInstalled(meta.lastIncludedIndex));
   }
 
   syncing(): () => void {
@@ -105,11 +105,11 @@ export class TappedObserver implements RaftObserver {
 
   roleChanged(state: SoftState): void {
     this.#reportIfAlive(() => this.#nodeWatch.roleChanged(state));
-    this.#reportIfAlive(() => this.#taps.roleChanged(state));
+    this.#reportIfAlive(() => this.#taps.onRoleChanged(state));
   }
 
   alarmed(alarm: WireAlarm, kind: AlarmKind): void {
-    this.#reportIfAlive(() => this.#taps.alarmed(alarm, kind));
+    this.#reportIfAlive(() => this.#taps.onAlarm(alarm, kind));
   }
 
   said(message: Message, to: NodeId): void {
@@ -124,7 +124,7 @@ export class TappedObserver implements RaftObserver {
   }
 
   #reportIfAlive(report: () => void): void {
-    if (!this.#taps.alive()) return;
+    if (!this.#taps.isProcessAlive()) return;
     try {
       report();
     } catch (error) {

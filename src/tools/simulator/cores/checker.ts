@@ -30,7 +30,7 @@ export class CoreChecker implements CoreObserver {
   readonly committed: CoreEntry[] = [];
   /** The term of that node, for each entry in `committed`. */
   readonly #commitTerms: Term[] = [];
-  installations = 0;
+  snapshotInstallCount = 0;
   readonly #nodes: ReadonlyMap<NodeId, CoreNode>;
   readonly #witnessChecker: WitnessChecker;
   readonly #leaders = new Map<Term, NodeId>();
@@ -55,7 +55,7 @@ export class CoreChecker implements CoreObserver {
     this.#configuration = configuration;
     this.#witnessChecker = new WitnessChecker(nodes, {
       committed: this.committed,
-      first: configuration,
+      initialConfiguration: configuration,
     });
   }
 
@@ -63,7 +63,7 @@ export class CoreChecker implements CoreObserver {
     return this.#configuration;
   }
 
-  get readsWaiting(): number {
+  get pendingReadCount(): number {
     return this.#pendingReadIndexes.size;
   }
 
@@ -72,7 +72,7 @@ export class CoreChecker implements CoreObserver {
   }
 
   /** Discards the node's volatile state. */
-  crashed(node: CoreNode): void {
+  onCrashed(node: CoreNode): void {
     this.#commitIndexes.delete(node.id);
     this.#previousStates.delete(node.id);
     for (const name of [...this.#pendingReadIndexes.keys()]) {
@@ -83,7 +83,7 @@ export class CoreChecker implements CoreObserver {
   /** Discards the term and the votes of a node that restarts with an empty data directory. */
   startsEmpty(node: CoreNode, instanceId: InstanceId): void {
     assert(
-      !this.needs(node) || this.hasRejoined(node.id, instanceId),
+      !this.isNodeNeeded(node) || this.hasRejoined(node.id, instanceId),
       () => `node ${node.id} may still be needed`,
     );
     this.#terms.delete(node.id);
@@ -103,7 +103,7 @@ export class CoreChecker implements CoreObserver {
    * Returns true if the node is a member in the committed configuration, or in an uncommitted
    * configuration in any node's log.
    */
-  needs({ id }: CoreNode): boolean {
+  isNodeNeeded({ id }: CoreNode): boolean {
     const isIn = (configuration: Configuration | null | undefined): boolean =>
       configuration !== null && configuration !== undefined &&
       allMembers(configuration).some((member) => member.id === id);
@@ -114,7 +114,7 @@ export class CoreChecker implements CoreObserver {
     );
   }
 
-  readIssued(node: CoreNode, readId: number): void {
+  onReadIssued(node: CoreNode, readId: number): void {
     this.#pendingReadIndexes.set(`${node.id}/${readId}`, this.committed.length);
   }
 
@@ -123,7 +123,7 @@ export class CoreChecker implements CoreObserver {
     // A leader can commit an entry and send the witness a base at that entry in the same batch of
     // effects.
     if (message.type === "installSnapshotRequest") this.#checkCommit(node);
-    this.#witnessChecker.sent(node, to, message);
+    this.#witnessChecker.onSent(node, to, message);
     // The term and the vote must be on stable storage "before responding to RPCs" (Raft paper,
     // Figure 2).
     const { storage } = node;
@@ -155,14 +155,14 @@ export class CoreChecker implements CoreObserver {
   }
 
   /** Checks Log Matching: an index and a term determine the entry and all earlier entries. */
-  appended(node: CoreNode, index: Index): void {
+  onAppended(node: CoreNode, index: Index): void {
     const entry = node.log[index - 1]!;
     const termBefore = index === 1 ? 0 : node.log[index - 2]!.term;
     const name = `${index}@${entry.term}`;
     const known = this.#entries.get(name);
     if (known === undefined) {
       this.#entries.set(name, { payload: entry.payload, termBefore });
-      this.#witnessChecker.created(node, index);
+      this.#witnessChecker.onEntryCreated(node, index);
       return;
     }
     assert(
@@ -174,7 +174,7 @@ export class CoreChecker implements CoreObserver {
   }
 
   installed(node: CoreNode): void {
-    this.installations += 1;
+    this.snapshotInstallCount += 1;
     node.log.forEach((entry, position) => {
       const known = this.committed[position];
       assert(
@@ -184,7 +184,7 @@ export class CoreChecker implements CoreObserver {
     });
   }
 
-  applied(node: CoreNode, index: Index): void {
+  onApplied(node: CoreNode, index: Index): void {
     // A node can commit and apply an entry in the same step.
     this.#checkCommit(node);
     const entry = node.log[index - 1]!;
@@ -203,13 +203,13 @@ export class CoreChecker implements CoreObserver {
   }
 
   /** Checks that a read sees every entry that was committed before the read was issued. */
-  readEnded(node: CoreNode, outcome: ReadOutcome): void {
+  onReadEnded(node: CoreNode, outcome: ReadOutcome): void {
     const name = `${node.id}/${outcome.readId}`;
     const committed = this.#pendingReadIndexes.get(name);
     assert(committed !== undefined, () => `read ${name} ended twice, or was never requested`);
     this.#pendingReadIndexes.delete(name);
     if (outcome.readIndex === null) return;
-    this.#witnessChecker.served(node);
+    this.#witnessChecker.onReadServed(node);
     assert(
       outcome.readIndex >= committed,
       () =>
@@ -218,7 +218,7 @@ export class CoreChecker implements CoreObserver {
     );
   }
 
-  stepped(node: CoreNode, input: Input): void {
+  onStepped(node: CoreNode, input: Input): void {
     const { core } = node;
     const termBefore = this.#terms.get(node.id) ?? 0;
     assert(core.term >= termBefore, () => `term of node ${node.id} falls to ${core.term}`);
@@ -235,7 +235,7 @@ export class CoreChecker implements CoreObserver {
     if (hasCounted && configuration !== before.configuration) {
       // A deposed leader cannot know of commits in later terms, and its change will never commit.
       const index = this.#commitTerms.findLastIndex((commitTerm) => commitTerm <= term) + 1;
-      this.#witnessChecker.begun(configuration, index);
+      this.#witnessChecker.onConfigurationAppended(configuration, index);
     }
     // "Election Safety: at most one leader can be elected in a given term."
     const known = this.#leaders.get(core.term) ?? node.id;
@@ -263,10 +263,10 @@ export class CoreChecker implements CoreObserver {
   }
 
   /** Runs the checks that need the node's log to match its core. */
-  performed(node: CoreNode): void {
+  onEffectsPerformed(node: CoreNode): void {
     if (node.core.isLeader) this.#checkLeaderCompleteness(node);
     this.#checkCommit(node);
-    this.#witnessChecker.performed(node, this.#configuration);
+    this.#witnessChecker.onEffectsPerformed(node, this.#configuration);
     checkTimers(node);
   }
 

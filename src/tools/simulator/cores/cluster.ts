@@ -54,7 +54,7 @@ export class CoreCluster implements CoreObserver {
   /** Messages that were sent but not delivered yet, oldest first. */
   inFlight: InFlight[] = [];
   /** The links that are cut, as "FROM>TO". A message sent on such a link is dropped immediately. */
-  readonly cuts = new Set<string>();
+  readonly cutLinks = new Set<string>();
   #trace: (() => string)[] = [];
   #readId = 0;
   #proposalCount = 0;
@@ -77,7 +77,7 @@ export class CoreCluster implements CoreObserver {
         storage: { currentTerm: terms[terms.length - 1] ?? 0, entries: entriesOfTerms(terms) },
         observer: this,
       });
-      for (let index = 1; index <= terms.length; index += 1) this.checker.appended(node, index);
+      for (let index = 1; index <= terms.length; index += 1) this.checker.onAppended(node, index);
       this.nodes.set(id, node);
     }
   }
@@ -111,14 +111,14 @@ export class CoreCluster implements CoreObserver {
 
   /** Returns the node's last log index. */
   propose(id: NodeId, ...payloads: string[]): Index {
-    this.node(id).run(proposalOf(payloads));
+    this.node(id).run(proposalInput(payloads));
     return this.node(id).core.lastIndex;
   }
 
   /** Proposes one command with a unique payload, without performing the resulting effects. */
   stepProposal(id: NodeId): void {
     this.#proposalCount += 1;
-    this.node(id).step(proposalOf([`command ${this.#proposalCount}`]));
+    this.node(id).step(proposalInput([`command ${this.#proposalCount}`]));
   }
 
   /** Returns the outcome of the membership change, or undefined if it is still in progress. */
@@ -136,27 +136,27 @@ export class CoreCluster implements CoreObserver {
   /** Starts a linearizable read and returns its id. */
   read(id: NodeId): number {
     const readId = this.stepRead(id);
-    this.node(id).perform();
+    this.node(id).flushEffects();
     return readId;
   }
 
   /** Like `read`, but does not perform the resulting effects. */
   stepRead(id: NodeId): number {
     this.#readId += 1;
-    this.checker.readIssued(this.node(id), this.#readId);
+    this.checker.onReadIssued(this.node(id), this.#readId);
     this.node(id).step({ type: "readIndex", readId: this.#readId });
     return this.#readId;
   }
 
-  outcome(id: NodeId, readId: number): ReadOutcome | undefined {
+  readOutcome(id: NodeId, readId: number): ReadOutcome | undefined {
     return this.node(id).reads.find((outcome) => outcome.readId === readId);
   }
 
   /** Drops all messages between two nodes, in both directions, until {@linkcode heal} is called. */
   cut(a: NodeId, b: NodeId): void {
-    this.cuts.add(`${a}>${b}`);
-    this.cuts.add(`${b}>${a}`);
-    this.drop((one) => this.cuts.has(`${one.from}>${one.to}`));
+    this.cutLinks.add(`${a}>${b}`);
+    this.cutLinks.add(`${b}>${a}`);
+    this.drop((one) => this.cutLinks.has(`${one.from}>${one.to}`));
   }
 
   isolate(id: NodeId): void {
@@ -164,7 +164,7 @@ export class CoreCluster implements CoreObserver {
   }
 
   heal(): void {
-    this.cuts.clear();
+    this.cutLinks.clear();
   }
 
   /** Drops the messages in flight between two nodes, and notifies both of the lost connection. */
@@ -177,7 +177,7 @@ export class CoreCluster implements CoreObserver {
   }
 
   /** Notifies the running nodes in `others` that the process of `peer` has exited. */
-  notifyGone(peer: NodeId, others: readonly NodeId[]): void {
+  notifyPeerExited(peer: NodeId, others: readonly NodeId[]): void {
     for (const id of others) {
       const node = this.node(id);
       if (id !== peer && node.isUp) node.run({ type: "peerGone", peer });
@@ -189,7 +189,7 @@ export class CoreCluster implements CoreObserver {
   }
 
   /** Removes and returns the oldest in-flight message that matches `which`. */
-  take(which: (one: InFlight) => boolean = () => true): InFlight | undefined {
+  takeMessage(which: (one: InFlight) => boolean = () => true): InFlight | undefined {
     const position = this.inFlight.findIndex(which);
     return position < 0 ? undefined : this.inFlight.splice(position, 1)[0];
   }
@@ -230,20 +230,20 @@ export class CoreCluster implements CoreObserver {
   }
 
   crash(id: NodeId, options: Parameters<CoreNode["crash"]>[0] = {}): void {
-    this.note(() => `${id} crashes ${JSON.stringify(options)}`);
+    this.addTraceLine(() => `${id} crashes ${JSON.stringify(options)}`);
     this.node(id).crash(options);
-    this.checker.crashed(this.node(id));
+    this.checker.onCrashed(this.node(id));
   }
 
   /** Stops a node permanently and destroys its disk. Its sent messages can still be delivered. */
   destroy(id: NodeId): void {
     if (this.node(id).isUp) this.crash(id);
-    this.note(() => `${id} is destroyed`);
+    this.addTraceLine(() => `${id} is destroyed`);
     this.node(id).isDestroyed = true;
   }
 
   restart(id: NodeId): void {
-    this.note(() => `${id} restarts`);
+    this.addTraceLine(() => `${id} restarts`);
     this.node(id).restart();
   }
 
@@ -253,7 +253,7 @@ export class CoreCluster implements CoreObserver {
    */
   isNeeded(node: CoreNode): boolean {
     const { length: committed } = this.checker.committed;
-    return this.checker.needs(node) ||
+    return this.checker.isNodeNeeded(node) ||
       this.inFlight.some(({ message }) =>
         message.type === "appendEntriesRequest" &&
         message.entries?.configurations.some(({ index, configuration }) =>
@@ -262,21 +262,21 @@ export class CoreCluster implements CoreObserver {
       );
   }
 
-  newDirectory(): InstanceId {
+  newInstanceId(): InstanceId {
     this.#directoryCount += 1;
     return `${this.#directoryCount}`.padStart(32, "d");
   }
 
   /** Restarts a node with an empty data directory. */
-  startEmpty(id: NodeId, instanceId: InstanceId = this.newDirectory()): void {
+  startEmpty(id: NodeId, instanceId: InstanceId = this.newInstanceId()): void {
     const node = this.node(id);
     if (node.isUp) this.crash(id);
     this.checker.startsEmpty(node, instanceId);
     node.startEmpty(instanceId);
-    this.note(() => `${id} starts with an empty disk as ${node.instanceId}`);
+    this.addTraceLine(() => `${id} starts with an empty disk as ${node.instanceId}`);
   }
 
-  note(line: () => string): void {
+  addTraceLine(line: () => string): void {
     this.#trace.push(line);
     if (this.#trace.length > 2 * TRACE_LINES_MAX) this.#trace = this.#trace.slice(TRACE_LINES_MAX);
   }
@@ -287,39 +287,39 @@ export class CoreCluster implements CoreObserver {
 
   sent(node: CoreNode, to: NodeId, message: Message): void {
     const from = node.id;
-    this.note(() => `${from} sends to ${to}: ${describeMessage(message)}`);
+    this.addTraceLine(() => `${from} sends to ${to}: ${describeMessage(message)}`);
     this.checker.sent(node, to, message);
-    if (!this.cuts.has(`${from}>${to}`)) this.inFlight.push({ from, to, message });
+    if (!this.cutLinks.has(`${from}>${to}`)) this.inFlight.push({ from, to, message });
   }
 
-  appended(node: CoreNode, index: Index): void {
-    this.checker.appended(node, index);
+  onAppended(node: CoreNode, index: Index): void {
+    this.checker.onAppended(node, index);
   }
 
   installed(node: CoreNode): void {
     this.checker.installed(node);
   }
 
-  applied(node: CoreNode, index: Index): void {
-    this.checker.applied(node, index);
+  onApplied(node: CoreNode, index: Index): void {
+    this.checker.onApplied(node, index);
   }
 
-  readEnded(node: CoreNode, outcome: ReadOutcome): void {
-    this.checker.readEnded(node, outcome);
+  onReadEnded(node: CoreNode, outcome: ReadOutcome): void {
+    this.checker.onReadEnded(node, outcome);
   }
 
-  stepped(node: CoreNode, input: Input): void {
+  onStepped(node: CoreNode, input: Input): void {
     const { isLeader, leaderId, term, lastIndex, commitIndex } = node.core;
-    this.note(() => {
+    this.addTraceLine(() => {
       const role = isLeader ? "leads" : `follows ${leaderId}`;
       const state = `${role} in ${term}, last ${lastIndex}, commit ${commitIndex}`;
       return `${node.id} takes ${describeInput(input)}: ${state}`;
     });
-    this.checker.stepped(node, input);
+    this.checker.onStepped(node, input);
   }
 
-  performed(node: CoreNode): void {
-    this.checker.performed(node);
+  onEffectsPerformed(node: CoreNode): void {
+    this.checker.onEffectsPerformed(node);
   }
 }
 
@@ -333,7 +333,7 @@ export function memberChange(
     : { address: "", instanceId: "", ...change };
 }
 
-export function proposalOf(payloads: readonly string[]): Input {
+export function proposalInput(payloads: readonly string[]): Input {
   const { length: count } = payloads;
   return { type: "propose", kind: EntryKind.command, count, bytes: count, source: payloads };
 }
@@ -343,10 +343,10 @@ function completePendingIo(node: CoreNode): void {
   for (;;) {
     if (node.fetches.length > 0) node.stepFetch();
     else if (node.snapshotSends.length > 0) node.stepSnapshotSend();
-    else if (node.receptions.length > 0) node.stepReception();
-    else if (node.unsyncedCount > 0) node.stepSync();
+    else if (node.receptions.length > 0) node.stepSnapshotInstall();
+    else if (node.unsyncedBatchCount > 0) node.stepSync();
     else return;
-    node.perform();
+    node.flushEffects();
   }
 }
 

@@ -44,11 +44,11 @@ import {
 } from "./log.ts";
 import {
   type CoreStorage,
-  coveredIndex,
   durableEntry,
   emptyStorage,
+  lastSnapshotIndex,
   logIsObsolete,
-  store,
+  persistChanges,
   type StoredChange,
 } from "./storage.ts";
 
@@ -65,15 +65,15 @@ export interface CoreSnapshotRequest extends InstallSnapshotRequest {
 export interface CoreObserver {
   sent(node: CoreNode, to: NodeId, message: Message): void;
   /** Called after an entry is appended to the log, before the entry is durable. */
-  appended(node: CoreNode, index: Index): void;
+  onAppended(node: CoreNode, index: Index): void;
   installed(node: CoreNode): void;
   /** A test node applies an entry as soon as the core allows it. */
-  applied(node: CoreNode, index: Index): void;
-  readEnded(node: CoreNode, outcome: ReadOutcome): void;
+  onApplied(node: CoreNode, index: Index): void;
+  onReadEnded(node: CoreNode, outcome: ReadOutcome): void;
   /** Called after the core processes an input, before the resulting effects are performed. */
-  stepped(node: CoreNode, input: Input): void;
+  onStepped(node: CoreNode, input: Input): void;
   /** Called after all effects are performed, when the log matches the core's state. */
-  performed(node: CoreNode): void;
+  onEffectsPerformed(node: CoreNode): void;
 }
 
 export interface CoreNodeOptions {
@@ -136,7 +136,7 @@ export class CoreNode {
   fetches: SendEntries[] = [];
   /** Pending requests for `stepSnapshotSend`. */
   snapshotSends: SendSnapshot[] = [];
-  /** Incoming snapshots for `stepReception`. */
+  /** Incoming snapshots for `stepSnapshotInstall`. */
   receptions: CoreSnapshot[] = [];
   /** Index of the last compacted entry. */
   baseIndex: Index = 0;
@@ -174,7 +174,7 @@ export class CoreNode {
     this.#timing = { promiseMs, heartbeatsPerAnswer };
     this.#formatMax = options.formatMax ?? options.configuration.format;
     this.#core = this.#startCore();
-    this.perform();
+    this.flushEffects();
   }
 
   /** Throws if the node is down. */
@@ -188,7 +188,7 @@ export class CoreNode {
   }
 
   /** Number of effect batches whose log changes are waiting for an fsync. */
-  get unsyncedCount(): number {
+  get unsyncedBatchCount(): number {
     return this.#unsyncedRecords.length;
   }
 
@@ -197,22 +197,22 @@ export class CoreNode {
     return this.#unsyncedRecords.reduce((sum, record) => sum + record.changes.length, 0);
   }
 
-  get terms(): Term[] {
+  get logTerms(): Term[] {
     return this.log.map((entry) => entry.term);
   }
 
   /** Passes an input to the core and performs the resulting effects. */
   run(input: Input): void {
     this.step(input);
-    this.perform();
+    this.flushEffects();
   }
 
-  /** Passes an input to the core. The effects accumulate until {@linkcode perform} is called. */
+  /** Passes an input to the core. The effects accumulate until {@linkcode flushEffects} is called. */
   step(input: Input): void {
     if (input.type === "timer") this.timers.delete(input.timer);
     this.core.step(input);
     this.#steppedWhilePerforming = true;
-    this.#observer?.stepped(this, input);
+    this.#observer?.onStepped(this, input);
   }
 
   receive(from: NodeId, message: Message): void {
@@ -225,18 +225,18 @@ export class CoreNode {
   }
 
   /** Performs the core's pending effects, and repeats until they cause no further effects. */
-  perform(): void {
+  flushEffects(): void {
     do {
       this.#steppedWhilePerforming = false;
       this.#performEffects(this.core.takeEffects());
     } while (this.#steppedWhilePerforming);
-    this.#observer?.performed(this);
+    this.#observer?.onEffectsPerformed(this);
   }
 
   /** Like `sync`, but does not perform the resulting effects. */
   stepSync(count = this.#unsyncedRecords.length): void {
     const records = this.#unsyncedRecords.splice(0, count);
-    for (const record of records) store(this.storage, record.changes);
+    for (const record of records) persistChanges(this.storage, record.changes);
     // `hasJoined` must stay true even if the entry that added the node is later truncated.
     if (this.#unsyncedRecords.length === 0) this.storage.hasJoined ||= this.hasJoined;
     const last = records[records.length - 1];
@@ -246,7 +246,7 @@ export class CoreNode {
   /** Completes the oldest `count` pending fsyncs. */
   sync(count = this.#unsyncedRecords.length): void {
     this.stepSync(count);
-    this.perform();
+    this.flushEffects();
   }
 
   /** Executes the oldest pending request to send entries. */
@@ -273,7 +273,7 @@ export class CoreNode {
   }
 
   /** Stores and restores the oldest incoming snapshot. */
-  stepReception(): void {
+  stepSnapshotInstall(): void {
     const snapshot = this.receptions.shift();
     assert(snapshot !== undefined, () => `node ${this.id} is not receiving a snapshot`);
     const stored = this.storage.snapshot;
@@ -286,7 +286,10 @@ export class CoreNode {
 
   takeSnapshot(): void {
     const index = this.appliedIndex;
-    assert(index > coveredIndex(this.storage), () => `a snapshot already covers index ${index}`);
+    assert(
+      index > lastSnapshotIndex(this.storage),
+      () => `a snapshot already covers index ${index}`,
+    );
     const entries = this.log.slice(0, index);
     const configuration = this.#configurationHistory(entries).pop()!;
     this.storage.snapshot = {
@@ -301,7 +304,7 @@ export class CoreNode {
 
   /** The snapshot must cover the entries up to `index`. */
   stepCompaction(index: Index): void {
-    const covered = coveredIndex(this.storage);
+    const covered = lastSnapshotIndex(this.storage);
     assert(
       index <= covered,
       () => `entries up to ${index} are compacted, but the snapshot ends at ${covered}`,
@@ -331,7 +334,7 @@ export class CoreNode {
       if (options.point === "logChanges") this.#applyLogChanges(effects);
     }
     const changes = this.#unsyncedRecords.flatMap((record) => record.changes);
-    store(this.storage, changes.slice(0, options.changesKept ?? 0));
+    persistChanges(this.storage, changes.slice(0, options.changesKept ?? 0));
     this.#core = null;
     this.#unsyncedRecords = [];
     this.timers.clear();
@@ -346,7 +349,7 @@ export class CoreNode {
     assert(!this.isDestroyed, () => `node ${this.id} has lost its disk`);
     this.#mayHavePromisedLease = this.#timing.promiseMs > 0;
     this.#core = this.#startCore();
-    this.perform();
+    this.flushEffects();
   }
 
   /** Starts the node with an empty data directory. */
@@ -358,19 +361,21 @@ export class CoreNode {
     this.#initialConfiguration = configurationOf([]);
     this.#mayHavePromisedLease = false;
     this.#core = this.#startCore();
-    this.perform();
+    this.flushEffects();
   }
 
   #startCore(): Consensus {
     const { storage } = this;
-    if (logIsObsolete(storage)) store(storage, [{ type: "install", snapshot: storage.snapshot! }]);
+    if (logIsObsolete(storage)) {
+      persistChanges(storage, [{ type: "install", snapshot: storage.snapshot! }]);
+    }
     // A witness may start its log at the base (a snapshot without data) that it has stored.
-    if (this.isWitness) storage.baseIndex = coveredIndex(storage);
+    if (this.isWitness) storage.baseIndex = lastSnapshotIndex(storage);
     const { currentTerm, votedFor, entries, baseIndex } = storage;
     this.hasJoined = storage.hasJoined || this.#isMemberIn(entries);
     this.log = [...entries];
     this.baseIndex = baseIndex;
-    this.appliedIndex = coveredIndex(storage);
+    this.appliedIndex = lastSnapshotIndex(storage);
     const configurations = this.#configurationHistory(entries);
     while (configurations.length > 1 && configurations[1]!.index <= baseIndex) {
       configurations.shift();
@@ -427,7 +432,7 @@ export class CoreNode {
     if (effects.appliableIndex !== null) this.#apply(effects.appliableIndex);
     for (const outcome of effects.reads) {
       this.reads.push(outcome);
-      this.#observer?.readEnded(this, outcome);
+      this.#observer?.onReadEnded(this, outcome);
     }
     this.refusals.push(...effects.refusals);
     this.changes.push(...effects.changes);
@@ -471,7 +476,7 @@ export class CoreNode {
       for (const entry of entriesToAppend(change.append)) {
         this.log.push(entry);
         changes.push({ type: "append", entry });
-        this.#observer?.appended(this, this.log.length);
+        this.#observer?.onAppended(this, this.log.length);
       }
       assert(this.log.length === change.append.lastIndex, () =>
         "the log ends at " +
@@ -536,7 +541,7 @@ export class CoreNode {
       "above appliedIndex");
     while (this.appliedIndex < appliableIndex) {
       this.appliedIndex += 1;
-      this.#observer?.applied(this, this.appliedIndex);
+      this.#observer?.onApplied(this, this.appliedIndex);
     }
   }
 }

@@ -39,7 +39,7 @@ export function emptyStorage(): CoreStorage {
 }
 
 /** Makes log changes durable. Callers pass a prefix of the pending changes. */
-export function store(storage: CoreStorage, changes: readonly StoredChange[]): void {
+export function persistChanges(storage: CoreStorage, changes: readonly StoredChange[]): void {
   for (const change of changes) {
     if (change.type === "append") storage.entries.push(change.entry);
     else if (change.type === "truncate") storage.entries.length = change.lastIndexKept;
@@ -59,13 +59,13 @@ export function logIsObsolete({ snapshot, entries }: CoreStorage): boolean {
   return entries[snapshot.lastIncludedIndex - 1]?.term !== snapshot.lastIncludedTerm;
 }
 
-export function coveredIndex({ snapshot }: CoreStorage): Index {
+export function lastSnapshotIndex({ snapshot }: CoreStorage): Index {
   return snapshot?.lastIncludedIndex ?? 0;
 }
 
 /** Returns the entry at `index` that would survive a crash. */
 export function durableEntry(storage: CoreStorage, index: Index): CoreEntry | undefined {
   const { snapshot, entries } = storage;
-  if (index <= coveredIndex(storage)) return snapshot!.entries[index - 1];
+  if (index <= lastSnapshotIndex(storage)) return snapshot!.entries[index - 1];
   return logIsObsolete(storage) ? undefined : entries[index - 1];
 }

@@ -14,13 +14,13 @@ import { hasQuorumOfServers, votingServers } from "../../../core/consensus/witne
 import type { Configuration, Index, NodeId } from "../../../base/types.ts";
 import type { CoreEntry } from "./log.ts";
 import type { CoreNode, CoreSnapshotRequest } from "./node.ts";
-import { coveredIndex } from "./storage.ts";
+import { lastSnapshotIndex } from "./storage.ts";
 
 interface History {
   /** `CoreChecker` keeps appending to this array. */
   readonly committed: readonly CoreEntry[];
   /** In effect before the first log entry. */
-  readonly first: Configuration | null;
+  readonly initialConfiguration: Configuration | null;
 }
 
 export class WitnessChecker {
@@ -38,8 +38,8 @@ export class WitnessChecker {
    * A witness must not serve reads or send snapshots. It must receive only bases of committed
    * entries.
    */
-  sent(node: CoreNode, to: NodeId, message: Message): void {
-    if (message.type === "readIndexResponse" && message.readIndex !== null) this.served(node);
+  onSent(node: CoreNode, to: NodeId, message: Message): void {
+    if (message.type === "readIndexResponse" && message.readIndex !== null) this.onReadServed(node);
     if (message.type !== "installSnapshotRequest") return;
     assert(!node.isWitness, () => `base rule: the witness ${node.id} sends a snapshot to ${to}`);
     const { lastIncludedIndex: index, lastIncludedTerm: term, snapshot } =
@@ -58,12 +58,12 @@ export class WitnessChecker {
     );
   }
 
-  served(node: CoreNode): void {
+  onReadServed(node: CoreNode): void {
     assert(!node.isWitness, () => `witness rule: the witness ${node.id} serves a read`);
   }
 
   /** Checks a leader's new entry. A witness may create only no-op entries. */
-  created(node: CoreNode, index: Index): void {
+  onEntryCreated(node: CoreNode, index: Index): void {
     const { isNoop, payload, configuration } = node.log[index - 1]!;
     assert(
       // If the witness has never voted, its entries come from the test's initial log.
@@ -72,7 +72,7 @@ export class WitnessChecker {
     );
     if (configuration?.witness === undefined) return;
     const earlier = node.log.findLast((entry, at) => at < index - 1 && "configuration" in entry);
-    const before = earlier?.configuration ?? this.#history.first;
+    const before = earlier?.configuration ?? this.#history.initialConfiguration;
     if (before !== null) this.#checkWitnessVoterRole(before, configuration);
   }
 
@@ -81,7 +81,7 @@ export class WitnessChecker {
    * the servers that have all committed entries up to `index` must form a majority without the
    * witness. The check reads the servers' disks, not the leader's match indexes.
    */
-  begun({ voters, votersOld, ...rest }: Configuration, index: Index): void {
+  onConfigurationAppended({ voters, votersOld, ...rest }: Configuration, index: Index): void {
     if (votersOld.length === 0 || !voters.some(({ id }) => id === rest.witness)) return;
     const target = { ...rest, voters, votersOld: [] };
     // Accept a replaced data directory, because a deposed leader may still count the old one.
@@ -96,7 +96,7 @@ export class WitnessChecker {
   }
 
   /** Runs the check only if the commit index or the witness's disk may have changed. */
-  performed(node: CoreNode, configuration: Configuration | null): void {
+  onEffectsPerformed(node: CoreNode, configuration: Configuration | null): void {
     const { length } = this.#history.committed;
     if (configuration?.witness === undefined) return;
     if (length === this.#checkedIndex && !node.isWitness) return;
@@ -121,7 +121,7 @@ export class WitnessChecker {
       () => `nothing lost: a quorum lacks ${lastIndex}, which is committed`,
     );
     const storage = this.#nodeForMember(configuration, witness)?.storage;
-    const baseIndex = Math.min(storage === undefined ? 0 : coveredIndex(storage), lastIndex);
+    const baseIndex = Math.min(storage === undefined ? 0 : lastSnapshotIndex(storage), lastIndex);
     assert(
       !hasQuorum(configuration, (id) => id === witness || lacks(id, baseIndex)),
       () => `nothing lost: the witness and servers that lack its base ${baseIndex} are a quorum`,

@@ -37,7 +37,7 @@ export function drawDisasterPlan(seed: number): DisasterPlan {
   const prng = new Prng(seed).fork("disasters");
   const formation = prng.pick(["name", "name", "name", "list", "peers", "bootstrap"] as const);
   const voters = prng.pick([2, 2, 3, 3, 3, 3, 4, 5]);
-  const spares = usesFind({ formation }) && voters <= 3 ? prng.pick([0, 0, 1, 2]) : 0;
+  const spares = usesDiscovery({ formation }) && voters <= 3 ? prng.pick([0, 0, 1, 2]) : 0;
   const roles: Role[] = Array.from({ length: voters + spares }, () => "server");
   if (voters % 2 === 0 && prng.chance(0.8)) roles.push("witness");
   if (prng.chance(0.3)) roles.push("learner");
@@ -49,7 +49,7 @@ export function drawDisasterPlan(seed: number): DisasterPlan {
 }
 
 /** True if the nodes are started with `--find`. */
-export function usesFind({ formation }: Pick<DisasterPlan, "formation">): boolean {
+export function usesDiscovery({ formation }: Pick<DisasterPlan, "formation">): boolean {
   return formation === "name" || formation === "list";
 }
 
@@ -57,7 +57,7 @@ export function usesFind({ formation }: Pick<DisasterPlan, "formation">): boolea
  * Returns the start options for the host at position `at` of a site. `addresses` lists all hosts of
  * that site.
  */
-export function commandOf(
+export function startCommandFor(
   plan: DisasterPlan,
   { at, addresses }: { readonly at: number; readonly addresses: readonly Address[] },
 ): FleetCommand {
@@ -81,7 +81,7 @@ export function commandOf(
     replaceAfterMs: REPLACE_AFTER_MS,
     restoreAfterMs: RESTORE_AFTER_MS,
   };
-  const mayCreate = usesFind(plan) || formation.kind !== "join";
+  const mayCreate = usesDiscovery(plan) || formation.kind !== "join";
   const backups = {
     everyMs: BACKUP_EVERY_MS,
     keep: plan.hasRetention ? [{ count: 15, unitMs: 1_000 }] : null,
@@ -90,10 +90,10 @@ export function commandOf(
     restoreAfterMs: RESTORE_AFTER_MS,
   };
   return {
-    findOptions: usesFind(plan) ? { ...findOptions, joinsAs: joinsAs[role] } : null,
+    findOptions: usesDiscovery(plan) ? { ...findOptions, joinsAs: joinsAs[role] } : null,
     canSelfRepair: false,
     node: { ...TIMING, blackBoxBytes: 0, witness: role === "witness" },
-    ...(!usesFind(plan) && { named: { nodeId: at + 1, formation } }),
+    ...(!usesDiscovery(plan) && { named: { nodeId: at + 1, formation } }),
     ...(restore !== null && role !== "witness" && { backups }),
   };
 }

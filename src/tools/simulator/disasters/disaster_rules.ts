@@ -13,7 +13,7 @@ import type { Address, Index } from "../../../base/types.ts";
 import { PropertyViolation } from "../checkers/raft_properties.ts";
 import type { FleetMachine } from "../fleet/fleet_machine.ts";
 import type { SimulatedBackupStore } from "../fleet/simulated_backup_store.ts";
-import { type DisasterFleet, type History, isRunning } from "./disaster_fleet.ts";
+import { type ClusterHistory, type DisasterFleet, isRunning } from "./disaster_fleet.ts";
 import { BACKUP_EVERY_MS, RESTORE_AFTER_MS } from "./disaster_plan.ts";
 
 const SAMPLE_MS = 250;
@@ -29,7 +29,7 @@ export const REACTION_MS = 20_000 + 4 * BACKUP_EVERY_MS;
 
 /** A verified snapshot in the backup store. */
 interface StoredBackup {
-  readonly history: History;
+  readonly history: ClusterHistory;
   readonly index: Index;
   readonly atMs: number;
 }
@@ -45,17 +45,17 @@ export class DisasterRules {
   /** For each witness, a time after which a server of its cluster has certainly responded. */
   readonly #witnessContactMs = new Map<FleetMachine, number>();
   /** The member addresses that must by now be recorded in the backup destination. */
-  readonly #recordedAddresses = new Map<History, readonly Address[]>();
+  readonly #recordedAddresses = new Map<ClusterHistory, readonly Address[]>();
   /**
    * For each host, the clusters that it may join because, at some time, no other cluster responded
    * at the host's configured addresses.
    */
-  readonly #joinableClusters = new Map<FleetMachine, Set<History>>();
+  readonly #joinableClusters = new Map<FleetMachine, Set<ClusterHistory>>();
 
   constructor(fleet: DisasterFleet) {
     this.#fleet = fleet;
-    fleet.onCreated = (history, creator) => this.#onClusterCreated(history, creator);
-    fleet.onJoined = (history, machine) => this.#onClusterJoined(history, machine);
+    fleet.onClusterCreated = (history, creator) => this.#onClusterCreated(history, creator);
+    fleet.onClusterJoined = (history, machine) => this.#onClusterJoined(history, machine);
     this.#sampleFleet();
   }
 
@@ -81,8 +81,8 @@ export class DisasterRules {
   }
 
   /** Returns true if a verified backup contains at least one of the cluster's writes. */
-  isBackedUp(history: History): boolean {
-    const first = Math.min(...history.keys.values());
+  isBackedUp(history: ClusterHistory): boolean {
+    const first = Math.min(...history.expectedKeys.values());
     return [...this.#backups.values()].some((backups) =>
       [...backups.values()].some((one) => one.history === history && one.index >= first)
     );
@@ -95,25 +95,25 @@ export class DisasterRules {
 
   /** A node that has data may exit by itself only for a reason that the ground truth confirms. */
   onExit(machine: FleetMachine): void {
-    const { outcome, name } = machine;
+    const { exitReason, name } = machine;
     const history = this.#fleet.historyOf(machine);
     const hasData = history !== undefined && machine.storedIdentity?.born === true;
     const mayExit = hasData
-      ? outcome instanceof DeniedError &&
+      ? exitReason instanceof DeniedError &&
         (this.#fleet.clones.has(machine) || history.successor !== null ||
           (machine.isOrphanedWitness && machine.command.findOptions === null) ||
-          (history.addresses.length <= 1 && history.keys.size === 0))
-      : outcome instanceof RaftError;
-    if (!mayExit) this.#fail("No needless exit", `${name} exits: ${String(outcome)}`);
+          (history.addresses.length <= 1 && history.expectedKeys.size === 0))
+      : exitReason instanceof RaftError;
+    if (!mayExit) this.#fail("No needless exit", `${name} exits: ${String(exitReason)}`);
   }
 
-  #onClusterCreated(history: History, creator: FleetMachine): void {
+  #onClusterCreated(history: ClusterHistory, creator: FleetMachine): void {
     const fleet = this.#fleet;
     const formerId = creator.storedIdentity?.formerClusterIds.at(-1);
-    history.source = fleet.histories.findLast((one) =>
+    history.predecessor = fleet.histories.findLast((one) =>
       one !== history && one.clusterId === formerId
     );
-    const recovered = fleet.checkersOfId(creator.identity?.clusterId ?? "");
+    const recovered = fleet.checkersForCluster(creator.identity?.clusterId ?? "");
     if (recovered !== undefined && recovered.clusterId === formerId) {
       recovered.successor = history;
       return;
@@ -128,7 +128,7 @@ export class DisasterRules {
         this.#fail("No second cluster", `${what}, and ${address} responds with data`);
       }
       const downMs = this.#conditionDurationMs(`unreachable ${creator.name} ${address}`);
-      const wasDown = downMs > 0 && downMs >= waitedMs && !fleet.reached(creator, address);
+      const wasDown = downMs > 0 && downMs >= waitedMs && !fleet.reachableHost(creator, address);
       if (wasDown && waitedMs < RESTORE_AFTER_MS - 4 * SAMPLE_MS) {
         this.#fail("Restore delay", `${what} after ${waitedMs} ms; ${address} is unreachable`);
       }
@@ -138,23 +138,24 @@ export class DisasterRules {
     }
     const expected = this.#latestBackupAtStart(creator);
     if (expected === undefined) return;
-    if (formerId !== undefined && this.#hasInterleavedBackups(creator.mount!.store)) {
+    if (formerId !== undefined && this.#hasInterleavedBackups(creator.backupMount!.store)) {
       this.#fail("Interleaved histories", `${creator.name} restores one side of a fork`);
     }
-    if (formerId === undefined && this.#sawUnmountedStore.has(creator)) history.isAccidental = true;
-    else if (formerId === undefined) {
+    if (formerId === undefined && this.#sawUnmountedStore.has(creator)) {
+      history.isAccidentallyEmpty = true;
+    } else if (formerId === undefined) {
       this.#fail(
         "Never empty",
         `${history.name} starts empty although backups of another cluster exist`,
       );
     } else {
-      for (const [key, index] of expected.history.keys) {
-        if (index <= expected.index) history.keys.set(key, 0);
+      for (const [key, index] of expected.history.expectedKeys) {
+        if (index <= expected.index) history.expectedKeys.set(key, 0);
       }
     }
   }
 
-  #onClusterJoined(history: History, machine: FleetMachine): void {
+  #onClusterJoined(history: ClusterHistory, machine: FleetMachine): void {
     const waitedMs = this.#fleet.nowMs - (this.#firstSeenMs.get(machine) ?? this.#fleet.nowMs);
     if (waitedMs > 0 && this.#conditionDurationMs(`two clusters ${machine.name}`) >= waitedMs) {
       this.#fail(
@@ -162,16 +163,16 @@ export class DisasterRules {
         `${machine.name} joins ${history.name} while another cluster responds`,
       );
     }
-    if (history.installation === machine.dns || this.#joinableClusters.get(machine)?.has(history)) {
+    if (history.siteDns === machine.dns || this.#joinableClusters.get(machine)?.has(history)) {
       return;
     }
     this.#fail("Own installation", `${machine.name} joins ${history.name} of another installation`);
   }
 
   /** True if a host that has run for `ranMs` saw a backup appear during its last restore delay. */
-  #hasSeenNewBackup({ mount }: FleetMachine, ranMs: number): boolean {
-    if (mount?.state !== "mounted") return false;
-    return [...this.#backups.get(mount.store)!.values()].some(({ atMs }) => {
+  #hasSeenNewBackup({ backupMount }: FleetMachine, ranMs: number): boolean {
+    if (backupMount?.state !== "mounted") return false;
+    return [...this.#backups.get(backupMount.store)!.values()].some(({ atMs }) => {
       const ageMs = this.#fleet.nowMs - atMs;
       return ageMs > PROBE_MS && ageMs < Math.min(RESTORE_AFTER_MS, ranMs - PROBE_MS);
     });
@@ -181,8 +182,8 @@ export class DisasterRules {
   #latestBackupAtStart(machine: FleetMachine): StoredBackup | undefined {
     if (machine.command.backups === undefined) return undefined;
     const startMs = this.#firstSeenMs.get(machine) ?? this.#fleet.nowMs;
-    const all = [...this.#backups.get(machine.mount!.store)!.values()];
-    return all.findLast((one) => !one.history.isAccidental && one.atMs < startMs);
+    const all = [...this.#backups.get(machine.backupMount!.store)!.values()];
+    return all.findLast((one) => !one.history.isAccidentallyEmpty && one.atMs < startMs);
   }
 
   /**
@@ -190,18 +191,18 @@ export class DisasterRules {
    */
   #hasInterleavedBackups(store: SimulatedBackupStore): boolean {
     const writers = [...this.#backups.get(store)!.values()].map(({ history }) => history)
-      .filter(({ isAccidental }) => !isAccidental);
+      .filter(({ isAccidentallyEmpty }) => !isAccidentallyEmpty);
     const turns = writers.filter((one, at) => one !== writers[at - 1]);
     return new Set(turns).size < turns.length;
   }
 
   /** Returns the addresses that a host must probe before it creates a cluster. */
   #addressesToProbe(machine: FleetMachine): Address[] {
-    const latest = machine.mount?.state === "mounted"
+    const latest = machine.backupMount?.state === "mounted"
       ? this.#latestBackupAtStart(machine)
       : undefined;
     const recorded = (latest && this.#recordedAddresses.get(latest.history)) ?? [];
-    return [...this.#fleet.configuredOf(machine), ...recorded]
+    return [...this.#fleet.configuredPeers(machine), ...recorded]
       .filter((one) => one !== machine.address);
   }
 
@@ -222,10 +223,10 @@ export class DisasterRules {
     const history = fleet.historyOf(machine);
     if (history !== undefined) return this.#sampleMember(machine, history);
     this.#recordCondition(`runs ${name}`);
-    if (machine.mount?.state === "unmounted") this.#sawUnmountedStore.add(machine);
-    const responding = new Set<History>();
+    if (machine.backupMount?.state === "unmounted") this.#sawUnmountedStore.add(machine);
+    const responding = new Set<ClusterHistory>();
     for (const address of this.#addressesToProbe(machine)) {
-      const other = fleet.reached(machine, address);
+      const other = fleet.reachableHost(machine, address);
       const theirs = other?.node && fleet.historyOf(other);
       if (other === undefined) this.#recordCondition(`unreachable ${name} ${address}`);
       if (!theirs) continue;
@@ -243,7 +244,7 @@ export class DisasterRules {
   /**
    * A node must exit in time if it is a clone, or if `raft recover apply` has replaced its cluster.
    */
-  #sampleMember(machine: FleetMachine, history: History): void {
+  #sampleMember(machine: FleetMachine, history: ClusterHistory): void {
     const fleet = this.#fleet;
     if (machine.identity?.isWitness === true) this.#sampleWitness(machine, history);
     const isClone = fleet.clones.has(machine);
@@ -251,18 +252,19 @@ export class DisasterRules {
     if (current === null || machine.node === null) return;
     const isSeen = fleet.nodesOf(current).some((other) =>
       other !== machine && history.addresses.includes(other.address) &&
-      fleet.reached(machine, other.address) !== undefined
+      fleet.reachableHost(machine, other.address) !== undefined
     );
     if (!isSeen || this.#recordCondition(`obsolete ${machine.name}`) < REACTION_MS) return;
     this.#fail(isClone ? "One process" : "Old members exit", `${machine.name} still runs`);
   }
 
   /** A witness may follow only a restore of its own cluster, and only after the restore delay. */
-  #sampleWitness(witness: FleetMachine, history: History): void {
+  #sampleWitness(witness: FleetMachine, history: ClusterHistory): void {
     const fleet = this.#fleet;
     for (const server of witness.node === null ? [] : fleet.nodesOf(history)) {
       const isConnected = server !== witness && history.addresses.includes(server.address) &&
-        fleet.reached(witness, server.address) && fleet.reached(server, witness.address);
+        fleet.reachableHost(witness, server.address) &&
+        fleet.reachableHost(server, witness.address);
       if (
         !isConnected || this.#recordCondition(`contact ${witness.name} ${server.name}`) < CONTACT_MS
       ) {
@@ -275,25 +277,26 @@ export class DisasterRules {
       fleet.nowMs - (this.#witnessContactMs.get(witness) ?? -Infinity) >= RESTORE_AFTER_MS;
   }
 
-  #sampleCluster(history: History, running: readonly History[]): void {
+  #sampleCluster(history: ClusterHistory, running: readonly ClusterHistory[]): void {
     const fleet = this.#fleet;
     const leader = fleet.leaderOf(history);
     const { name, addresses } = history;
     const recorded = this.#recordedAddresses.get(history) ?? [];
     this.#recordedAddresses.set(history, recorded.filter((one) => addresses.includes(one)));
     if (leader === undefined) return;
-    const isMounted = (one: FleetMachine): boolean => one.mount?.state === "mounted";
-    const stable = `stable ${name} ${leader.name} ${history.rules.committed?.index}`;
+    const isMounted = (one: FleetMachine): boolean => one.backupMount?.state === "mounted";
+    const stable = `stable ${name} ${leader.name} ${history.rules.committedConfiguration?.index}`;
     if (isMounted(leader) && this.#recordCondition(stable) >= PROBE_MS) {
       this.#recordedAddresses.set(history, addresses);
     }
     const { forkedClusterIds: forked = [], notes, noteCodes, warnings = [] } = leader.node!
       .status();
-    const isQuiet = history.isAccidental && isMounted(leader) && notes.length === warnings.length;
+    const isQuiet = history.isAccidentallyEmpty && isMounted(leader) &&
+      notes.length === warnings.length;
     if (isQuiet && this.#recordCondition(`quiet ${name}`) >= REACTION_MS) {
       this.#fail("Empty cluster alarm", `${name} sees the real backups, and reports healthy`);
     }
-    const isBlocked = isMounted(leader) && this.#hasInterleavedBackups(leader.mount!.store);
+    const isBlocked = isMounted(leader) && this.#hasInterleavedBackups(leader.backupMount!.store);
     const hidesConflict = isBlocked && !noteCodes?.includes("backup_conflict");
     if (hidesConflict && this.#recordCondition(`unrestorable ${name}`) >= REACTION_MS) {
       this.#fail("Restore alarm", `${name} cannot be restored automatically, and raises no alarm`);
@@ -302,7 +305,7 @@ export class DisasterRules {
       const theirs = fleet.leaderOf(other);
       if (theirs === undefined || forked.includes(other.clusterId)) continue;
       const sharesStore = isMounted(leader) && isMounted(theirs) &&
-        leader.mount!.store === theirs.mount!.store;
+        leader.backupMount!.store === theirs.backupMount!.store;
       const isSeen = sharesStore || this.#canDiscover(leader, theirs) ||
         this.#canDiscover(theirs, leader);
       if (!isSeen || this.#recordCondition(`unreported ${name} ${other.name}`) < REACTION_MS) {
@@ -310,7 +313,7 @@ export class DisasterRules {
       }
       this.#fail("Fork alarm", `${name} sees ${other.name}, and raises no alarm`);
     }
-    if (forked.length === 0 || running.length > 1 || history.isAccidental) return;
+    if (forked.length === 0 || running.length > 1 || history.isAccidentallyEmpty) return;
     if (this.#recordCondition(`needless ${name}`) >= REACTION_MS) {
       this.#fail("Fork alarm", `${name} keeps its alarm, although no other cluster runs`);
     }
@@ -318,13 +321,14 @@ export class DisasterRules {
 
   #countDiscoverableLeaders(machine: FleetMachine): number {
     const fleet = this.#fleet;
-    return fleet.live.filter((one) => this.#canDiscover(machine, fleet.leaderOf(one)!)).length;
+    return fleet.liveClusters.filter((one) => this.#canDiscover(machine, fleet.leaderOf(one)!))
+      .length;
   }
 
   #canDiscover(from: FleetMachine, to: FleetMachine): boolean {
     const fleet = this.#fleet;
-    return from.command.findOptions !== null && fleet.configuredOf(from).includes(to.address) &&
-      fleet.reached(from, to.address) === to;
+    return from.command.findOptions !== null && fleet.configuredPeers(from).includes(to.address) &&
+      fleet.reachableHost(from, to.address) === to;
   }
 
   /** Records that a condition is true. Returns for how many ms it has been continuously true. */

@@ -8,8 +8,8 @@ import { recoverDirectory } from "../../../core/storage/repair/recover_directory
 import { PropertyViolation } from "../checkers/raft_properties.ts";
 import { FLEET_DATA_PATH, type FleetMachine } from "../fleet/fleet_machine.ts";
 import { StoreMount } from "../fleet/simulated_backup_store.ts";
-import type { History } from "./disaster_fleet.ts";
-import { type DisasterPlan, RESTORE_AFTER_MS, usesFind } from "./disaster_plan.ts";
+import type { ClusterHistory } from "./disaster_fleet.ts";
+import { type DisasterPlan, RESTORE_AFTER_MS, usesDiscovery } from "./disaster_plan.ts";
 import { REACTION_MS } from "./disaster_rules.ts";
 import { checkForkedName } from "./forked_name.ts";
 import { runDrill, startOnCopy } from "./second_site.ts";
@@ -24,12 +24,12 @@ const JOIN_MS = 3_000;
 export interface Disaster {
   /** The name used in the timeline and in the fault counts. */
   readonly name: string;
-  readonly fits: (plan: DisasterPlan) => boolean;
+  readonly appliesTo: (plan: DisasterPlan) => boolean;
   /**
    * Resolves with the cluster if it is healthy enough for another disaster, and otherwise with
    * null.
    */
-  readonly inject: (site: Site, history: History) => Promise<History | null>;
+  readonly inject: (site: Site, history: ClusterHistory) => Promise<ClusterHistory | null>;
 }
 
 const hasRestoreFlag = ({ restore }: DisasterPlan): boolean =>
@@ -40,44 +40,49 @@ const allowsNewCluster = ({ restore }: DisasterPlan): boolean =>
 export const disasters: readonly Disaster[] = [
   {
     name: "one_disk_lost",
-    fits: ({ roles, voters }) => voters > 2 || roles.includes("witness"),
+    appliesTo: ({ roles, voters }) => voters > 2 || roles.includes("witness"),
     inject: wipeOneVoter,
   },
-  { name: "majority_lost", fits: () => true, inject: wipeMajority },
-  { name: "all_disks_lost", fits: () => true, inject: wipeAllDisks },
-  { name: "store_unmounted", fits: allowsNewCluster, inject: unmountStore },
-  { name: "snapshots_unmarked", fits: hasRestoreFlag, inject: keepOnlySnapshotFiles },
+  { name: "majority_lost", appliesTo: () => true, inject: wipeMajority },
+  { name: "all_disks_lost", appliesTo: () => true, inject: wipeAllDisks },
+  { name: "store_unmounted", appliesTo: allowsNewCluster, inject: unmountStore },
+  { name: "snapshots_unmarked", appliesTo: hasRestoreFlag, inject: keepOnlySnapshotFiles },
   {
     name: "site_cut_off",
-    fits: (plan) => usesFind(plan) && hasRestoreFlag(plan),
+    appliesTo: (plan) => usesDiscovery(plan) && hasRestoreFlag(plan),
     inject: cutSiteOff,
   },
   {
     name: "witness_survives",
-    fits: (plan) => usesFind(plan) && hasRestoreFlag(plan) && plan.roles.includes("witness"),
+    appliesTo: (plan) =>
+      usesDiscovery(plan) && hasRestoreFlag(plan) && plan.roles.includes("witness"),
     inject: loseAllButWitness,
   },
-  { name: "second_installation", fits: usesFind, inject: installSecondCluster },
-  { name: "backups_copied", fits: ({ restore }) => restore !== null, inject: startOnCopy },
-  { name: "restore_drill", fits: ({ restore }) => restore !== null, inject: runDrill },
+  { name: "second_installation", appliesTo: usesDiscovery, inject: installSecondCluster },
+  { name: "backups_copied", appliesTo: ({ restore }) => restore !== null, inject: startOnCopy },
+  { name: "restore_drill", appliesTo: ({ restore }) => restore !== null, inject: runDrill },
   {
     name: "machine_cloned",
-    fits: (plan) => usesFind(plan) && plan.voters > 2,
+    appliesTo: (plan) => usesDiscovery(plan) && plan.voters > 2,
     inject: cloneMachine,
   },
-  { name: "zone_lost", fits: (plan) => usesFind(plan) && plan.voters === 5, inject: loseZone },
-  { name: "recover_apply", fits: ({ voters }) => voters > 2, inject: recoverFromOneServer },
+  {
+    name: "zone_lost",
+    appliesTo: (plan) => usesDiscovery(plan) && plan.voters === 5,
+    inject: loseZone,
+  },
+  { name: "recover_apply", appliesTo: ({ voters }) => voters > 2, inject: recoverFromOneServer },
 ];
 
 /** May follow if the cluster has survived the randomly picked disasters. */
 export const finalDisaster: Disaster = {
   name: "addresses_taken_over",
-  fits: (plan) => usesFind(plan) && hasRestoreFlag(plan) && plan.voters > 2,
+  appliesTo: (plan) => usesDiscovery(plan) && hasRestoreFlag(plan) && plan.voters > 2,
   inject: takeOverAddresses,
 };
 
-function votingServers(site: Site, history: History): FleetMachine[] {
-  const { voters } = history.rules.committed!.configuration;
+function votingServers(site: Site, history: ClusterHistory): FleetMachine[] {
+  const { voters } = history.rules.committedConfiguration!.configuration;
   return site.machines.filter(({ identity }) =>
     !identity?.isWitness && voters.some(({ instanceId }) => instanceId === identity?.instanceId)
   );
@@ -87,22 +92,22 @@ function votingServers(site: Site, history: History): FleetMachine[] {
  * Wipes the disk of one voter. Without discovery, the node has a fixed id, and the cluster rejects
  * it because its disk is empty. In that case the scenario may go on to wipe all other disks.
  */
-async function wipeOneVoter(site: Site, history: History): Promise<History | null> {
+async function wipeOneVoter(site: Site, history: ClusterHistory): Promise<ClusterHistory | null> {
   const { fleet, plan, prng } = site.context;
   const voters = votingServers(site, history);
   const emptied = site.wipe([prng.chance(0.5) ? voters[0]! : prng.pick(voters)]);
   await site.start(emptied);
-  if (usesFind(plan)) return await site.settle();
+  if (usesDiscovery(plan)) return await site.awaitFullCluster();
   await fleet.runFor(BOOTSTRAP_MS);
   await site.endFaults();
-  await site.verify(history);
+  await site.verifyKeys(history);
   if (!hasRestoreFlag(plan)) return null;
   emptied[0]!.crash("kill");
   site.wipe(site.machines.filter((one) => one !== emptied[0]));
   await site.start(site.machines);
   await fleet.runFor(BOOTSTRAP_MS);
   await site.endFaults();
-  for (const one of site.live) await site.verify(one);
+  for (const one of site.liveClusters) await site.verifyKeys(one);
   return null;
 }
 
@@ -111,7 +116,7 @@ async function wipeOneVoter(site: Site, history: History): Promise<History | nul
  * return later. They may include promoted spares, which are voters but are not in the `--find`
  * address list.
  */
-async function wipeMajority(site: Site, history: History): Promise<null> {
+async function wipeMajority(site: Site, history: ClusterHistory): Promise<null> {
   const { fleet, plan, prng } = site.context;
   const count = prng.range((plan.voters >> 1) + 1, plan.voters);
   const lost = votingServers(site, history).slice(0, count);
@@ -122,13 +127,13 @@ async function wipeMajority(site: Site, history: History): Promise<null> {
   await site.powerOn(down);
   await site.endFaults();
   await fleet.runFor(BOOTSTRAP_MS);
-  for (const one of site.live) await site.verify(one);
+  for (const one of site.liveClusters) await site.verifyKeys(one);
   return null;
 }
 
-async function wipeAllDisks(site: Site): Promise<History | null> {
+async function wipeAllDisks(site: Site): Promise<ClusterHistory | null> {
   const { fleet, plan, prng } = site.context;
-  const mounts = site.wipe(site.machines).flatMap(({ mount }) => mount ?? []);
+  const mounts = site.wipe(site.machines).flatMap(({ backupMount }) => backupMount ?? []);
   const isUnreachable = prng.chance(0.3);
   for (const mount of mounts) {
     mount.latencyMs = prng.pick([5, 5, 100]);
@@ -138,8 +143,10 @@ async function wipeAllDisks(site: Site): Promise<History | null> {
   await site.start(site.machines);
   if (isUnreachable) await fleet.runFor(prng.range(0, BOOTSTRAP_MS));
   for (const mount of mounts) mount.state = "mounted";
-  if (isUnreachable) await site.start(site.machines.filter(({ outcome }) => outcome !== null));
-  if (plan.restore !== "neither flag") return await site.settle();
+  if (isUnreachable) {
+    await site.start(site.machines.filter(({ exitReason }) => exitReason !== null));
+  }
+  if (plan.restore !== "neither flag") return await site.awaitFullCluster();
   await fleet.runFor(BOOTSTRAP_MS);
   return null;
 }
@@ -148,7 +155,7 @@ async function wipeAllDisks(site: Site): Promise<History | null> {
  * Only the witness survives. New servers restore its cluster, at the old addresses or at new ones.
  * Before that, the witness may discover an unrelated cluster with the same name.
  */
-async function loseAllButWitness(site: Site): Promise<History> {
+async function loseAllButWitness(site: Site): Promise<ClusterHistory> {
   const { fleet, plan, prng } = site.context;
   await site.endFaults();
   const at = plan.roles.indexOf("witness");
@@ -166,14 +173,17 @@ async function loseAllButWitness(site: Site): Promise<History> {
     const other = new Site(site.context);
     const strangers = provision(other);
     await other.start(strangers);
-    await fleet.until(() => other.live.length > 0, "the unrelated cluster has a leader");
+    await fleet.waitUntil(
+      () => other.liveClusters.length > 0,
+      "the unrelated cluster has a leader",
+    );
     witness.resolver.list = strangers.map(({ address }) => address);
     await fleet.runFor(BOOTSTRAP_MS);
     for (const one of strangers) fleet.retire(one);
   }
   witness.resolver.list = servers[0]!.resolver.list;
   await site.start(servers);
-  return await site.settle();
+  return await site.awaitFullCluster();
 }
 
 /**
@@ -183,14 +193,14 @@ async function loseAllButWitness(site: Site): Promise<History> {
  */
 async function unmountStore(site: Site): Promise<null> {
   const { fleet } = site.context;
-  const mounts = site.wipe(site.machines).flatMap(({ mount }) => mount ?? []);
+  const mounts = site.wipe(site.machines).flatMap(({ backupMount }) => backupMount ?? []);
   for (const mount of mounts) mount.state = "unmounted";
   await site.start(site.machines);
-  await site.write(await site.settle());
+  await site.writeKey(await site.awaitFullCluster());
   for (const mount of mounts) mount.state = "mounted";
   await fleet.runFor(REACTION_MS + 1_000);
   await site.start(site.wipe(site.machines));
-  await site.settle();
+  await site.awaitFullCluster();
   return null;
 }
 
@@ -201,7 +211,7 @@ async function keepOnlySnapshotFiles(site: Site): Promise<null> {
   await site.start(emptied);
   await site.context.fleet.runFor(BOOTSTRAP_MS);
   await site.endFaults();
-  for (const one of site.live) await site.verify(one);
+  for (const one of site.liveClusters) await site.verifyKeys(one);
   return null;
 }
 
@@ -209,11 +219,11 @@ async function keepOnlySnapshotFiles(site: Site): Promise<null> {
  * The site loses power or network connectivity, and new hosts take over its DNS name. Later the old
  * hosts return.
  */
-async function cutSiteOff(site: Site, history: History): Promise<null> {
+async function cutSiteOff(site: Site, history: ClusterHistory): Promise<null> {
   const { fleet, faults, prng } = site.context;
   await site.endFaults();
   const olds = site.machines;
-  for (const { address } of olds) site.dns.set(address, false);
+  for (const { address } of olds) site.dns.setListed(address, false);
   const added = site.provision();
   const isPowerOff = prng.chance(0.5);
   // A restore takes longer during a partition, because every probe must time out.
@@ -222,16 +232,16 @@ async function cutSiteOff(site: Site, history: History): Promise<null> {
   if (isPowerOff) site.powerOff(olds);
   else faults.partition(added, downMs);
   // No restore happens while the old hosts keep writing backups.
-  const mounts = prng.chance(0.5) ? olds.flatMap(({ mount }) => mount ?? []) : [];
+  const mounts = prng.chance(0.5) ? olds.flatMap(({ backupMount }) => backupMount ?? []) : [];
   for (const mount of mounts) mount.state = "unreachable";
   await site.start(added);
   await fleet.runFor(downMs);
   for (const mount of mounts) mount.state = "mounted";
   if (isPowerOff) await site.powerOn(olds);
-  else for (const { address } of olds) site.dns.set(address, true);
+  else for (const { address } of olds) site.dns.setListed(address, true);
   await fleet.runFor(REACTION_MS + 10_000);
-  for (const one of new Set([history, ...site.live])) await site.verify(one);
-  if (site.live.length < 2) return null;
+  for (const one of new Set([history, ...site.liveClusters])) await site.verifyKeys(one);
+  if (site.liveClusters.length < 2) return null;
   await checkForkedName(site);
   await addHostToSplitBrain(site);
   if (prng.chance(0.3)) {
@@ -247,11 +257,12 @@ async function cutSiteOff(site: Site, history: History): Promise<null> {
 async function endSplitBrain(site: Site): Promise<void> {
   const { fleet, prng } = site.context;
   // The older cluster has the lower revisions, so keep it more often.
-  const [kept, dropped] = (prng.chance(0.75) ? site.live : site.live.toReversed()) as [
-    History,
-    History,
-  ];
-  const token = await site.write(dropped);
+  const [kept, dropped] =
+    (prng.chance(0.75) ? site.liveClusters : site.liveClusters.toReversed()) as [
+      ClusterHistory,
+      ClusterHistory,
+    ];
+  const token = await site.writeKey(dropped);
   site.powerOff(site.machines.filter((one) => fleet.historyOf(one) === dropped));
   if (prng.chance(0.3)) {
     const restarted = site.machines;
@@ -259,7 +270,7 @@ async function endSplitBrain(site: Site): Promise<void> {
     await site.powerOn(restarted);
   }
   await fleet.runFor(REACTION_MS + 1_000);
-  const next = await site.write(kept);
+  const next = await site.writeKey(kept);
   if (next > token) return;
   throw new PropertyViolation("Token after fork", `${kept.name} issues ${next} after ${token}`);
 }
@@ -268,14 +279,14 @@ async function endSplitBrain(site: Site): Promise<void> {
  * One voter returns after an automatically restored cluster has taken over the addresses of the
  * voter's peers.
  */
-async function takeOverAddresses(site: Site, history: History): Promise<null> {
+async function takeOverAddresses(site: Site, history: ClusterHistory): Promise<null> {
   const { fleet, prng } = site.context;
   await site.endFaults();
   const survivor = prng.pick(votingServers(site, history));
   const lost = site.machines.filter((one) => one !== survivor);
   for (const machine of site.machines) fleet.retire(machine);
   await site.start(site.provision(lost.map(({ host }) => host)));
-  await site.settle();
+  await site.awaitFullCluster();
   await site.powerOn([survivor]);
   await fleet.runFor(BOOTSTRAP_MS);
   return null;
@@ -288,7 +299,7 @@ async function addHostToSplitBrain(site: Site): Promise<void> {
   const { command, resolver } = machines[0]!;
   const added = fleet.add({ command, dns: site.dns });
   added.resolver.list = resolver.list && machines.map(({ address }) => address);
-  added.mount = new StoreMount(site.store);
+  added.backupMount = new StoreMount(site.store);
   await fleet.runFor(NAME_LATE_MS_MAX);
   rules.onStart(faults.supervise(added));
   await fleet.runFor(JOIN_MS);
@@ -299,7 +310,7 @@ async function addHostToSplitBrain(site: Site): Promise<void> {
  * Starts a second installation with the same cluster name. It reuses an address that is still in
  * the first installation's DNS record.
  */
-async function installSecondCluster(site: Site, history: History): Promise<null> {
+async function installSecondCluster(site: Site, history: ClusterHistory): Promise<null> {
   const { fleet, prng } = site.context;
   await site.endFaults();
   const gone = prng.pick(site.machines);
@@ -309,43 +320,43 @@ async function installSecondCluster(site: Site, history: History): Promise<null>
   // connect to them.
   const staleMs = prng.range(0, 2 * BOOTSTRAP_MS);
   fleet.world.scheduler.schedule(() => {
-    site.dns.set(gone.address, false);
+    site.dns.setListed(gone.address, false);
     for (const { resolver } of site.machines) {
       resolver.list &&= resolver.list.filter((address) => address !== gone.address);
     }
   }, staleMs);
-  await second.install(second.provision([gone.host]));
+  await second.bootstrapCluster(second.provision([gone.host]));
   await fleet.runFor(NAME_LATE_MS_MAX);
-  if (site.live.includes(history)) await site.verify(history);
+  if (site.liveClusters.includes(history)) await site.verifyKeys(history);
   return null;
 }
 
-async function cloneMachine(site: Site, history: History): Promise<History> {
+async function cloneMachine(site: Site, history: ClusterHistory): Promise<ClusterHistory> {
   const { fleet, prng } = site.context;
   await site.endFaults();
   const original = prng.pick(votingServers(site, history));
   const clone = fleet.add({ command: original.command, dns: site.dns });
   clone.machine.disk.copyFrom(original.machine.disk);
   clone.resolver.list = original.resolver.list;
-  clone.mount = original.mount && new StoreMount(site.store);
+  clone.backupMount = original.backupMount && new StoreMount(site.store);
   fleet.clones.add(clone);
   await site.start([clone]);
-  await fleet.until(() => clone.outcome !== null, "the clone exits");
+  await fleet.waitUntil(() => clone.exitReason !== null, "the clone exits");
   fleet.retire(clone);
-  return await site.settle();
+  return await site.awaitFullCluster();
 }
 
-async function loseZone(site: Site, history: History): Promise<History> {
+async function loseZone(site: Site, history: ClusterHistory): Promise<ClusterHistory> {
   const lost = site.context.prng.shuffle(votingServers(site, history)).slice(0, 2);
   await site.start(site.wipe(lost));
-  return await site.settle();
+  return await site.awaitFullCluster();
 }
 
 /**
  * Powers off all voting servers, and recovers the cluster from one of them as an operator would.
  * Learners and spares keep running.
  */
-async function recoverFromOneServer(site: Site, history: History): Promise<null> {
+async function recoverFromOneServer(site: Site, history: ClusterHistory): Promise<null> {
   const { fleet, prng } = site.context;
   await site.endFaults();
   const voters = votingServers(site, history);
@@ -353,14 +364,14 @@ async function recoverFromOneServer(site: Site, history: History): Promise<null>
   site.powerOff(voters);
   const { nodeId, clusterId: confirm } = survivor.identity!;
   const runtime = survivor.machine.boot(survivor.host);
-  await site.result(recoverDirectory(runtime, { path: FLEET_DATA_PATH, nodeId, confirm }));
+  await site.runUntilSettled(recoverDirectory(runtime, { path: FLEET_DATA_PATH, nodeId, confirm }));
   survivor.crash("kill");
   await site.powerOn([survivor]);
   // A witness with discovery may join the recovered cluster instead.
   const hasLeft = (one: FleetMachine): boolean =>
     !one.isUp || (one.identity?.isWitness === true && fleet.historyOf(one) !== history);
   const isAlone = (): boolean => site.machines.every((one) => one === survivor || hasLeft(one));
-  await fleet.until(() => history.successor !== null && isAlone(), "the old members exit");
-  await site.verify(history.successor!);
+  await fleet.waitUntil(() => history.successor !== null && isAlone(), "the old members exit");
+  await site.verifyKeys(history.successor!);
   return null;
 }

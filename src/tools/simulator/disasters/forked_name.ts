@@ -17,7 +17,7 @@ const NAME = "raft.example";
 /** The site must have two clusters with a leader. */
 export async function checkForkedName(site: Site): Promise<void> {
   const { fleet } = site.context;
-  const hosts = site.live.map((history) => fleet.leaderOf(history)!.host);
+  const hosts = site.liveClusters.map((history) => fleet.leaderOf(history)!.host);
   const booted = fleet.world.addMachine("client").boot();
   const { network } = booted;
   const lookUp = (host: string): Promise<string[]> =>
@@ -34,7 +34,7 @@ export async function checkForkedName(site: Site): Promise<void> {
   };
   const client = new RaftClient({ runtime, endpoints: [addressOn(NAME)] });
   try {
-    await site.result(new KeyValueClient(client).put("forked", "value"));
+    await site.runUntilSettled(new KeyValueClient(client).put("forked", "value"));
   } catch (error) {
     if (error instanceof DeniedError) return;
     throw error;

@@ -6,8 +6,8 @@
  */
 import { FleetFaults } from "../fleet/fleet_faults.ts";
 import { type SimulationHooks, SimulationStopped } from "../simulation_report.ts";
-import { DisasterFleet, type History } from "./disaster_fleet.ts";
-import { commandOf, drawDisasterPlan, REPLACE_AFTER_MS } from "./disaster_plan.ts";
+import { type ClusterHistory, DisasterFleet } from "./disaster_fleet.ts";
+import { drawDisasterPlan, REPLACE_AFTER_MS, startCommandFor } from "./disaster_plan.ts";
 import { DisasterRules } from "./disaster_rules.ts";
 import { type Disaster, disasters, finalDisaster } from "./disaster_table.ts";
 import { type DisasterContext, NAME_LATE_MS_MAX, Site } from "./site.ts";
@@ -21,7 +21,7 @@ export async function runDisasters(
   hooks: Pick<SimulationHooks, "drain" | "breathe"> = {},
 ): Promise<FleetOutcome | null> {
   const plan = drawDisasterPlan(seed);
-  const command = commandOf(plan, { at: 0, addresses: [] });
+  const command = startCommandFor(plan, { at: 0, addresses: [] });
   const fleet = new DisasterFleet({ ...hooks, seed, command, dnsDelayMsMax: NAME_LATE_MS_MAX });
   const rules = new DisasterRules(fleet);
   const faults = new FleetFaults(fleet, {
@@ -41,10 +41,10 @@ export async function runDisasters(
   return fleetOutcome(fleet, {
     seed,
     violation,
-    flags: ["--disasters"],
+    modeFlags: ["--disasters"],
     planText: `formation: ${plan.formation}; ${plan.voters} voting servers; ` +
       `machines: ${plan.roles.join(", ")}; backups: ${plan.restore ?? "none"}`,
-    operations: fleet.histories.reduce((sum, { keys }) => sum + keys.size, 0),
+    operations: fleet.histories.reduce((sum, { expectedKeys }) => sum + expectedKeys.size, 0),
     faults: faults.counts,
   });
 }
@@ -52,26 +52,26 @@ export async function runDisasters(
 async function runScenario(context: DisasterContext): Promise<void> {
   const { plan, prng } = context;
   const site = new Site(context);
-  const fitting = disasters.filter(({ fits }) => fits(plan));
-  let history: History | null = await site.install();
+  const fitting = disasters.filter(({ appliesTo }) => appliesTo(plan));
+  let history: ClusterHistory | null = await site.bootstrapCluster();
   for (let left = prng.range(1, 2); left > 0 && history !== null; left -= 1) {
     history = await runDisaster(site, { history, choices: fitting });
   }
-  if (history === null || !finalDisaster.fits(plan) || !prng.chance(FINAL_CHANCE)) return;
+  if (history === null || !finalDisaster.appliesTo(plan) || !prng.chance(FINAL_CHANCE)) return;
   await runDisaster(site, { history, choices: [finalDisaster] });
 }
 
 /** Writes to a healthy cluster, and then injects a random disaster from `choices`. */
 async function runDisaster(
   site: Site,
-  { history, choices }: { readonly history: History; readonly choices: readonly Disaster[] },
-): Promise<History | null> {
+  { history, choices }: { readonly history: ClusterHistory; readonly choices: readonly Disaster[] },
+): Promise<ClusterHistory | null> {
   const { plan, fleet, faults, prng } = site.context;
-  await site.write(history);
+  await site.writeKey(history);
   await fleet.runFor(prng.range(0, 8_000));
-  await site.write(history);
+  await site.writeKey(history);
   const { name, inject } = prng.pick(choices);
-  faults.count(name);
+  faults.countFault(name);
   fleet.timeline.add(`disaster: ${name}`);
   faults.isCalm = !plan.hasFaults;
   return await inject(site, history);

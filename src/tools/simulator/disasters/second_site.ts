@@ -5,10 +5,10 @@
  * @module
  */
 import { isDrillId } from "../../../base/drill_id.ts";
-import { backupsOf } from "../../../server/backup/backup_names.ts";
+import { backupsInListing } from "../../../server/backup/backup_names.ts";
 import { PropertyViolation } from "../checkers/raft_properties.ts";
 import type { FleetCommand, FleetMachine } from "../fleet/fleet_machine.ts";
-import type { History } from "./disaster_fleet.ts";
+import type { ClusterHistory } from "./disaster_fleet.ts";
 import { BACKUP_EVERY_MS, RESTORE_AFTER_MS } from "./disaster_plan.ts";
 import { Site } from "./site.ts";
 
@@ -16,7 +16,7 @@ import { Site } from "./site.ts";
  * The second installation has the same cluster name. Whatever its restore flags are, its nodes must
  * neither join the original cluster nor create another one.
  */
-export async function startOnCopy(site: Site, history: History): Promise<History> {
+export async function startOnCopy(site: Site, history: ClusterHistory): Promise<ClusterHistory> {
   const { fleet, prng } = site.context;
   const second = await siteWithCopiedBackups(site, history);
   const machines = second.provision();
@@ -32,14 +32,14 @@ export async function startOnCopy(site: Site, history: History): Promise<History
     }
     fleet.retire(machine);
   }
-  return await site.settle();
+  return await site.awaitFullCluster();
 }
 
 /**
  * The second installation is a drill. It must get the data of the latest backup, and must neither
  * connect to the original cluster nor change the backups, also after a restart.
  */
-export async function runDrill(site: Site, history: History): Promise<History> {
+export async function runDrill(site: Site, history: ClusterHistory): Promise<ClusterHistory> {
   const { fleet, faults, plan, prng } = site.context;
   const drill = await siteWithCopiedBackups(site, history);
   const fail = (message: string): void => fleet.onError(new PropertyViolation("Drill", message));
@@ -57,30 +57,33 @@ export async function runDrill(site: Site, history: History): Promise<History> {
   setBackupFlags(machines, { restoreFrom, restoreLatest: true, allowNew: false });
   faults.isCalm = !plan.hasFaults;
   await drill.start(machines);
-  const restored = await drill.settle();
+  const restored = await drill.awaitFullCluster();
   if (!isDrillId(restored.clusterId)) fail(`${restored.name} is not marked as a drill`);
-  for (const key of history.keys.keys()) restored.keys.set(key, 0);
+  for (const key of history.expectedKeys.keys()) restored.expectedKeys.set(key, 0);
   if (prng.chance(0.5)) setBackupFlags(drill.machines, { restoreFrom: undefined });
   for (const machine of drill.machines) faults.crash(machine, "kill");
-  await drill.settle();
+  await drill.awaitFullCluster();
   await fleet.runFor(2 * BACKUP_EVERY_MS);
   for (const { name, node } of fleet.machines) {
     if (node?.status().forkedClusterIds?.length) fail(`${name} raises the fork alarm`);
   }
   for (const machine of drill.machines) fleet.retire(machine);
-  return await site.settle();
+  return await site.awaitFullCluster();
 }
 
 /** Returns a site without hosts. Its copy of the backups has all keys of `history`. */
-async function siteWithCopiedBackups(site: Site, history: History): Promise<Site> {
+async function siteWithCopiedBackups(site: Site, history: ClusterHistory): Promise<Site> {
   const { fleet } = site.context;
-  await site.settle();
-  const lastIndex = Math.max(...history.keys.values());
+  await site.awaitFullCluster();
+  const lastIndex = Math.max(...history.expectedKeys.values());
   const hasAllKeys = (): boolean =>
-    backupsOf([...site.store.files.keys()].map((name) => ({ name, bytes: 0 }))).some((one) =>
+    backupsInListing([...site.store.files.keys()].map((name) => ({ name, bytes: 0 }))).some((one) =>
       one.isVerified && one.clusterId === history.clusterId && one.index >= lastIndex
     );
-  await fleet.until(() => hasAllKeys() && site.live.includes(history), "a backup has all keys");
+  await fleet.waitUntil(
+    () => hasAllKeys() && site.liveClusters.includes(history),
+    "a backup has all keys",
+  );
   const second = new Site(site.context);
   for (const [name, bytes] of site.store.files) second.store.files.set(name, bytes);
   return second;

@@ -8,14 +8,14 @@ import { KeyValueClient } from "../../../client/key_value/key_value_client.ts";
 import { allMembers } from "../../../core/consensus/quorum.ts";
 import type { Index } from "../../../base/types.ts";
 import { PropertyViolation } from "../checkers/raft_properties.ts";
-import { isExpected } from "../expected_error.ts";
+import { isExpectedError } from "../expected_error.ts";
 import type { FleetFaults } from "../fleet/fleet_faults.ts";
 import { addressOn, type FleetMachine } from "../fleet/fleet_machine.ts";
 import { SimulatedBackupStore, StoreMount } from "../fleet/simulated_backup_store.ts";
 import { SimulatedDns } from "../fleet/simulated_dns.ts";
 import type { Prng } from "../prng.ts";
-import type { DisasterFleet, History } from "./disaster_fleet.ts";
-import { commandOf, type DisasterPlan } from "./disaster_plan.ts";
+import type { ClusterHistory, DisasterFleet } from "./disaster_fleet.ts";
+import { type DisasterPlan, startCommandFor } from "./disaster_plan.ts";
 import type { DisasterRules } from "./disaster_rules.ts";
 
 /** Maximum delay before a DNS resolver sees a change. */
@@ -46,20 +46,20 @@ export class Site {
   }
 
   /** The site's clusters that have a leader. */
-  get live(): History[] {
-    return this.context.fleet.live.filter(({ installation }) => installation === this.dns);
+  get liveClusters(): ClusterHistory[] {
+    return this.context.fleet.liveClusters.filter(({ siteDns }) => siteDns === this.dns);
   }
 
   /** Adds one empty host for each role, without starting it. Uses the names in `reused` first. */
   provision(reused: readonly string[] = []): FleetMachine[] {
     const { plan, fleet } = this.context;
-    const hosts = plan.roles.map((_, at) => reused[at] ?? fleet.newHost());
+    const hosts = plan.roles.map((_, at) => reused[at] ?? fleet.newHostName());
     const addresses = hosts.map(addressOn);
     return hosts.map((host, at) => {
-      const command = commandOf(plan, { at, addresses });
+      const command = startCommandFor(plan, { at, addresses });
       const machine = fleet.add({ host, command, dns: this.dns });
       if (plan.formation === "list") machine.resolver.list = addresses.slice(0, plan.voters);
-      if (command.backups !== undefined) machine.mount = new StoreMount(this.store);
+      if (command.backups !== undefined) machine.backupMount = new StoreMount(this.store);
       return machine;
     });
   }
@@ -77,7 +77,9 @@ export class Site {
    * Starts the hosts for the first time, and waits for their cluster. Adds `--new` to `--restore
    * latest`, because no backup exists yet.
    */
-  async install(machines: readonly FleetMachine[] = this.provision()): Promise<History> {
+  async bootstrapCluster(
+    machines: readonly FleetMachine[] = this.provision(),
+  ): Promise<ClusterHistory> {
     const usual = machines.map(({ command }) => command);
     for (const one of machines) {
       const { backups } = one.command;
@@ -85,7 +87,7 @@ export class Site {
       one.command = { ...one.command, backups: { ...backups, allowNew: true } };
     }
     await this.start(machines);
-    const history = await this.settle();
+    const history = await this.awaitFullCluster();
     for (const [at, one] of machines.entries()) one.command = usual[at]!;
     return history;
   }
@@ -93,27 +95,27 @@ export class Site {
   async endFaults(): Promise<void> {
     const { fleet, faults } = this.context;
     faults.isCalm = true;
-    for (const machine of fleet.machines) machine.crashAtCall = 0;
-    await fleet.until(() => faults.areOver, "the faults are over");
+    for (const machine of fleet.machines) machine.crashAtDiskCall = 0;
+    await fleet.waitUntil(() => faults.areOver, "the faults are over");
   }
 
   /**
    * Waits until all hosts form one cluster with the planned number of voters, and verifies its
    * data.
    */
-  async settle(): Promise<History> {
+  async awaitFullCluster(): Promise<ClusterHistory> {
     await this.endFaults();
     const isComplete = (): boolean =>
-      this.live.length === 1 && this.#isClusterComplete(this.live[0]!);
-    await this.context.fleet.until(isComplete, "one cluster has all its voters");
-    const history = this.live[0]!;
-    await this.verify(history);
+      this.liveClusters.length === 1 && this.#isClusterComplete(this.liveClusters[0]!);
+    await this.context.fleet.waitUntil(isComplete, "one cluster has all its voters");
+    const history = this.liveClusters[0]!;
+    await this.verifyKeys(history);
     return history;
   }
 
   /** Checks that the cluster has every key that it acknowledged or was required to restore. */
-  async verify(history: History): Promise<void> {
-    for (const key of history.keys.keys()) {
+  async verifyKeys(history: ClusterHistory): Promise<void> {
+    for (const key of history.expectedKeys.keys()) {
       if ((await this.#sendToLeader(history, (client) => client.get(key))).found) continue;
       throw new PropertyViolation("No write lost", `${history.name} does not have ${key}`);
     }
@@ -123,13 +125,13 @@ export class Site {
    * Writes a key. If backups are enabled, waits until a backup contains at least one of the
    * cluster's keys. Returns the revision of the write.
    */
-  async write(history: History): Promise<Index> {
+  async writeKey(history: ClusterHistory): Promise<Index> {
     const { fleet, plan, rules } = this.context;
     const key = `key-${Math.round(fleet.nowMs)}`;
     const { revision } = await this.#sendToLeader(history, (client) => client.put(key, "value"));
-    history.keys.set(key, revision);
-    if (plan.restore !== null && fleet.leaderOf(history)?.mount?.state === "mounted") {
-      await fleet.until(() => rules.isBackedUp(history), "a backup is written");
+    history.expectedKeys.set(key, revision);
+    if (plan.restore !== null && fleet.leaderOf(history)?.backupMount?.state === "mounted") {
+      await fleet.waitUntil(() => rules.isBackedUp(history), "a backup is written");
     }
     return revision;
   }
@@ -153,37 +155,37 @@ export class Site {
   }
 
   /** Runs the simulation until the promise settles, and returns its result. */
-  async result<T>(promise: Promise<T>): Promise<T> {
+  async runUntilSettled<T>(promise: Promise<T>): Promise<T> {
     let isSettled = false;
     promise.then(() => isSettled = true, () => isSettled = true);
-    await this.context.fleet.until(() => isSettled, "a request ends");
+    await this.context.fleet.waitUntil(() => isSettled, "a request ends");
     return await promise;
   }
 
   /** Sends a request to the leader, and retries after an expected error. */
   async #sendToLeader<T>(
-    history: History,
+    history: ClusterHistory,
     request: (client: KeyValueClient) => Promise<T>,
   ): Promise<T> {
     const { fleet } = this.context;
     for (let attemptsLeft = 5;; attemptsLeft -= 1) {
-      await fleet.until(
+      await fleet.waitUntil(
         () => fleet.leaderOf(history) !== undefined,
         `${history.name} has a leader`,
       );
       try {
-        return await this.result(
+        return await this.runUntilSettled(
           request(new KeyValueClient(fleet.leaderOf(history)!.node!.client)),
         );
       } catch (error) {
-        if (!isExpected(error) || attemptsLeft === 0) throw error;
+        if (!isExpectedError(error) || attemptsLeft === 0) throw error;
       }
     }
   }
 
-  #isClusterComplete(history: History): boolean {
+  #isClusterComplete(history: ClusterHistory): boolean {
     const { plan, fleet } = this.context;
-    const configuration = history.rules.committed?.configuration;
+    const configuration = history.rules.committedConfiguration?.configuration;
     if (configuration === undefined || configuration.votersOld.length > 0) return false;
     const nodes = fleet.nodesOf(history).filter(({ hasLeader }) => hasLeader);
     const members = allMembers(configuration);

@@ -11,7 +11,7 @@ const DAY_MS = 86_400_000;
 export function clockStep(fault: FaultContext): void {
   const node = drawNode(fault);
   const byMs = fault.prng.pick([-1, 1]) * fault.prng.range(1, DAY_MS);
-  fault.note(`clock of node ${node.id} jumps by ${Math.round(byMs / 1000)} s`);
+  fault.addToTimeline(`clock of node ${node.id} jumps by ${Math.round(byMs / 1000)} s`);
   node.machine.clock.stepWall(byMs);
 }
 
@@ -24,7 +24,7 @@ const SLIGHT_RATES = [0.96, 1.04];
 export function clockDrift(fault: FaultContext): void {
   const node = drawNode(fault);
   const rate = fault.prng.pick(fault.cluster.leaseReads ? SLIGHT_RATES : [0.5, 0.875, 1.125, 2]);
-  fault.note(`clock of node ${node.id} runs at ${rate}`);
+  fault.addToTimeline(`clock of node ${node.id} runs at ${rate}`);
   node.machine.clock.setRate(rate);
   fault.onEnd(() => node.machine.clock.setRate(1));
 }
@@ -35,13 +35,13 @@ export function slightClockDrift(fault: FaultContext): void {
     machine.clock.setRate(fault.prng.pick([1, ...SLIGHT_RATES]));
     fault.onEnd(() => machine.clock.setRate(1));
   }
-  fault.note("clocks run up to 4 % too fast or too slow");
+  fault.addToTimeline("clocks run up to 4 % too fast or too slow");
 }
 
 export function lateTimers(fault: FaultContext): void {
   const node = drawNode(fault);
   const latenessMs = fault.prng.pick([5, 50, 400]);
-  fault.note(`timers of node ${node.id} fire up to ${latenessMs} ms late`);
+  fault.addToTimeline(`timers of node ${node.id} fire up to ${latenessMs} ms late`);
   node.machine.clock.latenessMs = latenessMs;
   fault.onEnd(() => node.machine.clock.latenessMs = 0);
 }

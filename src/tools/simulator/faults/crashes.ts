@@ -10,13 +10,13 @@ import type { DiskCall, DiskVerdict } from "../world/simulated_disk.ts";
 import {
   crashFor,
   drawDownMs,
-  drawMomentMs,
   drawNode,
+  drawShortDelayMs,
   type FaultContext,
   isolate,
-  readAt,
+  keepReadingOn,
+  observeUntilEnd,
   readStaleAfterPause,
-  tapUntilEnd,
 } from "./fault_context.ts";
 
 /** The host stays up, so unsynced writes survive. */
@@ -52,8 +52,8 @@ export function pause(fault: FaultContext): void {
   const node = drawNode(fault);
   const paused = node.machine.runtime?.process;
   if (paused === undefined) return;
-  fault.note(`pause of node ${node.id} for ${fault.lastsMs} ms`);
-  if (node === fault.cluster.leader) readAt(fault, node);
+  fault.addToTimeline(`pause of node ${node.id} for ${fault.lastsMs} ms`);
+  if (node === fault.cluster.leader) keepReadingOn(fault, node);
   paused.pause();
   fault.onEnd(() => {
     paused.resume();
@@ -73,7 +73,7 @@ export function leaderCrashInBatch(fault: FaultContext): void {
     appended: (node: SimulatedNode): void => {
       if (node !== cluster.leader || seen++ !== skipped) return;
       cluster.taps.delete(tap);
-      fault.after(drawMomentMs(prng), () => {
+      fault.after(drawShortDelayMs(prng), () => {
         if (prng.chance(0.3)) isolate(fault, node);
         else {
           const kind = prng.pick(["kill", "power_loss"] as const);
@@ -82,7 +82,7 @@ export function leaderCrashInBatch(fault: FaultContext): void {
       });
     },
   };
-  tapUntilEnd(fault, tap);
+  observeUntilEnd(fault, tap);
 }
 
 /** The isolated node keeps acting as the leader for a while, and the others elect a new one. */
@@ -90,7 +90,7 @@ export function leaderIsolation(fault: FaultContext): void {
   const { leader } = fault.cluster;
   if (leader === null) return;
   isolate(fault, leader);
-  readAt(fault, leader);
+  keepReadingOn(fault, leader);
 }
 
 /**
@@ -103,7 +103,7 @@ export function leaderSwap(fault: FaultContext): void {
   if (first === null) return;
   const undos: (() => void)[] = [];
   isolate({ ...fault, onEnd: (action) => undos.push(action) }, first);
-  readAt(fault, first);
+  keepReadingOn(fault, first);
   const reconnect = (): void => undos.splice(0).forEach((action) => action());
   fault.onEnd(reconnect);
   const leadsMs = prng.pick([0, 1, 5, 50, 300]) * prng.fraction();
@@ -114,12 +114,12 @@ export function leaderSwap(fault: FaultContext): void {
       fault.after(leadsMs, () => {
         if (prng.chance(0.5)) isolate(fault, node);
         else crashFor(fault, node, { kind: "power_loss", downMs: fault.lastsMs });
-        fault.note(`node ${first.id} is back`);
+        fault.addToTimeline(`node ${first.id} is back`);
         reconnect();
       });
     },
   };
-  tapUntilEnd(fault, tap);
+  observeUntilEnd(fault, tap);
 }
 
 /** Crashes or isolates a node that campaigns or wins, or a node that may have voted for it. */
@@ -127,18 +127,18 @@ export function electionCrash(fault: FaultContext): void {
   const { prng } = fault;
   const awaited = prng.pick<Role>(["preCandidate", "candidate", "candidate", "leader", "leader"]);
   let left = prng.range(1, 3);
-  fault.note(`waits for a ${awaited}`);
-  tapUntilEnd(fault, {
+  fault.addToTimeline(`waits for a ${awaited}`);
+  observeUntilEnd(fault, {
     roleChanged: (node: SimulatedNode, { role }: { readonly role: Role }): void => {
       if (role !== awaited || left === 0) return;
       left -= 1;
-      fault.after(drawMomentMs(prng), () => disrupt(fault, node));
+      fault.after(drawShortDelayMs(prng), () => crashOrIsolate(fault, node));
     },
   });
 }
 
 /** Crashes or isolates `subject`, or sometimes a random other node instead. */
-export function disrupt(fault: FaultContext, subject: SimulatedNode): void {
+export function crashOrIsolate(fault: FaultContext, subject: SimulatedNode): void {
   const { cluster, prng } = fault;
   const others = cluster.nodes.filter((node) => node !== subject);
   const victim = others.length > 0 && prng.chance(0.4) ? prng.pick(others) : subject;
@@ -209,7 +209,7 @@ export function crashInDirectory(fault: FaultContext): void {
 export function armHardStateCrash(fault: FaultContext, node: SimulatedNode, downMs: number): void {
   const skipped = fault.prng.range(0, 3);
   let seen = 0;
-  arm(fault, node, {
+  armCrashPoint(fault, node, {
     name: "during a write of the hard state",
     matches: ({ kind, path }) =>
       (kind === "write" || kind === "sync") && path.includes(HARD_STATE_NAME) &&
@@ -222,7 +222,7 @@ export function armHardStateCrash(fault: FaultContext, node: SimulatedNode, down
 function armRandomCrashPoint(fault: FaultContext, point: Omit<CrashPoint, "downMs">): void {
   const skipped = fault.prng.range(0, 5);
   let seen = 0;
-  arm(fault, drawNode(fault), {
+  armCrashPoint(fault, drawNode(fault), {
     ...point,
     matches: (call) => point.matches(call) && seen++ === skipped,
     downMs: drawDownMs(fault),
@@ -230,12 +230,12 @@ function armRandomCrashPoint(fault: FaultContext, point: Omit<CrashPoint, "downM
 }
 
 /** Schedules a power loss at the first disk call that matches `point`. */
-export function arm(fault: FaultContext, node: SimulatedNode, point: CrashPoint): void {
+export function armCrashPoint(fault: FaultContext, node: SimulatedNode, point: CrashPoint): void {
   const { faults } = node.machine.disk;
   const watch = (call: DiskCall): DiskVerdict => {
     if (!point.matches(call)) return "ok";
     disarm();
-    fault.note(`power loss of node ${node.id} ${point.name}`);
+    fault.addToTimeline(`power loss of node ${node.id} ${point.name}`);
     // The downtime starts at the actual crash, which "crash-after" delays until the call completes.
     const tap = {
       crashed: (crashed: SimulatedNode): void => {

@@ -8,7 +8,11 @@ import { RefusedError, StorageError } from "../../../base/errors.ts";
 import { FileError } from "../../../base/runtime/runtime.ts";
 import { RejoinUnneededError } from "../../../core/storage/repair/rejoin_directory.ts";
 import { PropertyViolation } from "../checkers/raft_properties.ts";
-import { isRefusing, type Rot, type SimulatedNode } from "../cluster/simulated_cluster.ts";
+import {
+  isDownFromCorruption,
+  type Rot,
+  type SimulatedNode,
+} from "../cluster/simulated_cluster.ts";
 import { healthyDisk } from "../world/simulated_disk.ts";
 import { SimulatedCrashError } from "../world/simulated_process.ts";
 import { crashFor, drawDownMs, drawNode, type FaultContext } from "./fault_context.ts";
@@ -17,21 +21,21 @@ export function slowDisk(fault: FaultContext): void {
   const node = drawNode(fault);
   const { faults } = node.machine.disk;
   const typicalMs = fault.prng.pick([5, 30, 150]);
-  fault.note(`slow disk of node ${node.id}, ${typicalMs} ms per sync`);
+  fault.addToTimeline(`slow disk of node ${node.id}, ${typicalMs} ms per sync`);
   faults.syncLatency = { minMs: typicalMs / 4, typicalMs, tailChance: 0.1, tailMs: 10 * typicalMs };
   fault.onEnd(() => faults.syncLatency = healthyDisk().syncLatency);
 }
 
 export function diskStall(fault: FaultContext): void {
   const node = drawNode(fault);
-  fault.note(`disk of node ${node.id} stalls for ${fault.lastsMs} ms`);
+  fault.addToTimeline(`disk of node ${node.id} stalls for ${fault.lastsMs} ms`);
   node.machine.disk.stall(fault.lastsMs);
 }
 
 /** The writes that the failed fsync should have made durable may be lost. */
 export function syncError(fault: FaultContext): void {
   const node = drawNode(fault);
-  fault.note(`the next sync of node ${node.id} fails`);
+  fault.addToTimeline(`the next sync of node ${node.id} fails`);
   node.machine.disk.failNextSync();
 }
 
@@ -40,7 +44,9 @@ export function diskErrors(fault: FaultContext): void {
   const node = drawNode(fault);
   const { faults } = node.machine.disk;
   const kind = fault.prng.pick(["writeErrorChance", "readErrorChance"] as const);
-  fault.note(`${kind === "writeErrorChance" ? "writes" : "reads"} of node ${node.id} fail`);
+  fault.addToTimeline(
+    `${kind === "writeErrorChance" ? "writes" : "reads"} of node ${node.id} fail`,
+  );
   faults[kind] = fault.prng.pick([0.01, 0.1]);
   fault.onEnd(() => faults[kind] = 0);
 }
@@ -59,7 +65,7 @@ export function diskFull(fault: FaultContext): void {
   const isAnyDamaged = cluster.servers.some(({ rot }) => rot !== null);
   if (isAnyDamaged && nodes.some((node) => node === cluster.witness)) return;
   const ids = nodes.map(({ id }) => id).join(", ");
-  fault.note(`disks of nodes ${ids} are full for ${lastsMs} ms, ${leftBytes} bytes left`);
+  fault.addToTimeline(`disks of nodes ${ids} are full for ${lastsMs} ms, ${leftBytes} bytes left`);
   for (const { machine: { disk } } of nodes) {
     disk.faults.capacityBytes = disk.usedBytes + leftBytes;
     fault.after(lastsMs, () => disk.faults.capacityBytes = Infinity);
@@ -71,7 +77,7 @@ export function diskFull(fault: FaultContext): void {
  * torn writes.
  */
 export function earlyWriteBack(fault: FaultContext): void {
-  fault.note("kernels write back early");
+  fault.addToTimeline("kernels write back early");
   for (const { machine } of fault.cluster.nodes) machine.disk.faults.writeBackChance = 0.9;
   fault.onEnd(() => {
     for (const { machine } of fault.cluster.nodes) {
@@ -92,15 +98,15 @@ export function bitRot(fault: FaultContext): void {
   if (rot === null || !toleratesNodeLoss(fault) || node.rot !== null || node.lost) return;
   if (cluster.mayBeOnlyCopy(node)) return;
   if (prng.chance(0.8)) crashFor(fault, node, { kind: "kill", downMs: prng.range(10, 100) });
-  fault.note(`bit flip on the disk of node ${node.id}: ${rot.path} at ${rot.offset}`);
+  fault.addToTimeline(`bit flip on the disk of node ${node.id}: ${rot.path} at ${rot.offset}`);
   node.machine.disk.corrupt(rot);
   node.rot = rot;
   const isUndone = prng.chance(0.5);
   fault.onEnd(() => {
     // Undo the flip only if the node refused to start. A running node may have overwritten the byte
     // since.
-    if (!isUndone || !isRefusing(node) || node.rot !== rot) return;
-    fault.note(`the bit flip on node ${node.id} is undone`);
+    if (!isUndone || !isDownFromCorruption(node) || node.rot !== rot) return;
+    fault.addToTimeline(`the bit flip on node ${node.id} is undone`);
     node.machine.disk.corrupt(rot);
     node.rot = null;
     cluster.start(node);
@@ -155,7 +161,7 @@ export function damagedRejoin(fault: FaultContext): void {
   // The times after which a power loss interrupts each attempt to repair the node.
   const cutsMs = Array.from({ length: prng.pick([0, 0, 1, 3]) }, () => 4 * prng.fraction());
   if (!canLoseVoterData(fault, node)) return;
-  fault.note(`${kind} of node ${node.id}, whose data is corrupted while it is down`);
+  fault.addToTimeline(`${kind} of node ${node.id}, whose data is corrupted while it is down`);
   cluster.crash(node, kind);
   const damage = drawDamage(fault, node);
   for (const rot of damage) node.machine.disk.corrupt(rot);
@@ -217,10 +223,10 @@ class Operator {
   poll(): void {
     const node = this.#node;
     if (node.up && node.running !== null) {
-      this.#fault.note(`node ${node.id} is running: the corruption had no effect`);
+      this.#fault.addToTimeline(`node ${node.id} is running: the corruption had no effect`);
       node.rot = null;
       node.lost = false;
-    } else if (this.#isRejoinDue && isRefusing(node)) void this.#rejoin();
+    } else if (this.#isRejoinDue && isDownFromCorruption(node)) void this.#rejoin();
     else this.#pollLater();
   }
 
@@ -230,9 +236,9 @@ class Operator {
 
   /** Runs `raft recover rejoin` once. Schedules a retry if the command fails or is interrupted. */
   async #rejoin(): Promise<void> {
-    const { cluster, note, world } = this.#fault;
+    const { cluster, addToTimeline, world } = this.#fault;
     const node = this.#node;
-    note(`raft recover rejoin on node ${node.id}`);
+    addToTimeline(`raft recover rejoin on node ${node.id}`);
     node.inRepair = true;
     const runtime = node.machine.boot();
     let isOver = false;

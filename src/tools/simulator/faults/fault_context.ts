@@ -10,7 +10,7 @@ import {
   type SimulatedCluster,
   type SimulatedNode,
 } from "../cluster/simulated_cluster.ts";
-import { isExpected } from "../expected_error.ts";
+import { isExpectedError } from "../expected_error.ts";
 import type { Prng } from "../prng.ts";
 import type {
   FrameFault,
@@ -25,12 +25,12 @@ import type { LinkSelection } from "../world/simulated_network.ts";
 export interface FaultContext {
   readonly world: SimulatedWorld;
   readonly cluster: SimulatedCluster;
-  readonly frames: FrameFaults;
+  readonly frameFaults: FrameFaults;
   /** Using this generator does not affect the random choices of other faults. */
   readonly prng: Prng;
   readonly lastsMs: number;
   /** Adds a line to the timeline, prefixed with the fault's number. */
-  note(text: string): void;
+  addToTimeline(text: string): void;
   /** Runs `action` after `delayMs`, unless fault injection has stopped by then. */
   after(delayMs: number, action: () => void): void;
   /** Registers a cleanup action. It runs after `lastsMs`, or earlier if fault injection stops. */
@@ -41,7 +41,7 @@ export interface FaultContext {
 export type FaultAction = (fault: FaultContext) => void;
 
 /** The delay is often below one millisecond, so that a fault can land between two close events. */
-export function drawMomentMs(prng: Prng): number {
+export function drawShortDelayMs(prng: Prng): number {
   const longestMs = prng.pick([0, 0.25, 1, 4, 16]);
   return longestMs * prng.fraction();
 }
@@ -64,7 +64,7 @@ export function crashFor(
   crash: { readonly kind: "kill" | "power_loss"; readonly downMs: number },
 ): void {
   if (!node.up) return;
-  fault.note(`${crash.kind} of node ${node.id} for ${Math.round(crash.downMs)} ms`);
+  fault.addToTimeline(`${crash.kind} of node ${node.id} for ${Math.round(crash.downMs)} ms`);
   fault.cluster.crash(node, crash.kind);
   fault.cluster.startAfter(node, crash.downMs);
 }
@@ -80,7 +80,7 @@ export function othersThan(
   return names.filter((name) => name !== machineName(node.id));
 }
 
-export function tapUntilEnd(fault: FaultContext, tap: ClusterTap): void {
+export function observeUntilEnd(fault: FaultContext, tap: ClusterTap): void {
   fault.cluster.taps.add(tap);
   fault.onEnd(() => fault.cluster.taps.delete(tap));
 }
@@ -100,7 +100,9 @@ export function isolate(fault: FaultContext, node: SimulatedNode): void {
   const selection = way === "in"
     ? { from: others, to: alone, bothWays: false }
     : { from: alone, to: others, bothWays: way === "both" };
-  fault.note(`node ${node.id} is cut off (${way === "both" ? "both ways" : `${way}going`})`);
+  fault.addToTimeline(
+    `node ${node.id} is cut off (${way === "both" ? "both ways" : `${way}going`})`,
+  );
   cutUntilEnd(fault, selection);
 }
 
@@ -155,7 +157,7 @@ const QUERY = encodeKvQuery({ type: "get", key: new TextEncoder().encode("local"
  * Reads repeatedly from inside a node's process until the fault ends. This detects stale reads from
  * a deposed leader, which an external client rarely reaches in time.
  */
-export function readAt(fault: FaultContext, node: SimulatedNode): void {
+export function keepReadingOn(fault: FaultContext, node: SimulatedNode): void {
   const own = node.machine.runtime?.process;
   const { running } = node;
   if (own === undefined || running === null) return;
@@ -171,7 +173,7 @@ export function readAt(fault: FaultContext, node: SimulatedNode): void {
     running.raft.query(QUERY, { consistency, maxAgeMs: 0 }).then(({ index }) => {
       checkers.onRead({ committedIndex, index, servedBy: node.id, label });
     }).catch((error) => {
-      if (!isExpected(error)) defects.push(error);
+      if (!isExpectedError(error)) defects.push(error);
     });
     readStale(fault, node, running);
     if (own.alive) own.schedule(read, 2 * pauseMs * fault.prng.fraction());
@@ -201,6 +203,6 @@ function readStale(
   running.raft.query(QUERY, { consistency: "stale", maxAgeMs: 0 }).then(({ index, ageMs }) => {
     checkers.staleAge.onStaleRead({ askedAtMs, ageMs, rate, index, servedBy: node.id });
   }).catch((error) => {
-    if (!isExpected(error)) defects.push(error);
+    if (!isExpectedError(error)) defects.push(error);
   });
 }

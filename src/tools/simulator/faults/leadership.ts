@@ -6,19 +6,19 @@
  */
 import type { Role } from "../../../core/consensus/effects.ts";
 import { machineName, type SimulatedNode } from "../cluster/simulated_cluster.ts";
-import { isExpected } from "../expected_error.ts";
+import { isExpectedError } from "../expected_error.ts";
 import { healthyDisk } from "../world/simulated_disk.ts";
 import { healthyNetwork } from "../world/simulated_link.ts";
 import { armHardStateCrash } from "./crashes.ts";
 import {
   crashFor,
   cutUntilEnd,
-  drawMomentMs,
   drawNode,
+  drawShortDelayMs,
   type FaultContext,
   isolate,
-  readAt,
-  tapUntilEnd,
+  keepReadingOn,
+  observeUntilEnd,
 } from "./fault_context.ts";
 
 /**
@@ -31,22 +31,22 @@ export function leadershipTransfer(fault: FaultContext): void {
   const { leader } = cluster;
   const running = leader?.running ?? null;
   if (leader === null || running === null) return;
-  fault.note(
+  fault.addToTimeline(
     `node ${running.nodeId} is asked to transfer leadership to ` +
       `${target ?? "the most up-to-date node"}`,
   );
   running.raft.transferLeadership(target).catch((error) => {
-    if (!isExpected(error)) throw error;
+    if (!isExpectedError(error)) throw error;
   });
-  readAt(fault, leader);
-  if (prng.chance(0.5)) fault.after(drawMomentMs(prng), () => isolate(fault, leader));
+  keepReadingOn(fault, leader);
+  if (prng.chance(0.5)) fault.after(drawShortDelayMs(prng), () => isolate(fault, leader));
 }
 
 export function gracefulStop(fault: FaultContext): void {
   const node = drawNode(fault);
   const { running } = node;
   if (running === null || !node.up) return;
-  fault.note(`node ${node.id} is asked to stop`);
+  fault.addToTimeline(`node ${node.id} is asked to stop`);
   void running.stop({ handOver: true });
 }
 
@@ -55,14 +55,14 @@ export function deposedLeader(fault: FaultContext): void {
   const { cluster, prng } = fault;
   const { leader } = cluster;
   if (leader === null || cluster.nodes.length < 2) return;
-  readAt(fault, leader);
+  keepReadingOn(fault, leader);
   const ways = [isolate, pauseLeader, restartVoters, restartVoters];
   prng.pick(ways)(fault, leader);
 }
 
 /** After the leader resumes, it may serve a read before it learns that it was deposed. */
 function pauseLeader(fault: FaultContext, leader: SimulatedNode): void {
-  fault.note(`leader ${leader.id} is paused for ${fault.lastsMs} ms`);
+  fault.addToTimeline(`leader ${leader.id} is paused for ${fault.lastsMs} ms`);
   const frozen = leader.machine.runtime?.process;
   frozen?.pause();
   fault.onEnd(() => frozen?.resume());
@@ -81,7 +81,9 @@ function restartVoters(fault: FaultContext, leader: SimulatedNode): void {
   const clients = world.machines.map(({ name }) => name).filter((name) => !nodes.has(name));
   const to = [machineName(cutOff!.id), ...(prng.chance(0.7) ? clients : [])];
   const selection = { from: [machineName(leader.id)], to, bothWays: prng.chance(0.5) };
-  fault.note(`leader ${leader.id} cannot reach node ${cutOff!.id}, and the other nodes restart`);
+  fault.addToTimeline(
+    `leader ${leader.id} cannot reach node ${cutOff!.id}, and the other nodes restart`,
+  );
   cutUntilEnd(fault, selection);
   // The node's next election attempt comes after about the same delay as its first. Restart the
   // other voters within that time.
@@ -102,7 +104,7 @@ function restartVoters(fault: FaultContext, leader: SimulatedNode): void {
       });
     },
   };
-  tapUntilEnd(fault, tap);
+  observeUntilEnd(fault, tap);
 }
 
 /**
@@ -118,7 +120,7 @@ export function lateEntries(fault: FaultContext): void {
   if (leader === null || cluster.nodes.length < 2) return;
   const { faults } = leader.machine.disk;
   const typicalMs = prng.pick([200, 500, 1_000]);
-  fault.note(`slow reads of leader ${leader.id}, ${typicalMs} ms each`);
+  fault.addToTimeline(`slow reads of leader ${leader.id}, ${typicalMs} ms each`);
   faults.readLatency = { minMs: typicalMs / 2, typicalMs, tailChance: 0.3, tailMs: 3 * typicalMs };
   const undos: (() => void)[] = [];
   const reconnect = (): void => undos.splice(0).forEach((action) => action());
@@ -152,14 +154,14 @@ export function electionStorm(fault: FaultContext): void {
   if (cluster.nodes.length < 2) return;
   const typicalMs = prng.pick([0.5, 5, 20, 60]);
   world.network.faults.latency = { minMs: 0.25, typicalMs, tailChance: 0.2, tailMs: 5 * typicalMs };
-  fault.note(`election storm, messages take about ${typicalMs} ms`);
+  fault.addToTimeline(`election storm, messages take about ${typicalMs} ms`);
   const tap = {
     roleChanged: (node: SimulatedNode, { role }: { readonly role: Role }): void => {
       if (role === "candidate") {
-        fault.after(drawMomentMs(prng) + typicalMs, () => crashVoter(fault, node));
+        fault.after(drawShortDelayMs(prng) + typicalMs, () => crashVoter(fault, node));
       }
       if (role === "leader" && prng.chance(0.7)) {
-        fault.after(drawMomentMs(prng), () => isolateForAWhile(fault, node));
+        fault.after(drawShortDelayMs(prng), () => isolateForAWhile(fault, node));
       }
     },
   };
@@ -201,7 +203,7 @@ function removeOrDemoteNodes(fault: FaultContext, action: "remove" | "demote"): 
   const { cluster, prng } = fault;
   const ids = prng.shuffle(cluster.nodes.map(({ id }) => id)).slice(0, prng.pick([1, 1, 2]));
   if (!cluster.hasFormed || ids.length > cluster.spareCount || cluster.leader === null) return;
-  fault.note(`${action} node ${ids.join(" and ")}`);
+  fault.addToTimeline(`${action} node ${ids.join(" and ")}`);
   cluster.members.takeOut(ids, action);
   fault.onEnd(() => cluster.members.takeBack(ids));
 }

@@ -38,7 +38,7 @@ export function frameDuplication(fault: FaultContext): void {
 export function slowNetwork(fault: FaultContext): void {
   const { faults } = fault.world.network;
   const typicalMs = fault.prng.range(5, 80);
-  fault.note(`slow network, ${typicalMs} ms`);
+  fault.addToTimeline(`slow network, ${typicalMs} ms`);
   faults.latency = { minMs: typicalMs / 8, typicalMs, tailChance: 0.1, tailMs: 10 * typicalMs };
   fault.onEnd(() => faults.latency = healthyNetwork().latency);
 }
@@ -52,11 +52,11 @@ function injectFrameFault(
   what: string,
   verdict: (frame: ObservedFrame) => FrameVerdict,
 ): void {
-  const { prng, frames } = fault;
+  const { prng, frameFaults } = fault;
   const chance = prng.pick([0.02, 0.1, 0.3]);
   const betweenNodes = prng.chance(0.7);
-  fault.note(`${what} (${chance * 100} %${betweenNodes ? ", between nodes" : ""})`);
-  fault.onEnd(frames.add((frame) => {
+  fault.addToTimeline(`${what} (${chance * 100} %${betweenNodes ? ", between nodes" : ""})`);
+  fault.onEnd(frameFaults.add((frame) => {
     const { from, to } = frame;
     if (betweenNodes && !(isNodeHost(from) && isNodeHost(to))) return { kind: "deliver" };
     return prng.chance(chance) ? verdict(frame) : { kind: "deliver" };
@@ -66,13 +66,13 @@ function injectFrameFault(
 /** Splits the nodes into two groups that cannot reach each other. Clients may be split too. */
 export function partition(fault: FaultContext): void {
   const selection = drawPartition(fault, true);
-  fault.note(`partition of ${describePartition(selection)}`);
+  fault.addToTimeline(`partition of ${describePartition(selection)}`);
   cutUntilEnd(fault, selection);
 }
 
 export function oneWayPartition(fault: FaultContext): void {
   const selection = drawPartition(fault, false);
-  fault.note(`one-way partition of ${describePartition(selection)}`);
+  fault.addToTimeline(`one-way partition of ${describePartition(selection)}`);
   cutUntilEnd(fault, selection);
 }
 
@@ -80,7 +80,7 @@ export function flappingPartition(fault: FaultContext): void {
   const { prng, world } = fault;
   const selection = drawPartition(fault, prng.chance(0.7));
   const pauseMs = prng.pick([10, 50, 300]);
-  fault.note(`flapping partition of ${describePartition(selection)}`);
+  fault.addToTimeline(`flapping partition of ${describePartition(selection)}`);
   let isOver = false;
   const flap = (): void => {
     if (isOver) return;
@@ -108,7 +108,9 @@ export function partialPartition(fault: FaultContext): void {
       bothWays: false,
     }))
   );
-  fault.note(`partial partition: ${selections.map(describePartition).join(", ") || "nothing cut"}`);
+  fault.addToTimeline(
+    `partial partition: ${selections.map(describePartition).join(", ") || "nothing cut"}`,
+  );
   for (const selection of selections) world.network.cut(selection);
   fault.onEnd(() => selections.forEach((selection) => world.network.mend(selection)));
 }
@@ -126,12 +128,12 @@ export function halfOpenResets(fault: FaultContext): void {
 export function droppedConnections(fault: FaultContext): void {
   const { prng, world } = fault;
   if (prng.chance(0.3)) {
-    fault.note("all connections are silently dropped");
+    fault.addToTimeline("all connections are silently dropped");
     world.network.forget();
     return;
   }
   const node = drawNode(fault);
-  fault.note(`the connections of node ${node.id} are silently dropped`);
+  fault.addToTimeline(`the connections of node ${node.id} are silently dropped`);
   world.network.forget({ hosts: [machineName(node.id)] });
 }
 
@@ -145,7 +147,9 @@ export function slowLink(fault: FaultContext): void {
   const links = othersThan(fault, node).map((other) =>
     outgoing ? world.network.link(own, other) : world.network.link(other, own)
   );
-  fault.note(`slow ${outgoing ? "out" : "in"}going links of node ${node.id}, ${typicalMs} ms`);
+  fault.addToTimeline(
+    `slow ${outgoing ? "out" : "in"}going links of node ${node.id}, ${typicalMs} ms`,
+  );
   for (const link of links) link.latency = latency;
   fault.onEnd(() => {
     for (const link of links) link.latency = null;
@@ -164,7 +168,7 @@ export function lowBandwidthLink(fault: FaultContext): void {
     world.network.link(other, own),
   ]);
   const bytesPerMs = prng.pick([20, 100, 500]);
-  fault.note(`bandwidth of node ${node.id} is limited to ${bytesPerMs} bytes per ms`);
+  fault.addToTimeline(`bandwidth of node ${node.id} is limited to ${bytesPerMs} bytes per ms`);
   for (const link of links) link.bytesPerMs = bytesPerMs;
   fault.onEnd(() => {
     for (const link of links) link.bytesPerMs = Infinity;
@@ -192,6 +196,6 @@ function describePartition({ from, to, bothWays }: LinkSelection): string {
 
 function resetConnections(fault: FaultContext, halfOpen: boolean): void {
   const node = drawNode(fault);
-  fault.note(`${halfOpen ? "half-open " : ""}resets of node ${node.id}`);
+  fault.addToTimeline(`${halfOpen ? "half-open " : ""}resets of node ${node.id}`);
   fault.world.network.reset({ hosts: [machineName(node.id)], halfOpen });
 }

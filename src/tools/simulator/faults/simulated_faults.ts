@@ -39,7 +39,7 @@ export interface SimulatedFaultsOptions extends FaultPlan {
   readonly cluster: SimulatedCluster;
   readonly timeline: Timeline;
   /** The sequence numbers of the faults to inject, or null to inject all faults. */
-  readonly only: ReadonlySet<number> | null;
+  readonly selectedFaults: ReadonlySet<number> | null;
 }
 
 export class SimulatedFaults {
@@ -89,7 +89,7 @@ export class SimulatedFaults {
   }
 
   #scheduleFault(number: number): void {
-    const { world, everyMs, kinds, only } = this.#options;
+    const { world, everyMs, kinds, selectedFaults } = this.#options;
     const prng = world.prng.fork(`fault ${number}`);
     const pauseMs = prng.range(Math.ceil(everyMs / 2), Math.ceil((everyMs * 3) / 2));
     world.scheduler.schedule(() => {
@@ -97,7 +97,7 @@ export class SimulatedFaults {
       const kind = prng.pick(kinds);
       const { lastsMsMin, lastsMsMax } = this.#options;
       const lastsMs = prng.range(lastsMsMin, lastsMsMax);
-      if (only === null || only.has(number)) {
+      if (selectedFaults === null || selectedFaults.has(number)) {
         this.events.push({ number, kind, atMs: world.scheduler.nowMs });
         faultActions[kind](this.#createFaultContext(number, lastsMs, prng));
       }
@@ -110,10 +110,10 @@ export class SimulatedFaults {
     return {
       world,
       cluster,
-      frames: this.#frameFaults,
+      frameFaults: this.#frameFaults,
       prng,
       lastsMs,
-      note: (text) => timeline.add(`#${number} ${text}`),
+      addToTimeline: (text) => timeline.add(`#${number} ${text}`),
       after: (delayMs, action) => {
         world.scheduler.schedule(() => {
           if (!this.#stopped) action();

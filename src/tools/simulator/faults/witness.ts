@@ -12,11 +12,11 @@ import {
   type SimulatedCluster,
   type SimulatedNode,
 } from "../cluster/simulated_cluster.ts";
-import { arm, disrupt } from "./crashes.ts";
+import { armCrashPoint, crashOrIsolate } from "./crashes.ts";
 import {
   crashFor,
   drawDownMs,
-  drawMomentMs,
+  drawShortDelayMs,
   type FaultAction,
   type FaultContext,
   isolate,
@@ -36,14 +36,17 @@ interface WitnessContext extends FaultContext {
  */
 export const witnessCall: FaultAction = withWitness((fault) => {
   takeDownServers(fault, fault.lastsMs);
-  afterWitnessAppends(fault, () => disrupt(fault, fault.prng.pick([fault.witness, fault.leader])));
+  afterWitnessAppends(
+    fault,
+    () => crashOrIsolate(fault, fault.prng.pick([fault.witness, fault.leader])),
+  );
 });
 
 /** Activates the witness, and cuts its power while it stores the base or resets its log. */
 export const witnessBase: FaultAction = withWitness((fault) => {
   const { prng, witness } = fault;
   let left = prng.range(0, 20);
-  arm(fault, witness, {
+  armCrashPoint(fault, witness, {
     name: "around a base",
     matches: () => left-- === 0,
     verdict: prng.pick(["crash-before", "crash-after"] as const),
@@ -73,7 +76,7 @@ export const witnessRest: FaultAction = withWitness((fault) => {
     const isIdle = (node: SimulatedNode) =>
       node === leader && node.running?.status().witness?.isCalled === false;
     runAfterTrigger(fault, isIdle, () => {
-      fault.note(`witness ${witness.id} is made idle`);
+      fault.addToTimeline(`witness ${witness.id} is made idle`);
       takeDownServers(fault, drawDownMs(fault));
       fault.after(prng.range(0, 300), reconnect);
     });
@@ -111,7 +114,7 @@ export const witnessLeads: FaultAction = withWitness((fault) => {
     restore();
     if (prng.chance(0.4)) return;
     runAfterTrigger(fault, (node) => node === witness && node.watch.leadingTerm > 0, () => {
-      disrupt(fault, witness);
+      crashOrIsolate(fault, witness);
     });
   });
 });
@@ -163,8 +166,8 @@ function disruptMembershipChange(fault: WitnessContext): void {
     return left-- === 0;
   };
   runAfterTrigger(fault, isChange, () => {
-    fault.note(`the members change at entry ${seenIndex}`);
-    disrupt(fault, prng.pick([witness, cluster.leader ?? leader]));
+    fault.addToTimeline(`the members change at entry ${seenIndex}`);
+    crashOrIsolate(fault, prng.pick([witness, cluster.leader ?? leader]));
   });
 }
 
@@ -181,7 +184,7 @@ function runAfterTrigger(
   const check = (node: SimulatedNode): void => {
     if (!isTrigger(node)) return;
     taps.delete(tap);
-    fault.after(drawMomentMs(fault.prng), action);
+    fault.after(drawShortDelayMs(fault.prng), action);
   };
   const tap: ClusterTap = { appended: check, roleChanged: check };
   taps.add(tap);

@@ -21,13 +21,13 @@ interface Context {
   readonly prng: Prng;
 }
 
-interface Comeback {
+interface MemberReturnScenario {
   readonly name: string;
   readonly needsSpare: boolean;
   readonly run: (context: Context) => Promise<void>;
 }
 
-export const COMEBACKS: readonly Comeback[] = [
+export const COMEBACKS: readonly MemberReturnScenario[] = [
   { name: "names_swapped", needsSpare: false, run: swapDnsNames },
   { name: "old_process_returns", needsSpare: false, run: returnOldProcess },
   { name: "replaced_voter_returns", needsSpare: true, run: returnDuringReplacement },
@@ -60,7 +60,7 @@ async function swapDnsNames({ fleet, prng }: Context): Promise<void> {
   // Members may stay disconnected while the records are wrong, but not after they are corrected.
   const endMs = fleet.world.scheduler.nowMs + WRONG_RECORDS_MS;
   const isOver = (): boolean => isFullyConnected(fleet) || fleet.world.scheduler.nowMs >= endMs;
-  await fleet.until(isOver, "the records are due to be corrected");
+  await fleet.waitUntil(isOver, "the records are due to be corrected");
   fleet.timeline.add(`the records of ${stale} are corrected`);
   for (const name of [first, second]) network.resolve(stale, name, name);
   // Discovery forgets the addresses of the members that are connected.
@@ -80,15 +80,18 @@ async function returnOldProcess({ fleet, faults, prng }: Context): Promise<void>
   fleet.machines = fleet.machines.filter((one) => one !== old);
   const links = { from: [old.host], to: fleet.machines.map(({ host }) => host) };
   network.cut(links);
-  old.dns.set(old.address, false);
+  old.dns.setListed(old.address, false);
   old.isObserved = false;
-  old.onEnd = () => {};
+  old.onProcessEnd = () => {};
   moved.machine.disk.copyFrom(old.machine.disk);
   faults.supervise(moved);
   await awaitConnected(fleet);
   await writeLargeValues(fleet, 1);
   const { commitIndex } = leaderOf(fleet)!.node!.status();
-  await fleet.until(() => (moved.watch?.lastApplied ?? 0) >= commitIndex, "the copy has the write");
+  await fleet.waitUntil(
+    () => (moved.watch?.lastApplied ?? 0) >= commitIndex,
+    "the copy has the write",
+  );
   // A spare may have replaced the member first. The old process would then join as a new node.
   if (moved.identity!.nodeId !== nodeId) old.crash("power_loss");
   network.mend(links);
@@ -109,18 +112,18 @@ async function returnDuringReplacement({ fleet, prng }: Context): Promise<void> 
   paused.pause();
   const isReachable = () =>
     leader.node!.status().members.some(({ id, reachable }) => id === nodeId && reachable);
-  await fleet.until(() => !isReachable(), "the leader loses the voter");
+  await fleet.waitUntil(() => !isReachable(), "the leader loses the voter");
   await writeLargeValues(fleet, 32);
   await awaitRequest(fleet, leader.node!.triggerSnapshot());
   const isReplacing = () =>
     !fleet.rules.isMember(nodeId) || leaderOf(fleet)?.node?.status().joint === true;
-  await fleet.until(isReplacing, "the replacement begins", { everyMs: 0.25 });
+  await fleet.waitUntil(isReplacing, "the replacement begins", { everyMs: 0.25 });
   fleet.timeline.add(`${away.name} resumes, and the disks of the followers stall`);
   for (const one of followers) {
     one.machine.disk.stall(one === away ? STALL_MS - prng.range(0, 600) : STALL_MS);
   }
   paused.resume();
-  await fleet.until(() => away.identity!.nodeId !== nodeId, "the replaced voter has a new id");
+  await fleet.waitUntil(() => away.identity!.nodeId !== nodeId, "the replaced voter has a new id");
 }
 
 /** An operator removes a node that is down or paused. Its disk is emptied after it has exited. */
@@ -130,7 +133,7 @@ async function returnAfterRemoval({ fleet, faults, prng }: Context): Promise<voi
   const removed = prng.pick(fleet.machines.filter((one) => one !== leader));
   const paused = removed.machine.runtime!.process;
   fleet.timeline.add(`an operator removes ${removed.name}, which is unreachable`);
-  removed.onEnd = () => {};
+  removed.onProcessEnd = () => {};
   if (prng.chance(0.5)) paused.pause();
   else removed.crash("power_loss");
   const id = removed.identity!.nodeId;
@@ -150,17 +153,17 @@ async function awaitExit(
 ): Promise<void> {
   for (const isRestart of [false, true]) {
     if (isRestart) machine.start();
-    await fleet.until(() => machine.outcome !== null, `${machine.name} exits`);
-    if (machine.outcome instanceof expected) continue;
+    await fleet.waitUntil(() => machine.exitReason !== null, `${machine.name} exits`);
+    if (machine.exitReason instanceof expected) continue;
     throw new PropertyViolation(
       "Autopilot",
-      `${machine.name} exits for another reason: ${machine.outcome}`,
+      `${machine.name} exits for another reason: ${machine.exitReason}`,
     );
   }
 }
 
 function awaitConnected(fleet: SimulatedFleet): Promise<void> {
-  return fleet.until(() => isFullyConnected(fleet), "all members are connected to each other");
+  return fleet.waitUntil(() => isFullyConnected(fleet), "all members are connected to each other");
 }
 
 /** True if there is a leader, and every host is a member that is connected to all others. */
@@ -182,7 +185,7 @@ async function writeLargeValues(fleet: SimulatedFleet, count: number): Promise<v
 async function awaitRequest(fleet: SimulatedFleet, request: Promise<unknown>): Promise<void> {
   let isDone = false;
   request.then(() => isDone = true, fleet.onError);
-  await fleet.until(() => isDone, "a request completes", { everyMs: 10 });
+  await fleet.waitUntil(() => isDone, "a request completes", { everyMs: 10 });
 }
 
 function leaderOf({ machines }: SimulatedFleet): FleetMachine | undefined {

@@ -138,12 +138,15 @@ class Deployment {
       await fleet.runFor(this.#prng.range(0, this.#prng.chance(0.2) ? 4_000 : 200));
     }
     const calmAtMs = fleet.nowMs + BOOTSTRAP_FAULTS_MS;
-    await fleet.until(() => fleet.configuration !== null || fleet.nowMs >= calmAtMs, "time passes");
+    await fleet.waitUntil(
+      () => fleet.configuration !== null || fleet.nowMs >= calmAtMs,
+      "time passes",
+    );
     if (fleet.configuration === null) await this.#endFaults();
     await this.#awaitFullMembership("the cluster is bootstrapped");
     this.#faults.isCalm = false;
     const clients = this.#clients = this.#addClients();
-    await fleet.until(() => clients.answeredCount > 0, "a client receives a response");
+    await fleet.waitUntil(() => clients.answeredCount > 0, "a client receives a response");
     await (this.#options.isHasty
       ? this.#replaceHostsHastily(clients)
       : this.#replaceAllHosts(clients));
@@ -157,12 +160,12 @@ class Deployment {
     return fleetOutcome(this.#fleet, {
       seed,
       violation,
-      flags: isHasty ? ["--deployments", "--hasty"] : ["--deployments"],
+      modeFlags: isHasty ? ["--deployments", "--hasty"] : ["--deployments"],
       planText: `${counted(machineCount, "machine")} with ${voters} voters are replaced, ` +
         `${pace}; an unreachable voter is replaced after ${replaceAfterMs} ms`,
       operations: this.#clients?.calledCount ?? 0,
       faults: this.#faults.counts,
-      measured: {
+      measurements: {
         undecidedKeys: this.#undecidedKeyCount,
         electionTimeoutsToServe: this.#electionTimeoutsToServe,
       },
@@ -190,7 +193,7 @@ class Deployment {
   /** Waits until every host is a member, and all voters are on existing hosts. */
   #awaitFullMembership(what: string): Promise<void> {
     const fleet = this.#fleet;
-    return fleet.until(
+    return fleet.waitUntil(
       () =>
         fleet.hasVoters(this.#plan.voters) && fleet.machines.every((one) => fleet.isMember(one)),
       what,
@@ -211,8 +214,8 @@ class Deployment {
       }
       await this.#replaceHost(old);
       if (old !== returning) continue;
-      faults.count("old_machine_returns");
-      if (fleet.machines.some(({ host }) => host === old.host)) old.host = fleet.newHost();
+      faults.countFault("old_machine_returns");
+      if (fleet.machines.some(({ host }) => host === old.host)) old.host = fleet.newHostName();
       fleet.register(old);
       faults.supervise(old);
     }
@@ -223,9 +226,9 @@ class Deployment {
       const timeouts = (fleet.nowMs - calmAtMs) / TIMING.electionTimeoutMs;
       this.#electionTimeoutsToServe = Math.round(timeouts * 10) / 10;
     });
-    await fleet.until(() => clients.idle && this.#electionTimeoutsToServe !== null, "a write");
+    await fleet.waitUntil(() => clients.idle && this.#electionTimeoutsToServe !== null, "a write");
     clients.readAll();
-    await fleet.until(
+    await fleet.waitUntil(
       () => clients.idle && fleet.isHealthy(this.#plan.voters),
       "the cluster is healthy",
     );
@@ -243,7 +246,7 @@ class Deployment {
     );
     await this.#endFaults();
     await this.#awaitFullMembership("the cluster is complete");
-    faults.count(name);
+    faults.countFault(name);
     await run({ fleet, faults, prng });
     await this.#awaitFullMembership("the cluster is complete again");
     faults.isCalm = false;
@@ -255,7 +258,7 @@ class Deployment {
     const order = this.#plan.surge ? "come" : prng.pick(["same_address", "old_first", "new_first"]);
     if (order === "new_first") faults.supervise(fleet.add());
     await this.#awaitFullMembership(`${old.name} is safe to remove`);
-    faults.count(order === "come" ? "replaced_new_first" : `replaced_${order}`);
+    faults.countFault(order === "come" ? "replaced_new_first" : `replaced_${order}`);
     fleet.retire(old);
     // With five voters, also pause a node. A quorum remains, so the leader has two unreachable
     // voters that it could replace.
@@ -279,11 +282,11 @@ class Deployment {
     const added = previous.map(() => fleet.add());
     if (this.#plan.surge === "partition") faults.partition(added, PARTITION_MS);
     else {
-      faults.count("name_in_part");
+      faults.countFault("name_in_part");
       for (const one of added) {
         for (const old of previous) {
-          one.resolver.hidden.add(old.address);
-          old.resolver.hidden.add(one.address);
+          one.resolver.hiddenAddresses.add(old.address);
+          old.resolver.hiddenAddresses.add(one.address);
         }
       }
       await fleet.runFor(NAME_LATE_MS_MAX);
@@ -291,11 +294,11 @@ class Deployment {
     for (const machine of added) faults.supervise(machine);
     // Let only one member resolve the new hosts, and as late as the DNS delay allows.
     await fleet.runFor(NAME_LATE_MS_MAX);
-    previous[0]!.resolver.hidden.clear();
+    previous[0]!.resolver.hiddenAddresses.clear();
     // A node does not join a cluster that only connects to it, but the node must not bootstrap
     // another cluster either.
     if (this.#plan.surge === "name") await fleet.runFor(BOOTSTRAP_MS);
-    for (const { resolver } of fleet.machines) resolver.hidden.clear();
+    for (const { resolver } of fleet.machines) resolver.hiddenAddresses.clear();
     await this.#awaitFullMembership("the new machines have joined");
     faults.isCalm = false;
   }
@@ -304,7 +307,7 @@ class Deployment {
     const [fleet, faults, prng] = [this.#fleet, this.#faults, this.#prng];
     const previous = new Set(fleet.machines);
     const replace = (old: FleetMachine): void => {
-      faults.count("replaced_hastily");
+      faults.countFault("replaced_hastily");
       fleet.retire(old);
       faults.supervise(fleet.add(prng.chance(0.5) ? { host: old.host } : {}));
     };
@@ -322,11 +325,14 @@ class Deployment {
     clients.probe(() =>
       fleet.onError(new PropertyViolation("Lost majority", "a write succeeded without a majority"))
     );
-    const hasHint = ({ waitReason, logged }: FleetMachine): boolean =>
+    const hasHint = ({ waitReason, logLines }: FleetMachine): boolean =>
       RECOVERY.test(waitReason ?? "") ||
-      logged.some(({ fields }) => RECOVERY.test(String(fields["fix"])));
+      logLines.some(({ fields }) => RECOVERY.test(String(fields["fix"])));
     const awaitHints = () =>
-      fleet.until(() => fleet.machines.every(hasHint), "all nodes report the recovery procedure");
+      fleet.waitUntil(
+        () => fleet.machines.every(hasHint),
+        "all nodes report the recovery procedure",
+      );
     await awaitHints();
     // Replace the remaining old hosts, so that only the new hosts have a record that the cluster
     // existed.
@@ -337,7 +343,7 @@ class Deployment {
 
   #endFaults(): Promise<void> {
     this.#faults.isCalm = true;
-    for (const machine of this.#fleet.machines) machine.crashAtCall = 0;
-    return this.#fleet.until(() => this.#faults.areOver, "the faults are over");
+    for (const machine of this.#fleet.machines) machine.crashAtDiskCall = 0;
+    return this.#fleet.waitUntil(() => this.#faults.areOver, "the faults are over");
   }
 }

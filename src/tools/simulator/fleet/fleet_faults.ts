@@ -67,22 +67,26 @@ export class FleetFaults {
     let last: Step | "start" | null = null;
     const arm = (step: Step | "start"): void => {
       const { callCount } = machine.machine.disk;
-      if (this.isCalm || machine.crashAtCall > callCount) return;
+      if (this.isCalm || machine.crashAtDiskCall > callCount) return;
       if (!this.#prng.chance(STEP_CRASH_CHANCE)) return;
-      machine.crashAtCall = callCount + this.#prng.range(1, STEP_CALLS_MAX[step]);
+      machine.crashAtDiskCall = callCount + this.#prng.range(1, STEP_CALLS_MAX[step]);
       last = step;
     };
     machine.onStep = arm;
-    machine.onEnd = () => {
-      if (machine.outcome !== null) {
+    machine.onProcessEnd = () => {
+      if (machine.exitReason !== null) {
         if (this.#plan.onExit !== undefined) return this.#plan.onExit(machine);
-        const why = machine.outcome === "stopped" ? "it has stopped" : machine.outcome.message;
+        const why = machine.exitReason === "stopped"
+          ? "it has stopped"
+          : machine.exitReason.message;
         const message = `${machine.name} needs an operator: ${why}`;
         return this.#fleet.onError(new PropertyViolation("Autopilot", message));
       }
-      const step = machine.crashAtCall <= machine.machine.disk.callCount ? last : null;
-      if (step !== null) this.count(step === "aside" ? "crash_putting_aside" : "crash_arriving");
-      [last, machine.crashAtCall] = [null, 0];
+      const step = machine.crashAtDiskCall <= machine.machine.disk.callCount ? last : null;
+      if (step !== null) {
+        this.countFault(step === "aside" ? "crash_putting_aside" : "crash_arriving");
+      }
+      [last, machine.crashAtDiskCall] = [null, 0];
       const isWiped = step === "given" && machine.identity === null &&
         this.#prng.chance(WIPE_CHANCE);
       this.#scheduleFaultEnd(() =>
@@ -94,7 +98,7 @@ export class FleetFaults {
     return machine;
   }
 
-  count(kind: string): void {
+  countFault(kind: string): void {
     this.counts[kind] = (this.counts[kind] ?? 0) + 1;
   }
 
@@ -140,12 +144,12 @@ export class FleetFaults {
       return;
     }
     if (!victim.hasLeader || !fleet.isMember(victim) || watch!.lastApplied < 10) return;
-    if (fleet.machines.some(({ damage }) => damage !== null)) return;
+    if (fleet.machines.some(({ corruptedFile }) => corruptedFile !== null)) return;
     const what = this.#prng.chance(0.75) ? "log" : "identity";
-    this.count(`rotten_${what}`);
+    this.countFault(`rotten_${what}`);
     this.#corruptedHosts.add(victim);
     victim.crash("kill");
-    fleet.damage(victim, what);
+    fleet.corruptFile(victim, what);
   }
 
   #scheduleNextFault(): void {
@@ -166,8 +170,8 @@ export class FleetFaults {
     else if (kind === "rot") this.rot(victim);
     else if (kind === "name_fails") {
       this.#recordFaultStart(kind, `${victim.name} cannot resolve the name`);
-      victim.resolver.fails = true;
-      this.#scheduleFaultEnd(() => victim.resolver.fails = false);
+      victim.resolver.isFailing = true;
+      this.#scheduleFaultEnd(() => victim.resolver.isFailing = false);
     } else this.crash(victim, kind);
   }
 
@@ -182,12 +186,12 @@ export class FleetFaults {
     const fleet = this.#fleet;
     if (machine.isUp || !fleet.machines.includes(machine)) return;
     if (this.isCalm) return machine.start();
-    this.count("newcomer_wiped");
+    this.countFault("newcomer_wiped");
     this.supervise(fleet.wipe(machine));
   }
 
   #recordFaultStart(kind: string, text: string): void {
-    this.count(kind);
+    this.countFault(kind);
     this.#fleet.timeline.add(text);
   }
 

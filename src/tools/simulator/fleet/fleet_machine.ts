@@ -17,7 +17,7 @@ import { Raft } from "../../../server/library/raft.ts";
 import { declarationOf } from "../../../server/node/options/derived_options.ts";
 import type { NodeOptions, RaftOptions } from "../../../server/node/options/node_options.ts";
 import type { LogFields, Logger, LogLevel } from "../../../core/observability/logger.ts";
-import { decodeChecked } from "../../../core/storage/checked_message.ts";
+import { decodeChecksummed } from "../../../core/storage/checked_message.ts";
 import { identityPath, readIdentity } from "../../../core/storage/directory/identity_file.ts";
 import { type Address, ANY_INSTANCE, type Index, type NodeId } from "../../../base/types.ts";
 import { decodeIdentity, type Identity } from "../../../core/wire/messages/storage_codec.ts";
@@ -61,7 +61,7 @@ export interface FleetCommand {
   readonly node: Partial<NodeOptions> & { readonly electionTimeoutMs: number };
   /** For a node with a fixed id: `--id`, and one of `--peers`, `--bootstrap` and `--join`. */
   readonly named?: { readonly nodeId: NodeId; readonly formation: NodeOptions["formation"] };
-  /** The backup flags. The backup destination is the host's `mount`. */
+  /** The backup flags. The backup destination is the host's `backupMount`. */
   readonly backups?: {
     readonly everyMs: number;
     readonly keep: RetentionPolicy | null;
@@ -85,9 +85,9 @@ export interface FleetContext {
    * Returns the checkers for the node with this identity, or null if the node should not be
    * observed yet.
    */
-  checkersOf(identity: Identity, machine: FleetMachine): ClusterCheckers | null;
+  checkersForNode(identity: Identity, machine: FleetMachine): ClusterCheckers | null;
   /** Returns the checkers of the newest cluster with this id. */
-  checkersOfId(clusterId: string): ClusterCheckers | undefined;
+  checkersForCluster(clusterId: string): ClusterCheckers | undefined;
   readonly machines: readonly FleetMachine[];
   /** Records a defect, such as a property violation. */
   readonly onError: (error: unknown) => void;
@@ -105,7 +105,7 @@ export interface LogLine {
  */
 export type Step = "given" | "aside";
 
-interface Watched {
+interface NodeCheckers {
   readonly identity: Identity;
   readonly watch: NodeWatch;
   readonly rules: NodeRules;
@@ -118,7 +118,7 @@ export class FleetMachine {
   /** The DNS name that resolves to this host. */
   readonly dns: SimulatedDns;
   /** The host's mount of the backup store. */
-  mount: StoreMount | null = null;
+  backupMount: StoreMount | null = null;
   /** The host name to use for the next start. */
   host: string;
   command: FleetCommand;
@@ -126,26 +126,26 @@ export class FleetMachine {
   /** The autopilot's reason for not starting a node yet. */
   waitReason: string | null = null;
   /** "stopped" means a clean exit. Null while the autopilot runs, and after a crash. */
-  outcome: Error | "stopped" | null = null;
+  exitReason: Error | "stopped" | null = null;
   /** The messages logged since the process started. */
-  logged: LogLine[] = [];
+  logLines: LogLine[] = [];
   /** The file that was deliberately corrupted. Reset to null when a node starts successfully. */
-  damage: "log" | "identity" | null = null;
+  corruptedFile: "log" | "identity" | null = null;
   /** False if the checkers observe a copy of this host's node instead. */
   isObserved = true;
   /** Sequence number of the disk call at which the host loses power, or 0 for none. */
-  crashAtCall = 0;
+  crashAtDiskCall = 0;
   /**
-   * The callback must not crash the host synchronously. It must set `crashAtCall` or schedule an
+   * The callback must not crash the host synchronously. It must set `crashAtDiskCall` or schedule an
    * event.
    */
   onStep: (step: Step) => void = () => {};
   /** Returns true if this host is a witness that may leave its cluster for a restored one. */
   mayFollowRestore: () => boolean = () => false;
   /** Called after the host's process ends, for any reason. */
-  onEnd: () => void = () => {};
+  onProcessEnd: () => void = () => {};
   readonly #context: FleetContext;
-  #nodeCheckers: Watched | null = null;
+  #nodeCheckers: NodeCheckers | null = null;
   /** The id that the node was assigned but has not started with yet. */
   #assignedId: NodeId | null = null;
   #stopController = new AbortController();
@@ -188,7 +188,7 @@ export class FleetMachine {
   /** Null if the file is missing or corrupt. */
   get storedIdentity(): Identity | null {
     const bytes = this.machine.disk.content(identityPath(FLEET_DATA_PATH));
-    const checked = bytes && decodeChecked("identity", bytes);
+    const checked = bytes && decodeChecksummed("identity", bytes);
     return checked === null || typeof checked === "string" ? null : decodeIdentity(checked.message);
   }
 
@@ -200,18 +200,18 @@ export class FleetMachine {
     const runtime = this.machine.boot(this.host);
     const { findOptions, canSelfRepair, node, named, backups } = this.command;
     const { signal } = this.#stopController = new AbortController();
-    this.outcome = null;
-    this.logged = [];
+    this.exitReason = null;
+    this.logLines = [];
     this.#addToTimeline(`starts at ${this.host}`);
     runtime.process.onCrash(() => {
       this.node = null;
       this.waitReason = null;
       this.#nodeCheckers?.rules.ended();
-      this.onEnd();
+      this.onProcessEnd();
     });
     const end = (outcome: Error | "stopped"): void => {
       if (!runtime.process.alive) return;
-      this.outcome = outcome;
+      this.exitReason = outcome;
       this.#addToTimeline(outcome === "stopped" ? "has stopped" : `ends: ${outcome.message}`);
       this.crash("kill");
     };
@@ -223,9 +223,10 @@ export class FleetMachine {
       program: declarationOf(node),
       discovery: findOptions && { ...findOptions, resolver: this.resolver.discovery(this.address) },
       ...(named && { named: { ...named, address: this.address } }),
-      ...(backups && { backups: { ...backups, destination: this.mount!.destinationFor(runtime) } }),
+      ...(backups &&
+        { backups: { ...backups, destination: this.backupMount!.destinationFor(runtime) } }),
       onWaiting: (reason) => void (runtime.process.alive && (this.waitReason = reason)),
-      run: (overrides, started) => this.#runNode(runtime, { overrides, started }),
+      runNode: (overrides, started) => this.#runNode(runtime, { overrides, started }),
     }).then(() => end("stopped"), end);
   }
 
@@ -283,7 +284,7 @@ export class FleetMachine {
     };
     const node = await Raft.start(runtime, options as RaftOptions);
     this.node = node;
-    this.damage = null;
+    this.corruptedFile = null;
     started(node);
     if (this.#stopController.signal.aborted) void node.stop();
     const { error } = await node.stopped;
@@ -292,9 +293,9 @@ export class FleetMachine {
     if (error !== null) throw error;
   }
 
-  #attachCheckers(identity: Identity): Watched | null {
+  #attachCheckers(identity: Identity): NodeCheckers | null {
     const { scheduler } = this.#context.world;
-    const cluster = this.#context.checkersOf(identity, this);
+    const cluster = this.#context.checkersForNode(identity, this);
     if (cluster === null) return null;
     const { checkers } = cluster;
     const { nodeId, instanceId } = identity;
@@ -324,25 +325,25 @@ export class FleetMachine {
     return this.#nodeCheckers = { identity, watch, rules, cluster };
   }
 
-  #createObserver(runtime: SimulatedRuntime, watched: Watched): TappedObserver {
+  #createObserver(runtime: SimulatedRuntime, watched: NodeCheckers): TappedObserver {
     const { world: { scheduler }, onError } = this.#context;
     const { identity: { nodeId, deviatesSince }, watch, rules } = watched;
     const silenceMs = SILENCE_ELECTION_TIMEOUTS * this.command.node.electionTimeoutMs;
     return new TappedObserver(watched, {
-      alive: () => runtime.process.alive && this.isObserved,
+      isProcessAlive: () => runtime.process.alive && this.isObserved,
       onError,
-      isIntact: () => true,
-      installed: (index) => rules.installed(index),
-      appended: () => {
+      isDataIntact: () => true,
+      onSnapshotInstalled: (index) => rules.installed(index),
+      onAppended: () => {
         rules.appended();
         if (watch.leadingTerm === 0 || watch.configurationIndex !== watch.lastIndex) return;
         const facts = { leaderId: nodeId, sinceMs: scheduler.nowMs - silenceMs };
-        this.#checkFleetRules((fleet) => fleet.onJoint(watch.configuration!, facts));
+        this.#checkFleetRules((fleet) => fleet.onJointConfiguration(watch.configuration!, facts));
       },
-      alarmed: ({ message }) => {
+      onAlarm: ({ message }) => {
         if (deviatesSince === 0) onError(new PropertyViolation("State comparison", message));
       },
-      roleChanged: (state) => {
+      onRoleChanged: (state) => {
         if (state.role === "leader") {
           this.#addToTimeline(`becomes leader as node ${nodeId} in term ${state.term}`);
         }
@@ -364,7 +365,7 @@ export class FleetMachine {
 
   #onLog(line: LogLine): void {
     const { level, message, fields } = line;
-    this.logged.push(line);
+    this.logLines.push(line);
     const { reason, nodeId } = fields;
     const isAssigned = fields["code"] === "id_assigned";
     // Only messages about membership changes have a `nodes` field.
@@ -375,7 +376,7 @@ export class FleetMachine {
     const before = this.#assignedId;
     const id = this.#assignedId = nodeId as NodeId;
     if (before !== null) {
-      const cluster = this.#context.checkersOfId(String(fields["clusterId"]));
+      const cluster = this.#context.checkersForCluster(String(fields["clusterId"]));
       this.#checkFleetRules((rules) => rules.onReassigned(before, id), cluster);
     }
     this.onStep("given");
@@ -395,7 +396,7 @@ export class FleetMachine {
       }
       this.onStep("aside");
     }
-    if (number !== this.crashAtCall) return "ok";
+    if (number !== this.crashAtDiskCall) return "ok";
     this.#addToTimeline(`loses power during ${kind} of ${path}`);
     return number % 2 === 0 ? "crash-before" : "crash-after";
   }
@@ -406,7 +407,7 @@ export class FleetMachine {
    */
   get isOrphanedWitness(): boolean {
     const { identity } = this;
-    const configuration = this.#nodeCheckers?.cluster.rules.committed?.configuration;
+    const configuration = this.#nodeCheckers?.cluster.rules.committedConfiguration?.configuration;
     if (identity?.isWitness !== true || configuration === undefined) return false;
     return configuration.voters.every(({ id, address }) =>
       id === identity.nodeId ||

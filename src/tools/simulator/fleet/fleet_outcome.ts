@@ -16,9 +16,9 @@ export interface FleetOutcome {
 
 interface FleetRun extends Pick<SeedResult, "seed" | "violation" | "operations" | "faults"> {
   /** The flags of `raft simulate` that select the mode. */
-  readonly flags: readonly string[];
+  readonly modeFlags: readonly string[];
   readonly planText: string;
-  readonly measured?: Partial<SeedResult>;
+  readonly measurements?: Partial<SeedResult>;
 }
 
 export function fleetOutcome(fleet: SimulatedFleet, run: FleetRun): FleetOutcome {
@@ -28,7 +28,7 @@ export function fleetOutcome(fleet: SimulatedFleet, run: FleetRun): FleetOutcome
     seed,
     isOk: violation === null,
     violation,
-    replay: violation === null ? null : [...run.flags, "--seed", String(seed)],
+    replay: violation === null ? null : [...run.modeFlags, "--seed", String(seed)],
     virtualMs: Math.round(nowMs),
     events: world.scheduler.eventCount,
     operations: run.operations,
@@ -36,7 +36,7 @@ export function fleetOutcome(fleet: SimulatedFleet, run: FleetRun): FleetOutcome
     traceHash: world.trace.digest(),
     undecidedKeys: 0,
     electionTimeoutsToServe: null,
-    ...run.measured,
+    ...run.measurements,
   };
   const rest = violation === null
     ? [`trace ${result.traceHash}`]

@@ -9,18 +9,19 @@ import type { SimulatedWorld } from "../world/simulated_runtime.ts";
 
 /** One host's view of the DNS name. */
 export class Resolver {
-  fails = false;
-  readonly hidden: Set<Address> = new Set();
+  isFailing = false;
+  readonly hiddenAddresses: Set<Address> = new Set();
   /** The latest change that this resolver has seen for each address. */
-  readonly known: Map<Address, { readonly change: number; readonly isListed: boolean }> = new Map();
+  readonly seenChanges: Map<Address, { readonly change: number; readonly isListed: boolean }> =
+    new Map();
 
   /** A static `--find` address list, or null if the host uses DNS. */
   list: readonly Address[] | null = null;
 
   get addresses(): readonly Address[] {
     return this.list ??
-      [...this.known].flatMap(([address, { isListed }]) =>
-        isListed && !this.hidden.has(address) ? [address] : []
+      [...this.seenChanges].flatMap(([address, { isListed }]) =>
+        isListed && !this.hiddenAddresses.has(address) ? [address] : []
       ).sort((a, b) => a < b ? -1 : 1);
   }
 
@@ -28,11 +29,11 @@ export class Resolver {
   discovery(own: Address): Discovery {
     // A node with a static list gets its own address from `--advertise`.
     const knowsOwn = (): boolean =>
-      this.list !== null || (!this.fails && this.addresses.includes(own));
+      this.list !== null || (!this.isFailing && this.addresses.includes(own));
     return {
       source: "raft.example",
       addresses: () =>
-        this.fails
+        this.isFailing
           ? Promise.reject(new Error("the name server does not respond"))
           : Promise.resolve(this.addresses),
       ownAddress: (stored) => Promise.resolve(stored !== null || knowsOwn() ? own : null),
@@ -62,16 +63,16 @@ export class SimulatedDns {
     return resolver;
   }
 
-  set(address: Address, isListed: boolean): void {
+  setListed(address: Address, isListed: boolean): void {
     if (isListed) this.#listedAddresses.add(address);
     else this.#listedAddresses.delete(address);
     for (const resolver of this.#resolvers) this.#propagateToResolver(resolver, address);
   }
 
-  #propagateToResolver({ known }: Resolver, address: Address): void {
+  #propagateToResolver({ seenChanges }: Resolver, address: Address): void {
     const update = { change: this.#changeCount += 1, isListed: this.#listedAddresses.has(address) };
     this.#world.scheduler.schedule(() => {
-      if ((known.get(address)?.change ?? 0) < update.change) known.set(address, update);
+      if ((seenChanges.get(address)?.change ?? 0) < update.change) seenChanges.set(address, update);
     }, this.#prng.range(0, this.#delayMsMax));
   }
 }

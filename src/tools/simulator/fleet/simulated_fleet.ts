@@ -71,16 +71,16 @@ export class SimulatedFleet {
 
   /** The committed configuration, or null before the cluster is bootstrapped. */
   get configuration(): Configuration | null {
-    return this.rules.committed?.configuration ?? null;
+    return this.rules.committedConfiguration?.configuration ?? null;
   }
 
-  newHost(): string {
+  newHostName(): string {
     return hostName(this.#hostCount += 1);
   }
 
   /** Creates a host with an empty disk, but does not start it. */
   add(
-    { host = this.newHost(), command = this.#options.command, dns = this.name }: Partial<
+    { host = this.newHostName(), command = this.#options.command, dns = this.name }: Partial<
       Pick<FleetMachine, "host" | "command" | "dns">
     > = {},
   ): FleetMachine {
@@ -93,14 +93,14 @@ export class SimulatedFleet {
 
   register(machine: FleetMachine): void {
     this.machines = [...this.machines, machine];
-    machine.dns.set(machine.address, true);
+    machine.dns.setListed(machine.address, true);
   }
 
   retire(machine: FleetMachine): void {
     this.timeline.add(`${machine.name} is removed`);
     this.machines = this.machines.filter((other) => other !== machine);
     machine.crash("power_loss");
-    machine.dns.set(machine.address, false);
+    machine.dns.setListed(machine.address, false);
   }
 
   /** Replaces a host with one that has the same address and start options, but an empty disk. */
@@ -108,21 +108,21 @@ export class SimulatedFleet {
     this.retire(machine);
     const empty = this.add({ host: machine.host, command: machine.command, dns: machine.dns });
     empty.resolver.list = machine.resolver.list;
-    empty.mount = machine.mount;
+    empty.backupMount = machine.backupMount;
     return empty;
   }
 
   /** This fleet has only one cluster, so all nodes share the same checkers. */
-  checkersOf(_identity: Identity, _machine: FleetMachine): ClusterCheckers | null {
+  checkersForNode(_identity: Identity, _machine: FleetMachine): ClusterCheckers | null {
     return this;
   }
 
-  checkersOfId(_clusterId: string): ClusterCheckers | undefined {
+  checkersForCluster(_clusterId: string): ClusterCheckers | undefined {
     return this;
   }
 
   /** Corrupts one byte of a host's log or identity file. The host must be down. */
-  damage(machine: FleetMachine, what: "log" | "identity"): void {
+  corruptFile(machine: FleetMachine, what: "log" | "identity"): void {
     const { disk } = machine.machine;
     const folder = `${FLEET_DATA_PATH}/log`;
     const path = what === "log"
@@ -134,13 +134,13 @@ export class SimulatedFleet {
     const offset = this.world.prng.fork(`damage ${this.nowMs}`).range(half >> 1, half);
     this.timeline.add(`a byte on the disk of ${machine.name} is corrupted: ${path} at ${offset}`);
     disk.corrupt({ path, offset, mask: content[offset] === 1 ? 2 : 1 });
-    machine.damage = what;
+    machine.corruptedFile = what;
   }
 
   /** Returns undefined if the member's data directory is lost or corrupt. */
   machineOf({ instanceId }: Member): FleetMachine | undefined {
-    return this.machines.find(({ identity, damage }) =>
-      damage === null && identity?.instanceId === instanceId
+    return this.machines.find(({ identity, corruptedFile }) =>
+      corruptedFile === null && identity?.instanceId === instanceId
     );
   }
 
@@ -181,7 +181,7 @@ export class SimulatedFleet {
    * Runs the simulation until `holds` returns true, or throws after `WAIT_MS_MAX`. `what` completes
    * the message "timed out waiting until ...".
    */
-  async until(
+  async waitUntil(
     holds: () => boolean,
     what: string,
     { everyMs = POLL_MS }: { readonly everyMs?: number } = {},

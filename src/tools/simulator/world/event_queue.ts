@@ -3,7 +3,7 @@
  * order. Most events are due immediately, so these bypass the heap and go into a plain list.
  */
 import { assert } from "../../../base/assert.ts";
-import { ceilToStep } from "./latency.ts";
+import { ceilToTimeStep } from "./latency.ts";
 
 /** The process that an event belongs to. It blocks its events while it is crashed or paused. */
 export interface EventOwner {
@@ -47,7 +47,7 @@ export class EventQueue {
   }
 
   add(event: { callback: () => void; delayMs: number; owner: EventOwner | null }): ScheduledEvent {
-    const delayMs = event.delayMs > 0 ? ceilToStep(event.delayMs) : 0;
+    const delayMs = event.delayMs > 0 ? ceilToTimeStep(event.delayMs) : 0;
     assert(delayMs < Number.MAX_SAFE_INTEGER, () => `delayMs ${event.delayMs} is too large`);
     const added: ScheduledEvent = {
       timeMs: this.#nowMs + delayMs,

@@ -27,7 +27,7 @@ export interface Latency {
   readonly tailMs: number;
 }
 
-export function ceilToStep(timeMs: number): number {
+export function ceilToTimeStep(timeMs: number): number {
   return Math.ceil(timeMs * STEPS_PER_MS) / STEPS_PER_MS;
 }
 
@@ -37,7 +37,9 @@ export function drawLatencyMs(prng: Prng, latency: Latency): number {
   if (latency.typicalMs === 0 && latency.tailChance === 0) return 0;
   if (latency.tailChance > 0 && prng.chance(latency.tailChance)) {
     assert(latency.typicalMs <= latency.tailMs, "typicalMs exceeds tailMs");
-    return ceilToStep(latency.typicalMs + (latency.tailMs - latency.typicalMs) * prng.fraction());
+    return ceilToTimeStep(
+      latency.typicalMs + (latency.tailMs - latency.typicalMs) * prng.fraction(),
+    );
   }
-  return ceilToStep(latency.minMs + (latency.typicalMs - latency.minMs) * prng.fraction());
+  return ceilToTimeStep(latency.minMs + (latency.typicalMs - latency.minMs) * prng.fraction());
 }

@@ -13,9 +13,9 @@ export interface PowerLoss {
    * Returns a function that decides, oldest first, whether each of the `count` unsynced directory
    * changes survives.
    */
-  names(count: number): () => boolean;
+  directoryChangeFilter(count: number): () => boolean;
   /** Returns the decisions for the next file whose directory entry survived. */
-  file(): FileLoss;
+  nextFileLoss(): FileLoss;
 }
 
 export interface FileLoss {
@@ -25,7 +25,7 @@ export interface FileLoss {
    */
   keepsSector(isChanged: boolean): boolean;
   /** Chooses the surviving size. `sizes` holds the durable size, followed by the unsynced sizes. */
-  size(sizes: readonly number[]): number;
+  survivingSize(sizes: readonly number[]): number;
 }
 
 export class RandomPowerLoss implements PowerLoss {
@@ -36,19 +36,19 @@ export class RandomPowerLoss implements PowerLoss {
   }
 
   /** Keeps either a prefix of the changes, as a journaling file system does, or a random subset. */
-  names(count: number): () => boolean {
+  directoryChangeFilter(count: number): () => boolean {
     const prng = this.#prng;
     const journal = prng.chance(0.5);
     let journalEnds = prng.range(0, count);
     return () => journal ? journalEnds-- > 0 : prng.chance(0.5);
   }
 
-  file(): FileLoss {
+  nextFileLoss(): FileLoss {
     const prng = this.#prng;
     const keepChance = prng.pick([0, 0.125, 0.5, 0.875, 1]);
     return {
       keepsSector: () => prng.chance(keepChance),
-      size: (sizes) => {
+      survivingSize: (sizes) => {
         if (keepChance === 1) return sizes[sizes.length - 1] as number;
         if (keepChance === 0) return sizes[0] as number;
         const one = prng.pick(sizes);

@@ -26,7 +26,7 @@ type Pages = Map<number, Uint8Array>;
 
 /** `mask` has one bit for each changed sector. Null `bytes` means a page of zeros. */
 interface PageChange {
-  readonly mask: number;
+  readonly sectorMask: number;
   readonly bytes: Uint8Array | null;
 }
 
@@ -140,8 +140,8 @@ export class SimulatedInode {
   completeSync(batch: SyncBatch): void {
     for (const done of this.#takeSyncsUpTo(batch)) {
       for (const [page, change] of done.pages) {
-        const whole = change.mask === ALL_SECTORS || !this.#failedPages.has(page);
-        if (change.mask === ALL_SECTORS) this.#failedPages.delete(page);
+        const whole = change.sectorMask === ALL_SECTORS || !this.#failedPages.has(page);
+        if (change.sectorMask === ALL_SECTORS) this.#failedPages.delete(page);
         if (whole) this.#replaceDurablePage(page, change.bytes);
         else mergePage(this.#durablePages, page, change);
       }
@@ -153,13 +153,13 @@ export class SimulatedInode {
   failSync(batch: SyncBatch): void {
     const fromMemory = this.#prng.chance(0.5);
     for (const failed of this.#takeSyncsUpTo(batch)) {
-      for (const [page, { mask }] of failed.pages) {
+      for (const [page, { sectorMask }] of failed.pages) {
         this.#failedPages.add(page);
-        let clean = mask & ~(this.#dirtySectorMasks.get(page) ?? 0);
-        for (const later of this.#pendingSyncs) clean &= ~(later.pages.get(page)?.mask ?? 0);
+        let clean = sectorMask & ~(this.#dirtySectorMasks.get(page) ?? 0);
+        for (const later of this.#pendingSyncs) clean &= ~(later.pages.get(page)?.sectorMask ?? 0);
         if (!fromMemory || clean === 0 || page * PAGE_BYTES >= this.#sizeBytes) continue;
         mergePage(this.#cachedPages, page, {
-          mask: clean,
+          sectorMask: clean,
           bytes: this.#durablePages.get(page) ?? null,
         });
       }
@@ -173,37 +173,37 @@ export class SimulatedInode {
     for (const [page, mask] of this.#dirtySectorMasks) {
       const chosen = mask & this.#prng.uint32() & ALL_SECTORS;
       if (chosen === 0) continue;
-      const change = { mask: chosen, bytes: this.#cachedPages.get(page) ?? null };
+      const change = { sectorMask: chosen, bytes: this.#cachedPages.get(page) ?? null };
       const own = this.#isForked ? undefined : this.#durablePages.get(page);
       if (own === undefined) mergePage(this.#durablePages, page, change);
       else copySectors(own, change);
     }
   }
 
-  losePower(loss: FileLoss = new RandomPowerLoss(this.#prng).file()): void {
+  losePower(loss: FileLoss = new RandomPowerLoss(this.#prng).nextFileLoss()): void {
     const last = this.beginSync();
     const sizes = [this.#durableSizeBytes];
     for (const batch of this.#takeSyncsUpTo(last)) {
       sizes.push(batch.sizeBytes);
-      for (const [page, { mask, bytes }] of batch.pages) {
-        const changed = changedSectors(this.#durablePages.get(page) ?? null, { mask, bytes });
+      for (const [page, { sectorMask, bytes }] of batch.pages) {
+        const changed = changedSectors(this.#durablePages.get(page) ?? null, { sectorMask, bytes });
         let kept = 0;
         for (let sector = 0; sector < SECTORS_PER_PAGE; sector++) {
           const bit = 1 << sector;
           if (loss.keepsSector((changed & bit) !== 0)) kept |= bit;
         }
         if ((kept & changed) === 0) continue;
-        mergePage(this.#durablePages, page, { mask: kept & changed, bytes });
+        mergePage(this.#durablePages, page, { sectorMask: kept & changed, bytes });
       }
     }
     this.#cachedPages = new Map(this.#durablePages);
     this.#dirtySectorMasks.clear();
     this.#failedPages.clear();
-    this.#resetSize(loss.size(sizes));
+    this.#resetSize(loss.survivingSize(sizes));
   }
 
   /** Recycles the pages after the removal of the file is durable. */
-  removed(): void {
+  recyclePages(): void {
     if (this.openCount > 0 || this.#isForked || this.#pendingSyncs.length > 0) return;
     for (const bytes of this.#cachedPages.values()) this.#pagePool.push(bytes);
     this.#cachedPages.clear();
@@ -238,7 +238,7 @@ export class SimulatedInode {
         const durable = this.#durablePages.get(page) ?? null;
         if (!pending.has(page) && changedSectors(durable, change) === 0) continue;
         pending.add(page);
-        changes.push(`${page}:${change.mask}:${pageChecksum(change.bytes)}`);
+        changes.push(`${page}:${change.sectorMask}:${pageChecksum(change.bytes)}`);
       }
       return `${sizeBytes}(${changes.join(" ")})`;
     });
@@ -268,8 +268,8 @@ export class SimulatedInode {
 
   #dirtyPages(): SyncBatch["pages"] {
     const pages = new Map<number, PageChange>();
-    for (const [page, mask] of this.#dirtySectorMasks) {
-      pages.set(page, { mask, bytes: this.#cachedPages.get(page) ?? null });
+    for (const [page, sectorMask] of this.#dirtySectorMasks) {
+      pages.set(page, { sectorMask, bytes: this.#cachedPages.get(page) ?? null });
     }
     return pages;
   }
@@ -326,7 +326,7 @@ export class SimulatedInode {
 function changedSectors(durable: Uint8Array | null, change: PageChange): number {
   let changed = 0;
   for (let sector = 0; sector < SECTORS_PER_PAGE; sector++) {
-    if ((change.mask & (1 << sector)) === 0) continue;
+    if ((change.sectorMask & (1 << sector)) === 0) continue;
     for (let at = sector * SECTOR_BYTES; at < (sector + 1) * SECTOR_BYTES; at++) {
       if ((durable?.[at] ?? 0) === (change.bytes?.[at] ?? 0)) continue;
       changed |= 1 << sector;
@@ -356,9 +356,9 @@ function mergePage(pages: Pages, page: number, change: PageChange): void {
   pages.set(page, merged);
 }
 
-function copySectors(target: Uint8Array, { mask, bytes }: PageChange): void {
+function copySectors(target: Uint8Array, { sectorMask, bytes }: PageChange): void {
   for (let sector = 0; sector < SECTORS_PER_PAGE; sector++) {
-    if ((mask & (1 << sector)) === 0) continue;
+    if ((sectorMask & (1 << sector)) === 0) continue;
     const start = sector * SECTOR_BYTES;
     const end = start + SECTOR_BYTES;
     if (bytes === null) target.fill(0, start, end);

@@ -7,7 +7,7 @@
  */
 import { assert } from "../../../base/assert.ts";
 import type { Prng } from "../prng.ts";
-import { ceilToStep, drawLatencyMs, type Latency } from "./latency.ts";
+import { ceilToTimeStep, drawLatencyMs, type Latency } from "./latency.ts";
 import type { SimulatedScheduler } from "./simulated_scheduler.ts";
 
 export interface Packet {
@@ -74,7 +74,7 @@ export class SimulatedLink {
     const latency = loopback ? faults.loopbackLatency : this.latency ?? faults.latency;
     let leavesMs = Math.max(scheduler.nowMs, this.#stalledUntilMs);
     if (this.bytesPerMs !== Infinity) {
-      leavesMs = Math.max(leavesMs, this.#busyUntilMs) + ceilToStep(bytes / this.bytesPerMs);
+      leavesMs = Math.max(leavesMs, this.#busyUntilMs) + ceilToTimeStep(bytes / this.bytesPerMs);
       this.#busyUntilMs = leavesMs;
     }
     return leavesMs + drawLatencyMs(prng, latency);

@@ -15,8 +15,8 @@ type Node = SimulatedDirectory | SimulatedInode;
 
 class SimulatedDirectory {
   /** The entries that processes see, including unsynced changes. */
-  readonly visible = new Map<string, Node>();
-  readonly durable = new Map<string, Node>();
+  readonly visibleEntries = new Map<string, Node>();
+  readonly durableEntries = new Map<string, Node>();
 }
 
 /** A null `node` removes the entry. */
@@ -30,7 +30,7 @@ interface NameChange {
 interface NameOperation {
   readonly changes: readonly NameChange[];
   /** The modified directories that have not been synced yet. */
-  readonly unsynced: Set<SimulatedDirectory>;
+  readonly unsyncedDirectories: Set<SimulatedDirectory>;
   /** The file that this operation deletes, if any. */
   readonly removed?: SimulatedInode | undefined;
 }
@@ -84,7 +84,7 @@ export class SimulatedNamespace {
 
   /** The names are sorted by UTF-16 code unit. */
   list(path: string): string[] {
-    return [...this.#resolveDirectory(path).visible.keys()].sort((one, other) =>
+    return [...this.#resolveDirectory(path).visibleEntries.keys()].sort((one, other) =>
       one < other ? -1 : 1
     );
   }
@@ -93,7 +93,7 @@ export class SimulatedNamespace {
   makeDirectory(path: string): void {
     let directory = this.#root;
     for (const name of pathSegments(path)) {
-      const known = directory.visible.get(name);
+      const known = directory.visibleEntries.get(name);
       if (known instanceof SimulatedInode) throw fileError("ENOTDIR", path);
       const next = known ?? new SimulatedDirectory();
       if (known === undefined) this.#changeEntries([{ directory, name, node: next }]);
@@ -122,7 +122,7 @@ export class SimulatedNamespace {
   }
 
   removeDirectory(path: string): void {
-    if (this.#resolveDirectory(path).visible.size > 0) throw fileError("ENOTEMPTY", path);
+    if (this.#resolveDirectory(path).visibleEntries.size > 0) throw fileError("ENOTEMPTY", path);
     const entry = this.#locateEntryOrThrow(path);
     this.#changeEntries([{ directory: entry.parent, name: entry.name, node: null }]);
   }
@@ -131,16 +131,16 @@ export class SimulatedNamespace {
   beginSync(path: string): () => void {
     const directory = this.#resolveDirectory(path);
     const covered = this.#unsyncedOperations.filter((operation) =>
-      operation.unsynced.has(directory)
+      operation.unsyncedDirectories.has(directory)
     );
     return () => {
-      for (const operation of covered) operation.unsynced.delete(directory);
-      this.#persistOperations((operation) => operation.unsynced.size === 0);
+      for (const operation of covered) operation.unsyncedDirectories.delete(directory);
+      this.#persistOperations((operation) => operation.unsyncedDirectories.size === 0);
     };
   }
 
   losePower(loss: PowerLoss = new RandomPowerLoss(this.#prng)): void {
-    const keepsName = loss.names(this.#unsyncedOperations.length);
+    const keepsName = loss.directoryChangeFilter(this.#unsyncedOperations.length);
     this.#persistOperations(() => keepsName());
     this.#unsyncedOperations = [];
     this.#revertToDurable(this.#root, loss);
@@ -160,18 +160,18 @@ export class SimulatedNamespace {
       return made;
     };
     const fill = (from: SimulatedDirectory, to: SimulatedDirectory) => {
-      for (const [name, node] of from.visible) to.visible.set(name, copyOf(node));
-      for (const [name, node] of from.durable) to.durable.set(name, copyOf(node));
+      for (const [name, node] of from.visibleEntries) to.visibleEntries.set(name, copyOf(node));
+      for (const [name, node] of from.durableEntries) to.durableEntries.set(name, copyOf(node));
     };
     fill(this.#root, copy.#root);
     const directoryOf = (directory: SimulatedDirectory) => copyOf(directory) as SimulatedDirectory;
-    copy.#unsyncedOperations = this.#unsyncedOperations.map(({ changes, unsynced }) => ({
+    copy.#unsyncedOperations = this.#unsyncedOperations.map(({ changes, unsyncedDirectories }) => ({
       changes: changes.map(({ directory, name, node }) => ({
         directory: directoryOf(directory),
         name,
         node: node === null ? null : copyOf(node),
       })),
-      unsynced: new Set([...unsynced].map(directoryOf)),
+      unsyncedDirectories: new Set([...unsyncedDirectories].map(directoryOf)),
     }));
     return copy;
   }
@@ -189,7 +189,7 @@ export class SimulatedNamespace {
       if (node instanceof SimulatedInode) {
         lines.push(`${number} file ${node.fingerprint()}`);
       } else {
-        const names = [node.durable, node.visible].map((map) =>
+        const names = [node.durableEntries, node.visibleEntries].map((map) =>
           [...map].sort(([one], [other]) => one < other ? -1 : 1)
             .map(([name, child]) => `${name}=${numberOf(child)}`)
             .join(" ")
@@ -199,11 +199,11 @@ export class SimulatedNamespace {
       return number;
     };
     numberOf(this.#root);
-    for (const { changes, unsynced } of this.#unsyncedOperations) {
+    for (const { changes, unsyncedDirectories } of this.#unsyncedOperations) {
       const texts = changes.map(({ directory, name, node }) =>
         `${numberOf(directory)}/${name}=${numberOf(node)}`
       );
-      lines.push(`${texts.join(" ")} unsynced ${[...unsynced].map(numberOf).join(" ")}`);
+      lines.push(`${texts.join(" ")} unsynced ${[...unsyncedDirectories].map(numberOf).join(" ")}`);
     }
     return lines.join("\n");
   }
@@ -211,7 +211,7 @@ export class SimulatedNamespace {
   usedBytes(): number {
     let bytes = 0;
     const add = (directory: SimulatedDirectory) => {
-      for (const node of directory.visible.values()) {
+      for (const node of directory.visibleEntries.values()) {
         if (node instanceof SimulatedInode) bytes += node.sizeBytes;
         else add(node);
       }
@@ -222,9 +222,9 @@ export class SimulatedNamespace {
 
   #changeEntries(changes: readonly NameChange[], removed?: SimulatedInode): void {
     assert(changes.length > 0, "the directory operation has no changes");
-    for (const change of changes) applyNameChange(change.directory.visible, change);
-    const unsynced = new Set(changes.map((change) => change.directory));
-    this.#unsyncedOperations.push({ changes, unsynced, removed });
+    for (const change of changes) applyNameChange(change.directory.visibleEntries, change);
+    const unsyncedDirectories = new Set(changes.map((change) => change.directory));
+    this.#unsyncedOperations.push({ changes, unsyncedDirectories, removed });
   }
 
   /**
@@ -238,8 +238,10 @@ export class SimulatedNamespace {
         blocked.get(change.directory)?.has(change.name) !== true
       );
       if (isDurable(operation) && free) {
-        for (const change of operation.changes) applyNameChange(change.directory.durable, change);
-        operation.removed?.removed();
+        for (const change of operation.changes) {
+          applyNameChange(change.directory.durableEntries, change);
+        }
+        operation.removed?.recyclePages();
         return false;
       }
       for (const { directory, name } of operation.changes) {
@@ -251,18 +253,18 @@ export class SimulatedNamespace {
   }
 
   #revertToDurable(directory: SimulatedDirectory, loss: PowerLoss): void {
-    directory.visible.clear();
-    for (const [name, node] of directory.durable) {
-      directory.visible.set(name, node);
+    directory.visibleEntries.clear();
+    for (const [name, node] of directory.durableEntries) {
+      directory.visibleEntries.set(name, node);
       if (node instanceof SimulatedDirectory) this.#revertToDurable(node, loss);
-      else node.losePower(loss.file());
+      else node.losePower(loss.nextFileLoss());
     }
   }
 
   #resolveDirectory(path: string): SimulatedDirectory {
     let directory = this.#root;
     for (const name of pathSegments(path)) {
-      const next = directory.visible.get(name);
+      const next = directory.visibleEntries.get(name);
       if (next === undefined) throw fileError("ENOENT", path);
       if (next instanceof SimulatedInode) throw fileError("ENOTDIR", path);
       directory = next;
@@ -276,11 +278,11 @@ export class SimulatedNamespace {
     if (name === undefined) throw fileError("EISDIR", path);
     let parent = this.#root;
     for (const above of names) {
-      const next = parent.visible.get(above);
+      const next = parent.visibleEntries.get(above);
       if (!(next instanceof SimulatedDirectory)) return null;
       parent = next;
     }
-    return { parent, name, node: parent.visible.get(name) ?? null };
+    return { parent, name, node: parent.visibleEntries.get(name) ?? null };
   }
 
   #locateEntryOrThrow(path: string): Location {

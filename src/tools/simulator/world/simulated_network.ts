@@ -50,7 +50,7 @@ class Host {
   }
 
   /** Ports are assigned round-robin, so that a number is not reused soon. */
-  freePort(): number {
+  allocatePort(): number {
     for (let tries = 0; tries <= PORT_MAX - EPHEMERAL_PORT_FIRST; tries++) {
       const port = this.nextPort;
       this.nextPort = port === PORT_MAX ? EPHEMERAL_PORT_FIRST : port + 1;
@@ -182,7 +182,7 @@ export class SimulatedNetwork {
     for (const [dialed, accepted] of connections) {
       const silent = options.halfOpen === true ? this.#prng.pick([dialed, accepted]) : null;
       for (const side of [dialed, accepted]) {
-        side.sever(side === silent ? null : drawLatencyMs(this.#prng, this.faults.latency));
+        side.injectReset(side === silent ? null : drawLatencyMs(this.#prng, this.faults.latency));
       }
     }
     return connections.length;
@@ -197,9 +197,9 @@ export class SimulatedNetwork {
     const connections = this.#connectionsOf(options.hosts);
     for (const [dialed, accepted] of connections) {
       const [first, second] = this.#prng.chance(0.5) ? [dialed, accepted] : [accepted, dialed];
-      first.cutOff();
-      if (this.#prng.chance(0.5)) second.cutOff();
-      else this.#scheduler.schedule(() => second.cutOff(), this.#prng.range(1, ONE_WAY_MS_MAX));
+      first.blackhole();
+      if (this.#prng.chance(0.5)) second.blackhole();
+      else this.#scheduler.schedule(() => second.blackhole(), this.#prng.range(1, ONE_WAY_MS_MAX));
     }
     return connections.length;
   }
@@ -245,7 +245,7 @@ export class SimulatedNetwork {
         const local = WILDCARDS.has(name) || LOOPBACKS.has(name) || name === host.name;
         if (!local) return fail("EADDRNOTAVAIL");
         if (host.ports.has(options.port)) return fail("EADDRINUSE");
-        const port = options.port === 0 ? host.freePort() : options.port;
+        const port = options.port === 0 ? host.allocatePort() : options.port;
         const open: OpenPort = { owner, options };
         host.ports.set(port, open);
         const close = () => this.#closeListener(host, port, open);
@@ -321,13 +321,13 @@ export class SimulatedNetwork {
       owner: open.owner,
       host: target,
       link: this.link(target.name, host.name),
-      remoteAddress: `${host.name}:${host.freePort()}`,
+      remoteAddress: `${host.name}:${host.allocatePort()}`,
       remoteHost: host.name,
     });
     dialed.certificate = this.certificates.get(target.name) ?? null;
     accepted.certificate = this.certificates.get(host.name) ?? null;
-    dialed.join(accepted);
-    accepted.join(dialed);
+    dialed.pairWith(accepted);
+    accepted.pairWith(dialed);
     this.#connections.set(dialed, accepted);
     open.owner.deliver(() => open.options.onConnection(accepted));
     return dialed;

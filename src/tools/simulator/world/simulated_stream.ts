@@ -124,7 +124,7 @@ export class SimulatedStream implements ByteStream {
     return this.#sendQueueBytes + (this.#splitter?.pendingBytes ?? 0);
   }
 
-  join(peer: SimulatedStream): void {
+  pairWith(peer: SimulatedStream): void {
     assert(peer !== this, "a stream was connected to itself");
     assert(this.#peer === null, "the stream is already connected");
     this.#peer = peer;
@@ -179,7 +179,7 @@ export class SimulatedStream implements ByteStream {
     this.#finishClose(null);
   }
 
-  break(code: string): void {
+  failWithCode(code: string): void {
     if (this.#closed) return;
     const message = `Connection with "${this.remoteAddress}" broke: ${code}`;
     this.#finishClose(new NetworkError(code, message));
@@ -189,17 +189,17 @@ export class SimulatedStream implements ByteStream {
    * Simulates a reset in the network. This side fails after `delayMs`, or on its next write if
    * `delayMs` is null.
    */
-  sever(delayMs: number | null): void {
+  injectReset(delayMs: number | null): void {
     this.#wasReset = true;
     this.#segmentsInFlight = [];
     if (delayMs === null) return;
-    this.#options.scheduler.schedule(() => this.break("ECONNRESET"), delayMs);
+    this.#options.scheduler.schedule(() => this.failWithCode("ECONNRESET"), delayMs);
   }
 
   /**
    * Silently drops all packets to this side. The peer notices when its retransmissions time out.
    */
-  cutOff(): void {
+  blackhole(): void {
     this.#isBlackholed = true;
     (this.#peer as SimulatedStream).#segmentsInFlight = [];
   }
@@ -294,8 +294,8 @@ export class SimulatedStream implements ByteStream {
     const peer = this.#peer as SimulatedStream;
     const mayBreak = segment.kind === "bytes" && faults.resetChance > 0;
     if (!mayBreak || !prng.chance(faults.resetChance)) return peer.#receive(segment);
-    this.sever(drawLatencyMs(prng, link.latency ?? faults.latency));
-    peer.sever(0);
+    this.injectReset(drawLatencyMs(prng, link.latency ?? faults.latency));
+    peer.injectReset(0);
   }
 
   #holdNextSegment(): boolean {
@@ -313,7 +313,7 @@ export class SimulatedStream implements ByteStream {
     const sinceMs = scheduler.nowMs;
     this.#heldSinceMs = sinceMs;
     scheduler.schedule(() => {
-      if (this.#heldSinceMs === sinceMs) this.break("ETIMEDOUT");
+      if (this.#heldSinceMs === sinceMs) this.failWithCode("ETIMEDOUT");
     }, faults.retransmitTimeoutMs);
   }
 
@@ -329,7 +329,7 @@ export class SimulatedStream implements ByteStream {
     if (this.#wasReset) return;
     if (segment.kind === "bytes") this.#receiveQueue.push(segment.bytes);
     else if (segment.kind === "fin") this.#finReceived = true;
-    else return this.break("ECONNRESET");
+    else return this.failWithCode("ECONNRESET");
     if (this.#isDeliveryScheduled) return;
     this.#isDeliveryScheduled = true;
     this.#options.owner.deliver(this.#deliveryCallback);
@@ -337,7 +337,7 @@ export class SimulatedStream implements ByteStream {
 
   #sendRst(): void {
     const peer = this.#peer as SimulatedStream;
-    this.#options.link.send({ arrive: () => peer.break("ECONNRESET"), hold: () => false });
+    this.#options.link.send({ arrive: () => peer.failWithCode("ECONNRESET"), hold: () => false });
   }
 
   /** Starts the retransmission timeout after the network silently dropped data from this side. */
@@ -345,7 +345,7 @@ export class SimulatedStream implements ByteStream {
     if (this.#unackedSinceMs !== null || this.#closed) return;
     const { scheduler, faults } = this.#options;
     this.#unackedSinceMs = scheduler.nowMs;
-    scheduler.schedule(() => this.break("ETIMEDOUT"), faults.retransmitTimeoutMs);
+    scheduler.schedule(() => this.failWithCode("ETIMEDOUT"), faults.retransmitTimeoutMs);
   }
 
   /** Retransmits to a powered-off host until it is back or the timeout expires. */
@@ -361,7 +361,7 @@ export class SimulatedStream implements ByteStream {
     scheduler.schedule(() => {
       if (this.#closed) return;
       const waitedMs = scheduler.nowMs - (this.#unackedSinceMs ?? 0);
-      if (waitedMs >= faults.retransmitTimeoutMs) return this.break("ETIMEDOUT");
+      if (waitedMs >= faults.retransmitTimeoutMs) return this.failWithCode("ETIMEDOUT");
       if (!link.isCut && peer.#options.host.up) peer.#sendRst();
       this.#scheduleRetransmit(Math.min(2 * delayMs, PROBE_MAX_MS));
     }, delayMs);

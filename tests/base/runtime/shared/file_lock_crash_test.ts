@@ -129,15 +129,15 @@ class Contender {
   }
 
   #starter(): LockContender {
-    const own: ProcessIdentity = { ...ownIdentity(), startTime: this.name };
+    const identity: ProcessIdentity = { ...ownIdentity(), startTime: this.name };
     const common = { files: this.#files(), holdSocket: () => null, closedSocket: null };
     if (this.#machine.hasKernelLock) {
       // Each process has its own PID namespace, so only the kernel lock shows which are alive.
-      const alone = { ...own, pidNamespace: this.name };
-      return { ...common, own: alone, kernelLock: this.#kernelLock(), isAlive: () => false };
+      const alone = { ...identity, pidNamespace: this.name };
+      return { ...common, identity: alone, kernelLock: this.#kernelLock(), isAlive: () => false };
     }
     const isAlive = ({ startTime }: ProcessIdentity) => this.#machine.isAlive(startTime);
-    return { ...common, own, kernelLock: null, isAlive };
+    return { ...common, identity, kernelLock: null, isAlive };
   }
 
   #files(): LockFiles {

@@ -124,7 +124,7 @@ describe("an accepted connection", () => {
     await eventually({
       what: "the watchdog to close the connections",
       async look() {
-        acceptedConnections.check(await readConnectionTables(), nowMs += UNREAD_MS_MAX);
+        acceptedConnections.closeStalled(await readConnectionTables(), nowMs += UNREAD_MS_MAX);
         return all.every(({ state }) => state.isClosed) || null;
       },
     });

@@ -15,11 +15,11 @@ async function sumOf({ name = "main.ts", main = MAIN, rules = RULES } = {}): Pro
   mkdirSync(join(folder.path, "lib"));
   writeFileSync(join(folder.path, name), main);
   writeFileSync(join(folder.path, "lib/rules.ts"), rules);
-  const library = () => Promise.resolve({});
+  const loadLibrary = () => Promise.resolve({});
   const { way, sum } = await checksumModule({
     path: join(folder.path, name),
     libraryName: "raft",
-    library,
+    loadLibrary,
   });
   return `${way} ${sum}`;
 }

@@ -56,11 +56,11 @@ describe("StalledConnections", () => {
       const one = connection(remoteHost);
       const connections = new StalledConnections();
       connections.add(one);
-      connections.check(line(ends, 50, 3), 0);
+      connections.closeStalled(line(ends, 50, 3), 0);
       one.writtenBytes += 10;
-      connections.check(line(ends, 60, 7), UNACKED_MS_MAX - 1);
+      connections.closeStalled(line(ends, 60, 7), UNACKED_MS_MAX - 1);
       assert.equal(one.ended, false);
-      connections.check(line(ends, 60, 7), UNACKED_MS_MAX);
+      connections.closeStalled(line(ends, 60, 7), UNACKED_MS_MAX);
       assert.equal(one.ended, true);
       connections.remove(one);
     });
@@ -70,11 +70,11 @@ describe("StalledConnections", () => {
     const one = { ...connection(IPV4.remoteHost), isClosing: true, unsentBytes: 10 };
     const connections = new StalledConnections();
     connections.add(one);
-    connections.check(HEAD, 0);
+    connections.closeStalled(HEAD, 0);
     one.unsentBytes = 0;
-    connections.check(line(IPV4.ends, 50, 0), 1);
+    connections.closeStalled(line(IPV4.ends, 50, 0), 1);
     assert.equal(one.ended, false);
-    connections.check(HEAD, 2);
+    connections.closeStalled(HEAD, 2);
     assert.equal(one.ended, true);
     connections.remove(one);
   });
@@ -83,10 +83,10 @@ describe("StalledConnections", () => {
     const one = { ...connection(IPV4.remoteHost), unsentBytes: 10 };
     const connections = new StalledConnections();
     connections.add(one);
-    connections.check("", 0);
+    connections.closeStalled("", 0);
     one.unsentBytes = 9;
-    assert.equal(connections.check("", UNREAD_MS_MAX), 0);
-    assert.equal(connections.check("", 2 * UNREAD_MS_MAX), 1);
+    assert.equal(connections.closeStalled("", UNREAD_MS_MAX), 0);
+    assert.equal(connections.closeStalled("", 2 * UNREAD_MS_MAX), 1);
     connections.remove(one);
   });
 
@@ -94,16 +94,16 @@ describe("StalledConnections", () => {
     const one = connection(IPV4.remoteHost);
     const connections = new StalledConnections();
     connections.add(one);
-    connections.check(line(IPV4.ends, 50, 2), 0);
+    connections.closeStalled(line(IPV4.ends, 50, 2), 0);
     // The retransmission count went down, so the peer acknowledged some data.
-    connections.check(line(IPV4.ends, 50, 1), UNACKED_MS_MAX);
+    connections.closeStalled(line(IPV4.ends, 50, 1), UNACKED_MS_MAX);
     // Three more signs of progress: the queue shrinks, stays equal despite a write, and empties.
-    connections.check(line(IPV4.ends, 50, 0), UNREAD_MS_MAX);
-    connections.check(line(IPV4.ends, 40, 0), 2 * UNREAD_MS_MAX);
+    connections.closeStalled(line(IPV4.ends, 50, 0), UNREAD_MS_MAX);
+    connections.closeStalled(line(IPV4.ends, 40, 0), 2 * UNREAD_MS_MAX);
     one.writtenBytes += 10;
-    connections.check(line(IPV4.ends, 40, 0), 3 * UNREAD_MS_MAX);
-    connections.check(HEAD, 4 * UNREAD_MS_MAX - 1);
-    connections.check(line(IPV4.ends, 40, 0), 4 * UNREAD_MS_MAX);
+    connections.closeStalled(line(IPV4.ends, 40, 0), 3 * UNREAD_MS_MAX);
+    connections.closeStalled(HEAD, 4 * UNREAD_MS_MAX - 1);
+    connections.closeStalled(line(IPV4.ends, 40, 0), 4 * UNREAD_MS_MAX);
     assert.equal(one.ended, false);
     connections.remove(one);
   });
@@ -112,10 +112,10 @@ describe("StalledConnections", () => {
     const one = connection(IPV4.remoteHost);
     const connections = new StalledConnections();
     connections.add(one);
-    connections.check(line(IPV4.ends, 50, 0), 0);
-    connections.check(line(IPV4.ends, 50, 0), UNREAD_MS_MAX - 1);
+    connections.closeStalled(line(IPV4.ends, 50, 0), 0);
+    connections.closeStalled(line(IPV4.ends, 50, 0), UNREAD_MS_MAX - 1);
     assert.equal(one.ended, false);
-    connections.check(line(IPV4.ends, 50, 0), UNREAD_MS_MAX);
+    connections.closeStalled(line(IPV4.ends, 50, 0), UNREAD_MS_MAX);
     assert.equal(one.ended, true);
     connections.remove(one);
   });
@@ -127,7 +127,7 @@ describe("acceptedConnections", () => {
   /** Advances time until a connection is closed. It stalls once the kernel buffers are full. */
   async function passTime(): Promise<void> {
     let nowMs = performance.now();
-    while (acceptedConnections.check(await readConnectionTables(), nowMs) === 0) {
+    while (acceptedConnections.closeStalled(await readConnectionTables(), nowMs) === 0) {
       nowMs += UNREAD_MS_MAX;
     }
   }

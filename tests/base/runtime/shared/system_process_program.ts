@@ -25,7 +25,7 @@ switch (what) {
     break;
   case "again": {
     const { spawnSync } = await import("node:child_process");
-    const [command = "", ...words] = host.ownCommand;
+    const [command = "", ...words] = host.selfCommand;
     const ran = spawnSync(command, [...words, "echo", ...rest], { encoding: "utf8" });
     await host.standardOutput.write(ran.stdout + ran.stderr);
     break;

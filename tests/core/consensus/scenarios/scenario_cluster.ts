@@ -42,13 +42,13 @@ export class ScenarioCluster extends CoreCluster {
   }
 
   override sent(node: CoreNode, to: NodeId, message: Message): void {
-    const lost = this.cuts.has(`${node.id}>${to}`) ? " (lost)" : "";
+    const lost = this.cutLinks.has(`${node.id}>${to}`) ? " (lost)" : "";
     this.#lines.push(`${node.id} -> ${to} ${describeMessage(message)}${lost}`);
     super.sent(node, to, message);
   }
 
-  override stepped(node: CoreNode, input: Input): void {
-    super.stepped(node, input);
+  override onStepped(node: CoreNode, input: Input): void {
+    super.onStepped(node, input);
     const members = membersOf(node);
     if (this.#lastMembers.get(node.id) !== members) {
       this.#lastMembers.set(node.id, members);
@@ -65,13 +65,13 @@ export class ScenarioCluster extends CoreCluster {
     this.#lines.push(`${node.id} installs a snapshot of ${node.baseIndex}`);
   }
 
-  override applied(node: CoreNode, index: Index): void {
-    super.applied(node, index);
+  override onApplied(node: CoreNode, index: Index): void {
+    super.onApplied(node, index);
     this.#lines.push(`${node.id} applies ${index}`);
   }
 
-  override readEnded(node: CoreNode, outcome: ReadOutcome): void {
-    super.readEnded(node, outcome);
+  override onReadEnded(node: CoreNode, outcome: ReadOutcome): void {
+    super.onReadEnded(node, outcome);
     const end = outcome.readIndex === null
       ? `fails: ${outcome.reason}`
       : `may be served once ${outcome.readIndex} is applied`;

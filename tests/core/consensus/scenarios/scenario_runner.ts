@@ -163,7 +163,7 @@ function transfer(node: CoreNode, target: string | undefined): void {
 function compact(node: CoreNode, index: number): void {
   if (node.appliedIndex > (node.storage.snapshot?.lastIncludedIndex ?? 0)) node.takeSnapshot();
   node.stepCompaction(index);
-  node.perform();
+  node.flushEffects();
 }
 
 function shownLog({ log, baseIndex }: CoreNode): string[] {

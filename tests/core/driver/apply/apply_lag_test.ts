@@ -40,7 +40,7 @@ class Follower {
   }
 
   wake(): void {
-    this.lag.report();
+    this.lag.reportLag();
   }
 
   /** Receives the next heartbeat, and stores the entries up to `storedIndex`. */

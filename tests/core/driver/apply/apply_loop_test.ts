@@ -65,7 +65,7 @@ class RecordingGate extends CommandGate {
     super(new KeyValueStore());
   }
 
-  override prepare({ bytes, count, starts, ends }: CommandsAhead): void {
+  override prefetch({ bytes, count, starts, ends }: CommandsAhead): void {
     const places = Array.from({ length: count }, (_, place) => place);
     this.prepared.push(places.map((place) => bytes.slice(starts[place], ends[place])));
   }
@@ -118,10 +118,10 @@ describe("ApplyLoop", () => {
     if (isCached) cache.push(batch);
     let last = NOTHING_APPLIED;
     const follower = {
-      hashDue: () => {},
-      ticked: () => {},
-      restored: () => {},
-      stuck: assert.ifError,
+      onHashDue: () => {},
+      onTickApplied: () => {},
+      onRestored: () => {},
+      onApplyFailed: assert.ifError,
       fail: assert.ifError,
       applied: (position: AppliedPosition) => {
         last = position;
@@ -130,7 +130,7 @@ describe("ApplyLoop", () => {
       },
     };
     const options = { clock, log, gate: new CommandGate(machine), appliedPosition: last };
-    new ApplyLoop(options, follower, { cache, proposals: new Proposals() }).advance(COUNT);
+    new ApplyLoop(options, follower, { cache, proposals: new Proposals() }).applyUpTo(COUNT);
     await clock.settle();
     assert.equal(last.index, COUNT);
     return { longestMs, last };

@@ -73,7 +73,7 @@ class HashGroup {
         node: { diverged: (index) => this.deviating.push(`${id} at ${index}`) },
       },
       driver,
-      { refuse: () => {} },
+      { refuseQueries: () => {} },
     );
     this.nodes.set(id, { ...node, comparison });
   }
@@ -82,7 +82,7 @@ class HashGroup {
   agree(index: Index, ids: readonly NodeId[] = [...this.nodes.keys()]): void {
     for (const id of ids) {
       this.nodes.get(id)!.at = index;
-      this.nodes.get(id)!.comparison.hashAt(index);
+      this.nodes.get(id)!.comparison.hashAndCompare(index);
     }
     for (const deliver of this.#inFlight.splice(0)) deliver();
   }
@@ -99,7 +99,7 @@ describe("HashSchedule", () => {
     const found: Index[] = [];
     const timeOf = (index: Index) => index < 9000 ? 0 : 3 * (index - 9000);
     for (let index = 1; index <= 20_000; index += 1) {
-      if (one.isNext(index, timeOf(index))) found.push(index);
+      if (one.advanceIfDue(index, timeOf(index))) found.push(index);
     }
     const gaps = found.map((index, i) => index - (found[i - 1] ?? 0));
     assert.ok(gaps.every((gap) => gap <= STATE_HASH_ENTRIES), gaps.join());
@@ -111,7 +111,7 @@ describe("HashSchedule", () => {
     other.startAfter(start, timeOf(start));
     const after: Index[] = [];
     for (let index = start + 1; index <= 20_000; index += 1) {
-      if (other.isNext(index, timeOf(index))) after.push(index);
+      if (other.advanceIfDue(index, timeOf(index))) after.push(index);
     }
     assert.deepEqual(after, found.filter((index) => index > start));
   });
@@ -175,7 +175,7 @@ describe("state_comparison", () => {
   it("does not count the hash of a peer's previous process", () => {
     const group = new HashGroup([1, 2, 3]);
     group.agree(20, [2, 3]);
-    group.nodes.get(1)!.comparison.forget(2);
+    group.nodes.get(1)!.comparison.dropHashes(2);
     group.nodes.get(1)!.state = 7;
     group.agree(20, [1]);
     assert.deepEqual(group.deviating, []);
@@ -229,7 +229,7 @@ describe("state_comparison", () => {
     const group = new HashGroup([1, 2, 3]);
     group.nodes.get(2)!.state = 7;
     group.agree(20, [2]);
-    group.nodes.get(2)!.comparison.restored();
+    group.nodes.get(2)!.comparison.onRestored();
     group.nodes.get(2)!.state = 1;
     group.agree(30, [2]);
     group.agree(30, [1, 3]);

@@ -36,7 +36,7 @@ describe("ClientShares", () => {
     assert.deepEqual([grant("a"), grant("a"), grant("a"), grant("b")], [1, 2, null, 3]);
     leases.delete(1);
     assert.deepEqual([grant("a"), grant("a")], [4, null]);
-    assert.deepEqual(limitReports.counts, { ...NO_REFUSALS, ["leases_per_client"]: 2 });
+    assert.deepEqual(limitReports.rejectionCounts, { ...NO_REFUSALS, ["leases_per_client"]: 2 });
   });
 
   it("counts pending requests toward the limit", () => {

@@ -26,7 +26,7 @@ class FreshnessWorld {
   /** Records a proof that `commitIndex` was the leader's commit index `agoMs` ago. */
   proven(term: number, commitIndex: number, agoMs = 0): void {
     const moment = { atMs: this.clock.nowMs() - agoMs, wallMs: this.clock.wallMs() - agoMs };
-    this.freshness.proven(moment, term, commitIndex);
+    this.freshness.addProof(moment, term, commitIndex);
   }
 }
 
@@ -35,20 +35,20 @@ describe("Freshness (the age of a node's state, for stale reads)", () => {
     const world = new FreshnessWorld();
     assert.equal(world.ageMs, Infinity);
     world.proven(2, 100);
-    world.freshness.applied(99, 2);
+    world.freshness.onApplied(99, 2);
     assert.equal(world.ageMs, Infinity, "the log is being replayed");
     world.clock.atMs += 40;
-    world.freshness.applied(100, 2);
+    world.freshness.onApplied(100, 2);
     assert.equal(world.ageMs, 40, "measured from the proof, not the apply");
   });
 
   it("is measured from the time at which the commit index was current, not from when the confirmation arrived", () => {
     const world = new FreshnessWorld();
     world.proven(1, 7, 250);
-    world.freshness.applied(7, 1);
+    world.freshness.onApplied(7, 1);
     assert.equal(world.ageMs, 250);
     world.proven(1, 7, 900);
-    world.freshness.applied(7, 1);
+    world.freshness.onApplied(7, 1);
     assert.equal(world.ageMs, 250, "an older proof is ignored");
   });
 
@@ -56,31 +56,31 @@ describe("Freshness (the age of a node's state, for stale reads)", () => {
     const world = new FreshnessWorld();
     // A new leader may not know yet that entry 100 is committed.
     world.proven(3, 90);
-    world.freshness.applied(95, 2);
+    world.freshness.onApplied(95, 2);
     assert.equal(world.ageMs, Infinity);
-    world.freshness.applied(101, 3);
+    world.freshness.onApplied(101, 3);
     assert.equal(world.ageMs, 0);
   });
 
   it("is measured from the latest confirmed commit index that the node has applied", () => {
     const world = new FreshnessWorld();
     world.proven(1, 10);
-    world.freshness.applied(10, 1);
+    world.freshness.onApplied(10, 1);
     for (const commitIndex of [20, 30, 40]) {
       world.clock.atMs += 100;
       world.proven(1, commitIndex);
     }
     assert.equal(world.ageMs, 300);
-    world.freshness.applied(25, 1);
+    world.freshness.onApplied(25, 1);
     assert.equal(world.ageMs, 200);
-    world.freshness.applied(40, 1);
+    world.freshness.onApplied(40, 1);
     assert.equal(world.ageMs, 0);
   });
 
   it("uses the wall clock if it gives a greater age", () => {
     const world = new FreshnessWorld();
     world.proven(1, 7, 50);
-    world.freshness.applied(7, 1);
+    world.freshness.onApplied(7, 1);
     const { clock } = world;
     const wallMs = clock.wallMs();
     clock.wallMs = () => wallMs + 60_000;
@@ -103,29 +103,29 @@ describe("AgeTokens", () => {
     const clock = new DriverClock();
     const tokens = new AgeTokens(clock, 41);
     const startMs = clock.nowMs();
-    assert.equal(tokens.momentOf(41), null, "the initial value is never issued");
-    assert.equal(tokens.at(startMs), 42);
-    assert.equal(tokens.at(startMs + AGE_TOKEN_MS - 1), 42);
-    assert.equal(tokens.at(startMs + AGE_TOKEN_MS), 43);
-    assert.equal(tokens.momentOf(42)?.atMs, startMs);
-    assert.equal(tokens.momentOf(43)?.atMs, startMs + AGE_TOKEN_MS);
-    for (const unknown of [0, 41, 44, 42 + 2 ** 31]) assert.equal(tokens.momentOf(unknown), null);
+    assert.equal(tokens.issuedAt(41), null, "the initial value is never issued");
+    assert.equal(tokens.tokenAt(startMs), 42);
+    assert.equal(tokens.tokenAt(startMs + AGE_TOKEN_MS - 1), 42);
+    assert.equal(tokens.tokenAt(startMs + AGE_TOKEN_MS), 43);
+    assert.equal(tokens.issuedAt(42)?.atMs, startMs);
+    assert.equal(tokens.issuedAt(43)?.atMs, startMs + AGE_TOKEN_MS);
+    for (const unknown of [0, 41, 44, 42 + 2 ** 31]) assert.equal(tokens.issuedAt(unknown), null);
   });
 
   it("wraps around to 1, because 0 means no token", () => {
     const tokens = new AgeTokens(new DriverClock(), 0xfffffffe);
-    const given = [0, 1, 2].map((count) => tokens.at(count * AGE_TOKEN_MS));
+    const given = [0, 1, 2].map((count) => tokens.tokenAt(count * AGE_TOKEN_MS));
     assert.deepEqual(given, [0xffffffff, 1, 2]);
-    assert.deepEqual(given.map((token) => tokens.momentOf(token)?.atMs), [0, 10, 20]);
-    assert.equal(tokens.momentOf(0), null);
-    assert.equal(tokens.momentOf(0xfffffffe), null);
+    assert.deepEqual(given.map((token) => tokens.issuedAt(token)?.atMs), [0, 10, 20]);
+    assert.equal(tokens.issuedAt(0), null);
+    assert.equal(tokens.issuedAt(0xfffffffe), null);
   });
 
   it("forgets the issue time of the oldest token once more than AGE_TOKENS_KEPT tokens have been issued", () => {
     const tokens = new AgeTokens(new DriverClock(), 0);
-    for (let count = 0; count <= AGE_TOKENS_KEPT; count += 1) tokens.at(count * AGE_TOKEN_MS);
-    assert.equal(tokens.momentOf(1), null, "its slot is reused");
-    assert.equal(tokens.momentOf(2)?.atMs, AGE_TOKEN_MS);
+    for (let count = 0; count <= AGE_TOKENS_KEPT; count += 1) tokens.tokenAt(count * AGE_TOKEN_MS);
+    assert.equal(tokens.issuedAt(1), null, "its slot is reused");
+    assert.equal(tokens.issuedAt(2)?.atMs, AGE_TOKEN_MS);
   });
 });
 

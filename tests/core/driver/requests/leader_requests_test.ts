@@ -12,8 +12,8 @@ function replaced(target: number | null): Promise<unknown> {
   const requests = new LeaderRequests(inbox as unknown as Inbox, {} as LeaderContact);
   const first = requests.transfer(target);
   void requests.transfer(3);
-  requests.transferred({ source: sources[0], failure: "replaced" });
-  requests.transferred({ source: sources[1], failure: null, leaderId: 3, term: 5 });
+  requests.onTransferOutcome({ source: sources[0], failure: "replaced" });
+  requests.onTransferOutcome({ source: sources[1], failure: null, leaderId: 3, term: 5 });
   return first;
 }
 

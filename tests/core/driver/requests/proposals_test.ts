@@ -59,13 +59,13 @@ const ids = (list: readonly Proposal[]) => list.map(({ correlationId }) => corre
 describe("Proposals", () => {
   it("returns waiting proposals in order, up to a byte limit", () => {
     const { proposer, proposals } = emptyQueue();
-    assert.equal(proposals.isWaiting, false);
+    assert.equal(proposals.hasWaiting, false);
     for (const bytes of [30, 30, 30, 500, 10, 10]) proposals.add(proposer.make(bytes));
-    assert.equal(proposals.isWaiting, true);
+    assert.equal(proposals.hasWaiting, true);
     assert.deepEqual(ids(proposals.takeWaiting(100)), [0, 1, 2]);
     assert.deepEqual(ids(proposals.takeWaiting(100)), [3], "an oversized one is sent alone");
     assert.deepEqual(ids(proposals.takeWaiting(100)), [4, 5]);
-    assert.equal(proposals.isWaiting, false);
+    assert.equal(proposals.hasWaiting, false);
     assert.throws(() => proposals.takeWaiting(100), AssertionError);
   });
 
@@ -91,7 +91,7 @@ describe("Proposals", () => {
     proposals.add(later);
     assert.ok(proposals.takeWaiting(1e6).indexOf(later) <= 1, "it waits for at most one proposal");
     const rest: Proposal[] = [];
-    while (proposals.isWaiting) rest.push(...proposals.takeWaiting(1e6));
+    while (proposals.hasWaiting) rest.push(...proposals.takeWaiting(1e6));
     assert.deepEqual(rest, flood.slice(-rest.length), "per-client order is kept");
   });
 
@@ -122,9 +122,9 @@ describe("Proposals", () => {
   it("finds the pending proposal for a log index, and returns null for an entry that has no proposal", () => {
     const { proposer, proposals } = emptyQueue();
     assert.equal(proposals.takeLogged(1), null);
-    proposals.logged(proposer.batch(2), 5);
-    proposals.logged(proposer.batch(1), 7);
-    proposals.logged(proposer.batch(1), 9);
+    proposals.markLogged(proposer.batch(2), 5);
+    proposals.markLogged(proposer.batch(1), 7);
+    proposals.markLogged(proposer.batch(1), 9);
     const found = [4, 5, 6, 7, 8, 9, 10].map((index) => {
       const proposal = proposals.takeLogged(index);
       return proposal === null ? null : proposal.correlationId;
@@ -134,13 +134,13 @@ describe("Proposals", () => {
 
   it("throws if an applied index skips a pending proposal", () => {
     const proposals = new Proposals();
-    proposals.logged(new Proposer().batch(2), 5);
+    proposals.markLogged(new Proposer().batch(2), 5);
     assert.throws(() => proposals.takeLogged(7), AssertionError);
   });
 
   it("tracks thousands of batches correctly", () => {
     const { proposer, proposals } = emptyQueue();
-    for (let i = 0; i < 5_000; i += 1) proposals.logged(proposer.batch(1), i + 1);
+    for (let i = 0; i < 5_000; i += 1) proposals.markLogged(proposer.batch(1), i + 1);
     for (let i = 0; i < 4_000; i += 1) {
       assert.equal(proposals.takeLogged(i + 1)?.correlationId, i);
     }
@@ -154,14 +154,14 @@ describe("Proposals", () => {
     proposals.add(proposer.make());
     proposals.failWaiting(() => new ShutdownError("The node is stopping"));
     assert.deepEqual([...proposer.failures.values()].map(({ applied }) => applied), ["no", "no"]);
-    assert.equal(proposals.isWaiting, false);
+    assert.equal(proposals.hasWaiting, false);
     proposals.failWaiting(() => assert.fail("nothing waits"));
   });
 
   it("fails logged proposals as unknown when leadership ends (bug: proposals left pending)", () => {
     const { proposer, proposals } = emptyQueue();
-    proposals.logged(proposer.batch(3), 5);
-    proposals.logged(proposer.batch(2), 8);
+    proposals.markLogged(proposer.batch(3), 5);
+    proposals.markLogged(proposer.batch(2), 8);
     proposals.takeLogged(5);
     proposals.takeLogged(6);
     proposals.failLogged(6, "Leadership ended");
@@ -181,12 +181,12 @@ describe("Proposals", () => {
   it("counts logged, pending, refused and unknown proposals", () => {
     const { proposer, proposals } = emptyQueue();
     const counts = () => Object.values(proposals.readings);
-    proposals.logged(proposer.batch(3), 10);
-    proposals.logged(proposer.batch(2), 13);
+    proposals.markLogged(proposer.batch(3), 10);
+    proposals.markLogged(proposer.batch(2), 13);
     proposals.add(proposer.make());
     assert.deepEqual(proposals.readings, { logged: 5, pending: 6, refused: 0, unknown: 0 });
     proposals.failWaiting(() => new ShutdownError("over"));
-    proposals.refuse(proposer.batch(7), () => new ShutdownError("over"));
+    proposals.rejectBatch(proposer.batch(7), () => new ShutdownError("over"));
     assert.deepEqual(counts(), [5, 5, 8, 0]);
     for (const index of [10, 11, 12]) proposals.takeLogged(index);
     proposals.takeLogged(13);

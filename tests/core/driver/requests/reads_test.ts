@@ -44,13 +44,13 @@ class ReadsWorld {
             this.clock.atMs += this.queryMs;
             return this.isLong ? this.#answerInParts() : query;
           },
-          isTooEarly: () => false,
+          needsNewerFormat: () => false,
         },
       },
       this.driver,
       {
         tooEarlyError: () => assert.fail("no query is too early"),
-        hold: (isHeld) => void this.seen.push(isHeld ? "held" : "let go"),
+        setApplyPaused: (isHeld) => void this.seen.push(isHeld ? "held" : "let go"),
       },
     );
   }
@@ -92,11 +92,11 @@ class ReadsWorld {
   }
 
   confirm(readId: number, readIndex: number): void {
-    this.reads.outcome({ readId, readIndex });
+    this.reads.onReadOutcome({ readId, readIndex });
   }
 
   deny(readId: number, reason: "no_leader" | "lost"): void {
-    this.reads.outcome({ readId, readIndex: null, reason });
+    this.reads.onReadOutcome({ readId, readIndex: null, reason });
   }
 }
 
@@ -213,11 +213,11 @@ describe("Reads", () => {
 
   it("requests a single read index for all queries that arrive in one iteration of the driver loop", () => {
     const world = new ReadsWorld();
-    assert.deepEqual([world.reads.isDue, world.reads.isEmpty], [false, true]);
+    assert.deepEqual([world.reads.isBatchDue, world.reads.isEmpty], [false, true]);
     world.add(3);
-    assert.deepEqual([world.reads.isDue, world.reads.isEmpty], [true, false]);
+    assert.deepEqual([world.reads.isBatchDue, world.reads.isEmpty], [true, false]);
     assert.equal(world.reads.startBatch(), FIRST_READ_ID);
-    assert.deepEqual([world.reads.isDue, world.reads.isEmpty], [false, false]);
+    assert.deepEqual([world.reads.isBatchDue, world.reads.isEmpty], [false, false]);
     world.confirm(FIRST_READ_ID, 10);
     assert.deepEqual(world.served, [0, 1, 2]);
     assert.equal(world.reads.isEmpty, true);
@@ -243,10 +243,10 @@ describe("Reads", () => {
     world.add();
     const first = world.reads.startBatch();
     world.add();
-    assert.equal(world.reads.isDue, false);
+    assert.equal(world.reads.isBatchDue, false);
     world.confirm(first, 10);
     assert.deepEqual(world.served, [0]);
-    assert.deepEqual([world.reads.isDue, world.driver.wakeCount], [true, 1]);
+    assert.deepEqual([world.reads.isBatchDue, world.driver.wakeCount], [true, 1]);
     world.confirm(world.reads.startBatch(), 10);
     assert.deepEqual(world.served, [0, 1]);
     assert.equal(world.driver.wakeCount, 1, "no other query is waiting");
@@ -270,7 +270,7 @@ describe("Reads", () => {
     world.add(2);
     world.deny(world.reads.startBatch(), "lost");
     world.add();
-    assert.deepEqual([world.failures.size, world.reads.isDue], [0, true]);
+    assert.deepEqual([world.failures.size, world.reads.isBatchDue], [0, true]);
     const again = world.reads.startBatch();
     assert.equal(again, FIRST_READ_ID + 1, "read ids are not reused");
     world.confirm(again, 10);
@@ -292,17 +292,17 @@ describe("Reads", () => {
     world.add();
     const first = world.reads.startBatch();
     world.clock.atMs += ELECTION_TIMEOUT_MS - 1;
-    world.reads.expire();
-    assert.equal(world.reads.isDue, false);
+    world.reads.checkTimeouts();
+    assert.equal(world.reads.isBatchDue, false);
     world.clock.atMs += 1;
-    world.reads.expire();
-    assert.deepEqual([world.reads.isDue, world.failures.size], [true, 0]);
+    world.reads.checkTimeouts();
+    assert.deepEqual([world.reads.isBatchDue, world.failures.size], [true, 0]);
     world.add();
     const second = world.reads.startBatch();
     world.confirm(first, 10);
     assert.deepEqual(world.served, [], "a late response to an expired read is ignored");
     world.clock.atMs += ELECTION_TIMEOUT_MS;
-    world.reads.expire();
+    world.reads.checkTimeouts();
     assert.deepEqual([...world.failures.keys()], [0], "the newer query has time left");
     assert.match(world.failures.get(0)!.message, /no quorum confirmed .* within 2000 ms/);
     world.confirm(second, 10);
@@ -319,10 +319,10 @@ describe("Reads", () => {
     world.add();
     world.confirm(world.reads.startBatch(), 12);
     world.clock.atMs += 4 * ELECTION_TIMEOUT_MS - 1;
-    world.reads.expire();
+    world.reads.checkTimeouts();
     assert.equal(world.failures.size, 0);
     world.clock.atMs += 1;
-    world.reads.expire();
+    world.reads.checkTimeouts();
     assert.deepEqual([...world.failures.keys()], [0]);
     assert.equal(world.failures.get(0)!.code, "no_quorum");
     assert.match(world.failures.get(0)!.message, /did not apply entry 11 within 5000 ms/);
@@ -408,7 +408,7 @@ describe("Reads", () => {
     });
     world.driver.isRestoring = true;
     world.add();
-    world.reads.outcome({ readId: world.reads.startBatch(), readIndex: 5 });
+    world.reads.onReadOutcome({ readId: world.reads.startBatch(), readIndex: 5 });
     world.reads.addStale(query(7), 0);
     assert.deepEqual([world.served, world.servedStale], [[], []]);
     world.driver.isRestoring = false;

@@ -20,7 +20,7 @@ function sendAll(news: UnreadEvents, lines: readonly FakeConnection[]): void {
     isSent = false;
     for (const connection of lines) {
       if (connection.unreadBytes >= WATCH_UNREAD_BYTES_MAX || !news.maySend(connection)) continue;
-      news.sent(connection, WATCH_RESPONSE_BYTES);
+      news.recordSent(connection, WATCH_RESPONSE_BYTES);
       connection.unreadBytes += WATCH_RESPONSE_BYTES;
       connection.sentCount += 1;
       isSent = true;
@@ -64,7 +64,7 @@ describe("UnreadEvents", () => {
     for (let bytes = 0; bytes < 4 * WATCHES_UNREAD_BYTES_MAX; bytes += WATCH_RESPONSE_BYTES) {
       connection.unreadBytes = WATCH_RESPONSE_BYTES;
       assert.ok(news.maySend(connection));
-      news.sent(connection, WATCH_RESPONSE_BYTES);
+      news.recordSent(connection, WATCH_RESPONSE_BYTES);
     }
   });
 
@@ -73,7 +73,7 @@ describe("UnreadEvents", () => {
     const slow = Array.from({ length: 200 }, () => new FakeConnection());
     sendAll(news, slow);
     for (let gone = 0; gone < 10_000; gone += 1) {
-      news.sent(new FakeConnection(), WATCH_RESPONSE_BYTES);
+      news.recordSent(new FakeConnection(), WATCH_RESPONSE_BYTES);
     }
     assert.ok(news.connectionCount <= 2 * slow.length, `remembers ${news.connectionCount}`);
   });

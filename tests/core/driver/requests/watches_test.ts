@@ -19,11 +19,11 @@ describe("Watches", () => {
     };
     const reads = new Reads(options as never, driver, {} as never);
     const asked: Query[] = [];
-    const submit = (query: Query): void => {
+    const submitQuery = (query: Query): void => {
       asked.push(query);
       reads.add(query);
     };
-    const watches = new Watches(options as never, driver, { reads, submit } as never);
+    const watches = new Watches(options as never, driver, { reads, submitQuery } as never);
     const errors: RaftError[] = [];
     const failed = (_: number, error: RaftError): void => void errors.push(error);
     const sink = { takesMore: true, watchEvent: () => {}, watchFailed: failed };

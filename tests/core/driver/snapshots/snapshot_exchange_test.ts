@@ -94,7 +94,7 @@ class Exchange {
       },
       this.driver,
       {
-        unusable: (_, error) => Promise.resolve(void this.failures.push(error)),
+        replaceUnusable: (_, error) => Promise.resolve(void this.failures.push(error)),
         refused: ({ meta }) => Promise.resolve(void this.refusals.push(meta.lastIncludedIndex)),
       },
     );
@@ -109,8 +109,8 @@ class Exchange {
       },
       this.driver,
       {
-        received: () => void this.received.push(this.receiver!.bytes),
-        notReceived: (error) => void this.failures.push(error),
+        recordReceived: () => void this.received.push(this.receiver!.bytes),
+        recordReceiveFailure: (error) => void this.failures.push(error),
       },
     );
     this.driver.term = 3;

@@ -155,7 +155,7 @@ describe("SnapshotFaults", () => {
       { fail: (error) => assert.fail(error as Error) },
       { replace: untaken, trigger: untaken, openStreamed: untaken },
     );
-    const meet = (reason: string) => trouble.notReceived(new StorageError(reason));
+    const meet = (reason: string) => trouble.recordReceiveFailure(new StorageError(reason));
     for (const free of [9, 8, 7]) meet(`${free} bytes are free`);
     assert.deepEqual([lines, trouble.notes], [["9 bytes are free"], [{
       code: "snapshot_failed",
@@ -166,7 +166,7 @@ describe("SnapshotFaults", () => {
     assert.deepEqual(trouble.notes, [], "no recent failed transfer");
     meet("The disk is broken");
     assert.equal(lines.length, 3);
-    trouble.received();
+    trouble.recordReceived();
     assert.deepEqual(trouble.notes, []);
   });
 });

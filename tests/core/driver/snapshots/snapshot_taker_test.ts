@@ -312,7 +312,7 @@ describe("SnapshotTaker", () => {
     const meta = { lastIncludedIndex: index, lastIncludedTerm: term, configuration };
     world.store.latest = { meta: meta as unknown as SnapshotMeta, totalBytes: 100 };
     world.store.free = 0;
-    world.taker.reclaim();
+    world.taker.reclaimSpace();
     await world.clock.settle();
     assert.deepEqual(world.compacted, [20]);
   });
@@ -433,7 +433,7 @@ describe("SnapshotTaker", () => {
     const triggered = world.taker.trigger();
     assert.deepEqual(world.indexes, []);
     world.driver.isRestoring = false;
-    world.taker.restored(positionAt(30));
+    world.taker.onRestored(positionAt(30));
     assert.deepEqual(world.indexes, [30]);
     await world.complete();
     assert.equal((await triggered).meta.lastIncludedIndex, 30);

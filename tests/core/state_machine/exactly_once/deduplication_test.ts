@@ -94,7 +94,7 @@ function feed(
   index: number,
   { id, logTimeMs, answerBytes }: Step,
 ): Decision {
-  const decision: Decision = table.admit(id, logTimeMs);
+  const decision: Decision = table.classifyCommand(id, logTimeMs);
   if (decision === "new") {
     const term = 1 + Math.floor(index / 10);
     table.cacheResult(id, { index, term }, responseFor(index, answerBytes), digestFor(index));
@@ -188,7 +188,7 @@ describe("deduplication", () => {
     const restored = await restore(snapshotOf(table), limits);
     for (const each of [table, restored]) {
       for (let timeMs = 1000; timeMs < 36_000; timeMs += 1) {
-        const decision = each.admit(idOf(timeMs, timeMs), 36_000);
+        const decision = each.classifyCommand(idOf(timeMs, timeMs), 36_000);
         assert.equal(decision, timeMs < 26_000 ? "expired" : "duplicate");
         if (decision === "duplicate") assert.equal(each.cachedResult().index, timeMs);
       }
@@ -199,13 +199,13 @@ describe("deduplication", () => {
   it("expires an id by log time, only after the window has passed (bug: lost deduplication state)", () => {
     const table = new Deduplication(SMALL);
     const id = idOf(1000, 1);
-    assert.equal(table.admit(id, 1000), "new");
+    assert.equal(table.classifyCommand(id, 1000), "new");
     table.cacheResult(id, { index: 1, term: 1 }, responseFor(1, 3), 0);
-    assert.equal(table.admit(id, 1100), "duplicate");
+    assert.equal(table.classifyCommand(id, 1100), "duplicate");
     // Log time is now past the window.
-    assert.equal(table.admit(id, 1101), "expired");
-    assert.equal(table.admit(idOf(1000, 2), 1101), "expired");
-    assert.equal(table.admit(idOf(1001, 2), 1101), "new");
+    assert.equal(table.classifyCommand(id, 1101), "expired");
+    assert.equal(table.classifyCommand(idOf(1000, 2), 1101), "expired");
+    assert.equal(table.classifyCommand(idOf(1001, 2), 1101), "new");
   });
 
   it("treats a repeated user-chosen id as a duplicate within the deduplication window, and as a new command after it", () => {
@@ -213,12 +213,12 @@ describe("deduplication", () => {
     const id = chosenId(1);
     const cacheResult = (index: number): void =>
       table.cacheResult(id, { index, term: 1 }, responseFor(index, 3), 0);
-    assert.equal(table.admit(id, 1000), "new");
+    assert.equal(table.classifyCommand(id, 1000), "new");
     cacheResult(1);
-    assert.equal(table.admit(id, 1100), "duplicate");
-    assert.equal(table.admit(id, 1101), "new");
+    assert.equal(table.classifyCommand(id, 1100), "duplicate");
+    assert.equal(table.classifyCommand(id, 1101), "new");
     cacheResult(2);
-    assert.equal(table.admit(id, 1201), "duplicate");
+    assert.equal(table.classifyCommand(id, 1201), "duplicate");
     assert.equal(table.cachedResult().index, 2);
   });
 
@@ -227,18 +227,18 @@ describe("deduplication", () => {
     feedNew(table, 60, 1000);
     const id = chosenId(1);
     for (const [number, logTimeMs] of [1060, 5000].entries()) {
-      assert.equal(table.admit(id, logTimeMs), "new");
+      assert.equal(table.classifyCommand(id, logTimeMs), "new");
       table.cacheResult(id, { index: number + 1, term: 1 }, responseFor(1, 3), 0);
     }
-    assert.equal(table.admit(id, 5000), "duplicate");
+    assert.equal(table.classifyCommand(id, 5000), "duplicate");
     assert.equal(table.cachedResult().index, 2);
   });
 
   it("rejects an id from too far in the future", () => {
     const table = new Deduplication(SMALL);
-    assert.equal(table.admit(idOf(1101, 1), 1000), "invalid");
-    assert.equal(table.admit(idOf(1100, 1), 1000), "new");
-    assert.equal(table.admit(new Uint8Array(16).fill(0xff), 1000), "invalid");
+    assert.equal(table.classifyCommand(idOf(1101, 1), 1000), "invalid");
+    assert.equal(table.classifyCommand(idOf(1100, 1), 1000), "new");
+    assert.equal(table.classifyCommand(new Uint8Array(16).fill(0xff), 1000), "invalid");
   });
 
   it("stays within its limits on ids and bytes", () => {

@@ -33,7 +33,7 @@ export class NaiveDeduplication {
     return this.#answers.length;
   }
 
-  admit(id: Uint8Array, logTimeMs: number): Admission | CachedResult {
+  classifyCommand(id: Uint8Array, logTimeMs: number): Admission | CachedResult {
     this.#nowMs = Math.max(this.#nowMs, logTimeMs);
     for (let i = 0; i < STALE_EVICTIONS_MAX; i += 1) {
       if (this.#answers[0] && this.#isPast(this.#answers[0])) this.#answers.shift();

@@ -35,7 +35,7 @@ describe("ResultPage", () => {
     const first = 2 ** 32 - 100;
     for (let index = first; page.hasSpace; index += 1) {
       const result = encodePutResult(index + 12_345, false);
-      page.append(idOf(index), 0, { hash: 1, index, term: 3, sinceMs: 7, digest: index, result });
+      page.append(idOf(index), 0, { idHash: 1, index, term: 3, sinceMs: 7, digest: index, result });
     }
     assert.equal(page.count, PAGE_SLOTS);
     assert.ok(page.allocatedBytes <= 33 * PAGE_SLOTS, `${page.allocatedBytes} bytes`);
@@ -49,7 +49,7 @@ describe("ResultPage", () => {
       const page = new ResultPage();
       for (let index = 1; page.hasSpace; index += 1) {
         const result = new Uint8Array(length).fill(index);
-        page.append(idOf(index), 0, { hash: 1, index, term: 3, sinceMs: 7, digest: 1, result });
+        page.append(idOf(index), 0, { idHash: 1, index, term: 3, sinceMs: 7, digest: 1, result });
       }
       assert.equal(page.allocatedBytes, 32 * PAGE_SLOTS + (16 + length) * page.count);
       assert.deepEqual(page.result(page.count - 1), new Uint8Array(length).fill(page.count));
@@ -78,10 +78,10 @@ describe("ResultPage", () => {
     fc.assert(fc.property(records, (records) => {
       const page = new ResultPage();
       const ids = records.map(({ isChosen }, slot) => idOf(slot).fill(0, 0, isChosen ? 6 : 0));
-      records.forEach((record, slot) => page.append(ids[slot]!, 0, { ...record, hash: 1 }));
+      records.forEach((record, slot) => page.append(ids[slot]!, 0, { ...record, idHash: 1 }));
       records.forEach(({ isChosen, index, term, sinceMs, result }, slot) => {
         assert.deepEqual(
-          [page.index(slot), page.term(slot), page.sinceMs(slot), page.result(slot)],
+          [page.index(slot), page.term(slot), page.issuedAtMs(slot), page.result(slot)],
           [index, term, isChosen ? sinceMs : 7, result],
         );
       });

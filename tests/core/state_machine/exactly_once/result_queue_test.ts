@@ -8,7 +8,7 @@ import {
 import { PAGE_SLOTS } from "../../../../src/core/state_machine/exactly_once/result_page.ts";
 import {
   ResultQueue,
-  slotOf,
+  slotInPage,
 } from "../../../../src/core/state_machine/exactly_once/result_queue.ts";
 import { fc } from "../../../kit/fast_check.ts";
 
@@ -37,7 +37,7 @@ function responseOf(length: number | null): Uint8Array | null {
 function push(queue: ResultQueue, number: number, isChosen: boolean): number {
   const id = idOf(number, isChosen);
   return queue.push(id, {
-    hash: hashRequestId(id, 0),
+    idHash: hashRequestId(id, 0),
     index: 2 ** 40 + number,
     term: termOf(number),
     digest: -1 - number,
@@ -48,14 +48,14 @@ function push(queue: ResultQueue, number: number, isChosen: boolean): number {
 
 function check(queue: ResultQueue, position: number, number: number, isChosen: boolean): void {
   const page = queue.pageAt(position);
-  const slot = slotOf(position);
+  const slot = slotInPage(position);
   const id = idOf(number, isChosen);
   assert.deepEqual(page.bytes.subarray(page.idStart(slot), page.idStart(slot) + 16), id);
   assert.equal(page.idHash(slot), hashRequestId(id, 0));
   assert.equal(page.index(slot), 2 ** 40 + number);
   assert.equal(page.term(slot), termOf(number));
   assert.equal(page.digest(slot), -1 - number);
-  assert.equal(page.sinceMs(slot), isChosen ? 1000 + number : 7);
+  assert.equal(page.issuedAtMs(slot), isChosen ? 1000 + number : 7);
   const length = LENGTHS[number % LENGTHS.length]!;
   assert.deepEqual(page.result(slot), responseOf(length));
   assert.equal(page.resultBytes(slot), length ?? 0);
@@ -101,7 +101,7 @@ describe("result queue", () => {
       push(queue, number, false);
       queue.shift();
     }
-    assert.deepEqual([view.count, view.pages.length, view.pageCounts[0]], [100, 1, 100]);
+    assert.deepEqual([view.count, view.pages.length, view.usedSlotCounts[0]], [100, 1, 100]);
     const page = view.pages[0]!;
     for (let slot = 0; slot < 100; slot += 1) {
       assert.equal(page.index(slot), 2 ** 40 + slot);
@@ -140,7 +140,7 @@ class Positions {
 
 function positionsOf(index: RequestIdIndex, hash: number): number[] {
   const found: number[] = [];
-  for (let slot = index.first(hash); slot >= 0; slot = index.next(slot, hash)) {
+  for (let slot = index.firstSlot(hash); slot >= 0; slot = index.nextSlot(slot, hash)) {
     found.push(index.positionAt(slot));
     assert.ok(found.length < 100, "the search never ends");
   }
@@ -162,7 +162,7 @@ describe("RequestIdIndex", () => {
       const positions = new Positions(first);
       const index = new RequestIdIndex(positions, 24, 1);
       for (const { hash, kind } of steps) {
-        const slot = index.first(hash);
+        const slot = index.firstSlot(hash);
         if (kind === "add" && positions.count < 24) index.add(hash, positions.push(hash));
         else if (kind === "drop" && positions.count > 0) positions.shift();
         else if (kind === "remove" && slot >= 0) {

@@ -151,14 +151,14 @@ describe("command_gate with sessions", () => {
     const newerOpen = encodeOpenSession(1_000);
     newerOpen[0] = 2;
     const newerControl = Uint8Array.of(3);
-    assert.match(world.gate.refusal(openId, newerOpen) ?? "", /unknown format/);
+    assert.match(world.gate.refusalReason(openId, newerOpen) ?? "", /unknown format/);
     assert.match(
-      world.gate.refusal(controlId, newerControl) ?? "",
+      world.gate.refusalReason(controlId, newerControl) ?? "",
       /unknown session control request/,
     );
-    assert.equal(world.gate.refusal(openId, encodeOpenSession(1_000)), null);
-    assert.equal(world.gate.refusal(controlId, KEEP_ALIVE), null);
-    assert.match(world.gate.refusal(new Uint8Array(3), KEEP_ALIVE) ?? "", /3 bytes/);
+    assert.equal(world.gate.refusalReason(openId, encodeOpenSession(1_000)), null);
+    assert.equal(world.gate.refusalReason(controlId, KEEP_ALIVE), null);
+    assert.match(world.gate.refusalReason(new Uint8Array(3), KEEP_ALIVE) ?? "", /3 bytes/);
     const newer = (error: unknown) =>
       error instanceof BadDataError && /upgrade this node/.test(error.fix.join());
     assert.throws(() => world.apply(openId, newerOpen), newer);

@@ -97,7 +97,7 @@ class Pair {
     const result = new Uint8Array(step.resultBytes).fill(index);
     const want = naive.apply({ number, sequence, lowest }, { index, nowMs, result: [...result] });
     const id = { session: number, sequence, lowestUnanswered: lowest };
-    assert.equal(table.admit(id, nowMs), want.admission);
+    assert.equal(table.classifyCommand(id, nowMs), want.admission);
     if (want.admission === "new") {
       table.cacheResult({ index, term: 1, result, digest: (index % 3) - 1 });
     }
@@ -135,10 +135,10 @@ describe("session_table", () => {
     const table = new SessionTable();
     table.open("nonce001", { timeoutMs: 1000, index: 7, term: 2, logTimeMs: 0 });
     const id = { session: 7, sequence: 3, lowestUnanswered: 1 };
-    assert.equal(table.admit(id, 1), "new");
+    assert.equal(table.classifyCommand(id, 1), "new");
     table.cacheResult({ digest: 0, index: 8, term: 2, result: Uint8Array.of(5) });
     for (const lowestUnanswered of [1, 2, 3, 2, 1]) {
-      assert.equal(table.admit({ ...id, lowestUnanswered }, 2), "duplicate");
+      assert.equal(table.classifyCommand({ ...id, lowestUnanswered }, 2), "duplicate");
       assert.deepEqual(table.cachedResult(), {
         digest: 0,
         index: 8,
@@ -152,11 +152,11 @@ describe("session_table", () => {
     const table = new SessionTable();
     table.open("nonce001", { timeoutMs: 1000, index: 7, term: 2, logTimeMs: 0 });
     const id = { session: 7, sequence: 1, lowestUnanswered: 1 };
-    assert.equal(table.admit(id, 1), "new");
+    assert.equal(table.classifyCommand(id, 1), "new");
     const result = Uint8Array.of(5);
     table.cacheResult({ digest: 0, index: 8, term: 2, result });
     result[0] = 6;
-    assert.equal(table.admit(id, 1), "duplicate");
+    assert.equal(table.classifyCommand(id, 1), "duplicate");
     assert.deepEqual(table.cachedResult().result, Uint8Array.of(5));
   });
 
@@ -167,7 +167,7 @@ describe("session_table", () => {
     table.open("nonce002", { ...open, index: 2, timeoutMs: DAY_MS });
     assert.equal(table.nextDeadlineMs, DAY_MS);
     const command = (session: number, logTimeMs: number): string =>
-      table.admit({ session, sequence: 1, lowestUnanswered: 1 }, logTimeMs);
+      table.classifyCommand({ session, sequence: 1, lowestUnanswered: 1 }, logTimeMs);
     assert.equal(command(2, DAY_MS), "expired");
     assert.equal(command(1, DAY_MS), "new");
     assert.equal(table.nextDeadlineMs, 3 * DAY_MS);
@@ -186,7 +186,7 @@ describe("session_table", () => {
         continue;
       }
       const id = { session: 1 + (i % 50), sequence: Math.ceil(i / 50), lowestUnanswered: 1 };
-      const admission = table.admit(id, i);
+      const admission = table.classifyCommand(id, i);
       assert.ok(admission === "new" || admission === "full" || admission === "tooMany", admission);
       if (admission !== "new") continue;
       table.cacheResult({ digest: 0, index: i, term: 1, result: new Uint8Array(100) });
@@ -200,17 +200,20 @@ describe("session_table", () => {
   it("a snapshot view of the table does not include changes made after it was created", async () => {
     const table = new SessionTable(SMALL);
     table.open("nonce001", { timeoutMs: 100, index: 1, term: 1, logTimeMs: 0 });
-    table.admit({ session: 1, sequence: 1, lowestUnanswered: 1 }, 1);
+    table.classifyCommand({ session: 1, sequence: 1, lowestUnanswered: 1 }, 1);
     table.cacheResult({ digest: 0, index: 2, term: 1, result: Uint8Array.of(1, 2) });
     const want = snapshotOf(table);
     const view = table.view();
-    table.admit({ session: 1, sequence: 2, lowestUnanswered: 2 }, 5);
+    table.classifyCommand({ session: 1, sequence: 2, lowestUnanswered: 2 }, 5);
     table.cacheResult({ digest: 0, index: 3, term: 1, result: Uint8Array.of(3) });
     table.expire(DAY_MS);
     assert.deepEqual([...encodeSessions(view)], want);
     const restored = await restore(want);
     assert.equal(restored.nextDeadlineMs, 101);
-    assert.equal(restored.admit({ session: 1, sequence: 1, lowestUnanswered: 1 }, 9), "duplicate");
+    assert.equal(
+      restored.classifyCommand({ session: 1, sequence: 1, lowestUnanswered: 1 }, 9),
+      "duplicate",
+    );
   });
 
   it("restoreSessions rejects a snapshot that is truncated or exceeds the limits", async () => {

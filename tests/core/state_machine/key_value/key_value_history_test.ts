@@ -30,7 +30,7 @@ import {
   KeyValueTable,
   NO_ENTRY,
 } from "../../../../src/core/state_machine/key_value/key_value_table.ts";
-import { finish } from "../../../../src/core/state_machine/long_work.ts";
+import { runToCompletion } from "../../../../src/core/state_machine/long_work.ts";
 import { readSnapshotFrames } from "../../../../src/core/state_machine/snapshot_frames.ts";
 import { Prng } from "../../../../src/tools/simulator/prng.ts";
 import { FORMAT_MAX } from "../../../../src/base/types.ts";
@@ -84,14 +84,14 @@ class Replica {
     const removeKey = (key: string) => {
       this.table.delete(this.table.find(bytesOf(key)), { op: "expire", revision });
     };
-    if (this.leases.advance(nowMs)) finish(this.leases.expire(removeKey));
+    if (this.leases.advanceClock(nowMs)) runToCompletion(this.leases.expire(removeKey));
     return this.table.count < count;
   }
 
   apply(command: KvCommand, nowMs = 0): KvResult {
     this.expire(nowMs);
     const answer = applyKeyValueCommand(this, command, this.revision);
-    return "type" in answer ? answer : finish(answer);
+    return "type" in answer ? answer : runToCompletion(answer);
   }
 
   put(key: string, value: string, lifetime?: KvLifetime, nowMs = 0): KvResult {

@@ -5,7 +5,7 @@ import { KeyValueRecords } from "../../../../src/core/state_machine/key_value/ke
 import { bytesOf } from "./latin1.ts";
 
 function read(keys: readonly string[]): void {
-  const records = new KeyValueRecords({ begin() {}, lease() {}, entry() {} });
+  const records = new KeyValueRecords({ begin() {}, addLease() {}, addEntry() {} });
   records.push(Uint8Array.of(1, 0, 0, keys.length));
   for (const key of keys) {
     records.push(Uint8Array.of(key.length, 0, 1, 0, 1, 0, 0, ...bytesOf(key)));

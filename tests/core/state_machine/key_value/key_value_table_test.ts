@@ -17,7 +17,7 @@ import {
   type KeyValueView,
   NO_ENTRY,
 } from "../../../../src/core/state_machine/key_value/key_value_table.ts";
-import { finish } from "../../../../src/core/state_machine/long_work.ts";
+import { runToCompletion } from "../../../../src/core/state_machine/long_work.ts";
 import { KeyValueSettings } from "../../../../src/core/state_machine/key_value/key_value_settings.ts";
 import { Prng } from "../../../../src/tools/simulator/prng.ts";
 import { bytesOf, textOf } from "./latin1.ts";
@@ -76,8 +76,8 @@ class Pair {
     const leases = new KeyValueLeases();
     const data = { table: this.table, leases, settings: new KeyValueSettings() };
     const range = prefixRange(bytesOf(prefix));
-    assert.equal(finish(countKeys(data, range)), keys.length);
-    assert.equal(finish(deleteKeys(data, range, this.revision)), keys.length);
+    assert.equal(runToCompletion(countKeys(data, range)), keys.length);
+    assert.equal(runToCompletion(deleteKeys(data, range, this.revision)), keys.length);
     for (const key of keys) this.held.delete(key);
   }
 

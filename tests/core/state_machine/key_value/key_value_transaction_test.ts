@@ -1,9 +1,12 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { TRANSACTION_PARTS_MAX, TRANSACTION_STEPS_MAX } from "../../../../src/base/limits.ts";
-import { keyRange, prefixRange } from "../../../../src/core/state_machine/key_value/key_range.ts";
+import {
+  prefixRange,
+  singleKeyRange,
+} from "../../../../src/core/state_machine/key_value/key_range.ts";
 import { KeyValueLeases } from "../../../../src/core/state_machine/key_value/key_value_leases.ts";
-import { finish } from "../../../../src/core/state_machine/long_work.ts";
+import { runToCompletion } from "../../../../src/core/state_machine/long_work.ts";
 import { KeyValueSettings } from "../../../../src/core/state_machine/key_value/key_value_settings.ts";
 import { KeyValueTable } from "../../../../src/core/state_machine/key_value/key_value_table.ts";
 import { applyTransaction } from "../../../../src/core/state_machine/key_value/key_value_transaction.ts";
@@ -35,19 +38,19 @@ const put = (key: string, value: string, more: Partial<KvPutOperation> = {}): Kv
 });
 const del = (key: string, more: Partial<KvDeleteOperation> = {}): KvDeleteOperation => ({
   type: "delete",
-  keys: keyRange(bytes(key)),
+  keys: singleKeyRange(bytes(key)),
   returnPrevious: false,
   ...more,
 });
 const range = (key: string, more: Partial<KvRange> = {}): KvRange => ({
   ...PLAIN_RANGE,
-  keys: keyRange(bytes(key)),
+  keys: singleKeyRange(bytes(key)),
   ...more,
 });
 const all = (more: Partial<KvRange> = {}): KvRange =>
   range("", { keys: prefixRange(NONE), ...more });
 const is = (key: string, value: string): KvCompare => ({
-  keys: keyRange(bytes(key)),
+  keys: singleKeyRange(bytes(key)),
   target: "value",
   relation: "=",
   operand: bytes(value),
@@ -299,7 +302,7 @@ describe("ranges", () => {
     data.table.history.begin(0);
     const keysMax = 10;
     const apply = (revision: number, ...then: KvOperation[]) =>
-      finish(applyTransaction(data, transaction(then), revision, keysMax));
+      runToCompletion(applyTransaction(data, transaction(then), revision, keysMax));
     for (let i = 1; i <= 5; i += 1) apply(i, put(`key-${i}`, ""));
     const count = all({ countOnly: true });
     assert.equal(apply(6, count, count).type, "transaction");
@@ -315,6 +318,6 @@ describe("ranges", () => {
       operand: 1,
     }));
     const compared = applyTransaction(data, transaction([], { compares }), 7, keysMax);
-    assert.equal(finish(compared).type, "invalid");
+    assert.equal(runToCompletion(compared).type, "invalid");
   });
 });

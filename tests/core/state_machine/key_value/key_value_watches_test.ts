@@ -6,7 +6,10 @@ import {
   RANGES_WATCHED_MAX,
   WATCH_RESPONSE_BYTES,
 } from "../../../../src/base/limits.ts";
-import { keyRange, prefixRange } from "../../../../src/core/state_machine/key_value/key_range.ts";
+import {
+  prefixRange,
+  singleKeyRange,
+} from "../../../../src/core/state_machine/key_value/key_range.ts";
 import { encodeKvWatch } from "../../../../src/core/wire/messages/kv_codec.ts";
 import type { KvWatch } from "../../../../src/core/wire/messages/kv_messages.ts";
 import { bytes, deletePrefix, EVERYTHING, put, Replica, TestReader } from "./watched_replica.ts";
@@ -21,7 +24,7 @@ describe("KeyValueWatches", () => {
       deletePrefix("a"),
     ];
     const of = (watch: Partial<KvWatch>): string[] => new Replica().received(watch, ...changes);
-    assert.deepEqual(of({ keys: keyRange(bytes("a")) }), [
+    assert.deepEqual(of({ keys: singleKeyRange(bytes("a")) }), [
       "11 put a=1",
       "14 put a=4",
       "15 delete a",
@@ -34,7 +37,7 @@ describe("KeyValueWatches", () => {
     assert.deepEqual(of({ keys: range, withoutDeletes: true }), ["12 put ab=2", "13 put b=3"]);
     const fromB = { key: bytes("b"), end: new Uint8Array(1) };
     assert.deepEqual(of({ keys: fromB }), ["13 put b=3"]);
-    assert.deepEqual(of({ keys: keyRange(bytes("a")), withPrevious: true }).slice(1), [
+    assert.deepEqual(of({ keys: singleKeyRange(bytes("a")), withPrevious: true }).slice(1), [
       "14 put a=4 was 1",
       "15 delete a was 4",
     ]);
@@ -77,7 +80,7 @@ describe("KeyValueWatches", () => {
   it("does not cancel a watch on compaction if the watch has already received all compacted changes to its keys", () => {
     const replica = new Replica();
     const reader = new TestReader();
-    replica.watch({ keys: keyRange(bytes("b")) }, reader);
+    replica.watch({ keys: singleKeyRange(bytes("b")) }, reader);
     replica.apply(put("a1"), put("a2"), put("a3"));
     replica.notify();
     replica.apply(deletePrefix("nothing"), put("b", "1"), { type: "compact", revision: 15 });
@@ -94,7 +97,7 @@ describe("KeyValueWatches", () => {
   it("reports progress on request, but only after it has caught up", () => {
     const replica = new Replica();
     const reader = new TestReader();
-    const watch = replica.watch({ keys: keyRange(bytes("b")) }, reader)!;
+    const watch = replica.watch({ keys: singleKeyRange(bytes("b")) }, reader)!;
     replica.apply(put("a"), put("a"));
     replica.notify();
     watch.tellProgress();
@@ -115,7 +118,9 @@ describe("KeyValueWatches", () => {
     const readers = ["even", "behind", "ahead", "gone"].map((name) =>
       Object.assign(new TestReader(), { toldAll: () => told.push(name) > 0 })
     );
-    const quiet = readers.map((reader) => replica.watch({ keys: keyRange(bytes("b")) }, reader, 1));
+    const quiet = readers.map((reader) =>
+      replica.watch({ keys: singleKeyRange(bytes("b")) }, reader, 1)
+    );
     replica.watch({}, readers[1]!, 2);
     readers[1]!.capacity = 0;
     replica.watch({ from: 99 }, readers[2]!, 2);

@@ -13,7 +13,7 @@ import { encodeDeduplication } from "../../../../src/core/state_machine/exactly_
 
 const ID = new Uint8Array(16);
 const RESPONSE = new Uint8Array(8);
-const RECORD = { hash: 1, index: 1, term: 1, sinceMs: 1, digest: 5, result: RESPONSE };
+const RECORD = { idHash: 1, index: 1, term: 1, sinceMs: 1, digest: 5, result: RESPONSE };
 
 /** Appends one page of responses and returns the page that holds the last one. */
 function pushPage(queue: ResultQueue): ResultPage {
@@ -29,7 +29,7 @@ function shiftPage(queue: ResultQueue): void {
 }
 
 function encode(queue: ResultQueueView): ReturnType<typeof encodeDeduplication> {
-  return encodeDeduplication({ nowMs: 1, floorMs: 0, carriesSaved: 0, queue });
+  return encodeDeduplication({ nowMs: 1, floorMs: 0, requeueCredits: 0, queue });
 }
 
 describe("memory pages of the deduplication cache's response queue", () => {

@@ -5,7 +5,10 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
 import { WATCH_RESPONSE_BYTES } from "../../../../src/base/limits.ts";
-import { keyRange, prefixRange } from "../../../../src/core/state_machine/key_value/key_range.ts";
+import {
+  prefixRange,
+  singleKeyRange,
+} from "../../../../src/core/state_machine/key_value/key_range.ts";
 import type {
   WatchHandle,
   WatchReader,
@@ -51,7 +54,7 @@ const COMMANDS: fc.Arbitrary<KvCommand> = fc.oneof(
       returnPrevious: false,
     } as const;
     const then = [
-      { type: "delete", keys: keyRange(bytes(key)), returnPrevious: false } as const,
+      { type: "delete", keys: singleKeyRange(bytes(key)), returnPrevious: false } as const,
       { ...step, keepValue: false, keepLease: false },
     ];
     return { type: "transaction", compares: [], then, else: [] };
@@ -137,7 +140,7 @@ class World {
   readonly #clients = [
     ...[new Client({}), new Client({})],
     new Client({ keys: prefixRange(bytes("a")) }),
-    new Client({ keys: keyRange(bytes("ab")) }),
+    new Client({ keys: singleKeyRange(bytes("ab")) }),
   ];
   readonly #changes = new TestReader();
 

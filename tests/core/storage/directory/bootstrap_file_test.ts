@@ -6,14 +6,14 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { BadDataError } from "../../../../src/base/errors.ts";
 import type { Runtime } from "../../../../src/base/runtime/runtime.ts";
-import { encodeChecked } from "../../../../src/core/storage/checked_message.ts";
+import { encodeChecksummed } from "../../../../src/core/storage/checked_message.ts";
 import { openDataDirectory } from "../../../../src/core/storage/directory/data_directory.ts";
 import { unexpectedNames } from "../../../../src/core/storage/directory/directory_steps.ts";
 import {
   readBootstrap,
   writeBootstrap,
 } from "../../../../src/core/storage/directory/bootstrap_file.ts";
-import { readOwner } from "../../../../src/core/storage/inspection/directory_contents.ts";
+import { readDirectoryIdentity } from "../../../../src/core/storage/inspection/directory_contents.ts";
 import { NewerFormatError } from "../../../../src/core/storage/storage_errors.ts";
 import { FORMAT_MAX } from "../../../../src/base/types.ts";
 import { encodeStartupState } from "../../../../src/core/wire/messages/storage_codec.ts";
@@ -52,7 +52,7 @@ describe("the `newcomer` file of an uninitialized node", () => {
     const { runtime } = await written();
     const header = { magic: "newcomer", formatVersion: FORMAT_MAX + 1, generation: 0 };
     const file = await runtime.files.open(FILE, "write");
-    file.write([encodeChecked(header, encodeStartupState(newcomer))], 0);
+    file.write([encodeChecksummed(header, encodeStartupState(newcomer))], 0);
     await assert.rejects(readBootstrap(runtime, PATH), NewerFormatError);
     await writeBootstrap(runtime.files, PATH, { ...newcomer, instanceId: "" });
     await assert.rejects(readBootstrap(runtime, PATH), /its instance id is empty/);
@@ -72,8 +72,8 @@ describe("the `newcomer` file of an uninitialized node", () => {
     assert.deepEqual(unexpectedNames(others), others);
   });
 
-  it("makes readOwner report that the node has no id yet", async () => {
+  it("makes readDirectoryIdentity report that the node has no id yet", async () => {
     const { runtime } = await written();
-    await assert.rejects(readOwner(runtime, PATH), /its node has no id yet/);
+    await assert.rejects(readDirectoryIdentity(runtime, PATH), /its node has no id yet/);
   });
 });

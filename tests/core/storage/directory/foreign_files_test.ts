@@ -8,9 +8,9 @@ import type {
   OwnedEntry,
 } from "../../../../src/base/runtime/runtime.ts";
 import {
-  checkLinks,
-  checkUsable,
-  findUnusable,
+  checkFileAccess,
+  checkForeignLinks,
+  findAccessError,
 } from "../../../../src/core/storage/directory/foreign_files.ts";
 
 const USER = { userId: 7, groupId: 8 };
@@ -45,7 +45,7 @@ function filesWith(entries: OwnedEntry[], changes: Partial<DirectoryOwners> = {}
 
 const CHOWN = "chown -R 7:8 '/srv/it'\\''s'";
 
-describe("checkUsable", () => {
+describe("checkFileAccess", () => {
   it("lists all inaccessible files and suggests one command", async () => {
     const entries = [
       rootEntry("log/1.segment"),
@@ -53,7 +53,7 @@ describe("checkUsable", () => {
       rootEntry("cut/"),
       rootEntry("lock.2"),
     ];
-    await assert.rejects(checkUsable(filesWith(entries), "d"), {
+    await assert.rejects(checkFileAccess(filesWith(entries), "d"), {
       code: "EACCES",
       message:
         'Cannot use "d" as user 7: this user cannot access files owned by root: cut/, identity, ' +
@@ -70,25 +70,30 @@ describe("checkUsable", () => {
       rootEntry("replaced-1/"),
       rootEntry("spare/1"),
     ];
-    await checkUsable(filesWith([...entries, rootEntry("identity", { mayRead: true })]), "d");
-    await assert.rejects(checkUsable(filesWith([rootEntry("hard_state", { mayRead: true })]), "d"));
+    await checkFileAccess(filesWith([...entries, rootEntry("identity", { mayRead: true })]), "d");
+    await assert.rejects(
+      checkFileAccess(filesWith([rootEntry("hard_state", { mayRead: true })]), "d"),
+    );
   });
 
-  it("lets a node start as root even if findUnusable reports files that the directory's owner cannot access", async () => {
+  it("lets a node start as root even if findAccessError reports files that the directory's owner cannot access", async () => {
     const files = filesWith([rootEntry("lock.1")], { isRoot: true });
-    await checkUsable(files, "d");
-    assert.match((await findUnusable(files, "d"))!.message, /as user 7: .*: lock\.1$/);
+    await checkFileAccess(files, "d");
+    assert.match((await findAccessError(files, "d"))!.message, /as user 7: .*: lock\.1$/);
   });
 
   it("does not suggest chown for a directory that is not a data directory", async () => {
     const entries = [rootEntry("./", { mayRead: true })];
-    await checkUsable(filesWith(entries, { names: ["dpkg", "log"] }), "/var/lib");
-    await assert.rejects(checkUsable(filesWith(entries, { names: [] }), "d"), /directory itself/);
+    await checkFileAccess(filesWith(entries, { names: ["dpkg", "log"] }), "/var/lib");
+    await assert.rejects(
+      checkFileAccess(filesWith(entries, { names: [] }), "d"),
+      /directory itself/,
+    );
   });
 
   it("suggests running as the directory's owner before it suggests chown, if another user owns the directory", async () => {
     const files = filesWith([rootEntry("./", { userId: 9 })], { owner: { userId: 9, groupId: 9 } });
-    assert.deepEqual((await findUnusable(files, "d"))!.fix, [
+    assert.deepEqual((await findAccessError(files, "d"))!.fix, [
       "if the node runs as user 9, run this command as that user",
       `if the node should run as user 7, change the owner (as root): ${CHOWN}`,
     ]);
@@ -101,7 +106,7 @@ describe("checkUsable", () => {
     );
     const log = rootEntry("log/", { userId: 7, leadsTo: "/ssd", mayRead: true, mayWrite: true });
     const entries = [log, ...many, rootEntry("identity", { hasOtherNames: true })];
-    const { message, fix } = (await findUnusable(filesWith(entries), "d"))!;
+    const { message, fix } = (await findAccessError(filesWith(entries), "d"))!;
     assert.match(message, /: identity, log\/0, .*, and 3 more$/);
     assert.match(
       fix.join("\n"),
@@ -110,7 +115,7 @@ describe("checkUsable", () => {
   });
 });
 
-describe("checkLinks", () => {
+describe("checkForeignLinks", () => {
   const links = [
     rootEntry("spare/", { leadsTo: "/etc" }),
     rootEntry("identity.new", { hasOtherNames: true }),
@@ -119,7 +124,7 @@ describe("checkLinks", () => {
 
   it("refuses to run as root in a user's directory that contains links to files of other users", async () => {
     await assert.rejects(
-      checkLinks(
+      checkForeignLinks(
         filesWith([...links, rootEntry("identity", { userId: 7 })], { isRoot: true }),
         "d",
       ),
@@ -129,7 +134,7 @@ describe("checkLinks", () => {
 
   it("allows running as root despite links if root owns the identity file and that file is not a symlink", async () => {
     const check = (identity: OwnedEntry) =>
-      checkLinks(filesWith([...links, identity], { isRoot: true }), "d");
+      checkForeignLinks(filesWith([...links, identity], { isRoot: true }), "d");
     await check(rootEntry("identity", { hasOtherNames: true }));
     await assert.rejects(
       check(rootEntry("identity", { leadsTo: "/other/identity" })),
@@ -139,8 +144,11 @@ describe("checkLinks", () => {
 
   it("allows links that point to the directory owner's files, and any links if the process is not root or root owns the directory", async () => {
     const own = rootEntry("log/", { userId: 7, leadsTo: "/ssd" });
-    await checkLinks(filesWith([own], { isRoot: true }), "d");
-    await checkLinks(filesWith(links), "d");
-    await checkLinks(filesWith(links, { isRoot: true, user: { userId: 0, groupId: 0 } }), "d");
+    await checkForeignLinks(filesWith([own], { isRoot: true }), "d");
+    await checkForeignLinks(filesWith(links), "d");
+    await checkForeignLinks(
+      filesWith(links, { isRoot: true, user: { userId: 0, groupId: 0 } }),
+      "d",
+    );
   });
 });

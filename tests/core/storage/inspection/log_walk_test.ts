@@ -14,7 +14,7 @@ import { readEntries } from "../../../../src/core/storage/inspection/log_walk.ts
 import { recoverLog } from "../../../../src/core/storage/log/log_recovery.ts";
 import { segmentName } from "../../../../src/core/storage/log/segment.ts";
 import { SegmentedLog } from "../../../../src/core/storage/log/segmented_log.ts";
-import { batchByte, createBatch } from "../../../../src/tools/testing/log_batches.ts";
+import { createBatch, payloadFillByte } from "../../../../src/tools/testing/log_batches.ts";
 import { syncLog } from "../../../../src/tools/testing/log_contract.ts";
 import { MemoryFiles } from "../memory_files.ts";
 import { createRealDirectory } from "../real_log_directory.ts";
@@ -93,7 +93,7 @@ describe("an offline reader", () => {
     for await (const { index, term, payload } of readEntries(view, { from: 3, to: 8 })) {
       seen.push(index);
       assert.equal(payload.length, 100);
-      assert.ok(payload.every((byte) => byte === batchByte(index, term)));
+      assert.ok(payload.every((byte) => byte === payloadFillByte(index, term)));
     }
     await view.close();
     assert.deepEqual(seen, [3, 4, 5, 6, 7, 8]);

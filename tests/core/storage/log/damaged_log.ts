@@ -5,7 +5,7 @@ import type { RecordBatch } from "../../../../src/core/storage/log/log.ts";
 import { encodeEntry } from "../../../../src/core/storage/log/record.ts";
 import { segmentName } from "../../../../src/core/storage/log/segment.ts";
 import { syncFile } from "../../../../src/core/storage/sync_file.ts";
-import { batchByte, createBatch } from "../../../../src/tools/testing/log_batches.ts";
+import { createBatch, payloadFillByte } from "../../../../src/tools/testing/log_batches.ts";
 import { syncLog } from "../../../../src/tools/testing/log_contract.ts";
 import {
   type Configuration,
@@ -62,7 +62,7 @@ export async function writeDamagedLog(
   const file = await runtime.files.open(`${directory.path}/log/${segmentName(1)}`, "write");
   const content = new Uint8Array(SEGMENT_BYTES);
   await file.read(content, 0);
-  const at = content.lastIndexOf(batchByte(last, term));
+  const at = content.lastIndexOf(payloadFillByte(last, term));
   file.write([Uint8Array.of(content[at]! ^ 1)], at);
   await syncFile(file);
   await file.close();

@@ -267,7 +267,7 @@ describe("recovery of missing and foreign segments", () => {
       const segment = (await recoverLog(files.runtime, options))!.segments[0]!;
       const start = ends[1]!;
       const { bytes } = createBatch({ firstIndex: 2, count: 1, term: 1 });
-      const place = { seed: segment.seed, position: start };
+      const place = { seed: segment.checksumSeed, position: start };
       const header = decodeUnitHeader(files.contents.get(pathOf(1))!, start, place) as UnitHeader;
       const unit = { ...place, ...header, parts: [bytes] };
       const bad = encodeUnit({ ...unit, [fault]: fault === "sequence" ? 1 : 12345 });

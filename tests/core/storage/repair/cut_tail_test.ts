@@ -22,7 +22,7 @@ async function repair(
 ): Promise<{ readonly finding: TailFinding; readonly name: string | null }> {
   let found: TailFinding | null = null;
   const name = await cutTail(files.runtime, "/data", {
-    decide: (finding) => {
+    shouldCut: (finding) => {
       found = finding;
       return agrees;
     },

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { QUARANTINES_MAX } from "../../../../src/base/limits.ts";
 import type { Runtime } from "../../../../src/base/runtime/runtime.ts";
-import { setMark } from "../../../../src/core/storage/directory/directory_steps.ts";
+import { createMarkerFile } from "../../../../src/core/storage/directory/directory_steps.ts";
 import {
   readIdentity,
   writeIdentity,
@@ -15,7 +15,7 @@ import {
 } from "../../../../src/core/storage/repair/quarantine.ts";
 import { rejoinDirectory } from "../../../../src/core/storage/repair/rejoin_directory.ts";
 import { NewerFormatError } from "../../../../src/core/storage/storage_errors.ts";
-import { encodeChecked } from "../../../../src/core/storage/checked_message.ts";
+import { encodeChecksummed } from "../../../../src/core/storage/checked_message.ts";
 import { FORMAT_MAX } from "../../../../src/base/types.ts";
 import { CrashDisk } from "../../../kit/crash_disk.ts";
 import {
@@ -69,7 +69,7 @@ describe("resetToJoiner", () => {
   it("lets the node become a member again even if an earlier rejoin was interrupted", async () => {
     const runtime = boot();
     await becomeMember(runtime);
-    await setMark(runtime.files, path, "rejoining");
+    await createMarkerFile(runtime.files, path, "rejoining");
     await quarantine(runtime, 1);
     await becomeMember(runtime);
   });
@@ -79,7 +79,7 @@ describe("resetToJoiner", () => {
     await becomeMember(runtime);
     const header = { magic: "identity", formatVersion: FORMAT_MAX + 1, generation: 0 };
     const file = await runtime.files.open(`${path}/identity`, "write");
-    file.write([encodeChecked(header, new Uint8Array(8))], 0);
+    file.write([encodeChecksummed(header, new Uint8Array(8))], 0);
     await assert.rejects(quarantine(runtime, 1), NewerFormatError);
     assert.deepEqual([await filesIn(runtime, path), await folders(runtime)], [ALL_FILES, []]);
   });
@@ -114,7 +114,7 @@ describe("retention of quarantined files", () => {
     const { asidePath } = await rejoinDirectory(runtime, { ...DIRECTORY, isNeeded: true });
     await writeIdentity(runtime, path, { ...await readIdentity(runtime, path), born: true });
     const first = await quarantine(runtime, 1);
-    await setMark(runtime.files, first, "notes.txt");
+    await createMarkerFile(runtime.files, first, "notes.txt");
     await runtime.files.makeDirectory(`${first}/log/copy`);
     for (const atMs of [2, 3, 4]) await retire(runtime, atMs);
     assert.deepEqual(await filesIn(runtime, asidePath), ALL_FILES);

@@ -8,7 +8,7 @@ import type { Runtime } from "../../../../src/base/runtime/runtime.ts";
 import { openDataDirectory } from "../../../../src/core/storage/directory/data_directory.ts";
 import type { SegmentedLog } from "../../../../src/core/storage/log/segmented_log.ts";
 import { cutTail } from "../../../../src/core/storage/repair/cut_tail.ts";
-import { batchByte } from "../../../../src/tools/testing/log_batches.ts";
+import { payloadFillByte } from "../../../../src/tools/testing/log_batches.ts";
 import type { CrashOperation } from "../../../kit/crash_points.ts";
 import { INTACT_ENTRIES, writeDamagedLog } from "../log/damaged_log.ts";
 import { openLog } from "../log/log_script.ts";
@@ -18,10 +18,10 @@ import { appendTestEntries } from "../log/append_durably.ts";
 const DIRECTORY = { path: DATA_PATH, nodeId: 4, segmentBytes: 64 * 1024 };
 const TERM = 5;
 /** The byte that fills the removed entry, except for the flipped bits. */
-const LOST_BYTE = batchByte(INTACT_ENTRIES + 1, TERM);
+const LOST_BYTE = payloadFillByte(INTACT_ENTRIES + 1, TERM);
 const LOST_BYTES = 100 - 1;
 
-const cut = (runtime: Runtime) => cutTail(runtime, DATA_PATH, { decide: () => true });
+const cut = (runtime: Runtime) => cutTail(runtime, DATA_PATH, { shouldCut: () => true });
 
 /** Opens the log. If it is still damaged, repeats the cut first. */
 async function openRepaired(runtime: Runtime): Promise<SegmentedLog> {

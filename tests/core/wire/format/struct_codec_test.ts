@@ -13,13 +13,13 @@ import {
 import {
   choice,
   data,
-  fieldOf,
   group,
   integer,
   list,
-  memberOf,
-  structOf,
+  structCodec,
+  structField,
   text,
+  unionMember,
 } from "../../../../src/core/wire/format/struct_codec.ts";
 import { buildFlat } from "../../../../src/core/wire/format/struct_writer.ts";
 
@@ -30,7 +30,7 @@ describe("a field table", () => {
       root.integer(8, 2);
     });
     for (const table of [{ id: integer, ttlMs: integer }, { ttlMs: integer, id: integer }]) {
-      const { write } = structOf(kvLeaseLayout, table);
+      const { write } = structCodec(kvLeaseLayout, table);
       assert.deepEqual(
         buildFlat(kvLeaseLayout, (root) => write(root, { id: 1, ttlMs: 2 })),
         expected,
@@ -39,16 +39,20 @@ describe("a field table", () => {
   });
 
   const mistakes: Record<string, () => unknown> = {
-    "an unknown field": () => fieldOf(kvItemLayout, "name", data),
-    "a field of another type": () => fieldOf(kvItemLayout, "key", text),
+    "an unknown field": () => structField(kvItemLayout, "name", data),
+    "a field of another type": () => structField(kvItemLayout, "key", text),
     "a signed field as unsigned": () =>
-      memberOf(kvCommandLayout, "increment", group({ amount: integer })),
-    "an unknown union member": () => memberOf(kvCommandLayout, "append", group({})),
+      unionMember(kvCommandLayout, "increment", group({ amount: integer })),
+    "an unknown union member": () => unionMember(kvCommandLayout, "append", group({})),
     "a field of another union member": () =>
-      memberOf(kvCommandLayout, "delete", group({ value: data })),
-    "swapped enum values": () => fieldOf(kvAccessRuleLayout, "may", choice(["write", "read"])),
+      unionMember(kvCommandLayout, "delete", group({ value: data })),
+    "swapped enum values": () => structField(kvAccessRuleLayout, "may", choice(["write", "read"])),
     "the codec of another struct": () =>
-      memberOf(kvCommandLayout, "setAccess", group({ rules: list(structOf(kvItemLayout, {})) })),
+      unionMember(
+        kvCommandLayout,
+        "setAccess",
+        group({ rules: list(structCodec(kvItemLayout, {})) }),
+      ),
   };
   for (const [what, declare] of Object.entries(mistakes)) {
     it(`cannot declare ${what}`, () => assert.throws(declare, AssertionError));

@@ -6,7 +6,7 @@
 import { Message } from "capnp-ts";
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { idInUse, TLS_ONLY } from "../../../../src/base/advice.ts";
+import { idInUseMessage, TLS_ONLY } from "../../../../src/base/advice.ts";
 import { UNREACHABLE } from "../../../../src/core/driver/requests/upgrade_advice.ts";
 import {
   stuckAdvice,
@@ -142,7 +142,7 @@ describe("the messages of this version", () => {
     assert.equal(UNKNOWN_QUERY, "The query cannot be decoded");
     assert.equal(NEWER_COMMAND, "This version of the program does not know the command");
     for (const isUp of [true, false]) {
-      assert.equal(legacyErrorCode(idInUse({ id: 2, address: "a:1", isUp })), "id_in_use");
+      assert.equal(legacyErrorCode(idInUseMessage({ id: 2, address: "a:1", isUp })), "id_in_use");
     }
     for (const passed of [[], [2], [2, 3]]) {
       for (const unknown of [[], [2], [2, 3]]) {

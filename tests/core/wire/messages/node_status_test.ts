@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { nodeStatusOf } from "../../../../src/core/wire/messages/node_status.ts";
+import { nodeStatusFromWire } from "../../../../src/core/wire/messages/node_status.ts";
 import { clientMessages } from "../wire_samples.ts";
 
 test("NodeStatus uses null for every absent value", () => {
   const sample = clientMessages.find((message) => message.type === "statusAnswer")!;
-  const there = nodeStatusOf({
+  const there = nodeStatusFromWire({
     ...sample,
     leaderId: 2,
     leaderAddress: "",
@@ -19,6 +19,6 @@ test("NodeStatus uses null for every absent value", () => {
   assert.equal(there.successor, 3);
   assert.equal(there.alarms[0]?.node, null);
   const none = { leaderId: 0, leaderAddress: "", transferTarget: 0, clusterId: "" };
-  const { leader, cluster, successor } = nodeStatusOf({ ...sample, ...none });
+  const { leader, cluster, successor } = nodeStatusFromWire({ ...sample, ...none });
   assert.deepEqual([leader, cluster, successor], [null, null, null]);
 });

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { viewWitness } from "../../../../src/client/administration/witness_view.ts";
+import { witnessFromStatuses } from "../../../../src/client/administration/witness_view.ts";
 import { UNKNOWN_WITNESS } from "../../../../src/server/node/status/witness_watch.ts";
 import { NOTE_PREFIXES } from "../../../../src/core/wire/messages/legacy_text.ts";
-import { nodeStatusOf } from "../../../../src/core/wire/messages/node_status.ts";
+import { nodeStatusFromWire } from "../../../../src/core/wire/messages/node_status.ts";
 import type { Note, NoteCode } from "../../../../src/core/wire/messages/note_codes.ts";
 import {
   noteDetail,
@@ -53,7 +53,7 @@ describe("notesOf", () => {
       { code: "other", message: "one copy: b" },
     ];
     const sent = { ...sample, ...noteFields(notes), warnings: ["c"] };
-    assert.deepEqual([notesOf(sent), notesOf(nodeStatusOf(sent))], [notes, notes]);
+    assert.deepEqual([notesOf(sent), notesOf(nodeStatusFromWire(sent))], [notes, notes]);
   });
 
   it("classifies the notes of an older node by their text", () => {
@@ -76,7 +76,7 @@ describe("the message prefixes by which older clients recognize status notes", (
 
   it("still start the messages of the witness alarms one_copy and witness_filling", () => {
     const witness = { ...UNKNOWN_WITNESS, id: 2, storedBytes: 3, storeBytesMax: 4 };
-    const { alarms } = viewWitness([{ ...sample, nodeId: 2, witness }])!;
+    const { alarms } = witnessFromStatuses([{ ...sample, nodeId: 2, witness }])!;
     assert.deepEqual(
       alarms.map(({ name, message }) => [name, message.startsWith(NOTE_PREFIXES[name])]),
       [["one_copy", true], ["witness_filling", true]],

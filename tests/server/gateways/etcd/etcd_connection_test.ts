@@ -22,7 +22,7 @@ function refusedWorld() {
   new EtcdConnection(stream, { httpOptions } as unknown as EtcdGateway, {
     closed: (complaint) => void closeErrors.push(complaint),
     onSocketClosed: () => {},
-    memory: { begin: () => {}, isReached: false },
+    memory: { startChecks: () => {}, isReached: false },
     acceptsCalls: () => true,
   });
   const send = async (...chunks: readonly Uint8Array[]): Promise<string> => {

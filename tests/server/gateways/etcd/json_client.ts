@@ -2,7 +2,7 @@
 import type { ResultSink } from "../../../../src/server/gateways/etcd/cluster/etcd_client.ts";
 import { type EtcdCalls, ServedCalls } from "../../../../src/server/gateways/etcd/etcd_calls.ts";
 import { handleGrpc } from "../../../../src/server/gateways/etcd/protocols/grpc_calls.ts";
-import { Stopping } from "../../../../src/server/gateways/etcd/stopping.ts";
+import { ShutdownSignal } from "../../../../src/server/gateways/etcd/stopping.ts";
 import type { ResponseHeader } from "../../../../src/core/wire/etcd/key_value_messages.ts";
 import { decodeMessage, encodeMessage } from "../../../../src/core/wire/protobuf/binary.ts";
 import { fromJson, toJson } from "../../../../src/core/wire/protobuf/json.ts";
@@ -14,17 +14,17 @@ export class JsonClient extends StoreClient {
 
   /** As in etcd, a command that changes nothing does not consume a revision. */
   override propose(command: Uint8Array, taker: ResultSink): void {
-    this.replica.index = Math.max(1, this.node.lastChange);
+    this.replica.index = Math.max(1, this.node.lastRevision);
     super.propose(command, taker);
   }
 
-  override ask(query: Uint8Array, isSerializable: boolean, taker: ResultSink): void {
+  override queryTo(query: Uint8Array, isSerializable: boolean, taker: ResultSink): void {
     this.beforeQuery();
-    super.ask(query, isSerializable, taker);
+    super.queryTo(query, isSerializable, taker);
   }
 
-  override header(revision: number = this.node.lastChange): ResponseHeader {
-    return super.header(Math.max(1, revision));
+  override responseHeader(revision: number = this.node.lastRevision): ResponseHeader {
+    return super.responseHeader(Math.max(1, revision));
   }
 
   /** Makes the gRPC call that the JSON gateway serves at `path`. */
@@ -33,7 +33,11 @@ export class JsonClient extends StoreClient {
       ([, other]) => other.json?.includes(path),
     )!;
     const call = new ManualCall(`/${name}`);
-    handleGrpc(call, { client: this, calls: new ServedCalls(calls), stopping: new Stopping() });
+    handleGrpc(call, {
+      client: this,
+      calls: new ServedCalls(calls),
+      stopping: new ShutdownSignal(),
+    });
     call.listener!.message(encodeMessage(request, fromJson(request, json)));
     // A large response takes several event loop turns.
     while (call.end === null) await this.clock.settle();

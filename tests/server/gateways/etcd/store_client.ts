@@ -36,7 +36,7 @@ export class StoreClient implements EtcdClient {
   readonly node: EtcdNode;
   /** If set, new watches fail with this error. */
   refusal: Error | null = null;
-  knownIndex = 0;
+  lastWriteIndex = 0;
   readonly #watches = new Map<WatchListener, WatchHandle | null>();
 
   constructor() {
@@ -56,7 +56,7 @@ export class StoreClient implements EtcdClient {
       get appliedIndex() {
         return replica.index;
       },
-      get lastChange() {
+      get lastRevision() {
         return store.history.lastRevision;
       },
       watchProgressMs: 1_000,
@@ -83,7 +83,7 @@ export class StoreClient implements EtcdClient {
     this.replica.notify();
   }
 
-  ask(query: Uint8Array, _: boolean, taker: ResultSink): void {
+  queryTo(query: Uint8Array, _: boolean, taker: ResultSink): void {
     taker.succeeded(this.replica.store.query(query));
   }
 
@@ -91,7 +91,7 @@ export class StoreClient implements EtcdClient {
     query: KvQuery,
     { isSerializable = false }: { readonly isSerializable?: boolean } = {},
   ): Promise<ValidResult> {
-    return resultOf((taker) => this.ask(encodeKvQuery(query), isSerializable, taker));
+    return resultOf((taker) => this.queryTo(encodeKvQuery(query), isSerializable, taker));
   }
 
   watch(watch: KvWatch, listener: WatchListener): OpenWatch {
@@ -135,7 +135,7 @@ export class StoreClient implements EtcdClient {
     }
   }
 
-  header(revision: number = this.node.lastChange): ResponseHeader {
+  responseHeader(revision: number = this.node.lastRevision): ResponseHeader {
     return { clusterId: 5n, memberId: 1n, revision, raftTerm: 1 };
   }
 }

@@ -57,8 +57,8 @@ class Watch {
       path: "etcdserverpb.Watch/Watch",
       request: WatchRequest,
       response: WatchResponse,
-      received: () => watch.hasBegun = true,
-      ended: (status) => watch.status = status,
+      onResponse: () => watch.hasBegun = true,
+      onEnd: (status) => watch.status = status,
     });
     call.send({ createRequest: { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0) } });
     await world.until(() => watch.hasBegun || watch.status !== undefined, "an answer");

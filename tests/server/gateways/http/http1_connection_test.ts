@@ -80,7 +80,7 @@ describe("Http1Connection", () => {
     const exchange = peer.send(GET);
     exchange.isLongLived = true;
     exchange.listen({ cancelled: () => {}, drained: () => {}, filler: "~" });
-    exchange.begin(200, "text/plain");
+    exchange.beginStream(200, "text/plain");
     peer.stream.halfClose();
     exchange.write("event");
     assert.match(peer.read(), /~[^]*event\r\n$/);
@@ -129,7 +129,7 @@ describe("Http1Connection", () => {
       cancelled: () => events.push("cancelled"),
       drained: () => events.push("drained"),
     });
-    exchange.begin(200, "application/json");
+    exchange.beginStream(200, "application/json");
     exchange.write('{"result":1}\n');
     exchange.write("");
     assert.match(peer.read(), /transfer-encoding: chunked\r\n\r\nd\r\n{"result":1}\n\r\n$/);
@@ -146,7 +146,7 @@ describe("Http1Connection", () => {
 
   it("ends streams and completes pending requests when the node stops", async () => {
     const watching = new Http1Peer();
-    watching.send(GET).begin(200, "application/json");
+    watching.send(GET).beginStream(200, "application/json");
     watching.read();
     await watching.connection.stop();
     assert.equal(watching.read(), "0\r\n\r\n");
@@ -183,7 +183,7 @@ describe("Http1Connection", () => {
     peer.send(old.replace("\r\n\r\n", "\r\nConnection: Keep-Alive\r\n\r\n")).respond(200, "a", "b");
     assert.match(peer.read(), /connection: keep-alive\r\n\r\nb$/);
     const last = peer.send(old);
-    last.begin(200, "text/plain");
+    last.beginStream(200, "text/plain");
     last.write("to the end");
     last.end();
     assert.match(peer.read(), /text\/plain\r\nconnection: close\r\n\r\nto the end$/);

@@ -329,7 +329,7 @@ describe("ExchangeStream", () => {
     peer.exchanges[0]!.respond(200, "text/plain", "ok");
     peer.request(3, page("GET", "/watch"), { isEnd: true });
     const exchange = peer.exchanges[1]!;
-    exchange.begin(200, "application/json");
+    exchange.beginStream(200, "application/json");
     exchange.write("one\n");
     exchange.write("two\n");
     exchange.end();

@@ -42,7 +42,7 @@ function repeat(peer: Http2Peer, frames: (round: number) => Uint8Array): number 
 function assertLogged(peer: Http2Peer, limit: LimitName): void {
   assert.deepEqual(peer.logged.map((fields) => fields["limit"]), [limit]);
   assert.equal(peer.logged[0]!["client"], "10.0.0.7");
-  assert.ok(peer.limitReports.counts[limit] >= 1);
+  assert.ok(peer.limitReports.rejectionCounts[limit] >= 1);
 }
 
 describe("Http2Connection, with a hostile client,", () => {

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { keyRange } from "../../../../src/core/state_machine/key_value/key_range.ts";
+import { singleKeyRange } from "../../../../src/core/state_machine/key_value/key_range.ts";
 import type { ClientRequest } from "../../../../src/core/wire/messages/client_messages.ts";
 import { encodeKvWatch } from "../../../../src/core/wire/messages/kv_codec.ts";
 import {
@@ -24,7 +24,7 @@ export interface Leases {
 }
 
 const key = new TextEncoder().encode("app/k");
-const keys = keyRange(key);
+const keys = singleKeyRange(key);
 const NONE = new Uint8Array(0);
 const MISSING_ID = 99_999;
 const condition = NO_CONDITION;

@@ -8,7 +8,7 @@ import {
   makeOpenSessionId,
   makeRequestId,
 } from "../../../../src/core/state_machine/exactly_once/command_id.ts";
-import { keyRange } from "../../../../src/core/state_machine/key_value/key_range.ts";
+import { singleKeyRange } from "../../../../src/core/state_machine/key_value/key_range.ts";
 import { KeyValueStore } from "../../../../src/core/state_machine/key_value/key_value_store.ts";
 import type { ApplyContext } from "../../../../src/core/state_machine/state_machine.ts";
 import { REQUEST_TYPES } from "../../../../src/core/wire/messages/client_messages.ts";
@@ -268,7 +268,7 @@ describe("the table of expected permissions", () => {
       { type: "setAccess", revision: 0, rules: [{ name: "app", may: "read", prefix: key }] },
       2,
     );
-    const read = { ...PLAIN_RANGE, keys: keyRange(key) };
+    const read = { ...PLAIN_RANGE, keys: singleKeyRange(key) };
     const result = apply({ type: "transaction", compares: [], then: [read], else: [] }, 3);
     const isAllowed = (name: string, rules: RulesState): boolean => {
       const machine = store.access.judgeOf({ name, role: null });

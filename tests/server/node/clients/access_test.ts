@@ -337,7 +337,7 @@ describe("the identity of a caller", () => {
       const errors = [
         authorizer?.commandError(new Uint8Array(16), new Uint8Array(0)),
         authorizer?.queryError(new Uint8Array(0)),
-        authorizer?.errorOf("changeMembership"),
+        authorizer?.accessError("changeMembership"),
       ];
       return errors.map((error) => error ? "denied" : "").join();
     });

@@ -63,7 +63,7 @@ describe("ClientService", () => {
     client!.send({ type: "status", correlationId: 1 }, { type: "status", correlationId: 2 });
     await world.run(5);
     world.respondAll(NOTHING);
-    const left = world.service.leave();
+    const left = world.service.drain();
     await world.run(100);
     await left;
     assert.deepEqual(client!.responses.filter((one) => one.startsWith("status")).slice(3), [

@@ -189,7 +189,7 @@ describe("a follower with forwarding enabled", () => {
 describe("a forwarder whose clients have disconnected", () => {
   it("stays connected to the leader only until its cleanup commands complete", async () => {
     const { leader, follower } = await followerWorld();
-    const { node, release } = new Forwarders(follower.node, follower.backend).take(null);
+    const { node, release } = new Forwarders(follower.node, follower.backend).acquire(null);
     release();
     const sink = { proposalApplied: () => {}, proposalFailed: () => {} };
     node.proposeTo(COMMAND_ID, NOTHING, sink, 5);

@@ -80,12 +80,12 @@ describe("AddressUpdater", () => {
   it("updates the node's address in the configuration if it is the only member and that address is empty (after a restore) or outdated", async () => {
     for (const before of ["", "movedIds:9"]) {
       const world = new Fixture(configurationOf(memberAt(1, before)));
-      world.own.check();
+      world.own.updateNext();
       await world.clock.pass(0);
       const change = { action: "setAddress", id: 1, address: "n1:1", instanceId: "" };
       assert.deepEqual(world.asked, [{ changes: [change], force: false }]);
       assert.equal(world.lines.length, 1);
-      world.own.check();
+      world.own.updateNext();
       assert.equal(world.asked.length, 1, "it is correct now");
     }
   });
@@ -97,22 +97,22 @@ describe("AddressUpdater", () => {
     follower.isLeader = false;
     const moved = new Fixture(configurationOf(memberAt(1, "movedIds:9"), memberAt(2, "n2:1")));
     for (const world of [right, other, follower, moved]) {
-      world.own.check();
+      world.own.updateNext();
       assert.deepEqual(world.asked, []);
     }
   });
 
   it("registers the leader's address in a multi-node cluster if none is registered", () => {
     const world = new Fixture(configurationOf(memberAt(1, ""), memberAt(2, "n2:1")));
-    world.own.check();
+    world.own.updateNext();
     assert.equal(world.asked.length, 1);
   });
 
   it("sends one request at a time to register the node's address, and retries if another membership change is in progress", async () => {
     const world = new Fixture(configurationOf(memberAt(1, "")));
     world.outcomes.push(new ChangeInProgressError("nothing is committed yet"));
-    world.own.check();
-    world.own.check();
+    world.own.updateNext();
+    world.own.updateNext();
     await world.clock.pass(0);
     assert.equal(world.asked.length, 1);
     await world.clock.pass(RETRY_MS - 1);
@@ -126,11 +126,11 @@ describe("AddressUpdater", () => {
   it("does not retry updating its address after a NotLeaderError until it is asked to check again after the next election", async () => {
     const world = new Fixture(configurationOf(memberAt(1, "")));
     world.outcomes.push(new NotLeaderError(null, null));
-    world.own.check();
+    world.own.updateNext();
     await world.clock.pass(0);
     await world.clock.pass(10 * RETRY_MS);
     assert.equal(world.asked.length, 1);
-    world.own.check();
+    world.own.updateNext();
     assert.equal(world.asked.length, 2);
   });
 });

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { KeyValueClient } from "../../../../src/client/key_value/key_value_client.ts";
-import { commandFixOf, DeniedError } from "../../../../src/base/errors.ts";
+import { cliFixLines, DeniedError } from "../../../../src/base/errors.ts";
 import { SEED_CACHE_MS } from "../../../../src/base/limits.ts";
 import type { ClusterFormation } from "../../../../src/server/node/options/node_options.ts";
 import { KeyValueStore } from "../../../../src/core/state_machine/key_value/key_value_store.ts";
@@ -53,7 +53,7 @@ describe("a node whose join endpoints or peer list point to a cluster other than
       new RegExp(`points to node-1:7238.*${world.node(1).raft!.clusterId}`),
     );
     assert.match(
-      commandFixOf(node.ended.error).join("\n"),
+      cliFixLines(node.ended.error).join("\n"),
       /without --join.*\n.* --id 7 --data \/data-7 --join node-1:7238 --listen node-7:7238$/,
     );
     assert.deepEqual([world.node(1).text, world.node(1).raft!.status().lastIndex], before);

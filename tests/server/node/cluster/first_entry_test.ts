@@ -25,7 +25,7 @@ describe("Formation with agreed initial members", () => {
       };
       const [first] =
         new Formation(node as unknown as ConstructorParameters<typeof Formation>[0], members)
-          .contents().configurations;
+          .initialLog().configurations;
       const bytes = encodeConfiguration(first!.configuration);
       assert.equal(first!.configuration.format, 8);
       assert.equal(

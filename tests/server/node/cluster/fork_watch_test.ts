@@ -1,7 +1,10 @@
 /** Tests two clusters with the same name: the alarm, which nodes stop, and retiring one side. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { findSide, retireSide } from "../../../../src/client/administration/retire_cluster.ts";
+import {
+  findMembersToRetire,
+  retireMembers,
+} from "../../../../src/client/administration/retire_cluster.ts";
 import { DeniedError } from "../../../../src/base/errors.ts";
 import { SEED_PROBE_MS } from "../../../../src/base/limits.ts";
 import { RemovedError } from "../../../../src/server/node/cluster/removed_error.ts";
@@ -73,14 +76,16 @@ describe("nodes of the original cluster that still run after a restore or recove
   });
 });
 
-describe("retireSide", () => {
+describe("retireMembers", () => {
   it("permanently stops one side of a fork, even if that side has no quorum, and leaves the other side running", async () => {
     const world = await forkedByRestore({ isAutomatic: true });
     await world.until(() => forksOf(world, 1).length > 0);
     const runtime = world.world.addMachine("operator").boot();
     const target = { ...SHOP, clusterId: forksOf(world, 1)[0]!, timeoutMs: 1_000 };
-    const members = await world.result(findSide(runtime, { ...target, endpoints: [addressOf(3)] }));
-    const results = await world.result(retireSide(runtime, { ...target, members }));
+    const members = await world.result(
+      findMembersToRetire(runtime, { ...target, endpoints: [addressOf(3)] }),
+    );
+    const results = await world.result(retireMembers(runtime, { ...target, members }));
     assert.deepEqual(results.map(({ error }) => error?.code), ["denied", "denied", undefined]);
     await world.until(() => world.node(3).ended?.error instanceof DeniedError);
     await world.until(() => forksOf(world, 1).length === 0);

@@ -59,7 +59,7 @@ describe("IdentityWriter", () => {
     fixture.writer.save({}).catch(() => {});
     await fixture.clock.settle();
     assert.equal(fixture.clock.waiting, 1);
-    await fixture.writer.settled();
+    await fixture.writer.close();
     assert.deepEqual([fixture.clock.waiting, fixture.tries], [0, 2]);
   });
 

@@ -1,7 +1,7 @@
 /** A joining node skips an endpoint of another cluster, and stops only if no other responds. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { commandFixOf, DeniedError } from "../../../../src/base/errors.ts";
+import { cliFixLines, DeniedError } from "../../../../src/base/errors.ts";
 import { FOREIGN_TIMEOUT_MS, ForeignReplies } from "../../../../src/server/node/cluster/join.ts";
 import type { ReasonCode } from "../../../../src/base/reason_codes.ts";
 import type { HelloReply } from "../../../../src/core/wire/messages/hello.ts";
@@ -20,16 +20,16 @@ function joinerOf(endpoints: readonly string[]) {
   return {
     after: (ms: number): void => void (nowMs += ms),
     untrusted: (endpoint: string, reasonCode: ReasonCode): void =>
-      answers.untrusted(endpoint, { reason: "refused", reasonCode }, nowMs),
+      answers.onTlsFailure(endpoint, { reason: "refused", reasonCode }, nowMs),
     /** Simulates one request. A null `reply` means that the endpoint does not respond. */
     ask: (endpoint: string, reply: HelloReply | null = null): string | DeniedError | null => {
       try {
-        return reply === null ? null : answers.responded(endpoint, reply, nowMs);
+        return reply === null ? null : answers.recordReply(endpoint, reply, nowMs);
       } catch (error) {
         assert.ok(error instanceof DeniedError, String(error));
         return error;
       } finally {
-        answers.tried(endpoint);
+        answers.markTried(endpoint);
       }
     },
   };
@@ -94,6 +94,6 @@ describe("ForeignReplies (responses from other clusters to a joining node)", () 
     const error = ask("n2:1", FOREIGN);
     assert.ok(error instanceof DeniedError);
     assert.equal(error.message, "it was recovered");
-    assert.match(commandFixOf(error).join(), /raft start --id 3 --data NEW_DIR --join n1:1/);
+    assert.match(cliFixLines(error).join(), /raft start --id 3 --data NEW_DIR --join n1:1/);
   });
 });

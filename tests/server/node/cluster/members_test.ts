@@ -95,12 +95,12 @@ describe("members", () => {
     const instanceId = "a".repeat(32);
     assert.throws(() => members.checkInstance(2, instanceId), /another data directory/);
     const hello = { nodeId: 2, instanceId, address: "node-2:7238", configurationIndex: 9 };
-    members.accepted(hello as Hello);
-    members.lost(2);
+    members.recordHello(hello as Hello);
+    members.onPeerLost(2);
     assert.throws(() => members.checkInstance(2, "b".repeat(32)), /another data directory/);
     members.checkInstance(2, instanceId);
     // Once the log reaches that index, only the log decides which instance has the id.
-    members.lost(2);
+    members.onPeerLost(2);
     learn(9);
     assert.throws(() => members.checkInstance(2, instanceId), /another data directory/);
   });
@@ -117,14 +117,14 @@ describe("members", () => {
     });
     const configuration = configurationOf([1, 2, 4]);
     const told = { index: 1, configuration };
-    members.refused(1, { refusal: "notReady" } as HelloReply);
+    members.onRejectedBy(1, { refusal: "notReady" } as HelloReply);
     const membership = { latest: told, committed: told, peers: [], isRemoved: false };
     run(node, { ...membership, hasJoined: false });
     members.applyConfiguration();
     lines.length = 0;
     const reply = { refusal: "wrongInstance", reason: "another directory" } as HelloReply;
     for (let round = 0; round < 5; round += 1) {
-      members.refused(2, reply);
+      members.onRejectedBy(2, reply);
       clock.atMs += 1_000;
     }
     assert.deepEqual(lines.map(([, peer]) => peer), [2], "it is logged once");
@@ -133,7 +133,7 @@ describe("members", () => {
     assert.match(members.notes[0]!.message, /^node 2 refuses this node, .*another data directory/);
     members.connected(2);
     assert.deepEqual(members.notes, []);
-    members.refused(2, reply);
+    members.onRejectedBy(2, reply);
     assert.equal(lines.length, 2, "it is logged again");
   });
 
@@ -141,7 +141,7 @@ describe("members", () => {
     const error = await new Promise<Error>((fail) => {
       const { members } = membersOf({ fail });
       const reply = { refusal: "wrongInstance", reason: "forgotten", address: "" };
-      members.refused(2, reply as HelloReply);
+      members.onRejectedBy(2, reply as HelloReply);
     });
     assert.match(error.message, /Peer 2 rejected this node: forgotten/);
   });

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { commandFixOf, DeniedError, RefusedError } from "../../../../src/base/errors.ts";
+import { cliFixLines, DeniedError, RefusedError } from "../../../../src/base/errors.ts";
 import { readMembership } from "../../../../src/core/storage/directory/identity_file.ts";
 import type { MemberChange } from "../../../../src/base/types.ts";
 import {
@@ -334,7 +334,7 @@ describe("membership changes in a simulated cluster", () => {
     const node = await world.startUntilEnded(3, { dataPath: "/data-2" });
     assert.ok(node.ended!.error instanceof DeniedError);
     assert.match(node.failure, /another data directory/);
-    const fix = commandFixOf(node.ended!.error).join("\n");
+    const fix = cliFixLines(node.ended!.error).join("\n");
     assert.match(
       fix,
       /mounted\nonly if .*replace 3 4 [^]*member remove 3[^]*raft start --id 3/,
@@ -357,7 +357,7 @@ describe("membership changes in a simulated cluster", () => {
       /Nodes 1, 2 rejected this node, .*registered with another data directory/,
     );
     assert.match(
-      commandFixOf(replaced.ended!.error).join("\n"),
+      cliFixLines(replaced.ended!.error).join("\n"),
       /raft member replace 3 NEW HOST:PORT -e node/,
     );
     world.start(3, { dataPath: "/new" });

@@ -1,7 +1,7 @@
 /** The advice for a node whose id is taken must never suggest removing a healthy node. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { commandFixOf } from "../../../../src/base/errors.ts";
+import { cliFixLines } from "../../../../src/base/errors.ts";
 import { Raft } from "../../../../src/server/library/raft.ts";
 import type { ClusterFormation } from "../../../../src/server/node/options/node_options.ts";
 import { addressOf, MembershipWorld } from "./membership_world.ts";
@@ -25,7 +25,7 @@ async function refusalOf(world: MembershipWorld, formation: ClusterFormation): P
   const logger = { debug() {}, info() {}, warn() {}, error() {} };
   const raft = await world.result(Raft.start({ runtime, logger, ...options }));
   const { error } = await world.result(raft.stopped);
-  return [error!.message, ...commandFixOf(error!)].join("\n");
+  return [error!.message, ...cliFixLines(error!)].join("\n");
 }
 
 const OFFER = "raft start --id 4 --data /raft4-2 --join node-1:7238 --listen new:7238 " +

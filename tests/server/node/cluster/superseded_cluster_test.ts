@@ -1,7 +1,7 @@
 /** A node stops if peers report that its cluster was replaced, but not while it has a leader. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { commandFixOf } from "../../../../src/base/errors.ts";
+import { cliFixLines } from "../../../../src/base/errors.ts";
 import { SupersededCluster } from "../../../../src/server/node/cluster/superseded_cluster.ts";
 import { type Configuration, configurationOf } from "../../../../src/base/types.ts";
 import type { HelloReply } from "../../../../src/core/wire/messages/hello.ts";
@@ -37,7 +37,7 @@ function setUp(hasLeader: () => boolean) {
       timing: { electionTimeoutMs: TIMEOUT_MS / 3 },
     } as unknown as ConstructorParameters<typeof SupersededCluster>[0],
   );
-  const report = (peer = 1, reply = REPLY) => former.rejected(peer, reply, VOTERS);
+  const report = (peer = 1, reply = REPLY) => former.onRejectedBy(peer, reply, VOTERS);
   return { clock, former, tell: report };
 }
 
@@ -54,7 +54,7 @@ describe("SupersededCluster", () => {
       /Node 3 belongs to a former cluster that has been replaced: it was recov/,
     );
     assert.match(error?.fix.join("\n") ?? "", /keep the old data directory/);
-    assert.match(commandFixOf(error!).join("\n"), /raft start --id 3 --data NEW --join n1:7238/);
+    assert.match(cliFixLines(error!).join("\n"), /raft start --id 3 --data NEW --join n1:7238/);
   });
 
   it("starts the timeout when a peer first reports that the cluster was replaced, not at startup", () => {
@@ -86,24 +86,24 @@ describe("SupersededCluster", () => {
     assert.equal(report(2, FOREIGN), null);
     after(TIMEOUT_MS - 1);
     assert.equal(report(2, FOREIGN), null);
-    former.accepted(1);
+    former.onAcceptedBy(1);
     after(1);
     assert.equal(report(2, FOREIGN), null, "node 1 is a member again");
     assert.equal(report(1, FOREIGN), null);
     after(TIMEOUT_MS);
     const error = report(1, FOREIGN);
     assert.match(error?.message ?? "", /Node 3 .*"raft" \(old\).* nodes 1, 2 .*"new" \(restored\)/);
-    assert.match(commandFixOf(error!).join("\n"), /raft start --id 3 --data NEW --join n1:7238/);
+    assert.match(cliFixLines(error!).join("\n"), /raft start --id 3 --data NEW --join n1:7238/);
   });
 
   it("does not stop a node unless at least two peers that reject it report the same foreign cluster id", () => {
     const { clock, former, tell: report } = setUp(() => false);
     const pair = { ...VOTERS, voters: VOTERS.voters.slice(1) };
     for (let round = 0; round < 5; round += 1) {
-      assert.equal(former.rejected(2, FOREIGN, pair), null, "one peer of two is not enough");
+      assert.equal(former.onRejectedBy(2, FOREIGN, pair), null, "one peer of two is not enough");
       clock.atMs += TIMEOUT_MS;
     }
-    former.accepted(2);
+    former.onAcceptedBy(2);
     for (let round = 0; round < 5; round += 1) {
       assert.equal(report(1, FOREIGN), null);
       assert.equal(
@@ -128,7 +128,7 @@ describe("SupersededCluster", () => {
     after(TIMEOUT_MS);
     assert.equal(report(1, REPLACED), null, "one peer is not enough");
     assert.equal(report(2, REPLACED), null, "node 2 may be wrong for a moment");
-    former.accepted(1);
+    former.onAcceptedBy(1);
     after(TIMEOUT_MS);
     assert.equal(report(2, REPLACED), null, "node 1 accepts it");
     assert.equal(report(1, REPLACED), null);
@@ -138,7 +138,7 @@ describe("SupersededCluster", () => {
       error?.message ?? "",
       /Nodes 1, 2 rejected this node, .*no quorum without them: Node 3 is known with/,
     );
-    const fix = commandFixOf(error!).join("\n");
+    const fix = cliFixLines(error!).join("\n");
     assert.match(
       fix,
       /^first check .*: raft status -e n1:7238[^]*only if .*replace 3 NEW HOST:PORT/,
@@ -162,7 +162,7 @@ describe("SupersededCluster", () => {
   it("does not stop a node that peers reject as having the wrong data directory if the node's own log lists no voters", () => {
     const { clock, former } = setUp(() => false);
     for (let round = 0; round < 3; round += 1) {
-      assert.equal(former.rejected(1, REPLACED, { ...VOTERS, voters: [] }), null);
+      assert.equal(former.onRejectedBy(1, REPLACED, { ...VOTERS, voters: [] }), null);
       clock.atMs += TIMEOUT_MS;
     }
   });

@@ -10,7 +10,7 @@ describe("UntrustedPeers", () => {
     for (const isForming of [true, false]) {
       const ends = (reasonCode?: ReasonCode): boolean => {
         const error = new NetworkError("ETLSCERTIFICATE", "refused", { reasonCode });
-        return new UntrustedPeers(1).failed(2, error, { ids: [2], isForming }) !== null;
+        return new UntrustedPeers(1).onDialFailed(2, error, { ids: [2], isForming }) !== null;
       };
       const dates = [
         "certificate_not_yet_valid",

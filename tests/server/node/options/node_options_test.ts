@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
-import { withListen } from "../../../../src/server/node/options/check_options.ts";
+import { resolveListen } from "../../../../src/server/node/options/check_options.ts";
 import { heartbeatsPerAckOf } from "../../../../src/server/node/options/derived_options.ts";
 import type { StartOptions } from "../../../../src/server/node/options/node_options.ts";
 
@@ -12,7 +12,8 @@ it("followers acknowledge every second heartbeat instead of every heartbeat if t
 
 it("a node listens on the given address, or else on its address in the peer list", () => {
   const listenAt = (options: Partial<StartOptions>): unknown =>
-    withListen({ nodeId: 2, dataPath: "2", formation: { kind: "bootstrap" }, ...options }).listen;
+    resolveListen({ nodeId: 2, dataPath: "2", formation: { kind: "bootstrap" }, ...options })
+      .listen;
   const peers = [{ id: 1, address: "a:1" }, { id: 2, address: "[::1]:2" }];
   const formation = { kind: "peers", peers } as const;
   assert.deepEqual(listenAt({ formation }), { host: "::1", port: 2 });

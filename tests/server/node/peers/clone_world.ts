@@ -105,7 +105,7 @@ export class CloneWorld extends WaitingWorld {
       discovery: null,
       signal: new AbortController().signal,
       program: declarationOf({}),
-      run: async () => {
+      runNode: async () => {
         host.node = await Raft.start(runtime, { ...common, ...host.options } as RaftOptions);
         const { error } = await host.node.stopped;
         if (error !== null) throw error;

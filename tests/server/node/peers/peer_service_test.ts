@@ -76,9 +76,9 @@ class PortWorld extends TransportWorld {
       removalOf: () => undefined,
       viewState: { phase: "running", latestIndex: 1, committedIndex: 1 },
       format: 1,
-      accepted: () => null,
-      lost: () => {},
-      failed: () => {},
+      recordHello: () => null,
+      onPeerLost: () => {},
+      onDialFailed: () => {},
     };
     const transport = this.#transport = new TcpTransport({
       runtime: node.runtime,
@@ -97,7 +97,7 @@ class PortWorld extends TransportWorld {
       processes: new PeerProcesses(deps as never),
       bootstrapGuard: new BootstrapGuard(deps as never),
     } as never);
-    this.port.offer(this.#peers);
+    this.port.addService(this.#peers);
     this.#dialer = this.boot(2);
   }
 
@@ -150,7 +150,7 @@ describe("a port with many connections", () => {
     // Of 48 file descriptors, 32 are reserved for files. Of the other 16, 4 are for peers.
     world.world.network.openFilesMax = 48;
     await world.result(world.listen());
-    world.port.offer(clientService(({ stream, hello, handOver }) => {
+    world.port.addService(clientService(({ stream, hello, handOver }) => {
       handOver({ data: () => {}, closed: () => {} });
       stream.write(encodePeerMessage({ type: "helloReply", reply: world.port.replyTo(hello) }));
     }));

@@ -1,6 +1,6 @@
 /** A fake machine with configurable names and routes, which records its listeners. */
 import { type HostAndPort, joinAddress } from "../../../../src/base/address.ts";
-import type { Opened } from "../../../../src/server/node/port/named_listener.ts";
+import type { OpenListener } from "../../../../src/server/node/port/named_listener.ts";
 import { NetworkError, type Routes } from "../../../../src/base/runtime/runtime.ts";
 
 /** The host `n1` with Debian's default names, on two IPv4 networks and one IPv6 network. */
@@ -28,7 +28,7 @@ export class FakeMachine {
   }
 
   /** Opens a fake listener. Port 0 is assigned port 40000. */
-  readonly open = ({ host, port: asked }: HostAndPort): Promise<Opened> => {
+  readonly open = ({ host, port: asked }: HostAndPort): Promise<OpenListener> => {
     const port = asked || 40_000;
     const address = joinAddress({ host, port });
     if (!this.addresses.includes(host)) {

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { Raft, type Runtime } from "../../../../mod.ts";
 import { runAutopilot } from "../../../../src/server/autopilot/autopilot.ts";
-import { discoverBy } from "../../../../src/server/autopilot/discovery.ts";
+import { createDiscovery } from "../../../../src/server/autopilot/discovery.ts";
 import { ROUTE_CACHE_MS, ROUTE_RETRY_MS } from "../../../../src/base/limits.ts";
 import { Ipv6Listener } from "../../../../src/server/node/port/ipv6_listener.ts";
 import { declarationOf } from "../../../../src/server/node/options/derived_options.ts";
@@ -104,7 +104,7 @@ describe("a node that listens on 0.0.0.0", () => {
     const { world, machine, runtime } = dualStack();
     const stopping = new AbortController();
     const listen = { host: "0.0.0.0", port: 7 };
-    const discovery = discoverBy("own", {
+    const discovery = createDiscovery("own", {
       listen,
       advertise: undefined,
       routes: machine.routes,
@@ -127,7 +127,7 @@ describe("a node that listens on 0.0.0.0", () => {
         joinsAs: "addSpare",
       },
       onWaiting: () => {},
-      run: () => Promise.reject(new Error("no cluster can form")),
+      runNode: () => Promise.reject(new Error("no cluster can form")),
     });
     await world.until(() => machine.listening.has("[fd00::1]:7"));
     stopping.abort();

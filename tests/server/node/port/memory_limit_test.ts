@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { CLIENTS_HELD_BYTES_MAX } from "../../../../src/base/limits.ts";
-import { type Holder, MemoryLimit } from "../../../../src/server/node/port/memory_limit.ts";
+import { type BufferHolder, MemoryLimit } from "../../../../src/server/node/port/memory_limit.ts";
 import { LimitReports } from "../../../../src/core/observability/limit_reports.ts";
 import { silentLogger } from "../../../../src/core/observability/logger.ts";
 import { DriverClock } from "../../../core/driver/driver_world.ts";
@@ -16,7 +16,7 @@ describe("MemoryLimit", () => {
     const names: string[] = [];
     const limit = new MemoryLimit(clock, reports);
     const connect = (clientName: string, tenths: number): void => {
-      const holder: Holder = {
+      const holder: BufferHolder = {
         clientName,
         heldBytes: tenths * TENTH,
         cut: () => {
@@ -25,7 +25,7 @@ describe("MemoryLimit", () => {
         },
       };
       limit.add(holder);
-      limit.begin();
+      limit.startChecks();
     };
     connect("careful", 4);
     for (const tenths of [1, 2, 3]) connect("greedy", tenths);
@@ -35,6 +35,6 @@ describe("MemoryLimit", () => {
     assert.equal(limit.isReached, true);
     await clock.pass(1_000);
     assert.deepEqual(names, ["greedy 3"]);
-    assert.equal(reports.counts["bytes_of_clients"], 1);
+    assert.equal(reports.rejectionCounts["bytes_of_clients"], 1);
   });
 });

@@ -2,7 +2,10 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { ROUTE_CACHE_MS, ROUTE_RETRY_MS } from "../../../../src/base/limits.ts";
-import { NamedListener, type Opened } from "../../../../src/server/node/port/named_listener.ts";
+import {
+  NamedListener,
+  type OpenListener,
+} from "../../../../src/server/node/port/named_listener.ts";
 import { TransportWorld } from "../../../core/transport/transport_world.ts";
 import { FakeMachine } from "./fake_machine.ts";
 
@@ -25,7 +28,7 @@ class NameWorld extends TransportWorld {
   async listen(
     host: string,
     { nodes = [], own = `${host}:7`, port = 7 }: { nodes?: string[]; own?: string; port?: number },
-  ): Promise<NamedListener<Opened>> {
+  ): Promise<NamedListener<OpenListener>> {
     const log = (message: string): void => void this.logged.push(message);
     const logger = { debug: () => {}, info: () => {}, warn: log, error: log };
     const { open, routes } = this.machine;

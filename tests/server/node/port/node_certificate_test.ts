@@ -100,8 +100,11 @@ describe("NodeCertificate", () => {
 
   it("rejects a certificate that is expired, not yet valid, or not valid for the address at which peers reach the node", async () => {
     const certificate = await opened([0, DAY_MS]);
-    certificate.reachedAt("10.0.0.3:7238");
-    assert.throws(() => certificate.reachedAt("10.0.0.4:7238"), /valid for 10\.0\.0\.3, not for/);
+    certificate.setAdvertised("10.0.0.3:7238");
+    assert.throws(
+      () => certificate.setAdvertised("10.0.0.4:7238"),
+      /valid for 10\.0\.0\.3, not for/,
+    );
     await assert.rejects(opened([-2 * DAY_MS, -DAY_MS]), /expired on 2029-12-31/);
     await assert.rejects(opened([DAY_MS, 2 * DAY_MS]), /not valid before 2030-01-02/);
   });
@@ -123,23 +126,23 @@ describe("NodeCertificate", () => {
     const source = { tls: { directory }, examined: () => examined() };
     const certificate = await opened([0, 365 * DAY_MS], undefined, source);
     write("ca.crt", "theirs");
-    await assert.rejects(certificate.renew(), /its issuer is not among the new trusted/);
+    await assert.rejects(certificate.reload(), /its issuer is not among the new trusted/);
     assert.match(certificate.notes[0]!.message, /the previous one remains in use/);
     write("node.crt", "theirs");
-    assert.equal(await certificate.renew(), true);
+    assert.equal(await certificate.reload(), true);
     // A renewal requested during another renewal must load the newest files.
     const renewed = new Promise<boolean>((resolve) => {
       examined = () => {
         examined = () => {};
         for (const name of ["ca.crt", "node.crt"]) write(name, "last");
-        resolve(certificate.renew());
+        resolve(certificate.reload());
       };
     });
     write("node.key", "other");
-    await Promise.all([certificate.renew(), renewed]);
-    assert.equal(await certificate.renew(), false);
+    await Promise.all([certificate.reload(), renewed]);
+    assert.equal(await certificate.reload(), false);
     for (const name of ["ca.crt", "node.crt"]) write(name, "early");
-    await assert.rejects(certificate.renew(), /its CA certificate "our CA" is not valid before/);
+    await assert.rejects(certificate.reload(), /its CA certificate "our CA" is not valid before/);
     certificate.close();
     rmSync(directory, { recursive: true });
   });

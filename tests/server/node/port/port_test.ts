@@ -66,7 +66,7 @@ class PortWorld extends TransportWorld {
         error: (_, fields = {}) => void this.capacityLogs.push(fields),
       },
     });
-    this.port.offer({
+    this.port.addService({
       take: (connection) => {
         const later = { bytes: connection.decoder.takeRest().length, isClosed: false };
         this.later.push(later);
@@ -277,10 +277,10 @@ describe("Port", () => {
     const { connections, clients } = (await world.start()).port;
     for (let i = 0; i < 10; i += 1) (await world.dial()).write(CLIENT_HELLO);
     await world.until(() => world.accepted.length === 10);
-    const allowed = Array.from({ length: 12 }, () => connections.beganOutbound());
+    const allowed = Array.from({ length: 12 }, () => connections.reserveOutbound());
     assert.equal(allowed.filter(Boolean).length, FORWARDER_FILES_RESERVED + 3);
     assert.equal(connections.isFull(clients), true);
-    connections.endedOutbound();
+    connections.releaseOutbound();
     assert.equal(connections.isFull(clients), false);
   });
 
@@ -298,7 +298,7 @@ describe("Port", () => {
     assert.deepEqual(world.limits.map(({ limit, client }) => [limit, client]), [
       ["connections_per_address", "node-2"],
     ]);
-    assert.equal(world.port.limitReports.counts["connections_per_address"], 2);
+    assert.equal(world.port.limitReports.rejectionCounts["connections_per_address"], 2);
 
     const peer = await world.dial();
     peer.write(HELLO);

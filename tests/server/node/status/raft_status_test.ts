@@ -17,7 +17,7 @@ describe("RaftNode.status", () => {
     assert.equal(node.status().replacements, undefined);
     dead.crash("kill");
     const isDisconnected = () => node.status().members.some(({ reachable }) => !reachable);
-    await world.until(isDisconnected, "the connection ends", { everyMs: 1 });
+    await world.waitUntil(isDisconnected, "the connection ends", { everyMs: 1 });
     const [first] = node.status().replacements!;
     assert.deepEqual([first!.id, first!.hasSpare], [id, true]);
     assert.ok(first!.dueInMs >= REPLACE_AFTER_MS);
@@ -26,11 +26,14 @@ describe("RaftNode.status", () => {
     assert.ok(Math.abs(replacements![0]!.dueInMs - 20) < 10);
     assert.equal(outgoingVoters, undefined);
     const { uptimeMs } = node.status();
-    await world.until(() => node.status().joint, "the replacement begins", { everyMs: 0.1 });
+    await world.waitUntil(() => node.status().joint, "the replacement begins", { everyMs: 0.1 });
     assert.ok(node.status().uptimeMs - uptimeMs < 40);
     assert.deepEqual(node.status().outgoingVoters, [1, 2, 3]);
     assert.equal(node.status().replacements, undefined);
-    await world.until(() => node.status().outgoingVoters === undefined, "the change is committed");
+    await world.waitUntil(
+      () => node.status().outgoingVoters === undefined,
+      "the change is committed",
+    );
   });
 
   it("reports a replacement that is due and has no spare", async () => {
@@ -39,7 +42,7 @@ describe("RaftNode.status", () => {
     const [dead, other] = world.followers;
     const id = idOf(dead);
     dead.crash("kill");
-    await world.until(() => node.status().notes.length > 0, "the leader waits for a spare");
+    await world.waitUntil(() => node.status().notes.length > 0, "the leader waits for a spare");
     const { replacements, noteCodes } = node.status();
     assert.deepEqual(replacements, [{ id, dueInMs: 0, hasSpare: false }]);
     assert.deepEqual(noteCodes, ["voters_missing"]);

@@ -2,7 +2,10 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { EventFollower } from "../../../../src/client/administration/event_follower.ts";
-import { findSide, retireSide } from "../../../../src/client/administration/retire_cluster.ts";
+import {
+  findMembersToRetire,
+  retireMembers,
+} from "../../../../src/client/administration/retire_cluster.ts";
 import { RaftClient } from "../../../../src/client/raft_client.ts";
 import { recoverDirectory } from "../../../../src/core/storage/repair/recover_directory.ts";
 import { restoreDirectory } from "../../../../src/core/storage/repair/restore_directory.ts";
@@ -23,7 +26,7 @@ async function eventsOf(world: MembershipWorld, ids: readonly number[]): Promise
   const follower = new EventFollower({ client, clock: runtime.clock });
   for (const endpoint of endpoints) await world.result(follower.poll(endpoint, { waitMs: 0 }));
   client.close();
-  return follower.take(Infinity).filter(({ event }) => /^re(cover|stor|tir)ed$/.test(event))
+  return follower.takeEvents(Infinity).filter(({ event }) => /^re(cover|stor|tir)ed$/.test(event))
     .map(({ event, fields }) => `${event} ${fields["index"]}`);
 }
 
@@ -78,8 +81,10 @@ describe("RecoveryHistory", () => {
     const { clusterId, lastIndex } = old.raft!.status();
     const runtime = world.world.addMachine("operator").boot();
     const target = { clusterName: "shop", clusterId, timeoutMs: 1_000 };
-    const members = await world.result(findSide(runtime, { ...target, endpoints: [addressOf(3)] }));
-    await world.result(retireSide(runtime, { ...target, members }));
+    const members = await world.result(
+      findMembersToRetire(runtime, { ...target, endpoints: [addressOf(3)] }),
+    );
+    await world.result(retireMembers(runtime, { ...target, members }));
     await world.until(() => old.ended !== null);
     const expected = [`restored ${meta.lastIncludedIndex}`, `retired ${lastIndex}`];
     for (const id of [1, 2]) assert.deepEqual(await eventsOf(world, [id]), expected);

@@ -106,7 +106,7 @@ describe("A node with a persistent state machine", () => {
       await world.write(1, 1_000);
       await world.save();
       const mark = decodeMark(world.node(1).machine.disk.content(`${FILES}/saved`)!.subarray(8));
-      assert.equal(Math.floor(mark.sinceBegunBytes / 1_000), kilobytes);
+      assert.equal(Math.floor(mark.bytesSinceSnapshotStart / 1_000), kilobytes);
     }
   });
 

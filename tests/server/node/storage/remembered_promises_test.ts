@@ -6,7 +6,7 @@ import type { RaftTiming } from "../../../../src/server/node/options/derived_opt
 import {
   savePromiseDuration,
   savePromiseLater,
-  startupPromiseMsOf,
+  startupNoVoteMs,
 } from "../../../../src/server/node/storage/remembered_promises.ts";
 import { DriverClock } from "../../../core/driver/driver_world.ts";
 import { decodeSum } from "../../../core/state_machine/counter_machine.ts";
@@ -68,7 +68,7 @@ describe("a node's promise not to vote during a leader lease", () => {
 
   it("lasts at least one election timeout after a restart, unless the saved duration is zero", () => {
     const waits = [0, null, 1_000, 300, 20_000].map((promiseMs) =>
-      startupPromiseMsOf({ promiseMs }, { electionTimeoutMs: 1_000 })
+      startupNoVoteMs({ promiseMs }, { electionTimeoutMs: 1_000 })
     );
     assert.deepEqual(waits, [0, 1_000, 1_000, 1_000, 20_000]);
   });

@@ -4,7 +4,7 @@ import { KeyValueClient } from "../../../../src/client/key_value/key_value_clien
 import { Raft } from "../../../../src/server/library/raft.ts";
 import { UNKNOWN_WITNESS } from "../../../../src/server/node/status/witness_watch.ts";
 import { ClusterWatcher } from "../../../../src/server/pages/feeds/cluster_watcher.ts";
-import { liveWitnessOf } from "../../../../src/server/pages/feeds/live_witness.ts";
+import { witnessViewFields } from "../../../../src/server/pages/feeds/live_witness.ts";
 import type { LiveView } from "../../../../src/core/wire/messages/live_view.ts";
 import { memberOf, statusOf } from "../../../tools/cli/fake_status.ts";
 import { PORT, TransportWorld } from "../../../core/transport/transport_world.ts";
@@ -78,12 +78,12 @@ describe("ClusterWatcher at a witness", () => {
   });
 });
 
-describe("liveWitnessOf", () => {
+describe("witnessViewFields", () => {
   it("uses the witness's own status if there is no leader", () => {
     const leaderless = { role: "follower", members: [1, 2, 3].map((id) => memberOf(id)) } as const;
     const witness = { ...UNKNOWN_WITNESS, id: 3 };
     const own = { ...witness, isCalled: true, storedBytes: 96, storeBytesMax: 4_096 };
-    const reported = liveWitnessOf([
+    const reported = witnessViewFields([
       statusOf({ ...leaderless, nodeId: 1, witness }).status!,
       statusOf({ ...leaderless, nodeId: 3, witness: own }).status!,
     ]).witness!;

@@ -19,7 +19,7 @@ describe("the names of keys", () => {
     fc.assert(
       fc.property(fc.oneof(texts, fc.uint8Array({ maxLength: 400, size: "max" })), (key) => {
         const query = String(new URLSearchParams({ key: names.linkTo(key).id }));
-        assert.deepEqual(names.bytesOf(new URLSearchParams(query).get("key")!), key);
+        assert.deepEqual(names.keyForId(new URLSearchParams(query).get("key")!), key);
       }),
     );
   });
@@ -43,12 +43,13 @@ describe("the names of keys", () => {
       { length: 129 },
       (_, at) => names.linkTo(new Uint8Array(65_536).fill(at)).id,
     );
-    assert.throws(() => names.bytesOf(ids[0]!), InvalidRequestError);
-    assert.equal(names.bytesOf(ids[1]!)[0], 1);
+    assert.throws(() => names.keyForId(ids[0]!), InvalidRequestError);
+    assert.equal(names.keyForId(ids[1]!)[0], 1);
   });
 
   it("are split into at most eight breadcrumb links", () => {
-    const labelsOf = (key: string) => new KeyNames().trailOf(bytesOf(key)).map((one) => one.label);
+    const labelsOf = (key: string) =>
+      new KeyNames().breadcrumbs(bytesOf(key)).map((one) => one.label);
     assert.deepEqual(labelsOf("/a//b"), ["/", "a/", "/"]);
     assert.deepEqual(labelsOf("a/b/c/d/e/f/g/h/i/").slice(0, 2), ["a/b/", "c/"]);
   });

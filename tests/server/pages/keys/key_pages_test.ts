@@ -55,7 +55,7 @@ class PagesWorld extends ClusterWorld {
       guard: new PageGuard(() => Promise.resolve(new TextEncoder().encode(TOKEN))),
       clock,
       view: (isTrusted, seen) => watcher.view(isTrusted, seen),
-      load: () => ({ intervalMs: 1, samples: [] }),
+      loadHistory: () => ({ intervalMs: 1, samples: [] }),
       client: () => client,
     });
     // The leader's own client is exempt from access rules even without TLS.

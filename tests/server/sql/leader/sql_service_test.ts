@@ -28,7 +28,7 @@ async function started() {
     random,
     resignations: 0,
     propose: (command: Uint8Array) => sleep(clock, 3).then(() => machine.apply(command, ENTRY)),
-    confirm: () => sleep(clock, 1),
+    readBarrier: () => sleep(clock, 1),
     resign: () => void (node.resignations += 1),
     warn: () => {},
   };
@@ -110,7 +110,7 @@ describe("the SQL service", () => {
     for (const [first, next] of [["SELECT", "SELECT"], ["BEGIN", "COMMIT; SELECT; BEGIN"]]) {
       const { node, run } = await started();
       const open = await run(first!);
-      node.confirm = () => Promise.reject(new NoQuorumError("Partitioned"));
+      node.readBarrier = () => Promise.reject(new NoQuorumError("Partitioned"));
       assert.equal((await run(next!, open)).code, "STREAM_EXPIRED");
     }
   });

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { pipelineOfCursor } from "../../../../src/server/sql/protocol/cursor.ts";
+import { cursorToPipeline } from "../../../../src/server/sql/protocol/cursor.ts";
 import { readPipeline } from "../../../../src/server/sql/protocol/pipeline.ts";
 
 describe("isTooComplex", () => {
@@ -16,7 +16,7 @@ describe("isTooComplex", () => {
     for (const [json, isParsed] of cases) {
       const body = new TextEncoder().encode(`{"requests":[],"other":${json}}`);
       assert.equal(readPipeline(body) !== null, isParsed);
-      assert.equal(pipelineOfCursor(body) !== null, isParsed);
+      assert.equal(cursorToPipeline(body) !== null, isParsed);
     }
   });
 });

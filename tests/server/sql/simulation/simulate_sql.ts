@@ -8,13 +8,13 @@ import {
   type LeaderHost,
   START_SERVICE,
 } from "../../../../src/core/state_machine/leader_service.ts";
-import { deliverCall, senderOf } from "../../../../src/server/sql/send_call.ts";
+import { createCallSender, deliverCall } from "../../../../src/server/sql/send_call.ts";
 import { SqlMachine } from "../../../../src/server/sql/sql_machine.ts";
 import { PropertyViolation } from "../../../../src/tools/simulator/checkers/raft_properties.ts";
 import {
-  pause,
+  pauseRandomly,
   type SimulationSubject,
-  spawn,
+  spawnWorker,
   type SubjectContext,
   type Worker,
   type Workload,
@@ -83,9 +83,9 @@ class ListClients implements Workload {
   readonly #prober: Worker;
 
   constructor(readonly options: WorkloadOptions, readonly pagesMax: number) {
-    this.#prober = spawn("prober", options);
+    this.#prober = spawnWorker("prober", options);
     for (let number = 1; number <= options.clientCount; number += 1) {
-      this.#work(spawn(`client-${number}`, options)).catch(options.found);
+      this.#work(spawnWorker(`client-${number}`, options)).catch(options.found);
     }
   }
 
@@ -96,7 +96,7 @@ class ListClients implements Workload {
   probe(served: () => void): void {
     this.#send(this.#prober, [[`INSERT ${++this.#lastNumber}`, "close"]]).then(async (isDone) => {
       if (isDone) return served();
-      await pause(this.#prober, 100);
+      await pauseRandomly(this.#prober, 100);
       this.probe(served);
     }).catch(this.options.found);
   }
@@ -132,7 +132,7 @@ class ListClients implements Workload {
     this.#activeCount += 1;
     while (!this.stopping) {
       await this.#send(worker, prng.pick(prng.chance(0.03) ? rare : usual)());
-      await pause(worker, 250);
+      await pauseRandomly(worker, 250);
     }
     this.#activeCount -= 1;
   }
@@ -145,7 +145,9 @@ class ListClients implements Workload {
     this.calledCount += 1;
     for (const statements of requests) {
       for (const sql of statements) if (sql[0] === "I") pending.push(Number(sql.split(" ")[1]));
-      const reply = replyOf(await deliverCall(senderOf(client, {}), pipelineOf(statements, baton)));
+      const reply = replyOf(
+        await deliverCall(createCallSender(client, {}), pipelineOf(statements, baton)),
+      );
       const nowMs = Math.round(this.options.world.scheduler.nowMs);
       this.#history.push(`${nowMs} ${name}: ${statements.join("; ")}: ${reply.code ?? "ok"}`);
       if (reply.code !== undefined) {

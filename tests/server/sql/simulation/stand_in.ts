@@ -25,7 +25,7 @@ export interface Content {
 interface Stream {
   state: SqlReport["stream"];
   statements: string[];
-  closes: boolean;
+  closesStream: boolean;
   results: Content[];
   inserts: number[][];
   /** What a read-only transaction sees. */
@@ -162,10 +162,10 @@ export class StandIn {
     });
     if (task.type === "checkpoint") return report(await database.checkpoint() ? "done" : "blocked");
     const stream: Stream = streams.get(task.stream) ??
-      { state: "idle", statements: [], closes: false, results: [], inserts: [], view: null };
+      { state: "idle", statements: [], closesStream: false, results: [], inserts: [], view: null };
     streams.set(task.stream, stream);
     if (task.type === "run") Object.assign(stream, readPipeline(task.body), { results: [] });
-    if (task.type === "drop") Object.assign(stream, { statements: [], closes: true });
+    if (task.type === "drop") Object.assign(stream, { statements: [], closesStream: true });
     for (; stream.statements.length > 0; stream.statements.shift()) {
       const sql = stream.statements[0]!;
       if (!isAlive() || sql === "SELECT forever") return null;
@@ -176,7 +176,7 @@ export class StandIn {
       execute(sql, stream, database);
       await this.#delay();
     }
-    if (stream.closes) {
+    if (stream.closesStream) {
       stream.state = "closed";
       streams.delete(task.stream);
       database.readers.delete(stream);

@@ -6,7 +6,7 @@ import { bindArguments } from "../../../../src/server/sql/sqlite/bind_arguments.
 import { decodeTask, encodeTask, FrameReader } from "../../../../src/server/sql/sqlite/frames.ts";
 import { decodeRequests } from "../../../../src/server/sql/sqlite/requests.ts";
 import {
-  classify,
+  classifyStatement,
   parseStatement,
   splitStatements,
 } from "../../../../src/server/sql/sqlite/statement.ts";
@@ -88,7 +88,7 @@ describe("the SQL parser", () => {
       fc.assert(
         fc.property(texts, (text) => {
           for (const sql of splitStatements(text)) {
-            attempt(() => database.prepare(classify(sql).sql).all());
+            attempt(() => database.prepare(classifyStatement(sql).sql).all());
           }
           assert.deepEqual(settings(), before);
         }),

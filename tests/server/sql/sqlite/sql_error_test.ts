@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { codeOf } from "../../../../src/server/sql/sqlite/sql_error.ts";
+import { sqlErrorCode } from "../../../../src/server/sql/sqlite/sql_error.ts";
 
-describe("codeOf", () => {
+describe("sqlErrorCode", () => {
   it("reports a WAL index that cannot grow as a full disk, unlike other I/O errors", () => {
-    assert.equal(codeOf({ errcode: 4874 }), "SQLITE_FULL");
-    assert.equal(codeOf({ errcode: 778 }), "SQLITE_IOERR");
+    assert.equal(sqlErrorCode({ errcode: 4874 }), "SQLITE_FULL");
+    assert.equal(sqlErrorCode({ errcode: 778 }), "SQLITE_IOERR");
   });
 });

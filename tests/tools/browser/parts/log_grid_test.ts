@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { gridOf } from "../../../../src/tools/browser/parts/log_grid.ts";
+import { buildLogGrid } from "../../../../src/tools/browser/parts/log_grid.ts";
 import { pictures } from "../samples/pictures.ts";
 
 /** Renders the grid as one string per node, with one letter per cell. */
@@ -13,11 +13,11 @@ function read(name: string, columnsMax = 40): string[] {
     snapshot: "s",
     none: ".",
   };
-  return gridOf(pictures[name]!.nodes, columnsMax).rows
+  return buildLogGrid(pictures[name]!.nodes, columnsMax).rows
     .map(({ cells }) => cells.map(({ state }) => letters[state]).join(""));
 }
 
-describe("gridOf()", () => {
+describe("buildLogGrid()", () => {
   it("marks the leader's entries that followers are missing", () => {
     assert.deepEqual(read("healthy"), ["CCCCCCum", "CCCCCCum", "CCCCCCCu", "CCCCCCmm", "CCCCCmmm"]);
   });
@@ -27,11 +27,11 @@ describe("gridOf()", () => {
   });
 
   it("shows only the last entries of long logs", () => {
-    const { indexes, commitIndex } = gridOf(pictures["nine with long logs"]!.nodes, 6);
+    const { indexes, commitIndex } = buildLogGrid(pictures["nine with long logs"]!.nodes, 6);
     assert.deepEqual([indexes[0], indexes.at(-1), commitIndex], [1_234_579, 1_234_584, 1_234_580]);
   });
 
   it("has no columns if there are no entries", () => {
-    assert.deepEqual(gridOf([], 40), { indexes: [], commitIndex: 0, rows: [] });
+    assert.deepEqual(buildLogGrid([], 40), { indexes: [], commitIndex: 0, rows: [] });
   });
 });

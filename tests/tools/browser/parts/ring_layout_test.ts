@@ -34,8 +34,8 @@ describe("layOutRing()", () => {
   it("separates the sides of a partition, and counts the votes of each", () => {
     const layout = layOutRing(pictures.split!.nodes, 328);
     assert.deepEqual(layout.sides, [
-      { nodes: [1, 2], votes: 2, allVotes: 5 },
-      { nodes: [3, 4, 5], votes: 3, allVotes: 5 },
+      { nodes: [1, 2], voterCount: 2, totalVoterCount: 5 },
+      { nodes: [3, 4, 5], voterCount: 3, totalVoterCount: 5 },
     ]);
     assert(gap(layout, [1, 2], [3, 4, 5]) > 2 * gap(layout, [3, 4, 5], [3, 4, 5]));
   });

@@ -1,15 +1,15 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { viewCluster, voteOf } from "../../../../src/tools/cli/cluster/cluster_view.ts";
+import { buildClusterView, voteLabel } from "../../../../src/tools/cli/cluster/cluster_view.ts";
 import { DeniedError } from "../../../../src/base/errors.ts";
 import { downNode, memberOf, statusOf } from "../fake_status.ts";
 import { survey } from "../../../client/health/sample_states.ts";
 import { runLine } from "../run_line.ts";
 import { allHealthy, clusterOf, follower, leader, members } from "../sample_cluster.ts";
 
-describe("viewCluster", () => {
+describe("buildClusterView", () => {
   it("merges each member's own status with the leader's view", () => {
-    const view = viewCluster([leader, follower, downNode(3)]);
+    const view = buildClusterView([leader, follower, downNode(3)]);
     assert.deepEqual(view.leader, { id: 1, address: "127.0.0.1:7238" });
     assert.deepEqual(
       view.members.map(({ id, role, reachable, matchIndex, lag, version }) =>
@@ -27,38 +27,42 @@ describe("viewCluster", () => {
   it("picks the leader with the highest term", () => {
     const old = statusOf({ nodeId: 1, role: "leader", members, term: 3 });
     const fresh = statusOf({ nodeId: 2, role: "leader", members, term: 4 });
-    assert.equal(viewCluster([old, fresh]).leader?.id, 2);
-    assert.equal(viewCluster([old, fresh]).term, 4);
+    assert.equal(buildClusterView([old, fresh]).leader?.id, 2);
+    assert.equal(buildClusterView([old, fresh]).term, 4);
   });
 
   it("ignores a leader if another node has a higher term", () => {
     const old = statusOf({ nodeId: 1, role: "leader", members, term: 3 });
     const candidate = statusOf({ nodeId: 2, role: "candidate", members, term: 4 });
-    assert.equal(viewCluster([old, candidate]).leader, null);
+    assert.equal(buildClusterView([old, candidate]).leader, null);
   });
 
   it("reports a leader that a follower knows but the client cannot reach", () => {
-    const view = viewCluster([downNode(1), follower, downNode(3)]);
+    const view = buildClusterView([downNode(1), follower, downNode(3)]);
     assert.deepEqual(view.leader, { id: 1, address: "127.0.0.1:7238" });
     assert.deepEqual(view.members.map(({ role }) => role), ["leader", "follower", "unknown"]);
   });
 
   it("shows a node that is not in any configuration", () => {
     const stranger = statusOf({ nodeId: 9, role: "learner", members: [], term: 0 });
-    const view = viewCluster([...allHealthy, stranger]);
+    const view = buildClusterView([...allHealthy, stranger]);
     assert.deepEqual(view.members.map(({ id }) => id), [1, 2, 3, 9]);
     assert.equal(view.voterCount, 3);
   });
 
   it("shows no lag for a member that the leader has not reached in its term", () => {
     const listed = [memberOf(1), memberOf(2, { reachable: false, matchIndex: 0 })];
-    const view = viewCluster([statusOf({ nodeId: 1, role: "leader", members: listed })]);
+    const view = buildClusterView([statusOf({ nodeId: 1, role: "leader", members: listed })]);
     assert.deepEqual([view.members[1]!.matchIndex, view.members[1]!.lag], [null, null]);
   });
 
   it("shows the vote of a voter that has not yet received any configuration as `soon` instead of `yes`", () => {
     const waiting = statusOf({ nodeId: 2, role: "follower", configurationIndex: 0, term: 0 });
-    assert.deepEqual(viewCluster([leader, waiting]).members.map(voteOf), ["yes", "soon", "yes"]);
+    assert.deepEqual(buildClusterView([leader, waiting]).members.map(voteLabel), [
+      "yes",
+      "soon",
+      "yes",
+    ]);
   });
 
   it("fails with the reason for each endpoint if none responds", () => {
@@ -66,9 +70,9 @@ describe("viewCluster", () => {
       message: "no endpoint responded",
       why: ["127.0.0.1:7238  connection refused"],
     };
-    assert.throws(() => viewCluster([downNode(1)]), silence);
+    assert.throws(() => buildClusterView([downNode(1)]), silence);
     const denied = { ...downNode(1), error: new DeniedError("Wrong cluster") };
-    assert.throws(() => viewCluster([denied]), /refused by every endpoint/);
+    assert.throws(() => buildClusterView([denied]), /refused by every endpoint/);
   });
 });
 

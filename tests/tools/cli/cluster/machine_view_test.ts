@@ -3,7 +3,7 @@ import { describe, it } from "node:test";
 import { OTHER_CODE_FIX } from "../../../../src/base/advice.ts";
 import { UNREACHABLE } from "../../../../src/core/driver/requests/upgrade_advice.ts";
 import { stuckMessage } from "../../../../src/core/state_machine/state_machine_advice.ts";
-import { reportError } from "../../../../src/tools/cli/errors/error_report.ts";
+import { toErrorReport } from "../../../../src/tools/cli/errors/error_report.ts";
 import type { MemberStatus } from "../../../../src/client/administration/probe_members.ts";
 import { RefusedError } from "../../../../src/base/errors.ts";
 import type { StatusResponse } from "../../../../src/core/wire/messages/client_messages.ts";
@@ -98,7 +98,7 @@ describe("nodes whose state machine fails to apply an entry", () => {
         unknown: unknown!,
       });
       const coded = { reasonCode: legacyErrorCode(message), reasonArgs: legacyErrorArgs(message) };
-      const { exit, why, fix } = reportError(new RefusedError(message, [], coded));
+      const { exit, why, fix } = toErrorReport(new RefusedError(message, [], coded));
       assert.deepEqual([exit, `Node 1 is stuck. ${why[0]}. ${fix[0]}`], [6, message]);
     }
   });

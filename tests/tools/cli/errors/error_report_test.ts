@@ -4,7 +4,7 @@ import { AssertionError } from "../../../../src/base/assert.ts";
 import {
   errorDocument,
   formatErrorText,
-  reportError,
+  toErrorReport,
 } from "../../../../src/tools/cli/errors/error_report.ts";
 import { CommandFailure } from "../../../../src/tools/cli/errors/exit_codes.ts";
 import { createStyle } from "../../../../src/tools/cli/format/style.ts";
@@ -46,7 +46,7 @@ const report = new RequestReport({
   elapsedMs: 5000,
 });
 
-describe("reportError", () => {
+describe("toErrorReport", () => {
   it("counts voters that wait for a leader to admit them separately, unless all voters wait", () => {
     const fields = { commandId: null, attempts: 1, elapsedMs: 5000 };
     const [first, ...others] = report.observations;
@@ -72,14 +72,14 @@ describe("reportError", () => {
     const fields = { commandId: null, attempts: 1, elapsedMs: 5000 };
     const leader = { ...report.observations[0]!, isLeader: true, text: "leader, term 42" };
     const cause = new RequestReport({ ...fields, observations: [leader] });
-    const read = reportError(new NoQuorumError("x", { cause }));
+    const read = toErrorReport(new NoQuorumError("x", { cause }));
     assert.deepEqual([read.exit, read.message], [6, "the leader did not respond in time"]);
     assert.match(read.fix[0]!, /--timeout 1m/);
-    const write = reportError(new NoQuorumError("x", { cause }), { isWrite: true });
+    const write = toErrorReport(new NoQuorumError("x", { cause }), { isWrite: true });
     assert.match(write.message, /^the leader did not respond in time: your write was not applied$/);
     const down = new RequestReport({ ...fields, observations: [leader, report.observations[1]!] });
-    assert.match(reportError(new NoQuorumError("x", { cause: down })).message, /^no leader/);
-    const applying = reportError(new NoQuorumError("entry 9 was not applied here"));
+    assert.match(toErrorReport(new NoQuorumError("x", { cause: down })).message, /^no leader/);
+    const applying = toErrorReport(new NoQuorumError("entry 9 was not applied here"));
     assert.equal(applying.message, "the cluster did not respond in time");
     assert.deepEqual(applying.why, ["entry 9 was not applied here"]);
   });
@@ -89,7 +89,7 @@ describe("reportError", () => {
     const [first, second, third] = report.observations;
     const observations = [first!, { ...second!, reached: true, text: "candidate" }, third!];
     const apart = new RequestReport({ ...fields, observations });
-    const made = reportError(new NoQuorumError("x", { cause: apart }), { isWrite: true });
+    const made = toErrorReport(new NoQuorumError("x", { cause: apart }), { isWrite: true });
     assert.equal(
       made.why[0],
       "2 of 3 voters are needed, 2 responded within 5s, but none of them is the leader",
@@ -105,7 +105,7 @@ describe("reportError", () => {
     const reportFor = (code: ProbeFailureCode) => {
       const observations = [{ ...report.observations[1]!, failure: { code, detail: "x" } }];
       const cause = new RequestReport({ ...fields, observations });
-      const { exit, message, fix } = reportError(new UnreachableError("x", { cause }));
+      const { exit, message, fix } = toErrorReport(new UnreachableError("x", { cause }));
       return [exit, message, fix[0]];
     };
     assert.deepEqual(reportFor("cluster_not_on_port"), [
@@ -134,11 +134,11 @@ describe("reportError", () => {
       [undefined, /^check the endpoint, node id, cluster name and certificate/],
     ] as const;
     for (const [reasonCode, fix] of cases) {
-      assert.match(reportError(new DeniedError("x", { reasonCode })).fix[0] ?? "", fix);
+      assert.match(toErrorReport(new DeniedError("x", { reasonCode })).fix[0] ?? "", fix);
       const failure = { code: "denied", detail: "x", ...(reasonCode && { reasonCode }) } as const;
       const observations = [{ ...report.observations[1]!, failure }];
       const cause = new RequestReport({ ...report, observations });
-      assert.match(reportError(new DeniedError("x", { cause })).fix[0] ?? "", fix);
+      assert.match(toErrorReport(new DeniedError("x", { cause })).fix[0] ?? "", fix);
     }
   });
 
@@ -146,14 +146,14 @@ describe("reportError", () => {
     const coded = { reasonCode: "node_stuck", reasonArgs: ["failure", "advice"] } as const;
     const errors = [new RefusedError("x", [], coded), new UnknownOutcomeError("x", coded)];
     assert.deepEqual(
-      errors.map((error) => reportError(error)).map(({ exit, why, fix }) => [exit, why, fix[0]]),
+      errors.map((error) => toErrorReport(error)).map(({ exit, why, fix }) => [exit, why, fix[0]]),
       [[6, ["failure"], "advice"], [7, ["failure"], "advice"]],
     );
   });
 
   it("shows the local time if a certificate is expired or not yet valid", () => {
     const fixOf = (reasonCode: ReasonCode): string =>
-      reportError(new DeniedError("x", { reasonCode })).fix.join();
+      toErrorReport(new DeniedError("x", { reasonCode })).fix.join();
     const clock = /the clock of this machine may be wrong: it shows \d{4}-.*Z/;
     const dates = [
       "certificate_not_yet_valid",
@@ -174,7 +174,7 @@ describe("reportError", () => {
       })),
     });
     const whyOf = (cause: RequestReport): readonly string[] =>
-      reportError(new OverloadedError("x", { cause })).why;
+      toErrorReport(new OverloadedError("x", { cause })).why;
     assert.equal(whyOf(healthy).length, 1);
     assert.deepEqual(whyOf(report).slice(1), report.why);
   });
@@ -221,15 +221,15 @@ describe("reportError", () => {
       [new TypeError("x"), 1, "no"],
     ];
     for (const [error, exit, applied] of cases) {
-      const made = reportError(error);
+      const made = toErrorReport(error);
       assert.deepEqual([made.exit, made.applied], [exit, applied], error.name);
     }
   });
 
   it("lists the nodes to start if there is no quorum", () => {
-    const made = reportError(new NoQuorumError("x", { cause: report }), { isWrite: true });
+    const made = toErrorReport(new NoQuorumError("x", { cause: report }), { isWrite: true });
     assert.equal(made.message, "no leader: your write was not applied");
-    const read = reportError(new NoQuorumError("x", { cause: report }));
+    const read = toErrorReport(new NoQuorumError("x", { cause: report }));
     assert.match(read.fix.join("\n"), /--consistency stale/);
     assert.match(made.why[0] ?? "", /2 of 3 voters are needed, 1 responded within 5s/);
     assert.match(made.fix[0] ?? "", /start node 2 or 3/);
@@ -246,7 +246,7 @@ describe("reportError", () => {
       ...report,
       observations: [...report.observations, learner],
     });
-    const known = reportError(new NoQuorumError("x", { cause }));
+    const known = toErrorReport(new NoQuorumError("x", { cause }));
     assert.match(known.fix[0] ?? "", /start node 2 or 3,/, "a learner does not count");
   });
 
@@ -254,7 +254,7 @@ describe("reportError", () => {
     const [follower, ...others] = report.observations;
     const observations = [{ ...follower!, leaderId: 2 }, ...others];
     const cause = new RequestReport({ ...report, observations });
-    const made = reportError(new NoQuorumError("x", { cause }), { isWrite: true });
+    const made = toErrorReport(new NoQuorumError("x", { cause }), { isWrite: true });
     assert.equal(
       made.message,
       "the leader is unreachable from this client: your write was not applied",
@@ -266,24 +266,24 @@ describe("reportError", () => {
 
   it("shows the suggested fix that the server sent with a DeniedError, or a generic one if the server sent none", () => {
     const fix = ["start it with an empty data directory"];
-    assert.deepEqual(reportError(new DeniedError("Node 2 was removed", { fix })).fix, fix);
+    assert.deepEqual(toErrorReport(new DeniedError("Node 2 was removed", { fix })).fix, fix);
     assert.match(
-      reportError(new DeniedError("x")).fix.join(),
+      toErrorReport(new DeniedError("x")).fix.join(),
       /check the endpoint, node id, cluster name and certificate/,
     );
     // Unreachable nodes are irrelevant to an invalid request.
-    assert.deepEqual(reportError(new InvalidRequestError("x", { cause: report })).why, []);
+    assert.deepEqual(toErrorReport(new InvalidRequestError("x", { cause: report })).why, []);
   });
 
   it("prints the request id if the outcome is unknown", () => {
-    const made = reportError(new UnknownOutcomeError("x", { cause: report }));
+    const made = toErrorReport(new UnknownOutcomeError("x", { cause: report }));
     assert.equal(made.requestId, `raft-${"ab".repeat(16)}`);
     assert.match(made.fix.join("\n"), /--request-id raft-(ab){16}:/);
     assert.deepEqual(errorDocument(made).error["requestId"], made.requestId);
   });
 
   it("reports a write as applied if only its result is lost", () => {
-    const made = reportError(new AnswerForgottenError("too large", { cause: report }), {
+    const made = toErrorReport(new AnswerForgottenError("too large", { cause: report }), {
       isWrite: true,
     });
     assert.equal(made.message, "your write was applied, but its result is no longer available");
@@ -294,20 +294,20 @@ describe("reportError", () => {
   });
 
   it("asks for a bug report and shows the stack of an unexpected error", () => {
-    const made = reportError(new TypeError("x is not a function"));
+    const made = toErrorReport(new TypeError("x is not a function"));
     assert.equal(made.message, "TypeError: x is not a function");
     assert.match(made.fix.join("\n"), /please report it/);
     assert.ok(made.why.length > 0);
   });
 
   it("accepts a thrown value that is not an Error", () => {
-    assert.match(reportError("text").message, /text/);
+    assert.match(toErrorReport("text").message, /text/);
   });
 });
 
 describe("errorDocument", () => {
   it("has the documented fields", () => {
-    const { error } = errorDocument(reportError(new NoQuorumError("x", { cause: report })));
+    const { error } = errorDocument(toErrorReport(new NoQuorumError("x", { cause: report })));
     assert.deepEqual(Object.keys(error), [
       "code",
       "exit",
@@ -321,16 +321,16 @@ describe("errorDocument", () => {
   });
 });
 
-describe("reportError for a command that returns a program's exit code", () => {
+describe("toErrorReport for a command that returns a program's exit code", () => {
   const command = { isWrite: false, returnsProgramCode: true };
 
   it("exits with code 125 if raft itself fails, and still reports the original error code, such as no_quorum", () => {
-    const { exit, code } = reportError(new NoQuorumError("nobody leads"), command);
+    const { exit, code } = toErrorReport(new NoQuorumError("nobody leads"), command);
     assert.deepEqual([exit, code], [125, "no_quorum"]);
   });
 
   it("keeps exit code 124 (lock not acquired) instead of replacing it with the generic code 125", () => {
-    const { exit, code } = reportError(new CommandFailure("held", { exit: 124 }), command);
+    const { exit, code } = toErrorReport(new CommandFailure("held", { exit: 124 }), command);
     assert.deepEqual([exit, code], [124, "not_acquired"]);
   });
 });

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { reportError } from "../../../../src/tools/cli/errors/error_report.ts";
+import { toErrorReport } from "../../../../src/tools/cli/errors/error_report.ts";
 import {
   DeniedError,
   NoQuorumError,
@@ -19,8 +19,8 @@ describe("the report of a write with a chosen request id", () => {
       new RefusedError("Full", []),
     ];
     for (const error of errors) {
-      const { exit, applied, requestId, fix } = reportError(error, command);
-      const plain = reportError(error, { isWrite: true });
+      const { exit, applied, requestId, fix } = toErrorReport(error, command);
+      const plain = toErrorReport(error, { isWrite: true });
       assert.deepEqual([exit, applied, requestId], [plain.exit, "no", "order-17"]);
       assert.ok(fix.at(-1)!.includes("--request-id order-17"));
     }
@@ -28,6 +28,6 @@ describe("the report of a write with a chosen request id", () => {
 
   it("does not suggest retrying with the same request id if that id was already used for a different command", () => {
     const error = new RefusedError("Used", [], { reasonCode: "request_id_reused" });
-    assert.deepEqual(reportError(error, command), reportError(error, { isWrite: true }));
+    assert.deepEqual(toErrorReport(error, command), toErrorReport(error, { isWrite: true }));
   });
 });

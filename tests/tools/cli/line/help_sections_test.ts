@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { shownFields } from "../../../../src/core/config/settings.ts";
+import { visibleFields } from "../../../../src/core/config/settings.ts";
 import { startSettings } from "../../../../src/core/config/start_settings.ts";
 import { runLine } from "../run_line.ts";
 
@@ -13,7 +13,7 @@ describe("the flags of raft start", () => {
     const page = await help("start");
     const listed = Array.from(page.matchAll(/^ {2}--([\w-]+)/gm), ([, flag]) => flag).slice(10);
     assert.equal(listed[0], "config");
-    for (const { flag } of shownFields(startSettings)) {
+    for (const { flag } of visibleFields(startSettings)) {
       assert.equal(listed.filter((other) => other === flag).length, 1, flag);
     }
   });

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { shellPath } from "../../../../src/tools/cli/bytes_text.ts";
-import { wordsOf } from "../../../../src/tools/cli/commands/shell/run_batch.ts";
+import { splitCommandLine } from "../../../../src/tools/cli/commands/shell/run_batch.ts";
 import { LineWorld, type RanLine } from "../line_world.ts";
 
 /** Runs the first suggestion in `printed` that starts with `raft ${command}`. */
@@ -10,7 +10,7 @@ async function follow(world: LineWorld, printed: string, command: string): Promi
   const line = new RegExp(`raft ${command} .*`).exec(printed)![0];
   const { endpoints } = world;
   world.endpoints = ["nowhere:1"];
-  return await world.run(wordsOf(line)).finally(() => world.endpoints = endpoints);
+  return await world.run(splitCommandLine(line)).finally(() => world.endpoints = endpoints);
 }
 
 async function formedWorld(seed: number): Promise<LineWorld> {
@@ -64,6 +64,10 @@ describe("a suggested command", () => {
 
   it("writes each path as one shell word that does not look like a flag", () => {
     const paths = ["/data/1", "/my data", "-d"];
-    assert.deepEqual(wordsOf(paths.map(shellPath).join(" ")), ["/data/1", "/my data", "./-d"]);
+    assert.deepEqual(splitCommandLine(paths.map(shellPath).join(" ")), [
+      "/data/1",
+      "/my data",
+      "./-d",
+    ]);
   });
 });

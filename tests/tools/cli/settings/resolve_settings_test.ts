@@ -12,7 +12,7 @@ import {
 import {
   crlfWarnings,
   isServiceVariable,
-  unknownVariables,
+  unknownVariableWarnings,
 } from "../../../../src/tools/cli/settings/variable_warnings.ts";
 import { configurationJsonSchema } from "../../../../src/core/config/configuration_file.ts";
 import { configurableFields } from "../../../../src/core/config/configuration_file.ts";
@@ -157,9 +157,13 @@ describe("resolveFields", () => {
   });
 });
 
-describe("unknownVariables", () => {
+describe("unknownVariableWarnings", () => {
   it("suggests the closest known variable", () => {
-    const [line, ...rest] = unknownVariables({ RAFT_ENDPOINT: "x", RAFT_TIMEOUT: "5s", HOME: "/" });
+    const [line, ...rest] = unknownVariableWarnings({
+      RAFT_ENDPOINT: "x",
+      RAFT_TIMEOUT: "5s",
+      HOME: "/",
+    });
     assert.match(line ?? "", /RAFT_ENDPOINT is not a known setting.*did you mean RAFT_ENDPOINTS\?/);
     assert.deepEqual(rest, []);
   });
@@ -175,9 +179,9 @@ describe("unknownVariables", () => {
         environment[`${service}_PORT${end}`] = "tcp://10.96.0.7:7238";
       }
     }
-    const named = unknownVariables(environment).map((line) => line.split(" ")[1]);
+    const named = unknownVariableWarnings(environment).map((line) => line.split(" ")[1]);
     assert.deepEqual(named, ["RAFT_ENDPOINT", "RAFT_ETCD_PORT"]);
-    assert.equal(unknownVariables({ RAFT_PORT: "7238", RAFT_NAME: "a" }).length, 2);
+    assert.equal(unknownVariableWarnings({ RAFT_PORT: "7238", RAFT_NAME: "a" }).length, 2);
   });
 
   it("no setting's environment variable has a name that Kubernetes could inject for a service", () => {
@@ -187,7 +191,7 @@ describe("unknownVariables", () => {
   });
 
   it("accepts the variables that raft passes to child processes", () => {
-    assert.deepEqual(unknownVariables({ RAFT_LOCK_TOKEN: "1", RAFT_CONFIG: "f" }), []);
+    assert.deepEqual(unknownVariableWarnings({ RAFT_LOCK_TOKEN: "1", RAFT_CONFIG: "f" }), []);
   });
 });
 

@@ -106,9 +106,9 @@ async function run(
     host,
     catalogue,
     program: { version: "1.2.3", commit: "abc", library: () => import("../../../../mod.ts") },
-    detect: () => Promise.resolve(runtime),
-    detectDialing: () => Promise.resolve(runtime),
-    checkClock: () => Promise.resolve(null),
+    detectRuntime: () => Promise.resolve(runtime),
+    detectDialingRuntime: () => Promise.resolve(runtime),
+    checkClientDates: () => Promise.resolve(null),
     connect: ({ endpoints, clusterName, tls }) => {
       seen.push({ endpoints, clusterName, tls });
       return Promise.resolve(cluster);

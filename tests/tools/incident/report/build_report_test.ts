@@ -275,10 +275,10 @@ describe("Downsampler", () => {
   it("keeps all items that are near a marked time or have no category, and keeps only a sample of the rest", () => {
     const thinned = new Downsampler<number>(1_000);
     for (let atMs = 0; atMs < 30_000; atMs += 1) {
-      if (atMs === 7_000) thinned.mark();
+      if (atMs === 7_000) thinned.markImportant();
       thinned.add(atMs, atMs, atMs === 20_001 ? null : "calm");
     }
-    const kept = thinned.take();
+    const kept = thinned.retainedItems();
     assert.ok(kept.length <= 1_000, `${kept.length}`);
     assert.equal(kept.filter((atMs) => Math.abs(atMs - 7_000) <= 200).length, 401);
     assert.ok(kept.includes(20_001));

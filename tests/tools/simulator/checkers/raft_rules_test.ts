@@ -7,7 +7,7 @@ import type {
 } from "../../../../src/tools/simulator/checkers/raft_properties.ts";
 import {
   AcknowledgementRule,
-  checkChange,
+  checkConfigurationChange,
   CommitRule,
   type ConfigurationAt,
   DurableCopy,
@@ -40,23 +40,23 @@ function heartbeat(term: number, leaderCommit: number): AppendEntriesRequest {
 describe("Persistence", () => {
   it("accepts a restart with the same vote or with a later term", () => {
     const check = new Persistence(1);
-    check.onSaid(vote(3), logOf(1), 2);
+    check.onSent(vote(3), logOf(1), 2);
     check.onRestored({ currentTerm: 3, votedFor: 2 }, logOf(1));
     check.onRestored({ currentTerm: 4, votedFor: 0 }, logOf(1));
   });
 
   it("detects a forgotten vote or term", () => {
     const check = new Persistence(1);
-    check.onSaid(vote(3), logOf(1), 2);
+    check.onSent(vote(3), logOf(1), 2);
     assert.throws(() => check.onRestored({ currentTerm: 3, votedFor: 0 }, logOf(1)), /vote for 2/);
     assert.throws(() => check.onRestored({ currentTerm: 2, votedFor: 2 }, logOf(1)), /term 2/);
-    assert.throws(() => check.onSaid(vote(3), logOf(1), 3), /votes for 3 in term 3/);
+    assert.throws(() => check.onSent(vote(3), logOf(1), 3), /votes for 3 in term 3/);
   });
 
   it("detects a lost acknowledged entry, unless a leader truncated it", () => {
     const check = new Persistence(1);
     const hardState = { currentTerm: 2, votedFor: 0 };
-    check.onSaid(acknowledgement(2, 2), logOf(1, 2, 2), 2);
+    check.onSent(acknowledgement(2, 2), logOf(1, 2, 2), 2);
     check.onRestored(hardState, logOf(1, 2));
     assert.throws(() => check.onRestored(hardState, logOf(1)), /acknowledged entry 2 of term 2/);
     assert.throws(() => check.onRestored(hardState, logOf(1, 1)), /starts with term 1 there/);
@@ -68,14 +68,14 @@ describe("Persistence", () => {
 describe("CommitRule", () => {
   it("accepts a commit index that the leader inherited, or one that points to an entry of the leader's own term", () => {
     const check = new CommitRule(1);
-    check.onSaid(heartbeat(3, 1), logOf(1, 2, 3));
-    check.onSaid(heartbeat(3, 3), logOf(1, 2, 3));
+    check.onSent(heartbeat(3, 1), logOf(1, 2, 3));
+    check.onSent(heartbeat(3, 3), logOf(1, 2, 3));
   });
 
   it("detects an entry of an older term committed by counting replicas", () => {
     const check = new CommitRule(1);
-    check.onSaid(heartbeat(3, 1), logOf(1, 2, 3));
-    assert.throws(() => check.onSaid(heartbeat(3, 2), logOf(1, 2, 3)), /which is of term 2/);
+    check.onSent(heartbeat(3, 1), logOf(1, 2, 3));
+    assert.throws(() => check.onSent(heartbeat(3, 2), logOf(1, 2, 3)), /which is of term 2/);
   });
 });
 
@@ -313,23 +313,26 @@ describe("Configuration rule", () => {
 
   it("accepts a change with overlapping quorums or a joint configuration", () => {
     const joint = configurationAt(2, members(1, 2), members(1, 2, 3, 4, 5));
-    checkChange(before, joint);
-    checkChange(joint, configurationAt(3, members(1, 2)));
-    checkChange(before, configurationAt(2, members(1, 2, 3, 4)));
+    checkConfigurationChange(before, joint);
+    checkConfigurationChange(joint, configurationAt(3, members(1, 2)));
+    checkConfigurationChange(before, configurationAt(2, members(1, 2, 3, 4)));
   });
 
   it("detects a voter change that could elect two leaders", () => {
     const after = configurationAt(2, members(1, 2, 3));
-    assert.throws(() => checkChange(before, after), /nodes 1, 2, 3 \(index 2\) may not overlap/);
+    assert.throws(
+      () => checkConfigurationChange(before, after),
+      /nodes 1, 2, 3 \(index 2\) may not overlap/,
+    );
   });
 
   it("detects a voter whose data directory is different or unknown", () => {
     const [one, two, three] = members(1, 2, 3) as [Member, Member, Member];
     const of123 = configurationAt(1, [one, two, three]);
     const to = (instanceId: string) => configurationAt(2, [one, two, { ...three, instanceId }]);
-    assert.throws(() => checkChange(of123, to("other")), /may not overlap/);
+    assert.throws(() => checkConfigurationChange(of123, to("other")), /may not overlap/);
     assert.throws(
-      () => checkChange(of123, to("")),
+      () => checkConfigurationChange(of123, to("")),
       /voter 3 of index 2 is not bound to a data directory/,
     );
   });

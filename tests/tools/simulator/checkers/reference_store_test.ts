@@ -6,7 +6,7 @@ import { checkFencing } from "../../../../src/tools/simulator/checkers/fencing_r
 import { ReferenceStore } from "../../../../src/tools/simulator/checkers/reference_store.ts";
 import {
   isSameMessage,
-  textOf,
+  toSortedJson,
   WatchRule,
 } from "../../../../src/tools/simulator/checkers/watch_rule.ts";
 import { encodeKvCommand } from "../../../../src/core/wire/messages/kv_codec.ts";
@@ -66,24 +66,24 @@ describe("ReferenceStore", () => {
         ? [op, key, revision, value, version, previous?.value]
         : [op, key, revision, undefined, undefined, previous?.value]
     );
-    assert.equal(textOf(known), textOf(kept));
+    assert.equal(toSortedJson(known), toSortedJson(kept));
     assert.equal(known.length, 7);
   });
 });
 
 describe("WatchRule", () => {
   const watch = () => {
-    const range = { name: "w", keys: ALL, from: 4, initial: true, withPrevious: true };
+    const range = { name: "w", keys: ALL, fromRevision: 4, initial: true, withPrevious: true };
     return new WatchRule(referenceStore, range);
   };
   const told = (rule: WatchRule, count: number): void => {
-    for (; count > 0; count -= 1) rule.received(rule.next!);
+    for (; count > 0; count -= 1) rule.onChange(rule.expectedChange!);
   };
 
   it("accepts a watch that delivers the initial keys and then every change exactly once, in order", () => {
     const rule = watch();
     told(rule, 2 + 5);
-    assert.equal(rule.next, null);
+    assert.equal(rule.expectedChange, null);
   });
 
   it("detects a missing, repeated or altered change", () => {
@@ -91,7 +91,7 @@ describe("WatchRule", () => {
     const find = (change: KvChange, pattern: RegExp): void => {
       const rule = watch();
       told(rule, 2 + 1);
-      assert.throws(() => rule.received(change), pattern);
+      assert.throws(() => rule.onChange(change), pattern);
     };
     find(
       first!,

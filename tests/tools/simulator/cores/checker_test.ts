@@ -48,23 +48,23 @@ describe("cores/checker", () => {
   it("detects logs that do not match", () => {
     const cluster = settled();
     cluster.node(3).log.push({ term: 1, payload: "another" });
-    assert.throws(() => cluster.checker.appended(cluster.node(3), 2), /log matching/);
+    assert.throws(() => cluster.checker.onAppended(cluster.node(3), 2), /log matching/);
   });
 
   it("detects applying an uncommitted, non-durable or different entry", () => {
     const cluster = settled();
     const node = cluster.node(2);
     const entry = node.storage.entries.pop()!;
-    assert.throws(() => cluster.checker.applied(node, 3), /before it is durable there/);
+    assert.throws(() => cluster.checker.onApplied(node, 3), /before it is durable there/);
     node.storage.entries.push(entry);
-    cluster.checker.applied(node, 3);
+    cluster.checker.onApplied(node, 3);
     node.log.push(entry);
     assert.throws(
-      () => cluster.checker.applied(node, 4),
+      () => cluster.checker.onApplied(node, 4),
       /applies entry 4, which is not committed/,
     );
     node.log[2] = { ...entry, payload: "another" };
-    assert.throws(() => cluster.checker.applied(node, 3), /state machine safety/);
+    assert.throws(() => cluster.checker.onApplied(node, 3), /state machine safety/);
   });
 
   it("detects a commit that no quorum has stored", () => {
@@ -99,8 +99,8 @@ describe("cores/checker", () => {
   it("detects a stale read, and a read that completes twice", () => {
     const cluster = settled();
     const node = cluster.node(2);
-    cluster.checker.readIssued(node, 7);
-    const end = (readIndex: number) => cluster.checker.readEnded(node, { readId: 7, readIndex });
+    cluster.checker.onReadIssued(node, 7);
+    const end = (readIndex: number) => cluster.checker.onReadEnded(node, { readId: 7, readIndex });
     assert.throws(() => end(2), /stale read 2\/7: its index is 2, but 3 was committed/);
     assert.throws(() => end(3), /ended twice/);
   });
@@ -110,6 +110,9 @@ describe("cores/checker", () => {
     cluster.node(1).timers.delete("heartbeat");
     assert.throws(() => cluster.propose(1, "c"), /heartbeat is not armed/);
     cluster.node(2).timers.delete("election");
-    assert.throws(() => cluster.checker.performed(cluster.node(2)), /election timer is wrong/);
+    assert.throws(
+      () => cluster.checker.onEffectsPerformed(cluster.node(2)),
+      /election timer is wrong/,
+    );
   });
 });

@@ -6,7 +6,10 @@ import { allMembers } from "../../../../src/core/consensus/quorum.ts";
 import type { Member } from "../../../../src/base/types.ts";
 import { PropertyViolation } from "../../../../src/tools/simulator/checkers/raft_properties.ts";
 import { isRunning } from "../../../../src/tools/simulator/disasters/disaster_fleet.ts";
-import { commandOf, type Role } from "../../../../src/tools/simulator/disasters/disaster_plan.ts";
+import {
+  type Role,
+  startCommandFor,
+} from "../../../../src/tools/simulator/disasters/disaster_plan.ts";
 import {
   addressOn,
   type FleetMachine,
@@ -34,7 +37,7 @@ export class HealthContext {
 
   constructor(seed: number, { drain }: Pick<SimulationHooks, "drain">) {
     this.plan = drawHealthPlan(seed);
-    const command = commandOf(this.plan, { at: 0, addresses: [] });
+    const command = startCommandFor(this.plan, { at: 0, addresses: [] });
     this.fleet = new SimulatedFleet({ drain, seed, command, dnsDelayMsMax: 100 });
     this.prng = this.fleet.world.prng.fork("steps");
   }
@@ -82,7 +85,7 @@ export class HealthContext {
       formation: plan.kind === "autopilot" ? plan.formation : formation,
       roles: [...plan.roles.slice(0, at), role],
     };
-    const machine = fleet.add({ command: commandOf(layout, { at, addresses }) });
+    const machine = fleet.add({ command: startCommandFor(layout, { at, addresses }) });
     machine.start();
     return machine;
   }
@@ -92,9 +95,9 @@ export class HealthContext {
   }
 
   get isSettled(): boolean {
-    const { committed } = this.fleet.rules;
-    if (committed === null) return false;
-    const { configuration, index } = committed;
+    const { committedConfiguration } = this.fleet.rules;
+    if (committedConfiguration === null) return false;
+    const { configuration, index } = committedConfiguration;
     const members = allMembers(configuration);
     const machines = this.machinesOf(members);
     return configuration.votersOld.length === 0 && configuration.promotions.length === 0 &&

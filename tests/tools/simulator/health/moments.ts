@@ -4,7 +4,7 @@
  * fault prevents a situation, the wait for it times out.
  */
 import type { MemberAction } from "../../../../src/base/types.ts";
-import { isExpected } from "../../../../src/tools/simulator/expected_error.ts";
+import { isExpectedError } from "../../../../src/tools/simulator/expected_error.ts";
 import type { FleetMachine } from "../../../../src/tools/simulator/fleet/fleet_machine.ts";
 import type { HealthPlan } from "./health_plan.ts";
 import type { HealthContext } from "./health_context.ts";
@@ -46,7 +46,7 @@ async function change(
   ctx.note(`the operator requests: ${action} ${target.name}`);
   const changes = [{ action, id: target.identity!.nodeId, address: "", instanceId: "" }];
   ctx.leader?.node?.changeMembership({ changes, force: false }).catch((error) => {
-    if (!isExpected(error)) ctx.fleet.onError(error);
+    if (!isExpectedError(error)) ctx.fleet.onError(error);
   });
   await reachChange(ctx);
 }

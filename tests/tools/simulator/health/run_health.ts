@@ -80,12 +80,12 @@ export async function runHealth(
   const outcome = fleetOutcome(fleet, {
     seed,
     violation,
-    flags: ["--health"],
+    modeFlags: ["--health"],
     planText: `${plan.kind} cluster; ${plan.voters} voting servers; ` +
       `machines: ${plan.roles.join(", ")}`,
     operations: total(({ writer }) => writer?.acknowledgedCount ?? 0),
     faults,
-    measured: {
+    measurements: {
       virtualMs: Math.round(total(({ fleet }) => fleet.nowMs)),
       events: total(({ fleet }) => fleet.world.scheduler.eventCount),
     },

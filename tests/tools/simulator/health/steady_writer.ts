@@ -6,7 +6,7 @@
 import { KeyValueClient } from "../../../../src/client/key_value/key_value_client.ts";
 import { RaftClient } from "../../../../src/client/raft_client.ts";
 import { sleep } from "../../../../src/base/runtime/next_turn.ts";
-import { isExpected } from "../../../../src/tools/simulator/expected_error.ts";
+import { isExpectedError } from "../../../../src/tools/simulator/expected_error.ts";
 import type { SimulatedFleet } from "../../../../src/tools/simulator/fleet/simulated_fleet.ts";
 
 const PAUSE_MS_MAX = 2_000;
@@ -34,7 +34,7 @@ export class SteadyWriter {
         this.lastSentAtMs = sentAtMs;
         this.acknowledgedCount += 1;
       } catch (error) {
-        if (!isExpected(error)) throw error;
+        if (!isExpectedError(error)) throw error;
       }
       await sleep(runtime.clock, prng.range(1, PAUSE_MS_MAX));
     }

@@ -38,7 +38,7 @@ import type {
 } from "./etcd_client.ts";
 import type { EtcdNode } from "./etcd_node.ts";
 import type { NodeAdministration } from "./node_administration.ts";
-import { invalidError, refusalOf } from "./refusal.ts";
+import { invalidError, raftErrorToEtcd } from "./refusal.ts";
 
 /** Matches the request timeout of etcd. */
 const TIMEOUT_MS = 7_000;
@@ -78,7 +78,7 @@ export class ClusterClient implements EtcdClient {
   readonly #requests: Requests;
   readonly #connection: WatchConnection | undefined;
   readonly #retryLoop: RetryLoop<ResultSink>;
-  knownIndex: Index = 0;
+  lastWriteIndex: Index = 0;
 
   constructor(options: ClusterClientOptions) {
     const { node, requests, forwarder = requests, authorizer, clientName } = options;
@@ -91,14 +91,16 @@ export class ClusterClient implements EtcdClient {
     this.#retryLoop = new RetryLoop<ResultSink>(access, {
       timeoutMs: TIMEOUT_MS,
       waitsIfTooStale: true,
-      applied: (sink, { index, result }) => {
-        this.knownIndex = Math.max(this.knownIndex, index);
+      onApplied: (sink, { index, result }) => {
+        this.lastWriteIndex = Math.max(this.lastWriteIndex, index);
         sink.succeeded(result);
       },
-      answered: (sink, { result }) => sink.succeeded(result),
+      onQueryResult: (sink, { result }) => sink.succeeded(result),
       // A timeout is the only error of etcd that leaves the outcome open.
       failed: (sink, { error, applied }) =>
-        sink.failed(error !== null && applied === "no" ? refusalOf(error) : etcdError("timedOut")),
+        sink.failed(
+          error !== null && applied === "no" ? raftErrorToEtcd(error) : etcdError("timedOut"),
+        ),
       isGone: (sink) => sink.isGone === true,
     });
   }
@@ -116,7 +118,7 @@ export class ClusterClient implements EtcdClient {
     // A read at a fixed revision has the same result on every node, so serve it locally. If a page
     // of a large range waited for other nodes, the revision could be compacted meanwhile.
     const isSettled = query.type === "range" && query.revision > 0 &&
-      query.revision <= this.node.lastChange;
+      query.revision <= this.node.lastRevision;
     const isLocal = isSerializable && (isSettled || !this.#isBehindClientWrite);
     return awaitResult((sink) =>
       this.#retryLoop.query(bytes, isLocal ? STALE : LINEARIZABLE, sink)
@@ -129,7 +131,7 @@ export class ClusterClient implements EtcdClient {
     this.#retryLoop.propose(command, null, sink);
   }
 
-  ask(query: Uint8Array, isSerializable: boolean, sink: ResultSink): void {
+  queryTo(query: Uint8Array, isSerializable: boolean, sink: ResultSink): void {
     this.#retryLoop.query(
       query,
       isSerializable && !this.#isBehindClientWrite ? STALE : LINEARIZABLE,
@@ -150,7 +152,7 @@ export class ClusterClient implements EtcdClient {
         if (result.type === "invalid") listener.failed(invalidError(result.message));
         else listener.notify(result);
       },
-      watchFailed: (_, error) => listener.failed(refusalOf(error)),
+      watchFailed: (_, error) => listener.failed(raftErrorToEtcd(error)),
     };
     // A watch with a start revision gets the same events on every node, so it can start locally. A
     // watch that starts "now" needs a linearizable read to find the current revision. If there is
@@ -163,7 +165,7 @@ export class ClusterClient implements EtcdClient {
     };
   }
 
-  header(revision: number = this.node.lastChange): ResponseHeader {
+  responseHeader(revision: number = this.node.lastRevision): ResponseHeader {
     const { clusterId, nodeId, term } = this.node;
     // etcd clients expect a revision of at least 1, which is the revision of an empty etcd.
     return { clusterId, memberId: BigInt(nodeId), revision: Math.max(1, revision), raftTerm: term };
@@ -179,7 +181,7 @@ export class ClusterClient implements EtcdClient {
    * after applying it, so clients expect even serializable reads to see their own writes.
    */
   get #isBehindClientWrite(): boolean {
-    return this.node.appliedIndex < this.knownIndex;
+    return this.node.appliedIndex < this.lastWriteIndex;
   }
 }
 

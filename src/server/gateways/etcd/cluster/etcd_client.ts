@@ -61,7 +61,7 @@ export interface EtcdClient {
   /** Absent if the client is not backed by a real node. */
   readonly administration?: NodeAdministration | undefined;
   /** The index of the client's last applied command. The local node may not have applied it yet. */
-  readonly knownIndex: Index;
+  readonly lastWriteIndex: Index;
   /** Retries across leader changes, without applying the command twice. */
   command(command: KvCommand, wait?: Abortable): Promise<ValidResult>;
   /** The read is linearizable unless `isSerializable` is true. */
@@ -69,11 +69,11 @@ export interface EtcdClient {
   /** Like `command`, but avoids creating a promise. */
   propose(command: Uint8Array, sink: ResultSink): void;
   /** Like `query`, but avoids creating a promise. */
-  ask(query: Uint8Array, isSerializable: boolean, sink: ResultSink): void;
+  queryTo(query: Uint8Array, isSerializable: boolean, sink: ResultSink): void;
   /** Starts a watch on the local node. */
   watch(watch: KvWatch, listener: WatchListener): OpenWatch;
   /** `revision` defaults to the revision of the last applied change. */
-  header(revision?: number): ResponseHeader;
+  responseHeader(revision?: number): ResponseHeader;
 }
 
 /** An empty transaction. It reads no keys, so the access rules never deny it. */

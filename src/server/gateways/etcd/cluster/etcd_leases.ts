@@ -36,7 +36,7 @@ export async function grantLease(
 }
 
 /** @throws {EtcdError} If there is no such lease. */
-export async function storeLeaseId(client: EtcdClient, etcdId: bigint): Promise<Index> {
+export async function toStoreLeaseId(client: EtcdClient, etcdId: bigint): Promise<Index> {
   const { leaseIds } = client.node;
   const known = leaseIds.ours(etcdId);
   // An id that equals the lease's log index is never reused, so the local mapping cannot be stale.
@@ -53,9 +53,9 @@ export async function storeLeaseId(client: EtcdClient, etcdId: bigint): Promise<
  * Returns `NO_SUCH_LEASE` if the lease does not exist. In a transaction, a missing lease is an
  * error only if its operation is executed.
  */
-export async function storeLeaseIdInTxn(client: EtcdClient, etcdId: bigint): Promise<Index> {
+export async function toStoreLeaseIdInTxn(client: EtcdClient, etcdId: bigint): Promise<Index> {
   try {
-    return await storeLeaseId(client, etcdId);
+    return await toStoreLeaseId(client, etcdId);
   } catch (error) {
     const isMissing = error instanceof EtcdError && error.status === GRPC_STATUS.notFound;
     if (isMissing) return NO_SUCH_LEASE;

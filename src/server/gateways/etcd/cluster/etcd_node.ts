@@ -14,7 +14,7 @@ export interface EtcdNode extends Pick<Requests, "nodeId" | "leader" | "status">
   readonly term: Term;
   readonly appliedIndex: Index;
   /** The revision of the last change that this node has applied. */
-  readonly lastChange: Index;
+  readonly lastRevision: Index;
   /** The oldest revision in the history. Older revisions are reported to clients as compacted. */
   readonly keptFrom: Index;
   /** Returns the key-value store's id of the key's lease, or 0. */

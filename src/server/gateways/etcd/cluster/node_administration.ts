@@ -54,7 +54,7 @@ export class NodeAdministration {
    */
   async transferLeadership(target: NodeId): Promise<void> {
     const { authorizer, audit } = this.#access;
-    const denied = authorizer?.errorOf("transferLeadership") ?? null;
+    const denied = authorizer?.accessError("transferLeadership") ?? null;
     if (denied !== null) throw denied;
     const { driver, requests: { nodeId } } = this.#node;
     if (driver()?.leaderContact.leader?.id !== nodeId) throw etcdError("notLeader");
@@ -66,7 +66,7 @@ export class NodeAdministration {
   }
 }
 
-export function administrationOf(
+export function requireAdministration(
   { administration }: { readonly administration?: NodeAdministration | undefined },
 ): NodeAdministration {
   assert(administration !== undefined, "the client is not connected to a node");

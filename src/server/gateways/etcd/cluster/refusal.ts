@@ -10,7 +10,7 @@ import { isNewerCommand } from "../../../../core/wire/messages/legacy_text.ts";
 import { EtcdError, etcdError, GRPC_STATUS } from "../etcd_error.ts";
 import type { ValidResult } from "./etcd_client.ts";
 
-export function refusalOf(error: RaftError): EtcdError {
+export function raftErrorToEtcd(error: RaftError): EtcdError {
   const answer = error instanceof ForwardedError ? error.answer : null;
   switch (answer?.code ?? errorCodeOf(error)) {
     case "notLeader":
@@ -49,9 +49,9 @@ export function refusalOf(error: RaftError): EtcdError {
   }
 }
 
-export function etcdErrorOf(error: Error): EtcdError {
+export function toEtcdError(error: Error): EtcdError {
   if (error instanceof EtcdError) return error;
-  if (error instanceof RaftError) return refusalOf(error);
+  if (error instanceof RaftError) return raftErrorToEtcd(error);
   // Any other error is a bug. Raise an unhandled rejection, but still respond to the client.
   void Promise.reject(error);
   return new EtcdError(GRPC_STATUS.internal, `etcdserver: ${error}`);

@@ -61,7 +61,7 @@ const WITHOUT_END = new Uint8Array(1);
  * The query always counts all matching keys, because etcd reports the total regardless of the
  * limit.
  */
-export function rangeOf(request: RangeRequest): KvRange {
+export function toKvRange(request: RangeRequest): KvRange {
   const { key, rangeEnd, sortOrder, sortTarget, maxModRevision, maxCreateRevision } = request;
   // A negative maximum revision matches no key, and neither does a minimum of `INTEGER_MAX`.
   const isNoneWanted = maxModRevision < 0 || maxCreateRevision < 0;
@@ -90,7 +90,7 @@ function normalizeRangeEnd(rangeEnd: Uint8Array | undefined): Uint8Array {
   return rangeEnd.length === 0 ? WITHOUT_END : rangeEnd;
 }
 
-export function putOf(request: PutRequest, leases: NamedLeases): KvPutOperation {
+export function toKvPut(request: PutRequest, leases: NamedLeases): KvPutOperation {
   const { key, value, lease, prevKv, ignoreValue, ignoreLease } = request;
   const lifetime: KvLifetime | null = lease === 0n
     ? null
@@ -106,17 +106,17 @@ export function putOf(request: PutRequest, leases: NamedLeases): KvPutOperation 
   };
 }
 
-export function deleteOf({ key, rangeEnd, prevKv }: DeleteRangeRequest): KvDeleteOperation {
+export function toKvDelete({ key, rangeEnd, prevKv }: DeleteRangeRequest): KvDeleteOperation {
   return { type: "delete", keys: { key, end: rangeEnd }, returnPrevious: prevKv };
 }
 
-export function transactionOf(request: TxnRequest, leases: NamedLeases): KvTransaction {
+export function toKvTransaction(request: TxnRequest, leases: NamedLeases): KvTransaction {
   const stepOf = (step: RequestOp): KvOperation => {
     const { requestRange, requestPut, requestDeleteRange, requestTxn } = step;
-    if (requestRange !== undefined) return rangeOf(requestRange);
-    if (requestPut !== undefined) return putOf(requestPut, leases);
-    if (requestDeleteRange !== undefined) return deleteOf(requestDeleteRange);
-    return transactionOf(requestTxn!, leases);
+    if (requestRange !== undefined) return toKvRange(requestRange);
+    if (requestPut !== undefined) return toKvPut(requestPut, leases);
+    if (requestDeleteRange !== undefined) return toKvDelete(requestDeleteRange);
+    return toKvTransaction(requestTxn!, leases);
   };
   return {
     type: "transaction",
@@ -156,12 +156,12 @@ function operandOf(compare: Compare, leases: NamedLeases): KvCompareOperand {
   }
 }
 
-export function leasesIn({ compare, success, failure }: TxnRequest): bigint[] {
+export function leaseIdsInTxn({ compare, success, failure }: TxnRequest): bigint[] {
   const steps = [...success, ...failure];
   const named = [
     ...compare.map(({ lease = 0n }) => lease),
     ...steps.flatMap(({ requestPut, requestTxn }) =>
-      requestTxn === undefined ? [requestPut?.lease ?? 0n] : leasesIn(requestTxn)
+      requestTxn === undefined ? [requestPut?.lease ?? 0n] : leaseIdsInTxn(requestTxn)
     ),
   ];
   return named.filter((id) => id !== 0n);

@@ -70,7 +70,7 @@ export class RangeLimiter {
     this.#node = node;
   }
 
-  static at(node: EtcdNode): RangeLimiter {
+  static forNode(node: EtcdNode): RangeLimiter {
     let limiter = this.#byNode.get(node);
     if (limiter === undefined) this.#byNode.set(node, limiter = new RangeLimiter(node));
     return limiter;
@@ -81,7 +81,7 @@ export class RangeLimiter {
    * Resolves when the response may be sent. `isSorted` is part of the cache key, because a result
    * that still needs sorting cannot serve as a final response.
    */
-  async read(
+  async readShared(
     range: KvRange,
     { revision, isSorted }: { readonly revision: number; readonly isSorted: boolean },
     read: () => Promise<FoundRange>,
@@ -107,7 +107,7 @@ export class RangeLimiter {
   }
 
   /** Runs `read` under the concurrency and memory limits, without sharing its result. */
-  async run<Result>(read: () => Promise<Result>): Promise<Result> {
+  async readUnshared<Result>(read: () => Promise<Result>): Promise<Result> {
     return await this.#readSlots.run(async () => {
       await this.#untilResponsesDrain();
       return await read();
@@ -115,7 +115,7 @@ export class RangeLimiter {
   }
 
   async #startSharedRead(name: string, read: () => Promise<FoundRange>): Promise<FoundRange> {
-    const reading = this.run(read);
+    const reading = this.readUnshared(read);
     this.#readsByRequest.set(name, reading);
     try {
       return await reading;

@@ -13,9 +13,9 @@ import {
   LIST_ITEMS_MAX,
 } from "../../../../base/limits.ts";
 import { nextTurn } from "../../../../base/runtime/next_turn.ts";
-import { endOfRange, keyRange } from "../../../../core/state_machine/key_value/key_range.ts";
+import { endOfRange, singleKeyRange } from "../../../../core/state_machine/key_value/key_range.ts";
 import {
-  comparatorOf,
+  comparatorForOrder,
   responseBytes,
 } from "../../../../core/state_machine/key_value/key_value_range.ts";
 import { type KeyValue, RangeResponse } from "../../../../core/wire/etcd/key_value_messages.ts";
@@ -55,7 +55,7 @@ const gathered = new WeakMap<EtcdClient | EtcdNode, number>();
  * @throws {EtcdError} If the revision is compacted during the read, or the response would be too
  *   large.
  */
-export async function wholeRange(
+export async function readWholeRange(
   client: EtcdClient,
   range: KvRange,
   first: KvRangeResult,
@@ -68,7 +68,7 @@ export async function wholeRange(
   const isSorted = order.by === "key" && !isBackwards;
   const what = { revision: first.revision, isSorted };
   const read = (wanted: KvRange, readAll: () => Promise<FoundRange>): Promise<FoundRange> =>
-    mustNotYield ? readAll() : RangeLimiter.at(client.node).read(wanted, what, readAll);
+    mustNotYield ? readAll() : RangeLimiter.forNode(client.node).readShared(wanted, what, readAll);
   if (isSorted) {
     const wanted = { ...range, revision };
     return await read(wanted, async () => {
@@ -92,7 +92,10 @@ export async function wholeRange(
     });
     return nothing;
   });
-  const sorted = entries.toSorted(comparatorOf(order)).slice(0, limit === 0 ? undefined : limit);
+  const sorted = entries.toSorted(comparatorForOrder(order)).slice(
+    0,
+    limit === 0 ? undefined : limit,
+  );
   return {
     ...first,
     entries: [],
@@ -109,7 +112,7 @@ async function readPages(
   take: (page: readonly KvEntry[]) => void,
 ): Promise<boolean> {
   let { more } = first;
-  let last = first.entries.at(-1);
+  let lastEntry = first.entries.at(-1);
   let keyCount = first.entries.length;
   let bytes = 0;
   try {
@@ -117,9 +120,9 @@ async function readPages(
       // Local queries complete immediately, so this loop would starve other requests without
       // yielding.
       if (!mustNotYield) await nextTurn(client.node.clock);
-      const found = await nextPage(client, { range, last, keyCount });
+      const found = await nextPage(client, { range, lastEntry, keyCount });
       take(found.entries);
-      last = found.entries.at(-1) ?? last;
+      lastEntry = found.entries.at(-1) ?? lastEntry;
       keyCount += found.entries.length;
       ({ more } = found);
       const pageBytes = found.entries.reduce((sum, entry) => sum + responseBytes(entry), 0);
@@ -142,17 +145,17 @@ async function readPages(
 export interface RangeProgress {
   readonly range: KvRange;
   /** Undefined before the first page. */
-  readonly last: KvEntry | undefined;
+  readonly lastEntry: KvEntry | undefined;
   readonly keyCount: number;
 }
 
 /** @throws {EtcdError} If the revision has been compacted. */
 export async function nextPage(
   client: EtcdClient,
-  { range, last, keyCount }: RangeProgress,
+  { range, lastEntry, keyCount }: RangeProgress,
 ): Promise<KvRangeResult> {
   const limit = range.limit === 0 ? 0 : range.limit - keyCount;
-  const page = { ...range, keys: remainingKeyRange(range, last), limit, withCount: false };
+  const page = { ...range, keys: remainingKeyRange(range, lastEntry), limit, withCount: false };
   // A serializable read is enough, because this node already had the revision for the first page.
   return expectResult(await client.query(page, { isSerializable: true }), "range");
 }
@@ -193,7 +196,7 @@ function adjustGatheredBytes(owner: EtcdClient | EtcdNode, bytes: number): numbe
 function remainingKeyRange({ keys, order }: KvRange, last: KvEntry | undefined): KvKeys {
   if (last === undefined) return keys;
   if (order.descending) return { key: keys.key, end: last.key };
-  return { key: endOfRange(keyRange(last.key))!, end: keys.end };
+  return { key: endOfRange(singleKeyRange(last.key))!, end: keys.end };
 }
 
 function tooLargeError(): EtcdError {

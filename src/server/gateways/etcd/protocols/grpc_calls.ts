@@ -14,7 +14,7 @@ import {
 import type { MessageType, Sendable } from "../../../../core/wire/protobuf/message_type.ts";
 import type { GrpcCall, GrpcListener } from "../../http/calls.ts";
 import type { EtcdClient } from "../cluster/etcd_client.ts";
-import { etcdErrorOf } from "../cluster/refusal.ts";
+import { toEtcdError } from "../cluster/refusal.ts";
 import {
   type CallContext,
   type Reply,
@@ -28,7 +28,7 @@ import {
   Wait,
 } from "../etcd_calls.ts";
 import { EtcdError, etcdError, GRPC_STATUS } from "../etcd_error.ts";
-import type { Stopping } from "../stopping.ts";
+import type { ShutdownSignal } from "../stopping.ts";
 
 /** How often a stream with the `hasleader` header checks for a leader. */
 const LEADER_CHECK_MS = 1_000;
@@ -36,7 +36,7 @@ const LEADER_CHECK_MS = 1_000;
 const LEADERLESS_CHECKS = 3;
 
 export function handleGrpc(call: GrpcCall, { client, calls, stopping }: CallContext): void {
-  const served = calls.grpc.get(call.path);
+  const served = calls.byGrpcPath.get(call.path);
   if (served !== undefined) call.tally = served.tally.begin();
   const requiresLeader = call.header("hasleader") === "true";
   if (served?.unary === null) {
@@ -54,7 +54,7 @@ export function handleGrpc(call: GrpcCall, { client, calls, stopping }: CallCont
 /** Clients use this standard gRPC error to detect which features a server supports. */
 function unknownMethodError(path: string, calls: ServedCalls): EtcdError {
   const [, service = "", method = ""] = path.split("/");
-  const isKnown = [...calls.grpc.keys()].some((known) => known.startsWith(`/${service}/`));
+  const isKnown = [...calls.byGrpcPath.keys()].some((known) => known.startsWith(`/${service}/`));
   return new EtcdError(
     GRPC_STATUS.unimplemented,
     isKnown ? `unknown method ${method} for service ${service}` : `unknown service ${service}`,
@@ -82,7 +82,7 @@ class UnaryHandler extends Wait implements GrpcListener, Reply<unknown> {
     const request = fastDecode?.(bytes) ?? readRequest(this.#call, type, bytes);
     if (request === null) return;
     try {
-      const answer = this.#unary.answer(this.#client, request, this);
+      const answer = this.#unary.handle(this.#client, request, this);
       if (answer !== null) sendWhenReady(answer, this);
     } catch (error) {
       this.fail(error as Error);
@@ -136,7 +136,7 @@ class StreamHandler implements GrpcListener, ResponseStream<unknown> {
     this.#stream = stream;
   }
 
-  begin(stopping: Stopping, requiresLeader: boolean): void {
+  begin(stopping: ShutdownSignal, requiresLeader: boolean): void {
     const stop = (): void => this.#abortStream(etcdError("stopped"));
     const unlisten = stopping.listen(stop);
     const endChecks = requiresLeader ? this.#startLeaderLossCheck() : null;
@@ -227,7 +227,7 @@ class StreamHandler implements GrpcListener, ResponseStream<unknown> {
 
 function finishCall(call: GrpcCall, error: Error | null): void {
   if (error === null) return call.finish(GRPC_STATUS.ok);
-  const { status, message } = etcdErrorOf(error);
+  const { status, message } = toEtcdError(error);
   call.finish(status, message);
 }
 

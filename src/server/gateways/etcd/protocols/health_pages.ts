@@ -8,7 +8,7 @@
  */
 import { type HttpResponse, TEXT_TYPE } from "../../http/calls.ts";
 import { catchUp, type EtcdClient } from "../cluster/etcd_client.ts";
-import { administrationOf } from "../cluster/node_administration.ts";
+import { requireAdministration } from "../cluster/node_administration.ts";
 import { etcdError } from "../etcd_error.ts";
 import { alarmsOf } from "../services/maintenance_service.ts";
 
@@ -90,7 +90,7 @@ async function checksPage(
 }
 
 function checkDivergence(client: EtcdClient): string | null {
-  const deviates = administrationOf(client).readings().raft?.deviates === true;
+  const deviates = requireAdministration(client).readings().raft?.deviates === true;
   return deviates ? etcdError("corrupt").message : null;
 }
 
@@ -105,10 +105,10 @@ async function checkRead(client: EtcdClient): Promise<string | null> {
 }
 
 function checkVoter(client: EtcdClient): string | null {
-  const { role } = administrationOf(client).readings().status;
+  const { role } = requireAdministration(client).readings().status;
   return role === "learner" ? "this node is a learner" : null;
 }
 
 function activeAlarmNames(client: EtcdClient): readonly string[] {
-  return alarmsOf(administrationOf(client).readings()).map(({ alarm }) => alarm);
+  return alarmsOf(requireAdministration(client).readings()).map(({ alarm }) => alarm);
 }

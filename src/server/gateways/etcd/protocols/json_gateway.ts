@@ -26,7 +26,7 @@ import { EtcdError, etcdError, GRPC_STATUS, type GrpcStatus } from "../etcd_erro
 import { ETCD_CLUSTER_VERSION, ETCD_VERSION } from "../cluster/etcd_version.ts";
 import { HEALTH_PAGES } from "./health_pages.ts";
 import { PromisedReply } from "./promised_reply.ts";
-import { etcdErrorOf } from "../cluster/refusal.ts";
+import { toEtcdError } from "../cluster/refusal.ts";
 
 /** Clients written for etcd 3.3 use the `/v3beta/` prefix. */
 const PREFIXES = ["/v3/", "/v3beta/"];
@@ -82,7 +82,7 @@ export function handleHttp(exchange: HttpExchange, context: JsonContext): void {
   }
   const prefix = PREFIXES.find((known) => path.startsWith(known));
   if (prefix === undefined) return refuse(404, "404 page not found");
-  const served = context.calls.json.get(path.slice(prefix.length));
+  const served = context.calls.byJsonPath.get(path.slice(prefix.length));
   if (served === undefined) return refuse(404, "Not Found");
   exchange.isLongLived = served.unary === null || served.unary.isLongLived === true;
   if (method !== "POST") return refuse(405, "Method Not Allowed");
@@ -148,7 +148,7 @@ async function handleUnary(
     tally.end(GRPC_STATUS.ok);
   } catch (error) {
     if (reply.aborted) return tally.end(GRPC_STATUS.cancelled);
-    const known = etcdErrorOf(error as Error);
+    const known = toEtcdError(error as Error);
     tally.end(known.status);
     sendError(exchange, known);
   }
@@ -204,7 +204,7 @@ class StreamHandler implements ResponseStream<unknown> {
 
   finish(error: Error | null): void {
     if (this.#isFinished) return;
-    const known = error === null ? null : etcdErrorOf(error);
+    const known = error === null ? null : toEtcdError(error);
     if (known !== null && !this.#hasSentHeaders) sendError(this.#exchange, known);
     else {
       if (known !== null) this.#write({ error: errorLine(known) });
@@ -223,7 +223,7 @@ class StreamHandler implements ResponseStream<unknown> {
   #sendHeadersOnce(): void {
     if (this.#hasSentHeaders) return;
     this.#hasSentHeaders = true;
-    this.#exchange.begin(200, JSON_TYPE);
+    this.#exchange.beginStream(200, JSON_TYPE);
   }
 
   #cancelStream(): void {

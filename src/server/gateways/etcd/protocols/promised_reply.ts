@@ -24,7 +24,7 @@ export class PromisedReply<Request, Response> extends Wait {
     return new Promise((resolve, reject) => {
       this.#resolve = resolve;
       this.#reject = reject;
-      this.#call.answer(client, request, this)?.then(resolve, reject);
+      this.#call.handle(client, request, this)?.then(resolve, reject);
     });
   }
 

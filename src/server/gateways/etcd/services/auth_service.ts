@@ -35,13 +35,13 @@ function headerOnly(path: string): UnaryCall {
     request: Empty,
     response: HeaderResponse,
     json: [path],
-    answer: (client) => Promise.resolve({ header: client.header() }),
+    handle: (client) => Promise.resolve({ header: client.responseHeader() }),
   }) as UnaryCall;
 }
 
 function notFound(what: "userNotFound" | "roleNotFound", path: string): UnaryCall {
-  const answer = (): Promise<never> => Promise.reject(etcdError(what));
-  return unary({ request: Empty, response: Empty, json: [path], answer }) as UnaryCall;
+  const handle = (): Promise<never> => Promise.reject(etcdError(what));
+  return unary({ request: Empty, response: Empty, json: [path], handle }) as UnaryCall;
 }
 
 export const AUTH_CALLS: EtcdCalls = {
@@ -51,13 +51,13 @@ export const AUTH_CALLS: EtcdCalls = {
       request: AuthenticateRequest,
       response: HeaderResponse,
       json: ["auth/authenticate"],
-      answer: () => Promise.reject(etcdError("authNotEnabled")),
+      handle: () => Promise.reject(etcdError("authNotEnabled")),
     }),
     "etcdserverpb.Auth/AuthStatus": unary({
       request: AuthStatusRequest,
       response: AuthStatusResponse,
       json: ["auth/status"],
-      answer: (client) => Promise.resolve({ header: client.header() }),
+      handle: (client) => Promise.resolve({ header: client.responseHeader() }),
     }),
     "etcdserverpb.Auth/AuthDisable": headerOnly("auth/disable"),
     "etcdserverpb.Auth/UserList": headerOnly("auth/user/list"),

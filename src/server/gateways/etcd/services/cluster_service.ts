@@ -10,7 +10,7 @@ import {
 } from "../../../../core/wire/etcd/cluster_messages.ts";
 import type { MessageValue, Sendable } from "../../../../core/wire/protobuf/message_type.ts";
 import { catchUp, type EtcdClient } from "../cluster/etcd_client.ts";
-import { administrationOf } from "../cluster/node_administration.ts";
+import { requireAdministration } from "../cluster/node_administration.ts";
 import { type EtcdCalls, unary } from "../etcd_calls.ts";
 import { unsupported } from "./unsupported.ts";
 
@@ -20,7 +20,7 @@ export const CLUSTER_CALLS: EtcdCalls = {
       request: MemberListRequest,
       response: MemberListResponse,
       json: ["cluster/member/list"],
-      answer: memberList,
+      handle: memberList,
     }),
     "etcdserverpb.Cluster/MemberAdd": unsupported("members", "cluster/member/add"),
     "etcdserverpb.Cluster/MemberRemove": unsupported("members", "cluster/member/remove"),
@@ -34,11 +34,11 @@ async function memberList(
   { linearizable }: MessageValue<typeof MemberListRequest>,
 ): Promise<Sendable<MessageValue<typeof MemberListResponse>>> {
   if (linearizable) await catchUp(client);
-  const node = administrationOf(client);
+  const node = requireAdministration(client);
   const { members } = node.readings().status;
   return {
     // etcd reports no revision in this response, because members are not keys.
-    header: client.header(0),
+    header: client.responseHeader(0),
     members: members.map(({ id, address, voter, reachable }) => {
       // Omit the client URL if a reachable member has taken over the address. Otherwise a client's
       // health check would confuse the two members.

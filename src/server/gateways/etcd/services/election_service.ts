@@ -14,7 +14,7 @@ import {
   ProclaimRequest,
   ResignRequest,
 } from "../../../../core/wire/etcd/recipe_messages.ts";
-import { keyRange } from "../../../../core/state_machine/key_value/key_range.ts";
+import { singleKeyRange } from "../../../../core/state_machine/key_value/key_range.ts";
 import type { KvEntry } from "../../../../core/wire/messages/kv_messages.ts";
 import {
   type EtcdCalls,
@@ -26,18 +26,18 @@ import {
 import type { EtcdClient } from "../cluster/etcd_client.ts";
 import { EtcdError, GRPC_STATUS } from "../etcd_error.ts";
 import { etcdKeyValue } from "../key_value/key_value_requests.ts";
-import { storeLeaseIdInTxn } from "../cluster/etcd_leases.ts";
+import { toStoreLeaseIdInTxn } from "../cluster/etcd_leases.ts";
 import { expectResult } from "../cluster/refusal.ts";
 import { checkKey } from "./key_value_service.ts";
 import {
   awaitTurn,
-  firstOf,
+  ifCreateRevision,
   isDeleted,
-  leave,
+  leaveQueue,
+  oldestKeyQuery,
   putEntry,
-  queueOf,
+  queueKeyRange,
   untilChange,
-  whereCreated,
 } from "./lock_queue.ts";
 
 export const ELECTION_CALLS: EtcdCalls = {
@@ -47,44 +47,48 @@ export const ELECTION_CALLS: EtcdCalls = {
       response: CampaignResponse,
       json: ["election/campaign"],
       isLongLived: true,
-      answer: async (client, request, { signal }) => {
-        const { key, lease, token: rev, revision } = await awaitTurn(client, request, signal);
+      handle: async (client, request, { signal }) => {
+        const { key, lease, fencingToken: rev, revision } = await awaitTurn(
+          client,
+          request,
+          signal,
+        );
         const leader = { name: request.name, key, rev, lease };
-        return { header: client.header(revision), leader };
+        return { header: client.responseHeader(revision), leader };
       },
     }),
     "v3electionpb.Election/Proclaim": unary({
       request: ProclaimRequest,
       response: HeaderResponse,
       json: ["election/proclaim"],
-      answer: async (client, { leader, value }, wait) => {
+      handle: async (client, { leader, value }, wait) => {
         const { key, rev, lease } = validateLeaderKey(leader);
-        const put = putEntry(key, value, await storeLeaseIdInTxn(client, lease));
-        const result = await client.command(whereCreated(key, rev, put), wait);
+        const put = putEntry(key, value, await toStoreLeaseIdInTxn(client, lease));
+        const result = await client.command(ifCreateRevision(key, rev, put), wait);
         const { succeeded, revision } = expectResult(result, "transaction");
         if (!succeeded) throw electionError("not leader");
-        return { header: client.header(revision) };
+        return { header: client.responseHeader(revision) };
       },
     }),
     "v3electionpb.Election/Leader": unary({
       request: LeaderRequest,
       response: LeaderResponse,
       json: ["election/leader"],
-      answer: async (client, { name }) => {
-        const found = await client.query(firstOf(queueOf(name)));
+      handle: async (client, { name }) => {
+        const found = await client.query(oldestKeyQuery(queueKeyRange(name)));
         const { entries, revision } = expectResult(found, "range");
         if (entries[0] === undefined) throw electionError("no leader");
         const kv = etcdKeyValue(entries[0], client.node.leaseIds);
-        return { header: client.header(revision), kv };
+        return { header: client.responseHeader(revision), kv };
       },
     }),
     "v3electionpb.Election/Resign": unary({
       request: ResignRequest,
       response: HeaderResponse,
       json: ["election/resign"],
-      answer: async (client, { leader }) => {
+      handle: async (client, { leader }) => {
         const { key, rev } = validateLeaderKey(leader);
-        return { header: client.header(await leave(client, key, rev)) };
+        return { header: client.responseHeader(await leaveQueue(client, key, rev)) };
       },
     }),
   },
@@ -136,11 +140,11 @@ class Observer implements RequestStream<LeaderRequest> {
     const send = (leader: KvEntry): void => {
       lastSent = leader;
       const kv = etcdKeyValue(leader, client.node.leaseIds);
-      this.#responses.send({ header: client.header(leader.revision), kv });
+      this.#responses.send({ header: client.responseHeader(leader.revision), kv });
     };
     // Read at the revision of the last observed change, so that no leader is skipped.
     for (let revision = 0;;) {
-      const found = await client.query(firstOf(queueOf(name), revision));
+      const found = await client.query(oldestKeyQuery(queueKeyRange(name), revision));
       signal.throwIfAborted();
       if (found.type === "compacted") {
         revision = 0;
@@ -149,9 +153,9 @@ class Observer implements RequestStream<LeaderRequest> {
       const { entries: [leader], revision: last } = expectResult(found, "range");
       const isSent = leader?.revision === lastSent?.revision;
       if (leader !== undefined && !isSent) send(leader);
-      const from = (revision || last) + 1;
-      const keys = leader === undefined ? queueOf(name) : keyRange(leader.key);
-      revision = await untilChange(client, { keys, from, signal, takesMore }, (change) => {
+      const fromRevision = (revision || last) + 1;
+      const keys = leader === undefined ? queueKeyRange(name) : singleKeyRange(leader.key);
+      revision = await untilChange(client, { keys, fromRevision, signal, takesMore }, (change) => {
         if (leader === undefined) return change.op === "put";
         if (isDeleted(change)) return true;
         send(change);

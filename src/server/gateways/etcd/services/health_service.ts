@@ -34,7 +34,7 @@ export const HEALTH_CALLS: EtcdCalls = {
     "grpc.health.v1.Health/Check": unary({
       request: HealthCheckRequest,
       response: HealthCheckResponse,
-      answer: ({ node }) =>
+      handle: ({ node }) =>
         Promise.resolve({ status: node.leader === null ? NOT_SERVING : SERVING }),
     }),
   },

@@ -50,29 +50,29 @@ import {
   type KvTransactionResult,
   NO_CONDITION,
 } from "../../../../core/wire/messages/kv_messages.ts";
-import { isWriting } from "../../../../core/wire/messages/kv_transaction_codec.ts";
+import { hasWrites } from "../../../../core/wire/messages/kv_transaction_codec.ts";
 import type { Sendable } from "../../../../core/wire/protobuf/message_type.ts";
 import { catchUp, type EtcdClient, type ResultSink } from "../cluster/etcd_client.ts";
 import type { EtcdNode } from "../cluster/etcd_node.ts";
-import { storeLeaseId, storeLeaseIdInTxn } from "../cluster/etcd_leases.ts";
+import { toStoreLeaseId, toStoreLeaseIdInTxn } from "../cluster/etcd_leases.ts";
 import { expectResult } from "../cluster/refusal.ts";
 import { type EtcdCalls, type Reply, sendWhenReady, unary, type Wait } from "../etcd_calls.ts";
 import { EtcdError, etcdError } from "../etcd_error.ts";
 import {
-  deleteOf,
   deleteResponse,
   etcdKeyValue,
-  leasesIn,
+  leaseIdsInTxn,
   type NamedLeases,
-  putOf,
   putResponse,
-  rangeOf,
   rangeResponse,
-  transactionOf,
+  toKvDelete,
+  toKvPut,
+  toKvRange,
+  toKvTransaction,
   transactionResponse,
 } from "../key_value/key_value_requests.ts";
 import { RangeLimiter } from "../key_value/range_limiter.ts";
-import { wholeRange } from "../key_value/whole_range.ts";
+import { readWholeRange } from "../key_value/whole_range.ts";
 
 const READ_ATTEMPTS_MAX = 3;
 
@@ -83,33 +83,33 @@ export const KEY_VALUE_CALLS: EtcdCalls = {
       response: RangeResponse,
       json: ["kv/range"],
       fastDecode: readHotRange,
-      answer: range,
+      handle: range,
     }),
     "etcdserverpb.KV/Put": unary({
       request: PutRequest,
       response: PutResponse,
       json: ["kv/put"],
       fastDecode: readHotPut,
-      answer: put,
+      handle: put,
     }),
     "etcdserverpb.KV/DeleteRange": unary({
       request: DeleteRangeRequest,
       response: DeleteRangeResponse,
       json: ["kv/deleterange"],
-      answer: deleteRange,
+      handle: deleteRange,
     }),
     "etcdserverpb.KV/Txn": unary({
       request: TxnRequest,
       response: TxnResponse,
       json: ["kv/txn"],
       fastDecode: readHotTransaction,
-      answer: transact,
+      handle: transact,
     }),
     "etcdserverpb.KV/Compact": unary({
       request: CompactionRequest,
       response: HeaderResponse,
       json: ["kv/compaction"],
-      answer: compact,
+      handle: compact,
     }),
   },
 };
@@ -162,7 +162,7 @@ function range(
   checkRange(request);
   if (!isPlainRange(request)) return slowPathRange(client, request);
   const taker = new FastCall(PLAIN_RANGE, client, request, reply);
-  client.ask(encodeGet(request.key), request.serializable, taker);
+  client.queryTo(encodeGet(request.key), request.serializable, taker);
   return null;
 }
 
@@ -170,17 +170,17 @@ async function slowPathRange(
   client: EtcdClient,
   request: RangeRequest,
 ): Promise<Sendable<RangeResponse>> {
-  const wanted = rangeOf(request);
+  const wanted = toKvRange(request);
   const result = await readWithCompactionRetry(
     client,
     wanted.revision === 0,
     async (mustNotYield) => {
       const isSerializable = mustNotYield || isLocalRead(client, request);
       const first = await firstPage(client, { wanted, isSerializable });
-      return await wholeRange(client, wanted, first, mustNotYield);
+      return await readWholeRange(client, wanted, first, mustNotYield);
     },
   );
-  return rangeResponse(result, client.header(result.revision), client.node.leaseIds);
+  return rangeResponse(result, client.responseHeader(result.revision), client.node.leaseIds);
 }
 
 export async function firstPage(
@@ -210,9 +210,9 @@ async function slowPathPut(
   wait: Wait,
 ): Promise<Sendable<PutResponse>> {
   const { lease } = request;
-  const leases = new Map(lease === 0n ? [] : [[lease, await storeLeaseId(client, lease)]]);
-  const { revision, previous } = await putStep(client, putOf(request, leases), wait);
-  return putResponse({ previous }, client.header(revision), client.node.leaseIds);
+  const leases = new Map(lease === 0n ? [] : [[lease, await toStoreLeaseId(client, lease)]]);
+  const { revision, previous } = await putStep(client, toKvPut(request, leases), wait);
+  return putResponse({ previous }, client.responseHeader(revision), client.node.leaseIds);
 }
 
 /** Uses the cheaper `put` command unless an option needs a transaction. */
@@ -237,8 +237,8 @@ async function deleteRange(
 ): Promise<Sendable<DeleteRangeResponse>> {
   checkKey(request);
   // A transaction returns the current revision even if nothing was deleted.
-  const result = await runStep(client, deleteOf(request), "delete", wait);
-  return deleteResponse(result, client.header(result.revision), client.node.leaseIds);
+  const result = await runStep(client, toKvDelete(request), "delete", wait);
+  return deleteResponse(result, client.responseHeader(result.revision), client.node.leaseIds);
 }
 
 function transact(
@@ -247,7 +247,7 @@ function transact(
   reply: Reply<TxnResponse>,
 ): Promise<Sendable<TxnResponse>> | null {
   checkTransaction(request);
-  const command = conditionalPutOf(request);
+  const command = asConditionalPut(request);
   if (command === null) return slowPathTransaction(client, request, reply);
   client.propose(encodeKvCommand(command), new FastCall(CONDITIONAL_PUT, client, request, reply));
   return null;
@@ -258,15 +258,18 @@ async function slowPathTransaction(
   request: TxnRequest,
   wait: Wait,
 ): Promise<Sendable<TxnResponse>> {
-  const transaction = transactionOf(request, await resolveLeaseIds(client, leasesIn(request)));
+  const transaction = toKvTransaction(
+    request,
+    await resolveLeaseIds(client, leaseIdsInTxn(request)),
+  );
   if (findRepeatedKey(transaction) !== null) throw etcdError("duplicateKey");
-  const result = isWriting(transaction)
+  const result = hasWrites(transaction)
     ? expectResult(
       await client.command(markCompactedRanges(transaction, client.node.keptFrom), wait),
       "transaction",
     )
     : await readTransaction(client, transaction, isSerializable(client, request));
-  return transactionResponse(result, client.header(result.revision), client.node.leaseIds);
+  return transactionResponse(result, client.responseHeader(result.revision), client.node.leaseIds);
 }
 
 async function compact(
@@ -280,9 +283,9 @@ async function compact(
   const keepsAll = result.type === "futureRevision" ||
     (result.type === "compacted" && result.keptFrom <= REVISION_FIRST);
   if (keepsAll && revision >= 0 && revision <= REVISION_FIRST) {
-    return { header: client.header(result.revision) };
+    return { header: client.responseHeader(result.revision) };
   }
-  return { header: client.header(expectResult(result, "history").revision) };
+  return { header: client.responseHeader(expectResult(result, "history").revision) };
 }
 
 async function runStep<Type extends "put" | "delete">(
@@ -325,7 +328,7 @@ async function readRemainingPages(
     const result = found.results[index]!;
     if (step.type === "range" && result.type === "range") {
       checkRevision(client, step, found.revision);
-      results.push(await wholeRange(client, step, result, mustNotYield));
+      results.push(await readWholeRange(client, step, result, mustNotYield));
     } else if (step.type === "transaction" && result.type === "transaction") {
       results.push(await readRemainingPages(client, step, result, mustNotYield));
     } else results.push(result);
@@ -373,7 +376,7 @@ async function readWithCompactionRetry<Result>(
   for (let reads = 1;; reads += 1) {
     try {
       if (reads < READ_ATTEMPTS_MAX) return await read(false);
-      return await RangeLimiter.at(client.node).run(async () => {
+      return await RangeLimiter.forNode(client.node).readUnshared(async () => {
         // After catching up, the read can use local queries, which do not yield.
         await catchUp(client);
         return await read(true);
@@ -394,7 +397,7 @@ export function isLocalRead(
   { node }: EtcdClient,
   { serializable, revision }: RangeRequest,
 ): boolean {
-  return serializable && revision <= node.lastChange;
+  return serializable && revision <= node.lastRevision;
 }
 
 function isSerializable(client: EtcdClient, { success, failure }: TxnRequest): boolean {
@@ -405,7 +408,7 @@ function isSerializable(client: EtcdClient, { success, failure }: TxnRequest): b
 
 async function resolveLeaseIds(client: EtcdClient, ids: readonly bigint[]): Promise<NamedLeases> {
   const leases = new Map<bigint, number>();
-  for (const id of ids) leases.set(id, await storeLeaseIdInTxn(client, id));
+  for (const id of ids) leases.set(id, await toStoreLeaseIdInTxn(client, id));
   return leases;
 }
 
@@ -425,7 +428,7 @@ function isPlainRange(request: RangeRequest): boolean {
  * transaction puts a key if its mod revision is unchanged, and otherwise at most reads the key.
  * Returns null for any other transaction.
  */
-export function conditionalPutOf({ compare, success, failure }: TxnRequest): KvPut | null {
+export function asConditionalPut({ compare, success, failure }: TxnRequest): KvPut | null {
   if (compare.length !== 1 || success.length !== 1 || failure.length > 1) return null;
   const { key, rangeEnd, target, result, modRevision: revision = 0 } = compare[0]!;
   if (target !== "MOD" || result !== "EQUAL" || rangeEnd.length > 0 || revision < 0) return null;
@@ -451,7 +454,7 @@ interface FastPath<Request, Response> {
     request: Request,
   ): Sendable<Response> | Uint8Array | null;
   /** Runs if `respond` returns null. The fast attempt has changed no data in that case. */
-  otherwise(client: EtcdClient, request: Request, wait: Wait): Promise<Sendable<Response>>;
+  runSlowPath(client: EtcdClient, request: Request, wait: Wait): Promise<Sendable<Response>>;
 }
 
 const PLAIN_PUT: FastPath<PutRequest, PutResponse> = {
@@ -459,7 +462,7 @@ const PLAIN_PUT: FastPath<PutRequest, PutResponse> = {
     const done = readPutResult(result);
     return done && responseEncoderFor(node).put(done.revision, node.term);
   },
-  otherwise: slowPathPut,
+  runSlowPath: slowPathPut,
 };
 
 const PLAIN_RANGE: FastPath<RangeRequest, RangeResponse> = {
@@ -471,13 +474,13 @@ const PLAIN_RANGE: FastPath<RangeRequest, RangeResponse> = {
     const { node } = client;
     const leaseId = node.leaseOf(key);
     if (leaseId === 0 || !item.found) {
-      const header = { revision: Math.max(1, node.lastChange), raftTerm: node.term };
+      const header = { revision: Math.max(1, node.lastRevision), raftTerm: node.term };
       return responseEncoderFor(node).range(key, item, header);
     }
     const entry = { ...item, key: key as Bytes, value: item.value.slice(), leaseId };
-    return { header: client.header(), kvs: [etcdKeyValue(entry, node.leaseIds)], count: 1 };
+    return { header: client.responseHeader(), kvs: [etcdKeyValue(entry, node.leaseIds)], count: 1 };
   },
-  otherwise: slowPathRange,
+  runSlowPath: slowPathRange,
 };
 
 /** If the comparison fails, the fallback returns the key's current value. */
@@ -486,7 +489,7 @@ const CONDITIONAL_PUT: FastPath<TxnRequest, TxnResponse> = {
     const done = readPutResult(result);
     return done && responseEncoderFor(node).transaction(done.revision, node.term);
   },
-  otherwise: slowPathTransaction,
+  runSlowPath: slowPathTransaction,
 };
 
 /** One object per fast-path request, which avoids allocating a promise or a closure. */
@@ -518,7 +521,7 @@ class FastCall<Request, Response> implements ResultSink {
     if (response !== null) reply.send(response);
     // The fallback could perform a write that the client has abandoned.
     else if (reply.aborted) reply.fail(etcdError("timedOut"));
-    else sendWhenReady(this.#fastPath.otherwise(this.#client, this.#request, reply), reply);
+    else sendWhenReady(this.#fastPath.runSlowPath(this.#client, this.#request, reply), reply);
   }
 
   failed(error: EtcdError): void {

@@ -47,25 +47,25 @@ export const LEASE_CALLS: EtcdCalls = {
       request: LeaseGrantRequest,
       response: LeaseGrantResponse,
       json: ["lease/grant"],
-      answer: grant,
+      handle: grant,
     }),
     "etcdserverpb.Lease/LeaseRevoke": unary({
       request: LeaseRevokeRequest,
       response: HeaderResponse,
       json: ["lease/revoke", "kv/lease/revoke"],
-      answer: revoke,
+      handle: revoke,
     }),
     "etcdserverpb.Lease/LeaseTimeToLive": unary({
       request: LeaseTimeToLiveRequest,
       response: LeaseTimeToLiveResponse,
       json: ["lease/timetolive", "kv/lease/timetolive"],
-      answer: timeToLive,
+      handle: timeToLive,
     }),
     "etcdserverpb.Lease/LeaseLeases": unary({
       request: LeaseLeasesRequest,
       response: LeaseLeasesResponse,
       json: ["lease/leases", "kv/lease/leases"],
-      answer: list,
+      handle: list,
     }),
   },
   streams: {
@@ -90,7 +90,7 @@ async function grant(
     id === 0n ? { type: "leaseGrant", ttlMs } : { type: "leaseGrantAs", ttlMs, etcdId: id },
     wait,
   );
-  return { header: client.header(), id: etcdIdOf(lease), ttl: toTtlSeconds(lease.ttlMs) };
+  return { header: client.responseHeader(), id: etcdIdOf(lease), ttl: toTtlSeconds(lease.ttlMs) };
 }
 
 async function revoke(
@@ -102,7 +102,7 @@ async function revoke(
   const result = await withLease(client, id, run);
   if (result === null) throw etcdError("leaseNotFound");
   const { revision, count } = expectResult(result, "delete");
-  return { header: count === 0 ? client.header() : client.header(revision) };
+  return { header: count === 0 ? client.responseHeader() : client.responseHeader(revision) };
 }
 
 async function timeToLive(
@@ -115,12 +115,18 @@ async function timeToLive(
     const limit = withKeys ? 0 : 1;
     const run = (leaseId: Index) => client.query({ type: "lease", leaseId, after, limit });
     const result = await withLease(client, id, run);
-    if (result === null) return { header: client.header(), id, ttl: -1 };
+    if (result === null) return { header: client.responseHeader(), id, ttl: -1 };
     const { lease, items, more } = expectResult(result, "lease");
     if (withKeys) keys.push(...items.map(({ key }) => key));
     if (more && withKeys) continue;
     const ttl = Math.floor(lease.remainingMs / 1000);
-    return { header: client.header(), id, ttl, grantedTtl: toTtlSeconds(lease.ttlMs), keys };
+    return {
+      header: client.responseHeader(),
+      id,
+      ttl,
+      grantedTtl: toTtlSeconds(lease.ttlMs),
+      keys,
+    };
   }
 }
 
@@ -133,7 +139,10 @@ async function list(client: EtcdClient): Promise<Sendable<LeaseLeasesResponse>> 
     more = page.more;
   }
   leases.sort((a, b) => a.remainingMs - b.remainingMs);
-  return { header: client.header(), leases: leases.map((lease) => ({ id: etcdIdOf(lease) })) };
+  return {
+    header: client.responseHeader(),
+    leases: leases.map((lease) => ({ id: etcdIdOf(lease) })),
+  };
 }
 
 /**
@@ -212,7 +221,7 @@ class KeepAliveStream implements RequestStream<LeaseKeepAliveRequest> {
       if (signal.aborted) return;
       // A TTL of 0 means that the lease no longer exists.
       const ttl = result === null ? 0 : toTtlSeconds(expectResult(result, "lease").lease.ttlMs);
-      this.#responses.send({ header: client.header(), id, ttl });
+      this.#responses.send({ header: client.responseHeader(), id, ttl });
     } catch (error) {
       this.#finish(error as Error);
     }

@@ -11,7 +11,7 @@
  */
 import { joinBytes } from "../../../../base/bytes.ts";
 import { ETCD_LOCK_TTL_MS } from "../../../../base/limits.ts";
-import { keyRange, prefixRange } from "../../../../core/state_machine/key_value/key_range.ts";
+import { prefixRange, singleKeyRange } from "../../../../core/state_machine/key_value/key_range.ts";
 import type { Index } from "../../../../base/types.ts";
 import {
   type KvChange,
@@ -26,7 +26,7 @@ import {
   PLAIN_RANGE,
 } from "../../../../core/wire/messages/kv_messages.ts";
 import type { EtcdClient } from "../cluster/etcd_client.ts";
-import { grantLease, storeLeaseId } from "../cluster/etcd_leases.ts";
+import { grantLease, toStoreLeaseId } from "../cluster/etcd_leases.ts";
 import { expectResult } from "../cluster/refusal.ts";
 import { etcdError } from "../etcd_error.ts";
 import { ResumingWatch } from "../watches/resuming_watch.ts";
@@ -37,7 +37,7 @@ export interface Turn {
   /** The etcd lease id. */
   readonly lease: bigint;
   /** Fencing token: the key's create revision. */
-  readonly token: Index;
+  readonly fencingToken: Index;
   /** The store's revision when the entry was found at the front of the queue. */
   readonly revision: Index;
 }
@@ -53,12 +53,12 @@ export interface Candidate {
 const NO_BYTES = new Uint8Array(0);
 const encoder = new TextEncoder();
 
-export function queueOf(name: Uint8Array): KvKeys {
+export function queueKeyRange(name: Uint8Array): KvKeys {
   return prefixRange(joinBytes([name, encoder.encode("/")]));
 }
 
 /** Queries the key with the lowest create revision. A `revision` of 0 reads the current state. */
-export function firstOf(keys: KvKeys, revision: Index = 0): KvRange {
+export function oldestKeyQuery(keys: KvKeys, revision: Index = 0): KvRange {
   const order = { by: "createRevision", descending: false } as const;
   return { ...PLAIN_RANGE, keys, revision, limit: 1, order };
 }
@@ -68,14 +68,14 @@ function firstEntry(result: KvOperationResult | undefined): KvEntry | undefined 
 }
 
 /** A `createRevision` of 0 means that the key must not exist. */
-export function whereCreated(
+export function ifCreateRevision(
   key: Uint8Array,
   createRevision: Index,
   then: KvOperation,
   otherwise: readonly KvOperation[] = [],
 ): KvTransaction {
   const isSame: KvCompare = {
-    keys: keyRange(key),
+    keys: singleKeyRange(key),
     target: "createRevision",
     relation: "=",
     operand: createRevision,
@@ -90,9 +90,13 @@ export function putEntry(key: Uint8Array, value: Uint8Array, leaseId: Index): Kv
 }
 
 /** Deletes the queue key if its create revision is still `token`. Returns the store's revision. */
-export async function leave(client: EtcdClient, key: Uint8Array, token: Index): Promise<Index> {
-  const remove = { type: "delete", keys: keyRange(key), returnPrevious: false } as const;
-  const left = await client.command(whereCreated(key, token, remove));
+export async function leaveQueue(
+  client: EtcdClient,
+  key: Uint8Array,
+  token: Index,
+): Promise<Index> {
+  const remove = { type: "delete", keys: singleKeyRange(key), returnPrevious: false } as const;
+  const left = await client.command(ifCreateRevision(key, token, remove));
   return expectResult(left, "transaction").revision;
 }
 
@@ -109,7 +113,7 @@ export async function awaitTurn(
 ): Promise<Turn> {
   const { lease } = candidate;
   if (lease !== 0n) {
-    return await enqueueAndWait(client, candidate, await storeLeaseId(client, lease), signal);
+    return await enqueueAndWait(client, candidate, await toStoreLeaseId(client, lease), signal);
   }
   const { id: leaseId } = await grantLease(client, { type: "leaseGrant", ttlMs: ETCD_LOCK_TTL_MS });
   try {
@@ -131,44 +135,46 @@ async function enqueueAndWait(
   const key = joinBytes([name, encoder.encode(`/${lease.toString(16)}`)]);
   const put = putEntry(key, value ?? NO_BYTES, leaseId);
   // This command must not be cancelled, because its result is needed to delete the queue key.
-  const joined = await client.command(whereCreated(key, 0, put, [firstOf(keyRange(key))]));
+  const joined = await client.command(
+    ifCreateRevision(key, 0, put, [oldestKeyQuery(singleKeyRange(key))]),
+  );
   const { succeeded: isNew, revision, results } = expectResult(joined, "transaction");
-  const token = isNew ? revision : firstEntry(results[0])!.createRevision;
+  const fencingToken = isNew ? revision : firstEntry(results[0])!.createRevision;
   try {
-    if (!isNew && value !== null) await client.command(whereCreated(key, token, put));
+    if (!isNew && value !== null) await client.command(ifCreateRevision(key, fencingToken, put));
     return {
       key,
       lease,
-      token,
-      revision: await untilFirstInQueue(client, { name, key, token }, signal),
+      fencingToken,
+      revision: await untilFirstInQueue(client, { name, key, fencingToken }, signal),
     };
   } catch (error) {
     // If the delete fails, the key is removed when its lease expires.
-    if (isNew && wantedLease !== 0n) await leave(client, key, token).catch(() => {});
+    if (isNew && wantedLease !== 0n) await leaveQueue(client, key, fencingToken).catch(() => {});
     throw error;
   }
 }
 
 async function untilFirstInQueue(
   client: EtcdClient,
-  { name, key, token }: { readonly name: Uint8Array } & Pick<Turn, "key" | "token">,
+  { name, key, fencingToken }: { readonly name: Uint8Array } & Pick<Turn, "key" | "fencingToken">,
   signal: AbortSignal,
 ): Promise<Index> {
   const lastBefore: KvRange = {
-    ...firstOf(queueOf(name)),
+    ...oldestKeyQuery(queueKeyRange(name)),
     withValues: false,
     order: { by: "createRevision", descending: true },
-    createRevisionMax: token - 1,
+    createRevisionMax: fencingToken - 1,
   };
   for (;;) {
     signal.throwIfAborted();
-    const checked = await client.query(whereCreated(key, token, lastBefore));
+    const checked = await client.query(ifCreateRevision(key, fencingToken, lastBefore));
     const { succeeded: exists, results, revision } = expectResult(checked, "transaction");
     // The lease has expired, or another client has deleted the queue key.
     if (!exists) throw etcdError("leaseNotFound");
     const before = firstEntry(results[0]);
     if (before === undefined) return revision;
-    const watched = { keys: keyRange(before.key), from: revision + 1, signal };
+    const watched = { keys: singleKeyRange(before.key), fromRevision: revision + 1, signal };
     await untilChange(client, watched, isDeleted);
   }
 }
@@ -183,7 +189,7 @@ export function isDeleted({ op, createRevision, revision }: KvChange): boolean {
 
 export interface WatchedChanges {
   readonly keys: KvKeys;
-  readonly from: Index;
+  readonly fromRevision: Index;
   readonly signal: AbortSignal;
   /** Changes are delivered only while this returns true. Default: always true. */
   readonly takesMore?: () => boolean;
@@ -196,7 +202,7 @@ export interface WatchedChanges {
  */
 export function untilChange(
   client: EtcdClient,
-  { keys, from, signal, takesMore }: WatchedChanges,
+  { keys, fromRevision: from, signal, takesMore }: WatchedChanges,
   isEnough: (change: KvChange) => boolean,
 ): Promise<Index> {
   return new Promise((resolve, reject) => {

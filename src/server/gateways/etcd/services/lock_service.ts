@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { keyRange } from "../../../../core/state_machine/key_value/key_range.ts";
+import { singleKeyRange } from "../../../../core/state_machine/key_value/key_range.ts";
 import { HeaderResponse } from "../../../../core/wire/etcd/key_value_messages.ts";
 import {
   LockRequest,
@@ -23,22 +23,26 @@ export const LOCK_CALLS: EtcdCalls = {
       response: LockResponse,
       json: ["lock/lock"],
       isLongLived: true,
-      answer: async (client, { name, lease }, { signal }) => {
+      handle: async (client, { name, lease }, { signal }) => {
         const { key, revision } = await awaitTurn(client, { name, lease, value: null }, signal);
-        return { header: client.header(revision), key };
+        return { header: client.responseHeader(revision), key };
       },
     }),
     "v3lockpb.Lock/Unlock": unary({
       request: UnlockRequest,
       response: HeaderResponse,
       json: ["lock/unlock"],
-      answer: async (client, request, wait) => {
+      handle: async (client, request, wait) => {
         checkKey(request);
         const { key } = request;
-        const remove = { type: "delete", keys: keyRange(key), returnPrevious: false } as const;
+        const remove = {
+          type: "delete",
+          keys: singleKeyRange(key),
+          returnPrevious: false,
+        } as const;
         const command = { type: "transaction", compares: [], then: [remove], else: [] } as const;
         const { revision } = expectResult(await client.command(command, wait), "transaction");
-        return { header: client.header(revision) };
+        return { header: client.responseHeader(revision) };
       },
     }),
   },

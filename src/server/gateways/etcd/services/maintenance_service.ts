@@ -7,8 +7,8 @@ import type { NodeReadings } from "../../../../core/observability/node_readings.
 import { HASH_SEED, hashBytes, hashInteger } from "../../../../core/state_machine/content_hash.ts";
 import {
   endOfRange,
-  keyRange,
   prefixRange,
+  singleKeyRange,
 } from "../../../../core/state_machine/key_value/key_range.ts";
 import type { Index, NodeId } from "../../../../base/types.ts";
 import {
@@ -28,7 +28,7 @@ import { type KvKeys, PLAIN_RANGE } from "../../../../core/wire/messages/kv_mess
 import type { MessageValue, Sendable } from "../../../../core/wire/protobuf/message_type.ts";
 import type { EtcdClient } from "../cluster/etcd_client.ts";
 import { ETCD_VERSION } from "../cluster/etcd_version.ts";
-import { administrationOf } from "../cluster/node_administration.ts";
+import { requireAdministration } from "../cluster/node_administration.ts";
 import { expectResult } from "../cluster/refusal.ts";
 import { type EtcdCalls, unary } from "../etcd_calls.ts";
 import { unsupported, unsupportedStream } from "./unsupported.ts";
@@ -40,26 +40,26 @@ export const MAINTENANCE_CALLS: EtcdCalls = {
       request: StatusRequest,
       response: StatusResponse,
       json: ["maintenance/status"],
-      answer: (client) => Promise.resolve(status(client)),
+      handle: (client) => Promise.resolve(status(client)),
     }),
     "etcdserverpb.Maintenance/Alarm": unary({
       request: AlarmRequest,
       response: AlarmResponse,
       json: ["maintenance/alarm"],
-      answer: (client, request) => Promise.resolve(alarm(client, request)),
+      handle: (client, request) => Promise.resolve(alarm(client, request)),
     }),
     // A no-op, because deleted keys leave no fragmented space to reclaim.
     "etcdserverpb.Maintenance/Defragment": unary({
       request: DefragmentRequest,
       response: HeaderResponse,
       json: ["maintenance/defragment"],
-      answer: (client) => Promise.resolve({ header: client.header() }),
+      handle: (client) => Promise.resolve({ header: client.responseHeader() }),
     }),
     "etcdserverpb.Maintenance/Hash": unary({
       request: HashRequest,
       response: HashResponse,
       json: ["maintenance/hash"],
-      answer: async (client) => {
+      handle: async (client) => {
         const { header, hash } = await hashKeys(client, 0);
         return { header, hash };
       },
@@ -68,15 +68,15 @@ export const MAINTENANCE_CALLS: EtcdCalls = {
       request: HashKvRequest,
       response: HashKvResponse,
       json: ["maintenance/hashkv"],
-      answer: (client, { revision }) => hashKeys(client, revision),
+      handle: (client, { revision }) => hashKeys(client, revision),
     }),
     "etcdserverpb.Maintenance/MoveLeader": unary({
       request: MoveLeaderRequest,
       response: HeaderResponse,
       json: ["maintenance/transfer-leadership"],
-      answer: async (client, { targetId }) => {
-        await administrationOf(client).transferLeadership(Number(targetId));
-        return { header: client.header() };
+      handle: async (client, { targetId }) => {
+        await requireAdministration(client).transferLeadership(Number(targetId));
+        return { header: client.responseHeader() };
       },
     }),
     "etcdserverpb.Maintenance/Downgrade": unsupported("downgrade", "maintenance/downgrade"),
@@ -87,11 +87,11 @@ export const MAINTENANCE_CALLS: EtcdCalls = {
 };
 
 function status(client: EtcdClient): Sendable<MessageValue<typeof StatusResponse>> {
-  const readings = administrationOf(client).readings();
+  const readings = requireAdministration(client).readings();
   const { status: { leaderId, role, term, commitIndex, appliedIndex } } = readings;
   const dbSize = (readings.log?.bytes ?? 0) + readings.snapshotBytes;
   return {
-    header: client.header(),
+    header: client.responseHeader(),
     version: ETCD_VERSION,
     dbSize,
     // The keys can use more bytes in memory than on disk.
@@ -134,7 +134,7 @@ function alarm(
   client: EtcdClient,
   { action, memberId, alarm }: MessageValue<typeof AlarmRequest>,
 ): Sendable<MessageValue<typeof AlarmResponse>> {
-  const administration = administrationOf(client);
+  const administration = requireAdministration(client);
   const own = alarmsOf(administration.readings());
   const isListed = (id: NodeId): boolean => own.some(({ memberId }) => memberId === BigInt(id));
   const others = administration.fullDiskIds.filter((id) => !isListed(id));
@@ -147,7 +147,7 @@ function alarm(
       (memberId === 0n || one.memberId === memberId) && (alarm === "NONE" || one.alarm === alarm)
     )
     : [];
-  return { header: client.header(), alarms };
+  return { header: client.responseHeader(), alarms };
 }
 
 /**
@@ -177,8 +177,8 @@ async function hashKeys(
     }
     more = found.more;
     const last = found.entries.at(-1);
-    if (last !== undefined) keys = { ...keys, key: endOfRange(keyRange(last.key))! };
+    if (last !== undefined) keys = { ...keys, key: endOfRange(singleKeyRange(last.key))! };
   }
   const compactRevision = history.keptFrom;
-  return { header: client.header(), hash: hash >>> 0, compactRevision, hashRevision };
+  return { header: client.responseHeader(), hash: hash >>> 0, compactRevision, hashRevision };
 }

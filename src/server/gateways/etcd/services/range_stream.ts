@@ -15,7 +15,7 @@ import {
 import type { EtcdClient } from "../cluster/etcd_client.ts";
 import { type EtcdCalls, type RequestStream, type ResponseStream, stream } from "../etcd_calls.ts";
 import { EtcdError, GRPC_STATUS } from "../etcd_error.ts";
-import { etcdKeyValue, rangeOf } from "../key_value/key_value_requests.ts";
+import { etcdKeyValue, toKvRange } from "../key_value/key_value_requests.ts";
 import { nextPage } from "../key_value/whole_range.ts";
 import { checkRange, firstPage, isLocalRead } from "./key_value_service.ts";
 
@@ -68,7 +68,7 @@ class RangeStream implements RequestStream<RangeRequest> {
   async #respond(request: RangeRequest): Promise<void> {
     checkStreamableRange(request);
     const client = this.#client;
-    const wanted = rangeOf(request);
+    const wanted = toKvRange(request);
     let page = await firstPage(client, { wanted, isSerializable: isLocalRead(client, request) });
     const { revision, count } = page;
     const range = { ...wanted, revision: wanted.revision === 0 ? revision : wanted.revision };
@@ -77,13 +77,13 @@ class RangeStream implements RequestStream<RangeRequest> {
       const kvs = entries.map((entry) => etcdKeyValue(entry, client.node.leaseIds));
       keyCount += kvs.length;
       if (!more || keyCount === range.limit) {
-        const header = client.header(revision);
+        const header = client.responseHeader(revision);
         return this.#responses.send({ rangeResponse: { header, kvs, more, count } });
       }
       this.#responses.send({ rangeResponse: { kvs } });
       await this.#untilDrained();
       if (this.#isCancelled) return;
-      page = await nextPage(client, { range, last: entries.at(-1), keyCount });
+      page = await nextPage(client, { range, lastEntry: entries.at(-1), keyCount });
     }
   }
 

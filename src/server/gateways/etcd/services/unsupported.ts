@@ -9,8 +9,8 @@ import { stream, type StreamCall, unary, type UnaryCall } from "../etcd_calls.ts
 import { EtcdError, GRPC_STATUS } from "../etcd_error.ts";
 
 export function unsupported(what: EtcdUnsupported, ...json: readonly string[]): UnaryCall {
-  const answer = (): Promise<never> => Promise.reject(stubError(what));
-  return unary({ request: Empty, response: Empty, json, answer }) as UnaryCall;
+  const handle = (): Promise<never> => Promise.reject(stubError(what));
+  return unary({ request: Empty, response: Empty, json, handle }) as UnaryCall;
 }
 
 export function unsupportedStream(what: EtcdUnsupported, ...json: readonly string[]): StreamCall {

@@ -84,8 +84,8 @@ const holders = new WeakMap<EtcdClient, ResumingWatch>();
  * buffer size. The other watches wait after their first chunk.
  */
 function claimPartialRevisionSlot(client: EtcdClient, watch: ResumingWatch): boolean {
-  if (!watch.isHolding) return true;
-  if (holders.get(client)?.isHolding !== true) holders.set(client, watch);
+  if (!watch.hasPartialRevision) return true;
+  if (holders.get(client)?.hasPartialRevision !== true) holders.set(client, watch);
   return holders.get(client) === watch;
 }
 
@@ -161,7 +161,7 @@ class WatchStream implements RequestStream<WatchRequest> {
     if (createRequest !== undefined) this.#create(createRequest);
     else if (cancelRequest !== undefined) this.#cancel(cancelRequest.watchId);
     else if (progressRequest !== undefined) {
-      this.#clientKnownIndex = this.#client.knownIndex;
+      this.#clientKnownIndex = this.#client.lastWriteIndex;
       this.#minProgressRevision = null;
       if (this.#progressTimer === null) this.#checkProgress();
     }
@@ -293,12 +293,12 @@ class WatchStream implements RequestStream<WatchRequest> {
 
   #checkProgress(): void {
     this.#progressTimer = null;
-    const { appliedIndex, lastChange, clock } = this.#client.node;
+    const { appliedIndex, lastRevision, clock } = this.#client.node;
     if (appliedIndex >= this.#clientKnownIndex) {
-      this.#minProgressRevision ??= lastChange;
-      let revision = lastChange;
+      this.#minProgressRevision ??= lastRevision;
+      let revision = lastRevision;
       for (const { watch } of this.#watches.values()) {
-        revision = Math.min(revision, watch.progress());
+        revision = Math.min(revision, watch.pollProgress());
       }
       // Another watch may have sent newer events while the request waited for a slower one.
       const isEnough = revision >= Math.max(this.#minProgressRevision, this.#sentRevision);
@@ -328,7 +328,7 @@ class WatchStream implements RequestStream<WatchRequest> {
         this.#idleWatches.add(numbered);
         // The client does not know the id of a starting watch yet.
         if (!isQuiet || numbered === this.#startingWatch || !this.#responses.takesMore) continue;
-        const revision = Math.min(watch.progress(), this.#client.node.lastChange);
+        const revision = Math.min(watch.pollProgress(), this.#client.node.lastRevision);
         if (revision < this.#sentRevision || !isStartRevisionReached(numbered, revision)) continue;
         this.#send({ watchId }, revision);
       }
@@ -336,8 +336,8 @@ class WatchStream implements RequestStream<WatchRequest> {
   }
 
   #send(response: Sendable<WatchResponse>, revision?: Index, events?: WatchEvents): void {
-    const header = this.#client.header(revision);
-    this.#sentRevision = Math.max(this.#sentRevision, revision ?? this.#client.node.lastChange);
+    const header = this.#client.responseHeader(revision);
+    this.#sentRevision = Math.max(this.#sentRevision, revision ?? this.#client.node.lastRevision);
     this.#responses.send({ header, ...response }, events);
   }
 }

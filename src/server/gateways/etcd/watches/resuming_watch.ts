@@ -60,13 +60,13 @@ export class ResumingWatch implements WatchListener {
   }
 
   /** True if the buffer holds an incomplete revision. */
-  get isHolding(): boolean {
+  get hasPartialRevision(): boolean {
     const last = this.#bufferedChanges.at(-1);
     return last !== undefined && last.revision > this.#receivedRevision;
   }
 
   /** Requests a progress update from the node, and returns the last delivered revision. */
-  progress(): Index {
+  pollProgress(): Index {
     this.#openWatch?.requestProgress();
     return this.#deliveredRevision ?? 0;
   }
@@ -132,7 +132,7 @@ export class ResumingWatch implements WatchListener {
     if (this.#isClosed) return;
     this.#receivedRevision = revision;
     // A result without changes means that the watch has caught up.
-    const isBehind = changes.length > 0 && revision < this.#client.node.lastChange;
+    const isBehind = changes.length > 0 && revision < this.#client.node.lastRevision;
     if (isBehind && this.#mayBatch(bytes)) {
       // A progress update flushes the batch even if no further change matches.
       if (this.#bufferedChanges.length === 0) {

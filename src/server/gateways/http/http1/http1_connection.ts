@@ -88,7 +88,7 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
   }
 
   get heldBytes(): number {
-    return this.#reader.waitingBytes + (this.#exchange?.heldBytes ?? 0);
+    return this.#reader.unparsedBytes + (this.#exchange?.heldBytes ?? 0);
   }
 
   /** Usually 0, because responses go directly to the socket, whose buffer is counted separately. */
@@ -99,7 +99,7 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
   data(chunk: Uint8Array): void {
     if (this.#isClosed) return;
     const isPipelined = this.#isRequestComplete && this.#exchange !== null;
-    if (isPipelined && this.#reader.waitingBytes + chunk.length > HTTP_AHEAD_BYTES_MAX) {
+    if (isPipelined && this.#reader.unparsedBytes + chunk.length > HTTP_AHEAD_BYTES_MAX) {
       this.#isStopping = true;
     }
     // Drop pipelined data, because the connection closes after the current response.
@@ -143,13 +143,13 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
 
   dismiss(reason: string): void {
     if (this.#isClosed) return;
-    this.dismissSoon();
+    this.closeAfterResponse();
     const exchange = this.#exchange;
     if (exchange === null || exchange.state === "finished") this.#close();
     else if (exchange.isLongLived || !this.#isRequestComplete) exchange.refuse(reason);
   }
 
-  dismissSoon(): void {
+  closeAfterResponse(): void {
     this.#isStopping = true;
   }
 
@@ -165,7 +165,7 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
     this.#options.clock.setTimer(() => this.#checkDrained(), DRAIN_CHECK_MS);
   }
 
-  responded(exchange: Http1Exchange): void {
+  onResponseEnd(exchange: Http1Exchange): void {
     if (exchange.endsConnection || this.#isStopping) this.#close();
     else if (this.#isRequestComplete) {
       this.#exchange = null;
@@ -202,9 +202,9 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
   #onPart(part: RequestPart): void {
     if (part === "end") {
       this.#isRequestComplete = true;
-      this.#exchange!.ended();
+      this.#exchange!.onRequestEnd();
       if (this.#exchange!.state === "finished") this.#exchange = null;
-    } else if (part instanceof Uint8Array) this.#exchange!.received(part);
+    } else if (part instanceof Uint8Array) this.#exchange!.onBodyData(part);
     else {
       this.#isRequestComplete = false;
       this.#exchange = new Http1Exchange(this, part);
@@ -226,7 +226,7 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
   #updateHeaderTimer(): void {
     const { clock } = this.#options;
     const isWithinHead = !this.#isClosed && !this.#isWriteBufferFull && this.#exchange === null &&
-      this.#reader.isWithinHead;
+      this.#reader.isReadingHead;
     if (isWithinHead === (this.#headerTimer !== null)) return;
     if (isWithinHead) {
       this.#headerTimer = clock.setTimer(() => {

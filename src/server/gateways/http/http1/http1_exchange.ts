@@ -13,7 +13,7 @@ import type {
   HttpOptions,
   ResponseBody,
 } from "../calls.ts";
-import { bodyChunks, HALF_CLOSED, lengthOf, NO_LISTENER, RequestBody } from "../exchange.ts";
+import { bodyChunks, HALF_CLOSED, NO_LISTENER, RequestBody, totalLength } from "../exchange.ts";
 import type { RequestHead } from "./request_reader.ts";
 
 const encoder = new TextEncoder();
@@ -47,7 +47,7 @@ const REASONS: Readonly<Record<number, string>> = {
 };
 
 /** The encoded status line and the headers that rarely change, which include `Date`. */
-interface HeadStart {
+interface HeadPrefix {
   readonly contentType: string;
   readonly fixedLines: string;
   readonly second: number;
@@ -55,7 +55,7 @@ interface HeadStart {
 }
 
 /** The most recent one for each status. */
-const headStarts = new Map<number, HeadStart>();
+const headStarts = new Map<number, HeadPrefix>();
 
 /** A response is also over if the client has disconnected. */
 type ResponseState = "pending" | "streaming" | "finished";
@@ -69,7 +69,7 @@ export interface ExchangeOwner {
   readonly builder: ByteBuilder;
   readonly errorPage: HttpOptions["errorPage"];
   flush(): void;
-  responded(exchange: Http1Exchange): void;
+  onResponseEnd(exchange: Http1Exchange): void;
 }
 
 export class Http1Exchange implements HttpExchange {
@@ -146,7 +146,7 @@ export class Http1Exchange implements HttpExchange {
   respond(status: number, contentType: string, body: ResponseBody): void {
     if (this.#state !== "pending") return;
     const chunks = bodyChunks(body);
-    this.#appendHead(status, contentType, `content-length: ${lengthOf(chunks)}`);
+    this.#appendHead(status, contentType, `content-length: ${totalLength(chunks)}`);
     if (this.method !== "HEAD") {
       for (const [index, chunk] of chunks.entries()) {
         // A body has several chunks only if it is large, so flush between chunks.
@@ -163,7 +163,7 @@ export class Http1Exchange implements HttpExchange {
     this.respond(page.status, page.contentType, page.body);
   }
 
-  begin(status: number, contentType: string): void {
+  beginStream(status: number, contentType: string): void {
     if (this.#state !== "pending") return;
     this.#state = "streaming";
     this.#appendHead(status, contentType, "transfer-encoding: chunked");
@@ -200,12 +200,12 @@ export class Http1Exchange implements HttpExchange {
     this.#listener = listener;
   }
 
-  received(bytes: Uint8Array): void {
+  onBodyData(bytes: Uint8Array): void {
     // After the response has finished, no handler will read the body.
     if (this.#state !== "finished") this.#body.push(bytes);
   }
 
-  ended(): void {
+  onRequestEnd(): void {
     this.#body.end();
   }
 
@@ -290,6 +290,6 @@ export class Http1Exchange implements HttpExchange {
   #finish(): void {
     this.#state = "finished";
     this.#owner.flush();
-    this.#owner.responded(this);
+    this.#owner.onResponseEnd(this);
   }
 }

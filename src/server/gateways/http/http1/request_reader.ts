@@ -92,16 +92,16 @@ export class RequestReader {
   }
 
   /** True if a request has started to arrive but its headers are incomplete. */
-  get isWithinHead(): boolean {
-    return this.#state === "headers" || (this.#state === "line" && this.waitingBytes > 0);
+  get isReadingHead(): boolean {
+    return this.#state === "headers" || (this.#state === "line" && this.unparsedBytes > 0);
   }
 
-  get waitingBytes(): number {
+  get unparsedBytes(): number {
     return this.#bytes.length - this.#readOffset;
   }
 
   push(chunk: Uint8Array): void {
-    this.#bytes = this.waitingBytes === 0
+    this.#bytes = this.unparsedBytes === 0
       ? chunk
       : joinBytes([this.#bytes.subarray(this.#readOffset), chunk]);
     this.#readOffset = 0;
@@ -154,7 +154,7 @@ export class RequestReader {
   }
 
   #readLine(): string | null {
-    if (this.waitingBytes === 0) return null;
+    if (this.unparsedBytes === 0) return null;
     const isOfBody = this.#state === "chunkLine" || this.#state === "chunkEnd";
     const bytesMax = isOfBody ? CHUNK_LINE_BYTES_MAX : this.#headBytesMax;
     const end = this.#bytes.indexOf(LINE_FEED, this.#readOffset);
@@ -269,7 +269,7 @@ export class RequestReader {
   }
 
   #readBody(): Uint8Array | null {
-    const count = Math.min(this.#remainingBytes, this.waitingBytes);
+    const count = Math.min(this.#remainingBytes, this.unparsedBytes);
     if (count === 0) return null;
     const bytes = this.#bytes.subarray(this.#readOffset, this.#readOffset + count);
     this.#readOffset += count;

@@ -6,7 +6,7 @@
 import { toBytes } from "../../../../base/checks.ts";
 import { WRITE_BUFFER_BYTES_MAX } from "../../../../base/limits.ts";
 import type { ExchangeListener, HttpExchange, ResponseBody } from "../calls.ts";
-import { bodyChunks, lengthOf, NO_LISTENER, RequestBody } from "../exchange.ts";
+import { bodyChunks, NO_LISTENER, RequestBody, totalLength } from "../exchange.ts";
 import { GRPC_STATUS, type GrpcStatus } from "../grpc_status.ts";
 import { Flag, FrameType } from "./frames.ts";
 import { Http2Stream, type StreamOwner, type StreamStart } from "./http2_stream.ts";
@@ -30,12 +30,12 @@ export class ExchangeStream extends Http2Stream implements HttpExchange {
 
   respond(status: number, contentType: string, body: ResponseBody): void {
     const chunks = bodyChunks(body);
-    this.#writeResponseHeaders(status, contentType, lengthOf(chunks));
+    this.#writeResponseHeaders(status, contentType, totalLength(chunks));
     this.#send(chunks);
     this.end();
   }
 
-  begin(status: number, contentType: string): void {
+  beginStream(status: number, contentType: string): void {
     this.#writeResponseHeaders(status, contentType, null);
   }
 
@@ -44,18 +44,18 @@ export class ExchangeStream extends Http2Stream implements HttpExchange {
   }
 
   end(): void {
-    if (!this.isFinished) this.finishQueued();
+    if (!this.isResponseFinished) this.finishAfterQueue();
   }
 
   listen(listener: ExchangeListener): void {
     this.#listener = listener;
   }
 
-  override received(bytes: Uint8Array, start: number, end: number): void {
+  override onBodyData(bytes: Uint8Array, start: number, end: number): void {
     this.#body.push(bytes.subarray(start, end));
   }
 
-  override ended(): void {
+  override onRequestEnd(): void {
     this.#body.end();
   }
 
@@ -69,26 +69,26 @@ export class ExchangeStream extends Http2Stream implements HttpExchange {
   }
 
   override refuse(_status: GrpcStatus, message: string): void {
-    if (this.isFinished) return;
+    if (this.isResponseFinished) return;
     if (!this.#hasSentHeaders) this.respond(503, "text/plain", `${message}\n`);
     else this.end();
     this.cancelled();
   }
 
   protected override writeEnd(): void {
-    this.sender.frame(FrameType.data, Flag.endStream, this.id, 0);
-    this.owner.responded(this);
+    this.sender.appendFrame(FrameType.data, Flag.endStream, this.id, 0);
+    this.owner.onResponseEnd(this);
   }
 
   #send(chunks: readonly Uint8Array[]): void {
-    if (this.isFinished || this.method === "HEAD") return;
+    if (this.isResponseFinished || this.method === "HEAD") return;
     for (const chunk of chunks) this.sender.sendData(this, chunk);
     if (this.sender.heldBytes <= 2 * WRITE_BUFFER_BYTES_MAX) return;
     this.refuse(GRPC_STATUS.unavailable, "The client is not reading its responses");
   }
 
   #writeResponseHeaders(status: number, contentType: string, length: number | null): void {
-    if (this.isFinished || this.#hasSentHeaders) return;
+    if (this.isResponseFinished || this.#hasSentHeaders) return;
     this.#hasSentHeaders = true;
     this.sender.beginHeaders();
     this.sender.headers.writeHttpStart(status, contentType, length);

@@ -30,8 +30,8 @@ export interface ReceiveState {
   receiveWindow: number;
   /** Bytes received on this stream that have not been responded to yet. */
   heldBytes: number;
-  readonly hasEnded: boolean;
-  readonly isFinished: boolean;
+  readonly hasRequestEnded: boolean;
+  readonly isResponseFinished: boolean;
 }
 
 export class FlowControl<Stream extends ReceiveState> {
@@ -56,7 +56,7 @@ export class FlowControl<Stream extends ReceiveState> {
     this.#streams = streams;
     this.#refuse = refuse;
     const more = CONNECTION_WINDOW_BYTES - DEFAULT_WINDOW_BYTES;
-    sender.sendNumber(FrameType.windowUpdate, 0, more);
+    sender.sendUint32Frame(FrameType.windowUpdate, 0, more);
   }
 
   get heldBytes(): number {
@@ -64,7 +64,7 @@ export class FlowControl<Stream extends ReceiveState> {
   }
 
   /** Must be called for every DATA frame, including those of closed streams. */
-  receive(frameBytes: number): void {
+  countDataFrame(frameBytes: number): void {
     this.#bytesSinceWindowUpdate += frameBytes;
     if (this.#bytesSinceWindowUpdate >= CONNECTION_WINDOW_BYTES / 2) {
       this.#replenishConnectionWindow();
@@ -72,7 +72,7 @@ export class FlowControl<Stream extends ReceiveState> {
   }
 
   /** Counts body or header bytes that stay in memory until the response. */
-  hold(stream: Stream, bytes: number): void {
+  countBuffered(stream: Stream, bytes: number): void {
     stream.heldBytes += bytes;
     this.#bufferedRequestBytes += bytes;
   }
@@ -80,7 +80,7 @@ export class FlowControl<Stream extends ReceiveState> {
   /**
    * Called for a stream that has more to send. The stream waits if no large window is available.
    */
-  replenish(stream: Stream): void {
+  replenishWindow(stream: Stream): void {
     if (stream.receiveWindow >= stream.windowBytes / 2) return;
     if (
       !this.#largeWindowStreams.has(stream) && this.#largeWindowStreams.size === WIDE_STREAMS_MAX
@@ -90,25 +90,25 @@ export class FlowControl<Stream extends ReceiveState> {
     }
     this.#largeWindowStreams.add(stream);
     const more = STREAM_WINDOW_BYTES - stream.receiveWindow;
-    this.#sender.sendNumber(FrameType.windowUpdate, stream.id, more);
+    this.#sender.sendUint32Frame(FrameType.windowUpdate, stream.id, more);
     stream.receiveWindow = STREAM_WINDOW_BYTES;
     stream.windowBytes = STREAM_WINDOW_BYTES;
   }
 
   /** Passes the stream's large window to the next waiting stream. */
-  pass(stream: Stream): void {
+  passLargeWindow(stream: Stream): void {
     if (!this.#largeWindowStreams.delete(stream)) return;
     for (const next of this.#streamsAwaitingWindow) {
       this.#streamsAwaitingWindow.delete(next);
-      return this.replenish(next);
+      return this.replenishWindow(next);
     }
   }
 
   /** Stops counting the stream's buffered data, except for `keptBytes`. */
-  release(stream: Stream, keptBytes = 0): void {
+  releaseBuffered(stream: Stream, keptBytes = 0): void {
     this.#bufferedRequestBytes += keptBytes - stream.heldBytes;
     stream.heldBytes = keptBytes;
-    this.pass(stream);
+    this.passLargeWindow(stream);
     if (this.#bytesSinceWindowUpdate >= CONNECTION_WINDOW_BYTES / 2) {
       this.#replenishConnectionWindow();
     }
@@ -116,24 +116,28 @@ export class FlowControl<Stream extends ReceiveState> {
 
   forget(stream: Stream): void {
     this.#streamsAwaitingWindow.delete(stream);
-    this.release(stream);
+    this.releaseBuffered(stream);
   }
 
   #replenishConnectionWindow(): void {
     if (this.#bufferedRequestBytes > CLIENT_REQUEST_BYTES_MAX) return this.#shedLoad();
-    this.#sender.sendNumber(FrameType.windowUpdate, 0, this.#bytesSinceWindowUpdate);
+    this.#sender.sendUint32Frame(FrameType.windowUpdate, 0, this.#bytesSinceWindowUpdate);
     this.#bytesSinceWindowUpdate = 0;
   }
 
   /**
    * Resolves a deadlock by rejecting the newest incomplete requests. Each rejection calls
-   * `release`, which reopens the connection's window.
+   * `releaseBuffered`, which reopens the connection's window.
    */
   #shedLoad(): void {
     const isStuck = this.#bytesSinceWindowUpdate >= CONNECTION_WINDOW_BYTES * 0.75;
     if (!isStuck || this.#isSheddingLoad) return;
     const streams = this.#streams.values();
-    if (streams.some(({ hasEnded, isFinished }) => hasEnded && !isFinished)) return;
+    if (
+      streams.some(({ hasRequestEnded, isResponseFinished }) =>
+        hasRequestEnded && !isResponseFinished
+      )
+    ) return;
     const reason =
       `Incomplete requests use too much buffer space: ${this.#bufferedRequestBytes} bytes`;
     this.#isSheddingLoad = true;

@@ -141,11 +141,17 @@ function frameLengthAt(bytes: Uint8Array, at: number): number {
 interface Rule {
   /** False if the frame must belong to the connection (stream 0). Null if both are allowed. */
   readonly requiresStream: boolean | null;
-  readonly fits: (bytes: number) => boolean;
+  readonly isValidSize: (bytes: number) => boolean;
 }
 
-const streamFrameRule = (fits: Rule["fits"]): Rule => ({ requiresStream: true, fits });
-const connectionFrameRule = (fits: Rule["fits"]): Rule => ({ requiresStream: false, fits });
+const streamFrameRule = (isValidSize: Rule["isValidSize"]): Rule => ({
+  requiresStream: true,
+  isValidSize,
+});
+const connectionFrameRule = (isValidSize: Rule["isValidSize"]): Rule => ({
+  requiresStream: false,
+  isValidSize,
+});
 const acceptsAnyLength = (): boolean => true;
 
 const rules: Readonly<Record<number, Rule>> = {
@@ -156,7 +162,7 @@ const rules: Readonly<Record<number, Rule>> = {
   [FrameType.settings]: connectionFrameRule((bytes) => bytes % 6 === 0),
   [FrameType.ping]: connectionFrameRule((bytes) => bytes === 8),
   [FrameType.goAway]: connectionFrameRule((bytes) => bytes >= 8),
-  [FrameType.windowUpdate]: { requiresStream: null, fits: (bytes) => bytes === 4 },
+  [FrameType.windowUpdate]: { requiresStream: null, isValidSize: (bytes) => bytes === 4 },
   [FrameType.continuation]: streamFrameRule(acceptsAnyLength),
 };
 
@@ -170,7 +176,7 @@ export function checkFrame({ type, streamId, start, end }: Frame): void {
   if (rule.requiresStream !== null && rule.requiresStream !== (streamId !== 0)) {
     throw protocolError(`A frame of type ${type} is not allowed on stream ${streamId}`);
   }
-  if (!rule.fits(end - start)) {
+  if (!rule.isValidSize(end - start)) {
     const size = counted(end - start, "byte");
     throw new Http2Error(
       ErrorCode.frameSize,

@@ -38,7 +38,7 @@ export class GrpcStream extends Http2Stream implements GrpcCall {
 
   /** Fails the call instead if the client has too much unread data. */
   send(message: Uint8Array, rest: readonly Uint8Array[] = NO_CHUNKS): void {
-    if (this.isFinished) return;
+    if (this.isResponseFinished) return;
     let messageBytes = message.length;
     for (const { length } of rest) messageBytes += length;
     const unreadBytes = this.sender.heldBytes;
@@ -50,7 +50,9 @@ export class GrpcStream extends Http2Stream implements GrpcCall {
       const reason = `The client has not read ${unreadBytes} bytes of responses`;
       return this.refuse(GRPC_STATUS.unavailable, reason);
     }
-    if (this.heldBytes > 0 && !this.hasEnded) this.owner.release(this, this.#partialBytes);
+    if (this.heldBytes > 0 && !this.hasRequestEnded) {
+      this.owner.releaseBuffered(this, this.#partialBytes);
+    }
     if (!this.#hasSentHeaders) {
       this.#hasSentHeaders = true;
       this.sender.beginHeaders();
@@ -62,14 +64,14 @@ export class GrpcStream extends Http2Stream implements GrpcCall {
   }
 
   finish(status: number, message = ""): void {
-    if (this.isFinished) return;
+    if (this.isResponseFinished) return;
     this.tally?.end(status);
     this.#status = status;
     this.#statusText = message;
-    this.finishQueued();
+    this.finishAfterQueue();
   }
 
-  override received(bytes: Uint8Array, start: number, end: number): void {
+  override onBodyData(bytes: Uint8Array, start: number, end: number): void {
     const length = end - start - MESSAGE_HEADER_BYTES;
     const isSingle = this.#reader === null && length >= 0 && bytes[start] === 0 &&
       getUint32BigEndian(bytes, start + 1) === length;
@@ -79,7 +81,7 @@ export class GrpcStream extends Http2Stream implements GrpcCall {
     try {
       for (let message = reader.next(); message !== null; message = reader.next()) {
         this.#deliver(message);
-        if (this.isFinished) return;
+        if (this.isResponseFinished) return;
       }
     } catch (error) {
       if (!(error instanceof UnreadableMessage)) throw error;
@@ -87,7 +89,7 @@ export class GrpcStream extends Http2Stream implements GrpcCall {
     }
   }
 
-  override ended(): void {
+  override onRequestEnd(): void {
     if (this.#partialBytes === 0) return this.#listener.ended();
     this.refuse(GRPC_STATUS.internal, "The last message is truncated");
   }
@@ -102,7 +104,7 @@ export class GrpcStream extends Http2Stream implements GrpcCall {
   }
 
   override refuse(status: GrpcStatus, message: string): void {
-    if (this.isFinished) return;
+    if (this.isResponseFinished) return;
     this.finish(status, message);
     this.#listener.cancelled();
   }
@@ -126,7 +128,7 @@ export class GrpcStream extends Http2Stream implements GrpcCall {
       this.#statusText === "" ? "" : encodeStatusText(this.#statusText),
     );
     this.sender.endHeaders(this.id, true);
-    this.owner.responded(this);
+    this.owner.onResponseEnd(this);
   }
 }
 

@@ -42,7 +42,7 @@ import {
   StreamDeadlines,
   type StreamOwner,
 } from "./http2_stream.ts";
-import { areTrailers, type ReadBlock, RequestReader } from "./request_reader.ts";
+import { areTrailers, type DecodedHeaders, RequestReader } from "./request_reader.ts";
 import { FIRST_WINDOW_BYTES, FlowControl } from "./flow_control.ts";
 
 /** Identifiers in a SETTINGS frame (RFC 9113, 6.5.2). */
@@ -73,7 +73,7 @@ const LAST_PING = new TextEncoder().encode("farewell");
 /** A header block that is waiting for CONTINUATION frames. */
 interface PartialHeaders {
   readonly streamId: number;
-  readonly isEnd: boolean;
+  readonly endsStream: boolean;
   readonly chunks: Uint8Array[];
   bytes: number;
 }
@@ -137,16 +137,16 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
   }
 
   get unreadBytes(): number {
-    let { readyBytes: bytes } = this.sender;
+    let { unflushedBytes: bytes } = this.sender;
     for (const stream of this.#streams.values()) {
-      if (!stream.isFinished) bytes += stream.queuedBytes;
+      if (!stream.isResponseFinished) bytes += stream.queuedBytes;
     }
     return bytes;
   }
 
   data(chunk: Uint8Array): void {
     if (this.#isClosed) return;
-    this.sender.hold();
+    this.sender.suspendFlush();
     try {
       this.#frames.push(this.#prefaceBytes < PREFACE.length ? this.#readPreface(chunk) : chunk);
       for (let frame = this.#frames.next(); frame !== null; frame = this.#frames.next()) {
@@ -157,7 +157,7 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
       if (!(error instanceof Http2Error)) throw error;
       this.#fail(error);
     } finally {
-      this.sender.release();
+      this.sender.resumeFlush();
     }
   }
 
@@ -177,7 +177,7 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
     this.#handshakeOrStopTimer = clock.setTimer(() => this.#close(null), STOP_TIMEOUT_MS);
     this.#sendGoAway(ErrorCode.noError, "");
     for (const stream of this.#streams.values()) {
-      if (!stream.hasEnded) stream.refuse(GRPC_STATUS.unavailable, "The node is stopping");
+      if (!stream.hasRequestEnded) stream.refuse(GRPC_STATUS.unavailable, "The node is stopping");
     }
     this.#closeIfDone();
   }
@@ -191,7 +191,7 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
     const timer = this.#options.clock.setTimer(() => this.#finishDrain(), STOP_GRACE_MS);
     this.#draining = { reason, timer };
     this.#sendGoAway(ErrorCode.noError, "", STREAM_ID_MAX);
-    const at = this.sender.frame(FrameType.ping, 0, 0, LAST_PING.length);
+    const at = this.sender.appendFrame(FrameType.ping, 0, 0, LAST_PING.length);
     this.sender.bytes.set(LAST_PING, at);
   }
 
@@ -202,39 +202,39 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
     this.#sendGoAway(ErrorCode.noError, reason);
     for (const stream of [...this.#streams.values()]) {
       if (stream.isLongLived) stream.refuse(GRPC_STATUS.unavailable, reason);
-      else if (!stream.hasEnded && !stream.hasMessage && !stream.isFinished) {
+      else if (!stream.hasRequestEnded && !stream.hasMessage && !stream.isResponseFinished) {
         // REFUSED_STREAM guarantees that the request was not processed, so the client can retry it.
-        this.sender.reset(stream.id, ErrorCode.refusedStream);
+        this.sender.resetStream(stream.id, ErrorCode.refusedStream);
         this.#cancel(stream);
       }
     }
     this.#closeIfDone();
   }
 
-  wakeAt(atMs: number): void {
+  checkDeadlinesAt(atMs: number): void {
     this.#deadlines.wakeAt(atMs);
   }
 
-  release(stream: Http2Stream, keptBytes = 0): void {
-    this.#flow.release(stream, keptBytes);
+  releaseBuffered(stream: Http2Stream, keptBytes = 0): void {
+    this.#flow.releaseBuffered(stream, keptBytes);
   }
 
-  responded(stream: Http2Stream): void {
+  onResponseEnd(stream: Http2Stream): void {
     // The response is complete, so the client can stop sending the rest of the request.
-    if (!stream.hasEnded) this.sender.reset(stream.id, ErrorCode.noError);
+    if (!stream.hasRequestEnded) this.sender.resetStream(stream.id, ErrorCode.noError);
     this.#idleFrameCount = Math.max(0, this.#idleFrameCount - IDLE_FRAMES_PER_CALL);
     this.#removeStream(stream);
     if (this.#isStopping) this.#closeIfDone();
   }
 
-  unread(stream: Http2Stream): void {
+  onReadTimeout(stream: Http2Stream): void {
     this.#reportLimitExceeded(
       "http_unread_answers",
       `The client left ${stream.queuedBytes} bytes of a response unread for ` +
         `${UNREAD_MS_MAX / 1000} s`,
     );
     // After INTERNAL_ERROR, a watch client that resumes reading restarts its watch.
-    this.sender.reset(stream.id, ErrorCode.internal);
+    this.sender.resetStream(stream.id, ErrorCode.internal);
     this.#cancel(stream);
   }
 
@@ -244,7 +244,7 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
       [Setting.initialWindowSize, FIRST_WINDOW_BYTES],
       [Setting.maxHeaderListSize, HTTP_HEADERS_BYTES_MAX],
     ] as const;
-    let at = this.sender.frame(FrameType.settings, 0, 0, SETTING_BYTES * settings.length);
+    let at = this.sender.appendFrame(FrameType.settings, 0, 0, SETTING_BYTES * settings.length);
     for (const [name, value] of settings) {
       this.sender.bytes[at + 1] = name;
       putUint32BigEndian(this.sender.bytes, at + 2, value);
@@ -305,7 +305,7 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
 
   #onData(frame: Frame): void {
     const length = frame.end - frame.start;
-    this.#flow.receive(length);
+    this.#flow.countDataFrame(length);
     unpad(frame);
     const bodyBytes = frame.end - frame.start;
     const stream = this.#streams.get(frame.streamId);
@@ -313,27 +313,29 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
     // Data for a closed stream is not an error, because it may have been in flight.
     if (stream === null || (bodyBytes === 0 && !isEnd)) this.#countIdleFrame();
     if (stream === null) return;
-    if (stream.hasEnded) return this.#resetStream(frame.streamId, ErrorCode.streamClosed);
-    stream.hasEnded = isEnd;
-    stream.missingBytes -= bodyBytes;
+    if (stream.hasRequestEnded) return this.#resetStream(frame.streamId, ErrorCode.streamClosed);
+    stream.hasRequestEnded = isEnd;
+    stream.remainingBodyBytes -= bodyBytes;
     stream.receiveWindow -= length;
-    this.#flow.hold(stream, bodyBytes);
-    if (isEnd) this.#flow.pass(stream);
-    else this.#flow.replenish(stream);
-    if (bodyBytes > 0 && !stream.isFinished) stream.received(frame.bytes, frame.start, frame.end);
+    this.#flow.countBuffered(stream, bodyBytes);
+    if (isEnd) this.#flow.passLargeWindow(stream);
+    else this.#flow.replenishWindow(stream);
+    if (bodyBytes > 0 && !stream.isResponseFinished) {
+      stream.onBodyData(frame.bytes, frame.start, frame.end);
+    }
     if (isEnd) this.#requestEnded(stream);
   }
 
   #onHeaders(frame: Frame): void {
     const { flags, streamId, bytes } = frame;
-    const isEnd = (flags & Flag.endStream) !== 0;
+    const endsStream = (flags & Flag.endStream) !== 0;
     unpad(frame);
     if ((flags & Flag.endHeaders) !== 0) {
       const block = this.#requestReader.read(bytes, frame.start, frame.end);
-      return this.#headersEnded(streamId, isEnd, block);
+      return this.#headersEnded(streamId, endsStream, block);
     }
     const first = bytes.slice(frame.start, frame.end);
-    this.#partialHeaders = { streamId, isEnd, chunks: [first], bytes: first.length };
+    this.#partialHeaders = { streamId, endsStream, chunks: [first], bytes: first.length };
   }
 
   #onContinuation({ flags, streamId, bytes, start, end }: Frame): void {
@@ -353,10 +355,10 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
     if ((flags & Flag.endHeaders) === 0) return;
     this.#partialHeaders = null;
     const block = this.#requestReader.read(joinBytes(partial.chunks), 0, partial.bytes);
-    this.#headersEnded(streamId, partial.isEnd, block);
+    this.#headersEnded(streamId, partial.endsStream, block);
   }
 
-  #headersEnded(id: number, isEnd: boolean, block: ReadBlock): void {
+  #headersEnded(id: number, isEnd: boolean, block: DecodedHeaders): void {
     if (id > this.#lastStreamId) return this.#openStream(id, isEnd, block);
     const stream = this.#streams.get(id);
     if (stream === null) {
@@ -365,13 +367,13 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
       if (areTrailers(block.headers)) return;
       throw protocolError(`Stream id ${id} is not higher than the earlier stream ids`);
     }
-    if (stream.hasEnded) return this.#resetStream(id, ErrorCode.streamClosed);
+    if (stream.hasRequestEnded) return this.#resetStream(id, ErrorCode.streamClosed);
     if (!isEnd || !areTrailers(block.headers)) return this.#resetStream(id, ErrorCode.protocol);
-    stream.hasEnded = true;
+    stream.hasRequestEnded = true;
     this.#requestEnded(stream);
   }
 
-  #openStream(id: number, isEnd: boolean, { headers, head }: ReadBlock): void {
+  #openStream(id: number, isEnd: boolean, { headers, head }: DecodedHeaders): void {
     if (id % 2 === 0) {
       throw protocolError(`A client must not open the even-numbered stream ${id}`);
     }
@@ -385,28 +387,28 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
     }
     const start = { id, head, headers };
     const stream = head.isGrpc ? new GrpcStream(this, start) : new ExchangeStream(this, start);
-    stream.hasEnded = isEnd;
+    stream.hasRequestEnded = isEnd;
     this.#streams.add(stream);
-    this.#flow.hold(stream, headers.bytes);
+    this.#flow.countBuffered(stream, headers.bytes);
     if (stream instanceof GrpcStream) this.#options.handler.grpc(stream);
     else this.#options.handler.http(stream);
     if (isEnd) this.#requestEnded(stream);
   }
 
   #requestEnded(stream: Http2Stream): void {
-    if (stream.isFinished) return;
-    const { missingBytes } = stream;
-    if (missingBytes === 0 || missingBytes === Infinity) stream.ended();
+    if (stream.isResponseFinished) return;
+    const { remainingBodyBytes } = stream;
+    if (remainingBodyBytes === 0 || remainingBodyBytes === Infinity) stream.onRequestEnd();
     else this.#resetStream(stream.id, ErrorCode.protocol);
   }
 
-  #refuseHeaders(id: number, isEnd: boolean, { bytes }: ReadBlock["headers"]): void {
+  #refuseHeaders(id: number, isEnd: boolean, { bytes }: DecodedHeaders["headers"]): void {
     this.#countIdleFrame();
     this.#reportLimitExceeded("http_headers", `The request headers are too large: ${bytes} bytes`);
     this.sender.beginHeaders();
     this.sender.headers.writeHttpStart(431, "", null);
     this.sender.endHeaders(id, true);
-    if (!isEnd) this.sender.reset(id, ErrorCode.noError);
+    if (!isEnd) this.sender.resetStream(id, ErrorCode.noError);
   }
 
   #onReset(id: number): void {
@@ -418,7 +420,7 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
   #onPing({ flags, bytes, start, end }: Frame): void {
     this.#countIdleFrame();
     if ((flags & Flag.ack) !== 0) return this.#finishDrain();
-    const at = this.sender.frame(FrameType.ping, Flag.ack, 0, end - start);
+    const at = this.sender.appendFrame(FrameType.ping, Flag.ack, 0, end - start);
     this.sender.bytes.set(bytes.subarray(start, end), at);
   }
 
@@ -434,7 +436,7 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
     }
     // Acknowledge first, because a larger window may send queued data. Clients reset a stream if
     // that data precedes the acknowledgement.
-    this.sender.frame(FrameType.settings, Flag.ack, 0, 0);
+    this.sender.appendFrame(FrameType.settings, Flag.ack, 0, 0);
     for (let at = start; at < end; at += SETTING_BYTES) {
       const name = (bytes[at]! << 8) | bytes[at + 1]!;
       this.#applySetting(name, getUint32BigEndian(bytes, at + 2));
@@ -471,7 +473,7 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
   #onWindowUpdate({ streamId, bytes, start }: Frame): void {
     const more = getUint32BigEndian(bytes, start) & WINDOW_BYTES_MAX;
     const stream = this.#streams.get(streamId);
-    if (!this.sender.spendCredit()) this.#countIdleFrame();
+    if (!this.sender.spendUpdateCredit()) this.#countIdleFrame();
     if (streamId === 0) {
       if (more > 0 && this.sender.increaseWindow(more)) return;
       const code = more === 0 ? ErrorCode.protocol : ErrorCode.flowControl;
@@ -486,14 +488,14 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
 
   #resetStream(id: number, code: ErrorCode): void {
     this.#countIdleFrame();
-    this.sender.reset(id, code);
+    this.sender.resetStream(id, code);
     const stream = this.#streams.get(id);
     if (stream !== null) this.#cancel(stream);
   }
 
   #cancel(stream: Http2Stream): void {
-    const isAwaited = !stream.isFinished;
-    stream.isFinished = true;
+    const isAwaited = !stream.isResponseFinished;
+    stream.isResponseFinished = true;
     this.#removeStream(stream);
     if (isAwaited) stream.cancelled();
     if (this.#isStopping) this.#closeIfDone();
@@ -526,14 +528,14 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
     if (isFull) return this.#stream.pause();
     this.#stream.resume();
     for (const stream of this.#streams.values()) {
-      if (!stream.isFinished && stream.takesMore) stream.drained();
+      if (!stream.isResponseFinished && stream.takesMore) stream.drained();
     }
   }
 
   #reportLimitExceeded(limit: LimitName, reason: string): void {
     const client = hostOf(this.#stream.remoteAddress);
     const fix = "investigate this client: normal clients do not reach this limit";
-    this.#options.limitReports.refused(limit, { client, reason, fix });
+    this.#options.limitReports.reportRejection(limit, { client, reason, fix });
   }
 
   /** The second phase of draining, after the PING acknowledgement or the grace period. */
@@ -549,7 +551,7 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
 
   #sendGoAway(code: ErrorCode, reason: string, lastStreamId = this.#lastStreamId): void {
     const text = new TextEncoder().encode(reason);
-    const at = this.sender.frame(FrameType.goAway, 0, 0, 8 + text.length);
+    const at = this.sender.appendFrame(FrameType.goAway, 0, 0, 8 + text.length);
     putUint32BigEndian(this.sender.bytes, at, lastStreamId);
     putUint32BigEndian(this.sender.bytes, at + 4, code);
     this.sender.bytes.set(text, at + 8);

@@ -35,13 +35,13 @@ export interface SendState {
   readonly id: number;
   /** In bytes. It can be negative if the client has reduced the initial window size. */
   sendWindow: number;
-  /** `queueAt` bytes of the first chunk have already been sent. */
+  /** `queueOffset` bytes of the first chunk have already been sent. */
   readonly queue: Uint8Array[];
-  queueAt: number;
+  queueOffset: number;
   queuedBytes: number;
   /** Called when data is added to the empty queue. */
-  queued(): void;
-  sent(bytes: number): void;
+  onQueued(): void;
+  onSent(bytes: number): void;
 }
 
 export class Http2Sender {
@@ -81,7 +81,7 @@ export class Http2Sender {
   }
 
   /** Bytes in the output buffer that have not been written to the socket yet. */
-  get readyBytes(): number {
+  get unflushedBytes(): number {
     return this.#builder.length;
   }
 
@@ -89,7 +89,7 @@ export class Http2Sender {
    * Accounts for a received WINDOW_UPDATE. Each DATA frame earns two credits, for its stream and
    * for the connection. Returns false if none is left, so the update was unnecessary.
    */
-  spendCredit(): boolean {
+  spendUpdateCredit(): boolean {
     this.#windowUpdateCredits -= 1;
     if (this.#windowUpdateCredits >= 0) return true;
     this.#windowUpdateCredits = 0;
@@ -100,18 +100,18 @@ export class Http2Sender {
     return this.#isSocketFull;
   }
 
-  /** Suspends automatic flushing until `release`, to batch frames into one write. */
-  hold(): void {
+  /** Suspends automatic flushing until `resumeFlush`, to batch frames into one write. */
+  suspendFlush(): void {
     this.#isFlushSuspended = true;
   }
 
-  release(): void {
+  resumeFlush(): void {
     this.#isFlushSuspended = false;
     this.flush();
   }
 
   /** Appends a frame with a zero-filled payload, and returns the payload's offset in `bytes`. */
-  frame(type: number, flags: number, streamId: number, payloadBytes: number): number {
+  appendFrame(type: number, flags: number, streamId: number, payloadBytes: number): number {
     const at = this.#builder.reserve(FRAME_HEADER_BYTES + payloadBytes);
     this.#putHeader(at, type, flags, streamId, payloadBytes);
     this.#scheduleFlush();
@@ -123,13 +123,13 @@ export class Http2Sender {
     return this.#builder.bytes;
   }
 
-  sendNumber(type: number, streamId: number, value: number): void {
-    const at = this.frame(type, 0, streamId, 4);
+  sendUint32Frame(type: number, streamId: number, value: number): void {
+    const at = this.appendFrame(type, 0, streamId, 4);
     putUint32BigEndian(this.bytes, at, value);
   }
 
-  reset(streamId: number, code: ErrorCode): void {
-    this.sendNumber(FrameType.resetStream, streamId, code);
+  resetStream(streamId: number, code: ErrorCode): void {
+    this.sendUint32Frame(FrameType.resetStream, streamId, code);
   }
 
   /** The frame contains everything that is written to `headers` until `endHeaders`. */
@@ -159,7 +159,7 @@ export class Http2Sender {
   ): void {
     const frameBytes = MESSAGE_HEADER_BYTES + messageBytes;
     if (this.#maySendNow(stream, frameBytes)) {
-      let at = this.frame(FrameType.data, 0, stream.id, frameBytes);
+      let at = this.appendFrame(FrameType.data, 0, stream.id, frameBytes);
       putUint32BigEndian(this.bytes, at + 1, messageBytes);
       at += MESSAGE_HEADER_BYTES;
       this.bytes.set(message, at);
@@ -251,7 +251,7 @@ export class Http2Sender {
   }
 
   #queue(stream: SendState, chunk: Uint8Array): void {
-    if (stream.queuedBytes === 0) stream.queued();
+    if (stream.queuedBytes === 0) stream.onQueued();
     stream.queue.push(chunk);
     stream.queuedBytes += chunk.length;
     this.#queuedBytes += chunk.length;
@@ -273,23 +273,23 @@ export class Http2Sender {
       const frameBytes = Math.min(bytes, PAYLOAD_BYTES_MAX);
       this.#sendQueued(stream, frameBytes);
       if (stream.queuedBytes > 0 && stream.sendWindow > 0) this.#readyStreams.add(stream);
-      stream.sent(frameBytes);
+      stream.onSent(frameBytes);
       if (this.#builder.length >= WRITE_BYTES) this.flush();
     }
   }
 
   #sendQueued(stream: SendState, frameBytes: number): void {
-    let at = this.frame(FrameType.data, 0, stream.id, frameBytes);
+    let at = this.appendFrame(FrameType.data, 0, stream.id, frameBytes);
     const end = at + frameBytes;
     let sentCount = 0;
     while (at < end) {
       const chunk = stream.queue[sentCount]!;
-      const taken = chunk.subarray(stream.queueAt, stream.queueAt + end - at);
+      const taken = chunk.subarray(stream.queueOffset, stream.queueOffset + end - at);
       this.bytes.set(taken, at);
       at += taken.length;
-      stream.queueAt += taken.length;
-      if (stream.queueAt < chunk.length) break;
-      stream.queueAt = 0;
+      stream.queueOffset += taken.length;
+      if (stream.queueOffset < chunk.length) break;
+      stream.queueOffset = 0;
       sentCount += 1;
     }
     stream.queue.splice(0, sentCount);

@@ -22,13 +22,13 @@ export interface StreamOwner {
   /** True if the server is at its memory limit. */
   readonly isMemoryFull: boolean;
   /** Schedules a check of the stream deadlines at `atMs` or earlier. */
-  wakeAt(atMs: number): void;
+  checkDeadlinesAt(atMs: number): void;
   /** Stops counting the stream's request data, except for `keptBytes`. */
-  release(stream: Http2Stream, keptBytes?: number): void;
+  releaseBuffered(stream: Http2Stream, keptBytes?: number): void;
   /** Called after the stream has sent its last frame. */
-  responded(stream: Http2Stream): void;
+  onResponseEnd(stream: Http2Stream): void;
   /** Called if the client has not read any of the queued response for `UNREAD_MS_MAX`. */
-  unread(stream: Http2Stream): void;
+  onReadTimeout(stream: Http2Stream): void;
 }
 
 export interface StreamStart {
@@ -43,19 +43,19 @@ export abstract class Http2Stream implements SendState, ReceiveState {
   readonly path: string;
   sendWindow: number;
   readonly queue: Uint8Array[] = [];
-  queueAt = 0;
+  queueOffset = 0;
   queuedBytes = 0;
   /** Body bytes still expected. Infinity if the request has no `content-length`. */
-  missingBytes: number;
+  remainingBodyBytes: number;
   windowBytes = FIRST_WINDOW_BYTES;
   receiveWindow = FIRST_WINDOW_BYTES;
   heldBytes = 0;
-  hasEnded = false;
+  hasRequestEnded = false;
   /** True if the handler has received a gRPC message. */
   hasMessage = false;
   isLongLived = false;
   /** True if the server has finished the response. Part of it may still be in the send queue. */
-  isFinished = false;
+  isResponseFinished = false;
   protected readonly owner: StreamOwner;
   protected readonly sender: Http2Sender;
   readonly #headers: HeaderList;
@@ -71,9 +71,9 @@ export abstract class Http2Stream implements SendState, ReceiveState {
     this.id = id;
     this.path = head.path;
     this.#headers = headers;
-    this.missingBytes = head.bodyBytes;
+    this.remainingBodyBytes = head.bodyBytes;
     this.#deadlineMs = head.timeoutMs === Infinity ? Infinity : owner.nowMs + head.timeoutMs;
-    if (this.#deadlineMs !== Infinity) owner.wakeAt(this.#deadlineMs);
+    if (this.#deadlineMs !== Infinity) owner.checkDeadlinesAt(this.#deadlineMs);
   }
 
   get takesMore(): boolean {
@@ -81,8 +81,8 @@ export abstract class Http2Stream implements SendState, ReceiveState {
   }
 
   /** The earliest deadline on the monotonic clock, or Infinity. */
-  get dueMs(): number {
-    return Math.min(this.isFinished ? Infinity : this.#deadlineMs, this.#readDeadlineMs);
+  get nextDeadlineMs(): number {
+    return Math.min(this.isResponseFinished ? Infinity : this.#deadlineMs, this.#readDeadlineMs);
   }
 
   header(name: string): string | null {
@@ -90,34 +90,34 @@ export abstract class Http2Stream implements SendState, ReceiveState {
     return null;
   }
 
-  queued(): void {
+  onQueued(): void {
     this.#readDeadlineMs = this.owner.nowMs + UNREAD_MS_MAX;
-    this.owner.wakeAt(this.#readDeadlineMs);
+    this.owner.checkDeadlinesAt(this.#readDeadlineMs);
   }
 
-  sent(bytes: number): void {
+  onSent(bytes: number): void {
     this.#readDeadlineMs = this.queuedBytes === 0 ? Infinity : this.owner.nowMs + UNREAD_MS_MAX;
-    if (this.isFinished) {
+    if (this.isResponseFinished) {
       if (this.queuedBytes === 0) this.writeEnd();
     } else if (this.takesMore && this.queuedBytes + bytes >= WATCH_UNREAD_BYTES_MAX) this.drained();
   }
 
   /** Called when the read timeout or the call deadline has expired. */
   expire(): void {
-    if (this.owner.nowMs >= this.#readDeadlineMs) this.owner.unread(this);
+    if (this.owner.nowMs >= this.#readDeadlineMs) this.owner.onReadTimeout(this);
     else this.refuse(GRPC_STATUS.deadlineExceeded, "The deadline of the call has expired");
   }
 
   /** The last frame is sent after all queued data. */
-  protected finishQueued(): void {
-    this.isFinished = true;
+  protected finishAfterQueue(): void {
+    this.isResponseFinished = true;
     if (this.queuedBytes === 0) this.writeEnd();
-    else this.owner.release(this);
+    else this.owner.releaseBuffered(this);
   }
 
   /** The buffer is never modified afterwards. */
-  abstract received(bytes: Uint8Array, start: number, end: number): void;
-  abstract ended(): void;
+  abstract onBodyData(bytes: Uint8Array, start: number, end: number): void;
+  abstract onRequestEnd(): void;
   /**
    * Called at most once if the client cancels or disconnects, and never after the response has
    * finished.
@@ -197,8 +197,8 @@ export class StreamDeadlines {
     const nowMs = this.#clock.nowMs();
     let nextMs = Infinity;
     for (const stream of this.#streams.values()) {
-      if (stream.dueMs <= nowMs) stream.expire();
-      else nextMs = Math.min(nextMs, stream.dueMs);
+      if (stream.nextDeadlineMs <= nowMs) stream.expire();
+      else nextMs = Math.min(nextMs, stream.nextDeadlineMs);
     }
     if (nextMs !== Infinity) this.wakeAt(nextMs);
   }

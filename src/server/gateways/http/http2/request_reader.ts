@@ -22,7 +22,7 @@ export interface RequestHead {
   readonly bodyBytes: number;
 }
 
-export interface ReadBlock {
+export interface DecodedHeaders {
   readonly headers: HeaderList;
   /** Null if the headers are not a valid request, for example if they are trailers. */
   readonly head: RequestHead | null;
@@ -30,7 +30,7 @@ export interface ReadBlock {
 
 interface CachedBlock {
   readonly bytes: Uint8Array;
-  readonly block: ReadBlock;
+  readonly block: DecodedHeaders;
 }
 
 const CACHED_BLOCKS_MAX = 4;
@@ -45,7 +45,7 @@ export class RequestReader {
   /** Oldest first. */
   #cache: CachedBlock[] = [];
 
-  read(bytes: Uint8Array, start: number, end: number): ReadBlock {
+  read(bytes: Uint8Array, start: number, end: number): DecodedHeaders {
     for (const known of this.#cache) {
       if (equalsByteRange(known.bytes, bytes, start, end)) return known.block;
     }

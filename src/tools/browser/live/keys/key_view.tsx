@@ -7,11 +7,11 @@ import type { JSX } from "preact";
 import type { LiveItem, LiveKey, ShownValue } from "../../../../core/wire/messages/live_keys.ts";
 import { CopyButton } from "../../parts/command.tsx";
 import { Panel } from "../../parts/panel.tsx";
-import { durationOf, sizeOf } from "../quantities.ts";
+import { formatDuration, formatSize } from "../quantities.ts";
 import { linkTo, type Route } from "../route.ts";
 import { formatJson } from "./format_json.ts";
-import { type KeysProps, Loaded } from "./loaded.tsx";
-import { Trail } from "./navigation.tsx";
+import { DocumentLoader, type KeysProps } from "./loaded.tsx";
+import { Breadcrumbs } from "./navigation.tsx";
 
 const REMOVALS = { delete: "deleted", expire: "expired" } as const;
 
@@ -21,7 +21,7 @@ export function KeyView(props: KeysProps): JSX.Element {
   const render = (document: LiveKey) => (
     <div class="halves">
       <section class="panel" aria-label="Key">
-        <Trail trail={document.trail} />
+        <Breadcrumbs trail={document.trail} />
         <h2 class="name title" tabIndex={0}>{document.name}</h2>
         {document.item === null
           ? <p class="none">This key does not exist.</p>
@@ -30,14 +30,14 @@ export function KeyView(props: KeysProps): JSX.Element {
       <History document={document} route={route} />
     </div>
   );
-  return <Loaded {...props} path="live/key" fields={{ key, before }} render={render} />;
+  return <DocumentLoader {...props} path="live/key" fields={{ key, before }} render={render} />;
 }
 
 function Item(item: LiveItem): JSX.Element {
   const { value, revision, createRevision, version, expiresInMs, leaseId } = item;
   const facts: [string, string][] = [
-    ["Time to live", expiresInMs === null ? "Does not expire" : durationOf(expiresInMs)],
-    ["Size", sizeOf(value.bytes)],
+    ["Time to live", expiresInMs === null ? "Does not expire" : formatDuration(expiresInMs)],
+    ["Size", formatSize(value.bytes)],
     ["Revision", String(revision)],
     ["Created at revision", String(createRevision)],
     ["Version", String(version)],
@@ -72,7 +72,7 @@ function Value({ text, bytes, isTruncated, isBinary }: ShownValue): JSX.Element 
         {isExact && <CopyButton text={text} label="Copy the value" />}
       </div>
       {isBinary && <small>Not valid UTF-8. Bytes that are not text are shown as \xNN.</small>}
-      {isTruncated && <small>Only the start of this {sizeOf(bytes)} value is shown.</small>}
+      {isTruncated && <small>Only the start of this {formatSize(bytes)} value is shown.</small>}
     </>
   );
 }

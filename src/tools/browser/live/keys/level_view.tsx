@@ -6,8 +6,8 @@
 import type { JSX } from "preact";
 import type { LiveLevel } from "../../../../core/wire/messages/live_keys.ts";
 import { linkTo } from "../route.ts";
-import { type KeysProps, Loaded } from "./loaded.tsx";
-import { Name, Trail } from "./navigation.tsx";
+import { DocumentLoader, type KeysProps } from "./loaded.tsx";
+import { Breadcrumbs, Name } from "./navigation.tsx";
 
 const FOLDER = "M1 3h5l2 2h7v8H1Z";
 const FILE = "M3.5 1.5h6l3 3v10h-9Z";
@@ -16,7 +16,7 @@ export function LevelView(props: KeysProps): JSX.Element {
   const { view, prefix, after } = props.route;
   const render = ({ trail, entries, more }: LiveLevel) => (
     <section class="panel" aria-label="Keys">
-      <Trail trail={trail} />
+      <Breadcrumbs trail={trail} />
       {entries.length === 0
         ? <p class="none">{prefix + after === "" ? "The store is empty." : "No key matches."}</p>
         : (
@@ -40,5 +40,5 @@ export function LevelView(props: KeysProps): JSX.Element {
       </p>
     </section>
   );
-  return <Loaded {...props} path="live/keys" fields={{ prefix, after }} render={render} />;
+  return <DocumentLoader {...props} path="live/keys" fields={{ prefix, after }} render={render} />;
 }

@@ -8,7 +8,7 @@ import type { ComponentChildren, JSX } from "preact";
 import { useEffect, useMemo, useState } from "preact/hooks";
 import type { KeysFailure } from "../../../../core/wire/messages/live_keys.ts";
 import { Notice } from "../../parts/notice.tsx";
-import { timeOf, TokenForm } from "../event_panels.tsx";
+import { formatTimeOfDay, TokenForm } from "../event_panels.tsx";
 import { linkTo, type Route } from "../route.ts";
 import { Name, PrefixForm } from "./navigation.tsx";
 import { fetchFromNode } from "../fetch_from_node.ts";
@@ -20,7 +20,7 @@ export interface KeysProps {
   readonly setToken: (token: string) => void;
 }
 
-interface LoadedProps<Document> extends KeysProps {
+interface DocumentLoaderProps<Document> extends KeysProps {
   readonly path: string;
   readonly fields: Readonly<Record<string, string>>;
   /** Called only when the document or the route changes. */
@@ -37,8 +37,8 @@ interface Result<Document> {
 /** Longer than the server's own limit. */
 const TIMEOUT_MS = 20_000;
 
-export function Loaded<Document extends object>(
-  { route, token, setToken, path, fields, render }: LoadedProps<Document>,
+export function DocumentLoader<Document extends object>(
+  { route, token, setToken, path, fields, render }: DocumentLoaderProps<Document>,
 ): JSX.Element {
   const address = `${path}?${new URLSearchParams(fields)}`;
   const [attempt, setAttempt] = useState(0);
@@ -67,7 +67,9 @@ export function Loaded<Document extends object>(
     <div class="browser">
       <div class="row tools">
         <PrefixForm key={route.prefix} route={route} />
-        <span role="status">{result === null ? "Loading…" : `Read at ${timeOf(result.atMs)}`}</span>
+        <span role="status">
+          {result === null ? "Loading…" : `Read at ${formatTimeOfDay(result.atMs)}`}
+        </span>
         <button type="button" onClick={() => setAttempt(attempt + 1)}>Refresh</button>
       </div>
       {content}

@@ -7,10 +7,10 @@ import type { ComponentChildren, JSX } from "preact";
 import type { LiveLocks } from "../../../../core/wire/messages/live_keys.ts";
 import { Notice } from "../../parts/notice.tsx";
 import { Panel } from "../../parts/panel.tsx";
-import { timeOf } from "../event_panels.tsx";
-import { durationOf } from "../quantities.ts";
+import { formatTimeOfDay } from "../event_panels.tsx";
+import { formatDuration } from "../quantities.ts";
 import { linkTo } from "../route.ts";
-import { type KeysProps, Loaded } from "./loaded.tsx";
+import { DocumentLoader, type KeysProps } from "./loaded.tsx";
 import { Name } from "./navigation.tsx";
 
 export function LocksView(props: KeysProps): JSX.Element {
@@ -25,7 +25,7 @@ export function LocksView(props: KeysProps): JSX.Element {
       )}
       <div class="halves">
         <Panel title="Locks and elections">
-          <Table columns={["Name", "Holder", "Waiting"]} empty="No lock is held.">
+          <Table columns={["Name", "Holder", "Waiting"]} emptyText="No lock is held.">
             {locks.map(({ name, holder, token, expiresInMs, waiters }) => (
               <tr key={name.id}>
                 <th scope="row">
@@ -33,7 +33,7 @@ export function LocksView(props: KeysProps): JSX.Element {
                 </th>
                 <td>
                   <Name text={holder} />
-                  <small>token {token}, lease expires in {durationOf(expiresInMs)}</small>
+                  <small>token {token}, lease expires in {formatDuration(expiresInMs)}</small>
                 </td>
                 <td>{waiters}</td>
               </tr>
@@ -41,7 +41,7 @@ export function LocksView(props: KeysProps): JSX.Element {
           </Table>
         </Panel>
         <Panel title="Jobs of raft once">
-          <Table columns={["Name", "Last run", "State"]} empty="No job has a recorded run.">
+          <Table columns={["Name", "Last run", "State"]} emptyText="No job has a recorded run.">
             {jobs.map(({ name, state, by, startedMs, attempts, failures }) => (
               <tr key={name.id}>
                 <th scope="row">
@@ -50,7 +50,7 @@ export function LocksView(props: KeysProps): JSX.Element {
                 <td>
                   <Name text={by} />
                   <small>
-                    {startedMs !== null && `started ${timeOf(startedMs)}, `}
+                    {startedMs !== null && `started ${formatTimeOfDay(startedMs)}, `}
                     attempt {attempts}
                     {failures > 0 && `, ${failures} failed`}
                   </small>
@@ -63,17 +63,17 @@ export function LocksView(props: KeysProps): JSX.Element {
       </div>
     </>
   );
-  return <Loaded {...props} path="live/locks" fields={{ prefix }} render={render} />;
+  return <DocumentLoader {...props} path="live/locks" fields={{ prefix }} render={render} />;
 }
 
 interface TableProps {
   readonly columns: readonly string[];
-  readonly empty: string;
+  readonly emptyText: string;
   readonly children: readonly ComponentChildren[];
 }
 
-function Table({ columns, empty, children }: TableProps): JSX.Element {
-  if (children.length === 0) return <p class="none">{empty}</p>;
+function Table({ columns, emptyText, children }: TableProps): JSX.Element {
+  if (children.length === 0) return <p class="none">{emptyText}</p>;
   return (
     <table class="list holders">
       <thead>

@@ -16,7 +16,7 @@ export function Name(
   return href === undefined ? name : <a href={href}>{name}</a>;
 }
 
-export function Trail({ trail }: { readonly trail: readonly KeyLink[] }): JSX.Element {
+export function Breadcrumbs({ trail }: { readonly trail: readonly KeyLink[] }): JSX.Element {
   return (
     <nav class="trail" aria-label="Prefix">
       <a href={linkTo({ view: "keys" })}>All keys</a>

@@ -5,17 +5,17 @@
  */
 import { shellQuote } from "../../../../base/advice.ts";
 import { ambiguityAdvice } from "../../../../server/backup/backup_advice.ts";
-import { BackupKeeper, reasonOf } from "../../../../server/backup/backup_keeper.ts";
+import { BackupKeeper, errorWithFix } from "../../../../server/backup/backup_keeper.ts";
 import {
   type Backup,
-  backupsOf,
-  clusterNameOf,
+  backupsInListing,
+  clusterFilePrefix,
   parseBackupName,
-  prefixOf,
+  parseClusterName,
 } from "../../../../server/backup/backup_names.ts";
 import type { Destination } from "../../../../server/backup/destination.ts";
 import { readHistories } from "../../../../server/backup/destination_survey.ts";
-import { holdersOf, resolveHistories } from "../../../../server/backup/histories.ts";
+import { outrankingHistories, resolveHistories } from "../../../../server/backup/histories.ts";
 import { parseRecordName, retireCluster } from "../../../../server/backup/membership_record.ts";
 import {
   type BackupSource,
@@ -111,23 +111,25 @@ async function runOnce(
       keep,
       everyMs: null,
       nowMs: runtime.clock.wallMs(),
-      refused: (reason) => context.warn(`warning: ${reason}`),
-      removed: (file) => removed.push(file),
+      onRetentionIgnored: (reason) => context.warn(`warning: ${reason}`),
+      onRemoved: (file) => removed.push(file),
     }).catch((error) => {
-      if (!signal.aborted) context.warn(`warning: cannot delete old backups: ${reasonOf(error)}`);
+      if (!signal.aborted) {
+        context.warn(`warning: cannot delete old backups: ${errorWithFix(error)}`);
+      }
     });
-  const pruneSkipped = (error: unknown): void =>
-    context.warn(`warning: old backups were not deleted: ${reasonOf(error)}`);
+  const onPruneSkipped = (error: unknown): void =>
+    context.warn(`warning: old backups were not deleted: ${errorWithFix(error)}`);
   const work = async (): Promise<CommandResult> => {
-    const earlier = await listBackups(visit, source.clusterName);
+    const earlierBackups = await listBackups(visit, source.clusterName);
     context.reportWaiting("the backup", "it is being written, then read back for verification");
     const backup = await takeBackup(visit, {
       runtime,
       source,
-      earlier,
+      earlierBackups,
       signal,
       prune,
-      pruneSkipped,
+      onPruneSkipped,
     });
     const { document, text } = backupResult(destination, backup);
     const lines = [text, ...removed.map((file) => `removed ${file}`)];
@@ -143,10 +145,10 @@ async function runOnSchedule(
   const runtime = await context.runtime();
   const stopping = new AbortController();
   // Fail immediately if the destination is misconfigured. Network errors may be temporary.
-  await destination.open(stopping.signal).list(prefixOf("")).catch((error) => {
+  await destination.open(stopping.signal).list(clusterFilePrefix("")).catch((error) => {
     if (!(error instanceof NetworkError)) throw error;
   });
-  let cluster = await connectCluster({ runtime, ...context.reach });
+  let cluster = await connectCluster({ runtime, ...context.connection });
   const logTo = (print: (line: string) => void) => (message: string, fields: LogFields = {}) => {
     const time = new Date(runtime.clock.wallMs()).toISOString();
     if (fields["event"] !== "backup") print(`${time} ${message}: ${fields["reason"]}`);
@@ -163,7 +165,7 @@ async function runOnSchedule(
       clusterBackupSource(context, cluster).catch(async (error) => {
         // A client is pinned to the first cluster id that it sees, and a restore changes the id.
         cluster.close();
-        cluster = await connectCluster({ runtime, ...context.reach });
+        cluster = await connectCluster({ runtime, ...context.connection });
         throw error;
       }),
     onBackup: (backup) => void context.print(backupResult(destination, backup)).catch(() => {}),
@@ -239,7 +241,7 @@ async function findLatestBackups(
     const histories = await readHistories(destination.open(context.signal), clusterName);
     for (const one of histories) {
       if (one.isRetired) labels.set(one.clusterId, "retired");
-      else if (holdersOf(one, histories).length > 0) labels.set(one.clusterId, "held");
+      else if (outrankingHistories(one, histories).length > 0) labels.set(one.clusterId, "held");
     }
     const { latest } = resolveHistories(histories);
     if (latest.kind === "backup") files.add(latest.backup.file);
@@ -265,8 +267,10 @@ export const backupLs = declareCommand({
   async run(context, { arguments: { destination: pathOrUrl }, options: values }) {
     const destination = await openDestination(context, { pathOrUrl, values });
     const { cluster } = context.globals;
-    const prefix = cluster === undefined ? "" : prefixOf(cluster);
-    const all = backupsOf(await destination.open(context.signal).list(prefix).catch(explainOutage));
+    const prefix = cluster === undefined ? "" : clusterFilePrefix(cluster);
+    const all = backupsInListing(
+      await destination.open(context.signal).list(prefix).catch(explainOutage),
+    );
     const ofEach = [...new Set(all.map(({ clusterName }) => clusterName))]
       .sort((a, b) => a < b ? -1 : 1)
       .map((name) => all.filter(({ clusterName }) => clusterName === name));
@@ -333,7 +337,7 @@ export const backupRetire = declareCommand({
     const destination = await openDestination(context, { pathOrUrl, values });
     const visit = destination.open(context.signal);
     const { cluster } = context.globals;
-    const files = await visit.list(cluster === undefined ? "" : prefixOf(cluster))
+    const files = await visit.list(cluster === undefined ? "" : clusterFilePrefix(cluster))
       .catch(explainOutage);
     const found = files.find(({ name }) =>
       (parseBackupName(name) ?? parseRecordName(name))?.clusterId === clusterId
@@ -346,7 +350,7 @@ export const backupRetire = declareCommand({
         },
       );
     }
-    const clusterName = clusterNameOf(found.name);
+    const clusterName = parseClusterName(found.name);
     await retireCluster(visit, { clusterName, clusterId }).catch(explainOutage);
     return {
       document: { place: destination.name, cluster: clusterName, clusterId, retired: true },

@@ -56,7 +56,7 @@ interface NamedDestination {
   readonly values: StoreValues;
 }
 
-export async function locationOf(
+export async function resolveLocation(
   { host: { environment, files } }: Pick<CommandContext, "host">,
   { pathOrUrl, values }: NamedDestination,
 ): Promise<BackupLocation> {
@@ -65,13 +65,13 @@ export async function locationOf(
     const home = environment["HOME"];
     return { destination: home ? pathOrUrl.replace(/^~(?=\/|$)/, () => home) : pathOrUrl };
   }
-  const { credentialsOf, parseCredentials } = await import(
+  const { credentialsFromVariables, parseCredentials } = await import(
     "../../../../server/backup/s3_credentials.ts"
   );
   const { s3Credentials: path, s3Endpoint, s3Region } = values;
   const read = async () =>
     path === undefined
-      ? credentialsOf(environment, "the environment")
+      ? credentialsFromVariables(environment, "the environment")
       : parseCredentials(await readTextFile(files, path), path);
   // A credentials file is read for each request, because it may be created or rotated later.
   // Environment variables and pipes are read once.
@@ -85,5 +85,5 @@ export async function openDestination(
   context: Pick<CommandContext, "host" | "runtime">,
   destination: NamedDestination,
 ): Promise<Destination> {
-  return await openLocation(await context.runtime(), await locationOf(context, destination));
+  return await openLocation(await context.runtime(), await resolveLocation(context, destination));
 }

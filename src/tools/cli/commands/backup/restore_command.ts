@@ -93,12 +93,12 @@ export const backupRestore = declareCommand({
 });
 
 /** `problem` is null if the backup is intact. */
-interface Checked {
+interface CheckedBackup {
   readonly backup: Backup;
   readonly problem: BackupProblem | null;
 }
 
-function verifiedResult(destination: string, checked: readonly Checked[]): CommandResult {
+function verifiedResult(destination: string, checked: readonly CheckedBackup[]): CommandResult {
   const problems = checked.flatMap(({ backup: { file }, problem }) =>
     problem === null ? [] : [{ file, ...problem }]
   );
@@ -141,7 +141,7 @@ export const backupVerify = declareCommand({
     const runtime = await context.runtime();
     const destination = await openDestination(context, { pathOrUrl, values });
     const selection = { runtime, signal, clusterName: cluster, file };
-    const checked: Checked[] = [];
+    const checked: CheckedBackup[] = [];
     await withProgress(context, "verifying", async (progress) => {
       const backups = latest
         ? [await chooseBackup(destination, selection)]

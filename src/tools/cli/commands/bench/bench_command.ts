@@ -24,7 +24,7 @@ import { commandHint } from "../../line/suggested_command.ts";
 import { BenchTarget } from "./bench_target.ts";
 import { generateLoad, loadDocument, type LoadReport, type LoadSlot } from "./load_generator.ts";
 import { type CommandContext, type CommandResult, declareCommand } from "../../command.ts";
-import { reportError } from "../../errors/error_report.ts";
+import { toErrorReport } from "../../errors/error_report.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 import { onStopSignals } from "../../terminal.ts";
 
@@ -169,7 +169,7 @@ function benchmarkResult(
   ];
   const measured = { document: { ...document }, text: lines, notes };
   if (firstError === null) return measured;
-  const { exit, fix } = reportError(firstError);
+  const { exit, fix } = toErrorReport(firstError);
   return {
     ...measured,
     exit,
@@ -193,7 +193,7 @@ async function runBenchmark(
     ? null
     : new AcknowledgedRecorder(host.files.openAppend(values.acknowledged), runtime.clock);
   const target = new BenchTarget(runtime, {
-    ...context.reach,
+    ...context.connection,
     clients: Math.min(values.clients, values.inFlight),
     timeoutMs: globals.timeoutMs,
     consistency: globals.consistency.level,
@@ -216,19 +216,19 @@ async function runBenchmark(
     if (operation === "get" && !values.skipPreload) {
       const { keyValue } = await context.cluster();
       ownKeys = new PreloadedKeys({ keyValue, timeoutMs, signal });
-      context.detail(`writing ${counted(values.keys, "key")} first`);
+      context.verbose(`writing ${counted(values.keys, "key")} first`);
       await ownKeys.write({ count: values.keys, valueBytes: values.valueBytes });
     }
     const report = await generateLoad({
       clock: runtime.clock,
-      start: operationStarter(operation, target, picker),
+      startOperation: operationStarter(operation, target, picker),
       inFlight: values.inFlight,
       warmUpMs: values.warmUpMs,
       durationMs: values.durationMs,
       ...(values.count === undefined ? {} : { operationsMax: values.count }),
       rate: values.rate ?? null,
       signal,
-      onMeasuring: () => context.info("measuring"),
+      onWarmedUp: () => context.info("measuring"),
       ...(host.standardError.isTerminal
         ? { onSecond: (sofar: LoadReport) => context.info(progressLine(sofar)) }
         : {}),

@@ -13,11 +13,11 @@ const LETTER_K = 107;
 /** Returns a 16-byte key: `k` followed by the number, padded with zeros to 15 digits. */
 export function benchKey(number: number): Uint8Array {
   const key = new Uint8Array(BENCH_KEY_BYTES);
-  putBenchKey(key, 0, number);
+  encodeBenchKey(key, 0, number);
   return key;
 }
 
-export function putBenchKey(target: Uint8Array, offset: number, number: number): void {
+export function encodeBenchKey(target: Uint8Array, offset: number, number: number): void {
   target[offset] = LETTER_K;
   let rest = number;
   let position = offset + BENCH_KEY_BYTES - 1;

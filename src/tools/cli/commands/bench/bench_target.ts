@@ -20,7 +20,7 @@ import {
 } from "../../../../core/wire/messages/kv_codec.ts";
 import { NO_CONDITION } from "../../../../core/wire/messages/kv_messages.ts";
 import type { Connection } from "../../cluster_client.ts";
-import { BENCH_KEY_BYTES, putBenchKey } from "./bench_keys.ts";
+import { BENCH_KEY_BYTES, encodeBenchKey } from "./bench_keys.ts";
 import type { LoadSlot } from "./load_generator.ts";
 
 export interface BenchTargetOptions extends Connection {
@@ -51,7 +51,7 @@ export class KeyedRequests {
   /** Overwrites the slot's buffer, so its previous request must have completed. */
   forSlot(number: number, keyNumber: number): Uint8Array {
     const request = this.#buffers[number] ??= this.#requestTemplate.slice();
-    putBenchKey(request, this.#keyOffset, keyNumber);
+    encodeBenchKey(request, this.#keyOffset, keyNumber);
     return request;
   }
 }

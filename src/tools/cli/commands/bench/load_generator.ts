@@ -30,7 +30,7 @@ export interface LoadOptions {
    * Starts one operation. Must later call either `slot.succeeded` or `slot.failed` exactly once,
    * and never synchronously.
    */
-  readonly start: (slot: LoadSlot) => void;
+  readonly startOperation: (slot: LoadSlot) => void;
   readonly inFlight: number;
   /** How long the load runs before the measurement starts. Default: 0. */
   readonly warmUpMs?: number;
@@ -41,7 +41,7 @@ export interface LoadOptions {
   readonly rate: number | null;
   readonly signal?: AbortSignal;
   /** Called when the warm-up ends, if there is one. */
-  readonly onMeasuring?: () => void;
+  readonly onWarmedUp?: () => void;
   /** Called once per second with the results so far. */
   readonly onSecond?: (report: LoadReport) => void;
 }
@@ -104,9 +104,9 @@ class LoadGenerator {
   }
 
   run(): void {
-    const { clock, inFlight, warmUpMs = 0, rate, onMeasuring, onSecond, signal } = this.#options;
+    const { clock, inFlight, warmUpMs = 0, rate, onWarmedUp, onSecond, signal } = this.#options;
     signal?.addEventListener("abort", () => this.#stopEarly(), { once: true });
-    if (warmUpMs > 0 && onMeasuring !== undefined) clock.setTimer(onMeasuring, warmUpMs);
+    if (warmUpMs > 0 && onWarmedUp !== undefined) clock.setTimer(onWarmedUp, warmUpMs);
     if (onSecond !== undefined) this.#scheduleProgressReport(onSecond, warmUpMs + SECOND_MS);
     for (let slot = 0; slot < inFlight; slot += 1) {
       if (rate === null) this.#startOperation(slot, clock.nowMs());
@@ -152,7 +152,7 @@ class LoadGenerator {
   #startOperation(slot: number, scheduledMs: number): void {
     this.#slotStartMs[slot] = scheduledMs;
     this.#inFlight += 1;
-    this.#options.start(this.#slots[slot]!);
+    this.#options.startOperation(this.#slots[slot]!);
   }
 
   #finishOperation(slot: number, error: Error | null): void {

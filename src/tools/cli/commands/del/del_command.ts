@@ -19,7 +19,7 @@ import { keyBytes, toBytes } from "../../bytes_text.ts";
 import { type CommandContext, type CommandResult, declareCommand } from "../../command.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 import {
-  explainCondition,
+  explainConditionError,
   prefixHint,
   readOptions,
   requestIdSetting,
@@ -229,7 +229,7 @@ async function deleteKey(
     : { type: "revision", revision: ifRevision };
   const options = { ...writeOptions(context, requestId), condition };
   const result = await keyValue.delete(bytes, options)
-    .catch((error) => explainCondition(error, { context, key: bytes, condition }));
+    .catch((error) => explainConditionError(error, { context, key: bytes, condition }));
   return await withHint(result);
 }
 

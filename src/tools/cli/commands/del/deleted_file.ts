@@ -28,7 +28,7 @@ import type { KvCopiedEntry } from "../../../../core/wire/messages/kv_messages.t
 import { keyFields, valueFields } from "../../bytes_text.ts";
 import type { CommandContext } from "../../command.ts";
 import { commandHint, flagWithValue } from "../../line/suggested_command.ts";
-import { bytesOf, parseObject } from "../import/key_line.ts";
+import { decodeBytesField, parseObject } from "../import/key_line.ts";
 import { numberLines } from "../import/number_lines.ts";
 import type { JsonObject } from "../../format/json.ts";
 
@@ -142,13 +142,13 @@ export class DeletedFileWriter {
     return this.#isComplete ? this.#file.path.slice(0, -PARTIAL.length) : this.#file.path;
   }
 
-  /** Appends keys. After `complete()`, the appended lines record later changes to the keys. */
+  /** Appends keys. After `markComplete()`, the appended lines record later changes to the keys. */
   add(states: Iterable<KeyState>): void {
     this.#write(Array.from(states, keyStateToJson));
   }
 
   /** Marks the initial copy as complete and removes the `.partial` suffix. */
-  async complete({ hasLifetimes }: { readonly hasLifetimes: boolean }): Promise<void> {
+  async markComplete({ hasLifetimes }: { readonly hasLifetimes: boolean }): Promise<void> {
     this.#write([{ isComplete: true, hasLifetimes }]);
     await this.#files.rename(this.path, this.path.slice(0, -PARTIAL.length));
     this.#isComplete = true;
@@ -219,9 +219,9 @@ function readIntegerField(line: JsonObject, field: string): number {
 }
 
 function parseKeyState(line: JsonObject): KeyState {
-  const key = bytesOf(line, { field: "key", encoding: "keyEncoding" }).slice();
+  const key = decodeBytesField(line, { field: "key", encoding: "keyEncoding" }).slice();
   if (line["isGone"] === true) return { key, value: null };
-  const value = bytesOf(line, { field: "value", encoding: "encoding" }).slice();
+  const value = decodeBytesField(line, { field: "value", encoding: "encoding" }).slice();
   return {
     key,
     value,
@@ -236,7 +236,7 @@ function parseHeader(text: string): FileHeader | null {
     const line = parseObject(text);
     const { deletedKeys, clusterId } = line;
     if (deletedKeys !== FORMAT || typeof clusterId !== "string") return null;
-    const prefix = bytesOf(line, { field: "key", encoding: "keyEncoding" });
+    const prefix = decodeBytesField(line, { field: "key", encoding: "keyEncoding" });
     return { clusterId, revision: readIntegerField(line, "revision"), prefix };
   } catch (error) {
     if (error instanceof UsageError) return null;

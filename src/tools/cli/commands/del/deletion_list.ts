@@ -19,12 +19,12 @@ export interface DeletionList {
   /** The deletions, then the saved files, both newest first. */
   readonly lines: readonly string[];
   /** Notes about the deletions that exceed the limit. */
-  readonly omitted: readonly string[];
+  readonly omissionNotes: readonly string[];
   /** Notes for a history that is compacted or unavailable. */
   readonly historyNotes: readonly string[];
 }
 
-export async function clusterIdOf(context: CommandContext): Promise<string> {
+export async function fetchClusterId(context: CommandContext): Promise<string> {
   const { timeoutMs } = context.globals;
   return (await (await context.cluster()).status({ timeoutMs })).clusterId;
 }
@@ -44,7 +44,7 @@ type SavedFile = { readonly file: string; readonly savedAt: string; readonly und
 
 /** Returns this cluster's complete saved files that may contain the selected keys, newest first. */
 async function savedFiles(context: CommandContext, keys: KeySelector): Promise<SavedFile[]> {
-  const clusterId = await clusterIdOf(context);
+  const clusterId = await fetchClusterId(context);
   const files: SavedFile[] = [];
   for (const { path, createdAtMs, isPartial } of await findDeletedFiles(context)) {
     if (isPartial) continue;
@@ -82,14 +82,14 @@ export async function listDeletions(
     return `"${printable(firstKey)}"${others} deleted at revision ${revision}: ${undoOf(deletion)}`;
   };
   const shown = deletions.slice(0, limit);
-  const omitted: string[] = [];
+  const omissionNotes: string[] = [];
   if (shown.length < deletions.length) {
     const all = undeleteCommand(context, { keys, flags: [`--limit ${deletions.length}`] });
     const count = counted(deletions.length - shown.length, "older deletion");
-    omitted.push(`${count} not shown; to list all: ${all}`);
+    omissionNotes.push(`${count} not shown; to list all: ${all}`);
     // Always mention the largest deletion, because routine ones may have pushed it off the list.
     const largest = deletions.reduce((most, other) => other.count > most.count ? other : most);
-    if (!shown.includes(largest)) omitted.push(`the largest of them: ${lineOf(largest)}`);
+    if (!shown.includes(largest)) omissionNotes.push(`the largest of them: ${lineOf(largest)}`);
   }
   const files = await savedFiles(context, keys);
   return {
@@ -100,14 +100,14 @@ export async function listDeletions(
         ...keyFields(deletion.firstKey),
         undo: undoOf(deletion),
       })),
-      more: omitted.length > 0,
+      more: omissionNotes.length > 0,
       files,
     },
     lines: [
       ...shown.map(lineOf),
       ...files.map(({ savedAt, undo }) => `file saved at ${savedAt}: ${undo}`),
     ],
-    omitted,
+    omissionNotes,
     historyNotes,
   };
 }

@@ -7,13 +7,13 @@
  *
  * @module
  */
-import { resultOf } from "../../../../client/key_value/key_value_response.ts";
+import { expectResult } from "../../../../client/key_value/key_value_response.ts";
 import { InvalidRequestError, RefusedError } from "../../../../base/errors.ts";
 import { HISTORY_BYTES_DEFAULT, HISTORY_CHANGES_DEFAULT } from "../../../../base/limits.ts";
 import {
   endOfRange,
-  keyRange,
   prefixRange,
+  singleKeyRange,
 } from "../../../../core/state_machine/key_value/key_range.ts";
 import { CHANGE_BYTES } from "../../../../core/state_machine/key_value/key_value_history.ts";
 import type { Index, LogTimeMs } from "../../../../base/types.ts";
@@ -49,7 +49,7 @@ export async function copyPage(
     if (!isUnsupportedRequest(error)) throw error;
   }
   const query = encodeKvQuery({ ...PLAIN_RANGE, ...range });
-  const { entries, more, revision } = resultOf(await cluster.query(query, options), "range");
+  const { entries, more, revision } = expectResult(await cluster.query(query, options), "range");
   return {
     entries: entries.map((entry) => ({ ...entry, deadlineMs: 0 })),
     more,
@@ -67,7 +67,7 @@ export async function* copyPrefix(
 ): AsyncGenerator<CopiedPage, void> {
   const all = prefixRange(prefix);
   for (let after: Uint8Array | null = null;;) {
-    const key: Uint8Array = after === null ? prefix : endOfRange(keyRange(after))!;
+    const key: Uint8Array = after === null ? prefix : endOfRange(singleKeyRange(after))!;
     const page: CopiedPage = await copyPage(context, { keys: { ...all, key }, revision: 0 })
       .catch((error) => {
         if (!isUnsupportedRequest(error)) throw error;
@@ -105,7 +105,7 @@ export class HistoryUsage {
    * True if the deletion would use more than half of the history. The other half is reserved for
    * the writes that restore the keys.
    */
-  exceeds({ changesMax, bytesMax }: Pick<CopiedPage, "changesMax" | "bytesMax">): boolean {
+  exceedsHalf({ changesMax, bytesMax }: Pick<CopiedPage, "changesMax" | "bytesMax">): boolean {
     return 2 * this.#changeCount > changesMax || 2 * this.#bytes > bytesMax;
   }
 }

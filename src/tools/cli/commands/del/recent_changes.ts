@@ -6,7 +6,7 @@
  */
 import { RevisionCompactedError } from "../../../../base/errors.ts";
 import { fromByteString, toByteString } from "../../../../core/state_machine/byte_string.ts";
-import { keyRange, prefixRange } from "../../../../core/state_machine/key_value/key_range.ts";
+import { prefixRange, singleKeyRange } from "../../../../core/state_machine/key_value/key_range.ts";
 import type { Index } from "../../../../base/types.ts";
 import type {
   KvChange,
@@ -23,7 +23,7 @@ export interface KeySelector {
 }
 
 export function rangeOf({ key, isPrefix }: KeySelector): KvKeys {
-  return isPrefix ? prefixRange(key) : keyRange(key);
+  return isPrefix ? prefixRange(key) : singleKeyRange(key);
 }
 
 interface ChangeQuery extends KeySelector {
@@ -76,7 +76,7 @@ export interface KeyChanges {
   readonly created: ReadonlySet<string>;
 }
 
-export async function summarizeSince(
+export async function summarizeChanges(
   context: CommandContext,
   query: ChangeQuery,
 ): Promise<KeyChanges> {
@@ -134,7 +134,7 @@ export async function readLastEntries(
   const last = new Map<string, KvCopiedEntry>();
   for (const [revision, names] of namesByRevision) {
     const [first] = names;
-    const range = names.size === 1 ? keyRange(fromByteString(first!)) : keys;
+    const range = names.size === 1 ? singleKeyRange(fromByteString(first!)) : keys;
     const { entries } = await readAsOf(context, { names, keys: range, revision });
     for (const entry of entries) last.set(toByteString(entry.key), entry);
   }

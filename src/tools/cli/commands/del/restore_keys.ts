@@ -16,10 +16,10 @@ import {
   LeaseNotFoundError,
   olderNodeError,
 } from "../../../../client/key_value/key_value_response.ts";
-import { belongsToQueue } from "../../../../client/recipes/lock.ts";
+import { isLockQueueKey } from "../../../../client/recipes/lock.ts";
 import { DeniedError } from "../../../../base/errors.ts";
 import { toByteString } from "../../../../core/state_machine/byte_string.ts";
-import { keyRange } from "../../../../core/state_machine/key_value/key_range.ts";
+import { singleKeyRange } from "../../../../core/state_machine/key_value/key_range.ts";
 import type { KvCopiedEntry, KvLifetime } from "../../../../core/wire/messages/kv_messages.ts";
 import type { KeyValueAccess } from "../../cluster_client.ts";
 import type { CommandContext } from "../../command.ts";
@@ -66,7 +66,7 @@ function falseIfDenied(error: unknown): false {
 
 export class KeyRestorer {
   readonly counts: Record<Outcome, number> = { restored: 0, written: 0, ended: 0, places: 0 };
-  firstWaiter: Uint8Array | null = null;
+  firstQueueKey: Uint8Array | null = null;
   /** Keys that are named like lock queue entries. They are classified after all other keys. */
   readonly #possibleQueueEntries: KvCopiedEntry[] = [];
   /** The folders in which a lease has ordinary keys. */
@@ -95,14 +95,14 @@ export class KeyRestorer {
     this.#skipQueueCheck = true;
     await this.#putAll(others, () => {});
     this.counts.places = this.#possibleQueueEntries.length - others.length;
-    this.firstWaiter =
+    this.firstQueueKey =
       this.#possibleQueueEntries.find((one) => !this.#ordinaryKeyFolders.has(leaseFolderId(one)))
         ?.key ?? null;
   }
 
   async #putAll(entries: Entries, progress: (done: number) => void): Promise<void> {
     const window = new PutWindow();
-    let number = 0;
+    let recordNumber = 0;
     try {
       for await (const entry of entries) {
         const { key, value } = entry;
@@ -110,12 +110,12 @@ export class KeyRestorer {
           const outcome = await this.#restoreKey(entry);
           if (outcome !== "places") this.counts[outcome] += 1;
         };
-        number += 1;
-        if (!await window.add({ number, key, bytes: key.length + value.length, send })) break;
-        progress(number);
+        recordNumber += 1;
+        if (!await window.add({ recordNumber, key, bytes: key.length + value.length, send })) break;
+        progress(recordNumber);
       }
     } finally {
-      await window.settled();
+      await window.drain();
     }
     if (window.failure !== null) throw window.failure.error;
   }
@@ -159,7 +159,7 @@ export class KeyRestorer {
 
   async #deferIfQueueEntry(entry: KvCopiedEntry): Promise<boolean> {
     if (this.#skipQueueCheck) return false;
-    const isQueued = await belongsToQueue(this.#store, entry, this.#requestOptions).catch(
+    const isQueued = await isLockQueueKey(this.#store, entry, this.#requestOptions).catch(
       falseIfDenied,
     );
     if (isQueued) this.#possibleQueueEntries.push(entry);
@@ -170,7 +170,7 @@ export class KeyRestorer {
   async #readLogTimeOffset(key: Uint8Array): Promise<number> {
     // Commit a no-op entry first. A follower knows the log time only as of its last log entry.
     await this.#store.deletePrefix(key, { ...this.#requestOptions, dryRun: true });
-    const { logTimeMs } = await copyPage(this.#context, { keys: keyRange(key), revision: 0 });
+    const { logTimeMs } = await copyPage(this.#context, { keys: singleKeyRange(key), revision: 0 });
     if (logTimeMs === null) {
       throw olderNodeError("a node is too old to report the cluster time: upgrade it");
     }

@@ -28,7 +28,7 @@ export async function historyCapacity(
   const usage = new HistoryUsage();
   for await (const page of copyPrefix(context, prefix)) {
     usage.add(page.entries);
-    if (usage.exceeds(page)) return page.changesMax === 0 ? "none" : "too little";
+    if (usage.exceedsHalf(page)) return page.changesMax === 0 ? "none" : "too little";
   }
   return "enough";
 }
@@ -123,7 +123,7 @@ export class SavedDeletion {
         progress(count, Math.max(count, total));
       }
     }, (count) => counted(count, "key"));
-    await this.#file.complete(this);
+    await this.#file.markComplete(this);
     this.#file.add(this.#unsavedChanges.values());
     this.#unsavedChanges.clear();
     await this.#file.sync();

@@ -23,12 +23,12 @@ import type { Index } from "../../../../base/types.ts";
 import type { KvCopiedEntry } from "../../../../core/wire/messages/kv_messages.ts";
 import { keyBytes, printable, toBytes } from "../../bytes_text.ts";
 import { type CommandContext, type CommandResult, declareCommand } from "../../command.ts";
-import { reportError } from "../../errors/error_report.ts";
+import { toErrorReport } from "../../errors/error_report.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 import { withProgress } from "../../output/progress_bar.ts";
 import { onStopSignals, signalExitCode } from "../../terminal.ts";
 import { DeletedFileWriter, openDeletedFile, undoCommand } from "./deleted_file.ts";
-import { clusterIdOf, listDeletions, undeleteCommand } from "./deletion_list.ts";
+import { fetchClusterId, listDeletions, undeleteCommand } from "./deletion_list.ts";
 import { type CopiedPage, HistoryUsage } from "./key_copies.ts";
 import { type Entries, type KeyRestoreOptions, KeyRestorer } from "./restore_keys.ts";
 import {
@@ -36,12 +36,12 @@ import {
   rangeOf,
   readAsOf,
   readLastEntries,
-  summarizeSince,
+  summarizeChanges,
 } from "./recent_changes.ts";
 
 type Selection = KeySelector & Pick<KeyRestoreOptions, "withPlaces" | "dryRun">;
 
-interface Source extends KeyRestoreOptions {
+interface RestoreSource extends KeyRestoreOptions {
   readonly entries: Entries;
   readonly count: number;
   readonly notes: readonly string[];
@@ -49,7 +49,7 @@ interface Source extends KeyRestoreOptions {
   readonly resumeHint: string;
 }
 
-async function restore(context: CommandContext, source: Source): Promise<CommandResult> {
+async function restore(context: CommandContext, source: RestoreSource): Promise<CommandResult> {
   const { entries, count, dryRun, resumeHint } = source;
   const work = new KeyRestorer(context, (await context.cluster()).keyValue, source);
   const show = (count: number): string => counted(count, "key");
@@ -65,7 +65,7 @@ async function restore(context: CommandContext, source: Source): Promise<Command
       show,
     );
   } catch (cause) {
-    const report = reportError(cause, { isWrite: true, hasManyRequests: true });
+    const report = toErrorReport(cause, { isWrite: true, hasManyRequests: true });
     const before = dryRun ? 0 : work.counts.restored;
     throw new CommandFailure(`not all keys were restored: ${report.message}`, {
       exit: report.exit,
@@ -79,7 +79,7 @@ async function restore(context: CommandContext, source: Source): Promise<Command
     release();
   }
   const { restored, written, ended, places } = work.counts;
-  const waiter = printable(work.firstWaiter ?? new Uint8Array());
+  const waiter = printable(work.firstQueueKey ?? new Uint8Array());
   const skipped: readonly [number, string][] = [
     [written, "created again after the deletion"],
     [ended, "whose lease or TTL has expired"],
@@ -114,14 +114,14 @@ async function saveKeysForResume(
   context: CommandContext,
   { entries, revision, logTimeMs, prefix }: CopiedPage & { readonly prefix: Uint8Array },
 ): Promise<DeletedFileWriter | null> {
-  const clusterId = await clusterIdOf(context);
+  const clusterId = await fetchClusterId(context);
   let file: DeletedFileWriter | null = null;
   try {
     file = await DeletedFileWriter.create(context, { clusterId, revision, prefix });
     for (let at = 0; at < entries.length; at += LIST_ITEMS_MAX) {
       file.add(entries.slice(at, at + LIST_ITEMS_MAX));
     }
-    await file.complete({ hasLifetimes: logTimeMs !== null });
+    await file.markComplete({ hasLifetimes: logTimeMs !== null });
     file.deletedAt(revision);
     await file.sync();
     context.info(`if this command is interrupted, resume with: ${undoCommand(context, file.path)}`);
@@ -156,7 +156,11 @@ async function readDeletedKeys(
   context: CommandContext,
   { revision, isOneDeletion, ...keys }: KeySelector & HistorySelection,
 ): Promise<DeletedKeys> {
-  const changes = await summarizeSince(context, { ...keys, after: revision, skipCompacted: false });
+  const changes = await summarizeChanges(context, {
+    ...keys,
+    after: revision,
+    skipCompacted: false,
+  });
   const names = new Set<string>();
   for (const [name, deletedAt] of changes.deleted) {
     if (!isOneDeletion || deletedAt === revision + 1) names.add(name);
@@ -187,7 +191,7 @@ async function restoreFromHistory(
     throw new CommandFailure(`revision ${named} has been compacted: nothing was restored`, {
       exit: ExitCode.notFound,
       why: [`the history starts at revision ${cause.keptFrom}`],
-      fix: [...list.lines, ...list.omitted, BACKUP_FIX],
+      fix: [...list.lines, ...list.omissionNotes, BACKUP_FIX],
       cause,
     });
   });
@@ -201,7 +205,7 @@ async function restoreFromHistory(
   }
   const usage = new HistoryUsage();
   usage.add(entries);
-  const isSaved = !dryRun && usage.exceeds(found);
+  const isSaved = !dryRun && usage.exceedsHalf(found);
   const file = isSaved
     ? await saveKeysForResume(context, { ...found, revision, prefix: keys.key })
     : null;
@@ -251,7 +255,7 @@ async function restoreFromFile(
   },
 ): Promise<CommandResult> {
   const file = await openDeletedFile(context, path);
-  const clusterId = await clusterIdOf(context);
+  const clusterId = await fetchClusterId(context);
   const isFromOtherCluster = clusterId !== file.clusterId;
   if (isFromOtherCluster && !force) {
     throw new CommandFailure("the file belongs to another cluster: nothing was restored", {
@@ -274,7 +278,7 @@ async function restoreFromFile(
   };
   const changes = isFromOtherCluster
     ? null
-    : await summarizeSince(context, query).catch((error) => {
+    : await summarizeChanges(context, query).catch((error) => {
       // Continuing without the history is safe, because the restore never overwrites a key.
       if (error instanceof RefusedError || error instanceof DeniedError) return null;
       throw error;
@@ -310,7 +314,10 @@ async function showDeletions(
   context: CommandContext,
   { keys, limit }: { readonly keys: KeySelector; readonly limit: number },
 ): Promise<CommandResult> {
-  const { document, lines, omitted, historyNotes } = await listDeletions(context, { keys, limit });
+  const { document, lines, omissionNotes, historyNotes } = await listDeletions(context, {
+    keys,
+    limit,
+  });
   if (lines.length === 0 && !keys.isPrefix) {
     throw new CommandFailure(`no deletion of key "${printable(keys.key)}" was found`, {
       exit: ExitCode.notFound,
@@ -319,12 +326,12 @@ async function showDeletions(
     });
   }
   // --quiet suppresses notes, but a truncated list must not look complete.
-  if (context.globals.quiet) omitted.forEach(context.warn);
+  if (context.globals.quiet) omissionNotes.forEach(context.warn);
   const text = lines.map((line) => `${line}\n`).join("");
   const summary = lines.length === 0
     ? "no deletions found"
     : "nothing was restored yet: run the command next to a deletion to restore its keys";
-  return { document, text, quietText: text, notes: [...omitted, ...historyNotes, summary] };
+  return { document, text, quietText: text, notes: [...omissionNotes, ...historyNotes, summary] };
 }
 
 export const undelete = declareCommand({

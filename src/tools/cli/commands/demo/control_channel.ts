@@ -41,7 +41,7 @@ export function attachParent(input: InputStream, runtime: Runtime): ControlledNo
     const lines = (line + decoder.decode(chunk, { stream: true })).split("\n");
     line = lines.pop()!.slice(0, LINE_CHARACTERS_MAX);
     for (const command of lines) {
-      if (command.startsWith(CUT)) network.cut(command.slice(CUT.length).split(","));
+      if (command.startsWith(CUT)) network.setBlocked(command.slice(CUT.length).split(","));
     }
   };
   const stopRequested = new Promise<void>((resolve) => input.onEnd(resolve, onChunk));

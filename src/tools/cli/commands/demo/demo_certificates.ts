@@ -8,7 +8,7 @@ import type { UserFiles } from "../../../../base/runtime/process.ts";
 
 const VALID_MS = 30 * 24 * 60 * 60 * 1000;
 
-export function nodeCertificates(path: string, id: number): string {
+export function nodeTlsDirectory(path: string, id: number): string {
   return `${path}/node-${id}`;
 }
 
@@ -25,7 +25,7 @@ export async function makeDemoCertificates(
   const order = { renew: false, command: "raft demo", nowMs, validMs: VALID_MS };
   await writeAuthority(files, "demo", { ...order, out: path });
   for (let id = 1; id <= nodeCount; id += 1) {
-    const out = nodeCertificates(path, id);
+    const out = nodeTlsDirectory(path, id);
     const holder = { name: `node-${id}`, kind: "node", newKey: false } as const;
     await writeCertificate(files, { ...order, ca: path, out }, holder);
   }

@@ -25,7 +25,7 @@ import { runTour } from "./demo_tour.ts";
 import { hasPrompt, openPrompt, runScript, usageHints } from "./demo_shell.ts";
 import { findFreeAddresses, LocalCluster } from "./local_cluster.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
-import { onStopSignals, readAllLines, readLines, standardInputOf } from "../../terminal.ts";
+import { onStopSignals, readAllLines, readLines, requireStandardInput } from "../../terminal.ts";
 import { tlsFilesOf } from "../../tls_flags.ts";
 
 const NODES_MIN = 3;
@@ -69,7 +69,7 @@ type Lines = readonly string[] | AsyncIterable<string>;
 
 async function readScriptLines(host: HostProcess, script: string): Promise<Lines> {
   if (script !== "-") return await readAllLines(host.files.chunks(script));
-  return readLines(standardInputOf(host, ["name a file: raft demo --script FILE"]));
+  return readLines(requireStandardInput(host, ["name a file: raft demo --script FILE"]));
 }
 
 function checkWitness({ witness, nodes }: DemoOptions): void {
@@ -121,7 +121,7 @@ async function setUpDemo(
   const remove = (): void => keep === undefined ? files.removeDirectory(directory) : undefined;
   undo.push(remove);
   const guard = new DemoWatchdog(host, keep === undefined ? directory : null);
-  undo.push(() => guard.end());
+  undo.push(() => guard.disarm());
   const isSecured = tls || tlsFilesOf(globals) !== undefined;
   const certificates = isSecured ? `${directory}/tls` : undefined;
   const onStart = (pids: readonly number[]): void => guard.watch(pids);
@@ -190,7 +190,7 @@ async function runDemo(
     const exit = await Promise.race([stopped, runScript(shell, lines), died]);
     if (headless || exit !== 0) return { document: { exit }, exit, isPrinted: true };
   } else if (headless) return { document, text: "" };
-  if (context.isJson) await context.emit(document);
+  if (context.isJson) await context.emitJson(document);
   if (hasPrompt(context)) await openPrompt(shell, signaled);
   else {
     usageHints(shell).forEach(context.show);

@@ -113,7 +113,7 @@ async function waitUntilUp(ids: readonly NodeId[], { nodes, cluster }: DemoEnv):
     pending.delete(id);
   });
   const exits = ids.map(async (id) => {
-    await nodes.ended(id);
+    await nodes.awaitExit(id);
     return id;
   });
   const all = Promise.all(responses).then(() => null, () => [...pending][0]!);
@@ -131,9 +131,9 @@ interface FaultDeclaration {
   readonly description: string;
   readonly examples: Examples;
   /** Returns the message to print after the command, such as "node 2 is down". */
-  readonly outcome: (ids: readonly NodeId[]) => string;
+  readonly outcomeText: (ids: readonly NodeId[]) => string;
   readonly state: NodeState | "isolated";
-  readonly act: (ids: readonly NodeId[], env: DemoEnv) => Promise<void> | void;
+  readonly applyToNodes: (ids: readonly NodeId[], env: DemoEnv) => Promise<void> | void;
 }
 
 const declarations: readonly FaultDeclaration[] = [
@@ -146,11 +146,11 @@ const declarations: readonly FaultDeclaration[] = [
       "kill leader": "kill the leader; the other nodes elect a new one",
       "kill 2 3": "kill nodes 2 and 3; a three-node cluster loses its quorum",
     },
-    outcome: (ids) =>
+    outcomeText: (ids) =>
       `${nodesWithVerb(ids, ["is", "are"])} now unreachable; "restart ${ids.join(" ")}" brings ` +
       `${ids.length === 1 ? "it" : "them"} back`,
     state: "dead",
-    act: async (ids, { nodes }) => {
+    applyToNodes: async (ids, { nodes }) => {
       const alive = ids.filter((id) => nodes.stateOf(id) !== "dead");
       await Promise.all(alive.map((id) => nodes.kill(id)));
     },
@@ -163,12 +163,12 @@ const declarations: readonly FaultDeclaration[] = [
       "restart 2": "start a killed node, or cleanly restart a running one",
       "restart 1 2 3": "restart all nodes; no keys are lost",
     },
-    outcome: (ids) => `${nodesWithVerb(ids, ["is running", "are running"])} again`,
+    outcomeText: (ids) => `${nodesWithVerb(ids, ["is running", "are running"])} again`,
     state: "running",
-    act: async (ids, env) => {
+    applyToNodes: async (ids, env) => {
       const { nodes } = env;
       const alive = ids.filter((id) => nodes.stateOf(id) !== "dead");
-      await Promise.all(alive.map((id) => nodes.end(id)));
+      await Promise.all(alive.map((id) => nodes.stopNode(id)));
       ids.forEach((id) => nodes.start(id));
       await waitUntilUp(ids, env);
     },
@@ -179,10 +179,10 @@ const declarations: readonly FaultDeclaration[] = [
     description: "Sends SIGSTOP. The node's connections stay open, but it does not respond. A " +
       "paused leader learns that it was replaced after you resume it.",
     examples: { "pause leader": "pause the leader; the other nodes elect a new one" },
-    outcome: (ids) =>
+    outcomeText: (ids) =>
       `${nodesWithVerb(ids, ["is", "are"])} paused; undo this with "resume ${ids.join(" ")}"`,
     state: "paused",
-    act: (ids, env) => {
+    applyToNodes: (ids, env) => {
       requireAlive(ids, env, "pause");
       ids.forEach((id) => env.nodes.pause(id));
     },
@@ -192,9 +192,9 @@ const declarations: readonly FaultDeclaration[] = [
     summary: "Resume a paused node",
     description: "Sends SIGCONT. The node continues and receives the entries that it missed.",
     examples: { "resume 2": "node 2 continues and catches up" },
-    outcome: (ids) => `${nodesWithVerb(ids, ["has", "have"])} resumed`,
+    outcomeText: (ids) => `${nodesWithVerb(ids, ["has", "have"])} resumed`,
     state: "running",
-    act: (ids, env) => {
+    applyToNodes: (ids, env) => {
       requireAlive(ids, env, "resume");
       ids.forEach((id) => env.nodes.resume(id));
     },
@@ -209,26 +209,28 @@ const declarations: readonly FaultDeclaration[] = [
       "isolate leader": "cut off the leader; the other nodes elect a new one",
       "isolate 4 5": "cut off nodes 4 and 5; in a five-node cluster, the rest still accept writes",
     },
-    outcome: (ids) =>
+    outcomeText: (ids) =>
       `${nodesWithVerb(ids, ["is", "are"])} cut off from the others; undo this with "heal"`,
     state: "isolated",
-    act: (ids, { nodes }) => nodes.isolate(ids),
+    applyToNodes: (ids, { nodes }) => nodes.isolate(ids),
   },
 ];
 
 /** Describes the faults that are still active, each with the command that ends it. */
 export function activeFaults(nodes: LocalCluster): string[] {
   const all = nodes.nodes.map(({ id }) => id);
-  return declarations.filter(({ state }) => state !== "running").flatMap(({ state, outcome }) => {
-    const ids = state === "isolated"
-      ? nodes.isolated()
-      : all.filter((id) => nodes.stateOf(id) === state);
-    return ids.length === 0 ? [] : [outcome(ids)];
-  });
+  return declarations.filter(({ state }) => state !== "running").flatMap(
+    ({ state, outcomeText }) => {
+      const ids = state === "isolated"
+        ? nodes.isolated()
+        : all.filter((id) => nodes.stateOf(id) === state);
+      return ids.length === 0 ? [] : [outcomeText(ids)];
+    },
+  );
 }
 
 function faultCommand(declaration: FaultDeclaration, env: DemoEnv): Command {
-  const { name, summary, description, examples, outcome, state, act } = declaration;
+  const { name, summary, description, examples, outcomeText, state, applyToNodes } = declaration;
   const names = nodeAliases(env.nodes);
   const choices = [...env.nodes.nodes.map(({ id }) => String(id)), ...names];
   return declareCommand({
@@ -241,9 +243,9 @@ function faultCommand(declaration: FaultDeclaration, env: DemoEnv): Command {
     }),
     async run(_context: CommandContext, { arguments: { nodes } }): Promise<CommandResult> {
       const ids = await resolveIds(nodes, env);
-      await act(ids, env);
+      await applyToNodes(ids, env);
       const notes = quorumNotes(env.nodes);
-      return { document: { nodes: ids, state }, text: outcome(ids), notes };
+      return { document: { nodes: ids, state }, text: outcomeText(ids), notes };
     },
   });
 }

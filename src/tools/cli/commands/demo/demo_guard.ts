@@ -51,7 +51,7 @@ export class DemoWatchdog {
   }
 
   /** Call this when the demo cleans up by itself. */
-  async end(): Promise<void> {
+  async disarm(): Promise<void> {
     this.#cleanupShell.kill("SIGKILL");
     await this.#cleanupShell.ended;
   }

@@ -111,7 +111,7 @@ export async function openPrompt(
     "Ctrl-C or Ctrl-D stops the demo and deletes its data (unless --keep is set).",
     ...pageLinkLines(options),
   ];
-  await runInteractive(await demoContext(options), { greeting, endsWithInterrupt: true, ended });
+  await runInteractive(await demoContext(options), { greeting, exitsOnInterrupt: true, ended });
 }
 
 export function usageHints(options: DemoShellOptions): string[] {

@@ -307,7 +307,7 @@ export class DemoTour {
   async #removeMember(): Promise<string> {
     const { nodes, cluster } = this.#options;
     const { id } = nodes.nodes.at(-1)!;
-    const ended = nodes.ended(id);
+    const ended = nodes.awaitExit(id);
     const changes = [{ action: "remove", id, address: "", instanceId: "" } as const];
     await this.#retryUntilTimeout(() =>
       cluster.changeMembership(changes, { timeoutMs: STEP_TIMEOUT_MS })

@@ -15,7 +15,7 @@ import type { ChildProcess, HostProcess } from "../../../../base/runtime/process
 import { listenError, NetworkError, type Runtime } from "../../../../base/runtime/runtime.ts";
 import type { Address, NodeId } from "../../../../base/types.ts";
 import { ExitCode } from "../../errors/exit_codes.ts";
-import { nodeCertificates } from "./demo_certificates.ts";
+import { nodeTlsDirectory } from "./demo_certificates.ts";
 import { blockCommand } from "./control_channel.ts";
 
 export const DEMO_CLUSTER = "demo";
@@ -122,11 +122,11 @@ export class LocalCluster {
     const node = this.#node(id);
     const child = host.spawn({
       command: [
-        ...host.ownCommand,
+        ...host.selfCommand,
         ...["start", "--id", String(id), "--data", node.dataPath],
         ...["--listen", node.address, ...node.formation, "--cluster", DEMO_CLUSTER],
         ...["--log-format", "text", "--stop-with-input"],
-        ...certificates === undefined ? [] : ["--tls-dir", nodeCertificates(certificates, id)],
+        ...certificates === undefined ? [] : ["--tls-dir", nodeTlsDirectory(certificates, id)],
       ],
       environment: nodeEnvironment(host.environment),
       logPath: node.logPath,
@@ -188,7 +188,7 @@ export class LocalCluster {
     return node;
   }
 
-  async ended(id: NodeId): Promise<void> {
+  async awaitExit(id: NodeId): Promise<void> {
     await this.#child(id).ended;
   }
 
@@ -199,7 +199,7 @@ export class LocalCluster {
     await child.ended;
   }
 
-  async end(id: NodeId): Promise<void> {
+  async stopNode(id: NodeId): Promise<void> {
     const child = this.#child(id);
     this.#forgetProcess(id);
     await this.#terminateChildren([child]);

@@ -31,7 +31,7 @@ export class PartitionedNetwork implements Network {
   }
 
   /** Replaces the list of blocked addresses, and closes the open connections to them. */
-  cut(addresses: readonly Address[]): void {
+  setBlocked(addresses: readonly Address[]): void {
     this.#blockedAddresses = addresses;
     for (const { address, stream } of this.#dialedConnections) {
       if (addresses.includes(address)) stream.destroy();

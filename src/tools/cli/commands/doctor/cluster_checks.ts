@@ -12,10 +12,10 @@ import { canCommit } from "../../../../client/health/finding.ts";
 import { canCommitWithout } from "../../../../client/health/tolerance.ts";
 import { isEmptyNode } from "../../../../client/pending/probe_failure.ts";
 import { unknownVerdict } from "../../../../client/health/verdict.ts";
-import { actionText, capacityText, fixLines } from "../../../../client/health/verdict_text.ts";
-import { votersText } from "../../../../client/health/write_findings.ts";
+import { actionText, availabilityText, fixLines } from "../../../../client/health/verdict_text.ts";
+import { runningVotersText } from "../../../../client/health/write_findings.ts";
 import { formatDuration } from "../../../../core/config/units.ts";
-import { isOrAre, namedNodes } from "../../../../base/counted.ts";
+import { formatNodeIds, isOrAre } from "../../../../base/counted.ts";
 import { DeniedError } from "../../../../base/errors.ts";
 import { describeVersions } from "../../../../core/state_machine/versioned_state_machine.ts";
 import type { FindingCode, HealthVerdict } from "../../../../core/wire/messages/health_verdict.ts";
@@ -24,15 +24,15 @@ import type { NoteCode } from "../../../../core/wire/messages/note_codes.ts";
 import { noteDetail, notesOf } from "../../../../core/wire/messages/status_notes.ts";
 import { reserveReadTime } from "../../../../client/health/check_health.ts";
 import { confirmVerdict } from "../../cluster/cluster_health.ts";
-import { type ClusterView, viewCluster } from "../../cluster/cluster_view.ts";
+import { buildClusterView, type ClusterView } from "../../cluster/cluster_view.ts";
 import { requiredVersionNotes, upgradeWaitNotes } from "../../cluster/machine_view.ts";
 import { probeTimeouts } from "../../cluster/probe_timeouts.ts";
 import type { CommandContext } from "../../command.ts";
 import { denialAdvice } from "../../errors/denial_advice.ts";
 import { ExitCode } from "../../errors/exit_codes.ts";
-import { unanswered } from "../../errors/unanswered.ts";
+import { explainNoResponse } from "../../errors/unanswered.ts";
 import { type Check, ok, problem, warning } from "../checks/check.ts";
-import { checkNames } from "./name_checks.ts";
+import { checkHostNames } from "./name_checks.ts";
 import { checkWitness } from "./witness_checks.ts";
 
 /** Equals the default heartbeat interval. */
@@ -64,13 +64,13 @@ export async function checkCluster(
   const cluster = await context.cluster();
   // Discard the first round, because its round trip times include connection setup.
   await cluster.statusOfAll(reserveReadTime(probeTimeouts(context)));
-  const times = reserveReadTime(probeTimeouts(context));
-  const statuses = await cluster.statusOfAll(times);
+  const timeouts = reserveReadTime(probeTimeouts(context));
+  const statuses = await cluster.statusOfAll(timeouts);
   const probes = statuses.flatMap(({ status, address, roundTripMs, clockAheadMs }) =>
     status === null ? [] : [{ status, address, roundTripMs: roundTripMs ?? 0, clockAheadMs }]
   );
   const failed = statuses.filter(({ status }) => status === null);
-  const names = await checkNames(await context.runtime(), [
+  const names = await checkHostNames(await context.runtime(), [
     ...statuses.map(({ address }) => address),
     ...probes.flatMap(({ status }) => status.members.map(({ address }) => address)),
     ...probes.length === 0 ? addresses : [],
@@ -79,8 +79,8 @@ export async function checkCluster(
     const check = noResponseCheck(context, failed);
     return [{ ...check, health: unknownVerdict(check.message, check.fix) }, ...names];
   }
-  const view = viewCluster(statuses);
-  const verdict = await confirmVerdict(context, { view, probes: statuses, times });
+  const view = buildClusterView(statuses);
+  const verdict = await confirmVerdict(context, { view, probes: statuses, timeouts });
   return [
     ...probes.map(checkProbe),
     ...await checkAddresses(context, { probes, verdict, view }),
@@ -107,7 +107,7 @@ export async function checkCluster(
 function noResponseCheck(context: CommandContext, failed: readonly MemberStatus[]): Check {
   const reasons = failed.map(({ address, error }) => error?.message ?? `${address} is unreachable`);
   const message = `no endpoint responded: ${reasons.join("; ")}`;
-  const named = context.resolved.find(({ field }) => field.flag === "endpoints");
+  const named = context.resolvedGlobals.find(({ field }) => field.flag === "endpoints");
   if (named?.source === "default") {
     return warning("endpoints", message, ["specify the nodes to check: -e HOST:PORT,…"]);
   }
@@ -116,7 +116,7 @@ function noResponseCheck(context: CommandContext, failed: readonly MemberStatus[
     message,
     fix: isDenied
       ? denialAdvice(failed.map(({ failure }) => failure?.reasonCode))
-      : unanswered(failed.map(({ failure }) => failure?.code)).fix,
+      : explainNoResponse(failed.map(({ failure }) => failure?.code)).fix,
     exit: isDenied ? ExitCode.denied : ExitCode.unreachable,
   });
 }
@@ -271,7 +271,7 @@ function checkMachineCode({ warnings }: ClusterView): Check[] {
 function checkStuckEntries(view: ClusterView, { status, findings }: HealthVerdict): Check[] {
   const exit = status === "no_quorum" ? ExitCode.noQuorum : ExitCode.condition;
   return view.stuck.map(({ nodes, reason, ...past }) => {
-    const message = `${namedNodes(nodes)} ${isOrAre(nodes.length)} stuck. ${reason}`;
+    const message = `${formatNodeIds(nodes)} ${isOrAre(nodes.length)} stuck. ${reason}`;
     const advice = stuckAdvice(past);
     const canRepair = canCommitWithout({ ...view.state, canCommit: canCommit(findings) }, nodes);
     return problem("stuck", {
@@ -350,8 +350,8 @@ const SHOWN_ELSEWHERE: readonly FindingCode[] = [
 
 /** Reports the overall health of the cluster, with the findings that no other check shows. */
 function checkQuorum({ state, leader }: ClusterView, health: HealthVerdict): Check {
-  const voters = votersText(state);
-  const summary = `${voters}; ${capacityText(health)}`;
+  const voters = runningVotersText(state);
+  const summary = `${voters}; ${availabilityText(health)}`;
   if (health.status === "healthy") {
     return { ...ok("quorum", `${summary}; leader ${leader?.id}`), health };
   }

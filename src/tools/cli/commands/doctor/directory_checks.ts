@@ -4,10 +4,10 @@
  *
  * @module
  */
-import { snapshotFix } from "../../cluster/machine_view.ts";
+import { snapshotAdvice } from "../../cluster/machine_view.ts";
 import type { HostProcess } from "../../../../base/runtime/process.ts";
 import { describeVersions } from "../../../../core/state_machine/versioned_state_machine.ts";
-import { findUnusable } from "../../../../core/storage/directory/foreign_files.ts";
+import { findAccessError } from "../../../../core/storage/directory/foreign_files.ts";
 import { newestSnapshot } from "../../../../core/storage/inspection/directory_contents.ts";
 import type { DirectoryReport } from "../../../../core/storage/inspection/verify_directory.ts";
 import { versionsNeededBy } from "../../../../core/storage/needed_versions.ts";
@@ -15,10 +15,10 @@ import { flagsText, storeFlags } from "../../../../base/tls_advice.ts";
 import { MACHINE_VERSION_MIN } from "../../../../base/types.ts";
 import { shellPath } from "../../bytes_text.ts";
 import type { CommandContext } from "../../command.ts";
-import { reportError } from "../../errors/error_report.ts";
+import { toErrorReport } from "../../errors/error_report.ts";
 import { ExitCode } from "../../errors/exit_codes.ts";
 import { problemText, readReport } from "../log/data_directory.ts";
-import { obstacleOf } from "../log/directory_advice.ts";
+import { findBlockingProblem } from "../log/directory_advice.ts";
 import { logText, tailText } from "../log/report_fields.ts";
 import { type Check, ok, problem, warning } from "../checks/check.ts";
 import type { StoredCluster } from "./cluster_checks.ts";
@@ -36,13 +36,13 @@ export async function checkDirectory(
   context: CommandContext,
   path: string,
 ): Promise<DirectoryChecks> {
-  const unusable = await findUnusable((await context.runtime()).files, path);
-  const owners = unusable === null ? null : [problem("owner", reportError(unusable))];
+  const unusable = await findAccessError((await context.runtime()).files, path);
+  const owners = unusable === null ? null : [problem("owner", toErrorReport(unusable))];
   let report: DirectoryReport;
   try {
     report = await readReport(context, path, { isThorough: true });
   } catch (error) {
-    const { exit, message, fix } = reportError(error);
+    const { exit, message, fix } = toErrorReport(error);
     if (exit === ExitCode.failed) throw error;
     const check = problem("data directory", { message, fix, exit });
     const exists = exit !== ExitCode.notFound;
@@ -114,7 +114,7 @@ function checkContents(report: DirectoryReport, path: string): Check {
   const [first] = problems;
   if (first !== undefined) {
     const more = problems.length === 1 ? "" : `, and ${problems.length - 1} more`;
-    const obstacle = obstacleOf(report);
+    const obstacle = findBlockingProblem(report);
     if (obstacle !== null) {
       const { verdict, fix } = obstacle;
       const exit = obstacle.exit === ExitCode.failed ? ExitCode.condition : obstacle.exit;
@@ -143,7 +143,7 @@ function checkNeededVersions({ log, snapshots, identity }: DirectoryReport): Che
   const end = needed.oldest === needed.newest || identity === null
     ? ""
     : "; before you delete the code of older versions, take a snapshot while the node runs: " +
-      `${snapshotFix([identity.nodeId])}`;
+      `${snapshotAdvice([identity.nodeId])}`;
   return [
     ok(
       "stored rules",

@@ -13,7 +13,7 @@ import { type Check, ok } from "../checks/check.ts";
 import { reportChecks } from "../checks/check_report.ts";
 import { checkCluster, type StoredCluster } from "./cluster_checks.ts";
 import { checkDirectory } from "./directory_checks.ts";
-import { checkOpenFiles, checkSpace, checkSync, ClockCheck } from "./machine_checks.ts";
+import { checkFsync, checkOpenFiles, checkSpace, ClockCheck } from "./machine_checks.ts";
 import { checkRevocations } from "./revocation_checks.ts";
 import { ExitCode } from "../../errors/exit_codes.ts";
 import { tlsFilesOf } from "../../tls_flags.ts";
@@ -28,18 +28,18 @@ async function checkWithTls(
   const checks = new CredentialChecks(context, (await context.runtime()).clock.wallMs());
   await checks.checkFlags(files);
   // The client cannot connect to any node if its certificate files are missing or invalid.
-  const isUsable = checks.found.every(({ exit }) =>
+  const isUsable = checks.results.every(({ exit }) =>
     exit !== ExitCode.badData && exit !== ExitCode.notFound
   );
-  if (!isUsable) return checks.found;
-  checks.found.push(...await checkCluster(context, stored));
+  if (!isUsable) return checks.results;
+  checks.results.push(...await checkCluster(context, stored));
   const statuses = await (await context.cluster()).statusOfAll(probeTimeouts(context));
   const results = statuses.filter(({ status }) => status !== null);
   for (const { id, address } of results) {
     await checks.checkServer(splitAddress(address)!, { name: `TLS of node ${id}`, files });
   }
-  const revocations = checkRevocations(results.map(({ status }) => status!), checks.revoked);
-  return [...checks.found, ...revocations];
+  const revocations = checkRevocations(results.map(({ status }) => status!), checks.revokedIds);
+  return [...checks.results, ...revocations];
 }
 
 export const doctor = declareCommand({
@@ -75,7 +75,7 @@ export const doctor = declareCommand({
       if (directory.exists) {
         checks.push(
           await checkSpace(host, data),
-          await checkSync(runtime, data, directory.isWitness),
+          await checkFsync(runtime, data, directory.isWitness),
         );
       }
     }
@@ -83,7 +83,7 @@ export const doctor = declareCommand({
     const results = files === undefined
       ? await checkCluster(context, stored)
       : await checkWithTls(context, files, stored);
-    checks.push(...results, clock.end());
+    checks.push(...results, clock.checkForJump());
     return reportChecks(checks, style);
   },
 });

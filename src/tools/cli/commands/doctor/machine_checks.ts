@@ -9,7 +9,7 @@ import type { HostProcess } from "../../../../base/runtime/process.ts";
 import { FileError, type Runtime } from "../../../../base/runtime/runtime.ts";
 import { isDiskFull } from "../../../../core/storage/storage_errors.ts";
 import { syncFile } from "../../../../core/storage/sync_file.ts";
-import { fileFailureOf } from "../../errors/file_failure.ts";
+import { findFileFailure } from "../../errors/file_failure.ts";
 import { type Check, ok, problem, warning } from "../checks/check.ts";
 
 const FREE_BYTES_LOW = 1024 ** 3;
@@ -71,7 +71,7 @@ export async function checkOpenFiles(host: HostProcess): Promise<Check> {
   return count < OPEN_FILES_LOW ? warning("open files", text, fix) : ok("open files", text);
 }
 
-export async function checkSync(
+export async function checkFsync(
   runtime: Runtime,
   directory: string,
   isWitness = false,
@@ -97,7 +97,7 @@ export async function checkSync(
     return problem("disk sync", {
       message: `cannot write and sync a test file: ${error.message}`,
       fix: isDiskFull(error)
-        ? fileFailureOf(error)?.fix ?? []
+        ? findFileFailure(error)?.fix ?? []
         : ["make sure that the node's user owns the directory, and check the disk for errors"],
     });
   }
@@ -140,7 +140,7 @@ export class ClockCheck {
     this.#startOffsetMs = this.#wallClockOffsetMs();
   }
 
-  end(): Check {
+  checkForJump(): Check {
     const driftMs = Math.abs(this.#wallClockOffsetMs() - this.#startOffsetMs);
     const watched = formatDuration(this.#runtime.clock.nowMs() - this.#startMs);
     if (driftMs <= CLOCK_DRIFT_MS) {

@@ -9,13 +9,13 @@ import {
   type HostAndPort,
   isLocalhost,
   isLoopbackHost,
-  isNameOfLoopback,
+  isLoopbackOrAlias,
   joinAddress,
   LOOPBACKS,
   splitAddress,
 } from "../../../../base/address.ts";
 import { hostNameFix } from "../../../../server/node/membership_advice.ts";
-import { sourcesFor } from "../../../../server/node/port/named_listener.ts";
+import { sourceIpsFor } from "../../../../server/node/port/named_listener.ts";
 import type { Network, Routes, Runtime } from "../../../../base/runtime/runtime.ts";
 import type { Address } from "../../../../base/types.ts";
 import { type Check, ok, problem, warning } from "../checks/check.ts";
@@ -23,7 +23,7 @@ import { type Check, ok, problem, warning } from "../checks/check.ts";
 const TIMEOUT_MS = 1_000;
 
 /** Reports nothing for a name that resolves to a non-loopback address. */
-export async function checkNames(
+export async function checkHostNames(
   { network, clock }: Pick<Runtime, "network" | "clock">,
   addresses: readonly Address[],
 ): Promise<Check[]> {
@@ -40,7 +40,7 @@ export async function checkNames(
   };
   const nodes = [...new Set(addresses)].flatMap((address) => splitAddress(address) ?? []);
   const checks = nodes.map((node) =>
-    isNameOfLoopback(node.host)
+    isLoopbackOrAlias(node.host)
       ? checkLoopbacks(network, node)
       : checkOwnHostName(node, { network, routes, nodes })
   );
@@ -97,7 +97,7 @@ async function checkOwnHostName(
   if (own.length === 0 || !own.every(isLoopbackHost)) return [];
   const text = `${host} resolves only to loopback on this machine (${own.join(", ")})`;
   const others = nodes.filter((node) => joinAddress(node) !== joinAddress({ host, port }));
-  const ways = await Promise.all(others.map((node) => sourcesFor(routes, node.host)));
+  const ways = await Promise.all(others.map((node) => sourceIpsFor(routes, node.host)));
   const sources = [...new Set(ways.flatMap((way) => way ?? []))];
   if (sources.length === 0) {
     const unknown = others.filter((_, at) => ways[at] === null).map((node) => node.host);

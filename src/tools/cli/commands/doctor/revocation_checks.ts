@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { counted, namedNodes } from "../../../../base/counted.ts";
+import { counted, formatNodeIds } from "../../../../base/counted.ts";
 import { revocationDigest } from "../../../../core/transport/revocation_digest.ts";
 import { REVOKED_FILE } from "../../../../core/transport/revocation_list.ts";
 import type { NodeStatus } from "../../../../core/wire/messages/node_status.ts";
@@ -25,7 +25,7 @@ export function checkRevocations(statuses: readonly Reported[], own: ReadonlySet
   }
   const [first] = groups.keys();
   if (first === undefined) return [];
-  const lists = [...groups].map(([list, ids]) => `${namedNodes(ids)}: ${list}`).join("; ");
+  const lists = [...groups].map(([list, ids]) => `${formatNodeIds(ids)}: ${list}`).join("; ");
   const fix = statuses.some(({ revocations }) => revocations === undefined)
     ? [COPY_FIX, "upgrade each node that does not support revocation, and start it with TLS"]
     : [COPY_FIX];

@@ -8,7 +8,7 @@ import { hostOf, isLoopbackHost } from "../../../../base/address.ts";
 import { canCommit } from "../../../../client/health/finding.ts";
 import { actionText } from "../../../../client/health/verdict_text.ts";
 import { formatDuration } from "../../../../core/config/units.ts";
-import { counted, namedNodes } from "../../../../base/counted.ts";
+import { counted, formatNodeIds } from "../../../../base/counted.ts";
 import type { Address } from "../../../../base/types.ts";
 import type { HealthVerdict } from "../../../../core/wire/messages/health_verdict.ts";
 import type { NodeStatus } from "../../../../core/wire/messages/node_status.ts";
@@ -45,7 +45,9 @@ function checkColocation({ members, witness }: ClusterView): Check[] {
     member.id !== id && normalizedHost(member.address) === normalizedHost(address)
   );
   if (beside.length === 0) return [];
-  const message = `node ${id} is on the same machine as ${namedNodes(beside.map(({ id }) => id))}`;
+  const message = `node ${id} is on the same machine as ${
+    formatNodeIds(beside.map(({ id }) => id))
+  }`;
   return [
     warning(NAME, `${message}: if that machine fails, they fail together`, [
       "move the witness to a separate machine",

@@ -11,8 +11,8 @@
 import { IMPORT_HELD_BYTES_MAX, IMPORT_INFLIGHT_LEASES_MAX } from "../../../../base/limits.ts";
 import {
   endOfRange,
-  keyRange,
   prefixRange,
+  singleKeyRange,
 } from "../../../../core/state_machine/key_value/key_range.ts";
 import { responseBytes } from "../../../../core/state_machine/key_value/key_value_range.ts";
 import type { Index } from "../../../../base/types.ts";
@@ -24,7 +24,7 @@ import { LeaseCopies } from "./lease_copies.ts";
 import { PutWindow } from "./put_window.ts";
 
 export class EtcdImport {
-  readonly window = new PutWindow();
+  readonly putWindow = new PutWindow();
   readonly #source: EtcdSource;
   readonly #cluster: Cluster;
   readonly #timeoutMs: number;
@@ -40,8 +40,8 @@ export class EtcdImport {
     this.#leaseCopies = new LeaseCopies(cluster, { timeoutMs });
   }
 
-  get expired(): number {
-    return this.#leaseCopies.expired;
+  get expiredKeyCount(): number {
+    return this.#leaseCopies.expiredKeyCount;
   }
 
   /** Includes leases that an earlier import created. */
@@ -61,10 +61,10 @@ export class EtcdImport {
         progress(this.#lastKeyNumber);
       }
     } finally {
-      await this.window.settled();
+      await this.putWindow.drain();
     }
-    if (prefix.length > 0 || this.window.failure !== null) return;
-    await this.#copyLeases(await this.#source.leases());
+    if (prefix.length > 0 || this.putWindow.failure !== null) return;
+    await this.#copyLeases(await this.#source.listLeaseIds());
   }
 
   async *#pagesWithLeasedKeysLast(keys: KvKeys): AsyncGenerator<readonly KeyValue[], void> {
@@ -83,7 +83,7 @@ export class EtcdImport {
     }
     yield* buffered;
     if (first === null) return;
-    const rest = { key: first, end: endOfRange(keyRange(last))! };
+    const rest = { key: first, end: endOfRange(singleKeyRange(last))! };
     for await (const page of this.#source.pages(rest)) {
       yield page.filter(({ lease }) => lease !== 0n);
     }
@@ -107,21 +107,21 @@ export class EtcdImport {
   }
 
   async #put({ key, value, lease }: KeyValue): Promise<boolean> {
-    const number = this.#lastKeyNumber += 1;
+    const recordNumber = this.#lastKeyNumber += 1;
     const leaseId = lease === 0n ? 0 : this.#leaseIdsByEtcdId.get(lease) ?? null;
     if (leaseId === null) {
-      this.#leaseCopies.expired += 1;
+      this.#leaseCopies.expiredKeyCount += 1;
       return true;
     }
     if (leaseId !== 0) {
-      return await this.#leaseCopies.put(this.window, { number, key, value, leaseId });
+      return await this.#leaseCopies.put(this.putWindow, { recordNumber, key, value, leaseId });
     }
     const send = () => this.#cluster.keyValue.put(key, value, { timeoutMs: this.#timeoutMs });
-    return await this.window.add({ number, key, bytes: key.length + value.length, send });
+    return await this.putWindow.add({ recordNumber, key, bytes: key.length + value.length, send });
   }
 
   async #copyLease(etcdId: bigint): Promise<void> {
-    const { ttl, grantedTtl } = await this.#source.lease(etcdId);
+    const { ttl, grantedTtl } = await this.#source.fetchLeaseTtl(etcdId);
     // etcd truncates the remaining time to whole seconds, so add one second.
     const time = { ttlMs: 1000 * grantedTtl, remainingMs: 1000 * (ttl + 1) };
     const id = ttl < 0 ? null : await this.#leaseCopies.grant(etcdId, time);

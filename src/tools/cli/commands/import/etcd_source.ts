@@ -8,7 +8,7 @@ import { joinAddress } from "../../../../base/address.ts";
 import { ETCD_PAGE_BYTES, ETCD_RESPONSE_BYTES_MAX } from "../../../../base/limits.ts";
 import type { HttpReply, HttpRequestOptions } from "../../../../base/runtime/process.ts";
 import { NetworkError } from "../../../../base/runtime/runtime.ts";
-import { endOfRange, keyRange } from "../../../../core/state_machine/key_value/key_range.ts";
+import { endOfRange, singleKeyRange } from "../../../../core/state_machine/key_value/key_range.ts";
 import {
   AuthenticateRequest,
   AuthenticateResponse,
@@ -66,7 +66,7 @@ export class EtcdSource {
   }
 
   /** Throws unless the address belongs to a reachable etcd of version 3.4 or later. */
-  async check(): Promise<void> {
+  async checkVersion(): Promise<void> {
     const reply = await this.#httpRequest("/version");
     const version = /"etcdserver":\s*"(\d+)\.(\d+)[^"]*"/.exec(reply.text);
     if (version === null) {
@@ -91,7 +91,7 @@ export class EtcdSource {
   }
 
   /** Returns the number of keys in the range, and sets `revision` to etcd's current revision. */
-  async count(keys: KvKeys): Promise<number> {
+  async countKeys(keys: KvKeys): Promise<number> {
     const { count, header } = await this.#range({ ...toEtcdRange(keys), countOnly: true });
     this.revision = header?.revision ?? 0;
     return count;
@@ -104,7 +104,7 @@ export class EtcdSource {
       const { kvs, more } = await this.#fetchPage(rest);
       if (kvs.length > 0) yield kvs;
       if (!more || kvs.length === 0) return;
-      rest = { ...rest, key: endOfRange(keyRange(kvs.at(-1)!.key))! };
+      rest = { ...rest, key: endOfRange(singleKeyRange(kvs.at(-1)!.key))! };
       const bytes = kvs.reduce((sum, { key, value }) => sum + key.length + value.length, 0);
       const fitting = Math.ceil(ETCD_PAGE_BYTES * kvs.length / bytes);
       this.#keysPerPage = Math.max(1, Math.min(fitting, 4 * this.#keysPerPage, KEYS_MAX));
@@ -112,12 +112,12 @@ export class EtcdSource {
   }
 
   /** The TTLs are in seconds. The remaining TTL is negative if the lease no longer exists. */
-  lease(id: bigint): Promise<LeaseTimeToLiveResponse> {
+  fetchLeaseTtl(id: bigint): Promise<LeaseTimeToLiveResponse> {
     const [request, response] = [LeaseTimeToLiveRequest, LeaseTimeToLiveResponse];
     return this.#callEtcdApi("lease/timetolive", { request, response }, { id });
   }
 
-  async leases(): Promise<readonly bigint[]> {
+  async listLeaseIds(): Promise<readonly bigint[]> {
     const [request, response] = [LeaseLeasesRequest, LeaseLeasesResponse];
     const { leases } = await this.#callEtcdApi("lease/leases", { request, response }, {});
     return leases.map(({ id }) => id);

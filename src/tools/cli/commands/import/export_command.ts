@@ -14,14 +14,14 @@ import { keyDocument } from "./key_line.ts";
 import { startsWithBytes, toBytes } from "../../bytes_text.ts";
 import { type CommandContext, declareCommand } from "../../command.ts";
 import { BROKEN_PIPE_EXIT } from "../../errors/exit_codes.ts";
-import { openDownload, stateOf } from "../snapshot/open_download.ts";
+import { openDownload, streamMachineState } from "../snapshot/open_download.ts";
 import { readSnapshotFile } from "../snapshot/snapshot_contents.ts";
 import type { JsonObject } from "../../format/json.ts";
 import { withProgress } from "../../output/progress_bar.ts";
 import { interruptible } from "../../terminal.ts";
 import { refuseWitnessSnapshot } from "../../../../core/storage/directory/witness_files.ts";
 
-interface Exported {
+interface ExportSummary {
   /** Number of printed keys, or null if the output pipe closed early. */
   readonly keys: number | null;
   readonly index: number;
@@ -34,7 +34,7 @@ async function printExportedKeys(
   batches: AsyncIterable<readonly ExportedItem[]>,
   prefix: Uint8Array,
 ): Promise<number | null> {
-  const sink = context.items();
+  const sink = context.itemPrinter();
   let keys = 0;
   for await (const items of batches) {
     for (const item of items) {
@@ -44,17 +44,17 @@ async function printExportedKeys(
       keys += 1;
       if (sink.isFull) await sink.flush();
     }
-    if (sink.isAbandoned) return null;
+    if (sink.isPipeClosed) return null;
   }
   await sink.flush();
-  return sink.isAbandoned ? null : keys;
+  return sink.isPipeClosed ? null : keys;
 }
 
-async function exportCluster(context: CommandContext, prefix: Uint8Array): Promise<Exported> {
+async function exportCluster(context: CommandContext, prefix: Uint8Array): Promise<ExportSummary> {
   const download = await openDownload(context);
   const { source } = download;
   const keys = await withProgress(context, `exporting from ${source.address}`, (progress) => {
-    const batches = exportKeyValues(stateOf(download, progress));
+    const batches = exportKeyValues(streamMachineState(download, progress));
     return interruptible(
       context,
       () => printExportedKeys(context, batches, prefix),
@@ -68,7 +68,7 @@ async function exportFile(
   context: CommandContext,
   file: string,
   prefix: Uint8Array,
-): Promise<Exported> {
+): Promise<ExportSummary> {
   const runtime = await context.runtime();
   return await readSnapshotFile(context, file, async (path) => {
     // Verify the whole file first, so that no keys are printed from a corrupt snapshot.

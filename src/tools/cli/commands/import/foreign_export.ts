@@ -10,7 +10,7 @@ import { UsageError } from "../../../../core/config/usage_error.ts";
 import { IMPORT_FRAME_BYTES_MAX, IMPORT_LINE_BYTES_MAX } from "../../../../base/limits.ts";
 import { findRoundedNumber } from "../../../../base/json_source.ts";
 import { isJsonObject, type Json, type JsonObject } from "../../format/json.ts";
-import { bytesOf, checkSizes, type ImportedItem, parseObject } from "./key_line.ts";
+import { checkSizes, decodeBytesField, type ImportedItem, parseObject } from "./key_line.ts";
 
 /** `bytes` is null if the document is malformed or truncated at this point. */
 export interface ListElement {
@@ -46,7 +46,7 @@ class ListScanner {
   }
 
   /** Consumes the next byte. Returns false if the input cannot be a Consul or etcd export. */
-  take(byte: number): boolean {
+  consumeByte(byte: number): boolean {
     if (this.#isInString) {
       if (this.#isEscaped) this.#isEscaped = false;
       else if (byte === BACKSLASH) this.#isEscaped = true;
@@ -102,7 +102,7 @@ function isObjectArray(elements: Json): boolean {
 }
 
 /** Yields the array elements of one or more concatenated documents. */
-export async function* splitList(
+export async function* splitJsonArray(
   chunks: AsyncIterable<Uint8Array>,
 ): AsyncGenerator<ListElement, void> {
   const scanner = new ListScanner();
@@ -113,7 +113,7 @@ export async function* splitList(
     let start = 0;
     for (let at = 0; at < chunk.length; at += 1) {
       const wasInElement = scanner.isInElement;
-      if (!scanner.take(chunk[at]!)) return yield { bytes: null, endBytes: before + at };
+      if (!scanner.consumeByte(chunk[at]!)) return yield { bytes: null, endBytes: before + at };
       if (scanner.isInElement === wasInElement) continue;
       if (!wasInElement) start = at;
       else {
@@ -147,15 +147,15 @@ export function parseConsulKey(text: string): ImportedItem {
   if (flags === undefined) {
     // Report a long number first, because the jq command below would round it.
     if (findRoundedNumber(text) !== undefined) {
-      bytesOf(document, { field: "key", encoding: "", source: text });
-      bytesOf(document, { field: "value", encoding: "", source: text });
+      decodeBytesField(document, { field: "key", encoding: "", source: text });
+      decodeBytesField(document, { field: "value", encoding: "", source: text });
     }
     throw new UsageError(
       'it has no "flags" field, which a Consul export always has; if the list holds raft ' +
         'export records, convert it to lines: jq -c ".[]"',
     );
   }
-  const key = bytesOf(document, { field: "key", encoding: "", source: text });
+  const key = decodeBytesField(document, { field: "key", encoding: "", source: text });
   const value = decodeBase64Field(document, { field: "value", source: text });
   checkSizes({ key, value });
   const hadLease = (document["session"] ?? null) !== null;
@@ -181,5 +181,9 @@ function decodeBase64Field(
   { field, source }: { readonly field: string; readonly source: string },
 ): Uint8Array {
   const text = document[field] ?? "";
-  return bytesOf({ [field]: text, encoding: "base64" }, { field, encoding: "encoding", source });
+  return decodeBytesField({ [field]: text, encoding: "base64" }, {
+    field,
+    encoding: "encoding",
+    source,
+  });
 }

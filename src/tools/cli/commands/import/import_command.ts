@@ -26,16 +26,16 @@ import { refuseEtcdDirectory } from "../../../../core/storage/directory/etcd_dir
 import { raiseRevision } from "./revision_raise.ts";
 import { type CommandContext, type CommandResult, declareCommand } from "../../command.ts";
 import { counted } from "../../../../base/counted.ts";
-import { reportError } from "../../errors/error_report.ts";
+import { toErrorReport } from "../../errors/error_report.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 import { withProgress } from "../../output/progress_bar.ts";
-import { standardInputOf } from "../../terminal.ts";
+import { requireStandardInput } from "../../terminal.ts";
 
-interface Import {
+interface ImportState {
   readonly window: PutWindow;
-  readonly unit: ImportFile["unit"];
+  readonly recordNoun: ImportFile["recordNoun"];
   /** Recreates the leases whose ids were chosen by etcd clients. */
-  readonly copies: LeaseCopies;
+  readonly leaseCopies: LeaseCopies;
   /** Number of keys whose lease was not recreated. */
   leases: number;
   /** Number of keys whose Consul flags were dropped. */
@@ -50,7 +50,7 @@ interface Import {
 async function sendRecords(
   context: CommandContext,
   { file, above }: { readonly file: string; readonly above: number | undefined },
-): Promise<Import> {
+): Promise<ImportState> {
   const { host, globals: { timeoutMs, yes: allowEmpty } } = context;
   const cluster = await context.cluster();
   const { keyValue } = cluster;
@@ -58,23 +58,32 @@ async function sendRecords(
   const isInput = file === "-";
   if (!isInput) await refuseEtcdDirectory(files, file);
   const chunks = isInput
-    ? standardInputOf(host, ["pass a file name, or redirect standard input: raft import < FILE"])
+    ? requireStandardInput(host, [
+      "pass a file name, or redirect standard input: raft import < FILE",
+    ])
     : host.files.chunks(file);
   const totalBytes = isInput ? 0 : await files.size(file) ?? 0;
-  const { unit, records, revision: source } = await openImport(chunks, { allowEmpty });
-  const copies = new LeaseCopies(cluster, { timeoutMs });
+  const { recordNoun, records, revision: source } = await openImport(chunks, { allowEmpty });
+  const leaseCopies = new LeaseCopies(cluster, { timeoutMs });
   const window = new PutWindow();
   const counts = { leases: 0, flags: 0 };
-  const result: Import = { window, unit, copies, ...counts, revisionNotes: null, badRecord: null };
+  const result: ImportState = {
+    window,
+    recordNoun,
+    leaseCopies,
+    ...counts,
+    revisionNotes: null,
+    badRecord: null,
+  };
   await withProgress(context, "importing", async (progress) => {
     let number = 1;
     try {
       for await (const record of records) {
         number = record.number;
-        const { key, value, ttlMs, etcdLease, hadLease, hadFlags } = record.read();
+        const { key, value, ttlMs, etcdLease, hadLease, hadFlags } = record.parse();
         // Parse the first record before this, so that a file in the wrong format changes nothing.
         result.revisionNotes ??= await raiseRevision(context, { source, above });
-        const leaseId = etcdLease && await copies.grantIfPossible(etcdLease.etcdId, {
+        const leaseId = etcdLease && await leaseCopies.grantIfPossible(etcdLease.etcdId, {
           ttlMs: etcdLease.ttlMs,
           remainingMs: ttlMs!,
         }).catch((error) => {
@@ -87,8 +96,8 @@ async function sendRecords(
         const send = () => keyValue.put(key, value, { timeoutMs, ...lifetime });
         const bytes = key.length + value.length;
         const isSent = leaseId === null
-          ? await window.add({ number, key, bytes, send })
-          : await copies.put(window, { number, key, value, leaseId });
+          ? await window.add({ recordNumber: number, key, bytes, send })
+          : await leaseCopies.put(window, { recordNumber: number, key, value, leaseId });
         if (!isSent) break;
         if (totalBytes > 0) progress(record.endBytes, totalBytes);
         // If the input cannot be decoded from here on, the error belongs to the next record.
@@ -99,21 +108,21 @@ async function sendRecords(
       if (!(error instanceof UsageError)) throw error;
       result.badRecord = { number, fault: error };
     } finally {
-      await window.settled();
+      await window.drain();
     }
   });
   return result;
 }
 
 function importNotes(
-  { unit, copies: { expired }, leases, flags, revisionNotes }: Import,
+  { recordNoun, leaseCopies: { expiredKeyCount }, leases, flags, revisionNotes }: ImportState,
 ): string[] {
-  const time = unit === "line"
+  const time = recordNoun === "line"
     ? "and now have a TTL equal to the remaining lease time"
     : "whose TTL is not in the file: these keys no longer expire";
   return [
     ...(leases === 0 ? [] : [`${leases} of the keys belonged to leases, ${time}`]),
-    ...expiredLeaseNote(expired),
+    ...expiredLeaseNote(expiredKeyCount),
     ...(flags === 0 ? [] : [`${flags} of the keys had Consul flags, which were not imported`]),
     ...revisionNotes ?? [],
   ];
@@ -175,7 +184,7 @@ async function openEtcd({ host }: CommandContext, flags: EtcdFlags): Promise<Etc
     // Strip the trailing newline that editors add to the password file.
     user: name === undefined ? undefined : { name, password: password.replace(/\r?\n$/, "") },
   });
-  await source.check();
+  await source.checkVersion();
   return source;
 }
 
@@ -185,7 +194,7 @@ async function importFromEtcd(context: CommandContext, flags: EtcdFlags): Promis
   const copy = new EtcdImport(source, await context.cluster(), { timeoutMs });
   const prefix = new TextEncoder().encode(flags.prefix ?? "");
   const show = (count: number): string => counted(count, "key");
-  const count = await source.count(prefixRange(prefix));
+  const count = await source.countKeys(prefixRange(prefix));
   const revisionNotes = await raiseRevision(context, {
     source: source.revision,
     above: flags.above,
@@ -198,20 +207,20 @@ async function importFromEtcd(context: CommandContext, flags: EtcdFlags): Promis
       show,
     );
   } catch (error) {
-    if (copy.window.applied === 0) throw error;
+    if (copy.putWindow.appliedCount === 0) throw error;
     throw partialImportError(error, {
       what: "the import is incomplete",
-      keys: copy.window.applied,
+      keys: copy.putWindow.appliedCount,
     });
   }
-  const { applied: keys, failure } = copy.window;
+  const { appliedCount: keys, failure } = copy.putWindow;
   if (failure !== null) {
     throw partialImportError(failure.error, {
       what: `key ${failure.number} was not imported`,
       keys,
     });
   }
-  const { leaseCount: leases, expired } = copy;
+  const { leaseCount: leases, expiredKeyCount: expired } = copy;
   const copied = `${counted(keys, "key")} and ${counted(leases, "lease")}`;
   return {
     document: { keys, leases, expired, etcdRevision: source.revision },
@@ -224,7 +233,7 @@ function partialImportError(
   error: unknown,
   { what, keys }: { readonly what: string; readonly keys: number },
 ): CommandFailure {
-  const report = reportError(error, { isWrite: true });
+  const report = toErrorReport(error, { isWrite: true });
   return new CommandFailure(`${what}: ${report.message}`, {
     exit: report.exit,
     applied: keys > 0 ? "unknown" : report.applied,
@@ -244,30 +253,33 @@ function expiredLeaseNote(expired: number): string[] {
     : [`skipped ${counted(expired, "key")} whose lease expired during the import`];
 }
 
-function checkComplete({ window, unit, badRecord }: Import): void {
-  const { applied, failure } = window;
-  const count = `${counted(applied, "key")} ${applied === 1 ? "was" : "were"} imported`;
+function checkComplete({ window, recordNoun, badRecord }: ImportState): void {
+  const { appliedCount, failure } = window;
+  const count = `${counted(appliedCount, "key")} ${appliedCount === 1 ? "was" : "were"} imported`;
   const again = "import the whole file again; this is safe, because it writes the same values";
   if (failure !== null) {
-    const report = reportError(failure.error, { isWrite: true });
-    throw new CommandFailure(`${unit} ${failure.number} was not imported: ${report.message}`, {
-      exit: report.exit,
-      applied: applied > 0 ? "unknown" : report.applied,
-      why: [...report.why, `${count}; some later ${unit}s may also have been written`],
-      fix: [...(failure.error instanceof CommandFailure ? failure.error.fix : []), again],
-      isRetryable: report.retryable,
-      ...(failure.error instanceof Error ? { cause: failure.error } : {}),
-    });
+    const report = toErrorReport(failure.error, { isWrite: true });
+    throw new CommandFailure(
+      `${recordNoun} ${failure.number} was not imported: ${report.message}`,
+      {
+        exit: report.exit,
+        applied: appliedCount > 0 ? "unknown" : report.applied,
+        why: [...report.why, `${count}; some later ${recordNoun}s may also have been written`],
+        fix: [...(failure.error instanceof CommandFailure ? failure.error.fix : []), again],
+        isRetryable: report.retryable,
+        ...(failure.error instanceof Error ? { cause: failure.error } : {}),
+      },
+    );
   }
   if (badRecord === null) return;
-  throw new CommandFailure(`${unit} ${badRecord.number} cannot be imported`, {
+  throw new CommandFailure(`${recordNoun} ${badRecord.number} cannot be imported`, {
     exit: ExitCode.usage,
-    applied: applied > 0 ? "unknown" : "no",
+    applied: appliedCount > 0 ? "unknown" : "no",
     why: [
       badRecord.fault.message,
-      applied === 0 ? "nothing was imported" : `${count} before that ${unit}`,
+      appliedCount === 0 ? "nothing was imported" : `${count} before that ${recordNoun}`,
     ],
-    fix: [`fix that ${unit}, then ${again}`],
+    fix: [`fix that ${recordNoun}, then ${again}`],
     cause: badRecord.fault,
   });
 }
@@ -324,7 +336,7 @@ export const importKeys = declareCommand({
     const file = named ?? "-";
     const result = await sendRecords(context, { file, above });
     checkComplete(result);
-    const { window: { applied: keys }, leases, flags } = result;
+    const { window: { appliedCount: keys }, leases, flags } = result;
     return {
       document: { keys, leases, flags },
       text: `imported ${counted(keys, "key")}`,

@@ -10,10 +10,10 @@ import { UsageError } from "../../../../core/config/usage_error.ts";
 import { IMPORT_HELD_BYTES_MAX } from "../../../../base/limits.ts";
 import { toText } from "../../../../base/runtime/escaped_text.ts";
 import { INTEGER_MAX } from "../../../../base/types.ts";
-import { parseConsulKey, parseEtcdKey, splitList } from "./foreign_export.ts";
+import { parseConsulKey, parseEtcdKey, splitJsonArray } from "./foreign_export.ts";
 import { type ImportedItem, parseKeyLine } from "./key_line.ts";
 import { type KeyMap, readKeyMap } from "./key_map.ts";
-import { MAGIC_BYTES, refuseBinary, refuseText } from "../snapshot/wrong_format.ts";
+import { MAGIC_BYTES, refuseBinary, refuseNonJson } from "../snapshot/wrong_format.ts";
 import { numberLines } from "./number_lines.ts";
 
 /** One line of the input, or one key of a JSON document. */
@@ -22,12 +22,12 @@ export interface ImportRecord {
   /** Byte offset of the record's end, for the progress bar. */
   readonly endBytes: number;
   /** Throws a {@linkcode UsageError} if the record is invalid. */
-  readonly read: () => ImportedItem;
+  readonly parse: () => ImportedItem;
 }
 
 export interface ImportFile {
   /** The word that messages use for one record. */
-  readonly unit: "line" | "key";
+  readonly recordNoun: "line" | "key";
   readonly records: AsyncIterable<ImportRecord>;
   /** The revision in the header of an etcd export. */
   readonly revision?: number | undefined;
@@ -70,19 +70,23 @@ export async function openImport(
   const text = encoding === undefined ? all : toUtf8(all, encoding);
   const { head, all: records } = await peekHead(text, (head) => !UNDECIDED.test(head));
   if (CONSUL.test(head)) {
-    return { unit: "key", records: recordsFromJsonList(records, parseConsulKey) };
+    return { recordNoun: "key", records: recordsFromJsonList(records, parseConsulKey) };
   }
   if (ETCD.test(head)) {
     const { head: opening, all: list } = await peekHead(records, (head) => head.includes('"kvs"'));
     const digits = ETCD_REVISION.exec(opening)?.[1];
     const revision = digits === undefined ? undefined : Math.min(Number(digits), INTEGER_MAX);
     const keys = recordsFromJsonList(list, parseEtcdKey);
-    return { unit: "key", records: allowEmpty ? keys : await rejectKeysOnlyExport(keys), revision };
+    return {
+      recordNoun: "key",
+      records: allowEmpty ? keys : await rejectKeysOnlyExport(keys),
+      revision,
+    };
   }
-  refuseText(head);
+  refuseNonJson(head);
   const { chunks: again, map } = await readKeyMap(records);
-  if (map === null) return { unit: "line", records: recordsFromLines(again) };
-  return { unit: "key", records: recordsFromKeyMap(map) };
+  if (map === null) return { recordNoun: "line", records: recordsFromLines(again) };
+  return { recordNoun: "key", records: recordsFromKeyMap(map) };
 }
 
 /**
@@ -103,7 +107,7 @@ async function rejectKeysOnlyExport(
     if (!isGood) held.length = 0;
     held.push(record);
     heldBytes = record.endBytes;
-    if (isGood && record.read().value.length === 0) continue;
+    if (isGood && record.parse().value.length === 0) continue;
     return (async function* () {
       yield* held;
       yield* records;
@@ -121,9 +125,9 @@ async function rejectKeysOnlyExport(
   });
 }
 
-function isValidRecord({ read }: ImportRecord): boolean {
+function isValidRecord({ parse }: ImportRecord): boolean {
   try {
-    read();
+    parse();
     return true;
   } catch (error) {
     if (error instanceof UsageError) return false;
@@ -178,17 +182,17 @@ async function* recordsFromLines(
   chunks: AsyncIterable<Uint8Array>,
 ): AsyncGenerator<ImportRecord, void> {
   for await (const { number, text, fault, endBytes } of numberLines(chunks)) {
-    const read = (): ImportedItem => {
+    const parse = (): ImportedItem => {
       if (fault !== null) throw new UsageError(fault);
       return parseKeyLine(text);
     };
-    yield { number, endBytes, read };
+    yield { number, endBytes, parse };
   }
 }
 
 async function* recordsFromKeyMap({ items, bytes }: KeyMap): AsyncGenerator<ImportRecord, void> {
   for (const [at, item] of items.entries()) {
-    yield { number: at + 1, endBytes: bytes * (at + 1) / items.length, read: () => item };
+    yield { number: at + 1, endBytes: bytes * (at + 1) / items.length, parse: () => item };
   }
 }
 
@@ -197,7 +201,7 @@ async function* recordsFromJsonList(
   parse: (text: string) => ImportedItem,
 ): AsyncGenerator<ImportRecord, void> {
   let number = 0;
-  for await (const { bytes, endBytes } of splitList(chunks)) {
+  for await (const { bytes, endBytes } of splitJsonArray(chunks)) {
     number += 1;
     const read = (): ImportedItem => {
       if (bytes === null) {
@@ -209,6 +213,6 @@ async function* recordsFromJsonList(
       if (text === null) throw new UsageError("it is not UTF-8");
       return parse(text);
     };
-    yield { number, endBytes, read };
+    yield { number, endBytes, parse: read };
   }
 }

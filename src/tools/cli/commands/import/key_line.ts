@@ -9,7 +9,7 @@ import { KEY_BYTES_MAX, TTL_MS_MAX, VALUE_BYTES_MAX } from "../../../../base/lim
 import type { ExportedItem } from "../../../../core/state_machine/key_value/export_key_values.ts";
 import { formatEtcdId, parseEtcdId } from "../../../../core/wire/messages/etcd_id.ts";
 import { fromBase64, keyFields, toBytes, valueFields } from "../../bytes_text.ts";
-import { sourceOfMember } from "../../../../base/json_source.ts";
+import { jsonSourceAt } from "../../../../base/json_source.ts";
 import { isJsonObject, type Json, type JsonObject } from "../../format/json.ts";
 
 export interface ImportedItem {
@@ -61,8 +61,8 @@ export function parseKeyLine(line: string): ImportedItem {
     const hint = near === undefined ? "" : `: did you mean "${near}"?`;
     throw new UsageError(`it has an unknown field "${field}"${hint}`);
   }
-  const key = bytesOf(document, { field: "key", encoding: "keyEncoding", source: line });
-  const value = bytesOf(document, { field: "value", encoding: "encoding", source: line });
+  const key = decodeBytesField(document, { field: "key", encoding: "keyEncoding", source: line });
+  const value = decodeBytesField(document, { field: "value", encoding: "encoding", source: line });
   checkSizes({ key, value });
   const ttlMs = document["ttlMs"] ?? null;
   const lease = document["lease"] ?? null;
@@ -76,20 +76,20 @@ export function parseKeyLine(line: string): ImportedItem {
   return { key, value, ttlMs, etcdLease, hadLease, hadFlags: false };
 }
 
-interface Member {
+interface JsonMember {
   readonly source: string;
   readonly path: readonly string[];
 }
 
 /** Quotes the original text of a value, because parsing can round a number. */
-function jsonMemberText({ source, path }: Member): string {
-  const text = sourceOfMember(source, path) ?? "missing";
+function jsonMemberText({ source, path }: JsonMember): string {
+  const text = jsonSourceAt(source, path) ?? "missing";
   return text.length > SHOWN_MAX ? `${text.slice(0, SHOWN_MAX)}…` : text;
 }
 
 function checkTtl(
   ttlMs: Json | undefined,
-  member: Member & { readonly name: string },
+  member: JsonMember & { readonly name: string },
 ): asserts ttlMs is number {
   const isValid = typeof ttlMs === "number" && Number.isSafeInteger(ttlMs) && ttlMs >= 1;
   if (isValid && ttlMs <= TTL_MS_MAX) return;
@@ -143,7 +143,7 @@ interface FieldOptions {
 }
 
 /** Decodes a string field as UTF-8 or base64. Throws a `UsageError` if it is missing or invalid. */
-export function bytesOf(
+export function decodeBytesField(
   document: JsonObject,
   { field, encoding, source }: FieldOptions,
 ): Uint8Array {

@@ -13,7 +13,7 @@ import { describeJsonFault } from "../../../../base/json_fault.ts";
 import { findRoundedNumber } from "../../../../base/json_source.ts";
 import { isJsonObject, type JsonObject } from "../../format/json.ts";
 import { LINE_END } from "../../terminal.ts";
-import { bytesOf, checkSizes, type ImportedItem } from "./key_line.ts";
+import { checkSizes, decodeBytesField, type ImportedItem } from "./key_line.ts";
 
 export interface KeyMap {
   readonly items: readonly ImportedItem[];
@@ -87,7 +87,9 @@ function parseMapEntry(
   }
   try {
     const texts = { key: name, value };
-    const [key, bytes] = ["key", "value"].map((field) => bytesOf(texts, { field, encoding: "" }));
+    const [key, bytes] = ["key", "value"].map((field) =>
+      decodeBytesField(texts, { field, encoding: "" })
+    );
     const item = { key: key!, value: bytes! };
     checkSizes(item);
     return { ...item, ttlMs: null, etcdLease: null, hadLease: false, hadFlags: false };

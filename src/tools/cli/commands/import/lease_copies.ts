@@ -21,7 +21,7 @@ export interface LeaseTime {
 }
 
 export interface LeasedKey {
-  readonly number: number;
+  readonly recordNumber: number;
   readonly key: Uint8Array;
   readonly value: Uint8Array;
   readonly leaseId: Index;
@@ -29,7 +29,7 @@ export interface LeasedKey {
 
 export class LeaseCopies {
   /** Number of keys that were skipped because their lease expired before they were copied. */
-  expired = 0;
+  expiredKeyCount = 0;
   readonly #cluster: Cluster;
   readonly #timeoutMs: number;
   readonly #grantedLeaseIds = new Map<bigint, Index | null>();
@@ -82,18 +82,18 @@ export class LeaseCopies {
    * Counts the key as expired if its lease no longer exists. Returns false if an earlier put has
    * failed.
    */
-  async put(window: PutWindow, { number, key, value, leaseId }: LeasedKey): Promise<boolean> {
+  async put(window: PutWindow, { recordNumber, key, value, leaseId }: LeasedKey): Promise<boolean> {
     const lifetime = { type: "lease", leaseId } as const;
     const send = async (): Promise<void> => {
       try {
         await this.#cluster.keyValue.put(key, value, { timeoutMs: this.#timeoutMs, lifetime });
       } catch (error) {
         if (!(error instanceof LeaseNotFoundError)) throw error;
-        this.expired += 1;
-        window.applied -= 1;
+        this.expiredKeyCount += 1;
+        window.appliedCount -= 1;
       }
     };
-    return await window.add({ number, key, bytes: key.length + value.length, send });
+    return await window.add({ recordNumber, key, bytes: key.length + value.length, send });
   }
 
   async #listExistingLeases(): Promise<ReadonlyMap<string, Index>> {

@@ -10,7 +10,7 @@ import { toByteString } from "../../../../core/state_machine/byte_string.ts";
 
 /** `number` is the position of the record in the input. */
 export interface LinePut {
-  readonly number: number;
+  readonly recordNumber: number;
   readonly key: Uint8Array;
   readonly bytes: number;
   readonly send: () => Promise<unknown>;
@@ -18,7 +18,7 @@ export interface LinePut {
 
 export class PutWindow {
   /** Number of successful puts. */
-  applied = 0;
+  appliedCount = 0;
   /** The failed put with the lowest record number. */
   failure: { readonly number: number; readonly error: unknown } | null = null;
   readonly #inFlight = new Map<string, Promise<void>>();
@@ -37,10 +37,10 @@ export class PutWindow {
     if (this.failure !== null) return false;
     this.#inFlightBytes += put.bytes;
     const sent = put.send().then(() => {
-      this.applied += 1;
+      this.appliedCount += 1;
     }, (error) => {
-      const isFirst = this.failure === null || put.number < this.failure.number;
-      if (isFirst) this.failure = { number: put.number, error };
+      const isFirst = this.failure === null || put.recordNumber < this.failure.number;
+      if (isFirst) this.failure = { number: put.recordNumber, error };
     }).then(() => {
       this.#inFlightBytes -= put.bytes;
       this.#inFlight.delete(key);
@@ -49,7 +49,7 @@ export class PutWindow {
     return true;
   }
 
-  async settled(): Promise<void> {
+  async drain(): Promise<void> {
     await Promise.all(this.#inFlight.values());
   }
 

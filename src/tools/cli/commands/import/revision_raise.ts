@@ -6,7 +6,7 @@
  *
  * @module
  */
-import { resultOf } from "../../../../client/key_value/key_value_response.ts";
+import { expectResult } from "../../../../client/key_value/key_value_response.ts";
 import { explainNewerCommand } from "../../../../client/key_value/key_value_client.ts";
 import { DeniedError, InvalidRequestError, RefusedError } from "../../../../base/errors.ts";
 import { REVISION_ABOVE_MAX, REVISION_LEAP } from "../../../../base/limits.ts";
@@ -25,7 +25,7 @@ const EARLIER_BACKUPS = "after such a large jump in revisions, restoring an earl
   "raft snapshot restore --above";
 
 /** The revisions that the cluster's revision must exceed. */
-export interface OtherRevisions {
+export interface RevisionsToExceed {
   /** Undefined if the keys are not from etcd. */
   readonly source: Index | undefined;
   /** The value of `--above`. */
@@ -41,7 +41,7 @@ export interface OtherRevisions {
  */
 export async function raiseRevision(
   context: CommandContext,
-  other: OtherRevisions,
+  other: RevisionsToExceed,
 ): Promise<string[]> {
   if (other.source === undefined && other.above === undefined) return [];
   const above = Math.max(other.source ?? 0, other.above ?? 0);
@@ -67,7 +67,7 @@ export async function raiseRevision(
   const cluster = await context.cluster();
   try {
     const proposed = cluster.propose(command, { timeoutMs: context.globals.timeoutMs });
-    const { revision } = resultOf(await proposed.catch(explainNewerCommand), "history");
+    const { revision } = expectResult(await proposed.catch(explainNewerCommand), "history");
     if (!isFarAbove(revision, above)) return kept("the store already had keys before the import");
     if (revision !== above + REVISION_LEAP) return [];
     const raised =

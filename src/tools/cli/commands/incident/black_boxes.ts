@@ -13,7 +13,7 @@ import { BadDataError, ProtocolError, RaftError } from "../../../../base/errors.
 import type { RecorderData } from "../../../incident/make_incident.ts";
 import { BLACK_BOX_BYTES_MAX } from "../../../../base/limits.ts";
 import { BLACK_BOX_FILE } from "../../../../core/storage/directory/data_directory.ts";
-import { isMissing } from "../../../../core/storage/storage_errors.ts";
+import { isFileMissing } from "../../../../core/storage/storage_errors.ts";
 import type { NodeId } from "../../../../base/types.ts";
 import { BLACK_BOX_PROTOCOL } from "../../../../core/wire/messages/hello.ts";
 import type { CommandContext } from "../../command.ts";
@@ -51,7 +51,7 @@ export async function readRecording(
       ]);
     }
   } catch (error) {
-    if (!isMissing(error)) throw error;
+    if (!isFileMissing(error)) throw error;
     const what = isFolder ? `a file ${BLACK_BOX_FILE} in "${source}"` : `"${source}"`;
     throw new CommandFailure(`Cannot find ${what}: nothing was saved`, {
       exit: ExitCode.notFound,
@@ -82,7 +82,7 @@ export async function fetchRecording(
     return { ...none, reason, isDown: true };
   }
   const { clusterId, clusterName, version } = status;
-  const runtime = securedRuntime(await context.runtime(), context.reach.tls);
+  const runtime = securedRuntime(await context.runtime(), context.connection.tls);
   const link = new Link(runtime, { address, clusterId, clusterName });
   const { timeoutMs } = context.globals;
   try {

@@ -6,11 +6,11 @@
 import { findSections } from "../../../../core/black_box/pages.ts";
 import { repeated, settings, text, toggle } from "../../../../core/config/settings.ts";
 import { formatDuration, formatSize } from "../../../../core/config/units.ts";
-import { namedNodes } from "../../../../base/counted.ts";
+import { formatNodeIds } from "../../../../base/counted.ts";
 import { InvalidRequestError } from "../../../../base/errors.ts";
 import { type BuiltIncident, makeIncident } from "../../../incident/make_incident.ts";
 import { shellWord, toBytes } from "../../bytes_text.ts";
-import { viewCluster } from "../../cluster/cluster_view.ts";
+import { buildClusterView } from "../../cluster/cluster_view.ts";
 import { probeTimeouts } from "../../cluster/probe_timeouts.ts";
 import { type CommandContext, type CommandResult, declareCommand } from "../../command.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
@@ -19,32 +19,32 @@ import { interruptible } from "../../terminal.ts";
 import { type FetchedRecording, fetchRecording, readRecording } from "./black_boxes.ts";
 
 /** `boxes[i]` corresponds to `nodeIds[i]`. */
-interface Collected extends BuiltIncident {
-  readonly boxes: readonly FetchedRecording[];
+interface CollectedIncident extends BuiltIncident {
+  readonly recordings: readonly FetchedRecording[];
 }
 
 async function collectIncident(
   context: CommandContext,
   { paths, hasNames }: { readonly paths: readonly string[]; readonly hasNames: boolean },
-): Promise<Collected> {
+): Promise<CollectedIncident> {
   const stored = await Promise.all(paths.map((path) => readRecording(context, path)));
   const members = await (await context.cluster()).statusOfAll(probeTimeouts(context));
   // Throws if no node responded.
-  if (stored.length === 0) viewCluster(members);
+  if (stored.length === 0) buildClusterView(members);
   const fetched = await Promise.all(members.map((member) => fetchRecording(context, member)));
-  const make = async (boxes: readonly FetchedRecording[]): Promise<Collected> => {
-    if (boxes.some(hasData)) {
-      return { ...await makeIncident(boxes, { hasNames }), boxes };
+  const make = async (recordings: readonly FetchedRecording[]): Promise<CollectedIncident> => {
+    if (recordings.some(hasData)) {
+      return { ...await makeIncident(recordings, { hasNames }), recordings };
     }
     throw new CommandFailure("no flight recorder has any data: nothing was saved", {
       exit: ExitCode.notFound,
-      why: boxes.map(missingRecordingText),
+      why: recordings.map(missingRecordingText),
     });
   };
   return await make([...stored, ...fetched]).catch((error) => {
     // The files may come from another cluster than the one at the default endpoint. In that case,
     // use only the files.
-    const endpoints = context.resolved.find(({ field }) => field.flag === "endpoints");
+    const endpoints = context.resolvedGlobals.find(({ field }) => field.flag === "endpoints");
     const isImplicit = stored.length > 0 && endpoints?.source === "default";
     if (!(error instanceof InvalidRequestError) || !isImplicit) throw error;
     return make(stored);
@@ -67,16 +67,16 @@ function roundedDurationText(ms: number): string {
 }
 
 function savedIncidentResult(
-  { header, bytes, nodeIds, boxes }: Collected,
+  { header, bytes, nodeIds, recordings }: CollectedIncident,
   file: string,
 ): CommandResult {
   const { startsAtMs, durationMs, turnsCount: turns } = header;
-  const sources = boxes.flatMap(({ source }, index) => {
+  const sources = recordings.flatMap(({ source }, index) => {
     const nodeId = nodeIds[index] ?? null;
     return nodeId === null ? [] : [{ nodeId, source }];
   }).sort((a, b) => a.nodeId - b.nodeId);
   const nodes = [...new Set(header.tracks)].sort((a, b) => a - b);
-  const missing = boxes.filter(({ nodeId }, index) =>
+  const missing = recordings.filter(({ nodeId }, index) =>
     nodeIds[index] === null && !sources.some((one) => one.nodeId === nodeId)
   );
   const hasNames = header.names !== undefined;
@@ -97,7 +97,7 @@ function savedIncidentResult(
     },
     text: [
       `saved ${roundedDurationText(durationMs)} up to ${to!.replace(/\.\d+/, "")} from ` +
-      `${namedNodes(nodes)}: ` +
+      `${formatNodeIds(nodes)}: ` +
       `${formatSize(Math.ceil(bytes.length / 1024) * 1024)}${file === "-" ? "" : ` in ${file}`}`,
       ...sources.map(({ nodeId, source }) => `  node ${nodeId} from ${source}`),
       ...missing.map((box) => `  nothing from ${missingRecordingText(box)}`),
@@ -148,10 +148,10 @@ export const incidentSave = declareCommand({
     overwrite: toggle({ summary: "Replace the file if it exists" }),
   }),
   async run(context, { arguments: { file: named }, options: { data = [], names, overwrite } }) {
-    const { file, target } = await openTarget(context, { what: "incident", named, overwrite });
+    const { file, target } = await openTarget(context, { dataKind: "incident", named, overwrite });
     let interrupt!: (error: Error) => void;
     const interrupted = new Promise<never>((_, reject) => interrupt = reject);
-    const save = async (): Promise<Collected> => {
+    const save = async (): Promise<CollectedIncident> => {
       try {
         const collecting = collectIncident(context, { paths: data, hasNames: names });
         const collected = await Promise.race([collecting, interrupted]);

@@ -31,7 +31,7 @@ export async function readIncidentFile(context: CommandContext, path: string): P
       cause: error,
     });
   });
-  if (findSections(bytes.subarray(0, PAGE_BYTES)).lastNumber === 0) return bytes;
+  if (findSections(bytes.subarray(0, PAGE_BYTES)).lastSectionNumber === 0) return bytes;
   throw new BadDataError(
     `Cannot read the incident "${path}": it is a raw flight recorder file`,
     saveFirst,

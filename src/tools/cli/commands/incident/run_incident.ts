@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { counted, namedNodes } from "../../../../base/counted.ts";
+import { counted, formatNodeIds } from "../../../../base/counted.ts";
 import { type IncidentHeader, openIncident } from "../../../incident/incident_file.ts";
 import { type ReplayFinding, replayIncident } from "../../../incident/replay_incident.ts";
 import type { CommandContext, CommandResult } from "../../command.ts";
@@ -39,7 +39,7 @@ export async function runIncident(context: CommandContext, file: string): Promis
   const lines = [
     ...shown.flatMap((finding) => findingLines(finding, header)),
     ...(moreCount > 0 ? [`and ${moreCount} more; --json lists ${findings.length}`] : []),
-    `${verdict}: ${counted(inputsCount, "input")} of ${namedNodes(nodes)} in ` +
+    `${verdict}: ${counted(inputsCount, "input")} of ${formatNodeIds(nodes)} in ` +
     `${secondsText(header.durationMs)}, ${counted(checkpointsCount, "checkpoint")} compared`,
   ];
   return {

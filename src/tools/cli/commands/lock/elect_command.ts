@@ -9,7 +9,7 @@ import { data, optional, program, settings, text } from "../../../../core/config
 import { AbortedError } from "../../../../base/errors.ts";
 import { printable } from "../../bytes_text.ts";
 import { declareCommand } from "../../command.ts";
-import { describeHost, holdLock, slotFields, ttlSetting, waitSetting } from "./held_lock.ts";
+import { describeHost, holdLock, queueEntryFields, ttlSetting, waitSetting } from "./held_lock.ts";
 import { readOptions } from "../../key_value_requests.ts";
 import { onTimeout } from "../../output/repeated_view.ts";
 import { onStopSignals } from "../../terminal.ts";
@@ -53,12 +53,12 @@ export const elect = declareCommand({
   run(context, { arguments: { name, command }, options: { value, ttl, wait } }) {
     return holdLock(context, {
       name,
-      what: `election "${name}"`,
+      resourceLabel: `election "${name}"`,
       ttlMs: ttl,
       value: value ?? describeHost(context.host),
       waitMs: wait ?? Infinity,
       command,
-      variables: "RAFT_ELECT",
+      envPrefix: "RAFT_ELECT",
     });
   },
 });
@@ -77,7 +77,7 @@ export const electObserve = declareCommand({
       onStopSignals(context, () => stop.abort()),
       context.host.onReaderGone(() => stop.abort()),
     ];
-    const printer = context.items();
+    const printer = context.itemPrinter();
     const { clock } = await context.runtime();
     const options = { ...readOptions(context), signal: stop.signal };
     let cancelTimer: (() => void) | null = null;
@@ -90,11 +90,11 @@ export const electObserve = declareCommand({
           continue;
         }
         printer.add({
-          document: () => ({ name, leader: leader && slotFields(leader) }),
+          document: () => ({ name, leader: leader && queueEntryFields(leader) }),
           line: () => printable(leader!.value),
         });
         await printer.flush();
-        if (printer.isAbandoned) break;
+        if (printer.isPipeClosed) break;
       }
     } catch (error) {
       if (!(error instanceof AbortedError)) throw error;

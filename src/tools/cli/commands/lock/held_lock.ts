@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { holderOf } from "../../../../client/key_value/lock_holder.ts";
+import { parseLockHolder } from "../../../../client/key_value/lock_holder.ts";
 import {
   acquireLock,
   type HeldLock,
@@ -18,10 +18,10 @@ import { counted } from "../../../../base/counted.ts";
 import { AbortedError, NoQuorumError } from "../../../../base/errors.ts";
 import type { HostProcess } from "../../../../base/runtime/process.ts";
 import { printable, valueFields } from "../../bytes_text.ts";
-import { type Held, holdLease, runWithLease } from "../../child/run_with_lease.ts";
+import { type HeldResource, holdLease, runWithLease } from "../../child/run_with_lease.ts";
 import type { KeyValueAccess } from "../../cluster_client.ts";
 import type { CommandContext, CommandResult } from "../../command.ts";
-import { reportError } from "../../errors/error_report.ts";
+import { toErrorReport } from "../../errors/error_report.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 import type { JsonObject } from "../../format/json.ts";
 import { interruptible } from "../../terminal.ts";
@@ -30,7 +30,7 @@ import { TTL_MS_MAX } from "../../../../base/limits.ts";
 export interface LockRequest {
   readonly name: string;
   /** The description of the lock in messages, such as `lock "backup"`. */
-  readonly what: string;
+  readonly resourceLabel: string;
   readonly ttlMs: number;
   /** The value that identifies this holder to other clients. */
   readonly value: string;
@@ -39,7 +39,7 @@ export interface LockRequest {
   /** If undefined, the lock is held until the user stops this process. */
   readonly command: readonly string[] | undefined;
   /** Prefix of the command's environment variables, such as `RAFT_LOCK`. */
-  readonly variables: string;
+  readonly envPrefix: string;
 }
 
 export function waitSetting(): Setting<number | undefined> {
@@ -59,7 +59,7 @@ export function ttlSetting(summary: string): Setting<number> {
  */
 export function explainNoLeader(error: unknown): never {
   if (!(error instanceof NoQuorumError)) throw error;
-  const { message, exit, why, fix } = reportError(error, { isWrite: true });
+  const { message, exit, why, fix } = toErrorReport(error, { isWrite: true });
   throw new CommandFailure(message, {
     exit,
     why,
@@ -74,18 +74,18 @@ export function describeHost({ hostname, pid }: HostProcess): string {
   return JSON.stringify({ host: hostname, pid, since: new Date().toISOString() });
 }
 
-export function slotFields({ token, leaseId, key, value }: LockPlace): JsonObject {
-  return { token, leaseId, key, ...holderOf(value) ?? valueFields(value) };
+export function queueEntryFields({ token, leaseId, key, value }: LockPlace): JsonObject {
+  return { token, leaseId, key, ...parseLockHolder(value) ?? valueFields(value) };
 }
 
 export function holderText(value: Uint8Array): string {
-  const owner = holderOf(value);
+  const owner = parseLockHolder(value);
   return owner === null
     ? printable(value)
     : `process ${owner.pid} on ${owner.host}, since ${owner.since}`;
 }
 
-export function slotText({ token, value }: LockPlace): string {
+export function queueEntryText({ token, value }: LockPlace): string {
   const text = holderText(value);
   return text === "" ? `token ${token}` : `${text} (token ${token})`;
 }
@@ -98,17 +98,17 @@ async function notAcquiredError(
   store: KeyValueAccess,
   request: LockRequest,
 ): Promise<CommandFailure> {
-  const { name, what, waitMs } = request;
+  const { name, resourceLabel, waitMs } = request;
   let readError = "";
   const [holder, ...others] = await lockPlaces(store, name).catch((error: Error) => {
     readError = error.message;
     return [];
   });
   const inTime = waitMs === 0 ? "" : ` within ${formatDuration(waitMs)}`;
-  return new CommandFailure(`${what} was not acquired${inTime}`, {
+  return new CommandFailure(`${resourceLabel} was not acquired${inTime}`, {
     exit: notAcquiredExit(request),
     why: holder === undefined ? [readError].filter((text) => text !== "") : [
-      `held by ${slotText(holder)}`,
+      `held by ${queueEntryText(holder)}`,
       ...(others.length === 0
         ? []
         : [`${counted(others.length, "other client")} waiting in the queue`]),
@@ -127,7 +127,7 @@ async function acquire(
   store: KeyValueAccess,
   request: LockRequest,
 ): Promise<HeldLock | null> {
-  const { name, what, ttlMs, value, waitMs } = request;
+  const { name, resourceLabel, ttlMs, value, waitMs } = request;
   const runtime = await context.runtime();
   const stop = new AbortController();
   const isLimited = waitMs > 0 && waitMs < Infinity;
@@ -138,7 +138,9 @@ async function acquire(
         context.info(`${error.message}; retrying`);
         return [];
       });
-      if (holder !== undefined) context.info(`waiting for ${what}, held by ${slotText(holder)}`);
+      if (holder !== undefined) {
+        context.info(`waiting for ${resourceLabel}, held by ${queueEntryText(holder)}`);
+      }
     }
     const timeoutMs = isLimited ? waitMs : context.remainingMs();
     const options = { ttlMs, value, runtime, signal: stop.signal, timeoutMs };
@@ -182,22 +184,22 @@ export async function holdLock(
   context: CommandContext,
   request: LockRequest,
 ): Promise<CommandResult> {
-  const { name, what, command, variables } = request;
+  const { name, resourceLabel, command, envPrefix } = request;
   const { keyValue } = await context.cluster();
   const lock = await acquire(context, keyValue, request);
   if (lock === null) return { document: {}, exit: notAcquiredExit(request), isPrinted: true };
   const { lease, token, key } = lock;
-  const held: Held = { what, lease };
+  const held: HeldResource = { resourceLabel, lease };
   try {
     if (command !== undefined) {
-      const environment = lockVariables(lock, variables);
+      const environment = lockVariables(lock, envPrefix);
       return await runWithLease(context, held, { command, environment });
     }
     const document = { name, token, leaseId: lease.id, key, ttlMs: lease.ttlMs };
-    const printer = context.items();
+    const printer = context.itemPrinter();
     printer.add({ document: () => document, line: () => String(token) });
     await printer.flush();
-    context.info(`holding ${what}; press Ctrl-C to release it to the next waiting client`);
+    context.info(`holding ${resourceLabel}; press Ctrl-C to release it to the next waiting client`);
     await holdLease(context, held);
     return { document, isPrinted: true };
   } finally {

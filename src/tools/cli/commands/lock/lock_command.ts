@@ -14,8 +14,8 @@ import { commandHint, flagWithValue } from "../../line/suggested_command.ts";
 import {
   describeHost,
   holdLock,
-  slotFields,
-  slotText,
+  queueEntryFields,
+  queueEntryText,
   ttlSetting,
   waitSetting,
 } from "./held_lock.ts";
@@ -72,12 +72,12 @@ export const lock = declareCommand({
     }
     return await holdLock(context, {
       name,
-      what: `lock "${name}"`,
+      resourceLabel: `lock "${name}"`,
       ttlMs: ttl,
       value: describeHost(context.host),
       waitMs: isTry ? 0 : wait ?? Infinity,
       command,
-      variables: "RAFT_LOCK",
+      envPrefix: "RAFT_LOCK",
     });
   },
 });
@@ -116,14 +116,14 @@ export const lockLs = declareCommand({
     }
     const rows = locks.map(({ name, places: [holder, ...waiting] }) => [
       printable(toBytes(name)),
-      slotText(holder!),
+      queueEntryText(holder!),
       String(waiting.length),
     ]);
     return {
       document: {
         locks: locks.map(({ name, places: [holder, ...waiting] }) => ({
           name,
-          holder: slotFields(holder!),
+          holder: queueEntryFields(holder!),
           waiting: waiting.length,
         })),
       },
@@ -161,11 +161,11 @@ export const lockShow = declareCommand({
   async run(context, { arguments: { name } }) {
     const [holder, ...waiting] = await readQueue(context, name);
     const lines = [
-      `held by ${slotText(holder)}`,
-      ...waiting.map((one) => `waiting: ${slotText(one)}`),
+      `held by ${queueEntryText(holder)}`,
+      ...waiting.map((one) => `waiting: ${queueEntryText(one)}`),
     ];
     return {
-      document: { name, holder: slotFields(holder), waiting: waiting.map(slotFields) },
+      document: { name, holder: queueEntryFields(holder), waiting: waiting.map(queueEntryFields) },
       text: `${lines.join("\n")}\n`,
     };
   },
@@ -195,7 +195,7 @@ export const lockBreak = declareCommand({
       const words = ["lock break", toBytes(name), flagWithValue("--confirm", name)];
       throw new CommandFailure(`lock "${name}" was not broken: confirmation is required`, {
         exit: ExitCode.refused,
-        why: [`held by ${slotText(holder)}, which may still be using it`],
+        why: [`held by ${queueEntryText(holder)}, which may still be using it`],
         fix: [`stop the holder, or force the release: ${commandHint(context, words)}`],
       });
     }
@@ -204,8 +204,8 @@ export const lockBreak = declareCommand({
     const options = { clock, graceMs: BREAK_GRACE_MS, timeoutMs: context.remainingMs() };
     const isGivenUp = await breakLock(keyValue, holder, options);
     return {
-      document: { name, broken: slotFields(holder), isGivenUp },
-      text: `broke lock "${name}", which was held by ${slotText(holder)}`,
+      document: { name, broken: queueEntryFields(holder), isGivenUp },
+      text: `broke lock "${name}", which was held by ${queueEntryText(holder)}`,
       notes: isGivenUp
         ? []
         : ["the lock holder did not respond: its command may keep running for a while"],

@@ -143,7 +143,7 @@ async function runJob(context: CommandContext, request: RunRequest): Promise<Com
       );
     }
     const environment = { ...lockVariables(lock, "RAFT_LOCK"), RAFT_ONCE_ATTEMPT: String(attempt) };
-    const held = { what: `lock "${name}"`, lease: lock.lease };
+    const held = { resourceLabel: `lock "${name}"`, lease: lock.lease };
     isRunning = true;
     const { exit = 0 } = await runWithLease(context, held, { command, environment })
       .catch((error) => {

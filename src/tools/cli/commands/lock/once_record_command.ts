@@ -52,7 +52,7 @@ async function readJobStatus(
     started: startedWallMs === null ? null : new Date(startedWallMs).toISOString(),
     attempts: last.attempts,
     failures: last.failures,
-    isWithin: state.hasSpan,
+    isWithin: state.startedRecently,
   };
   return { state, summary };
 }

@@ -49,7 +49,7 @@ import { transactionFields } from "../txn/transaction_json.ts";
 
 const SHOWN_BYTES = 60;
 
-export interface Decoded {
+export interface DecodedEntry {
   readonly document: JsonObject;
   readonly text: string;
 }
@@ -58,7 +58,10 @@ export interface Decoded {
  * Returns null for unknown commands, and for entries that are neither commands nor configurations.
  * With `isFull`, the JSON form includes complete values. The text form always truncates them.
  */
-export function decodeEntry(entry: StoredEntry, { isFull }: { isFull: boolean }): Decoded | null {
+export function decodeEntry(
+  entry: StoredEntry,
+  { isFull }: { isFull: boolean },
+): DecodedEntry | null {
   const { kind, payload } = entry;
   try {
     if (kind === EntryKind.configuration) {
@@ -127,7 +130,7 @@ function describeSessionCommand(
   payload: Uint8Array,
   bytes: Uint8Array,
   isFull: boolean,
-): Decoded | null {
+): DecodedEntry | null {
   const id = readSessionCommandId(payload);
   if (id === null) return null;
   const { session, sequence } = id;
@@ -149,7 +152,7 @@ function describeSessionCommand(
   return { document: { session, sequence, command: document }, text };
 }
 
-function describeKeyValueCommand(bytes: Uint8Array, isFull: boolean): Decoded {
+function describeKeyValueCommand(bytes: Uint8Array, isFull: boolean): DecodedEntry {
   const command = decodeKvCommand(bytes);
   const { type } = command;
   switch (command.type) {

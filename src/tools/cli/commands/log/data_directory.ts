@@ -6,9 +6,9 @@
  */
 import { settings, text } from "../../../../core/config/settings.ts";
 import type { Runtime } from "../../../../base/runtime/runtime.ts";
-import { checkUsable } from "../../../../core/storage/directory/foreign_files.ts";
+import { checkFileAccess } from "../../../../core/storage/directory/foreign_files.ts";
 import { BOOTSTRAP_FILE } from "../../../../core/storage/directory/bootstrap_file.ts";
-import { readOwner } from "../../../../core/storage/inspection/directory_contents.ts";
+import { readDirectoryIdentity } from "../../../../core/storage/inspection/directory_contents.ts";
 import { LogView } from "../../../../core/storage/inspection/log_view.ts";
 import type { Problem } from "../../../../core/storage/inspection/problem.ts";
 import {
@@ -16,7 +16,7 @@ import {
   verifyDirectory,
   type VerifyOptions,
 } from "../../../../core/storage/inspection/verify_directory.ts";
-import { isMissing } from "../../../../core/storage/storage_errors.ts";
+import { isFileMissing } from "../../../../core/storage/storage_errors.ts";
 import { shellPath } from "../../bytes_text.ts";
 import type { CommandContext } from "../../command.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
@@ -33,7 +33,7 @@ export const directoryArgument = settings({ directory: directoryText });
 /** Throws if `path` does not exist or is not the data directory of a node. */
 export async function requireDirectory(runtime: Runtime, path: string): Promise<void> {
   const names = await runtime.files.readDirectory(path).catch((error) => {
-    if (!isMissing(error)) throw error;
+    if (!isFileMissing(error)) throw error;
     throw new CommandFailure(`Cannot find the data directory "${path}"`, {
       exit: ExitCode.notFound,
       why: [error.message],
@@ -41,16 +41,16 @@ export async function requireDirectory(runtime: Runtime, path: string): Promise<
       cause: error,
     });
   });
-  // `readOwner` throws a suitable error if there is no identity file. A directory that has data can
+  // `readDirectoryIdentity` throws a suitable error if there is no identity file. A directory that has data can
   // be inspected without that file.
   const hasData = names.includes("log") || names.includes("hard_state");
   const isUninitialized = names.includes(BOOTSTRAP_FILE) && !names.includes("identity");
-  if (!hasData || isUninitialized) await readOwner(runtime, path);
+  if (!hasData || isUninitialized) await readDirectoryIdentity(runtime, path);
 }
 
 /** Like `requireDirectory`, but also checks the file permissions that a node needs. */
 export async function requireUsableDirectory(runtime: Runtime, path: string): Promise<void> {
-  await checkUsable(runtime.files, path);
+  await checkFileAccess(runtime.files, path);
   await requireDirectory(runtime, path);
 }
 
@@ -62,7 +62,7 @@ export async function withLog<Result>(
   const runtime = await context.runtime();
   await requireDirectory(runtime, path);
   const view = await LogView.open(runtime, path).catch((error) => {
-    if (!isMissing(error)) throw error;
+    if (!isFileMissing(error)) throw error;
     throw new CommandFailure(`Cannot find the log: the directory "${path}/log" does not exist`, {
       exit: ExitCode.badData,
       fix: [`check the data directory: raft log verify ${shellPath(path)}`],

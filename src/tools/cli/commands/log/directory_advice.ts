@@ -11,10 +11,10 @@ import type { DirectoryReport } from "../../../../core/storage/inspection/verify
 import { type RepairPeers, repairPeersOf } from "../../../../core/storage/repair/survivors.ts";
 import { shellPath } from "../../bytes_text.ts";
 import { ExitCode } from "../../errors/exit_codes.ts";
-import { fileFailureFor } from "../../errors/file_failure.ts";
+import { fileFailureForCode } from "../../errors/file_failure.ts";
 
 /** A problem that must be fixed before the rest of the directory can be diagnosed or repaired. */
-export interface Obstacle {
+export interface BlockingProblem {
   readonly problem: Problem;
   /** A phrase that follows the directory's path in a message, such as "is damaged". */
   readonly verdict: string;
@@ -22,9 +22,9 @@ export interface Obstacle {
   readonly fix: readonly string[];
 }
 
-export function obstacleOf(
+export function findBlockingProblem(
   { problems }: Pick<DirectoryReport, "problems">,
-): Obstacle | null {
+): BlockingProblem | null {
   const newer = problems.find(({ kind }) => kind === "newer_format");
   if (newer !== undefined) {
     return {
@@ -47,8 +47,8 @@ export function obstacleOf(
 }
 
 /** An unreadable file may be intact, so it is not reported as damage. */
-function unreadableObstacle(problem: Problem): Obstacle {
-  const failure = fileFailureFor(problem.code ?? "");
+function unreadableObstacle(problem: Problem): BlockingProblem {
+  const failure = fileFailureForCode(problem.code ?? "");
   const exit = failure?.exit ?? ExitCode.failed;
   return {
     problem,
@@ -91,12 +91,12 @@ export function rejoinRefusal(
 ): RefusedError | null {
   const peers = repairPeersOf(report);
   if (peers === null || peers.areMajority) return null;
-  const { isAlone, numbers } = peers;
+  const { isAlone, quorumText } = peers;
   if (isForced && !isAlone) return null;
   const reason = isAlone
     ? "the node is the only voter, and may hold the only copy of the data"
     : "according to the member list in this directory, the other nodes have no quorum without it";
-  return new RefusedError(`The node in "${path}" cannot rejoin: ${reason}`, [numbers], {
+  return new RefusedError(`The node in "${path}" cannot rejoin: ${reason}`, [quorumText], {
     fix: [
       ...noQuorumAdvice(path, peers),
       ...(isAlone
@@ -126,7 +126,7 @@ function harmlessDamageAdvice(problems: readonly Problem[]): string[] {
 export function directoryAdvice(report: DirectoryReport, path: string): readonly string[] {
   const { problems, log, holder } = report;
   if (problems.length === 0) return [];
-  const obstacle = obstacleOf(report);
+  const obstacle = findBlockingProblem(report);
   if (obstacle !== null) return obstacle.fix;
   if (problems.every(({ isHarmless }) => isHarmless === true)) {
     return harmlessDamageAdvice(problems);
@@ -144,7 +144,7 @@ export function directoryAdvice(report: DirectoryReport, path: string): readonly
     return [
       ...keep,
       "according to the member list in this directory, the other nodes have no quorum, so they " +
-      `cannot repair this node: ${peers.numbers}`,
+      `cannot repair this node: ${peers.quorumText}`,
       ...noQuorumAdvice(path, peers),
     ];
   }

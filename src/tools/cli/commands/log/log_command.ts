@@ -11,8 +11,8 @@ import { counted } from "../../../../base/counted.ts";
 import type { Runtime } from "../../../../base/runtime/runtime.ts";
 import {
   findSnapshots,
+  readDirectoryIdentity,
   readHardStateCopies,
-  readOwner,
 } from "../../../../core/storage/inspection/directory_contents.ts";
 import { readEntries, type StoredEntry } from "../../../../core/storage/inspection/log_walk.ts";
 import {
@@ -33,8 +33,8 @@ import {
   withLog,
 } from "./data_directory.ts";
 import { configurationFields } from "./command_decoding.ts";
-import { directoryAdvice, obstacleOf } from "./directory_advice.ts";
-import { entryItem, fullEntry, listEntries } from "./log_entries.ts";
+import { directoryAdvice, findBlockingProblem } from "./directory_advice.ts";
+import { entryItem, fullEntryFields, listEntries } from "./log_entries.ts";
 import {
   infoFields,
   infoRows,
@@ -42,7 +42,7 @@ import {
   problemLines,
   segmentTable,
   tailText,
-  verifyFields,
+  verificationFields,
 } from "./report_fields.ts";
 import type { Item, ItemPrinter } from "../../format/item_printer.ts";
 import { formatJson, type JsonObject } from "../../format/json.ts";
@@ -109,7 +109,7 @@ export const logLs = declareCommand({
       });
     }
     const entry = (stored: StoredEntry): Item => entryItem(stored, decode);
-    const list = { from, to, items: context.items(), directory, entry };
+    const list = { from, to, items: context.itemPrinter(), directory, entry };
     return await withLog(context, directory, (view) => listEntries(context, view, list));
   },
 });
@@ -130,7 +130,7 @@ export const logCat = declareCommand({
   async run(context, { arguments: { index, directory } }) {
     return await withLog(context, directory, async (view) => {
       for await (const entry of readEntries(view, { from: index, to: index })) {
-        return { document: fullEntry(entry, false), text: entry.payload.slice() };
+        return { document: fullEntryFields(entry, false), text: entry.payload.slice() };
       }
       const first = view.segments[0]?.firstIndex ?? 1;
       throw new CommandFailure(`Cannot find entry ${index} in the log of "${directory}"`, {
@@ -166,7 +166,7 @@ export const logVerify = declareCommand({
     const isGood = problems.length === 0;
     const complete = snapshots.filter(({ name }) => name.state === "snapshot").length;
     const count = counted(problems.length, "problem");
-    const verdict = obstacleOf(report)?.verdict ?? "is damaged";
+    const verdict = findBlockingProblem(report)?.verdict ?? "is damaged";
     const lines = [
       ...problemLines(report),
       `log: ${logText(report)}`,
@@ -175,7 +175,7 @@ export const logVerify = declareCommand({
       isGood ? `${directory} is intact` : `${directory} ${verdict}: ${count}`,
     ];
     return {
-      document: verifyFields(report),
+      document: verificationFields(report),
       text: lines,
       exit: isGood ? ExitCode.ok : ExitCode.badData,
       notes: directoryAdvice(report, directory).map((step) => `fix: ${step}`),
@@ -193,7 +193,10 @@ function jsonItem(document: () => JsonObject): Item {
  */
 async function dumpContents(runtime: Runtime, path: string, items: ItemPrinter): Promise<boolean> {
   const parts: readonly (readonly [string, () => Promise<JsonObject[]>])[] = [
-    ["identity", async () => [{ ...await readOwner(runtime, path) } as unknown as JsonObject]],
+    [
+      "identity",
+      async () => [{ ...await readDirectoryIdentity(runtime, path) } as unknown as JsonObject],
+    ],
     ["hardState", async () => {
       const { copies } = await readHardStateCopies(runtime, path);
       return copies.map(({ name, found }) =>
@@ -235,7 +238,7 @@ async function dumpContents(runtime: Runtime, path: string, items: ItemPrinter):
 async function dump(context: CommandContext, directory: string, decode: boolean) {
   const runtime = await context.runtime();
   return await withLog(context, directory, async (view) => {
-    const items = context.items();
+    const items = context.itemPrinter();
     const isGood = await dumpContents(runtime, directory, items);
     for (const { name, firstIndex, fileBytes, header } of view.segments) {
       const { sequence, startsLog } = header;
@@ -248,7 +251,7 @@ async function dump(context: CommandContext, directory: string, decode: boolean)
       to: Infinity,
       items,
       directory,
-      entry: (entry) => jsonItem(() => ({ type: "entry", ...fullEntry(entry, decode) })),
+      entry: (entry) => jsonItem(() => ({ type: "entry", ...fullEntryFields(entry, decode) })),
       problem: (problem) => jsonItem(() => ({ type: "problem", ...problemFields(problem) })),
     });
     return isGood ? listed : { ...listed, exit: ExitCode.badData };
@@ -325,7 +328,7 @@ function damageNotAtTailError(
   finding: Extract<TailFinding, { type: "elsewhere" }>,
   directory: string,
 ): CommandFailure {
-  const obstacle = obstacleOf(finding);
+  const obstacle = findBlockingProblem(finding);
   if (obstacle !== null) {
     return new CommandFailure(`nothing was truncated: "${directory}" ${obstacle.verdict}`, {
       exit: obstacle.exit,
@@ -356,7 +359,7 @@ async function repairLogTail(
   const runtime = await context.runtime();
   await requireUsableDirectory(runtime, directory);
   let found: TailFinding | null = null;
-  const decide = (finding: TailFinding): boolean => {
+  const shouldCut = (finding: TailFinding): boolean => {
     found = finding;
     if (finding.type !== "bad tail" || !context.globals.yes) return false;
     const { state, lastIndexKept } = finding.tail;
@@ -365,7 +368,7 @@ async function repairLogTail(
   const file = await withProgress(
     context,
     "reading the log",
-    (onProgress) => cutTail(runtime, directory, { decide, onProgress }),
+    (onProgress) => cutTail(runtime, directory, { shouldCut, onProgress }),
   );
   return repairResult(found!, file, directory);
 }

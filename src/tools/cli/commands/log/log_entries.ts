@@ -5,7 +5,7 @@
  */
 import type { LogView } from "../../../../core/storage/inspection/log_view.ts";
 import {
-  entriesOf,
+  entriesInUnit,
   type StoredEntry,
   walkLog,
 } from "../../../../core/storage/inspection/log_walk.ts";
@@ -55,7 +55,7 @@ export function entryItem(entry: StoredEntry, decode: boolean): Item {
 }
 
 /** The payload is base64, unless `decode` is true and its format is known. */
-export function fullEntry(entry: StoredEntry, decode: boolean): JsonObject {
+export function fullEntryFields(entry: StoredEntry, decode: boolean): JsonObject {
   const decoded = decode ? decodeEntry(entry, { isFull: true }) : null;
   if (decoded !== null) return { ...entryFields(entry), ...decoded.document };
   return { ...entryFields(entry), payload: toBase64(entry.payload) };
@@ -91,7 +91,11 @@ export async function listEntries(
   if (problems > 0) {
     context.info(`fix: get repair advice: raft log verify ${shellPath(directory)}`);
   }
-  const exit = problems > 0 ? ExitCode.badData : items.isAbandoned ? BROKEN_PIPE_EXIT : ExitCode.ok;
+  const exit = problems > 0
+    ? ExitCode.badData
+    : items.isPipeClosed
+    ? BROKEN_PIPE_EXIT
+    : ExitCode.ok;
   return { document: { ok: problems === 0, problems }, exit, isPrinted: true };
 }
 
@@ -119,13 +123,13 @@ async function printEntries(
     if (header.firstIndex > to) break;
     if (header.firstIndex + header.recordCount <= from) continue;
     progress(doneBytes + header.position, totalBytes);
-    for (const entry of entriesOf(event.segment.name, event.unit)) {
+    for (const entry of entriesInUnit(event.segment.name, event.unit)) {
       if (entry.index < from) continue;
       if (entry.index > to) break;
       items.add(itemOf(entry));
       if (items.isFull) await items.flush();
     }
-    if (items.isAbandoned) break;
+    if (items.isPipeClosed) break;
   }
   await items.flush();
   return problems;

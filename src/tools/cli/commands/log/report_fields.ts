@@ -28,7 +28,7 @@ function logBytes(
 }
 
 /** Returns the JSON output of `raft log verify`. Scripts depend on these field names. */
-export function verifyFields(report: DirectoryReport): JsonObject {
+export function verificationFields(report: DirectoryReport): JsonObject {
   const { log, problems, tornTail, holder, snapshots } = report;
   return {
     ok: problems.length === 0,

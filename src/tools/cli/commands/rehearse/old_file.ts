@@ -8,14 +8,14 @@
  * @module
  */
 import { UsageError } from "../../../../core/config/usage_error.ts";
-import { isOther, nameOf } from "../../../../server/node/cluster/code_warnings.ts";
-import { versionsOf } from "../../../../core/state_machine/versioned_state_machine.ts";
-import { readOwner } from "../../../../core/storage/inspection/directory_contents.ts";
+import { codeDiffers, codeLabel } from "../../../../server/node/cluster/code_warnings.ts";
+import { declaredVersions } from "../../../../core/state_machine/versioned_state_machine.ts";
+import { readDirectoryIdentity } from "../../../../core/storage/inspection/directory_contents.ts";
 import type { CommandContext } from "../../command.ts";
 import { loadUserMachine, readMachinePath, type UserMachine } from "../start/user_machine.ts";
 
 /** The path of the old code (null if unknown), and notes on how it was chosen. */
-interface OldFile {
+interface OldCode {
   readonly path: string | null;
   readonly notes: readonly string[];
 }
@@ -28,15 +28,15 @@ interface Paths {
 
 const PASS_OLD = "pass the code that the nodes currently run as --old FILE";
 
-export async function oldFile(
+export async function findOldCode(
   context: CommandContext,
   { file, old, data }: Paths,
-): Promise<OldFile> {
+): Promise<OldCode> {
   const { files } = context.host;
   const { code } = await loadUserMachine(context, file);
   const path = old ?? (data === undefined ? null : await readMachinePath(context, data));
   if (path === null) return { path, notes: [`To compare the old and new code, ${PASS_OLD}`] };
-  if (old !== undefined && files.absolute(old) === files.absolute(file)) {
+  if (old !== undefined && files.absolutePath(old) === files.absolutePath(file)) {
     throw new UsageError(`Cannot compare ${file} with itself`, {
       fix: [`${PASS_OLD}; to check out that release, run: git worktree add ../released TAG`],
     });
@@ -46,7 +46,7 @@ export async function oldFile(
     return { path: null, notes: [`${started}, which cannot be read here: ${PASS_OLD}`] };
   }
   const machine = await loadUserMachine(context, path);
-  const isSame = !isOther(machine.code, code);
+  const isSame = !codeDiffers(machine.code, code);
   if (isSame && old === undefined) {
     return { path: null, notes: [`${started}, which now contains the new code: ${PASS_OLD}`] };
   }
@@ -60,7 +60,9 @@ export async function oldFile(
   if (old !== undefined) {
     return { path, notes: isSame ? [`${old} and ${file} have the same code: ${PASS_OLD}`] : [] };
   }
-  const here = files.absolute(path) === path ? "" : ` (resolved to ${files.absolute(path)})`;
+  const here = files.absolutePath(path) === path
+    ? ""
+    : ` (resolved to ${files.absolutePath(path)})`;
   return { path, notes: [`${started}${here}: if that file has changed since then, ${PASS_OLD}`] };
 }
 
@@ -73,7 +75,7 @@ async function lastCodeIfDifferent(
   data: string,
   { stateMachine, code }: UserMachine,
 ): Promise<string | null> {
-  const last = (await readOwner(await context.runtime(), data)).codes?.at(-1)?.code;
-  const isKnown = last !== undefined && versionsOf(stateMachine) === null;
-  return isKnown && isOther(last, code) ? nameOf(last) : null;
+  const last = (await readDirectoryIdentity(await context.runtime(), data)).codes?.at(-1)?.code;
+  const isKnown = last !== undefined && declaredVersions(stateMachine) === null;
+  return isKnown && codeDiffers(last, code) ? codeLabel(last) : null;
 }

@@ -16,8 +16,8 @@ import type { JsonObject } from "../../format/json.ts";
 import { withProgress } from "../../output/progress_bar.ts";
 import { requireDirectory } from "../log/data_directory.ts";
 import { readSnapshotFile } from "../snapshot/snapshot_contents.ts";
-import { machineMaker } from "../start/user_machine.ts";
-import { oldFile } from "./old_file.ts";
+import { machineFactory } from "../start/user_machine.ts";
+import { findOldCode } from "./old_file.ts";
 import { rehearseUntilSignal } from "./rehearse_until_signal.ts";
 import { reportText } from "./report_text.ts";
 
@@ -95,13 +95,13 @@ export const rehearseCommand = declareCommand({
     const runtime = await context.runtime();
     if (data !== undefined) await requireDirectory(runtime, data);
     const { path: oldPath, notes } = await withoutConsole(() =>
-      oldFile(context, { file, old, data })
+      findOldCode(context, { file, old, data })
     );
     const run = (source: Partial<RehearsalOptions>) =>
       withProgress(context, "entries replayed", (onProgress) =>
         rehearseUntilSignal(context, {
-          createMachine: machineMaker(context, file),
-          createOldMachine: oldPath === null ? undefined : machineMaker(context, oldPath),
+          createMachine: machineFactory(context, file),
+          createOldMachine: oldPath === null ? undefined : machineFactory(context, oldPath),
           queries: (query ?? []).map(toBytes),
           heartbeatMs,
           onProgress,
@@ -109,7 +109,7 @@ export const rehearseCommand = declareCommand({
           isAlone: true,
           ...source,
         }), String);
-    const cluster = { ...context.reach, timeoutMs: context.remainingMs() };
+    const cluster = { ...context.connection, timeoutMs: context.remainingMs() };
     const found = await withoutConsole(() =>
       backup === undefined
         ? run(data === undefined ? { cluster } : { dataPath: data })

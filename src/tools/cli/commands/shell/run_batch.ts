@@ -1,9 +1,9 @@
 /** Batch mode of `raft shell`, used if the input is piped. Each line is one command. */
 import { UsageError } from "../../../../core/config/usage_error.ts";
 import type { CommandContext, LineOutcome } from "../../command.ts";
-import { errorDocument, reportError } from "../../errors/error_report.ts";
+import { errorDocument, toErrorReport } from "../../errors/error_report.ts";
 import { ExitCode } from "../../errors/exit_codes.ts";
-import { readLines, standardInputOf } from "../../terminal.ts";
+import { readLines, requireStandardInput } from "../../terminal.ts";
 
 export function isExit(words: readonly string[]): boolean {
   return words.length === 1 && (words[0] === "exit" || words[0] === "quit");
@@ -13,13 +13,13 @@ export function isExit(words: readonly string[]): boolean {
  * Splits a line into arguments. Drops a leading `raft`, because users often paste complete
  * commands.
  */
-export function wordsOf(line: string): string[] {
+export function splitCommandLine(line: string): string[] {
   const words = splitWords(line);
   return words[0] === "raft" ? words.slice(1) : words;
 }
 
 export interface BatchOptions {
-  readonly keepsGoing?: boolean;
+  readonly continuesOnError?: boolean;
   /** Default: the lines of standard input. */
   readonly lines?: Iterable<string> | AsyncIterable<string>;
 }
@@ -27,10 +27,12 @@ export interface BatchOptions {
 /** Runs one command per line. Returns the exit code of the last command that failed, or 0. */
 export async function runBatch(context: CommandContext, options: BatchOptions): Promise<number> {
   const { host, isJson } = context;
-  const { keepsGoing = false } = options;
+  const { continuesOnError = false } = options;
   const lines = options.lines ??
     readLines(
-      standardInputOf(host, ["pass one command per line on standard input: raft shell < FILE"]),
+      requireStandardInput(host, [
+        "pass one command per line on standard input: raft shell < FILE",
+      ]),
     );
   let exit: number = ExitCode.ok;
   let lineNumber = 0;
@@ -38,27 +40,29 @@ export async function runBatch(context: CommandContext, options: BatchOptions): 
     lineNumber += 1;
     let outcome: LineOutcome;
     try {
-      const words = wordsOf(line);
+      const words = splitCommandLine(line);
       if (words.length === 0) continue;
       if (isExit(words)) break;
       outcome = await context.runLine(words, { print: !isJson });
     } catch (error) {
       // The line could not be split, for example because of an unclosed quote.
-      const report = reportError(error);
+      const report = toErrorReport(error);
       if (!isJson) {
         [`error: ${report.message}`, ...report.fix].forEach((text) => context.info(text));
       }
       outcome = { exit: report.exit, document: errorDocument(report) };
     }
-    if (isJson) await context.emit({ ...outcome.document, exit: outcome.exit });
+    if (isJson) await context.emitJson({ ...outcome.document, exit: outcome.exit });
     if (outcome.exit === ExitCode.ok) continue;
     exit = outcome.exit;
     if (!isJson) {
       context.info(
-        `the error was on line ${lineNumber}${keepsGoing ? "" : "; later lines were not run"}`,
+        `the error was on line ${lineNumber}${
+          continuesOnError ? "" : "; later lines were not run"
+        }`,
       );
     }
-    if (!keepsGoing) break;
+    if (!continuesOnError) break;
   }
   return exit;
 }

@@ -12,7 +12,7 @@ import { toText } from "../../../../base/runtime/escaped_text.ts";
 import type { LinePipe } from "../../../../base/runtime/process.ts";
 import type { CommandContext } from "../../command.ts";
 import { completeLine, type FindKeys } from "../../line/completion.ts";
-import { isExit, wordsOf } from "./run_batch.ts";
+import { isExit, splitCommandLine } from "./run_batch.ts";
 
 const COMPLETIONS_MAX = 50;
 
@@ -40,14 +40,14 @@ export interface PromptOptions {
   /** The lines printed before the first prompt. */
   readonly greeting: readonly string[];
   /** True if Ctrl-C exits the shell when it is idle and the input line is empty. */
-  readonly endsWithInterrupt?: boolean;
+  readonly exitsOnInterrupt?: boolean;
   /** The shell exits when this promise resolves, even if a command is running. */
   readonly ended?: Promise<unknown>;
 }
 
 export async function runInteractive(
   context: CommandContext,
-  { greeting, endsWithInterrupt = false, ended }: PromptOptions,
+  { greeting, exitsOnInterrupt = false, ended }: PromptOptions,
 ): Promise<void> {
   const { host, catalogue, style } = context;
   const findKeys = keyFinder(context);
@@ -74,7 +74,7 @@ export async function runInteractive(
   /** Returns true if the shell should exit. */
   const runLine = async (line: string): Promise<boolean> => {
     try {
-      const words = wordsOf(line);
+      const words = splitCommandLine(line);
       if (isExit(words)) return true;
       if (words.length > 0) await loop.run(words);
     } catch (error) {
@@ -84,7 +84,7 @@ export async function runInteractive(
   };
   const editor = await host.openLineEditor({
     prompt: style.cyan("raft> "),
-    hint: "press Ctrl-D or type exit to quit",
+    exitHint: "press Ctrl-D or type exit to quit",
     complete: (text) => completeLine(text, { catalogue, findKeys }),
     onLine: (line) => {
       lines.push(line);
@@ -92,8 +92,8 @@ export async function runInteractive(
     },
     onInterrupt: (typed) => {
       if (running === null) {
-        if (endsWithInterrupt && typed === "") editor.close();
-        return endsWithInterrupt && typed === "";
+        if (exitsOnInterrupt && typed === "") editor.close();
+        return exitsOnInterrupt && typed === "";
       }
       // Discard the lines that were typed ahead, because they may depend on the interrupted
       // command.
@@ -126,7 +126,7 @@ export interface CommandLoop {
   close(): void;
 }
 
-interface Ticket {
+interface QueuedCommand {
   readonly words: readonly string[];
   readonly done: () => void;
 }
@@ -138,7 +138,7 @@ export function openCommandLoop(
   pipe: LinePipe,
   execute: (words: readonly string[]) => Promise<void>,
 ): CommandLoop {
-  const tickets = new Map<number, Ticket>();
+  const tickets = new Map<number, QueuedCommand>();
   let lastTicket = 0;
   const streams = { input: pipe.readable, output: pipe.sink, quietBlank: true } as CliOptions;
   const loop = new CLI(streams).setDelimiter("").addCommand(COMMAND, {

@@ -28,7 +28,7 @@ export const shell = declareCommand({
       await runInteractive(context, { greeting });
       return { document: { exit: 0 }, isPrinted: true };
     }
-    const exit = await runBatch(context, { keepsGoing: keepGoing });
+    const exit = await runBatch(context, { continuesOnError: keepGoing });
     return { document: { exit }, exit: exit as ExitCode, isPrinted: true };
   },
 });

@@ -28,7 +28,7 @@ export async function openDownload(
         `at ${lastIndex}. The node does not know whether the ` +
         "remaining entries are committed, so they may contain acknowledged writes",
     );
-    const flags = context.reach.tls === undefined ? [] : TLS_PLACEHOLDER;
+    const flags = context.connection.tls === undefined ? [] : TLS_PLACEHOLDER;
     const steps = saveWholeLogFix({ ...source, lastIndex, flags });
     const status = await cluster.status({ ...limits, endpoint: source.address }).catch(() => null);
     for (const step of steps.map(cliText)) {
@@ -39,7 +39,7 @@ export async function openDownload(
 }
 
 /** Verifies a snapshot while it is downloaded, and yields the state machine data in it. */
-export async function* stateOf(
+export async function* streamMachineState(
   download: SnapshotDownload,
   progress: Progress,
 ): AsyncGenerator<Uint8Array, void> {
@@ -48,6 +48,6 @@ export async function* stateOf(
   for await (const chunk of verifySnapshot(download.chunks(), address)) {
     done += chunk.bytes.length;
     progress(done, totalBytes);
-    yield* chunk.state;
+    yield* chunk.stateChunks;
   }
 }

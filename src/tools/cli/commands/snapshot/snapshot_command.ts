@@ -17,7 +17,7 @@ import { counted } from "../../../../base/counted.ts";
 import { BadDataError } from "../../../../base/errors.ts";
 import { Sha256 } from "../../../../base/runtime/sha256.ts";
 import { restoreDirectory } from "../../../../core/storage/repair/restore_directory.ts";
-import { readBackupEnds, verifyBackup } from "../../../../core/storage/snapshots/snapshot_file.ts";
+import { readBackupInfo, verifyBackup } from "../../../../core/storage/snapshots/snapshot_file.ts";
 import { SnapshotFault } from "../../../../core/storage/snapshots/snapshot_format.ts";
 import { NewerFormatError } from "../../../../core/storage/storage_errors.ts";
 import { type Configuration, machineVersionOf } from "../../../../base/types.ts";
@@ -30,17 +30,20 @@ import {
   machineVersionRows,
   machineVersionText,
 } from "../log/command_decoding.ts";
-import { readContents, type SnapshotContents } from "../../../../server/backup/read_contents.ts";
+import {
+  readSnapshotContents,
+  type SnapshotContents,
+} from "../../../../server/backup/read_contents.ts";
 import { openDownload } from "./open_download.ts";
 import { aboveSetting, restoredResult } from "./restored_result.ts";
 import { readSnapshotFile, snapshotFields } from "./snapshot_contents.ts";
 import { withProgress } from "../../output/progress_bar.ts";
-import { openTarget, type Target } from "../../output/save_target.ts";
+import { openTarget, type SaveTarget } from "../../output/save_target.ts";
 import { labeledLines } from "../../format/style.ts";
 import { interruptible } from "../../terminal.ts";
 import { BASE_TEXT } from "../../../../core/storage/directory/witness_files.ts";
 
-interface Saved {
+interface SavedSnapshot {
   /** The SHA-256 of the saved file. */
   readonly checksum: string;
   readonly configuration: Configuration;
@@ -48,8 +51,8 @@ interface Saved {
 
 async function writeDownloadToTarget(
   context: CommandContext,
-  { download, target }: { readonly download: SnapshotDownload; readonly target: Target },
-): Promise<Saved> {
+  { download, target }: { readonly download: SnapshotDownload; readonly target: SaveTarget },
+): Promise<SavedSnapshot> {
   const { address, totalBytes } = download.source;
   const sum = new Sha256();
   let done = 0;
@@ -70,8 +73,8 @@ async function writeDownloadToTarget(
 /** Downloads a snapshot. An interrupt at any point leaves no partial file. */
 async function downloadSnapshot(
   context: CommandContext,
-  target: Target,
-): Promise<Saved & { readonly source: SnapshotSource }> {
+  target: SaveTarget,
+): Promise<SavedSnapshot & { readonly source: SnapshotSource }> {
   let download: SnapshotDownload | null = null;
   let interrupt!: (error: Error) => void;
   const interrupted = new Promise<never>((_, reject) => interrupt = reject);
@@ -122,7 +125,7 @@ export const snapshotSave = declareCommand({
     overwrite: toggle({ summary: "Replace the file if it exists" }),
   }),
   async run(context, { arguments: { file: named }, options: { overwrite } }) {
-    const { file, target } = await openTarget(context, { what: "snapshot", named, overwrite });
+    const { file, target } = await openTarget(context, { dataKind: "snapshot", named, overwrite });
     const { source, checksum, configuration } = await downloadSnapshot(context, target);
     const { nodeId, index, term, totalBytes: bytes, clusterId } = source;
     const machineVersion = machineVersionOf(configuration);
@@ -195,7 +198,7 @@ export const snapshotRestore = declareCommand({
             onProgress: (step, { bytes, totalBytes }) =>
               progress(step === "verify" ? bytes : totalBytes + bytes, 2 * totalBytes),
           });
-          const contents = await readContents(runtime, path, directory.totalBytes);
+          const contents = await readSnapshotContents(runtime, path, directory.totalBytes);
           return { ...directory, machineKind: contents?.machineKind };
         }),
     );
@@ -251,8 +254,8 @@ export const snapshotInspect = declareCommand({
   async run(context, { arguments: { file } }) {
     const runtime = await context.runtime();
     const { snapshot, contents } = await readSnapshotFile(context, file, async (path) => {
-      const snapshot = await readBackupEnds(runtime, path);
-      return { snapshot, contents: await readContents(runtime, path, snapshot.totalBytes) };
+      const snapshot = await readBackupInfo(runtime, path);
+      return { snapshot, contents: await readSnapshotContents(runtime, path, snapshot.totalBytes) };
     });
     const { meta, totalBytes } = snapshot;
     const members = configurationText(meta.configuration);

@@ -13,7 +13,7 @@ import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 import { MAGIC_BYTES, refuseForeignBackup } from "./wrong_format.ts";
 import type { JsonObject } from "../../format/json.ts";
 import { copyTo, withTemporaryDirectory } from "../../temporary_copy.ts";
-import { standardInputOf } from "../../terminal.ts";
+import { requireStandardInput } from "../../terminal.ts";
 import { machineVersionOf } from "../../../../base/types.ts";
 import { configurationFields } from "../log/command_decoding.ts";
 
@@ -37,7 +37,7 @@ export async function readSnapshotFile<Result>(
     return await read(path);
   }
   const chunks = isInput
-    ? standardInputOf(host, ["pass a file name, or redirect standard input: < FILE"])
+    ? requireStandardInput(host, ["pass a file name, or redirect standard input: < FILE"])
     : host.files.chunks(path);
   return await withTemporaryDirectory(context, "raft-snapshot-", async (directory) => {
     return await read(await copyTo(await context.runtime(), `${directory}/snapshot`, chunks));

@@ -75,7 +75,7 @@ function detectBinaryFormat(head: string): typeof BINARY_FILES[number] | undefin
 }
 
 /** Rejects input that does not start with a JSON object, to avoid one error per line. */
-export function refuseText(head: string): void {
+export function refuseNonJson(head: string): void {
   const [beginning] = /\S.*/.exec(head) ?? ["{"];
   if (beginning.startsWith("{")) return;
   const bytes = Uint8Array.from(beginning, (character) => character.charCodeAt(0));

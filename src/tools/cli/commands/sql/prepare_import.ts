@@ -8,10 +8,10 @@ import { BadDataError, RefusedError } from "../../../../base/errors.ts";
 import { fileVersions } from "../../../../base/runtime/shared/file_versions.ts";
 import { loadSqlite, prepareNative } from "../../../../base/runtime/shared/node_sqlite.ts";
 import { PAGE_BYTES } from "../../../../server/sql/protocol/sql_limits.ts";
-import { codeOf } from "../../../../server/sql/sqlite/sql_error.ts";
+import { sqlErrorCode } from "../../../../server/sql/sqlite/sql_error.ts";
 import type { CommandContext } from "../../command.ts";
 import { copyTo } from "../../temporary_copy.ts";
-import { standardInputOf } from "../../terminal.ts";
+import { requireStandardInput } from "../../terminal.ts";
 
 /** A WAL has committed transactions. A rollback journal undoes an interrupted one. */
 const SUFFIXES = ["", "-wal", "-journal"];
@@ -29,7 +29,7 @@ async function copyDatabase(context: CommandContext, file: string, copy: string)
   const runtime = await context.runtime();
   if (file === "-" || await host.files.isStream(file)) {
     const chunks = file === "-"
-      ? standardInputOf(host, ["pass a file name"])
+      ? requireStandardInput(host, ["pass a file name"])
       : host.files.chunks(file);
     await copyTo(runtime, copy, chunks);
     return;
@@ -75,7 +75,7 @@ export async function prepareImport(
     prepareNative(database, "VACUUM INTO ?").run(converted);
     return { path: converted, pageCount: (await files.size(converted))! / PAGE_BYTES };
   } catch (cause) {
-    const fix = FIXES[codeOf(cause)] ?? [
+    const fix = FIXES[sqlErrorCode(cause)] ?? [
       "if the file is damaged, use a backup, or salvage its rows: sqlite3 FILE .recover",
       "if its schema uses custom functions or collations, remove them from the schema first",
     ];

@@ -6,15 +6,15 @@
 import { UsageError } from "../../../../core/config/usage_error.ts";
 import { counted } from "../../../../base/counted.ts";
 import type { CommandContext } from "../../command.ts";
-import { formatErrorText, reportError } from "../../errors/error_report.ts";
+import { formatErrorText, toErrorReport } from "../../errors/error_report.ts";
 import { printResult } from "./sql_result.ts";
 import { type CallOptions, type SendCall, SqlStream } from "./sql_stream.ts";
 import {
   DOT_COMMANDS,
   isQuit,
-  sqlOf,
   type Statement,
   StatementReader,
+  toExecutableSql,
 } from "./statement_reader.ts";
 
 /** The leader's idle timeout is too short for typing. Its limit on the total time still applies. */
@@ -47,7 +47,7 @@ class Session {
     }
     const wasInTransaction = stream.isInTransaction;
     this.#hasSettings ||= keyword === "PRAGMA" || (keyword === "CREATE" && /\bTEMP/i.test(text));
-    const { results: [result], failure } = await stream.run([sqlOf(statement)], options);
+    const { results: [result], failure } = await stream.run([toExecutableSql(statement)], options);
     if (stream.isLost) {
       this.#hasSettings ||= wasInTransaction || keyword === "BEGIN" || keyword === "SAVEPOINT";
       if (this.#hasSettings) warn(RECONNECT);
@@ -94,8 +94,8 @@ export async function runPrompt(
       return style.cyan(`${name}${session.stream.isInTransaction ? "*" : ""}> `);
     },
     historyName: ".raft_sql_history",
-    hint: "press Ctrl-D or type .quit to quit",
-    complete: (replaces) => Promise.resolve({ candidates: [], replaces }),
+    exitHint: "press Ctrl-D or type .quit to quit",
+    complete: (replacedText) => Promise.resolve({ candidates: [], replacedText }),
     onLine: (line) => {
       lines.push(line);
       wake();
@@ -130,7 +130,7 @@ export async function runPrompt(
         await session.run(statement, { ...callOptions, signal: running.signal });
       }
     } catch (error) {
-      await host.standardError.write(formatErrorText(reportError(error), style));
+      await host.standardError.write(formatErrorText(toErrorReport(error), style));
       discardInput();
     }
     running = null;

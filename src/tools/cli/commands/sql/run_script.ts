@@ -8,7 +8,7 @@ import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 import { asFailure } from "./sql_failure.ts";
 import { printResult } from "./sql_result.ts";
 import type { CallOptions, SqlStream } from "./sql_stream.ts";
-import { isQuit, isText, sqlOf, type Statement } from "./statement_reader.ts";
+import { isQuit, isValidText, type Statement, toExecutableSql } from "./statement_reader.ts";
 
 /** Larger statements are sent alone, so that a batch stays below the size limit of a request. */
 const BATCHED_LENGTH_MAX = 64 * 1024;
@@ -20,7 +20,7 @@ const READS = /^(SELECT|VALUES|EXPLAIN|PRAGMA|ROLLBACK|\..*)$/;
  */
 function isSmallInsert(statement: Statement): boolean {
   const { keyword, text } = statement;
-  return keyword === "INSERT" && text.length <= BATCHED_LENGTH_MAX && isText(statement) &&
+  return keyword === "INSERT" && text.length <= BATCHED_LENGTH_MAX && isValidText(statement) &&
     !/\b(SELECT|RETURNING)\b/i.test(text.replace(/'[^']*'/g, ""));
 }
 
@@ -42,7 +42,7 @@ export async function runScript(context: CommandContext, options: ScriptOptions)
       closes: batch.at(-1)!.isLast,
       cannotCommit: batch.length > 1,
     };
-    const { results, failure } = await stream.run(batch.map(sqlOf), request);
+    const { results, failure } = await stream.run(batch.map(toExecutableSql), request);
     if (failure === null) {
       progress.transactionLine = stream.isInTransaction ? progress.transactionLine || line : 0;
       if (!stream.isInTransaction && !READS.test(keyword)) progress.committedLine = line;

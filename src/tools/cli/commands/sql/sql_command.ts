@@ -6,7 +6,7 @@
 import { data, optional, settings, text } from "../../../../core/config/settings.ts";
 import { UsageError } from "../../../../core/config/usage_error.ts";
 import { declareCommand } from "../../command.ts";
-import { standardInputOf } from "../../terminal.ts";
+import { requireStandardInput } from "../../terminal.ts";
 import { runPrompt } from "./run_prompt.ts";
 import { runScript } from "./run_script.ts";
 import { connectSql, SqlStream } from "./sql_stream.ts";
@@ -56,14 +56,14 @@ export const sql = declareCommand({
     ) {
       throw new UsageError("Missing SQL statement", { fix });
     }
-    const hasTimeout = context.resolved
+    const hasTimeout = context.resolvedGlobals
       .some(({ field, source }) => field.key === "timeoutMs" && source !== "default");
     const send = await connectSql(context);
     if (source === "-" && host.standardInput.isTerminal) {
       await runPrompt(context, { send, callOptions: hasTimeout ? { timeoutMs } : {} });
     } else {
       const input = source === "-"
-        ? readStatements(standardInputOf(host, fix))
+        ? readStatements(requireStandardInput(host, fix))
         : sql === undefined
         ? readStatements(host.files.chunks(source))
         : [new StatementReader().push(sql, { isEnd: true })];

@@ -21,18 +21,18 @@ import { restoreDeduplication } from "../../../../core/state_machine/exactly_onc
 import { restoreSessions } from "../../../../core/state_machine/exactly_once/session_snapshot.ts";
 import { SESSION_LIMITS } from "../../../../core/state_machine/exactly_once/session_table.ts";
 import { refuseWitnessSnapshot } from "../../../../core/storage/directory/witness_files.ts";
-import { readBackup, readBackupEnds } from "../../../../core/storage/snapshots/snapshot_file.ts";
+import { readBackup, readBackupInfo } from "../../../../core/storage/snapshots/snapshot_file.ts";
 import { withBackupFile } from "../../../../server/backup/backup_file.ts";
 import { chooseBackup } from "../../../../server/backup/choose_backup.ts";
 import { isDirectory } from "../../../../server/backup/saved_file.ts";
-import { databaseOfSnapshot } from "../../../../server/sql/pages/page_snapshot.ts";
+import { snapshotToDatabase } from "../../../../server/sql/pages/page_snapshot.ts";
 import { type CommandContext, declareCommand } from "../../command.ts";
 import { withProgress } from "../../output/progress_bar.ts";
-import { openTarget, type Target } from "../../output/save_target.ts";
+import { openTarget, type SaveTarget } from "../../output/save_target.ts";
 import { interruptible } from "../../terminal.ts";
 import { explainOutage } from "../backup/backup_arguments.ts";
 import { isBucket, openDestination } from "../backup/open_destination.ts";
-import { openDownload, stateOf } from "../snapshot/open_download.ts";
+import { openDownload, streamMachineState } from "../snapshot/open_download.ts";
 import { readSnapshotFile } from "../snapshot/snapshot_contents.ts";
 
 const exportSettings = {
@@ -50,24 +50,27 @@ const exportSettings = {
   ...storeSettings,
 };
 
-interface Exported {
+interface ExportSummary {
   readonly bytes: number;
   readonly index: number;
   readonly from: string;
 }
 
 /** Returns the size of the database. */
-async function writeDatabase(state: AsyncIterable<Uint8Array>, target: Target): Promise<number> {
+async function writeDatabase(
+  state: AsyncIterable<Uint8Array>,
+  target: SaveTarget,
+): Promise<number> {
   const source = new ByteSource(state);
   let bytes = 0;
   try {
     await restoreSessions(source, SESSION_LIMITS);
     await restoreDeduplication(source, DEDUPLICATION_LIMITS);
-    for await (const chunk of databaseOfSnapshot(source)) {
+    for await (const chunk of snapshotToDatabase(source)) {
       await target.write(chunk);
       bytes += chunk.length;
     }
-    await source.finish();
+    await source.drain();
   } finally {
     await source.close();
   }
@@ -76,14 +79,18 @@ async function writeDatabase(state: AsyncIterable<Uint8Array>, target: Target): 
 
 function exportTo(
   context: CommandContext,
-  target: Target,
+  target: SaveTarget,
   values: SettingValues<typeof exportSettings>,
-): Promise<Exported> {
+): Promise<ExportSummary> {
   const { from: pathOrUrl, file } = values;
   const { signal, globals: { cluster: clusterName } } = context;
   return withProgress(context, "exporting", async (progress) => {
-    const exportFile = async (runtime: Runtime, path: string, from = path): Promise<Exported> => {
-      const { meta } = await readBackupEnds(runtime, path);
+    const exportFile = async (
+      runtime: Runtime,
+      path: string,
+      from = path,
+    ): Promise<ExportSummary> => {
+      const { meta } = await readBackupInfo(runtime, path);
       refuseWitnessSnapshot(from, meta);
       const state = readBackup(runtime, path, (read) => progress(read.bytes, read.totalBytes));
       return { bytes: await writeDatabase(state, target), index: meta.lastIncludedIndex, from };
@@ -113,7 +120,7 @@ function exportTo(
       );
     }
     const download = await openDownload(context);
-    const bytes = await writeDatabase(stateOf(download, progress), target)
+    const bytes = await writeDatabase(streamMachineState(download, progress), target)
       .finally(() => download.close());
     return { bytes, index: download.source.index, from: `node ${download.source.nodeId}` };
   }).catch(explainOutage);
@@ -148,7 +155,7 @@ export const sqlExport = declareCommand({
   async run(context, { arguments: { named }, options }) {
     await refuseJournals(await context.runtime(), named);
     const { overwrite } = options;
-    const { file, target } = await openTarget(context, { what: "database", named, overwrite });
+    const { file, target } = await openTarget(context, { dataKind: "database", named, overwrite });
     let interrupt!: () => void;
     const interrupted = new Promise<never>((_, reject) => interrupt = reject);
     const exported = await interruptible(context, async () => {

@@ -4,7 +4,7 @@
  * @module
  */
 import type { SqlFailure } from "../../../../server/sql/protocol/sql_call.ts";
-import { reportError } from "../../errors/error_report.ts";
+import { toErrorReport } from "../../errors/error_report.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 
 /** The error of one statement, or the failure of a whole request. */
@@ -61,7 +61,7 @@ export function sqlFailure({ code, message }: SqlError): CommandFailure {
 /** Converts any error. The general advice for an unknown outcome applies only to keys. */
 export function asFailure(cause: unknown): CommandFailure {
   if (cause instanceof CommandFailure) return cause;
-  const report = reportError(cause, { isWrite: true, name: "sql" });
+  const report = toErrorReport(cause, { isWrite: true, name: "sql" });
   const fix = report.exit === ExitCode.unknownOutcome ? [CHECK_FIRST] : report.fix;
   return new CommandFailure(report.message, { ...report, fix, isRetryable: report.retryable });
 }

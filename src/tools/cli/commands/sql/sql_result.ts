@@ -59,7 +59,7 @@ export async function printResult(
   if (columns.length === 0 && (field === undefined ? !context.isJson : field !== "changes")) return;
   if (context.isJson || field !== undefined) {
     const document = { columns, rows: rows.map((row) => row.map(cellToJson)), changes };
-    return await (field === undefined ? context.emit(document) : context.print({ document }));
+    return await (field === undefined ? context.emitJson(document) : context.print({ document }));
   }
   const cells = rows.map((row) => row.map(cellToText));
   const { isTerminal } = context.host.standardOutput;

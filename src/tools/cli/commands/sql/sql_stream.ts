@@ -6,7 +6,7 @@
 import { AbortedError } from "../../../../base/errors.ts";
 import { sendCall } from "../../../../client/proposer.ts";
 import { mayCommit } from "../../../../server/sql/protocol/pipeline.ts";
-import { failureOf } from "../../../../server/sql/protocol/sql_call.ts";
+import { decodeFailure } from "../../../../server/sql/protocol/sql_call.ts";
 import { deliverCall } from "../../../../server/sql/send_call.ts";
 import { toBytes } from "../../bytes_text.ts";
 import type { CommandContext } from "../../command.ts";
@@ -46,7 +46,7 @@ export async function connectSql(context: CommandContext): Promise<SendCall> {
     let failure: SqlError | null;
     try {
       const reply = await deliverCall({ call: (bytes) => cluster[sendCall](bytes, options) }, call);
-      failure = failureOf(reply);
+      failure = decodeFailure(reply);
       if (failure === null) return reply;
     } catch (error) {
       if (!(error instanceof AbortedError)) throw asFailure(error);

@@ -104,14 +104,14 @@ export function isQuit({ keyword }: Statement): boolean {
   return keyword === ".quit" || keyword === ".exit";
 }
 
-export function isText({ text }: Statement): boolean {
+export function isValidText({ text }: Statement): boolean {
   return text.isWellFormed() && !text.includes("\0");
 }
 
 /** Validates a statement, and translates a dot command. */
-export function sqlOf(statement: Statement): string {
+export function toExecutableSql(statement: Statement): string {
   const { text, keyword } = statement;
-  if (!isText(statement)) {
+  if (!isValidText(statement)) {
     throw new UsageError("The input is not UTF-8 text", {
       fix: ["save the script in UTF-8", "to load a database file: raft sql import FILE"],
     });

@@ -13,7 +13,7 @@ import { BACKUP_EVERY_MS_DEFAULT } from "../../../../base/limits.ts";
 import { shellWord } from "../../bytes_text.ts";
 import type { CommandContext } from "../../command.ts";
 import type { ResolvedField } from "../../settings/resolve_settings.ts";
-import { isBucket, locationOf } from "../backup/open_destination.ts";
+import { isBucket, resolveLocation } from "../backup/open_destination.ts";
 
 type Values = SettingValues<(typeof startSettings)["shape"]>;
 
@@ -48,7 +48,7 @@ export async function backupOptionsOf(
 ): Promise<BackupOptions | undefined> {
   if (values.backup === undefined) return undefined;
   return {
-    ...await locationOf(context, { pathOrUrl: values.backup, values }),
+    ...await resolveLocation(context, { pathOrUrl: values.backup, values }),
     everyMs: values.backupEveryMs,
     keep: values.backupKeep && formatRetention(values.backupKeep),
     restore: values.restore,
@@ -59,7 +59,7 @@ export async function backupOptionsOf(
 }
 
 /** Returns the command line of this process without `--restore-after`, quoted for a shell. */
-export function startCommandOf(resolved: readonly ResolvedField[]): string {
+export function currentStartCommand(resolved: readonly ResolvedField[]): string {
   const words = resolved.flatMap(({ field: { flag }, raw, source }) => {
     if (source !== "flag" || flag === "restore-after") return [];
     if (typeof raw === "boolean") return raw ? [`--${flag}`] : [];

@@ -5,13 +5,13 @@
 import { cliText } from "../../../../base/advice.ts";
 import { REPAIR_FIX, REPAIR_OR_REPLACE_FIX } from "../../../../core/storage/storage_advice.ts";
 import { certificateFix } from "../../../../base/security_advice.ts";
-import { commandFixOf, errorText, RaftError } from "../../../../base/errors.ts";
+import { cliFixLines, errorText, RaftError } from "../../../../base/errors.ts";
 import {
   RemovalRecordedError,
   RemovedError,
 } from "../../../../server/node/cluster/removed_error.ts";
 import { ANY_ID } from "../../../../base/types.ts";
-import { reportError } from "../../errors/error_report.ts";
+import { toErrorReport } from "../../errors/error_report.ts";
 import { CommandFailure } from "../../errors/exit_codes.ts";
 
 const MANUAL_STEP = /raft start --id|raft member replace/;
@@ -25,7 +25,7 @@ export function withFindAdvice(error: unknown, dataPath: string): unknown {
   const resetFix = `if the other nodes have a leader, rename "${dataPath}" and restart this node ` +
     "with the same command: it gets a new id, and with --voters it is promoted if the cluster " +
     "needs a voter";
-  const before = commandFixOf(error);
+  const before = cliFixLines(error);
   const staysOut = error instanceof RemovalRecordedError && error.removalCause === "operator";
   const emptyFix = `an operator removed this node; to add it again with a new id, empty ` +
     `"${dataPath}" and restart the node with the same command`;
@@ -38,7 +38,7 @@ export function withFindAdvice(error: unknown, dataPath: string): unknown {
       return MANUAL_STEP.test(step) ? resetFix : step;
     });
   if (fix.join() === before.join()) return error;
-  const { message, exit, why } = reportError(error);
+  const { message, exit, why } = toErrorReport(error);
   return new CommandFailure(error instanceof RemovalRecordedError ? error.removal : message, {
     exit,
     why,

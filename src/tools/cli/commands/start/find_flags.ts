@@ -1,5 +1,5 @@
 /** Validates the discovery flags of `raft start`, and converts them to options of `Raft.start`. */
-import { isFile, parseEntries } from "../../../../server/autopilot/discovery.ts";
+import { isFilePath, parseEntries } from "../../../../server/autopilot/discovery.ts";
 import type { DiscoveryOptions } from "../../../../server/library/start_options.ts";
 import { parseAddress } from "../../../../core/config/address.ts";
 import type { SettingValues } from "../../../../core/config/settings.ts";
@@ -13,7 +13,7 @@ type Values = SettingValues<(typeof startSettings)["shape"]>;
 export function checkFindFlags(values: Values): void {
   const { find, expect, voters, replaceAfterMs, electionTimeoutMs, learner, witness } = values;
   if (voters === undefined && replaceAfterMs !== REPLACE_AFTER_MS_DEFAULT) {
-    throw cannotUse(
+    throw flagConflictError(
       "--replace-after without --voters",
       "set the target number of voters: --voters 3",
     );
@@ -21,13 +21,13 @@ export function checkFindFlags(values: Values): void {
   if (find === undefined) {
     if (expect === undefined && voters === undefined) return;
     const flag = voters === undefined ? "--expect" : "--voters";
-    throw cannotUse(
+    throw flagConflictError(
       `${flag} without --find`,
       "enable discovery instead of using --id: --find NAME",
     );
   }
   if (values.id !== undefined) {
-    throw cannotUse(
+    throw flagConflictError(
       "--id with --find: the cluster assigns node ids",
       "omit --id; an existing node keeps its id if you pass its data directory: --data " +
         `${values.data ?? `raft-data/${values.id}`}`,
@@ -39,16 +39,19 @@ export function checkFindFlags(values: Values): void {
     ? "--peers"
     : values.join && "--join";
   if (other) {
-    throw cannotUse(
+    throw flagConflictError(
       `${other} with --find`,
       `omit ${other}: --find bootstraps or joins the cluster automatically`,
     );
   }
   if (expect === undefined && voters === undefined && !learner && !witness) {
-    throw cannotUse("--find without --expect", "set the number of initial members: --expect 3");
+    throw flagConflictError(
+      "--find without --expect",
+      "set the number of initial members: --expect 3",
+    );
   }
   if (expect !== undefined && voters !== undefined && expect > voters) {
-    throw cannotUse(
+    throw flagConflictError(
       `--expect ${expect} with --voters ${voters}: every initial member stays a voter, so ` +
         "--expect cannot exceed --voters",
       `omit --expect: ${voters} nodes then bootstrap the cluster, and the others become spares ` +
@@ -58,7 +61,7 @@ export function checkFindFlags(values: Values): void {
   if (
     voters !== undefined && replaceAfterMs < REPLACE_AFTER_ELECTIONS_MIN * electionTimeoutMs
   ) {
-    throw cannotUse(
+    throw flagConflictError(
       `--replace-after ${formatDuration(replaceAfterMs)} with --election-timeout ${
         formatDuration(electionTimeoutMs)
       }`,
@@ -68,16 +71,16 @@ export function checkFindFlags(values: Values): void {
   }
   const port = values.listen === undefined ? 1 : parseAddress(values.listen).port;
   if (port === 0) {
-    throw cannotUse(
+    throw flagConflictError(
       "port 0 with --find",
       "use a fixed port in --listen, because discovery needs to know it",
     );
   }
-  if (!isFile(find)) parseEntries(find, port);
+  if (!isFilePath(find)) parseEntries(find, port);
 }
 
 /** The flags must have passed {@link checkFindFlags}. */
-export function discoveryOf(values: Values): DiscoveryOptions {
+export function discoveryOptions(values: Values): DiscoveryOptions {
   const { find, expect, voters, replaceAfterMs, learner, restoreAfterMs } = values;
   return {
     find: find!,
@@ -89,6 +92,6 @@ export function discoveryOf(values: Values): DiscoveryOptions {
   };
 }
 
-export function cannotUse(what: string, fix: string): UsageError {
+export function flagConflictError(what: string, fix: string): UsageError {
   return new UsageError(`Cannot use ${what}`, { fix: [fix] });
 }

@@ -25,7 +25,7 @@ import type { Address, NodeId } from "../../../../base/types.ts";
 import type { CommandContext } from "../../command.ts";
 import type { ResolvedField } from "../../settings/resolve_settings.ts";
 import { checkBackupFlags } from "./backup_flags.ts";
-import { cannotUse, checkFindFlags } from "./find_flags.ts";
+import { checkFindFlags, flagConflictError } from "./find_flags.ts";
 import { checkStoreFlags } from "./store_flags.ts";
 import { BUILT_IN } from "./user_machine.ts";
 
@@ -109,29 +109,29 @@ function checkWitness(values: StartValues, known: OwnMembership | null): void {
   }
   if (!witness && !known?.isWitness) {
     if (witnessStoreBytes === WITNESS_STORE_BYTES_DEFAULT) return;
-    throw cannotUse(
+    throw flagConflictError(
       "--witness-store on a node that is not a witness",
       "omit --witness-store, or add --witness to start a new witness",
     );
   }
   if (values.api !== undefined) {
-    throw cannotUse(
+    throw flagConflictError(
       "--api on a witness: a witness stores no state",
       "use --api only on the servers",
     );
   }
   if (etcd !== undefined) {
-    throw cannotUse(
+    throw flagConflictError(
       "--etcd on a witness: a witness stores no keys",
       "use --etcd only on the servers",
     );
   }
   if (stateMachine !== BUILT_IN) {
     const fix = "use --state-machine only on the servers: a witness works with any state machine";
-    throw cannotUse("--state-machine on a witness: a witness runs no state machine", fix);
+    throw flagConflictError("--state-machine on a witness: a witness runs no state machine", fix);
   }
   if (values.holdVersion) {
-    throw cannotUse(
+    throw flagConflictError(
       "--hold-version on a witness: a witness runs no state machine",
       "set --hold-version (RAFT_HOLD_VERSION) on a server instead",
     );
@@ -139,12 +139,12 @@ function checkWitness(values: StartValues, known: OwnMembership | null): void {
   if (learner) {
     const fix = "for a replica that does not vote, use --learner; for a voter without a copy of " +
       "the data, use --witness";
-    throw cannotUse("--learner with --witness: a witness must be able to vote", fix);
+    throw flagConflictError("--learner with --witness: a witness must be able to vote", fix);
   }
   if (values.find !== undefined) return;
   if (known !== null || (values.join !== undefined && !bootstrap && peers === undefined)) return;
   const what = bootstrap ? "with --bootstrap" : peers ? "with --peers" : "without --join";
-  throw cannotUse(
+  throw flagConflictError(
     `--witness ${what}: a witness can only join an existing cluster`,
     `start the servers first, then: raft start --id ${id} --witness --join HOST:PORT`,
   );
@@ -252,7 +252,7 @@ function checkPorts(listen: Address, { http, etcd, api }: StartValues): void {
     if (address === undefined) continue;
     const other = taken.find((one) => listenAddressesConflict(one.address, address));
     if (other !== undefined) {
-      throw cannotUse(
+      throw flagConflictError(
         `${address} for both ${other.flag} and ${flag}`,
         "use a different port for each flag",
       );
@@ -281,7 +281,7 @@ export function dataPathOf({ data, id, find, cluster = CLUSTER_DEFAULT }: StartV
 
 function checkTiming({ heartbeatMs, electionTimeoutMs }: StartValues): void {
   if (electionTimeoutMs >= heartbeatMs * HEARTBEATS_IN_ELECTION_TIMEOUT_MIN) return;
-  throw cannotUse(
+  throw flagConflictError(
     `--election-timeout ${electionTimeoutMs}ms with --heartbeat ${heartbeatMs}ms`,
     `set --election-timeout to at least ${HEARTBEATS_IN_ELECTION_TIMEOUT_MIN} times --heartbeat`,
   );
@@ -303,7 +303,7 @@ export function hasFixedId(values: StartValues): boolean {
 }
 
 /** The autopilot supplies the id, the advertised address and the formation later. */
-export function planWithFind(
+export function planDiscoveryNode(
   values: StartValues,
   known: OwnMembership | null,
 ): Pick<NodePlan, "dataPath" | "clusterName" | "listen"> {
@@ -386,7 +386,7 @@ export function commandLineOf(
  * be unreachable at the default loopback address. If the advertised address belongs to this host,
  * the node listens there instead, as it will on every later start.
  */
-export async function listenOf(
+export async function chooseListenAddress(
   { listen, advertise, formation }: NodePlan,
   { values, routes }: { readonly values: StartValues; readonly routes: Routes | undefined },
 ): Promise<Address> {
@@ -444,7 +444,7 @@ export async function startErrors(
   const values = checkSettings({ group: startSettings, raw, nameOf: ({ flag }) => `--${flag}` });
   const known = await readMembership(await context.runtime(), dataPathOf(values)).catch(() => null);
   const message = await catchUsageMessage(() =>
-    hasFixedId(values) ? planNode(values, known) : planWithFind(values, known)
+    hasFixedId(values) ? planNode(values, known) : planDiscoveryNode(values, known)
   );
   return message === null ? [] : [message];
 }

@@ -15,16 +15,16 @@ import { awaitValidCertificate } from "../../certificate_dates.ts";
 import type { CommandContext } from "../../command.ts";
 import { readTextFile } from "../../settings/read_configuration.ts";
 import { flagsOfTls, tlsFilesOf } from "../../tls_flags.ts";
-import { backupOptionsOf, startCommandOf } from "./backup_flags.ts";
-import { discoveryOf } from "./find_flags.ts";
+import { backupOptionsOf, currentStartCommand } from "./backup_flags.ts";
+import { discoveryOptions } from "./find_flags.ts";
 import {
+  chooseListenAddress,
   commandLineOf,
   dataPathOf,
   hasFixedId,
-  listenOf,
   type NodePlan,
+  planDiscoveryNode,
   planNode,
-  planWithFind,
   type StartValues,
 } from "./node_plan.ts";
 import { openSqlStore } from "./store_flags.ts";
@@ -43,7 +43,7 @@ export interface PlannedStart {
   /** Null if the process was stopped while it waited for a valid certificate. */
   options: FixedIdOptions | null;
   /** The plan of the most recent start of the node. */
-  last: NodePlan | null;
+  latestPlan: NodePlan | null;
   /** Null without `--trace`, and before the first start. The caller must close it. */
   trace: TraceWriter | null;
 }
@@ -56,7 +56,7 @@ export function needsAutopilot({ selfRepair, find, backup }: StartValues): boole
 export async function planStart(context: CommandContext, run: NodeRun): Promise<PlannedStart> {
   const { values, logger, monitor, stopRequested, runtime } = run;
   const dataPath = dataPathOf(values);
-  const planned: PlannedStart = { options: null, last: null, trace: null };
+  const planned: PlannedStart = { options: null, latestPlan: null, trace: null };
   const hasCertificate = (nodeId: NodeId): Promise<boolean> =>
     awaitValidCertificate(context, {
       nodeId,
@@ -65,7 +65,7 @@ export async function planStart(context: CommandContext, run: NodeRun): Promise<
       http: monitor && pagesOf(monitor),
     });
   const beforeNode = async (overrides: NodeOverrides): Promise<NodeOptions | null> => {
-    const plan = planned.last = await planRun(run, overrides);
+    const plan = planned.latestPlan = await planRun(run, overrides);
     if (!await hasCertificate(plan.nodeId)) return null;
     // The file may be in the data directory, which the autopilot has only now created.
     if (values.trace !== undefined) {
@@ -87,8 +87,8 @@ export async function planStart(context: CommandContext, run: NodeRun): Promise<
   // The autopilot may be able to repair a damaged identity file.
   const known = await readMembership(runtime, dataPath).catch(() => null);
   const plan = hasFixedId(values) ? planNode(values, known) : {
-    ...planWithFind(values, known),
-    discovery: discoveryOf(values),
+    ...planDiscoveryNode(values, known),
+    discovery: discoveryOptions(values),
     ...(values.advertise !== undefined && { advertise: values.advertise }),
   };
   // A witness takes no backups, so it needs no credentials for the backup destination.
@@ -110,7 +110,7 @@ export async function planStart(context: CommandContext, run: NodeRun): Promise<
     onWait: (reason) =>
       void context.host.notifyServiceManager(`STATUS=${reason ?? "the node is starting"}`),
     cli: {
-      startCommand: startCommandOf(context.resolvedWith(startSettings)),
+      startCommand: currentStartCommand(context.resolvedWith(startSettings)),
       readText: (path) => readTextFile(context.host.files, path),
       beforeNode,
     },
@@ -169,7 +169,7 @@ async function planRun(
 ): Promise<NodePlan> {
   const known = await readMembership(runtime, dataPathOf(values));
   if (!hasFixedId(values)) {
-    return { ...planWithFind(values, known), otherAddresses: [], ...overrides } as NodePlan;
+    return { ...planDiscoveryNode(values, known), otherAddresses: [], ...overrides } as NodePlan;
   }
   const plan = planNode(values, known);
   if (known !== null && (values.bootstrap || values.peers || values.join)) {
@@ -179,6 +179,6 @@ async function planRun(
       { event: "start_flags_ignored" },
     );
   }
-  const listen = await listenOf(plan, { values, routes: runtime.network.routes });
+  const listen = await chooseListenAddress(plan, { values, routes: runtime.network.routes });
   return { ...plan, listen, ...overrides };
 }

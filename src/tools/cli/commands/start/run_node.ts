@@ -80,7 +80,7 @@ async function reportReady(
   }
   // With systemd's `Type=notify`, this lets the units that depend on this node start.
   await context.host.notifyServiceManager(`READY=1\nSTATUS=Node ${nodeId} at ${address}`);
-  if (context.isJson) await context.emit(document);
+  if (context.isJson) await context.emitJson(document);
 }
 
 /**
@@ -141,7 +141,7 @@ function handleStopSignals(
 export async function runNode(context: CommandContext, run: NodeRun): Promise<NodeId | null> {
   const { values, logger } = run;
   const planned = await planStart(context, run);
-  if (planned.options === null) return planned.last?.nodeId ?? null;
+  if (planned.options === null) return planned.latestPlan?.nodeId ?? null;
   const starting = new AbortController();
   let node: Raft | null = null;
   const stop = (): void =>
@@ -155,7 +155,7 @@ export async function runNode(context: CommandContext, run: NodeRun): Promise<No
     return node.nodeId;
   } catch (error) {
     if (starting.signal.aborted && error instanceof AbortedError) {
-      return planned.last?.nodeId ?? null;
+      return planned.latestPlan?.nodeId ?? null;
     }
     throw values.find === undefined ? error : withFindAdvice(error, dataPathOf(values));
   } finally {
@@ -230,7 +230,7 @@ async function reportWhenReady(
   if (!isTextLog(context, values)) return;
   // Wait for a leader, because the cluster may still reject a node that is listening.
   await node.ready("leader", { signal }).then(() => {
-    const steps = nextSteps(planned.last!.formation, node, { ...values, ...context.globals });
+    const steps = nextSteps(planned.latestPlan!.formation, node, { ...values, ...context.globals });
     steps.forEach(context.info);
   }, () => {});
 }

@@ -9,8 +9,8 @@ import {
   type LogtapeLogger,
 } from "../../../../core/observability/logtape_logger.ts";
 import type { Runtime } from "../../../../base/runtime/runtime.ts";
-import { checkUsable } from "../../../../core/storage/directory/foreign_files.ts";
-import { directoryHolder } from "../../../../core/storage/inspection/directory_contents.ts";
+import { checkFileAccess } from "../../../../core/storage/directory/foreign_files.ts";
+import { directoryLockHolder } from "../../../../core/storage/inspection/directory_contents.ts";
 import { type CommandContext, declareCommand } from "../../command.ts";
 import { readConfigurationFile } from "../../settings/read_configuration.ts";
 import { type ConfigurationFile, resolveSettings } from "../../settings/resolve_settings.ts";
@@ -27,7 +27,7 @@ function createLogger(context: CommandContext, values: StartValues): LogtapeLogg
   const { isColored } = styleFor(standardError, { color: context.globals.color, environment });
   const output = new LogOutput({
     write: (line) => standardError.write(line),
-    lost: (count) =>
+    onLinesDropped: (count) =>
       logger.warn("Log lines were dropped because standard error was not being read", {
         event: "log_lines_dropped",
         count,
@@ -47,7 +47,7 @@ function createLogger(context: CommandContext, values: StartValues): LogtapeLogg
  */
 async function clearReadyFile(context: CommandContext, values: StartValues): Promise<void> {
   if (values.readyFile === undefined) return;
-  if (await directoryHolder(await context.runtime(), dataPathOf(values)) !== null) return;
+  if (await directoryLockHolder(await context.runtime(), dataPathOf(values)) !== null) return;
   await context.host.files.remove(values.readyFile);
 }
 
@@ -200,7 +200,7 @@ export const start = declareCommand({
     const logger = createLogger(context, values);
     warnOfDuplicateKeys(logger, context.configurationFile);
     // Check all permissions first, because reading would report only the first inaccessible file.
-    await checkUsable((await context.runtime()).files, dataPathOf(values));
+    await checkFileAccess((await context.runtime()).files, dataPathOf(values));
     await clearReadyFile(context, values);
     // Start the HTTP server first, so that it responds while the node is still starting.
     const monitor = await openMonitor(context, { values, logger });

@@ -5,7 +5,7 @@
  */
 import { describeValue } from "../../../../base/checks.ts";
 import { UsageError } from "../../../../core/config/usage_error.ts";
-import { StateMachineError, topFrames } from "../../../../base/errors.ts";
+import { StateMachineError, topStackFrames } from "../../../../base/errors.ts";
 import { CODE_NAME_LENGTH_MAX } from "../../../../base/limits.ts";
 import { KeyValueStore } from "../../../../core/state_machine/key_value/key_value_store.ts";
 import { inheritInitialState } from "../../../../core/state_machine/machine_reuse.ts";
@@ -50,7 +50,7 @@ function explainImportError(path: string, thrown: unknown): UsageError {
   }
   const isFound = name !== "ResolveMessage" && !/^Cannot find (?:module|package)/.test(message);
   return new UsageError(`Cannot load the state machine ${path}: ${message}`, {
-    why: isFound ? topFrames(error) : [],
+    why: isFound ? topStackFrames(error) : [],
     fix: missing === undefined
       ? []
       : [`install the package in the state machine's directory: npm install ${missing}`],
@@ -58,13 +58,13 @@ function explainImportError(path: string, thrown: unknown): UsageError {
   });
 }
 
-interface MachineMaker {
+interface MachineConstructor {
   readonly prototype?: Partial<StateMachine>;
   new (): unknown;
   (): unknown;
 }
 
-function isClass(value: MachineMaker): boolean {
+function isClass(value: MachineConstructor): boolean {
   return /^class\b/.test(Function.prototype.toString.call(value)) ||
     typeof value.prototype?.apply === "function";
 }
@@ -78,7 +78,7 @@ async function makeMachine(path: string, exported: unknown): Promise<StateMachin
   let machine: unknown = exported;
   if (typeof exported === "function") {
     try {
-      const make = exported as MachineMaker;
+      const make = exported as MachineConstructor;
       machine = isClass(make) ? new make() : await make();
     } catch (thrown) {
       throw explainImportError(path, thrown);
@@ -107,7 +107,7 @@ export function explainMachineFailure(path: string, error: unknown): unknown {
   if (!(error instanceof StateMachineError) || path === BUILT_IN) return error;
   return new CommandFailure(`the state machine ${path} failed: ${error.message}`, {
     exit: ExitCode.failed,
-    why: topFrames(error.cause),
+    why: topStackFrames(error.cause),
     fix: [
       "the entry stays in the log and is replayed at every start: change apply() so that it " +
       "returns a result for this command instead of throwing, then restart the node",
@@ -134,14 +134,14 @@ function refuseKeyValueCommands(machine: StateMachine, path: string): void {
  * Each call of the returned factory imports a separate copy of the module, so that the instances
  * share no module-level variables.
  */
-export function machineMaker(
+export function machineFactory(
   { host, program: { library } }: CommandContext,
   path: string,
 ): () => Promise<StateMachine> {
   let copy = 0;
   return async () => {
     copy += 1;
-    const options = { path, libraryName: "raft", library, copy };
+    const options = { path, libraryName: "raft", loadLibrary: library, copy };
     const module = await host.importModule(options).catch((thrown) => {
       throw explainImportError(path, thrown);
     });
@@ -207,7 +207,7 @@ export async function loadUserMachine(context: CommandContext, path: string): Pr
   const { host, program } = context;
   // Read the file first, so that an unreadable file gives a file error and not an import error.
   await host.files.read(path);
-  const options = { path, libraryName: "raft", library: program.library };
+  const options = { path, libraryName: "raft", loadLibrary: program.library };
   const module = await host.importModule(options).catch((thrown) => {
     throw explainImportError(path, thrown);
   });

@@ -1,6 +1,6 @@
 /** Wraps an X.509 certificate for the `raft tls` commands. */
 import { isSameBytes } from "../../../../base/bytes.ts";
-import { idsOf } from "../../../../base/runtime/shared/peer_certificate.ts";
+import { revocationIds } from "../../../../base/runtime/shared/peer_certificate.ts";
 import {
   AuthorityKeyIdentifierExtension,
   BasicConstraintsExtension,
@@ -24,7 +24,7 @@ export class Certificate {
 
   /** The ids that revoke this certificate. */
   get ids(): readonly string[] {
-    return idsOf(new Uint8Array(this.#x509.rawData));
+    return revocationIds(new Uint8Array(this.#x509.rawData));
   }
 
   /** The id of the key, which revokes every certificate for that key. */
@@ -100,7 +100,7 @@ export class Certificate {
     return this.#allowsKeyUsage(KeyUsageFlags.digitalSignature);
   }
 
-  get isForCertificates(): boolean {
+  get canSignCertificates(): boolean {
     return this.#allowsKeyUsage(KeyUsageFlags.keyCertSign);
   }
 
@@ -142,7 +142,7 @@ export class Certificate {
   /**
    * The violations of RFC 5280 for which `openssl verify -x509_strict` rejects this certificate.
    */
-  get faults(): readonly string[] {
+  get rfcViolations(): readonly string[] {
     const x509 = this.#x509;
     const constraints = x509.getExtension(BasicConstraintsExtension);
     const usages = x509.getExtension(KeyUsagesExtension);
@@ -158,7 +158,7 @@ export class Certificate {
         "it has a path length constraint, but is not a CA",
       ],
       [
-        !this.isAuthority && usages !== null && this.isForCertificates,
+        !this.isAuthority && usages !== null && this.canSignCertificates,
         "its key usage includes keyCertSign, but it is not a CA",
       ],
       [

@@ -55,7 +55,7 @@ export function authorityFaults({ certificates }: Chain): string[] {
     if (!one.isAuthority) {
       return [`${quotedSubjectName(one)} signed a certificate, but is not a CA`];
     }
-    if (!one.isForCertificates) {
+    if (!one.canSignCertificates) {
       return [`${quotedSubjectName(one)} is not allowed to sign certificates (key usage)`];
     }
     if (one.pathLengthMax < below) {

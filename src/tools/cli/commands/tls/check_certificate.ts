@@ -8,8 +8,8 @@ import { clockFix, renewalCommand } from "../../../../base/security_advice.ts";
 import { roleOf } from "../../../../server/node/clients/caller.ts";
 import type { PrivateKeyForms } from "../../../../base/runtime/shared/private_key.ts";
 import {
-  dayOf,
   formatTimeLeft,
+  formatUtcDate,
   isRenewalDue,
 } from "../../../../core/transport/certificate_expiry.ts";
 import { hostNamedBy, hostProblem, nodeNamedBy } from "../../../../core/transport/node_identity.ts";
@@ -53,7 +53,7 @@ function describeHolder(certificate: Certificate): string {
 }
 
 function timeLeft({ expiresAtMs }: Certificate, nowMs: number): string {
-  return `${formatTimeLeft(expiresAtMs - nowMs)} left, until ${dayOf(expiresAtMs)}`;
+  return `${formatTimeLeft(expiresAtMs - nowMs)} left, until ${formatUtcDate(expiresAtMs)}`;
 }
 
 function renewalAdvice(certificate: Certificate): string {
@@ -71,7 +71,7 @@ function checkValidityPeriod(
 ): Check {
   const { startsAtMs, expiresAtMs } = certificate;
   if (expiresAtMs <= nowMs) {
-    const message = `${holder}: expired on ${dayOf(expiresAtMs)}`;
+    const message = `${holder}: expired on ${formatUtcDate(expiresAtMs)}`;
     return deniedCheck(name, message, renewalAdvice(certificate), clockFix(nowMs));
   }
   if (startsAtMs > nowMs) {
@@ -176,7 +176,7 @@ async function checkChain(
     .map((one) => checkValidityPeriod(one, { ...options, name }, `authority "${one.commonName}"`))
     .filter(({ status }) => status !== "ok");
   const strict = certificates.flatMap((one) =>
-    one.faults.map((found) =>
+    one.rfcViolations.map((found) =>
       warning(name, `"${one.commonName}": ${found}`, [
         "raft accepts this certificate, but strict tools such as openssl verify -x509_strict " +
         "reject it",

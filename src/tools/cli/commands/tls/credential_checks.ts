@@ -8,11 +8,11 @@ import { RaftError } from "../../../../base/errors.ts";
 import { baseName } from "../../../../base/runtime/file_path.ts";
 import { FileError, NetworkError, type TlsOptions } from "../../../../base/runtime/runtime.ts";
 import { readPrivateKey } from "../../../../base/runtime/shared/private_key.ts";
-import { servedCertificates } from "../../../../base/runtime/shared/served_certificates.ts";
+import { fetchServerChain } from "../../../../base/runtime/shared/served_certificates.ts";
 import { type PemContent, readPem } from "../../../../core/transport/pem_file.ts";
 import {
   Credentials,
-  revokedFileOf,
+  revocationListPath,
   type TlsFiles,
 } from "../../../../core/transport/credentials.ts";
 import { readRevocationList } from "../../../../core/transport/revocation_list.ts";
@@ -20,7 +20,7 @@ import type { CommandContext } from "../../command.ts";
 import { type Check, ok, problem, warning } from "../checks/check.ts";
 import { denialAdvice } from "../../errors/denial_advice.ts";
 import { ExitCode } from "../../errors/exit_codes.ts";
-import { authoritiesFileOf } from "../../tls_flags.ts";
+import { caFilePath } from "../../tls_flags.ts";
 import { Certificate, parseCertificates } from "./certificate.ts";
 import { checkAuthorities, checkCertificate, checkKey } from "./check_certificate.ts";
 
@@ -29,16 +29,16 @@ const PAIRS = [["node", "node"], ["client", "client"], ["tls", undefined]] as co
 
 const OTHERS_READ = 0o044;
 
-interface Pair {
+interface CredentialPaths {
   readonly certificate: string;
   readonly key: string;
   readonly holder?: "node" | "client" | undefined;
 }
 
 export class CredentialChecks {
-  readonly found: Check[] = [];
+  readonly results: Check[] = [];
   /** The ids on the revocation list of the checked files. */
-  revoked: ReadonlySet<string> = new Set();
+  revokedIds: ReadonlySet<string> = new Set();
   readonly #context: CommandContext;
   readonly #nowMs: number;
 
@@ -63,7 +63,7 @@ export class CredentialChecks {
   async checkDirectory(directory: string, flags?: TlsFiles): Promise<void> {
     const names = await (await this.#context.runtime()).files.readDirectory(directory);
     const pairs = PAIRS.filter(([name]) => names.some((one) => one.startsWith(`${name}.`)))
-      .map(([name, holder]): Pair => ({
+      .map(([name, holder]): CredentialPaths => ({
         certificate: `${directory}/${name}.crt`,
         key: `${directory}/${name}.key`,
         holder,
@@ -76,11 +76,11 @@ export class CredentialChecks {
   }
 
   async #checkRevocationList(files: TlsFiles): Promise<void> {
-    const path = revokedFileOf(files);
+    const path = revocationListPath(files);
     try {
       const content = await this.#context.host.files.read(path);
-      this.revoked = new Set(readRevocationList(content, path).keys());
-      this.found.push(ok(baseName(path), counted(this.revoked.size, "revoked id")));
+      this.revokedIds = new Set(readRevocationList(content, path).keys());
+      this.results.push(ok(baseName(path), counted(this.revokedIds.size, "revoked id")));
     } catch (error) {
       const isAbsent = error instanceof FileError && error.code === "ENOENT";
       if (!isAbsent || files.revokedFile !== undefined) this.#recordFileError(path, error);
@@ -88,8 +88,8 @@ export class CredentialChecks {
   }
 
   #checkRevoked(name: string, { ids, commonName }: Certificate): void {
-    if (!ids.some((id) => this.revoked.has(id))) return;
-    this.found.push(problem(name, {
+    if (!ids.some((id) => this.revokedIds.has(id))) return;
+    this.results.push(problem(name, {
       message: `the certificate of "${commonName}" has been revoked`,
       fix: denialAdvice(["certificate_revoked"]),
       exit: ExitCode.denied,
@@ -97,18 +97,18 @@ export class CredentialChecks {
   }
 
   /** Returns the CA certificates, or null if the CA file is unusable. */
-  async #checkFiles(ca: string, pairs: readonly Pair[]): Promise<Certificate[] | null> {
+  async #checkFiles(ca: string, pairs: readonly CredentialPaths[]): Promise<Certificate[] | null> {
     const trusted = await this.#readPemFile(ca, "certificate", parseCertificates);
     if (trusted !== null) {
       const options = { name: baseName(ca), nowMs: this.#nowMs };
-      this.found.push(...checkAuthorities(trusted, options));
+      this.results.push(...checkAuthorities(trusted, options));
     }
     for (const { certificate, key, holder } of pairs) {
       const presented = await this.#readPemFile(certificate, "certificate", parseCertificates);
       const name = baseName(certificate);
       if (presented !== null) {
         const options = { name, nowMs: this.#nowMs, holder };
-        this.found.push(...await checkCertificate(presented, trusted, options));
+        this.results.push(...await checkCertificate(presented, trusted, options));
         this.#checkRevoked(name, presented[0]!);
       }
       await this.#checkKey(key, presented?.slice(0, 1) ?? null, name);
@@ -122,14 +122,14 @@ export class CredentialChecks {
     const content = await this.#context.host.files.read(path);
     try {
       readPrivateKey(readPem(content, { path, wanted: "private key" }));
-      this.found.push(ok(name, "a valid private key"));
+      this.results.push(ok(name, "a valid private key"));
       return await this.#checkKeyPermissions(path);
     } catch (error) {
       if (!(error instanceof RaftError)) throw error;
     }
     const presented = await this.#readPemFile(path, "certificate", parseCertificates);
     if (presented === null) return;
-    this.found.push(
+    this.results.push(
       ...presented[0]!.isAuthority
         ? checkAuthorities(presented, { name, nowMs })
         : await checkCertificate(presented, null, { name, nowMs }),
@@ -143,8 +143,8 @@ export class CredentialChecks {
     const timeoutMs = this.#context.remainingMs();
     let served: Uint8Array[];
     try {
-      const own = files === undefined ? null : await this.#readClientCredentials(files);
-      served = await servedCertificates({ ...address, timeoutMs, own });
+      const clientTls = files === undefined ? null : await this.#readClientCredentials(files);
+      served = await fetchServerChain({ ...address, timeoutMs, clientTls });
     } catch (error) {
       if (!(error instanceof NetworkError)) throw error;
       const isPlain = error.code === "ETLSPLAIN";
@@ -152,11 +152,11 @@ export class CredentialChecks {
         ? "start the node with --tls-dir DIR"
         : "check the address, and that the node is running";
       const exit = isPlain ? ExitCode.denied : ExitCode.unreachable;
-      this.found.push(problem(name, { message: error.message, fix: [fix], exit }));
+      this.results.push(problem(name, { message: error.message, fix: [fix], exit }));
       return;
     }
     const presented = served.map((content) => new Certificate(new Uint8Array(content).buffer));
-    const ca = authoritiesFileOf(files);
+    const ca = caFilePath(files);
     const trusted = ca === null
       ? null
       : await this.#readPemFile(ca, "certificate", parseCertificates);
@@ -166,7 +166,7 @@ export class CredentialChecks {
       holder: "node",
       address: joinAddress(address),
     } as const;
-    this.found.push(...await checkCertificate(presented, trusted, options));
+    this.results.push(...await checkCertificate(presented, trusted, options));
     this.#checkRevoked(name, presented[0]!);
   }
 
@@ -174,7 +174,7 @@ export class CredentialChecks {
   async #readClientCredentials(source: TlsFiles): Promise<TlsOptions | null> {
     const runtime = await this.#context.runtime();
     const credentials = new Credentials(source, { ...runtime, holder: "client" });
-    return await credentials.latest().catch(() => null);
+    return await credentials.reloadOrCurrent().catch(() => null);
   }
 
   async #readPemFile<T>(
@@ -197,13 +197,13 @@ export class CredentialChecks {
     const { message } = error;
     if (error instanceof FileError) {
       const exit = error.code === "ENOENT" ? ExitCode.notFound : ExitCode.denied;
-      this.found.push(
+      this.results.push(
         problem(name, { message, fix: ["check that the file exists and is readable"], exit }),
       );
     } else if (error instanceof RaftError) {
-      this.found.push(problem(name, { message, fix: error.fix, exit: ExitCode.badData }));
+      this.results.push(problem(name, { message, fix: error.fix, exit: ExitCode.badData }));
     } else {
-      this.found.push(problem(name, {
+      this.results.push(problem(name, {
         message: `the file is damaged or has an unsupported format: ${message}`,
         fix: ["copy the file again; if it is intact, reissue it with an ECDSA P-256 key"],
         exit: ExitCode.badData,
@@ -214,14 +214,14 @@ export class CredentialChecks {
   async #checkKey(path: string, of: readonly Certificate[] | null, file: string): Promise<void> {
     const key = await this.#readPemFile(path, "private key", readPrivateKey);
     if (key === null) return;
-    if (of !== null) this.found.push(checkKey(key, of, { name: baseName(path), file }));
+    if (of !== null) this.results.push(checkKey(key, of, { name: baseName(path), file }));
     await this.#checkKeyPermissions(path);
   }
 
   async #checkKeyPermissions(path: string): Promise<void> {
     const { mode = 0 } = await this.#context.host.resources.ownership(path) ?? {};
     if ((mode & OTHERS_READ) === 0) return;
-    this.found.push(
+    this.results.push(
       warning(baseName(path), `other users can read this private key (mode ${mode.toString(8)})`, [
         `restrict access: chmod 600 ${path}`,
       ]),

@@ -35,7 +35,7 @@ export interface Authority {
 export interface Subject {
   readonly name: string;
   readonly cluster: string;
-  readonly units: readonly string[];
+  readonly organizationalUnits: readonly string[];
 }
 
 export interface Validity {
@@ -66,7 +66,7 @@ export function createAuthority(
   cluster: string,
   validity: Validity,
 ): Promise<Certificate> {
-  const subject = subjectOf({ name: `${cluster} CA`, cluster, units: [] });
+  const subject = subjectOf({ name: `${cluster} CA`, cluster, organizationalUnits: [] });
   return signSelf(key, { subject, algorithm: CURVE, validity });
 }
 
@@ -137,9 +137,9 @@ function validityDates(nowMs: number, expiresAtMs: number): { notBefore: Date; n
   return { notBefore: new Date(nowMs - CLOCK_TOLERANCE_MS), notAfter: new Date(expiresAtMs) };
 }
 
-function subjectOf({ name, cluster, units }: Subject): Record<string, string[]>[] {
+function subjectOf({ name, cluster, organizationalUnits }: Subject): Record<string, string[]>[] {
   const organization = cluster === "" ? [] : [{ O: [cluster] }];
-  return [...organization, ...units.map((unit) => ({ OU: [unit] })), { CN: [name] }];
+  return [...organization, ...organizationalUnits.map((unit) => ({ OU: [unit] })), { CN: [name] }];
 }
 
 async function importSigningKey(

@@ -25,7 +25,7 @@ import {
   renewAuthority,
   type Validity,
 } from "./issue_certificate.ts";
-import { extendedList, readIfExists, readRevocations } from "./revocation_files.ts";
+import { mergedListText, readIfExists, readRevocations } from "./revocation_files.ts";
 
 /** Added to every node certificate, so that the node is reachable from its own host. */
 const LOCAL_HOSTS = ["localhost", "127.0.0.1", "::1"];
@@ -208,7 +208,7 @@ export async function writeCertificate(
     ...options,
     name,
     cluster: holder.cluster ?? before?.organization ?? authority.certificate.organization,
-    units: holder.role === undefined ? before?.units ?? [] : [holder.role],
+    organizationalUnits: holder.role === undefined ? before?.units ?? [] : [holder.role],
     hosts: kind === "client"
       ? []
       : [...new Set([...holder.hosts ?? before?.hosts ?? [], ...LOCAL_HOSTS])],
@@ -218,7 +218,7 @@ export async function writeCertificate(
   const intermediates = authority.certificate.isRoot ? [] : [authority.certificate];
   const contents = {
     "ca.crt": trusted === null ? null : pemOf(trusted),
-    [REVOKED_FILE]: extendedList(listed, revoked),
+    [REVOKED_FILE]: mergedListText(listed, revoked),
     [`${kind}.key`]: key,
     [`${kind}.crt`]: pemOf([certificate, ...intermediates]),
   };

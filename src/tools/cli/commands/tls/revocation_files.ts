@@ -13,7 +13,7 @@ import {
   LockedError,
   type Runtime,
 } from "../../../../base/runtime/runtime.ts";
-import { dayOf } from "../../../../core/transport/certificate_expiry.ts";
+import { formatUtcDate } from "../../../../core/transport/certificate_expiry.ts";
 import { readPem } from "../../../../core/transport/pem_file.ts";
 import {
   LIST_END,
@@ -50,7 +50,7 @@ export async function readRevocations(files: UserFiles, directory: string): Prom
 }
 
 /** Returns the text of a list with the entries of both, or null if `added` has no new entry. */
-export function extendedList(before: Revocations, added: Revocations): string | null {
+export function mergedListText(before: Revocations, added: Revocations): string | null {
   const entries = [...before, ...[...added].filter(([id]) => !before.has(id))];
   if (entries.length === before.size) return null;
   const lines = entries.map(([id, comment]) => comment === "" ? id : `${id} # ${comment}`);
@@ -71,7 +71,9 @@ export async function revoke(
   const runtime = await context.runtime();
   const directories = [ca, ...await holderDirectories(runtime, ca)];
   const what = name === null ? kind : `${kind} of ${JSON.stringify(name)}`;
-  const comment = `${kind === "id" ? "" : `${what}, `}revoked on ${dayOf(runtime.clock.wallMs())}`;
+  const comment = `${kind === "id" ? "" : `${what}, `}revoked on ${
+    formatUtcDate(runtime.clock.wallMs())
+  }`;
   const written: string[] = [];
   const lock = await lockRevocationList(context, ca);
   let isNew: boolean;
@@ -80,7 +82,7 @@ export async function revoke(
     const lists = await Promise.all(directories.map((one) => readRevocations(files, one)));
     isNew = !lists[0]!.has(id);
     const all = new Map(isNew ? [...lists[0]!, [id, comment]] : lists[0]);
-    for (const [position, text] of lists.map((list) => extendedList(list, all)).entries()) {
+    for (const [position, text] of lists.map((list) => mergedListText(list, all)).entries()) {
       if (text === null) continue;
       written.push(`${directories[position]}/${REVOKED_FILE}`);
       await files.replace(written.at(-1)!, text);

@@ -9,7 +9,7 @@ import { orElse } from "../../../../base/or_else.ts";
 import { fromBase64 } from "../../../../base/runtime/base64.ts";
 import { FileError } from "../../../../base/runtime/runtime.ts";
 import { decodeText, readPem } from "../../../../core/transport/pem_file.ts";
-import { credentialIdOf } from "../../../../core/transport/revocation_list.ts";
+import { parseCredentialId } from "../../../../core/transport/revocation_list.ts";
 import type { CommandContext } from "../../command.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 import { readStandardInput } from "../../terminal.ts";
@@ -87,7 +87,7 @@ function credentialFromFile(content: Uint8Array, source: string): RevokedCredent
 }
 
 function credentialFromText(text: string): RevokedCredential | null {
-  const id = credentialIdOf(text.trim());
+  const id = parseCredentialId(text.trim());
   if (id !== null) {
     return { id, kind: id.startsWith("key:") ? "certificate" : "id", name: null, chain: [] };
   }
@@ -99,7 +99,7 @@ function credentialFromText(text: string): RevokedCredential | null {
     ? null
     : orElse(() => JSON.parse(decodeText(bytes)), null);
   const { jti, sub }: Record<string, unknown> = claims ?? {};
-  if (typeof jti === "string" && credentialIdOf(jti) === jti) {
+  if (typeof jti === "string" && parseCredentialId(jti) === jti) {
     return { id: jti, kind: "token", name: typeof sub === "string" ? sub : null, chain: [] };
   }
   throw new CommandFailure("Cannot revoke the token: it is damaged, or has no token id", {

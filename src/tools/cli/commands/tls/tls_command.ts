@@ -381,6 +381,6 @@ export const tlsCheck = declareCommand({
     const { CredentialChecks } = await import("./credential_checks.ts");
     const checks = new CredentialChecks(context, clock.wallMs());
     await checkTarget(context, checks, what);
-    return reportChecks(checks.found, context.style);
+    return reportChecks(checks.results, context.style);
   },
 });

@@ -21,13 +21,13 @@ import { type CommandContext, declareCommand } from "../../command.ts";
 import { counted } from "../../../../base/counted.ts";
 import { ExitCode } from "../../errors/exit_codes.ts";
 import {
-  explainLease,
+  explainLeaseError,
   readOptions,
   requestIdSetting,
   writeOptions,
 } from "../../key_value_requests.ts";
 import type { JsonObject } from "../../format/json.ts";
-import { readAllLines, standardInputOf } from "../../terminal.ts";
+import { readAllLines, requireStandardInput } from "../../terminal.ts";
 import { parseTransactionText } from "./transaction_text.ts";
 
 async function readTransaction(context: CommandContext, file: string): Promise<Transaction> {
@@ -42,7 +42,7 @@ async function readTransaction(context: CommandContext, file: string): Promise<T
     context.info("Type the transaction, then press Ctrl-D; for the syntax, see: raft help txn");
   }
   const chunks = isInput
-    ? standardInputOf(host, ["pass a file name, or redirect standard input: raft txn < FILE"])
+    ? requireStandardInput(host, ["pass a file name, or redirect standard input: raft txn < FILE"])
     : host.files.chunks(file);
   const input = (await readAllLines(chunks)).join("\n");
   // An empty transaction would succeed, and hide a failure of the script that produces the input.
@@ -64,7 +64,7 @@ interface StepOutput {
   readonly quietLines?: readonly string[];
 }
 
-function dataLines(described: readonly StepOutput[]): string[] {
+function quietOutputLines(described: readonly StepOutput[]): string[] {
   return described.flatMap(({ lines, quietLines = lines }) => quietLines);
 }
 
@@ -107,7 +107,7 @@ function describeStep(step: TransactionStep, result: unknown): StepOutput {
   return {
     document: { succeeded, results: inner.map(({ document }) => document) },
     lines: inner.flatMap(({ lines }) => lines),
-    quietLines: dataLines(inner),
+    quietLines: quietOutputLines(inner),
   };
 }
 
@@ -160,14 +160,14 @@ export const txn = declareCommand({
       ...(consistency === undefined ? {} : { consistency }),
       ...(maxAgeMs === undefined ? {} : { maxAgeMs }),
     };
-    const result = await keyValue.transaction(transaction, send).catch(explainLease);
+    const result = await keyValue.transaction(transaction, send).catch(explainLeaseError);
     const { succeeded, revision, results } = result as TransactionResult;
     const steps = (succeeded ? transaction.then : transaction.else) ?? [];
     const described = describeSteps(steps, results);
     return {
       document: { succeeded, revision, results: described.map(({ document }) => document) },
       text: described.flatMap(({ lines }) => lines).map((line) => `${line}\n`).join(""),
-      quietText: dataLines(described).join("\n"),
+      quietText: quietOutputLines(described).join("\n"),
       notes: succeeded
         ? [`done, revision ${revision}`]
         : ['a condition was false, so the "then" steps were not run'],

@@ -34,7 +34,7 @@ export function changeLine({ op, key, value, revision, previous }: KvChange): st
   return `${revision}  ${OP_NAMES[op].padEnd(6)}  ${printable(key)}${now}${was}`;
 }
 
-export function changeInput(change: KvChange, withPrevious: boolean): {
+export function childInputForChange(change: KvChange, withPrevious: boolean): {
   readonly environment: Readonly<Record<string, string | undefined>>;
   readonly input: Uint8Array;
 } {

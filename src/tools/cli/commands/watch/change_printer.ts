@@ -50,8 +50,8 @@ export class ChangePrinter implements ChangeHandler {
     if (field !== undefined) readField(ALL_FIELDS, field);
     this.#clock = clock;
     this.#withPrevious = withPrevious;
-    this.#itemPrinter = context.items();
-    this.#hadReader = !this.#itemPrinter.isAbandoned;
+    this.#itemPrinter = context.itemPrinter();
+    this.#hadReader = !this.#itemPrinter.isPipeClosed;
   }
 
   /**
@@ -59,7 +59,7 @@ export class ChangePrinter implements ChangeHandler {
    * start, because the watch is then used only to wait for a change.
    */
   get isOver(): boolean {
-    return this.#hadReader && this.#itemPrinter.isAbandoned;
+    return this.#hadReader && this.#itemPrinter.isPipeClosed;
   }
 
   async handle(change: KvChange): Promise<void> {

@@ -9,7 +9,7 @@ import type { Clock } from "../../../../base/runtime/runtime.ts";
 import type { KvChange } from "../../../../core/wire/messages/kv_messages.ts";
 import { startChild } from "../../child/child.ts";
 import type { CommandResult } from "../../command.ts";
-import { changeInput } from "./change_fields.ts";
+import { childInputForChange } from "./change_fields.ts";
 import type { ChangeHandler } from "./change_printer.ts";
 
 /**
@@ -97,7 +97,7 @@ export class ChangeRunner implements ChangeHandler {
       change = this.#pendingChange
     ) {
       this.#pendingChange = null;
-      this.#child = startChild(host, { command, ...changeInput(change, withPrevious) });
+      this.#child = startChild(host, { command, ...childInputForChange(change, withPrevious) });
       const exit = await this.#child.ended;
       this.#child = null;
       if (!this.#isStopping) ended(this.#lastExitCode = exit);

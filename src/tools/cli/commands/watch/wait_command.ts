@@ -21,9 +21,9 @@ import type { Index, NodeId } from "../../../../base/types.ts";
 import { keyBytes, keyFields, printable, toBytes, valueFields } from "../../bytes_text.ts";
 import { reserveReadTime } from "../../../../client/health/check_health.ts";
 import { checkHealth, type HealthCheck } from "../../cluster/cluster_health.ts";
-import { viewCluster } from "../../cluster/cluster_view.ts";
+import { buildClusterView } from "../../cluster/cluster_view.ts";
 import { lastRevision } from "../../cluster/last_revision.ts";
-import { ownStatusOf } from "../../cluster/own_status.ts";
+import { fetchMemberStatus } from "../../cluster/own_status.ts";
 import { pollTimeouts } from "../../cluster/probe_timeouts.ts";
 import { type CommandContext, type CommandResult, declareCommand } from "../../command.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
@@ -39,7 +39,7 @@ export const waitLeader = declareCommand({
   async run(context) {
     const cluster = await context.cluster();
     return waitUntil(context, {
-      what: "a leader",
+      conditionLabel: "a leader",
       poll: async () => {
         const { id, address, term } = await cluster.leader({
           timeoutMs: context.remainingMs(),
@@ -69,7 +69,7 @@ export const waitHealthy = declareCommand({
   run(context, { options: { voters: wanted } }) {
     const voters = wanted === undefined ? "" : ` with ${counted(wanted, "voter")}`;
     return waitUntil(context, {
-      what: `a healthy cluster${voters}`,
+      conditionLabel: `a healthy cluster${voters}`,
       poll: async () => {
         const check = await checkHealth(context, reserveReadTime(pollTimeouts(context)));
         const count = check.view?.voterCount ?? 0;
@@ -108,7 +108,7 @@ export const waitSafeToStop = declareCommand({
   run(context, { arguments: { node: given } }) {
     const node = given ?? (context.host.environment["RAFT_ADVERTISE"] || undefined);
     return waitUntil(context, {
-      what: `a quorum without ${node === undefined ? "any one node" : `node ${node}`}`,
+      conditionLabel: `a quorum without ${node === undefined ? "any one node" : `node ${node}`}`,
       poll: async (): Promise<Poll> => {
         const check = await checkHealth(context, reserveReadTime(pollTimeouts(context)));
         const { verdict, view } = check;
@@ -146,7 +146,9 @@ export const waitKey = declareCommand({
     const value = at < 0 ? null : toBytes(given.slice(at + 1));
     const { keyValue } = await context.cluster();
     return waitUntil(context, {
-      what: value === null ? `key "${printable(key)}"` : `${printable(key)}=${printable(value)}`,
+      conditionLabel: value === null
+        ? `key "${printable(key)}"`
+        : `${printable(key)}=${printable(value)}`,
       watch: () => keyValue.watch(key, readOptions(context)),
       poll: async () => {
         const read = await keyValue.get(key, readOptions(context));
@@ -173,7 +175,7 @@ export const waitAbsent = declareCommand({
     const key = keyBytes(given);
     const { keyValue } = await context.cluster();
     return waitUntil(context, {
-      what: `key "${printable(key)}" to be deleted`,
+      conditionLabel: `key "${printable(key)}" to be deleted`,
       watch: () => keyValue.watch(key, readOptions(context)),
       poll: async () => {
         const read = await keyValue.get(key, readOptions(context));
@@ -198,10 +200,10 @@ export const waitIndex = declareCommand({
   async run(context, { arguments: { index } }) {
     const cluster = await context.cluster();
     return waitUntil(context, {
-      what: `entry ${index} to be committed`,
+      conditionLabel: `entry ${index} to be committed`,
       poll: async () => {
         const statuses = await cluster.statusOfAll(pollTimeouts(context));
-        const { commitIndex } = viewCluster(statuses);
+        const { commitIndex } = buildClusterView(statuses);
         const revision = isFarAbove(index, commitIndex)
           ? (await lastRevision(context)).revision
           : 0;
@@ -267,7 +269,7 @@ async function applyWaitReason(
 ): Promise<string | null> {
   const member = members.find((other) => other.id === id);
   if (member === undefined || id === witness?.id) return null;
-  const own = await ownStatusOf(context, member);
+  const own = await fetchMemberStatus(context, member);
   if (own === null || own.appliedIndex >= index) return null;
   return `node ${id} has applied ${own.appliedIndex} of ${index} entries`;
 }
@@ -294,7 +296,7 @@ export const waitMember = declareCommand({
     // The target index is set only once, because under load a follower always lags a few entries.
     let index: Index | undefined;
     return waitUntil(context, {
-      what: `node ${id} ${STATE_TEXTS[state].awaited}`,
+      conditionLabel: `node ${id} ${STATE_TEXTS[state].awaited}`,
       poll: async (): Promise<Poll> => {
         const membership = await cluster.members({ timeoutMs: context.remainingMs() });
         const reason = memberWaitReason(membership, id, state) ??
@@ -318,7 +320,7 @@ type Poll = { readonly result: CommandResult } | { readonly missing: string };
 
 interface WaitOptions {
   /** Describes the condition in messages, such as `a leader`. */
-  readonly what: string;
+  readonly conditionLabel: string;
   /** A `RaftError` other than `DeniedError` counts as "not yet". */
   readonly poll: () => Promise<Poll>;
   /** Opens a watch whose events trigger the next check. If omitted, the condition is polled. */
@@ -339,7 +341,7 @@ async function pollOnce(poll: () => Promise<Poll>): Promise<Poll> {
 
 async function waitUntil(
   context: CommandContext,
-  { what, poll, watch }: WaitOptions,
+  { conditionLabel, poll, watch }: WaitOptions,
 ): Promise<CommandResult> {
   const { clock } = await context.runtime();
   let waiter: KeyWaiter | null = null;
@@ -350,12 +352,12 @@ async function waitUntil(
       const seen = await pollOnce(poll);
       if ("result" in seen) return seen.result;
       if (context.signal.aborted) throw new CommandFailure("stopped", { exit: ExitCode.condition });
-      context.detail(`not yet: ${seen.missing}`);
-      context.reportWaiting(what, seen.missing);
+      context.verbose(`not yet: ${seen.missing}`);
+      context.reportWaiting(conditionLabel, seen.missing);
       // The last check may fail only for lack of time, so keep the reason from the check before it.
       const leftMs = context.remainingMs() - PAUSE_MS_MIN;
       if ((!isLast && leftMs > 0) || missing === "") missing = seen.missing;
-      if (leftMs <= 0) throw timeoutError(context, what, missing);
+      if (leftMs <= 0) throw timeoutError(context, conditionLabel, missing);
       isLast = leftMs <= pauseMs;
       if (watch === undefined) {
         await sleep(clock, Math.min(pauseMs, leftMs));

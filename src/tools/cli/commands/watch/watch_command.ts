@@ -56,12 +56,12 @@ const watchOptions = settings({
 type WatchFlags = SettingValues<(typeof watchOptions)["shape"]>;
 
 /** The condition of `--until KEY=VALUE`. */
-interface Goal {
+interface UntilCondition {
   readonly key: Uint8Array;
   readonly value: Uint8Array;
 }
 
-function parseUntilFlag(until: string | undefined): Goal | null {
+function parseUntilFlag(until: string | undefined): UntilCondition | null {
   if (until === undefined) return null;
   const at = until.indexOf("=");
   if (at < 0) {
@@ -106,7 +106,7 @@ async function isGoalAlreadyReached(
   { keyValue, watch, goal }: {
     readonly keyValue: KeyValueAccess;
     readonly watch: KeyValueWatch;
-    readonly goal: Goal;
+    readonly goal: UntilCondition;
   },
 ): Promise<boolean> {
   await watch.ready();
@@ -124,7 +124,7 @@ async function handleChanges(
   watch: KeyValueWatch,
   { count, goal, handler }: {
     readonly count: number | undefined;
-    readonly goal: Goal | null;
+    readonly goal: UntilCondition | null;
     readonly handler: ChangeHandler;
   },
 ): Promise<Ending> {

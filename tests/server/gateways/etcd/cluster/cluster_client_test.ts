@@ -36,7 +36,7 @@ function clientWorld({ maxRequestBytes = 1024 } = {}) {
     clusterId: 5n,
     term: 3,
     appliedIndex: 7,
-    lastChange: 7,
+    lastRevision: 7,
     keptFrom: 1,
     leaseIds,
     leaseOf: () => 0,

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
 import type { EtcdClient } from "../../../../../src/server/gateways/etcd/cluster/etcd_client.ts";
-import { storeLeaseId } from "../../../../../src/server/gateways/etcd/cluster/etcd_leases.ts";
+import { toStoreLeaseId } from "../../../../../src/server/gateways/etcd/cluster/etcd_leases.ts";
 
 it("resolves a client-chosen lease id to its current lease, not an earlier one", async () => {
   let named = 5;
@@ -15,7 +15,7 @@ it("resolves a client-chosen lease id to its current lease, not an earlier one",
       return Promise.resolve();
     },
   } as unknown as EtcdClient;
-  assert.equal(await storeLeaseId(client, 5n), 5);
+  assert.equal(await toStoreLeaseId(client, 5n), 5);
   assert.equal(reads, 0, "an index needs no read");
-  assert.equal(await storeLeaseId(client, 77n), 9);
+  assert.equal(await toStoreLeaseId(client, 77n), 9);
 });

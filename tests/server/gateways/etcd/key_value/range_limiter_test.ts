@@ -153,12 +153,12 @@ describe("large range reads", () => {
 
   it("share a cached result only if they are identical and consecutive, because a different read replaces the cached one", async () => {
     const { store: { node, clock } } = new Readers();
-    const turns = RangeLimiter.at(node);
+    const turns = RangeLimiter.forNode(node);
     const range = { ...PLAIN_RANGE, keys: { key: bytes("a"), end: bytes("b") } };
     let readCount = 0;
     const read = async (revision: number): Promise<void> => {
       const found = { type: "range", revision, entries: [], more: false, count: 0 } as const;
-      const reading = turns.read(range, { revision, isSorted: true }, () => {
+      const reading = turns.readShared(range, { revision, isSorted: true }, () => {
         readCount += 1;
         return Promise.resolve(found);
       });

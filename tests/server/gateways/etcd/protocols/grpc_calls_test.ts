@@ -8,7 +8,7 @@ import {
 import { EtcdError, GRPC_STATUS } from "../../../../../src/server/gateways/etcd/etcd_error.ts";
 import { handleGrpc } from "../../../../../src/server/gateways/etcd/protocols/grpc_calls.ts";
 import { KEY_VALUE_CALLS } from "../../../../../src/server/gateways/etcd/services/key_value_service.ts";
-import { Stopping } from "../../../../../src/server/gateways/etcd/stopping.ts";
+import { ShutdownSignal } from "../../../../../src/server/gateways/etcd/stopping.ts";
 import { PutRequest, PutResponse } from "../../../../../src/core/wire/etcd/key_value_messages.ts";
 import { decodeMessage, encodeMessage } from "../../../../../src/core/wire/protobuf/binary.ts";
 import { ManualCall } from "../manual_call.ts";
@@ -47,7 +47,7 @@ function begin(
   headers: Readonly<Record<string, string>> = {},
   calls: ServedCalls = new ServedCalls(CALLS),
 ) {
-  const stopping = new Stopping();
+  const stopping = new ShutdownSignal();
   const client = new StoreClient();
   const call = new ManualCall(path, headers);
   const answer = () => handleGrpc(call, { client, calls, stopping });
@@ -94,7 +94,7 @@ describe("handleGrpc", () => {
     begun[1]!.call.listener!.message(Uint8Array.of(255));
     await new Promise((resolve) => setTimeout(resolve));
     assert.deepEqual(
-      calls.read().map(({ service, method, isStream, begun, ended }) => {
+      calls.readMetrics().map(({ service, method, isStream, begun, ended }) => {
         const ends = ended.flatMap((count, status) => count === 0 ? [] : [`${status}: ${count}`]);
         return [`${service} ${method}`, isStream, begun, ...ends];
       }),

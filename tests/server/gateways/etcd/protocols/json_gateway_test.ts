@@ -11,7 +11,7 @@ import {
 } from "../../../../../src/server/gateways/etcd/etcd_calls.ts";
 import { etcdError } from "../../../../../src/server/gateways/etcd/etcd_error.ts";
 import { handleHttp } from "../../../../../src/server/gateways/etcd/protocols/json_gateway.ts";
-import { Stopping } from "../../../../../src/server/gateways/etcd/stopping.ts";
+import { ShutdownSignal } from "../../../../../src/server/gateways/etcd/stopping.ts";
 import {
   PutRequest,
   PutResponse,
@@ -24,7 +24,7 @@ import { Http1Peer, post } from "../../http/http1_peer.ts";
 /** A gateway with stubbed calls and no store, plus an HTTP client. */
 class Gateway {
   readonly peer = new Http1Peer((exchange) => handleHttp(exchange, this.#answering));
-  readonly stopping = new Stopping();
+  readonly stopping = new ShutdownSignal();
   /** The events that the watch handler has received. */
   readonly events: string[] = [];
   /** The response stream of the open watch. */
@@ -36,7 +36,7 @@ class Gateway {
     request: PutRequest,
     response: PutResponse,
     json: ["kv/put"],
-    answer: (_, { key, value }) =>
+    handle: (_, { key, value }) =>
       key.length === 0
         ? Promise.reject(etcdError("emptyKey"))
         : Promise.resolve({ header: { revision: 2 }, prevKv: { key, value } }),
@@ -45,7 +45,7 @@ class Gateway {
     request: RangeRequest,
     response: RangeResponse,
     json: ["kv/range"],
-    answer: (_, { limit }) =>
+    handle: (_, { limit }) =>
       Promise.reject(limit > 0 ? etcdError("notLeader") : new InvalidRequestError("not today")),
   });
   readonly #watch = stream({
@@ -93,7 +93,7 @@ class Gateway {
 
   /** How many calls of each method have ended with each status. */
   ends(): string[] {
-    return this.#calls.read().flatMap(({ method, ended }) =>
+    return this.#calls.readMetrics().flatMap(({ method, ended }) =>
       ended.flatMap((count, status) => count === 0 ? [] : [`${method} ${status}: ${count}`])
     );
   }

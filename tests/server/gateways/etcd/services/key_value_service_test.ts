@@ -5,10 +5,10 @@ import { describe, it } from "node:test";
 import { pathToFileURL } from "node:url";
 import type { EtcdCalls } from "../../../../../src/server/gateways/etcd/etcd_calls.ts";
 import { EtcdError, etcdError } from "../../../../../src/server/gateways/etcd/etcd_error.ts";
-import { rangeOf } from "../../../../../src/server/gateways/etcd/key_value/key_value_requests.ts";
+import { toKvRange } from "../../../../../src/server/gateways/etcd/key_value/key_value_requests.ts";
 import { PromisedReply } from "../../../../../src/server/gateways/etcd/protocols/promised_reply.ts";
 import {
-  conditionalPutOf,
+  asConditionalPut,
   KEY_VALUE_CALLS,
 } from "../../../../../src/server/gateways/etcd/services/key_value_service.ts";
 import { KEY_BYTES_MAX } from "../../../../../src/base/limits.ts";
@@ -85,7 +85,7 @@ describe("KV", () => {
   it("converts a transaction to a conditional put only if it compares one key's mod revision for equality and then puts that key", () => {
     const [key, other] = [Uint8Array.of(1), Uint8Array.of(2)];
     const putOf = (request: Sendable<TxnRequest>) =>
-      conditionalPutOf(decodeMessage(TxnRequest, encodeMessage(TxnRequest, request)));
+      asConditionalPut(decodeMessage(TxnRequest, encodeMessage(TxnRequest, request)));
     const compare = { target: "MOD", key, modRevision: 5 } as const;
     const success = [{ requestPut: { key, value: other } }];
     const failure = [{ requestRange: { key } }];
@@ -136,7 +136,7 @@ describe("KV", () => {
   it("reads all keys from the start key if the range end is present but empty", () => {
     // Node client libraries send an empty range end, and etcd accepts it.
     const endOf = (...end: number[]) =>
-      rangeOf(decodeMessage(RangeRequest, Uint8Array.of(0x0a, 1, 97, ...end))).keys.end;
+      toKvRange(decodeMessage(RangeRequest, Uint8Array.of(0x0a, 1, 97, ...end))).keys.end;
     assert.deepEqual([endOf(), endOf(0x12, 0)], [new Uint8Array(0), new Uint8Array(1)]);
   });
 
@@ -156,8 +156,8 @@ describe("KV", () => {
     const key = btoa("a");
     await client.call(KEY_VALUE_CALLS, "kv/put", { key });
     const asked: boolean[] = [];
-    const ask = client.ask.bind(client);
-    client.ask = (query, isSerializable, taker) => {
+    const ask = client.queryTo.bind(client);
+    client.queryTo = (query, isSerializable, taker) => {
       asked.push(isSerializable);
       ask(query, isSerializable, taker);
     };
@@ -175,7 +175,7 @@ describe("KV", () => {
     const call = (name: string, request: object) =>
       client.call(KEY_VALUE_CALLS, `kv/${name}`, request);
     for (let count = 0; count < 5; count += 1) await call("put", { key });
-    const compacted = client.node.lastChange - 1;
+    const compacted = client.node.lastRevision - 1;
     await call("compaction", { revision: `${compacted}` });
     const codes: unknown[] = [];
     for (const revision of [compacted - 1, compacted]) {

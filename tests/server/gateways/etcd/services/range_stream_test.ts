@@ -27,7 +27,7 @@ class Reader extends TestResponses<RangeStreamResponse> {
   constructor(request: object = {}) {
     super();
     this.client.replica.apply(...KEYS.map((key) => put(key)));
-    this.revision = this.client.node.lastChange;
+    this.revision = this.client.node.lastRevision;
     const all = { key: btoa("k"), rangeEnd: btoa("l") };
     this.stream.message(fromJson(RangeRequest, { ...all, ...request }));
     this.stream.ended();

@@ -408,12 +408,12 @@ describe("Watch", () => {
   it("delays a progress response until the node has applied the client's own writes", async () => {
     const world = new WatchStreamWorld();
     await world.create(A_TO_C);
-    world.client.knownIndex = world.client.replica.index + 2;
+    world.client.lastWriteIndex = world.client.replica.index + 2;
     assert.deepEqual(await world.requestProgress(), []);
     await world.write(put("x"));
     assert.deepEqual(await world.pass(10), []);
     await world.write(put("y"));
-    assert.deepEqual(await world.pass(10), [`-1 ${world.client.knownIndex}`]);
+    assert.deepEqual(await world.pass(10), [`-1 ${world.client.lastWriteIndex}`]);
     assert.equal(world.client.clock.waiting, 0);
   });
 

@@ -3,8 +3,8 @@ import { describe, it } from "node:test";
 import {
   benchKey,
   commonPrefix,
+  encodeBenchKey,
   PreloadedKeys,
-  putBenchKey,
 } from "../../../../../src/tools/cli/commands/bench/bench_keys.ts";
 import { FakeCluster } from "../../fake_cluster.ts";
 
@@ -18,10 +18,10 @@ describe("benchKey", () => {
   });
 });
 
-describe("putBenchKey", () => {
+describe("encodeBenchKey", () => {
   it("overwrites the whole previous key and no adjacent bytes", () => {
     const target = new TextEncoder().encode("<k123456789012345>");
-    putBenchKey(target, 1, 42);
+    encodeBenchKey(target, 1, 42);
     assert.equal(text(target), "<k000000000000042>");
   });
 });

@@ -15,7 +15,7 @@ interface Load {
   readonly rate: number | null;
   readonly warmUpMs?: number;
   readonly operationsMax?: number;
-  readonly onMeasuring?: () => void;
+  readonly onWarmedUp?: () => void;
   readonly respond: (clock: Clock, done: Done) => void;
 }
 
@@ -32,7 +32,7 @@ async function measure({ respond, ...load }: Load): Promise<LoadReport & { peak:
     clock,
     ...load,
     durationMs: 1000,
-    start: (slot) => {
+    startOperation: (slot) => {
       pending += 1;
       peak = Math.max(peak, pending);
       respond(clock, (error) => {
@@ -113,7 +113,7 @@ describe("generateLoad", () => {
       inFlight: 1,
       rate: null,
       warmUpMs: 500,
-      onMeasuring: () => countAtStart = count,
+      onWarmedUp: () => countAtStart = count,
       // The first responses are slow, so the histogram would reveal them if they were measured.
       respond: (clock, done) => clock.setTimer(() => done(null), ++count <= 5 ? 99 : 10),
     });

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { joinAddress } from "../../../../../src/base/address.ts";
-import { checkNames } from "../../../../../src/tools/cli/commands/doctor/name_checks.ts";
+import { checkHostNames } from "../../../../../src/tools/cli/commands/doctor/name_checks.ts";
 import {
   type ByteStream,
   type Network,
@@ -23,11 +23,11 @@ async function examine(nodes: readonly string[], open: readonly string[]): Promi
         : Promise.reject(new NetworkError("ECONNREFUSED", "refused")),
   };
   const { clock } = new TransportWorld("names").boot(1);
-  const checks = await checkNames({ network, clock }, nodes);
+  const checks = await checkHostNames({ network, clock }, nodes);
   return checks.map(({ status, name, message }) => `${status} ${name}: ${message}`).join("\n");
 }
 
-describe("checkNames", () => {
+describe("checkHostNames", () => {
   it("checks that peers can reach a node whose name resolves to loopback", async () => {
     const nodes = ["n1:7", "n2:7"];
     assert.match(

@@ -18,17 +18,17 @@ class HeldPuts {
   /** The numbers of the sent lines, in order. */
   readonly sent: number[] = [];
 
-  add(number: number, { key = `${number}`, bytes = 1 } = {}): Promise<boolean> {
+  add(recordNumber: number, { key = `${recordNumber}`, bytes = 1 } = {}): Promise<boolean> {
     const send = () => {
-      this.sent.push(number);
+      this.sent.push(recordNumber);
       return new Promise<void>((resolve, reject) => {
-        this.#held.set(number, {
+        this.#held.set(recordNumber, {
           done: resolve,
-          fail: () => reject(new Error(`line ${number}`)),
+          fail: () => reject(new Error(`line ${recordNumber}`)),
         });
       });
     };
-    return this.window.add({ number, key: new TextEncoder().encode(key), bytes, send });
+    return this.window.add({ recordNumber, key: new TextEncoder().encode(key), bytes, send });
   }
 
   /** Completes the put of a line and lets its waiters run. */
@@ -50,7 +50,7 @@ describe("PutWindow", () => {
     await puts.end(7);
     assert.equal(await next, true);
     assert.equal(puts.sent.at(-1), 1_000);
-    assert.equal(puts.window.applied, 1);
+    assert.equal(puts.window.appliedCount, 1);
   });
 
   it("limits the bytes in flight, but sends an oversized put on its own", async () => {
@@ -88,11 +88,11 @@ describe("PutWindow", () => {
     assert.equal(await puts.add(4), false);
     await puts.end(1, "fail");
     await puts.end(2, "fail");
-    await puts.window.settled();
+    await puts.window.drain();
     assert.deepEqual(puts.sent, [1, 2, 3]);
     const { number, error } = puts.window.failure ?? assert.fail("nothing has failed");
     assert.deepEqual([number, (error as Error).message], [1, "line 1"]);
-    assert.equal(puts.window.applied, 0);
+    assert.equal(puts.window.appliedCount, 0);
   });
 
   it("stops waiting for capacity if a put fails", async () => {
@@ -106,10 +106,10 @@ describe("PutWindow", () => {
 
   it("resolves settled() when no put is in flight", async () => {
     const puts = new HeldPuts();
-    await puts.window.settled();
+    await puts.window.drain();
     await puts.add(1);
     let isSettled = false;
-    const settled = puts.window.settled().then(() => void (isSettled = true));
+    const settled = puts.window.drain().then(() => void (isSettled = true));
     await turn();
     assert.equal(isSettled, false);
     await puts.end(1);

@@ -4,9 +4,9 @@ import { Buffer } from "node:buffer";
 import { describe, it } from "node:test";
 import {
   readStatements,
-  sqlOf,
   type Statement,
   StatementReader,
+  toExecutableSql,
 } from "../../../../../src/tools/cli/commands/sql/statement_reader.ts";
 
 async function read(bytes: Uint8Array, size: number): Promise<Statement[]> {
@@ -37,7 +37,7 @@ describe("readStatements", () => {
   it("rejects other encodings instead of replacing their bytes", async () => {
     for (const encoding of ["latin1", "utf16le"] as const) {
       const [statement] = await read(Buffer.from("SELECT 'é';", encoding), 3);
-      assert.throws(() => sqlOf(statement!), { name: "UsageError" });
+      assert.throws(() => toExecutableSql(statement!), { name: "UsageError" });
     }
   });
 

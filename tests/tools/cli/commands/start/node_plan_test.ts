@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { resolveSettings } from "../../../../../src/tools/cli/settings/resolve_settings.ts";
 import {
-  listenOf,
+  chooseListenAddress,
   type NodePlan,
   planNode,
 } from "../../../../../src/tools/cli/commands/start/node_plan.ts";
@@ -136,12 +136,12 @@ describe("planNode", () => {
   });
 });
 
-describe("listenOf", () => {
+describe("chooseListenAddress", () => {
   it("defaults to the advertised address of a joining node if that address belongs to this machine, and to loopback otherwise", async () => {
     const listen = (more: Record<string, string>): Promise<string> => {
       const flags = { id: "1", join: "n2:7", ...more };
       const values = resolveSettings(startSettings, { flags, environment: {}, file: null });
-      return listenOf(planNode(values), { values, routes: new FakeMachine().routes });
+      return chooseListenAddress(planNode(values), { values, routes: new FakeMachine().routes });
     };
     assert.equal(await listen({ advertise: "n1:7" }), "n1:7");
     assert.equal(await listen({ advertise: "10.0.0.1:7" }), "10.0.0.1:7");

@@ -23,7 +23,7 @@ class ManualHost extends FakeHost {
     const ended = new Promise<number>((resolve) => void (end = resolve));
     this.runs.push({ options, end });
     const signal = (name: SignalName): void => void this.signals.push(name);
-    return { id: "7", ended, isAlive: () => true, foreignProcesses: () => [], signal };
+    return { id: "7", ended, isAlive: () => true, otherUserProcesses: () => [], signal };
   }
 
   /** The key of each change for which the program ran. */
