@@ -51,7 +51,7 @@ export function stepChangeMembership(
   const { source } = input;
   const refusal = refusalOfAnyChange(state);
   if (refusal !== null) {
-    state.outbox.effects.changes.push({ source, type: "refused", refusal: refusal });
+    state.outbox.effects.changes.push({ source, type: "refused", refusal });
     return;
   }
   const { latest } = state.membership;

@@ -450,7 +450,7 @@ export class LineSession {
         ];
       },
       runtime: () => this.#detectRuntime(),
-      connection: connection,
+      connection,
       cluster: connect,
       remainingMs,
       info,

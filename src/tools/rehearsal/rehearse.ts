@@ -131,7 +131,7 @@ async function runRehearsal(
   const { createMachine, createOldMachine, queries = [], onProgress, signal } = options;
   const shared = { isAlone: options.isAlone ?? false, machines, spool };
   const runtime = options.runtime ?? await detectRuntime();
-  const code = await MachineCode.of("createMachine", { createMachine: createMachine, ...shared });
+  const code = await MachineCode.of("createMachine", { createMachine, ...shared });
   const oldCode = createOldMachine === undefined
     ? null
     : await MachineCode.of("createOldMachine", { createMachine: createOldMachine, ...shared });

@@ -147,7 +147,7 @@ export class MachineChecker {
     }
     const [first] = this.#referenceModels;
     const results = [NO_RESULT, ...this.#queryAll(first!)];
-    this.#expectedResults.set("first", { results: results, version, release: first!.release });
+    this.#expectedResults.set("first", { results, version, release: first!.release });
   }
 
   close(): Promise<void> {

@@ -199,7 +199,7 @@ export class LineWorld extends ClusterWorld {
       detectRuntime: () => Promise.resolve(runtime),
       detectDialingRuntime: () => Promise.resolve(runtime),
       connect: connectCluster,
-      checkClientDates: checkClientDates,
+      checkClientDates,
     });
     const startMs = this.nowMs;
     const words = typeof line === "string" ? line.split(" ") : line;

@@ -40,7 +40,7 @@ export async function runLine(line: string | readonly string[], world: World = {
   const detect = () =>
     world.runtime === undefined ? detectRuntime() : Promise.resolve(world.runtime);
   const session = new LineSession({
-    checkClientDates: checkClientDates,
+    checkClientDates,
     host,
     catalogue: world.catalogue ?? catalogue,
     program: { version: "1.2.3", commit: "abc", library: () => import("../../../mod.ts") },
