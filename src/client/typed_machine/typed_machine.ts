@@ -192,7 +192,7 @@ export class TypedMachine implements HookedStateMachine {
   }
 
   /** Covers the caller's bytes, because each attempt of a command gets a different stamp. */
-  digestOf(command: Uint8Array, kind: DigestKind): number {
+  digestOf(command: Uint8Array, kind?: DigestKind): number {
     if (!this.#hasTypedFormat) return digestOfBytes(command, kind);
     const request = withoutAnnotation(command);
     // The application's next release may retry with an id that the user chose, and a new version.

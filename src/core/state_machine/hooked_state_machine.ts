@@ -86,7 +86,7 @@ export interface HookedStateMachine extends VersionAwareMachine {
    * request id. It must be the same for every encoding of the command, in every version. Default: a
    * digest of the command's bytes.
    */
-  digestOf?(command: Uint8Array, kind: DigestKind): number;
+  digestOf?(command: Uint8Array, kind?: DigestKind): number;
 
   /**
    * The digest of the last applied command, if it was computed while applying the command. Its kind

@@ -38,6 +38,10 @@ export interface MachineAccess {
    * `rules` returns the rules to enforce, by default the applied ones.
    */
   judgeOf(caller: Caller | null, rules?: () => KvAccessResult): MachineAuthorizer;
+  /** @deprecated Use `rules`. */
+  readonly hasRules: boolean;
+  /** @deprecated Use `administrativeCommand`. */
+  isAboutRules(command: Uint8Array): boolean;
 }
 
 /**

@@ -91,6 +91,14 @@ export class KeyValueRules implements MachineAccess {
   judgeOf(caller: Caller | null, rules = (): KvAccessResult => this.rules): MachineAuthorizer {
     return new KeyValueAuthorizer(caller, this.#data, rules);
   }
+
+  get hasRules(): boolean {
+    return this.rules.rules.length > 0;
+  }
+
+  isAboutRules(command: Uint8Array): boolean {
+    return this.administrativeCommand(command)?.type === "setAccess";
+  }
 }
 
 class KeyValueAuthorizer implements MachineAuthorizer {

@@ -17,6 +17,17 @@ function replicaOfFormat3(): StoreReplica {
 }
 
 describe("the settings of the key-value store", () => {
+  it("are visible through the deprecated access hooks", () => {
+    const replica = replicaOfFormat3();
+    const { access } = replica.store;
+    const command = { type: "setAccess", rules: RULES, revision: 0 } as const;
+    assert.equal(access.hasRules, false);
+    replica.apply(command);
+    assert.equal(access.hasRules, true);
+    assert.equal(access.isAboutRules(encodeKvCommand(command)), true);
+    assert.equal(access.isAboutRules(encodeKvCommand({ type: "setQuota", quotaBytes: 0 })), false);
+  });
+
   it("are replaced by compare-and-set, and included in hash and snapshot", async () => {
     const replica = replicaOfFormat3();
     const { store } = replica;
