@@ -196,7 +196,7 @@ describe("captured traffic", () => {
     assert.ok(entries >= 2 * PUTS, `${entries} entries were sent`);
   });
 
-  it("of clients decodes as ClientMessage, with a response to each request", { skip }, () => {
+  it("of clients decodes as ClientMessage, without surplus responses", { skip }, () => {
     assert.ok(clientConns.length >= 3, `${clientConns.length} client connections`);
     const total = new Map<string, number>();
     for (const { sent, received } of clientConns) {

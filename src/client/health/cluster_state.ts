@@ -40,7 +40,7 @@ export interface ClusterState {
   readonly statuses: readonly NodeStatus[];
   /** The most up-to-date status. The member list is taken from it. */
   readonly newestStatus: NodeStatus;
-  /** Equal to `reference` if the leader responded; otherwise null. */
+  /** Equal to `newestStatus` if the leader responded; otherwise null. */
   readonly leader: NodeStatus | null;
   /** The id of the leader, even if only its followers responded. Null if there is no leader. */
   readonly leaderId: NodeId | null;

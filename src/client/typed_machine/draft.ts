@@ -39,7 +39,7 @@ export interface Draft {
   readonly overwritten: Overwritten;
   /** Reports the parts that the commit will change. */
   reportChanges(written: readonly Entry[], changed: ChangeListener): void;
-  /** Modifies the container. `written` holds the validated form of `this.written`. */
+  /** Modifies the container. `written` holds the validated form of `this.writtenEntries`. */
   commit(written: readonly Entry[]): void;
 }
 

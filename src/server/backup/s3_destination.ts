@@ -41,7 +41,7 @@ export function s3Destination(options: S3IoOptions): Destination {
 
 interface Listing {
   readonly query: Readonly<Record<string, string>>;
-  /** The XML elements that enclose a page (`rootElement`) and each entry (`item`). */
+  /** The XML elements that enclose a page (`rootElement`) and each entry (`itemElement`). */
   readonly rootElement: string;
   readonly itemElement: string;
   /** Maps each query parameter for the next page to the XML element that contains its value. */

@@ -119,7 +119,7 @@ export class RetryLoop<Caller> implements ProposalSink, QuerySink {
 
   /**
    * Runs another kind of read, such as the start of a watch. Each attempt must end with a call of
-   * `take` or `queryFailed`.
+   * `endRead` or `queryFailed`.
    */
   startRead(attempt: (correlationId: number) => void, caller: Caller): void {
     this.#startRequest(attempt, null, null, caller);

@@ -38,7 +38,7 @@ async function clientWith(names: Record<string, string | null>, endpoint = "node
   return { world, client, dialed, poll };
 }
 
-describe("Endpoint.recheckName", () => {
+describe("Endpoint.recheckHostName", () => {
   it("reaches the right member after its name is corrected", async () => {
     const names: Record<string, string> = { "node-3": "node-2" };
     const { poll } = await clientWith(names);

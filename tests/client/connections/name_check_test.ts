@@ -27,7 +27,7 @@ async function clientOf(hosts: readonly string[]): Promise<[MembershipWorld, Raf
   return [world, new RaftClient(runtime, { endpoints: ["shop:7238"] })];
 }
 
-describe("checkNames", () => {
+describe("checkHostNames", () => {
   it("rejects a name that resolves to two clusters, without waiting for a dead host", async () => {
     const [world, client] = await clientOf(["node-1", "node-9", "node-7"]);
     const { scheduler } = world.world;

@@ -568,7 +568,7 @@ export class SegmentedLog implements Log {
     return this.#segments.length > 1 && this.#segments[1]!.firstIndex <= firstIndexKept;
   }
 
-  /** Removes the first segment unless it is needed. The caller must retire the result. */
+  /** Removes the first segment unless it is needed. The caller must close the result. */
   async #removeFirstSegment(firstIndexKept: Index): Promise<Segment | null> {
     if (!this.#canRemoveFirstSegment(firstIndexKept)) return null;
     const first = this.#segments[0]!;

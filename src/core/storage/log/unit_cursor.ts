@@ -45,7 +45,7 @@ export interface GoodUnit {
 type CursorStep =
   | { readonly type: "unit"; readonly unit: GoodUnit }
   | { readonly type: "end"; readonly end: ScanEnd }
-  /** Call `load`, then call `next` again. */
+  /** Call `load`, then call `peek` again. */
   | { readonly type: "load" };
 
 const HEADER_FAULTS = {

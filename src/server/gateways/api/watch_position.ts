@@ -22,7 +22,7 @@ export class WatchPosition {
   /** The first revision that was not sent completely, and the count of its changes so far. */
   #revision: Index;
   #changesInRevision = 0;
-  /** The client already has this many changes of the revision `from`. */
+  /** The client already has this many changes of the revision `fromRevision`. */
   readonly #skipCount: number;
 
   /** `lastEventId` is empty or matches its schema. It takes precedence over `from`. */

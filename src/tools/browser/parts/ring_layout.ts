@@ -176,7 +176,7 @@ function distanceToSegment(point: Point, from: Point, to: Point): number {
   return Math.hypot(point.x - from.x - share * x, point.y - from.y - share * y);
 }
 
-/** `nearest` is the smallest distance between the centres of two nodes. */
+/** `nearestDistance` is the smallest distance between the centres of two nodes. */
 interface FittedPoints extends Pick<RingLayout, "radius" | "centers"> {
   readonly nearestDistance: number;
 }

@@ -24,7 +24,7 @@ const ZERO_PAGE_CHECKSUM = crc32(new Uint8Array(PAGE_BYTES));
 /** Page contents by page number. A missing page contains only zeros. */
 type Pages = Map<number, Uint8Array>;
 
-/** `mask` has one bit for each changed sector. Null `bytes` means a page of zeros. */
+/** `sectorMask` has one bit for each changed sector. Null `bytes` means a page of zeros. */
 interface PageChange {
   readonly sectorMask: number;
   readonly bytes: Uint8Array | null;

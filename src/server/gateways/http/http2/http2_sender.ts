@@ -118,7 +118,7 @@ export class Http2Sender {
     return at + FRAME_HEADER_BYTES;
   }
 
-  /** Read this again after each call of `frame`, which may reallocate the buffer. */
+  /** Read this again after each call of `appendFrame`, which may reallocate the buffer. */
   get bytes(): Uint8Array {
     return this.#builder.bytes;
   }

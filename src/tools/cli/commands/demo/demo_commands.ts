@@ -130,7 +130,7 @@ interface FaultDeclaration {
   readonly summary: string;
   readonly description: string;
   readonly examples: Examples;
-  /** Returns the message to print after the command, such as "node 2 is down". */
+  /** Returns the message to print after the command. */
   readonly outcomeText: (ids: readonly NodeId[]) => string;
   readonly state: NodeState | "isolated";
   readonly applyToNodes: (ids: readonly NodeId[], env: DemoEnv) => Promise<void> | void;

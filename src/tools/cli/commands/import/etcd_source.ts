@@ -52,7 +52,7 @@ export interface EtcdSourceOptions extends Pick<HttpRequestOptions, "host" | "po
 }
 
 export class EtcdSource {
-  /** The etcd revision at which all keys are read. `count` sets it. */
+  /** The etcd revision at which all keys are read. `countKeys` sets it. */
   revision = 0;
   readonly #options: EtcdSourceOptions;
   readonly #name: string;

@@ -8,7 +8,7 @@
 import { IMPORT_INFLIGHT_BYTES_MAX, IMPORT_INFLIGHT_PUTS_MAX } from "../../../../base/limits.ts";
 import { toByteString } from "../../../../core/state_machine/byte_string.ts";
 
-/** `number` is the position of the record in the input. */
+/** `recordNumber` is the position of the record in the input. */
 export interface LinePut {
   readonly recordNumber: number;
   readonly key: Uint8Array;
