@@ -1,5 +1,5 @@
 /**
- * Runs the parts of stages in order, a fixed number at a time.
+ * Runs the parts of stages in order, a limited number at a time.
  *
  * @module
  */
@@ -64,10 +64,16 @@ export async function runStages(
     waiting.length > 0 && (stage.after ?? []).every((name) => results.has(name));
 
   const running = new Set<Promise<void>>();
+  let busyJobs = 0;
   while (results.size < stages.length) {
-    const next = running.size < jobs ? all.find(canStart) : undefined;
+    const next = busyJobs < jobs ? all.find(canStart) : undefined;
     if (next !== undefined) {
-      const job: Promise<void> = runNextPart(next).finally(() => running.delete(job));
+      const weight = next.stage.isOftenIdle && context.coverage.kind === "slice" ? 0.5 : 1;
+      busyJobs += weight;
+      const job: Promise<void> = runNextPart(next).finally(() => {
+        busyJobs -= weight;
+        running.delete(job);
+      });
       running.add(job);
     } else if (running.size > 0) {
       await Promise.race(running);

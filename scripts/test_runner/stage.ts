@@ -61,6 +61,8 @@ export interface Stage {
   tier: Tier;
   /** The stages that must finish first, whether they pass or fail. */
   after?: readonly string[];
+  /** True if a slice of the stage often waits for real timers. It then counts as half a job. */
+  isOftenIdle?: boolean;
   /** At least one part. The parts can run at the same time. */
   parts(context: StageContext): readonly Part[];
 }

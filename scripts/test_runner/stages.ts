@@ -67,7 +67,7 @@ const tidyStage = testStage(
 );
 
 const browserStage = testStage(
-  { name: "browser", summary: "The pages work in a browser", tier: "extended" },
+  { name: "browser", summary: "The pages work in a browser", tier: "extended", isOftenIdle: true },
   "bun",
   ({ root }) => findFiles(root, "tests/tools/browser").filter((file) => file.endsWith("_test.ts")),
 );
@@ -106,6 +106,10 @@ export const stages: readonly Stage[] = [
   // not disturb them.
   slowUnitStage,
   simulatorStage("bun"),
+  // The next three stages are long and often idle, so the remaining stages run beside them.
+  browserStage,
+  runtimeUnitStage("node"),
+  runtimeUnitStage("deno"),
   simulatorStage("node"),
   simulatorStage("deno"),
   sampleStage,
@@ -113,12 +117,8 @@ export const stages: readonly Stage[] = [
     { name: "pages", summary: "npm run docs has no warning", tier: "extended" },
     ["bun", "scripts/docs.ts"],
   ),
-  // These stages use real timers, so they start as late as possible.
-  runtimeUnitStage("node"),
-  runtimeUnitStage("deno"),
   pureUnitStage("node"),
   pureUnitStage("deno"),
-  browserStage,
   bareStage,
   commandStage(
     { name: "check_deno", summary: "Every file type-checks for Deno", tier: "all" },

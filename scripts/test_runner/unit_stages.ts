@@ -106,7 +106,7 @@ function findPortableTests(root: string, runtime: "node" | "deno"): string[] {
 export function runtimeUnitStage(runtime: "node" | "deno"): Stage {
   const summary = `Unit tests that use the runtime, on ${runtime}`;
   return testStage(
-    { name: `unit_${runtime}`, summary, tier: "extended" },
+    { name: `unit_${runtime}`, summary, tier: "extended", isOftenIdle: true },
     runtime,
     ({ root, coverage }) => {
       const files = findRuntimeTests(findPortableTests(root, runtime), readBelow(root));

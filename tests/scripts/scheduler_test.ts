@@ -32,6 +32,13 @@ describe("runStages", () => {
     assert.deepEqual(events.filter((event) => event.startsWith("+")), ["+a", "+b", "+c"]);
   });
 
+  it("counts a part that is often idle as half a job", async () => {
+    const events: string[] = [];
+    const idle = recording(events, ["a", "b"], { isOftenIdle: true });
+    await runStages([idle, recording(events, ["c", "d"])], schedule);
+    assert.deepEqual(events.slice(0, 4), ["+a", "+b", "+c", "-a"]);
+  });
+
   it("reports a stage once, with the results of all its parts", async () => {
     const ended: [string, number][] = [];
     await runStages([recording([], ["a", "b", "c"])], {
