@@ -26,8 +26,8 @@ const [SHARD = 0, SHARDS = 1] = process.env["TEST_SHARD"]?.split("/").map(Number
 export const SEED: number = (SLICE ?? ROUND) + 1;
 
 /**
- * Returns all cases or, in a slice, one in `oneIn` and at least one. Use a prime, so that `oneIn`
- * tested commits cover all cases even if only every tenth commit is tested.
+ * Returns all cases or, in a slice, one in `oneIn` and at least one. Prefer a prime. If only every
+ * Nth commit is tested, all cases are covered only if N and `oneIn` have no common factor.
  *
  * @example
  * ```ts ignore

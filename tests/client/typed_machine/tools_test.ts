@@ -56,7 +56,7 @@ describe("stateMachineContract with a definition", () => {
     });
 
   // A schema may use any source, because only the leader runs it.
-  for (const { name, run } of sliceOf(checksOf({ inSchema: nodeRandom }), { oneIn: 5 })) {
+  for (const { name, run } of sliceOf(checksOf({ inSchema: nodeRandom }), { oneIn: 3 })) {
     it(name, run);
   }
 
