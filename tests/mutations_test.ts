@@ -51,6 +51,7 @@ describe("the catalogue of source mutations", () => {
     });
     const isCaught = results.at(-1)?.fault?.includes("match rule");
     assert.ok(isCaught, `not detected in ${results.length} seeds`);
+    assert.equal(results.findIndex(({ fault }) => fault !== null), results.length - 1);
   });
 
   it("cannot apply a mutation unless its search text occurs exactly once", () => {

@@ -92,6 +92,8 @@ function runSeeds(
       child.kill("SIGKILL");
     }, run.timeoutMs);
     createInterface({ input: child.stdout }).on("line", (line) => {
+      // The child may have printed further results before the signal reached it.
+      if (child.killed) return;
       const result = JSON.parse(line) as SeedResult;
       results.push(result);
       timer.refresh();
