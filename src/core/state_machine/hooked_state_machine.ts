@@ -10,7 +10,7 @@ import type { Format, Index } from "../../base/types.ts";
 import type { DigestKind } from "./command_digest.ts";
 import type { LeaseIds } from "./lease_ids.ts";
 import type { LongWork } from "./long_work.ts";
-import type { MachineAccess } from "./machine_access.ts";
+import type { BasicMachineAccess } from "./machine_access.ts";
 import type { VersionAwareMachine } from "./machine_snapshot.ts";
 import type { MachineStamping } from "./machine_stamping.ts";
 import type { MachineWatches } from "./machine_watches.ts";
@@ -159,7 +159,7 @@ export interface HookedStateMachine extends VersionAwareMachine {
   readonly leaseIds?: LeaseIds;
 
   /** The access rules. If absent, only the client's role determines its permissions. */
-  readonly access?: MachineAccess;
+  readonly access?: BasicMachineAccess;
 
   /** The watches on this node. Absent if watches are not supported. */
   readonly watches?: MachineWatches;

@@ -6,7 +6,7 @@
  */
 import type { Index } from "../../base/types.ts";
 import type { Caller } from "../wire/messages/hello.ts";
-import type { KvAccessResult, KvCommand } from "../wire/messages/kv_messages.ts";
+import type { KvAccessResult, KvAccessRule, KvCommand } from "../wire/messages/kv_messages.ts";
 
 /** A permission that a client lacks for a request. */
 export interface Missing {
@@ -22,26 +22,57 @@ export type AdministrativeCommand = Extract<
   { readonly type: "setAccess" | "setQuota" | "compact" | "keepHistory" | "raiseRevision" }
 >;
 
-export interface MachineAccess {
-  /** The applied rules. If there are any, clients other than operators need a matching rule. */
-  readonly rules: KvAccessResult;
+/** The hooks of a state machine that keeps access rules in a form of its own. */
+export interface BasicMachineAccess {
+  /** If true, clients other than operators may do only what a rule allows. */
+  readonly hasRules: boolean;
   /** Called after the rules have changed, before any further change is applied. */
   rulesChanged: () => void;
+  /** True if the command changes the rules. Only operators may send it, even if no rules exist. */
+  isAboutRules(command: Uint8Array): boolean;
+  /** Returns the authorizer for a non-operator client. `caller` is null for an anonymous client. */
+  judgeOf(caller: Caller | null): MachineAuthorizer;
+}
+
+/** Also lets the node read the rules, including those in log entries that are not applied yet. */
+export interface MachineAccess extends BasicMachineAccess {
+  /** The applied rules. If there are any, clients other than operators need a matching rule. */
+  readonly rules: KvAccessResult;
   /** A fast test that the command at `start` is not administrative. It has false negatives. */
   isPlain(bytes: Uint8Array, start: number): boolean;
   /** Returns null for any other command, and for one that is invalid. */
   administrativeCommand(bytes: Uint8Array): AdministrativeCommand | null;
   /** The revision of the entry at `index`, unless an unapplied entry before it raises revisions. */
   revisionAt(index: Index): Index;
-  /**
-   * Returns the authorizer for a non-operator client. `caller` is null for an anonymous client.
-   * `rules` returns the rules to enforce, by default the applied ones.
-   */
+  /** `rules` returns the rules to enforce, by default the applied ones. */
   judgeOf(caller: Caller | null, rules?: () => KvAccessResult): MachineAuthorizer;
-  /** @deprecated Use `rules`. */
-  readonly hasRules: boolean;
-  /** @deprecated Use `administrativeCommand`. */
-  isAboutRules(command: Uint8Array): boolean;
+}
+
+/** Represents rules that the node cannot read. It is never used to grant a request. */
+const OPAQUE_RULE: KvAccessRule = { name: "", may: "read", prefix: new Uint8Array(0) };
+
+/** Adds the missing hooks to basic ones. The node then enforces only rules that are applied. */
+export function completeAccess(access: BasicMachineAccess | MachineAccess): MachineAccess {
+  if ("administrativeCommand" in access) return access;
+  return {
+    get hasRules() {
+      return access.hasRules;
+    },
+    get rules(): KvAccessResult {
+      return { type: "access", revision: 0, rules: access.hasRules ? [OPAQUE_RULE] : [] };
+    },
+    get rulesChanged() {
+      return access.rulesChanged;
+    },
+    set rulesChanged(listener) {
+      access.rulesChanged = listener;
+    },
+    isAboutRules: (command) => access.isAboutRules(command),
+    judgeOf: (caller) => access.judgeOf(caller),
+    isPlain: () => true,
+    administrativeCommand: () => null,
+    revisionAt: (index) => index,
+  };
 }
 
 /**

@@ -44,7 +44,7 @@ import { hasLeaderService } from "../leader_service.ts";
 import type { LongWork } from "../long_work.ts";
 import { hasLifecycle, UnfinishedCalls } from "../machine_lifecycle.ts";
 import { beginSnapshot } from "../machine_snapshot.ts";
-import type { MachineAccess } from "../machine_access.ts";
+import { completeAccess, type MachineAccess } from "../machine_access.ts";
 import { type MachineStamping, stampingOf } from "../machine_stamping.ts";
 import type { MachineWatches } from "../machine_watches.ts";
 import { isPersistent } from "../persistent_state_machine.ts";
@@ -269,7 +269,7 @@ export class CommandGate {
   }
 
   get access(): MachineAccess | null {
-    return this.#machine.access ?? null;
+    return this.#machine.access ? completeAccess(this.#machine.access) : null;
   }
 
   get stamping(): MachineStamping | null {

@@ -97,7 +97,7 @@ export class KeyValueRules implements MachineAccess {
   }
 
   isAboutRules(command: Uint8Array): boolean {
-    return this.administrativeCommand(command)?.type === "setAccess";
+    return !this.isPlain(command, 0) && this.administrativeCommand(command)?.type === "setAccess";
   }
 }
 

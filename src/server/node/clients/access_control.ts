@@ -228,10 +228,7 @@ export class ClientAuthorizer implements Authorizer {
   }
 
   commandError(id: Uint8Array, command: Uint8Array): RaftError | null {
-    const { machine } = this.#options;
-    const isAboutRules = machine !== null && !machine.isPlain(command, 0) &&
-      machine.administrativeCommand(command)?.type === "setAccess";
-    if (isAboutRules) return this.accessError("setRules");
+    if (this.#options.machine?.isAboutRules(command)) return this.accessError("setRules");
     if (this.#facts.role === null && this.#facts.rules === "none") return null;
     if (!this.#ownsSession(id)) return new SessionExpiredError(NO_SESSION, "unknown");
     return this.accessError(isSessionControl(id) ? "session" : "propose", command);

@@ -34,6 +34,7 @@ export class ActiveRules {
   readonly #rulesInLog: LoggedRules | null;
   readonly #isTlsWitness: boolean;
   #hasJoined = false;
+  #hasAppliedRules = false;
   /** On a witness: whether rules exist, or undefined if that is unknown. */
   #hasRules: boolean | undefined;
   /** On a witness: the term of the last notice since the start. */
@@ -77,7 +78,11 @@ export class ActiveRules {
   }
 
   applied(): void {
-    if (this.#rulesInLog === null || this.#rulesInLog.isEmpty) return;
+    if (this.#rulesInLog === null) return;
+    // The rules of a custom state machine become known only after they are applied.
+    if (this.#hasAppliedRules !== this.#machine!.hasRules) this.notifyWitness();
+    this.#hasAppliedRules = this.#machine!.hasRules;
+    if (this.#rulesInLog.isEmpty) return;
     if (this.#rulesInLog.retainRange(this.#deps.driver()!.appliedIndex + 1, Infinity)) {
       this.#onRulesChanged();
     }

@@ -4,6 +4,9 @@ import type { NodeId } from "../../../../src/base/types.ts";
 import { KeyValueClient } from "../../../../src/client/key_value/key_value_client.ts";
 import { RaftClient } from "../../../../src/client/raft_client.ts";
 import { makeRequestId } from "../../../../src/core/state_machine/exactly_once/command_id.ts";
+import type { HookedStateMachine } from "../../../../src/core/state_machine/hooked_state_machine.ts";
+import type { ApplyContext } from "../../../../src/core/state_machine/state_machine.ts";
+import type { Role } from "../../../../src/core/wire/messages/hello.ts";
 import { encodeKvCommand } from "../../../../src/core/wire/messages/kv_codec.ts";
 import { ActiveRules } from "../../../../src/server/node/clients/active_rules.ts";
 import { CounterMachine } from "../../../core/state_machine/counter_machine.ts";
@@ -54,6 +57,46 @@ describe("the access rules that a server enforces", () => {
     await world.setRules();
     await restartAlone(world, 1);
     assert.equal(await isOpen(world, 1), true);
+  });
+
+  it("come from the hooks of a custom state machine that keeps its own rules", async () => {
+    const [ADD, LOCK] = [Uint8Array.of(1), Uint8Array.of(9)];
+    class GuardedCounter extends CounterMachine {
+      readonly access = {
+        hasRules: false,
+        rulesChanged: () => {},
+        isAboutRules: (command: Uint8Array) => command[0] === LOCK[0],
+        judgeOf: (caller: { readonly name: string } | null) => {
+          const check = () =>
+            this.access.hasRules && caller?.name !== "app"
+              ? { may: "write", what: "the counter" } as const
+              : null;
+          const [command, replay, query, watch] = [check, check, check, check];
+          return { command, replay, query, watch, writeAnything: check, readEverything: check };
+        },
+      };
+
+      override apply(command: Uint8Array, context: ApplyContext): Uint8Array {
+        this.access.hasRules ||= this.access.isAboutRules(command);
+        this.access.rulesChanged();
+        return super.apply(command, context);
+      }
+    }
+    const machine = (): HookedStateMachine => new GuardedCounter();
+    const world = await TlsWorld.open((id) =>
+      id === WITNESS ? {} : { stateMachine: machine(), etcd: undefined }
+    );
+    const propose = (name: string, command: Uint8Array, role: Role | null = null) =>
+      world.result(
+        world.clientAt(world.leader, name, role).propose(command).then(() => "ok", (e) => e.code),
+      );
+    assert.equal(await propose("shop", ADD), "ok");
+    assert.equal(await propose("shop", LOCK), "denied");
+    assert.equal(await propose("admin", LOCK, "operator"), "ok");
+    assert.equal(await propose("shop", ADD), "denied");
+    assert.equal(await propose("app", ADD), "ok");
+    await world.pass(1_000);
+    for (const id of [1, 2, WITNESS]) assert.equal(await isOpen(world, id), false);
   });
 
   it("count as unknown after a restart without a quorum if the log has a raiseRevision command", async () => {
