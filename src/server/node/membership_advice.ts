@@ -151,8 +151,8 @@ function replaceLostFix(id: NodeId, member: Address): Words[] {
 export function noQuorumToReplaceFix(id: NodeId, member: Address): Words[] {
   return [
     `start node ${id} with its original data directory, which may have been moved or not mounted`,
-    `the other voters have no quorum, so node ${id} cannot be replaced now: start the voters ` +
-    "that are down, then start this node again to see the next steps",
+    `the other voters have no quorum, so node ${id} cannot be replaced now: start the ` +
+    "unreachable voters, then start this node again to see the next steps",
     cliOnlyAdvice(
       "if a majority of the disks is permanently lost, see the steps for a recovery",
       `raft health -e ${shellQuote(member)}`,

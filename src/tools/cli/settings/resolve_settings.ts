@@ -127,7 +127,7 @@ export function checkArguments(
   const usage = [`usage: ${usageLine(owner)}`, `see: raft help ${owner.name}`];
   for (const field of fieldsOf(owner.arguments)) {
     if (!field.isRequired || raw[field.key] !== undefined) continue;
-    throw new UsageError(`${placeholderOf(field)} is missing`, { fix: usage });
+    throw new UsageError(`The argument ${placeholderOf(field)} is missing`, { fix: usage });
   }
   try {
     return checkSettings({ group: owner.arguments, raw, nameOf: placeholderOf });
