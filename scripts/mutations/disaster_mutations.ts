@@ -162,7 +162,7 @@ const mutations: readonly Mutation[] = [
     name: "clone_not_detected",
     fault: "two processes run as one member, and neither stops",
     file: "src/server/node/peers/peer_service.ts",
-    find: "      process: this.#deps.ownProcess.current,\n",
+    find: "      process: this.#deps.ownProcess.processInfo,\n",
     replace: "",
     also: [{
       file: "src/server/node/raft_node.ts",

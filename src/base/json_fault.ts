@@ -17,7 +17,7 @@ const SPACE = /[ \t\r\n]*/y;
 const WORD = /^(?:true|false|null|-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?)$/;
 
 /** The kind of token that is valid next. */
-type Expected = "value" | "first value" | "key" | "first key" | "colon" | "comma" | "end";
+type ExpectedToken = "value" | "first value" | "key" | "first key" | "colon" | "comma" | "end";
 
 interface JsonFault {
   /** Starts at 1. */
@@ -44,7 +44,7 @@ export function tokenAt(text: string, position: number): string {
   }
 }
 
-function explainUnexpectedToken(token: string, expected: Expected, previous: string): string {
+function explainUnexpectedToken(token: string, expected: ExpectedToken, previous: string): string {
   if (/^(?:\/\/|\/\*|#)/.test(token)) return "JSON does not allow comments";
   if (token.startsWith("'")) return 'strings must use double quotes: "…"';
   if (token === '"') return "the string has no closing quote on its line";
@@ -68,8 +68,12 @@ function explainUnexpectedToken(token: string, expected: Expected, previous: str
 /**
  * Returns the next parser state, or null if `token` is invalid. Updates the bracket stack `open`.
  */
-function nextParserState(token: string, expected: Expected, open: string[]): Expected | null {
-  const after = (): Expected => open.length === 0 ? "end" : "comma";
+function nextParserState(
+  token: string,
+  expected: ExpectedToken,
+  open: string[],
+): ExpectedToken | null {
+  const after = (): ExpectedToken => open.length === 0 ? "end" : "comma";
   const isText = token.startsWith('"') && token.length > 1;
   const wantsValue = expected === "value" || expected === "first value";
   if (token === "}" || token === "]") {
@@ -92,7 +96,7 @@ function nextParserState(token: string, expected: Expected, open: string[]): Exp
 
 function findJsonFault(text: string): JsonFault | null {
   const open: string[] = [];
-  let expected: Expected = "value";
+  let expected: ExpectedToken = "value";
   let position = 0;
   let previous = "";
   const lineAt = (end: number): number => text.slice(0, end).split("\n").length;

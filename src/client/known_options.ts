@@ -14,7 +14,7 @@ import { InvalidRequestError } from "../base/errors.ts";
 import { OPTION_WARNINGS_MAX } from "../base/limits.ts";
 
 /** A feature that an unknown option may request, and that is dangerous to ignore in a write. */
-interface Feature {
+interface UnsupportedFeature {
   /** Matches common option names for the feature, in this library or in other stores. */
   readonly pattern: RegExp;
   /** The correct option names for the feature. A given call may accept only some of them. */
@@ -23,27 +23,27 @@ interface Feature {
   readonly consequence: string;
 }
 
-const LIFETIME: Feature = {
+const LIFETIME: UnsupportedFeature = {
   pattern: /^(ttl|expir|lease|life_?time|time_?to_?live|[ep]x$)/i,
   options: ["lifetime"],
   consequence: "the key never expires",
 };
-const CONDITION: Feature = {
+const CONDITION: UnsupportedFeature = {
   pattern: /^(if|only_?if|unless|cond|compar|expect|prev_?[ver]|(when|revision|cas|nx|xx)$)/i,
   options: ["ifUnchanged", "condition", "compare"],
   consequence: "the write is unconditional",
 };
-const DRY_RUN: Feature = {
+const DRY_RUN: UnsupportedFeature = {
   pattern: /^dry/i,
   options: ["dryRun"],
   consequence: "this is not a dry run",
 };
-const AMOUNT: Feature = {
+const AMOUNT: UnsupportedFeature = {
   pattern: /^(by|delta|step|amount|increment)$/i,
   options: ["amount"],
   consequence: "the increment is 1",
 };
-const RELATION: Feature = {
+const RELATION: UnsupportedFeature = {
   pattern: /^(op|operator|relation|result)$/i,
   options: ["is"],
   consequence: 'the comparison uses "="',
@@ -64,7 +64,7 @@ export function warnOnce(subject: string, message: () => string): void {
 /** Creates the option checker for one library call. `call` is its name in messages. */
 export function knownOptions(
   callName: string,
-  takes: { readonly names: readonly string[]; readonly features?: readonly Feature[] },
+  takes: { readonly names: readonly string[]; readonly features?: readonly UnsupportedFeature[] },
 ): KnownOptions {
   const { names, features = [] } = takes;
   const wanted = (name: string): string => {
@@ -126,7 +126,7 @@ function defineCallOptions(call: string, ...groups: readonly (readonly string[])
 function defineWriteOptions(
   call: string,
   names: readonly string[],
-  ...more: readonly Feature[]
+  ...more: readonly UnsupportedFeature[]
 ): KnownOptions {
   return knownOptions(call, { names, features: [CONDITION, DRY_RUN, ...more] });
 }

@@ -31,7 +31,7 @@ export interface AttemptOptions {
   readonly [reportsAttemptOnly]?: boolean;
 }
 
-interface Retry {
+interface RetryableCommand {
   readonly commandId: Uint8Array;
   readonly signal?: AbortSignal | null | undefined;
   /** True if the id comes from the option `idempotencyKey`. */
@@ -41,7 +41,9 @@ interface Retry {
 /** Converts the error of one attempt into an error that also accounts for the earlier attempts. */
 export function retryError(
   error: RaftError,
-  { attempts, signal, hasKey }: Omit<Retry, "commandId"> & { readonly attempts: CommandAttempts },
+  { attempts, signal, hasKey }: Omit<RetryableCommand, "commandId"> & {
+    readonly attempts: CommandAttempts;
+  },
 ): RaftError {
   if (attempts.outcomeOf(error) === error.applied) return error;
   // An idempotency key is also sent with the first attempt, and an invalid command was invalid in
@@ -50,13 +52,13 @@ export function retryError(
   return withCommandId(withUnknownOutcome(error, signal), attempts.id!);
 }
 
-export function throwRetryError(thrown: unknown, { commandId, ...retry }: Retry): never {
+export function throwRetryError(thrown: unknown, { commandId, ...retry }: RetryableCommand): never {
   if (!(thrown instanceof RaftError)) throw thrown;
   throw retryError(thrown, { attempts: new CommandAttempts(commandId), ...retry });
 }
 
 /** Preserves the error class if the caller needs it to decide how to continue. */
-function withUnknownOutcome(error: RaftError, signal: Retry["signal"]): RaftError {
+function withUnknownOutcome(error: RaftError, signal: RetryableCommand["signal"]): RaftError {
   const options = { cause: error.cause };
   if (error instanceof NotLeaderError) {
     return new NotLeaderError(error.leaderId, error.leaderAddress, "unknown");

@@ -41,7 +41,7 @@ export function isTemporary(code: ErrorCode): code is typeof TEMPORARY_CODES[num
 }
 
 /** A node's error response to one attempt. */
-export type Rejection = Pick<ErrorResponse, "code" | "applied" | "logTimeMs">;
+export type AttemptRejection = Pick<ErrorResponse, "code" | "applied" | "logTimeMs">;
 
 /** The attempts of one command. */
 export class CommandAttempts {
@@ -90,7 +90,7 @@ export class CommandAttempts {
    * Records a rejected attempt, and returns the next step. After `renew`, the sender must generate
    * the new id from the log time of the rejection.
    */
-  recordRejection({ code, applied, logTimeMs }: Rejection): "retry" | "renew" | "fail" {
+  recordRejection({ code, applied, logTimeMs }: AttemptRejection): "retry" | "renew" | "fail" {
     const id = this.#commandId!;
     // The command ids of a session contain no timestamp.
     const isFromFuture = code === "invalidRequest" && !isSessionCommand(id) &&

@@ -1,6 +1,6 @@
 /** Fuzz targets for flight recorder data and incident files. */
-import { Packer, unpack } from "../../src/core/black_box/packing.ts";
-import { findSections, Pages } from "../../src/core/black_box/pages.ts";
+import { RecordPacker, unpack } from "../../src/core/black_box/packing.ts";
+import { findSections, RecorderPages } from "../../src/core/black_box/pages.ts";
 import { joinBytes } from "../../src/base/bytes.ts";
 import { BadDataError } from "../../src/base/errors.ts";
 import { replayIncident } from "../../src/tools/incident/replay_incident.ts";
@@ -28,13 +28,13 @@ const BEGINNING = {
 
 function packed(): Uint8Array {
   const parts: Uint8Array[] = [];
-  const packer = new Packer((bytes) => parts.push(bytes.slice()));
+  const packer = new RecordPacker((bytes) => parts.push(bytes.slice()));
   packer.pack([...ROWS, 1.5, JSON.stringify(EVENT), ...ROWS, 900]);
   return joinBytes(parts);
 }
 
 function paged(): Uint8Array {
-  const pages = new Pages(8_192, new Uint8Array(0));
+  const pages = new RecorderPages(8_192, new Uint8Array(0));
   pages.begin(0);
   pages.append(packed(), 900);
   return pages.readSections(0).bytes;

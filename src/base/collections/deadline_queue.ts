@@ -13,12 +13,12 @@
 import { assert } from "../assert.ts";
 import type { LogTimeMs } from "../types.ts";
 
-/** Only the queue may modify `queuedMs` and `queuePlace`. */
+/** Only the queue may modify `heapDeadlineMs` and `queuePlace`. */
 export interface QueuedDeadline {
   /** Call `deadlineChanged` on the queue after changing this. */
   readonly deadlineMs: LogTimeMs;
   /** The deadline by which the heap orders this item. It is never later than `deadlineMs`. */
-  queuedMs: LogTimeMs;
+  heapDeadlineMs: LogTimeMs;
   /** -1 if the item is not queued. */
   queuePlace: number;
 }
@@ -38,7 +38,7 @@ export class DeadlineQueue<Item extends QueuedDeadline> {
 
   add(item: Item): void {
     assert(item.queuePlace === -1, () => `an item is queued twice, at ${item.queuePlace}`);
-    item.queuedMs = item.deadlineMs;
+    item.heapDeadlineMs = item.deadlineMs;
     this.#heap.push(item);
     this.#siftUp(item, this.#heap.length - 1);
   }
@@ -54,22 +54,22 @@ export class DeadlineQueue<Item extends QueuedDeadline> {
 
   deadlineChanged(item: Item): void {
     const index = this.#indexOf(item);
-    if (item.deadlineMs >= item.queuedMs) return;
-    item.queuedMs = item.deadlineMs;
+    if (item.deadlineMs >= item.heapDeadlineMs) return;
+    item.heapDeadlineMs = item.deadlineMs;
     this.#siftUp(item, index);
   }
 
   first(): Item | undefined {
     for (;;) {
       const item = this.#heap[0];
-      if (item === undefined || item.queuedMs === item.deadlineMs) return item;
+      if (item === undefined || item.heapDeadlineMs === item.deadlineMs) return item;
       assert(
-        item.queuedMs < item.deadlineMs,
+        item.heapDeadlineMs < item.deadlineMs,
         () =>
-          `the queued deadline ${item.queuedMs} is not before ` +
+          `the queued deadline ${item.heapDeadlineMs} is not before ` +
           `the current deadline ${item.deadlineMs}`,
       );
-      item.queuedMs = item.deadlineMs;
+      item.heapDeadlineMs = item.deadlineMs;
       this.#siftDown(item, 0);
     }
   }
@@ -80,7 +80,7 @@ export class DeadlineQueue<Item extends QueuedDeadline> {
     for (const pending = [0]; pending.length > 0 && count < max;) {
       const at = pending.pop()!;
       const item = this.#heap[at];
-      if (item === undefined || item.queuedMs > timeMs) continue;
+      if (item === undefined || item.heapDeadlineMs > timeMs) continue;
       if (item.deadlineMs <= timeMs) count += 1;
       pending.push(2 * at + 1, 2 * at + 2);
     }
@@ -94,7 +94,7 @@ export class DeadlineQueue<Item extends QueuedDeadline> {
   }
 
   #isBefore(a: Item, b: Item): boolean {
-    if (a.queuedMs !== b.queuedMs) return a.queuedMs < b.queuedMs;
+    if (a.heapDeadlineMs !== b.heapDeadlineMs) return a.heapDeadlineMs < b.heapDeadlineMs;
     return this.#tieBreaker(a, b);
   }
 

@@ -17,16 +17,16 @@ interface Request {
 }
 
 /** The requests of one client. The items before index `head` have already been dequeued. */
-interface Lane<Item> {
+interface ClientLane<Item> {
   readonly client: object;
   items: Item[];
   head: number;
 }
 
 export class FairQueue<Item extends Request> {
-  readonly #lanesByClient = new Map<object, Lane<Item>>();
+  readonly #lanesByClient = new Map<object, ClientLane<Item>>();
   /** The lanes in round-robin order. */
-  #roundRobinLanes: Lane<Item>[] = [];
+  #roundRobinLanes: ClientLane<Item>[] = [];
   /** The index in `#roundRobinLanes` of the client to serve next. */
   #nextLaneIndex = 0;
   #size = 0;

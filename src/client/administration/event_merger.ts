@@ -39,11 +39,11 @@ export function isAlarm({ event }: Pick<ClusterEvent, "event">): boolean {
 interface NodeEvent extends Pick<WireEvent, "number" | "name" | "message"> {
   readonly timeMs: number;
   readonly nodeId: NodeId;
-  readonly details: Details;
+  readonly details: EventDetails;
 }
 
 /** The known detail fields of events. Each kind of event has only some of them. */
-interface Details extends JsonObject {
+interface EventDetails extends JsonObject {
   readonly term?: Term;
   readonly leader?: NodeId;
   readonly peer?: NodeId;
@@ -80,7 +80,7 @@ interface KnownMember extends JsonObject {
  */
 const CLOCK_DIFFERENCE_MS_MAX = 500;
 
-type Report = Omit<ClusterEvent, "timeMs">;
+type UntimedClusterEvent = Omit<ClusterEvent, "timeMs">;
 
 export class EventMerger {
   #bufferedEvents: NodeEvent[] = [];
@@ -131,7 +131,7 @@ export class EventMerger {
     );
   }
 
-  #eventToReports(event: NodeEvent): Report[] {
+  #eventToReports(event: NodeEvent): UntimedClusterEvent[] {
     const { name, nodeId, details } = event;
     switch (name) {
       case "leader":
@@ -191,7 +191,7 @@ export class EventMerger {
     }
   }
 
-  #reportAlarm(fields: Details): Report[] {
+  #reportAlarm(fields: EventDetails): UntimedClusterEvent[] {
     const { node, index, reason, stuck = false } = fields;
     const isNew = (key: string): boolean =>
       !this.#reportedAlarms.has(key) && !!this.#reportedAlarms.add(key);
@@ -205,7 +205,10 @@ export class EventMerger {
   }
 
   /** A term has at most one leader (§5.2), so the first report of each term is enough. */
-  #reportLeader(nodeId: NodeId, { term = 0, leader = nodeId }: Details): Report[] {
+  #reportLeader(
+    nodeId: NodeId,
+    { term = 0, leader = nodeId }: EventDetails,
+  ): UntimedClusterEvent[] {
     this.#leaderlessNodes.delete(nodeId);
     if (term <= this.#lastReportedTerm) return [];
     this.#lastReportedTerm = term;
@@ -214,7 +217,7 @@ export class EventMerger {
     return [{ event: "leader", message, fields: { leader, term } }];
   }
 
-  #reportMembers(now: KnownMembers): Report[] {
+  #reportMembers(now: KnownMembers): UntimedClusterEvent[] {
     const before = this.#members;
     if (before !== null && now.index <= before.index) return [];
     this.#members = now;
@@ -234,7 +237,10 @@ function joinVoterIds(known: KnownMembers | null): string {
   return known?.members.filter(({ voter }) => voter).map(({ id }) => id).join() ?? "";
 }
 
-function nodeReport({ name: event, nodeId: node, details }: NodeEvent, what: string): Report {
+function nodeReport(
+  { name: event, nodeId: node, details }: NodeEvent,
+  what: string,
+): UntimedClusterEvent {
   return { event, message: `node ${node} ${what}`, fields: { node, ...details } };
 }
 
@@ -265,9 +271,9 @@ function describeEvent({ name, message, details }: NodeEvent): string {
   }
 }
 
-function reportMembershipChanges(before: KnownMembers, now: KnownMembers): Report[] {
+function reportMembershipChanges(before: KnownMembers, now: KnownMembers): UntimedClusterEvent[] {
   const { index } = now;
-  const reports: Report[] = [];
+  const reports: UntimedClusterEvent[] = [];
   const report = (event: string, { id, address, voter }: KnownMember, what: string): void => {
     const fields = { member: id, address, voter, index };
     reports.push({ event, message: `node ${id} ${what}`, fields });

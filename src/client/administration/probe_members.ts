@@ -20,7 +20,7 @@ import type {
 } from "../connections/client_connection.ts";
 import type { Endpoint } from "../connections/endpoint.ts";
 import { type ProbeFailure, probeFailureOf } from "../pending/probe_failure.ts";
-import type { CallContext, OperationHost, Settle } from "../operations/operation.ts";
+import type { CallContext, OperationHost, PromiseResolvers } from "../operations/operation.ts";
 import type { Abortable } from "../pending/abort_watch.ts";
 import { EarliestTimer } from "../pending/earliest_timer.ts";
 import { formatElapsed } from "../pending/request_report.ts";
@@ -70,7 +70,7 @@ class StatusRound implements Abortable {
   readonly #deadlineMs: number;
   readonly #waitMs: number;
   readonly #signal: AbortSignal | null;
-  readonly #promiseResolvers: Settle<MemberStatus[]>;
+  readonly #promiseResolvers: PromiseResolvers<MemberStatus[]>;
   readonly #results = new Map<Endpoint, MemberStatus | null>();
   readonly #timer: EarliestTimer;
   /** The leader with the highest term that has responded, and its latest status. */
@@ -81,7 +81,7 @@ class StatusRound implements Abortable {
   #isSending = false;
   #isAborted = false;
 
-  constructor(call: CallContext, waitMs: number, settle: Settle<MemberStatus[]>) {
+  constructor(call: CallContext, waitMs: number, settle: PromiseResolvers<MemberStatus[]>) {
     const { host, timeoutMs, signal } = call;
     this.#host = host;
     this.#startedMs = host.clock.nowMs();

@@ -65,7 +65,7 @@ export interface SnapshotSource {
   readonly uncommittedEntries?: number;
 }
 
-type Opened = Omit<SnapshotSource, "address">;
+type OpenedSnapshotSource = Omit<SnapshotSource, "address">;
 
 /** A download of one snapshot, which is read chunk by chunk. */
 export class SnapshotDownload {
@@ -157,7 +157,7 @@ export class SnapshotDownload {
 async function requestSnapshot(
   link: Link,
   { consistency, connectTimeoutMs }: { consistency: Consistency; connectTimeoutMs: number },
-): Promise<Opened> {
+): Promise<OpenedSnapshotSource> {
   const message = { type: "openSnapshot" as const, correlationId: 0, consistency };
   const answer = await link.request(message, { timeoutMs: Infinity, connectTimeoutMs });
   if (answer.type !== "snapshotOpened") throw unexpectedResponseError(answer);
@@ -172,7 +172,7 @@ async function requestSnapshot(
 async function openStaleSnapshot(
   link: Link,
   { clock, connectTimeoutMs }: { clock: Clock; connectTimeoutMs: number },
-): Promise<Opened> {
+): Promise<OpenedSnapshotSource> {
   const status = async (): Promise<StatusResponse> => {
     const limits = { timeoutMs: Infinity, connectTimeoutMs };
     const answer = await link.request({ type: "status", correlationId: 0 }, limits);

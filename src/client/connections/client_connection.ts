@@ -99,11 +99,11 @@ const INFO_TYPES: ReadonlySet<string> = new Set<OutgoingRequest["type"]>([
 const TEMPORARY_REFUSALS: ReadonlySet<string> = new Set(["notReady", "tooManyConnections"]);
 
 /** A request type with a writable `correlationId`, which the connection assigns. */
-export type Unnumbered<Request> = Request extends unknown
+export type UnnumberedRequest<Request> = Request extends unknown
   ? Omit<Request, "correlationId"> & { correlationId: number }
   : never;
 
-export type OutgoingRequest = Unnumbered<Exclude<ClientRequest, CancelWatchRequest>>;
+export type OutgoingRequest = UnnumberedRequest<Exclude<ClientRequest, CancelWatchRequest>>;
 
 export type NodeIdentity = Pick<HelloReply, "clusterId" | "clusterName" | "nodeId">;
 
@@ -133,7 +133,7 @@ export interface SendFailure {
   readonly cluster?: NodeIdentity;
 }
 
-type Reason = Pick<SendFailure, "reason" | "reasonCode" | "waitsFor" | "isEmpty">;
+type SendFailureReason = Pick<SendFailure, "reason" | "reasonCode" | "waitsFor" | "isEmpty">;
 
 /**
  * A request and its callbacks in one object, so that the connection allocates nothing per request.
@@ -837,12 +837,12 @@ export class ClientConnection {
     } else this.#closeAsUnreachable(reason);
   }
 
-  #abortConnection(reason: Reason): void {
+  #abortConnection(reason: SendFailureReason): void {
     if (this.#state === "connecting") return this.#closeAsUnreachable(reason);
     this.#closeAndFailRequests({ kind: "lost", sent: true, ...reason });
   }
 
-  #closeAsUnreachable(reason: Reason): void {
+  #closeAsUnreachable(reason: SendFailureReason): void {
     this.#closeAndFailRequests({ kind: "unreachable", sent: false, ...reason });
   }
 
@@ -876,11 +876,11 @@ function isShutdownRejection(answer: ClientResponse): boolean {
   return answer.type === "errorAnswer" && answer.code === "shutdown" && answer.applied === "no";
 }
 
-function noResponseReason(reason: string): Reason {
+function noResponseReason(reason: string): SendFailureReason {
   return { reason, reasonCode: "no_response" };
 }
 
-function notReadyReason({ reason: sent, reasonCode, clusterId }: HelloReply): Reason {
+function notReadyReason({ reason: sent, reasonCode, clusterId }: HelloReply): SendFailureReason {
   const reason = `not ready: ${sent}`;
   if (reasonCode === "uninitialized") {
     return { reason, reasonCode, waitsFor: withoutUninitializedPrefix(sent) };
@@ -889,7 +889,7 @@ function notReadyReason({ reason: sent, reasonCode, clusterId }: HelloReply): Re
   return { reason, reasonCode: "not_ready", ...(clusterId === "" && { isEmpty: true }) };
 }
 
-function wrongProtocolReason(error: ProtocolError): Reason {
+function wrongProtocolReason(error: ProtocolError): SendFailureReason {
   const fault = error instanceof ForeignBytesError ? error.fault : error.message;
   return {
     reason: `the response is not in the Raft protocol: ${fault}`,
@@ -916,7 +916,7 @@ const REASON_CODES: ReadonlyMap<string, ReasonCode> = new Map([
   ["ETIMEDOUT", "no_response"],
 ]);
 
-function describeNetworkError(error: unknown): Reason {
+function describeNetworkError(error: unknown): SendFailureReason {
   if (!(error instanceof NetworkError)) {
     return { reason: error instanceof Error ? error.message : String(error) };
   }

@@ -12,7 +12,7 @@ import type { MemberStatus } from "../administration/probe_members.ts";
 import { liveLeader } from "../connections/live_leader.ts";
 import { isEmptyNode, type ProbeFailure } from "../pending/probe_failure.ts";
 
-export type Probe = Pick<MemberStatus, "address" | "id" | "status" | "failure">;
+export type MemberProbeResult = Pick<MemberStatus, "address" | "id" | "status" | "failure">;
 
 /**
  * The evidence of whether a member is running.
@@ -23,10 +23,10 @@ export type Probe = Pick<MemberStatus, "address" | "id" | "status" | "failure">;
  *   This includes a member at whose address a node runs without data.
  * - `unreachable`: nothing reaches it. It may be running on the other side of a partition.
  */
-export type Presence = "responding" | "connected" | "down" | "unreachable";
+export type MemberPresence = "responding" | "connected" | "down" | "unreachable";
 
 export interface MemberState extends StatusMember {
-  readonly presence: Presence;
+  readonly presence: MemberPresence;
   /** The status that the member itself reported. Null if it did not respond. */
   readonly own: NodeStatus | null;
   /** Null if the member responded or was not probed. */
@@ -36,7 +36,7 @@ export interface MemberState extends StatusMember {
 }
 
 export interface ClusterState {
-  readonly probes: readonly Probe[];
+  readonly probes: readonly MemberProbeResult[];
   readonly statuses: readonly NodeStatus[];
   /** The most up-to-date status. The member list is taken from it. */
   readonly newestStatus: NodeStatus;
@@ -59,7 +59,7 @@ export const CONTACT_AGE_MS_MAX = 10_000;
 const PROOFS_OF_DOWN: readonly ProbeFailure["code"][] = ["connection_refused", "address_reused"];
 
 /** Returns null if no node responded. */
-export function clusterStateOf(probes: readonly Probe[]): ClusterState | null {
+export function clusterStateOf(probes: readonly MemberProbeResult[]): ClusterState | null {
   const statuses = probes.flatMap(({ status }) => status ?? []);
   if (statuses.length === 0) return null;
   const leader = activeLeader(statuses);
@@ -125,7 +125,7 @@ function leaderSeenByFollowers(
 
 function findProbeFailure(
   { id, address }: { readonly id: NodeId; readonly address: Address },
-  probes: readonly Probe[],
+  probes: readonly MemberProbeResult[],
 ): ProbeFailure | null {
   const failed = probes.filter(({ failure }) => failure !== null);
   const probe = failed.find((one) => one.id === id) ??
@@ -141,7 +141,7 @@ function classifyReachability(
   { id }: StatusMember,
   failure: ProbeFailure | null,
   statuses: readonly NodeStatus[],
-): Presence {
+): MemberPresence {
   if (statuses.some((status) => hasConnection(status, id))) return "connected";
   if (isEmptyNode(failure)) return "down";
   return failure !== null && PROOFS_OF_DOWN.includes(failure.code) ? "down" : "unreachable";

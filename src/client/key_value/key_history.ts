@@ -45,7 +45,7 @@ export interface KeyHistory {
 
 type Store = Pick<KeyValueClient, "getItem" | "transaction" | "watch">;
 
-interface Search {
+interface KeyHistorySearch {
   readonly store: Store;
   readonly key: BytesOrText;
   readonly options: Omit<QueryOptions, "spread">;
@@ -97,7 +97,7 @@ export async function keyHistory(
  * starts at the oldest available revision instead.
  */
 async function readRevisionRange(
-  { store, key, options }: Search,
+  { store, key, options }: KeyHistorySearch,
   { from, to, count }: Readonly<Record<"from" | "to" | "count", number>>,
 ): Promise<{ revisions: KeyRevision[]; from: Index; isCompacted: boolean }> {
   let isCompacted = false;
@@ -126,7 +126,7 @@ async function readRevisionRange(
 }
 
 async function readPreviousVersion(
-  { store, key, options }: Search,
+  { store, key, options }: KeyHistorySearch,
   { revision, version }: KeyRevision,
 ): Promise<KvItem | null> {
   if (version === 1) return null;

@@ -51,7 +51,10 @@ import {
   NO_CONDITION,
   PLAIN_RANGE,
 } from "../../core/wire/messages/kv_messages.ts";
-import type { FirstCommand, LaterCommand } from "../../core/wire/messages/kv_tables.ts";
+import type {
+  FirstReleaseCommand,
+  LaterReleaseCommand,
+} from "../../core/wire/messages/kv_tables.ts";
 import { hasWrites } from "../../core/wire/messages/kv_transaction_codec.ts";
 import { isNewerCommand } from "../../core/wire/messages/legacy_text.ts";
 import { OPTIONS, warnOnce } from "../known_options.ts";
@@ -365,7 +368,7 @@ export class KeyValueClient {
       condition,
       returnPrevious,
     };
-    const command: FirstCommand = lifetime === undefined ? put : { ...put, lifetime };
+    const command: FirstReleaseCommand = lifetime === undefined ? put : { ...put, lifetime };
     const outcome = await this.#propose(command, options);
     const { type, revision, created, previous } = expectResult(outcome, "put");
     const { term, index, duplicate, commandId } = outcome;
@@ -428,7 +431,7 @@ export class KeyValueClient {
     if (!Number.isSafeInteger(amount)) {
       throw new InvalidRequestError(`Cannot add ${amount}: expected an integer within ±(2^53 - 1)`);
     }
-    const command: FirstCommand = { type: "increment", key: toBytes(key), amount };
+    const command: FirstReleaseCommand = { type: "increment", key: toBytes(key), amount };
     const outcome = await this.#propose(command, options);
     const { type, revision, value } = expectResult(outcome, "increment");
     const { term, index, duplicate, commandId } = outcome;
@@ -896,7 +899,7 @@ export class KeyValueClient {
    * Proposes a command that every release supports. Callers build their results field by field,
    * because an object spread costs microseconds on Node 20.
    */
-  #propose(command: FirstCommand, options: ProposeOptions): Promise<ProposeOutcome> {
+  #propose(command: FirstReleaseCommand, options: ProposeOptions): Promise<ProposeOutcome> {
     const bytes = encodeKvCommand(command);
     this.#client[handOver]?.handOver(bytes);
     // A Proposer may declare its result as Uint8Array, but never returns shared memory.
@@ -904,7 +907,10 @@ export class KeyValueClient {
   }
 
   /** Proposes a command that an older leader may not support. */
-  #proposeVersionGated(command: LaterCommand, options: ProposeOptions): Promise<ProposeOutcome> {
+  #proposeVersionGated(
+    command: LaterReleaseCommand,
+    options: ProposeOptions,
+  ): Promise<ProposeOutcome> {
     const bytes = encodeKvCommand(command);
     this.#client[handOver]?.handOver(bytes);
     const outcome = this.#client.propose(bytes, options);
@@ -929,7 +935,7 @@ export class KeyValueClient {
   }
 
   async #delete(
-    command: FirstCommand,
+    command: FirstReleaseCommand,
     options: ProposeOptions,
   ): Promise<KvDeleteResult & AppliedCommand> {
     const outcome = await this.#propose(command, options);

@@ -72,12 +72,12 @@ export interface LeaveBeforeStopOptions {
  * @throws {RaftError} If no leader confirmed the removal in time.
  */
 export function leaveBeforeStop(cluster: Cluster, options: LeaveBeforeStopOptions): Promise<void> {
-  return new Leave(cluster, options).run();
+  return new LeaveBeforeStopTask(cluster, options).run();
 }
 
 type RoundResult = "left" | "again";
 
-class Leave {
+class LeaveBeforeStopTask {
   readonly #cluster: Cluster;
   readonly #options: LeaveBeforeStopOptions;
   readonly #deadlineMs: number;

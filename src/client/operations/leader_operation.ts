@@ -23,7 +23,7 @@ import type {
   SnapshotResponse,
   StatusResponse,
 } from "../../core/wire/messages/client_messages.ts";
-import type { SendFailure, Unnumbered } from "../connections/client_connection.ts";
+import type { SendFailure, UnnumberedRequest } from "../connections/client_connection.ts";
 import { responseError } from "../connections/response_error.ts";
 import { Operation, type OperationOptions } from "./operation.ts";
 
@@ -120,13 +120,13 @@ export type LeaderRequest = Exclude<AdminRequest, { readonly type: "triggerSnaps
 export type LeaderResult = Exclude<AdminResponse, SnapshotResponse>;
 
 export class LeaderRequestOperation extends LeaderOperation<LeaderResult> {
-  readonly message: Unnumbered<LeaderRequest>;
+  readonly message: UnnumberedRequest<LeaderRequest>;
   /** The name of the request in error messages, such as `the change`. */
   readonly #requestDescription: string;
 
   constructor(
     options: OperationOptions<LeaderResult> & {
-      readonly request: Unnumbered<LeaderRequest>;
+      readonly request: UnnumberedRequest<LeaderRequest>;
       readonly subject: string;
     },
   ) {

@@ -12,7 +12,7 @@ import type {
   StatusResponse,
 } from "../../core/wire/messages/client_messages.ts";
 import { ACTIVITY_PROTOCOL } from "../../core/wire/messages/hello.ts";
-import type { SendFailure, Unnumbered } from "../connections/client_connection.ts";
+import type { SendFailure, UnnumberedRequest } from "../connections/client_connection.ts";
 import { ReadOperation, type ReadOptions } from "./read_operation.ts";
 
 export class StatusOperation extends ReadOperation<StatusResponse> {
@@ -54,7 +54,7 @@ export class StatusOperation extends ReadOperation<StatusResponse> {
 }
 
 export class EventsOperation extends ReadOperation<EventsResponse> {
-  readonly message: Unnumbered<EventsRequest>;
+  readonly message: UnnumberedRequest<EventsRequest>;
 
   constructor(options: ReadOptions<EventsResponse> & Pick<EventsRequest, "after" | "waitMs">) {
     super(options);

@@ -52,7 +52,7 @@ export interface OperationHost {
   start(operation: Operation): void;
 }
 
-export interface Settle<Outcome> {
+export interface PromiseResolvers<Outcome> {
   readonly resolve: (outcome: Outcome) => void;
   readonly reject: (error: Error) => void;
 }
@@ -60,7 +60,7 @@ export interface Settle<Outcome> {
 export interface OperationOptions<Outcome> {
   readonly host: OperationHost;
   readonly timeoutMs: number;
-  readonly settle: Settle<Outcome>;
+  readonly settle: PromiseResolvers<Outcome>;
   readonly signal?: AbortSignal | undefined;
   /** If true, the pending operation keeps the process alive. Default: true. */
   readonly isAwaited?: boolean;
@@ -100,7 +100,7 @@ export abstract class Operation<Outcome = never> implements ConnectionRequest, A
   protected endpoint: Endpoint | null = null;
   /** The most recent temporary error response. */
   protected lastRefusal: Pick<ErrorResponse, "code" | "message"> | null = null;
-  readonly #promiseResolvers: Settle<Outcome>;
+  readonly #promiseResolvers: PromiseResolvers<Outcome>;
   #attempts = 0;
   #isFinished = false;
 

@@ -12,7 +12,7 @@ import type {
   QueryOutcome,
   QueryRequest,
 } from "../../core/wire/messages/client_messages.ts";
-import type { SendFailure, Unnumbered } from "../connections/client_connection.ts";
+import type { SendFailure, UnnumberedRequest } from "../connections/client_connection.ts";
 import type { Endpoint } from "../connections/endpoint.ts";
 import { responseError } from "../connections/response_error.ts";
 import { Operation, type OperationOptions } from "./operation.ts";
@@ -119,7 +119,7 @@ export abstract class ReadOperation<Outcome> extends Operation<Outcome> {
 }
 
 export class QueryOperation extends ReadOperation<QueryOutcome> {
-  readonly message: Unnumbered<QueryRequest>;
+  readonly message: UnnumberedRequest<QueryRequest>;
 
   constructor(
     options: ReadOptions<QueryOutcome> & QueryFreshness & { readonly query: Uint8Array },

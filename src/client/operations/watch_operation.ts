@@ -13,7 +13,7 @@ import type {
   WatchRequest,
 } from "../../core/wire/messages/client_messages.ts";
 import { LIVE_QUERY_PROTOCOL, WATCH_PROTOCOL } from "../../core/wire/messages/hello.ts";
-import type { SharedWatchProgress, Unnumbered } from "../connections/client_connection.ts";
+import type { SharedWatchProgress, UnnumberedRequest } from "../connections/client_connection.ts";
 import type { Endpoint } from "../connections/endpoint.ts";
 import type { ProcessHold } from "../pending/process_hold.ts";
 import { formatElapsed } from "../pending/request_report.ts";
@@ -27,7 +27,7 @@ const CONNECT_ROUNDS = 2;
 
 /** The operation succeeds when the watch is closed. */
 export class WatchOperation extends ReadOperation<void> implements OpenWatch {
-  readonly message: Unnumbered<WatchRequest> & { watch: Uint8Array };
+  readonly message: UnnumberedRequest<WatchRequest> & { watch: Uint8Array };
   readonly #reader: WatchReader;
   readonly #limiter: WatchLimiter;
   readonly #deadlineExtensionMs: number;

@@ -268,7 +268,7 @@ function expiringPut(key: string, value: string, ttlMs: number): PutStep {
 }
 
 /** Null if the lock was lost, or the call was aborted, before the job started. */
-type Attempt<Result> =
+type JobAttemptOutcome<Result> =
   | OnceOutcome<Result>
   | { readonly state: "threw"; readonly error: unknown }
   | null;
@@ -279,7 +279,7 @@ async function runJobUnderLock<Result>(
   lock: HeldLock,
   job: (run: OnceRun) => Result | Promise<Result>,
   signal: AbortSignal | undefined,
-): Promise<Attempt<Result>> {
+): Promise<JobAttemptOutcome<Result>> {
   let run: StoredRun | null = null;
   try {
     while (run === null) {

@@ -39,10 +39,16 @@ export interface AgendaChanges {
   effects?: Map<string, Effect | null>;
 }
 
-type Fields = [id: string, name: string, input: string, timeMs: number, last: number | string];
+type AgendaItemFields = [
+  id: string,
+  name: string,
+  input: string,
+  timeMs: number,
+  last: number | string,
+];
 const FIELD_COUNT = 5;
 
-function toFieldTuple(item: Timer | Effect): Fields {
+function toFieldTuple(item: Timer | Effect): AgendaItemFields {
   const { name, input, timeMs } = item;
   return "key" in item
     ? [item.key, name, input, timeMs, item.deadlineMs]
@@ -133,7 +139,10 @@ export class Agenda {
     this.#effects.clear();
     this.#timerQueue = newTimerQueue();
     for (let at = 0; at < fields.length; at += FIELD_COUNT) {
-      const [id, name, input, timeMs, last] = fields.slice(at, at + FIELD_COUNT) as Fields;
+      const [id, name, input, timeMs, last] = fields.slice(
+        at,
+        at + FIELD_COUNT,
+      ) as AgendaItemFields;
       const hasTexts = [id, name, input].every((field) => typeof field === "string");
       if (!hasTexts || !Number.isFinite(timeMs)) throw foreignSnapshotError();
       if (typeof last === "string") this.#setEffect(id, { id, name, input, timeMs, seed: last });
@@ -151,7 +160,7 @@ export class Agenda {
     this.#timers.delete(key);
     if (timer === null) return;
     const { name, input, timeMs, deadlineMs } = timer;
-    const [sequence, queuedMs] = [this.#nextTimerSequence++, deadlineMs];
+    const [sequence, heapDeadlineMs] = [this.#nextTimerSequence++, deadlineMs];
     const queued = {
       key,
       name,
@@ -159,7 +168,7 @@ export class Agenda {
       timeMs,
       deadlineMs,
       sequence,
-      queuedMs,
+      heapDeadlineMs,
       queuePlace: -1,
     };
     this.#timers.set(key, queued);

@@ -34,7 +34,7 @@ import { decodeStoredInput } from "./agenda_requests.ts";
 import type { CommandStamps } from "./command_stamps.ts";
 import { type LoggedValues, refillRandomPools } from "./logged_globals.ts";
 import { decodeRequest, decodeUtf8OrEmpty, encodeRequest, messageOf } from "./messages.ts";
-import { type Call, DEFAULT_POLICY, INTERNAL, type Operations } from "./operations.ts";
+import { DEFAULT_POLICY, INTERNAL, type OperationTable, type ValidatedCall } from "./operations.ts";
 import { fromJsonBytes } from "./values.ts";
 
 const ERROR_LENGTH_MAX = 1_000;
@@ -52,17 +52,17 @@ interface FinishedItem {
   /** Applies instead of `removal` if there is no call. */
   readonly postponement: AgendaChanges;
   /** Null if no usable definition accepts the stored input. */
-  readonly call: Call | null;
+  readonly call: ValidatedCall | null;
 }
 
 export class AgendaCommands implements MachineAgenda {
   readonly timerCommand: Uint8Array = encodeRequest(INTERNAL, "timer");
   readonly #agenda: Agenda;
-  readonly #operations: Operations;
+  readonly #operations: OperationTable;
   readonly #stamps: CommandStamps;
   #effectOverrides: EffectFunctions | null = null;
 
-  constructor(agenda: Agenda, operations: Operations, stamps: CommandStamps) {
+  constructor(agenda: Agenda, operations: OperationTable, stamps: CommandStamps) {
     this.#agenda = agenda;
     this.#operations = operations;
     this.#stamps = stamps;
@@ -196,7 +196,11 @@ export class AgendaCommands implements MachineAgenda {
   }
 
   /** Selects the newest usable definition that accepts the stored input. */
-  #resolveHandlerCall(item: Timer | Effect, version: MachineVersion, seed: string): Call | null {
+  #resolveHandlerCall(
+    item: Timer | Effect,
+    version: MachineVersion,
+    seed: string,
+  ): ValidatedCall | null {
     const kind = "key" in item ? "command" : "effect";
     const values = { timeMs: item.timeMs, seed, clonesViews: false };
     const request = { name: item.name, input: decodeStoredInput(item) };

@@ -8,7 +8,7 @@ import { checkNumber, checkText, invalidArgument } from "../../base/checks.ts";
 import type { MachineVersion } from "../../base/types.ts";
 import type { Agenda, AgendaChanges, StoredRequest } from "./agenda.ts";
 import { CONTEXT_PROTOTYPE, refuseUnstamped } from "./logged_globals.ts";
-import { checkOptionNames, type Operation, type Operations } from "./operations.ts";
+import { checkOptionNames, type Operation, type OperationTable } from "./operations.ts";
 import { decodeValue, encodeValue, kindOf } from "./values.ts";
 
 /** The due time of a timer, as either `afterMs` or `at`, and its key. */
@@ -59,9 +59,9 @@ export class AgendaRequests {
   /** Null unless a handler that may change the state is running. */
   runningHandler: RunningHandler | null = null;
   readonly #agenda: Agenda;
-  readonly #operations: Operations;
+  readonly #operations: OperationTable;
 
-  constructor(agenda: Agenda, operations: Operations) {
+  constructor(agenda: Agenda, operations: OperationTable) {
     this.#agenda = agenda;
     this.#operations = operations;
   }

@@ -12,11 +12,11 @@
 import { finishHash, hashInteger } from "../../core/state_machine/content_hash.ts";
 import { type ChangeListener, type Draft, type DraftOwner, type Entry, SIZE } from "./draft.ts";
 import { hashPrimitive, type ValueHasher } from "./value_hash.ts";
-import type { Overwritten } from "./frozen_container.ts";
+import type { OverwrittenEntries } from "./frozen_container.ts";
 import { ARRAY_GAP_MAX, ARRAY_GAP_PROBLEM } from "./values.ts";
 
 /** Distinguishes a value from the handler, which is not validated yet, from a stored value. */
-class Written {
+class UnvalidatedValue {
   readonly value: unknown;
 
   constructor(value: unknown) {
@@ -37,7 +37,7 @@ export class ArrayDraft implements Draft {
   /** The stored elements from this index on were removed. Unused after `#workingCopy` exists. */
   #storedPrefixLength: number;
   /** Unused after `#workingCopy` exists. */
-  readonly #writesByIndex = new Map<number, Written>();
+  readonly #writesByIndex = new Map<number, UnvalidatedValue>();
   #workingCopy: unknown[] | null = null;
   /** A hash of the positions and sizes of all splices. */
   #splicesHash = 0;
@@ -82,8 +82,8 @@ export class ArrayDraft implements Draft {
   set(index: number, value: unknown): void {
     this.#owner.beforeChange(this);
     if (index >= this.#length) this.length = index + 1;
-    if (this.#workingCopy !== null) this.#workingCopy[index] = new Written(value);
-    else this.#writesByIndex.set(index, new Written(value));
+    if (this.#workingCopy !== null) this.#workingCopy[index] = new UnvalidatedValue(value);
+    else this.#writesByIndex.set(index, new UnvalidatedValue(value));
   }
 
   /** Takes the arguments of `Array.prototype.splice`. */
@@ -94,7 +94,7 @@ export class ArrayDraft implements Draft {
       resizeWithoutHoles(this.#workingCopy, this.#length);
       for (const [index, written] of this.#writesByIndex) this.#workingCopy[index] = written;
     }
-    const marked = args.map((value, at) => at < 2 ? value : new Written(value));
+    const marked = args.map((value, at) => at < 2 ? value : new UnvalidatedValue(value));
     const removed = this.#workingCopy.splice(...marked as [number, number]);
     this.#length = this.#workingCopy.length;
     const start = hashPrimitive(this.#splicesHash, Math.trunc(Number(args[0])) || 0);
@@ -102,7 +102,7 @@ export class ArrayDraft implements Draft {
     return removed.map((element) => this.#toHandlerValue(element));
   }
 
-  get overwritten(): Overwritten {
+  get overwritten(): OverwrittenEntries {
     if (this.#workingCopy !== null) return { keys: [], fromIndex: 0 };
     const isShortened = this.#storedPrefixLength < this.stored.length;
     return {
@@ -119,7 +119,7 @@ export class ArrayDraft implements Draft {
     const written: [number, unknown][] = [];
     for (let index = 0; index < copy.length; index += 1) {
       const element = copy[index];
-      if (element instanceof Written) written.push([index, element.value]);
+      if (element instanceof UnvalidatedValue) written.push([index, element.value]);
     }
     return written;
   }
@@ -150,7 +150,7 @@ export class ArrayDraft implements Draft {
     const end = Math.max(stored.length, copy?.length ?? 0);
     for (let index = copy === null ? this.#storedPrefixLength : 0; index < end; index += 1) {
       const element = copy === null ? this.#writesByIndex.get(index) : copy[index];
-      if (element instanceof Written || Object.is(element, stored[index])) continue;
+      if (element instanceof UnvalidatedValue || Object.is(element, stored[index])) continue;
       changed("value", index);
     }
   }
@@ -165,6 +165,6 @@ export class ArrayDraft implements Draft {
   }
 
   #toHandlerValue(element: unknown): unknown {
-    return element instanceof Written ? element.value : this.#owner.toView(element);
+    return element instanceof UnvalidatedValue ? element.value : this.#owner.toView(element);
   }
 }

@@ -30,7 +30,7 @@ import {
   parseRequest,
   type Request,
 } from "./messages.ts";
-import { type Call, INTERNAL, type Operations } from "./operations.ts";
+import { INTERNAL, type OperationTable, type ValidatedCall } from "./operations.ts";
 import { type Container, decodeValue, encodeValue, kindOf } from "./values.ts";
 
 /** A date of the cluster, and the log time at which it was current. */
@@ -75,14 +75,14 @@ function encodeInputSource({ name, text }: Request, output: unknown): string {
 export class CommandStamps implements MachineStamping {
   format: Format = FORMAT_MIN;
   needsUpgradeStamp = false;
-  readonly #operations: Operations;
+  readonly #operations: OperationTable;
   #lastAppliedDate: DatePoint | null = null;
   /** The later of `#lastAppliedDate` and the last date that this node stamped. It is not replicated. */
   #latestKnownDate: DatePoint | null = null;
   #upgradeStamp: Stamp | null = null;
   #readClock: (() => ClockReading) | null = null;
 
-  constructor(operations: Operations) {
+  constructor(operations: OperationTable) {
     this.#operations = operations;
   }
 
@@ -178,7 +178,7 @@ export class CommandStamps implements MachineStamping {
   readEntry(
     entry: Uint8Array,
     { version, logTimeMs }: Position,
-  ): readonly [Call, LoggedValues | null] | null {
+  ): readonly [ValidatedCall, LoggedValues | null] | null {
     const kind = "command";
     const [stamp, text] = splitAnnotation(decodeUtf8OrEmpty(entry));
     if (!this.isEnabled || !Array.isArray(stamp)) {

@@ -6,7 +6,7 @@
  */
 import { finishHash, hashInteger } from "../../core/state_machine/content_hash.ts";
 import { hashPrimitive, type ValueHasher } from "./value_hash.ts";
-import type { Overwritten } from "./frozen_container.ts";
+import type { OverwrittenEntries } from "./frozen_container.ts";
 import { keysChanged } from "./key_log.ts";
 import { type Container, type ContainerKind, putEntry } from "./values.ts";
 
@@ -16,15 +16,15 @@ export type Entry = readonly [key: unknown, value: unknown];
  * A part of a container is an aspect and a key. The shape of a key is whether it exists. The shape
  * also has the special keys `SIZE` and `KEYS`.
  */
-export type Aspect = "value" | "shape";
+export type ContainerAspect = "value" | "shape";
 
 /** The size of a Map or Set, or the length of an array. */
 export const SIZE: unique symbol = Symbol("size");
 /** All keys, and their order. */
 const KEYS = Symbol("keys");
 
-export type PartListener = (container: Container, aspect: Aspect, key: unknown) => void;
-export type ChangeListener = (aspect: Aspect, key: unknown) => void;
+export type PartListener = (container: Container, aspect: ContainerAspect, key: unknown) => void;
+export type ChangeListener = (aspect: ContainerAspect, key: unknown) => void;
 
 /** The part of a draft that its transaction needs. */
 export interface Draft {
@@ -36,7 +36,7 @@ export interface Draft {
    * independent writes does not matter.
    */
   hash(written: readonly Entry[], hasher: ValueHasher): number;
-  readonly overwritten: Overwritten;
+  readonly overwritten: OverwrittenEntries;
   /** Reports the parts that the commit will change. */
   reportChanges(written: readonly Entry[], changed: ChangeListener): void;
   /** Modifies the container. `written` holds the validated form of `this.writtenEntries`. */
@@ -122,7 +122,7 @@ export class KeyedDraft implements Draft {
     return true;
   }
 
-  get overwritten(): Overwritten {
+  get overwritten(): OverwrittenEntries {
     return { keys: [...this.#updatedEntries?.keys() ?? [], ...this.#deletedKeys ?? []] };
   }
 

@@ -12,8 +12,8 @@ import {
   createContainer,
   entriesOf,
   kindOf,
-  type Path,
   putEntry,
+  type ValuePath,
 } from "./values.ts";
 
 /** Limits the runs of the schema for one request. Any further missing field counts as dropped. */
@@ -23,7 +23,7 @@ type Validate = (input: unknown) => { readonly value: unknown } | { readonly pro
 
 /** A field that the output does not contain unchanged. One field of all array elements is one. */
 interface SuspectField {
-  readonly path: Path;
+  readonly path: ValuePath;
   readonly isMissing: boolean;
   /** The keys of the field, by the container of the input that has them. */
   readonly keys: Map<unknown, Set<unknown>>;
@@ -53,7 +53,7 @@ function isDeepEqual(one: unknown, other: unknown, seen = new Set<unknown>()): b
 
 function findPossiblyDroppedFields(input: unknown, output: unknown): SuspectField[] {
   const suspects = new Map<string, SuspectField>();
-  const visit = (from: unknown, to: unknown, at: { path: Path; pattern: string }): void => {
+  const visit = (from: unknown, to: unknown, at: { path: ValuePath; pattern: string }): void => {
     const kind = containerKindOf(from);
     if (kind === null) return;
     const kept = toFieldMap(to);
@@ -88,7 +88,11 @@ function copyWithoutKeys(value: unknown, keys: SuspectField["keys"]): unknown {
 }
 
 /** Returns the path of a dropped field, or null. `validate` may use another seed than `output`. */
-export function findDroppedField(input: unknown, output: unknown, validate: Validate): Path | null {
+export function findDroppedField(
+  input: unknown,
+  output: unknown,
+  validate: Validate,
+): ValuePath | null {
   const suspects = findPossiblyDroppedFields(input, output);
   if (suspects.length === 0) return null;
   // A default from a source such as node:crypto makes every output different.

@@ -11,32 +11,32 @@ import { type KeyLog, keyLogOf } from "./key_log.ts";
 import { type Container, type ContainerKind, kindOf } from "./values.ts";
 
 /** The elements of an array or Set, or the alternating keys and values of an object or Map. */
-export type Items = unknown[];
+export type ContainerItems = unknown[];
 
 /** The entries of a container that a commit is about to replace or remove. */
-export interface Overwritten {
+export interface OverwrittenEntries {
   readonly keys: readonly unknown[];
   /** In an array, all elements from this index on are also affected. */
   readonly fromIndex?: number;
 }
 
 interface LargeContainer {
-  saveOriginals(overwritten: Overwritten): void;
+  saveOriginals(overwritten: OverwrittenEntries): void;
   /** Each page takes a bounded time to produce, and may be empty. */
-  pages(): Iterable<Items>;
+  pages(): Iterable<ContainerItems>;
 }
 
-export type FrozenContainer = Items | LargeContainer;
+export type FrozenContainer = ContainerItems | LargeContainer;
 
 export function freezeContainer(container: Container): FrozenContainer {
   if (Array.isArray(container)) {
     return container.length > TYPED_PAGE_ENTRIES ? new LargeArray(container) : container.slice();
   }
   const log = keyLogOf(container);
-  if (log !== null) return new LargeKeyed(container, log);
+  if (log !== null) return new LargeKeyedContainer(container, log);
   const kind = kindOf(container);
   if (kind === "set") return [...container as Set<unknown>];
-  const items: Items = [];
+  const items: ContainerItems = [];
   if (kind === "map") {
     (container as Map<unknown, unknown>).forEach((value, key) => items.push(key, value));
   } else {
@@ -50,20 +50,20 @@ class LargeArray implements LargeContainer {
   readonly #liveContainer: unknown[];
   readonly #length: number;
   /** The saved pages, by the index of their first element. */
-  readonly #savedOriginals = new Map<number, Items>();
+  readonly #savedOriginals = new Map<number, ContainerItems>();
 
   constructor(live: unknown[]) {
     this.#liveContainer = live;
     this.#length = live.length;
   }
 
-  saveOriginals({ keys, fromIndex = this.#length }: Overwritten): void {
+  saveOriginals({ keys, fromIndex = this.#length }: OverwrittenEntries): void {
     for (const index of keys) this.#savePageContaining(index as number);
     const start = fromIndex - fromIndex % TYPED_PAGE_ENTRIES;
     for (let at = start; at < this.#length; at += TYPED_PAGE_ENTRIES) this.#savePageContaining(at);
   }
 
-  *pages(): Generator<Items, void> {
+  *pages(): Generator<ContainerItems, void> {
     for (let at = 0; at < this.#length; at += TYPED_PAGE_ENTRIES) yield this.#pageAt(at);
   }
 
@@ -72,7 +72,7 @@ class LargeArray implements LargeContainer {
     if (index < this.#length) this.#savedOriginals.set(start, this.#pageAt(start));
   }
 
-  #pageAt(start: number): Items {
+  #pageAt(start: number): ContainerItems {
     return this.#savedOriginals.get(start) ??
       this.#liveContainer.slice(start, Math.min(this.#length, start + TYPED_PAGE_ENTRIES));
   }
@@ -83,7 +83,7 @@ function isArrayIndex(key: unknown): boolean {
   return /^(?:0|[1-9]\d{0,9})$/.test(key as string) && Number(key) < 2 ** 32 - 1;
 }
 
-class LargeKeyed implements LargeContainer {
+class LargeKeyedContainer implements LargeContainer {
   readonly #liveContainer: Container;
   readonly #kind: ContainerKind;
   readonly #keyLog: KeyLog;
@@ -100,7 +100,7 @@ class LargeKeyed implements LargeContainer {
     this.#frozenKeyLogLength = log.keys.length;
   }
 
-  saveOriginals({ keys }: Overwritten): void {
+  saveOriginals({ keys }: OverwrittenEntries): void {
     for (const key of keys) {
       if (this.#savedOriginals.has(key)) continue;
       this.#savedOriginals.set(key, {
@@ -110,14 +110,14 @@ class LargeKeyed implements LargeContainer {
     }
   }
 
-  *pages(): Generator<Items, void> {
+  *pages(): Generator<ContainerItems, void> {
     if (this.#kind === "set") return yield* this.#keysInInsertionOrder();
     for (
       const keys of this.#kind === "map"
         ? this.#keysInInsertionOrder()
         : this.#keysInPropertyOrder()
     ) {
-      const items: Items = [];
+      const items: ContainerItems = [];
       for (const key of keys) {
         const saved = this.#savedOriginals.get(key);
         items.push(key, saved === undefined ? this.#liveValue(key) : saved.value);

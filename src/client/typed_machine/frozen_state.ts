@@ -7,10 +7,10 @@
  * @module
  */
 import {
+  type ContainerItems,
   freezeContainer,
   type FrozenContainer,
-  type Items,
-  type Overwritten,
+  type OverwrittenEntries,
 } from "./frozen_container.ts";
 import { hiddenField } from "./hidden_field.ts";
 import { PagedList } from "./paged_list.ts";
@@ -50,7 +50,7 @@ export class FrozenState {
   #currentContainerNumber = -1;
 
   /** Must be called before every modification of a stored container. */
-  beforeWrite(container: Container, overwritten: Overwritten): void {
+  beforeWrite(container: Container, overwritten: OverwrittenEntries): void {
     if ((this.#containerNumbers.get(container) ?? Infinity) < this.#currentContainerNumber) return;
     const frozen = this.#frozenContainers.get(container) ?? freezeContainer(container);
     this.#frozenContainers.set(container, frozen);
@@ -67,7 +67,7 @@ export class FrozenState {
   }
 
   /** Returns the pages of the next queued container, or null after the last one. */
-  readNextContainer(): Iterable<Items> | null {
+  readNextContainer(): Iterable<ContainerItems> | null {
     this.#currentContainerNumber += 1;
     if (this.#currentContainerNumber === this.#discoveredContainers.length) return null;
     const container = this.#discoveredContainers.get(this.#currentContainerNumber);

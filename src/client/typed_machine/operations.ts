@@ -56,7 +56,7 @@ export function checkOptionNames(
 }
 
 /** An operation with its validated input. */
-export interface Call {
+export interface ValidatedCall {
   readonly operation: Operation;
   readonly value: unknown;
 }
@@ -87,7 +87,7 @@ function validateInput(
 }
 
 /** All methods throw an error that describes the problem if a request is not acceptable. */
-export class Operations {
+export class OperationTable {
   readonly #definitions: readonly Operation[];
 
   /** `all` is sorted by `since`, newest first. */
@@ -110,7 +110,7 @@ export class Operations {
   }
 
   /** Validates a new request. The returned value may share objects with the schema's defaults. */
-  validateRequest({ name, input, since }: Request, selection: OperationSelector): Call {
+  validateRequest({ name, input, since }: Request, selection: OperationSelector): ValidatedCall {
     const { kind, version, values } = selection;
     const operation = this.find(name, selection);
     const isNewer = since > version;
@@ -136,7 +136,10 @@ export class Operations {
    * Validates a logged command whose entry has no output of the schema. It also tries older
    * definitions, because the version may have changed since the leader validated the command.
    */
-  revalidate({ name, input }: Pick<Request, "name" | "input">, selection: OperationSelector): Call {
+  revalidate(
+    { name, input }: Pick<Request, "name" | "input">,
+    selection: OperationSelector,
+  ): ValidatedCall {
     const { kind, since } = this.find(name, selection);
     let problem: string | undefined;
     for (const operation of this.#definitions) {

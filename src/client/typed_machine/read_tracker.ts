@@ -5,16 +5,16 @@
  * @module
  */
 import { LIVE_READS_MAX } from "../../base/limits.ts";
-import type { Aspect, Draft, Entry, PartListener } from "./draft.ts";
+import type { ContainerAspect, Draft, Entry, PartListener } from "./draft.ts";
 import type { Container } from "./values.ts";
 
 /** The queries that have read one part. Most parts have only one, which needs no Set. */
-type Readers<Query> = Query | Set<Query>;
+type DependentQueries<Query> = Query | Set<Query>;
 
-type ReadersByKey<Query> = Map<unknown, Readers<Query>>;
+type ReadersByKey<Query> = Map<unknown, DependentQueries<Query>>;
 
 export class ReadTracker<Query extends object> {
-  readonly #queriesByContainer: Record<Aspect, Map<Container, ReadersByKey<Query>>> = {
+  readonly #queriesByContainer: Record<ContainerAspect, Map<Container, ReadersByKey<Query>>> = {
     value: new Map(),
     shape: new Map(),
   };

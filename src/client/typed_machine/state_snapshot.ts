@@ -13,6 +13,7 @@ import { TYPED_LINE_LENGTH } from "../../base/limits.ts";
 import { containerFilled } from "./key_log.ts";
 import {
   type Container,
+  type ContainerReferences,
   createContainer,
   decodeInto,
   decodeValue,
@@ -21,7 +22,6 @@ import {
   encodeValue,
   fromJsonBytes,
   kindOf,
-  type References,
   toJsonBytes,
 } from "./values.ts";
 
@@ -41,7 +41,7 @@ function containerValues(container: Container): Iterable<unknown> {
   return isObject ? Object.values(container) : (container as unknown[]).values();
 }
 
-function findReferences(root: Container): References {
+function findReferences(root: Container): ContainerReferences {
   const references = new Map<unknown, number>();
   const seen = new Set<unknown>([root]);
   let level = [root];

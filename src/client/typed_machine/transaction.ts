@@ -21,9 +21,9 @@ import {
   createContainer,
   entriesOf,
   kindOf,
-  type Path,
   putEntry,
   UnsupportedValueError,
+  type ValuePath,
 } from "./values.ts";
 import { dateViewOf, handlers, viewOf } from "./views.ts";
 
@@ -50,7 +50,11 @@ const LATE_CHANGE = "A change of the state was discarded, because its handler ha
  * Validates a value and returns a deep copy. `copies` maps each container to its copy, so that two
  * references to one object stay references to one object.
  */
-export function copyValue(value: unknown, path: Path, copies: Map<unknown, Container>): unknown {
+export function copyValue(
+  value: unknown,
+  path: ValuePath,
+  copies: Map<unknown, Container>,
+): unknown {
   const known = copies.get(value);
   if (known !== undefined) return known;
   const kind = checkedKindOf(value, path);
@@ -74,7 +78,7 @@ export function copyValue(value: unknown, path: Path, copies: Map<unknown, Conta
 }
 
 /** Searches the state for a container. Only error messages need this. */
-function findContainerPath(root: Container, wanted: Container): Path {
+function findContainerPath(root: Container, wanted: Container): ValuePath {
   const parents = new Map<unknown, readonly [unknown, unknown] | null>([[root, null]]);
   for (const container of parents.keys()) {
     if (container === wanted) break;

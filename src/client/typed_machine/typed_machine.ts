@@ -47,7 +47,7 @@ import {
   messageOf,
   parseRequest,
 } from "./messages.ts";
-import { type Call, INTERNAL, type Operation, Operations } from "./operations.ts";
+import { INTERNAL, type Operation, OperationTable, type ValidatedCall } from "./operations.ts";
 import { decodeState, encodeState, encodeStateInChunks } from "./state_snapshot.ts";
 import { StateStore } from "./state_store.ts";
 import { ValueHasher } from "./value_hash.ts";
@@ -133,7 +133,7 @@ export class TypedMachine implements HookedStateMachine {
   readonly #agendaRequests: AgendaRequests;
   readonly #contextPrototypes: { readonly stamped: object; readonly unstamped: object };
   readonly #definitionParts: MachineParts;
-  readonly #operations: Operations;
+  readonly #operations: OperationTable;
   readonly #store: StateStore;
   #writeHashState: WriteHashState | null = null;
   /** False if the state is known to be the initial state. */
@@ -144,7 +144,7 @@ export class TypedMachine implements HookedStateMachine {
   constructor(parts: MachineParts) {
     this.machineVersions = parts.versions;
     this.#definitionParts = parts;
-    this.#operations = new Operations(parts.operations);
+    this.#operations = new OperationTable(parts.operations);
     this.stamping = new CommandStamps(this.#operations);
     // Without a stamp, a migration that schedules a timer would leave every node stuck.
     this.stamping.needsUpgradeStamp = parts.migrations.size > 0;
@@ -217,7 +217,7 @@ export class TypedMachine implements HookedStateMachine {
     const { logTimeMs } = queryContext;
     const version = contextMachineVersion(queryContext);
     const values = this.stamping.valuesForQuery(logTimeMs);
-    let call: Call;
+    let call: ValidatedCall;
     try {
       call = this.#operations.validateRequest(decodeRequest(query), {
         kind: "query",
@@ -339,7 +339,7 @@ export class TypedMachine implements HookedStateMachine {
       seed: null,
       clonesViews: this.#hasTypedFormat,
     };
-    let call: Call;
+    let call: ValidatedCall;
     try {
       const { operation, value } = this.#operations.validateRequest(parseRequest(text), {
         kind: "query",
@@ -407,7 +407,7 @@ export class TypedMachine implements HookedStateMachine {
   }
 
   #runHandler(
-    { operation, value, onRead, dropsResult }: Call & Pick<HandlerRun, "onRead"> & {
+    { operation, value, onRead, dropsResult }: ValidatedCall & Pick<HandlerRun, "onRead"> & {
       dropsResult?: true;
     },
     context: object,

@@ -19,7 +19,7 @@ export type ContainerKind = "object" | "array" | "map" | "set";
  * The keys that lead to a value. The first element names the root, such as `state`. A traversal
  * pushes and pops the keys, because a copy for each value would be slow.
  */
-export type Path = unknown[];
+export type ValuePath = unknown[];
 
 /** The limit is fixed because the stack depth that overflows differs between runtimes. */
 const DEPTH_MAX = 200;
@@ -34,10 +34,10 @@ export const ARRAY_GAP_PROBLEM = `has more than ${ARRAY_GAP_MAX} missing element
 /** Thrown for a value that would not survive encoding. */
 export class UnsupportedValueError extends Error {
   override readonly name = "UnsupportedValueError";
-  readonly path: Path;
+  readonly path: ValuePath;
   readonly problem: string;
 
-  constructor(path: Path, problem: string) {
+  constructor(path: ValuePath, problem: string) {
     super(`${formatPath(path)} ${problem}`);
     this.path = path;
     this.problem = problem;
@@ -45,7 +45,7 @@ export class UnsupportedValueError extends Error {
 }
 
 /** Formats a path as an expression, such as `state.users["a b"].tags[0]`. */
-export function formatPath([root, ...keys]: Path): string {
+export function formatPath([root, ...keys]: ValuePath): string {
   const steps = keys.slice(0, 16).map((key) => {
     if (typeof key !== "string") return `[${String(key)}]`;
     return /^[A-Za-z_$][\w$]*$/.test(key) ? `.${key}` : `[${JSON.stringify(key)}]`;
@@ -77,7 +77,10 @@ export function kindOf(value: unknown): ContainerKind | "date" | "primitive" | n
 }
 
 /** Like `kindOf`, but throws an `UnsupportedValueError` in place of returning null. */
-export function checkedKindOf(value: unknown, path: Path): ContainerKind | "date" | "primitive" {
+export function checkedKindOf(
+  value: unknown,
+  path: ValuePath,
+): ContainerKind | "date" | "primitive" {
   if (path.length > DEPTH_MAX) {
     throw new UnsupportedValueError(path, `is circular, or more than ${DEPTH_MAX} levels deep`);
   }
@@ -95,7 +98,7 @@ export function checkedKindOf(value: unknown, path: Path): ContainerKind | "date
 }
 
 /** Rejects an object as a Map key or Set member, because it could not be looked up by identity. */
-export function checkKey(key: unknown, path: Path): void {
+export function checkKey(key: unknown, path: ValuePath): void {
   if (kindOf(key) === "primitive") return;
   throw new UnsupportedValueError(path, "has a key that is not a primitive value: use an id");
 }
@@ -150,10 +153,14 @@ function encodePrimitive(value: unknown): unknown {
 }
 
 /** The containers that a snapshot stores separately, with their numbers. */
-export type References = ReadonlyMap<unknown, number>;
+export type ContainerReferences = ReadonlyMap<unknown, number>;
 
 /** Returns the JSON value for a value. A container in `references` becomes `{ "$ref": N }`. */
-export function encodeValue(value: unknown, path: Path, references?: References): unknown {
+export function encodeValue(
+  value: unknown,
+  path: ValuePath,
+  references?: ContainerReferences,
+): unknown {
   const kind = checkedKindOf(value, path);
   if (kind === "primitive") return encodePrimitive(value);
   if (kind === "date") return { $date: (value as Date).toJSON() };
@@ -165,8 +172,8 @@ export function encodeValue(value: unknown, path: Path, references?: References)
 /** Like `encodeValue`, but encodes the contents of `container` even if it is in `references`. */
 export function encodeContainer(
   container: Container,
-  path: Path,
-  references?: References,
+  path: ValuePath,
+  references?: ContainerReferences,
 ): unknown {
   const encode = (value: unknown, key: unknown): unknown => {
     path.push(key);
@@ -207,12 +214,16 @@ export function encodedKindOf(json: unknown): ContainerKind | null {
   return tag === null ? "object" : null;
 }
 
-function invalidTagError(path: Path): UnsupportedValueError {
+function invalidTagError(path: ValuePath): UnsupportedValueError {
   return new UnsupportedValueError(path, 'has an invalid "$" tag: write "$$" for a literal "$"');
 }
 
 /** Reverses `encodeValue`. `shared` holds the containers that `$ref` refers to. */
-export function decodeValue(json: unknown, path: Path, shared: readonly Container[] = []): unknown {
+export function decodeValue(
+  json: unknown,
+  path: ValuePath,
+  shared: readonly Container[] = [],
+): unknown {
   if (checkedKindOf(json, path) === "primitive") return json;
   const kind = encodedKindOf(json);
   if (kind !== null) return decodeInto(createContainer(kind), json, { path, shared });
@@ -232,7 +243,7 @@ export function decodeValue(json: unknown, path: Path, shared: readonly Containe
 export function decodeInto(
   container: Container,
   json: unknown,
-  { path, shared }: { readonly path: Path; readonly shared: readonly Container[] },
+  { path, shared }: { readonly path: ValuePath; readonly shared: readonly Container[] },
 ): Container {
   const kind = kindOf(container) as ContainerKind;
   const decode = (json: unknown, key: unknown): unknown => {

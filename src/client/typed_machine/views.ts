@@ -20,7 +20,7 @@ function dataPropertyDescriptor(value: unknown): PropertyDescriptor {
 }
 
 /** Rejects the operations that would modify the stored container directly, such as a freeze. */
-class Traps implements ProxyHandler<object> {
+class ReadOnlyProxyTraps implements ProxyHandler<object> {
   defineProperty(): boolean {
     return false;
   }
@@ -38,7 +38,7 @@ class Traps implements ProxyHandler<object> {
  * An object view inherits no properties. A key that comes from a user, such as `constructor`, is
  * therefore an ordinary key.
  */
-class ObjectTraps extends Traps {
+class ObjectTraps extends ReadOnlyProxyTraps {
   readonly #draft: KeyedDraft;
 
   constructor(draft: KeyedDraft) {
@@ -75,7 +75,7 @@ class ObjectTraps extends Traps {
   }
 }
 
-class ArrayTraps extends Traps {
+class ArrayTraps extends ReadOnlyProxyTraps {
   readonly #draft: ArrayDraft;
 
   constructor(draft: ArrayDraft) {

@@ -27,8 +27,8 @@ import type { RecoveryRecord } from "../../base/recovery_record.ts";
 import { BoxFile, type SavedFile } from "./box_file.ts";
 import type { BoxEvent, BoxOwner, BoxRecord } from "./box_record.ts";
 import { RecordBuffer } from "./record_buffer.ts";
-import { Packer } from "./packing.ts";
-import { Pages, type PagesRead } from "./pages.ts";
+import { RecordPacker } from "./packing.ts";
+import { type PagesRead, RecorderPages } from "./pages.ts";
 
 export interface BlackBoxOptions {
   readonly clock: Clock;
@@ -64,7 +64,7 @@ const EVENT_NUMBERS = ["peer", "node", "index", "durationMs"] as const;
 
 export class BlackBox {
   readonly #clock: Clock;
-  readonly #pages: Pages;
+  readonly #pages: RecorderPages;
   readonly #file: BoxFile | null;
   readonly #buffer = new RecordBuffer();
   readonly #sectionBytes: number;
@@ -86,7 +86,7 @@ export class BlackBox {
   /** Loads the pages of the previous process. Recording starts with `createCore`. */
   constructor({ clock, bytesMax, saved }: BlackBoxOptions) {
     this.#clock = clock;
-    this.#pages = new Pages(bytesMax, saved?.previousBytes ?? new Uint8Array(0));
+    this.#pages = new RecorderPages(bytesMax, saved?.previousBytes ?? new Uint8Array(0));
     this.#file = saved === undefined ? null : new BoxFile(saved, this.#pages);
     this.#sectionBytes = bytesMax * SECTION_SHARE;
     this.#clockOffsetMs = this.#pages.endMs + 1 - clock.nowMs();
@@ -221,8 +221,8 @@ export class BlackBox {
     this.#packer.pack(this.#buffer.take());
   }
 
-  #createPacker(): Packer {
-    return new Packer((bytes) => {
+  #createPacker(): RecordPacker {
+    return new RecordPacker((bytes) => {
       this.#section.bytes += bytes.length;
       this.#pages.append(bytes, this.#packedAtMs);
     });

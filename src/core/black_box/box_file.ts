@@ -10,7 +10,7 @@
  */
 import { BLACK_BOX_BYTES_MAX } from "../../base/limits.ts";
 import type { Clock, File } from "../../base/runtime/runtime.ts";
-import { newestPages, PAGE_BYTES, type Pages } from "./pages.ts";
+import { newestPages, PAGE_BYTES, type RecorderPages } from "./pages.ts";
 
 const WRITE_PAGES_MAX = 64;
 
@@ -38,7 +38,7 @@ export class BoxFile {
   /** While the disk is full the file does not grow, so that the Raft log gets any freed space. */
   isDiskFull = false;
   readonly #file: File;
-  readonly #pages: Pages;
+  readonly #pages: RecorderPages;
   /** The length of the file, in pages. */
   #lengthInPages: number;
   #saving: Promise<void> | null = null;
@@ -47,7 +47,7 @@ export class BoxFile {
   /** No write may start after `close` has returned, because the next process may own the file. */
   #isClosed = false;
 
-  constructor({ file, previousBytes }: SavedFile, pages: Pages) {
+  constructor({ file, previousBytes }: SavedFile, pages: RecorderPages) {
     this.#file = file;
     this.#pages = pages;
     this.#lengthInPages = Math.floor(previousBytes.length / PAGE_BYTES);

@@ -67,7 +67,7 @@ export type StateRecord =
   };
 
 /** An output of the core. The `effects` record is the last output of each turn. */
-export type Output =
+export type CoreOutputRecord =
   | StateRecord
   /**
    * An outgoing message. A later `sent` input records how many entries were really sent.
@@ -115,7 +115,7 @@ export type BoxRecord =
   | BeginRecord
   | { readonly type: "input"; readonly input: Input }
   | { readonly type: "joinedAnew"; readonly index: Index }
-  | Output
+  | CoreOutputRecord
   /** The core threw an exception while it processed the last input, or in `takeEffects`. */
   | { readonly type: "broke"; readonly at: "input" | "effects" }
   | BoxEvent

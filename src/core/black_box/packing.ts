@@ -20,7 +20,7 @@
  */
 import type { BoxRecord } from "./box_record.ts";
 import type { BufferItem } from "./record_buffer.ts";
-import { FIRST_PEER_KIND, type Row } from "./rows.ts";
+import { FIRST_PEER_KIND, type IntegerRow } from "./rows.ts";
 
 const TIME = 0;
 const JSON_TEXT = 31;
@@ -28,23 +28,23 @@ const TICKS_PER_MS = 10;
 
 const ITEM_BYTES_MAX = 256;
 
-export type Stored = Row | BoxRecord;
+export type StoredRecord = IntegerRow | BoxRecord;
 
 /** The records that share one timestamp. */
 export interface StoredTurn {
   /** The timestamp, on the flight recorder's clock. */
   readonly atMs: number;
-  readonly records: readonly Stored[];
+  readonly records: readonly StoredRecord[];
 }
 
 /** All packers share this buffer, because `pack` flushes it before it returns. */
 const scratch = new Uint8Array(4096);
 const encoder = new TextEncoder();
 
-export class Packer {
+export class RecordPacker {
   readonly #append: (bytes: Uint8Array) => void;
   /** The previous row for each tag byte. */
-  readonly #lastRows = new Array<Row | undefined>(256);
+  readonly #lastRows = new Array<IntegerRow | undefined>(256);
   #lastTicks = 0;
 
   /** `append` must copy the bytes, because the buffer is reused. */
@@ -76,7 +76,7 @@ export class Packer {
     this.#append(scratch.subarray(0, at));
   }
 
-  #putRow(start: number, row: Row): number {
+  #putRow(start: number, row: IntegerRow): number {
     const kind = row[0]!;
     const head = kind < FIRST_PEER_KIND ? kind : kind | (row[1]! & 7) << 5;
     scratch[start] = head;
@@ -111,8 +111,8 @@ function putSignedVarint(start: number, value: number): number {
 
 /** Stops after the last complete turn, because a crash may have truncated the section anywhere. */
 export function* unpack(bytes: Uint8Array): Generator<StoredTurn> {
-  const reader = new Reader(bytes);
-  let records: Stored[] = [];
+  const reader = new PackedRecordReader(bytes);
+  let records: StoredRecord[] = [];
   let ticks = 0;
   while (reader.inBounds) {
     const head = reader.byte();
@@ -131,9 +131,9 @@ export function* unpack(bytes: Uint8Array): Generator<StoredTurn> {
 /** The bitmask of changed fields must fit in a 32-bit integer. */
 const ROW_LENGTH_MAX = 31;
 
-class Reader {
+class PackedRecordReader {
   readonly #bytes: Uint8Array;
-  readonly #lastRows = new Array<Row | undefined>(256);
+  readonly #lastRows = new Array<IntegerRow | undefined>(256);
   #readOffset = 0;
 
   constructor(bytes: Uint8Array) {
@@ -159,7 +159,7 @@ class Reader {
     return (first & 1) === 1 ? -value : value;
   }
 
-  row(head: number): Row | null {
+  row(head: number): IntegerRow | null {
     let row = this.#lastRows[head]?.slice();
     if (row === undefined) {
       const length = this.number();

@@ -45,7 +45,7 @@ export interface PagesRead {
   readonly nextStretch: number;
 }
 
-export interface Section {
+export interface RecordingSection {
   readonly number: number;
   /** The indexes of the section's pages in the page array, in section order. */
   readonly pageSlots: number[];
@@ -57,7 +57,7 @@ export interface Section {
 
 interface PageScan {
   /** Sorted by section number. */
-  readonly sections: Section[];
+  readonly sections: RecordingSection[];
   /** The highest section number on any page, even if that section's first page is missing. */
   readonly lastSectionNumber: number;
   /** True if some pages have a valid checksum but a newer format version. */
@@ -72,7 +72,7 @@ export function findSections(bytes: Uint8Array): PageScan {
   }).filter(({ page }) => page[4] !== 0 && getUint32(page, 0) === pageChecksum(page));
   const pages = all.filter(({ page }) => page[4] === VERSION)
     .sort((a, b) => a.number - b.number || a.position - b.position);
-  const sections: Section[] = [];
+  const sections: RecordingSection[] = [];
   let isOpen = false;
   for (const { page, place: slot, number, position } of pages) {
     if (position === 0 && number !== sections.at(-1)?.number) {
@@ -92,7 +92,7 @@ export function findSections(bytes: Uint8Array): PageScan {
 }
 
 /** Returns the packed records of a section. */
-export function sectionRecordBytes(bytes: Uint8Array, { pageSlots }: Section): Uint8Array {
+export function sectionRecordBytes(bytes: Uint8Array, { pageSlots }: RecordingSection): Uint8Array {
   return joinBytes(pageSlots.map((slot) => {
     const page = pageAt(bytes, slot);
     return page.subarray(HEADER_BYTES, HEADER_BYTES + usedBytesOf(page));
@@ -109,7 +109,7 @@ export function newestPages(bytes: Uint8Array, bytesMax: number): Uint8Array {
   return joinBytes(slots.map((slot) => pageAt(bytes, slot)));
 }
 
-export class Pages {
+export class RecorderPages {
   /** The slots of the pages that still have to be written to the file. */
   readonly dirtySlots = new Set<number>();
   readonly #pageCountMax: number;
@@ -117,7 +117,7 @@ export class Pages {
   /** Unused slots in descending order. Reusing the lowest first keeps the file short. */
   #freeSlots: number[] = [];
   /** The sections, oldest first. After `begin`, the last one is the current section. */
-  #sections: Section[];
+  #sections: RecordingSection[];
   #lastSectionNumber: number;
   /**
    * The page that receives appends. Null before `begin`, or if the current section has filled all
@@ -234,16 +234,19 @@ export class Pages {
   }
 
   /** Splits the finished sections into those at or next to a fault (`kept`), and the others. */
-  #splitSectionsByFault(): { readonly faultFree: Section[]; readonly kept: Section[] } {
+  #splitSectionsByFault(): {
+    readonly faultFree: RecordingSection[];
+    readonly kept: RecordingSection[];
+  } {
     const sections = this.#sections;
     const faulty = new Set(sections.filter((one) => one.hasFault).map((one) => one.number));
-    const isKept = ({ number }: Section): boolean =>
+    const isKept = ({ number }: RecordingSection): boolean =>
       faulty.has(number - 1) || faulty.has(number) || faulty.has(number + 1);
     const before = sections.slice(0, -1);
     return { faultFree: before.filter((one) => !isKept(one)), kept: before.filter(isKept) };
   }
 
-  #dropSection(section: Section): void {
+  #dropSection(section: RecordingSection): void {
     this.#sections = this.#sections.filter((other) => other !== section);
     for (const slot of section.pageSlots) this.dirtySlots.delete(slot);
     this.#freeSlots = [...this.#freeSlots, ...section.pageSlots].sort((a, b) => b - a);

@@ -9,10 +9,17 @@ import type { Effects } from "../consensus/effects.ts";
 import type { Input } from "../consensus/input.ts";
 import type { Configuration } from "../../base/types.ts";
 import type { BoxRecord } from "./box_record.ts";
-import { effectsRow, inputRow, leasePromiseRow, readIndexRow, type Row, sendRow } from "./rows.ts";
+import {
+  effectsRow,
+  inputRow,
+  type IntegerRow,
+  leasePromiseRow,
+  readIndexRow,
+  sendRow,
+} from "./rows.ts";
 
 /** A record as a row or as JSON, or a timestamp (a number) for the records before it. */
-export type BufferItem = Row | string | number;
+export type BufferItem = IntegerRow | string | number;
 
 const TERM_RUNS_MAX = 16;
 

@@ -16,7 +16,7 @@ import type { EntryKind, Index, NodeId } from "../../base/types.ts";
 import type { BoxRecord } from "./box_record.ts";
 
 /** An array of integers from 0 to 2^53 - 1. */
-export type Row = readonly number[];
+export type IntegerRow = readonly number[];
 
 const EFFECTS = 1;
 const DURABLE = 2;
@@ -75,7 +75,7 @@ const TIMER_BITS: Readonly<Record<Timer, number>> = {
 const TIMERS = Object.keys(TIMER_BITS) as Timer[];
 
 /** Returns null if the input must be stored as JSON. */
-export function inputRow(input: Input): Row | null {
+export function inputRow(input: Input): IntegerRow | null {
   switch (input.type) {
     case "message":
       return messageToRow(input.from, input.message);
@@ -97,7 +97,7 @@ export function inputRow(input: Input): Row | null {
 }
 
 /** Returns null if the message must be stored as JSON. */
-export function sendRow(send: Send): Row | null {
+export function sendRow(send: Send): IntegerRow | null {
   if (send.type !== "message" && send.type !== "entries") return null;
   const row = messageToRow(send.to, send.message);
   if (row === null) return null;
@@ -106,15 +106,15 @@ export function sendRow(send: Send): Row | null {
   return row;
 }
 
-export function readIndexRow(readId: number, readIndex: Index): Row {
+export function readIndexRow(readId: number, readIndex: Index): IntegerRow {
   return [READ, readId, readIndex];
 }
 
-export function leasePromiseRow({ readSequence, term, promiseMs }: RoundPromised): Row {
+export function leasePromiseRow({ readSequence, term, promiseMs }: RoundPromised): IntegerRow {
   return [PROMISED, readSequence, term, promiseMs];
 }
 
-export function effectsRow(core: Consensus, { timers, appliableIndex }: Effects): Row {
+export function effectsRow(core: Consensus, { timers, appliableIndex }: Effects): IntegerRow {
   let changed = 0;
   let armed = 0;
   for (let i = 0; i < timers.length; i += 1) {
@@ -182,7 +182,7 @@ function appendEntriesToRow(peer: NodeId, request: AppendEntriesRequest): number
 }
 
 /** The row's kind must be known. */
-export function rowToRecord(row: Row): BoxRecord {
+export function rowToRecord(row: IntegerRow): BoxRecord {
   const [kind = 0, a = 0, b = 0, c = 0, d = 0, armed = 0, canceled = 0] = row;
   if (kind === READ) return { type: "read", readId: a, readIndex: b };
   if (kind === PROMISED) return { type: "promised", readSequence: a, term: b, promiseMs: c };
@@ -200,7 +200,7 @@ export function rowToRecord(row: Row): BoxRecord {
   return { type: "send", send };
 }
 
-function rowToInput(row: Row): Input {
+function rowToInput(row: IntegerRow): Input {
   const [kind, a = 0, b = 0, c = 0, d = 0] = row;
   switch (kind) {
     case SENT:
@@ -220,7 +220,7 @@ function rowToInput(row: Row): Input {
   }
 }
 
-function rowToMessage(row: Row): Message {
+function rowToMessage(row: IntegerRow): Message {
   const [kind = 0, , a = 0, b = 0, c = 0, d = 0, session = 0, promiseMs = 0, isFull, isBehind] =
     row;
   switch (kind & ~1) {
@@ -246,7 +246,7 @@ function rowToMessage(row: Row): Message {
   }
 }
 
-function rowToAppendEntries(row: Row): AppendEntriesRequest {
+function rowToAppendEntries(row: IntegerRow): AppendEntriesRequest {
   const [kind, , prevLogIndex = 0, leaderCommit = 0, count = 0, readSequence = 0] = row;
   const [provenToken = 0, isNotice, term = 0, prevLogTerm = 0, session = 0, entriesTerm = 0] = row
     .slice(6);

@@ -388,9 +388,9 @@ export function placeholderOf({ placeholder, key }: SettingField): string {
 /** The unvalidated values from the user, by property name. */
 export type RawValues = Readonly<Record<string, unknown>>;
 
-export type NameOf = (field: SettingField) => string;
+export type SettingNamer = (field: SettingField) => string;
 
-interface Issue {
+interface ValidationIssue {
   /** `custom` if one of this file's parsers rejected the value. */
   readonly code: string;
   readonly message: string;
@@ -402,7 +402,7 @@ interface Issue {
  * invalid value. `nameOf` names a setting in that error, for example as `--timeout`.
  */
 export function checkSettings<S extends SettingShape>(
-  { group, raw, nameOf }: { group: Settings<S>; raw: RawValues; nameOf: NameOf },
+  { group, raw, nameOf }: { group: Settings<S>; raw: RawValues; nameOf: SettingNamer },
 ): SettingValues<S> {
   const fields = fieldsOf(group);
   for (const field of fields) {
@@ -415,7 +415,7 @@ export function checkSettings<S extends SettingShape>(
     if (value === undefined) return [field.key, field.isSwitch ? false : undefined];
     const result = group.shape[field.key]!.schema().safeParse(value, { jitless: true });
     if (result.success) return [field.key, result.data];
-    const { code, message, params = {} } = result.error.issues[0] as Issue;
+    const { code, message, params = {} } = result.error.issues[0] as ValidationIssue;
     const reason = code === "custom" ? message : `Cannot use ${JSON.stringify(value)} here: ` +
       `expected ${field.placeholder ?? "true or false"}`;
     throw new UsageError(`${nameOf(field)}: ${reason}`, { ...params, settingKey: field.key });

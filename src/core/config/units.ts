@@ -45,7 +45,7 @@ export interface QuantityRange {
   readonly step?: number;
 }
 
-interface Quantity {
+interface QuantityKind {
   readonly noun: string;
   readonly acceptedForms: string;
   readonly units: ReadonlyMap<string, number>;
@@ -54,14 +54,14 @@ interface Quantity {
   readonly suggestedUnits: (number: number) => readonly string[];
 }
 
-const DURATION: Quantity = {
+const DURATION: QuantityKind = {
   noun: "a duration",
   acceptedForms: DURATION_FORMS,
   units: DURATION_UNITS_MS,
   format: formatDuration,
   suggestedUnits: (number) => Number.isInteger(number) ? ["ms", "s"] : ["s"],
 };
-const SIZE: Quantity = {
+const SIZE: QuantityKind = {
   noun: "a size",
   acceptedForms: SIZE_FORMS,
   units: SIZE_UNITS_BYTES,
@@ -84,7 +84,7 @@ function normalizeDuration(text: string): string {
   return Number.isFinite(totalMs) ? `${BigInt(Math.round(totalMs))}ms` : text;
 }
 
-function parseQuantity(text: string, quantity: Quantity, range: QuantityRange): number {
+function parseQuantity(text: string, quantity: QuantityKind, range: QuantityRange): number {
   const { noun, acceptedForms, units } = quantity;
   const plain = quantity === DURATION ? normalizeDuration(text.trim()) : text.trim();
   const [, number = "", unit = ""] = /^(\d+(?:\.\d+)?)\s*([A-Za-z]*)$/.exec(plain) ?? [];
@@ -114,16 +114,19 @@ function isMultipleOfStep(amount: number, { step = 1 }: QuantityRange): boolean 
   return amount % step === 0;
 }
 
-function stepText({ format }: Quantity, { step = 1 }: QuantityRange): string {
+function stepText({ format }: QuantityKind, { step = 1 }: QuantityRange): string {
   return `a multiple of ${format(step)}`;
 }
 
-function rangeText({ format }: Quantity, { min = 0, max = INTEGER_MAX }: QuantityRange): string {
+function rangeText(
+  { format }: QuantityKind,
+  { min = 0, max = INTEGER_MAX }: QuantityRange,
+): string {
   return max === INTEGER_MAX ? `at least ${format(min)}` : `${format(min)} to ${format(max)}`;
 }
 
 /** The parser only suggests a unit, because a wrong guess would be off by a factor of 1000. */
-function suggestUnit(number: string, quantity: Quantity, range: QuantityRange): string {
+function suggestUnit(number: string, quantity: QuantityKind, range: QuantityRange): string {
   const { acceptedForms, units, format, suggestedUnits } = quantity;
   const amountIn = (unit: string): number => Math.round(Number(number) * units.get(unit)!);
   const near = suggestedUnits(Number(number)).filter((unit) =>

@@ -14,7 +14,7 @@ export type UpgradeWait =
     | { readonly cause: "lacks_version"; readonly version: number }
   );
 
-type PlainCode =
+type GeneralRefusalCode =
   | "not_leader"
   | "change_in_progress"
   | "transfer_in_progress"
@@ -24,7 +24,7 @@ type PlainCode =
   | "ids_exhausted"
   | "last_voter";
 
-type MemberCode =
+type MemberRefusalCode =
   | "changed_twice"
   | "member_is_server"
   | "member_is_witness"
@@ -39,8 +39,8 @@ type MemberCode =
 type QuorumCount = { up: number; voters: number; needed: number };
 
 export type RefusalCause = Readonly<
-  | { code: PlainCode }
-  | { code: MemberCode; id: NodeId }
+  | { code: GeneralRefusalCode }
+  | { code: MemberRefusalCode; id: NodeId }
   | { code: "second_witness" | "drain_peer_down" | "suspend_waits"; id: NodeId; other: NodeId }
   | { code: "copied_directory" | "bad_address"; id: NodeId; address: Address }
   | { code: "witness_vote_is_automatic"; id: NodeId; action: "promote" | "demote" }

@@ -21,7 +21,7 @@ import {
   READ_NAMES,
   saveFields,
   STATE_NAMES,
-  type Stored,
+  type WithStoredNames,
   WITNESS_NAMES,
 } from "./stored_names.ts";
 import { WitnessProgress } from "./witness_progress.ts";
@@ -29,16 +29,16 @@ import { WitnessProgress } from "./witness_progress.ts";
 type Entries<Value> = readonly (readonly [NodeId, Value])[];
 
 interface StoredProgress {
-  readonly fields: Omit<Stored<Progress, typeof PROGRESS_NAMES>, "mode"> & {
+  readonly fields: Omit<WithStoredNames<Progress, typeof PROGRESS_NAMES>, "mode"> & {
     readonly mode: "probe" | "replicate" | "snapshot" | "rest";
-    readonly witness: Stored<WitnessProgress, typeof WITNESS_NAMES> | null;
+    readonly witness: WithStoredNames<WitnessProgress, typeof WITNESS_NAMES> | null;
   };
   readonly own: SavedProgress;
 }
 
 /** A checkpoint shares arrays with the core, so serialize it before the next step. */
 export interface Checkpoint {
-  readonly fields: Omit<Stored<ConsensusState, typeof STATE_NAMES>, "waitingChange"> & {
+  readonly fields: Omit<WithStoredNames<ConsensusState, typeof STATE_NAMES>, "waitingChange"> & {
     readonly waitingChange: { target: Configuration; asker: { source: unknown } | null } | null;
   };
   readonly own: ReturnType<ConsensusState["save"]>;
@@ -52,7 +52,7 @@ export interface Checkpoint {
   readonly leavers: Entries<Member>;
   readonly progress: Entries<StoredProgress>;
   readonly reads: {
-    readonly fields: Stored<ConsensusState["reads"], typeof READ_NAMES>;
+    readonly fields: WithStoredNames<ConsensusState["reads"], typeof READ_NAMES>;
     readonly asked: readonly number[];
   };
 }

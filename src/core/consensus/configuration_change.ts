@@ -26,14 +26,14 @@ import {
 } from "../../base/types.ts";
 import type { ChangeFacts } from "./change_facts.ts";
 import { type ChangeRefusal, refuse } from "./change_refusal.ts";
-import { applyChange, type Drafts } from "./member_draft.ts";
+import { applyChange, type MemberDrafts } from "./member_draft.ts";
 import { allMembers, isSameMembers, memberOf } from "./quorum.ts";
 import { checkTargetConfig } from "./target_checks.ts";
 
 /** The first data format in which a configuration lists the drained members. */
 const DRAINED_FORMAT: Format = 2;
 
-type Feature = "spare" | "any_id" | "witness";
+type MembershipFeature = "spare" | "any_id" | "witness";
 
 type ChangePlan =
   | { readonly target: Configuration; readonly refusal: null }
@@ -124,7 +124,11 @@ function checkAnyIdAllowed(
   return formatTooOldRefusal(anyIdChange === undefined ? "spare" : "any_id", SPARE_FORMAT, facts);
 }
 
-function formatTooOldRefusal(feature: Feature, format: Format, facts: ChangeFacts): ChangeRefusal {
+function formatTooOldRefusal(
+  feature: MembershipFeature,
+  format: Format,
+  facts: ChangeFacts,
+): ChangeRefusal {
   const waits = facts.formatWaits ?? [];
   return refuse("in_progress", { code: "needs_format", feature, format, waits });
 }
@@ -198,9 +202,9 @@ export function withPromoted(
   return configurationFromDrafts(drafts, current, isWitnessReady);
 }
 
-function toMemberDrafts(configuration: Configuration): Drafts {
+function toMemberDrafts(configuration: Configuration): MemberDrafts {
   const { voters, learners, promotions, drained, witness, spares = [] } = configuration;
-  const drafts: Drafts = new Map();
+  const drafts: MemberDrafts = new Map();
   for (const member of voters) {
     drafts.set(member.id, { member, voter: true, promote: false, drained: false });
   }
@@ -219,7 +223,7 @@ function toMemberDrafts(configuration: Configuration): Drafts {
  * witness also needs `isWitnessReady`: it has stored a configuration that includes it.
  */
 function configurationFromDrafts(
-  drafts: Drafts,
+  drafts: MemberDrafts,
   before: Configuration,
   isWitnessReady: boolean,
 ): Configuration {

@@ -108,7 +108,7 @@ export type ReadOutcome =
   | { readonly readId: number; readonly readIndex: null; readonly reason: "no_leader" | "lost" };
 
 /** A rejected proposal. None of its entries were appended. */
-export interface Refusal {
+export interface ProposalRefusal {
   readonly source: unknown;
   readonly reason: "not_leader" | "overloaded" | "transferring" | "no_room";
 }
@@ -194,7 +194,7 @@ export interface Effects {
   /** The minimum of the commit index and the durable index, or null if it did not increase. */
   readonly appliableIndex: Index | null;
   readonly reads: readonly ReadOutcome[];
-  readonly refusals: readonly Refusal[];
+  readonly refusals: readonly ProposalRefusal[];
   readonly changes: readonly ChangeOutcome[];
   readonly transfers: readonly TransferOutcome[];
   /** This field and the next are only set if lease reads are enabled. */

@@ -7,11 +7,11 @@
 import { assert } from "../../base/assert.ts";
 import type { ConsensusState } from "./state.ts";
 
-type Observed =
+type ObservedConsensusState =
   & Pick<ConsensusState, "currentTerm" | "votedFor" | "role" | "commitIndex">
   & Pick<ConsensusState["log"], "baseIndex" | "lastIndex" | "lastTerm">;
 
-export function captureForInvariants(state: ConsensusState): Observed {
+export function captureForInvariants(state: ConsensusState): ObservedConsensusState {
   return {
     currentTerm: state.currentTerm,
     votedFor: state.votedFor,
@@ -91,7 +91,7 @@ export function checkStateInvariants(state: ConsensusState): void {
 }
 
 /** Asserts the invariants that relate the states before and after a step. */
-export function checkStepInvariants(before: Observed, state: ConsensusState): void {
+export function checkStepInvariants(before: ObservedConsensusState, state: ConsensusState): void {
   // "currentTerm: latest term server has seen (increases monotonically)" (Figure 2).
   assert(state.currentTerm >= before.currentTerm, "the term decreased to {}", state.currentTerm);
   // "commitIndex: index of highest log entry known to be committed (increases monotonically)".
@@ -132,7 +132,7 @@ export function checkStepInvariants(before: Observed, state: ConsensusState): vo
 }
 
 /** A witness discards its log only for a base entry that it lacks (witness.ts, rule 2). */
-function checkNewBase(before: Observed, { log }: ConsensusState): void {
+function checkNewBase(before: ObservedConsensusState, { log }: ConsensusState): void {
   const { baseIndex, baseTerm, lastIndex } = log;
   // A log that has an entry also has all earlier entries of that term (Log Matching, §5.3).
   const wasHeld = baseIndex <= before.commitIndex ||

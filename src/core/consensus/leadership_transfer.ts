@@ -13,7 +13,7 @@ import type { NodeId } from "../../base/types.ts";
 import type { TransferFailure } from "./effects.ts";
 import type { InputOf } from "./input.ts";
 import type { ConsensusState } from "./state.ts";
-import type { Transfer } from "./state_groups.ts";
+import type { PendingLeadershipTransfer } from "./state_groups.ts";
 import { votingServers } from "./witness_quorum.ts";
 
 export function stepTransferLeadership(
@@ -52,7 +52,7 @@ export function beginTransfer(state: ConsensusState, target: NodeId, source: unk
  * Sends TimeoutNow after the target has the whole log. Also waits until the leader can apply the
  * whole log, so that its clients get their responses before it steps down.
  */
-export function advanceTransfer(state: ConsensusState, transfer: Transfer): void {
+export function advanceTransfer(state: ConsensusState, transfer: PendingLeadershipTransfer): void {
   assert(state.role === "leader", () => `a ${state.role} tried to transfer leadership`);
   if (transfer.timeoutNowSent) return;
   if (!staysVoter(state, transfer.target)) return failTransfer(state, "target_gone");

@@ -18,10 +18,10 @@ interface MemberDraft {
   readonly isSpare?: true;
 }
 
-export type Drafts = Map<NodeId, MemberDraft>;
+export type MemberDrafts = Map<NodeId, MemberDraft>;
 
 export function applyChange(
-  drafts: Drafts,
+  drafts: MemberDrafts,
   change: MemberChange,
   facts: ChangeFacts,
 ): ChangeRefusal | null {
@@ -71,12 +71,12 @@ export function applyChange(
 }
 
 /** A spare has no vote, so draining only prevents its promotion. */
-function drainSpare(drafts: Drafts, spare: MemberDraft, drained: boolean): null {
+function drainSpare(drafts: MemberDrafts, spare: MemberDraft, drained: boolean): null {
   drafts.set(spare.member.id, { ...spare, drained });
   return null;
 }
 
-function isPairWithWitness(drafts: Drafts): boolean {
+function isPairWithWitness(drafts: MemberDrafts): boolean {
   const voters = [...drafts.values()].filter(({ voter }) => voter);
   return voters.length === 3 && voters.some(({ isWitness }) => isWitness);
 }
@@ -85,7 +85,11 @@ function isPairWithWitness(drafts: Drafts): boolean {
  * With two servers and a witness, the drained server keeps its vote. The other two voters must be
  * reachable, so that they form a quorum after it stops.
  */
-function checkDrainOfPair(drafts: Drafts, id: NodeId, facts: ChangeFacts): ChangeRefusal | null {
+function checkDrainOfPair(
+  drafts: MemberDrafts,
+  id: NodeId,
+  facts: ChangeFacts,
+): ChangeRefusal | null {
   const down = [...drafts].find(([other, { voter }]) =>
     voter && other !== id && !facts.isUp(other)
   );
@@ -99,7 +103,7 @@ function checkDrainOfPair(drafts: Drafts, id: NodeId, facts: ChangeFacts): Chang
 
 /** Adds a new member as a learner. For an existing member, sets its data directory and address. */
 function addOrUpdateMember(
-  drafts: Drafts,
+  drafts: MemberDrafts,
   change: MemberChange,
   facts: ChangeFacts,
 ): ChangeRefusal | null {
@@ -133,7 +137,7 @@ function addOrUpdateMember(
 }
 
 function idInUseRefusal(
-  drafts: Drafts,
+  drafts: MemberDrafts,
   { id, address }: MemberChange,
   facts: ChangeFacts,
   replaces: ChangeFacts["replaces"] | null,
@@ -160,7 +164,7 @@ function isSlotUnclaimed({ member, voter }: MemberDraft): boolean {
  * relies on the vote of the lost directory can win an election.
  */
 function rejoinMember(
-  drafts: Drafts,
+  drafts: MemberDrafts,
   change: MemberChange,
   facts: ChangeFacts,
 ): ChangeRefusal | null {
@@ -196,7 +200,7 @@ function rejoinMember(
  * A node that has lost its instance id identifies the member by its address.
  */
 function suspendVoter(
-  drafts: Drafts,
+  drafts: MemberDrafts,
   change: MemberChange,
   facts: ChangeFacts,
 ): ChangeRefusal | null {

@@ -13,7 +13,7 @@ import {
   machineVersionOf,
   type NodeId,
 } from "../../base/types.ts";
-import type { Refusal } from "./effects.ts";
+import type { ProposalRefusal } from "./effects.ts";
 import { syncProgressMap } from "./followers.ts";
 import type { InputOf } from "./input.ts";
 import { hasQuorum } from "./quorum.ts";
@@ -45,7 +45,7 @@ export function stepPropose(state: ConsensusState, proposal: Proposal): void {
 function proposalRefusalReason(
   state: ConsensusState,
   { kind, bytes }: Proposal,
-): Refusal["reason"] | null {
+): ProposalRefusal["reason"] | null {
   if (state.role !== "leader" || !state.hasStateMachine) return "not_leader";
   if (state.transfer !== null) return "transferring";
   // Ticks are accepted even if a disk is full. They are tiny, and expirations must not be delayed.

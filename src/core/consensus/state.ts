@@ -25,13 +25,13 @@ import { isVoter, memberOf } from "./quorum.ts";
 import {
   AgeProofState,
   CandidateState,
-  ChangeState,
   FollowerState,
-  HealthState,
   LeaderState,
   LeaseState,
+  LocalFaultState,
+  MembershipChangeState,
+  type PendingLeadershipTransfer,
   ReadQueue,
-  type Transfer,
 } from "./state_groups.ts";
 import { type Tracer, Tracing } from "./tracing.ts";
 
@@ -101,7 +101,7 @@ export class ConsensusState {
   votedFor: NodeId;
   role: Role = "follower";
   leaderId: NodeId | null = null;
-  transfer: Transfer | null = null;
+  transfer: PendingLeadershipTransfer | null = null;
 
   // Log variables.
   readonly log: LogView;
@@ -121,8 +121,8 @@ export class ConsensusState {
   readonly reads = new ReadQueue();
   readonly lease = new LeaseState();
   readonly ageProof = new AgeProofState();
-  readonly change = new ChangeState();
-  readonly health = new HealthState();
+  readonly change = new MembershipChangeState();
+  readonly health = new LocalFaultState();
 
   readonly outbox: Outbox;
   readonly tracing: Tracing | null;

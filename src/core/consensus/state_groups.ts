@@ -84,7 +84,7 @@ export class AgeProofState {
 }
 
 /** The leader's current membership change. See membership_change.ts. */
-export class ChangeState {
+export class MembershipChangeState {
   /** A requested change that is in the log. It completes when `index` is committed. */
   pending: { readonly source: unknown; readonly index: Index } | null = null;
   /** A change that blocks commits for at most `waitHeartbeatsLeft` while servers catch up. */
@@ -97,7 +97,7 @@ export class ChangeState {
 }
 
 /** Local faults that affect leadership. See unfit_to_lead.ts and apply_lag.ts. */
-export class HealthState {
+export class LocalFaultState {
   /** True if a log sync is stalled or has failed. The node must not be leader. */
   storageStalled = false;
   /** True if the log cannot grow beyond its preallocated space. */
@@ -114,7 +114,7 @@ export interface WaitingChange {
 }
 
 /** A transfer stays pending after this node steps down, until the next leader is known. */
-export interface Transfer {
+export interface PendingLeadershipTransfer {
   readonly target: NodeId;
   /** Opaque to the core. Returned in the outcome. */
   readonly source: unknown;

@@ -14,17 +14,19 @@ import type { ReadQueue } from "./state_groups.ts";
 import type { WitnessProgress } from "./witness_progress.ts";
 
 /** `field`, or `group.field` for a field of a nested object. */
-type Path<Owner> = {
+type FieldPath<Owner> = {
   [Key in keyof Owner & string]: Key | `${Key}.${keyof Owner[Key] & string}`;
 }[keyof Owner & string];
 
-type NameTable<Owner> = Readonly<Record<string, Path<Owner>>>;
+type NameTable<Owner> = Readonly<Record<string, FieldPath<Owner>>>;
 
 type ValueAt<Owner, At> = At extends `${infer Group}.${infer Field}`
   ? ValueAt<Owner[Group & keyof Owner], Field>
   : Owner[At & keyof Owner];
 
-export type Stored<Owner, Table> = { readonly [Name in keyof Table]: ValueAt<Owner, Table[Name]> };
+export type WithStoredNames<Owner, Table> = {
+  readonly [Name in keyof Table]: ValueAt<Owner, Table[Name]>;
+};
 
 export const STATE_NAMES = {
   nodeId: "nodeId",
@@ -121,7 +123,7 @@ export const READ_NAMES = {
 export function saveFields<Owner extends object, Table extends NameTable<Owner>>(
   owner: Owner,
   table: Table,
-): Stored<Owner, Table> {
+): WithStoredNames<Owner, Table> {
   const entries = Object.entries<string>(table).map(([name, path]) => {
     const [holder, field] = resolveFieldPath(owner, path);
     return [name, holder[field]];

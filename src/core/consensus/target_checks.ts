@@ -20,7 +20,7 @@ import type { ChangeFacts } from "./change_facts.ts";
 import { type ChangeRefusal, refuse } from "./change_refusal.ts";
 import { allMembers, hasSameVoters, majority, memberOf } from "./quorum.ts";
 
-interface Request {
+interface MembershipChangeRequest {
   readonly asked: readonly MemberChange[];
   /** The requested changes, with `ANY_ID` replaced by the assigned id. */
   readonly changes: readonly MemberChange[];
@@ -31,7 +31,7 @@ interface Request {
 export function checkTargetConfig(
   current: Configuration,
   target: Configuration,
-  request: Request,
+  request: MembershipChangeRequest,
 ): ChangeRefusal | null {
   return checkAddressKnown(current, request.changes) ?? checkMembers(target) ??
     checkAddresses(current, target, request) ?? checkVoters(current, target, request);
@@ -72,7 +72,7 @@ function checkMembers({ voters, learners }: Configuration): ChangeRefusal | null
 function checkAddresses(
   current: Configuration,
   target: Configuration,
-  { asked, facts }: Request,
+  { asked, facts }: MembershipChangeRequest,
 ): ChangeRefusal | null {
   const members = allMembers(target);
   const mayShare = facts.isFound === true && current.format >= SPARE_FORMAT;
@@ -96,7 +96,7 @@ function checkAddresses(
 function checkVoters(
   current: Configuration,
   target: Configuration,
-  { changes, facts }: Request,
+  { changes, facts }: MembershipChangeRequest,
 ): ChangeRefusal | null {
   const moved = new Set(
     [...movedVoters(current, target)].filter((id) => !facts.respondsAtNewAddress(id)),

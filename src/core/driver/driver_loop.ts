@@ -14,7 +14,7 @@
  * @module
  */
 import { assert } from "../../base/assert.ts";
-import type { Effects, Refusal, Send, SoftState } from "../consensus/effects.ts";
+import type { Effects, ProposalRefusal, Send, SoftState } from "../consensus/effects.ts";
 import type { Input } from "../consensus/input.ts";
 import type { Message } from "../consensus/messages.ts";
 import { allMembers } from "../consensus/quorum.ts";
@@ -46,11 +46,11 @@ import { LeaderContact } from "./requests/leader_contact.ts";
 import { LeaderLease } from "./leader_lease.ts";
 import { LogTime, TickTimer } from "./log_time.ts";
 import { LogWriter } from "./log_writer.ts";
-import { Admission, tooEarlyError } from "./requests/admission.ts";
+import { AdmissionControl, formatTooOldError } from "./requests/admission.ts";
 import { LeaderRequests } from "./requests/leader_requests.ts";
 import { ClientShares } from "./requests/client_shares.ts";
 import {
-  Backlog,
+  BacklogLimiter,
   type Proposal,
   type ProposalBatch,
   Proposals,
@@ -58,7 +58,7 @@ import {
 } from "./requests/proposals.ts";
 import { type Query, Reads } from "./requests/reads.ts";
 import type { MembershipRequest, TransferResult, WatchSink } from "./requests/requests.ts";
-import { Stamper } from "./requests/stamper.ts";
+import { CommandStamper } from "./requests/stamper.ts";
 import { Watches } from "./requests/watches.ts";
 import { sendWitnessBase } from "./snapshots/base_sender.ts";
 import { type ReceivedSnapshot, SnapshotIntake } from "./snapshots/snapshot_intake.ts";
@@ -96,13 +96,13 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
   readonly leaderRequests: LeaderRequests;
   readonly watches: Watches;
   readonly clientShares: ClientShares;
-  readonly admission: Admission;
+  readonly admission: AdmissionControl;
 
   readonly #options: DriverOptions;
   readonly #turnSchedule: TurnSchedule;
-  readonly #backlog: Backlog;
+  readonly #backlog: BacklogLimiter;
   /** Null unless the state machine takes its date and randomness from the log. */
-  readonly #stamper: Stamper | null;
+  readonly #stamper: CommandStamper | null;
   /** Null unless the state machine keeps its files across restarts. */
   readonly #stateKeeper: StateKeeper | null;
   /** The index of the last snapshot from a leader that replaced the log. */
@@ -128,7 +128,7 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
     this.#options = options;
     this.#membershipVersion = options.consensus.membershipVersion;
     this.#turnSchedule = new TurnSchedule(options.clock, () => this.#runTurn());
-    this.#backlog = new Backlog(options.clock, this.proposals);
+    this.#backlog = new BacklogLimiter(options.clock, this.proposals);
     const { clock, lastTimestampMs, tailCacheBytesMax = TAIL_CACHE_BYTES_MAX } = options;
     this.timers = new Timers(options, this);
     this.logTime = new LogTime(clock, lastTimestampMs);
@@ -142,7 +142,7 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
     const readClock = () => this.clusterClock.read();
     const stamper = this.#stamper = isWitness || options.gate.stamping === null
       ? null
-      : new Stamper(options, this, { proposals, readClock });
+      : new CommandStamper(options, this, { proposals, readClock });
     this.logWriter = new LogWriter(options, this, { cache, logTime, proposals, witness, stamper });
     this.entrySender = new EntrySender(options, this, cache);
     this.snapshotTaker = new SnapshotTaker(options, this);
@@ -151,9 +151,9 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
     this.snapshotIntake = new SnapshotIntake(options, this, this.snapshotFaults);
     this.applyLoop = new ApplyLoop(options, this, { cache, proposals });
     this.applyLag = isWitness ? null : new ApplyLag(options, this);
-    const formatError = () => tooEarlyError(options.consensus);
+    const formatError = () => formatTooOldError(options.consensus);
     const setApplyPaused = (isHeld: boolean): void => this.applyLoop.setPaused(isHeld);
-    this.reads = new Reads(options, this, { tooEarlyError: formatError, setApplyPaused });
+    this.reads = new Reads(options, this, { formatTooOldError: formatError, setApplyPaused });
     this.stateComparison = new StateComparison(options, this, this.reads);
     this.stuckNodes = new StuckNodes(options, this);
     this.lease = new LeaderLease(clock);
@@ -170,10 +170,10 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
       leaderContact,
       clientShares,
       submitQuery: (query, freshness) => this.query(query, freshness),
-      tooEarlyError: formatError,
+      formatTooOldError: formatError,
       setApplyPaused,
     });
-    this.admission = new Admission(options, this, { leaderContact, clientShares });
+    this.admission = new AdmissionControl(options, this, { leaderContact, clientShares });
     this.#stateKeeper = options.persistent ? new StateKeeper(options, this) : null;
   }
 
@@ -484,7 +484,7 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
     return this.leaderRequests.transfer(target);
   }
 
-  get timedCommits(): Readonly<Backlog["commitTimings"]> {
+  get timedCommits(): Readonly<BacklogLimiter["commitTimings"]> {
     return this.#backlog.commitTimings;
   }
 
@@ -726,13 +726,13 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
     );
   }
 
-  #refuseProposals({ source, reason }: Refusal): void {
+  #refuseProposals({ source, reason }: ProposalRefusal): void {
     // Only a tick has no source. No client waits for a tick, and the next one is due soon.
     if (source === null || this.#stopped) return;
     this.proposals.rejectBatch(source as ProposalBatch, () => this.#refusalError(reason));
   }
 
-  #refusalError(reason: Refusal["reason"]): RaftError {
+  #refusalError(reason: ProposalRefusal["reason"]): RaftError {
     switch (reason) {
       case "not_leader":
         return this.leaderContact.notLeader();

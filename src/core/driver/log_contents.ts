@@ -32,9 +32,9 @@ const NO_MEMBERS: IndexedConfiguration = {
   configuration: configurationOf([], FORMAT_MIN),
 };
 
-type Base = { readonly baseIndex: Index; readonly baseTerm: Term };
+type LogBase = { readonly baseIndex: Index; readonly baseTerm: Term };
 
-export interface LogContents extends Base {
+export interface LogContents extends LogBase {
   readonly lastIndex: Index;
   /** The last index in the snapshot. At startup, only these entries are known to be committed. */
   readonly commitIndex: Index;
@@ -103,7 +103,7 @@ export function lastUnsentIndex({ configuration, configurationIndex }: SnapshotM
  * Returns the entry that precedes the core's first entry. If the term of the entry before the log
  * is unknown, the first entry in the log becomes the base.
  */
-function findLogBase(log: Log, snapshot: SnapshotMeta | null): Base {
+function findLogBase(log: Log, snapshot: SnapshotMeta | null): LogBase {
   const { firstIndex } = log;
   const unsent = snapshot === null ? 0 : lastUnsentIndex(snapshot);
   if (unsent >= firstIndex) return { baseIndex: unsent, baseTerm: termAt(log, unsent) };

@@ -39,7 +39,7 @@ import type { Inbox } from "./inbox.ts";
 import type { LogTime } from "./log_time.ts";
 import { lastTimestampMs, receivedBatch, type ReceivedRecords } from "./message_intake.ts";
 import { encodeProposals, type ProposalBatch, type Proposals } from "./requests/proposals.ts";
-import type { Stamper } from "./requests/stamper.ts";
+import type { CommandStamper } from "./requests/stamper.ts";
 import type { TailCache } from "./tail_cache.ts";
 import type { WitnessStore } from "./witness_store.ts";
 
@@ -56,7 +56,7 @@ interface WriterParts {
   readonly logTime: LogTime;
   readonly proposals: Proposals;
   readonly witness?: WitnessStore | null;
-  readonly stamper?: Stamper | null;
+  readonly stamper?: CommandStamper | null;
 }
 
 export class LogWriter {

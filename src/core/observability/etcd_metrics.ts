@@ -13,7 +13,7 @@ import {
   type Metric,
   metricCatalogue,
   type MetricReadings,
-  type Sample,
+  type MetricSample,
 } from "./metric_catalogue.ts";
 import type { PeerReadings } from "./node_readings.ts";
 
@@ -37,7 +37,7 @@ const ETCD_ALIASES = {
 /** Produces one sample per peer, labeled with the peer's id in hexadecimal, as in etcd. */
 function perPeerSamples<Key extends keyof PeerReadings>(label: "To" | "From", key: Key): {
   readonly labels: readonly string[];
-  readonly read: (readings: MetricReadings) => readonly Sample<PeerReadings[Key]>[];
+  readonly read: (readings: MetricReadings) => readonly MetricSample<PeerReadings[Key]>[];
 } {
   return {
     labels: [label],

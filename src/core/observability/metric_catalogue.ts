@@ -31,24 +31,24 @@ export interface MetricReadings extends NodeReadings {
   readonly health: HealthVerdict;
 }
 
-export interface Sample<Kind = number> {
+export interface MetricSample<Kind = number> {
   readonly labels: Readonly<Record<string, string>>;
   readonly value: Kind;
 }
 
-interface Explanation {
+interface MetricDescription {
   /** A one-sentence description, used as the Prometheus help text. */
   readonly help: string;
   /** The condition under which an operator should investigate. */
   readonly alert: string;
 }
 
-interface MetricOf<Type, Kind> extends Explanation {
+interface MetricOf<Type, Kind> extends MetricDescription {
   readonly type: Type;
   readonly name: string;
   readonly labels: readonly string[];
   /** Empty if the metric does not apply. */
-  readonly read: (readings: MetricReadings) => readonly Sample<Kind>[];
+  readonly read: (readings: MetricReadings) => readonly MetricSample<Kind>[];
 }
 
 type ValueMetric = MetricOf<"gauge" | "counter", number>;
@@ -146,11 +146,11 @@ export const alarms: readonly Alarm[] = [
   }),
 ];
 
-function unlabeledSamples(value: Value): Sample[] {
+function unlabeledSamples(value: Value): MetricSample[] {
   return value === null ? [] : [{ labels: {}, value: Number(value) }];
 }
 
-interface Reader<Parts extends readonly unknown[]> extends Explanation {
+interface MetricReader<Parts extends readonly unknown[]> extends MetricDescription {
   readonly value: (...parts: Parts) => Value;
 }
 
@@ -167,8 +167,8 @@ function unlabeledMetricBuilder<Part>(
   type: ValueMetric["type"],
   select: (all: MetricReadings) => Part | null,
 ) {
-  return (name: string, { value, ...docs }: Reader<[Part]>): Metric => {
-    const read = (all: MetricReadings): Sample[] => {
+  return (name: string, { value, ...docs }: MetricReader<[Part]>): Metric => {
+    const read = (all: MetricReadings): MetricSample[] => {
       const part = select(all);
       return part === null ? [] : unlabeledSamples(value(part));
     };
@@ -185,7 +185,7 @@ const raftCounter = unlabeledMetricBuilder("counter", ({ raft }) => raft);
 /** A gauge with one sample per peer. */
 function perPeerGauge(
   name: string,
-  { value, ...docs }: Reader<[MetricReadings["status"]["members"][number], MetricReadings]>,
+  { value, ...docs }: MetricReader<[MetricReadings["status"]["members"][number], MetricReadings]>,
 ): Metric {
   const read: ValueMetric["read"] = (readings) =>
     readings.status.members.filter(({ id }) => id !== readings.status.nodeId).flatMap((peer) => {

@@ -8,7 +8,7 @@ import {
   type Metric,
   metricCatalogue,
   type MetricReadings,
-  type Sample,
+  type MetricSample,
 } from "./metric_catalogue.ts";
 import type { DurationReadings } from "./node_readings.ts";
 
@@ -48,7 +48,7 @@ export async function loadPrometheusMetrics(
   };
 }
 
-interface Line extends Sample {
+interface Line extends MetricSample {
   readonly metricName?: string;
 }
 
@@ -60,7 +60,7 @@ function metricLines(metric: Metric, latest: MetricReadings | null): readonly Li
 
 function histogramLines(
   name: string,
-  { labels, value: readings }: Sample<DurationReadings>,
+  { labels, value: readings }: MetricSample<DurationReadings>,
 ): readonly Line[] {
   const bucket = (le: string, value: number): Line => ({
     metricName: `${name}_bucket`,

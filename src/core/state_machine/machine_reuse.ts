@@ -14,13 +14,13 @@ import { beginSnapshot, type VersionArgs } from "./machine_snapshot.ts";
 import { isPersistent } from "./persistent_state_machine.ts";
 import { declaredVersions } from "./versioned_state_machine.ts";
 
-interface Usage {
+interface MachineUsage {
   isInUse: boolean;
   /** Null if the state is too large or the snapshot failed. Absent until the first open succeeds. */
   initialState?: readonly Uint8Array[] | null;
 }
 
-const usages = new WeakMap<HookedStateMachine, Usage>();
+const usages = new WeakMap<HookedStateMachine, MachineUsage>();
 
 const initialStates = new WeakMap<HookedStateMachine, Uint8Array[] | null>();
 
@@ -51,7 +51,7 @@ export async function acquireMachine(
         "would be applied twice. Create one state machine per node",
     );
   }
-  const usage: Usage = earlier ?? { isInUse: true };
+  const usage: MachineUsage = earlier ?? { isInUse: true };
   usage.isInUse = true;
   usages.set(machine, usage);
   const end = (): void => {

@@ -34,7 +34,7 @@ import {
   writePeerMessage,
 } from "../wire/messages/peer_codec.ts";
 import {
-  type Acceptance,
+  type ConnectionAcceptance,
   encodeAppendEntries,
   type Keepalive,
 } from "../wire/messages/peer_hot_codec.ts";
@@ -113,7 +113,7 @@ export class PeerConnection {
   #bytesPerMs = 0;
   #window: SendWindow | null = null;
   /** From the latest keepalive. */
-  acceptance: Acceptance = "open";
+  acceptance: ConnectionAcceptance = "open";
   #hasKeepalives = false;
   #keepaliveMs = 0;
   /** True if a message that expects a response was queued since the last flush. */

@@ -9,7 +9,7 @@ import { InvalidRequestError } from "../../base/errors.ts";
 export type PemContent = "certificate" | "private key";
 
 /** One PEM block, or the contents of a DER file. */
-interface Part {
+interface PemBlock {
   /** The PEM label, such as `EC PRIVATE KEY`. */
   readonly label: string;
   /** The contents in base64, without line breaks. */
@@ -125,7 +125,7 @@ export function decodeText(content: Uint8Array): string {
   return new TextDecoder(encoding).decode(content);
 }
 
-function parsePemBlocks(text: string): Part[] {
+function parsePemBlocks(text: string): PemBlock[] {
   return Array.from(text.matchAll(BLOCK), ([, label = "", body = ""]) => {
     // Legacy keys have header lines, followed by an empty line.
     const headers = /^\s*(?:[\w-]+:.*\r?\n)+\s*\n/.exec(body)?.[0] ?? "";
@@ -137,7 +137,7 @@ function parsePemBlocks(text: string): Part[] {
   });
 }
 
-function derToPemBlock(content: Uint8Array): Part {
+function derToPemBlock(content: Uint8Array): PemBlock {
   const tags = derTags(content);
   const label = DER_FORMS.find(([form]) => form.test(tags))?.[1] ?? "";
   const characters = Array.from(content, (byte) => String.fromCharCode(byte));
@@ -170,7 +170,7 @@ function isBase64(text: string): boolean {
   return text !== "" && text.length % 4 === 0 && /^[A-Za-z0-9+/]+={0,2}$/.test(text);
 }
 
-function formatPemBlock({ label, base64 }: Part): string {
+function formatPemBlock({ label, base64 }: PemBlock): string {
   const name = CERTIFICATE.test(label) ? "CERTIFICATE" : label;
   return `-----BEGIN ${name}-----\n${base64.match(LINE)!.join("\n")}\n-----END ${name}-----\n`;
 }

@@ -25,7 +25,7 @@ import {
   encodePeerMessage,
   type PeerPayload,
 } from "../wire/messages/peer_codec.ts";
-import type { Acceptance } from "../wire/messages/peer_hot_codec.ts";
+import type { ConnectionAcceptance } from "../wire/messages/peer_hot_codec.ts";
 import { PeerLink } from "./peer_link.ts";
 import type {
   InboundConnection,
@@ -44,7 +44,7 @@ const KEEPALIVE_DUE_SHARE = 1 / 8;
 /** After this fraction of the liveness timeout, a timer sends the keepalive. */
 const KEEPALIVE_LATEST_SHARE = 1 / 6;
 
-interface Inbound {
+interface InboundPeerStream {
   readonly stream: ByteStream;
   readonly hasKeepalives: boolean;
   /** The bytes received since the hello. */
@@ -73,7 +73,7 @@ export interface TcpTransportOptions {
   readonly handler: TransportHandler;
   readonly countsOf?: (peer: NodeId) => PeerCounts;
   /** Returns the value that the keepalives report. Default: `open`. */
-  readonly acceptance?: () => Acceptance;
+  readonly acceptance?: () => ConnectionAcceptance;
 }
 
 export class TcpTransport implements Transport {
@@ -81,8 +81,8 @@ export class TcpTransport implements Transport {
   readonly #options: TcpTransportOptions;
   readonly #links = new Map<NodeId, PeerLink>();
   /** The latest connection that each peer dialed. */
-  readonly #inbound = new Map<NodeId, Inbound>();
-  readonly #inboundBulk = new Map<NodeId, Inbound>();
+  readonly #inbound = new Map<NodeId, InboundPeerStream>();
+  readonly #inboundBulk = new Map<NodeId, InboundPeerStream>();
   #keepaliveTimer: TimerHandle | null = null;
   /** The time at which keepalives were last sent. */
   #keepaliveSentAtMs: number;
@@ -138,7 +138,7 @@ export class TcpTransport implements Transport {
   }
 
   /** Returns whether the peer accepts new connections, or null if it is not connected. */
-  acceptanceOf(peer: NodeId): Acceptance | null {
+  acceptanceOf(peer: NodeId): ConnectionAcceptance | null {
     return this.#links.get(peer)?.acceptance ?? null;
   }
 
@@ -161,7 +161,7 @@ export class TcpTransport implements Transport {
   accept(connection: InboundConnection, reply: HelloReply): void {
     const { stream, hello, decoder } = connection;
     const from = hello.nodeId;
-    const inbound: Inbound = {
+    const inbound: InboundPeerStream = {
       stream,
       hasKeepalives: reply.protocol >= KEEPALIVE_PROTOCOL,
       receivedBytes: decoder.bufferedBytes,
@@ -223,7 +223,7 @@ export class TcpTransport implements Transport {
     return new PeerLink({ ...this.#options, unreceivedBytesMax, peer, counts, failed });
   }
 
-  #receiveFrames(from: NodeId, inbound: Inbound, decoder: FrameDecoder): void {
+  #receiveFrames(from: NodeId, inbound: InboundPeerStream, decoder: FrameDecoder): void {
     if (this.#closed || inbound.isReplaced) return;
     try {
       for (let frame = decoder.next(); frame !== null; frame = decoder.next()) {
@@ -278,7 +278,7 @@ export class TcpTransport implements Transport {
   }
 
   /** Sends an early keepalive, so that a peer with a full send window need not wait long. */
-  #scheduleAck(inbound: Inbound): void {
+  #scheduleAck(inbound: InboundPeerStream): void {
     if (inbound.isAckDue) return;
     inbound.isAckDue = true;
     this.#options.runtime.clock.setTimer(() => {
@@ -287,7 +287,7 @@ export class TcpTransport implements Transport {
     }, ACK_MS_MAX);
   }
 
-  #sendKeepalive(inbound: Inbound): void {
+  #sendKeepalive(inbound: InboundPeerStream): void {
     if (!inbound.hasKeepalives) return;
     const { receivedBytes } = inbound;
     inbound.ackedBytes = receivedBytes;
@@ -298,7 +298,7 @@ export class TcpTransport implements Transport {
   }
 }
 
-function endInbound(kind: Map<NodeId, Inbound>, from: NodeId): void {
+function endInbound(kind: Map<NodeId, InboundPeerStream>, from: NodeId): void {
   const old = kind.get(from);
   if (old === undefined) return;
   old.isReplaced = true;

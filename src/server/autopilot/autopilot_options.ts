@@ -28,7 +28,7 @@ export interface PilotedNode {
 }
 
 /** The settings of a node whose id is configured by the operator. */
-export interface NamedStart extends Pick<NodeOptions, "nodeId" | "formation"> {
+export interface ConfiguredIdStart extends Pick<NodeOptions, "nodeId" | "formation"> {
   /** The advertised address. */
   readonly address: Address;
 }
@@ -71,7 +71,7 @@ export interface AutopilotOptions
   /** Null if the node's id and cluster formation are configured explicitly. */
   readonly discovery: DiscoverySettings | null;
   /** Required if `backups` is set and the node does not use discovery. */
-  readonly named?: NamedStart | undefined;
+  readonly named?: ConfiguredIdStart | undefined;
   readonly backups?: BackupOptions | undefined;
   /** The process's command line without `--restore-after`, for advice to the operator. */
   readonly startCommand?: string;

@@ -67,7 +67,7 @@ export function parseEntries(text: string, port: number): Address[] {
   return readEntries(text, port).addresses;
 }
 
-function readEntries(text: string, port: number): Entries {
+function readEntries(text: string, port: number): DiscoveryEntries {
   // Strip the brackets of a JSON array, whose entries are quoted. Other brackets enclose an IPv6
   // address.
   const bare = removeComments(text).replace(/^(\s*)\[(\s*(?:["'][^]*)?)\]\s*$/, "$1$2");
@@ -87,7 +87,7 @@ function readEntries(text: string, port: number): Entries {
   });
 }
 
-interface Entries {
+interface DiscoveryEntries {
   readonly addresses: Address[];
   readonly absoluteNames: readonly string[];
 }

@@ -28,7 +28,7 @@ export interface LostIdFacts extends Pick<DiscoverySettings, "joinsAs" | "replac
 }
 
 /** The members that the damaged directory may have belonged to. */
-export interface Candidates {
+export interface CandidateMembers {
   /** The unreachable members. At most one of them is a voter. */
   readonly unreachableMembers: readonly StatusMember[];
   /** The member whose id this node takes again. Null if the node must request a new id. */
@@ -37,7 +37,7 @@ export interface Candidates {
 }
 
 /** Returns the reason to wait if the member cannot be determined yet. */
-export function findLostIdCandidates(facts: LostIdFacts): Candidates | string {
+export function findLostIdCandidates(facts: LostIdFacts): CandidateMembers | string {
   const { address, leader, outcomes, joinsAs, replaceAfterMs } = facts;
   const { clusterId, members, configurationIndex, witness } = leader;
   const { promotions, drained, spares = [] } = leader;

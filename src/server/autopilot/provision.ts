@@ -28,7 +28,7 @@ import { hasAutomaticRestoreMark } from "../../core/storage/repair/restore_direc
 import { FORMAT_MIN, MachineKind, type NodeId } from "../../base/types.ts";
 import type { Identity } from "../../core/wire/messages/storage_codec.ts";
 import { isOtherKind } from "../startup/decide_kind.ts";
-import type { AutopilotOptions, NamedStart } from "./autopilot_options.ts";
+import type { AutopilotOptions, ConfiguredIdStart } from "./autopilot_options.ts";
 import { StartupLoop, type StartupOutcome } from "./startup_loop.ts";
 
 /**
@@ -66,7 +66,7 @@ export async function provisionByDiscovery(options: AutopilotOptions): Promise<v
  */
 export async function provisionWithFixedId(
   options: AutopilotOptions,
-  { nodeId, formation }: NamedStart,
+  { nodeId, formation }: ConfiguredIdStart,
 ): Promise<ClusterFormation | null> {
   const { runtime, dataPath, clusterName, logger } = options;
   // The other formations never create a cluster, so they need no startup loop.

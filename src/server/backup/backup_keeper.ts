@@ -36,7 +36,7 @@ import {
   type TakenBackup,
 } from "./take_backup.ts";
 
-export interface KeeperOptions {
+export interface BackupKeeperOptions {
   readonly runtime: Pick<Runtime, "clock" | "random">;
   readonly destination: Destination;
   readonly everyMs: number;
@@ -50,7 +50,10 @@ export interface KeeperOptions {
   readonly onBackup?: (backup: TakenBackup) => void;
 }
 
-type Attempt = Omit<Parameters<typeof takeBackup>[1], "runtime" | "prune" | "onPruneSkipped">;
+type BackupAttemptOptions = Omit<
+  Parameters<typeof takeBackup>[1],
+  "runtime" | "prune" | "onPruneSkipped"
+>;
 
 /** The minimum time before a due backup counts as late. This leaves time for an election. */
 const GRACE_MS_MIN = 5_000;
@@ -64,7 +67,7 @@ const TAKEOVER_MS_MAX = 60_000;
 const RETENTION_IGNORED = "The retention rule is ignored";
 
 export class BackupKeeper {
-  readonly #options: KeeperOptions;
+  readonly #options: BackupKeeperOptions;
   /** The cluster's newest verified backup, as of the last listing or write. */
   #lastBackup: Backup | null = null;
   /** When the pending backup became due, by the monotonic clock. Null if no backup is due. */
@@ -83,7 +86,7 @@ export class BackupKeeper {
   /** The end of the wait for the previous leader's backup, by the monotonic clock. */
   #takeoverAtMs = 0;
 
-  constructor(options: KeeperOptions) {
+  constructor(options: BackupKeeperOptions) {
     this.#options = options;
   }
 
@@ -231,7 +234,7 @@ export class BackupKeeper {
     this.#nextAttemptMs = clock.nowMs() + pauseMs;
   }
 
-  async #write(io: DestinationIo, attempt: Attempt): Promise<void> {
+  async #write(io: DestinationIo, attempt: BackupAttemptOptions): Promise<void> {
     const { runtime, destination, logger, everyMs, onBackup } = this.#options;
     const reason = this.#lastBackup === null
       ? "first backup of this cluster at the destination"
@@ -264,7 +267,7 @@ export class BackupKeeper {
     });
   }
 
-  async #prune(io: DestinationIo, attempt: Attempt): Promise<void> {
+  async #prune(io: DestinationIo, attempt: BackupAttemptOptions): Promise<void> {
     const { runtime, destination, keep, logger, everyMs } = this.#options;
     const { clusterName, clusterId } = attempt.source;
     const gone = new Map<string, string[]>();

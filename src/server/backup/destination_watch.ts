@@ -14,7 +14,7 @@ import { pause } from "../../base/runtime/pause.ts";
 import type { ClusterId, Index } from "../../base/types.ts";
 import type { Note } from "../../core/wire/messages/note_codes.ts";
 import { emptyStartAdvice, foreignBackupAdvice, retiredAdvice } from "./backup_advice.ts";
-import { errorWithFix, type KeeperOptions } from "./backup_keeper.ts";
+import { type BackupKeeperOptions, errorWithFix } from "./backup_keeper.ts";
 import { type Backup, clusterFilePrefix } from "./backup_names.ts";
 import type { DestinationIo } from "./destination.ts";
 import { readHistories, readRecordedMembers, ScanCache } from "./destination_survey.ts";
@@ -29,8 +29,8 @@ import {
   outrankingHistories,
 } from "./histories.ts";
 import {
+  type ClusterLineage,
   encodeRecord,
-  type Lineage,
   type MembershipRecord,
   parseRecordName,
   recordFileName,
@@ -51,7 +51,7 @@ const BUSY_POLL_MS = 2_000;
  */
 const EVIDENCE_MS = BACKUP_POLL_MS + 3 * BUSY_POLL_MS;
 
-export interface WatchOptions extends RestoreCheckOptions, Pick<KeeperOptions, "everyMs"> {
+export interface WatchOptions extends RestoreCheckOptions, Pick<BackupKeeperOptions, "everyMs"> {
   /** True if `--new` was given. */
   readonly allowNew: boolean;
 }
@@ -68,7 +68,7 @@ export class DestinationWatch {
    * The last known lineage. It is cached in case a different file system is mounted at the
    * destination.
    */
-  #lineage: Lineage | null = null;
+  #lineage: ClusterLineage | null = null;
   /** When each other cluster's newest file appeared, by the monotonic clock. */
   readonly #lastWriteSeenAtMs = new Map<ClusterId, number>();
   #otherClusters: readonly Omit<ClusterAtDestination, "isWriting">[] = [];
@@ -280,7 +280,7 @@ export class DestinationWatch {
     await this.#writeMembershipRecord(record);
   }
 
-  #firstLineage(): Lineage {
+  #firstLineage(): ClusterLineage {
     const { cluster: { clusterId }, formerClusterIds } = this.#node;
     const known = this.#lineage;
     const sources = formerClusterIds.length > 0 ? formerClusterIds : known?.sources ?? [];
@@ -289,7 +289,7 @@ export class DestinationWatch {
     return firstLineage({ clusterId, origin, sinceMs, sources }, this.#histories);
   }
 
-  #inferClusterOrigin(hasSources: boolean): Lineage["origin"] {
+  #inferClusterOrigin(hasSources: boolean): ClusterLineage["origin"] {
     const own = this.#ownHistory;
     const hasBackups = own?.backups.some(({ isVerified }) => isVerified) ?? false;
     const known = this.#lineage?.origin;

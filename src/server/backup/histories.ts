@@ -15,7 +15,12 @@
  */
 import type { ClusterId, Index } from "../../base/types.ts";
 import { type Backup, latestVerifiedBackup } from "./backup_names.ts";
-import type { Lineage, MembershipRecord, RecordName, WritePosition } from "./membership_record.ts";
+import type {
+  ClusterLineage,
+  MembershipRecord,
+  RecordName,
+  WritePosition,
+} from "./membership_record.ts";
 
 export interface History {
   readonly clusterId: ClusterId;
@@ -35,7 +40,7 @@ export type LatestBackup =
   /** An operator must retire all but one of these competing clusters. */
   | { readonly kind: "ambiguous"; readonly clusterIds: readonly ClusterId[] };
 
-export interface Resolution {
+export interface ResolvedHistory {
   readonly latest: LatestBackup;
   /** The clusters that are not superseded, and the cluster that wrote the latest backup. */
   readonly currentIds: readonly ClusterId[];
@@ -43,7 +48,7 @@ export interface Resolution {
 
 export interface ClusterStart {
   readonly clusterId: ClusterId;
-  readonly origin: Lineage["origin"];
+  readonly origin: ClusterLineage["origin"];
   readonly sinceMs: number;
   readonly sources: readonly ClusterId[];
 }
@@ -63,7 +68,7 @@ export function outrankingHistories(history: History, all: readonly History[]): 
   return recordFiles.at(-1)?.isHeld ? others.filter(({ backups }) => backups.length > 0) : [];
 }
 
-export function resolveHistories(all: readonly History[]): Resolution {
+export function resolveHistories(all: readonly History[]): ResolvedHistory {
   const counted = all.filter(({ isRetired }) => !isRetired);
   const free = counted.filter((one) => outrankingHistories(one, all).length === 0);
   // If only held clusters have backups, ignore rule 2. Otherwise two clusters that yield to each
@@ -97,13 +102,16 @@ export function resolveHistories(all: readonly History[]): Resolution {
 }
 
 /** Computes the lineage for a cluster's first membership record. */
-export function firstLineage(start: ClusterStart, all: readonly History[]): Lineage {
+export function firstLineage(start: ClusterStart, all: readonly History[]): ClusterLineage {
   const { clusterId, origin, sinceMs, sources } = start;
   const own = all.find((one) => one.clusterId === clusterId);
   const others = unrelatedHistories(clusterId, all);
   const { currentIds } = resolveHistories(all.filter((one) => one !== own));
   const isCurrent = (one: History): boolean => currentIds.includes(one.clusterId);
-  const lineage = (superseded: readonly History[], yieldsTo: readonly ClusterId[]): Lineage => {
+  const lineage = (
+    superseded: readonly History[],
+    yieldsTo: readonly ClusterId[],
+  ): ClusterLineage => {
     return { origin, sinceMs, sources, supersedes: superseded.map(lastWritePosition), yieldsTo };
   };
   if (origin === "new" || others.every(({ backups }) => backups.length === 0)) {
@@ -148,7 +156,11 @@ export function rivalsOfRestore(
  * If the cluster started empty, older backups that were copied to the destination later also take
  * precedence over its own backups.
  */
-export function nextLineage(own: History, lineage: Lineage, all: readonly History[]): Lineage {
+export function nextLineage(
+  own: History,
+  lineage: ClusterLineage,
+  all: readonly History[],
+): ClusterLineage {
   if (lineage.origin !== "empty") return lineage;
   const known = [...lineage.yieldsTo, ...lineage.supersedes.map(({ clusterId }) => clusterId)];
   const found = unrelatedHistories(own.clusterId, all).filter(({ clusterId, backups }) =>

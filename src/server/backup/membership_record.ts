@@ -35,7 +35,7 @@ export interface WritePosition {
 }
 
 /** How a cluster relates to the other clusters with the same name at one destination. */
-export interface Lineage {
+export interface ClusterLineage {
   /**
    * How the cluster started: `empty` without data, `new` without data and with `--new`, or
    * `restored` by a restore or recovery. `existing` means that it had backups at the destination
@@ -59,7 +59,7 @@ export interface MembershipRecord {
   readonly members: readonly RecordedMember[];
   /** The difference between the cluster's revisions and its log indexes. Omitted if 0. */
   readonly revisionOffset?: Index;
-  readonly lineage: Lineage;
+  readonly lineage: ClusterLineage;
 }
 
 export interface RecordName {

@@ -41,7 +41,7 @@ export interface S3Call {
   readonly signal: AbortSignal | null;
 }
 
-interface Failure {
+interface S3AttemptFailure {
   readonly error: Error;
   /** Null unless the server is throttling requests. 0 if the server sent no Retry-After header. */
   readonly retryAfterMs: number | null;
@@ -92,7 +92,7 @@ export class S3Client {
     }
   }
 
-  async #attempt(call: S3Call, unsigned: HeaderValues): Promise<S3Response | Failure> {
+  async #attempt(call: S3Call, unsigned: HeaderValues): Promise<S3Response | S3AttemptFailure> {
     const { clock, proxy } = this.#options;
     const { method, body = null, range, signal } = call;
     const credentials = await this.#options.credentials();

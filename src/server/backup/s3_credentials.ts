@@ -62,7 +62,7 @@ const SECRET = "RAFT_S3_SECRET_ACCESS_KEY";
 const NO_SECTION = "";
 
 /** A variable name in the `RAFT_S3_*` form, and its value. */
-type Assignment = readonly [name: string, value: string];
+type VariableAssignment = readonly [name: string, value: string];
 
 /**
  * If several profiles have an access key id, `[default]` is used. Values from different named
@@ -94,8 +94,8 @@ export function parseCredentials(text: string, path: string): S3Credentials {
   );
 }
 
-function readProfiles(text: string): Map<string, Assignment[]> {
-  let current: Assignment[] = [];
+function readProfiles(text: string): Map<string, VariableAssignment[]> {
+  let current: VariableAssignment[] = [];
   const profiles = new Map([[NO_SECTION, current]]);
   for (const line of text.split(/[\r\n]/).map((line) => line.trim())) {
     const header = SECTION.exec(line)?.[1];

@@ -39,7 +39,7 @@ export function s3Destination(options: S3IoOptions): Destination {
   return { name: options.name, open: (signal) => new S3Io(client, options, signal) };
 }
 
-interface Listing {
+interface S3ListRequest {
   readonly query: Readonly<Record<string, string>>;
   /** The XML elements that enclose a page (`rootElement`) and each entry (`itemElement`). */
   readonly rootElement: string;
@@ -168,7 +168,7 @@ class S3Io implements DestinationIo {
   }
 
   async #listAllItems(
-    { query, rootElement, itemElement, nextPageMarkers }: Listing,
+    { query, rootElement, itemElement, nextPageMarkers }: S3ListRequest,
   ): Promise<string[]> {
     const items: string[] = [];
     let from: Record<string, string> = {};

@@ -16,7 +16,7 @@ export interface FailedRequest {
   readonly bodyBytes: number;
 }
 
-export interface Rejection {
+export interface S3Rejection {
   readonly status: number;
   /** Empty if the body is not an S3 error document. */
   readonly code: string;
@@ -36,12 +36,12 @@ const RENEW_FIX = "renew the credentials in the --s3-credentials file, or set ne
 
 export const RANGE_FIX = "the S3 server and any proxy in front of it must support Range requests";
 
-export function isThrottled({ status, code }: Rejection): boolean {
+export function isThrottled({ status, code }: S3Rejection): boolean {
   return status === 503 || status === 429 || code === "SlowDown";
 }
 
 /** Returns a `NetworkError` if a retry may succeed. */
-export function rejectionError(rejection: Rejection, request: FailedRequest): RaftError {
+export function rejectionError(rejection: S3Rejection, request: FailedRequest): RaftError {
   const { status, code, summary } = rejection;
   const message = `The S3 server at ${describeHostAndProxy(request)} returned ${summary}`;
   if (status === 507 || /Quota|Full/.test(code)) {
@@ -93,7 +93,7 @@ export function unreachableError(
   );
 }
 
-function fixesForRejection(rejection: Rejection, { proxy, bodyBytes }: FailedRequest): string[] {
+function fixesForRejection(rejection: S3Rejection, { proxy, bodyBytes }: FailedRequest): string[] {
   const { status, code } = rejection;
   if (EXPIRED_CODES.includes(code)) return [`the session token has expired: ${RENEW_FIX}`];
   if (code === "InvalidToken") return [`the session token is invalid: ${RENEW_FIX}`];

@@ -62,7 +62,7 @@ export interface TakenBackup extends Backup {
   readonly checksum: string;
 }
 
-interface TakeOptions {
+interface TakeBackupOptions {
   readonly runtime: Pick<Runtime, "clock" | "random">;
   readonly source: BackupSource;
   /** The existing backups with this cluster name, oldest first. */
@@ -92,7 +92,7 @@ interface SnapshotStream extends Pick<OpenedSnapshot, "index" | "totalBytes"> {
  */
 export async function takeBackup(
   io: DestinationIo,
-  takeOptions: TakeOptions,
+  takeOptions: TakeBackupOptions,
 ): Promise<TakenBackup> {
   const { runtime, source, signal, prune } = takeOptions;
   const timeMs = Math.floor(runtime.clock.wallMs());
@@ -141,7 +141,7 @@ async function writeBackup(
   io: DestinationIo,
   stream: SnapshotStream,
   { takeOptions, timeMs, close }: {
-    takeOptions: TakeOptions;
+    takeOptions: TakeBackupOptions;
     timeMs: number;
     close: OpenedSnapshot["close"];
   },

@@ -46,7 +46,7 @@ export interface ClusterAccess {
   readonly clientName: string | undefined;
 }
 
-export interface Failure {
+export interface RequestFailure {
   /** The last error. Null if the request timed out before any attempt had failed. */
   readonly error: RaftError | null;
   readonly isTimeout: boolean;
@@ -66,12 +66,12 @@ export interface GatewayProtocol<Caller> {
   readonly waitsIfTooStale: boolean;
   onApplied(caller: Caller, outcome: ProposalOutcome, attempts: CommandAttempts): void;
   onQueryResult(caller: Caller, outcome: QueryOutcome<Uint8Array>): void;
-  failed(caller: Caller, failure: Failure): void;
+  failed(caller: Caller, failure: RequestFailure): void;
   /** True if the caller has stopped waiting. The request is then not retried. */
   isGone?(caller: Caller): boolean;
 }
 
-interface Pending<Caller> {
+interface PendingRequest<Caller> {
   readonly caller: Caller;
   /** An encoded command or query, or a function that makes one attempt. */
   readonly request: Uint8Array | ((correlationId: number) => void);
@@ -90,7 +90,7 @@ export class RetryLoop<Caller> implements ProposalSink, QuerySink {
   readonly #access: ClusterAccess;
   readonly #protocol: GatewayProtocol<Caller>;
   /** In the order in which the requests started, which is also the order of their deadlines. */
-  readonly #pending = new RequestWindow<Pending<Caller>>();
+  readonly #pending = new RequestWindow<PendingRequest<Caller>>();
   readonly #timeoutTicks: number;
   #tickCount = 0;
   #tickTimer: TimerHandle | null = null;
@@ -168,7 +168,7 @@ export class RetryLoop<Caller> implements ProposalSink, QuerySink {
   }
 
   #startRequest(
-    request: Pending<Caller>["request"],
+    request: PendingRequest<Caller>["request"],
     attempts: CommandAttempts | null,
     freshness: QueryFreshness | null,
     caller: Caller,
@@ -176,7 +176,7 @@ export class RetryLoop<Caller> implements ProposalSink, QuerySink {
     const correlationId = this.#pending.nextId;
     // A tick that has already begun does not count.
     const deadlineTick = this.#tickCount + this.#timeoutTicks + (this.#tickTimer === null ? 0 : 1);
-    const pending: Pending<Caller> = {
+    const pending: PendingRequest<Caller> = {
       caller,
       request,
       attempts,
@@ -190,7 +190,7 @@ export class RetryLoop<Caller> implements ProposalSink, QuerySink {
     this.#attempt(correlationId, pending);
   }
 
-  #attempt(correlationId: number, pending: Pending<Caller>): void {
+  #attempt(correlationId: number, pending: PendingRequest<Caller>): void {
     const { request, attempts, freshness, lastError } = pending;
     const { requests, forwarder, commandIds } = this.#access;
     pending.isInFlight = true;
@@ -205,7 +205,7 @@ export class RetryLoop<Caller> implements ProposalSink, QuerySink {
     forwarder.proposeTo(attempts.id!, request, this, correlationId);
   }
 
-  #mayRetry({ attempts }: Pending<Caller>, error: RaftError): boolean {
+  #mayRetry({ attempts }: PendingRequest<Caller>, error: RaftError): boolean {
     const isForwarded = error instanceof ForwardedError;
     const code = isForwarded ? error.answer.code : errorCodeOf(error);
     const logTimeMs = this.#logTimeOf(error);
@@ -249,7 +249,7 @@ export class RetryLoop<Caller> implements ProposalSink, QuerySink {
   }
 
   /** Returns null for a late result of a request that has already failed. */
-  #succeed(correlationId: number): Pending<Caller> | null {
+  #succeed(correlationId: number): PendingRequest<Caller> | null {
     this.#retryDelayMs = RETRY_MS;
     return this.#pending.take(correlationId);
   }

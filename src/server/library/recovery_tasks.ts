@@ -19,7 +19,11 @@ import type { Runtime } from "../../base/runtime/runtime.ts";
 import { knownOptions } from "../../client/known_options.ts";
 import { checkFileAccess } from "../../core/storage/directory/foreign_files.ts";
 import { recoverDirectory } from "../../core/storage/repair/recover_directory.ts";
-import { planRecovery, readSurvivor, type Survivor } from "../../core/storage/repair/survivors.ts";
+import {
+  planRecovery,
+  readSurvivor,
+  type SurvivingDirectory,
+} from "../../core/storage/repair/survivors.ts";
 import { openLocation } from "../backup/backup_location.ts";
 import { type BackupSelection, chooseBackup, selectBackups } from "../backup/choose_backup.ts";
 import type { Destination } from "../backup/destination.ts";
@@ -112,7 +116,7 @@ export async function plan(
   checkList("dataPaths", dataPaths);
   reportUnknownOptions(options, PLAN);
   const runtime = await (options.runtime ?? detectRuntime());
-  const survivors: Survivor[] = [];
+  const survivors: SurvivingDirectory[] = [];
   for (const path of dataPaths) {
     checkText("a data path", path);
     const survivor = await readSurvivor(runtime, path);
@@ -133,7 +137,7 @@ export async function plan(
   };
 }
 
-function checkComparable(one: Survivor, other: Survivor): void {
+function checkComparable(one: SurvivingDirectory, other: SurvivingDirectory): void {
   const reason = one.identity.clusterId !== other.identity.clusterId
     ? "they belong to different clusters"
     : one.identity.nodeId === other.identity.nodeId && `both belong to node ${one.identity.nodeId}`;

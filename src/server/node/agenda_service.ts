@@ -17,7 +17,7 @@ import type { DriverLoop } from "../../core/driver/driver_loop.ts";
 
 const DATE_CHECK_MS = 1_000;
 
-interface Runners {
+interface AgendaRunners {
   readonly term: Term;
   readonly timers: TimerRunner;
   readonly effects: EffectRunner;
@@ -29,7 +29,7 @@ export class AgendaService {
   readonly #deps: Deps;
   readonly #agenda: MachineAgenda;
   readonly #requestIds: RequestIds;
-  #runners: Runners | null = null;
+  #runners: AgendaRunners | null = null;
   readonly #detachedCallbacks: (() => void)[] = [];
   #wake: () => void = () => {};
   #isClosed = false;

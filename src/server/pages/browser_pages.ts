@@ -46,7 +46,7 @@ export interface BrowserPagesOptions {
 }
 
 /** Overrides for the view fields that a client may not see. */
-type Withheld = Partial<Pick<LiveView, "events" | "changes" | "refusal" | "takesToken">>;
+type RedactedViewFields = Partial<Pick<LiveView, "events" | "changes" | "refusal" | "takesToken">>;
 
 const KEYS_REFUSED = "The access rules do not allow this certificate to read all keys";
 const TOKEN_REFUSED = `The access rules do not allow "${TOKEN_NAME}" to read all keys`;
@@ -104,7 +104,7 @@ export class BrowserPages {
     const seen = Number(new URLSearchParams(request.query).get("after"));
     const view = await this.#options.view(isTrusted, seen) ??
       startingView(clock.wallMs(), this.#options.waitReason?.() ?? STARTING);
-    const withheld: Withheld = !isTrusted
+    const withheld: RedactedViewFields = !isTrusted
       ? {
         events: null,
         changes: null,
@@ -116,7 +116,7 @@ export class BrowserPages {
   }
 
   /** Serializes a view once for all clients that have the same access. */
-  #serializeView(view: LiveView, withheld: Withheld): string {
+  #serializeView(view: LiveView, withheld: RedactedViewFields): string {
     if (view !== this.#cachedView) this.#jsonByAudience.clear();
     this.#cachedView = view;
     const audience = JSON.stringify(withheld);
@@ -125,7 +125,7 @@ export class BrowserPages {
     return text;
   }
 
-  async #withheldChanges(view: LiveView, request: PageRequest): Promise<Withheld> {
+  async #withheldChanges(view: LiveView, request: PageRequest): Promise<RedactedViewFields> {
     if (view.changes === null) return {};
     const { guard } = this.#options;
     const viewer = await authenticateViewer(request, guard);

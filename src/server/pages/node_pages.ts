@@ -11,7 +11,7 @@
  * @module
  */
 import { witnessFields, witnessFromStatuses } from "../../client/administration/witness_view.ts";
-import type { Presence } from "../../client/health/cluster_state.ts";
+import type { MemberPresence } from "../../client/health/cluster_state.ts";
 import { assessFromNode } from "../../client/health/verdict.ts";
 import { type HttpResponse, TEXT_TYPE } from "../gateways/http/calls.ts";
 import { MetricsPage } from "../gateways/metrics_page.ts";
@@ -189,7 +189,7 @@ interface MemberDocument {
   readonly promotion: boolean;
   readonly snapshotIndex: number | null;
   readonly applyLag: number | null;
-  readonly presence: Presence;
+  readonly presence: MemberPresence;
   readonly witness?: true;
   readonly spare?: true;
 }

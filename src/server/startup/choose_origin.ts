@@ -9,12 +9,12 @@ import type { StartupReason } from "./startup_decision.ts";
 import type { BackupFacts, BackupListing, StartupFacts } from "./startup_facts.ts";
 
 /** The initial data of a new cluster. */
-export type Origin = "empty" | "backup";
+export type ClusterOrigin = "empty" | "backup";
 
 /** Returns the origin, or the reason why the backup destination prevents creating a cluster. */
 export function chooseOrigin(
   { options, backups }: Pick<StartupFacts, "options" | "backups">,
-): Origin | StartupReason {
+): ClusterOrigin | StartupReason {
   if (backups === null) return "empty";
   const { restoreLatest, allowNew, listing } = backups;
   const { formation, clusterName } = options;
@@ -36,7 +36,7 @@ export function chooseOrigin(
 export function originOfRestore(
   latest: (BackupListing & { readonly kind: "listed" })["latest"],
   { allowNew }: Pick<BackupFacts, "allowNew">,
-): Origin | StartupReason {
+): ClusterOrigin | StartupReason {
   if (latest === "none") return allowNew ? "empty" : { code: "no_backup" };
   if (latest === "backup") return "backup";
   return { code: latest === "unusable" ? "backups_unusable" : "backups_ambiguous" };

@@ -20,7 +20,7 @@
  */
 import { isDrillId } from "../../base/drill_id.ts";
 import { type ClusterId, MachineKind } from "../../base/types.ts";
-import { chooseOrigin, type Origin } from "./choose_origin.ts";
+import { chooseOrigin, type ClusterOrigin } from "./choose_origin.ts";
 import { deriveClusterId, discoveredClusterId } from "./cluster_id.ts";
 import { agreeOnMembers, completeAgreement } from "./discovered_members.ts";
 import { chooseClusterCreator } from "./listed_creator.ts";
@@ -183,7 +183,7 @@ function isIgnoredByOperator({ source }: Probe, { backups }: EmptyNodeFacts): bo
   return backups.restoreAfterMs === 0 || requiresEmptyCluster(backups);
 }
 
-function findUntrusted(facts: EmptyNodeFacts, origin: Origin): StartupReason | null {
+function findUntrusted(facts: EmptyNodeFacts, origin: ClusterOrigin): StartupReason | null {
   const isListed = bootstrapsFromPeerList(facts, origin);
   for (const probe of facts.probes) {
     const { address, source, result } = probe;
@@ -199,7 +199,7 @@ function findUntrusted(facts: EmptyNodeFacts, origin: Origin): StartupReason | n
  * may be replaced only by restoring a backup from its own history. A drill has no backups of its
  * own, and may be replaced by another drill.
  */
-function findLostCluster(facts: EmptyNodeFacts, origin: Origin): StartupReason | null {
+function findLostCluster(facts: EmptyNodeFacts, origin: ClusterOrigin): StartupReason | null {
   const { options, directory: { own }, probes, backups } = facts;
   if (bootstrapsFromPeerList(facts, origin)) return null;
   const witnessed = probes.flatMap((probe): SeenCluster[] => {
@@ -220,7 +220,7 @@ function findLostCluster(facts: EmptyNodeFacts, origin: Origin): StartupReason |
 }
 
 /** An address that does not respond may belong to a member that has data. */
-function findUnreachable(facts: EmptyNodeFacts, origin: Origin): StartupReason | null {
+function findUnreachable(facts: EmptyNodeFacts, origin: ClusterOrigin): StartupReason | null {
   const { probes, backups } = facts;
   const isListed = bootstrapsFromPeerList(facts, origin);
   const addresses = [];
@@ -256,7 +256,7 @@ function isCurrentMember({ address }: Probe, { backups }: EmptyNodeFacts): boole
  */
 function bootstrapsFromPeerList(
   { options, probes, backups }: EmptyNodeFacts,
-  origin: Origin,
+  origin: ClusterOrigin,
 ): boolean {
   const { formation, clusterName } = options;
   if (formation.kind !== "peers" || origin !== "empty") return false;

@@ -23,18 +23,18 @@ import {
   SPARE_FORMAT,
 } from "../../base/types.ts";
 import type { BootstrapState } from "../../core/wire/messages/bootstrap_state.ts";
-import type { Origin } from "./choose_origin.ts";
+import type { ClusterOrigin } from "./choose_origin.ts";
 import { type StartupDecision, type StartupReason, wait } from "./startup_decision.ts";
 import type { EmptyNodeFacts, Probe } from "./startup_facts.ts";
 
 /** Another node with an empty data directory. */
-interface Peer extends BootstrapState {
+interface UninitializedPeer extends BootstrapState {
   readonly address: Address;
   readonly isConfigured: boolean;
 }
 
-interface Plan {
-  readonly origin: Origin;
+interface BootstrapPlan {
+  readonly origin: ClusterOrigin;
   readonly address: Address;
   readonly expect: number;
 }
@@ -43,7 +43,7 @@ interface Plan {
  * Returns this node's next step in the agreement. The caller must have checked that no cluster is
  * running and that there is no other reason to wait.
  */
-export function agreeOnMembers(facts: EmptyNodeFacts, plan: Plan): StartupDecision {
+export function agreeOnMembers(facts: EmptyNodeFacts, plan: BootstrapPlan): StartupDecision {
   const { directory: { own }, probes } = facts;
   if (own.isWritten) {
     // A commitment to restore cannot be completed if the backup is gone. A commitment to start
@@ -83,7 +83,7 @@ export function completeAgreement(facts: EmptyNodeFacts): StartupDecision {
 function waitReasonFromProbe(
   { address, result }: Probe,
   own: BootstrapState,
-  plan: Plan,
+  plan: BootstrapPlan,
 ): StartupReason | null {
   if (result.kind === "other_name") {
     return { code: "other_name", address, clusterName: result.clusterName };
@@ -99,7 +99,7 @@ function waitReasonFromProbe(
   return seesBackup ? { code: "backups_differ", address } : null;
 }
 
-function proposeInitialMembers(facts: EmptyNodeFacts, plan: Plan): StartupDecision {
+function proposeInitialMembers(facts: EmptyNodeFacts, plan: BootstrapPlan): StartupDecision {
   const { own } = facts.directory;
   const restores = plan.origin === "backup";
   const peers = emptyPeers(facts);
@@ -136,9 +136,9 @@ function proposeInitialMembers(facts: EmptyNodeFacts, plan: Plan): StartupDecisi
  * Returns the list that other nodes have committed to, or null if there is none. Prefers a list
  * whose members have not committed to a different list.
  */
-function committedMemberList(peers: readonly Peer[]): readonly Member[] | null {
+function committedMemberList(peers: readonly UninitializedPeer[]): readonly Member[] | null {
   const committed = peers.filter(({ isWritten }) => isWritten);
-  const canComplete = ({ founders }: Peer): boolean =>
+  const canComplete = ({ founders }: UninitializedPeer): boolean =>
     committed.every((other) =>
       isSameMembers(other.founders, founders) || !includesInstance(founders, other.instanceId)
     );
@@ -147,7 +147,9 @@ function committedMemberList(peers: readonly Peer[]): readonly Member[] | null {
 
 function chooseMembers(
   { directory: { own }, probes }: EmptyNodeFacts,
-  { origin, address, expect, peers }: Plan & { readonly peers: readonly Peer[] },
+  { origin, address, expect, peers }: BootstrapPlan & {
+    readonly peers: readonly UninitializedPeer[];
+  },
 ): readonly Member[] | StartupReason {
   const configured = probes.filter(({ source, result }) =>
     source === "configured" && result.kind !== "self"
@@ -172,8 +174,8 @@ function chooseMembers(
 }
 
 /** Returns the other empty nodes. A node that responds at several addresses is listed once. */
-function emptyPeers({ probes, directory: { own } }: EmptyNodeFacts): Peer[] {
-  const peers = new Map<InstanceId, Peer>();
+function emptyPeers({ probes, directory: { own } }: EmptyNodeFacts): UninitializedPeer[] {
+  const peers = new Map<InstanceId, UninitializedPeer>();
   for (const { source, result } of probes) {
     if (result.kind !== "empty" || result.nodeId !== ANY_ID) continue;
     const { instanceId } = result.state;
@@ -185,7 +187,7 @@ function emptyPeers({ probes, directory: { own } }: EmptyNodeFacts): Peer[] {
 }
 
 /** Returns the members in this node's proposal that do not yet propose the same list and origin. */
-function membersNotYetAgreed(own: BootstrapState, peers: readonly Peer[]): Member[] {
+function membersNotYetAgreed(own: BootstrapState, peers: readonly UninitializedPeer[]): Member[] {
   const agrees = ({ instanceId }: Member): boolean =>
     instanceId === own.instanceId ||
     peers.some((peer) =>

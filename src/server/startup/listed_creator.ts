@@ -10,7 +10,7 @@
  * @module
  */
 import { type Address, ANY_ID, type InstanceId, type NodeId } from "../../base/types.ts";
-import type { Origin } from "./choose_origin.ts";
+import type { ClusterOrigin } from "./choose_origin.ts";
 import { type StartupDecision, wait } from "./startup_decision.ts";
 import type { EmptyNodeFacts } from "./startup_facts.ts";
 
@@ -20,7 +20,7 @@ import type { EmptyNodeFacts } from "./startup_facts.ts";
  */
 export function chooseClusterCreator(
   facts: EmptyNodeFacts,
-  { origin, address }: { readonly origin: Origin; readonly address: Address },
+  { origin, address }: { readonly origin: ClusterOrigin; readonly address: Address },
 ): StartupDecision {
   const { options: { nodeId, formation }, directory: { own }, probes } = facts;
   const restores = origin === "backup";

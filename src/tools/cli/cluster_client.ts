@@ -36,7 +36,7 @@ export interface Cluster extends Pick<RaftClient, ClientOperation> {
   readonly keyValue: KeyValueAccess;
 }
 
-export interface Connection {
+export interface ConnectionSettings {
   readonly endpoints: readonly Address[];
   /** Selects the cluster if nodes of several clusters share a port. */
   readonly clusterName?: string;
@@ -48,7 +48,7 @@ export interface Connection {
   readonly tls?: TlsFiles | undefined;
 }
 
-export interface ConnectOptions extends Connection {
+export interface ConnectOptions extends ConnectionSettings {
   /** With `tls`, this must be a complete `Runtime`. */
   readonly runtime: DialingRuntime;
 }

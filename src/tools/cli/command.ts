@@ -13,7 +13,7 @@ import {
 } from "../../core/config/settings.ts";
 import type { HostProcess } from "../../base/runtime/process.ts";
 import type { Runtime } from "../../base/runtime/runtime.ts";
-import type { Cluster, Connection } from "./cluster_client.ts";
+import type { Cluster, ConnectionSettings } from "./cluster_client.ts";
 import type { ConfigurationFile, ResolvedField } from "./settings/resolve_settings.ts";
 import type { ItemPrinter } from "./format/item_printer.ts";
 import type { JsonObject } from "./format/json.ts";
@@ -111,7 +111,7 @@ export interface CommandContext {
   readonly signal: AbortSignal;
   runtime(): Promise<Runtime>;
   /** For commands that open their own connections. */
-  readonly connection: Connection;
+  readonly connection: ConnectionSettings;
   /** The client is opened on first use and closed after the command finishes. */
   cluster(): Promise<Cluster>;
   /** Returns 0 after the deadline. Time spent loading code does not count. */

@@ -13,7 +13,7 @@ import { type DialingRuntime, FileError, type Runtime } from "../../base/runtime
 import type { TlsFiles } from "../../core/transport/credentials.ts";
 import type { checkClientDates } from "./certificate_dates.ts";
 import { isAdministrative } from "./administrative_commands.ts";
-import type { Cluster, Connection, ConnectOptions } from "./cluster_client.ts";
+import type { Cluster, ConnectionSettings, ConnectOptions } from "./cluster_client.ts";
 import type {
   Catalogue,
   Command,
@@ -404,7 +404,7 @@ export class LineSession {
     // busy host.
     let { startMs } = line;
     let isLoaded = false;
-    const connection: Connection = {
+    const connection: ConnectionSettings = {
       ...connectionSettings(globals, sources),
       ...isAdministrative(command.name) && { isAdministrative: true },
     };
@@ -489,7 +489,7 @@ export class LineSession {
     return this.#dialingRuntime;
   }
 
-  #connectCluster(connection: Connection): Promise<Cluster> {
+  #connectCluster(connection: ConnectionSettings): Promise<Cluster> {
     const key = JSON.stringify(connection);
     let cluster = this.#clusters.get(key);
     if (cluster === undefined) {
@@ -505,7 +505,7 @@ export class LineSession {
   }
 }
 
-function connectionSettings(globals: GlobalValues, { flags }: SettingSources): Connection {
+function connectionSettings(globals: GlobalValues, { flags }: SettingSources): ConnectionSettings {
   const { endpoints, cluster: clusterName = "" } = globals;
   // Require a matching cluster name only if it was given as a flag. A name from the environment or
   // the configuration file may be intended for `raft start`.

@@ -15,7 +15,7 @@
  * @module
  */
 import { clockOffsets } from "./clock_offsets.ts";
-import { type MessageEnd, messageTimeMs, type Run } from "./runs.ts";
+import { type MessageSendOrArrival, messageTimeMs, type RecordedRun } from "./runs.ts";
 
 /** The minimum latency that is assumed for a message. */
 const LATENCY_MS_MIN = 0.01;
@@ -24,8 +24,8 @@ const LATENCY_MS_MIN = 0.01;
 const SKEW_MS = 2;
 
 interface MessageGroup {
-  readonly sends: MessageEnd[];
-  readonly arrivals: MessageEnd[];
+  readonly sends: MessageSendOrArrival[];
+  readonly arrivals: MessageSendOrArrival[];
 }
 
 /**
@@ -34,7 +34,7 @@ interface MessageGroup {
  *
  * @returns The run of each turn, in causal order.
  */
-export function orderTurns(tracks: readonly (readonly Run[])[]): Run[] {
+export function orderTurns(tracks: readonly (readonly RecordedRun[])[]): RecordedRun[] {
   const groups = groupByMessageKey(tracks.flat());
   for (const { sends: [send], arrivals: [arrival] } of groups) {
     if (arrival!.identifiesSendTime) arrival!.matchingSend = send!;
@@ -49,12 +49,12 @@ export function orderTurns(tracks: readonly (readonly Run[])[]): Run[] {
  * False if the send occurred just after a gap in the recording, because it may then repeat an
  * unrecorded message.
  */
-function isSurelyFirstSend(send: MessageEnd): boolean {
+function isSurelyFirstSend(send: MessageSendOrArrival): boolean {
   const { timesMs, beginning: { options, heartbeatMs } } = send.run;
   return options !== undefined || messageTimeMs(send) - timesMs[0]! > 2 * heartbeatMs;
 }
 
-function groupByMessageKey(runs: readonly Run[]): MessageGroup[] {
+function groupByMessageKey(runs: readonly RecordedRun[]): MessageGroup[] {
   const groups = new Map<string | null, MessageGroup>();
   for (const send of runs.flatMap((run) => run.sends)) {
     const group = groups.get(send.key);
@@ -90,7 +90,7 @@ function pairSendsWithArrivals({ sends, arrivals: all }: MessageGroup): void {
  * True if `send` may have caused `arrival`. If the sender was recording from well before the
  * arrival, the send must be in the recording, so the timestamps are ignored.
  */
-function mayMatch(arrival: MessageEnd, send: MessageEnd): boolean {
+function mayMatch(arrival: MessageSendOrArrival, send: MessageSendOrArrival): boolean {
   if (messageTimeMs(send) <= messageTimeMs(arrival) + SKEW_MS) return true;
   const atMs = messageTimeMs(arrival);
   return send.run.track.some(({ timesMs, beginning: { options, electionTimeoutMs } }) =>
@@ -98,19 +98,22 @@ function mayMatch(arrival: MessageEnd, send: MessageEnd): boolean {
   );
 }
 
-class Cursor {
+class TurnMergeCursor {
   /** Number of merged turns in each run. Shared by all cursors. */
-  readonly #mergedTurnCounts: Map<Run, number>;
-  readonly #clockOffsets: ReadonlyMap<Run, number>;
-  readonly #remainingRuns: Run[];
-  run: Run | undefined;
+  readonly #mergedTurnCounts: Map<RecordedRun, number>;
+  readonly #clockOffsets: ReadonlyMap<RecordedRun, number>;
+  readonly #remainingRuns: RecordedRun[];
+  run: RecordedRun | undefined;
   #turnIndex = 0;
   #arrivalIndex = 0;
   #offsetMs = 0;
 
   constructor(
-    runs: readonly Run[],
-    shared: { readonly doneCounts: Map<Run, number>; readonly offsets: ReadonlyMap<Run, number> },
+    runs: readonly RecordedRun[],
+    shared: {
+      readonly doneCounts: Map<RecordedRun, number>;
+      readonly offsets: ReadonlyMap<RecordedRun, number>;
+    },
   ) {
     this.#mergedTurnCounts = shared.doneCounts;
     this.#clockOffsets = shared.offsets;
@@ -142,7 +145,7 @@ class Cursor {
   }
 
   /** An arrival in the next turn whose send has not been merged yet. */
-  get blockedArrival(): MessageEnd | undefined {
+  get blockedArrival(): MessageSendOrArrival | undefined {
     const arrivals = this.run?.arrivals ?? [];
     for (let at = this.#arrivalIndex; arrivals[at]?.turnIndex === this.#turnIndex; at += 1) {
       const { matchingSend } = arrivals[at]!;
@@ -168,7 +171,7 @@ class Cursor {
     if (this.#turnIndex === run.timesMs.length) this.#nextRun();
   }
 
-  #isTurnMerged({ run, turnIndex }: MessageEnd): boolean {
+  #isTurnMerged({ run, turnIndex }: MessageSendOrArrival): boolean {
     return turnIndex < (this.#mergedTurnCounts.get(run) ?? 0);
   }
 
@@ -181,12 +184,12 @@ class Cursor {
 }
 
 function mergeTracks(
-  tracks: readonly (readonly Run[])[],
-  offsets: ReadonlyMap<Run, number>,
-): Run[] {
-  const doneCounts = new Map<Run, number>();
-  const cursors = tracks.map((runs) => new Cursor(runs, { doneCounts, offsets }));
-  const order: Run[] = [];
+  tracks: readonly (readonly RecordedRun[])[],
+  offsets: ReadonlyMap<RecordedRun, number>,
+): RecordedRun[] {
+  const doneCounts = new Map<RecordedRun, number>();
+  const cursors = tracks.map((runs) => new TurnMergeCursor(runs, { doneCounts, offsets }));
+  const order: RecordedRun[] = [];
   for (let nowMs = -Infinity;;) {
     const first = minCursorBy(cursors, (one) => one.nextTurnMs);
     if (first === null) return order;
@@ -207,7 +210,7 @@ function mergeTracks(
  * repeated message with the lowest latency. Next comes the pre-vote sent soonest after its
  * recording began, because the preceding gap may contain an identical one.
  */
-function likelyMispairedCursor(cycle: readonly Cursor[]): Cursor {
+function likelyMispairedCursor(cycle: readonly TurnMergeCursor[]): TurnMergeCursor {
   const repeated = cycle.filter(({ blockedArrival }) => blockedArrival!.matchingSend!.isRepeat);
   const preVotes = cycle.filter(({ blockedArrival }) => blockedArrival!.isPreVote);
   return minCursorBy(repeated, (one) => one.latencyMs) ??
@@ -219,8 +222,8 @@ function likelyMispairedCursor(cycle: readonly Cursor[]): Cursor {
  * Returns the cycle of cursors that wait for each other's sends, searching from `first`. Empty if
  * there is no cycle.
  */
-function findCycle(first: Cursor, cursors: readonly Cursor[]): Cursor[] {
-  const path: Cursor[] = [];
+function findCycle(first: TurnMergeCursor, cursors: readonly TurnMergeCursor[]): TurnMergeCursor[] {
+  const path: TurnMergeCursor[] = [];
   for (let cursor = first; cursor.blockedArrival !== undefined;) {
     if (path.includes(cursor)) return path.slice(path.indexOf(cursor));
     path.push(cursor);
@@ -232,9 +235,9 @@ function findCycle(first: Cursor, cursors: readonly Cursor[]): Cursor[] {
 
 /** Returns the cursor with the smallest value, or null if all values are Infinity. */
 function minCursorBy(
-  cursors: readonly Cursor[],
-  valueOf: (cursor: Cursor) => number,
-): Cursor | null {
+  cursors: readonly TurnMergeCursor[],
+  valueOf: (cursor: TurnMergeCursor) => number,
+): TurnMergeCursor | null {
   let found = null;
   let least = Infinity;
   for (const cursor of cursors) {

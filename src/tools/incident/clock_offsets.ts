@@ -8,7 +8,7 @@
  *
  * @module
  */
-import { messageTimeMs, type Run } from "./runs.ts";
+import { messageTimeMs, type RecordedRun } from "./runs.ts";
 
 /**
  * The limit per direction. The earliest messages are used, because clock drift affects them least.
@@ -28,14 +28,16 @@ const ROUNDING_MS = 5;
 const DELAY_MS_MAX = 5_000;
 
 /** Message latencies without clock correction, by sending run and then by receiving run. */
-type Delays = Map<Run, Map<Run, number[]>>;
+type UncorrectedLatencies = Map<RecordedRun, Map<RecordedRun, number[]>>;
 
 /** Returns the offset to add to each run's times to convert them to one clock. */
-export function clockOffsets(tracks: readonly (readonly Run[])[]): Map<Run, number> {
+export function clockOffsets(
+  tracks: readonly (readonly RecordedRun[])[],
+): Map<RecordedRun, number> {
   // Start with the longest run, because it provides the most data.
   const runs = tracks.flat().sort((a, b) => b.timesMs.length - a.timesMs.length);
   const delays = collectMessageDelays(runs);
-  const offsets = new Map<Run, number>();
+  const offsets = new Map<RecordedRun, number>();
   while (offsets.size < runs.length) {
     const lone = runs.find((run) => !offsets.has(run))!;
     const placed = offsetFromMessages(delays, offsets) ?? offsetFromAdjacentRun(tracks, offsets);
@@ -49,9 +51,9 @@ export function clockOffsets(tracks: readonly (readonly Run[])[]): Map<Run, numb
  * A pair with a short round trip takes precedence, because delayed messages give only wide bounds.
  */
 function offsetFromMessages(
-  delays: Delays,
-  offsets: ReadonlyMap<Run, number>,
-): [Run, number] | null {
+  delays: UncorrectedLatencies,
+  offsets: ReadonlyMap<RecordedRun, number>,
+): [RecordedRun, number] | null {
   let best = null;
   for (const [run, offsetMs] of offsets) {
     for (const [other, there] of delays.get(run)!) {
@@ -76,9 +78,9 @@ function offsetFromMessages(
  * delayed. The wall-clock estimate is then used if it lies within the bounds.
  */
 function offsetBetweenBounds(
-  run: Run,
+  run: RecordedRun,
   [lowMs, highMs]: readonly [number, number],
-  offsets: ReadonlyMap<Run, number>,
+  offsets: ReadonlyMap<RecordedRun, number>,
 ): number {
   const middleMs = (lowMs + highMs) / 2;
   if (highMs - lowMs <= WALL_SKEW_MS) return middleMs;
@@ -93,10 +95,10 @@ function offsetBetweenBounds(
  * wall-clock estimate is used if it is consistent with the bound.
  */
 function offsetFromOneDirection(
-  run: Run,
+  run: RecordedRun,
   { delays, offsets, isReceiver }: {
-    readonly delays: Delays;
-    readonly offsets: ReadonlyMap<Run, number>;
+    readonly delays: UncorrectedLatencies;
+    readonly offsets: ReadonlyMap<RecordedRun, number>;
     readonly isReceiver: boolean;
   },
 ): number {
@@ -113,9 +115,9 @@ function offsetFromOneDirection(
   return agreeing?.offsetMs ?? boundMs;
 }
 
-function collectMessageDelays(runs: readonly Run[]): Delays {
-  const delays: Delays = new Map(runs.map((run) => [run, new Map()]));
-  const between = (from: Run, to: Run): number[] => {
+function collectMessageDelays(runs: readonly RecordedRun[]): UncorrectedLatencies {
+  const delays: UncorrectedLatencies = new Map(runs.map((run) => [run, new Map()]));
+  const between = (from: RecordedRun, to: RecordedRun): number[] => {
     const links = delays.get(from)!;
     return links.get(to) ?? links.set(to, []).get(to)!;
   };
@@ -135,9 +137,9 @@ function collectMessageDelays(runs: readonly Run[]): Delays {
 
 /** Returns an unaligned run next to an aligned run of the same track, and its offset. */
 function offsetFromAdjacentRun(
-  tracks: readonly (readonly Run[])[],
-  offsets: ReadonlyMap<Run, number>,
-): [Run, number] | null {
+  tracks: readonly (readonly RecordedRun[])[],
+  offsets: ReadonlyMap<RecordedRun, number>,
+): [RecordedRun, number] | null {
   const [best] = wallClockEstimates(tracks, offsets);
   return best === undefined ? null : [best.run, best.offsetMs];
 }
@@ -148,9 +150,9 @@ function offsetFromAdjacentRun(
  * comes last.
  */
 function wallClockEstimates(
-  tracks: readonly (readonly Run[])[],
-  offsets: ReadonlyMap<Run, number>,
-): { readonly run: Run; readonly offsetMs: number }[] {
+  tracks: readonly (readonly RecordedRun[])[],
+  offsets: ReadonlyMap<RecordedRun, number>,
+): { readonly run: RecordedRun; readonly offsetMs: number }[] {
   const guesses = tracks.flatMap((runs) =>
     runs.slice(1).flatMap((after, index) => {
       const before = runs[index]!;

@@ -16,8 +16,8 @@
  * @module
  */
 import { NO_INCIDENT_FIX } from "./incident_advice.ts";
-import type { BoxRecord, Output } from "../../core/black_box/box_record.ts";
-import type { Stored } from "../../core/black_box/packing.ts";
+import type { BoxRecord, CoreOutputRecord } from "../../core/black_box/box_record.ts";
+import type { StoredRecord } from "../../core/black_box/packing.ts";
 import { ROW_FIELDS } from "../../core/black_box/rows.ts";
 import { BadDataError } from "../../base/errors.ts";
 import { INCIDENT_LINE_CHARACTERS_MAX } from "../../base/limits.ts";
@@ -50,14 +50,14 @@ export interface RunEnd {
 export type IncidentLine = readonly [
   track: number,
   atMs: number,
-  stored: readonly (Stored | RunEnd)[],
+  stored: readonly (StoredRecord | RunEnd)[],
   causes?: readonly number[],
 ];
 
 /** A decoded record. Sends are numbered from 1. */
 export type IncidentRecord =
   | Exclude<BoxRecord, { readonly type: "send" | "input" }>
-  | (Extract<Output, { readonly type: "send" }> & { readonly number: number })
+  | (Extract<CoreOutputRecord, { readonly type: "send" }> & { readonly number: number })
   /** `cause` is the number of the matching send, or 0 if the file has none. */
   | (Extract<BoxRecord, { readonly type: "input" }> & { readonly cause: number })
   | RunEnd;
@@ -236,7 +236,7 @@ class TurnReader {
   }
 }
 
-function isStoredRecord(value: unknown): value is Stored {
+function isStoredRecord(value: unknown): value is StoredRecord {
   if (Array.isArray(value)) return isNumberArray(value) && ROW_FIELDS[value[0]] !== undefined;
   const { type, input, send } = (value ?? {}) as Record<string, { type?: unknown } | undefined>;
   if (typeof type !== "string") return false;

@@ -5,7 +5,7 @@
  * @module
  */
 import type { BoxRecord } from "../../core/black_box/box_record.ts";
-import type { Stored, StoredTurn } from "../../core/black_box/packing.ts";
+import type { StoredRecord, StoredTurn } from "../../core/black_box/packing.ts";
 import { findSections } from "../../core/black_box/pages.ts";
 import { ROW_FIELDS } from "../../core/black_box/rows.ts";
 import { allMembers } from "../../core/consensus/quorum.ts";
@@ -20,7 +20,7 @@ import {
   type RunEnd,
 } from "./incident_file.ts";
 import { Pseudonyms } from "./pseudonyms.ts";
-import { buildTracks, decodeStored, parseSections, type Run } from "./runs.ts";
+import { buildTracks, decodeStored, parseSections, type RecordedRun } from "./runs.ts";
 
 export interface RecorderData {
   /** The origin of the data, for error messages. */
@@ -100,7 +100,7 @@ function checkRecordings(
 }
 
 /** Returns the latest known address of each node. */
-function latestNodeAddresses(runs: readonly Run[]): Record<NodeId, Address> {
+function latestNodeAddresses(runs: readonly RecordedRun[]): Record<NodeId, Address> {
   const changes = runs.flatMap((run) => {
     const own = [];
     for (const { records } of run.turns()) {
@@ -122,14 +122,14 @@ interface RunProgress {
 }
 
 function* incidentLines(
-  tracks: readonly (readonly Run[])[],
-  order: readonly Run[],
+  tracks: readonly (readonly RecordedRun[])[],
+  order: readonly RecordedRun[],
 ): Generator<IncidentLine> {
   const pseudonyms = new Pseudonyms();
-  const hide = (one: Stored): Stored =>
+  const hide = (one: StoredRecord): StoredRecord =>
     Array.isArray(one) ? one : pseudonyms.anonymize(decodeStored(one));
   const counts = { turnsCount: 0, sendsCount: 0, arrivalsCount: 0 };
-  const progress = new Map<Run, RunProgress>(
+  const progress = new Map<RecordedRun, RunProgress>(
     tracks.flatMap((runs, track) =>
       runs.map((run) => [run, { track, turns: run.turns(), ...counts }] as const)
     ),
@@ -148,9 +148,10 @@ function* incidentLines(
     while (run.sends[written.sendsCount]?.turnIndex === turn) {
       run.sends[written.sendsCount++]!.sendNumber = sendsCount += 1;
     }
-    const stored: (Stored | RunEnd)[] = (written.turns.next().value as StoredTurn).records.map(
-      hide,
-    );
+    const stored: (StoredRecord | RunEnd)[] = (written.turns.next().value as StoredTurn).records
+      .map(
+        hide,
+      );
     if (written.turnsCount === run.timesMs.length) stored.push({ type: "end" });
     const atMs = roundToHundredths(run.timesMs[turn]! - firstMs);
     yield causes.length > 0 ? [written.track, atMs, stored, causes] : [written.track, atMs, stored];

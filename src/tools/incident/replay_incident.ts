@@ -11,7 +11,7 @@
  */
 import type { BeginRecord, BoxRecord } from "../../core/black_box/box_record.ts";
 import { jsonOf, RecordBuffer } from "../../core/black_box/record_buffer.ts";
-import { type Row, rowToRecord } from "../../core/black_box/rows.ts";
+import { type IntegerRow, rowToRecord } from "../../core/black_box/rows.ts";
 import { Consensus } from "../../core/consensus/consensus.ts";
 import { INCIDENT_FINDINGS_MAX } from "../../base/limits.ts";
 import type { NodeId } from "../../base/types.ts";
@@ -61,7 +61,7 @@ export interface Replay {
  */
 export async function replayIncident(file: Uint8Array): Promise<Replay> {
   const { header, turns } = await openIncident(file);
-  const tally: Tally = { inputsCount: 0, checkpointsCount: 0 };
+  const tally: ReplayCounts = { inputsCount: 0, checkpointsCount: 0 };
   const cores = header.tracks.map(() => new ReplayedCore(tally));
   const findings: ReplayFinding[] = [];
   const counts = { differs: 0, breaks: 0, mended: 0 };
@@ -78,18 +78,18 @@ export async function replayIncident(file: Uint8Array): Promise<Replay> {
   return { ...tally, findings, counts };
 }
 
-interface Tally {
+interface ReplayCounts {
   inputsCount: number;
   checkpointsCount: number;
 }
 
-type Found = Omit<ReplayFinding, "nodeId" | "atMs">;
+type UnlocatedFinding = Omit<ReplayFinding, "nodeId" | "atMs">;
 
 /** Number of state records (role, log and members) that follow each `begin` record. */
 const STATE_RECORDS = 3;
 
 class ReplayedCore {
-  readonly #tally: Tally;
+  readonly #tally: ReplayCounts;
   readonly #buffer = new RecordBuffer();
   /** Null between runs, and from a finding until the next `begin` record. */
   #core: Consensus | null = null;
@@ -98,11 +98,11 @@ class ReplayedCore {
   #recordedOutputs: unknown[] = [];
   #stateRecordsToSkip = 0;
 
-  constructor(tally: Tally) {
+  constructor(tally: ReplayCounts) {
     this.#tally = tally;
   }
 
-  replay(record: IncidentRecord): Found | null {
+  replay(record: IncidentRecord): UnlocatedFinding | null {
     try {
       return record.type === "begin" ? this.#replayBeginRecord(record) : this.#replayRecord(record);
     } catch (error) {
@@ -111,8 +111,8 @@ class ReplayedCore {
     }
   }
 
-  #replayBeginRecord({ options, checkpoint }: BeginRecord): Found | null {
-    let found: Found | null = null;
+  #replayBeginRecord({ options, checkpoint }: BeginRecord): UnlocatedFinding | null {
+    let found: UnlocatedFinding | null = null;
     if (this.#core !== null && checkpoint !== undefined) {
       this.#tally.checkpointsCount += 1;
       const own: unknown = JSON.parse(jsonOf(this.#core.checkpoint()));
@@ -131,7 +131,7 @@ class ReplayedCore {
     return found;
   }
 
-  #replayRecord(record: Exclude<IncidentRecord, BeginRecord>): Found | null {
+  #replayRecord(record: Exclude<IncidentRecord, BeginRecord>): UnlocatedFinding | null {
     const core = this.#core;
     if (core === null) return null;
     switch (record.type) {
@@ -163,10 +163,10 @@ class ReplayedCore {
     }
   }
 
-  #compareEffects(core: Consensus): Found | null {
+  #compareEffects(core: Consensus): UnlocatedFinding | null {
     this.#buffer.effects(core, core.takeEffects());
     const today = this.#buffer.take().map((item): BoxRecord =>
-      typeof item === "string" ? JSON.parse(item) : rowToRecord(item as Row)
+      typeof item === "string" ? JSON.parse(item) : rowToRecord(item as IntegerRow)
     );
     const recorded = this.#recordedOutputs;
     // Both lists end with an `effects` record. Lists of different lengths therefore differ before
@@ -187,7 +187,10 @@ class ReplayedCore {
     });
   }
 
-  #stopWithFinding(kind: Found["kind"], sides: Pick<Found, "recorded" | "today">): Found {
+  #stopWithFinding(
+    kind: UnlocatedFinding["kind"],
+    sides: Pick<UnlocatedFinding, "recorded" | "today">,
+  ): UnlocatedFinding {
     this.#core = null;
     return { kind, inputs: this.#turnInputs.map(jsonOf), ...sides };
   }
@@ -200,7 +203,7 @@ class ReplayedCore {
 function describeFirstDifference(
   was: unknown,
   is: unknown,
-): Pick<Found, "recorded" | "today"> | null {
+): Pick<UnlocatedFinding, "recorded" | "today"> | null {
   const path = pathToDifference(was, is);
   if (path === null) return null;
   const format = (value: unknown): string => {

@@ -10,15 +10,15 @@
  * @module
  */
 import type { BeginRecord, BoxRecord } from "../../core/black_box/box_record.ts";
-import { type Stored, type StoredTurn, unpack } from "../../core/black_box/packing.ts";
+import { type StoredRecord, type StoredTurn, unpack } from "../../core/black_box/packing.ts";
 import { findSections, sectionRecordBytes } from "../../core/black_box/pages.ts";
 import { rowToRecord } from "../../core/black_box/rows.ts";
 import type { Message } from "../../core/consensus/messages.ts";
 import type { NodeId } from "../../base/types.ts";
 
 /** The send or the arrival of a message. */
-export interface MessageEnd {
-  readonly run: Run;
+export interface MessageSendOrArrival {
+  readonly run: RecordedRun;
   readonly turnIndex: number;
   /**
    * Derived from the message content, and equal for the send and the arrival. Null if the other end
@@ -37,7 +37,7 @@ export interface MessageEnd {
   /** The time from the start of the run to the previous turn. */
   readonly recordedMs: number;
   /** For an arrival: the matching send, or null if it is unknown. */
-  matchingSend: MessageEnd | null;
+  matchingSend: MessageSendOrArrival | null;
   /** For a send: true if an identical message was sent earlier, or may have been. */
   isRepeat: boolean;
   /** For a send: its position among all sends, starting at 1. It is 0 until the send is written. */
@@ -45,30 +45,30 @@ export interface MessageEnd {
 }
 
 /** The result changes when the clocks of the runs are aligned. */
-export function messageTimeMs({ run, turnIndex }: MessageEnd): number {
+export function messageTimeMs({ run, turnIndex }: MessageSendOrArrival): number {
   return run.timesMs[turnIndex]!;
 }
 
-export function decodeStored(stored: Stored): BoxRecord {
+export function decodeStored(stored: StoredRecord): BoxRecord {
   return Array.isArray(stored) ? rowToRecord(stored) : stored as BoxRecord;
 }
 
-export class Run {
+export class RecordedRun {
   readonly beginning: BeginRecord;
   /** All runs of the same data directory, including this one. */
-  readonly track: readonly Run[];
+  readonly track: readonly RecordedRun[];
   /**
    * The time of each turn. `orderTurns` converts it from the flight recorder's clock to the
    * incident's clock.
    */
   readonly timesMs: number[] = [];
-  readonly sends: MessageEnd[] = [];
-  readonly arrivals: MessageEnd[] = [];
+  readonly sends: MessageSendOrArrival[] = [];
+  readonly arrivals: MessageSendOrArrival[] = [];
   /** The wall-clock time minus the flight recorder's time, at the first and at the last reading. */
   readonly wallAheadMs = { first: 0, last: 0 };
   readonly #contents: Uint8Array[] = [];
 
-  constructor(beginning: BeginRecord, track: readonly Run[]) {
+  constructor(beginning: BeginRecord, track: readonly RecordedRun[]) {
     this.beginning = beginning;
     this.track = track;
   }
@@ -106,7 +106,7 @@ export class Run {
   #createMessageEnd(
     message: Message | null,
     link: { readonly from: NodeId; readonly to: NodeId; readonly hasEntries: boolean },
-  ): MessageEnd {
+  ): MessageSendOrArrival {
     const fields = message === null ? null : keyFieldsOf(message);
     const key = fields && [link.from, link.to, link.hasEntries ? 1 : 0, ...fields].join();
     const isDated = message !== null && identifiesSendTime(message);
@@ -192,13 +192,13 @@ export function parseSections(pages: Uint8Array): Section[] {
 }
 
 /** Sorts the tracks by node id. If a section occurs twice, the longer copy is used. */
-export function buildTracks(sections: readonly Section[]): Run[][] {
+export function buildTracks(sections: readonly Section[]): RecordedRun[][] {
   const sorted = [...sections].sort((a, b) =>
     a.beginRecord.nodeId - b.beginRecord.nodeId ||
     a.beginRecord.instanceId.localeCompare(b.beginRecord.instanceId) || a.number - b.number ||
     a.beginRecord.wallMs - b.beginRecord.wallMs || b.content.length - a.content.length
   );
-  const tracks: Run[][] = [];
+  const tracks: RecordedRun[][] = [];
   let last: Section | null = null;
   for (const section of sorted) {
     const { number, beginRecord, content } = section;
@@ -209,7 +209,7 @@ export function buildTracks(sections: readonly Section[]): Run[][] {
     const runs = tracks.at(-1)!;
     const continues = isSameTrack && last?.isFollowed === true && last.number + 1 === number &&
       beginRecord.checkpoint !== undefined;
-    if (!continues) runs.push(new Run(beginRecord, runs));
+    if (!continues) runs.push(new RecordedRun(beginRecord, runs));
     runs.at(-1)!.addSection(content);
     last = section;
   }

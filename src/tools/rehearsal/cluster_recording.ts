@@ -47,7 +47,7 @@ export interface RehearsedCluster {
 }
 
 /** A node that has opened its snapshot and log for download. */
-interface Source extends OpenRecordingResponse {
+interface RecordingSource extends OpenRecordingResponse {
   readonly link: Link;
   readonly address: Address;
   /** The local time at which the node's response arrived. */
@@ -69,7 +69,7 @@ export async function recordCluster(
 ): Promise<Recording> {
   for (let count = 1;; count += 1) {
     const sources = await openDownloads(runtime, cluster, version);
-    const size = ({ firstIndex, lastIndex }: Source): number => lastIndex - firstIndex;
+    const size = ({ firstIndex, lastIndex }: RecordingSource): number => lastIndex - firstIndex;
     try {
       const source = sources.reduce((best, one) => size(one) > size(best) ? one : best);
       return await downloadRecording(source, spool);
@@ -87,7 +87,7 @@ async function openDownloads(
   runtime: Runtime,
   { timeoutMs = FIND_MS_DEFAULT, tls, ...where }: RehearsedCluster,
   version: MachineVersion,
-): Promise<Source[]> {
+): Promise<RecordingSource[]> {
   const client = new RaftClient(runtime, { ...where, ...(tls && { tls }) });
   const nodes = await client.statusOfAll({ timeoutMs }).finally(() => client.close());
   const dialing = securedRuntime(runtime, tls);
@@ -96,7 +96,7 @@ async function openDownloads(
     const { clusterId, clusterName } = status;
     const link = new Link(dialing, { address, clusterId, clusterName });
     return openDownload(link, { address, version, timeoutMs }).then(
-      (opened): Source => ({ ...opened, link, address, wallMs: runtime.clock.wallMs() }),
+      (opened): RecordingSource => ({ ...opened, link, address, wallMs: runtime.clock.wallMs() }),
       (error) => {
         link.close();
         throw error;
@@ -145,7 +145,7 @@ async function openDownload(
  * Downloads the entries before the snapshot, because the node may compact its log at any time but
  * keeps the snapshot file open.
  */
-async function downloadRecording(source: Source, spool: Spool): Promise<Recording> {
+async function downloadRecording(source: RecordingSource, spool: Spool): Promise<Recording> {
   const { nodeId, address, firstIndex, lastIndex, snapshotBytes } = source;
   const recording = new Recording(`node ${nodeId} at ${address}`, firstIndex - 1);
   recording.epochWallMs = source.wallMs - source.logTimeMs;
@@ -160,7 +160,7 @@ async function downloadRecording(source: Source, spool: Spool): Promise<Recordin
   return recording;
 }
 
-async function downloadSnapshot(source: Source, spool: Spool): Promise<RecordedSnapshot> {
+async function downloadSnapshot(source: RecordingSource, spool: Spool): Promise<RecordedSnapshot> {
   const scanner = new SnapshotScanner();
   const writer = spool.openWriter();
   try {
@@ -182,7 +182,7 @@ async function downloadSnapshot(source: Source, spool: Spool): Promise<RecordedS
 }
 
 async function requestChunk(
-  { link }: Source,
+  { link }: RecordingSource,
   request: ReadEntriesRequest | ReadSnapshotRequest,
 ): Promise<Uint8Array> {
   const response = await link.request(request, { timeoutMs: UNACKED_MS_MAX });

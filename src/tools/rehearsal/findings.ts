@@ -10,7 +10,7 @@ import { plainRequest } from "../../client/typed_machine/annotations.ts";
 import { COMMAND_ID_BYTES } from "../../core/state_machine/exactly_once/command_gate.ts";
 import { MACHINE_VERSION_MIN, machineVersionOf } from "../../base/types.ts";
 import { MachineRun, type RunContext } from "./machine_run.ts";
-import type { Step } from "./recording.ts";
+import type { RecordedStep } from "./recording.ts";
 import type { RehearsalCheck, RehearsalFinding } from "./rehearsal_report.ts";
 import { escapeControlChars, formatResult, formatResultPair } from "./format_bytes.ts";
 import { type StateDifference, stateDifference } from "./state_difference.ts";
@@ -18,17 +18,17 @@ import { type StateDifference, stateDifference } from "./state_difference.ts";
 /** A reference run, and the run that is checked against it. */
 export type RunPair = readonly [expected: MachineRun, found: MachineRun];
 
-export interface Subject {
+export interface FindingTemplate {
   readonly check: RehearsalCheck;
   /** The start of a finding's message, such as "The new code". */
   readonly codeLabel: string;
   readonly fix: string;
   /** Reported instead if the reference code cannot restore a snapshot from the checked run. */
-  readonly restoreFailureSubject?: Subject;
+  readonly restoreFailureTemplate?: FindingTemplate;
 }
 
 /** `lastMatchPosition` is the last position at which the states were known to match, or -1. */
-interface Divergence extends StateDifference {
+interface StateDivergence extends StateDifference {
   readonly position: number;
   readonly lastMatchPosition: number;
 }
@@ -72,7 +72,7 @@ export class Findings {
 
   /** Returns the log index and the state machine version after the first `position` steps. */
   locationAfter(
-    steps: readonly Step[],
+    steps: readonly RecordedStep[],
     position: number,
   ): Pick<RehearsalFinding, "index" | "version"> {
     const meta = this.#runContext.snapshot?.meta;
@@ -84,7 +84,7 @@ export class Findings {
   }
 
   locationAt(
-    steps: readonly Step[],
+    steps: readonly RecordedStep[],
     position: number,
   ): Omit<RehearsalFinding, "check" | "message"> {
     const step = steps[position]!;
@@ -97,7 +97,7 @@ export class Findings {
   }
 
   /** The run must have failed. */
-  exceptionFinding(run: MachineRun, { check, codeLabel, fix }: Subject): RehearsalFinding {
+  exceptionFinding(run: MachineRun, { check, codeLabel, fix }: FindingTemplate): RehearsalFinding {
     const { phase, error } = run.failure!;
     this.#reportedRuns.add(run);
     const { steps } = run.plan;
@@ -113,9 +113,9 @@ export class Findings {
    * Records the first difference in results and the first difference in states. Returns true if no
    * fault was added.
    */
-  async compare(runs: RunPair, subject: Subject): Promise<boolean> {
+  async compare(runs: RunPair, template: FindingTemplate): Promise<boolean> {
     const [expected, found] = runs;
-    const { check, codeLabel, fix } = subject;
+    const { check, codeLabel, fix } = template;
     const { steps } = found.plan;
     const count = this.faults.length;
     this.performedChecks.add(check);
@@ -130,7 +130,7 @@ export class Findings {
       this.fail({ check, message, ...this.locationAt(steps, equal), ...results, fix });
     } else if (found.failure !== null && !this.#reportedRuns.has(found)) {
       const isAsExpected = expected.failure !== null && found.position >= expected.position;
-      if (!isAsExpected) this.fail(this.exceptionFinding(found, subject));
+      if (!isAsExpected) this.fail(this.exceptionFinding(found, template));
     }
     // Also compare the states, because an earlier state difference is closer to the cause.
     const first = await this.#findDivergence(runs, equal);
@@ -143,9 +143,9 @@ export class Findings {
         : this.locationAfter(steps, position);
       const finding = { check, ...where, expected: diff.expected, found: diff.found };
       const message = `${codeLabel} has a different ${valueName}`;
-      const { restoreFailureSubject } = subject;
-      if (diff.restoreError !== undefined && restoreFailureSubject !== undefined) {
-        const { check, codeLabel, fix } = restoreFailureSubject;
+      const { restoreFailureTemplate } = template;
+      if (diff.restoreError !== undefined && restoreFailureTemplate !== undefined) {
+        const { check, codeLabel, fix } = restoreFailureTemplate;
         const message = `${codeLabel} throws: ${escapedErrorMessage(diff.restoreError)}`;
         this.fail({ ...finding, check, message, stack: rootCauseFrames(diff.restoreError), fix });
       } else if (harmlessReason === null) this.fail({ ...finding, message, fix });
@@ -158,7 +158,7 @@ export class Findings {
    * Returns the first difference up to `end` that is a fault, or else the first that may be
    * harmless.
    */
-  async #findDivergence([expected, found]: RunPair, end: number): Promise<Divergence | null> {
+  async #findDivergence([expected, found]: RunPair, end: number): Promise<StateDivergence | null> {
     const { code } = expected.plan;
     const isSameCode = code === found.plan.code && code === (found.plan.restarts?.code ?? code);
     // Do not trust equal hashes if the code read the clock or `Math.random`. It may have stored
@@ -167,7 +167,7 @@ export class Findings {
     const trustsHash = isSameCode && (!!found.plan.restarts || !(hasReadClock || hasReadRandom));
     const isRepeated = isSameCode && !found.plan.restarts;
     const options = { code, isSameCode, isRepeated, trustsHash, queries: this.#runContext.queries };
-    let excused: Divergence | null = null;
+    let excused: StateDivergence | null = null;
     let lastMatchPosition = -1;
     for (const [position, state] of found.states) {
       const wanted = expected.states.get(position);
@@ -188,7 +188,7 @@ export class Findings {
    * Repeats both runs with ever closer state checks, until one step is isolated or the difference
    * disappears.
    */
-  async #narrowDivergence(runs: RunPair, diff: Divergence): Promise<Divergence> {
+  async #narrowDivergence(runs: RunPair, diff: StateDivergence): Promise<StateDivergence> {
     const { lastMatchPosition, position } = diff;
     if (lastMatchPosition < 0 || position - lastMatchPosition <= 1 || runs[1].plan.restarts) {
       return diff;

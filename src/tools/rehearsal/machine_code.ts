@@ -49,7 +49,7 @@ export interface MachineSnapshot {
 }
 
 /** `isAlone` is true if nothing else runs in this process. See `RehearsalOptions.isAlone`. */
-interface Factory {
+interface ReplicaFactory {
   readonly createMachine: MachineMaker;
   readonly isAlone: boolean;
   readonly machines: TemporaryMachines;
@@ -62,14 +62,14 @@ export class MachineCode {
   readonly versions: MachineVersions;
   /** True if the code takes its date and randomness from the log. */
   readonly isTyped: boolean;
-  readonly #factory: Factory;
+  readonly #factory: ReplicaFactory;
   /** The initial snapshot. Null if it differs between new instances, or if taking it throws. */
   #initialSnapshot: SpooledBytes | null = null;
   #currentReplica: Replica | null;
   /** True after any instance has produced a large snapshot. */
   #hasLargeSnapshot = false;
 
-  private constructor(factory: Factory, first: Replica) {
+  private constructor(factory: ReplicaFactory, first: Replica) {
     this.#factory = factory;
     this.#currentReplica = first;
     this.versions = first.gate.activeVersion.versions;
@@ -82,7 +82,7 @@ export class MachineCode {
    * @param name The option that supplied the factory, for error messages.
    * @throws {InvalidRequestError} If the factory does not return a state machine.
    */
-  static async of(name: string, factory: Factory): Promise<MachineCode> {
+  static async of(name: string, factory: ReplicaFactory): Promise<MachineCode> {
     const machine = await factory.createMachine();
     checkMethods(`the result of ${name}`, machine, METHODS);
     const replica = {

@@ -18,7 +18,7 @@ import type { Configuration, LogTimeMs, MachineVersion } from "../../base/types.
 import { BytePages } from "./byte_pages.ts";
 import type { MachineCode, MachineSnapshot, Replica } from "./machine_code.ts";
 import { firePendingTimers } from "./pending_timers.ts";
-import type { CommandStep, RecordedSnapshot, Step } from "./recording.ts";
+import type { CommandStep, RecordedSnapshot, RecordedStep } from "./recording.ts";
 import { type ClockMode, FakeGlobals } from "./fake_globals.ts";
 import { chunksOf, type Spool, type SpooledBytes } from "./spool.ts";
 import { loggedStampOf, restampCommand } from "./upgraded_steps.ts";
@@ -38,7 +38,7 @@ export interface RunContext {
 
 export interface RunPlan {
   readonly code: MachineCode;
-  readonly steps: readonly Step[];
+  readonly steps: readonly RecordedStep[];
   /** In ascending order. The run ends at the last stop. */
   readonly stopPositions: readonly number[];
   readonly clockMode: ClockMode;
@@ -266,7 +266,7 @@ export class MachineRun {
     this.#results.push(isText ? result : this.#resultPages.storeCopy(result));
   }
 
-  #apply({ gate }: Replica, step: Step): StepResult {
+  #apply({ gate }: Replica, step: RecordedStep): StepResult {
     const { index, term, logTimeMs } = step;
     const context = { index, term, logTimeMs };
     if (step.type === "command") {

@@ -25,7 +25,7 @@ import type { SpooledBytes } from "./spool.ts";
  * One input to the state machine: a log entry, or a version upgrade (`raise`) that the rehearsal
  * inserts.
  */
-export type Step = CommandStep | VersionStep | ApplyContext & { readonly type: "tick" };
+export type RecordedStep = CommandStep | VersionStep | ApplyContext & { readonly type: "tick" };
 
 export interface CommandStep extends ApplyContext {
   readonly type: "command";
@@ -53,7 +53,7 @@ export class Recording {
   readonly origin: string;
   /** The state before the first step, or null if the recording starts at the first log entry. */
   snapshot: RecordedSnapshot | null = null;
-  readonly steps: Step[] = [];
+  readonly steps: RecordedStep[] = [];
   /** The index of the last recorded entry, or the snapshot's last index if there are no entries. */
   lastIndex: Index;
   /** True if the size limit cut off later entries. */

@@ -18,7 +18,7 @@ import { InvalidRequestError } from "../../base/errors.ts";
 import { REHEARSAL_SNAPSHOT_BYTES_MAX, REHEARSAL_STOPS_MAX } from "../../base/limits.ts";
 import { describeVersions } from "../../core/state_machine/versioned_state_machine.ts";
 import type { MachineVersion } from "../../base/types.ts";
-import { evenPositions, Findings, type Subject } from "./findings.ts";
+import { evenPositions, Findings, type FindingTemplate } from "./findings.ts";
 import type { MachineCode } from "./machine_code.ts";
 import { MachineRun, type RunContext, type RunPlan } from "./machine_run.ts";
 import type { Recording } from "./recording.ts";
@@ -35,24 +35,24 @@ export interface RehearsalInput {
   readonly heartbeatMs: number;
 }
 
-const THROWS: Subject = {
+const THROWS: FindingTemplate = {
   check: "throws",
   codeLabel: "The new code",
   fix: "return an error result for an invalid command, or reject it in refusal(); an exception " +
     "would leave every node stuck at this entry",
 };
-const OLD_SNAPSHOT: Subject = {
+const OLD_SNAPSHOT: FindingTemplate = {
   check: "old_snapshot",
   codeLabel: "Given a snapshot from the old code, the new code",
   fix: "restoreSnapshot must be able to read every snapshot written at the version passed to it",
 };
-const ROLLBACK: Subject = {
+const ROLLBACK: FindingTemplate = {
   check: "way_back",
   codeLabel: "Given a snapshot from the new code, the old code",
   fix: "takeSnapshot must write the format of the version passed to it; a new format needs a new " +
     "version",
 };
-const ROUND_TRIP: Subject = {
+const ROUND_TRIP: FindingTemplate = {
   check: "round_trip",
   codeLabel: "After restoring its own snapshot, the new code",
   fix: "a snapshot must contain all state that later results depend on, including key order. It " +
@@ -217,18 +217,18 @@ export class Rehearsal {
       : "replicas would diverge: if the change is intended, declare machineVersions { oldest: " +
         `${code.versions.oldest}, newest: ${later} }, and use the new behavior only if ` +
         `context.version is ${later} or more`;
-    const subject = {
+    const template = {
       check: "same_rules",
       codeLabel: "The new code",
       fix,
-      restoreFailureSubject: ROLLBACK,
+      restoreFailureTemplate: ROLLBACK,
     } as const;
-    const isEqual = await findings.compare([old, run], subject);
+    const isEqual = await findings.compare([old, run], template);
     // The entries after the exception were not compared, so do not list the check as performed.
     if (isEqual && run.failure !== null) findings.performedChecks.delete("same_rules");
     if (old.failure !== null && run.position > old.position) {
-      const oldSubject = { ...subject, codeLabel: "The old code", fix: OLD_THROWS_FIX };
-      const { found: expected = "", ...thrown } = findings.exceptionFinding(old, oldSubject);
+      const oldTemplate = { ...template, codeLabel: "The old code", fix: OLD_THROWS_FIX };
+      const { found: expected = "", ...thrown } = findings.exceptionFinding(old, oldTemplate);
       const message = `${thrown.message}, but the new code does not`;
       const found = formatResult(run.resultAt(old.position));
       findings.fail({ ...thrown, message, expected, found });
@@ -246,7 +246,7 @@ export class Rehearsal {
     const { hasReadClock, hasReadRandom } = run.globals;
     const read = [hasReadClock ? ["the clock"] : [], hasReadRandom ? ["Math.random"] : []].flat();
     const reads = read.length === 0 ? "" : `, which reads ${read.join(" and ")},`;
-    const subject: Subject = {
+    const template: FindingTemplate = {
       check: "deterministic",
       codeLabel: `On a second run, the new code${reads}`,
       fix: "replicas would diverge: use context.logTimeMs for the time, pass random values in " +
@@ -259,7 +259,7 @@ export class Rehearsal {
     );
     for (const clockMode of hasReadClock ? ["later", "earlier"] as const : ["later"] as const) {
       runs.push(await this.#runPlan({ code, steps, from, stopPositions, clockMode }));
-      if (!await findings.compare([run, runs.at(-1)!], subject)) return { runs, passed: false };
+      if (!await findings.compare([run, runs.at(-1)!], template)) return { runs, passed: false };
     }
     if (read.length > 0) {
       const message = `The new code reads ${read.join(" and ")}, but this did not affect the ` +
@@ -290,14 +290,14 @@ export class Rehearsal {
     );
     if (isEqual) return;
     const ways = [[old, run, OLD_SNAPSHOT], [run, old, ROLLBACK]] as const;
-    for (const [from, to, subject] of ways) {
-      if (findings.hasFailed(subject.check)) continue;
+    for (const [from, to, template] of ways) {
+      if (findings.hasFailed(template.check)) continue;
       for (const stop of new Set([stopPositions[stopPositions.length >> 1]!, steps.length])) {
         const restarts = { at: [stop], code: to.plan.code };
         const remaining = stopPositions.filter((one) => one >= stop);
         const plan = { code: from.plan.code, steps, stopPositions: remaining, restarts };
         const compare = async () =>
-          await findings.compare([to, await this.#runPlan(plan)], subject);
+          await findings.compare([to, await this.#runPlan(plan)], template);
         if (!await this.#context.spool.withCleanup(compare)) break;
       }
     }

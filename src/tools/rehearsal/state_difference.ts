@@ -30,7 +30,7 @@ export interface StateDifference extends FormattedPair {
   readonly restoreError?: unknown;
 }
 
-export interface Comparison {
+export interface StateDifferenceOptions {
   /** The code that produced the expected state. */
   readonly code: MachineCode;
   readonly isSameCode: boolean;
@@ -47,7 +47,7 @@ export interface Comparison {
 /** Returns the most serious difference between two states, or null if there is none. */
 export async function stateDifference(
   [one, other]: readonly [expected: ObservedState, found: ObservedState],
-  options: Comparison,
+  options: StateDifferenceOptions,
 ): Promise<StateDifference | null> {
   const differs = (valueName: string, [expected, found]: readonly [StepResult, StepResult]) =>
     isSameResult(expected, found)

@@ -24,12 +24,12 @@ import type { MachineStamping, StampContext } from "../../core/state_machine/mac
 import type { ApplyContext } from "../../core/state_machine/state_machine.ts";
 import { FakeGlobals } from "./fake_globals.ts";
 import type { MachineCode } from "./machine_code.ts";
-import type { CommandStep, Recording, Step } from "./recording.ts";
+import type { CommandStep, RecordedStep, Recording } from "./recording.ts";
 
 /** The number of steps between two yields to the event loop. */
 const SLICE_STEPS = 1024;
 
-export function loggedStampOf(step: Step): LoggedStamp | null {
+export function loggedStampOf(step: RecordedStep): LoggedStamp | null {
   if (step.type !== "command") return null;
   const [stamp] = splitAnnotation(decodeUtf8OrEmpty(step.payload.subarray(COMMAND_ID_BYTES)));
   return Array.isArray(stamp) ? stamp as unknown as LoggedStamp : null;
@@ -67,13 +67,13 @@ export async function stepsWithUpgrade(
     runtimeClock: Pick<Clock, "defer" | "wallMs">;
     onStepsApplied(count: number): void;
   },
-): Promise<Step[]> {
+): Promise<RecordedStep[]> {
   const version = code.versions.newest;
   const { lastIncludedIndex = 0, lastIncludedTerm = 0, logTimeMs: startMs = 0 } =
     recording.snapshot?.meta ?? {};
   const { index, term, logTimeMs } = recording.steps[position - 1] ??
     { index: lastIncludedIndex, term: lastIncludedTerm, logTimeMs: startMs };
-  const raise: Step = { type: "raise", index, term, logTimeMs, version };
+  const raise: RecordedStep = { type: "raise", index, term, logTimeMs, version };
   const steps = recording.steps.toSpliced(position, 0, raise);
   if (!code.isTyped) return steps;
 

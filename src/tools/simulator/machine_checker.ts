@@ -74,7 +74,7 @@ export type ModelMachine = Pick<
  * The result of an entry, followed by the result of each query after that entry. Null means that
  * the release or version does not support the query.
  */
-type Results = readonly (Uint8Array | null)[];
+type EntryAndQueryResults = readonly (Uint8Array | null)[];
 
 interface Entry {
   readonly context: ApplyContext & Partial<VersionContext>;
@@ -91,7 +91,7 @@ interface Replica {
 }
 
 /** The state machine instance of one node process. */
-interface Instance extends Replica {
+interface NodeMachineInstance extends Replica {
   readonly node: NodeId;
   readonly release: Release;
   hasRestored: boolean;
@@ -103,7 +103,7 @@ interface Instance extends Replica {
 }
 
 interface ExpectedResults extends VersionContext {
-  readonly results: Results;
+  readonly results: EntryAndQueryResults;
   readonly release: Release | null;
 }
 
@@ -159,7 +159,7 @@ export class MachineChecker {
     const machine: Replica["machine"] = release.create();
     const calls = this.#machines.open(node, machine);
     const version = release.oldest;
-    const instance: Instance = {
+    const instance: NodeMachineInstance = {
       machine,
       release,
       version,
@@ -218,7 +218,7 @@ export class MachineChecker {
 
   /** No fault corrupts these files, so damage is a defect, although the node would repair it. */
   #wrapPersistenceMethods(
-    instance: Instance,
+    instance: NodeMachineInstance,
     machine: PersistentStateMachine,
   ): Partial<PersistentStateMachine> {
     const damaged = (cause: unknown): void =>
@@ -269,7 +269,7 @@ export class MachineChecker {
     };
   }
 
-  #apply(instance: Instance, entry: Entry): Uint8Array {
+  #apply(instance: NodeMachineInstance, entry: Entry): Uint8Array {
     const { command, context: { index, version = MACHINE_VERSION_MIN } } = entry;
     if (command === "upgrade") instance.version = version;
     else this.#checkVersion(instance, entry);
@@ -293,7 +293,7 @@ export class MachineChecker {
     return result;
   }
 
-  #checkVersion(instance: Instance, { command, context: { index } }: Entry): void {
+  #checkVersion(instance: NodeMachineInstance, { command, context: { index } }: Entry): void {
     const version = this.#options.versionAt(instance.node, index) ?? instance.version;
     if (version !== instance.version) {
       const what = `${
@@ -312,7 +312,7 @@ export class MachineChecker {
     );
   }
 
-  #checkCall(instance: Instance, action: string, context: object | undefined): void {
+  #checkCall(instance: NodeMachineInstance, action: string, context: object | undefined): void {
     const { version = MACHINE_VERSION_MIN } = (context ?? {}) as Partial<VersionContext>;
     if (instance.stuckIndex > 0) {
       this.#reportViolation(
@@ -332,7 +332,7 @@ export class MachineChecker {
    * A state machine must be able to read every snapshot of a version that it supports, so any
    * failure other than a disk error is a defect.
    */
-  async #restore(instance: Instance, chunks: AsyncIterable<Uint8Array>): Promise<void> {
+  async #restore(instance: NodeMachineInstance, chunks: AsyncIterable<Uint8Array>): Promise<void> {
     let isRead = true;
     const read = async function* (): AsyncGenerator<Uint8Array> {
       try {
@@ -358,7 +358,11 @@ export class MachineChecker {
     }
   }
 
-  #compareWithExpected(instance: Instance, entry: Entry, found: Results): void {
+  #compareWithExpected(
+    instance: NodeMachineInstance,
+    entry: Entry,
+    found: EntryAndQueryResults,
+  ): void {
     const { results: wanted, release } = this.#expectedResultsAt(entry, {
       ...instance,
       results: found,
@@ -388,7 +392,7 @@ export class MachineChecker {
   }
 
   /** The models apply an entry when the first node reaches it, and their results are cached. */
-  #expectedResultsAt(entry: Entry, own: ExpectedResults & Instance): ExpectedResults {
+  #expectedResultsAt(entry: Entry, own: ExpectedResults & NodeMachineInstance): ExpectedResults {
     const { version } = own;
     const key = `${entry.context.index} ${version}`;
     const before = this.#expectedResults.get(key);
@@ -416,7 +420,7 @@ export class MachineChecker {
   #applyToModel(
     model: Replica & { readonly active: ActiveVersion },
     { command, context: { index, term, logTimeMs } }: Entry,
-    { version, format, upgradeStamp = null }: Instance,
+    { version, format, upgradeStamp = null }: NodeMachineInstance,
   ): Uint8Array | null {
     const { machine, active, release } = model;
     if (version > (release?.newest ?? Infinity)) return null;
@@ -440,14 +444,15 @@ export class MachineChecker {
     }
   }
 
-  #checkRestored(instance: Instance): void {
+  #checkRestored(instance: NodeMachineInstance): void {
     const found = this.#queryAll(instance);
     for (const { results: [, ...state], version } of this.#expectedResults.values()) {
       const isSame = state.every((result, pos) => resultsAgree(result, found[pos]!));
       if (isSame && version === instance.version) return;
     }
     const [, ...last] = [...this.#expectedResults.values()].at(-1)!.results;
-    const describe = (results: Results) => results.map((one) => one ? describeBytes(one) : "none");
+    const describe = (results: EntryAndQueryResults) =>
+      results.map((one) => one ? describeBytes(one) : "none");
     this.#reportViolation(
       `${
         this.#describeInstance(instance)
@@ -459,13 +464,13 @@ export class MachineChecker {
     );
   }
 
-  #runUserCheck({ machine, release, node }: Instance, where: string): void {
+  #runUserCheck({ machine, release, node }: NodeMachineInstance, where: string): void {
     if (release !== this.#newestRelease) return;
     const what = () => `the check failed at node ${node}, ${where}`;
     this.#callAndReportErrors(what, () => this.#options.check(machine));
   }
 
-  #queryAll({ machine, release, version }: Replica): Results {
+  #queryAll({ machine, release, version }: Replica): EntryAndQueryResults {
     const context = declaredVersions(machine) ? { ...AT_LAST_ENTRY, version } : AT_LAST_ENTRY;
     return this.#options.queries.map((query) => {
       try {
@@ -486,7 +491,7 @@ export class MachineChecker {
     return this.#options.mendsThrows && release !== null && release !== this.#newestRelease;
   }
 
-  #describeInstance({ node, release }: Instance): string {
+  #describeInstance({ node, release }: NodeMachineInstance): string {
     return `node ${node}${this.#releaseSuffix(release)}`;
   }
 
@@ -514,7 +519,7 @@ export class MachineChecker {
   }
 }
 
-function forwardTypedHooks(instance: Instance, watched: HookedStateMachine): void {
+function forwardTypedHooks(instance: NodeMachineInstance, watched: HookedStateMachine): void {
   const { machine } = instance;
   const stamping = machine.stamping!;
   const useUpgradeStamp = stamping.useUpgradeStamp.bind(stamping);

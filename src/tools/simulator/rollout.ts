@@ -28,7 +28,7 @@ const PAUSES_MS = [20, 200, 600];
 const SOAK_MS_MAX = 1_500;
 
 /** The release and the flags that a node is started with. */
-export interface Program {
+export interface ReleaseAndFlags {
   readonly release: Release;
   readonly holdVersion: boolean;
   /** True if the node may refuse to run, because the release may lack a required version. */
@@ -36,12 +36,12 @@ export interface Program {
 }
 
 interface NodeStartRecord {
-  readonly program: Program;
+  readonly program: ReleaseAndFlags;
   readonly atMs: number;
 }
 
 /** Each yielded number is the delay before the next step, in milliseconds. */
-type Steps = Generator<number, void>;
+type RolloutSteps = Generator<number, void>;
 
 export class Rollout {
   /** Describes the current step for failure messages. Null after the rollout is complete. */
@@ -51,7 +51,7 @@ export class Rollout {
   readonly #prng: Prng;
   readonly #pauseMs: number;
   /** What each node will run at its next start. */
-  readonly #nextPrograms = new Map<NodeId, Program>();
+  readonly #nextPrograms = new Map<NodeId, ReleaseAndFlags>();
   readonly #startsByNode = new Map<NodeId, NodeStartRecord[]>();
   /** The upgrade entries that were already checked, keyed by index and term. */
   readonly #checkedUpgradeEntries = new Set<string>();
@@ -80,13 +80,13 @@ export class Rollout {
     ctx.world.scheduler.schedule(go, 0);
   }
 
-  recordStart(id: NodeId): Program {
+  recordStart(id: NodeId): ReleaseAndFlags {
     const program = this.#nextPrograms.get(id)!;
     this.#startsByNode.get(id)!.push({ program, atMs: this.#ctx.world.scheduler.nowMs });
     return program;
   }
 
-  currentProgram(id: NodeId): Program | undefined {
+  currentProgram(id: NodeId): ReleaseAndFlags | undefined {
     return this.#startsByNode.get(id)!.at(-1)?.program;
   }
 
@@ -99,7 +99,7 @@ export class Rollout {
     return isRefused;
   }
 
-  *#rollOutReleases(releases: readonly Release[]): Steps {
+  *#rollOutReleases(releases: readonly Release[]): RolloutSteps {
     const prng = this.#prng;
     yield* this.#awaitVersion(releases[0]!.newest);
     for (const [at, next] of releases.slice(1).entries()) {
@@ -127,7 +127,7 @@ export class Rollout {
    * Deploys `next` and then rolls back. Without a hold, the rollback may be refused, because it is
    * possible only until the last member has the new release.
    */
-  *#deployAndRollBack(before: Release, next: Release): Steps {
+  *#deployAndRollBack(before: Release, next: Release): RolloutSteps {
     const prng = this.#prng;
     const holdVersion = prng.chance(0.7);
     const all = prng.shuffle([...this.#ctx.cluster.nodes]);
@@ -140,7 +140,7 @@ export class Rollout {
   }
 
   /** Runs the wrong release on one node for a while. */
-  *#deployWrongRelease(what: string, release: Release): Steps {
+  *#deployWrongRelease(what: string, release: Release): RolloutSteps {
     const { nodes } = this.#ctx.cluster;
     const node = nodes.find(({ removed }) => removed) ?? this.#prng.pick(nodes);
     const right = this.#nextPrograms.get(node.id)!;
@@ -153,7 +153,7 @@ export class Rollout {
   }
 
   /** Restarts `nodes` one at a time. A node that is down gets `program` at its next start. */
-  *#deploy(program: Program, nodes = this.#ctx.cluster.nodes): Steps {
+  *#deploy(program: ReleaseAndFlags, nodes = this.#ctx.cluster.nodes): RolloutSteps {
     const { cluster, timeline } = this.#ctx;
     const prng = this.#prng;
     const what = `${program.release.name}${program.holdVersion ? ", and holds the version" : ""}`;
@@ -172,7 +172,7 @@ export class Rollout {
     }
   }
 
-  *#awaitVersion(version: MachineVersion): Steps {
+  *#awaitVersion(version: MachineVersion): RolloutSteps {
     const { cluster } = this.#ctx;
     for (;; yield POLL_MS) {
       const { leader } = cluster;
@@ -190,7 +190,7 @@ export class Rollout {
   }
 
   /** Triggers snapshots until no node needs a version older than `version`. */
-  *#awaitOldVersionsUnneeded(version: MachineVersion): Steps {
+  *#awaitOldVersionsUnneeded(version: MachineVersion): RolloutSteps {
     const ready = new Set<string>();
     for (;; yield POLL_MS) {
       const needing = this.#ctx.cluster.nodes.filter(({ running, removed, rules }) => {
@@ -242,10 +242,10 @@ export class Rollout {
   }
 }
 
-function defaultProgram(release: Release): Program {
+function defaultProgram(release: Release): ReleaseAndFlags {
   return { release, holdVersion: false, mayRefuseToRun: false };
 }
 
-function highestAgreedVersion({ release, holdVersion }: Program): MachineVersion {
+function highestAgreedVersion({ release, holdVersion }: ReleaseAndFlags): MachineVersion {
   return holdVersion ? release.oldest : release.newest;
 }

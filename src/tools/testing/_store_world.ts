@@ -39,11 +39,14 @@ interface ContractOptions<World> {
 export type StoreTest<World> = readonly [name: string, body: (world: World) => Promise<void>];
 
 /** Maps a test title prefix to why a node needs that behavior. Failure messages include it. */
-export type Reasons = Readonly<Record<string, string>>;
+export type ReasonsByTestTitle = Readonly<Record<string, string>>;
 
 export function registerTests<World extends Pick<StoreWorld<never>, "run" | "dispose">>(
   { name, createWorld }: ContractOptions<World>,
-  { tests, reasons }: { readonly tests: readonly StoreTest<World>[]; readonly reasons: Reasons },
+  { tests, reasons }: {
+    readonly tests: readonly StoreTest<World>[];
+    readonly reasons: ReasonsByTestTitle;
+  },
 ): void {
   describe(name, () => {
     for (const [test, body] of tests) {

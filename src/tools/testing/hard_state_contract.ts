@@ -1,11 +1,11 @@
 /** A test suite that every {@linkcode HardStateStore} implementation must pass. */
 import type { HardStateStore } from "../../core/storage/directory/hard_state_store.ts";
 import { hardStateTests, type HardStateWorld } from "./_hard_state_tests.ts";
-import { type Reasons, registerTests, type StoreWorld } from "./_store_world.ts";
+import { type ReasonsByTestTitle, registerTests, type StoreWorld } from "./_store_world.ts";
 
 export type { HardStateStore, HardStateWorld, StoreWorld };
 
-const reasons: Reasons = {
+const reasons: ReasonsByTestTitle = {
   "open()": "a new node must start with no term and no vote, and learns the term from its peers",
   "save()":
     "a node that forgets its term or its vote can vote twice in one term: this can elect two " +

@@ -7,7 +7,7 @@ import { StorageError } from "../../base/errors.ts";
 import { type Log, type RecordBatch, syncLog } from "../../core/storage/log/log.ts";
 import { recordBytes, verifyRecords } from "../../core/storage/log/record.ts";
 import { EntryKind, type Index, type Term } from "../../base/types.ts";
-import { type Reasons, registerTests, type StoreTest } from "./_store_world.ts";
+import { type ReasonsByTestTitle, registerTests, type StoreTest } from "./_store_world.ts";
 import { type BatchEntry, batchTimestampMs, createBatch, readBatch } from "./log_batches.ts";
 import { Prng } from "../simulator/prng.ts";
 
@@ -21,7 +21,7 @@ export interface LogContractOptions {
   >;
 }
 
-const reasons: Reasons = {
+const reasons: ReasonsByTestTitle = {
   "append()": "a leader replicates entries while it is still syncing them to its own disk",
   "sync() that fails":
     "after a failed sync the content of the disk is unknown, and a second sync can succeed " +

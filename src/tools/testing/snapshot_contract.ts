@@ -1,11 +1,11 @@
 /** A test suite for an {@linkcode ObjectStore} in which a node stores its snapshots. */
 import type { ObjectStore } from "../../core/storage/snapshots/object_store.ts";
 import { snapshotTests, type SnapshotWorld } from "./_snapshot_tests.ts";
-import { type Reasons, registerTests, type StoreWorld } from "./_store_world.ts";
+import { type ReasonsByTestTitle, registerTests, type StoreWorld } from "./_store_world.ts";
 
 export type { ObjectStore, SnapshotWorld, StoreWorld };
 
-const reasons: Reasons = {
+const reasons: ReasonsByTestTitle = {
   "put()": "after a snapshot is stored, the log entries that it covers are deleted, so it may be " +
     "the only copy",
   "get()": "the state is restored from these bytes, and they are sent to followers",

@@ -102,7 +102,7 @@ export function stateMachineChecks(options: StateMachineContractOptions): StateM
         const machines = new TemporaryMachines(await detectTemporaryFiles(), detectRuntime);
         await machines.closeAfter(async () => {
           const inspector = await machines.open(options.createMachine());
-          await body(new World(options, { version, machines, log: new Map(), inspector }));
+          await body(new ReplicaHarness(options, { version, machines, log: new Map(), inspector }));
         });
       },
     }));
@@ -128,7 +128,7 @@ interface Replica {
 }
 
 /** Helpers to create, run and compare replicas at one state machine version. */
-class World {
+class ReplicaHarness {
   readonly options: StateMachineContractOptions;
 
   /** Null means the newest version, or that the state machine declares no versions. */
@@ -147,7 +147,7 @@ class World {
   constructor(
     options: StateMachineContractOptions,
     { version, machines, log, inspector }: Pick<
-      World,
+      ReplicaHarness,
       "version" | "machines" | "log" | "inspector"
     >,
   ) {
@@ -158,8 +158,8 @@ class World {
     this.inspector = inspector;
   }
 
-  get before(): World {
-    return new World(this.options, { ...this, version: this.version! - 1 });
+  get before(): ReplicaHarness {
+    return new ReplicaHarness(this.options, { ...this, version: this.version! - 1 });
   }
 
   async createReplica(machine: StateMachine = this.options.createMachine()): Promise<Replica> {
@@ -371,7 +371,7 @@ function withInvalidField(command: Uint8Array, prng: Prng): Uint8Array[] {
   }
 }
 
-function malformedInputs(world: World): Uint8Array[] {
+function malformedInputs(world: ReplicaHarness): Uint8Array[] {
   const prng = new Prng("garbage");
   const commands = world.drawCommands("damaged", GARBAGE_COUNT);
   const damaged = commands.map((command) => {
@@ -409,9 +409,9 @@ function isRefused(machine: MachineAsVersion, command: Uint8Array): boolean {
   }
 }
 
-type Check = readonly [name: string, body: (world: World) => void | Promise<void>];
+type ContractCheck = readonly [name: string, body: (world: ReplicaHarness) => void | Promise<void>];
 
-const checks: readonly Check[] = [
+const checks: readonly ContractCheck[] = [
   ["shows its state in the answers to the queries", async (world) => {
     const replica = await world.createReplica();
     const first = world.queryResults(replica).map(describeBytes).join();
@@ -701,14 +701,16 @@ const checks: readonly Check[] = [
 ];
 
 /** Returns no tests for a state machine that is known not to be persistent. */
-function persistenceChecks({ createMachine, queries }: StateMachineContractOptions): Check[] {
+function persistenceChecks(
+  { createMachine, queries }: StateMachineContractOptions,
+): ContractCheck[] {
   if (!orElse(() => isPersistent(createMachine()), true)) return [];
-  const testOf = (world: World): PersistentTest => ({
+  const testOf = (world: ReplicaHarness): PersistentTest => ({
     create: createMachine as () => PersistentStateMachine,
     commands: world.drawCommands("files"),
     queries,
   });
-  const withFault = (fault: "power" | "space") => async (world: World) => {
+  const withFault = (fault: "power" | "space") => async (world: ReplicaHarness) => {
     if (world.machines.fileUsers.has(world.inspector)) await checkFaults(testOf(world), fault);
   };
   return [
@@ -721,7 +723,7 @@ function persistenceChecks({ createMachine, queries }: StateMachineContractOptio
 }
 
 /** Tests that run for every version except the oldest. */
-const upgradeChecks: readonly Check[] = [
+const upgradeChecks: readonly ContractCheck[] = [
   ["upgrades every replica alike, also one that restored a snapshot", async (world) => {
     const { before } = world;
     const one = await before.replay(before.drawCommands("before"));

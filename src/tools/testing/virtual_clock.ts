@@ -27,7 +27,7 @@ export class VirtualClock {
       callback,
       deadlineMs,
       sequence: this.#sequence++,
-      queuedMs: 0,
+      heapDeadlineMs: 0,
       queuePlace: -1,
     };
     this.#queue.add(timer);

@@ -26,7 +26,7 @@ describe("deadline_queue", () => {
         for (const [name, { kind, choice, deadlineMs }] of steps.entries()) {
           const item = items[choice % Math.max(1, items.length)];
           if (kind === "add") {
-            items.push({ name, deadlineMs, queuedMs: 0, queuePlace: -1 });
+            items.push({ name, deadlineMs, heapDeadlineMs: 0, queuePlace: -1 });
             queue.add(items.at(-1)!);
           } else if (item !== undefined && kind === "move") {
             item.deadlineMs = deadlineMs;

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { BoxFile, readSavedFile } from "../../../src/core/black_box/box_file.ts";
-import { findSections, PAGE_BYTES, Pages } from "../../../src/core/black_box/pages.ts";
+import { findSections, PAGE_BYTES, RecorderPages } from "../../../src/core/black_box/pages.ts";
 import type { File } from "../../../src/base/runtime/runtime.ts";
 
 const BYTES_MAX = 300 * PAGE_BYTES;
@@ -22,7 +22,7 @@ async function openBox() {
     size: () => Promise.resolve(disk.size),
     truncate: (size) => Promise.resolve(void (disk.size = size)),
   } as Partial<File> as File;
-  const pages = new Pages(BYTES_MAX, new Uint8Array(0));
+  const pages = new RecorderPages(BYTES_MAX, new Uint8Array(0));
   const box = new BoxFile(await readSavedFile(file, BYTES_MAX), pages);
   const add = async (pagesCount: number) => {
     pages.begin(0);

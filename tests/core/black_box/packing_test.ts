@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { Packer, unpack } from "../../../src/core/black_box/packing.ts";
+import { RecordPacker, unpack } from "../../../src/core/black_box/packing.ts";
 import { joinBytes } from "../../../src/base/bytes.ts";
 import { fc } from "../../kit/fast_check.ts";
 import { valuesOf } from "../../kit/slice.ts";
@@ -20,7 +20,7 @@ const turns = fc.array(fc.record({ atMs: fc.nat(), records: fc.array(fc.oneof(ro
 
 function packed(all: readonly { atMs: number; records: readonly object[] }[]): Uint8Array {
   const parts: Uint8Array[] = [];
-  new Packer((bytes) => parts.push(bytes.slice())).pack(all.flatMap(({ atMs, records }) => [
+  new RecordPacker((bytes) => parts.push(bytes.slice())).pack(all.flatMap(({ atMs, records }) => [
     ...records.map((one) => Array.isArray(one) ? one : JSON.stringify(one)),
     atMs,
   ]));

@@ -3,7 +3,7 @@ import { describe, it } from "node:test";
 import {
   findSections,
   PAGE_BYTES,
-  Pages,
+  RecorderPages,
   sectionRecordBytes,
 } from "../../../src/core/black_box/pages.ts";
 import { joinBytes } from "../../../src/base/bytes.ts";
@@ -13,7 +13,7 @@ const NOTHING = new Uint8Array(0);
 
 /** Adds a section of `count` pages, filled with its number. The last page is not full. */
 function add(
-  pages: Pages,
+  pages: RecorderPages,
   number: number,
   { count = 1, atMs = number, hasFault = false } = {},
 ) {
@@ -22,7 +22,7 @@ function add(
   if (hasFault) pages.markFault();
 }
 
-function readAll(pages: Pages): Uint8Array {
+function readAll(pages: RecorderPages): Uint8Array {
   const parts = [pages.readSections(0)];
   while (parts.at(-1)!.nextStretch > 0) parts.push(pages.readSections(parts.at(-1)!.nextStretch));
   return joinBytes(parts.map(({ bytes }) => bytes));
@@ -32,7 +32,7 @@ const numbersIn = (bytes: Uint8Array) => findSections(bytes).sections.map(({ num
 
 describe("Pages", () => {
   it("keeps the newest sections that fit in its capacity, and returns the recorded bytes over several read calls", () => {
-    const pages = new Pages(200 * PAGE_BYTES, NOTHING);
+    const pages = new RecorderPages(200 * PAGE_BYTES, NOTHING);
     for (let number = 1; number <= 50; number += 1) add(pages, number, { count: 10 });
     assert.notEqual(pages.readSections(0).nextStretch, 0);
     const bytes = readAll(pages);
@@ -49,7 +49,7 @@ describe("Pages", () => {
   });
 
   it("keeps recent sections, and older ones only if they contain a fault or are next to one", () => {
-    const pages = new Pages(100 * PAGE_BYTES, NOTHING);
+    const pages = new RecorderPages(100 * PAGE_BYTES, NOTHING);
     for (let number = 1; number <= 200; number += 1) {
       add(pages, number, { atMs: number * BLACK_BOX_CALM_MS / 2, hasFault: number === 7 });
     }
@@ -57,13 +57,13 @@ describe("Pages", () => {
   });
 
   it("reserves half of its pages for the newest sections, however many older ones contain faults", () => {
-    const pages = new Pages(12 * PAGE_BYTES, NOTHING);
+    const pages = new RecorderPages(12 * PAGE_BYTES, NOTHING);
     for (let number = 1; number <= 60; number += 1) add(pages, number, { hasFault: number < 30 });
     assert.deepEqual(numbersIn(readAll(pages)), [25, 26, 27, 28, 29, 30, 55, 56, 57, 58, 59, 60]);
   });
 
   it("truncates a section that exceeds the buffer's capacity, and marks it as not contiguous with the next section", () => {
-    const pages = new Pages(4 * PAGE_BYTES, NOTHING);
+    const pages = new RecorderPages(4 * PAGE_BYTES, NOTHING);
     add(pages, 1, { count: 9 });
     const { sections: [cut] } = findSections(readAll(pages));
     assert.deepEqual([cut!.pageSlots.length, cut!.adjoinsNext], [4, false]);
@@ -72,12 +72,12 @@ describe("Pages", () => {
   });
 
   it("appends to previously recorded pages, and reads back the sections around corrupted pages without mixing them with new ones", () => {
-    const before = new Pages(20 * PAGE_BYTES, NOTHING);
+    const before = new RecorderPages(20 * PAGE_BYTES, NOTHING);
     for (const number of [1, 2, 3]) add(before, number, { count: 3 });
     const left = readAll(before);
     // Corrupt the second page of section 2 and the first page of section 3.
     for (const slot of [4, 6]) left[slot * PAGE_BYTES + 100]! ^= 1;
-    const pages = new Pages(20 * PAGE_BYTES, left);
+    const pages = new RecorderPages(20 * PAGE_BYTES, left);
     add(pages, 4);
     const { sections } = findSections(readAll(pages));
     assert.deepEqual(
@@ -89,7 +89,7 @@ describe("Pages", () => {
 
 describe("findSections", () => {
   it("ends a section at a partly filled page if a later rewrite of that page was lost but the following pages were written", () => {
-    const pages = new Pages(20 * PAGE_BYTES, NOTHING);
+    const pages = new RecorderPages(20 * PAGE_BYTES, NOTHING);
     add(pages, 1);
     const older = pages.copy([0]);
     pages.append(new Uint8Array(5_000), 1);

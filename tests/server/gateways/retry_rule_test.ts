@@ -208,7 +208,7 @@ describe("RetryLoop", () => {
 
   it("does not reopen a watch that was cancelled between two attempts", async () => {
     const { calls, clock, requests } = gatewayWorld({ steps: [] }, []);
-    const listener = { takesMore: true, notify() {}, keepAlive() {}, failed() {} };
+    const listener = { canAcceptMore: true, notify() {}, keepAlive() {}, failed() {} };
     const { started, cancel } = calls.watch({ watch: COMMAND, freshness: STALE }, listener);
     requests.watches.get(0)!.sink.watchFailed(0, new NoQuorumError("No leader"));
     requests.watches.clear();

@@ -3,7 +3,7 @@ import { describe, it } from "node:test";
 import { LivePicture } from "../../../src/tools/browser/live/live_picture.ts";
 import { explainMissingLogs } from "../../../src/tools/browser/live/missing_logs.ts";
 import {
-  type Situation,
+  type ClusterSituation,
   situationOf as situationIn,
   withEndpoints,
 } from "../../../src/tools/browser/live/situation.ts";
@@ -27,7 +27,7 @@ function pictureOf(cluster: MockCluster): Picture {
   return new LivePicture().update(cluster.view(), 0, 1);
 }
 
-function situationOf(cluster: MockCluster): Situation {
+function situationOf(cluster: MockCluster): ClusterSituation {
   return situationIn(cluster.view());
 }
 

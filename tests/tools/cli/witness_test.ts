@@ -9,7 +9,7 @@ import { FileError } from "../../../src/base/runtime/runtime.ts";
 import {
   planRecovery,
   readSurvivor,
-  type Survivor,
+  type SurvivingDirectory,
 } from "../../../src/core/storage/repair/survivors.ts";
 import { nodeAddress, NodeLines } from "./node_lines.ts";
 import { textOf } from "./line_world.ts";
@@ -45,7 +45,7 @@ class Pair extends NodeLines {
     await this.pass(3_000);
   }
 
-  async survivor(id: number): Promise<Survivor> {
+  async survivor(id: number): Promise<SurvivingDirectory> {
     const machine = this.machineOf(id);
     const survivor = await this.result(readSurvivor(machine.boot(), `raft-data/${id}`));
     machine.crash("kill");

@@ -12,7 +12,7 @@ import type { RawCertificate } from "../shared/peer_certificate.ts";
 import { networkError, systemErrorCode } from "../shared/system_error.ts";
 import { type SecureOptions, secureOptions } from "../shared/tls.ts";
 import { readTrust } from "../shared/tls_facts.ts";
-import { checkHandshake, isFailure, type Trust } from "../shared/tls_reasons.ts";
+import { checkHandshake, isFailure, type TrustSettings } from "../shared/tls_reasons.ts";
 import {
   type BunSocket,
   type BunSocketEvents,
@@ -27,7 +27,7 @@ const MIN_VERSION = 0x0304;
 
 interface TlsConfig {
   readonly secure: SecureOptions;
-  readonly trust: Trust;
+  readonly trust: TrustSettings;
 }
 
 function buildTlsConfig(options: TlsOptions): TlsConfig {
@@ -157,7 +157,7 @@ class PendingSocket implements BunSocketEvents {
     this.#activeSocket = encrypted;
   }
 
-  #onHandshake(socket: SecureSocket, certError: Error | null, trust: Trust): void {
+  #onHandshake(socket: SecureSocket, certError: Error | null, trust: TrustSettings): void {
     const result = checkHandshake({
       peerChain: socket.getPeerCertificate(false),
       verifyError: certError === null ? null : systemErrorCode(certError),

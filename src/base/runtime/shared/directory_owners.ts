@@ -56,14 +56,14 @@ function isAccessDenied(call: Promise<unknown>): Promise<boolean> {
   return call.then(() => false, (error) => systemErrorCode(error) === "EACCES");
 }
 
-type Subject = Pick<DirectoryOwners, "user" | "isRoot">;
+type ProcessUser = Pick<DirectoryOwners, "user" | "isRoot">;
 
 class OwnershipWalk {
   readonly path: string;
   readonly entries: OwnedEntry[] = [];
-  readonly #accessingUser: Subject;
+  readonly #accessingUser: ProcessUser;
 
-  constructor(path: string, subject: Subject) {
+  constructor(path: string, subject: ProcessUser) {
     this.path = path;
     this.#accessingUser = subject;
   }
@@ -90,7 +90,7 @@ class OwnershipWalk {
     }
   }
 
-  async #accessRights(path: string, status: fs.Stats | null): Promise<Rights> {
+  async #accessRights(path: string, status: fs.Stats | null): Promise<AccessRights> {
     const { user, isRoot } = this.#accessingUser;
     const isOrdinary = status !== null && (status.isFile() || status.isDirectory());
     if (!isOrdinary || status.uid === user.userId) return ALL_RIGHTS;
@@ -108,11 +108,11 @@ class OwnershipWalk {
   }
 }
 
-type Rights = Pick<OwnedEntry, "mayRead" | "mayWrite">;
+type AccessRights = Pick<OwnedEntry, "mayRead" | "mayWrite">;
 
-const ALL_RIGHTS: Rights = { mayRead: true, mayWrite: true };
+const ALL_RIGHTS: AccessRights = { mayRead: true, mayWrite: true };
 
-function rightsByMode({ gid, mode }: fs.Stats, user: FileOwner): Rights {
+function rightsByMode({ gid, mode }: fs.Stats, user: FileOwner): AccessRights {
   const bits = gid === user.groupId ? mode >> 3 : mode;
   return { mayRead: (bits & READ) !== 0, mayWrite: (bits & WRITE) !== 0 };
 }

@@ -24,7 +24,7 @@ export interface NameResolverOptions {
   readonly fallbackLookUp?: LookUp;
 }
 
-interface LateResult {
+interface LateLookupResult {
   readonly addresses: readonly string[];
   readonly expiresAtMs: number;
 }
@@ -37,7 +37,7 @@ export class NameResolver {
    * Results that arrived too late for their caller. If the first name server is down, every lookup
    * takes seconds, so only a later caller can use the new address.
    */
-  readonly #lateResults = new Map<string, LateResult>();
+  readonly #lateResults = new Map<string, LateLookupResult>();
 
   constructor(options: NameResolverOptions) {
     this.#options = options;

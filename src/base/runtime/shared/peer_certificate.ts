@@ -42,7 +42,7 @@ export const USES = { listener: "43,6,1,5,5,7,3,1", dialer: "43,6,1,5,5,7,3,2" }
 const ANY_USE = "85,29,37,0";
 
 /** `listener` is the TLS server, and `dialer` is the TLS client. */
-export type Side = keyof typeof USES;
+export type TlsSide = keyof typeof USES;
 
 export function readPeerCertificate(
   certificate: Pick<RawCertificate, "subject" | "valid_to" | "raw">,
@@ -100,7 +100,7 @@ export function commonNameOf(name: DistinguishedName): string {
 }
 
 /** True if the extended key usage of a DER certificate allows the given side. */
-export function keyUsageAllows(side: Side, certificate: Uint8Array): boolean {
+export function keyUsageAllows(side: TlsSide, certificate: Uint8Array): boolean {
   const uses = readExtension(certificate, EXTENDED_KEY_USAGE)?.map(({ content }) => content.join());
   return uses === undefined || uses.includes(USES[side]) || uses.includes(ANY_USE);
 }

@@ -10,7 +10,7 @@ import { chainValidity } from "./chain_validity.ts";
 import { keyIdOf } from "./peer_certificate.ts";
 
 /** What a handshake established about a peer. */
-export interface Verification {
+export interface PeerVerification {
   /** The DER certificates that the peer presented, leaf first. */
   readonly chain: readonly Uint8Array[];
   /** The CAs that were trusted at that time. */
@@ -19,10 +19,10 @@ export interface Verification {
   readonly signers: readonly X509Certificate[] | null;
 }
 
-const verifications = new WeakMap<PeerCertificate, Verification>();
+const verifications = new WeakMap<PeerCertificate, PeerVerification>();
 const identities = new WeakMap<X509Certificate, string>();
 
-export function recordVerification(peer: PeerCertificate, verification: Verification): void {
+export function recordVerification(peer: PeerCertificate, verification: PeerVerification): void {
   verifications.set(peer, verification);
 }
 

@@ -26,7 +26,7 @@ import { connectErrorPrefix, superviseAttempt } from "./connection_attempt.ts";
 import { ipFamily } from "./ip_family.ts";
 import { type DialAddress, NameDialer } from "./name_dialer.ts";
 import { NameResolver } from "./name_resolver.ts";
-import { type Dialing, SocketStream } from "./socket_stream.ts";
+import { type ConnectingSocket, SocketStream } from "./socket_stream.ts";
 import { networkError } from "./system_error.ts";
 import { type LookUp, lookUpBySystem } from "./system_look_up.ts";
 import { openFilesMax } from "./system_machine.ts";
@@ -135,7 +135,7 @@ export async function dialSocket(
 async function createDialer(
   { tls, ...options }: ConnectOptions,
   streamOf: StreamOf,
-): Promise<() => Dialing> {
+): Promise<() => ConnectingSocket> {
   if (tls !== undefined) return (await import("./tls.ts")).tlsDialler({ ...options, tls });
   const { host, port } = options;
   return () => {

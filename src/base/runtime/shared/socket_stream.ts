@@ -28,7 +28,7 @@ import {
 } from "./stalled_connections.ts";
 import { networkError } from "./system_error.ts";
 
-export interface Dialing {
+export interface ConnectingSocket {
   readonly socket: net.Socket;
   /** The event that signals an established connection. */
   readonly connectEvent: "connect" | "secureConnect";

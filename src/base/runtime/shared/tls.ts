@@ -27,15 +27,15 @@ import type {
 } from "../runtime.ts";
 import { beginsWithTls } from "../tls_start.ts";
 import { OpeningStream, TLS_REQUIRED } from "./opening_stream.ts";
-import { type Dialing, SocketStream, type SocketStreamOptions } from "./socket_stream.ts";
+import { type ConnectingSocket, SocketStream, type SocketStreamOptions } from "./socket_stream.ts";
 import { networkError } from "./system_error.ts";
 import { readTlsFacts, readTrust } from "./tls_facts.ts";
 import {
   checkHandshake,
-  type Handshake,
   isFailure,
   type TlsFailure,
-  type Trust,
+  type TlsHandshakeOutcome,
+  type TrustSettings,
 } from "./tls_reasons.ts";
 import { type TrustAnchors, trustAnchors } from "./trust_anchors.ts";
 
@@ -70,27 +70,27 @@ function serverOptions(options: TlsOptions): tls.TlsOptions {
 interface ServerView extends tls.Server {
   readonly opening: OpeningStream;
   /** The runtime verifies the peer with the CAs that were set when the handshake started. */
-  readonly trust: Trust;
+  readonly trust: TrustSettings;
   /** The server reads this property for each connection. */
   readonly ALPNProtocols: Buffer | undefined;
 }
 
 /** The undocumented native handle from which a socket reads. */
-interface Handle {
+interface NativeSocketHandle {
   readonly readStop?: () => void;
   readonly readStart?: () => void;
   /** The handle of the TCP connection under the TLS layer. */
-  readonly _parent?: Handle;
+  readonly _parent?: NativeSocketHandle;
 }
 
 /** On Deno, a paused TLS socket keeps reading into memory unless its TCP handle is stopped too. */
 class EncryptedStream extends SocketStream {
-  readonly #sourceHandle: Handle | null = null;
+  readonly #sourceHandle: NativeSocketHandle | null = null;
   #isPaused = false;
 
   constructor(socket: Socket, options: SocketStreamOptions) {
     super(socket, options);
-    const { _handle } = socket as { readonly _handle?: Handle | null };
+    const { _handle } = socket as { readonly _handle?: NativeSocketHandle | null };
     if ("Deno" in globalThis) this.#sourceHandle = _handle?._parent ?? null;
   }
 
@@ -120,7 +120,7 @@ export class TlsAcceptor {
   readonly #options: ListenOptions;
   /** This server does not listen on a port. `accept` passes connections to it. */
   readonly #server: tls.Server;
-  #trust: Trust;
+  #trust: TrustSettings;
 
   /** Throws if the certificate or the key is unusable. */
   constructor(options: ListenOptions & { readonly tls: TlsOptions }) {
@@ -189,7 +189,9 @@ export class TlsAcceptor {
 }
 
 /** Throws if the certificate or the key is unusable. */
-export function tlsDialler(options: ConnectOptions & { readonly tls: TlsOptions }): () => Dialing {
+export function tlsDialler(
+  options: ConnectOptions & { readonly tls: TlsOptions },
+): () => ConnectingSocket {
   const { host, port, refusal } = options;
   // SNI and certificates do not include the final dot.
   const serverName = withoutFinalDot(options.tls.serverName ?? host);
@@ -220,7 +222,7 @@ export function tlsDialler(options: ConnectOptions & { readonly tls: TlsOptions 
 
 function verifySocketPeer(
   socket: tls.TLSSocket,
-  options: Pick<Handshake, keyof Trust | "side" | "host">,
+  options: Pick<TlsHandshakeOutcome, keyof TrustSettings | "side" | "host">,
 ): PeerCertificate | TlsFailure {
   const { authorized, authorizationError } = socket;
   const { host } = options;

@@ -8,7 +8,7 @@ import { type CertificateFacts, NetworkError, type TlsFacts, type TlsOptions } f
 import { chainValidity, isRoot } from "./chain_validity.ts";
 import { readPeerCertificate } from "./peer_certificate.ts";
 import { createTrustCheck } from "./peer_trust.ts";
-import type { Trust } from "./tls_reasons.ts";
+import type { TrustSettings } from "./tls_reasons.ts";
 
 const CERTIFICATE = /-----BEGIN CERTIFICATE-----[^]*?-----END CERTIFICATE-----/g;
 
@@ -41,7 +41,7 @@ export function readTlsFacts({ ca, certificate, key }: TlsOptions): TlsFacts {
   };
 }
 
-export function readTrust({ ca, revoked }: TlsOptions): Trust {
+export function readTrust({ ca, revoked }: TlsOptions): TrustSettings {
   return { authorities: readAuthorities(ca), revoked: new Set(revoked) };
 }
 

@@ -20,7 +20,7 @@ import {
   keyUsageAllows,
   type RawCertificate,
   readPeerCertificate,
-  type Side,
+  type TlsSide,
 } from "./peer_certificate.ts";
 import { recordVerification } from "./peer_trust.ts";
 import { noteVerified, wasVerified, wasVerifiedBySameCas } from "./verified_certificates.ts";
@@ -32,18 +32,18 @@ export interface TlsFailure {
 }
 
 /** `text` completes the sentence "the certificate of NAME …". */
-type Problem = readonly [text: string, reasonCode?: RefusalCode];
+type CertificateProblemText = readonly [text: string, reasonCode?: RefusalCode];
 
 const CLOCK_QUESTION = "is the clock of a machine wrong?";
 
 /** The trusted CAs and the revoked ids at the start of a handshake. */
-export interface Trust {
+export interface TrustSettings {
   readonly authorities: readonly X509Certificate[];
   readonly revoked: ReadonlySet<string>;
 }
 
 /** The outcome of a TLS handshake, as the runtime reports it. */
-export interface Handshake extends Trust {
+export interface TlsHandshakeOutcome extends TrustSettings {
   /** The peer's chain. Null or an empty object if the peer presented none. */
   readonly peerChain: Partial<RawCertificate> | null | undefined;
   /** The runtime's verification error code, or null if the runtime trusts the peer. */
@@ -51,12 +51,12 @@ export interface Handshake extends Trust {
   /** `verifyError` is meaningless for a resumed session. */
   readonly isResumed: boolean;
   /** The role of the peer. */
-  readonly side: Side;
+  readonly side: TlsSide;
   /** The dialed host name, if the peer is the listener. */
   readonly host?: string;
 }
 
-export function checkHandshake(handshake: Handshake): PeerCertificate | TlsFailure {
+export function checkHandshake(handshake: TlsHandshakeOutcome): PeerCertificate | TlsFailure {
   const { verifyError, side, isResumed, authorities } = handshake;
   const chain = chainOf(handshake.peerChain);
   const [shown] = chain;
@@ -66,7 +66,7 @@ export function checkHandshake(handshake: Handshake): PeerCertificate | TlsFailu
   }
   const certificate = readPeerCertificate(shown);
   const name = certificate.commonName || certificate.hosts[0] || "?";
-  const refuse = (...[problem, reasonCode]: Problem): TlsFailure => ({
+  const refuse = (...[problem, reasonCode]: CertificateProblemText): TlsFailure => ({
     ...certificateFailure(`the certificate of "${name}" ${problem}`),
     ...(reasonCode && { reasonCode }),
   });
@@ -119,10 +119,10 @@ function certificateFailure(reason: string): TlsFailure {
 }
 
 function rejectionReason(
-  { verifyError, side, host, authorities }: Handshake & { readonly verifyError: string },
+  { verifyError, side, host, authorities }: TlsHandshakeOutcome & { readonly verifyError: string },
   chain: readonly RawCertificate[],
   { hosts, expiresAtMs }: PeerCertificate,
-): Problem {
+): CertificateProblemText {
   const shown = chain[0]!;
   const nowMs = Date.now();
   const startsAtMs = Date.parse(shown.valid_from);
@@ -168,7 +168,7 @@ function rejectionReason(
 /** Suggests appending the intermediate CA only if that could complete a trusted chain. */
 function issuerAdvice(
   chain: readonly RawCertificate[],
-  trusted: Handshake["authorities"],
+  trusted: TlsHandshakeOutcome["authorities"],
 ): string {
   const [lowest, top] = [chain[0]!, chain.at(-1)!].map(({ issuer }) => commonNameOf(issuer));
   return lowest === top || trusted.some(({ subject }) => subject.split("\n").includes(`CN=${top}`))

@@ -15,7 +15,7 @@
 import { Buffer } from "node:buffer";
 import type { X509Certificate } from "node:crypto";
 import { hasSigned, isRoot } from "./chain_validity.ts";
-import { keyUsageAllows, type Side, USES } from "./peer_certificate.ts";
+import { keyUsageAllows, type TlsSide, USES } from "./peer_certificate.ts";
 import { readAuthorities } from "./tls_facts.ts";
 
 export interface TrustAnchors {
@@ -53,7 +53,7 @@ export function trustAnchors(text: string): TrustAnchors {
  * certificate already allows.
  */
 function withTrustSettings({ raw }: X509Certificate): string {
-  const uses = (Object.keys(USES) as Side[]).filter((side) => keyUsageAllows(side, raw))
+  const uses = (Object.keys(USES) as TlsSide[]).filter((side) => keyUsageAllows(side, raw))
     .flatMap((side) => encodeShortDerValue(OBJECT_IDENTIFIER, USES[side].split(",").map(Number)));
   if (uses.length === 0) return encodePem("CERTIFICATE", raw);
   const settings = encodeShortDerValue(SEQUENCE, encodeShortDerValue(SEQUENCE, uses));

@@ -10,12 +10,12 @@
  */
 import { createHash, type X509Certificate } from "node:crypto";
 import { VERIFIED_CERTIFICATES_MAX } from "../../limits.ts";
-import type { Side } from "./peer_certificate.ts";
+import type { TlsSide } from "./peer_certificate.ts";
 
 export interface PresentedCert {
   /** DER encoding. */
   readonly raw: Uint8Array;
-  readonly side: Side;
+  readonly side: TlsSide;
   /** The CAs that were trusted at the time of the handshake. */
   readonly authorities: readonly X509Certificate[];
 }

@@ -101,7 +101,7 @@ type ApplyLoopOptions =
   >
   & { readonly log: Pick<Log, "lastIndex" | "read"> };
 
-interface Restore {
+interface PendingRestore {
   /** The applied position after the restore. */
   readonly position: AppliedPosition;
   /** May resolve to a later position, which then replaces `position`. */
@@ -137,7 +137,7 @@ export class ApplyLoop {
   /** The number of readers that have paused the loop with `setPaused`. */
   #pauseCount = 0;
   #isRestoring = false;
-  #nextRestore: Restore | null = null;
+  #nextRestore: PendingRestore | null = null;
   /** The batch of entries that was last read from storage. */
   #lastReadBatch: RecordBatch | null = null;
   /** The next batch, which is read while the current batch is applied. */
@@ -210,7 +210,7 @@ export class ApplyLoop {
   }
 
   /** Replaces the state with a snapshot. If a restore is already running, this one runs next. */
-  restore(restore: Restore): void {
+  restore(restore: PendingRestore): void {
     const { index } = restore.position;
     assert(index > this.#appliedIndex, () => `index ${index} is already applied`);
     this.#appliableIndex = Math.max(this.#appliableIndex, index);
@@ -221,11 +221,11 @@ export class ApplyLoop {
    * Like `restore`, but `run` recreates the current state. If the state machine is applying an
    * entry, that entry is applied again afterwards. Does nothing during a restore.
    */
-  rebuild(run: Restore["run"]): void {
+  rebuild(run: PendingRestore["run"]): void {
     if (!this.#isRestoring && !this.#stopped) this.#beginRestore({ position: this.position, run });
   }
 
-  #beginRestore(restore: Restore): void {
+  #beginRestore(restore: PendingRestore): void {
     this.#nextRestore = restore;
     if (this.#isRestoring) return;
     this.#isRestoring = true;

@@ -49,7 +49,7 @@ interface AdmissionParts {
   readonly clientShares: ClientShares;
 }
 
-export class Admission {
+export class AdmissionControl {
   /** Set if the node is stuck. A leader then rejects every command with this error. */
   stuckError: RaftError | null = null;
   readonly #options: AdmissionOptions;
@@ -87,7 +87,7 @@ export class Admission {
     if (early !== null) return isLeader ? early : this.#leaderContact.notLeader();
     // Skip inspecting the command if the cluster already uses the newest format.
     if (format < FORMAT_MAX && isLeader && gate.requiredFormat(command) > format) {
-      return tooEarlyError(consensus);
+      return formatTooOldError(consensus);
     }
     const refusal = gate.refusalReason(commandId, command);
     // A follower redirects instead of rejecting, because a leader on a newer version may accept the
@@ -213,7 +213,7 @@ export function versionError(consensus: Consensus, needed: MachineVersion): Refu
 }
 
 /** Returns the error for a request that needs a newer data format than the cluster uses. */
-export function tooEarlyError(consensus: Consensus): RaftError {
+export function formatTooOldError(consensus: Consensus): RaftError {
   const { configuration: { format }, formatWaits } = consensus.status();
   const holders = formatWaits.filter(({ cause }) => cause === "holds_format");
   const waits = formatWaits.map((wait) =>

@@ -15,13 +15,13 @@ import { type RaftError, RefusedError } from "../../../base/errors.ts";
 import { CLIENT_SHARE, LEASES_MAX, SESSIONS_MAX, WATCHES_MAX } from "../../../base/limits.ts";
 import type { LimitName, LimitReports } from "../../observability/limit_reports.ts";
 import type { Clock } from "../../../base/runtime/runtime.ts";
-import type { Grant } from "../../state_machine/exactly_once/command_gate.ts";
+import type { GrantedResourceKind } from "../../state_machine/exactly_once/command_gate.ts";
 import type { Index } from "../../../base/types.ts";
 import type { ProposalOutcome } from "../../wire/messages/client_messages.ts";
 import type { ClientBounds } from "../driver_options.ts";
 import type { ProposalSink } from "./requests.ts";
 
-type Exists = (id: Index) => boolean;
+type IdExistsCheck = (id: Index) => boolean;
 
 /** Ended sessions or leases are first pruned at this many ids, and again at each doubling. */
 const PRUNE_IDS_MIN = 64;
@@ -29,7 +29,7 @@ const PRUNE_IDS_MIN = 64;
 const SCAN_IDS_PER_MS = 1000;
 
 /** Tracks either the sessions or the leases of one client. */
-class OwnedIds {
+class ClientSessionOrLeaseIds {
   readonly #ids = new Set<Index>();
   #pruneAtSize = PRUNE_IDS_MIN;
   #prunedAtMs = -Infinity;
@@ -40,13 +40,13 @@ class OwnedIds {
     return this.#ids.size + this.pendingCount;
   }
 
-  add(id: Index, exists: Exists): void {
+  add(id: Index, exists: IdExistsCheck): void {
     this.#ids.add(id);
     if (this.#ids.size >= this.#pruneAtSize) this.#prune(exists);
   }
 
   /** At the limit, first prunes ids that no longer exist, subject to a rate limit. */
-  isBelowLimit(max: number, { nowMs, exists }: { nowMs: number; exists: Exists }): boolean {
+  isBelowLimit(max: number, { nowMs, exists }: { nowMs: number; exists: IdExistsCheck }): boolean {
     if (this.count < max) return true;
     const elapsedMs = nowMs - this.#prunedAtMs + 1;
     if (elapsedMs * SCAN_IDS_PER_MS < this.#ids.size) return false;
@@ -55,7 +55,7 @@ class OwnedIds {
     return this.count < max;
   }
 
-  #prune(exists: Exists): void {
+  #prune(exists: IdExistsCheck): void {
     for (const id of this.#ids) if (!exists(id)) this.#ids.delete(id);
     this.#pruneAtSize = Math.max(PRUNE_IDS_MIN, 2 * this.#ids.size);
   }
@@ -63,8 +63,8 @@ class OwnedIds {
 
 class ClientShare {
   watchCount = 0;
-  readonly session: OwnedIds = new OwnedIds();
-  readonly lease: OwnedIds = new OwnedIds();
+  readonly session: ClientSessionOrLeaseIds = new ClientSessionOrLeaseIds();
+  readonly lease: ClientSessionOrLeaseIds = new ClientSessionOrLeaseIds();
 
   get isEmpty(): boolean {
     return this.watchCount + this.session.count + this.lease.count === 0;
@@ -77,7 +77,7 @@ const PRUNE_CLIENTS_MIN = 1024;
 export interface ClientSharesOptions extends ClientBounds {
   readonly clock: Clock;
   readonly limitReports: LimitReports;
-  readonly exists: (grant: Grant, id: Index) => boolean;
+  readonly exists: (grant: GrantedResourceKind, id: Index) => boolean;
 }
 
 export class ClientShares {
@@ -106,7 +106,11 @@ export class ClientShares {
    * Counts a command that creates a session or a lease against the client's limit. Returns an
    * error, or a sink that the caller must use instead of `sink`.
    */
-  reserve(grant: Grant, client: string, sink: ProposalSink): ProposalSink | RaftError {
+  reserve(
+    grant: GrantedResourceKind,
+    client: string,
+    sink: ProposalSink,
+  ): ProposalSink | RaftError {
     const { clock, exists, sessionsPerClient, leasesPerClient } = this.#options;
     const max = grant === "session"
       ? sessionsPerClient ?? SESSIONS_MAX * CLIENT_SHARE
@@ -173,7 +177,7 @@ const WATCH_TEXT: LimitText = {
   fix: "close some watches, or watch one prefix instead of many keys",
 };
 
-const GRANT_TEXT: Readonly<Record<Grant, LimitText>> = {
+const GRANT_TEXT: Readonly<Record<GrantedResourceKind, LimitText>> = {
   session: {
     limit: "sessions_per_client",
     option: "sessionsPerClient",

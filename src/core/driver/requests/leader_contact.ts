@@ -44,13 +44,13 @@ export class LeaderContact {
   readonly #options: LeaderContactOptions;
   readonly #driver: DriverView;
   readonly #ageTokens: AgeTokens;
-  readonly #freshness: Freshness;
+  readonly #freshness: FreshnessTracker;
   #contactAtMs = -Infinity;
   /** The age token in the core's responses, and the latest token that the leader has confirmed. */
   #currentAgeToken = 0;
   #confirmedAgeToken = 0;
   /** The time at which this node won its latest election. Null after the term's first commit. */
-  #electedAt: Moment | null = null;
+  #electedAt: MonotonicAndWallTime | null = null;
   #knewLeader = false;
   #lastTerm: Term = 0;
   #leaderChangeCount = 0;
@@ -59,7 +59,7 @@ export class LeaderContact {
     this.#options = options;
     this.#driver = driver;
     this.#ageTokens = new AgeTokens(options.clock, options.random.uint32());
-    this.#freshness = new Freshness(options.clock);
+    this.#freshness = new FreshnessTracker(options.clock);
   }
 
   /** Time since the last message from a leader. Always 0 on the leader. */
@@ -144,7 +144,7 @@ export class LeaderContact {
     return hasQuorum(configuration, (id) => id === nodeId);
   }
 
-  get #now(): Moment {
+  get #now(): MonotonicAndWallTime {
     const { clock } = this.#options;
     return { atMs: clock.nowMs(), wallMs: clock.wallMs() };
   }
@@ -179,7 +179,7 @@ export class LeaderContact {
   }
 }
 
-interface Moment {
+interface MonotonicAndWallTime {
   readonly atMs: number;
   readonly wallMs: number;
 }
@@ -214,7 +214,7 @@ export class AgeTokens {
   }
 
   /** Returns null if the token is too old or was never issued. */
-  issuedAt(token: number): Moment | null {
+  issuedAt(token: number): MonotonicAndWallTime | null {
     const distance = (this.#latest - token) >>> 0;
     if (token === 0 || distance >= Math.min(this.#tokenCount, AGE_TOKENS_KEPT)) return null;
     const slot = token % AGE_TOKENS_KEPT;
@@ -227,15 +227,15 @@ export class AgeTokens {
  * `commitIndex`, or precedes the first entry of `term`.
  */
 interface FreshnessProof {
-  readonly moment: Moment;
+  readonly moment: MonotonicAndWallTime;
   readonly term: Term;
   readonly commitIndex: Index;
 }
 
-export class Freshness {
+export class FreshnessTracker {
   readonly #clock: Clock;
   /** The latest time for which the state is known to include all committed entries. */
-  #upToDateAt: Moment | null = null;
+  #upToDateAt: MonotonicAndWallTime | null = null;
   /** The proof that is waiting for its entries to be applied, and the most recent proof. */
   #proofAwaitingApply: FreshnessProof | null = null;
   #latest: FreshnessProof | null = null;
@@ -251,7 +251,7 @@ export class Freshness {
     return Math.max(this.#clock.nowMs() - atMs, this.#clock.wallMs() - wallMs);
   }
 
-  addProof(moment: Moment, term: Term, commitIndex: Index): void {
+  addProof(moment: MonotonicAndWallTime, term: Term, commitIndex: Index): void {
     this.#latest = { moment, term, commitIndex };
     this.#proofAwaitingApply ??= this.#latest;
   }

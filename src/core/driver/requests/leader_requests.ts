@@ -35,9 +35,9 @@ interface PendingTransfer {
 }
 
 /** The transfer failures after which this node is still the leader. */
-type StillLeader = Exclude<TransferFailure, "not_leader" | "leader_unknown">;
+type TransferFailureWhileLeader = Exclude<TransferFailure, "not_leader" | "leader_unknown">;
 
-const REASONS: Readonly<Record<StillLeader, string>> = {
+const REASONS: Readonly<Record<TransferFailureWhileLeader, string>> = {
   "not_a_voter": "it is not a voter",
   "is_witness": "it is the witness, which has no data to serve",
   "no_other_voter": "there is no other voter",
@@ -50,7 +50,7 @@ const REASONS: Readonly<Record<StillLeader, string>> = {
 };
 
 /** The reasons for a transfer without a specific target. */
-const UNTARGETED_REASONS: Readonly<Record<StillLeader, string>> = {
+const UNTARGETED_REASONS: Readonly<Record<TransferFailureWhileLeader, string>> = {
   ...REASONS,
   "target_down": "no other voter is connected to the leader",
   "target_behind": "no other voter has applied the log yet",

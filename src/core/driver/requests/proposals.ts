@@ -229,7 +229,7 @@ export class Proposals {
  * network busy. The order of the log is fixed, so a new client would have to wait for the whole
  * backlog. Commands that are held in the queue can instead be scheduled round-robin across clients.
  */
-export class Backlog {
+export class BacklogLimiter {
   /** The number and the sum of all observed times from appending a command to applying it. */
   readonly commitTimings: { count: number; totalMs: number } = { count: 0, totalMs: 0 };
   readonly #clock: Clock;

@@ -71,7 +71,7 @@ interface ReadyQuery extends Query {
 }
 
 /** A query that runs in several steps, with the age and index of the state when it started. */
-interface LongRead {
+interface MultiStepQuery {
   readonly query: Query;
   readonly ageMs: number;
   readonly index: Index;
@@ -81,7 +81,7 @@ interface LongRead {
 type QueryBatch = { readonly queries: Query[]; readonly atMs: number };
 
 interface ReadsParts {
-  readonly tooEarlyError: () => RaftError;
+  readonly formatTooOldError: () => RaftError;
   /** Pauses or resumes applying entries. */
   readonly setApplyPaused: (isHeld: boolean) => void;
 }
@@ -113,7 +113,7 @@ export class Reads {
   #untimedQueryCount = 0;
   #isServing = false;
   /** Only one multi-step query runs at a time, because it pauses applying entries. */
-  #longRead: LongRead | null = null;
+  #longRead: MultiStepQuery | null = null;
   /** Other multi-step queries. Each one starts over after pending entries have been applied. */
   #queuedLongReads: { readonly query: Query; readonly ageMs: number }[] = [];
 
@@ -363,7 +363,7 @@ export class Reads {
     let result: Uint8Array = READ_POINT;
     if (query.query !== READ_POINT) {
       if (this.#options.gate.needsNewerFormat(query.query)) {
-        return rejectQuery(query, this.#parts.tooEarlyError());
+        return rejectQuery(query, this.#parts.formatTooOldError());
       }
       const denied = query.sink.judge?.queryError(query.query) ?? null;
       if (denied !== null) return rejectQuery(query, denied);
@@ -402,7 +402,7 @@ export class Reads {
     }
   }
 
-  #respond({ query, ageMs, index }: Omit<LongRead, "work">, result: Uint8Array): void {
+  #respond({ query, ageMs, index }: Omit<MultiStepQuery, "work">, result: Uint8Array): void {
     this.#sliceUsedBytes += result.length;
     const servedBy = this.#options.consensus.nodeId;
     query.sink.queryAnswered(query.correlationId, { servedBy, index, ageMs, result });

@@ -101,7 +101,7 @@ export interface WatchSink extends Sink {
   /** The client's name or address. If omitted, the per-client watch limit does not apply. */
   readonly clientName?: string | undefined;
   /** False applies backpressure. Withheld events follow later, if the history still has them. */
-  readonly takesMore: boolean;
+  readonly canAcceptMore: boolean;
   /** The connection that buffers this sink's unread events, if any. */
   readonly connection?: WatchConnection | undefined;
   /**

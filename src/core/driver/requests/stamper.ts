@@ -46,7 +46,7 @@ export function newStamp(random: Random, { wallMs, isAgreed }: ClockReading): St
   return { wallMs: Math.max(0, wallMs), isAgreed, seed };
 }
 
-export class Stamper {
+export class CommandStamper {
   readonly #options: StamperOptions;
   readonly #driver: DriverView;
   readonly #parts: StamperParts;

@@ -58,7 +58,7 @@ interface WatchStart {
 }
 
 /** The watches of one sink, which is usually one client connection. */
-class Reader implements WatchReader {
+class SinkWatches implements WatchReader {
   readonly sink: WatchSink;
   readonly watches = new Map<number, OpenWatch>();
   readonly #clientShares: ClientShares;
@@ -85,8 +85,8 @@ class Reader implements WatchReader {
   }
 
   get takesMore(): boolean {
-    const { connection, takesMore } = this.sink;
-    return takesMore && (connection === undefined || this.#unreadEvents.maySend(connection));
+    const { connection, canAcceptMore } = this.sink;
+    return canAcceptMore && (connection === undefined || this.#unreadEvents.maySend(connection));
   }
 
   told(watches: readonly NamedWatch[], result: Uint8Array): void {
@@ -141,7 +141,7 @@ interface WatchesParts {
   readonly reads: Reads;
   /** Submits a query, which is served as soon as the state is fresh enough. */
   readonly submitQuery: (query: Query, freshness: QueryFreshness) => void;
-  readonly tooEarlyError: () => RaftError;
+  readonly formatTooOldError: () => RaftError;
   readonly setApplyPaused: (isHeld: boolean) => void;
 }
 
@@ -151,7 +151,7 @@ export class Watches {
   readonly #options: WatchesOptions;
   readonly #driver: DriverView;
   readonly #parts: WatchesParts;
-  readonly #readers = new Map<WatchSink, Reader>();
+  readonly #readers = new Map<WatchSink, SinkWatches>();
   readonly #unreadEvents: UnreadEvents;
   /** True while applying is paused for `#deliverAppliedChanges`. */
   #isDeliveringChanges = false;
@@ -208,7 +208,7 @@ export class Watches {
       return sink.watchFailed(correlationId, new OverloadedError(message));
     }
     const reader = this.#readers.get(sink) ??
-      new Reader(sink, this.#parts.clientShares, this.#unreadEvents);
+      new SinkWatches(sink, this.#parts.clientShares, this.#unreadEvents);
     this.#readers.set(sink, reader);
     this.hasReaders = true;
     const { consistency, maxAgeMs } = freshness;
@@ -227,7 +227,7 @@ export class Watches {
       queryAnswered: () => {
         reads.watchCount -= 1;
         if (!isOpen()) return;
-        if (!this.#options.gate.watches!.isOn) return fail(this.#parts.tooEarlyError());
+        if (!this.#options.gate.watches!.isOn) return fail(this.#parts.formatTooOldError());
         const denied = sink.judge?.watchError(request) ?? null;
         if (denied !== null) return fail(denied);
         try {
@@ -322,7 +322,7 @@ export class Watches {
     );
   }
 
-  #failWatch(reader: Reader, correlationId: number, error: RaftError): void {
+  #failWatch(reader: SinkWatches, correlationId: number, error: RaftError): void {
     this.cancel(reader.sink, correlationId);
     reader.sink.watchFailed(correlationId, error);
   }

@@ -42,7 +42,7 @@ type SnapshotSenderOptions =
   & { readonly snapshots: Pick<SnapshotStore, "latest" | "openReader"> };
 
 /** The transfer of one snapshot file to one follower. It may take several attempts. */
-interface Transfer {
+interface SnapshotTransfer {
   readonly to: NodeId;
   readonly snapshot: StoredSnapshot;
   readonly reader: Promise<SnapshotReader>;
@@ -69,7 +69,7 @@ export class SnapshotSender {
   readonly #options: SnapshotSenderOptions;
   readonly #driver: Inbox & DriverView;
   readonly #faults: Faults;
-  readonly #transfers = new Map<NodeId, Transfer>();
+  readonly #transfers = new Map<NodeId, SnapshotTransfer>();
   /** Backoff timers that delay reporting the end of a failed attempt to the core. */
   readonly #backoffTimers = new Set<TimerHandle>();
 
@@ -143,11 +143,11 @@ export class SnapshotSender {
     this.#backoffTimers.clear();
   }
 
-  #isCurrent(transfer: Transfer): boolean {
+  #isCurrent(transfer: SnapshotTransfer): boolean {
     return this.#transfers.get(transfer.to) === transfer;
   }
 
-  #resumableTransfer(to: NodeId): Transfer | null {
+  #resumableTransfer(to: NodeId): SnapshotTransfer | null {
     const transfer = this.#transfers.get(to);
     if (transfer === undefined) return null;
     // The follower can continue from the snapshot only if the log has all entries after it.
@@ -156,7 +156,7 @@ export class SnapshotSender {
     return isUsable ? transfer : null;
   }
 
-  #logInstalled({ to, snapshot, startMs }: Transfer): void {
+  #logInstalled({ to, snapshot, startMs }: SnapshotTransfer): void {
     const { clock, logger } = this.#options;
     logger.info("A follower received the snapshot", {
       event: "snapshot_sent",
@@ -167,7 +167,7 @@ export class SnapshotSender {
     });
   }
 
-  #openTransfer(to: NodeId, snapshot: StoredSnapshot): Transfer {
+  #openTransfer(to: NodeId, snapshot: StoredSnapshot): SnapshotTransfer {
     const { meta, totalBytes } = snapshot;
     const { logger, clock } = this.#options;
     logger.info("Sending a snapshot", {
@@ -176,7 +176,7 @@ export class SnapshotSender {
       to,
       bytes: totalBytes,
     });
-    const transfer: Transfer = {
+    const transfer: SnapshotTransfer = {
       to,
       snapshot,
       reader: this.#options.snapshots.openReader(snapshot),
@@ -196,12 +196,12 @@ export class SnapshotSender {
   }
 
   /** The follower responds to an empty chunk with the number of bytes that it has stored. */
-  #probeStoredBytes(transfer: Transfer): void {
+  #probeStoredBytes(transfer: SnapshotTransfer): void {
     this.#sendChunk(transfer, 0, NO_BYTES);
     this.#armProbeTimer(transfer);
   }
 
-  #sendMoreChunks(transfer: Transfer): void {
+  #sendMoreChunks(transfer: SnapshotTransfer): void {
     const { snapshot: { totalBytes }, nextOffset, storedBytes, effect } = transfer;
     const isFull = nextOffset - storedBytes >= SNAPSHOT_WINDOW_BYTES_MAX;
     if (transfer.isReading || !transfer.hasResumeOffset || isFull || nextOffset >= totalBytes) {
@@ -223,7 +223,7 @@ export class SnapshotSender {
   }
 
   /** Returns false if the attempt has ended. */
-  #sendChunk(transfer: Transfer, offset: number, data: Uint8Array): boolean {
+  #sendChunk(transfer: SnapshotTransfer, offset: number, data: Uint8Array): boolean {
     const { transport } = this.#options;
     const { to, effect, snapshot: { meta, totalBytes } } = transfer;
     if (effect === null) return false;
@@ -247,7 +247,7 @@ export class SnapshotSender {
     return true;
   }
 
-  #endAttempt(transfer: Transfer): void {
+  #endAttempt(transfer: SnapshotTransfer): void {
     this.#clearTimer(transfer);
     const { effect } = transfer;
     transfer.effect = null;
@@ -260,7 +260,7 @@ export class SnapshotSender {
     if (effect !== null && this.#isCurrent(transfer)) this.#reportAttemptEnded(effect);
   }
 
-  #closeTransfer(transfer: Transfer): void {
+  #closeTransfer(transfer: SnapshotTransfer): void {
     this.#clearTimer(transfer);
     transfer.effect = null;
     if (this.#isCurrent(transfer)) this.#transfers.delete(transfer.to);
@@ -270,7 +270,7 @@ export class SnapshotSender {
   }
 
   /** After a read error, the next attempt opens whichever snapshot is then the newest. */
-  #readFailed(transfer: Transfer, error: unknown): void {
+  #readFailed(transfer: SnapshotTransfer, error: unknown): void {
     if (!this.#isCurrent(transfer)) return;
     const { effect, snapshot } = transfer;
     this.#closeTransfer(transfer);
@@ -280,7 +280,7 @@ export class SnapshotSender {
   /**
    * The follower cannot store the snapshot, or it is corrupt. An immediate retry would fail too.
    */
-  #onSnapshotRejected(transfer: Transfer): void {
+  #onSnapshotRejected(transfer: SnapshotTransfer): void {
     const { snapshots, logger } = this.#options;
     const { effect, snapshot: { meta } } = transfer;
     transfer.effect = null;
@@ -322,7 +322,7 @@ export class SnapshotSender {
     this.#driver.push({ type: "snapshotEnded", peer, term, session });
   }
 
-  #armProbeTimer(transfer: Transfer): void {
+  #armProbeTimer(transfer: SnapshotTransfer): void {
     const { clock, electionTimeoutMs } = this.#options;
     this.#clearTimer(transfer);
     transfer.timer = clock.setTimer(() => {
@@ -333,7 +333,7 @@ export class SnapshotSender {
     }, electionTimeoutMs);
   }
 
-  #clearTimer(transfer: Transfer): void {
+  #clearTimer(transfer: SnapshotTransfer): void {
     if (transfer.timer !== null) this.#options.clock.clearTimer(transfer.timer);
     transfer.timer = null;
   }

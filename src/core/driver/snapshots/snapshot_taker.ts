@@ -78,13 +78,13 @@ const REPLAY_PER_SNAPSHOT_COST = 10;
 /** The assumed write speed of a snapshot if this process has not timed one: about 100 MB/s. */
 const SNAPSHOT_BYTES_PER_MS = 100_000;
 
-interface Waiter {
+interface SnapshotWaiter {
   readonly resolve: (snapshot: StoredSnapshot) => void;
   readonly reject: (error: Error) => void;
 }
 
 /** The applied position at the start of the last snapshot that did not fail. */
-interface Baseline {
+interface LastSnapshotBaseline {
   readonly index: Index;
   readonly appliedBytes: number;
   readonly applyMs: number;
@@ -102,7 +102,7 @@ export class SnapshotTaker {
   readonly #trailingEntries: number;
   readonly #trailingBytes: number;
   #appliedPosition: AppliedPosition;
-  #lastBaseline: Baseline;
+  #lastBaseline: LastSnapshotBaseline;
   /** The value of `appliedBytes` at the newest snapshot that is complete. */
   #appliedBytesAtSnapshot = 0;
   /** The random fraction by which the next snapshot is delayed. */
@@ -122,7 +122,7 @@ export class SnapshotTaker {
   /** The last time that a snapshot was considered while the disk was too full for the log. */
   #diskFullAttemptAtMs = -Infinity;
   /** The callers that need a snapshot that starts after their request. */
-  #waiters: Waiter[] = [];
+  #waiters: SnapshotWaiter[] = [];
   readonly #counts = { taken: 0, takenSeconds: 0, failed: 0, lastFailed: false };
 
   constructor(options: SnapshotTakerOptions, driver: Inbox & DriverView) {
@@ -271,7 +271,7 @@ export class SnapshotTaker {
   }
 
   /** The newest snapshot, if any, must be at this position. */
-  #baselineAt({ index, appliedBytes, applyMs }: AppliedPosition): Baseline {
+  #baselineAt({ index, appliedBytes, applyMs }: AppliedPosition): LastSnapshotBaseline {
     const stateBytes = this.#options.snapshots.latest?.totalBytes ?? 0;
     return { index, appliedBytes, applyMs, stateBytes };
   }

@@ -21,7 +21,7 @@ const FAILURES_REPORTED = 3;
 const REPORT_MS = 300_000;
 const WARNING_INTERVAL_MS = 10_000;
 
-interface Job {
+interface EffectJob {
   readonly id: string;
   readonly queue: EffectQueue;
   failureCount: number;
@@ -30,9 +30,9 @@ interface Job {
 /** The effects of one name. A slow receiver does not delay the effects of other names. */
 class EffectQueue {
   readonly name: string;
-  readonly readyJobs: Fifo<Job> = new Fifo();
+  readonly readyJobs: Fifo<EffectJob> = new Fifo();
   /** The jobs that have failed at least `FAILURES_REPORTED` times. */
-  readonly failingJobs: Set<Job> = new Set();
+  readonly failingJobs: Set<EffectJob> = new Set();
   runningCount = 0;
   /** The failed attempts of all jobs since the last success. */
   failureCount = 0;
@@ -85,7 +85,7 @@ export class EffectRunner {
     this.#enqueue({ id, queue, failureCount: 0 });
   }
 
-  #enqueue(job: Job): void {
+  #enqueue(job: EffectJob): void {
     job.queue.readyJobs.add(job);
     this.#startSoon();
   }
@@ -114,7 +114,7 @@ export class EffectRunner {
   }
 
   /** A job counts as running until its outcome is applied. That bounds the repeats after a crash. */
-  async #runJob(job: Job, policy: EffectPolicy): Promise<void> {
+  async #runJob(job: EffectJob, policy: EffectPolicy): Promise<void> {
     let outcome: Uint8Array;
     try {
       outcome = await this.#runAttempt(job, policy);
@@ -131,7 +131,10 @@ export class EffectRunner {
   }
 
   /** Rejects at the timeout, even if the application's function ignores its signal. */
-  async #runAttempt({ id, failureCount }: Job, { timeoutMs }: EffectPolicy): Promise<Uint8Array> {
+  async #runAttempt(
+    { id, failureCount }: EffectJob,
+    { timeoutMs }: EffectPolicy,
+  ): Promise<Uint8Array> {
     const { agenda, clock } = this.#host;
     const controller = new AbortController();
     const context = { id, attempt: failureCount + 1, signal: controller.signal };
@@ -154,7 +157,11 @@ export class EffectRunner {
   }
 
   /** Records a failure. Returns true if it has planned another attempt. */
-  #maybeScheduleRetry(job: Job, { attempts, backoffMs }: EffectPolicy, thrown: unknown): boolean {
+  #maybeScheduleRetry(
+    job: EffectJob,
+    { attempts, backoffMs }: EffectPolicy,
+    thrown: unknown,
+  ): boolean {
     const { id, queue } = job;
     const nowMs = this.#host.clock.nowMs();
     const count = job.failureCount += 1;

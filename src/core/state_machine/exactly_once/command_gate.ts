@@ -70,9 +70,9 @@ import {
   SessionControl,
 } from "./command_id.ts";
 import {
-  type Admission,
   Deduplication,
   type DeduplicationLimits,
+  type DeduplicationVerdict,
   type DigestedResult,
 } from "./deduplication.ts";
 import { encodeDeduplication, restoreDeduplication } from "./deduplication_snapshot.ts";
@@ -162,7 +162,7 @@ const OTHER_MACHINE_FIX = ["start the node with the state machine that took the 
 const UNKNOWN_OPEN = "a request to open a session in an unknown format";
 const UNKNOWN_CONTROL = "an unknown session control request";
 
-interface GateHash {
+interface TablesAndMachineHash {
   /** The hash of the deduplication cache and the session table, from 0 to 2^32 − 1. */
   readonly tables: number;
   /** The hash of the state machine, or null if it does not provide one. */
@@ -183,7 +183,7 @@ export function encodeCommandPayload(id: Uint8Array, command: Uint8Array): Uint8
 }
 
 /** A resource that a command creates for a client. */
-export type Grant = "session" | "lease";
+export type GrantedResourceKind = "session" | "lease";
 
 interface CommandGateOptions {
   /** The limits of the deduplication cache. Default: `DEDUPLICATION_LIMITS`. */
@@ -369,7 +369,10 @@ export class CommandGate {
     this.#machine.prepare(ahead);
   }
 
-  #outcomeWithoutApply(admission: Exclude<Admission, "new">, payload: Uint8Array): ApplyOutcome {
+  #outcomeWithoutApply(
+    admission: Exclude<DeduplicationVerdict, "new">,
+    payload: Uint8Array,
+  ): ApplyOutcome {
     switch (admission) {
       case "duplicate": {
         const cached = this.#deduplication.cachedResult();
@@ -442,7 +445,7 @@ export class CommandGate {
     return this.#sessions.ownerOf(number);
   }
 
-  grantKind(id: Uint8Array, command: Uint8Array): Grant | null {
+  grantKind(id: Uint8Array, command: Uint8Array): GrantedResourceKind | null {
     if (isSessionCommand(id)) {
       const numbers = readSessionCommandId(id);
       if (numbers?.session === 0) return "session";
@@ -452,7 +455,7 @@ export class CommandGate {
   }
 
   /** True if the session or lease that the entry at `index` created still exists. */
-  grantExists(grant: Grant, index: Index): boolean {
+  grantExists(grant: GrantedResourceKind, index: Index): boolean {
     if (grant === "session") return this.#sessions.has(index);
     return this.#machine.hasLease?.(index) ?? false;
   }
@@ -507,7 +510,7 @@ export class CommandGate {
     this.#machine.tick?.(context);
   }
 
-  stateHash(): GateHash {
+  stateHash(): TablesAndMachineHash {
     let hash = hashInteger(this.#deduplication.hash, this.#sessions.hash);
     if (this.#format >= FULL_HASH_FORMAT) {
       hash = hashInteger(hash, this.#deduplication.emptyResultsHash);

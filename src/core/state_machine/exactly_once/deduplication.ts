@@ -72,7 +72,7 @@ export const DEDUPLICATION_LIMITS: DeduplicationLimits = {
   windowMs: REQUEST_WINDOW_MS,
 };
 
-export type Admission = "new" | "duplicate" | "expired" | "invalid";
+export type DeduplicationVerdict = "new" | "duplicate" | "expired" | "invalid";
 
 /** The result of a command, and the log position at which it was applied. */
 export interface CachedResult {
@@ -157,7 +157,7 @@ export class Deduplication {
    * {@linkcode cacheResult}. For a duplicate, `cachedResult` returns the result. `id` contains the
    * request id at `offset`.
    */
-  classifyCommand(id: Uint8Array, logTimeMs: LogTimeMs, offset = 0): Admission {
+  classifyCommand(id: Uint8Array, logTimeMs: LogTimeMs, offset = 0): DeduplicationVerdict {
     const nowMs = this.#nowMs = Math.max(this.#nowMs, logTimeMs);
     this.#evictStale();
     const issueTimeMs = requestIssueTimeMs(id, offset);

@@ -124,12 +124,12 @@ export async function restoreDeduplication(
   limits: DeduplicationLimits,
   extra: (bytes: Uint8Array) => void = () => {},
 ): Promise<Deduplication> {
-  const restorer = new Restorer(limits, extra);
+  const restorer = new DeduplicationRestorer(limits, extra);
   for await (const body of readSnapshotFrames(source, DEDUP_FORMAT)) restorer.push(body);
   return restorer.finish();
 }
 
-class Restorer {
+class DeduplicationRestorer {
   readonly #table: Deduplication;
   readonly #reader = new SnapshotRecordReader(DEDUP_FORMAT);
   /** The expected number of results, or -1 before the header. */

@@ -83,12 +83,12 @@ export async function restoreSessions(
   source: ByteSource,
   limits: SessionLimits,
 ): Promise<SessionTable> {
-  const restorer = new Restorer(limits);
+  const restorer = new SessionTableRestorer(limits);
   for await (const body of readSnapshotFrames(source, SESSIONS_FORMAT)) restorer.push(body);
   return restorer.finish();
 }
 
-class Restorer {
+class SessionTableRestorer {
   readonly #table: SessionTable;
   readonly #reader = new SnapshotRecordReader(SESSIONS_FORMAT);
   /** The expected number of sessions, or -1 before the header. */

@@ -292,7 +292,7 @@ export class SessionTable {
       resultBytes: 0,
       resultsHash: 0,
       results: new Map(),
-      queuedMs: 0,
+      heapDeadlineMs: 0,
       queuePlace: -1,
     };
     this.#sessions.set(number, session);

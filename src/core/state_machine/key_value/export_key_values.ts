@@ -51,7 +51,7 @@ export async function* exportKeyValues(
   const source = new ByteSource(chunks);
   try {
     for await (const _ of readSnapshotFrames(source, SESSIONS_FORMAT));
-    const batch = new Batch(await readEtcdIds(source));
+    const batch = new ExportBatch(await readEtcdIds(source));
     if (await isSqlSnapshot(source)) throw onlySqlError();
     const records = new KeyValueRecords(batch);
     for await (const body of readSnapshotFrames(source, KEY_VALUE_FORMAT)) {
@@ -92,7 +92,7 @@ async function readEtcdIds(source: ByteSource): Promise<ReadonlyMap<Index, bigin
   return ids;
 }
 
-class Batch implements KeyValueRecordSink {
+class ExportBatch implements KeyValueRecordSink {
   readonly #etcdIds: ReadonlyMap<Index, bigint>;
   readonly #leases = new Map<Index, Pick<KeyLeaseView, "ttlMs" | "deadlineMs">>();
   #items: ExportedItem[] = [];

@@ -23,7 +23,7 @@ const BATCH_SIZE = 64;
 /** The entries that each level merges per new run: enough to keep up with insertions. */
 const STEP = 2 * UNSORTED_MAX;
 
-interface Level {
+interface MergeLevel {
   /** The completed runs, oldest first. */
   sortedRuns: KeyRun[];
   /** Combines the first two runs, or drops the removed entries from the first run. */
@@ -34,7 +34,7 @@ interface Level {
 export class KeyOrder {
   readonly #pages: EntryPages;
   /** Level n holds runs of about 2^n * `UNSORTED_MAX` keys. */
-  readonly #levels: Level[] = [];
+  readonly #levels: MergeLevel[] = [];
   /** Buffered keys that were sorted early because a reader needed them. */
   #presortedRun: KeyRun = EMPTY_RUN;
   #unsortedIds: EntryId[] = [];
@@ -127,7 +127,7 @@ export class KeyOrder {
     }
   }
 
-  #maybeBeginMerge(level: Level, isHalfDead: boolean): void {
+  #maybeBeginMerge(level: MergeLevel, isHalfDead: boolean): void {
     const [first, second] = level.sortedRuns;
     if (first === undefined || (second === undefined && !isHalfDead)) return;
     level.mergingRunCount = second === undefined ? 1 : 2;

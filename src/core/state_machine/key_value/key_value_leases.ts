@@ -93,7 +93,7 @@ export function createAttachment(
 ): KeyAttachment {
   const leaseId = "leaseId" in until ? until.leaseId : 0;
   const deadlineMs = "deadlineMs" in until ? until.deadlineMs : 0;
-  return { key, leaseId, deadlineMs, queuedMs: 0, queuePlace: -1 };
+  return { key, leaseId, deadlineMs, heapDeadlineMs: 0, queuePlace: -1 };
 }
 
 export class KeyValueLeases implements LeaseIds {
@@ -313,7 +313,7 @@ export class KeyValueLeases implements LeaseIds {
       deadlineMs,
       keyCount: 0,
       etcdId: 0n,
-      queuedMs: 0,
+      heapDeadlineMs: 0,
       queuePlace: -1,
     };
     this.#leases.set(id, lease);

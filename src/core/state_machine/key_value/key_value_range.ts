@@ -125,8 +125,8 @@ function isBetween(revision: Index, min: Index, max: Index): boolean {
   return revision >= min && (max === 0 || revision <= max);
 }
 
-type Sorted = Pick<KvEntry, KvOrder["by"]>;
-type Comparator = (one: Sorted, other: Sorted) => number;
+type SortFields = Pick<KvEntry, KvOrder["by"]>;
+type Comparator = (one: SortFields, other: SortFields) => number;
 
 /** The sort is stable, so ties stay in ascending key order. */
 function sortAndLimit(

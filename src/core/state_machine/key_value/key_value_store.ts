@@ -148,7 +148,7 @@ export class KeyValueStore implements HookedStateMachine {
   #lastDigest = 0;
   /** The remaining work of a partially applied command. */
   #remainingWork: LongWork<Uint8Array | KvResult> | null = null;
-  #stepsUsed = 0;
+  #stepsSinceLastYield = 0;
   /** The counts and quota state to report while a command is only partially applied. */
   #countsBeforeCommand = { keys: 0, leases: 0 };
   #quotaBeforeCommand: QuotaState = { usedBytes: 0, quotaBytes: 0, fullness: 0 };
@@ -289,13 +289,13 @@ export class KeyValueStore implements HookedStateMachine {
 
   /** Continues a long command. Returns null if the step budget runs out. */
   #resumeLongCommand(work: LongWork<Uint8Array | KvResult>): Uint8Array | null {
-    for (; this.#stepsUsed < this.stepsAtOnce; this.#stepsUsed += 1) {
+    for (; this.#stepsSinceLastYield < this.stepsAtOnce; this.#stepsSinceLastYield += 1) {
       const step = work.next();
       if (step.done !== true) continue;
       this.#remainingWork = null;
       return step.value instanceof Uint8Array ? step.value : encodeKvResult(step.value);
     }
-    this.#stepsUsed = 0;
+    this.#stepsSinceLastYield = 0;
     return null;
   }
 

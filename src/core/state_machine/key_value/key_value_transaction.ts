@@ -62,7 +62,7 @@ export function* applyTransaction(
   keysMax: number = TRANSACTION_KEYS_MAX,
 ): LongWork<KvResult> {
   if (transactionFault(transaction) !== null) return INVALID;
-  const execution = new Execution(data, revision, keysMax);
+  const execution = new TransactionExecution(data, revision, keysMax);
   const plan = yield* execution.plan(transaction);
   if (execution.refusal !== null) return execution.refusal;
   const result = yield* execution.execute(plan);
@@ -85,10 +85,10 @@ export function* queryTransaction(
 }
 
 /** A transaction after its compares have been evaluated. */
-interface Plan {
+interface TransactionPlan {
   readonly type: "transaction";
   readonly succeeded: boolean;
-  readonly steps: readonly (Exclude<KvOperation, KvTransaction> | KvRangeFound | Plan)[];
+  readonly steps: readonly (Exclude<KvOperation, KvTransaction> | KvRangeFound | TransactionPlan)[];
 }
 
 /** A range read that was already executed during planning. */
@@ -97,7 +97,7 @@ interface KvRangeFound {
   readonly result: KvRangeResult;
 }
 
-class Execution {
+class TransactionExecution {
   refusal: KvResult | null = null;
   readonly #data: KeyValueData;
   readonly #revision: Index;
@@ -111,18 +111,18 @@ class Execution {
   }
 
   /** Evaluates the compares and validates the chosen steps, without modifying the store. */
-  *plan({ compares, then, else: otherwise }: KvTransaction): LongWork<Plan> {
+  *plan({ compares, then, else: otherwise }: KvTransaction): LongWork<TransactionPlan> {
     for (const { keys } of compares) yield* this.#countKeysAgainstLimit(keys);
     let succeeded = this.refusal === null;
     for (const compare of compares) {
       if (succeeded) succeeded = yield* evaluateCompare(this.#data.table, compare);
     }
-    const steps: Plan["steps"][number][] = [];
+    const steps: TransactionPlan["steps"][number][] = [];
     for (const step of succeeded ? then : otherwise) steps.push(yield* this.#planStep(step));
     return { type: "transaction", succeeded, steps };
   }
 
-  *#planStep(step: KvOperation): LongWork<Plan["steps"][number]> {
+  *#planStep(step: KvOperation): LongWork<TransactionPlan["steps"][number]> {
     const { table, leases } = this.#data;
     switch (step.type) {
       case "transaction":
@@ -187,13 +187,13 @@ class Execution {
   }
 
   /** No step can fail, because `plan` has checked them all. */
-  *execute({ type, succeeded, steps }: Plan): LongWork<KvTransactionResult> {
+  *execute({ type, succeeded, steps }: TransactionPlan): LongWork<KvTransactionResult> {
     const results: KvOperationResult[] = [];
     for (const step of steps) results.push(yield* this.#executeStep(step));
     return { type, revision: this.#revision, succeeded, results };
   }
 
-  *#executeStep(step: Plan["steps"][number]): LongWork<KvOperationResult> {
+  *#executeStep(step: TransactionPlan["steps"][number]): LongWork<KvOperationResult> {
     switch (step.type) {
       case "transaction":
         return yield* this.execute(step);

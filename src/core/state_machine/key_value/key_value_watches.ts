@@ -59,14 +59,14 @@ const PAIR_BYTES_MAX: number = FRAME_BYTES_MAX - 4 * KEY_BYTES_MAX;
 
 const NO_BYTES: Bytes = new Uint8Array(0);
 
-interface Cursor {
+interface HistoryCursor {
   /** This revision may be partly delivered. All earlier revisions are complete. */
   readonly revision: Index;
   /** The next change to deliver. Infinity for a future revision. */
   readonly changeNumber: number;
 }
 
-const NO_CURSOR: Cursor = { revision: 0, changeNumber: 0 };
+const NO_CURSOR: HistoryCursor = { revision: 0, changeNumber: 0 };
 const NO_CHANGES: number[] = [];
 
 /** A list item that stores its own index, so that removal takes constant time. */
@@ -87,7 +87,7 @@ function removeFromIndexedList<Item extends IndexedItem>(list: Item[], item: Ite
 }
 
 /** The key range and options that identical watches share. */
-class Topic {
+class WatchTopic {
   readonly name: string;
   readonly withPrevious: boolean;
   readonly #withoutPuts: boolean;
@@ -120,16 +120,16 @@ class Topic {
 
 /** Watches that have the same reader, the same topic and the same cursor. */
 class WatchGroup implements IndexedItem {
-  readonly topic: Topic;
+  readonly topic: WatchTopic;
   readonly reader: WatchReader;
   readonly watches: Watch[] = [];
   at = 0;
   /** Null if the group is synced. */
-  position: Cursor | null = null;
+  position: HistoryCursor | null = null;
   /** The last catch-up pass that included this group. */
   lastCatchUpPass = 0;
 
-  constructor(topic: Topic, reader: WatchReader) {
+  constructor(topic: WatchTopic, reader: WatchReader) {
     this.topic = topic;
     this.reader = reader;
   }
@@ -181,8 +181,8 @@ export class KeyValueWatches implements MachineWatches {
   readonly #getLastCommandRevision: () => Index;
   readonly #assertLoaded: () => void;
   readonly #changesPerPass: number;
-  readonly #topics = new Map<string, Topic>();
-  readonly #topicsByKeyRange = new WatchedKeys<Topic>();
+  readonly #topics = new Map<string, WatchTopic>();
+  readonly #topicsByKeyRange = new WatchedKeys<WatchTopic>();
   #watchCount = 0;
   readonly #watchCountByReader = new Map<WatchReader, number>();
   #watchMemoryBytes = 0;
@@ -192,7 +192,7 @@ export class KeyValueWatches implements MachineWatches {
   readonly #unsyncedGroups = new Map<WatchReader, Set<WatchGroup>>();
   readonly #futureGroups = new Set<WatchGroup>();
   /** The position of the running catch-up pass, if any. */
-  #catchUpCursor: Cursor | null = null;
+  #catchUpCursor: HistoryCursor | null = null;
   /** The number of the current catch-up pass. */
   #catchUpPassNumber = 0;
   /** The position of the last progress notification to all synced watches. */
@@ -379,7 +379,7 @@ export class KeyValueWatches implements MachineWatches {
   }
 
   /** Advances the synced cursor to `next`, and delivers the changes in between. */
-  #sendSynced(next: Cursor): void {
+  #sendSynced(next: HistoryCursor): void {
     const history = this.#getHistory();
     const synced = this.#syncedCursor;
     // The history can start after the synced cursor if a snapshot has replaced the state.
@@ -416,7 +416,7 @@ export class KeyValueWatches implements MachineWatches {
     }
   }
 
-  #setSyncedCursor(position: Cursor): void {
+  #setSyncedCursor(position: HistoryCursor): void {
     this.#syncedCursor = position;
     const history = this.#getHistory();
     history.watchedFrom = position.changeNumber;
@@ -424,9 +424,9 @@ export class KeyValueWatches implements MachineWatches {
   }
 
   /** Includes the groups whose readers can accept messages. Returns null if there are none. */
-  #beginCatchUpPass(history: WatchedHistory): Cursor | null {
+  #beginCatchUpPass(history: WatchedHistory): HistoryCursor | null {
     this.#catchUpPassNumber += 1;
-    let first: Cursor | null = null;
+    let first: HistoryCursor | null = null;
     for (const [reader, groups] of this.#unsyncedGroups) {
       if (!reader.takesMore) continue;
       for (const group of groups) {
@@ -454,9 +454,13 @@ export class KeyValueWatches implements MachineWatches {
   }
 
   /** Returns the topics that match changes in the range, and stores the matches in each topic. */
-  #matchChangesToTopics(start: number, end: number, isWatched: (topic: Topic) => boolean): Topic[] {
+  #matchChangesToTopics(
+    start: number,
+    end: number,
+    isWatched: (topic: WatchTopic) => boolean,
+  ): WatchTopic[] {
     const history = this.#getHistory();
-    const topics: Topic[] = [];
+    const topics: WatchTopic[] = [];
     for (let number = start; number < end; number += 1) {
       this.#topicsByKeyRange.visit(history.keyOf(number), (topic) => {
         if (!isWatched(topic) || !topic.acceptsChange(history, number)) return;
@@ -469,7 +473,7 @@ export class KeyValueWatches implements MachineWatches {
   }
 
   /** Delivers the topic's changes to each group in the current pass, from the group's cursor on. */
-  #sendUnsynced(topic: Topic, revision: Index): void {
+  #sendUnsynced(topic: WatchTopic, revision: Index): void {
     const changes = topic.takeChanges();
     const first = changes[0]!;
     const groups = topic.unsyncedGroups.filter(({ lastCatchUpPass }) =>
@@ -532,16 +536,16 @@ export class KeyValueWatches implements MachineWatches {
     return changes;
   }
 
-  #getOrCreateTopic(name: string, watch: KvWatch): Topic {
+  #getOrCreateTopic(name: string, watch: KvWatch): WatchTopic {
     let topic = this.#topics.get(name);
     if (topic !== undefined) return topic;
-    topic = new Topic(name, watch);
+    topic = new WatchTopic(name, watch);
     topic.position = this.#topicsByKeyRange.add(watch.keys, topic);
     this.#topics.set(name, topic);
     return topic;
   }
 
-  #groupForStartRevision(revision: Index, topic: Topic, reader: WatchReader): WatchGroup {
+  #groupForStartRevision(revision: Index, topic: WatchTopic, reader: WatchReader): WatchGroup {
     const synced = this.#syncedCursor;
     const changeNumber = revision > synced.revision
       ? Infinity
@@ -566,14 +570,14 @@ export class KeyValueWatches implements MachineWatches {
     return group;
   }
 
-  #markUnsynced(group: WatchGroup, position: Cursor): void {
+  #markUnsynced(group: WatchGroup, position: HistoryCursor): void {
     if (group.position === null) removeFromIndexedList(group.topic.syncedGroups, group);
     else this.#removeUnsynced(group);
     this.#addUnsynced(group, position);
   }
 
   /** The group must not be in the synced or the unsynced list. */
-  #addUnsynced(group: WatchGroup, position: Cursor): void {
+  #addUnsynced(group: WatchGroup, position: HistoryCursor): void {
     const { topic, reader } = group;
     group.position = position;
     group.lastCatchUpPass = 0;

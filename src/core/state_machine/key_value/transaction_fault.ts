@@ -30,7 +30,7 @@ export function transactionFault(transaction: KvTransaction): string | null {
 }
 
 export function findRepeatedKey(transaction: KvTransaction): Uint8Array | null {
-  const key = addWrites([transaction], new Writes());
+  const key = addWrites([transaction], new WriteSet());
   return key === null ? null : fromByteString(key);
 }
 
@@ -83,7 +83,7 @@ export function keysFault(keys: KvKeys): string | null {
 }
 
 /** The keys that some steps put and the ranges that they delete, as byte strings. */
-class Writes {
+class WriteSet {
   readonly puts = new Set<string>();
   readonly deletes: { readonly key: string; readonly end: string }[] = [];
 
@@ -94,28 +94,28 @@ class Writes {
   }
 
   /** Overlapping deletes do not count. */
-  findConflictingKey(other: Writes): string | undefined {
+  findConflictingKey(other: WriteSet): string | undefined {
     return [...other.puts].find((key) => this.puts.has(key) || this.deletesKey(key)) ??
       [...this.puts].find((key) => other.deletesKey(key));
   }
 
-  add({ puts, deletes }: Writes): void {
+  add({ puts, deletes }: WriteSet): void {
     for (const key of puts) this.puts.add(key);
     this.deletes.push(...deletes);
   }
 }
 
 /** Adds the writes of `steps` to `before`. Returns the first key that is written twice, or null. */
-function addWrites(steps: readonly KvOperation[], before: Writes): string | null {
+function addWrites(steps: readonly KvOperation[], before: WriteSet): string | null {
   for (const step of steps) {
-    const writes = new Writes();
+    const writes = new WriteSet();
     if (step.type === "put") writes.puts.add(toByteString(step.key));
     if (step.type === "delete") {
       const { key, end } = step.keys;
       writes.deletes.push({ key: toByteString(key), end: toByteString(end) });
     }
     if (step.type === "transaction") {
-      const others = new Writes();
+      const others = new WriteSet();
       const repeated = addWrites(step.then, writes) ?? addWrites(step.else, others);
       if (repeated !== null) return repeated;
       writes.add(others);

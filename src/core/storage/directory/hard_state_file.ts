@@ -51,7 +51,7 @@ const BLOCK_BYTES = 4096;
 const COPIES = [{ name: "A", position: 0 }, { name: "B", position: 4096 }] as const;
 
 type SavedState = { readonly state: HardState; readonly generation: number };
-type Recovered = SavedState & { readonly note: string | null };
+type RecoveredHardState = SavedState & { readonly note: string | null };
 
 /** If the copy is invalid, `found` is an error message. */
 interface HardStateCopy {
@@ -79,7 +79,7 @@ export class HardStateFile implements HardStateStore {
   #failure: StorageError | null = null;
   #isClosed = false;
 
-  private constructor(file: File, found: Recovered) {
+  private constructor(file: File, found: RecoveredHardState) {
     this.#file = file;
     this.#state = found.state;
     this.#generation = found.generation;
@@ -194,7 +194,7 @@ export async function readHardState(file: File): Promise<HardStateReading> {
   return { copies, newest };
 }
 
-async function recoverHardState(file: File): Promise<Recovered> {
+async function recoverHardState(file: File): Promise<RecoveredHardState> {
   const { copies, newest } = await readHardState(file);
   if (newest === null) {
     const faults = copies.map(({ name, found }) => `copy ${name}: ${found}`).join(", ");

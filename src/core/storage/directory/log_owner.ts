@@ -12,13 +12,13 @@ import { recordPayload } from "../log/record.ts";
 import type { SnapshotMeta } from "../snapshots/snapshot_format.ts";
 
 /** "unbound" means that the node has no directory yet, and "none" that it is not listed. */
-type Binding = "own" | "another" | "unbound" | "none";
+type DirectoryBinding = "own" | "another" | "unbound" | "none";
 
 /** Tracks the configurations in a snapshot and in the log after it. */
 export class LogOwner {
   readonly #identity: Identity;
   readonly #snapshotIndex: Index;
-  #latestBinding: { readonly binding: Binding; readonly source: string } | null = null;
+  #latestBinding: { readonly binding: DirectoryBinding; readonly source: string } | null = null;
   #ownershipFault: string | null = null;
 
   constructor(identity: Identity, snapshot: SnapshotMeta | null) {
@@ -88,7 +88,7 @@ export function foreignInstance(
 function instanceBinding(
   { nodeId, instanceId, replaces }: Identity,
   configuration: Configuration,
-): Binding {
+): DirectoryBinding {
   const found = configuredInstanceIds(nodeId, configuration);
   if (found.length === 0) return "none";
   // The cluster still lists a replaced instance while a node is rejoining.

@@ -55,9 +55,9 @@ export class OwnDirectory {
   /**
    * Enables the checks on file operations. `anchor` must be an open file that is never replaced.
    */
-  hold(mark: Anchor | null): void {
+  hold(anchor: Anchor | null): void {
     this.#isHeld = true;
-    this.#directoryAnchor ??= mark;
+    this.#directoryAnchor ??= anchor;
   }
 
   /** Returns what happened to the directory, or null if it is not known to have moved. */

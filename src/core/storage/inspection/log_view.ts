@@ -40,7 +40,7 @@ interface BadSegment {
 }
 
 /** Both lists are in ascending order of index. */
-interface Scan {
+interface ScannedSegments {
   readonly good: readonly ViewedSegment[];
   readonly bad: readonly BadSegment[];
 }
@@ -139,7 +139,7 @@ export class LogView {
   }
 
   /** Ignores segments that were compacted at the start or added at the end. */
-  async #isSegmentListUnchanged(first: Scan): Promise<boolean> {
+  async #isSegmentListUnchanged(first: ScannedSegments): Promise<boolean> {
     const names = await this.runtime.files.readDirectory(this.#directory);
     const found = names.map(segmentFirstIndex).filter((index) => index !== null);
     const seen = [...first.good, ...first.bad].map(({ firstIndex }) => firstIndex);
@@ -172,7 +172,7 @@ async function isSameSegment(file: File, segment: ViewedSegment): Promise<boolea
 }
 
 /** Skips files that disappear during the scan. */
-async function scanDirectory(runtime: Runtime, directory: string): Promise<Scan> {
+async function scanDirectory(runtime: Runtime, directory: string): Promise<ScannedSegments> {
   const good: ViewedSegment[] = [];
   const bad: BadSegment[] = [];
   for (const name of await runtime.files.readDirectory(directory)) {
@@ -203,7 +203,9 @@ async function scanDirectory(runtime: Runtime, directory: string): Promise<Scan>
 }
 
 /** Separates the live segments from obsolete segments and from segments of another log. */
-function classifySegments({ good, bad }: Scan): Pick<LogView, "segments" | "bad" | "obsolete"> {
+function classifySegments(
+  { good, bad }: ScannedSegments,
+): Pick<LogView, "segments" | "bad" | "obsolete"> {
   const first = good[0];
   if (first === undefined) return { segments: [], bad, obsolete: [] };
   const own = good.filter(({ header }) => isSameLog(header, first.header));

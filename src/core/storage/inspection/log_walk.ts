@@ -21,17 +21,17 @@ import { recordEnd, recordFault, recordHeader, recordPayload } from "../log/reco
 import { Segment } from "../log/segment.ts";
 import {
   classifySegmentEnd,
-  type EndVerdict,
   scanSegmentTail,
+  type SegmentEndVerdict,
   successorFault,
 } from "../log/segment_verdict.ts";
-import { UNIT_HEADER_BYTES, unitBytes, type UnitHeader } from "../log/unit.ts";
+import { UNIT_HEADER_BYTES, unitBytes, type WriteUnitHeader } from "../log/unit.ts";
 import {
-  type GoodUnit,
   RecoveredEntries,
-  type ScanEnd,
+  type SegmentScanEnd,
   SegmentScanner,
-  UnitCursor,
+  type VerifiedWriteUnit,
+  WriteUnitCursor,
 } from "../log/unit_cursor.ts";
 import type { LogView, ViewedSegment } from "./log_view.ts";
 import type { Problem, ProblemKind } from "./problem.ts";
@@ -71,7 +71,7 @@ const EMPTY_TAIL: LogTail = {
 export type LogEvent =
   | { readonly type: "segment"; readonly segment: ViewedSegment }
   /** The bytes of the unit are valid only until the next event is requested. */
-  | { readonly type: "unit"; readonly segment: ViewedSegment; readonly unit: GoodUnit }
+  | { readonly type: "unit"; readonly segment: ViewedSegment; readonly unit: VerifiedWriteUnit }
   | { readonly type: "problem"; readonly problem: Problem }
   | {
     readonly type: "segmentEnd";
@@ -146,7 +146,7 @@ class SegmentWalk {
   readonly #options: SegmentWalkOptions;
   readonly #segment: Segment;
   readonly #scanner: SegmentScanner;
-  #cursor: UnitCursor;
+  #cursor: WriteUnitCursor;
   #entries: RecoveredEntries;
   #tail: LogTail | null = null;
 
@@ -157,7 +157,7 @@ class SegmentWalk {
     this.#segment = new Segment(file, segment.header);
     const end = Math.min(segment.fileBytes, segment.header.segmentBytes);
     this.#scanner = new SegmentScanner(file, { end });
-    this.#cursor = new UnitCursor(this.#segment, this.#scanner);
+    this.#cursor = new WriteUnitCursor(this.#segment, this.#scanner);
     this.#entries = new RecoveredEntries(segment.firstIndex, term);
   }
 
@@ -190,7 +190,7 @@ class SegmentWalk {
     yield { type: "segmentEnd", segment, usedBytes: this.#segment.end, isSealed };
   }
 
-  async *#readValidUnits(): AsyncGenerator<LogEvent, ScanEnd> {
+  async *#readValidUnits(): AsyncGenerator<LogEvent, SegmentScanEnd> {
     const { segment } = this.#options;
     for (;;) {
       const step = this.#cursor.peek();
@@ -216,7 +216,7 @@ class SegmentWalk {
   }
 
   /** Returns true if reading can continue in this segment, which has a successor. */
-  async *#checkInnerSegmentEnd(end: ScanEnd): AsyncGenerator<LogEvent, boolean> {
+  async *#checkInnerSegmentEnd(end: SegmentScanEnd): AsyncGenerator<LogEvent, boolean> {
     const { next, isAdjacent } = this.#options;
     assert(next !== null, "there is no next segment");
     const found = isAdjacent ? successorFault(this.#segment, next, end) : null;
@@ -233,8 +233,8 @@ class SegmentWalk {
   }
 
   /** Returns true if reading can continue in this segment, which is the last. */
-  async *#checkLastSegmentEnd(end: ScanEnd): AsyncGenerator<LogEvent, boolean> {
-    let verdict: EndVerdict = await classifySegmentEnd(this.#segment, end, this.#scanner);
+  async *#checkLastSegmentEnd(end: SegmentScanEnd): AsyncGenerator<LogEvent, boolean> {
+    let verdict: SegmentEndVerdict = await classifySegmentEnd(this.#segment, end, this.#scanner);
     const reads = this.#options.isOffline ? 0 : REREADS;
     for (let read = 1; read <= reads && verdict.state !== "clean"; read += 1) {
       if (read > 1) await sleep(this.#view.runtime.clock, REREAD_PAUSE_MS);
@@ -274,7 +274,7 @@ class SegmentWalk {
 
   /** Reports the corruption after the valid units. `lastIndex` is the last affected entry. */
   async *#reportCorruption(
-    { stopReason }: ScanEnd,
+    { stopReason }: SegmentScanEnd,
     fault: string,
     lastIndex: Index | null,
   ): AsyncGenerator<LogEvent, void> {
@@ -293,7 +293,7 @@ class SegmentWalk {
   }
 
   /** Returns false if no unit follows the corrupt data in this segment. */
-  #skipDamage(stop: ScanEnd["stopReason"], laterUnit: UnitHeader | null): boolean {
+  #skipDamage(stop: SegmentScanEnd["stopReason"], laterUnit: WriteUnitHeader | null): boolean {
     if (typeof stop === "object" && this.#segment.end + unitBytes(stop) <= this.#scanner.end) {
       this.#skipUnit(stop);
       return true;
@@ -305,7 +305,7 @@ class SegmentWalk {
     return true;
   }
 
-  #skipUnit(header: UnitHeader): void {
+  #skipUnit(header: WriteUnitHeader): void {
     const lastIndex = Math.max(this.#nextIndex, header.firstIndex + header.recordCount) - 1;
     this.#segment.end += unitBytes(header);
     this.#segment.lastChecksum = header.checksum;
@@ -315,11 +315,11 @@ class SegmentWalk {
   #resumeAt(index: Index, sequence: number): void {
     this.#segment.lastIndex = index - 1;
     this.#entries = new RecoveredEntries(index, this.#entries.term);
-    this.#cursor = new UnitCursor(this.#segment, this.#scanner, sequence);
+    this.#cursor = new WriteUnitCursor(this.#segment, this.#scanner, sequence);
   }
 
   /** Returns null if a valid unit has appeared at the end of the segment. */
-  async #rereadTail(): Promise<ScanEnd | null> {
+  async #rereadTail(): Promise<SegmentScanEnd | null> {
     this.#scanner.invalidate();
     for (;;) {
       const step = this.#cursor.peek();
@@ -351,7 +351,7 @@ class SegmentWalk {
 /** For a unit with a valid header and an invalid body. The end of the file may cut `unit` short. */
 function unitProblems(
   unit: Uint8Array,
-  header: UnitHeader,
+  header: WriteUnitHeader,
   segment: string,
   fault: string,
 ): Problem[] {
@@ -365,7 +365,7 @@ function unitProblems(
 /** Stops if the length of a corrupt record does not lead to a valid next record. */
 function* badRecords(
   unit: Uint8Array,
-  header: UnitHeader,
+  header: WriteUnitHeader,
   segment: string,
 ): Generator<Problem> {
   const records = unit.subarray(0, UNIT_HEADER_BYTES + header.recordBytes);
@@ -412,7 +412,7 @@ export interface StoredEntry extends EntryHeader {
 
 export function* entriesInUnit(
   segment: string,
-  { header, bytes }: GoodUnit,
+  { header, bytes }: VerifiedWriteUnit,
 ): Generator<StoredEntry> {
   const end = UNIT_HEADER_BYTES + header.recordBytes;
   for (let offset = UNIT_HEADER_BYTES; offset < end; offset = recordEnd(bytes, offset)) {
@@ -428,7 +428,7 @@ export function* entriesInUnit(
 /** Yields the invalid records of a unit with a correct checksum. They were written incorrectly. */
 export function* findInvalidRecords(
   segment: string,
-  { header, bytes }: GoodUnit,
+  { header, bytes }: VerifiedWriteUnit,
 ): Generator<Problem> {
   const end = UNIT_HEADER_BYTES + header.recordBytes;
   let index = header.firstIndex;

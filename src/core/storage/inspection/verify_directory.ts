@@ -81,10 +81,10 @@ export async function verifyDirectory(
   path: string,
   options: VerifyOptions,
 ): Promise<DirectoryReport> {
-  return await new Verifier(runtime, path, options).verify();
+  return await new DirectoryVerifier(runtime, path, options).verify();
 }
 
-class Verifier {
+class DirectoryVerifier {
   readonly #runtime: Runtime;
   readonly #path: string;
   readonly #options: VerifyOptions;

@@ -57,7 +57,12 @@ import {
   selectSegments,
   successorFault,
 } from "./segment_verdict.ts";
-import { RecoveredEntries, type ScanEnd, SegmentScanner, UnitCursor } from "./unit_cursor.ts";
+import {
+  RecoveredEntries,
+  type SegmentScanEnd,
+  SegmentScanner,
+  WriteUnitCursor,
+} from "./unit_cursor.ts";
 
 interface RecoveredLog {
   readonly recovery: LogRecovery;
@@ -160,13 +165,13 @@ async function scanSegment(
   segment: Segment,
   scanner: SegmentScanner,
   entries: RecoveredEntries,
-): Promise<ScanEnd> {
+): Promise<SegmentScanEnd> {
   const { firstIndex } = segment;
   assert(
     firstIndex === entries.nextIndex,
     () => `the segment starts at index ${firstIndex}, expected ${entries.nextIndex}`,
   );
-  const cursor = new UnitCursor(segment, scanner);
+  const cursor = new WriteUnitCursor(segment, scanner);
   for (;;) {
     const step = cursor.peek();
     if (step.type === "end") return step.end;

@@ -15,8 +15,8 @@ import {
   decodeUnitHeader,
   UNIT_HEADER_BYTES,
   unitBytes,
-  type UnitHeader,
   UnitKind,
+  type WriteUnitHeader,
 } from "./unit.ts";
 import { SegmentScanner } from "./unit_cursor.ts";
 
@@ -190,7 +190,7 @@ class RecordCursor {
   /** The position of the next record, or the unit boundary before it. */
   readonly #nextRecord: { -readonly [Key in keyof SeekPoint]: SeekPoint[Key] };
   /** Set only while the cursor is at the start of a unit. */
-  #unitHeader: UnitHeader | null = null;
+  #unitHeader: WriteUnitHeader | null = null;
 
   constructor(
     segment: Segment,

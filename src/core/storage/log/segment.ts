@@ -32,7 +32,7 @@ import type { File } from "../../../base/runtime/runtime.ts";
 import { type Index, INTEGER_MAX } from "../../../base/types.ts";
 import type { RecordBatch } from "./log.ts";
 import {
-  type EncodedUnit,
+  type EncodedWriteUnit,
   SEAL_BYTES,
   SECTOR_BYTES,
   segmentSeed,
@@ -194,7 +194,7 @@ export class Segment {
     return this.header.segmentBytes - SEAL_BYTES - this.end;
   }
 
-  addUnit(unit: EncodedUnit, batches: readonly RecordBatch[]): void {
+  addUnit(unit: EncodedWriteUnit, batches: readonly RecordBatch[]): void {
     const lastIndex = batches.at(-1)?.lastIndex ?? 0;
     assert(
       batches[0]?.firstIndex === this.lastIndex + 1,

@@ -32,12 +32,12 @@ import {
   UNIT_TRAILER_BYTES,
   unitBytes,
   unitBytesFor,
-  type UnitHeader,
   weakSectorMap,
+  type WriteUnitHeader,
 } from "./unit.ts";
-import { type ScanEnd, type SegmentScanner, WINDOW_BYTES } from "./unit_cursor.ts";
+import { type SegmentScanEnd, type SegmentScanner, WINDOW_BYTES } from "./unit_cursor.ts";
 
-export type EndVerdict =
+export type SegmentEndVerdict =
   | { readonly state: "clean" }
   /** The bytes after the last valid unit must be discarded up to `end`. */
   | { readonly state: "torn"; readonly end: number }
@@ -45,16 +45,16 @@ export type EndVerdict =
     readonly state: "corrupt";
     readonly fault: string;
     /** A later unit proves that the invalid unit was durable. */
-    readonly laterUnit: UnitHeader | null;
+    readonly laterUnit: WriteUnitHeader | null;
   }
   /** The segment is sealed, so a later segment must have existed. */
   | { readonly state: "missing segment"; readonly fault: string };
 
 export async function classifySegmentEnd(
   segment: Segment,
-  scan: ScanEnd,
+  scan: SegmentScanEnd,
   scanner: SegmentScanner,
-): Promise<EndVerdict> {
+): Promise<SegmentEndVerdict> {
   if (scan.stopReason === "seal") {
     const name = segmentName(segment.lastIndex + 1);
     const fault = `the segment is sealed, but the next segment, "${name}", is missing`;
@@ -69,15 +69,18 @@ export async function classifySegmentEnd(
   );
 }
 
-function corruptVerdict(fault: string, laterUnit: UnitHeader | null = null): EndVerdict {
+function corruptVerdict(
+  fault: string,
+  laterUnit: WriteUnitHeader | null = null,
+): SegmentEndVerdict {
   return { state: "corrupt", fault, laterUnit };
 }
 
 async function classifyTail(
   segment: Segment,
-  scan: ScanEnd & { readonly stopReason: Exclude<ScanEnd["stopReason"], "seal"> },
+  scan: SegmentScanEnd & { readonly stopReason: Exclude<SegmentScanEnd["stopReason"], "seal"> },
   scanner: SegmentScanner,
-): Promise<EndVerdict> {
+): Promise<SegmentEndVerdict> {
   const { stopReason, fault } = scan;
   const { end: position } = segment;
   const rest = await scanSegmentTail(segment, scan, scanner);
@@ -112,7 +115,7 @@ async function classifyTail(
 }
 
 /** True if the unit's part of a sector that is not weak is all zeros. */
-function hasMissingSector(unit: Uint8Array, header: UnitHeader): boolean {
+function hasMissingSector(unit: Uint8Array, header: WriteUnitHeader): boolean {
   assert(
     unit.length === unitBytes(header),
     () => `the unit has ${unit.length} bytes, which does not match its header`,
@@ -138,9 +141,9 @@ function hasMissingSector(unit: Uint8Array, header: UnitHeader): boolean {
  */
 export async function scanSegmentTail(
   { end: position, checksumSeed: seed }: Segment,
-  { sequence }: ScanEnd,
+  { sequence }: SegmentScanEnd,
   scanner: SegmentScanner,
-): Promise<{ end: number; laterUnit: UnitHeader | null }> {
+): Promise<{ end: number; laterUnit: WriteUnitHeader | null }> {
   let end = position;
   for (let at = position; at < scanner.end;) {
     if (!scanner.isBuffered(at, WINDOW_BYTES)) await scanner.load(at, WINDOW_BYTES);
@@ -203,7 +206,7 @@ interface SuccessorFault {
 export function successorFault(
   segment: Segment,
   next: Pick<Segment, "header" | "name" | "firstIndex">,
-  scan: ScanEnd,
+  scan: SegmentScanEnd,
 ): SuccessorFault | null {
   assert(
     next.firstIndex > segment.firstIndex,

@@ -81,7 +81,7 @@ export const UnitKind = { records: 1, seal: 2 } as const;
 
 export type UnitKind = (typeof UnitKind)[keyof typeof UnitKind];
 
-export interface UnitHeader {
+export interface WriteUnitHeader {
   readonly checksum: number;
   readonly sequence: number;
   readonly position: number;
@@ -95,7 +95,7 @@ export interface UnitHeader {
   readonly kind: UnitKind;
 }
 
-interface UnitOptions {
+interface WriteUnitOptions {
   readonly seed: number;
   readonly sequence: number;
   readonly position: number;
@@ -106,7 +106,7 @@ interface UnitOptions {
   readonly parts: readonly Uint8Array[];
 }
 
-export interface EncodedUnit {
+export interface EncodedWriteUnit {
   /** The record buffers are the caller's, not copies. */
   readonly parts: readonly Uint8Array[];
   readonly bytes: number;
@@ -128,7 +128,7 @@ export function segmentSeed(logId: Uint8Array, segmentFirstIndex: Index): number
   return crc32(location);
 }
 
-export function unitBytes(header: Pick<UnitHeader, "recordBytes" | "mapBytes">): number {
+export function unitBytes(header: Pick<WriteUnitHeader, "recordBytes" | "mapBytes">): number {
   const mapEnd = UNIT_HEADER_BYTES + header.recordBytes + align8(header.mapBytes);
   return alignUnit(mapEnd + UNIT_TRAILER_BYTES);
 }
@@ -151,7 +151,7 @@ export function recordBytesFor(unitBytes: number): number {
 }
 
 /** Without records, the result is a seal. */
-export function encodeUnit(options: UnitOptions): EncodedUnit {
+export function encodeUnit(options: WriteUnitOptions): EncodedWriteUnit {
   const { seed, sequence, position, parts } = options;
   assert(position % UNIT_HEADER_BYTES === 0, "the position {} is not aligned", position);
   assert(sequence >= 1 && sequence <= INTEGER_MAX, "sequence number {} is out of range", sequence);
@@ -206,7 +206,7 @@ export function decodeUnitHeader(
   bytes: Uint8Array,
   offset: number,
   location: { readonly seed: number; readonly position: number },
-): UnitHeader | "blank" | "bad" {
+): WriteUnitHeader | "blank" | "bad" {
   assert(offset + UNIT_HEADER_BYTES <= bytes.length, () => `the header at ${offset} is truncated`);
   assert(
     location.position % UNIT_HEADER_BYTES === 0,
@@ -219,7 +219,7 @@ export function decodeUnitHeader(
   if (crc32(bytes.subarray(offset + 8, offset + UNIT_HEADER_BYTES), location.seed) !== checksum) {
     return "bad";
   }
-  const header: UnitHeader = {
+  const header: WriteUnitHeader = {
     checksum,
     sequence: getUint64(bytes, offset + 8),
     position: getUint64(bytes, offset + 16),
@@ -236,7 +236,7 @@ export function decodeUnitHeader(
 }
 
 /** True if the sizes in the header are safe to use. */
-function isHeaderPlausible(header: UnitHeader): boolean {
+function isHeaderPlausible(header: WriteUnitHeader): boolean {
   if (header.sequence < 1 || header.sequence > INTEGER_MAX) return false;
   if (header.firstIndex < 1 || header.firstIndex > INTEGER_MAX) return false;
   if (header.recordBytes > UNIT_RECORD_BYTES_MAX || header.recordBytes % 8 !== 0) return false;
@@ -246,7 +246,7 @@ function isHeaderPlausible(header: UnitHeader): boolean {
 }
 
 /** Verifies a whole unit against its header. Returns the first problem, or null. */
-export function unitBodyFault(unit: Uint8Array, header: UnitHeader): string | null {
+export function unitBodyFault(unit: Uint8Array, header: WriteUnitHeader): string | null {
   assert(
     unit.length === unitBytes(header),
     () => `the unit has ${unit.length} bytes, which does not match its header`,
@@ -265,7 +265,7 @@ export function unitBodyFault(unit: Uint8Array, header: UnitHeader): string | nu
 }
 
 /** Returns null if the checksum of the weak sector map is wrong. */
-export function weakSectorMap(unit: Uint8Array, header: UnitHeader): Uint8Array | null {
+export function weakSectorMap(unit: Uint8Array, header: WriteUnitHeader): Uint8Array | null {
   const start = UNIT_HEADER_BYTES + header.recordBytes;
   assert(
     start + header.mapBytes <= unit.length,

@@ -21,30 +21,30 @@ import {
   UNIT_HEADER_BYTES,
   unitBodyFault,
   unitBytes,
-  type UnitHeader,
   UnitKind,
+  type WriteUnitHeader,
 } from "./unit.ts";
 
 /** Where and why the valid units of a segment end. */
-export interface ScanEnd {
+export interface SegmentScanEnd {
   /** The sequence number of the last valid unit, or of the segment header if there is no unit. */
   readonly sequence: number;
   /** `blank` means zeros and `cut` the end of the file. A header means that its body is invalid. */
-  readonly stopReason: "blank" | "cut" | "bad header" | "seal" | UnitHeader;
+  readonly stopReason: "blank" | "cut" | "bad header" | "seal" | WriteUnitHeader;
   /** Empty for a seal. */
   readonly fault: string;
 }
 
 /** A unit that has valid checksums and is chained to the previous unit. */
-export interface GoodUnit {
-  readonly header: UnitHeader;
+export interface VerifiedWriteUnit {
+  readonly header: WriteUnitHeader;
   /** The whole unit, valid only until the cursor advances. */
   readonly bytes: Uint8Array;
 }
 
 type CursorStep =
-  | { readonly type: "unit"; readonly unit: GoodUnit }
-  | { readonly type: "end"; readonly end: ScanEnd }
+  | { readonly type: "unit"; readonly unit: VerifiedWriteUnit }
+  | { readonly type: "end"; readonly end: SegmentScanEnd }
   /** Call `load`, then call `peek` again. */
   | { readonly type: "load" };
 
@@ -57,7 +57,7 @@ const HEADER_FAULTS = {
 const LOAD: CursorStep = { type: "load" };
 
 /** The cursor's position is `segment.end`. */
-export class UnitCursor {
+export class WriteUnitCursor {
   readonly #segment: Segment;
   readonly #scanner: SegmentScanner;
   #sequence: number;
@@ -105,7 +105,7 @@ export class UnitCursor {
   }
 
   /** Advances the segment past a unit whose last entry is `lastIndex`. */
-  advancePast(header: UnitHeader, lastIndex: number): void {
+  advancePast(header: WriteUnitHeader, lastIndex: number): void {
     const segment = this.#segment;
     assert(
       header.position === segment.end,
@@ -121,7 +121,7 @@ export class UnitCursor {
     segment.lastIndex = lastIndex;
   }
 
-  #endStep(stopReason: ScanEnd["stopReason"], fault: string): CursorStep {
+  #endStep(stopReason: SegmentScanEnd["stopReason"], fault: string): CursorStep {
     return { type: "end", end: { sequence: this.#sequence, stopReason, fault } };
   }
 
@@ -130,7 +130,7 @@ export class UnitCursor {
     return this.#scanner.isBuffered(this.#segment.end, bytes);
   }
 
-  #peekUnitHeader(): UnitHeader | "blank" | "cut" | "bad header" {
+  #peekUnitHeader(): WriteUnitHeader | "blank" | "cut" | "bad header" {
     const { end: position, checksumSeed: seed } = this.#segment;
     const bytes = this.#scanner.view(position, UNIT_HEADER_BYTES);
     if (bytes.length < UNIT_HEADER_BYTES) return "cut";
@@ -182,7 +182,7 @@ export class RecoveredEntries {
    */
   addUnit(
     unit: Uint8Array,
-    { header, index }: { readonly header: UnitHeader; readonly index: PositionIndex },
+    { header, index }: { readonly header: WriteUnitHeader; readonly index: PositionIndex },
   ): string | null {
     const expectedIndex = this.#nextIndex;
     if (header.firstIndex !== expectedIndex) {

@@ -63,7 +63,7 @@ type QuarantineReason = "damaged" | "removed";
 const NOTE = /^(damaged|removed)-at-(\d+)$/;
 
 /** A `replaced-…/` folder that the node created automatically. `atMs` is Unix time. */
-interface Quarantine {
+interface AutomaticQuarantine {
   readonly name: string;
   readonly reason: QuarantineReason;
   readonly atMs: number;
@@ -71,8 +71,11 @@ interface Quarantine {
 }
 
 /** Returns the newest first. */
-export async function findQuarantines(files: FileSystem, path: string): Promise<Quarantine[]> {
-  const found: Quarantine[] = [];
+export async function findQuarantines(
+  files: FileSystem,
+  path: string,
+): Promise<AutomaticQuarantine[]> {
+  const found: AutomaticQuarantine[] = [];
   for (const name of await files.readDirectory(path)) {
     if (!name.startsWith(quarantineName(""))) continue;
     const names = await files.readDirectory(`${path}/${name}`).catch(ignoreFileErrors("ENOTDIR")) ??
@@ -91,7 +94,7 @@ export async function findQuarantines(files: FileSystem, path: string): Promise<
 }
 
 /** A folder that holds a quarantined log or snapshot. */
-export interface Quarantined {
+export interface QuarantineFolder {
   readonly path: string;
   readonly bytes: number;
   /** Null if the identity is missing or damaged. */
@@ -104,14 +107,14 @@ export interface Quarantined {
 const QUARANTINE_NAME = /^replaced-(?:[0-9a-f]{32}|unknown\d+)$/;
 
 /** Lists the quarantine folders that still hold a log or snapshots, oldest first. */
-export async function listQuarantined(runtime: Runtime, path: string): Promise<Quarantined[]> {
+export async function listQuarantined(runtime: Runtime, path: string): Promise<QuarantineFolder[]> {
   const { files } = runtime;
   const names = (await files.readDirectory(path)).filter((name) => QUARANTINE_NAME.test(name));
   if (names.length === 0) return [];
   const times = new Map((await findQuarantines(files, path)).map(({ name, atMs }) => [name, atMs]));
   // A folder without a time was created by an operator, and sorts last.
   const timeOf = (name: string): number => times.get(name) ?? Number.MAX_SAFE_INTEGER;
-  const found: Quarantined[] = [];
+  const found: QuarantineFolder[] = [];
   for (const name of names.sort((a, b) => timeOf(a) - timeOf(b))) {
     const folder = `${path}/${name}`;
     let bytes = 0;
@@ -152,10 +155,10 @@ async function readIdentityIfIntact(runtime: Runtime, path: string): Promise<Ide
 export async function beginQuarantine(
   runtime: Runtime,
   path: string,
-  { name, reason }: Pick<Quarantine, "name" | "reason">,
+  { name, reason }: Pick<AutomaticQuarantine, "name" | "reason">,
 ): Promise<void> {
   const { files, clock } = runtime;
-  const [filled, blank]: [Quarantine[], Quarantine[]] = [[], []];
+  const [filled, blank]: [AutomaticQuarantine[], AutomaticQuarantine[]] = [[], []];
   const own = await readIdentityIfIntact(runtime, path);
   for (const folder of await findQuarantines(files, path)) {
     if (folder.name === name) continue;
@@ -180,7 +183,7 @@ export async function beginQuarantine(
 async function hasNoUsefulData(
   runtime: Runtime,
   path: string,
-  folder: Quarantine,
+  folder: AutomaticQuarantine,
 ): Promise<boolean> {
   if (folder.reason !== "removed") return false;
   // The deletion of this folder was interrupted.

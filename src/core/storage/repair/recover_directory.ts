@@ -108,7 +108,7 @@ export interface RecoverOutcome {
   readonly wasDone: boolean;
 }
 
-interface Parts {
+interface OpenedStorage {
   readonly directory: DataDirectory;
   readonly log: SegmentedLog;
   readonly hardState: HardStateFile;
@@ -152,7 +152,7 @@ export async function recoverDirectory(
     const { segmentBytes } = options;
     const log = await directory.openLog(segmentBytes === undefined ? {} : { segmentBytes });
     opened.unshift(log);
-    const parts: Parts = { directory, log, hardState, snapshot };
+    const parts: OpenedStorage = { directory, log, hardState, snapshot };
     const extent = await verifyStoredData(runtime, parts);
     if (isDone) {
       return buildRecoverOutcome(identity, extent, { former: options.confirm, wasDone: true });
@@ -170,7 +170,7 @@ export async function recoverDirectory(
   }
 }
 
-async function verifyStoredData(runtime: Runtime, parts: Parts): Promise<StoredLogEnd> {
+async function verifyStoredData(runtime: Runtime, parts: OpenedStorage): Promise<StoredLogEnd> {
   const { directory: { path, identity }, log, hardState, snapshot } = parts;
   if (snapshot !== null) {
     const { clusterId } = snapshot;
@@ -256,7 +256,7 @@ function checkRecoveryAllowed(
 /** Skips the steps that an earlier attempt completed. */
 async function applyRecovery(
   runtime: Runtime,
-  parts: Parts,
+  parts: OpenedStorage,
   extent: StoredLogEnd & { readonly renumberTo: Index },
 ): Promise<RecoverOutcome> {
   const { files, random } = runtime;
@@ -329,7 +329,7 @@ async function applyRecovery(
 
 /** Appends the configuration in a new term. */
 async function appendConfiguration(
-  { log, hardState, directory }: Parts,
+  { log, hardState, directory }: OpenedStorage,
   { lastIndex, lastTerm, logTimeMs }: StoredLogEnd,
   alone: Configuration,
 ): Promise<void> {

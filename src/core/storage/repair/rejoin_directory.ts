@@ -74,7 +74,7 @@ import { createLog } from "../log/log_recovery.ts";
 import { recordEnd, recordHeader } from "../log/record.ts";
 import { SegmentedLog } from "../log/segmented_log.ts";
 import { UNIT_HEADER_BYTES } from "../log/unit.ts";
-import type { GoodUnit } from "../log/unit_cursor.ts";
+import type { VerifiedWriteUnit } from "../log/unit_cursor.ts";
 import { verifyBackup } from "../snapshots/snapshot_file.ts";
 import { type SnapshotMeta, snapshotPath } from "../snapshots/snapshot_format.ts";
 import { copySnapshot, publishSnapshot } from "../snapshots/snapshot_writer.ts";
@@ -475,7 +475,7 @@ class LogCopy {
     return { index: lastIndex, term: recordHeader(bytes, 0).term };
   }
 
-  async #copyUnit({ header, bytes }: GoodUnit): Promise<boolean> {
+  async #copyUnit({ header, bytes }: VerifiedWriteUnit): Promise<boolean> {
     const end = UNIT_HEADER_BYTES + header.recordBytes;
     const lastIndex = header.firstIndex + header.recordCount - 1;
     let from = UNIT_HEADER_BYTES;

@@ -31,7 +31,7 @@ import {
 import type { StoredConfiguration } from "../inspection/log_summary.ts";
 import { type DirectoryReport, verifyDirectory } from "../inspection/verify_directory.ts";
 
-export interface Survivor {
+export interface SurvivingDirectory {
   readonly path: string;
   readonly identity: Identity;
   readonly term: Term;
@@ -51,9 +51,9 @@ export interface Survivor {
 
 export interface RecoveryPlan {
   /** The directory to recover from, or null if none is usable. */
-  readonly keep: Survivor | null;
+  readonly keep: SurvivingDirectory | null;
   /** The witness, if it has entries that `keep` lacks. */
-  readonly witnessAhead: Survivor | null;
+  readonly witnessAhead: SurvivingDirectory | null;
   /** The configuration from the most up-to-date log. */
   readonly configuration: StoredConfiguration | null;
   /** True if the usable directories form a quorum, so no recovery is needed. */
@@ -68,7 +68,7 @@ export async function readSurvivor(
   runtime: Runtime,
   path: string,
   onProgress: (doneBytes: number, totalBytes: number) => void = () => {},
-): Promise<Survivor> {
+): Promise<SurvivingDirectory> {
   const identity = await readDirectoryIdentity(runtime, path);
   const report = await verifyDirectory(runtime, path, { isThorough: true, onProgress });
   const { log, snapshots, hardState } = report;
@@ -93,11 +93,12 @@ export async function readSurvivor(
 }
 
 /** All survivors must belong to the same cluster, and no member may appear twice. */
-export function planRecovery(survivors: readonly Survivor[]): RecoveryPlan {
+export function planRecovery(survivors: readonly SurvivingDirectory[]): RecoveryPlan {
   const usable = survivors.filter(({ problems, excluded, configuration }) =>
     problems.length === 0 && excluded === null && configuration !== null
   );
-  const isWitness = ({ identity }: Survivor): number => Number(identity.isWitness ?? false);
+  const isWitness = ({ identity }: SurvivingDirectory): number =>
+    Number(identity.isWitness ?? false);
   const sorted = usable.toSorted((a, b) =>
     b.lastTerm - a.lastTerm || b.lastIndex - a.lastIndex || isWitness(a) - isWitness(b)
   );

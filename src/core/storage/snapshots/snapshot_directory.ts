@@ -349,7 +349,7 @@ export class SnapshotDirectory implements SnapshotStore {
   }
 }
 
-interface Replacement {
+interface SnapshotReplacement {
   /** The path of the `snapshots` directory. */
   readonly path: string;
   /** The snapshot that replaces the others. It must already be durable under its final name. */
@@ -369,7 +369,7 @@ interface Replacement {
  */
 export async function removeOldSnapshots(
   files: SnapshotFiles,
-  { path, newest, kept = [], isNewCluster = false }: Replacement,
+  { path, newest, kept = [], isNewCluster = false }: SnapshotReplacement,
 ): Promise<void> {
   const retained = [newest, ...kept].map(snapshotName);
   const others = (await findSnapshots(files, path))

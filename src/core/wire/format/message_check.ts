@@ -130,7 +130,7 @@ export function checkMessage(bytes: Uint8Array, options: MessageCheckOptions): n
 }
 
 /** Position and size of a struct's data and pointer sections, in words, and its nesting depth. */
-interface Sections {
+interface StructSections {
   readonly dataWord: number;
   readonly dataWords: number;
   readonly pointers: number;
@@ -174,14 +174,14 @@ class MessageCheck {
     this.#checkContent({ dataWord: target, dataWords, pointers, depth }, layout);
   }
 
-  #checkContent(sections: Sections, layout: StructLayout): void {
+  #checkContent(sections: StructSections, layout: StructLayout): void {
     const outer = this.#structName;
     this.#structName = layout.name;
     this.#checkBody(sections, layout.body);
     this.#structName = outer;
   }
 
-  #checkBody(sections: Sections, body: BodyLayout): void {
+  #checkBody(sections: StructSections, body: BodyLayout): void {
     const tag = body.tagByte < 0 ? -1 : this.#uint16(sections, body.tagByte);
     if (tag >= body.tagCount) {
       this.#fieldName = "union";
@@ -196,7 +196,7 @@ class MessageCheck {
     }
   }
 
-  #checkField(sections: Sections, field: FieldLayout): void {
+  #checkField(sections: StructSections, field: FieldLayout): void {
     switch (field.kind) {
       case "integer":
         this.#checkInteger(sections, field);
@@ -221,7 +221,7 @@ class MessageCheck {
     else this.#checkBytes(word, depth);
   }
 
-  #checkInteger(sections: Sections, field: FieldLayout & { readonly kind: "integer" }): void {
+  #checkInteger(sections: StructSections, field: FieldLayout & { readonly kind: "integer" }): void {
     if (field.byte + 8 > sections.dataWords * 8) return;
     const word = sections.dataWord + field.byte / 8;
     const high = this.#readHigh32(word);
@@ -323,7 +323,7 @@ class MessageCheck {
     return getUint32(this.#bytes, this.#start + word * 8 + 4);
   }
 
-  #uint16(sections: Sections, byte: number): number {
+  #uint16(sections: StructSections, byte: number): number {
     if (byte + 2 > sections.dataWords * 8) return 0;
     const offset = this.#start + sections.dataWord * 8 + byte;
     return this.#bytes[offset]! | (this.#bytes[offset + 1]! << 8);

@@ -26,26 +26,26 @@ export interface Field<Value> {
 /** Converts between a whole struct and a plain object. */
 export interface Codec<Value> extends Field<Value> {
   readonly size: StructLayout;
-  readonly table?: Table<Value>;
+  readonly table?: FieldTable<Value>;
 }
 
 type SchemaField = FieldLayout | UncheckedField;
 
 /** The schema fields that a table may use: those of a struct, or of one member of its union. */
-export type Scope = readonly SchemaField[];
+export type FieldScope = readonly SchemaField[];
 
 /** Creates the reader and writer for the schema field `name`. */
-export type Encoding<Value> = (scope: Scope, name: string) => Field<Value>;
+export type FieldEncoding<Value> = (scope: FieldScope, name: string) => Field<Value>;
 
 /** A field table: maps each property of `Value` to its encoding. */
-export type Table<Value> = { readonly [Name in keyof Value]-?: Encoding<Value[Name]> };
+export type FieldTable<Value> = { readonly [Name in keyof Value]-?: FieldEncoding<Value[Name]> };
 
-function allLayoutFields({ fields, unchecked }: BodyLayout): Scope {
-  return (fields as Scope).concat(unchecked);
+function allLayoutFields({ fields, unchecked }: BodyLayout): FieldScope {
+  return (fields as FieldScope).concat(unchecked);
 }
 
 function findSchemaField<Kind extends SchemaField["kind"]>(
-  scope: Scope,
+  scope: FieldScope,
   name: string,
   kind?: Kind,
 ): SchemaField & { readonly kind: Kind } {
@@ -58,12 +58,12 @@ function findSchemaField<Kind extends SchemaField["kind"]>(
 export function structField<Value>(
   layout: StructLayout,
   name: string,
-  encoding: Encoding<Value>,
+  encoding: FieldEncoding<Value>,
 ): Field<Value> {
   return encoding(allLayoutFields(layout.body), name);
 }
 
-export function structCodec<Value>(layout: StructLayout, table: Table<Value>): Codec<Value> {
+export function structCodec<Value>(layout: StructLayout, table: FieldTable<Value>): Codec<Value> {
   let field: Field<Value> | undefined;
   return {
     size: layout,
@@ -73,7 +73,7 @@ export function structCodec<Value>(layout: StructLayout, table: Table<Value>): C
   };
 }
 
-function bindTable<Value>(layout: StructLayout, table: Table<Value>): Field<Value> {
+function bindTable<Value>(layout: StructLayout, table: FieldTable<Value>): Field<Value> {
   return structField(layout, "", group(table));
 }
 
@@ -81,9 +81,11 @@ function bindTable<Value>(layout: StructLayout, table: Table<Value>): Field<Valu
  * An object whose properties are stored directly in the enclosing struct. Reading omits properties
  * that are undefined. Writing ignores properties that are not in the table.
  */
-export function group<Value>(table: Table<Value>): Encoding<Value> {
+export function group<Value>(table: FieldTable<Value>): FieldEncoding<Value> {
   return (scope) => {
-    const entries = Object.entries<Encoding<unknown>>(table as Table<Record<string, unknown>>)
+    const entries = Object.entries<FieldEncoding<unknown>>(
+      table as FieldTable<Record<string, unknown>>,
+    )
       .map(([name, encoding]) => [name, encoding(scope, name)] as const);
     return {
       read: (struct) => {
@@ -103,16 +105,16 @@ export function group<Value>(table: Table<Value>): Encoding<Value> {
 }
 
 /** Stores a property in a schema field with a different name. */
-export function named<Value>(name: string, encoding: Encoding<Value>): Encoding<Value> {
+export function named<Value>(name: string, encoding: FieldEncoding<Value>): FieldEncoding<Value> {
   return (scope) => encoding(scope, name);
 }
 
 /** Converts the value after reading and before writing. */
 export function converted<Stored, Value>(
-  encoding: Encoding<Stored>,
+  encoding: FieldEncoding<Stored>,
   decode: (stored: Stored) => Value,
   encode: (value: Value) => Stored,
-): Encoding<Value> {
+): FieldEncoding<Value> {
   return (scope, name) => {
     const { read, write } = encoding(scope, name);
     return {
@@ -124,9 +126,9 @@ export function converted<Stored, Value>(
 
 /** Validates the value after reading. */
 export const checked = <Value>(
-  encoding: Encoding<Value>,
+  encoding: FieldEncoding<Value>,
   check: (value: Value) => void,
-): Encoding<Value> =>
+): FieldEncoding<Value> =>
   converted(encoding, (value) => {
     check(value);
     return value;
@@ -134,16 +136,16 @@ export const checked = <Value>(
 
 /** The value `missing` is read as undefined, and written for undefined. */
 export const optional = <Value>(
-  encoding: Encoding<Value>,
+  encoding: FieldEncoding<Value>,
   missing: Value,
   isMissing: (value: Value) => boolean = (value) => value === missing,
-): Encoding<Value | undefined> =>
+): FieldEncoding<Value | undefined> =>
   converted(encoding, (value) => isMissing(value) ? undefined : value, (value) => value ?? missing);
 
 /** An empty value is read as undefined. Unlike {@linkcode optional}, undefined is not written. */
 export function omittable<Value extends { readonly length: number }>(
-  encoding: Encoding<Value>,
-): Encoding<Value | undefined> {
+  encoding: FieldEncoding<Value>,
+): FieldEncoding<Value | undefined> {
   return (scope, name) => {
     const { read, write } = encoding(scope, name);
     return {
@@ -157,7 +159,7 @@ export function omittable<Value extends { readonly length: number }>(
 }
 
 /** A UInt64 field. */
-export function integer(scope: Scope, name: string): Field<number> {
+export function integer(scope: FieldScope, name: string): Field<number> {
   const { byte, signed } = findSchemaField(scope, name, "integer");
   assert(!signed, 'the schema field "{}" is signed', name);
   return {
@@ -166,7 +168,7 @@ export function integer(scope: Scope, name: string): Field<number> {
   };
 }
 
-export function signedInteger(scope: Scope, name: string): Field<number> {
+export function signedInteger(scope: FieldScope, name: string): Field<number> {
   const { byte, signed } = findSchemaField(scope, name, "integer");
   assert(signed, 'the schema field "{}" is unsigned', name);
   return {
@@ -176,9 +178,9 @@ export function signedInteger(scope: Scope, name: string): Field<number> {
 }
 
 /** A UInt64 field for milliseconds, which are rounded up. */
-export const duration: Encoding<number> = converted(integer, (ms) => ms, roundUpMs);
+export const duration: FieldEncoding<number> = converted(integer, (ms) => ms, roundUpMs);
 
-export function uint32(scope: Scope, name: string): Field<number> {
+export function uint32(scope: FieldScope, name: string): Field<number> {
   const byte = findSchemaField(scope, name, "uint32").offset;
   return {
     read: (struct) => struct.uint32(byte),
@@ -191,16 +193,16 @@ const uint16At = (byte: number): Field<number> => ({
   write: (struct, value) => struct.uint16(byte, value),
 });
 
-export function uint16(scope: Scope, name: string): Field<number> {
+export function uint16(scope: FieldScope, name: string): Field<number> {
   return uint16At(findSchemaField(scope, name, "uint16").offset);
 }
 
 /** The newest data format that a node supports. Older builds omit it, so 0 means `FORMAT_MIN`. */
-export const formatMax: Encoding<number> = converted(uint16, (n) => n || FORMAT_MIN, (n) => n);
+export const formatMax: FieldEncoding<number> = converted(uint16, (n) => n || FORMAT_MIN, (n) => n);
 
 /** An enum field. `names` must list the values of the schema's enum in order. */
 export const choice =
-  <Name extends string>(names: readonly Name[]): Encoding<Name> => (scope, name) => {
+  <Name extends string>(names: readonly Name[]): FieldEncoding<Name> => (scope, name) => {
     const { byte, values } = findSchemaField(scope, name, "enum");
     assert(
       names.join() === values.join(),
@@ -215,12 +217,12 @@ export const choice =
     };
   };
 
-export function bool(scope: Scope, name: string): Field<boolean> {
+export function bool(scope: FieldScope, name: string): Field<boolean> {
   const bit = findSchemaField(scope, name, "bool").offset;
   return { read: (struct) => struct.bool(bit), write: (struct, value) => struct.bool(bit, value) };
 }
 
-export function text(scope: Scope, name: string): Field<string> {
+export function text(scope: FieldScope, name: string): Field<string> {
   const { slot } = findSchemaField(scope, name, "text");
   return {
     read: (struct) => struct.text(slot),
@@ -228,7 +230,7 @@ export function text(scope: Scope, name: string): Field<string> {
   };
 }
 
-export function texts(scope: Scope, name: string): Field<readonly string[]> {
+export function texts(scope: FieldScope, name: string): Field<readonly string[]> {
   const { slot } = findSchemaField(scope, name, "textList");
   return {
     read: (struct) => struct.texts(slot),
@@ -237,7 +239,7 @@ export function texts(scope: Scope, name: string): Field<readonly string[]> {
 }
 
 /** Reading returns a view of the message, not a copy. */
-export function data(scope: Scope, name: string): Field<Uint8Array> {
+export function data(scope: FieldScope, name: string): Field<Uint8Array> {
   const { slot } = findSchemaField(scope, name, "data");
   return {
     read: (struct) => struct.data(slot),
@@ -246,23 +248,23 @@ export function data(scope: Scope, name: string): Field<Uint8Array> {
 }
 
 /** A Data field that holds a 16-byte id. An empty field is read as the empty string. */
-export const id: Encoding<string> = converted(data, bytesToId, idToBytes);
+export const id: FieldEncoding<string> = converted(data, bytesToId, idToBytes);
 
-export const ids: Encoding<readonly string[]> = converted<Uint8Array, readonly string[]>(
+export const ids: FieldEncoding<readonly string[]> = converted<Uint8Array, readonly string[]>(
   data,
   bytesToIds,
   idsToBytes,
 );
 
 /** Describes a nested struct. Use a codec for a struct that occurs in several places. */
-type Nested<Value> = Codec<Value> | Table<Value>;
+type NestedStruct<Value> = Codec<Value> | FieldTable<Value>;
 
 /** Binds a nested table at once, so that its mistakes are found even if the struct is absent. */
-function bindNested<Value>(layout: StructLayout, nested: Nested<Value>): Field<Value> {
+function bindNested<Value>(layout: StructLayout, nested: NestedStruct<Value>): Field<Value> {
   const codec = nested as Codec<Value>;
   const { size, table } = codec;
   // Every property of a table is a function.
-  if (typeof size !== "object") return bindTable(layout, nested as Table<Value>);
+  if (typeof size !== "object") return bindTable(layout, nested as FieldTable<Value>);
   assert(size === layout, "the schema field holds a {}, not a {}", layout.name, size.name);
   return table === undefined ? codec : bindTable(layout, table);
 }
@@ -272,19 +274,21 @@ function bindNested<Value>(layout: StructLayout, nested: Nested<Value>): Field<V
  *
  * @param sizeOf Returns the size to write, if it can be smaller than in the schema.
  */
-export const struct =
-  <Value>(nested: Nested<Value>, sizeOf?: (value: Value) => StructSize): Encoding<Value> =>
-  (scope, name) => {
-    const { slot, layout } = findSchemaField(scope, name, "struct");
-    const { read, write } = bindNested(layout, nested);
-    return {
-      read: (outer) => read(outer.struct(slot)),
-      write: (outer, value) => write(outer.struct(slot, sizeOf?.(value) ?? layout), value),
-    };
+export const struct = <Value>(
+  nested: NestedStruct<Value>,
+  sizeOf?: (value: Value) => StructSize,
+): FieldEncoding<Value> =>
+(scope, name) => {
+  const { slot, layout } = findSchemaField(scope, name, "struct");
+  const { read, write } = bindNested(layout, nested);
+  return {
+    read: (outer) => read(outer.struct(slot)),
+    write: (outer, value) => write(outer.struct(slot, sizeOf?.(value) ?? layout), value),
   };
+};
 
 /** A nested struct. A null pointer is read as null. */
-export function nullable<Value>(nested: Nested<Value>): Encoding<Value | null> {
+export function nullable<Value>(nested: NestedStruct<Value>): FieldEncoding<Value | null> {
   return (scope, name) => {
     const { slot } = findSchemaField(scope, name, "struct");
     const { read, write } = struct(nested)(scope, name);
@@ -296,11 +300,13 @@ export function nullable<Value>(nested: Nested<Value>): Encoding<Value | null> {
 }
 
 /** A nested struct. A null pointer is read as undefined. */
-export function optionalStruct<Value>(nested: Nested<Value>): Encoding<Value | undefined> {
-  return optional(nullable(nested), null) as Encoding<Value | undefined>;
+export function optionalStruct<Value>(
+  nested: NestedStruct<Value>,
+): FieldEncoding<Value | undefined> {
+  return optional(nullable(nested), null) as FieldEncoding<Value | undefined>;
 }
 
-export function list<Value>(nested: Nested<Value>): Encoding<readonly Value[]> {
+export function list<Value>(nested: NestedStruct<Value>): FieldEncoding<readonly Value[]> {
   return (scope, name) => {
     const { slot, layout } = findSchemaField(scope, name, "structList");
     const { read, write } = bindNested(layout, nested);
@@ -312,7 +318,7 @@ export function list<Value>(nested: Nested<Value>): Encoding<readonly Value[]> {
 }
 
 /** A list of node ids, stored as a list of `MemberId` structs. */
-export const memberIds: Encoding<readonly number[]> = converted(
+export const memberIds: FieldEncoding<readonly number[]> = converted(
   list({ id: integer }),
   (members): readonly number[] => members.map(({ id }) => id),
   (numbers) => numbers.map((id) => ({ id })),
@@ -334,7 +340,7 @@ export interface UnionMember<Value> extends Field<Value> {
 export function unionMember<Value>(
   layout: StructLayout,
   name: string,
-  encoding: Encoding<Value>,
+  encoding: FieldEncoding<Value>,
 ): UnionMember<Value> {
   const scope = allLayoutFields(layout.body);
   const member = findSchemaField(scope, name);
@@ -343,8 +349,8 @@ export function unionMember<Value>(
 }
 
 /** Maps each `type` string of the union `Value` to the encoding of the member with that name. */
-export type Members<Value extends { readonly type: string }, Common = unknown> = {
-  readonly [Type in Value["type"]]: Encoding<
+export type UnionEncodings<Value extends { readonly type: string }, Common = unknown> = {
+  readonly [Type in Value["type"]]: FieldEncoding<
     Omit<Extract<Value, { readonly type: Type }>, "type" | keyof Common>
   >;
 };
@@ -352,15 +358,15 @@ export type Members<Value extends { readonly type: string }, Common = unknown> =
 /** The object's `type` property selects the union member. */
 export function unionCodec<Value extends { readonly type: string }, Common = unknown>(
   layout: StructLayout,
-  encodings: Members<Value, Common>,
-  commonTable: Table<Common> = {} as Table<Common>,
+  encodings: UnionEncodings<Value, Common>,
+  commonTable: FieldTable<Common> = {} as FieldTable<Common>,
 ): Codec<Value> {
   const { tagByte } = layout.body;
   const common = structCodec(layout, commonTable);
   const members: Record<string, UnionMember<object>> = {};
   const types: string[] = [];
   const bind = (type: string): UnionMember<object> => {
-    const encoding = (encodings as unknown as Record<string, Encoding<object>>)[type];
+    const encoding = (encodings as unknown as Record<string, FieldEncoding<object>>)[type];
     assert(encoding !== undefined, 'the table has no member "{}"', type);
     return members[type] = unionMember(layout, type, encoding);
   };

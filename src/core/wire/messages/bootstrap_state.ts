@@ -10,7 +10,7 @@ import { storageNewcomerLayout } from "../format/generated/layouts.ts";
 import {
   bool,
   checked,
-  type Encoding,
+  type FieldEncoding,
   id,
   integer,
   list,
@@ -42,7 +42,7 @@ export interface BootstrapState {
   readonly firstFormat?: Format | undefined;
 }
 
-export const MEMBERS: Encoding<readonly Member[]> = list<Member>({
+export const MEMBERS: FieldEncoding<readonly Member[]> = list<Member>({
   id: integer,
   address: text,
   instanceId: id,

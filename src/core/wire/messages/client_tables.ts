@@ -20,7 +20,7 @@ import {
   converted,
   data,
   duration,
-  type Encoding,
+  type FieldEncoding,
   group,
   id,
   ids,
@@ -148,7 +148,7 @@ const advice = converted(
   }),
 );
 
-const reasonArgs: Encoding<readonly string[] | undefined> = (scope, name) => {
+const reasonArgs: FieldEncoding<readonly string[] | undefined> = (scope, name) => {
   const { read, write } = omittable(texts)(scope, name);
   const code = text(scope, "reasonCode");
   const message = text(scope, "message");
@@ -182,9 +182,9 @@ const fineDuration = converted(integer, (us) => us / 1000, (ms) => Math.round(ms
 /** A value that is null unless the Bool field `flag` is set. Null is stored as `zero`. */
 const flagged = <Value>(
   flag: string,
-  encoding: Encoding<Value>,
+  encoding: FieldEncoding<Value>,
   zero: Value,
-): Encoding<Value | null> =>
+): FieldEncoding<Value | null> =>
 (scope, name) => {
   const isSet = bool(scope, flag);
   const { read, write } = encoding(scope, name);
@@ -242,7 +242,7 @@ const ACTIVITY = structCodec<NodeActivity>(layouts.clientActivityLayout, {
 
 const WAIT_CODES = ["unreachable", "holds_format"] as const;
 
-const waitCode: Encoding<FormatWait["code"]> = (scope, name) => {
+const waitCode: FieldEncoding<FormatWait["code"]> = (scope, name) => {
   const { read, write } = omittable(text)(scope, name);
   const reason = text(scope, "reason");
   return {
@@ -257,8 +257,9 @@ const waitCode: Encoding<FormatWait["code"]> = (scope, name) => {
 const waits = list<FormatWait>({ id: integer, reason: text, code: waitCode });
 
 const unlessEmpty = <Value>(
-  values: Encoding<readonly Value[]>,
-): Encoding<readonly Value[] | undefined> => optional(values, [], ({ length }) => length === 0);
+  values: FieldEncoding<readonly Value[]>,
+): FieldEncoding<readonly Value[] | undefined> =>
+  optional(values, [], ({ length }) => length === 0);
 
 const MACHINE = structCodec<MachineStatus>(layouts.clientMachineStatusLayout, {
   version: uint16,

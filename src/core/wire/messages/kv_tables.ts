@@ -21,11 +21,10 @@ import {
   type Codec,
   converted,
   data,
-  type Encoding,
+  type FieldEncoding,
   group,
   integer,
   list,
-  type Members,
   named,
   nullable,
   omittable,
@@ -36,6 +35,7 @@ import {
   text,
   uint32,
   unionCodec,
+  type UnionEncodings,
   unionMember,
   unionTagField,
 } from "../format/struct_codec.ts";
@@ -109,17 +109,17 @@ const PUT_EXPIRING = unionMember(
 export const COMMAND_TAG = unionTagField(kvCommandLayout);
 
 /** The commands that release 0.1.0 supports. kv_request_decoder.ts decodes them specially. */
-export type FirstCommand =
+export type FirstReleaseCommand =
   | KvPut
   | KvDelete
   | KvDeletePrefix
   | KvIncrement
   | KvLeaseGrant
   | KvLeaseChange;
-export type LaterCommand = Exclude<KvCommand, FirstCommand>;
+export type LaterReleaseCommand = Exclude<KvCommand, FirstReleaseCommand>;
 
 /** The codec for all commands of release 0.1.0, except for puts with a TTL or lease. */
-const PERMANENT = unionCodec<Exclude<FirstCommand, KvPut> | Omit<KvPut, "lifetime">>(
+const PERMANENT = unionCodec<Exclude<FirstReleaseCommand, KvPut> | Omit<KvPut, "lifetime">>(
   kvCommandLayout,
   {
     put: group(PUT),
@@ -136,7 +136,7 @@ const PERMANENT = unionCodec<Exclude<FirstCommand, KvPut> | Omit<KvPut, "lifetim
   },
 );
 
-export const COMMANDS: Codec<FirstCommand> = {
+export const COMMANDS: Codec<FirstReleaseCommand> = {
   size: kvCommandLayout,
   read: (struct) =>
     COMMAND_TAG.read(struct) === PUT_EXPIRING.tag
@@ -151,7 +151,7 @@ export const COMMANDS: Codec<FirstCommand> = {
   },
 };
 
-const etcdIdEncoding = (lowName: string, highName: string): Encoding<bigint> =>
+const etcdIdEncoding = (lowName: string, highName: string): FieldEncoding<bigint> =>
   converted(
     group({ low: named(lowName, uint32), high: named(highName, uint32) }),
     ({ low, high }) => joinEtcdId(low, high),
@@ -169,7 +169,7 @@ const ACCESS_RULE = structCodec<KvAccessRule>(kvAccessRuleLayout, {
   prefix: data,
 });
 
-const LATER_COMMAND_MEMBERS: Members<LaterCommand> = {
+const LATER_COMMAND_MEMBERS: UnionEncodings<LaterReleaseCommand> = {
   transaction,
   compact: group({ revision: integer }),
   keepHistory: group({ changesMax: integer, bytesMax: integer }),
@@ -183,17 +183,20 @@ const LATER_COMMAND_MEMBERS: Members<LaterCommand> = {
   raiseRevision: group({ above: integer, despiteKeys: bool }),
 };
 
-export const LATER_COMMANDS = unionCodec<LaterCommand>(kvCommandLayout, LATER_COMMAND_MEMBERS);
+export const LATER_COMMANDS = unionCodec<LaterReleaseCommand>(
+  kvCommandLayout,
+  LATER_COMMAND_MEMBERS,
+);
 
-export function isLaterCommand(command: KvCommand): command is LaterCommand {
+export function isLaterCommand(command: KvCommand): command is LaterReleaseCommand {
   return command.type in LATER_COMMAND_MEMBERS;
 }
 
 /** The queries that release 0.1.0 supports. */
-type FirstQuery = KvGet | KvList | KvLeaseQuery | KvLeasesQuery;
-type LaterQuery = Exclude<KvQuery, FirstQuery>;
+type FirstReleaseQuery = KvGet | KvList | KvLeaseQuery | KvLeasesQuery;
+type LaterReleaseQuery = Exclude<KvQuery, FirstReleaseQuery>;
 
-export const QUERIES = unionCodec<FirstQuery>(kvQueryLayout, {
+export const QUERIES = unionCodec<FirstReleaseQuery>(kvQueryLayout, {
   get: group({ key: data }),
   list: group({
     prefix: data,
@@ -205,7 +208,7 @@ export const QUERIES = unionCodec<FirstQuery>(kvQueryLayout, {
   leases: group({ afterId: integer, limit: uint32 }),
 });
 
-const LATER_QUERY_MEMBERS: Members<LaterQuery> = {
+const LATER_QUERY_MEMBERS: UnionEncodings<LaterReleaseQuery> = {
   range: struct(RANGE),
   transaction,
   history: group({}),
@@ -214,9 +217,9 @@ const LATER_QUERY_MEMBERS: Members<LaterQuery> = {
   copy: group({ keys, revision: integer }),
 };
 
-export const LATER_QUERIES = unionCodec<LaterQuery>(kvQueryLayout, LATER_QUERY_MEMBERS);
+export const LATER_QUERIES = unionCodec<LaterReleaseQuery>(kvQueryLayout, LATER_QUERY_MEMBERS);
 
-export function isLaterQuery(query: KvQuery): query is LaterQuery {
+export function isLaterQuery(query: KvQuery): query is LaterReleaseQuery {
   return query.type in LATER_QUERY_MEMBERS;
 }
 
@@ -286,7 +289,11 @@ const more = bool;
 
 /** A result whose revision is in the root struct and whose other fields are in a nested struct. */
 const withRevision =
-  <Rest>(rest: Codec<Rest>): Encoding<Rest & { readonly revision: number }> => (scope, name) => {
+  <Rest>(rest: Codec<Rest>): FieldEncoding<Rest & { readonly revision: number }> =>
+  (
+    scope,
+    name,
+  ) => {
     const outer = integer(scope, "revision");
     const inner = struct(rest)(scope, name);
     return {

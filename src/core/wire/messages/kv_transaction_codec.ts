@@ -23,14 +23,14 @@ import {
   type Codec,
   converted,
   data,
-  type Encoding,
   type Field,
+  type FieldEncoding,
+  type FieldScope,
   group,
   integer,
   list,
   named,
   nullable,
-  type Scope,
   struct,
   structCodec,
   structField,
@@ -57,9 +57,9 @@ import type {
 } from "./kv_messages.ts";
 
 /** The cast is safe because results are never in a SharedArrayBuffer. */
-export const bytes = data as Encoding<Bytes>;
+export const bytes = data as FieldEncoding<Bytes>;
 
-export function keys(scope: Scope): Field<KvKeys> {
+export function keys(scope: FieldScope): Field<KvKeys> {
   const key = data(scope, "key");
   const end = data(scope, "end");
   return {
@@ -135,7 +135,7 @@ const COMPARE: Codec<KvCompare> = {
 };
 
 /** The TTL or the lease of a put. Undefined if both are 0. */
-export function lifetime(scope: Scope): Field<KvLifetime | undefined> {
+export function lifetime(scope: FieldScope): Field<KvLifetime | undefined> {
   const ttl = integer(scope, "ttlMs");
   const lease = integer(scope, "leaseId");
   return {
@@ -158,32 +158,35 @@ export function lifetime(scope: Scope): Field<KvLifetime | undefined> {
 }
 
 /** A transaction in the flat list, with the number of comparisons and steps that belong to it. */
-interface Branches {
+interface FlatTransaction {
   readonly type: "transaction";
   readonly compares: number;
   readonly then: number;
   readonly else: number;
 }
 
-const OPERATION = unionCodec<Exclude<KvOperation, KvTransaction> | Branches>(kvOperationLayout, {
-  range: struct(RANGE),
-  put: struct<Omit<KvPutOperation, "type">>({
-    key: data,
-    value: data,
-    returnPrevious: bool,
-    keepValue: bool,
-    keepLease: bool,
-    lifetime,
-  }),
-  delete: struct<Omit<KvDeleteOperation, "type">>({ keys, returnPrevious: bool }),
-  transaction: struct({
-    compares: uint32,
-    then: uint32,
-    else: uint32,
-  }),
-});
+const OPERATION = unionCodec<Exclude<KvOperation, KvTransaction> | FlatTransaction>(
+  kvOperationLayout,
+  {
+    range: struct(RANGE),
+    put: struct<Omit<KvPutOperation, "type">>({
+      key: data,
+      value: data,
+      returnPrevious: bool,
+      keepValue: bool,
+      keepLease: bool,
+      lifetime,
+    }),
+    delete: struct<Omit<KvDeleteOperation, "type">>({ keys, returnPrevious: bool }),
+    transaction: struct({
+      compares: uint32,
+      then: uint32,
+      else: uint32,
+    }),
+  },
+);
 
-export const transaction: Encoding<Omit<KvTransaction, "type">> = converted(
+export const transaction: FieldEncoding<Omit<KvTransaction, "type">> = converted(
   group({ compares: list(COMPARE), operations: list(OPERATION) }),
   ({ compares, operations }): Omit<KvTransaction, "type"> => {
     const steps = new ListCursor(operations);
@@ -208,7 +211,7 @@ export const transaction: Encoding<Omit<KvTransaction, "type">> = converted(
   },
   (root) => {
     const conditions: KvCompare[] = [];
-    const steps: (Exclude<KvOperation, KvTransaction> | Branches)[] = [];
+    const steps: (Exclude<KvOperation, KvTransaction> | FlatTransaction)[] = [];
     const add = (step: KvOperation): void => {
       if (step.type !== "transaction") {
         steps.push(step);
@@ -241,11 +244,11 @@ interface BranchResult {
   readonly steps: number;
 }
 
-type RevisionLess<Result> = Omit<Result, "revision">;
+type WithoutRevision<Result> = Omit<Result, "revision">;
 type FlatResult =
-  | RevisionLess<KvRangeResult>
-  | RevisionLess<KvPutOperationResult>
-  | RevisionLess<KvDeleteOperationResult>
+  | WithoutRevision<KvRangeResult>
+  | WithoutRevision<KvPutOperationResult>
+  | WithoutRevision<KvDeleteOperationResult>
   | BranchResult;
 
 /** Omits the revision, which all steps share with the transaction. */
@@ -263,7 +266,7 @@ const OPERATION_RESULT = unionCodec<FlatResult>(kvOperationResultLayout, {
   }),
 });
 
-export const transactionResult: Encoding<Omit<KvTransactionResult, "type">> = converted(
+export const transactionResult: FieldEncoding<Omit<KvTransactionResult, "type">> = converted(
   group({ revision: integer, found: named("transaction", list(OPERATION_RESULT)) }),
   ({ revision, found }): Omit<KvTransactionResult, "type"> => {
     const steps = new ListCursor(found);

@@ -24,7 +24,7 @@ import {
   choice,
   type Codec,
   data,
-  type Encoding,
+  type FieldEncoding,
   group,
   id,
   integer,
@@ -126,7 +126,7 @@ const RESPONSE_LAYOUT = layouts.peerAppendEntriesResponseLayout;
 const RESPONSE_TAG = unionTagField(RESPONSE_LAYOUT);
 
 /** A property that the union tag implies. */
-const constant = <Value>(value: Value): Encoding<Value> => () => ({
+const constant = <Value>(value: Value): FieldEncoding<Value> => () => ({
   read: () => value,
   write: () => {},
 });
@@ -170,7 +170,7 @@ const RESPONSE: Codec<Body<AppendEntriesResponse>> = {
   },
 };
 
-const readIndex: Encoding<Index | null> = (scope, name) => {
+const readIndex: FieldEncoding<Index | null> = (scope, name) => {
   const tag = unionTagField(layouts.peerReadIndexResponseLayout);
   const { read, write } = integer(scope, name);
   return {
@@ -185,7 +185,7 @@ const readIndex: Encoding<Index | null> = (scope, name) => {
 /** A state hash without an origin omits the last word of the struct. */
 const SHORT_STATE_HASH = { dataWords: 4, pointers: 0 } as const;
 
-const origin: Encoding<number | undefined> = (scope, name) => {
+const origin: FieldEncoding<number | undefined> = (scope, name) => {
   const { read, write } = optional(uint32, 0)(scope, name);
   return { read, write: (struct, value) => value !== undefined && write(struct, value) };
 };

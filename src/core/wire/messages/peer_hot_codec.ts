@@ -81,7 +81,7 @@ const ACCEPTANCES = ["open", "full", "invalidCertificate"] as const;
  * Whether a node accepts new connections. A `full` node accepts only nodes and operators. A node
  * with an invalid certificate accepts none.
  */
-export type Acceptance = typeof ACCEPTANCES[number];
+export type ConnectionAcceptance = typeof ACCEPTANCES[number];
 
 /** The node that accepted a connection sends this to the dialer periodically. */
 export interface Keepalive {
@@ -91,7 +91,7 @@ export interface Keepalive {
   /** The maximum time until the next keepalive. */
   readonly intervalMs: number;
   /** Omitted for `open`. */
-  readonly acceptance?: Acceptance;
+  readonly acceptance?: ConnectionAcceptance;
 }
 
 /** Only the index range of `message.entries` is used. */

@@ -4,7 +4,7 @@
  * @module
  */
 import type { ReasonCode, RefusalCode } from "../../../base/reason_codes.ts";
-import { type Encoding, text } from "../format/struct_codec.ts";
+import { type FieldEncoding, text } from "../format/struct_codec.ts";
 
 /** Sent if no code applies, so that an empty field always means a sender without reason codes. */
 const NO_CODE = "other";
@@ -44,7 +44,7 @@ function knownCode(text: string | undefined): RefusalCode | undefined {
 export function reasonCodeField(
   textName: string,
   legacy: (text: string) => RefusalCode | undefined,
-): Encoding<ReasonCode | undefined> {
+): FieldEncoding<ReasonCode | undefined> {
   return (scope, name) => {
     const code = text(scope, name);
     const message = text(scope, textName);

@@ -3,14 +3,14 @@ import { RECOVERY_EVENTS, type RecoveryRecord } from "../../../base/recovery_rec
 import {
   bool,
   choice,
-  type Encoding,
+  type FieldEncoding,
   id,
   integer,
   list,
   omittable,
 } from "../format/struct_codec.ts";
 
-export const RECOVERIES: Encoding<readonly RecoveryRecord[] | undefined> = omittable(
+export const RECOVERIES: FieldEncoding<readonly RecoveryRecord[] | undefined> = omittable(
   list<RecoveryRecord>({
     event: choice(RECOVERY_EVENTS),
     clusterId: id,

@@ -41,7 +41,7 @@ import {
 import {
   bool,
   converted,
-  type Encoding,
+  type FieldEncoding,
   group,
   id,
   ids,
@@ -202,7 +202,7 @@ const members = converted(MEMBERS, checkMembers, (values) => {
 });
 
 /** A Bool that is read as undefined if it is false. */
-const flag = optional(bool, false) as Encoding<true | undefined>;
+const flag = optional(bool, false) as FieldEncoding<true | undefined>;
 
 const recovery = converted(
   group({ recoveryClusterId: omittable(id), recoveryInstanceId: omittable(id) }),

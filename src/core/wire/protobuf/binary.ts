@@ -46,12 +46,12 @@ const encoder = new TextEncoder();
 type Values = Record<string, unknown>;
 
 /** Precomputed data for encoding and decoding one message type. */
-interface Plan {
+interface MessageCodecPlan {
   readonly name: string;
   readonly defaults: Values;
   /** Sorted by field number. */
-  readonly slots: readonly Slot[];
-  readonly slotsByNumber: ReadonlyMap<number, Slot>;
+  readonly slots: readonly FieldSlot[];
+  readonly slotsByNumber: ReadonlyMap<number, FieldSlot>;
   readonly oneofFields: readonly string[];
 }
 
@@ -59,7 +59,7 @@ interface Plan {
  * Precomputed data for one field. All slots have the same properties, because JavaScript engines
  * optimize objects of one shape.
  */
-interface Slot {
+interface FieldSlot {
   readonly name: string;
   readonly schemaName: string;
   readonly kind: FieldKind;
@@ -69,10 +69,10 @@ interface Slot {
   /** `(field number << 3) | wire type`. */
   readonly tag: number;
   readonly type: (() => MessageType) | undefined;
-  plan: Plan | undefined;
+  plan: MessageCodecPlan | undefined;
 }
 
-const plans = new WeakMap<MessageType, Plan>();
+const plans = new WeakMap<MessageType, MessageCodecPlan>();
 
 /**
  * Decodes a message and skips unknown fields. Bytes fields in the result are views of `bytes`.
@@ -119,11 +119,11 @@ export function isOmitted(
   return kind === "word" ? value === names![0] : !value;
 }
 
-function cachedCodecPlan(type: MessageType): Plan {
+function cachedCodecPlan(type: MessageType): MessageCodecPlan {
   const known = plans.get(type);
   if (known !== undefined) return known;
   const slots = type.fields.map(buildFieldSlot);
-  const plan: Plan = {
+  const plan: MessageCodecPlan = {
     name: type.name,
     defaults: Object.fromEntries(type.fields.map((field) => [field.name, fieldDefault(field)])),
     slots,
@@ -136,14 +136,14 @@ function cachedCodecPlan(type: MessageType): Plan {
 
 function buildFieldSlot(
   { name, schemaName, number, kind, use, names = [], message }: NamedField,
-): Slot {
+): FieldSlot {
   const isDelimited = kind === "bytes" || kind === "text" || kind === "message";
   const wireType = isDelimited ? DELIMITED : VARINT;
   const tag = number * 8 + wireType;
   return { name, schemaName, kind, use, names, wireType, tag, type: message, plan: undefined };
 }
 
-function nestedCodecPlan(slot: Slot): Plan {
+function nestedCodecPlan(slot: FieldSlot): MessageCodecPlan {
   return slot.plan ??= cachedCodecPlan(slot.type!());
 }
 
@@ -164,7 +164,7 @@ class Reader {
   }
 
   /** Reads fields up to `#end`. If the message occurred `earlier`, merges the fields into it. */
-  message(plan: Plan, earlier: Values | undefined): Values {
+  message(plan: MessageCodecPlan, earlier: Values | undefined): Values {
     const value: Values = earlier ?? { ...plan.defaults };
     while (this.#offset < this.#end) {
       this.#varint();
@@ -177,7 +177,7 @@ class Reader {
     return value;
   }
 
-  #readField(plan: Plan, slot: Slot, value: Values): void {
+  #readField(plan: MessageCodecPlan, slot: FieldSlot, value: Values): void {
     const wireType = this.#varintLow & 7;
     const { name, use } = slot;
     if (wireType !== slot.wireType && (wireType !== DELIMITED || use !== "list")) {
@@ -197,14 +197,14 @@ class Reader {
     value[name] = item;
   }
 
-  #readPackedList(slot: Slot, items: unknown[]): void {
+  #readPackedList(slot: FieldSlot, items: unknown[]): void {
     const outerEnd = this.#end;
     this.#end = this.#readDelimitedEnd();
     while (this.#offset < this.#end) items.push(this.#fieldValue(slot, undefined));
     this.#end = outerEnd;
   }
 
-  #fieldValue(slot: Slot, earlier: unknown): unknown {
+  #fieldValue(slot: FieldSlot, earlier: unknown): unknown {
     if (slot.use === "list" || slot.kind === "message") this.#countItem();
     switch (slot.kind) {
       case "bytes":
@@ -219,7 +219,7 @@ class Reader {
     }
   }
 
-  #scalarFromVarint(slot: Slot): unknown {
+  #scalarFromVarint(slot: FieldSlot): unknown {
     const low = this.#varintLow;
     const high = this.#varintHigh;
     switch (slot.kind) {
@@ -238,7 +238,7 @@ class Reader {
     }
   }
 
-  #readNestedMessage(slot: Slot, earlier: Values | undefined): Values {
+  #readNestedMessage(slot: FieldSlot, earlier: Values | undefined): Values {
     const outerEnd = this.#end;
     this.#end = this.#readDelimitedEnd();
     this.#increaseDepth();
@@ -273,7 +273,7 @@ class Reader {
     return end;
   }
 
-  #skipField(plan: Plan): void {
+  #skipField(plan: MessageCodecPlan): void {
     const number = this.#varintLow >>> 3;
     const wireType = this.#varintLow & 7;
     if (number === 0 || this.#varintHigh !== 0) {
@@ -291,7 +291,7 @@ class Reader {
   }
 
   /** A group is the deprecated encoding of a nested message. */
-  #skipGroup(plan: Plan, number: number): void {
+  #skipGroup(plan: MessageCodecPlan, number: number): void {
     this.#increaseDepth();
     for (;;) {
       this.#varint();
@@ -363,7 +363,7 @@ class Writer {
     return this.#chunks.reverse();
   }
 
-  message(plan: Plan, value: Values): void {
+  message(plan: MessageCodecPlan, value: Values): void {
     const { slots } = plan;
     for (let index = slots.length - 1; index >= 0; index -= 1) {
       const slot = slots[index]!;
@@ -399,7 +399,7 @@ class Writer {
     return this.#bytes.slice(this.#offset);
   }
 
-  #writeList(slot: Slot, items: readonly unknown[]): void {
+  #writeList(slot: FieldSlot, items: readonly unknown[]): void {
     const isPacked = slot.wireType === VARINT;
     const end = this.#end();
     for (let index = items.length - 1; index >= 0; index -= 1) {
@@ -411,7 +411,7 @@ class Writer {
     this.#writeNumber(slot.tag - VARINT + DELIMITED);
   }
 
-  #fieldValue(slot: Slot, value: unknown): void {
+  #fieldValue(slot: FieldSlot, value: unknown): void {
     switch (slot.kind) {
       case "bytes":
         return this.#delimitedBytes(value as Uint8Array);

@@ -21,8 +21,8 @@ import { errorCodeOf } from "../../node/clients/error_code.ts";
 import { ForwardedError } from "../../node/clients/forwarder.ts";
 import {
   type ClusterAccess,
-  type Failure,
   type GatewayProtocol,
+  type RequestFailure,
   RetryLoop,
 } from "../retry_loop.ts";
 import { errorToProblem, Problem } from "./problems.ts";
@@ -49,7 +49,7 @@ export interface WriteOutcome extends ProposalOutcome {
 
 export interface WatchListener {
   /** While this is false, the node holds events back. */
-  readonly takesMore: boolean;
+  readonly canAcceptMore: boolean;
   notify(result: Uint8Array): void;
   /** Called every `WATCH_PROGRESS_MS`, because an idle store sends no notifications. */
   keepAlive(): void;
@@ -147,8 +147,8 @@ export class ClusterCalls {
         judge: authorizer,
         clientName,
         connection,
-        get takesMore(): boolean {
-          return listener.takesMore;
+        get canAcceptMore(): boolean {
+          return listener.canAcceptMore;
         },
         watchEvent: (_, result) => {
           if (!hasStarted) loop.endRead(correlationId)?.resolve();
@@ -192,7 +192,7 @@ function isRetryable(error: unknown): error is RaftError {
     isTemporary(error instanceof ForwardedError ? error.answer.code : errorCodeOf(error));
 }
 
-function failureProblem({ error, isTimeout, applied, attempts }: Failure): Problem {
+function failureProblem({ error, isTimeout, applied, attempts }: RequestFailure): Problem {
   const problem = error === null
     ? new Problem("no_quorum", `The cluster did not respond within ${API_REQUEST_MS_MAX} ms`)
     : errorToProblem(error);

@@ -6,7 +6,7 @@
 import type { QueryFreshness } from "../../../core/wire/messages/client_messages.ts";
 import { EVENTS_MEDIA } from "./event_source.ts";
 import type { Problem } from "./problems.ts";
-import type { Call } from "./route.ts";
+import type { RouteCall } from "./route.ts";
 import { eventText } from "./watch_position.ts";
 
 /** Clients ignore this line. */
@@ -18,7 +18,7 @@ const COMMENT = ":\n\n";
  * @param eventsOf Returns the text for a notification, a problem that ends the stream, or null.
  */
 export async function streamWatch(
-  { cluster, exchange, responseHeaders }: Call,
+  { cluster, exchange, responseHeaders }: RouteCall,
   request: { readonly watch: Uint8Array; readonly freshness: QueryFreshness },
   eventsOf: (notification: Uint8Array) => string | Problem | null,
 ): Promise<null> {
@@ -34,8 +34,8 @@ export async function streamWatch(
     };
     exchange.listen({ cancelled: () => resolve(null), drained: () => {}, filler: COMMENT });
     const opened = cluster.watch(request, {
-      get takesMore(): boolean {
-        return exchange.takesMore;
+      get canAcceptMore(): boolean {
+        return exchange.canAcceptMore;
       },
       notify(bytes) {
         const events = eventsOf(bytes);
@@ -46,7 +46,7 @@ export async function streamWatch(
         if (exchange.method === "HEAD") resolve(null);
       },
       keepAlive() {
-        if (exchange.takesMore) exchange.write(COMMENT);
+        if (exchange.canAcceptMore) exchange.write(COMMENT);
       },
       failed,
     });

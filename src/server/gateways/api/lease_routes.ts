@@ -18,12 +18,12 @@ import { LeaseNotFoundError } from "../../../client/key_value/key_value_response
 import { toByteString } from "../../../core/state_machine/byte_string.ts";
 import { invalidRequest } from "./problems.ts";
 import {
-  type Call,
   durationParameter,
   JSON_MEDIA,
   jsonReply,
   READ_PROBLEMS,
   type Route,
+  type RouteCall,
   WRITE_PROBLEMS,
 } from "./route.ts";
 import { duration, headers, parameters } from "./schemas.ts";
@@ -132,7 +132,7 @@ const revoke = storeRoute({
 
 export const leaseRoutes: readonly Route[] = [grant, renew, show, revoke];
 
-function leaseIdFromPath({ key }: Call): Index {
+function leaseIdFromPath({ key }: RouteCall): Index {
   const text = toByteString(key);
   if (/^[1-9]\d*$/.test(text) && Number.isSafeInteger(Number(text))) return Number(text);
   throw invalidRequest(

@@ -30,7 +30,7 @@ import {
   PROBLEM_TYPE,
   type ProblemCode,
 } from "./problems.ts";
-import { type Call, requestedFreshness } from "./route.ts";
+import { requestedFreshness, type RouteCall } from "./route.ts";
 
 interface LockAttemptOptions {
   readonly store: KeyValueClient;
@@ -44,7 +44,7 @@ interface LockAttemptOptions {
 const UNAVAILABLE: readonly ProblemCode[] = ["no_quorum", "unknown_outcome", "shutdown"];
 
 export class LockAttempt {
-  readonly #call: Call;
+  readonly #call: RouteCall;
   readonly #options: LockAttemptOptions;
   readonly #key: string;
   #fencingToken: Index = 0;
@@ -58,7 +58,7 @@ export class LockAttempt {
   /** Ends the current `#untilDeleted`. */
   #wake: () => void = () => {};
 
-  constructor(call: Call, options: LockAttemptOptions) {
+  constructor(call: RouteCall, options: LockAttemptOptions) {
     this.#call = call;
     this.#options = options;
     this.#key = queueKey(options.name, options.leaseId);
@@ -188,7 +188,7 @@ export class LockAttempt {
       watch,
       freshness: requestedFreshness({}),
     }, {
-      takesMore: true,
+      canAcceptMore: true,
       notify(bytes) {
         const result = decodeKvResult(bytes);
         if (result.type !== "changes") return wake();

@@ -24,12 +24,12 @@ import { LockAttempt } from "./lock_attempt.ts";
 import { invalidRequest, Problem } from "./problems.ts";
 import {
   BYTES_MEDIA,
-  type Call,
   durationParameter,
   JSON_MEDIA,
   jsonReply,
   READ_PROBLEMS,
   type Route,
+  type RouteCall,
   WRITE_PROBLEMS,
 } from "./route.ts";
 import { duration, headers, parameters } from "./schemas.ts";
@@ -146,7 +146,7 @@ const release = storeRoute({
 
 export const lockRoutes: readonly Route[] = [acquire, show, release];
 
-function lockNameFromPath({ key }: Call): string {
+function lockNameFromPath({ key }: RouteCall): string {
   const name = toText(key);
   if (name !== null) return name;
   throw invalidRequest("The name of the lock is not UTF-8", "percent-encode the name as UTF-8");

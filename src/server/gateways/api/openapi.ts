@@ -7,7 +7,7 @@ import * as z from "zod/mini";
 import { metadata } from "../../../client/key_value/json_schema.ts";
 import { PROBES } from "./probes.ts";
 import { PROBLEM_TYPE, type ProblemCode, PROBLEMS } from "./problems.ts";
-import { type Content, RESPONSE_HEADERS, type Route } from "./route.ts";
+import { RESPONSE_HEADERS, type ResponseDescription, type Route } from "./route.ts";
 import { results } from "./schemas.ts";
 import type { Fields } from "./validation.ts";
 
@@ -121,7 +121,7 @@ function parametersOf(fields: Fields, location: "query" | "header"): JsonObject[
   });
 }
 
-function contentOf({ description, media, schema, headers }: Content): JsonObject {
+function contentOf({ description, media, schema, headers }: ResponseDescription): JsonObject {
   const type = schema && { schema: { $ref: referenceTo(metadata.get(schema)!.id!) } };
   const described = headers?.map((name) => {
     return [name, { description: RESPONSE_HEADERS[name], schema: { type: "string" } }];

@@ -9,12 +9,12 @@ import type { Http1Exchange } from "../http/http1/http1_exchange.ts";
 import { healthPage, type ProbedNode, readinessPage } from "../probe_pages.ts";
 import { PASSIVE_HEADER_LINES } from "./browser_guard.ts";
 import { Problem, PROBLEM_TYPE } from "./problems.ts";
-import { type Content, JSON_MEDIA } from "./route.ts";
+import { JSON_MEDIA, type ResponseDescription } from "./route.ts";
 
 export interface Probe {
   readonly operationId: string;
   readonly summary: string;
-  readonly responses: Readonly<Record<number, Content>>;
+  readonly responses: Readonly<Record<number, ResponseDescription>>;
   readonly page: (node: ProbedNode) => HttpResponse;
 }
 

@@ -32,7 +32,7 @@ export const RESPONSE_HEADERS = {
   "Idempotent-Replayed": "true if this is the result of an earlier request with the same key.",
 } as const;
 
-export interface Call<Parameters = unknown, Headers = unknown> {
+export interface RouteCall<Parameters = unknown, Headers = unknown> {
   /** Empty if the path has no key. */
   readonly key: Uint8Array;
   readonly parameters: Parameters;
@@ -51,7 +51,7 @@ export interface Reply {
   readonly body: ResponseBody;
 }
 
-export interface Content {
+export interface ResponseDescription {
   readonly description: string;
   /** Absent if there is no body. */
   readonly media?: string;
@@ -63,7 +63,7 @@ export interface Route<Parameters extends Fields = Fields, Headers extends Field
   readonly operationId: string;
   /** A GET route also serves HEAD. */
   readonly method: "GET" | "PUT" | "POST" | "DELETE";
-  /** A final parameter such as `{key}` matches the rest of the path, and becomes `Call.key`. */
+  /** A final parameter such as `{key}` matches the rest of the path and becomes `RouteCall.key`. */
   readonly path: string;
   readonly summary: string;
   /** The state machine that the route needs. Default: any. */
@@ -71,12 +71,12 @@ export interface Route<Parameters extends Fields = Fields, Headers extends Field
   readonly parameters: Parameters;
   readonly headers: Headers;
   /** Absent if the request must have no body. */
-  readonly body?: Content;
-  readonly responses: Readonly<Record<number, Content>>;
+  readonly body?: ResponseDescription;
+  readonly responses: Readonly<Record<number, ResponseDescription>>;
   /** The errors in addition to those that every route can return. */
   readonly problems: readonly ProblemCode[];
   /** Returns null if the handler has started a streaming response. */
-  handle(call: Call<z.output<Parameters>, z.output<Headers>>): Promise<Reply | null>;
+  handle(call: RouteCall<z.output<Parameters>, z.output<Headers>>): Promise<Reply | null>;
 }
 
 export const READ_PROBLEMS: readonly ProblemCode[] = [
@@ -140,7 +140,7 @@ export function requestedFreshness(
 }
 
 export async function sendQuery(
-  { cluster, parameters, responseHeaders }: Call<FreshnessParameters>,
+  { cluster, parameters, responseHeaders }: RouteCall<FreshnessParameters>,
   query: Uint8Array,
 ): Promise<QueryOutcome> {
   const outcome = await cluster.query(query, requestedFreshness(parameters));
@@ -149,7 +149,7 @@ export async function sendQuery(
 }
 
 export async function sendCommand(
-  call: Call<unknown, { readonly "Idempotency-Key"?: string | undefined }>,
+  call: RouteCall<unknown, { readonly "Idempotency-Key"?: string | undefined }>,
   command: Uint8Array,
 ): Promise<ProposalOutcome> {
   const key = call.headers["Idempotency-Key"];

@@ -8,11 +8,11 @@ import { KeyValueClient } from "../../../client/key_value/key_value_client.ts";
 import { LeaseNotFoundError } from "../../../client/key_value/key_value_response.ts";
 import { Problem, type ProblemCode } from "./problems.ts";
 import {
-  type Call,
   type Reply,
   requestedFreshness,
   type Route,
   route,
+  type RouteCall,
   sendCommand,
   WRITE_PROBLEMS,
 } from "./route.ts";
@@ -26,7 +26,7 @@ type StoreRoute<Parameters extends Fields, Headers extends Fields> =
   & Omit<Route<Parameters, Headers>, "machine" | "handle">
   & {
     handle(
-      call: Call<z.output<Parameters>, z.output<Headers>>,
+      call: RouteCall<z.output<Parameters>, z.output<Headers>>,
       store: KeyValueClient,
     ): Promise<Reply | null>;
   };
@@ -51,7 +51,9 @@ export function storeRoute<Parameters extends Fields, Headers extends Fields>(
 }
 
 /** All reads are linearizable. The store cannot watch. */
-function keyValueClientFor(call: Call<unknown, Readonly<Record<string, unknown>>>): KeyValueClient {
+function keyValueClientFor(
+  call: RouteCall<unknown, Readonly<Record<string, unknown>>>,
+): KeyValueClient {
   let key = call.headers["Idempotency-Key"] as string | undefined;
   return new KeyValueClient({
     query: (query) => call.cluster.query(query, requestedFreshness({})),

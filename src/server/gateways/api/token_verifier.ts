@@ -24,7 +24,7 @@ export interface TokenVerifierOptions {
   readonly isRevoked: (id: string) => boolean;
 }
 
-interface RunningRequest {
+interface TokenRecheckedRequest {
   readonly token: string;
   readonly onRejected: (problem: Problem) => void;
 }
@@ -33,7 +33,7 @@ export class TokenVerifier {
   readonly #options: TokenVerifierOptions;
   /** Caches the signature check, which is valid for as long as the CAs stay the same. */
   readonly #signatureCache = new Map<string, { claims: TokenClaims; authorities: string }>();
-  readonly #runningRequests = new Set<RunningRequest>();
+  readonly #runningRequests = new Set<TokenRecheckedRequest>();
   #recheckTimer: TimerHandle | null = null;
 
   constructor(options: TokenVerifierOptions) {
@@ -62,7 +62,7 @@ export class TokenVerifier {
   }
 
   /** Calls `onRejected` if the token becomes invalid. Returns a function that ends the checks. */
-  monitor(token: string, onRejected: RunningRequest["onRejected"]): () => void {
+  monitor(token: string, onRejected: TokenRecheckedRequest["onRejected"]): () => void {
     const request = { token, onRejected };
     this.#runningRequests.add(request);
     this.#scheduleRecheck();

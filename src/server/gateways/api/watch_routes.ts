@@ -21,7 +21,7 @@ import type { ClusterCalls } from "./cluster_calls.ts";
 import { EVENTS_MEDIA } from "./event_source.ts";
 import { streamWatch } from "./event_stream.ts";
 import { compactedProblem, invalidRequest, Problem } from "./problems.ts";
-import { type Call, READ_PROBLEMS, requestedFreshness, type Route, route } from "./route.ts";
+import { READ_PROBLEMS, requestedFreshness, type Route, route, type RouteCall } from "./route.ts";
 import { headers, parameters } from "./schemas.ts";
 import { WatchPosition } from "./watch_position.ts";
 
@@ -61,7 +61,7 @@ export const watchRoutes: readonly Route[] = [
 ];
 
 async function streamChanges(
-  call: Call<z.output<typeof parameters.watchKey>, z.output<typeof headers.watch>>,
+  call: RouteCall<z.output<typeof parameters.watchKey>, z.output<typeof headers.watch>>,
   keys: KvKeys,
 ): Promise<null> {
   const { cluster, parameters: { from = 0, previous = false } } = call;

@@ -33,12 +33,12 @@ export interface UnaryCall<Request = unknown, Response = unknown> extends Call<R
   handle(
     client: EtcdClient,
     request: Request,
-    reply: Reply<Response>,
+    reply: UnaryReply<Response>,
   ): Promise<Sendable<Response>> | null;
 }
 
 /** Receives the response to a unary call. Its methods do not throw. */
-export interface Reply<Response> extends Wait {
+export interface UnaryReply<Response> extends ResponseWait {
   /** Takes an object or encoded protobuf bytes. */
   send(response: Sendable<Response> | Uint8Array): void;
   fail(error: Error): void;
@@ -46,7 +46,7 @@ export interface Reply<Response> extends Wait {
 
 export function sendWhenReady<Response>(
   answer: Promise<Sendable<Response>>,
-  reply: Reply<Response>,
+  reply: UnaryReply<Response>,
 ): void {
   answer.then((response) => reply.send(response), (error: Error) => reply.fail(error));
 }
@@ -55,7 +55,7 @@ export function sendWhenReady<Response>(
  * Tracks whether a client is still waiting for a response. It is a cheaper alternative to an
  * `AbortController`.
  */
-export class Wait {
+export class ResponseWait {
   aborted = false;
   #controller: AbortController | null = null;
 
@@ -86,7 +86,7 @@ export interface SharedFields<Response> {
 
 export interface ResponseStream<Response> {
   /** False while the client is not reading fast enough (backpressure). See {@linkcode GrpcCall}. */
-  readonly takesMore: boolean;
+  readonly canAcceptMore: boolean;
   /** The largest message that the client is known to accept, in bytes. */
   readonly messageBytesMax: number;
   /**

@@ -26,7 +26,7 @@ interface IncomingRequest {
    * False if the client reads too slowly. A streaming handler must then stop sending until
    * `drained` is called.
    */
-  readonly takesMore: boolean;
+  readonly canAcceptMore: boolean;
   /**
    * The handler sets this if the response may never end, as with a watch. `dismiss` does not wait
    * for such a request. The request is also cancelled if the client closes its sending side, unless
@@ -66,7 +66,7 @@ export interface GrpcListener {
    * Called if the client cancels or disconnects. No events follow, and nothing more can be sent.
    */
   cancelled(): void;
-  /** Called when `takesMore` becomes true again. */
+  /** Called when `canAcceptMore` becomes true again. */
   drained(): void;
 }
 

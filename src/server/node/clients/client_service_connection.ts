@@ -387,7 +387,7 @@ export class ClientServiceConnection
     this.#writeError(correlationId, error);
   }
 
-  get takesMore(): boolean {
+  get canAcceptMore(): boolean {
     return this.unreadBytes < WATCH_UNREAD_BYTES_MAX;
   }
 

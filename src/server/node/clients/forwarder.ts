@@ -62,7 +62,7 @@ export class ForwardedError extends RaftError {
   }
 }
 
-interface Link {
+interface LeaderLink {
   readonly leader: { readonly id: NodeId; readonly address: Address };
   readonly connection: ClientConnection;
   refusedAtMs: number | null;
@@ -88,7 +88,7 @@ class Forwarder implements LeaderRequests {
   readonly #options: ForwarderOptions;
   /** Null for anonymous clients. */
   readonly #caller: Caller | null;
-  #leaderLink: Link | null = null;
+  #leaderLink: LeaderLink | null = null;
   /** Includes connections to former leaders with pending responses. */
   readonly #connections = new Set<ClientConnection>();
   #heldBytes = 0;
@@ -150,7 +150,7 @@ class Forwarder implements LeaderRequests {
   }
 
   /** Returns null if the request cannot or need not be forwarded. */
-  #linkToLeader(): Link | null {
+  #linkToLeader(): LeaderLink | null {
     const { leader, nodeId } = this.#options.node;
     if (leader === null || leader.id === nodeId || leader.address === "") return null;
     const { id, address } = leader;
@@ -166,7 +166,7 @@ class Forwarder implements LeaderRequests {
     return this.#leaderLink = isAllowed ? this.#connect({ id, address }) : null;
   }
 
-  #connect(leader: Link["leader"]): Link {
+  #connect(leader: LeaderLink["leader"]): LeaderLink {
     const { clusterId, clusterName } = this.#options.node.status();
     const { clock } = this.#options.runtime;
     const check = (): void => {
@@ -195,12 +195,12 @@ class Forwarder implements LeaderRequests {
       },
     });
     this.#connections.add(connection);
-    const link: Link = { leader, connection, refusedAtMs: null, pendingCount: 0 };
+    const link: LeaderLink = { leader, connection, refusedAtMs: null, pendingCount: 0 };
     return link;
   }
 
   #request<Type extends ClientResponse["type"]>(
-    link: Link,
+    link: LeaderLink,
     message: OutgoingRequest,
     expected: Type,
   ): Promise<ClientResponse & { type: Type }> {
@@ -214,7 +214,7 @@ class Forwarder implements LeaderRequests {
   }
 
   #send(
-    link: Link,
+    link: LeaderLink,
     message: OutgoingRequest,
     bytes: number,
     settle: (answer: ClientResponse | RaftError) => void,
@@ -273,11 +273,11 @@ export class Forwarders {
   }
 }
 
-function closeIfIdle({ connection, pendingCount }: Link): void {
+function closeIfIdle({ connection, pendingCount }: LeaderLink): void {
   if (pendingCount === 0) connection.close();
 }
 
-function failureError({ id, address }: Link["leader"], failure: SendFailure): RaftError {
+function failureError({ id, address }: LeaderLink["leader"], failure: SendFailure): RaftError {
   const { kind, sent, reason } = failure;
   if (sent) {
     const message = `The request was forwarded to node ${id}, but no response arrived: ${reason}`;

@@ -77,7 +77,7 @@ export interface JoinOutcome {
 }
 
 /** A final outcome, or the reason to retry. `hint` is the leader's address. */
-type Attempt =
+type JoinAttempt =
   | { readonly outcome: JoinOutcome | null }
   | { readonly reason: string; readonly hint: Address | "" };
 
@@ -120,7 +120,7 @@ export class Joiner {
       const endpoints = [...new Set([...this.#formation.endpoints, ...discovered])];
       const endpoint: Address = hint === "" ? endpoints[round % endpoints.length]! : hint;
       const conflict = hint === "" ? await this.#findConflict() : null;
-      const attempt: Attempt = conflict ?? await this.#attempt(endpoint);
+      const attempt: JoinAttempt = conflict ?? await this.#attempt(endpoint);
       this.#foreignReplies.markTried(endpoint);
       if ("outcome" in attempt) return attempt.outcome;
       const { reason } = attempt;
@@ -156,7 +156,7 @@ export class Joiner {
    * Returns a failed attempt if the node has no cluster id yet and its endpoints belong to two
    * clusters.
    */
-  async #findConflict(): Promise<Attempt | null> {
+  async #findConflict(): Promise<JoinAttempt | null> {
     const formation = this.#formation;
     const { endpoints } = formation;
     this.#chosenClusterId = null;
@@ -171,7 +171,7 @@ export class Joiner {
   }
 
   /** Throws on a permanent rejection. */
-  async #attempt(endpoint: Address): Promise<Attempt> {
+  async #attempt(endpoint: Address): Promise<JoinAttempt> {
     // With discovery, the node's own address is a placeholder until a member is discovered.
     if (this.#deps.discovery !== undefined && endpoint === this.#deps.ownAddress()) {
       return { reason: "discovery has not found a reachable member", hint: "" };
@@ -255,7 +255,7 @@ export class Joiner {
     return { ...request, changes: [change] };
   }
 
-  async #onRejection(answer: ErrorResponse, endpoint: Address): Promise<Attempt> {
+  async #onRejection(answer: ErrorResponse, endpoint: Address): Promise<JoinAttempt> {
     const { code, message, leaderAddress, reasonCode } = answer;
     if (code === "notFound" && this.#identity.joinIndex > 0) return { outcome: null };
     if (!FINAL_CODES.has(code)) {

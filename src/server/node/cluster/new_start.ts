@@ -57,7 +57,7 @@ export async function emptyStartSettings(
   };
 }
 
-interface Refusal {
+interface StartRefusal {
   readonly what: string;
   readonly reason: string;
   /** The address of the node that rejected this node. */
@@ -69,7 +69,7 @@ interface Refusal {
 /** Returns the error for a node whose id may be registered with another data directory. */
 export async function idInUseError(
   deps: Deps,
-  { what, reason, member, isOtherCluster = false }: Refusal,
+  { what, reason, member, isOtherCluster = false }: StartRefusal,
 ): Promise<DeniedError> {
   const { directory, options: { nodeId }, runtime } = deps;
   const status = await tryStatus(runtime, anyCluster(directory.identity, { address: member }));

@@ -20,7 +20,7 @@ import type { Dependencies } from "../dependencies.ts";
 const DIAL_MS_MIN = 500;
 const DIAL_MS_MAX = 5_000;
 
-interface Route {
+interface PeerRoute {
   configured: Address;
   /** The address in the member's last hello, or "". */
   advertised: Address | "";
@@ -38,7 +38,7 @@ interface Deps extends Dependencies<"clock" | "options" | "discovery" | "transpo
 
 export class PeerAddresses {
   readonly #deps: Deps;
-  readonly #routes = new Map<NodeId, Route>();
+  readonly #routes = new Map<NodeId, PeerRoute>();
   #isClosed = false;
 
   constructor(deps: Deps) {
@@ -117,7 +117,7 @@ export class PeerAddresses {
     this.retainPeers(new Set());
   }
 
-  #candidateAddresses(id: NodeId, { configured, reached, advertised }: Route): Address[] {
+  #candidateAddresses(id: NodeId, { configured, reached, advertised }: PeerRoute): Address[] {
     const { discovery, options: { otherAddresses = [] } } = this.#deps;
     const named = otherAddresses.filter((one) => one.id === undefined || one.id === id);
     const all = [
@@ -133,7 +133,7 @@ export class PeerAddresses {
   }
 
   /** Schedules the switch to the next candidate address. */
-  #scheduleNextAddress(id: NodeId, route: Route): void {
+  #scheduleNextAddress(id: NodeId, route: PeerRoute): void {
     const { clock, transport } = this.#deps;
     if (this.#isClosed || route.timer !== null) return;
     if (transport.isConnected(id) || !this.hasAlternatives(id)) return;
@@ -149,7 +149,7 @@ export class PeerAddresses {
     }, route.dialMs);
   }
 
-  #clearRouteTimer(route: Route | undefined): void {
+  #clearRouteTimer(route: PeerRoute | undefined): void {
     if (route === undefined || route.timer === null) return;
     this.#deps.clock.clearTimer(route.timer);
     route.timer = null;

@@ -42,7 +42,7 @@ import type { Dependencies } from "../dependencies.ts";
 const MEMORY_MS = 5_000;
 
 /** An uninterrupted series of identical rejections from one peer. */
-interface Rejection {
+interface RejectionSeries {
   readonly refusal: HelloRefusal;
   /** The peer's cluster id. Empty if the peer rejected this node's data directory. */
   readonly clusterId: string;
@@ -55,7 +55,7 @@ type Deps = Dependencies<"clock" | "discovery" | "timing" | "directory" | "drive
 export class SupersededCluster {
   readonly #deps: Deps;
   /** The rejections from each peer since this node lost contact with a leader. */
-  readonly #rejections = new Map<NodeId, Rejection>();
+  readonly #rejections = new Map<NodeId, RejectionSeries>();
 
   /** The last cluster that reported being recovered or restored from this one by an operator. */
   successorId: ClusterId | null = null;
@@ -76,7 +76,7 @@ export class SupersededCluster {
     }
     const { refusal, clusterName } = reply;
     const clusterId = refusal === "wrongInstance" ? "" : reply.clusterId;
-    const isSame = (rejected: Rejection) =>
+    const isSame = (rejected: RejectionSeries) =>
       rejected.refusal === refusal && rejected.clusterId === clusterId;
     const nowMs = clock.nowMs();
     for (const [id, { lastMs }] of this.#rejections) {

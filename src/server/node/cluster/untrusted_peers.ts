@@ -10,7 +10,7 @@ import { DeniedError, type RaftError } from "../../../base/errors.ts";
 import { type CodedReason, isValidityCode } from "../../../base/reason_codes.ts";
 import type { NodeId } from "../../../base/types.ts";
 
-interface Others {
+interface OtherMembers {
   readonly ids: readonly NodeId[];
   readonly isForming: boolean;
 }
@@ -38,7 +38,7 @@ export class UntrustedPeers {
   /**
    * Records a failed connection attempt. Returns the error with which the node must stop, or null.
    */
-  onDialFailed(peer: NodeId, error: Error, { ids, isForming }: Others): DeniedError | null {
+  onDialFailed(peer: NodeId, error: Error, { ids, isForming }: OtherMembers): DeniedError | null {
     if ((error as Partial<RaftError>).code !== "ETLSCERTIFICATE") {
       this.#errors.delete(peer);
       return null;

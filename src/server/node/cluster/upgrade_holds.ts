@@ -23,20 +23,20 @@ export interface HoldFacts {
   readonly declared: Declaration | null;
 }
 
-interface Upgrade {
+interface UpgradeRule {
   /** Returns true if the member supports a newer format or version than the cluster uses. */
   isNewer(declared: Declaration, configuration: Configuration): boolean;
   isHeld(declared: Declaration): boolean;
   readonly appliesToWitness: boolean;
 }
 
-const FORMAT: Upgrade = {
+const FORMAT: UpgradeRule = {
   isNewer: ({ formatMax }, { format }) => formatMax > format,
   isHeld: ({ holdsFormat }) => holdsFormat,
   appliesToWitness: true,
 };
 
-const VERSION: Upgrade = {
+const VERSION: UpgradeRule = {
   isNewer: ({ machineVersions }, configuration) =>
     (machineVersions?.newest ?? MACHINE_VERSION_MIN) > machineVersionOf(configuration),
   isHeld: ({ holdsVersion }) => holdsVersion === true,
@@ -95,6 +95,6 @@ export function warnIgnoredHolds(deps: Deps, { consensus }: DriverLoop): void {
   check();
 }
 
-function holds(upgrade: Upgrade, declared: Declaration, configuration: Configuration): boolean {
-  return upgrade.isHeld(declared) && upgrade.isNewer(declared, configuration);
+function holds(rule: UpgradeRule, declared: Declaration, configuration: Configuration): boolean {
+  return rule.isHeld(declared) && rule.isNewer(declared, configuration);
 }

@@ -44,7 +44,7 @@ export class OwnProcess {
     this.#processId = randomHexId(deps.runtime.random);
   }
 
-  get current(): NodeProcess {
+  get processInfo(): NodeProcess {
     const driver = this.#deps.driver();
     const uptimeMs = this.#deps.uptimeMs();
     if (driver === null) return { id: this.#processId, uptimeMs };
@@ -119,7 +119,7 @@ export class OwnProcess {
     const ownAddress = this.#deps.options.advertise ?? port.address;
     const proposal = this.ackCloneNotice(proposePair(
       { id: otherId, address, startedAtMs: nowMs - uptimeMs, log },
-      { ...this.current, address: ownAddress, startedAtMs: nowMs - this.#deps.uptimeMs() },
+      { ...this.processInfo, address: ownAddress, startedAtMs: nowMs - this.#deps.uptimeMs() },
       { nodeId, consensus: this.#deps.driver()?.consensus },
     ))!;
     const second = await send({ ...asClient, cloneNotice: proposal });

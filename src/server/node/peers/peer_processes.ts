@@ -39,7 +39,7 @@ interface PeerProcess extends SeenProcess {
 }
 
 /** The processes that have used one data directory of a peer. */
-interface Instance {
+interface DirectoryProcesses {
   readonly instanceId: InstanceId | "";
   readonly processes: Map<string, PeerProcess>;
   /** The acknowledgements of clone notices, keyed by pair of processes and then by process id. */
@@ -61,7 +61,7 @@ type Deps =
 
 export class PeerProcesses {
   readonly #deps: Deps;
-  readonly #instances = new Map<NodeId, Instance>();
+  readonly #instances = new Map<NodeId, DirectoryProcesses>();
 
   constructor(deps: Deps) {
     this.#deps = deps;
@@ -154,7 +154,7 @@ export class PeerProcesses {
   /** Performs a handshake at the address of the outgoing connection, and records the reply. */
   async #probe(
     peer: NodeId,
-    { instanceId }: Instance,
+    { instanceId }: DirectoryProcesses,
     cloneNotice?: ClonePair,
   ): Promise<HelloReply | null> {
     const { directory: { identity }, runtime, signal, transport } = this.#deps;
@@ -185,7 +185,7 @@ export class PeerProcesses {
   }
 
   /** Returns the process at the other end of the outgoing connection to `peer`. */
-  #dialedProcess(peer: NodeId, instance: Instance): SeenProcess | null {
+  #dialedProcess(peer: NodeId, instance: DirectoryProcesses): SeenProcess | null {
     const { transport } = this.#deps;
     const id = transport.isConnected(peer) ? transport.peerReply(peer)?.process?.id : undefined;
     const linked = id === undefined ? undefined : instance.processes.get(id);
@@ -198,7 +198,7 @@ export class PeerProcesses {
   /** Returns null if the sender is an older release that sends no process id. */
   #recordProcess(
     { nodeId, instanceId, address, process: sender, cloneAck }: Hello | HelloReply,
-  ): { readonly instance: Instance; readonly dialer: SeenProcess } | null {
+  ): { readonly instance: DirectoryProcesses; readonly dialer: SeenProcess } | null {
     if (sender === undefined) return null;
     const instance = this.#ensureInstance(nodeId, instanceId);
     const seenAtMs = this.#deps.clock.nowMs();
@@ -225,7 +225,7 @@ export class PeerProcesses {
   /** Disconnects a confirmed clone. When it reconnects, the hello reply makes it exit. */
   #disconnectClone(
     nodeId: NodeId,
-    { instance, pair }: { readonly instance: Instance; readonly pair: ClonePair },
+    { instance, pair }: { readonly instance: DirectoryProcesses; readonly pair: ClonePair },
   ): void {
     if (instance.clones.has(pair.cloneId)) return;
     remember(instance.clones, pair.cloneId, pair);
@@ -255,11 +255,11 @@ export class PeerProcesses {
     }
   }
 
-  #ensureInstance(nodeId: NodeId, instanceId: InstanceId | ""): Instance {
+  #ensureInstance(nodeId: NodeId, instanceId: InstanceId | ""): DirectoryProcesses {
     const known = this.#instances.get(nodeId);
     if (known?.instanceId === instanceId) return known;
     this.onPeerLost(nodeId);
-    const instance: Instance = {
+    const instance: DirectoryProcesses = {
       instanceId,
       processes: new Map(),
       cloneAcks: new Map(),

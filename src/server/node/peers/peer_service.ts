@@ -32,7 +32,7 @@ import { declarationOf } from "../options/derived_options.ts";
 import type { OwnProcess } from "./own_process.ts";
 import type { PeerProcesses } from "./peer_processes.ts";
 import { checkHello, commonProtocol } from "../cluster/hello_policy.ts";
-import type { Service } from "../port/port.ts";
+import type { PortService } from "../port/port.ts";
 import { codeOf, type CodeWarnings } from "../cluster/code_warnings.ts";
 import type { RecoveryHistory } from "../status/recovery_history.ts";
 import type { RaftStatus } from "../../../core/driver/requests/requests.ts";
@@ -60,7 +60,7 @@ type Deps =
     readonly onRulesNotice: (notice: RulesNotice) => void;
   };
 
-export class PeerService implements Service, TransportHandler {
+export class PeerService implements PortService, TransportHandler {
   readonly #deps: Deps;
   readonly #metrics = new Map<NodeId, PeerCounts & { readonly roundTrips: DurationHistogram }>();
   /** The last logged failure of each peer, so that an unreachable peer does not flood the log. */
@@ -327,7 +327,7 @@ export class PeerService implements Service, TransportHandler {
       nodeId,
       instanceId,
       address,
-      process: this.#deps.ownProcess.current,
+      process: this.#deps.ownProcess.processInfo,
       ...declarationOf(options),
       ...(code !== undefined && { code }),
     };

@@ -53,14 +53,14 @@ export interface ConnectionBounds {
   readonly connectionsPerAddress?: number | undefined;
 }
 
-interface Limit {
+interface ConnectionCaps {
   readonly connectionsMax: number;
   /** The connections above this number can only be handshakes. */
   readonly admittedMax: number;
   readonly clientsMax: number;
 }
 
-interface Slot {
+interface ConnectionSlot {
   /** The set that holds the connection: that of its rank, its host's handshakes, or the rejected. */
   group: Set<ByteStream>;
   /** Set if the connection counts as a client of that node. */
@@ -89,7 +89,7 @@ export class ConnectionLimits {
   readonly #bounds: ConnectionBounds;
   readonly #logger: Logger;
   readonly #reports: LimitReports;
-  readonly #slots = new Map<ByteStream, Slot>();
+  readonly #slots = new Map<ByteStream, ConnectionSlot>();
   /** Each of these sets lists its oldest connection first. */
   readonly #byRank: Readonly<Record<Rank, Set<ByteStream>>> = {
     client: new Set(),
@@ -105,7 +105,7 @@ export class ConnectionLimits {
   /** The connections that this node has opened to forward requests. */
   #outboundCount = 0;
   #openFilesMax: number | null = null;
-  #limit: Limit;
+  #limit: ConnectionCaps;
   /** The number of connections rejected in the current overload, or 0. */
   #rejectedCount = 0;
   /** The client limit that applied at the last rejection. */
@@ -385,7 +385,7 @@ function fdBudget(openFilesMax: number): number {
   return openFilesMax === Infinity ? Infinity : Math.floor(openFilesMax - reserved);
 }
 
-function computeLimits(bounds: ConnectionBounds, files: number): Limit {
+function computeLimits(bounds: ConnectionBounds, files: number): ConnectionCaps {
   const connectionsMax = Math.max(1, Math.min(bounds.connectionsMax ?? CONNECTIONS_MAX, files));
   const reserved = Math.min(MEMBERS_MAX, Math.floor(connectionsMax * PEER_CONNECTIONS_SHARE));
   const clientsMax = connectionsMax - reserved;

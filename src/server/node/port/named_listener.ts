@@ -94,7 +94,7 @@ function isExternal(address: string): boolean {
 }
 
 /** The cached route to a host. `hosts` has the local source addresses, or null if unknown. */
-interface Route {
+interface CachedRoute {
   hosts: readonly string[] | null;
   /** The remote host's addresses when the route was looked up, sorted and joined. */
   to: string;
@@ -110,7 +110,7 @@ export class NamedListener<One extends OpenListener> {
   readonly #hostListeners: ReadonlyMap<string, One>;
   /** The listeners on the interfaces that route to other nodes. */
   readonly #external = new Map<string, One>();
-  readonly #routes = new Map<string, Route>();
+  readonly #routes = new Map<string, CachedRoute>();
   /** The addresses whose bind failure has already been logged. */
   readonly #failedHosts = new Set<string>();
   #onExposed: (address: Address) => void = () => {};

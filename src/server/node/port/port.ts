@@ -30,7 +30,7 @@ import {
   encodeHandshake,
   RefusedByDialerError,
 } from "../../../core/wire/messages/hello_codec.ts";
-import type { Acceptance } from "../../../core/wire/messages/peer_hot_codec.ts";
+import type { ConnectionAcceptance } from "../../../core/wire/messages/peer_hot_codec.ts";
 import { describeReceiveFailure } from "../../../core/wire/receive_failure.ts";
 import { type ConnectionBounds, ConnectionLimits, ServedClients } from "./connection_limits.ts";
 import { type Rank, rankOf } from "./connection_rank.ts";
@@ -43,7 +43,7 @@ import { NodeCertificate } from "./node_certificate.ts";
 const LINGER_CHECK_MS = 5;
 
 /** A handler for one kind of incoming connection. */
-export interface Service {
+export interface PortService {
   /**
    * To take a connection, the service must call `handOver` or close the stream, and return true.
    */
@@ -51,7 +51,7 @@ export interface Service {
 }
 
 /** Returns a service that passes every client connection to `serve`. */
-export function clientService(serve: (connection: InboundConnection) => void): Service {
+export function clientService(serve: (connection: InboundConnection) => void): PortService {
   return {
     take: (connection) => {
       if (connection.hello.role !== "client") return false;
@@ -81,7 +81,7 @@ export class Port {
   readonly certificate: NodeCertificate | null;
   readonly #options: PortOptions;
   readonly #logger: Logger;
-  readonly #services: Service[] = [];
+  readonly #services: PortService[] = [];
   /** Includes the connections on the node's other ports. */
   readonly connections: ConnectionLimits;
   readonly memory: MemoryLimit;
@@ -117,7 +117,7 @@ export class Port {
     return this.#listener?.address ?? joinAddress(this.#options.listen);
   }
 
-  get acceptance(): Acceptance {
+  get acceptance(): ConnectionAcceptance {
     if (this.certificate?.isValid === false) return "invalidCertificate";
     return this.connections.isFull(this.clients) ? "full" : "open";
   }
@@ -127,7 +127,7 @@ export class Port {
   }
 
   /** The service receives the connections that no earlier service takes. */
-  addService(service: Service): void {
+  addService(service: PortService): void {
     this.#services.push(service);
   }
 

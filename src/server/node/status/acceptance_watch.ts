@@ -14,7 +14,7 @@ import { RefusedError } from "../../../base/errors.ts";
 import type { NodeId } from "../../../base/types.ts";
 import { allServers, votingServers } from "../../../core/consensus/witness_quorum.ts";
 import type { Note } from "../../../core/wire/messages/note_codes.ts";
-import type { Acceptance } from "../../../core/wire/messages/peer_hot_codec.ts";
+import type { ConnectionAcceptance } from "../../../core/wire/messages/peer_hot_codec.ts";
 import type { Dependencies } from "../dependencies.ts";
 import type { DriverLoop } from "../../../core/driver/driver_loop.ts";
 
@@ -99,7 +99,7 @@ export class AcceptanceWatch {
   }
 
   /** Null for a peer that is not connected. */
-  #acceptanceOf(id: NodeId): Acceptance | null {
+  #acceptanceOf(id: NodeId): ConnectionAcceptance | null {
     const { options, port, transport } = this.#deps;
     return id === options.nodeId ? port.acceptance : transport.acceptanceOf(id);
   }

@@ -12,7 +12,7 @@ import { pause } from "../../../base/runtime/pause.ts";
 import {
   deleteQuarantinedData,
   listQuarantined,
-  type Quarantined,
+  type QuarantineFolder,
 } from "../../../core/storage/repair/quarantine.ts";
 import type { Dependencies } from "../dependencies.ts";
 import type { DriverLoop } from "../../../core/driver/driver_loop.ts";
@@ -28,7 +28,7 @@ export async function cleanQuarantine(deps: Deps): Promise<void> {
   // Files are quarantined only while the node is not running, so no new ones can appear.
   let hasMore = true;
   let lastFailure = "";
-  let folders: Quarantined[] | null = null;
+  let folders: QuarantineFolder[] | null = null;
   while (hasMore && !signal.aborted) {
     try {
       folders ??= await listQuarantined(runtime, directory.path);
@@ -56,11 +56,11 @@ export async function cleanQuarantine(deps: Deps): Promise<void> {
 async function emptyFolderIfSpaceLow(
   deps: Deps,
   driver: DriverLoop,
-  folders: readonly Quarantined[],
+  folders: readonly QuarantineFolder[],
 ): Promise<boolean> {
   const { directory, logger, options, runtime: { files }, storage: { log, snapshots } } = deps;
   const { segmentBytes = SEGMENT_BYTES_DEFAULT } = options;
-  const isRedundant = ({ clusterId, hasDiverged }: Quarantined): boolean =>
+  const isRedundant = ({ clusterId, hasDiverged }: QuarantineFolder): boolean =>
     !hasDiverged && (clusterId === null || clusterId === directory.identity.clusterId);
   const redundant = folders.find(isRedundant);
   const { path, bytes, clusterId } = redundant ?? folders[0]!;

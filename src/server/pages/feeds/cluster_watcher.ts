@@ -13,7 +13,7 @@
  */
 import { alarmMessages } from "../../../client/administration/cluster_alarms.ts";
 import type { ProbeFailure } from "../../../client/pending/probe_failure.ts";
-import { clusterStateOf, type Probe } from "../../../client/health/cluster_state.ts";
+import { clusterStateOf, type MemberProbeResult } from "../../../client/health/cluster_state.ts";
 import { assessCluster } from "../../../client/health/verdict.ts";
 import type { RaftClient } from "../../../client/raft_client.ts";
 import type { Clock, TimerHandle } from "../../../base/runtime/runtime.ts";
@@ -62,7 +62,7 @@ export interface ClusterWatcherOptions {
   readonly servedBy: NodeId | null;
 }
 
-interface Target {
+interface PolledMember {
   isPending: boolean;
   status: NodeStatus | null;
   receivedMs: number;
@@ -73,7 +73,7 @@ interface Target {
 export class ClusterWatcher {
   readonly #options: ClusterWatcherOptions;
   readonly #seeds: readonly Address[];
-  readonly #targets = new Map<Address, Target>();
+  readonly #targets = new Map<Address, PolledMember>();
   readonly #eventFeed: EventFeed;
   readonly #changeFeed: ChangeFeed;
   /** Null while there are no viewers. */
@@ -317,9 +317,9 @@ export class ClusterWatcher {
   }
 
   /** One probe for each address that failed, and one for each node that responded. */
-  get #probes(): Probe[] {
+  get #probes(): MemberProbeResult[] {
     const { observations } = this.#options.client;
-    const probes = [...this.#targets].map(([address, { status }]): Probe => {
+    const probes = [...this.#targets].map(([address, { status }]): MemberProbeResult => {
       if (this.#isReachable(address)) return { address, id: status!.nodeId, status, failure: null };
       const seen = observations.find((one) => one.address === address && !one.reached);
       return { address, id: null, status: null, failure: seen?.failure ?? OVERDUE };

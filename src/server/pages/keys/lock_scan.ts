@@ -36,7 +36,7 @@ export interface LockScanner extends KeyReader {
 const FOUND_MAX = 200;
 const HOLDER_BYTES = 200;
 
-interface Queue {
+interface LockQueueSummary {
   /** The name of the lock, followed by a slash. */
   readonly prefix: Uint8Array;
   holder: KvEntry;
@@ -47,7 +47,7 @@ const encoder = new TextEncoder();
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 
 export async function scanLocks(scanner: LockScanner, prefix: Uint8Array): Promise<LiveLocks> {
-  const queues = new Map<string, Queue>();
+  const queues = new Map<string, LockQueueSummary>();
   const jobNames: string[] = [];
   let scannedKeys = 0;
   let stoppedAt: Uint8Array | null = null;
@@ -100,7 +100,7 @@ async function* scanPrefixPages(
 
 async function addToLockQueue(
   { store, options }: LockScanner,
-  queues: Map<string, Queue>,
+  queues: Map<string, LockQueueSummary>,
   entry: KvEntry,
 ): Promise<void> {
   const start = lastSegmentStart(entry.key);
@@ -118,7 +118,7 @@ async function addToLockQueue(
 /** Returns null if the holder has released the lock since the scan. */
 async function readLiveLock(
   scanner: LockScanner,
-  { prefix, holder, length }: Queue,
+  { prefix, holder, length }: LockQueueSummary,
 ): Promise<LiveLock | null> {
   const item = await scanner.store.getItem(holder.key, scanner.options);
   const lease = item && await readLease(scanner, holder.leaseId);

@@ -20,12 +20,12 @@ import {
   transactionTooLarge,
 } from "./service_advice.ts";
 import { ProcessPool, TASKS_PER_PROCESS_MAX, type Worker } from "./process_pool.ts";
-import type { Call, ServiceParts } from "./service_parts.ts";
+import type { PipelineCall, ServiceParts } from "./service_parts.ts";
 import { type Stream, Streams, type Task } from "./streams.ts";
 import { EMPTY_WAL, framesBetween } from "./wal_reader.ts";
 
 interface Waiter {
-  readonly call: Call;
+  readonly call: PipelineCall;
   /** The stream of a suspended call. Null if the call has not started. */
   readonly stream: Stream | null;
 }
@@ -71,7 +71,7 @@ export class Scheduler {
     });
   }
 
-  add(call: Call): void {
+  add(call: PipelineCall): void {
     const { pipeline, caller } = call;
     if (pipeline.baton === null) {
       const writes = caller.may !== "read" && probablyWrites(pipeline);
@@ -173,7 +173,7 @@ export class Scheduler {
     }
   }
 
-  #openStream(call: Call, worker: Worker<Task>): Stream | null {
+  #openStream(call: PipelineCall, worker: Worker<Task>): Stream | null {
     if (!call.pipeline.closesStream && this.streams.bySecret.size >= STREAMS_MAX) {
       const { host: { clock }, limits } = this.#parts;
       const abandoned = this.streams.longestIdle(clock.nowMs() - limits.idleTimeoutMs);
@@ -197,7 +197,7 @@ export class Scheduler {
       });}
   }
 
-  #runCall(call: Call, stream: Stream, mayWrite: boolean): void {
+  #runCall(call: PipelineCall, stream: Stream, mayWrite: boolean): void {
     const { body, caller, pipeline } = call;
     const writes = mayWrite ? "allow" : caller.may === "read" ? "deny" : "ask";
     this.#sendTask({ call, stream, mayWrite }, {
@@ -249,7 +249,7 @@ export class Scheduler {
 
   /** The call has made the commits between `before` and the position of its report. */
   #finishCall(
-    { call, stream }: { readonly call: Call; readonly stream: Stream },
+    { call, stream }: { readonly call: PipelineCall; readonly stream: Stream },
     report: SqlReport,
     before: WalPosition,
   ): void {

@@ -18,7 +18,7 @@ export interface ServiceParts {
 }
 
 /** A pipeline request from its arrival until its reply. */
-export interface Call {
+export interface PipelineCall {
   readonly body: Uint8Array;
   readonly pipeline: Pipeline;
   readonly caller: ServiceCaller;

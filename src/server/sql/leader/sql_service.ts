@@ -25,7 +25,7 @@ import {
   unavailable,
 } from "./service_advice.ts";
 import { OpenDatabase } from "./open_database.ts";
-import type { Call, ServiceParts } from "./service_parts.ts";
+import type { PipelineCall, ServiceParts } from "./service_parts.ts";
 
 const REOPEN_MS = 200;
 /** After this many failed attempts to open the database, the waiting calls fail. */
@@ -43,7 +43,7 @@ export class SqlService implements LeaderService {
   #isDatabaseOpen = false;
   #failedOpens = 0;
   /** The calls that wait until the database is open. */
-  readonly #callsAwaitingOpen: Call[] = [];
+  readonly #callsAwaitingOpen: PipelineCall[] = [];
   #pendingCount = 0;
   #pendingBytes = 0;
 
@@ -67,7 +67,7 @@ export class SqlService implements LeaderService {
         this.#pendingBytes + body.length > share * CALLS_PENDING_BYTES_MAX;
       if (isFull) return resolve(encodeFailure(OVERLOADED));
       this.#adjustPendingTotals(1, body);
-      const call: Call = {
+      const call: PipelineCall = {
         body,
         pipeline,
         caller,
@@ -107,7 +107,7 @@ export class SqlService implements LeaderService {
     this.#pendingBytes += change * length;
   }
 
-  #submitCall(call: Call): void {
+  #submitCall(call: PipelineCall): void {
     if (this.#isDatabaseOpen && !this.#database!.isEnded) this.#database!.scheduler.add(call);
     else this.#callsAwaitingOpen.push(call);
   }

@@ -12,7 +12,7 @@ import type { SqlFailure } from "../protocol/sql_call.ts";
 import type { SqlReport } from "../protocol/sql_process.ts";
 import { BATON_INVALID, STREAM_EXPIRED } from "./service_advice.ts";
 import type { Worker } from "./process_pool.ts";
-import type { Call } from "./service_parts.ts";
+import type { PipelineCall } from "./service_parts.ts";
 
 const encoder = new TextEncoder();
 const CLOSED_START = responseJsonPrefix(null);
@@ -20,7 +20,7 @@ const RESPONSE_END = encoder.encode("}");
 
 export interface Task {
   /** Null if no client waits for the report. */
-  call: Call | null;
+  call: PipelineCall | null;
   readonly stream: Stream | null;
   readonly mayWrite: boolean;
   /** Set for a task of the service itself. The argument is null if the process has exited. */
@@ -52,7 +52,7 @@ export class Streams {
     this.#random = random;
   }
 
-  create({ caller, pipeline }: Call, worker: Worker<Task>): Stream {
+  create({ caller, pipeline }: PipelineCall, worker: Worker<Task>): Stream {
     const stream: Stream = {
       number: ++this.#lastStreamNumber,
       secret: pipeline.closesStream ? "" : randomHexId(this.#random),

@@ -30,7 +30,7 @@ function laneY({ nodes }: IncidentReport, lane: number): number {
 }
 
 /** Maps a time to an x coordinate, which may be outside the drawing. */
-type Scale = (atMs: number) => number;
+type TimeScale = (atMs: number) => number;
 
 interface BarProps {
   readonly span: Span;
@@ -43,7 +43,7 @@ interface BarProps {
 
 function renderBars(
   all: readonly BarProps[],
-  { x, width }: { x: Scale; width: number },
+  { x, width }: { x: TimeScale; width: number },
 ): JSX.Element[] {
   return all.flatMap(({ span, y, height, look, labels }, key) => {
     const [left, right] = [Math.max(LABEL_PX, x(span[0])), Math.min(width, x(span[1]))];
@@ -94,7 +94,7 @@ function barsOfNode({ id, states, runs }: ReportNode, { report }: Player, y: num
 }
 
 /** Renders the part of the timeline that does not change during playback. */
-function renderLanes(player: Player, { x, width }: { x: Scale; width: number }): JSX.Element {
+function renderLanes(player: Player, { x, width }: { x: TimeScale; width: number }): JSX.Element {
   const { report, axis, visibleRange } = player;
   const footY = laneY(report, report.nodes.length);
   const outages = report.outages.map((outage) => {
@@ -155,7 +155,8 @@ export function Timeline(player: Player): JSX.Element {
   const { report, axis, visibleRange: [from, until], nowMs, seek, zoom } = player;
   const [frame, width] = useWidth<HTMLDivElement>();
   const pixels = Math.max(1, width - LABEL_PX);
-  const x: Scale = (atMs) => LABEL_PX + pixels * (axis.positionOf(atMs) - from) / (until - from);
+  const x: TimeScale = (atMs) =>
+    LABEL_PX + pixels * (axis.positionOf(atMs) - from) / (until - from);
   const still = useMemo(() => renderLanes(player, { x, width }), [report, from, until, width]);
   const height = laneY(report, report.nodes.length) + FOOT_PX;
   const point = ({ target, clientX, buttons, type }: PointerEvent) => {

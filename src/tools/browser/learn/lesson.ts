@@ -17,7 +17,7 @@ export interface Note {
   readonly when?: (facts: WorldFacts) => boolean;
 }
 
-export interface Goal {
+export interface LessonGoal {
   readonly task: Markup;
   readonly hint: Markup;
   readonly isReached: (facts: WorldFacts) => boolean;
@@ -35,7 +35,7 @@ export interface Lesson {
   readonly notes: readonly Note[];
   /** If true, the logs are placed near the text on every screen size. */
   readonly isAboutLogs?: boolean;
-  readonly goal: Goal | null;
+  readonly goal: LessonGoal | null;
   readonly paper: { readonly section: string; readonly title: string };
 }
 

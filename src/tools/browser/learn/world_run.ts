@@ -13,7 +13,7 @@ import { type TimedMessage, WorldCluster } from "./world_cluster.ts";
 import { captureNode, type NodeCapture, sortedMemberIds } from "./world_capture.ts";
 import { describeChange, describeMembers, messageKind, messageLabel } from "./world_events.ts";
 
-interface Frame {
+interface WorldFrame {
   readonly atMs: number;
   readonly nodeCaptures: readonly NodeCapture[];
   readonly messages: readonly TimedMessage[];
@@ -32,7 +32,7 @@ export class WorldRun {
   violation: string | null = null;
   readonly #scenario: Scenario;
   #cluster: WorldCluster;
-  readonly #frames: Frame[] = [];
+  readonly #frames: WorldFrame[] = [];
 
   constructor(scenario: Scenario) {
     this.#scenario = scenario;
@@ -181,7 +181,7 @@ export class WorldRun {
   }
 }
 
-function frameToPicture({ nodeCaptures, messages }: Frame, nowMs: number): Picture {
+function frameToPicture({ nodeCaptures, messages }: WorldFrame, nowMs: number): Picture {
   return {
     nowMs,
     nodes: nodeCaptures.map((capture) => drawnNode(capture, nowMs)),

@@ -10,7 +10,7 @@ import type { LiveView } from "../../../core/wire/messages/live_view.ts";
 import { formatDuration, formatSize } from "./quantities.ts";
 import { failureLabel, leaderOf } from "./situation.ts";
 
-export interface Figure {
+export interface KeyFigure {
   readonly title: string;
   readonly value: string;
   readonly detail: string;
@@ -22,7 +22,7 @@ export interface Figure {
 
 const UNKNOWN = { value: "Unknown", detail: "No node reports it" };
 
-export function figuresOf(view: LiveView): Figure[] {
+export function figuresOf(view: LiveView): KeyFigure[] {
   return [
     faultToleranceFigure(view),
     storeSizeFigure(view),
@@ -38,11 +38,11 @@ function findHealthFinding(
   return health.findings.find(({ code }) => codes.includes(code));
 }
 
-function severityTone(finding: HealthFinding | undefined): Figure["tone"] {
+function severityTone(finding: HealthFinding | undefined): KeyFigure["tone"] {
   return finding === undefined ? null : finding.severity === "critical" ? "alarm" : "warning";
 }
 
-function faultToleranceFigure(view: LiveView): Figure {
+function faultToleranceFigure(view: LiveView): KeyFigure {
   const { failuresTolerated, status } = view.health;
   const voters = view.members.filter(({ isVoter }) => isVoter);
   const working = voters.filter((voter) => failureLabel(voter, view) === null);
@@ -55,7 +55,7 @@ function faultToleranceFigure(view: LiveView): Figure {
   };
 }
 
-function storeSizeFigure(view: LiveView): Figure {
+function storeSizeFigure(view: LiveView): KeyFigure {
   const title = "Store size";
   const tone = severityTone(findHealthFinding(view, ["store_full", "store_nearly_full"]));
   // Prefer the leader, because a follower can be far behind.
@@ -77,7 +77,7 @@ function storeSizeFigure(view: LiveView): Figure {
   return { title, tone, value, detail, share };
 }
 
-function freeDiskFigure(view: LiveView): Figure {
+function freeDiskFigure(view: LiveView): KeyFigure {
   const title = "Free disk space";
   const tone = severityTone(findHealthFinding(view, ["disk_full", "disk_stalled", "witness_disk"]));
   const [lowest] = view.members.flatMap(({ id, activity }) => {
@@ -93,7 +93,7 @@ function freeDiskFigure(view: LiveView): Figure {
   return { title, tone, value, detail: `Lowest, on node ${id}` };
 }
 
-function lastBackupFigure(view: LiveView): Figure {
+function lastBackupFigure(view: LiveView): KeyFigure {
   const title = "Last backup";
   const tone = severityTone(findHealthFinding(view, ["backup_late", "backup_conflict"]));
   const { backup, members } = view;

@@ -7,11 +7,18 @@ import type { JSX } from "preact";
 import { Command } from "../parts/command.tsx";
 import { Panel } from "../parts/panel.tsx";
 import { SteadyText } from "../parts/steady_text.tsx";
-import { extractCommands, type Remedy, type Situation, type Tone } from "./situation.ts";
+import {
+  type ClusterSituation,
+  extractCommands,
+  type Remedy,
+  type SituationTone,
+} from "./situation.ts";
 import "./headline.css";
 
 /** The height is the same in every state, so that the drawing below does not move. */
-export function Headline({ tone, headline, impact }: Omit<Situation, "problems">): JSX.Element {
+export function Headline(
+  { tone, headline, impact }: Omit<ClusterSituation, "problems">,
+): JSX.Element {
   return (
     <div class={`headline ${tone}`}>
       <svg viewBox="0 0 24 24" aria-hidden="true">
@@ -34,7 +41,7 @@ function withNonBreakingNodeIds(headline: string): string {
 }
 
 /** A check mark, an exclamation mark, three dots and a cross. */
-const icons: Readonly<Record<Tone, string>> = {
+const icons: Readonly<Record<SituationTone, string>> = {
   well: "M7 12.5l3.5 3.5L17 8.5",
   warning: "M12 6v7.5M12 17v.5",
   waiting: "M7 12h.01M12 12h.01M17 12h.01",
@@ -42,7 +49,7 @@ const icons: Readonly<Record<Tone, string>> = {
 };
 
 export function Problems(
-  { problems, tone }: Pick<Situation, "problems" | "tone">,
+  { problems, tone }: Pick<ClusterSituation, "problems" | "tone">,
 ): JSX.Element | null {
   if (problems.length === 0) return null;
   return (

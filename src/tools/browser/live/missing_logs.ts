@@ -8,13 +8,13 @@ import type { Picture } from "../parts/picture.ts";
 import { capitalize } from "../../incident/report/wording.ts";
 import { formatNodeIds } from "../parts/sentences.ts";
 
-interface Reason {
+interface MissingLogReason {
   readonly appliesTo: (member: LiveMember) => boolean;
   /** The explanation in singular and in plural form. */
   readonly texts: readonly [string, string];
 }
 
-const reasons: readonly Reason[] = [
+const reasons: readonly MissingLogReason[] = [
   {
     appliesTo: ({ status }) => status === null,
     texts: [

@@ -7,13 +7,13 @@ import type { LiveView } from "../../../core/wire/messages/live_view.ts";
 import type { Picture } from "../parts/picture.ts";
 import { LivePicture } from "./live_picture.ts";
 import { type Sample, Sampler } from "./sampler.ts";
-import { type Situation, situationOf } from "./situation.ts";
+import { type ClusterSituation, situationOf } from "./situation.ts";
 
 export interface PageState {
   readonly view: LiveView;
   /** Its timestamps use the `performance.now()` clock. */
   readonly picture: Picture;
-  readonly situation: Situation;
+  readonly situation: ClusterSituation;
   readonly samples: readonly Sample[];
   /** The number of log entries that one box in the log drawing represents. */
   readonly entriesPerBox: number;

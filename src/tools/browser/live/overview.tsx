@@ -7,7 +7,7 @@ import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import { ClusterPanel } from "./cluster_panel.tsx";
 import { Changes, Events, TokenForm } from "./event_panels.tsx";
-import { type Figure, figuresOf } from "./figures.ts";
+import { figuresOf, type KeyFigure } from "./figures.ts";
 import { Notes, Problems } from "./headline.tsx";
 import { LastHour } from "./last_hour.tsx";
 import { Members } from "./members.tsx";
@@ -58,7 +58,7 @@ export function Overview({ state, token, setToken }: OverviewProps): JSX.Element
   );
 }
 
-function Tile({ title, value, detail, tone, share }: Figure): JSX.Element {
+function Tile({ title, value, detail, tone, share }: KeyFigure): JSX.Element {
   return (
     <div class={`panel figure ${tone ?? ""}`}>
       <dt>{title}</dt>

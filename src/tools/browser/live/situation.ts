@@ -17,7 +17,7 @@ import { flagsText, TLS_PLACEHOLDER } from "../../../base/tls_advice.ts";
 /**
  * `waiting` means that writes are paused briefly, and `alarm` that they fail or data is at risk.
  */
-export type Tone = "well" | "warning" | "waiting" | "alarm";
+export type SituationTone = "well" | "warning" | "waiting" | "alarm";
 
 export interface Remedy {
   readonly text: string;
@@ -30,15 +30,15 @@ export interface Problem {
   readonly remedies: readonly Remedy[];
 }
 
-export interface Situation {
-  readonly tone: Tone;
+export interface ClusterSituation {
+  readonly tone: SituationTone;
   readonly headline: string;
   /** Explains the impact on the users of the cluster. */
   readonly impact: string;
   readonly problems: readonly Problem[];
 }
 
-type Summary = Omit<Situation, "problems">;
+type Summary = Omit<ClusterSituation, "problems">;
 
 /** For more nodes than this, a headline shows a count instead of ids. */
 const NAMED_MAX = 2;
@@ -46,7 +46,7 @@ const NAMED_MAX = 2;
 /** The headline already reports these findings, and they need no action. */
 const IN_HEADLINE: readonly FindingCode[] = ["no_response", "no_leader", "witness_leading"];
 
-export function situationOf(view: LiveView): Situation {
+export function situationOf(view: LiveView): ClusterSituation {
   if (isForming(view)) return formingSituation(view);
   const problems = view.health.findings
     .filter(({ code, severity }) => severity !== "info" && !IN_HEADLINE.includes(code))
@@ -64,7 +64,7 @@ export function otherNotes({ notes, health }: LiveView): string[] {
 }
 
 /** `view` is the last response of the page's server, and `time` is when it arrived. */
-export function serverDownSituation(view: LiveView, time: string): Situation {
+export function serverDownSituation(view: LiveView, time: string): ClusterSituation {
   const server = view.members.find(({ id }) => id === view.servedBy);
   const endpoints = view.endpoints.filter((endpoint) => endpoint !== server?.address);
   const who = isDemo(view)
@@ -101,7 +101,7 @@ function isForming({ members }: LiveView): boolean {
     members.every(({ status }) => status === null || status.term === 0);
 }
 
-function formingSituation({ members }: LiveView): Situation {
+function formingSituation({ members }: LiveView): ClusterSituation {
   const peers = members.filter(({ isVoter }) => isVoter)
     .map(({ id, address }) => `${id}=${address}`).join(",");
   const tls = members.some(({ status }) => status?.usesTls) ? flagsText(TLS_PLACEHOLDER) : "";

@@ -4,17 +4,17 @@
  * @module
  */
 import { useEffect } from "preact/hooks";
-import type { Tone } from "./situation.ts";
+import type { SituationTone } from "./situation.ts";
 
 /** Icon colours that are visible in both light and dark browser themes. */
-const colors: Readonly<Record<Tone, string>> = {
+const colors: Readonly<Record<SituationTone, string>> = {
   well: "#1a9a6c",
   warning: "#d98a1f",
   waiting: "#d98a1f",
   alarm: "#d93a30",
 };
 
-export function useTabStatus(title: string, tone: Tone): void {
+export function useTabStatus(title: string, tone: SituationTone): void {
   useEffect(() => {
     document.title = `${title} · Raft`;
   }, [title]);

@@ -12,7 +12,7 @@ import { isLocalUrl } from "./local_url.ts";
 /** Limits only the display. The whole URL fragment is copied. */
 const SHOWN_CHARACTERS_MAX = 20;
 
-interface Shared {
+interface SharedLink {
   readonly link: URL;
   readonly isCopied: boolean;
 }
@@ -25,7 +25,7 @@ interface ShareButtonProps {
 }
 
 export function ShareButton({ share, command }: ShareButtonProps): JSX.Element {
-  const [shared, setShared] = useState<Shared | null>(null);
+  const [shared, setShared] = useState<SharedLink | null>(null);
   const result = useRef<HTMLDivElement>(null);
   // The result would be off screen if the button is at the bottom of the window.
   useLayoutEffect(() => {
@@ -46,7 +46,7 @@ export function ShareButton({ share, command }: ShareButtonProps): JSX.Element {
 }
 
 function ShareResult(
-  { link, isCopied, command }: Shared & { readonly command: string },
+  { link, isCopied, command }: SharedLink & { readonly command: string },
 ): JSX.Element {
   const done = isCopied ? "Copied" : "Copy the link from the browser's address bar";
   if (!isLocalUrl(link)) return <p>{done}. The link opens the page at this moment.</p>;

@@ -21,8 +21,8 @@ import { witnessOfState } from "../../../client/health/reported_findings.ts";
 import {
   type ClusterState,
   clusterStateOf,
+  type MemberPresence,
   type MemberState,
-  type Presence,
 } from "../../../client/health/cluster_state.ts";
 import { formatNodeIds } from "../../../base/counted.ts";
 import { DeniedError } from "../../../base/errors.ts";
@@ -60,7 +60,7 @@ export interface MemberView {
   /** True if the member responded to this client, and the leader (if any) is connected to it. */
   readonly reachable: boolean;
   /** The evidence that the member is running. */
-  readonly presence: Presence;
+  readonly presence: MemberPresence;
   /** The last index that is known to be in the member's log. Null if unknown. */
   readonly matchIndex: number | null;
   /** The number of entries by which the member is behind the leader. Null if unknown. */

@@ -8,7 +8,7 @@ import { UsageError } from "../../../core/config/usage_error.ts";
 import { printable, toBytes } from "../bytes_text.ts";
 
 /** A string is one literal character, and a function tests one character. */
-type Token = string | ((character: string) => boolean) | typeof STAR;
+type PatternToken = string | ((character: string) => boolean) | typeof STAR;
 
 const STAR = Symbol("*");
 
@@ -19,7 +19,7 @@ const SET_MEMBER = /\\?(.)(?:-\\?(.))?/gsu;
 export class KeyPattern {
   /** The bytes with which every matching key starts. */
   readonly prefix: Uint8Array;
-  readonly #tokens: readonly Token[];
+  readonly #tokens: readonly PatternToken[];
 
   /** @throws {UsageError} If the pattern is malformed. */
   constructor(pattern: string) {
@@ -54,7 +54,7 @@ export class KeyPattern {
   }
 }
 
-function parseToken(text: string, pattern: string): Token {
+function parseToken(text: string, pattern: string): PatternToken {
   if (text === "*") return STAR;
   if (text === "?") return () => true;
   if (text === "[") throw invalidPattern(pattern, "a [ has no characters or no closing ]");
@@ -63,7 +63,7 @@ function parseToken(text: string, pattern: string): Token {
   return text.replace(/^\\/, "");
 }
 
-function parseCharacterClass(text: string, pattern: string): Token {
+function parseCharacterClass(text: string, pattern: string): PatternToken {
   const isNegated = /^[!^]./s.test(text);
   const members = text.slice(Number(isNegated)).matchAll(SET_MEMBER);
   const ranges = Array.from(members, ([, first = "", last = first]) => {

@@ -25,7 +25,7 @@ interface ListFlags {
   readonly separator: string | undefined;
 }
 
-interface Selection {
+interface ListSelection {
   readonly prefix: Uint8Array;
   /** Null lists the keys of all levels. */
   readonly separator: string | null;
@@ -33,7 +33,7 @@ interface Selection {
 }
 
 /** Throws if the flags cannot select any key, before a request is sent. */
-function selectKeys(flags: ListFlags): Selection {
+function selectKeys(flags: ListFlags): ListSelection {
   if (flags.separator === "") {
     throw new UsageError("Cannot use an empty --separator", {
       fix: ["pass the text that separates the levels of a key, such as / or :"],
@@ -55,7 +55,7 @@ function selectKeys(flags: ListFlags): Selection {
 
 async function readPage(
   context: CommandContext,
-  { prefix, separator }: Selection,
+  { prefix, separator }: ListSelection,
   options: ListOptions,
 ): Promise<LevelPage> {
   const { keyValue } = await context.cluster();
@@ -95,7 +95,7 @@ async function* readPages(
 }
 
 /** Tracks a listing across pages and formats its text output, without storing the items. */
-class Listing {
+class ListingProgress {
   readonly #flags: ListFlags;
   more = false;
   lastEntry: LevelEntry | undefined;
@@ -174,7 +174,7 @@ function entryToJson(item: LevelEntry, values: boolean): JsonObject {
 
 /** Prints each page as it arrives, because the full listing may not fit in memory. */
 async function printLines(context: CommandContext, flags: ListFlags): Promise<CommandResult> {
-  const listing = new Listing(flags);
+  const listing = new ListingProgress(flags);
   const sink = context.itemPrinter();
   for await (const page of readPages(context, flags)) {
     listing.addPage(page);
@@ -192,7 +192,7 @@ async function printLines(context: CommandContext, flags: ListFlags): Promise<Co
 }
 
 async function collectListing(context: CommandContext, flags: ListFlags): Promise<CommandResult> {
-  const listing = new Listing(flags);
+  const listing = new ListingProgress(flags);
   const entries: LevelEntry[] = [];
   for await (const page of readPages(context, flags)) {
     listing.addPage(page);

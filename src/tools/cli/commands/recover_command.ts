@@ -17,7 +17,7 @@ import {
   planRecovery,
   readSurvivor,
   type RecoveryPlan,
-  type Survivor,
+  type SurvivingDirectory,
   votersOf,
 } from "../../../core/storage/repair/survivors.ts";
 import { shellPath } from "../bytes_text.ts";
@@ -32,7 +32,7 @@ import {
 import { findBlockingProblem, rejoinRefusal } from "./log/directory_advice.ts";
 import { issuedRevisions } from "../../../server/backup/issued_revisions.ts";
 import type { JsonObject } from "../format/json.ts";
-import { type Progress, withProgress } from "../output/progress_bar.ts";
+import { type ProgressCallback, withProgress } from "../output/progress_bar.ts";
 import { alignColumns } from "../format/style.ts";
 import { aboveSetting } from "./snapshot/restored_result.ts";
 import { readMachinePath } from "./start/user_machine.ts";
@@ -45,18 +45,18 @@ import { readTlsFlags } from "../../../core/storage/directory/tls_settings_file.
 async function readSurvivors(
   context: CommandContext,
   paths: readonly string[],
-): Promise<Survivor[]> {
+): Promise<SurvivingDirectory[]> {
   const runtime = await context.runtime();
-  const survivors: Survivor[] = [];
+  const survivors: SurvivingDirectory[] = [];
   for (const path of paths) {
     await requireDirectory(runtime, path);
-    const read = (progress: Progress) => readSurvivor(runtime, path, progress);
+    const read = (progress: ProgressCallback) => readSurvivor(runtime, path, progress);
     survivors.push(await withProgress(context, `reading ${path}`, read));
   }
   return survivors;
 }
 
-function checkSurvivors(survivors: readonly Survivor[]): void {
+function checkSurvivors(survivors: readonly SurvivingDirectory[]): void {
   const [first] = survivors;
   if (first === undefined) {
     throw new UsageError("No data directory to compare: expected at least one");
@@ -75,7 +75,10 @@ function checkSurvivors(survivors: readonly Survivor[]): void {
   }
 }
 
-function mixedClustersError(first: Survivor, { path, identity }: Survivor): UsageError {
+function mixedClustersError(
+  first: SurvivingDirectory,
+  { path, identity }: SurvivingDirectory,
+): UsageError {
   const { clusterId } = first.identity;
   const isSuccessor = identity.formerClusterIds.includes(clusterId) ||
     first.identity.formerClusterIds.includes(identity.clusterId);
@@ -97,7 +100,7 @@ function mixedClustersError(first: Survivor, { path, identity }: Survivor): Usag
   );
 }
 
-function survivorProblems({ problems, excluded, isInUse, identity }: Survivor): string[] {
+function survivorProblems({ problems, excluded, isInUse, identity }: SurvivingDirectory): string[] {
   return [
     ...problems,
     ...(excluded === null ? [] : [excluded]),
@@ -113,14 +116,14 @@ function survivorProblems({ problems, excluded, isInUse, identity }: Survivor): 
   ];
 }
 
-function survivorStateLabel(survivor: Survivor, { keep }: RecoveryPlan): string {
+function survivorStateLabel(survivor: SurvivingDirectory, { keep }: RecoveryPlan): string {
   if (survivor.problems.length > 0) return "damaged";
   if (survivor.excluded !== null) return "no candidate";
   if (survivor.identity.isWitness) return "witness";
   return survivor === keep ? "keep" : "whole";
 }
 
-function survivorRow(survivor: Survivor, plan: RecoveryPlan): string[] {
+function survivorRow(survivor: SurvivingDirectory, plan: RecoveryPlan): string[] {
   const { identity, path, term, votedFor, lastIndex, lastTerm, configuration } = survivor;
   const voters = configuration === null
     ? "none"
@@ -158,7 +161,7 @@ function startCommand(id: NodeId, path: string, flags: readonly string[]): strin
 
 async function nextCommands(
   context: CommandContext,
-  survivors: readonly Survivor[],
+  survivors: readonly SurvivingDirectory[],
   plan: RecoveryPlan,
 ): Promise<string[]> {
   const { keep } = plan;
@@ -220,7 +223,7 @@ function recoveryAdvice(plan: RecoveryPlan, commands: readonly string[]): string
   ];
 }
 
-function survivorToJson(survivor: Survivor, plan: RecoveryPlan): JsonObject {
+function survivorToJson(survivor: SurvivingDirectory, plan: RecoveryPlan): JsonObject {
   const { identity, path, term, votedFor, lastIndex, lastTerm } = survivor;
   const { snapshotIndex, configuration, problems, excluded, isInUse } = survivor;
   return {

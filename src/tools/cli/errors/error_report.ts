@@ -77,9 +77,9 @@ export interface FailedCommand {
 }
 
 /** The report fields for an error class. `complete` fills in the others. */
-type Fields = Partial<ErrorReport> & Pick<ErrorReport, "exit">;
+type ErrorReportFields = Partial<ErrorReport> & Pick<ErrorReport, "exit">;
 
-type Mapper = (error: Error, command: FailedCommand) => Fields;
+type ErrorReportMapper = (error: Error, command: FailedCommand) => ErrorReportFields;
 
 /** With a request id, an earlier attempt may have been applied. */
 function notAppliedText({ requestId }: FailedCommand): string {
@@ -136,7 +136,7 @@ function explainLeaderUnreachable(
   { id, address }: EndpointObservation,
   report: RequestReport,
   command: FailedCommand,
-): Fields {
+): ErrorReportFields {
   const { isWrite } = command;
   return {
     exit: ExitCode.noQuorum,
@@ -167,7 +167,7 @@ function notJoinedAdvice(report: RequestReport | null): readonly string[] | null
   ];
 }
 
-function explainNoQuorum(error: Error, command: FailedCommand): Fields {
+function explainNoQuorum(error: Error, command: FailedCommand): ErrorReportFields {
   const { isWrite } = command;
   const report = requestReportOf(error);
   const lostLeader = report === null ? null : unreachableLeader(report.observations);
@@ -200,7 +200,7 @@ function explainNoQuorum(error: Error, command: FailedCommand): Fields {
 }
 
 /** Lists the nodes only if a missing voter or leader may have caused the backlog. */
-function explainOverloaded(error: Error): Fields {
+function explainOverloaded(error: Error): ErrorReportFields {
   const report = requestReportOf(error);
   const sharedCode = "a node or this client is overloaded, which is also reported as no_quorum " +
     "(exit code 6)";
@@ -220,7 +220,10 @@ function stuckDetailsOf(error: Error & CodedReason): { reason: string; advice: s
   return reason === undefined || advice === undefined ? null : { reason, advice };
 }
 
-function explainUnknownOutcome(error: Error, { hasManyRequests }: FailedCommand): Fields {
+function explainUnknownOutcome(
+  error: Error,
+  { hasManyRequests }: FailedCommand,
+): ErrorReportFields {
   const report = requestReportOf(error);
   const requestId = report?.commandId ? formatRequestId(report.commandId) : undefined;
   const stuck = stuckDetailsOf(error);
@@ -245,7 +248,7 @@ function explainUnknownOutcome(error: Error, { hasManyRequests }: FailedCommand)
 }
 
 /** If the nodes are stuck, the request itself is valid, so the exit code is a retryable one. */
-function explainRefused(error: Error, command: FailedCommand): Fields {
+function explainRefused(error: Error, command: FailedCommand): ErrorReportFields {
   const stuck = stuckDetailsOf(error);
   const seeStatus = "check the cluster: raft status";
   if (stuck === null) return { exit: ExitCode.refused, fix: [seeStatus] };
@@ -258,7 +261,7 @@ function explainRefused(error: Error, command: FailedCommand): Fields {
   };
 }
 
-function explainUnreachable(error: Error & CodedReason, command: FailedCommand): Fields {
+function explainUnreachable(error: Error & CodedReason, command: FailedCommand): ErrorReportFields {
   const report = requestReportOf(error);
   const codes = report?.observations.map(({ failure }) => failure?.code);
   const { messagePrefix, fix } = explainNoResponse(codes ?? [probeFailureCodeOf(error.reasonCode)]);
@@ -273,7 +276,7 @@ function explainUnreachable(error: Error & CodedReason, command: FailedCommand):
   };
 }
 
-function explainResultExpired(error: Error): Fields {
+function explainResultExpired(error: Error): ErrorReportFields {
   return {
     exit: ExitCode.failed,
     message: "your write was applied, but its result is no longer available",
@@ -283,7 +286,10 @@ function explainResultExpired(error: Error): Fields {
 }
 
 /** The first matching class is used. */
-const mappers: readonly (readonly [abstract new (...args: never[]) => Error, Fields | Mapper])[] = [
+const mappers: readonly (readonly [
+  abstract new (...args: never[]) => Error,
+  ErrorReportFields | ErrorReportMapper,
+])[] = [
   [UsageError, (_, { name }) => ({ exit: ExitCode.usage, fix: [seeHelp(name)] })],
   [CommandFailure, (error) => {
     const { exit, applied, isRetryable } = error as CommandFailure;
@@ -397,7 +403,7 @@ function describeUnexpected(error: Error): string {
 /** The error's own advice replaces the generic advice of its class. */
 function buildErrorReport(
   error: Error,
-  fields: Fields,
+  fields: ErrorReportFields,
   { returnsProgramCode }: FailedCommand,
 ): ErrorReport {
   const { why } = error as Error & Partial<Pick<ErrorReport, "why">>;

@@ -12,7 +12,7 @@ export interface ItemOptions {
 }
 
 /** Both members are functions, so that only the requested format is computed. */
-export interface Item {
+export interface PrintableItem {
   readonly document: () => JsonObject;
   readonly line: () => string;
 }
@@ -45,7 +45,7 @@ export class ItemPrinter {
     return this.#output.readerIsGone;
   }
 
-  add(item: Item): void {
+  add(item: PrintableItem): void {
     const { field, format } = this.#options;
     if (field !== undefined) this.#addField(item.document(), field);
     else if (format === "json") this.#bufferedText += formatJson(item.document(), false);

@@ -13,7 +13,7 @@ const SHOW_AFTER_MS = 300;
 const REDRAW_MS = 100;
 
 /** Reports the progress of an operation. Cheap enough to call often. */
-export type Progress = (done: number, total: number) => void;
+export type ProgressCallback = (done: number, total: number) => void;
 
 /**
  * Shows a progress bar while `work` runs.
@@ -24,7 +24,7 @@ export type Progress = (done: number, total: number) => void;
 export async function withProgress<Result>(
   { host, globals }: Pick<CommandContext, "host" | "globals">,
   label: string,
-  work: (progress: Progress) => Promise<Result>,
+  work: (progress: ProgressCallback) => Promise<Result>,
   show: (amount: number) => string = formatSize,
 ): Promise<Result> {
   if (!host.standardError.isTerminal || globals.quiet) return await work(() => {});

@@ -6,23 +6,23 @@
  */
 import { majority } from "../../../core/consensus/quorum.ts";
 import type { NodeId } from "../../../base/types.ts";
-import type { Context } from "./context.ts";
-import { type Cut, type Members, type Moment, type Span, WEIGHTS } from "./report.ts";
+import type { AnalysisContext } from "./context.ts";
+import { type LinkOutage, type Members, type Span, type TimelineEvent, WEIGHTS } from "./report.ts";
 
-export interface Evidence {
-  readonly context: Context;
-  readonly moments: readonly Moment[];
-  readonly cuts: readonly Cut[];
+export interface AvailabilityEvidence {
+  readonly context: AnalysisContext;
+  readonly moments: readonly TimelineEvent[];
+  readonly cuts: readonly LinkOutage[];
 }
 
 /** A period in which the members, the faults and the recording nodes did not change. */
-export interface Interval {
+export interface StableInterval {
   readonly span: Span;
   readonly members: Members;
   readonly recordingNodes: readonly NodeId[];
   /** The faults of individual voters that were active throughout the interval. */
-  readonly faults: readonly Moment[];
-  readonly cuts: readonly Cut[];
+  readonly faults: readonly TimelineEvent[];
+  readonly cuts: readonly LinkOutage[];
 }
 
 const NO_MEMBERS: Members = { atMs: 0, voters: [], voterSets: [], learners: [], witness: 0 };
@@ -30,8 +30,8 @@ const NO_MEMBERS: Members = { atMs: 0, voters: [], voterSets: [], learners: [], 
 /** Divides a time span into intervals. A span of length 0 yields one interval. */
 export function splitIntoIntervals(
   span: Span,
-  { context, moments, cuts: allCuts }: Evidence,
-): Interval[] {
+  { context, moments, cuts: allCuts }: AvailabilityEvidence,
+): StableInterval[] {
   const [fromMs, untilMs] = span;
   const nodes = [...context.nodes.values()];
   const faults = moments.filter((one) => isNodeFault(one) && overlaps(spanOf(one), span));
@@ -45,7 +45,7 @@ export function splitIntoIntervals(
     ...context.members.map(({ atMs }) => atMs),
   ].filter((atMs) => fromMs < atMs && atMs < untilMs);
   const starts = [fromMs, ...new Set(changes)].sort((a, b) => a - b);
-  return starts.map((startMs, index): Interval => {
+  return starts.map((startMs, index): StableInterval => {
     const endMs = starts[index + 1] ?? untilMs;
     const covers = ([from, until]: Span): boolean => from <= startMs && endMs <= until;
     const members = context.members.findLast(({ atMs }) => atMs <= startMs) ?? NO_MEMBERS;
@@ -60,13 +60,13 @@ export function splitIntoIntervals(
 }
 
 /** Omits the faults that may have begun only after the start of the interval. */
-export function withProvenFaults(interval: Interval): Interval {
+export function withProvenFaults(interval: StableInterval): StableInterval {
   const { span, faults } = interval;
   return { ...interval, faults: faults.filter((one) => (one.provenFromMs ?? one.atMs) <= span[0]) };
 }
 
 /** Returns the voters that were neither recording nor proven to be down. */
-export function unobservedVoters(interval: Interval): NodeId[] {
+export function unobservedVoters(interval: StableInterval): NodeId[] {
   const { members, recordingNodes, faults } = withProvenFaults(interval);
   const down = faults.filter(isDown);
   return members.voters.filter((id) => !recordingNodes.includes(id) && !anyFaultAffects(down, id));
@@ -76,12 +76,12 @@ export function unobservedVoters(interval: Interval): NodeId[] {
  * True if the unobserved voters are too few for a quorum, so that no write can have committed
  * without being recorded.
  */
-export function isObserved(interval: Interval): boolean {
+export function isObserved(interval: StableInterval): boolean {
   return !isQuorum(unobservedVoters(interval), interval.members);
 }
 
 /** True if at least one healthy voter could exchange messages with a quorum of healthy voters. */
-export function hasConnectedQuorum({ members, faults, cuts }: Interval): boolean {
+export function hasConnectedQuorum({ members, faults, cuts }: StableInterval): boolean {
   const healthy = members.voters.filter((id) => !anyFaultAffects(faults, id));
   const isCut = (a: NodeId, b: NodeId): boolean =>
     cuts.some(({ from, to }) => (from === a && to === b) || (from === b && to === a));
@@ -89,17 +89,17 @@ export function hasConnectedQuorum({ members, faults, cuts }: Interval): boolean
     healthy.some((id) => isQuorum(healthy.filter((other) => !isCut(id, other)), members));
 }
 
-export function isQuorumDown({ members, faults }: Interval): boolean {
+export function isQuorumDown({ members, faults }: StableInterval): boolean {
   const down = faults.filter(isDown);
   return !isQuorum(members.voters.filter((id) => !anyFaultAffects(down, id)), members);
 }
 
 /** True if the timeline event prevents its node from counting towards a quorum. */
-export function isNodeFault({ condition, weight }: Moment): boolean {
+export function isNodeFault({ condition, weight }: TimelineEvent): boolean {
   return condition === "stopped" || (condition !== undefined && weight >= WEIGHTS.trouble);
 }
 
-export function spanOf({ atMs, untilMs = atMs }: Moment): Span {
+export function spanOf({ atMs, untilMs = atMs }: TimelineEvent): Span {
   return [atMs, untilMs];
 }
 
@@ -118,10 +118,10 @@ function isQuorum(ids: readonly NodeId[], { voterSets }: Members): boolean {
   );
 }
 
-function isDown({ condition }: Moment): boolean {
+function isDown({ condition }: TimelineEvent): boolean {
   return condition === "down" || condition === "stopped";
 }
 
-function anyFaultAffects(faults: readonly Moment[], id: NodeId): boolean {
+function anyFaultAffects(faults: readonly TimelineEvent[], id: NodeId): boolean {
   return faults.some(({ nodes }) => nodes[0] === id);
 }

@@ -7,8 +7,8 @@
 import { counted } from "../../../base/counted.ts";
 import { TIMELINE_EVENTS_MAX } from "../../../base/limits.ts";
 import type { NodeId } from "../../../base/types.ts";
-import type { Context } from "./context.ts";
-import { type Cut, type Moment, WEIGHTS } from "./report.ts";
+import type { AnalysisContext } from "./context.ts";
+import { type LinkOutage, type TimelineEvent, WEIGHTS } from "./report.ts";
 import { capitalize, durationText, nodesText } from "./wording.ts";
 
 /** A series of consecutive messages from one node to another that were all lost or delayed. */
@@ -37,7 +37,10 @@ interface BlockageGroup {
 }
 
 /** Adds the blockages to the timeline. Returns the links to draw as partitioned. */
-export function reportBlockages(blockages: readonly Blockage[], context: Context): Cut[] {
+export function reportBlockages(
+  blockages: readonly Blockage[],
+  context: AnalysisContext,
+): LinkOutage[] {
   const faults: BlockageGroup[] = [];
   const unexplained = blockages.filter((one) => !isExplainedByPauseOrStart(one, context));
   for (const blockage of unexplained.sort((a, b) => a.fromMs - b.fromMs)) {
@@ -53,7 +56,7 @@ export function reportBlockages(blockages: readonly Blockage[], context: Context
 
 function isExplainedByPauseOrStart(
   { from, to, fromMs, untilMs }: Blockage,
-  context: Context,
+  context: AnalysisContext,
 ): boolean {
   const { heartbeatMs, electionTimeoutMs } = context;
   return [context.node(from), context.node(to)].some(({ pauses, startTimesMs }) =>
@@ -65,7 +68,10 @@ function isExplainedByPauseOrStart(
   );
 }
 
-function reportFault({ blockages, fromMs, untilMs }: BlockageGroup, context: Context): Cut[] {
+function reportFault(
+  { blockages, fromMs, untilMs }: BlockageGroup,
+  context: AnalysisContext,
+): LinkOutage[] {
   const links = [...new Map(blockages.map((one) => [`${one.from} to ${one.to}`, one])).values()];
   const nodes = [...new Set(links.flatMap(({ from, to }) => [from, to]))];
   const lostCount = blockages.reduce((sum, one) => sum + one.lostCount, 0);
@@ -124,7 +130,7 @@ const LEADER_MS = 250;
 function describeBlockedLinks(
   links: readonly Blockage[],
   { long, leaderId }: { readonly long: string; readonly leaderId: NodeId | undefined },
-): Pick<Moment, "kind" | "text"> & Partial<Moment> & { readonly clause: string } {
+): Pick<TimelineEvent, "kind" | "text"> & Partial<TimelineEvent> & { readonly clause: string } {
   const sides = partitionSides(links);
   if (sides === null) {
     const nodes = new Set(links.flatMap(({ from, to }) => [from, to]));

@@ -19,7 +19,7 @@ import { Journal } from "./journal.ts";
 import { Liveness } from "./liveness.ts";
 import { Hosts } from "./hosts.ts";
 import { Outages } from "./outages.ts";
-import { type Analyzer, Context } from "./context.ts";
+import { AnalysisContext, type Analyzer } from "./context.ts";
 import type { IncidentReport, ReportNode, Span } from "./report.ts";
 import { Recoveries } from "./recoveries.ts";
 import { summarize } from "./summary.ts";
@@ -30,7 +30,7 @@ const NAME_CHARACTERS_MAX = 260;
 /** Throws a `BadDataError` if the file is corrupt. */
 export async function buildReport({ header, turns }: Incident): Promise<IncidentReport> {
   const { startsAtMs } = header;
-  const context = new Context();
+  const context = new AnalysisContext();
   const links = new Links(context);
   const outages = new Outages(context, links);
   const recoveries = new Recoveries(context, header);
@@ -100,7 +100,7 @@ const MARKED_INPUTS: ReadonlySet<string> = new Set([
   ...["storageStalled", "storageRoom", "transferLeadership", "connectionLost", "leaderSilent"],
 ]);
 
-function isNotableRecord(record: IncidentRecord, { isInitialState }: Context): boolean {
+function isNotableRecord(record: IncidentRecord, { isInitialState }: AnalysisContext): boolean {
   if (record.type === "input") return MARKED_INPUTS.has(record.input.type);
   if (record.type === "role" || record.type === "members") return !isInitialState;
   const { type } = record;
@@ -117,7 +117,7 @@ function mergeSpans(spans: readonly Span[]): Span[] {
   return union;
 }
 
-function buildReportNodes(context: Context, { names }: IncidentHeader): ReportNode[] {
+function buildReportNodes(context: AnalysisContext, { names }: IncidentHeader): ReportNode[] {
   const [states, logs] = [context.nodeStates.retainedItems(), context.logStates.retainedItems()];
   const own = <Thing>(all: readonly (readonly [NodeId, Thing])[], id: NodeId): Thing[] =>
     all.filter(([of]) => of === id).map(([, item]) => item);

@@ -18,7 +18,7 @@ import {
 } from "../../../base/limits.ts";
 import type { Index, NodeId, Term, TermRun } from "../../../base/types.ts";
 import { corruptIncidentError, type IncidentRecord } from "../incident_file.ts";
-import type { LogState, Members, Moment, NodeState, Span } from "./report.ts";
+import type { LogState, Members, NodeState, Span, TimelineEvent } from "./report.ts";
 import { Downsampler } from "./downsampler.ts";
 import { durationText } from "./wording.ts";
 
@@ -28,7 +28,7 @@ export interface Analyzer {
   finish?(): void;
 }
 
-type NodeMoment = Pick<Moment, "kind" | "weight" | "text"> & { readonly atMs?: number };
+type NodeMoment = Pick<TimelineEvent, "kind" | "weight" | "text"> & { readonly atMs?: number };
 
 /** Events with the same key are merged if they are closer than this. */
 const REPEAT_MS = 5_000;
@@ -100,13 +100,13 @@ interface RepeatedEvent {
    * The most serious event of the series, with the start time of the first. `lengthMs` is the
    * duration of the most serious event.
    */
-  first: Moment;
+  first: TimelineEvent;
   lengthMs: number;
   untilMs: number;
   count: number;
 }
 
-export class Context {
+export class AnalysisContext {
   nowMs = 0;
   /** True during the records that begin a section. They describe existing state, not changes. */
   isInitialState = false;
@@ -119,7 +119,7 @@ export class Context {
   readonly nodeStates = new Downsampler<readonly [NodeId, NodeState]>(TIMELINE_STATES_MAX / 4);
   readonly logStates = new Downsampler<readonly [NodeId, LogState]>(TIMELINE_STATES_MAX);
   droppedCount = 0;
-  #timelineEvents: Moment[] = [];
+  #timelineEvents: TimelineEvent[] = [];
   readonly #repeatedEvents = new Map<string, RepeatedEvent>();
 
   node(id: NodeId): NodeView {
@@ -137,7 +137,7 @@ export class Context {
   }
 
   /** Adds an event to the timeline. Events may be added in any order. */
-  addEvent(moment: Moment): void {
+  addEvent(moment: TimelineEvent): void {
     if (this.#timelineEvents.push(moment) >= 2 * TIMELINE_EVENTS_MAX) this.#dropLeastSevere();
   }
 
@@ -150,7 +150,7 @@ export class Context {
    * Adds an event, or merges it with a recent event that has the same `key`. The most serious
    * occurrence supplies the text.
    */
-  addOrMergeEvent(key: string, moment: Moment): void {
+  addOrMergeEvent(key: string, moment: TimelineEvent): void {
     const before = this.#repeatedEvents.get(key);
     const untilMs = moment.untilMs ?? moment.atMs;
     if (before !== undefined && moment.atMs - before.untilMs < REPEAT_MS) {
@@ -175,7 +175,7 @@ export class Context {
    * Returns the events in chronological order. Among simultaneous events the most serious comes
    * first, because it is treated as the cause.
    */
-  sortedEvents(): Moment[] {
+  sortedEvents(): TimelineEvent[] {
     for (const repeated of this.#repeatedEvents.values()) this.#reportRepeated(repeated);
     this.#repeatedEvents.clear();
     this.#dropLeastSevere();

@@ -9,7 +9,7 @@ import type { Message, RequestVoteResponse } from "../../../core/consensus/messa
 import { counted } from "../../../base/counted.ts";
 import type { NodeId, Term } from "../../../base/types.ts";
 import type { IncidentRecord } from "../incident_file.ts";
-import type { Analyzer, Context, NodeView } from "./context.ts";
+import type { AnalysisContext, Analyzer, NodeView } from "./context.ts";
 import { WEIGHTS } from "./report.ts";
 import { capitalize, durationText, nodesText } from "./wording.ts";
 
@@ -59,14 +59,14 @@ interface ElectionView {
 type RoleRecord = StateRecord & { readonly type: "role" };
 
 export class Elections implements Analyzer {
-  readonly #context: Context;
+  readonly #context: AnalysisContext;
   readonly #views = new Map<NodeId, ElectionView>();
   readonly #elections = new Map<Term, Election>();
   /** The highest term that has been reported, and the lowest term that had a leader. */
   #reportedTerm: Term = -1;
   #firstTermWithLeader: Term = Infinity;
 
-  constructor(context: Context) {
+  constructor(context: AnalysisContext) {
     this.#context = context;
   }
 

@@ -4,14 +4,14 @@
  *
  * @module
  */
-import type { Output } from "../../../core/black_box/box_record.ts";
+import type { CoreOutputRecord } from "../../../core/black_box/box_record.ts";
 import type { Timer } from "../../../core/consensus/input.ts";
 import { TIMELINE_RUNS_MAX } from "../../../base/limits.ts";
 import type { Index, NodeId } from "../../../base/types.ts";
 import type { IncidentHeader, IncidentRecord } from "../incident_file.ts";
 import { nodeRoleLabel } from "./liveness.ts";
-import type { Analyzer, Context, NodeView } from "./context.ts";
-import { type Condition, WEIGHTS } from "./report.ts";
+import type { AnalysisContext, Analyzer, NodeView } from "./context.ts";
+import { type UnavailabilityReason, WEIGHTS } from "./report.ts";
 import { durationText } from "./wording.ts";
 
 /**
@@ -27,7 +27,7 @@ const LONG_MS = 250;
 const OFF_MS = 2_000;
 
 /** The start of a condition, and the node's label at that time. */
-interface Onset {
+interface ConditionOnset {
   readonly atMs: number;
   readonly nodeLabel: string;
 }
@@ -49,10 +49,10 @@ class Host {
   /**
    * The start of the pending fsync. `isDiskStalled` is true if the node has declared its disk stalled.
    */
-  pendingSync: Onset | null = null;
+  pendingSync: ConditionOnset | null = null;
   isDiskStalled = false;
   /** The start of the current disk-full period. `diskFullEndedMs` is the end of the previous one. */
-  diskFullOnset: Onset | null = null;
+  diskFullOnset: ConditionOnset | null = null;
   diskFullEndedMs = -Infinity;
   /**
    * The consensus core sees a missing data directory as a full disk. Only a `directory_gone` event
@@ -62,13 +62,13 @@ class Host {
 }
 
 export class Hosts implements Analyzer {
-  readonly #context: Context;
+  readonly #context: AnalysisContext;
   readonly #header: IncidentHeader;
   readonly #hosts = new Map<NodeId, Host>();
   /** The last known offset of each node's wall clock from the incident's clock. */
   readonly #wallClockOffsetsMs = new Map<NodeId, number>();
 
-  constructor(context: Context, header: IncidentHeader) {
+  constructor(context: AnalysisContext, header: IncidentHeader) {
     this.#context = context;
     this.#header = header;
   }
@@ -121,7 +121,11 @@ export class Hosts implements Analyzer {
     return Math.max(LONG_MS, 2 * this.#context.heartbeatMs);
   }
 
-  #onEffects(node: NodeView, host: Host, effects: Output & { readonly type: "effects" }): void {
+  #onEffects(
+    node: NodeView,
+    host: Host,
+    effects: CoreOutputRecord & { readonly type: "effects" },
+  ): void {
     const { nowMs } = this.#context;
     const { heartbeatMs, electionTimeoutMs } = host.timing;
     // A witness waits one election timeout longer than a server (driver/timers.ts).
@@ -220,7 +224,7 @@ export class Hosts implements Analyzer {
     host.diskFullEndedMs = nowMs;
     const later = `${durationText(nowMs - diskFullOnset.atMs)} later`;
     const isWitness = this.#context.members.at(-1)?.witness === node.id;
-    const [condition, what]: [Condition, string] = host.isDirectoryGone
+    const [condition, what]: [UnavailabilityReason, string] = host.isDirectoryGone
       ? ["directory_gone", `The data directory of n${diskFullOnset.nodeLabel.slice(1)} was missing`]
       : isWitness
       ? ["no_space", `The witness, node ${node.id}, had no space for entries`]

@@ -9,16 +9,16 @@ import { counted } from "../../../base/counted.ts";
 import { TIMELINE_EVENTS_MAX } from "../../../base/limits.ts";
 import type { Index, Member, NodeId } from "../../../base/types.ts";
 import type { IncidentRecord } from "../incident_file.ts";
-import type { Analyzer, Context, NodeView } from "./context.ts";
+import type { AnalysisContext, Analyzer, NodeView } from "./context.ts";
 import { type Members, type MomentKind, WEIGHTS } from "./report.ts";
 import { nodesText } from "./wording.ts";
 
 const { detail, notable, trouble, fault } = WEIGHTS;
 
 /** The severity of an event, and the text that follows "Node N" in the timeline. */
-type Notice = readonly [weight: number, text: string];
+type TimelineNotice = readonly [weight: number, text: string];
 
-const EVENTS: ReadonlyMap<string, Notice> = new Map([
+const EVENTS: ReadonlyMap<string, TimelineNotice> = new Map([
   ["directory_gone", [fault, "reported that its data directory is missing"]],
   ["directory_back", [notable, "reported that its data directory is available again"]],
   ["snapshot_failed", [trouble, "could not take a snapshot"]],
@@ -37,7 +37,7 @@ const EVENTS: ReadonlyMap<string, Notice> = new Map([
   ["backup_late", [trouble, "warned that a backup is late"]],
 ]);
 
-const OUTCOMES: ReadonlyMap<string, Notice> = new Map([
+const OUTCOMES: ReadonlyMap<string, TimelineNotice> = new Map([
   ["proposal no_room", [trouble, "rejected writes because too few nodes had free space"]],
   ["proposal overloaded", [trouble, "rejected writes because too many were waiting to commit"]],
   ["transfer timed_out", [trouble, "aborted a leadership transfer that timed out"]],
@@ -48,12 +48,12 @@ const OUTCOMES: ReadonlyMap<string, Notice> = new Map([
 const FORMING_MS = 60_000;
 
 export class Journal implements Analyzer {
-  readonly #context: Context;
+  readonly #context: AnalysisContext;
   #configurationIndex: Index = -1;
   /** The last configuration that was not joint. */
   #lastStableMembers: Members | null = null;
 
-  constructor(context: Context) {
+  constructor(context: AnalysisContext) {
     this.#context = context;
   }
 
@@ -91,7 +91,7 @@ export class Journal implements Analyzer {
   #reportNotice(
     kind: MomentKind,
     { id }: NodeView,
-    [weight, what]: Notice,
+    [weight, what]: TimelineNotice,
     key: string = kind,
   ): void {
     const rejectsWrites = key === "proposal no_room" || key === "proposal overloaded";

@@ -12,8 +12,8 @@ import { TIMELINE_INFLIGHT_MAX, TIMELINE_MESSAGES_MAX } from "../../../base/limi
 import type { NodeId } from "../../../base/types.ts";
 import type { IncidentRecord } from "../incident_file.ts";
 import { type Blockage, reportBlockages } from "./blockages.ts";
-import type { Analyzer, Context, NodeView } from "./context.ts";
-import type { Cut, MessageKind, ReportMessage } from "./report.ts";
+import type { AnalysisContext, Analyzer, NodeView } from "./context.ts";
+import type { LinkOutage, MessageKind, ReportMessage } from "./report.ts";
 import { Downsampler } from "./downsampler.ts";
 
 const ARRIVAL_MS_MAX = 120_000;
@@ -41,8 +41,8 @@ interface SentMessage {
 export class Links implements Analyzer {
   readonly messages = new Downsampler<ReportMessage>(TIMELINE_MESSAGES_MAX);
   /** The periods in which a link was blocked. Set by `finish`. */
-  cuts: Cut[] = [];
-  readonly #context: Context;
+  cuts: LinkOutage[] = [];
+  readonly #context: AnalysisContext;
   readonly #links = new Map<NodeId, Map<NodeId, Link>>();
   /**
    * Indexed by sequence number minus `#firstSequenceNumber`. Sequence numbers have no gaps. `#nextToClassify` is the
@@ -53,7 +53,7 @@ export class Links implements Analyzer {
   #firstSequenceNumber = 1;
   #blockages: Blockage[] = [];
 
-  constructor(context: Context) {
+  constructor(context: AnalysisContext) {
     this.#context = context;
   }
 

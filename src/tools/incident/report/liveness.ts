@@ -13,18 +13,18 @@
 import type { BeginRecord, BoxEvent } from "../../../core/black_box/box_record.ts";
 import type { NodeId } from "../../../base/types.ts";
 import type { IncidentRecord } from "../incident_file.ts";
-import type { Analyzer, Context, NodeView } from "./context.ts";
-import { type Moment, WEIGHTS } from "./report.ts";
+import type { AnalysisContext, Analyzer, NodeView } from "./context.ts";
+import { type TimelineEvent, WEIGHTS } from "./report.ts";
 import { durationText, nodesText } from "./wording.ts";
 
 /** The evidence about a node that is not recording, collected since its last known activity. */
-interface Absence {
+interface AbsenceEvidence {
   /** The time of the node's last known activity. */
   readonly lastAliveMs: number | null;
   /** True if the recording that provided `lastAliveMs` would also have shown any later activity. */
   readonly isLastAliveReliable: boolean;
   /** The node's shutdown, if it recorded one. */
-  readonly stopEvent: Moment | null;
+  readonly stopEvent: TimelineEvent | null;
   /** When a connection to the node was first closed (`firstClose`) and first refused (`firstRefusal`). */
   firstClose: Observation | null;
   firstRefusal: Observation | null;
@@ -56,11 +56,11 @@ const IN_FLIGHT_MS = 1_000;
 const STARTUP_MS = 5_000;
 
 export class Liveness implements Analyzer {
-  readonly #context: Context;
-  readonly #absences = new Map<NodeId, Absence>();
-  readonly #stopEvents = new Map<NodeId, Moment>();
+  readonly #context: AnalysisContext;
+  readonly #absences = new Map<NodeId, AbsenceEvidence>();
+  readonly #stopEvents = new Map<NodeId, TimelineEvent>();
 
-  constructor(context: Context) {
+  constructor(context: AnalysisContext) {
     this.#context = context;
   }
 
@@ -105,7 +105,7 @@ export class Liveness implements Analyzer {
   }
 
   /** Returns or creates the absence of a node. Returns null if the node is recording. */
-  #currentAbsence(id: NodeId): Absence | null {
+  #currentAbsence(id: NodeId): AbsenceEvidence | null {
     if (this.#context.node(id).isRecording) return null;
     if (!this.#absences.has(id)) this.#absences.set(id, createAbsence(null, null));
     const absent = this.#absences.get(id)!;
@@ -114,7 +114,7 @@ export class Liveness implements Analyzer {
   }
 
   /** Like `#currentAbsence`, but first ends the current absence if the node has completed a handshake. */
-  #absenceAfterHandshake(id: NodeId): Absence | null {
+  #absenceAfterHandshake(id: NodeId): AbsenceEvidence | null {
     const reachedMs = this.#absences.get(id)?.handshakeAtMs ?? null;
     if (reachedMs !== null) {
       this.#reportAbsence(this.#context.node(id), "sign");
@@ -193,7 +193,7 @@ export class Liveness implements Analyzer {
     return true;
   }
 
-  #describeAbsence(node: NodeView, absent: Absence, how: AbsenceEnd): Moment | null {
+  #describeAbsence(node: NodeView, absent: AbsenceEvidence, how: AbsenceEnd): TimelineEvent | null {
     const { electionTimeoutMs, bootstrapMs, nowMs } = this.#context;
     const {
       lastAliveMs,
@@ -275,7 +275,7 @@ export class Liveness implements Analyzer {
 }
 
 /** `source` is the node whose recording shows the activity at `lastAliveMs`. */
-function createAbsence(lastAliveMs: number | null, source: NodeView | null): Absence {
+function createAbsence(lastAliveMs: number | null, source: NodeView | null): AbsenceEvidence {
   return {
     lastAliveMs,
     isLastAliveReliable: lastAliveMs !== null && source !== null && !source.mayBeIdle(lastAliveMs),
@@ -290,7 +290,7 @@ function createAbsence(lastAliveMs: number | null, source: NodeView | null): Abs
   };
 }
 
-function isJustStopped({ stopEvent }: Absence, nowMs: number): boolean {
+function isJustStopped({ stopEvent }: AbsenceEvidence, nowMs: number): boolean {
   return stopEvent !== null && nowMs < stopEvent.atMs + IN_FLIGHT_MS;
 }
 
@@ -298,7 +298,7 @@ export function nodeRoleLabel({ id, role }: NodeView): string {
   return role === "leader" ? `Node ${id}, the leader,` : `Node ${id}`;
 }
 
-function describeStop(node: NodeView, { code, systemCode }: BoxEvent, atMs: number): Moment {
+function describeStop(node: NodeView, { code, systemCode }: BoxEvent, atMs: number): TimelineEvent {
   const about = { atMs, nodes: [node.id] };
   if (code === undefined) {
     const text = `Node ${node.id} shut down cleanly, on request.`;

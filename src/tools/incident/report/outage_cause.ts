@@ -6,19 +6,19 @@
  */
 import type { NodeId } from "../../../base/types.ts";
 import {
-  type Evidence,
+  type AvailabilityEvidence,
   hasConnectedQuorum,
-  type Interval,
   isNodeFault,
   overlaps,
   spanOf,
   splitIntoIntervals,
+  type StableInterval,
   totalDurationMs,
 } from "./availability.ts";
-import type { Condition, Moment, OutageCause, Span } from "./report.ts";
+import type { OutageCause, Span, TimelineEvent, UnavailabilityReason } from "./report.ts";
 import { joinWithAnd, nodesText } from "./wording.ts";
 
-export interface Cause {
+export interface OutageExplanation {
   readonly code: OutageCause;
   readonly nodes: readonly NodeId[];
   /** A clause for the outage headline, such as "node 1 was unreachable". Empty if unknown. */
@@ -26,7 +26,7 @@ export interface Cause {
 }
 
 /** The singular and plural phrase for each condition. */
-const PREDICATES: Readonly<Record<Condition, readonly [string, string]>> = {
+const PREDICATES: Readonly<Record<UnavailabilityReason, readonly [string, string]>> = {
   "down": ["was unreachable", "were unreachable"],
   "stopped": ["was shut down", "were shut down"],
   "unreachable": ["was unreachable", "were unreachable"],
@@ -41,8 +41,11 @@ const PREDICATES: Readonly<Record<Condition, readonly [string, string]>> = {
 /** `leaderId` is the leader before the outage, or null if unknown. */
 export function findOutageCause(
   span: Span,
-  { leaderId, evidence }: { readonly leaderId: NodeId | null; readonly evidence: Evidence },
-): Cause {
+  { leaderId, evidence }: {
+    readonly leaderId: NodeId | null;
+    readonly evidence: AvailabilityEvidence;
+  },
+): OutageExplanation {
   const { context: { electionTimeoutMs }, moments } = evidence;
   const withoutQuorum = splitIntoIntervals(span, evidence).filter((one) =>
     !hasConnectedQuorum(one)
@@ -72,7 +75,10 @@ export function findOutageCause(
   };
 }
 
-function lostQuorumCause(interval: Interval, moments: readonly Moment[]): Cause {
+function lostQuorumCause(
+  interval: StableInterval,
+  moments: readonly TimelineEvent[],
+): OutageExplanation {
   const { span, members: { witness }, faults, cuts } = interval;
   // Conditions with the same phrase share one clause.
   const conditions = new Map(

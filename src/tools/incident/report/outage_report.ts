@@ -10,18 +10,18 @@
  */
 import type { NodeId } from "../../../base/types.ts";
 import {
-  type Evidence,
-  type Interval,
+  type AvailabilityEvidence,
   isObserved,
   isQuorumDown,
   overlaps,
   spanOf,
   splitIntoIntervals,
+  type StableInterval,
   totalDurationMs,
   unobservedVoters,
   withProvenFaults,
 } from "./availability.ts";
-import { type Cause, findOutageCause } from "./outage_cause.ts";
+import { findOutageCause, type OutageExplanation } from "./outage_cause.ts";
 import { type Outage, type Span, WEIGHTS } from "./report.ts";
 import { capitalize, durationText, nodesText, outageDurationText } from "./wording.ts";
 
@@ -46,17 +46,20 @@ interface PeriodPart {
   readonly period: UnprovenPeriod;
   readonly span: Span;
   /** The recording gap just before this part, if any. */
-  readonly precedingGap: readonly Interval[];
-  readonly intervals: readonly Interval[];
+  readonly precedingGap: readonly StableInterval[];
+  readonly intervals: readonly StableInterval[];
 }
 
-export function findOutages(period: UnprovenPeriod, evidence: Evidence): Outage[] {
+export function findOutages(period: UnprovenPeriod, evidence: AvailabilityEvidence): Outage[] {
   return splitUnprovenPeriod(period, evidence).filter((part) => isOutage(part, evidence))
     .map((part) => describeOutage(part, evidence));
 }
 
-function splitUnprovenPeriod(period: UnprovenPeriod, evidence: Evidence): PeriodPart[] {
-  const groups: { gap: Interval[]; intervals: Interval[] }[] = [{ gap: [], intervals: [] }];
+function splitUnprovenPeriod(period: UnprovenPeriod, evidence: AvailabilityEvidence): PeriodPart[] {
+  const groups: { gap: StableInterval[]; intervals: StableInterval[] }[] = [{
+    gap: [],
+    intervals: [],
+  }];
   for (const interval of splitIntoIntervals(period.span, evidence)) {
     const last = groups.at(-1)!;
     if (interval.recordingNodes.length > 0 || isObserved(interval)) last.intervals.push(interval);
@@ -75,7 +78,7 @@ function splitUnprovenPeriod(period: UnprovenPeriod, evidence: Evidence): Period
 
 function isOutage(
   { period, span, precedingGap, intervals }: PeriodPart,
-  evidence: Evidence,
+  evidence: AvailabilityEvidence,
 ): boolean {
   const { context, moments } = evidence;
   const isWholePeriod = precedingGap.length === 0 && span[1] === period.span[1];
@@ -96,7 +99,7 @@ function isOutage(
  */
 function outageStartMs(
   { period, span, precedingGap }: PeriodPart,
-  { context, moments }: Evidence,
+  { context, moments }: AvailabilityEvidence,
 ): number {
   if (!period.isStartProven || precedingGap.length > 0) return span[0];
   const latestMs = Math.min(span[1], span[0] + context.electionTimeoutMs / 2);
@@ -105,7 +108,7 @@ function outageStartMs(
   )?.atMs ?? span[0];
 }
 
-function describeOutage(part: PeriodPart, evidence: Evidence): Outage {
+function describeOutage(part: PeriodPart, evidence: AvailabilityEvidence): Outage {
   const { period, precedingGap } = part;
   const { electionTimeoutMs, nodes } = evidence.context;
   const span: Span = [outageStartMs(part, evidence), part.span[1]];
@@ -190,7 +193,7 @@ function describeOutage(part: PeriodPart, evidence: Evidence): Outage {
 /**
  * Returns the longest span of observed intervals. Writes may have succeeded during unobserved ones.
  */
-function longestObservedSpan(intervals: readonly Interval[]): Span {
+function longestObservedSpan(intervals: readonly StableInterval[]): Span {
   let longest: Span = [0, 0];
   let startMs: number | null = null;
   for (const interval of intervals) {
@@ -220,7 +223,7 @@ function impactText(
     : `Writes were unavailable for ${duration} and had not resumed when the recording ended`;
 }
 
-function causeClause({ code, text }: Cause, certainty: Outage["certainty"]): string {
+function causeClause({ code, text }: OutageExplanation, certainty: Outage["certainty"]): string {
   if (code === "unknown") return ". The recording does not show the cause.";
   const isProven = code === "quorum_lost" && certainty !== "unconfirmed";
   return `: ${text}${isProven ? ", so there was no quorum" : ""}.`;

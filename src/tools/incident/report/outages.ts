@@ -13,8 +13,8 @@ import { TIMELINE_EVENTS_MAX } from "../../../base/limits.ts";
 import type { Index, NodeId, Term } from "../../../base/types.ts";
 import type { IncidentRecord } from "../incident_file.ts";
 import { findOutages, type UnprovenPeriod } from "./outage_report.ts";
-import type { Analyzer, Context, NodeView } from "./context.ts";
-import { type Cut, type Outage, WEIGHTS } from "./report.ts";
+import type { AnalysisContext, Analyzer, NodeView } from "./context.ts";
+import { type LinkOutage, type Outage, WEIGHTS } from "./report.ts";
 
 /** A time at which a write could commit. The start of the recording is stored with a null term. */
 interface QuorumProof {
@@ -28,8 +28,8 @@ export class Outages implements Analyzer {
   detectedOutages: readonly Outage[] = [];
   /** True if the recording proves at least once that a write could commit. */
   wasWritable = false;
-  readonly #context: Context;
-  readonly #network: { readonly cuts: readonly Cut[] };
+  readonly #context: AnalysisContext;
+  readonly #network: { readonly cuts: readonly LinkOutage[] };
   readonly #unprovenPeriods: UnprovenPeriod[] = [];
   /** The time at which each node last acknowledged the leader of the latest term. */
   readonly #lastAckMsByNode = new Map<NodeId, number>();
@@ -38,7 +38,7 @@ export class Outages implements Analyzer {
   #hasRecordingGap = false;
   #commitIndex: Index = 0;
 
-  constructor(context: Context, network: { readonly cuts: readonly Cut[] }) {
+  constructor(context: AnalysisContext, network: { readonly cuts: readonly LinkOutage[] }) {
     this.#context = context;
     this.#network = network;
   }

@@ -10,18 +10,18 @@ import {
   recoveryText,
 } from "../../../base/recovery_record.ts";
 import type { IncidentHeader, IncidentRecord } from "../incident_file.ts";
-import type { Analyzer, Context } from "./context.ts";
+import type { AnalysisContext, Analyzer } from "./context.ts";
 import { type ReportRecovery, WEIGHTS } from "./report.ts";
 import { dayAndTime } from "./wording.ts";
 
 export class Recoveries implements Analyzer {
   /** Oldest first. Set by `finish`. */
   detectedRecoveries: readonly ReportRecovery[] = [];
-  readonly #context: Context;
+  readonly #context: AnalysisContext;
   readonly #header: IncidentHeader;
   #records: readonly RecoveryRecord[] = [];
 
-  constructor(context: Context, header: IncidentHeader) {
+  constructor(context: AnalysisContext, header: IncidentHeader) {
     this.#context = context;
     this.#header = header;
   }

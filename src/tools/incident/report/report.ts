@@ -66,7 +66,7 @@ export type ReportMessage = readonly [
 ];
 
 /** A period in which no message from one node reached another node. */
-export interface Cut {
+export interface LinkOutage {
   readonly from: NodeId;
   readonly to: NodeId;
   readonly span: Span;
@@ -108,7 +108,7 @@ export type MomentKind =
 export const WEIGHTS = { detail: 0, notable: 1, trouble: 2, fault: 3 } as const;
 
 /** The reason why a node cannot count towards a quorum. */
-export type Condition =
+export type UnavailabilityReason =
   | "down"
   | "stopped"
   | "unreachable"
@@ -120,7 +120,7 @@ export type Condition =
   | "directory_gone";
 
 /** An event on the timeline of an incident, such as an election or a fault. */
-export interface Moment {
+export interface TimelineEvent {
   readonly kind: MomentKind;
   readonly atMs: number;
   readonly untilMs?: number;
@@ -129,7 +129,7 @@ export interface Moment {
   readonly weight: number;
   readonly text: string;
   /** Set only for a fault of a single node. */
-  readonly condition?: Condition;
+  readonly condition?: UnavailabilityReason;
   /**
    * When the recording first proves the condition. Set only if the exact start is unknown. `atMs`
    * is then the earliest possible start.
@@ -209,10 +209,10 @@ export interface IncidentReport {
   readonly episodes: readonly Episode[];
   /** What is missing from the recording. */
   readonly limits: readonly string[];
-  readonly moments: readonly Moment[];
+  readonly moments: readonly TimelineEvent[];
   readonly nodes: readonly ReportNode[];
   readonly members: readonly Members[];
-  readonly cuts: readonly Cut[];
+  readonly cuts: readonly LinkOutage[];
   readonly messages: readonly ReportMessage[];
   /** The number of messages before downsampling. */
   readonly messagesCount: number;

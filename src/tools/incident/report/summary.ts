@@ -7,14 +7,14 @@
 import { counted } from "../../../base/counted.ts";
 import { TIMELINE_EPISODES_MAX } from "../../../base/limits.ts";
 import { totalDurationMs } from "./availability.ts";
-import type { Context } from "./context.ts";
+import type { AnalysisContext } from "./context.ts";
 import {
   type Episode,
   type IncidentReport,
-  type Moment,
   type Outage,
   type ReportRecovery,
   type Span,
+  type TimelineEvent,
   WEIGHTS,
 } from "./report.ts";
 import { durationText, nodesText, outageDurationText } from "./wording.ts";
@@ -34,9 +34,9 @@ const MISSING_MS = 5_000;
 /** A recovery leads the report unless it happened more than this long before the recording. */
 const RECENT_MS = 7 * 86_400_000;
 
-interface Facts {
+interface SummaryFacts {
   readonly recoveries: readonly ReportRecovery[];
-  readonly context: Context;
+  readonly context: AnalysisContext;
   readonly recorded: readonly Span[];
   readonly outages: readonly Outage[];
   readonly wasWritable: boolean;
@@ -51,8 +51,8 @@ interface RankedEpisode {
 
 /** Summarizes the timeline events, which must be in chronological order. */
 export function summarize(
-  moments: readonly Moment[],
-  facts: Facts,
+  moments: readonly TimelineEvent[],
+  facts: SummaryFacts,
 ): Pick<IncidentReport, "headline" | "verdict" | "episodes" | "limits"> {
   const { context, recorded } = facts;
   // Among equal episodes the latest comes first, because it probably prompted the user to save the
@@ -99,7 +99,7 @@ function compareOutages(a: Outage | undefined, b: Outage | undefined): number {
   return Number(isUrgent(b)) - Number(isUrgent(a)) || (b?.durationMs ?? -1) - (a?.durationMs ?? -1);
 }
 
-function impactSentences(moments: readonly Moment[], facts: Facts): string[] {
+function impactSentences(moments: readonly TimelineEvent[], facts: SummaryFacts): string[] {
   const { context, recorded, outages, wasWritable } = facts;
   const rejection = moments.find(({ rejectsWrites }) => rejectsWrites)?.text ?? "";
   if (outages.length > 0) return [...outageSentences(outages), rejection];
@@ -133,19 +133,22 @@ function outageSentences(outages: readonly Outage[]): string[] {
   return sentences;
 }
 
-function isOutage({ kind }: Moment): boolean {
+function isOutage({ kind }: TimelineEvent): boolean {
   return kind === "no_commit" || kind === "undated_outage";
 }
 
-function groupNearbyEvents(moments: readonly Moment[], context: Context): Moment[][] {
+function groupNearbyEvents(
+  moments: readonly TimelineEvent[],
+  context: AnalysisContext,
+): TimelineEvent[][] {
   const reachMs = REACH_TIMEOUTS * context.electionTimeoutMs;
-  const groups: Moment[][] = [];
+  const groups: TimelineEvent[][] = [];
   for (const moment of moments) {
     if (moment.weight === WEIGHTS.detail) continue;
     const isNear = (atMs: number): boolean => Math.abs(moment.atMs - atMs) <= reachMs;
     // Group clock offsets separately, because they do not cause other events. Ignore the end time
     // of a fault that lasts until the end of the recording, because its real end is unknown.
-    const reaches = (earlier: Moment): boolean => {
+    const reaches = (earlier: TimelineEvent): boolean => {
       const { kind, atMs, untilMs = atMs } = earlier;
       return (kind === "clock_off") === (moment.kind === "clock_off") &&
         (isNear(atMs) || (isNear(untilMs) && untilMs < context.nowMs - context.electionTimeoutMs) ||
@@ -154,7 +157,7 @@ function groupNearbyEvents(moments: readonly Moment[], context: Context): Moment
     };
     // Do not join a group that has only harmless events from well before this event.
     const whileMs = context.electionTimeoutMs / (moment.weight === WEIGHTS.fault ? 2 : 1);
-    const isBefore = ({ weight, atMs }: Moment): boolean =>
+    const isBefore = ({ weight, atMs }: TimelineEvent): boolean =>
       weight < WEIGHTS.trouble && atMs < moment.atMs - whileMs;
     const group = groups.findLast((group) => group.some(reaches) && !group.every(isBefore));
     if (group === undefined) groups.push([moment]);
@@ -163,7 +166,7 @@ function groupNearbyEvents(moments: readonly Moment[], context: Context): Moment
   return groups;
 }
 
-function buildEpisode(group: readonly Moment[], facts: Facts): RankedEpisode {
+function buildEpisode(group: readonly TimelineEvent[], facts: SummaryFacts): RankedEpisode {
   const starts = new Set(group.filter(isOutage).map(({ atMs }) => atMs));
   const outages = facts.outages.filter(({ span }) => starts.has(span[0]));
   const [outage] = outages.toReversed().sort(compareOutages);
@@ -193,7 +196,7 @@ function buildEpisode(group: readonly Moment[], facts: Facts): RankedEpisode {
   return { episode: { span, weight, sentences, gist }, outage, mostSevereText };
 }
 
-function describeLastLeader({ nodes }: Context): string {
+function describeLastLeader({ nodes }: AnalysisContext): string {
   const all = [...nodes.values()];
   const term = Math.max(...all.map((node) => node.term));
   const leader = all.find((node) => node.role === "leader" && node.term === term);
@@ -202,7 +205,7 @@ function describeLastLeader({ nodes }: Context): string {
     : `Node ${leader.id} was the leader, in term ${term}, when the recording ended.`;
 }
 
-function recordingCaveats(context: Context, recorded: readonly Span[]): string[] {
+function recordingCaveats(context: AnalysisContext, recorded: readonly Span[]): string[] {
   const nodes = [...context.nodes.values()].sort((a, b) => a.id - b.id);
   const absent = nodes.filter(({ recordedSpans }) => recordedSpans.length === 0).map(({ id }) =>
     id

@@ -110,7 +110,7 @@ class KeyCheck<State, Input, Output> {
   }
 
   #search(operations: readonly Operation<Input, Output>[]): SearchResult<State> {
-    const result = new Search({ ...this.#options, operations }).run();
+    const result = new LinearizationSearch({ ...this.#options, operations }).run();
     this.steps += result.steps;
     return result;
   }
@@ -331,7 +331,7 @@ const operationOfEvent = (event: number): number => (event - 1) >> 1;
 const isReturn = (event: number): boolean => event === NONE || event % 2 === 0;
 
 /** Caches the visited combinations of operation set and state, so that the search skips them. */
-class TriedSets {
+class VisitedStateCache {
   readonly #operationHashes: Uint32Array;
   readonly #currentSetBits: Uint32Array;
   /** A bit mask of the operations with a known outcome. */
@@ -409,7 +409,7 @@ function sortedEvents<Input, Output>(operations: readonly Operation<Input, Outpu
   return events.map(({ event }) => event);
 }
 
-interface Frame<State> {
+interface SearchFrame<State> {
   readonly operation: number;
   /** The model's state before the operation. */
   readonly state: State;
@@ -420,17 +420,17 @@ interface Frame<State> {
   readonly isForced: boolean;
 }
 
-class Search<State, Input, Output> {
+class LinearizationSearch<State, Input, Output> {
   readonly #model: SequentialModel<State, Input, Output>;
   readonly #operations: readonly Operation<Input, Output>[];
   readonly #stepsMax: number;
   readonly #hasKnownOutcome: readonly boolean[];
   readonly #remainingEvents: EventList;
-  readonly #triedSets: TriedSets;
+  readonly #triedSets: VisitedStateCache;
   /** The operations with an unknown outcome, in call order. */
   readonly #unknownOutcomeOperations: readonly number[];
   readonly #isLinearized: boolean[];
-  readonly #stack: Frame<State>[] = [];
+  readonly #stack: SearchFrame<State>[] = [];
   #state: State;
   /** The number of operations with a known outcome that are not in the order yet. */
   #remainingKnownCount: number;
@@ -458,7 +458,7 @@ class Search<State, Input, Output> {
     this.#stepsMax = stepsMax;
     this.#hasKnownOutcome = operations.map((operation) => operation.output !== null);
     this.#remainingEvents = new EventList(sortedEvents(operations), operations.length);
-    this.#triedSets = new TriedSets(this.#hasKnownOutcome);
+    this.#triedSets = new VisitedStateCache(this.#hasKnownOutcome);
     const callOrder = (index: number) => this.#operationAt(index).callOrder;
     this.#unknownOutcomeOperations = operations
       .flatMap((operation, index) => operation.output === null ? [index] : [])
@@ -554,7 +554,7 @@ class Search<State, Input, Output> {
     // the search quadratic.
     this.#longestOrder.length = this.#commonPrefixLength;
     for (let at = this.#commonPrefixLength; at < this.#stack.length; at++) {
-      this.#longestOrder.push((this.#stack[at] as Frame<State>).operation);
+      this.#longestOrder.push((this.#stack[at] as SearchFrame<State>).operation);
     }
     this.#commonPrefixLength = this.#stack.length;
     this.#longestState = next;
@@ -573,7 +573,7 @@ class Search<State, Input, Output> {
     }
   }
 
-  #undo(frame: Frame<State>): void {
+  #undo(frame: SearchFrame<State>): void {
     const { operation } = frame;
     this.#commonPrefixLength = Math.min(this.#commonPrefixLength, this.#stack.length);
     assert(this.#isLinearized[operation] === true, () => `operation ${operation} was not taken`);

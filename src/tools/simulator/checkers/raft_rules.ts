@@ -62,7 +62,7 @@ const PERSISTENCE = "Persistence";
  * depend. They must be "Updated on stable storage before responding to RPCs" (Raft paper, Figure
  * 2).
  */
-export class Persistence {
+export class PersistenceChecker {
   readonly #nodeId: NodeId;
   #term: Term = 0;
   /** The vote sent in `#term`, or 0. */

@@ -57,7 +57,7 @@ const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
 interface KeyValueWorker extends Worker {
-  readonly lastSeen: Map<string, LastSeen>;
+  readonly lastSeen: Map<string, LastSeenRevision>;
 }
 
 interface Call {
@@ -280,7 +280,7 @@ const LARGE_BYTES_MAX = 60_000;
 const LARGE_CHANCE = 0.02;
 
 /** A key as shown in a client's last response. */
-export type LastSeen = Omit<SeenRevision, "key">;
+export type LastSeenRevision = Omit<SeenRevision, "key">;
 
 /**
  * The history stores a large value as a short name, such as `B7:40000`. The bytes are derived from
@@ -289,7 +289,7 @@ export type LastSeen = Omit<SeenRevision, "key">;
 function drawInput(
   prng: Prng,
   features: ReadonlySet<WorkloadFeature>,
-  lastSeen: LastSeen | undefined,
+  lastSeen: LastSeenRevision | undefined,
 ): KeyValueInput {
   const roll = prng.range(1, 100);
   const value = drawValue(prng, features);
@@ -312,7 +312,7 @@ function drawValue(prng: Prng, features: ReadonlySet<WorkloadFeature>): string {
   return isLarge && features.has("big_values") ? `B${number}:${bytes}` : String(number);
 }
 
-function drawCondition(prng: Prng, lastSeen: LastSeen | undefined): KeyValueCondition {
+function drawCondition(prng: Prng, lastSeen: LastSeenRevision | undefined): KeyValueCondition {
   const kind = prng.pick(["absent", "present", "revision", "value"] as const);
   if (kind === "absent" || kind === "present") return { kind };
   if (kind === "value") return { kind, value: lastSeen?.value ?? "1" };
@@ -373,7 +373,10 @@ function toModelOutput(result: KvResult): KeyValueOutput {
 }
 
 /** Returns the key's value and revision after the operation, if the response shows them. */
-function observedKeyState(input: KeyValueInput, output: KeyValueOutput): LastSeen | undefined {
+function observedKeyState(
+  input: KeyValueInput,
+  output: KeyValueOutput,
+): LastSeenRevision | undefined {
   if (output.kind === "absent") return { revision: 0, value: null };
   if (output.kind === "refused" || output.revision === undefined) return undefined;
   const { revision } = output;

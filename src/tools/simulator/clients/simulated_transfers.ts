@@ -102,13 +102,13 @@ export class SimulatedTransfers {
   }
 }
 
-interface Steps {
+interface TransactionClauses {
   readonly compares: readonly KvCompare[];
   readonly then: readonly KvOperation[];
   readonly else: readonly KvOperation[];
 }
 
-function openAccounts(): Steps {
+function openAccounts(): TransactionClauses {
   const names = Array.from({ length: ACCOUNTS }, (_, i) => encoder.encode(`account-${i}`));
   const puts = names.map((name) => putBalance(name, SUM / ACCOUNTS));
   const compare = { keys: ALL.keys, target: "createRevision", relation: "=", operand: 0 } as const;
@@ -116,7 +116,7 @@ function openAccounts(): Steps {
 }
 
 /** Moves an amount between two accounts, unless one of them has changed since it was read. */
-function moveAmount({ prng }: Worker, accounts: readonly KvEntry[]): Steps {
+function moveAmount({ prng }: Worker, accounts: readonly KvEntry[]): TransactionClauses {
   const from = prng.pick(accounts);
   const to = prng.pick(accounts.filter((account) => account !== from));
   const amount = prng.range(1, 50);

@@ -13,7 +13,7 @@ import type {
 import type { HardState } from "../../../core/storage/directory/hard_state_store.ts";
 import type { Index, InstanceId, NodeId, Term } from "../../../base/types.ts";
 import { PropertyViolation } from "../checkers/raft_properties.ts";
-import { CommitRule, type DurableCopy, Persistence } from "../checkers/raft_rules.ts";
+import { CommitRule, type DurableCopy, PersistenceChecker } from "../checkers/raft_rules.ts";
 import type { SafetyCheckers } from "../checkers/safety_checkers.ts";
 import type { NodeWatch } from "./node_watch.ts";
 
@@ -34,7 +34,7 @@ export interface NodeRulesOptions {
 export class NodeRules {
   readonly #options: NodeRulesOptions;
   readonly #commitRule: CommitRule;
-  #persistenceRule: Persistence;
+  #persistenceRule: PersistenceChecker;
   #instanceId: InstanceId = "";
   #durableCopy: DurableCopy | null = null;
   /** 0 if the node is not the leader. */
@@ -49,7 +49,7 @@ export class NodeRules {
   constructor(options: NodeRulesOptions) {
     this.#options = options;
     this.#commitRule = new CommitRule(options.nodeId);
-    this.#persistenceRule = new Persistence(options.nodeId);
+    this.#persistenceRule = new PersistenceChecker(options.nodeId);
   }
 
   /** Empty before the first start. */
@@ -60,7 +60,7 @@ export class NodeRules {
   /** Discards the node's votes and acknowledgements before it starts with an empty directory. */
   startAnew(): void {
     this.#instanceId = "";
-    this.#persistenceRule = new Persistence(this.#options.nodeId);
+    this.#persistenceRule = new PersistenceChecker(this.#options.nodeId);
   }
 
   ended(): void {

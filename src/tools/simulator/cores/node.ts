@@ -11,8 +11,8 @@ import { Consensus } from "../../../core/consensus/consensus.ts";
 import type {
   ChangeOutcome,
   Effects,
+  ProposalRefusal,
   ReadOutcome,
-  Refusal,
   Role,
   RoundPromised,
   RoundStarted,
@@ -140,7 +140,7 @@ export class CoreNode {
   receptions: CoreSnapshot[] = [];
   /** Index of the last compacted entry. */
   baseIndex: Index = 0;
-  refusals: Refusal[] = [];
+  refusals: ProposalRefusal[] = [];
   reads: ReadOutcome[] = [];
   changes: ChangeOutcome[] = [];
   transfers: TransferOutcome[] = [];

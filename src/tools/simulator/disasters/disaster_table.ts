@@ -13,7 +13,7 @@ import { type DisasterPlan, RESTORE_AFTER_MS, usesDiscovery } from "./disaster_p
 import { REACTION_MS } from "./disaster_rules.ts";
 import { checkForkedName } from "./forked_name.ts";
 import { runDrill, startOnCopy } from "./second_site.ts";
-import { NAME_LATE_MS_MAX, Site } from "./site.ts";
+import { DisasterSite, NAME_LATE_MS_MAX } from "./site.ts";
 
 /** Long enough for empty nodes to create a cluster, if they are going to. */
 const BOOTSTRAP_MS = RESTORE_AFTER_MS + 8_000;
@@ -29,7 +29,7 @@ export interface Disaster {
    * Resolves with the cluster if it is healthy enough for another disaster, and otherwise with
    * null.
    */
-  readonly inject: (site: Site, history: ClusterHistory) => Promise<ClusterHistory | null>;
+  readonly inject: (site: DisasterSite, history: ClusterHistory) => Promise<ClusterHistory | null>;
 }
 
 const hasRestoreFlag = ({ restore }: DisasterPlan): boolean =>
@@ -81,7 +81,7 @@ export const finalDisaster: Disaster = {
   inject: takeOverAddresses,
 };
 
-function votingServers(site: Site, history: ClusterHistory): FleetMachine[] {
+function votingServers(site: DisasterSite, history: ClusterHistory): FleetMachine[] {
   const { voters } = history.rules.committedConfiguration!.configuration;
   return site.machines.filter(({ identity }) =>
     !identity?.isWitness && voters.some(({ instanceId }) => instanceId === identity?.instanceId)
@@ -92,7 +92,10 @@ function votingServers(site: Site, history: ClusterHistory): FleetMachine[] {
  * Wipes the disk of one voter. Without discovery, the node has a fixed id, and the cluster rejects
  * it because its disk is empty. In that case the scenario may go on to wipe all other disks.
  */
-async function wipeOneVoter(site: Site, history: ClusterHistory): Promise<ClusterHistory | null> {
+async function wipeOneVoter(
+  site: DisasterSite,
+  history: ClusterHistory,
+): Promise<ClusterHistory | null> {
   const { fleet, plan, prng } = site.context;
   const voters = votingServers(site, history);
   const emptied = site.wipe([prng.chance(0.5) ? voters[0]! : prng.pick(voters)]);
@@ -116,7 +119,7 @@ async function wipeOneVoter(site: Site, history: ClusterHistory): Promise<Cluste
  * return later. They may include promoted spares, which are voters but are not in the `--find`
  * address list.
  */
-async function wipeMajority(site: Site, history: ClusterHistory): Promise<null> {
+async function wipeMajority(site: DisasterSite, history: ClusterHistory): Promise<null> {
   const { fleet, plan, prng } = site.context;
   const count = prng.range((plan.voters >> 1) + 1, plan.voters);
   const lost = votingServers(site, history).slice(0, count);
@@ -131,7 +134,7 @@ async function wipeMajority(site: Site, history: ClusterHistory): Promise<null> 
   return null;
 }
 
-async function wipeAllDisks(site: Site): Promise<ClusterHistory | null> {
+async function wipeAllDisks(site: DisasterSite): Promise<ClusterHistory | null> {
   const { fleet, plan, prng } = site.context;
   const mounts = site.wipe(site.machines).flatMap(({ backupMount }) => backupMount ?? []);
   const isUnreachable = prng.chance(0.3);
@@ -155,13 +158,13 @@ async function wipeAllDisks(site: Site): Promise<ClusterHistory | null> {
  * Only the witness survives. New servers restore its cluster, at the old addresses or at new ones.
  * Before that, the witness may discover an unrelated cluster with the same name.
  */
-async function loseAllButWitness(site: Site): Promise<ClusterHistory> {
+async function loseAllButWitness(site: DisasterSite): Promise<ClusterHistory> {
   const { fleet, plan, prng } = site.context;
   await site.endFaults();
   const at = plan.roles.indexOf("witness");
   const witness = site.machines.find(({ identity }) => identity?.isWitness)!;
   const lost = site.machines.filter((one) => one !== witness);
-  const provision = (on: Site): FleetMachine[] => {
+  const provision = (on: DisasterSite): FleetMachine[] => {
     const machines = on.provision();
     fleet.retire(machines[at]!);
     return machines.toSpliced(at, 1);
@@ -170,7 +173,7 @@ async function loseAllButWitness(site: Site): Promise<ClusterHistory> {
   if (!keepsAddresses) { for (const one of lost) fleet.retire(one); }
   const servers = keepsAddresses ? site.wipe(lost) : provision(site);
   if (allowsNewCluster(plan) && !keepsAddresses) {
-    const other = new Site(site.context);
+    const other = new DisasterSite(site.context);
     const strangers = provision(other);
     await other.start(strangers);
     await fleet.waitUntil(
@@ -191,7 +194,7 @@ async function loseAllButWitness(site: Site): Promise<ClusterHistory> {
  * the store and wipes all disks again. This time the nodes must restore the original cluster's
  * backups.
  */
-async function unmountStore(site: Site): Promise<null> {
+async function unmountStore(site: DisasterSite): Promise<null> {
   const { fleet } = site.context;
   const mounts = site.wipe(site.machines).flatMap(({ backupMount }) => backupMount ?? []);
   for (const mount of mounts) mount.state = "unmounted";
@@ -204,7 +207,7 @@ async function unmountStore(site: Site): Promise<null> {
   return null;
 }
 
-async function keepOnlySnapshotFiles(site: Site): Promise<null> {
+async function keepOnlySnapshotFiles(site: DisasterSite): Promise<null> {
   const emptied = site.wipe(site.machines);
   const { files } = site.store;
   for (const name of [...files.keys()]) if (!name.endsWith(".snapshot")) files.delete(name);
@@ -219,7 +222,7 @@ async function keepOnlySnapshotFiles(site: Site): Promise<null> {
  * The site loses power or network connectivity, and new hosts take over its DNS name. Later the old
  * hosts return.
  */
-async function cutSiteOff(site: Site, history: ClusterHistory): Promise<null> {
+async function cutSiteOff(site: DisasterSite, history: ClusterHistory): Promise<null> {
   const { fleet, faults, prng } = site.context;
   await site.endFaults();
   const olds = site.machines;
@@ -254,7 +257,7 @@ async function cutSiteOff(site: Site, history: ClusterHistory): Promise<null> {
 }
 
 /** Powers off one side of a fork. The other side must then issue higher fencing tokens. */
-async function endSplitBrain(site: Site): Promise<void> {
+async function endSplitBrain(site: DisasterSite): Promise<void> {
   const { fleet, prng } = site.context;
   // The older cluster has the lower revisions, so keep it more often.
   const [kept, dropped] =
@@ -279,7 +282,7 @@ async function endSplitBrain(site: Site): Promise<void> {
  * One voter returns after an automatically restored cluster has taken over the addresses of the
  * voter's peers.
  */
-async function takeOverAddresses(site: Site, history: ClusterHistory): Promise<null> {
+async function takeOverAddresses(site: DisasterSite, history: ClusterHistory): Promise<null> {
   const { fleet, prng } = site.context;
   await site.endFaults();
   const survivor = prng.pick(votingServers(site, history));
@@ -293,7 +296,7 @@ async function takeOverAddresses(site: Site, history: ClusterHistory): Promise<n
 }
 
 /** Temporarily adds an empty host that discovers both clusters of a split brain. */
-async function addHostToSplitBrain(site: Site): Promise<void> {
+async function addHostToSplitBrain(site: DisasterSite): Promise<void> {
   const { fleet, faults, rules } = site.context;
   const { machines } = site;
   const { command, resolver } = machines[0]!;
@@ -310,12 +313,12 @@ async function addHostToSplitBrain(site: Site): Promise<void> {
  * Starts a second installation with the same cluster name. It reuses an address that is still in
  * the first installation's DNS record.
  */
-async function installSecondCluster(site: Site, history: ClusterHistory): Promise<null> {
+async function installSecondCluster(site: DisasterSite, history: ClusterHistory): Promise<null> {
   const { fleet, prng } = site.context;
   await site.endFaults();
   const gone = prng.pick(site.machines);
   site.powerOff([gone]);
-  const second = new Site(site.context);
+  const second = new DisasterSite(site.context);
   // The new nodes do not create a cluster while the stale DNS record makes the first installation
   // connect to them.
   const staleMs = prng.range(0, 2 * BOOTSTRAP_MS);
@@ -331,7 +334,7 @@ async function installSecondCluster(site: Site, history: ClusterHistory): Promis
   return null;
 }
 
-async function cloneMachine(site: Site, history: ClusterHistory): Promise<ClusterHistory> {
+async function cloneMachine(site: DisasterSite, history: ClusterHistory): Promise<ClusterHistory> {
   const { fleet, prng } = site.context;
   await site.endFaults();
   const original = prng.pick(votingServers(site, history));
@@ -346,7 +349,7 @@ async function cloneMachine(site: Site, history: ClusterHistory): Promise<Cluste
   return await site.awaitFullCluster();
 }
 
-async function loseZone(site: Site, history: ClusterHistory): Promise<ClusterHistory> {
+async function loseZone(site: DisasterSite, history: ClusterHistory): Promise<ClusterHistory> {
   const lost = site.context.prng.shuffle(votingServers(site, history)).slice(0, 2);
   await site.start(site.wipe(lost));
   return await site.awaitFullCluster();
@@ -356,7 +359,7 @@ async function loseZone(site: Site, history: ClusterHistory): Promise<ClusterHis
  * Powers off all voting servers, and recovers the cluster from one of them as an operator would.
  * Learners and spares keep running.
  */
-async function recoverFromOneServer(site: Site, history: ClusterHistory): Promise<null> {
+async function recoverFromOneServer(site: DisasterSite, history: ClusterHistory): Promise<null> {
   const { fleet, prng } = site.context;
   await site.endFaults();
   const voters = votingServers(site, history);

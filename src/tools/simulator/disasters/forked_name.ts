@@ -10,12 +10,12 @@ import { DeniedError } from "../../../base/errors.ts";
 import type { Runtime } from "../../../base/runtime/runtime.ts";
 import { PropertyViolation } from "../checkers/raft_properties.ts";
 import { addressOn } from "../fleet/fleet_machine.ts";
-import type { Site } from "./site.ts";
+import type { DisasterSite } from "./site.ts";
 
 const NAME = "raft.example";
 
 /** The site must have two clusters with a leader. */
-export async function checkForkedName(site: Site): Promise<void> {
+export async function checkForkedName(site: DisasterSite): Promise<void> {
   const { fleet } = site.context;
   const hosts = site.liveClusters.map((history) => fleet.leaderOf(history)!.host);
   const booted = fleet.world.addMachine("client").boot();

@@ -10,7 +10,7 @@ import { type ClusterHistory, DisasterFleet } from "./disaster_fleet.ts";
 import { drawDisasterPlan, REPLACE_AFTER_MS, startCommandFor } from "./disaster_plan.ts";
 import { DisasterRules } from "./disaster_rules.ts";
 import { type Disaster, disasters, finalDisaster } from "./disaster_table.ts";
-import { type DisasterContext, NAME_LATE_MS_MAX, Site } from "./site.ts";
+import { type DisasterContext, DisasterSite, NAME_LATE_MS_MAX } from "./site.ts";
 import { type FleetOutcome, fleetOutcome } from "../fleet/fleet_outcome.ts";
 
 const FINAL_CHANCE = 0.5;
@@ -51,7 +51,7 @@ export async function runDisasters(
 
 async function runScenario(context: DisasterContext): Promise<void> {
   const { plan, prng } = context;
-  const site = new Site(context);
+  const site = new DisasterSite(context);
   const fitting = disasters.filter(({ appliesTo }) => appliesTo(plan));
   let history: ClusterHistory | null = await site.bootstrapCluster();
   for (let left = prng.range(1, 2); left > 0 && history !== null; left -= 1) {
@@ -63,7 +63,7 @@ async function runScenario(context: DisasterContext): Promise<void> {
 
 /** Writes to a healthy cluster, and then injects a random disaster from `choices`. */
 async function runDisaster(
-  site: Site,
+  site: DisasterSite,
   { history, choices }: { readonly history: ClusterHistory; readonly choices: readonly Disaster[] },
 ): Promise<ClusterHistory | null> {
   const { plan, fleet, faults, prng } = site.context;

@@ -10,13 +10,16 @@ import { PropertyViolation } from "../checkers/raft_properties.ts";
 import type { FleetCommand, FleetMachine } from "../fleet/fleet_machine.ts";
 import type { ClusterHistory } from "./disaster_fleet.ts";
 import { BACKUP_EVERY_MS, RESTORE_AFTER_MS } from "./disaster_plan.ts";
-import { Site } from "./site.ts";
+import { DisasterSite } from "./site.ts";
 
 /**
  * The second installation has the same cluster name. Whatever its restore flags are, its nodes must
  * neither join the original cluster nor create another one.
  */
-export async function startOnCopy(site: Site, history: ClusterHistory): Promise<ClusterHistory> {
+export async function startOnCopy(
+  site: DisasterSite,
+  history: ClusterHistory,
+): Promise<ClusterHistory> {
   const { fleet, prng } = site.context;
   const second = await siteWithCopiedBackups(site, history);
   const machines = second.provision();
@@ -39,12 +42,15 @@ export async function startOnCopy(site: Site, history: ClusterHistory): Promise<
  * The second installation is a drill. It must get the data of the latest backup, and must neither
  * connect to the original cluster nor change the backups, also after a restart.
  */
-export async function runDrill(site: Site, history: ClusterHistory): Promise<ClusterHistory> {
+export async function runDrill(
+  site: DisasterSite,
+  history: ClusterHistory,
+): Promise<ClusterHistory> {
   const { fleet, faults, plan, prng } = site.context;
   const drill = await siteWithCopiedBackups(site, history);
   const fail = (message: string): void => fleet.onError(new PropertyViolation("Drill", message));
   drill.store.onWrite = drill.store.onRemove = (name) => fail(`the drill changes ${name}`);
-  const has = ({ machines }: Site, name: string): boolean =>
+  const has = ({ machines }: DisasterSite, name: string): boolean =>
     machines.some(({ host }) => host === name);
   fleet.world.network.onConnect = (from, to) => {
     if (has(drill, from) && has(site, to)) fail(`${from} connects to the original at ${to}`);
@@ -72,7 +78,10 @@ export async function runDrill(site: Site, history: ClusterHistory): Promise<Clu
 }
 
 /** Returns a site without hosts. Its copy of the backups has all keys of `history`. */
-async function siteWithCopiedBackups(site: Site, history: ClusterHistory): Promise<Site> {
+async function siteWithCopiedBackups(
+  site: DisasterSite,
+  history: ClusterHistory,
+): Promise<DisasterSite> {
   const { fleet } = site.context;
   await site.awaitFullCluster();
   const lastIndex = Math.max(...history.expectedKeys.values());
@@ -84,7 +93,7 @@ async function siteWithCopiedBackups(site: Site, history: ClusterHistory): Promi
     () => hasAllKeys() && site.liveClusters.includes(history),
     "a backup has all keys",
   );
-  const second = new Site(site.context);
+  const second = new DisasterSite(site.context);
   for (const [name, bytes] of site.store.files) second.store.files.set(name, bytes);
   return second;
 }

@@ -30,7 +30,7 @@ export interface DisasterContext {
   readonly prng: Prng;
 }
 
-export class Site {
+export class DisasterSite {
   readonly store: SimulatedBackupStore = new SimulatedBackupStore();
   readonly dns: SimulatedDns;
   readonly context: DisasterContext;

@@ -168,7 +168,7 @@ export function damagedRejoin(fault: FaultContext): void {
   node.rot = damage[0] ?? null;
   node.lost = node.rot !== null;
   cluster.startAfter(node, downMs);
-  if (node.lost) new Operator(fault, node, cutsMs).poll();
+  if (node.lost) new RepairOperator(fault, node, cutsMs).poll();
 }
 
 /** Returns true if a quorum remains without this voter, and no other node has lost data. */
@@ -206,7 +206,7 @@ function drawDamage({ prng }: FaultContext, node: SimulatedNode): Rot[] {
 }
 
 /** A simulated operator who repairs a corrupt node until it runs again. */
-class Operator {
+class RepairOperator {
   readonly #fault: FaultContext;
   readonly #node: SimulatedNode;
   readonly #interruptionDelaysMs: number[];

@@ -10,7 +10,7 @@
 import { PropertyViolation } from "../checkers/raft_properties.ts";
 import type { Prng } from "../prng.ts";
 import type { CrashKind } from "../world/simulated_process.ts";
-import type { FleetMachine, Step } from "./fleet_machine.ts";
+import type { AutopilotCrashStep, FleetMachine } from "./fleet_machine.ts";
 import type { SimulatedFleet } from "./simulated_fleet.ts";
 
 export interface FleetFaultPlan {
@@ -27,7 +27,7 @@ export interface FleetFaultPlan {
  * Probability of a power loss within the first `STEP_CALLS_MAX` disk calls of an autopilot step.
  */
 const STEP_CRASH_CHANCE = 0.35;
-const STEP_CALLS_MAX: Readonly<Record<Step | "start", number>> = {
+const STEP_CALLS_MAX: Readonly<Record<AutopilotCrashStep | "start", number>> = {
   start: 40,
   given: 50,
   aside: 90,
@@ -64,8 +64,8 @@ export class FleetFaults {
 
   /** Starts the node on a host, and restarts it after every crash. */
   supervise(machine: FleetMachine): FleetMachine {
-    let last: Step | "start" | null = null;
-    const arm = (step: Step | "start"): void => {
+    let last: AutopilotCrashStep | "start" | null = null;
+    const arm = (step: AutopilotCrashStep | "start"): void => {
       const { callCount } = machine.machine.disk;
       if (this.isCalm || machine.crashAtDiskCall > callCount) return;
       if (!this.#prng.chance(STEP_CRASH_CHANCE)) return;

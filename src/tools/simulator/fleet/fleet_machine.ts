@@ -103,7 +103,7 @@ export interface LogLine {
  * An autopilot step during which a crash may be injected. "given": the node was assigned an id.
  * "aside": the node starts to quarantine its old files.
  */
-export type Step = "given" | "aside";
+export type AutopilotCrashStep = "given" | "aside";
 
 interface NodeCheckers {
   readonly identity: Identity;
@@ -139,7 +139,7 @@ export class FleetMachine {
    * The callback must not crash the host synchronously. It must set `crashAtDiskCall` or schedule an
    * event.
    */
-  onStep: (step: Step) => void = () => {};
+  onStep: (step: AutopilotCrashStep) => void = () => {};
   /** Returns true if this host is a witness that may leave its cluster for a restored one. */
   mayFollowRestore: () => boolean = () => false;
   /** Called after the host's process ends, for any reason. */

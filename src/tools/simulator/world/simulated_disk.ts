@@ -34,7 +34,7 @@ export interface SimulatedDiskOptions {
 }
 
 /** `effect` runs after the latency has passed. */
-interface Request<Result> {
+interface DiskRequest<Result> {
   readonly owner: SimulatedProcess;
   readonly kind: DiskCallKind;
   readonly path: string;
@@ -333,7 +333,7 @@ export class SimulatedDisk {
     return verdict;
   }
 
-  #scheduleRequest<Result>(request: Request<Result>): Promise<Result> {
+  #scheduleRequest<Result>(request: DiskRequest<Result>): Promise<Result> {
     const { owner } = request;
     return new Promise((resolve, reject) => {
       if (!owner.alive) return;

@@ -3,7 +3,7 @@ import { describe, it } from "node:test";
 import type { Consensus } from "../../../../src/core/consensus/consensus.ts";
 import {
   AgeTokens,
-  Freshness,
+  FreshnessTracker,
   LeaderContact,
 } from "../../../../src/core/driver/requests/leader_contact.ts";
 import { staleReadError } from "../../../../src/core/driver/requests/reads.ts";
@@ -13,10 +13,10 @@ import { DriverClock, FakeDriver } from "../driver_world.ts";
 
 class FreshnessWorld {
   readonly clock = new DriverClock();
-  readonly freshness: Freshness;
+  readonly freshness: FreshnessTracker;
 
   constructor() {
-    this.freshness = new Freshness(this.clock);
+    this.freshness = new FreshnessTracker(this.clock);
   }
 
   get ageMs(): number {

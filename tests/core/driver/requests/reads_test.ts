@@ -49,7 +49,7 @@ class ReadsWorld {
       },
       this.driver,
       {
-        tooEarlyError: () => assert.fail("no query is too early"),
+        formatTooOldError: () => assert.fail("no query is too early"),
         setApplyPaused: (isHeld) => void this.seen.push(isHeld ? "held" : "let go"),
       },
     );

@@ -26,7 +26,7 @@ describe("Watches", () => {
     const watches = new Watches(options as never, driver, { reads, submitQuery } as never);
     const errors: RaftError[] = [];
     const failed = (_: number, error: RaftError): void => void errors.push(error);
-    const sink = { takesMore: true, watchEvent: () => {}, watchFailed: failed };
+    const sink = { canAcceptMore: true, watchEvent: () => {}, watchFailed: failed };
     const open = (id: number): void =>
       watches.open(NOTHING, { consistency: "linearizable", maxAgeMs: 0 }, sink, id);
     for (let id = 0; id < WATCHES_STARTING_MAX; id += 1) open(id);

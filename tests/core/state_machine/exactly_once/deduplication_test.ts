@@ -8,11 +8,11 @@ import {
   requestIssueTimeMs,
 } from "../../../../src/core/state_machine/exactly_once/command_id.ts";
 import {
-  type Admission,
   type CachedResult,
   Deduplication,
   DEDUPLICATION_LIMITS,
   type DeduplicationLimits,
+  type DeduplicationVerdict,
 } from "../../../../src/core/state_machine/exactly_once/deduplication.ts";
 import {
   encodeDeduplication,
@@ -86,7 +86,7 @@ function digestFor(index: number): number {
   return index % 5 === 0 ? 0 : Math.imul(index, 0x9e3779b9);
 }
 
-type Decision = Admission | CachedResult;
+type Decision = DeduplicationVerdict | CachedResult;
 
 /** Passes one command to a table in the same way as `CommandGate`. */
 function feed(

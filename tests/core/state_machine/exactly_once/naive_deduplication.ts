@@ -4,11 +4,11 @@ import {
   requestIssueTimeMs,
 } from "../../../../src/core/state_machine/exactly_once/command_id.ts";
 import {
-  type Admission,
   type CachedResult,
   CARRIES_PER_COMMAND,
   CARRIES_SAVED_MAX,
   type DeduplicationLimits,
+  type DeduplicationVerdict,
   STALE_EVICTIONS_MAX,
 } from "../../../../src/core/state_machine/exactly_once/deduplication.ts";
 
@@ -33,7 +33,7 @@ export class NaiveDeduplication {
     return this.#answers.length;
   }
 
-  classifyCommand(id: Uint8Array, logTimeMs: number): Admission | CachedResult {
+  classifyCommand(id: Uint8Array, logTimeMs: number): DeduplicationVerdict | CachedResult {
     this.#nowMs = Math.max(this.#nowMs, logTimeMs);
     for (let i = 0; i < STALE_EVICTIONS_MAX; i += 1) {
       if (this.#answers[0] && this.#isPast(this.#answers[0])) this.#answers.shift();

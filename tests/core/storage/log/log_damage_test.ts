@@ -14,7 +14,7 @@ import { SegmentedLog } from "../../../../src/core/storage/log/segmented_log.ts"
 import {
   decodeUnitHeader,
   encodeUnit,
-  type UnitHeader,
+  type WriteUnitHeader,
 } from "../../../../src/core/storage/log/unit.ts";
 import { createBatch } from "../../../../src/tools/testing/log_batches.ts";
 import { sliceOf } from "../../../kit/slice.ts";
@@ -268,7 +268,11 @@ describe("recovery of missing and foreign segments", () => {
       const start = ends[1]!;
       const { bytes } = createBatch({ firstIndex: 2, count: 1, term: 1 });
       const place = { seed: segment.checksumSeed, position: start };
-      const header = decodeUnitHeader(files.contents.get(pathOf(1))!, start, place) as UnitHeader;
+      const header = decodeUnitHeader(
+        files.contents.get(pathOf(1))!,
+        start,
+        place,
+      ) as WriteUnitHeader;
       const unit = { ...place, ...header, parts: [bytes] };
       const bad = encodeUnit({ ...unit, [fault]: fault === "sequence" ? 1 : 12345 });
       const file = await files.open(pathOf(1), "write");

@@ -13,8 +13,8 @@ import {
   unitBodyFault,
   unitBytes,
   unitBytesFor,
-  type UnitHeader,
   UnitKind,
+  type WriteUnitHeader,
 } from "../../../../src/core/storage/log/unit.ts";
 import { createBatch } from "../../../../src/tools/testing/log_batches.ts";
 import { Prng } from "../../../../src/tools/simulator/prng.ts";
@@ -37,7 +37,7 @@ describe("encodeUnit", () => {
     assert.equal(whole.length, 128);
     assert.equal(unit.recordsEnd, 512 + 64 + 48);
     assert.equal(new TextDecoder().decode(whole.subarray(0, 4)), "unit");
-    const header = decodeUnitHeader(whole, 0, { seed: SEED, position: 512 }) as UnitHeader;
+    const header = decodeUnitHeader(whole, 0, { seed: SEED, position: 512 }) as WriteUnitHeader;
     assert.deepEqual(header, {
       checksum: unit.checksum,
       sequence: 9,
@@ -57,7 +57,7 @@ describe("encodeUnit", () => {
   it("encodes a seal (the marker that ends a segment) if there are no records", () => {
     const whole = joinBytes(encodeUnit(optionsOf([])).parts);
     assert.equal(whole.length, SEAL_BYTES);
-    const header = decodeUnitHeader(whole, 0, { seed: SEED, position: 512 }) as UnitHeader;
+    const header = decodeUnitHeader(whole, 0, { seed: SEED, position: 512 }) as WriteUnitHeader;
     assert.equal(header.kind, UnitKind.seal);
     assert.equal(unitBodyFault(whole, header), null);
   });

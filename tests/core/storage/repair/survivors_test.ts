@@ -12,7 +12,7 @@ import {
   planRecovery,
   readSurvivor,
   type RecoveryPlan,
-  type Survivor,
+  type SurvivingDirectory,
   votersOf,
 } from "../../../../src/core/storage/repair/survivors.ts";
 import type { Configuration, Member, NodeId } from "../../../../src/base/types.ts";
@@ -36,7 +36,7 @@ function configurationOf(
 }
 
 /** An intact data directory of node `id` in a cluster of three voters. */
-function survivor(id: NodeId, other: Partial<Survivor> = {}): Survivor {
+function survivor(id: NodeId, other: Partial<SurvivingDirectory> = {}): SurvivingDirectory {
   return {
     path: `d${id}`,
     identity: { nodeId: id, instanceId: instanceOf(id) } as Identity,

@@ -7,7 +7,7 @@ import { lockPlaces, queueKey } from "../../../../src/client/recipes/lock.ts";
 import { KeyValueStore } from "../../../../src/core/state_machine/key_value/key_value_store.ts";
 import { LockAttempt } from "../../../../src/server/gateways/api/lock_attempt.ts";
 import { Problem } from "../../../../src/server/gateways/api/problems.ts";
-import type { Call } from "../../../../src/server/gateways/api/route.ts";
+import type { RouteCall } from "../../../../src/server/gateways/api/route.ts";
 import { fc } from "../../../kit/fast_check.ts";
 import { ManualClock } from "../../../kit/manual_clock.ts";
 import { valuesOf } from "../../../kit/slice.ts";
@@ -33,13 +33,16 @@ function createStore(): (before?: () => Promise<unknown>) => KeyValueClient {
 }
 
 /** The watch fails at once, so that the attempt reads the queue again. */
-function createCall(exchange: { state: string }): Call {
+function createCall(exchange: { state: string }): RouteCall {
   const watch = (_: unknown, listener: { failed(): void }) => {
     listener.failed();
     return { started: Promise.resolve(), cancel: () => {} };
   };
   const call = { clock: new ManualClock(), cluster: { watch } };
-  return { ...call, exchange: Object.assign(exchange, { listen: () => {} }) } as unknown as Call;
+  return {
+    ...call,
+    exchange: Object.assign(exchange, { listen: () => {} }),
+  } as unknown as RouteCall;
 }
 
 async function settle(): Promise<void> {

@@ -5,7 +5,7 @@ import type { GrpcCall, GrpcListener } from "../../../../src/server/gateways/htt
 
 export class ManualCall implements GrpcCall {
   readonly client = { remoteAddress: "here:1", certificate: null };
-  readonly takesMore = true;
+  readonly canAcceptMore = true;
   readonly path: string;
   readonly #headers: Readonly<Record<string, string>>;
   readonly sent: Uint8Array[] = [];

@@ -105,7 +105,7 @@ export class StoreClient implements EtcdClient {
     };
     const reader = {
       get takesMore() {
-        return listener.takesMore;
+        return listener.canAcceptMore;
       },
       told,
       ended: (watches: unknown, bytes: Uint8Array) => {
@@ -153,7 +153,7 @@ function resultOf(ask: (taker: ResultSink) => void): Promise<ValidResult> {
 
 /** Records the responses of a streaming call. */
 export class TestResponses<Response> implements ResponseStream<Response> {
-  takesMore = true;
+  canAcceptMore = true;
   messageBytesMax = Infinity;
   sent: Sendable<Response>[] = [];
   /** The final error, null after success, or undefined while the stream is open. */

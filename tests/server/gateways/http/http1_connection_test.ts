@@ -135,10 +135,10 @@ describe("Http1Connection", () => {
     assert.match(peer.read(), /transfer-encoding: chunked\r\n\r\nd\r\n{"result":1}\n\r\n$/);
     peer.stream.writeBufferedBytes = 1e6;
     exchange.write("2");
-    assert.equal(exchange.takesMore, false);
+    assert.equal(exchange.canAcceptMore, false);
     peer.stream.writeBufferedBytes = 0;
     await peer.clock.pass(100);
-    assert.equal(exchange.takesMore, true);
+    assert.equal(exchange.canAcceptMore, true);
     peer.stream.end();
     assert.deepEqual(events, ["drained", "cancelled"]);
     assert.equal(peer.closeError, null);

@@ -142,16 +142,16 @@ describe("Http2Sender", () => {
     peer.request(1, callHeaders("/watch"));
     const { call, events } = peer.calls[0]!;
     call.send(new Uint8Array(WATCH_UNREAD_BYTES_MAX));
-    assert.equal(call.takesMore, false);
+    assert.equal(call.canAcceptMore, false);
     increaseWindow(peer, 1, 4);
     assert.deepEqual(events, []);
     increaseWindow(peer, 1, 2);
     assert.deepEqual(events, ["drained"]);
-    assert.equal(call.takesMore, true);
+    assert.equal(call.canAcceptMore, true);
 
     peer.stream.writeBufferedBytes = 2 ** 21;
     increaseWindow(peer, 1, 2);
-    assert.equal(call.takesMore, false);
+    assert.equal(call.canAcceptMore, false);
     assert.equal(peer.stream.isPaused, true, "the server stops reading requests");
     await peer.clock.pass(100);
     increaseWindow(peer, 1, 100);

@@ -31,7 +31,7 @@ describe("ClientService: watches", () => {
     client.stream.pause();
     let count = 0;
     const notify = async (): Promise<void> => {
-      for (; sink.takesMore && count < 1_000; count += 1) {
+      for (; sink.canAcceptMore && count < 1_000; count += 1) {
         sink.watchEvent([{ requestId: 1 }], new Uint8Array(WATCH_RESPONSE_BYTES));
         await world.run(1);
       }
@@ -42,6 +42,6 @@ describe("ClientService: watches", () => {
     client.stream.resume();
     await world.run(1_000);
     assert.equal(client.received.length, 1 + count);
-    assert.ok(sink.takesMore);
+    assert.ok(sink.canAcceptMore);
   });
 });

@@ -3,7 +3,10 @@
  *
  * @module
  */
-import { clusterStateOf, type Probe } from "../../../../src/client/health/cluster_state.ts";
+import {
+  clusterStateOf,
+  type MemberProbeResult,
+} from "../../../../src/client/health/cluster_state.ts";
 import { assessCluster } from "../../../../src/client/health/verdict.ts";
 import { UNKNOWN_WITNESS } from "../../../../src/server/node/status/witness_watch.ts";
 import type {
@@ -253,7 +256,7 @@ function addressOf(id: number): string {
 function probeOf(
   { id, address, status, problem }: LiveMember,
   { members, witness, alarms }: Omit<LiveView, "health" | "leaderId">,
-): Probe {
+): MemberProbeResult {
   if (status === null) {
     const code = problem === REFUSED ? "connection_refused" : "no_response";
     return { id, address, status: null, failure: { code, detail: problem ?? "" } };

@@ -1,7 +1,7 @@
 /** Checks that the CLI, live page, /health and alerts give the same verdict for each state. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { situationOf, type Tone } from "../../../../src/tools/browser/live/situation.ts";
+import { situationOf, type SituationTone } from "../../../../src/tools/browser/live/situation.ts";
 import type { MemberStatus } from "../../../../src/client/administration/probe_members.ts";
 import type { RaftClient } from "../../../../src/client/raft_client.ts";
 import { UNKNOWN_WITNESS } from "../../../../src/server/node/status/witness_watch.ts";
@@ -23,7 +23,7 @@ interface Row {
   readonly verdict: string;
   /** The exit codes of `health`, `doctor`, `wait healthy` and `wait safe-to-stop`. */
   readonly exits: readonly number[];
-  readonly tone: Tone;
+  readonly tone: SituationTone;
   readonly alerts: readonly string[];
   /** What the nodes report in `/health`, if the finding is only about the client's view. */
   readonly atNodes?: string;

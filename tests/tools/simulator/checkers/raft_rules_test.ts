@@ -12,7 +12,7 @@ import {
   type ConfigurationAt,
   DurableCopy,
   type LeaderCommit,
-  Persistence,
+  PersistenceChecker,
   PromiseRule,
   QuorumRule,
   VoteRule,
@@ -39,14 +39,14 @@ function heartbeat(term: number, leaderCommit: number): AppendEntriesRequest {
 
 describe("Persistence", () => {
   it("accepts a restart with the same vote or with a later term", () => {
-    const check = new Persistence(1);
+    const check = new PersistenceChecker(1);
     check.onSent(vote(3), logOf(1), 2);
     check.onRestored({ currentTerm: 3, votedFor: 2 }, logOf(1));
     check.onRestored({ currentTerm: 4, votedFor: 0 }, logOf(1));
   });
 
   it("detects a forgotten vote or term", () => {
-    const check = new Persistence(1);
+    const check = new PersistenceChecker(1);
     check.onSent(vote(3), logOf(1), 2);
     assert.throws(() => check.onRestored({ currentTerm: 3, votedFor: 0 }, logOf(1)), /vote for 2/);
     assert.throws(() => check.onRestored({ currentTerm: 2, votedFor: 2 }, logOf(1)), /term 2/);
@@ -54,7 +54,7 @@ describe("Persistence", () => {
   });
 
   it("detects a lost acknowledged entry, unless a leader truncated it", () => {
-    const check = new Persistence(1);
+    const check = new PersistenceChecker(1);
     const hardState = { currentTerm: 2, votedFor: 0 };
     check.onSent(acknowledgement(2, 2), logOf(1, 2, 2), 2);
     check.onRestored(hardState, logOf(1, 2));

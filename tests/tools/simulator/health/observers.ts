@@ -5,7 +5,10 @@
  * @module
  */
 import { isSafeToStop } from "../../../../src/client/health/safe_to_stop.ts";
-import { clusterStateOf, type Probe } from "../../../../src/client/health/cluster_state.ts";
+import {
+  clusterStateOf,
+  type MemberProbeResult,
+} from "../../../../src/client/health/cluster_state.ts";
 import { assessCluster } from "../../../../src/client/health/verdict.ts";
 import type { HealthVerdict } from "../../../../src/core/wire/messages/health_verdict.ts";
 import { isRunning } from "../../../../src/tools/simulator/disasters/disaster_fleet.ts";
@@ -66,7 +69,7 @@ export function describeObservation({ observer, verdict, safeToStop }: Observati
     `findings [${findings.join(", ")}]`;
 }
 
-function probe(machine: FleetMachine): Probe {
+function probe(machine: FleetMachine): MemberProbeResult {
   const { address, identity, isUp, node, waitReason: waits } = machine;
   const target = { address, id: identity?.nodeId ?? null, status: null, failure: null };
   if (isUp && !isRunning(machine)) return timedOut(target);
@@ -75,13 +78,16 @@ function probe(machine: FleetMachine): Probe {
   return { ...target, failure: { code, detail: waits ?? "connection refused" } };
 }
 
-function timedOut(one: Probe): Probe {
+function timedOut(one: MemberProbeResult): MemberProbeResult {
   return { ...one, status: null, failure: { code: "no_response", detail: "timed out" } };
 }
 
 function conclude(
   machines: readonly FleetMachine[],
-  { observer, probes }: { readonly observer: string; readonly probes: readonly Probe[] },
+  { observer, probes }: {
+    readonly observer: string;
+    readonly probes: readonly MemberProbeResult[];
+  },
 ): Observation {
   const state = clusterStateOf(probes);
   const verdict = assessCluster(state);

@@ -144,8 +144,8 @@ export class ClusterClient implements EtcdClient {
       judge: this.#retryLoop.judge,
       clientName: this.#retryLoop.clientName,
       connection: this.#connection,
-      get takesMore(): boolean {
-        return listener.takesMore;
+      get canAcceptMore(): boolean {
+        return listener.canAcceptMore;
       },
       watchEvent: (_, bytes) => {
         const result = decodeNotification(bytes);

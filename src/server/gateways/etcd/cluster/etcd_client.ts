@@ -18,13 +18,13 @@ import type { NodeAdministration } from "./node_administration.ts";
 
 export type ValidResult = Exclude<KvResult, { readonly type: "invalid" }>;
 
-/** Either an `AbortSignal` or a `Wait` from etcd_calls.ts. */
+/** Either an `AbortSignal` or a `ResponseWait` from etcd_calls.ts. */
 export type Abortable = Pick<AbortSignal, "aborted">;
 
 /** Receives the events of a watch. Its methods must not throw. */
 export interface WatchListener {
   /** While this is false, events are held back and delivered later. */
-  readonly takesMore: boolean;
+  readonly canAcceptMore: boolean;
   /**
    * Receives notifications in revision order. If the watch cannot continue, the last one is
    * `compacted`. Listeners must not modify the object, because other watches share it.

@@ -17,15 +17,15 @@ import type { EtcdClient } from "../cluster/etcd_client.ts";
 import { toEtcdError } from "../cluster/refusal.ts";
 import {
   type CallContext,
-  type Reply,
   type RequestStream,
   type ResponseStream,
+  ResponseWait,
   sendWhenReady,
   type ServedCalls,
   type SharedFields,
   type StreamCall,
   type UnaryCall,
-  Wait,
+  type UnaryReply,
 } from "../etcd_calls.ts";
 import { EtcdError, etcdError, GRPC_STATUS } from "../etcd_error.ts";
 import type { ShutdownSignal } from "../stopping.ts";
@@ -61,7 +61,7 @@ function unknownMethodError(path: string, calls: ServedCalls): EtcdError {
   );
 }
 
-class UnaryHandler extends Wait implements GrpcListener, Reply<unknown> {
+class UnaryHandler extends ResponseWait implements GrpcListener, UnaryReply<unknown> {
   readonly #call: GrpcCall;
   readonly #client: EtcdClient;
   readonly #unary: UnaryCall;
@@ -170,8 +170,8 @@ class StreamHandler implements GrpcListener, ResponseStream<unknown> {
     this.#requests?.drained();
   }
 
-  get takesMore(): boolean {
-    return this.#call.takesMore;
+  get canAcceptMore(): boolean {
+    return this.#call.canAcceptMore;
   }
 
   /**

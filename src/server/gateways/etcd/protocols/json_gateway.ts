@@ -170,8 +170,8 @@ class StreamHandler implements ResponseStream<unknown> {
     this.#callMetrics = tally;
   }
 
-  get takesMore(): boolean {
-    return this.#exchange.takesMore;
+  get canAcceptMore(): boolean {
+    return this.#exchange.canAcceptMore;
   }
 
   async run({ client, stopping }: CallContext): Promise<void> {

@@ -7,9 +7,9 @@
 import { decodeMessage } from "../../../../core/wire/protobuf/binary.ts";
 import type { Sendable } from "../../../../core/wire/protobuf/message_type.ts";
 import type { EtcdClient } from "../cluster/etcd_client.ts";
-import { type UnaryCall, Wait } from "../etcd_calls.ts";
+import { ResponseWait, type UnaryCall } from "../etcd_calls.ts";
 
-export class PromisedReply<Request, Response> extends Wait {
+export class PromisedReply<Request, Response> extends ResponseWait {
   readonly #call: UnaryCall<Request, Response>;
   #resolve: (response: Sendable<Response>) => void = () => {};
   #reject: (error: Error) => void = () => {};

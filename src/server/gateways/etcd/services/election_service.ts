@@ -97,13 +97,13 @@ export const ELECTION_CALLS: EtcdCalls = {
       request: LeaderRequest,
       response: LeaderResponse,
       json: ["election/observe"],
-      open: (client, responses) => new Observer(client, responses),
+      open: (client, responses) => new ElectionObserver(client, responses),
     }),
   },
 };
 
 /** Sends each new election leader, and every value that it publishes, in order. */
-class Observer implements RequestStream<LeaderRequest> {
+class ElectionObserver implements RequestStream<LeaderRequest> {
   readonly #client: EtcdClient;
   readonly #responses: ResponseStream<LeaderResponse>;
   readonly #stop = new AbortController();
@@ -135,7 +135,7 @@ class Observer implements RequestStream<LeaderRequest> {
   async #observe(name: Uint8Array): Promise<never> {
     const client = this.#client;
     const { signal } = this.#stop;
-    const takesMore = (): boolean => this.#responses.takesMore;
+    const canAcceptMore = (): boolean => this.#responses.canAcceptMore;
     let lastSent: KvEntry | undefined;
     const send = (leader: KvEntry): void => {
       lastSent = leader;
@@ -155,12 +155,16 @@ class Observer implements RequestStream<LeaderRequest> {
       if (leader !== undefined && !isSent) send(leader);
       const fromRevision = (revision || last) + 1;
       const keys = leader === undefined ? queueKeyRange(name) : singleKeyRange(leader.key);
-      revision = await untilChange(client, { keys, fromRevision, signal, takesMore }, (change) => {
-        if (leader === undefined) return change.op === "put";
-        if (isDeleted(change)) return true;
-        send(change);
-        return false;
-      });
+      revision = await untilChange(
+        client,
+        { keys, fromRevision, signal, canAcceptMore },
+        (change) => {
+          if (leader === undefined) return change.op === "put";
+          if (isDeleted(change)) return true;
+          send(change);
+          return false;
+        },
+      );
     }
   }
 }

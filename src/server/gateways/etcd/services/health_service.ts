@@ -59,7 +59,7 @@ function watchHealth(
     timer = node.clock.setTimer(check, CHECK_MS);
     leaderless = node.leader === null ? leaderless + 1 : 0;
     const status = leaderless < LEADERLESS_CHECKS ? SERVING : NOT_SERVING;
-    if (status === lastSent || (lastSent !== null && !responses.takesMore)) return;
+    if (status === lastSent || (lastSent !== null && !responses.canAcceptMore)) return;
     lastSent = status;
     responses.send({ status });
   };

@@ -56,7 +56,13 @@ import { catchUp, type EtcdClient, type ResultSink } from "../cluster/etcd_clien
 import type { EtcdNode } from "../cluster/etcd_node.ts";
 import { toStoreLeaseId, toStoreLeaseIdInTxn } from "../cluster/etcd_leases.ts";
 import { expectResult } from "../cluster/refusal.ts";
-import { type EtcdCalls, type Reply, sendWhenReady, unary, type Wait } from "../etcd_calls.ts";
+import {
+  type EtcdCalls,
+  type ResponseWait,
+  sendWhenReady,
+  unary,
+  type UnaryReply,
+} from "../etcd_calls.ts";
 import { EtcdError, etcdError } from "../etcd_error.ts";
 import {
   deleteResponse,
@@ -157,7 +163,7 @@ function checkStep(step: RequestOp, stepsMax: number): void {
 function range(
   client: EtcdClient,
   request: RangeRequest,
-  reply: Reply<RangeResponse>,
+  reply: UnaryReply<RangeResponse>,
 ): Promise<Sendable<RangeResponse>> | null {
   checkRange(request);
   if (!isPlainRange(request)) return slowPathRange(client, request);
@@ -195,7 +201,7 @@ export async function firstPage(
 function put(
   client: EtcdClient,
   request: PutRequest,
-  reply: Reply<PutResponse>,
+  reply: UnaryReply<PutResponse>,
 ): Promise<Sendable<PutResponse>> | null {
   checkPut(request);
   if (!isPlainPut(request)) return slowPathPut(client, request, reply);
@@ -207,7 +213,7 @@ function put(
 async function slowPathPut(
   client: EtcdClient,
   request: PutRequest,
-  wait: Wait,
+  wait: ResponseWait,
 ): Promise<Sendable<PutResponse>> {
   const { lease } = request;
   const leases = new Map(lease === 0n ? [] : [[lease, await toStoreLeaseId(client, lease)]]);
@@ -219,7 +225,7 @@ async function slowPathPut(
 async function putStep(
   client: EtcdClient,
   step: KvPutOperation,
-  wait: Wait,
+  wait: ResponseWait,
 ): Promise<Pick<Extract<KvOperationResult, { type: "put" }>, "revision" | "previous">> {
   const { keepValue, keepLease, returnPrevious, ...plain } = step;
   if (keepValue || keepLease || returnPrevious) {
@@ -233,7 +239,7 @@ async function putStep(
 async function deleteRange(
   client: EtcdClient,
   request: DeleteRangeRequest,
-  wait: Wait,
+  wait: ResponseWait,
 ): Promise<Sendable<DeleteRangeResponse>> {
   checkKey(request);
   // A transaction returns the current revision even if nothing was deleted.
@@ -244,7 +250,7 @@ async function deleteRange(
 function transact(
   client: EtcdClient,
   request: TxnRequest,
-  reply: Reply<TxnResponse>,
+  reply: UnaryReply<TxnResponse>,
 ): Promise<Sendable<TxnResponse>> | null {
   checkTransaction(request);
   const command = asConditionalPut(request);
@@ -256,7 +262,7 @@ function transact(
 async function slowPathTransaction(
   client: EtcdClient,
   request: TxnRequest,
-  wait: Wait,
+  wait: ResponseWait,
 ): Promise<Sendable<TxnResponse>> {
   const transaction = toKvTransaction(
     request,
@@ -275,7 +281,7 @@ async function slowPathTransaction(
 async function compact(
   client: EtcdClient,
   { revision }: CompactionRequest,
-  wait: Wait,
+  wait: ResponseWait,
 ): Promise<Sendable<HeaderResponse>> {
   const command = { type: "compact", revision: Math.max(0, revision) } as const;
   const result = await client.command(command, wait);
@@ -292,7 +298,7 @@ async function runStep<Type extends "put" | "delete">(
   client: EtcdClient,
   step: KvOperation & { readonly type: Type },
   type: Type,
-  wait: Wait,
+  wait: ResponseWait,
 ): Promise<Extract<KvOperationResult, { readonly type: Type }>> {
   const transaction: KvTransaction = { type: "transaction", compares: [], then: [step], else: [] };
   const { results } = expectResult(await client.command(transaction, wait), "transaction");
@@ -454,7 +460,11 @@ interface FastPath<Request, Response> {
     request: Request,
   ): Sendable<Response> | Uint8Array | null;
   /** Runs if `respond` returns null. The fast attempt has changed no data in that case. */
-  runSlowPath(client: EtcdClient, request: Request, wait: Wait): Promise<Sendable<Response>>;
+  runSlowPath(
+    client: EtcdClient,
+    request: Request,
+    wait: ResponseWait,
+  ): Promise<Sendable<Response>>;
 }
 
 const PLAIN_PUT: FastPath<PutRequest, PutResponse> = {
@@ -497,13 +507,13 @@ class FastCall<Request, Response> implements ResultSink {
   readonly #fastPath: FastPath<Request, Response>;
   readonly #client: EtcdClient;
   readonly #request: Request;
-  readonly #reply: Reply<Response>;
+  readonly #reply: UnaryReply<Response>;
 
   constructor(
     path: FastPath<Request, Response>,
     client: EtcdClient,
     request: Request,
-    reply: Reply<Response>,
+    reply: UnaryReply<Response>,
   ) {
     this.#fastPath = path;
     this.#client = client;

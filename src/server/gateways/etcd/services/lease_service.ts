@@ -30,9 +30,9 @@ import {
   type EtcdCalls,
   type RequestStream,
   type ResponseStream,
+  type ResponseWait,
   stream,
   unary,
-  type Wait,
 } from "../etcd_calls.ts";
 import { etcdError } from "../etcd_error.ts";
 
@@ -81,7 +81,7 @@ export const LEASE_CALLS: EtcdCalls = {
 async function grant(
   client: EtcdClient,
   { ttl, id }: LeaseGrantRequest,
-  wait: Wait,
+  wait: ResponseWait,
 ): Promise<Sendable<LeaseGrantResponse>> {
   if (ttl > TTL_MAX) throw etcdError("ttlTooLarge");
   const ttlMs = Math.min(1000 * Math.max(ttl, TTL_MIN), TTL_MS_MAX);
@@ -96,7 +96,7 @@ async function grant(
 async function revoke(
   client: EtcdClient,
   { id }: LeaseRevokeRequest,
-  wait: Wait,
+  wait: ResponseWait,
 ): Promise<Sendable<HeaderResponse>> {
   const run = (leaseId: Index) => client.command({ type: "leaseRevoke", leaseId }, wait);
   const result = await withLease(client, id, run);
@@ -198,7 +198,7 @@ class KeepAliveStream implements RequestStream<LeaseKeepAliveRequest> {
     let taken = 0;
     while (
       taken < this.#queuedLeaseIds.length && this.#inFlight < KEEP_ALIVES_AT_ONCE &&
-      this.#responses.takesMore
+      this.#responses.canAcceptMore
     ) {
       this.#inFlight += 1;
       this.#lastResponseSent = this.#keepAlive(

@@ -32,7 +32,7 @@ import { etcdError } from "../etcd_error.ts";
 import { ResumingWatch } from "../watches/resuming_watch.ts";
 
 /** The queue entry that holds the lock. */
-export interface Turn {
+export interface LockHolderEntry {
   readonly key: Uint8Array;
   /** The etcd lease id. */
   readonly lease: bigint;
@@ -42,7 +42,7 @@ export interface Turn {
   readonly revision: Index;
 }
 
-export interface Candidate {
+export interface LockCandidate {
   readonly name: Uint8Array;
   /** The etcd lease id. If 0, a new lease is granted, which is never renewed. */
   readonly lease: bigint;
@@ -108,9 +108,9 @@ export async function leaveQueue(
  */
 export async function awaitTurn(
   client: EtcdClient,
-  candidate: Candidate,
+  candidate: LockCandidate,
   signal: AbortSignal,
-): Promise<Turn> {
+): Promise<LockHolderEntry> {
   const { lease } = candidate;
   if (lease !== 0n) {
     return await enqueueAndWait(client, candidate, await toStoreLeaseId(client, lease), signal);
@@ -127,10 +127,10 @@ export async function awaitTurn(
 
 async function enqueueAndWait(
   client: EtcdClient,
-  { name, lease: wantedLease, value }: Candidate,
+  { name, lease: wantedLease, value }: LockCandidate,
   leaseId: Index,
   signal: AbortSignal,
-): Promise<Turn> {
+): Promise<LockHolderEntry> {
   const lease = wantedLease === 0n ? client.node.leaseIds.theirs(leaseId) : wantedLease;
   const key = joinBytes([name, encoder.encode(`/${lease.toString(16)}`)]);
   const put = putEntry(key, value ?? NO_BYTES, leaseId);
@@ -157,7 +157,9 @@ async function enqueueAndWait(
 
 async function untilFirstInQueue(
   client: EtcdClient,
-  { name, key, fencingToken }: { readonly name: Uint8Array } & Pick<Turn, "key" | "fencingToken">,
+  { name, key, fencingToken }:
+    & { readonly name: Uint8Array }
+    & Pick<LockHolderEntry, "key" | "fencingToken">,
   signal: AbortSignal,
 ): Promise<Index> {
   const lastBefore: KvRange = {
@@ -192,7 +194,7 @@ export interface WatchedChanges {
   readonly fromRevision: Index;
   readonly signal: AbortSignal;
   /** Changes are delivered only while this returns true. Default: always true. */
-  readonly takesMore?: () => boolean;
+  readonly canAcceptMore?: () => boolean;
 }
 
 /**
@@ -202,7 +204,7 @@ export interface WatchedChanges {
  */
 export function untilChange(
   client: EtcdClient,
-  { keys, fromRevision: from, signal, takesMore }: WatchedChanges,
+  { keys, fromRevision: from, signal, canAcceptMore }: WatchedChanges,
   isEnough: (change: KvChange) => boolean,
 ): Promise<Index> {
   return new Promise((resolve, reject) => {
@@ -220,8 +222,8 @@ export function untilChange(
       resolve(revision);
     };
     const watch = new ResumingWatch(client, wanted, {
-      get takesMore() {
-        return takesMore?.() ?? true;
+      get canAcceptMore() {
+        return canAcceptMore?.() ?? true;
       },
       changed: (changes) => {
         const enough = changes.find(isEnough);

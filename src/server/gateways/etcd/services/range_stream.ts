@@ -90,7 +90,7 @@ class RangeStream implements RequestStream<RangeRequest> {
   async #untilDrained(): Promise<void> {
     // Local reads complete immediately, so a large range would otherwise block the event loop.
     await nextTurn(this.#client.node.clock);
-    while (!this.#responses.takesMore && !this.#isCancelled) {
+    while (!this.#responses.canAcceptMore && !this.#isCancelled) {
       await new Promise<void>((resolve) => void (this.#wake = resolve));
     }
   }

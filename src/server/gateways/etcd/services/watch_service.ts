@@ -147,7 +147,7 @@ class WatchStream implements RequestStream<WatchRequest> {
     if (this.#notificationTimer !== null) clock.clearTimer(this.#notificationTimer);
   }
 
-  /** Only releases memory. The node polls `takesMore` to resume the watches. */
+  /** Only releases memory. The node polls `canAcceptMore` to resume the watches. */
   drained(): void {
     this.#unreadBudget.free();
   }
@@ -188,8 +188,8 @@ class WatchStream implements RequestStream<WatchRequest> {
     const responses = this.#responses;
     const catchUpBudget = new CatchUpBudget(client.node);
     const watch: ResumingWatch = new ResumingWatch(client, wanted, {
-      get takesMore() {
-        return responses.takesMore && claimPartialRevisionSlot(client, watch);
+      get canAcceptMore() {
+        return responses.canAcceptMore && claimPartialRevisionSlot(client, watch);
       },
       // With fragmentation, each message is small enough for any client.
       batchBytesMax: request.fragment
@@ -251,7 +251,7 @@ class WatchStream implements RequestStream<WatchRequest> {
       const events = new WatchEvents(part, this.#client.node.leaseIds);
       this.#send({ watchId, fragment: index < parts.length - 1 }, revision, events);
     }
-    watch.catchUpBudget.free(this.#responses.takesMore ? undefined : this.#unreadBudget);
+    watch.catchUpBudget.free(this.#responses.canAcceptMore ? undefined : this.#unreadBudget);
   }
 
   #onWatchCompacted(watch: NumberedWatch, compactRevision: Index): void {
@@ -302,7 +302,7 @@ class WatchStream implements RequestStream<WatchRequest> {
       }
       // Another watch may have sent newer events while the request waited for a slower one.
       const isEnough = revision >= Math.max(this.#minProgressRevision, this.#sentRevision);
-      if (this.#responses.takesMore && isEnough) return this.#sendProgress(revision);
+      if (this.#responses.canAcceptMore && isEnough) return this.#sendProgress(revision);
     }
     this.#progressTimer = clock.setTimer(() => this.#checkProgress(), PROGRESS_RETRY_MS);
   }
@@ -327,7 +327,9 @@ class WatchStream implements RequestStream<WatchRequest> {
         const isQuiet = this.#idleWatches.has(numbered);
         this.#idleWatches.add(numbered);
         // The client does not know the id of a starting watch yet.
-        if (!isQuiet || numbered === this.#startingWatch || !this.#responses.takesMore) continue;
+        if (!isQuiet || numbered === this.#startingWatch || !this.#responses.canAcceptMore) {
+          continue;
+        }
         const revision = Math.min(watch.pollProgress(), this.#client.node.lastRevision);
         if (revision < this.#sentRevision || !isStartRevisionReached(numbered, revision)) continue;
         this.#send({ watchId }, revision);

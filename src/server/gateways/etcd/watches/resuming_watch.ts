@@ -22,7 +22,7 @@ const CHANGE_BYTES = 160;
 
 /** The methods must not throw or make requests to the node. */
 export interface ResumingWatchListener {
-  readonly takesMore: boolean;
+  readonly canAcceptMore: boolean;
   /** Called once when the watch has started. All changes after `revision` will be delivered. */
   begun?(revision: Index): void;
   /** Size limit for a batch of past changes. A single revision may exceed it. Default: 0. */
@@ -71,8 +71,8 @@ export class ResumingWatch implements WatchListener {
     return this.#deliveredRevision ?? 0;
   }
 
-  get takesMore(): boolean {
-    return this.#listener.takesMore;
+  get canAcceptMore(): boolean {
+    return this.#listener.canAcceptMore;
   }
 
   /** Opens the underlying watch, or resumes it after a failure. */

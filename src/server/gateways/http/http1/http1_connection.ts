@@ -83,7 +83,7 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
     return this.#options.errorPage;
   }
 
-  get takesMore(): boolean {
+  get canAcceptMore(): boolean {
     return !this.#isWriteBufferFull;
   }
 

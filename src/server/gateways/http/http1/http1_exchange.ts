@@ -63,7 +63,7 @@ type ResponseState = "pending" | "streaming" | "finished";
 export interface ExchangeOwner {
   readonly client: HttpClient;
   readonly clock: Clock;
-  readonly takesMore: boolean;
+  readonly canAcceptMore: boolean;
   /** True if the connection closes after the current response. */
   readonly isStopping: boolean;
   readonly builder: ByteBuilder;
@@ -117,8 +117,8 @@ export class Http1Exchange implements HttpExchange {
     return this.#endsConnection;
   }
 
-  get takesMore(): boolean {
-    return this.#owner.takesMore;
+  get canAcceptMore(): boolean {
+    return this.#owner.canAcceptMore;
   }
 
   header(name: string): string | null {
@@ -230,7 +230,7 @@ export class Http1Exchange implements HttpExchange {
     const { filler, halfClosed } = this.#listener;
     if (halfClosed !== undefined) halfClosed();
     else if (filler === undefined) this.refuse(HALF_CLOSED);
-    else if (this.takesMore) this.write(filler);
+    else if (this.canAcceptMore) this.write(filler);
   }
 
   /** Abandons the exchange after a disconnect or an invalid request. Sends nothing. */

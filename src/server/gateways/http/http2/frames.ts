@@ -138,23 +138,23 @@ function frameLengthAt(bytes: Uint8Array, at: number): number {
 }
 
 /** The constraints on a frame type that do not depend on earlier frames (RFC 9113, section 6). */
-interface Rule {
+interface FrameConstraints {
   /** False if the frame must belong to the connection (stream 0). Null if both are allowed. */
   readonly requiresStream: boolean | null;
   readonly isValidSize: (bytes: number) => boolean;
 }
 
-const streamFrameRule = (isValidSize: Rule["isValidSize"]): Rule => ({
+const streamFrameRule = (isValidSize: FrameConstraints["isValidSize"]): FrameConstraints => ({
   requiresStream: true,
   isValidSize,
 });
-const connectionFrameRule = (isValidSize: Rule["isValidSize"]): Rule => ({
+const connectionFrameRule = (isValidSize: FrameConstraints["isValidSize"]): FrameConstraints => ({
   requiresStream: false,
   isValidSize,
 });
 const acceptsAnyLength = (): boolean => true;
 
-const rules: Readonly<Record<number, Rule>> = {
+const rules: Readonly<Record<number, FrameConstraints>> = {
   [FrameType.data]: streamFrameRule(acceptsAnyLength),
   [FrameType.headers]: streamFrameRule(acceptsAnyLength),
   [FrameType.priority]: streamFrameRule((bytes) => bytes === 5),

@@ -528,7 +528,7 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
     if (isFull) return this.#stream.pause();
     this.#stream.resume();
     for (const stream of this.#streams.values()) {
-      if (!stream.isResponseFinished && stream.takesMore) stream.drained();
+      if (!stream.isResponseFinished && stream.canAcceptMore) stream.drained();
     }
   }
 

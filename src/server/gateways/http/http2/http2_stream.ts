@@ -76,7 +76,7 @@ export abstract class Http2Stream implements SendState, ReceiveState {
     if (this.#deadlineMs !== Infinity) owner.checkDeadlinesAt(this.#deadlineMs);
   }
 
-  get takesMore(): boolean {
+  get canAcceptMore(): boolean {
     return this.queuedBytes < WATCH_UNREAD_BYTES_MAX && !this.sender.isFull;
   }
 
@@ -99,7 +99,9 @@ export abstract class Http2Stream implements SendState, ReceiveState {
     this.#readDeadlineMs = this.queuedBytes === 0 ? Infinity : this.owner.nowMs + UNREAD_MS_MAX;
     if (this.isResponseFinished) {
       if (this.queuedBytes === 0) this.writeEnd();
-    } else if (this.takesMore && this.queuedBytes + bytes >= WATCH_UNREAD_BYTES_MAX) this.drained();
+    } else if (this.canAcceptMore && this.queuedBytes + bytes >= WATCH_UNREAD_BYTES_MAX) {
+      this.drained();
+    }
   }
 
   /** Called when the read timeout or the call deadline has expired. */

@@ -43,7 +43,7 @@ import { openDestination } from "./open_destination.ts";
 import { alignColumns } from "../../format/style.ts";
 
 /** A null `keep` retains all backups. */
-interface Target {
+interface BackupTarget {
   readonly destination: Destination;
   readonly keep: RetentionPolicy | null;
 }
@@ -97,7 +97,7 @@ async function clusterBackupSource(
 
 async function runOnce(
   context: CommandContext,
-  { destination, keep }: Target,
+  { destination, keep }: BackupTarget,
 ): Promise<CommandResult> {
   const runtime = await context.runtime();
   const stopping = new AbortController();
@@ -140,7 +140,7 @@ async function runOnce(
 
 async function runOnSchedule(
   context: CommandContext,
-  { destination, keep, everyMs }: Target & { readonly everyMs: number },
+  { destination, keep, everyMs }: BackupTarget & { readonly everyMs: number },
 ): Promise<void> {
   const runtime = await context.runtime();
   const stopping = new AbortController();

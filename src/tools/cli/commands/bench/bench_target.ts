@@ -19,11 +19,11 @@ import {
   readPlainPut,
 } from "../../../../core/wire/messages/kv_codec.ts";
 import { NO_CONDITION } from "../../../../core/wire/messages/kv_messages.ts";
-import type { Connection } from "../../cluster_client.ts";
+import type { ConnectionSettings } from "../../cluster_client.ts";
 import { BENCH_KEY_BYTES, encodeBenchKey } from "./bench_keys.ts";
 import type { LoadSlot } from "./load_generator.ts";
 
-export interface BenchTargetOptions extends Connection {
+export interface BenchTargetOptions extends ConnectionSettings {
   /** Each client has its own connections. */
   readonly clients: number;
   /** The timeout for each operation. */

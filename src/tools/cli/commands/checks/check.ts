@@ -6,7 +6,7 @@
 import type { HealthVerdict } from "../../../../core/wire/messages/health_verdict.ts";
 import { ExitCode } from "../../errors/exit_codes.ts";
 
-export interface Check {
+export interface CheckResult {
   readonly name: string;
   readonly status: "ok" | "warning" | "problem";
   readonly message: string;
@@ -18,12 +18,12 @@ export interface Check {
   readonly health?: HealthVerdict;
 }
 
-export function ok(name: string, message: string): Check {
+export function ok(name: string, message: string): CheckResult {
   return { name, status: "ok", message, fix: [], exit: ExitCode.ok };
 }
 
 /** Creates the result for something that works but needs attention. */
-export function warning(name: string, message: string, fix: readonly string[]): Check {
+export function warning(name: string, message: string, fix: readonly string[]): CheckResult {
   return { name, status: "warning", message, fix, exit: ExitCode.ok };
 }
 
@@ -35,6 +35,6 @@ export function problem(
     readonly fix: readonly string[];
     readonly exit?: ExitCode;
   },
-): Check {
+): CheckResult {
   return { name, status: "problem", message, fix, exit };
 }

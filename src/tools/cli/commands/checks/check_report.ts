@@ -9,7 +9,7 @@ import { counted } from "../../../../base/counted.ts";
 import { ExitCode } from "../../errors/exit_codes.ts";
 import type { JsonObject } from "../../format/json.ts";
 import { type Style, wrapMessage } from "../../format/style.ts";
-import type { Check } from "./check.ts";
+import type { CheckResult } from "./check.ts";
 
 const STATUS_WIDTH = 9;
 const NAME_WIDTH = 15;
@@ -23,7 +23,7 @@ const MOST_SEVERE_FIRST: readonly ExitCode[] = [
   ExitCode.condition,
 ];
 
-function formatCheckLines({ name, status, message, fix }: Check, style: Style): string[] {
+function formatCheckLines({ name, status, message, fix }: CheckResult, style: Style): string[] {
   const paint = status === "ok" ? style.green : status === "warning" ? style.yellow : style.red;
   const indent = STATUS_WIDTH + NAME_WIDTH;
   const wrapped = (line: string): string =>
@@ -34,11 +34,11 @@ function formatCheckLines({ name, status, message, fix }: Check, style: Style): 
   ];
 }
 
-function checkToJson({ name, status, message, fix }: Check): JsonObject {
+function checkToJson({ name, status, message, fix }: CheckResult): JsonObject {
   return { name, status, message, fix };
 }
 
-export function reportChecks(checks: readonly Check[], style: Style): CommandResult {
+export function reportChecks(checks: readonly CheckResult[], style: Style): CommandResult {
   const problems = checks.filter(({ status }) => status === "problem");
   const warnings = checks.filter(({ status }) => status === "warning").length;
   const exits = new Set(problems.map(({ exit }) => exit));

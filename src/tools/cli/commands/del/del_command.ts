@@ -31,7 +31,7 @@ import { askYesNo } from "../../terminal.ts";
 import { undoCommand } from "./deleted_file.ts";
 import { historyCapacity, SavedDeletion } from "./saved_deletion.ts";
 
-type Deleted = KvDeleteResult & AppliedCommand;
+type AppliedDeletion = KvDeleteResult & AppliedCommand;
 
 interface DeleteFlags {
   readonly prefix: string | undefined;
@@ -112,8 +112,8 @@ async function saveKeysForUndo(
 /** Keeps the saved file unless it is certain that this request deleted nothing. */
 async function deleteSavedKeys(
   context: CommandContext,
-  { saved, send }: { readonly saved: SavedDeletion; readonly send: () => Promise<Deleted> },
-): Promise<Deleted> {
+  { saved, send }: { readonly saved: SavedDeletion; readonly send: () => Promise<AppliedDeletion> },
+): Promise<AppliedDeletion> {
   const finish = (revision: number | null): Promise<void> =>
     saved.finish(revision).catch((error) => {
       if (!(error instanceof FileError)) throw error;
@@ -140,7 +140,7 @@ function undoHint(
   context: CommandContext,
   { prefix, deleted: { count, revision, duplicate }, saved }: {
     readonly prefix: Uint8Array;
-    readonly deleted: Deleted;
+    readonly deleted: AppliedDeletion;
     readonly saved: SavedDeletion | null;
   },
 ): { readonly lines: readonly string[]; readonly fields: JsonObject } {
@@ -188,7 +188,8 @@ async function deletePrefix(
     ? null
     : await saveKeysForUndo(context, prefix);
   // Use a fresh timeout, because the prompt and the saving may have used up the first one.
-  const send = (): Promise<Deleted> => keyValue.deletePrefix(prefix, { ...options, timeoutMs });
+  const send = (): Promise<AppliedDeletion> =>
+    keyValue.deletePrefix(prefix, { ...options, timeoutMs });
   const deleted = saved === null ? await send() : await deleteSavedKeys(context, { saved, send });
   const { count } = deleted;
   const result = deletionResult(deleted, dryRun);

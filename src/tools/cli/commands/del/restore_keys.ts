@@ -34,7 +34,7 @@ import { copyPage } from "./key_copies.ts";
  * - `ended`: skipped, because its lease or TTL has expired or belongs to another cluster.
  * - `places`: skipped, because the key looks like an entry in a lock queue.
  */
-export type Outcome = "restored" | "written" | "ended" | "places";
+export type KeyRestoreOutcome = "restored" | "written" | "ended" | "places";
 
 export interface KeyRestoreOptions {
   /** Keys that were created again after the deletion, as byte strings. */
@@ -65,7 +65,12 @@ function falseIfDenied(error: unknown): false {
 }
 
 export class KeyRestorer {
-  readonly counts: Record<Outcome, number> = { restored: 0, written: 0, ended: 0, places: 0 };
+  readonly counts: Record<KeyRestoreOutcome, number> = {
+    restored: 0,
+    written: 0,
+    ended: 0,
+    places: 0,
+  };
   firstQueueKey: Uint8Array | null = null;
   /** Keys that are named like lock queue entries. They are classified after all other keys. */
   readonly #possibleQueueEntries: KvCopiedEntry[] = [];
@@ -120,7 +125,7 @@ export class KeyRestorer {
     if (window.failure !== null) throw window.failure.error;
   }
 
-  async #restoreKey(entry: KvCopiedEntry): Promise<Outcome> {
+  async #restoreKey(entry: KvCopiedEntry): Promise<KeyRestoreOutcome> {
     const { key, value, leaseId, deadlineMs } = entry;
     const { created, isFromOtherCluster, dryRun } = this.#options;
     const store = this.#store;

@@ -65,9 +65,9 @@ const demoSettings = settings({
 type DemoOptions = SettingValues<typeof demoSettings.shape>;
 
 /** A script file is read before the cluster starts, so that a missing file is reported early. */
-type Lines = readonly string[] | AsyncIterable<string>;
+type ScriptLines = readonly string[] | AsyncIterable<string>;
 
-async function readScriptLines(host: HostProcess, script: string): Promise<Lines> {
+async function readScriptLines(host: HostProcess, script: string): Promise<ScriptLines> {
   if (script !== "-") return await readAllLines(host.files.chunks(script));
   return readLines(requireStandardInput(host, ["name a file: raft demo --script FILE"]));
 }
@@ -92,14 +92,14 @@ async function withNodeLogs(error: unknown, cluster: LocalCluster): Promise<unkn
   });
 }
 
-interface Setup {
+interface DemoSetup {
   readonly cluster: LocalCluster;
   readonly spareAddress: Address;
   readonly tlsDir: string | undefined;
 }
 
 /** Cleanup steps, which run in reverse order when the demo ends. */
-type Undo = (() => Promise<void> | void)[];
+type CleanupSteps = (() => Promise<void> | void)[];
 
 /**
  * Adds a cleanup step to `undo` right after it creates each resource, so that a later failure leaks
@@ -108,8 +108,8 @@ type Undo = (() => Promise<void> | void)[];
 async function setUpDemo(
   context: CommandContext,
   options: DemoOptions,
-  undo: Undo,
-): Promise<Setup> {
+  undo: CleanupSteps,
+): Promise<DemoSetup> {
   const { host, globals } = context;
   const { files } = host;
   const { nodes, port, keep, tls, witness: hasWitness } = options;
@@ -143,12 +143,12 @@ async function setUpDemo(
  */
 async function runDemo(
   context: CommandContext,
-  { cluster, spareAddress, tlsDir, headless, lines, signaled }: Setup & {
+  { cluster, spareAddress, tlsDir, headless, lines, signaled }: DemoSetup & {
     readonly headless: boolean;
-    readonly lines: Lines | null;
+    readonly lines: ScriptLines | null;
     readonly signaled: Promise<SignalName>;
   },
-  undo: Undo,
+  undo: CleanupSteps,
 ): Promise<CommandResult> {
   const { host } = context;
   const runtime = await context.runtime();
@@ -236,7 +236,7 @@ export const demo = declareCommand({
     // The first signal stops the demo gracefully. A second signal kills it.
     const release = onStopSignals(context, (signal) => stop(signal));
     // Also stop on SIGHUP: after the terminal is closed, the user cannot press Ctrl-C.
-    const undo: Undo = [release, host.onSignal("SIGHUP", () => stop("SIGHUP"))];
+    const undo: CleanupSteps = [release, host.onSignal("SIGHUP", () => stop("SIGHUP"))];
     try {
       const setup = await setUpDemo(context, options, undo);
       try {

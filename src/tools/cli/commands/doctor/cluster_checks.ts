@@ -31,7 +31,7 @@ import type { CommandContext } from "../../command.ts";
 import { denialAdvice } from "../../errors/denial_advice.ts";
 import { ExitCode } from "../../errors/exit_codes.ts";
 import { explainNoResponse } from "../../errors/unanswered.ts";
-import { type Check, ok, problem, warning } from "../checks/check.ts";
+import { type CheckResult, ok, problem, warning } from "../checks/check.ts";
 import { checkHostNames } from "./name_checks.ts";
 import { checkWitness } from "./witness_checks.ts";
 
@@ -44,7 +44,7 @@ const CLOCK_MS_HIGH = 1_000;
 
 const PROBE_TIMEOUT_MS = 2_000;
 
-interface Probe {
+interface StatusProbeResult {
   readonly status: NodeStatus;
   readonly address: string;
   readonly roundTripMs: number;
@@ -60,7 +60,7 @@ export interface StoredCluster {
 export async function checkCluster(
   context: CommandContext,
   { clusterId, addresses }: StoredCluster,
-): Promise<Check[]> {
+): Promise<CheckResult[]> {
   const cluster = await context.cluster();
   // Discard the first round, because its round trip times include connection setup.
   await cluster.statusOfAll(reserveReadTime(probeTimeouts(context)));
@@ -104,7 +104,7 @@ export async function checkCluster(
  * This is only a warning if the user gave no endpoints, because there may be no node at the default
  * endpoint.
  */
-function noResponseCheck(context: CommandContext, failed: readonly MemberStatus[]): Check {
+function noResponseCheck(context: CommandContext, failed: readonly MemberStatus[]): CheckResult {
   const reasons = failed.map(({ address, error }) => error?.message ?? `${address} is unreachable`);
   const message = `no endpoint responded: ${reasons.join("; ")}`;
   const named = context.resolvedGlobals.find(({ field }) => field.flag === "endpoints");
@@ -121,7 +121,7 @@ function noResponseCheck(context: CommandContext, failed: readonly MemberStatus[
   });
 }
 
-function checkProbe({ status, address, roundTripMs }: Probe): Check {
+function checkProbe({ status, address, roundTripMs }: StatusProbeResult): CheckResult {
   const name = `node ${status.nodeId}`;
   const time = formatDuration(roundTripMs);
   const server = status.spares?.includes(status.nodeId) ? "spare" : status.role;
@@ -139,13 +139,13 @@ function checkProbe({ status, address, roundTripMs }: Probe): Check {
 async function checkAddresses(
   context: CommandContext,
   { probes, view, verdict }: {
-    readonly probes: readonly Probe[];
+    readonly probes: readonly StatusProbeResult[];
     readonly view: ClusterView;
     readonly verdict: HealthVerdict;
   },
-): Promise<Check[]> {
+): Promise<CheckResult[]> {
   const cluster = await context.cluster();
-  const checks = probes.map(async ({ status: { nodeId }, address }): Promise<Check[]> => {
+  const checks = probes.map(async ({ status: { nodeId }, address }): Promise<CheckResult[]> => {
     const declared = view.members.find(({ id }) => id === nodeId)?.address ?? address;
     if (declared === address) return [];
     const timeoutMs = Math.min(PROBE_TIMEOUT_MS, context.remainingMs());
@@ -173,7 +173,7 @@ const UNREACHABLE: readonly FindingCode[] = [
 function checkUnreachable(
   { id, address, error, failure }: MemberStatus,
   { findings }: HealthVerdict,
-): Check {
+): CheckResult {
   const name = id === null ? "endpoint" : `node ${id}`;
   const reason = failure?.detail ?? error?.message ?? "unknown reason";
   const found = findings.find(({ code, nodes }) =>
@@ -192,7 +192,7 @@ function checkUnreachable(
   return warning(name, message, found.actions.map(actionText));
 }
 
-function checkIdentity(probes: readonly Probe[], own: string | null): Check {
+function checkIdentity(probes: readonly StatusProbeResult[], own: string | null): CheckResult {
   const ids = new Map(probes.map(({ status }) => [status.clusterId, status.nodeId]));
   const name = probes[0]!.status.clusterName;
   const [first] = ids.keys();
@@ -216,7 +216,7 @@ function checkIdentity(probes: readonly Probe[], own: string | null): Check {
 }
 
 /** Reports a node that was started with the addresses of another cluster's nodes. */
-function checkOtherCluster({ status }: Probe): Check[] {
+function checkOtherCluster({ status }: StatusProbeResult): CheckResult[] {
   const details = (code: NoteCode): string[] =>
     notesOf(status).filter((note) => note.code === code).map(noteDetail);
   const message = details("other_cluster").join("; ");
@@ -227,7 +227,7 @@ function checkOtherCluster({ status }: Probe): Check[] {
   return [problem(name, { message, fix: details("other_cluster_fix"), exit: ExitCode.denied })];
 }
 
-function checkVersions(probes: readonly Probe[]): Check {
+function checkVersions(probes: readonly StatusProbeResult[]): CheckResult {
   const all = probes.map(({ status }) => status);
   // Only a server's version has a `+…` suffix for its state machine. Ignore a witness that differs
   // only by that suffix.
@@ -242,7 +242,10 @@ function checkVersions(probes: readonly Probe[]): Check {
 }
 
 /** Reports the members' state machine versions, if any are declared. */
-function checkMachineVersions({ machine }: ClusterView, { findings }: HealthVerdict): Check[] {
+function checkMachineVersions(
+  { machine }: ClusterView,
+  { findings }: HealthVerdict,
+): CheckResult[] {
   if (machine === null) return [];
   const { version, members, waits, unknown } = machine;
   const has = [...members].map(([id, own]) => `node ${id} supports ${describeVersions(own)}`);
@@ -261,14 +264,14 @@ function checkMachineVersions({ machine }: ClusterView, { findings }: HealthVerd
   ];
 }
 
-function checkMachineCode({ warnings }: ClusterView): Check[] {
+function checkMachineCode({ warnings }: ClusterView): CheckResult[] {
   const found = warnings.filter((one) => !isOtherCodeFix(one));
   return found.map((message, at) =>
     warning("code", message, at === found.length - 1 ? warnings.slice(found.length) : [])
   );
 }
 
-function checkStuckEntries(view: ClusterView, { status, findings }: HealthVerdict): Check[] {
+function checkStuckEntries(view: ClusterView, { status, findings }: HealthVerdict): CheckResult[] {
   const exit = status === "no_quorum" ? ExitCode.noQuorum : ExitCode.condition;
   return view.stuck.map(({ nodes, reason, ...past }) => {
     const message = `${formatNodeIds(nodes)} ${isOrAre(nodes.length)} stuck. ${reason}`;
@@ -287,7 +290,7 @@ function checkStuckEntries(view: ClusterView, { status, findings }: HealthVerdic
  * entry. So non-leaders with the same last index must report the same time, and the leader must not
  * report an earlier time.
  */
-function checkLogTime(probes: readonly Probe[]): Check {
+function checkLogTime(probes: readonly StatusProbeResult[]): CheckResult {
   // A witness's log time can be the time at which the leader sent its base snapshot.
   const statuses = probes.map(({ status }) => status).filter((status) => !isFromWitness(status));
   const lastIndex = Math.max(...statuses.map((status) => status.lastIndex));
@@ -306,7 +309,7 @@ function checkLogTime(probes: readonly Probe[]): Check {
 }
 
 /** Raft does not depend on system clocks, but log timestamps and certificate validation do. */
-function checkClocks(probes: readonly Probe[]): Check[] {
+function checkClocks(probes: readonly StatusProbeResult[]): CheckResult[] {
   const name = "node clocks";
   const clocks = probes.flatMap(({ status, roundTripMs, clockAheadMs }) =>
     clockAheadMs === null
@@ -330,7 +333,7 @@ function checkClocks(probes: readonly Probe[]): Check[] {
 }
 
 /** An operator may have forgotten to give these nodes their votes back. */
-function checkDrained({ findings }: HealthVerdict): Check[] {
+function checkDrained({ findings }: HealthVerdict): CheckResult[] {
   return findings.filter(({ code }) => code === "drained").map(({ nodes, actions }) =>
     warning(`node ${nodes[0]}`, "the node is drained, so it does not vote", actions.map(actionText))
   );
@@ -349,7 +352,7 @@ const SHOWN_ELSEWHERE: readonly FindingCode[] = [
 ];
 
 /** Reports the overall health of the cluster, with the findings that no other check shows. */
-function checkQuorum({ state, leader }: ClusterView, health: HealthVerdict): Check {
+function checkQuorum({ state, leader }: ClusterView, health: HealthVerdict): CheckResult {
   const voters = runningVotersText(state);
   const summary = `${voters}; ${availabilityText(health)}`;
   if (health.status === "healthy") {

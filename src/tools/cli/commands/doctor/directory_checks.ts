@@ -20,14 +20,14 @@ import { ExitCode } from "../../errors/exit_codes.ts";
 import { problemText, readReport } from "../log/data_directory.ts";
 import { findBlockingProblem } from "../log/directory_advice.ts";
 import { logText, tailText } from "../log/report_fields.ts";
-import { type Check, ok, problem, warning } from "../checks/check.ts";
+import { type CheckResult, ok, problem, warning } from "../checks/check.ts";
 import type { StoredCluster } from "./cluster_checks.ts";
 
 /** Permission bits for the group and for other users. */
 const OTHERS = 0o077;
 
 export interface DirectoryChecks extends StoredCluster {
-  readonly checks: readonly Check[];
+  readonly checks: readonly CheckResult[];
   readonly exists: boolean;
   readonly isWitness?: boolean;
 }
@@ -63,7 +63,7 @@ export async function checkDirectory(
 }
 
 /** Reports the node that the directory belongs to, and the process that is using it. */
-function checkIdentityAndLock({ identity, holder }: DirectoryReport, path: string): Check {
+function checkIdentityAndLock({ identity, holder }: DirectoryReport, path: string): CheckResult {
   const pid = holder?.pid ?? null;
   const by = pid === null ? "another process" : `process ${pid}`;
   const use = holder === null ? "not in use" : `in use by ${by}`;
@@ -93,7 +93,7 @@ function checkIdentityAndLock({ identity, holder }: DirectoryReport, path: strin
   ]);
 }
 
-async function checkOwner(host: HostProcess, path: string): Promise<Check[]> {
+async function checkOwner(host: HostProcess, path: string): Promise<CheckResult[]> {
   const owner = await host.resources.ownership(path);
   if (owner === null) return [];
   if (!owner.isOwn) {
@@ -109,7 +109,7 @@ async function checkOwner(host: HostProcess, path: string): Promise<Check[]> {
   ])];
 }
 
-function checkContents(report: DirectoryReport, path: string): Check {
+function checkContents(report: DirectoryReport, path: string): CheckResult {
   const { problems, tornTail } = report;
   const [first] = problems;
   if (first !== undefined) {
@@ -136,7 +136,7 @@ function checkContents(report: DirectoryReport, path: string): Check {
 /**
  * Reports the state machine versions that the stored data needs, if the version was ever upgraded.
  */
-function checkNeededVersions({ log, snapshots, identity }: DirectoryReport): Check[] {
+function checkNeededVersions({ log, snapshots, identity }: DirectoryReport): CheckResult[] {
   if (identity?.isWitness === true) return [];
   const needed = versionsNeededBy(log, newestSnapshot(snapshots)?.meta ?? null);
   if (needed === null || needed.newest === MACHINE_VERSION_MIN) return [];

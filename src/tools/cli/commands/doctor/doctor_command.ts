@@ -9,7 +9,7 @@ import { optional, settings, text } from "../../../../core/config/settings.ts";
 import type { TlsFiles } from "../../../../core/transport/credentials.ts";
 import { probeTimeouts } from "../../cluster/probe_timeouts.ts";
 import { type CommandContext, declareCommand } from "../../command.ts";
-import { type Check, ok } from "../checks/check.ts";
+import { type CheckResult, ok } from "../checks/check.ts";
 import { reportChecks } from "../checks/check_report.ts";
 import { checkCluster, type StoredCluster } from "./cluster_checks.ts";
 import { checkDirectory } from "./directory_checks.ts";
@@ -23,7 +23,7 @@ async function checkWithTls(
   context: CommandContext,
   files: TlsFiles,
   stored: StoredCluster,
-): Promise<readonly Check[]> {
+): Promise<readonly CheckResult[]> {
   const { CredentialChecks } = await import("../tls/credential_checks.ts");
   const checks = new CredentialChecks(context, (await context.runtime()).clock.wallMs());
   await checks.checkFlags(files);
@@ -63,7 +63,7 @@ export const doctor = declareCommand({
     const { host, program, style } = context;
     const runtime = await context.runtime();
     const clock = new ClockCheck(runtime);
-    const checks: Check[] = [
+    const checks: CheckResult[] = [
       ok("program", `raft ${program.version} on ${runtime.name} ${runtime.version}`),
       await checkOpenFiles(host),
     ];

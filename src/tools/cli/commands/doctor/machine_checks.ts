@@ -10,7 +10,7 @@ import { FileError, type Runtime } from "../../../../base/runtime/runtime.ts";
 import { isDiskFull } from "../../../../core/storage/storage_errors.ts";
 import { syncFile } from "../../../../core/storage/sync_file.ts";
 import { findFileFailure } from "../../errors/file_failure.ts";
-import { type Check, ok, problem, warning } from "../checks/check.ts";
+import { type CheckResult, ok, problem, warning } from "../checks/check.ts";
 
 const FREE_BYTES_LOW = 1024 ** 3;
 const FREE_SHARE_LOW = 0.05;
@@ -41,7 +41,7 @@ const SYNC_MS_LOW = 0.2;
 /** Tolerated drift between the system clock and the monotonic clock. */
 const CLOCK_DRIFT_MS = 100;
 
-export async function checkSpace(host: HostProcess, path: string): Promise<Check> {
+export async function checkSpace(host: HostProcess, path: string): Promise<CheckResult> {
   const space = await host.resources.diskSpace(path);
   if (space === null) return ok("disk space", "cannot be measured on this system");
   const { freeBytes, totalBytes, inodes } = space;
@@ -62,7 +62,7 @@ export async function checkSpace(host: HostProcess, path: string): Promise<Check
 }
 
 /** A node needs file descriptors for its log segments and for each client connection. */
-export async function checkOpenFiles(host: HostProcess): Promise<Check> {
+export async function checkOpenFiles(host: HostProcess): Promise<CheckResult> {
   const count = await host.resources.openFilesMax();
   if (count === null) return ok("open files", "the limit cannot be read on this system");
   const text = `the limit is ${count} per process`;
@@ -75,7 +75,7 @@ export async function checkFsync(
   runtime: Runtime,
   directory: string,
   isWitness = false,
-): Promise<Check> {
+): Promise<CheckResult> {
   const { files, clock } = runtime;
   const path = `${directory}/doctor-${runtime.random.uint32()}.tmp`;
   const times: number[] = [];
@@ -104,7 +104,7 @@ export async function checkFsync(
   return checkSyncLatency(times.sort((one, other) => one - other), isWitness);
 }
 
-function checkSyncLatency(times: readonly number[], isWitness: boolean): Check {
+function checkSyncLatency(times: readonly number[], isWitness: boolean): CheckResult {
   const medianMs = times[Math.floor(times.length / 2)]!;
   const maxMs = times.at(-1)!;
   const text = `median ${medianMs.toFixed(1)}ms over ${times.length} syncs, maximum ${
@@ -140,7 +140,7 @@ export class ClockCheck {
     this.#startOffsetMs = this.#wallClockOffsetMs();
   }
 
-  checkForJump(): Check {
+  checkForJump(): CheckResult {
     const driftMs = Math.abs(this.#wallClockOffsetMs() - this.#startOffsetMs);
     const watched = formatDuration(this.#runtime.clock.nowMs() - this.#startMs);
     if (driftMs <= CLOCK_DRIFT_MS) {

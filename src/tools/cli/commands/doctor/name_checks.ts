@@ -18,7 +18,7 @@ import { hostNameFix } from "../../../../server/node/membership_advice.ts";
 import { sourceIpsFor } from "../../../../server/node/port/named_listener.ts";
 import type { Network, Routes, Runtime } from "../../../../base/runtime/runtime.ts";
 import type { Address } from "../../../../base/types.ts";
-import { type Check, ok, problem, warning } from "../checks/check.ts";
+import { type CheckResult, ok, problem, warning } from "../checks/check.ts";
 
 const TIMEOUT_MS = 1_000;
 
@@ -26,7 +26,7 @@ const TIMEOUT_MS = 1_000;
 export async function checkHostNames(
   { network, clock }: Pick<Runtime, "network" | "clock">,
   addresses: readonly Address[],
-): Promise<Check[]> {
+): Promise<CheckResult[]> {
   const { routes: system } = network;
   if (system === undefined) return [];
   const inTime = (lookup: Promise<readonly string[]>): Promise<readonly string[]> =>
@@ -63,7 +63,10 @@ async function findListeningHosts(
 }
 
 /** Warns if a node listens on IPv4 loopback while clients connect to IPv6, or the reverse. */
-async function checkLoopbacks(network: Network, { host, port }: HostAndPort): Promise<Check[]> {
+async function checkLoopbacks(
+  network: Network,
+  { host, port }: HostAndPort,
+): Promise<CheckResult[]> {
   if (!isLocalhost(host) && !LOOPBACKS.includes(host)) return [];
   const open = await findListeningHosts(network, { hosts: LOOPBACKS, port });
   if (open.length === 0 || open.includes(host)) return [];
@@ -91,7 +94,7 @@ async function checkOwnHostName(
     readonly routes: Omit<Routes, "lookUpOwn">;
     readonly nodes: readonly HostAndPort[];
   },
-): Promise<Check[]> {
+): Promise<CheckResult[]> {
   const name = "own name";
   const own = await routes.lookUp(host);
   if (own.length === 0 || !own.every(isLoopbackHost)) return [];

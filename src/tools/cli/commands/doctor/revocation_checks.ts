@@ -7,16 +7,19 @@ import { counted, formatNodeIds } from "../../../../base/counted.ts";
 import { revocationDigest } from "../../../../core/transport/revocation_digest.ts";
 import { REVOKED_FILE } from "../../../../core/transport/revocation_list.ts";
 import type { NodeStatus } from "../../../../core/wire/messages/node_status.ts";
-import { type Check, ok, problem, warning } from "../checks/check.ts";
+import { type CheckResult, ok, problem, warning } from "../checks/check.ts";
 
 const NAME = "revocation";
 
 const COPY_FIX = `copy ${REVOKED_FILE} from the CA's directory to the TLS directory of every node`;
 
-type Reported = Pick<NodeStatus, "nodeId" | "revocations">;
+type ReportedRevocations = Pick<NodeStatus, "nodeId" | "revocations">;
 
 /** `own` holds the ids on the client's list. Returns no check if no list has an entry. */
-export function checkRevocations(statuses: readonly Reported[], own: ReadonlySet<string>): Check[] {
+export function checkRevocations(
+  statuses: readonly ReportedRevocations[],
+  own: ReadonlySet<string>,
+): CheckResult[] {
   if (own.size === 0 && statuses.every(({ revocations }) => !revocations?.count)) return [];
   const groups = new Map<string, number[]>();
   for (const { nodeId, revocations } of statuses) {
@@ -48,7 +51,7 @@ export function checkRevocations(statuses: readonly Reported[], own: ReadonlySet
   ];
 }
 
-function describeRevocations(list: Reported["revocations"]): string {
+function describeRevocations(list: ReportedRevocations["revocations"]): string {
   if (list === undefined) return "revocation not supported";
   return list.count === 0
     ? "no revoked ids"

@@ -13,11 +13,11 @@ import type { Address } from "../../../../base/types.ts";
 import type { HealthVerdict } from "../../../../core/wire/messages/health_verdict.ts";
 import type { NodeStatus } from "../../../../core/wire/messages/node_status.ts";
 import type { ClusterView } from "../../cluster/cluster_view.ts";
-import { type Check, ok, problem, warning } from "../checks/check.ts";
+import { type CheckResult, ok, problem, warning } from "../checks/check.ts";
 
 const NAME = "witness";
 
-export function checkWitness(view: ClusterView, { findings }: HealthVerdict): Check[] {
+export function checkWitness(view: ClusterView, { findings }: HealthVerdict): CheckResult[] {
   if (view.witness === null) return [];
   const { id, text, alarms, state } = view.witness;
   const found = [
@@ -39,7 +39,7 @@ function normalizedHost(address: Address): string {
   return isLoopbackHost(hostOf(address)) ? "" : hostOf(address);
 }
 
-function checkColocation({ members, witness }: ClusterView): Check[] {
+function checkColocation({ members, witness }: ClusterView): CheckResult[] {
   const { id, address } = members.find((member) => member.id === witness!.id)!;
   const beside = members.filter((member) =>
     member.id !== id && normalizedHost(member.address) === normalizedHost(address)
@@ -55,7 +55,7 @@ function checkColocation({ members, witness }: ClusterView): Check[] {
   ];
 }
 
-function checkRoundTrip(leader: NodeStatus | null): Check[] {
+function checkRoundTrip(leader: NodeStatus | null): CheckResult[] {
   const { roundTripMs = 0, electionTimeoutMs = 0 } = leader?.witness ?? {};
   if (4 * roundTripMs <= electionTimeoutMs) return [];
   const message = `a round trip from the leader takes ${formatDuration(roundTripMs)}, more than ` +
@@ -64,7 +64,7 @@ function checkRoundTrip(leader: NodeStatus | null): Check[] {
   return [warning(NAME, message, [`set --election-timeout ${wantedMs}ms or higher on all nodes`])];
 }
 
-function checkVote({ voterCount: count, witness, drained }: ClusterView): Check[] {
+function checkVote({ voterCount: count, witness, drained }: ClusterView): CheckResult[] {
   const { id, state } = witness!;
   if (state !== "no_vote" || count % 2 === 0 || drained.length > 0) return [];
   const message =

@@ -44,7 +44,7 @@ import {
   tailText,
   verificationFields,
 } from "./report_fields.ts";
-import type { Item, ItemPrinter } from "../../format/item_printer.ts";
+import type { ItemPrinter, PrintableItem } from "../../format/item_printer.ts";
 import { formatJson, type JsonObject } from "../../format/json.ts";
 import { withProgress } from "../../output/progress_bar.ts";
 import { labeledLines } from "../../format/style.ts";
@@ -108,7 +108,7 @@ export const logLs = declareCommand({
         fix: [`--from must not be greater than --to: --from ${to} --to ${from}`],
       });
     }
-    const entry = (stored: StoredEntry): Item => entryItem(stored, decode);
+    const entry = (stored: StoredEntry): PrintableItem => entryItem(stored, decode);
     const list = { from, to, items: context.itemPrinter(), directory, entry };
     return await withLog(context, directory, (view) => listEntries(context, view, list));
   },
@@ -184,7 +184,7 @@ export const logVerify = declareCommand({
 });
 
 /** A dump is printed as JSON in every output format. */
-function jsonItem(document: () => JsonObject): Item {
+function jsonItem(document: () => JsonObject): PrintableItem {
   return { document, line: () => formatJson(document(), false).trimEnd() };
 }
 

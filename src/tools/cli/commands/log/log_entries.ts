@@ -15,9 +15,9 @@ import { toBase64 } from "../../../../base/runtime/base64.ts";
 import { shellPath } from "../../bytes_text.ts";
 import type { CommandContext, CommandResult } from "../../command.ts";
 import { BROKEN_PIPE_EXIT, ExitCode } from "../../errors/exit_codes.ts";
-import type { Item, ItemPrinter } from "../../format/item_printer.ts";
+import type { ItemPrinter, PrintableItem } from "../../format/item_printer.ts";
 import type { JsonObject } from "../../format/json.ts";
-import { type Progress, withProgress } from "../../output/progress_bar.ts";
+import { type ProgressCallback, withProgress } from "../../output/progress_bar.ts";
 import { problemLabel, problemText } from "./data_directory.ts";
 import { decodeEntry } from "./command_decoding.ts";
 
@@ -37,7 +37,7 @@ function entryFields(entry: StoredEntry): JsonObject {
   return { index, term, kind: KINDS[kind], timestampMs, bytes: payload.length, segment, offset };
 }
 
-export function entryItem(entry: StoredEntry, decode: boolean): Item {
+export function entryItem(entry: StoredEntry, decode: boolean): PrintableItem {
   return {
     document: () => ({
       ...entryFields(entry),
@@ -64,9 +64,9 @@ export function fullEntryFields(entry: StoredEntry, decode: boolean): JsonObject
 export interface ListOptions {
   readonly from: number;
   readonly to: number;
-  readonly entry: (entry: StoredEntry) => Item;
+  readonly entry: (entry: StoredEntry) => PrintableItem;
   /** Formats a problem for printing among the entries. Default: problems go only to stderr. */
-  readonly problem?: (problem: Problem) => Item;
+  readonly problem?: (problem: Problem) => PrintableItem;
   readonly directory: string;
   readonly items: ItemPrinter;
 }
@@ -83,7 +83,8 @@ export async function listEntries(
   options: ListOptions,
 ): Promise<CommandResult> {
   const { items, directory } = options;
-  const print = (progress: Progress) => printEntries(context, view, { ...options, progress });
+  const print = (progress: ProgressCallback) =>
+    printEntries(context, view, { ...options, progress });
   // No progress indicator is needed if the entries are printed to the terminal.
   const problems = context.host.standardOutput.isTerminal
     ? await print(() => {})
@@ -104,7 +105,7 @@ async function printEntries(
   context: CommandContext,
   view: LogView,
   { from, to, entry: itemOf, problem: problemItem, items, progress }: ListOptions & {
-    readonly progress: Progress;
+    readonly progress: ProgressCallback;
   },
 ): Promise<number> {
   const totalBytes = view.segments.reduce((sum, { fileBytes }) => sum + fileBytes, 0);

@@ -9,7 +9,7 @@ import { saveWholeLogFix } from "../../../../client/administration/snapshot_advi
 import type { SnapshotDownload } from "../../../../client/administration/snapshot_download.ts";
 import { verifySnapshot } from "../../../../server/backup/verified_state.ts";
 import type { CommandContext } from "../../command.ts";
-import type { Progress } from "../../output/progress_bar.ts";
+import type { ProgressCallback } from "../../output/progress_bar.ts";
 
 /** Warns if the snapshot lacks log entries of its node that may have been acknowledged. */
 export async function openDownload(
@@ -41,7 +41,7 @@ export async function openDownload(
 /** Verifies a snapshot while it is downloaded, and yields the state machine data in it. */
 export async function* streamMachineState(
   download: SnapshotDownload,
-  progress: Progress,
+  progress: ProgressCallback,
 ): AsyncGenerator<Uint8Array, void> {
   const { address, totalBytes } = download.source;
   let done = 0;

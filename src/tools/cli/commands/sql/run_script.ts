@@ -33,7 +33,7 @@ interface ScriptOptions {
 
 export async function runScript(context: CommandContext, options: ScriptOptions): Promise<void> {
   const { stream, input, callOptions } = options;
-  const progress: Progress = { line: 0, transactionLine: 0, committedLine: 0 };
+  const progress: ScriptProgress = { line: 0, transactionLine: 0, committedLine: 0 };
   const runBatch = async (batch: readonly Statement[]): Promise<void> => {
     const { line, keyword } = batch[0]!;
     progress.line = line;
@@ -77,13 +77,13 @@ export async function runScript(context: CommandContext, options: ScriptOptions)
 }
 
 /** Line numbers. 0 means none. */
-interface Progress {
+interface ScriptProgress {
   line: number;
   transactionLine: number;
   committedLine: number;
 }
 
-function withScriptPosition(failure: CommandFailure, progress: Progress): CommandFailure {
+function withScriptPosition(failure: CommandFailure, progress: ScriptProgress): CommandFailure {
   const { line, transactionLine, committedLine } = progress;
   const why = [...failure.why];
   if (transactionLine > 0 && failure.applied !== "unknown") {

@@ -65,7 +65,7 @@ export async function connectSql(context: CommandContext): Promise<SendCall> {
   };
 }
 
-interface Outcome {
+interface StatementsOutcome {
   /** The results of the statements before the first error. */
   readonly results: readonly StatementResult[];
   readonly failure: CommandFailure | null;
@@ -96,7 +96,7 @@ export class SqlStream {
   async run(
     statements: readonly string[],
     { closes = false, ...options }: CallOptions & { readonly closes?: boolean } = {},
-  ): Promise<Outcome> {
+  ): Promise<StatementsOutcome> {
     if (this.#streamLostError !== null) return { results: [], failure: this.#streamLostError };
     const steps = statements.map((sql, step) => ({
       stmt: { sql, want_rows: true },

@@ -14,7 +14,7 @@ import {
 } from "../../../../core/transport/certificate_expiry.ts";
 import { hostNamedBy, hostProblem, nodeNamedBy } from "../../../../core/transport/node_identity.ts";
 import type { Address } from "../../../../base/types.ts";
-import { type Check, ok, problem, warning } from "../checks/check.ts";
+import { type CheckResult, ok, problem, warning } from "../checks/check.ts";
 import { ExitCode } from "../../errors/exit_codes.ts";
 import type { Certificate } from "./certificate.ts";
 import { authorityFaults, findChain } from "./certificate_chain.ts";
@@ -36,7 +36,7 @@ export interface CheckOptions {
 }
 
 /** A problem that would make a peer reject the connection. */
-function deniedCheck(name: string, message: string, ...fix: readonly string[]): Check {
+function deniedCheck(name: string, message: string, ...fix: readonly string[]): CheckResult {
   return problem(name, { message, fix, exit: ExitCode.denied });
 }
 
@@ -68,7 +68,7 @@ function checkValidityPeriod(
   certificate: Certificate,
   { name, nowMs }: CheckOptions,
   holder: string,
-): Check {
+): CheckResult {
   const { startsAtMs, expiresAtMs } = certificate;
   if (expiresAtMs <= nowMs) {
     const message = `${holder}: expired on ${formatUtcDate(expiresAtMs)}`;
@@ -86,7 +86,10 @@ function checkValidityPeriod(
   return isDue ? warning(name, text, [renewalAdvice(certificate)]) : ok(name, text);
 }
 
-function checkUsage(certificate: Certificate, { name, holder, address }: CheckOptions): Check[] {
+function checkUsage(
+  certificate: Certificate,
+  { name, holder, address }: CheckOptions,
+): CheckResult[] {
   const { hosts, isForServers, isForClients, isAuthority } = certificate;
   const isNode = holder === "node" || nodeNamedBy(certificate) !== null;
   const hostFault = address === undefined ? null : hostProblem(certificate, address);
@@ -142,7 +145,7 @@ export async function checkCertificate(
   presented: readonly Certificate[],
   trusted: readonly Certificate[] | null,
   options: CheckOptions,
-): Promise<Check[]> {
+): Promise<CheckResult[]> {
   const own = presented[0]!;
   const checks = [
     checkValidityPeriod(own, options, describeHolder(own)),
@@ -155,7 +158,7 @@ async function checkChain(
   presented: readonly Certificate[],
   trusted: readonly Certificate[],
   options: CheckOptions,
-): Promise<Check[]> {
+): Promise<CheckResult[]> {
   const name = "chain";
   const chain = await findChain({ presented, trusted });
   const { certificates, untrustedReason } = chain;
@@ -188,7 +191,10 @@ async function checkChain(
   return [ok(name, `signed by ${authorities.join(", by ")}, which is trusted`)];
 }
 
-export function checkAuthorities(trusted: readonly Certificate[], options: CheckOptions): Check[] {
+export function checkAuthorities(
+  trusted: readonly Certificate[],
+  options: CheckOptions,
+): CheckResult[] {
   return trusted.map((one) => {
     if (one.isAuthority) return checkValidityPeriod(one, options, `authority "${one.commonName}"`);
     return deniedCheck(
@@ -203,7 +209,7 @@ export function checkKey(
   { publicKey }: PrivateKeyForms,
   certificates: readonly Certificate[],
   { name, file }: { readonly name: string; readonly file: string },
-): Check {
+): CheckResult {
   const own = certificates.find((one) => one.hasKey(publicKey));
   if (own !== undefined) return ok(name, `the key of ${file}, ${describeKey(own)}`);
   return problem(name, {

@@ -17,7 +17,7 @@ import {
 } from "../../../../core/transport/credentials.ts";
 import { readRevocationList } from "../../../../core/transport/revocation_list.ts";
 import type { CommandContext } from "../../command.ts";
-import { type Check, ok, problem, warning } from "../checks/check.ts";
+import { type CheckResult, ok, problem, warning } from "../checks/check.ts";
 import { denialAdvice } from "../../errors/denial_advice.ts";
 import { ExitCode } from "../../errors/exit_codes.ts";
 import { caFilePath } from "../../tls_flags.ts";
@@ -36,7 +36,7 @@ interface CredentialPaths {
 }
 
 export class CredentialChecks {
-  readonly results: Check[] = [];
+  readonly results: CheckResult[] = [];
   /** The ids on the revocation list of the checked files. */
   revokedIds: ReadonlySet<string> = new Set();
   readonly #context: CommandContext;

@@ -32,7 +32,7 @@ export interface Authority {
   readonly key: PrivateKeyForms;
 }
 
-export interface Subject {
+export interface CertificateSubject {
   readonly name: string;
   readonly cluster: string;
   readonly organizationalUnits: readonly string[];
@@ -43,7 +43,7 @@ export interface Validity {
   readonly validMs: number;
 }
 
-export interface CertificateSpec extends Subject, Validity {
+export interface CertificateSpec extends CertificateSubject, Validity {
   /** The subject alternative names. Empty for a client. */
   readonly hosts: readonly string[];
   readonly isForServers: boolean;
@@ -137,7 +137,9 @@ function validityDates(nowMs: number, expiresAtMs: number): { notBefore: Date; n
   return { notBefore: new Date(nowMs - CLOCK_TOLERANCE_MS), notAfter: new Date(expiresAtMs) };
 }
 
-function subjectOf({ name, cluster, organizationalUnits }: Subject): Record<string, string[]>[] {
+function subjectOf(
+  { name, cluster, organizationalUnits }: CertificateSubject,
+): Record<string, string[]>[] {
   const organization = cluster === "" ? [] : [{ O: [cluster] }];
   return [...organization, ...organizationalUnits.map((unit) => ({ OU: [unit] })), { CN: [name] }];
 }

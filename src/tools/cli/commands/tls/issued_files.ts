@@ -36,7 +36,7 @@ export interface IssueOptions extends Validity {
 }
 
 /** On renewal, omitted fields are copied from the previous certificate. */
-export interface Holder {
+export interface CertificateHolder {
   /** The common name. */
   readonly name: string;
   /** Also the base name of the files, as in `node.crt`. */
@@ -183,7 +183,7 @@ export async function writeAuthority(
 export async function writeCertificate(
   files: UserFiles,
   { ca, ...options }: IssueOptions & { readonly ca: string },
-  holder: Holder,
+  holder: CertificateHolder,
 ): Promise<CommandResult> {
   const { out } = options;
   const { kind, name, newKey } = holder;

@@ -24,7 +24,7 @@ import { type CommandContext, type CommandResult, declareCommand } from "../../c
 import { reportChecks } from "../checks/check_report.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 import type { CredentialChecks } from "./credential_checks.ts";
-import type { Holder, IssueOptions } from "./issued_files.ts";
+import type { CertificateHolder, IssueOptions } from "./issued_files.ts";
 import { tlsFilesOf } from "../../tls_flags.ts";
 
 const DAY_MS = 86_400_000;
@@ -84,7 +84,10 @@ async function issueOptions(
 async function issueHolderCertificate(
   context: CommandContext,
   options: SettingValues<typeof issueSettings>,
-  { usage, folder, ...holder }: Omit<Holder, "newKey"> & { usage: string; folder: string },
+  { usage, folder, ...holder }: Omit<CertificateHolder, "newKey"> & {
+    usage: string;
+    folder: string;
+  },
 ): Promise<CommandResult> {
   const { ca, out = `${ca}/${folder}`, newKey, cluster } = options;
   const { writeCertificate } = await import("./issued_files.ts");

@@ -42,14 +42,14 @@ import { lifetimeFields } from "../../key_value_requests.ts";
 
 type Words = readonly string[];
 
-interface Parts {
+interface TransactionClauses {
   readonly compare: Compare[];
   readonly then: TransactionStep[];
   readonly else: TransactionStep[];
 }
 
 export function parseTransactionText(text: string): Transaction {
-  const parts: Parts = { compare: [], then: [], else: [] };
+  const parts: TransactionClauses = { compare: [], then: [], else: [] };
   const lines = text.split(/\r?\n/);
   const first = lines.find((line) => /^\s*[^\s#]/.test(line)) ?? "";
   const isNative = /^\s*(if|then|else)\s/.test(first);
@@ -71,14 +71,14 @@ export function parseTransactionText(text: string): Transaction {
   return parts;
 }
 
-function addLine(parts: Parts, [first, ...words]: Words): void {
+function addLine(parts: TransactionClauses, [first, ...words]: Words): void {
   if (first === "if") parts.compare.push(parseCompare(words));
   else if (first === "then") parts.then.push(parseStep(words));
   else if (first === "else") parts.else.push(parseStep(words));
   else throw new UsageError(`Cannot use "${first}" here: expected if, then or else`);
 }
 
-function addEtcdctlLine(parts: Parts, part: number, line: string): void {
+function addEtcdctlLine(parts: TransactionClauses, part: number, line: string): void {
   if (part === 0) parts.compare.push(parseEtcdctlCompare(line));
   else if (part === 1) parts.then.push(parseEtcdctlStep(line));
   else if (part === 2) parts.else.push(parseEtcdctlStep(line));
@@ -101,7 +101,7 @@ const NUMBERS = {
   lease: "leaseId",
 } as const;
 const RELATIONS = ["=", "!=", "<", ">"] as const;
-type Relation = typeof RELATIONS[number];
+type CompareOperator = typeof RELATIONS[number];
 
 const COMPARE_FORMS = [
   "if KEY = VALUE, also with !=, < or >",
@@ -163,7 +163,7 @@ function badCompare(): UsageError {
   return new UsageError("Invalid comparison", { fix: COMPARE_FORMS });
 }
 
-function isRelation(word: string): word is Relation {
+function isRelation(word: string): word is CompareOperator {
   return (RELATIONS as readonly string[]).includes(word);
 }
 

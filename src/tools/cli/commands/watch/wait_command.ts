@@ -109,7 +109,7 @@ export const waitSafeToStop = declareCommand({
     const node = given ?? (context.host.environment["RAFT_ADVERTISE"] || undefined);
     return waitUntil(context, {
       conditionLabel: `a quorum without ${node === undefined ? "any one node" : `node ${node}`}`,
-      poll: async (): Promise<Poll> => {
+      poll: async (): Promise<PollResult> => {
         const check = await checkHealth(context, reserveReadTime(pollTimeouts(context)));
         const { verdict, view } = check;
         const id = view?.members.find((member) =>
@@ -220,16 +220,16 @@ export const waitIndex = declareCommand({
 
 const STATES = ["caught-up", "voter", "gone"] as const;
 
-type State = (typeof STATES)[number];
+type AwaitedState = (typeof STATES)[number];
 
-const STATE_TEXTS: Readonly<Record<State, { awaited: string; reached: string }>> = {
+const STATE_TEXTS: Readonly<Record<AwaitedState, { awaited: string; reached: string }>> = {
   "caught-up": { awaited: "to catch up", reached: "has caught up" },
   "voter": { awaited: "to become a voter", reached: "is a voter" },
   "gone": { awaited: "to be removed", reached: "is not a member" },
 };
 
 /** Returns the reason why the member has not reached `state` yet, or null if it has. */
-function memberWaitReason(membership: Membership, id: NodeId, state: State): string | null {
+function memberWaitReason(membership: Membership, id: NodeId, state: AwaitedState): string | null {
   const { members, isJoint, commitIndex, witness, spares, applyBehind } = membership;
   const member = members.find((other) => other.id === id);
   if (isJoint && state !== "caught-up") return "a membership change is in progress";
@@ -297,7 +297,7 @@ export const waitMember = declareCommand({
     let index: Index | undefined;
     return waitUntil(context, {
       conditionLabel: `node ${id} ${STATE_TEXTS[state].awaited}`,
-      poll: async (): Promise<Poll> => {
+      poll: async (): Promise<PollResult> => {
         const membership = await cluster.members({ timeoutMs: context.remainingMs() });
         const reason = memberWaitReason(membership, id, state) ??
           await applyWaitReason(context, membership, {
@@ -316,18 +316,18 @@ export const waitMember = declareCommand({
 const PAUSE_MS_MIN = 50;
 const PAUSE_MS_MAX = 500;
 
-type Poll = { readonly result: CommandResult } | { readonly missing: string };
+type PollResult = { readonly result: CommandResult } | { readonly missing: string };
 
 interface WaitOptions {
   /** Describes the condition in messages, such as `a leader`. */
   readonly conditionLabel: string;
   /** A `RaftError` other than `DeniedError` counts as "not yet". */
-  readonly poll: () => Promise<Poll>;
+  readonly poll: () => Promise<PollResult>;
   /** Opens a watch whose events trigger the next check. If omitted, the condition is polled. */
   readonly watch?: () => KeyValueWatch;
 }
 
-async function pollOnce(poll: () => Promise<Poll>): Promise<Poll> {
+async function pollOnce(poll: () => Promise<PollResult>): Promise<PollResult> {
   try {
     return await poll();
   } catch (error) {

@@ -118,7 +118,7 @@ async function isGoalAlreadyReached(
  * `met`: `--count` or `--until` was satisfied. `unwanted`: the handler accepts no more changes.
  * `ended`: a signal or the timeout closed the watch.
  */
-type Ending = "met" | "unwanted" | "ended";
+type WatchEndReason = "met" | "unwanted" | "ended";
 
 async function handleChanges(
   watch: KeyValueWatch,
@@ -127,7 +127,7 @@ async function handleChanges(
     readonly goal: UntilCondition | null;
     readonly handler: ChangeHandler;
   },
-): Promise<Ending> {
+): Promise<WatchEndReason> {
   let taken = 0;
   let isMet = false;
   for await (const change of watch) {

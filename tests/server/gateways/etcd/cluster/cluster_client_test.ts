@@ -156,7 +156,7 @@ describe("ClusterClient", () => {
     const keys = { key: PUT.key, end: new Uint8Array(0) };
     const begin = (from: number) => {
       const wanted = { keys, from, withPrevious: false, withoutPuts: false, withoutDeletes: false };
-      client.watch(wanted, { takesMore: true, notify: () => {}, failed: () => {} });
+      client.watch(wanted, { canAcceptMore: true, notify: () => {}, failed: () => {} });
       return requests.watches.get(0)?.freshness.consistency;
     };
     assert.deepEqual([0, 5].map(begin), ["linearizable", "stale"]);

@@ -1,6 +1,9 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import type { ResponseStream, Wait } from "../../../../../src/server/gateways/etcd/etcd_calls.ts";
+import type {
+  ResponseStream,
+  ResponseWait,
+} from "../../../../../src/server/gateways/etcd/etcd_calls.ts";
 import { PromisedReply } from "../../../../../src/server/gateways/etcd/protocols/promised_reply.ts";
 import { ELECTION_CALLS } from "../../../../../src/server/gateways/etcd/services/election_service.ts";
 import { LOCK_CALLS } from "../../../../../src/server/gateways/etcd/services/lock_service.ts";
@@ -29,7 +32,7 @@ class LockWorld {
   }
 
   /** Starts a call and records its outcome as an event. */
-  call(name: string, path: string, request: object): Wait {
+  call(name: string, path: string, request: object): ResponseWait {
     const stop = new PromisedReply(UNARY[path]!);
     const answer = stop.run(this.client, request);
     answer.then((response) => {
@@ -43,7 +46,7 @@ class LockWorld {
     return stop;
   }
 
-  lock(name: string, lease: number): Wait {
+  lock(name: string, lease: number): ResponseWait {
     return this.call(name, "v3lockpb.Lock/Lock", { name: bytes("l"), lease: BigInt(lease) });
   }
 
@@ -79,7 +82,7 @@ describe("Lock", () => {
   it("dequeues a cancelled waiter, and fails a waiter whose lease was revoked", async () => {
     const world = new LockWorld();
     const leases = new Map<string, Index>();
-    const stops = new Map<string, Wait>();
+    const stops = new Map<string, ResponseWait>();
     for (const name of ["holder", "gone", "lost", "next"]) {
       leases.set(name, await world.grant());
       stops.set(name, world.lock(name, leases.get(name)!));

@@ -35,13 +35,13 @@ class Reader extends TestResponses<RangeStreamResponse> {
 
   override send(response: Sendable<RangeStreamResponse>): void {
     super.send(response);
-    this.takesMore = false;
+    this.canAcceptMore = false;
   }
 
   /** Reads to the end. Returns the key count and the other fields of each message. */
   async readAll(): Promise<object[]> {
     while (this.finished === undefined) {
-      this.takesMore = true;
+      this.canAcceptMore = true;
       this.stream.drained();
       await this.client.clock.settle();
     }
@@ -87,7 +87,7 @@ describe("RangeStream", () => {
   it("stops reading if the client cancels", async () => {
     const reader = new Reader();
     await reader.client.clock.settle();
-    reader.takesMore = true;
+    reader.canAcceptMore = true;
     reader.stream.cancelled();
     await reader.client.clock.settle();
     assert.equal(reader.sent.length, 1);

@@ -85,7 +85,7 @@ class WatchStreamWorld {
 
   /** Simulates that the client has read everything. */
   drain(): void {
-    this.responses.takesMore = true;
+    this.responses.canAcceptMore = true;
     this.#stream.drained();
   }
 
@@ -152,9 +152,9 @@ describe("Watch", () => {
       "0 13 canceled compacted to 13",
     ]);
     assert.deepEqual(await world.create(EVERYTHING), ["1 13 created"]);
-    world.responses.takesMore = false;
+    world.responses.canAcceptMore = false;
     await world.write(put("a"), put("a"), { type: "compact", revision: 16 });
-    world.responses.takesMore = true;
+    world.responses.canAcceptMore = true;
     assert.deepEqual(await world.sent(), ["1 16 canceled compacted to 16"]);
     assert.equal(world.client.watchCount, 0);
   });
@@ -287,7 +287,7 @@ describe("Watch", () => {
     // The client stops reading after the first message with events.
     world.responses.send = (response, events) => {
       world.responses.sent.push({ ...response, ...events?.value });
-      world.responses.takesMore = events === undefined;
+      world.responses.canAcceptMore = events === undefined;
     };
     assert.deepEqual(countEvents(await world.create(past)), ["2 16:0", "2 15:5"]);
     assert.ok(!isFree());
@@ -308,7 +308,7 @@ describe("Watch", () => {
       const told: number[] = [];
       const readers = Array.from({ length: count }, (_, i) => {
         const responses = new TestResponses<WatchResponse>();
-        responses.takesMore = false;
+        responses.canAcceptMore = false;
         told.push(0);
         responses.send = (_response, events) => {
           for (const piece of events?.chunks ?? []) {
@@ -321,7 +321,7 @@ describe("Watch", () => {
         stream.message({ ...NO_REQUEST, createRequest });
         return { responses, stream };
       });
-      for (const { responses } of readers) responses.takesMore = true;
+      for (const { responses } of readers) responses.canAcceptMore = true;
       client.replica.notify();
       await client.clock.settle();
       for (const { stream } of readers) stream.cancelled();
@@ -383,10 +383,10 @@ describe("Watch", () => {
     await world.create({ key: bytes("x"), startRevision: 13 });
     await world.write(put("y"), put("y"));
     assert.deepEqual(await world.requestProgress(), ["-1 13"]);
-    world.responses.takesMore = false;
+    world.responses.canAcceptMore = false;
     await world.write(put("a", "1"), put("y"));
     assert.deepEqual(await world.requestProgress(), []);
-    world.responses.takesMore = true;
+    world.responses.canAcceptMore = true;
     assert.deepEqual(await world.sent(), ["0 14 +a=1@14"]);
     assert.deepEqual(await world.pass(10), ["-1 15"]);
     assert.equal(world.client.clock.waiting, 0);
@@ -398,9 +398,9 @@ describe("Watch", () => {
     // The first watch stays at revision 11 until it retries.
     world.client.fail(etcdError("noLeader"));
     await world.create({ key: bytes("x") });
-    world.responses.takesMore = false;
+    world.responses.canAcceptMore = false;
     assert.deepEqual(await world.requestProgress(), []);
-    world.responses.takesMore = true;
+    world.responses.canAcceptMore = true;
     assert.deepEqual(await world.write(put("x")), ["1 12 +x=v@12"]);
     assert.deepEqual(await world.pass(200), ["-1 12"]);
   });
