@@ -6,7 +6,7 @@
  */
 import type { Index } from "../../base/types.ts";
 import type { Caller } from "../wire/messages/hello.ts";
-import type { KvAccessResult, KvAccessRule, KvCommand } from "../wire/messages/kv_messages.ts";
+import type { KvAccessResult, KvCommand } from "../wire/messages/kv_messages.ts";
 
 /** A permission that a client lacks for a request. */
 export interface Missing {
@@ -48,28 +48,30 @@ export interface MachineAccess extends BasicMachineAccess {
   judgeOf(caller: Caller | null, rules?: () => KvAccessResult): MachineAuthorizer;
 }
 
-/** Represents rules that the node cannot read. It is never used to grant a request. */
-const OPAQUE_RULE: KvAccessRule = { name: "", may: "read", prefix: new Uint8Array(0) };
-
-/** Adds the missing hooks to basic ones. The node then enforces only rules that are applied. */
+/** Adds the missing hooks to basic ones. They expose no rule and no administrative command. */
 export function completeAccess(access: BasicMachineAccess | MachineAccess): MachineAccess {
   if ("administrativeCommand" in access) return access;
   return {
     get hasRules() {
       return access.hasRules;
     },
-    get rules(): KvAccessResult {
-      return { type: "access", revision: 0, rules: access.hasRules ? [OPAQUE_RULE] : [] };
-    },
+    rules: { type: "access", revision: 0, rules: [] },
     get rulesChanged() {
       return access.rulesChanged;
     },
     set rulesChanged(listener) {
       access.rulesChanged = listener;
     },
-    isAboutRules: (command) => access.isAboutRules(command),
+    isAboutRules: (command) => {
+      try {
+        return access.isAboutRules(command);
+      } catch {
+        // Leave the command to operators. An exception would stop every node that appends it.
+        return true;
+      }
+    },
     judgeOf: (caller) => access.judgeOf(caller),
-    isPlain: () => true,
+    isPlain: () => false,
     administrativeCommand: () => null,
     revisionAt: (index) => index,
   };

@@ -228,7 +228,8 @@ export class ClientAuthorizer implements Authorizer {
   }
 
   commandError(id: Uint8Array, command: Uint8Array): RaftError | null {
-    if (this.#options.machine?.isAboutRules(command)) return this.accessError("setRules");
+    const isAboutRules = !isSessionControl(id) && this.#options.machine?.isAboutRules(command);
+    if (isAboutRules) return this.accessError("setRules");
     if (this.#facts.role === null && this.#facts.rules === "none") return null;
     if (!this.#ownsSession(id)) return new SessionExpiredError(NO_SESSION, "unknown");
     return this.accessError(isSessionControl(id) ? "session" : "propose", command);

@@ -34,7 +34,6 @@ export class ActiveRules {
   readonly #rulesInLog: LoggedRules | null;
   readonly #isTlsWitness: boolean;
   #hasJoined = false;
-  #hasAppliedRules = false;
   /** On a witness: whether rules exist, or undefined if that is unknown. */
   #hasRules: boolean | undefined;
   /** On a witness: the term of the last notice since the start. */
@@ -55,6 +54,8 @@ export class ActiveRules {
     }
     if (this.#machine === null) return "none";
     if (this.#rulesInLog !== null && !this.#hasCompleteHistory) return "unknown";
+    // A custom state machine has rules that only its own authorizer can read.
+    if (this.#machine.hasRules && this.#machine.rules.rules.length === 0) return "known";
     const access = this.#rulesInLog === null ? this.#machine.rules : this.#rulesInLog.latestRules;
     return access === null ? "unknown" : access.rules.length > 0 ? "known" : "none";
   }
@@ -78,11 +79,7 @@ export class ActiveRules {
   }
 
   applied(): void {
-    if (this.#rulesInLog === null) return;
-    // The rules of a custom state machine become known only after they are applied.
-    if (this.#hasAppliedRules !== this.#machine!.hasRules) this.notifyWitness();
-    this.#hasAppliedRules = this.#machine!.hasRules;
-    if (this.#rulesInLog.isEmpty) return;
+    if (this.#rulesInLog === null || this.#rulesInLog.isEmpty) return;
     if (this.#rulesInLog.retainRange(this.#deps.driver()!.appliedIndex + 1, Infinity)) {
       this.#onRulesChanged();
     }

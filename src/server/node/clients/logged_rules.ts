@@ -23,7 +23,8 @@ interface Change {
   readonly index: Index;
   /** The change fails unless the rules before it have this revision. */
   readonly expectedRevision: Index;
-  readonly access: KvAccessResult;
+  /** Null if a custom state machine does not expose the new rules. */
+  readonly access: KvAccessResult | null;
 }
 
 export class LoggedRules {
@@ -44,6 +45,7 @@ export class LoggedRules {
     if (this.#changes.length === 0) return applied;
     let newest = applied;
     for (const { expectedRevision, access } of this.#changes) {
+      if (access === null) return null;
       if (expectedRevision === newest.revision) newest = access;
       // An unapplied import may have raised the revision of the previous change.
       else if (newest !== applied && expectedRevision > newest.revision) return null;
@@ -70,13 +72,13 @@ export class LoggedRules {
       const start = at + RECORD_HEADER_BYTES + COMMAND_ID_BYTES;
       if (recordKind(bytes, at) !== EntryKind.command || machine.isPlain(bytes, start)) continue;
       if (isSessionControl(bytes.subarray(start - COMMAND_ID_BYTES, start))) continue;
-      const command = machine.administrativeCommand(
-        bytes.subarray(start, at + getUint32(bytes, at)),
-      );
-      if (command?.type !== "setAccess") continue;
-      const { rules, revision: expectedRevision } = command;
-      const access = { type: "access", revision: machine.revisionAt(index), rules } as const;
-      this.#changes.push({ index, expectedRevision, access });
+      const payload = bytes.subarray(start, at + getUint32(bytes, at));
+      if (!machine.isAboutRules(payload)) continue;
+      const command = machine.administrativeCommand(payload);
+      const change = command?.type === "setAccess" ? command : null;
+      const revision = machine.revisionAt(index);
+      const access = change && { type: "access", revision, rules: change.rules } as const;
+      this.#changes.push({ index, expectedRevision: change?.revision ?? 0, access });
     }
     return this.#changes.length > before;
   }

@@ -5,11 +5,12 @@ import { KeyValueClient } from "../../../../src/client/key_value/key_value_clien
 import { RaftClient } from "../../../../src/client/raft_client.ts";
 import { makeRequestId } from "../../../../src/core/state_machine/exactly_once/command_id.ts";
 import type { HookedStateMachine } from "../../../../src/core/state_machine/hooked_state_machine.ts";
+import { KeyValueStore } from "../../../../src/core/state_machine/key_value/key_value_store.ts";
 import type { ApplyContext } from "../../../../src/core/state_machine/state_machine.ts";
 import type { Role } from "../../../../src/core/wire/messages/hello.ts";
 import { encodeKvCommand } from "../../../../src/core/wire/messages/kv_codec.ts";
 import { ActiveRules } from "../../../../src/server/node/clients/active_rules.ts";
-import { CounterMachine } from "../../../core/state_machine/counter_machine.ts";
+import { CounterMachine, decodeSum } from "../../../core/state_machine/counter_machine.ts";
 import { encodePut } from "../../../kit/plain_put.ts";
 import { TLS, TlsWorld, WITNESS } from "./tls_world.ts";
 
@@ -57,46 +58,6 @@ describe("the access rules that a server enforces", () => {
     await world.setRules();
     await restartAlone(world, 1);
     assert.equal(await isOpen(world, 1), true);
-  });
-
-  it("come from the hooks of a custom state machine that keeps its own rules", async () => {
-    const [ADD, LOCK] = [Uint8Array.of(1), Uint8Array.of(9)];
-    class GuardedCounter extends CounterMachine {
-      readonly access = {
-        hasRules: false,
-        rulesChanged: () => {},
-        isAboutRules: (command: Uint8Array) => command[0] === LOCK[0],
-        judgeOf: (caller: { readonly name: string } | null) => {
-          const check = () =>
-            this.access.hasRules && caller?.name !== "app"
-              ? { may: "write", what: "the counter" } as const
-              : null;
-          const [command, replay, query, watch] = [check, check, check, check];
-          return { command, replay, query, watch, writeAnything: check, readEverything: check };
-        },
-      };
-
-      override apply(command: Uint8Array, context: ApplyContext): Uint8Array {
-        this.access.hasRules ||= this.access.isAboutRules(command);
-        this.access.rulesChanged();
-        return super.apply(command, context);
-      }
-    }
-    const machine = (): HookedStateMachine => new GuardedCounter();
-    const world = await TlsWorld.open((id) =>
-      id === WITNESS ? {} : { stateMachine: machine(), etcd: undefined }
-    );
-    const propose = (name: string, command: Uint8Array, role: Role | null = null) =>
-      world.result(
-        world.clientAt(world.leader, name, role).propose(command).then(() => "ok", (e) => e.code),
-      );
-    assert.equal(await propose("shop", ADD), "ok");
-    assert.equal(await propose("shop", LOCK), "denied");
-    assert.equal(await propose("admin", LOCK, "operator"), "ok");
-    assert.equal(await propose("shop", ADD), "denied");
-    assert.equal(await propose("app", ADD), "ok");
-    await world.pass(1_000);
-    for (const id of [1, 2, WITNESS]) assert.equal(await isOpen(world, id), false);
   });
 
   it("count as unknown after a restart without a quorum if the log has a raiseRevision command", async () => {
@@ -164,6 +125,70 @@ describe("the access rules that a server enforces", () => {
     assert.equal(await isOpen(world, WITNESS, world.host("plain")), true);
     await restartAlone(world, 1);
     assert.equal(await isOpen(world, 1, world.host("plain")), true);
+  });
+});
+
+describe("the access rules of a custom state machine", () => {
+  // A session's control payload starts with the same byte as LOCK.
+  const [ADD, LOCK] = [Uint8Array.of(9), Uint8Array.of(1)];
+
+  /** After LOCK, only the client "app" has access. */
+  class GuardedCounter extends CounterMachine {
+    readonly access = {
+      hasRules: false,
+      rulesChanged: () => {},
+      isAboutRules: (command: Uint8Array) => command[0] === LOCK[0],
+      judgeOf: (caller: { readonly name: string } | null) => {
+        const check = () =>
+          this.access.hasRules && caller?.name !== "app"
+            ? { may: "write", what: "the counter" } as const
+            : null;
+        const [command, replay, query, watch] = [check, check, check, check];
+        return { command, replay, query, watch, writeAnything: check, readEverything: check };
+      },
+    };
+
+    override apply(command: Uint8Array, context: ApplyContext): Uint8Array {
+      this.access.hasRules ||= this.access.isAboutRules(command);
+      this.access.rulesChanged();
+      return super.apply(command, context);
+    }
+  }
+
+  const openWith = (machine: () => HookedStateMachine): Promise<TlsWorld> =>
+    TlsWorld.open((id) => id === WITNESS ? {} : { stateMachine: machine(), etcd: undefined });
+
+  it("are enforced by every node, also after a restart without a quorum", async () => {
+    const world = await openWith(() => new GuardedCounter());
+    const propose = (name: string, command: Uint8Array, role: Role | null = null) =>
+      world.result(
+        world.clientAt(world.leader, name, role).propose(command).then(() => "ok", (e) => e.code),
+      );
+    assert.equal(await propose("shop", ADD), "ok");
+    assert.equal(await propose("shop", LOCK), "denied");
+    assert.equal(await propose("admin", LOCK, "operator"), "ok");
+    assert.equal(await propose("shop", ADD), "denied");
+    assert.equal(await propose("app", ADD), "ok");
+    await world.pass(1_000);
+    for (const id of [1, 2, WITNESS]) assert.equal(await isOpen(world, id), false);
+    await restartAlone(world, 1);
+    assert.equal(await isOpen(world, 1), false);
+  });
+
+  it("do not mistake a session's own commands for a change of the rules", async () => {
+    const world = await openWith(() => new GuardedCounter());
+    const session = await world.result(world.clientAt(world.leader, "shop").openSession());
+    const { result } = await world.result(session.propose(ADD));
+    assert.equal(decodeSum(result), ADD[0]);
+  });
+
+  it("exist if a subclass of the store overrides hasRules", async () => {
+    const world = await openWith(() => {
+      const store = new KeyValueStore();
+      Object.defineProperty(store.access, "hasRules", { value: true });
+      return store;
+    });
+    for (const id of [1, 2, WITNESS]) assert.equal(await isOpen(world, id), false);
   });
 });
 
