@@ -175,7 +175,7 @@ export class CommandStamps implements MachineStamping {
   }
 
   /** Reads the entry that is being applied. Returns null if it must not run a handler. */
-  readEntry(
+  decodeStampedCommand(
     entry: Uint8Array,
     { version, logTimeMs }: Position,
   ): readonly [ValidatedCall, LoggedValues | null] | null {

@@ -205,7 +205,7 @@ export class TypedMachine implements HookedStateMachine {
    */
   apply(command: Uint8Array, applyContext: ApplyContext): Uint8Array {
     const context = this.#createHandlerContext(applyContext);
-    const logged = this.stamping.readEntry(command, context);
+    const logged = this.stamping.decodeStampedCommand(command, context);
     if (logged === null) return encodeError(RETRY_TOO_LATE, null);
     const [call, values] = logged;
     if (call.operation === INTERNAL) return this.#applyTimerOrEffect(call.value, context, values!);

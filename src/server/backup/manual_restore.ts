@@ -54,7 +54,7 @@ export async function restoreManually(
     ...options,
     isAutomatic: false,
     above: Math.max(above, await highestStoredRevision(context, histories) + INDEX_LEAP / 2),
-    damageFix:
+    adviceIfDamaged:
       `find an intact backup with raft backup verify ${shellQuote(context.destination.name)}, ` +
       "and choose it with --file NAME",
   });

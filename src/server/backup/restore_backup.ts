@@ -46,7 +46,7 @@ export interface RestoreChoice extends Pick<RestoreOptions, "nodeId" | "above" |
   readonly drillName?: string;
   readonly backup: Backup;
   readonly isAutomatic: boolean;
-  readonly damageFix: string;
+  readonly adviceIfDamaged: string;
 }
 
 export async function restoreBackup(
@@ -64,14 +64,14 @@ export async function restoreBackup(
     size: formatSize(backup.bytes),
   });
   const mark = `${destination.name}/${backupFileName(backup, "verified")}`;
-  const damageFix = `to restore the previous backup instead, delete ${mark}`;
-  await restoreFrom(context, { ...choice, isAutomatic: true, damageFix });
+  const adviceIfDamaged = `to restore the previous backup instead, delete ${mark}`;
+  await restoreFrom(context, { ...choice, isAutomatic: true, adviceIfDamaged });
 }
 
 /** Creates the data directory of a new single-node cluster with the state from the backup. */
 export async function restoreFrom(
   context: RestoreContext,
-  { backup, damageFix, drillName, above = 0, ...options }: RestoreChoice,
+  { backup, adviceIfDamaged, drillName, above = 0, ...options }: RestoreChoice,
 ): Promise<RestoredDirectory> {
   const { destination, dataPath, segmentBytes = SEGMENT_BYTES_DEFAULT } = context;
   const { clusterName } = backup;
@@ -79,7 +79,7 @@ export async function restoreFrom(
   const files = await io.list(clusterFilePrefix(clusterName));
   const { file, runtime, rethrowWithAdvice } = await openBackup({ ...context, io }, {
     backup,
-    damageFix,
+    adviceIfDamaged,
   });
   return await restoreDirectory(runtime, {
     ...options,
@@ -105,13 +105,13 @@ interface OpenedBackup {
 /** Rejects if the header or the end of the backup is damaged or unreadable. */
 export async function openBackup(
   context: Pick<RestoreContext, "runtime" | "destination"> & { readonly io: DestinationIo },
-  { backup, damageFix }: { readonly backup: Backup; readonly damageFix: string | null },
+  { backup, adviceIfDamaged }: { readonly backup: Backup; readonly adviceIfDamaged: string | null },
 ): Promise<OpenedBackup> {
   const { destination, io } = context;
   const file = `${destination.name}/${backup.file}`;
   const runtime = withBackupFile(context.runtime, { io, backup, path: file });
   const damaged = (message: string, cause?: unknown): BadDataError =>
-    new BadDataError(message, damageFix === null ? [] : [damageFix], { cause });
+    new BadDataError(message, adviceIfDamaged === null ? [] : [adviceIfDamaged], { cause });
   const rethrowWithAdvice = (error: unknown): never => {
     const isDamage = error instanceof DamagedSnapshotError && error.path === file;
     throw isDamage ? damaged(error.message, error) : error;

@@ -99,7 +99,7 @@ export class RestoreCheck {
   async #checkBackupOpens(backup: Backup): Promise<void> {
     const key = `${backup.file} ${backup.bytes}`;
     if (key === this.#lastOpenedBackupKey || !this.#options.restoreLatest) return;
-    await openBackup({ ...this.#options, io: this.#io }, { backup, damageFix: null });
+    await openBackup({ ...this.#options, io: this.#io }, { backup, adviceIfDamaged: null });
     this.#lastOpenedBackupKey = key;
   }
 

@@ -70,7 +70,7 @@ export class StuckNodes {
   /** The last logged alarm about this node, kept to avoid duplicate log lines. */
   #lastLoggedAlarm = "";
   #isTransferring = false;
-  #noticeTimer: TimerHandle | null = null;
+  #failureBroadcastTimer: TimerHandle | null = null;
 
   constructor(options: StuckNodesOptions, driver: StuckDriver) {
     this.#options = options;
@@ -123,19 +123,21 @@ export class StuckNodes {
     if (!this.#nonWitnessIds.includes(from)) return;
     this.#peerAppliedIndexes.set(from, Math.max(index, this.#peerAppliedIndexes.get(from) ?? 0));
     if (index >= (this.#peerFailures.get(from)?.index ?? Infinity)) this.#peerFailures.delete(from);
-    if (this.#ownFailure !== null && this.#noticeTimer !== null) {
+    if (this.#ownFailure !== null && this.#failureBroadcastTimer !== null) {
       this.#handleOwnFailure(this.#ownFailure);
     }
   }
 
   close(): void {
-    if (this.#noticeTimer !== null) this.#options.clock.clearTimer(this.#noticeTimer);
-    this.#noticeTimer = null;
+    if (this.#failureBroadcastTimer !== null) {
+      this.#options.clock.clearTimer(this.#failureBroadcastTimer);
+    }
+    this.#failureBroadcastTimer = null;
   }
 
   #broadcastOwnFailure(own: ApplyFailure): void {
     const { clock, electionTimeoutMs, transport } = this.#options;
-    this.#noticeTimer = clock.setTimer(
+    this.#failureBroadcastTimer = clock.setTimer(
       () => this.#broadcastOwnFailure(own),
       electionTimeoutMs / NOTICES_PER_TIMEOUT,
     );

@@ -104,7 +104,7 @@ interface Page {
   readonly words: Uint32Array;
   readonly numbers: Float64Array;
   readonly sizeClass: number;
-  used: number;
+  entryCount: number;
   /** The byte offset of the never-used part of the page. */
   unusedOffset: number;
   /** The head of the free list. Each free slot stores the offset of the next one. */
@@ -199,7 +199,7 @@ export class EntryPages {
       const page = this.#copyPage;
       const start = page.unusedOffset;
       page.unusedOffset = start + ((size + UNIT_BYTES - 1) & -UNIT_BYTES);
-      page.used += 1;
+      page.entryCount += 1;
       copyWords(words, word, page.words, start >>> 2, size >>> 2);
       copy = ((this.#copyPageNumber << SLOT_BITS) | (start / UNIT_BYTES)) >>> 0;
     }
@@ -227,8 +227,8 @@ export class EntryPages {
       this.markDead(copy);
       return this.#freeEntry(copy);
     }
-    page.used -= 1;
-    if (page.used > 0) return;
+    page.entryCount -= 1;
+    if (page.entryCount > 0) return;
     page.unusedOffset = 0;
     if (number === this.#copyPageNumber) return;
     if (this.#spareCopyPage === null) this.#spareCopyPage = page;
@@ -531,9 +531,12 @@ export class EntryPages {
     if (page.sizeClass === DEDICATED) return this.#freeDedicatedPage(id);
     page.words[wordOffsetInPage(id) + KEY_HASH] = page.freeSlot;
     page.freeSlot = id & SLOT_MASK;
-    page.used -= 1;
-    assert(page.used >= 0, () => `page ${number} has a negative entry count: ${page.used}`);
-    if (page.used === 0) this.#freePage(number);
+    page.entryCount -= 1;
+    assert(
+      page.entryCount >= 0,
+      () => `page ${number} has a negative entry count: ${page.entryCount}`,
+    );
+    if (page.entryCount === 0) this.#freePage(number);
     else if (!page.isInFreeList) this.#markPageAvailable(page, number);
   }
 
@@ -548,7 +551,7 @@ export class EntryPages {
       slot = page.unusedOffset / UNIT_BYTES;
       page.unusedOffset += size;
     } else page.freeSlot = page.words[(slot * UNIT_BYTES) >>> 2]!;
-    page.used += 1;
+    page.entryCount += 1;
     if (page.freeSlot === NO_SLOT && page.unusedOffset + size > PAGE_BYTES) {
       page.isInFreeList = false;
       listed.pop();
@@ -634,7 +637,7 @@ function makePage(bytes: number, sizeClass: number): Page {
     words: new Uint32Array(buffer),
     numbers: new Float64Array(buffer),
     sizeClass,
-    used: 0,
+    entryCount: 0,
     unusedOffset: 0,
     freeSlot: NO_SLOT,
     isInFreeList: false,

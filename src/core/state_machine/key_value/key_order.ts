@@ -87,7 +87,7 @@ export class KeyOrder {
   }
 
   /** The runs may still contain removed entries. */
-  runs(): KeyRun[] {
+  sortedRuns(): KeyRun[] {
     if (this.#unsortedIds.length > UNSORTED_FEW) this.#sortBufferedKeys();
     const last = sortedRun(this.#pages, this.#unsortedIds);
     return [...this.#levels.flatMap(({ sortedRuns }) => sortedRuns), this.#presortedRun, last];

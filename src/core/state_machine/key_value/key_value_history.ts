@@ -135,7 +135,7 @@ export class KeyValueHistory {
   #previousEntries = new Uint32Array(RING_INITIAL);
   #writtenEntries = new Uint32Array(RING_INITIAL);
   #hashes = new Int32Array(RING_INITIAL);
-  #emptyValueHashes = new Int32Array(RING_INITIAL);
+  #keyHashesOfEmptyValues = new Int32Array(RING_INITIAL);
   #ops = new Uint8Array(RING_INITIAL);
   /**
    * `#linkOverwrittenEntries` has processed the changes before this number. Links are updated lazily, because only
@@ -533,13 +533,13 @@ export class KeyValueHistory {
     this.#hashes[slot] = hash;
     this.#hash = (this.#hash + hash) | 0;
     const ofKey = previous === NO_ENTRY ? 0 : this.#pages.emptyValueHash(previous);
-    this.#emptyValueHashes[slot] = ofKey;
+    this.#keyHashesOfEmptyValues[slot] = ofKey;
     this.#emptyValuesHash = (this.#emptyValuesHash + ofKey) | 0;
   }
 
   #subtractHash(slot: number): void {
     this.#hash = (this.#hash - this.#hashes[slot]!) | 0;
-    this.#emptyValuesHash = (this.#emptyValuesHash - this.#emptyValueHashes[slot]!) | 0;
+    this.#emptyValuesHash = (this.#emptyValuesHash - this.#keyHashesOfEmptyValues[slot]!) | 0;
   }
 
   #grow(): void {
@@ -557,7 +557,7 @@ export class KeyValueHistory {
     this.#previousEntries = moved(this.#previousEntries, new Uint32Array(to + 1));
     this.#writtenEntries = moved(this.#writtenEntries, new Uint32Array(to + 1));
     this.#hashes = moved(this.#hashes, new Int32Array(to + 1));
-    this.#emptyValueHashes = moved(this.#emptyValueHashes, new Int32Array(to + 1));
+    this.#keyHashesOfEmptyValues = moved(this.#keyHashesOfEmptyValues, new Int32Array(to + 1));
     this.#ops = moved(this.#ops, new Uint8Array(to + 1));
     this.#sizes = moved(this.#sizes, new Uint32Array(to + 1));
   }

@@ -286,7 +286,7 @@ export class KeyValueTable {
       yield this.find(keys.key);
       return;
     }
-    const cursor = new KeyCursor(pages, this.#keyOrder.runs(), keys.key, endOfRange(keys));
+    const cursor = new KeyCursor(pages, this.#keyOrder.sortedRuns(), keys.key, endOfRange(keys));
     // Another reader can trigger a merge that frees entries that this cursor has yet to visit.
     pages.hold();
     try {
@@ -304,7 +304,7 @@ export class KeyValueTable {
     const pages = this.#pages;
     const { history } = this;
     const isNow = revision === 0 || revision >= history.lastRevision;
-    const cursor = new KeyCursor(pages, this.#keyOrder.runs(), keys.key, endOfRange(keys));
+    const cursor = new KeyCursor(pages, this.#keyOrder.sortedRuns(), keys.key, endOfRange(keys));
     let count = 0;
     pages.hold();
     try {
@@ -326,7 +326,7 @@ export class KeyValueTable {
   view(): KeyValueView {
     const view = new KeyValueView({
       pages: this.#pages,
-      sortedRuns: this.#keyOrder.runs(),
+      sortedRuns: this.#keyOrder.sortedRuns(),
       count: this.count,
       generation: this.#generation,
       onClosed: (view) => this.#views = this.#views.filter((other) => other !== view),

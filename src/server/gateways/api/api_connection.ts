@@ -39,7 +39,7 @@ const CLIENTS_MAX = 32;
 const REJECTED_GRACE_MS = 1_000;
 
 /** The state that all connections share after the node has started. */
-export interface ServedApi extends Omit<RouterContext, "cluster" | "clock"> {
+export interface SharedApiState extends Omit<RouterContext, "cluster" | "clock"> {
   readonly host: ServingNode;
   readonly forwarders: Forwarders;
   readonly commandIds: RequestIds;
@@ -55,7 +55,7 @@ interface AdmittedClient {
 interface ApiConnectionOptions {
   readonly port: Port;
   /** Null while the node is starting. The connection then rejects one request and closes. */
-  readonly served: ServedApi | null;
+  readonly served: SharedApiState | null;
   readonly acceptsTokens: boolean;
   /** The reason why the connection exceeds a limit, or null. */
   readonly overLimitReason: string | null;

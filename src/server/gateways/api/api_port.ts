@@ -17,7 +17,7 @@ import type { Gateway, ServingNode } from "../../node/gateway.ts";
 import type { ApiOptions } from "../../node/options/node_options.ts";
 import type { NamedListener, NodeAddresses } from "../../node/port/named_listener.ts";
 import type { Port } from "../../node/port/port.ts";
-import { ApiConnection, type ServedApi } from "./api_connection.ts";
+import { ApiConnection, type SharedApiState } from "./api_connection.ts";
 import { sqlRoutesOf } from "./sql_requests.ts";
 import { TokenVerifier } from "./token_verifier.ts";
 
@@ -29,7 +29,7 @@ export class ApiPort implements Gateway {
   #listener: NamedListener<Listener> | null = null;
   #nodeAddresses: NodeAddresses | null = null;
   /** Null until the node has started. */
-  #servedApi: ServedApi | null = null;
+  #servedApi: SharedApiState | null = null;
 
   private constructor(port: Port, options: ApiOptions) {
     this.#port = port;

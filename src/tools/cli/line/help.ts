@@ -304,7 +304,7 @@ const topics: ReadonlyMap<string, (style: Style) => string> = new Map([
 export const helpTopics: readonly string[] = [ALL, ...topics.keys()];
 
 /** Returns the command for a topic such as `bench put`, where `put` is an argument value. */
-async function commandWithChoice(
+async function findCommandForArgumentTopic(
   topic: string,
   catalogue: Catalogue,
 ): Promise<Command | undefined> {
@@ -341,7 +341,7 @@ export async function helpPage(
   if (group !== "") {
     return `${style.bold(`raft ${name}`)}\n${group}${comparisonSection(name, style)}`;
   }
-  const chosen = await commandWithChoice(name, catalogue);
+  const chosen = await findCommandForArgumentTopic(name, catalogue);
   if (chosen !== undefined) return commandHelp(chosen, style);
   const advice = commonMistakeAdvice(name);
   const near = advice.length > 0

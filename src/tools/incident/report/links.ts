@@ -43,7 +43,7 @@ export class Links implements Analyzer {
   /** The periods in which a link was blocked. Set by `finish`. */
   cuts: LinkOutage[] = [];
   readonly #context: AnalysisContext;
-  readonly #links = new Map<NodeId, Map<NodeId, Link>>();
+  readonly #linksBySender = new Map<NodeId, Map<NodeId, Link>>();
   /**
    * Indexed by sequence number minus `#firstSequenceNumber`. Sequence numbers have no gaps. `#nextToClassify` is the
    * index of the next message to classify.
@@ -81,7 +81,7 @@ export class Links implements Analyzer {
 
   finish(): void {
     this.#classifyUntil(Infinity);
-    for (const links of this.#links.values()) {
+    for (const links of this.#linksBySender.values()) {
       for (const link of links.values()) this.#endBlockage(link);
     }
     this.cuts = reportBlockages(this.#blockages, this.#context);
@@ -92,11 +92,11 @@ export class Links implements Analyzer {
   }
 
   #link(from: NodeId, to: NodeId): Link {
-    const known = this.#links.get(from)?.get(to);
+    const known = this.#linksBySender.get(from)?.get(to);
     if (known !== undefined) return known;
     for (const id of [from, to]) this.#context.node(id);
     const link = { from, to, lastTimelySendMs: -Infinity, latencyMs: 0.2, blockage: null };
-    this.#links.set(from, (this.#links.get(from) ?? new Map()).set(to, link));
+    this.#linksBySender.set(from, (this.#linksBySender.get(from) ?? new Map()).set(to, link));
     return link;
   }
 

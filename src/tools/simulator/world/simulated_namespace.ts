@@ -27,7 +27,7 @@ interface NameChange {
 }
 
 /** The directory changes of one file system call that are not durable yet. */
-interface NameOperation {
+interface UnsyncedDirectoryOperation {
   readonly changes: readonly NameChange[];
   /** The modified directories that have not been synced yet. */
   readonly unsyncedDirectories: Set<SimulatedDirectory>;
@@ -45,7 +45,7 @@ export class SimulatedNamespace {
   readonly #prng: Prng;
   readonly #root = new SimulatedDirectory();
   readonly #pagePool: Uint8Array[] = [];
-  #unsyncedOperations: NameOperation[] = [];
+  #unsyncedOperations: UnsyncedDirectoryOperation[] = [];
 
   constructor(prng: Prng) {
     this.#prng = prng;
@@ -231,7 +231,7 @@ export class SimulatedNamespace {
    * Makes the selected operations durable, oldest first. An operation stays pending if an earlier
    * pending one changes the same entry.
    */
-  #persistOperations(isDurable: (operation: NameOperation) => boolean): void {
+  #persistOperations(isDurable: (operation: UnsyncedDirectoryOperation) => boolean): void {
     const blocked = new Map<SimulatedDirectory, Set<string>>();
     this.#unsyncedOperations = this.#unsyncedOperations.filter((operation) => {
       const free = operation.changes.every((change) =>

@@ -28,7 +28,7 @@ const NO_BYTES = new Uint8Array(0);
 
 /** Time and memory are linear in the number of bytes received. */
 export class MessageReader {
-  #bytes: Uint8Array = NO_BYTES;
+  #inputChunk: Uint8Array = NO_BYTES;
   #readOffset = 0;
   #end = 0;
   /** Buffer for an incomplete message, including its prefix. */
@@ -41,7 +41,7 @@ export class MessageReader {
 
   /** Call this only after `next` has returned null. */
   push(bytes: Uint8Array, start: number, end: number): void {
-    this.#bytes = bytes;
+    this.#inputChunk = bytes;
     this.#readOffset = start;
     this.#end = end;
   }
@@ -50,9 +50,10 @@ export class MessageReader {
   next(): Uint8Array | null {
     const left = this.#end - this.#readOffset;
     if (this.#partialBytes === 0 && left >= MESSAGE_HEADER_BYTES) {
-      const end = this.#readOffset + MESSAGE_HEADER_BYTES + lengthAt(this.#bytes, this.#readOffset);
+      const end = this.#readOffset + MESSAGE_HEADER_BYTES +
+        lengthAt(this.#inputChunk, this.#readOffset);
       if (end <= this.#end) {
-        const message = this.#bytes.subarray(this.#readOffset + MESSAGE_HEADER_BYTES, end);
+        const message = this.#inputChunk.subarray(this.#readOffset + MESSAGE_HEADER_BYTES, end);
         this.#readOffset = end;
         return message;
       }
@@ -79,7 +80,7 @@ export class MessageReader {
       this.#partialMessage = grown;
     }
     this.#partialMessage.set(
-      this.#bytes.subarray(this.#readOffset, this.#readOffset + count),
+      this.#inputChunk.subarray(this.#readOffset, this.#readOffset + count),
       this.#partialBytes,
     );
     this.#partialBytes = filledBytes;
