@@ -59,7 +59,7 @@ const SHRINK_TRIES_MAX = 3_000;
 const UNREPAIRED_SHARE = 0.15;
 
 /** Counts the bytes allocated by `new Uint8Array(length)`. */
-class Meter {
+export class Meter {
   readonly #original: Uint8ArrayConstructor = globalThis.Uint8Array;
   bytes = 0;
 

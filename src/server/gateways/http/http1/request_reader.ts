@@ -10,7 +10,6 @@
  *
  * @module
  */
-import { joinBytes } from "../../../../base/bytes.ts";
 import { FRAME_BYTES_MAX, HTTP_HEADERS_BYTES_MAX } from "../../../../base/limits.ts";
 import { splitTarget } from "../exchange.ts";
 
@@ -74,6 +73,8 @@ type State = "line" | "headers" | "body" | "chunkLine" | "chunk" | "chunkEnd" | 
 export class RequestReader {
   readonly #headBytesMax: number;
   #bytes: Uint8Array = NO_BYTES;
+  /** Holds `#bytes` and spare capacity if the input spans several chunks. Otherwise empty. */
+  #joinBuffer: Uint8Array = NO_BYTES;
   #readOffset = 0;
   #state: State = "line";
   #requestLine = { method: "", path: "", query: "", isHttp10: false };
@@ -100,11 +101,25 @@ export class RequestReader {
     return this.#bytes.length - this.#readOffset;
   }
 
+  /** Never overwrites earlier input, because `next` returns body chunks as views of it. */
   push(chunk: Uint8Array): void {
-    this.#bytes = this.unparsedBytes === 0
-      ? chunk
-      : joinBytes([this.#bytes.subarray(this.#readOffset), chunk]);
-    this.#readOffset = 0;
+    const { unparsedBytes } = this;
+    if (unparsedBytes === 0) {
+      this.#bytes = chunk;
+      this.#joinBuffer = NO_BYTES;
+      this.#readOffset = 0;
+      return;
+    }
+    let end = this.#bytes.length;
+    if (end + chunk.length > this.#joinBuffer.length) {
+      // Doubling avoids copying a long line again for each small chunk.
+      this.#joinBuffer = new Uint8Array(2 * unparsedBytes + chunk.length);
+      this.#joinBuffer.set(this.#bytes.subarray(this.#readOffset));
+      this.#readOffset = 0;
+      end = unparsedBytes;
+    }
+    this.#joinBuffer.set(chunk, end);
+    this.#bytes = this.#joinBuffer.subarray(0, end + chunk.length);
   }
 
   /**
