@@ -1,10 +1,11 @@
 /**
- * The commands and the typed state machine behind the fixtures `retries` and `typed` in
- * tests/testdata/formats/release-0.3.0. `tickets` is behind v10/typed.
+ * The commands, typed state machines and queries behind the fixtures in tests/testdata/formats.
+ * `WRITES` and `orders` are behind release-0.3.0, and `tickets` is behind v10/typed.
  * Do not change them: the fixtures contain their results.
  */
 import { z } from "zod";
-import { defineStateMachine, type KeyValueClient } from "raft";
+import { defineStateMachine, KeyValueClient, type Raft } from "raft";
+import { sqlFetch } from "raft/sql";
 
 /** Returns a request id without a timestamp, like the one that `--request-id` produces. */
 export function chosenId(number: number): Uint8Array {
@@ -62,3 +63,70 @@ export const reminders = defineStateMachine({ done: [] as unknown[] })
     effects.send(isPending);
   })
   .query("count", ({ done }) => done.length);
+
+/** The state machine behind release-0.4.0/typed. `notify` is the function of its effect. */
+// deno-lint-ignore explicit-module-boundary-types -- The builder infers the type.
+export const parcelsWith = (notify: (parcel: string, effectId: string) => Promise<string>) =>
+  defineStateMachine({
+    parcels: new Map<string, { tags: Set<string>; cents: bigint; label: object }>(),
+    receipts: new Map<string, unknown>(),
+  })
+    .effect("notify", z.string(), (parcel, { id }) => notify(parcel, id), {
+      outcome: ({ receipts }, outcome) => {
+        receipts.set(outcome.input, outcome.ok ? outcome.result : "failed");
+      },
+    })
+    .command("expire", z.string(), ({ parcels }, parcel) => parcels.delete(parcel))
+    .command("send", z.string(), ({ parcels }, parcel, { schedule, effects }) => {
+      parcels.set(parcel, { tags: new Set(["fragile", parcel]), cents: 1250n, label: draw() });
+      schedule.expire(parcel, { key: parcel, at: 8e15 });
+      return effects.notify(parcel);
+    })
+    .command("keep", z.string(), (_, parcel, { cancel }) => cancel(parcel))
+    .query("receipts", ({ receipts }) => receipts);
+
+/** Returns every key with its value and metadata, and every lease, as JSON data. */
+export async function dumpKeys(raft: Raft): Promise<unknown> {
+  const store = new KeyValueClient(raft.client);
+  const { items } = await store.list("");
+  const keys = items.map(({ key, value, ...metadata }) => ({
+    key: new TextDecoder().decode(key),
+    value: Array.from(value, (byte) => byte.toString(16).padStart(2, "0")).join(""),
+    ...metadata,
+  }));
+  const leases = [];
+  for await (const { id, ttlMs } of store.leases()) leases.push({ id, ttlMs });
+  return JSON.parse(JSON.stringify({ keys, leases }));
+}
+
+/** Runs statements on one connection. Returns the rows of each, with values as `type:value`. */
+export async function runSql(raft: Raft, statements: readonly string[]): Promise<string[][]> {
+  const requests = statements.map((sql) => ({ type: "execute", stmt: { sql } }));
+  const response = await sqlFetch(raft)("http://raft/v2/pipeline", {
+    method: "POST",
+    body: JSON.stringify({ requests: [...requests, { type: "close" }] }),
+  });
+  type Cell = { type: string; value?: unknown; base64?: string };
+  type Result = { error?: { message: string }; response: { result: { rows: Cell[][] } } };
+  if (!response.ok) throw new Error(await response.text());
+  const { results } = await response.json() as { results: Result[] };
+  return results.slice(0, -1).map(({ error, response }) => {
+    if (error !== undefined) throw new Error(error.message);
+    return response.result.rows.map((row) =>
+      row.map(({ type, value, base64 }) => `${type}:${value ?? base64 ?? ""}`).join(" | ")
+    );
+  });
+}
+
+/** Returns the schema and all rows of release-0.4.0/sql, and the result of an integrity check. */
+export function dumpSql(raft: Raft): Promise<string[][]> {
+  return runSql(raft, [
+    "PRAGMA integrity_check",
+    "PRAGMA user_version",
+    "SELECT type, name, sql FROM sqlite_schema ORDER BY name",
+    "SELECT * FROM sqlite_sequence",
+    "SELECT * FROM users ORDER BY id",
+    "SELECT * FROM notes ORDER BY title",
+    "SELECT * FROM audit ORDER BY rowid",
+  ]);
+}

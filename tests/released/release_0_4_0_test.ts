@@ -1,0 +1,99 @@
+/** Opens the data directories and restores the backups that release 0.4.0 wrote. */
+import assert from "node:assert/strict";
+import { cpSync, readFileSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import { describe, it } from "node:test";
+import { fileURLToPath } from "node:url";
+import { Raft, restoreBackup } from "raft";
+import { sqlStore } from "raft/sql";
+import { temporaryFolder } from "../kit/temporary_folder.ts";
+import { skip } from "../server/sql/sqlite/child_kit.ts";
+import { dumpKeys, dumpSql, parcelsWith, runSql } from "./stored_state.ts";
+
+const FIXTURES = fileURLToPath(new URL("../testdata/formats/release-0.4.0", import.meta.url));
+
+function expectedOf(name: string) {
+  return JSON.parse(readFileSync(join(FIXTURES, `${name}.json`), "utf8"));
+}
+
+/** Starts a node from a fixture. `without` names a folder to delete from the data directory. */
+async function withNode(
+  name: string,
+  { without, ...options }: { stateMachine?: ReturnType<typeof sqlStore>; without?: string },
+  body: (raft: Raft) => Promise<void>,
+): Promise<void> {
+  using folder = temporaryFolder();
+  const node = { nodeId: 1, dataPath: folder.path };
+  const fixture = join(FIXTURES, name);
+  if (name.endsWith("_backup")) await restoreBackup({ ...node, destination: fixture });
+  else cpSync(fixture, folder.path, { recursive: true });
+  if (without !== undefined) rmSync(join(folder.path, without), { recursive: true });
+  const raft = await Raft.start({
+    ...node,
+    clusterName: "fixture",
+    listen: "127.0.0.1:0",
+    formation: { kind: "existing" },
+    ...options,
+  });
+  try {
+    await raft.ready();
+    await body(raft);
+  } finally {
+    await raft.stop();
+  }
+}
+
+describe("the stored data of release 0.4.0", () => {
+  for (const name of ["key_value", "key_value_backup"]) {
+    it(`has all keys and leases in ${name}`, () =>
+      withNode(name, {}, async (raft) => {
+        assert.deepEqual(await dumpKeys(raft), expectedOf(name));
+      }));
+  }
+
+  for (const name of ["typed", "typed_backup"]) {
+    it(`has the state and timers in ${name}, and runs the pending effects with their ids`, () => {
+      const { state, hash, effects } = expectedOf(name);
+      // An outcome changes the state, so the effects wait until the state has been compared.
+      let finishEffects: () => void;
+      const compared = new Promise<void>((resolve) => finishEffects = resolve);
+      const parcels = parcelsWith((_, effectId) => compared.then(() => effectId));
+      const machine = parcels.create();
+      return withNode(name, { stateMachine: machine }, async (raft) => {
+        const client = parcels.client(raft);
+        const finished = await client.receipts();
+        const chunks = [...machine.canonicalState!()].map((one) => new TextDecoder().decode(one));
+        assert.deepEqual([chunks.join(""), machine.stateHash!()], [state, hash]);
+
+        finishEffects();
+        const all = new Map([...finished, ...Object.entries(effects)]);
+        while ((await client.receipts()).size < all.size) {
+          await new Promise((resolve) => setTimeout(resolve, 5));
+        }
+        assert.deepEqual(await client.receipts(), all);
+        assert.equal(await client.keep("pending 1"), true, "the timer can be cancelled by its key");
+      });
+    });
+  }
+
+  const sqlCases = [
+    { name: "sql", expected: "sql" },
+    { name: "sql_crashed", expected: "sql" },
+    // Without its files, the store must rebuild the database from the snapshot and the log.
+    { name: "sql", expected: "sql", without: "machine_state" },
+    { name: "sql_backup", expected: "sql_backup" },
+  ];
+  for (const { name, expected, ...options } of sqlCases) {
+    const source = options.without === undefined ? name : `${name} without ${options.without}`;
+    it(
+      `has the schema and all rows in ${source}, and accepts a write`,
+      { skip },
+      () =>
+        withNode(name, { ...options, stateMachine: sqlStore() }, async (raft) => {
+          assert.deepEqual(await dumpSql(raft), expectedOf(expected));
+          const insert = "INSERT INTO users (name) VALUES ('Max') RETURNING name";
+          assert.deepEqual(await runSql(raft, [insert]), [["text:Max"]]);
+        }),
+    );
+  }
+});
