@@ -319,7 +319,7 @@ export type {
 export type { MachineVersion, MachineVersions } from "./src/base/types.ts";
 export { joinChunks } from "./src/core/state_machine/machine_snapshot.ts";
 export type { HookedStateMachine } from "./src/core/state_machine/hooked_state_machine.ts";
-export { KeyValueStore } from "./src/core/state_machine/key_value/key_value_store.ts";
+export { KeyValueStore } from "./src/stores/key_value/key_value_store.ts";
 export type { HardState, HardStateStore } from "./src/core/storage/directory/hard_state_store.ts";
 export type {
   EntryHeader,
@@ -404,7 +404,7 @@ export { EntryKind } from "./src/base/types.ts";
 
 // Typed state machines.
 export type { EffectContext } from "./src/core/state_machine/machine_agenda.ts";
-export type { TimerOptions } from "./src/client/typed_machine/agenda_requests.ts";
+export type { TimerOptions } from "./src/stores/typed/agenda_requests.ts";
 export type {
   CommandContext,
   DefinitionOptions,
@@ -413,9 +413,9 @@ export type {
   HandlerResult,
   OperationOptions,
   StateMachineDefinition,
-} from "./src/client/typed_machine/definition.ts";
-export { defineStateMachine } from "./src/client/typed_machine/define_state_machine.ts";
-export type { HandlerContext } from "./src/client/typed_machine/logged_globals.ts";
-export { HandlerError } from "./src/client/typed_machine/messages.ts";
-export type { StandardSchema } from "./src/client/typed_machine/standard_schema.ts";
-export type { LiveQuery } from "./src/client/typed_machine/subscription.ts";
+} from "./src/stores/typed/definition.ts";
+export { defineStateMachine } from "./src/stores/typed/define_state_machine.ts";
+export type { HandlerContext } from "./src/stores/typed/logged_globals.ts";
+export { HandlerError } from "./src/stores/typed/messages.ts";
+export type { StandardSchema } from "./src/stores/typed/standard_schema.ts";
+export type { LiveQuery } from "./src/stores/typed/subscription.ts";

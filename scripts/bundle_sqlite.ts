@@ -1,5 +1,5 @@
 /**
- * Bundles the program of the SQL store's child processes into src/server/sql/sqlite/generated. The
+ * Bundles the program of the SQL store's child processes into src/stores/sql/sqlite/generated. The
  * result is checked in, so that it starts in the same way from source and from every build.
  *
  * Usage: npm run sqlite [-- --check]
@@ -14,12 +14,12 @@ import { fileURLToPath } from "node:url";
 import { readOptions } from "./command_line.ts";
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
-const path = "src/server/sql/sqlite/generated/child_program.ts";
+const path = "src/stores/sql/sqlite/generated/child_program.ts";
 
 const { check } = readOptions(import.meta.url, { check: { type: "boolean", default: false } });
 const { outputFiles } = await build({
   absWorkingDir: root,
-  entryPoints: ["src/server/sql/sqlite/child_main.ts"],
+  entryPoints: ["src/stores/sql/sqlite/child_main.ts"],
   write: false,
   bundle: true,
   // Names are kept, because minified names also depend on code that is not in the bundle.

@@ -34,7 +34,7 @@ const APPLICATION_TOPICS: readonly Topic[] = [
   ["Monitoring", /#(?:RaftMonitor|HealthVerdict|Logger)$/],
   ["Backups and recovery", /#BackupOptions$|\/disaster_recovery\.ts/],
   ["Common errors", /#(?:Raft|Handler|ConditionFailed|UnknownOutcome|NoQuorum|Denied)Error$/],
-  ["The SQL store", /^src\/server\/sql\//],
+  ["The SQL store", /^src\/(?:server|stores)\/sql\//],
   [
     "Testing a state machine",
     /#(?:(?:test|simulate)StateMachine|rehearse)$|state_machine_contract/,
@@ -45,7 +45,7 @@ const ADVANCED_TOPICS: readonly Topic[] = [
   ["Other errors and their details", /Error$|\/(?:errors|reason_codes)\.ts|\/pending\//],
   ["Node options, events and shared ports", /^src\/(?:server|core\/(?:driver|transport))\//],
   ["Options and results of keys and locks", /key_value\/|kv_messages|\/recipes\//],
-  ["Details of typed state machines", /typed_machine|machine_agenda/],
+  ["Details of typed state machines", /stores\/typed|machine_agenda/],
   ["Sessions, membership and status", /^src\/(?:client|core\/wire)\//],
   ["State machines on bytes or files", /^src\/core\/state_machine\//],
   ["Custom storage", /^src\/core\/storage\//],

@@ -7,9 +7,9 @@
 import process from "node:process";
 import { defineStateMachine } from "../mod.ts";
 import { FORMAT_MAX } from "../src/base/types.ts";
-import { encodeState } from "../src/client/typed_machine/state_snapshot.ts";
-import { StateStore } from "../src/client/typed_machine/state_store.ts";
-import type { TypedMachine } from "../src/client/typed_machine/typed_machine.ts";
+import { encodeState } from "../src/stores/typed/state/state_snapshot.ts";
+import { StateStore } from "../src/stores/typed/state/state_store.ts";
+import type { TypedMachine } from "../src/stores/typed/typed_machine.ts";
 import { type Item, itemOf, measureCluster } from "./typed_machine_cluster.ts";
 
 const USAGE = `Usage: npx bun scripts/measure_typed_machine.ts [--cluster] [RECORDS...]

@@ -53,7 +53,7 @@ const library = {
 const clients = {
   "library/raft_client": join(root, "src/client/raft_client.ts"),
   "library/key_value_client": join(root, "src/client/key_value/key_value_client.ts"),
-  "library/typed_machine": join(root, "src/client/typed_machine/define_state_machine.ts"),
+  "library/typed_machine": join(root, "src/stores/typed/define_state_machine.ts"),
 };
 
 /** Replaces the `debug` package with a no-op logger. */

@@ -14,7 +14,7 @@ import {
   COMMANDS_AHEAD_MAX,
   type HookedStateMachine,
 } from "../../src/core/state_machine/hooked_state_machine.ts";
-import { KeyValueStore } from "../../src/core/state_machine/key_value/key_value_store.ts";
+import { KeyValueStore } from "../../src/stores/key_value/key_value_store.ts";
 import { keyedPuts } from "../../src/tools/cli/commands/bench/bench_target.ts";
 import { MinimalMachine } from "../bench/against/minimal/minimal_machine.ts";
 import { type Figures, median } from "../bench/figures.ts";

@@ -146,7 +146,7 @@ const snapshots: readonly Mutation[] = [
     name: "history_loses_a_change",
     fault: "a node loses the history of changes when it restores a snapshot",
     kinds: ["kill", "leader_crash_in_batch", "resets", "power_loss"],
-    file: "src/core/state_machine/key_value/key_value_snapshot.ts",
+    file: "src/stores/key_value/key_value_snapshot.ts",
     find: "    history.finish();\n",
     replace: "    history.finish();\n    state.table.history.compact(state.revision);\n",
   },
@@ -186,14 +186,14 @@ const transactions: readonly Mutation[] = [
   {
     name: "one_compare_is_enough",
     fault: "a transaction succeeds if its last comparison is true, regardless of the others",
-    file: "src/core/state_machine/key_value/key_value_transaction.ts",
+    file: "src/stores/key_value/key_value_transaction.ts",
     find: "if (succeeded) succeeded = yield* evaluateCompare(",
     replace: "succeeded = yield* evaluateCompare(",
   },
   {
     name: "transaction_in_part",
     fault: "a rejected transaction still applies the steps before the invalid one",
-    file: "src/core/state_machine/key_value/key_value_transaction.ts",
+    file: "src/stores/key_value/key_value_transaction.ts",
     find: "  if (execution.refusal !== null) return execution.refusal;\n",
     replace: "  if (execution.refusal !== null) {\n" +
       '    const end = plan.steps.findIndex((step) => step.keepValue || "steps" in step);\n' +
@@ -204,7 +204,7 @@ const transactions: readonly Mutation[] = [
   {
     name: "past_shows_present",
     fault: "a read at an older revision returns the current value",
-    file: "src/core/state_machine/key_value/key_value_table.ts",
+    file: "src/stores/key_value/key_value_table.ts",
     find: "NO_ENTRY : history.versionOf(id, revision);",
     replace: "NO_ENTRY : history.versionOf(id, revision) === NO_ENTRY ? NO_ENTRY : id;",
   },

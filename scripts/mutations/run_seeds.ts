@@ -70,7 +70,7 @@ const runs: Record<Simulator, () => Promise<(seed: number) => Promise<void>>> = 
     };
   },
   sql: async () => {
-    const { simulateSql } = await import("../../tests/server/sql/simulation/simulate_sql.ts");
+    const { simulateSql } = await import("../../tests/stores/sql/simulation/simulate_sql.ts");
     return async (seed) => void await simulateSql(seed);
   },
   decoders: async () => {

@@ -45,14 +45,14 @@ export const storeMutations: readonly Mutation[] = [
   {
     name: "older_revision_too_new",
     fault: "a read at an older revision goes back by at most one change of the key",
-    file: "src/core/state_machine/key_value/key_value_history.ts",
+    file: "src/stores/key_value/key_value_history.ts",
     find: "while (pages.revision(version) > revision) {",
     replace: "if (pages.revision(version) > revision) {",
   },
   {
     name: "quota_lost",
     fault: "a node loses the store's quota when it restores a snapshot",
-    file: "src/core/state_machine/key_value/key_value_settings.ts",
+    file: "src/stores/key_value/key_value_settings.ts",
     find: "settings.quotaBytes = quotaBytes;",
     replace: "settings.quotaBytes = 0;",
   },

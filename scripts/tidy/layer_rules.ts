@@ -5,12 +5,14 @@ import { type Problem, problemAt, type SourceFile } from "./source_file.ts";
 const below = (...parts: readonly string[][]): readonly string[] => parts.flat();
 const foundation = ["base", "collections", "runtime", "consensus"];
 const parts = ["wire", "storage", "state_machine", "transport", "observability", "config"];
+const storeParts = [...foundation, "wire", "state_machine", "client"];
 const recorded = ["black_box", "incident"];
 const nodeParts = [
   ...foundation,
   ...parts,
   "driver",
   "client",
+  "stores/key_value",
   "node",
   "detection",
   "black_box",
@@ -41,22 +43,32 @@ const layers: Readonly<Record<string, readonly string[]>> = {
   client: below(foundation, ["wire", "state_machine", "transport", "observability", "config"], [
     "detection",
   ]),
-  // A node uses the client to forward requests to its leader.
-  node: below(foundation, parts, ["driver", "client", "detection", "black_box", "startup"]),
+  // Each store implements the engine's `Store` interface. No store imports another one.
+  "stores/key_value": storeParts,
+  "stores/typed": storeParts,
+  "stores/sql": below(storeParts, ["storage", "config", "adapters"]),
+  // A node uses the client to forward requests to its leader. Its default store has keys.
+  node: below(nodeParts, ["stores/typed"]),
   // Restarts the node, and automates an operator's tasks between the runs.
   autopilot: below(nodeParts, ["backup"]),
   // Writes and restores backups. A node gets the parts that it needs by injection.
-  backup: below(foundation, parts, ["node"]),
+  backup: below(foundation, parts, ["stores/key_value", "node"]),
   gateways: nodeParts,
-  // The SQL store is built on the library. A key-value node loads none of it.
-  sql: below(nodeParts, ["gateways", "library", "adapters"]),
+  // The routes of the SQL store are built on the library. A key-value node loads none of them.
+  sql: below(nodeParts, ["stores/sql", "gateways", "library"]),
   pages: below(nodeParts, ["gateways"]),
   // Combines a node with the optional parts that an application requests.
   library: below(nodeParts, ["autopilot", "backup", "gateways", "pages"]),
-  simulator: below(nodeParts, ["autopilot", "backup", "gateways", "library"]),
+  simulator: below(nodeParts, ["stores/typed", "autopilot", "backup", "gateways", "library"]),
   // Observes a cluster from outside, like a client. Its temporary files are always on the real disk.
-  rehearsal: below(foundation, parts, ["client", "detection", "adapters"]),
-  testing: below(foundation, parts, ["client", "simulator", "rehearsal", "detection"], recorded),
+  rehearsal: below(foundation, parts, ["client", "stores/typed", "detection", "adapters"]),
+  testing: below(foundation, parts, [
+    "client",
+    "stores/typed",
+    "simulator",
+    "rehearsal",
+    "detection",
+  ], recorded),
   adapters: ["base", "runtime"],
   // Detects the current runtime if the application passes none.
   detection: ["base", "runtime", "adapters"],
@@ -68,9 +80,11 @@ const layers: Readonly<Record<string, readonly string[]>> = {
     "rehearsal",
     "incident",
     "adapters",
+    "stores/typed",
+    "stores/sql",
     "sql",
   ]),
-  entry: below(nodeParts, ["backup", "library", "adapters", "cli"]),
+  entry: below(nodeParts, ["stores/typed", "backup", "library", "adapters", "cli"]),
 };
 
 /** Each of these packages may be imported by only the listed files or folders. */
@@ -105,6 +119,7 @@ function layerOf(path: string): string | undefined {
   if (baseFiles.test(path)) return "base";
   if (path === "src/base/runtime/detect.ts") return "detection";
   if (adapterFiles.test(path)) return "adapters";
+  if (path.startsWith("src/stores/")) return path.split("/").slice(1, 3).join("/");
   return path.startsWith("src/client/") ? "client" : path.split("/")[2];
 }
 

@@ -6,11 +6,11 @@ import assert from "node:assert/strict";
 import { getUint32, joinBytes, putUint32 } from "../../src/base/bytes.ts";
 import { KeyValueClient } from "../../src/client/key_value/key_value_client.ts";
 import type { Proposer } from "../../src/client/proposer.ts";
-import { FrozenState } from "../../src/client/typed_machine/frozen_state.ts";
-import { encodeState } from "../../src/client/typed_machine/state_snapshot.ts";
-import { decodeSnapshot } from "../../src/client/typed_machine/stream_decoder.ts";
-import { encodeStream } from "../../src/client/typed_machine/stream_encoder.ts";
-import type { Container } from "../../src/client/typed_machine/values.ts";
+import { FrozenState } from "../../src/stores/typed/state/frozen_state.ts";
+import { encodeState } from "../../src/stores/typed/state/state_snapshot.ts";
+import { decodeSnapshot } from "../../src/stores/typed/state/stream_decoder.ts";
+import { encodeStream } from "../../src/stores/typed/state/stream_encoder.ts";
+import type { Container } from "../../src/stores/typed/state/values.ts";
 import { BadDataError, RaftError } from "../../src/base/errors.ts";
 import { crc32 } from "../../src/base/runtime/checksum.ts";
 import {
@@ -25,7 +25,7 @@ import {
   makeSessionCommandId,
   SessionControl,
 } from "../../src/core/state_machine/exactly_once/command_id.ts";
-import { KeyValueStore } from "../../src/core/state_machine/key_value/key_value_store.ts";
+import { KeyValueStore } from "../../src/stores/key_value/key_value_store.ts";
 import { SNAPSHOT_FRAME_HEADER_BYTES } from "../../src/core/state_machine/snapshot_frames.ts";
 import { FORMAT_MAX } from "../../src/base/types.ts";
 import {

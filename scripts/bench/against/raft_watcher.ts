@@ -1,6 +1,6 @@
 import { FRAME_BYTES_MAX } from "../../../src/base/limits.ts";
 import type { ByteStream, Runtime } from "../../../src/base/runtime/runtime.ts";
-import { singleKeyRange } from "../../../src/core/state_machine/key_value/key_range.ts";
+import { singleKeyRange } from "../../../src/client/key_value/key_range.ts";
 import { Dial, type DialedConnection, helloOfClient } from "../../../src/core/transport/dial.ts";
 import { ByteBuilder } from "../../../src/core/wire/format/byte_builder.ts";
 import {

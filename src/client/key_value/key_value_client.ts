@@ -17,11 +17,7 @@ import {
 import { InvalidRequestError, RefusedError, RevisionCompactedError } from "../../base/errors.ts";
 import { LEASE_GRANT_TRIES } from "../../base/limits.ts";
 import { comesBefore } from "../../core/state_machine/byte_string.ts";
-import {
-  prefixRange,
-  rangeOfList,
-  singleKeyRange,
-} from "../../core/state_machine/key_value/key_range.ts";
+import { prefixRange, rangeOfList, singleKeyRange } from "./key_range.ts";
 import type { Bytes, BytesOrText, Index, NodeId, Term } from "../../base/types.ts";
 import type { Consistency, QueryOutcome } from "../../core/wire/messages/client_messages.ts";
 import { encodeKvCommand, encodeKvQuery } from "../../core/wire/messages/kv_codec.ts";

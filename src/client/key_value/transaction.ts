@@ -21,7 +21,7 @@ import {
   type RaftError,
   TooLargeError,
 } from "../../base/errors.ts";
-import { prefixRange, singleKeyRange } from "../../core/state_machine/key_value/key_range.ts";
+import { prefixRange, singleKeyRange } from "./key_range.ts";
 import type { BytesOrText, Index } from "../../base/types.ts";
 import {
   type KvCompare,

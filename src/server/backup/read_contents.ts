@@ -14,7 +14,7 @@ import { SESSION_LIMITS } from "../../core/state_machine/exactly_once/session_ta
 import {
   type KeyValueSummary,
   readKeyValueSummary,
-} from "../../core/state_machine/key_value/key_value_snapshot.ts";
+} from "../../stores/key_value/key_value_snapshot.ts";
 import { isSqlSnapshot } from "../../core/state_machine/sql_magic.ts";
 import { readSnapshotState } from "../../core/storage/snapshots/snapshot_file.ts";
 

@@ -6,9 +6,9 @@
 import { isDrillId } from "../../base/drill_id.ts";
 import type { Term } from "../../base/types.ts";
 import type { ProposalSink } from "../../core/driver/requests/requests.ts";
-import type { AgendaHost } from "../../core/state_machine/agenda/agenda_host.ts";
-import { EffectRunner } from "../../core/state_machine/agenda/effect_runner.ts";
-import { TimerRunner } from "../../core/state_machine/agenda/timer_runner.ts";
+import type { AgendaHost } from "../../stores/typed/leader/agenda_host.ts";
+import { EffectRunner } from "../../stores/typed/leader/effect_runner.ts";
+import { TimerRunner } from "../../stores/typed/leader/timer_runner.ts";
 import { RequestIds } from "../../core/state_machine/exactly_once/command_id.ts";
 import type { MachineAgenda } from "../../core/state_machine/machine_agenda.ts";
 import type { Note } from "../../core/wire/messages/note_codes.ts";

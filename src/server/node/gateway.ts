@@ -7,7 +7,7 @@
  */
 import type { Requests } from "../../core/driver/requests/requests.ts";
 import type { CallReadings, NodeReadings } from "../../core/observability/node_readings.ts";
-import type { KeyValueStore } from "../../core/state_machine/key_value/key_value_store.ts";
+import type { KeyValueStore } from "../../stores/key_value/key_value_store.ts";
 import type { Address, NodeId } from "../../base/types.ts";
 import type { AccessControl } from "./clients/access_control.ts";
 import type { NodeAddresses } from "./port/named_listener.ts";

@@ -11,9 +11,9 @@ import {
   sqlResponse,
   VERSION_PATHS,
 } from "../gateways/api/sql_requests.ts";
-import { cursorToPipeline, toCursorResponse } from "./protocol/cursor.ts";
-import { IN_TRANSACTION } from "./protocol/pipeline.ts";
-import { decodeFailure, decodeImport, FAILURE_STATUS } from "./protocol/sql_call.ts";
+import { cursorToPipeline, toCursorResponse } from "../../stores/sql/protocol/cursor.ts";
+import { IN_TRANSACTION } from "../../stores/sql/protocol/pipeline.ts";
+import { decodeFailure, decodeImport, FAILURE_STATUS } from "../../stores/sql/protocol/sql_call.ts";
 import { type CallSender, deliverCall } from "./send_call.ts";
 
 /** @throws {Problem} If there is no such route, or the body is not valid for it. */

@@ -5,6 +5,6 @@
  *
  * @module
  */
-export type { SqlLimits } from "./protocol/sql_limits.ts";
+export type { SqlLimits } from "../../stores/sql/protocol/sql_limits.ts";
 export { sqlFetch } from "./sql_fetch.ts";
 export { sqlStore } from "./sql_store.ts";

@@ -7,9 +7,9 @@ import { AbortedError, RaftError } from "../../base/errors.ts";
 import { type RequestOptions, sendCall } from "../../client/proposer.ts";
 import type { RaftClient } from "../../client/raft_client.ts";
 import type { Raft } from "../library/raft.ts";
-import { hasBaton, mayCommit } from "./protocol/pipeline.ts";
-import { encodeFailure, type SqlFailure } from "./protocol/sql_call.ts";
-import { SQL_REQUEST_BYTES_MAX } from "./protocol/sql_limits.ts";
+import { hasBaton, mayCommit } from "../../stores/sql/protocol/pipeline.ts";
+import { encodeFailure, type SqlFailure } from "../../stores/sql/protocol/sql_call.ts";
+import { SQL_REQUEST_BYTES_MAX } from "../../stores/sql/protocol/sql_limits.ts";
 
 /** How often a read is sent if its replies are lost. */
 const ATTEMPTS_MAX = 4;

@@ -8,9 +8,9 @@ import { SQL_TIMEOUT_MS_MAX, SQL_TRANSACTION_BYTES_MIN } from "../../base/limits
 import type { StateMachine } from "../../core/state_machine/state_machine.ts";
 import { SQL_ROUTES } from "../gateways/api/sql_requests.ts";
 import { serveHrana } from "./hrana_routes.ts";
-import { DEFAULT_SQL_LIMITS, type SqlLimits } from "./protocol/sql_limits.ts";
-import { SqlMachine } from "./sql_machine.ts";
-import { requireSqlite, startSqliteProcess } from "./sqlite/start_process.ts";
+import { DEFAULT_SQL_LIMITS, type SqlLimits } from "../../stores/sql/protocol/sql_limits.ts";
+import { SqlMachine } from "../../stores/sql/sql_machine.ts";
+import { requireSqlite, startSqliteProcess } from "../../stores/sql/sqlite/start_process.ts";
 
 /**
  * Creates the SQL store for one node. Pass it as `stateMachine` to `Raft.start`. The `api` option

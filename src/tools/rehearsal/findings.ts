@@ -6,7 +6,7 @@
  */
 import { describeValue } from "../../base/checks.ts";
 import { topStackFrames } from "../../base/errors.ts";
-import { plainRequest } from "../../client/typed_machine/annotations.ts";
+import { plainRequest } from "../../stores/typed/annotations.ts";
 import { COMMAND_ID_BYTES } from "../../core/state_machine/exactly_once/command_gate.ts";
 import { MACHINE_VERSION_MIN, machineVersionOf } from "../../base/types.ts";
 import { MachineRun, type RunContext } from "./machine_run.ts";

@@ -9,7 +9,7 @@
  * @module
  */
 import { isSameBytes } from "../../base/bytes.ts";
-import { plainRequest } from "../../client/typed_machine/annotations.ts";
+import { plainRequest } from "../../stores/typed/annotations.ts";
 import { isReordered } from "./content_order.ts";
 import type { MachineCode } from "./machine_code.ts";
 import type { ObservedState, StepResult } from "./machine_run.ts";

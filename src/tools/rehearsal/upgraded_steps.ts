@@ -13,8 +13,8 @@ import {
   type LoggedStamp,
   splitAnnotation,
   withoutAnnotation,
-} from "../../client/typed_machine/annotations.ts";
-import { decodeUtf8OrEmpty } from "../../client/typed_machine/messages.ts";
+} from "../../stores/typed/annotations.ts";
+import { decodeUtf8OrEmpty } from "../../stores/typed/messages.ts";
 import {
   COMMAND_ID_BYTES,
   encodeCommandPayload,

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { plainRequest } from "../../client/typed_machine/annotations.ts";
+import { plainRequest } from "../../stores/typed/annotations.ts";
 
 const TEXT_BYTES_MAX = 160;
 const HEX_BYTES_MAX = 32;

@@ -5,12 +5,12 @@
  * @module
  */
 import { checkNumber, invalidArgument } from "../../base/checks.ts";
-import type { StateMachineDefinition } from "../../client/typed_machine/definition.ts";
-import { HandlerError } from "../../client/typed_machine/messages.ts";
-import { checkOptionNames } from "../../client/typed_machine/operations.ts";
-import type { AgendaHost } from "../../core/state_machine/agenda/agenda_host.ts";
-import { EffectRunner } from "../../core/state_machine/agenda/effect_runner.ts";
-import { TimerRunner } from "../../core/state_machine/agenda/timer_runner.ts";
+import type { StateMachineDefinition } from "../../stores/typed/definition.ts";
+import { HandlerError } from "../../stores/typed/messages.ts";
+import { checkOptionNames } from "../../stores/typed/operations.ts";
+import type { AgendaHost } from "../../stores/typed/leader/agenda_host.ts";
+import { EffectRunner } from "../../stores/typed/leader/effect_runner.ts";
+import { TimerRunner } from "../../stores/typed/leader/timer_runner.ts";
 import {
   agendaOf,
   EFFECT_BLOCKED,

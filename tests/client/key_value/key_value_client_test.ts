@@ -12,7 +12,7 @@ import {
   RevisionCompactedError,
   TooLargeError,
 } from "../../../src/base/errors.ts";
-import { KeyValueStore } from "../../../src/core/state_machine/key_value/key_value_store.ts";
+import { KeyValueStore } from "../../../src/stores/key_value/key_value_store.ts";
 import { FORMAT_MAX } from "../../../src/base/types.ts";
 import { encodeKvResult } from "../../../src/core/wire/messages/kv_codec.ts";
 import { ScriptedCluster } from "../scripted_node.ts";

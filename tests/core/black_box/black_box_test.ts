@@ -8,7 +8,7 @@ import { FileError } from "../../../src/base/runtime/runtime.ts";
 import type { SimulatedNode } from "../../../src/tools/simulator/cluster/simulated_cluster.ts";
 import { encodeKvCommand } from "../../../src/core/wire/messages/kv_codec.ts";
 import { ClusterWorld } from "../../server/node/cluster_world.ts";
-import { put } from "../state_machine/key_value/watched_replica.ts";
+import { put } from "../../stores/key_value/watched_replica.ts";
 
 const PATH = "data/black_box";
 const COMMAND = encodeKvCommand(put("key", "value"));

@@ -9,7 +9,7 @@ import {
 } from "../../../src/core/state_machine/exactly_once/command_gate.ts";
 import { makeRequestId } from "../../../src/core/state_machine/exactly_once/command_id.ts";
 import { joinChunks } from "../../../src/core/state_machine/machine_snapshot.ts";
-import { KeyValueStore } from "../../../src/core/state_machine/key_value/key_value_store.ts";
+import { KeyValueStore } from "../../../src/stores/key_value/key_value_store.ts";
 import {
   type SnapshotFrameMemory,
   SnapshotFrameWriter,

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { BadDataError } from "../../../src/base/errors.ts";
 import { ByteSource } from "../../../src/core/state_machine/byte_source.ts";
-import { KeyValueStore } from "../../../src/core/state_machine/key_value/key_value_store.ts";
+import { KeyValueStore } from "../../../src/stores/key_value/key_value_store.ts";
 import {
   readSnapshotFrames,
   SNAPSHOT_FRAME_BYTES_MAX,

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { crc32 } from "../../../src/base/runtime/checksum.ts";
 import type { Runtime } from "../../../src/base/runtime/runtime.ts";
 import { CommandGate } from "../../../src/core/state_machine/exactly_once/command_gate.ts";
-import { KeyValueStore } from "../../../src/core/state_machine/key_value/key_value_store.ts";
+import { KeyValueStore } from "../../../src/stores/key_value/key_value_store.ts";
 import { openDataDirectory } from "../../../src/core/storage/directory/data_directory.ts";
 import type { Log } from "../../../src/core/storage/log/log.ts";
 import { recordEnd, recordHeader, recordPayload } from "../../../src/core/storage/log/record.ts";

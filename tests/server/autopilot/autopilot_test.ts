@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { describe } from "node:test";
 import { BOOTSTRAP_DELAY_MS, DISCOVERY_MS } from "../../../src/base/limits.ts";
 import type { FleetMachine } from "../../../src/tools/simulator/fleet/fleet_machine.ts";
-import { KeyValueStore } from "../../../src/core/state_machine/key_value/key_value_store.ts";
+import { KeyValueStore } from "../../../src/stores/key_value/key_value_store.ts";
 import { SPARE_FORMAT } from "../../../src/base/types.ts";
 import { commandWith, FleetWorld, idOf, oldDirsOf, scenarios } from "./fleet_world.ts";
 import { hasReasonCode } from "../../../src/base/reason_codes.ts";

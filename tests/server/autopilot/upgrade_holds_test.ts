@@ -8,7 +8,7 @@ import type {
   FleetCommand,
   FleetMachine,
 } from "../../../src/tools/simulator/fleet/fleet_machine.ts";
-import { KeyValueStore } from "../../../src/core/state_machine/key_value/key_value_store.ts";
+import { KeyValueStore } from "../../../src/stores/key_value/key_value_store.ts";
 import { configurationOf, machineVersionOf } from "../../../src/base/types.ts";
 import { commandWith, FleetWorld, idOf, LONG_MS } from "./fleet_world.ts";
 

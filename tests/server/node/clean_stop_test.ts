@@ -16,7 +16,7 @@ import {
   makeRequestId,
   REQUEST_ID_RANDOM_BYTES,
 } from "../../../src/core/state_machine/exactly_once/command_id.ts";
-import { KeyValueStore } from "../../../src/core/state_machine/key_value/key_value_store.ts";
+import { KeyValueStore } from "../../../src/stores/key_value/key_value_store.ts";
 import { ClusterWorld } from "./cluster_world.ts";
 import { encodePut } from "../../kit/plain_put.ts";
 

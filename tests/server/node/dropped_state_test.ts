@@ -4,7 +4,7 @@ import { describe, it } from "node:test";
 import { AssertionError } from "../../../src/base/assert.ts";
 import { SEGMENT_BYTES_MIN } from "../../../src/base/limits.ts";
 import type { SimulatedNode } from "../../../src/tools/simulator/cluster/simulated_cluster.ts";
-import { KeyValueStore } from "../../../src/core/state_machine/key_value/key_value_store.ts";
+import { KeyValueStore } from "../../../src/stores/key_value/key_value_store.ts";
 import type { NodeId } from "../../../src/base/types.ts";
 import { encodeKvCommand, encodeKvWatch } from "../../../src/core/wire/messages/kv_codec.ts";
 import {
@@ -14,7 +14,7 @@ import {
   Replica,
   TestReader,
   textOf,
-} from "../../core/state_machine/key_value/watched_replica.ts";
+} from "../../stores/key_value/watched_replica.ts";
 import { ClusterWorld } from "./cluster_world.ts";
 
 /** A store whose restore blocks until the test releases it. */

@@ -4,8 +4,8 @@ import { z } from "zod";
 import { FRAME_BYTES_MAX, SEGMENT_BYTES_MIN } from "../../../src/base/limits.ts";
 import { KeyValueClient } from "../../../src/client/key_value/key_value_client.ts";
 import { RaftClient } from "../../../src/client/raft_client.ts";
-import { defineStateMachine } from "../../../src/client/typed_machine/define_state_machine.ts";
-import type { LiveQuery } from "../../../src/client/typed_machine/subscription.ts";
+import { defineStateMachine } from "../../../src/stores/typed/define_state_machine.ts";
+import type { LiveQuery } from "../../../src/stores/typed/subscription.ts";
 import type {
   SimulatedClusterOptions,
   SimulatedNode,

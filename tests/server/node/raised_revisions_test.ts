@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { KeyValueClient } from "../../../src/client/key_value/key_value_client.ts";
 import { REVISION_LEAP } from "../../../src/base/limits.ts";
-import { KeyValueStore } from "../../../src/core/state_machine/key_value/key_value_store.ts";
+import { KeyValueStore } from "../../../src/stores/key_value/key_value_store.ts";
 import type { NodeId } from "../../../src/base/types.ts";
 import { encodeKvCommand } from "../../../src/core/wire/messages/kv_codec.ts";
 import { addressOf, MembershipWorld, type MemberStart } from "./cluster/membership_world.ts";

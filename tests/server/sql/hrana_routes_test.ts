@@ -15,14 +15,14 @@ import { SystemUserFiles } from "../../../src/base/runtime/shared/system_user_fi
 import { securedRuntime } from "../../../src/client/connections/secured_runtime.ts";
 import { callNode } from "../../../src/core/transport/call_node.ts";
 import { helloOfClient } from "../../../src/core/transport/dial.ts";
-import { encodeImport } from "../../../src/server/sql/protocol/sql_call.ts";
-import { SQL_REQUEST_BYTES_MAX } from "../../../src/server/sql/protocol/sql_limits.ts";
+import { encodeImport } from "../../../src/stores/sql/protocol/sql_call.ts";
+import { SQL_REQUEST_BYTES_MAX } from "../../../src/stores/sql/protocol/sql_limits.ts";
 import { sqlFetch } from "../../../src/server/sql/sql_fetch.ts";
 import { sqlStore } from "../../../src/server/sql/sql_store.ts";
 import { FakeHost } from "../../tools/cli/fake_host.ts";
 import { runLine } from "../../tools/cli/run_line.ts";
 import { type Answer, parseAnswer, requestBytes } from "../gateways/api/api_messages.ts";
-import { CLOSE, execute, type Json, skip } from "./sqlite/child_kit.ts";
+import { CLOSE, execute, type Json, skip } from "../../stores/sql/sqlite/child_kit.ts";
 
 const WAIT = { timeoutMs: 60_000 };
 const API = { host: "127.0.0.1", port: 0, tokens: true };

@@ -9,8 +9,8 @@ import {
   type LeaderService,
   START_SERVICE,
 } from "../../../src/core/state_machine/leader_service.ts";
-import { hasBaton, IN_TRANSACTION } from "../../../src/server/sql/protocol/pipeline.ts";
-import { decodeFailure } from "../../../src/server/sql/protocol/sql_call.ts";
+import { hasBaton, IN_TRANSACTION } from "../../../src/stores/sql/protocol/pipeline.ts";
+import { decodeFailure } from "../../../src/stores/sql/protocol/sql_call.ts";
 import { createCallSender, deliverCall } from "../../../src/server/sql/send_call.ts";
 import { ClusterWorld } from "../node/cluster_world.ts";
 

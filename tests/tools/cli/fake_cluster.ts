@@ -7,10 +7,7 @@ import { ConditionFailedError } from "../../../src/client/key_value/key_value_re
 import { KeyValueClient } from "../../../src/client/key_value/key_value_client.ts";
 import type { EndpointObservation } from "../../../src/client/pending/request_report.ts";
 import { InvalidRequestError, UnreachableError } from "../../../src/base/errors.ts";
-import {
-  prefixRange,
-  singleKeyRange,
-} from "../../../src/core/state_machine/key_value/key_range.ts";
+import { prefixRange, singleKeyRange } from "../../../src/client/key_value/key_range.ts";
 import type { Bytes } from "../../../src/base/types.ts";
 import type {
   MemberChange,

@@ -2,7 +2,7 @@ import { KeyValueWatch, type WatchOptions } from "../../../src/client/key_value/
 import type { ProcessHold } from "../../../src/client/pending/process_hold.ts";
 import type { WatchReader } from "../../../src/client/watch_opener.ts";
 import { RefusedError } from "../../../src/base/errors.ts";
-import { isInRange } from "../../../src/core/state_machine/key_value/key_range.ts";
+import { isInRange } from "../../../src/client/key_value/key_range.ts";
 import { encodeKvResult } from "../../../src/core/wire/messages/kv_codec.ts";
 import type { KvChange, KvItem, KvKeys } from "../../../src/core/wire/messages/kv_messages.ts";
 

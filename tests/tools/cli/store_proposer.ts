@@ -1,5 +1,5 @@
 import type { Proposer } from "../../../src/client/proposer.ts";
-import { KeyValueStore } from "../../../src/core/state_machine/key_value/key_value_store.ts";
+import { KeyValueStore } from "../../../src/stores/key_value/key_value_store.ts";
 import { FORMAT_MAX } from "../../../src/base/types.ts";
 
 /** An in-process key-value store that replaces a cluster. */

@@ -8,12 +8,8 @@ import type { Index } from "../../../base/types.ts";
 import { encodeTransaction, toTransactionResult } from "../../../client/key_value/transaction.ts";
 import { transaction } from "../../../client/key_value/transaction_schema.ts";
 import { fromByteString } from "../../../core/state_machine/byte_string.ts";
-import {
-  isInRange,
-  rangeOfList,
-  singleKeyRange,
-} from "../../../core/state_machine/key_value/key_range.ts";
-import { valueFault } from "../../../core/state_machine/key_value/key_value_data.ts";
+import { isInRange, rangeOfList, singleKeyRange } from "../../../client/key_value/key_range.ts";
+import { valueFault } from "../../../stores/key_value/key_value_data.ts";
 import {
   decodeKvResult,
   encodeKvCommand,

@@ -21,7 +21,7 @@ import type { Index } from "../../../base/types.ts";
 import type { KeyValueClient } from "../../../client/key_value/key_value_client.ts";
 import { ConditionFailedError } from "../../../client/key_value/key_value_response.ts";
 import { type LockPlace, queueKey, queuePosition } from "../../../client/recipes/lock.ts";
-import { prefixRange } from "../../../core/state_machine/key_value/key_range.ts";
+import { prefixRange } from "../../../client/key_value/key_range.ts";
 import { decodeKvResult, encodeKvWatch } from "../../../core/wire/messages/kv_codec.ts";
 import {
   errorToProblem,

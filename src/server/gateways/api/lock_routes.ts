@@ -19,7 +19,7 @@ import {
 } from "../../../client/key_value/json_schema.ts";
 import { encoding } from "../../../client/key_value/transaction_schema.ts";
 import { type LockPlace, lockPlaces, queueKey } from "../../../client/recipes/lock.ts";
-import { valueFault } from "../../../core/state_machine/key_value/key_value_data.ts";
+import { valueFault } from "../../../stores/key_value/key_value_data.ts";
 import { LockAttempt } from "./lock_attempt.ts";
 import { invalidRequest, Problem } from "./problems.ts";
 import {

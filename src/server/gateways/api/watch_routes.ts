@@ -9,7 +9,7 @@
 import type * as z from "zod/mini";
 import type { Index } from "../../../base/types.ts";
 import { fromByteString } from "../../../core/state_machine/byte_string.ts";
-import { prefixRange, singleKeyRange } from "../../../core/state_machine/key_value/key_range.ts";
+import { prefixRange, singleKeyRange } from "../../../client/key_value/key_range.ts";
 import {
   decodeKvResult,
   encodeKvQuery,

@@ -8,7 +8,7 @@
  * @module
  */
 import type { Index } from "../../../base/types.ts";
-import { singleKeyRange } from "../../../core/state_machine/key_value/key_range.ts";
+import { singleKeyRange } from "../../../client/key_value/key_range.ts";
 import {
   type KvCondition,
   type KvOperation,

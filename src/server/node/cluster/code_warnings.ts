@@ -10,7 +10,7 @@ import { OTHER_CODE_FIX } from "../../../base/advice.ts";
 import { formatNodeIds } from "../../../base/counted.ts";
 import { CODE_NAME_LENGTH_MAX, CODE_RUNS_KEPT } from "../../../base/limits.ts";
 import { crc32 } from "../../../base/runtime/checksum.ts";
-import { KeyValueStore } from "../../../core/state_machine/key_value/key_value_store.ts";
+import { KeyValueStore } from "../../../stores/key_value/key_value_store.ts";
 import { hasLeaderService } from "../../../core/state_machine/leader_service.ts";
 import { declaredVersions } from "../../../core/state_machine/versioned_state_machine.ts";
 import { firstForMachine } from "../../../core/storage/needed_versions.ts";

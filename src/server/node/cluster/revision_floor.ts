@@ -13,7 +13,7 @@ import { KeyValueClient } from "../../../client/key_value/key_value_client.ts";
 import type { RaftClient } from "../../../client/raft_client.ts";
 import { INDEX_LEAP, REVISION_ABOVE_MAX } from "../../../base/limits.ts";
 import type { Index } from "../../../base/types.ts";
-import type { KeyValueStore } from "../../../core/state_machine/key_value/key_value_store.ts";
+import type { KeyValueStore } from "../../../stores/key_value/key_value_store.ts";
 import { encodeKvCommand } from "../../../core/wire/messages/kv_codec.ts";
 import type { Note } from "../../../core/wire/messages/note_codes.ts";
 import type { Dependencies } from "../dependencies.ts";

@@ -33,7 +33,7 @@ import {
 } from "../../../base/limits.ts";
 import { FORMAT_MIN } from "../../../base/types.ts";
 import { knownOptions, warnAboutTlsOptions } from "../../../client/known_options.ts";
-import { KeyValueStore } from "../../../core/state_machine/key_value/key_value_store.ts";
+import { KeyValueStore } from "../../../stores/key_value/key_value_store.ts";
 import { isPersistent } from "../../../core/state_machine/persistent_state_machine.ts";
 import { declaredVersions } from "../../../core/state_machine/versioned_state_machine.ts";
 import { checkTlsSource } from "../../../core/transport/credentials.ts";

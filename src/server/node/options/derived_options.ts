@@ -13,7 +13,7 @@ import { declaredVersions } from "../../../core/state_machine/versioned_state_ma
 import type { Hello, MachineFields } from "../../../core/wire/messages/hello.ts";
 import type { NodeOptions } from "./node_options.ts";
 import { TLS_OPTIONAL_FLAG, TLS_PLACEHOLDER } from "../../../base/tls_advice.ts";
-import { kindOfMachine } from "../../../core/state_machine/machine_kind.ts";
+import { kindOfMachine } from "./machine_kind.ts";
 
 export interface RaftTiming {
   readonly heartbeatMs: number;

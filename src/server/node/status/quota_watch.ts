@@ -8,8 +8,8 @@
  * @module
  */
 import { describeQuotaUsage, quotaNote } from "../../../core/state_machine/state_machine_advice.ts";
-import type { Fullness } from "../../../core/state_machine/key_value/key_value_settings.ts";
-import type { KeyValueStore } from "../../../core/state_machine/key_value/key_value_store.ts";
+import type { Fullness } from "../../../stores/key_value/key_value_settings.ts";
+import type { KeyValueStore } from "../../../stores/key_value/key_value_store.ts";
 import type { Note } from "../../../core/wire/messages/note_codes.ts";
 import type { Dependencies } from "../dependencies.ts";
 

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { KeyValueStore } from "../../../core/state_machine/key_value/key_value_store.ts";
+import type { KeyValueStore } from "../../../stores/key_value/key_value_store.ts";
 import type { NodeUsage } from "../../../core/wire/messages/node_activity.ts";
 import type { Dependencies } from "../dependencies.ts";
 

@@ -20,7 +20,7 @@ import {
   kindOfCommand,
   kindOfMachine,
   kindOfSnapshot,
-} from "../../../core/state_machine/machine_kind.ts";
+} from "../options/machine_kind.ts";
 import { SNAPSHOT_FRAME_BYTES_MAX } from "../../../core/state_machine/snapshot_frames.ts";
 import { describeKind, otherKindFix } from "../../../core/state_machine/state_machine_advice.ts";
 import type { DataDirectory } from "../../../core/storage/directory/data_directory.ts";

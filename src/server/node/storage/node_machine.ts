@@ -11,7 +11,7 @@ import {
 } from "../../../core/state_machine/machine_lifecycle.ts";
 import type { StateMachine } from "../../../core/state_machine/state_machine.ts";
 import type { Dependencies } from "../dependencies.ts";
-import { KeyValueStore } from "../../../core/state_machine/key_value/key_value_store.ts";
+import { KeyValueStore } from "../../../stores/key_value/key_value_store.ts";
 import { DEDUPLICATION_LIMITS } from "../../../core/state_machine/exactly_once/deduplication.ts";
 import { PersistentState } from "../../../core/driver/persistent/persistent_state.ts";
 import { isPersistent } from "../../../core/state_machine/persistent_state_machine.ts";

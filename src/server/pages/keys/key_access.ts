@@ -9,7 +9,7 @@
  */
 import type { Caller } from "../../../core/wire/messages/hello.ts";
 import type { KvAccessRule } from "../../../core/wire/messages/kv_messages.ts";
-import { rulesFor } from "../../../core/state_machine/key_value/key_value_rules.ts";
+import { rulesFor } from "../../../stores/key_value/key_value_rules.ts";
 import { callerOf, isNodeCertificate } from "../../node/clients/caller.ts";
 import { credentialsRequiredMessage, CROSS_ORIGIN, TOKEN_NAME } from "../page_advice.ts";
 import type { PageGuard } from "../page_guard.ts";

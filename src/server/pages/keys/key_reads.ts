@@ -11,7 +11,7 @@ import { listLevel } from "../../../client/key_value/list_level.ts";
 import type { RequestOptions } from "../../../client/proposer.ts";
 import { RevisionCompactedError } from "../../../base/errors.ts";
 import type { Index } from "../../../base/types.ts";
-import { singleKeyRange } from "../../../core/state_machine/key_value/key_range.ts";
+import { singleKeyRange } from "../../../client/key_value/key_range.ts";
 import type { KvItem, KvLease } from "../../../core/wire/messages/kv_messages.ts";
 import type { LiveItem, LiveKey, LiveLevel } from "../../../core/wire/messages/live_keys.ts";
 import { type KeyNames, keyText, lastSegmentStart, shownValue } from "./key_names.ts";

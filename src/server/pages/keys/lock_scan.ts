@@ -18,7 +18,7 @@ import {
 } from "../../../client/recipes/once_record.ts";
 import { KEY_BYTES_MAX } from "../../../base/limits.ts";
 import { toText } from "../../../base/runtime/escaped_text.ts";
-import { rangeOfList } from "../../../core/state_machine/key_value/key_range.ts";
+import { rangeOfList } from "../../../client/key_value/key_range.ts";
 import { encodeKvQuery } from "../../../core/wire/messages/kv_codec.ts";
 import type { KvEntry } from "../../../core/wire/messages/kv_messages.ts";
 import type { LiveJob, LiveLock, LiveLocks } from "../../../core/wire/messages/live_keys.ts";

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { prefixRange } from "../../../core/state_machine/key_value/key_range.ts";
+import { prefixRange } from "../../../client/key_value/key_range.ts";
 import { describeChange } from "./watch_rule.ts";
 import type { ReferenceStore } from "./reference_store.ts";
 import { PropertyViolation } from "./raft_properties.ts";

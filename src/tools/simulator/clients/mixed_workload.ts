@@ -6,7 +6,7 @@
  * @module
  */
 import type { HeldLock } from "../../../client/recipes/lock.ts";
-import { KeyValueStore } from "../../../core/state_machine/key_value/key_value_store.ts";
+import { KeyValueStore } from "../../../stores/key_value/key_value_store.ts";
 import type { SnapshotParts } from "../../../core/state_machine/hooked_state_machine.ts";
 import type { SnapshotFrameMemory } from "../../../core/state_machine/snapshot_frames.ts";
 import type {

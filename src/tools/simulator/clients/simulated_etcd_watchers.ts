@@ -10,7 +10,7 @@
  */
 import { hostOf } from "../../../base/address.ts";
 import { type ByteStream, NetworkError } from "../../../base/runtime/runtime.ts";
-import { prefixRange, singleKeyRange } from "../../../core/state_machine/key_value/key_range.ts";
+import { prefixRange, singleKeyRange } from "../../../client/key_value/key_range.ts";
 import type { Index } from "../../../base/types.ts";
 import type { KeyValue } from "../../../core/wire/etcd/key_value_messages.ts";
 import { type Event, WatchRequest, WatchResponse } from "../../../core/wire/etcd/watch_messages.ts";

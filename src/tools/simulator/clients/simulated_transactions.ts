@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { prefixRange } from "../../../core/state_machine/key_value/key_range.ts";
+import { prefixRange } from "../../../client/key_value/key_range.ts";
 import type { Index } from "../../../base/types.ts";
 import {
   decodeKvResult,

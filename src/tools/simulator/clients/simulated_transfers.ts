@@ -8,7 +8,7 @@
  *
  * @module
  */
-import { prefixRange, singleKeyRange } from "../../../core/state_machine/key_value/key_range.ts";
+import { prefixRange, singleKeyRange } from "../../../client/key_value/key_range.ts";
 import type { Index } from "../../../base/types.ts";
 import {
   decodeKvResult,

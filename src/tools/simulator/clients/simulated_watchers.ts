@@ -7,7 +7,7 @@
 import { KeyValueClient } from "../../../client/key_value/key_value_client.ts";
 import type { KeyValueWatch, WatchOptions } from "../../../client/key_value/key_value_watch.ts";
 import { RevisionCompactedError } from "../../../base/errors.ts";
-import { prefixRange, singleKeyRange } from "../../../core/state_machine/key_value/key_range.ts";
+import { prefixRange, singleKeyRange } from "../../../client/key_value/key_range.ts";
 import type { Index } from "../../../base/types.ts";
 import { PropertyViolation } from "../checkers/raft_properties.ts";
 import { describeChange, WatchRule } from "../checkers/watch_rule.ts";

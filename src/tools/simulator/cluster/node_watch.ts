@@ -8,7 +8,7 @@
  */
 import { assert } from "../../../base/assert.ts";
 import { joinBytes } from "../../../base/bytes.ts";
-import { plainRequest } from "../../../client/typed_machine/annotations.ts";
+import { plainRequest } from "../../../stores/typed/annotations.ts";
 import { COMMAND_ID_BYTES } from "../../../core/state_machine/exactly_once/command_id.ts";
 import type { SoftState } from "../../../core/consensus/effects.ts";
 import type { NodeStart, RaftObserver } from "../../../core/driver/observer.ts";

@@ -19,7 +19,7 @@ import {
   makeRequestId,
 } from "../../../../src/core/state_machine/exactly_once/command_id.ts";
 import { COMMANDS_AHEAD_MAX } from "../../../../src/core/state_machine/hooked_state_machine.ts";
-import { KeyValueStore } from "../../../../src/core/state_machine/key_value/key_value_store.ts";
+import { KeyValueStore } from "../../../../src/stores/key_value/key_value_store.ts";
 import type {
   ApplyContext,
   CommandsAhead,

@@ -10,7 +10,7 @@ import {
 } from "../../../../src/core/state_machine/exactly_once/command_gate.ts";
 import { makeRequestId } from "../../../../src/core/state_machine/exactly_once/command_id.ts";
 import { DEDUPLICATION_LIMITS } from "../../../../src/core/state_machine/exactly_once/deduplication.ts";
-import { KeyValueStore } from "../../../../src/core/state_machine/key_value/key_value_store.ts";
+import { KeyValueStore } from "../../../../src/stores/key_value/key_value_store.ts";
 import { openDataDirectory } from "../../../../src/core/storage/directory/data_directory.ts";
 import { syncLog } from "../../../../src/core/storage/log/log.ts";
 import { encodeEntry } from "../../../../src/core/storage/log/record.ts";

@@ -5,7 +5,7 @@ import { StateComparison } from "../../../../src/core/driver/apply/state_compari
 import { NoQuorumError } from "../../../../src/base/errors.ts";
 import { STATE_HASH_ENTRIES, STATE_HASH_INTERVAL_MS } from "../../../../src/base/limits.ts";
 import { silentLogger } from "../../../../src/core/observability/logger.ts";
-import { KeyValueStore } from "../../../../src/core/state_machine/key_value/key_value_store.ts";
+import { KeyValueStore } from "../../../../src/stores/key_value/key_value_store.ts";
 import type { ApplyContext } from "../../../../src/core/state_machine/state_machine.ts";
 import type { Configuration, Index, Member, NodeId } from "../../../../src/base/types.ts";
 import { encodeKvQuery } from "../../../../src/core/wire/messages/kv_codec.ts";

@@ -3,7 +3,7 @@ import { describe, it } from "node:test";
 import { z } from "zod";
 import { InvalidRequestError, RefusedError } from "../../../../src/base/errors.ts";
 import { RaftClient } from "../../../../src/client/raft_client.ts";
-import { defineStateMachine } from "../../../../src/client/typed_machine/define_state_machine.ts";
+import { defineStateMachine } from "../../../../src/stores/typed/define_state_machine.ts";
 import { ClusterWorld } from "../../../server/node/cluster_world.ts";
 
 const idOf = (number: number) => new Uint8Array(16).fill(number, 6);

@@ -5,11 +5,11 @@ import { Raft } from "../../../../src/server/library/raft.ts";
 import type { RaftOptions } from "../../../../src/server/node/options/node_options.ts";
 import type { Runtime } from "../../../../src/base/runtime/runtime.ts";
 import { makeRequestId } from "../../../../src/core/state_machine/exactly_once/command_id.ts";
-import { KeyValueStore } from "../../../../src/core/state_machine/key_value/key_value_store.ts";
+import { KeyValueStore } from "../../../../src/stores/key_value/key_value_store.ts";
 import { decodeKvResult, encodeKvQuery } from "../../../../src/core/wire/messages/kv_codec.ts";
 import { DATA_PATH, LogMachine } from "../../storage/log/simulated_log_machine.ts";
 import { numbersOf } from "../../../kit/slice.ts";
-import { LIST_ALL } from "../../state_machine/key_value/store_replica.ts";
+import { LIST_ALL } from "../../../stores/key_value/store_replica.ts";
 import { rejectionOf } from "../../../kit/rejection_of.ts";
 import { encodePut } from "../../../kit/plain_put.ts";
 

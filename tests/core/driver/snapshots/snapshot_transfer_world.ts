@@ -9,7 +9,7 @@ import { SimulatedWorld } from "../../../../src/tools/simulator/world/simulated_
 import { decodeKvResult, encodeKvQuery } from "../../../../src/core/wire/messages/kv_codec.ts";
 import { decodePeerFrame } from "../../../../src/core/wire/messages/peer_codec.ts";
 import { drain } from "../../../kit/microtask_drain.ts";
-import { LIST_ALL } from "../../state_machine/key_value/store_replica.ts";
+import { LIST_ALL } from "../../../stores/key_value/store_replica.ts";
 import { encodePut } from "../../../kit/plain_put.ts";
 
 const VALUE_BYTES = 8 * 1024;

@@ -15,7 +15,7 @@ import {
   makeSessionCommandId,
 } from "../../../../src/core/state_machine/exactly_once/command_id.ts";
 import { requestIdFromText } from "../../../../src/client/idempotency_key.ts";
-import { KeyValueStore } from "../../../../src/core/state_machine/key_value/key_value_store.ts";
+import { KeyValueStore } from "../../../../src/stores/key_value/key_value_store.ts";
 import type {
   ApplyContext,
   StateMachine,
@@ -29,7 +29,10 @@ import {
 } from "../../../../src/core/wire/messages/kv_messages.ts";
 import { fc } from "../../../kit/fast_check.ts";
 import { allChunks, asyncChunks } from "../async_chunks.ts";
-import { COMMANDS as GENERATORS, variantsOf } from "../key_value/command_arbitraries.ts";
+import {
+  COMMANDS as GENERATORS,
+  variantsOf,
+} from "../../../stores/key_value/command_arbitraries.ts";
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 

@@ -9,7 +9,7 @@ import {
   PAGE_SLOTS,
   ResultPage,
 } from "../../../../src/core/state_machine/exactly_once/result_page.ts";
-import { KeyValueStore } from "../../../../src/core/state_machine/key_value/key_value_store.ts";
+import { KeyValueStore } from "../../../../src/stores/key_value/key_value_store.ts";
 import {
   SNAPSHOT_FRAME_HEADER_BYTES,
   SnapshotFrameWriter,

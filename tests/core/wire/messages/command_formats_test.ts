@@ -7,7 +7,7 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { describe, it } from "node:test";
 import { FORMAT_MAX } from "../../../../src/base/types.ts";
-import { KeyValueStore } from "../../../../src/core/state_machine/key_value/key_value_store.ts";
+import { KeyValueStore } from "../../../../src/stores/key_value/key_value_store.ts";
 import { kvCommandLayout } from "../../../../src/core/wire/format/generated/layouts.ts";
 import type {
   BodyLayout,

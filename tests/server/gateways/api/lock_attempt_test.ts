@@ -4,7 +4,7 @@ import { describe, it } from "node:test";
 import { FORMAT_MAX } from "../../../../src/base/types.ts";
 import { KeyValueClient } from "../../../../src/client/key_value/key_value_client.ts";
 import { lockPlaces, queueKey } from "../../../../src/client/recipes/lock.ts";
-import { KeyValueStore } from "../../../../src/core/state_machine/key_value/key_value_store.ts";
+import { KeyValueStore } from "../../../../src/stores/key_value/key_value_store.ts";
 import { LockAttempt } from "../../../../src/server/gateways/api/lock_attempt.ts";
 import { Problem } from "../../../../src/server/gateways/api/problems.ts";
 import type { RouteCall } from "../../../../src/server/gateways/api/route.ts";

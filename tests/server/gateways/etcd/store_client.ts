@@ -28,7 +28,7 @@ import type {
 } from "../../../../src/core/wire/messages/kv_messages.ts";
 import type { Sendable } from "../../../../src/core/wire/protobuf/message_type.ts";
 import { DriverClock } from "../../../core/driver/driver_world.ts";
-import { Replica } from "../../../core/state_machine/key_value/watched_replica.ts";
+import { Replica } from "../../../stores/key_value/watched_replica.ts";
 
 export class StoreClient implements EtcdClient {
   readonly replica = new Replica();

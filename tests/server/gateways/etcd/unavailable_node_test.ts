@@ -5,7 +5,7 @@ import type { ServingNode } from "../../../../src/server/node/gateway.ts";
 import { EtcdPort } from "../../../../src/server/gateways/etcd/etcd_port.ts";
 import { Port } from "../../../../src/server/node/port/port.ts";
 import { preloadEtcdPort } from "../../../../src/server/library/gateways.ts";
-import { KeyValueStore } from "../../../../src/core/state_machine/key_value/key_value_store.ts";
+import { KeyValueStore } from "../../../../src/stores/key_value/key_value_store.ts";
 import { silentLogger } from "../../../../src/core/observability/logger.ts";
 import type { ByteStream, ListenOptions, Runtime } from "../../../../src/base/runtime/runtime.ts";
 import { EtcdCall } from "../../../../src/tools/simulator/clients/etcd_call.ts";

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { singleKeyRange } from "../../../../src/core/state_machine/key_value/key_range.ts";
+import { singleKeyRange } from "../../../../src/client/key_value/key_range.ts";
 import type { ClientRequest } from "../../../../src/core/wire/messages/client_messages.ts";
 import { encodeKvWatch } from "../../../../src/core/wire/messages/kv_codec.ts";
 import {

@@ -8,8 +8,8 @@ import {
   makeOpenSessionId,
   makeRequestId,
 } from "../../../../src/core/state_machine/exactly_once/command_id.ts";
-import { singleKeyRange } from "../../../../src/core/state_machine/key_value/key_range.ts";
-import { KeyValueStore } from "../../../../src/core/state_machine/key_value/key_value_store.ts";
+import { singleKeyRange } from "../../../../src/client/key_value/key_range.ts";
+import { KeyValueStore } from "../../../../src/stores/key_value/key_value_store.ts";
 import type { ApplyContext } from "../../../../src/core/state_machine/state_machine.ts";
 import { REQUEST_TYPES } from "../../../../src/core/wire/messages/client_messages.ts";
 import type { Role } from "../../../../src/core/wire/messages/hello.ts";

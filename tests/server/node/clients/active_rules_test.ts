@@ -5,7 +5,7 @@ import { KeyValueClient } from "../../../../src/client/key_value/key_value_clien
 import { RaftClient } from "../../../../src/client/raft_client.ts";
 import { makeRequestId } from "../../../../src/core/state_machine/exactly_once/command_id.ts";
 import type { HookedStateMachine } from "../../../../src/core/state_machine/hooked_state_machine.ts";
-import { KeyValueStore } from "../../../../src/core/state_machine/key_value/key_value_store.ts";
+import { KeyValueStore } from "../../../../src/stores/key_value/key_value_store.ts";
 import type { ApplyContext } from "../../../../src/core/state_machine/state_machine.ts";
 import type { Role } from "../../../../src/core/wire/messages/hello.ts";
 import { encodeKvCommand } from "../../../../src/core/wire/messages/kv_codec.ts";

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { QuotaWatch } from "../../../../src/server/node/status/quota_watch.ts";
-import { KeyValueStore } from "../../../../src/core/state_machine/key_value/key_value_store.ts";
+import { KeyValueStore } from "../../../../src/stores/key_value/key_value_store.ts";
 import { encodeKvCommand } from "../../../../src/core/wire/messages/kv_codec.ts";
 import type { KvCommand } from "../../../../src/core/wire/messages/kv_messages.ts";
 import { plainPut } from "../../../kit/plain_put.ts";

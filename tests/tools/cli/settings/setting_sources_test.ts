@@ -14,7 +14,7 @@ import { storeSettings } from "../../../../src/core/config/store_settings.ts";
 import type { Catalogue, Command } from "../../../../src/tools/cli/command.ts";
 import { LineSession } from "../../../../src/tools/cli/line_session.ts";
 import { sliceOf } from "../../../kit/slice.ts";
-import { skip as lacksSqlite } from "../../../server/sql/sqlite/child_kit.ts";
+import { skip as lacksSqlite } from "../../../stores/sql/sqlite/child_kit.ts";
 import { FakeCluster } from "../fake_cluster.ts";
 import { FakeHost } from "../fake_host.ts";
 import { loadedCatalogue } from "../loaded_catalogue.ts";

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { prefixRange } from "../../../../src/core/state_machine/key_value/key_range.ts";
-import { KeyValueStore } from "../../../../src/core/state_machine/key_value/key_value_store.ts";
+import { prefixRange } from "../../../../src/client/key_value/key_range.ts";
+import { KeyValueStore } from "../../../../src/stores/key_value/key_value_store.ts";
 import { checkFencing } from "../../../../src/tools/simulator/checkers/fencing_rule.ts";
 import { ReferenceStore } from "../../../../src/tools/simulator/checkers/reference_store.ts";
 import {

@@ -13,11 +13,8 @@ import {
   LIST_ITEMS_MAX,
 } from "../../../../base/limits.ts";
 import { nextTurn } from "../../../../base/runtime/next_turn.ts";
-import { endOfRange, singleKeyRange } from "../../../../core/state_machine/key_value/key_range.ts";
-import {
-  comparatorForOrder,
-  responseBytes,
-} from "../../../../core/state_machine/key_value/key_value_range.ts";
+import { endOfRange, singleKeyRange } from "../../../../client/key_value/key_range.ts";
+import { comparatorForOrder, responseBytes } from "../../../../stores/key_value/key_value_range.ts";
 import { type KeyValue, RangeResponse } from "../../../../core/wire/etcd/key_value_messages.ts";
 import type {
   KvEntry,

@@ -14,7 +14,7 @@ import {
   ProclaimRequest,
   ResignRequest,
 } from "../../../../core/wire/etcd/recipe_messages.ts";
-import { singleKeyRange } from "../../../../core/state_machine/key_value/key_range.ts";
+import { singleKeyRange } from "../../../../client/key_value/key_range.ts";
 import type { KvEntry } from "../../../../core/wire/messages/kv_messages.ts";
 import {
   type EtcdCalls,

@@ -11,7 +11,7 @@
  */
 import { isSameBytes } from "../../../../base/bytes.ts";
 import { KEY_BYTES_MAX, TRANSACTION_STEPS_MAX, VALUE_BYTES_MAX } from "../../../../base/limits.ts";
-import { findRepeatedKey } from "../../../../core/state_machine/key_value/transaction_fault.ts";
+import { findRepeatedKey } from "../../../../stores/key_value/transaction_fault.ts";
 import type { Bytes, Index } from "../../../../base/types.ts";
 import {
   HotResponses,

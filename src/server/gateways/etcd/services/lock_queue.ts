@@ -11,7 +11,7 @@
  */
 import { joinBytes } from "../../../../base/bytes.ts";
 import { ETCD_LOCK_TTL_MS } from "../../../../base/limits.ts";
-import { prefixRange, singleKeyRange } from "../../../../core/state_machine/key_value/key_range.ts";
+import { prefixRange, singleKeyRange } from "../../../../client/key_value/key_range.ts";
 import type { Index } from "../../../../base/types.ts";
 import {
   type KvChange,

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { singleKeyRange } from "../../../../core/state_machine/key_value/key_range.ts";
+import { singleKeyRange } from "../../../../client/key_value/key_range.ts";
 import { HeaderResponse } from "../../../../core/wire/etcd/key_value_messages.ts";
 import {
   LockRequest,

@@ -5,11 +5,7 @@
  */
 import type { NodeReadings } from "../../../../core/observability/node_readings.ts";
 import { HASH_SEED, hashBytes, hashInteger } from "../../../../core/state_machine/content_hash.ts";
-import {
-  endOfRange,
-  prefixRange,
-  singleKeyRange,
-} from "../../../../core/state_machine/key_value/key_range.ts";
+import { endOfRange, prefixRange, singleKeyRange } from "../../../../client/key_value/key_range.ts";
 import type { Index, NodeId } from "../../../../base/types.ts";
 import {
   AlarmRequest,

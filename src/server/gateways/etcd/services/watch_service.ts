@@ -20,11 +20,7 @@ import {
 } from "../../../../base/limits.ts";
 import type { TimerHandle } from "../../../../base/runtime/runtime.ts";
 import { comesBefore } from "../../../../core/state_machine/byte_string.ts";
-import {
-  isOneKey,
-  isUnbounded,
-  prefixRange,
-} from "../../../../core/state_machine/key_value/key_range.ts";
+import { isOneKey, isUnbounded, prefixRange } from "../../../../client/key_value/key_range.ts";
 import type { Index } from "../../../../base/types.ts";
 import {
   type WatchCreateRequest,

@@ -10,12 +10,8 @@
 import { expectResult } from "../../../../client/key_value/key_value_response.ts";
 import { InvalidRequestError, RefusedError } from "../../../../base/errors.ts";
 import { HISTORY_BYTES_DEFAULT, HISTORY_CHANGES_DEFAULT } from "../../../../base/limits.ts";
-import {
-  endOfRange,
-  prefixRange,
-  singleKeyRange,
-} from "../../../../core/state_machine/key_value/key_range.ts";
-import { CHANGE_BYTES } from "../../../../core/state_machine/key_value/key_value_history.ts";
+import { endOfRange, prefixRange, singleKeyRange } from "../../../../client/key_value/key_range.ts";
+import { CHANGE_BYTES } from "../../../../stores/key_value/key_value_history.ts";
 import type { Index, LogTimeMs } from "../../../../base/types.ts";
 import { encodeKvQuery } from "../../../../core/wire/messages/kv_codec.ts";
 import {

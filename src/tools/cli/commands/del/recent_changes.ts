@@ -6,7 +6,7 @@
  */
 import { RevisionCompactedError } from "../../../../base/errors.ts";
 import { fromByteString, toByteString } from "../../../../core/state_machine/byte_string.ts";
-import { prefixRange, singleKeyRange } from "../../../../core/state_machine/key_value/key_range.ts";
+import { prefixRange, singleKeyRange } from "../../../../client/key_value/key_range.ts";
 import type { Index } from "../../../../base/types.ts";
 import type {
   KvChange,

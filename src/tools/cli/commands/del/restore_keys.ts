@@ -19,7 +19,7 @@ import {
 import { isLockQueueKey } from "../../../../client/recipes/lock.ts";
 import { DeniedError } from "../../../../base/errors.ts";
 import { toByteString } from "../../../../core/state_machine/byte_string.ts";
-import { singleKeyRange } from "../../../../core/state_machine/key_value/key_range.ts";
+import { singleKeyRange } from "../../../../client/key_value/key_range.ts";
 import type { KvCopiedEntry, KvLifetime } from "../../../../core/wire/messages/kv_messages.ts";
 import type { KeyValueAccess } from "../../cluster_client.ts";
 import type { CommandContext } from "../../command.ts";

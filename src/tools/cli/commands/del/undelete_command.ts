@@ -18,7 +18,7 @@ import { DeniedError, RefusedError, RevisionCompactedError } from "../../../../b
 import { DELETIONS_LISTED_DEFAULT, LIST_ITEMS_MAX } from "../../../../base/limits.ts";
 import { FileError } from "../../../../base/runtime/runtime.ts";
 import { toByteString } from "../../../../core/state_machine/byte_string.ts";
-import { isInRange } from "../../../../core/state_machine/key_value/key_range.ts";
+import { isInRange } from "../../../../client/key_value/key_range.ts";
 import type { Index } from "../../../../base/types.ts";
 import type { KvCopiedEntry } from "../../../../core/wire/messages/kv_messages.ts";
 import { keyBytes, printable, toBytes } from "../../bytes_text.ts";

@@ -9,12 +9,8 @@
  * @module
  */
 import { IMPORT_HELD_BYTES_MAX, IMPORT_INFLIGHT_LEASES_MAX } from "../../../../base/limits.ts";
-import {
-  endOfRange,
-  prefixRange,
-  singleKeyRange,
-} from "../../../../core/state_machine/key_value/key_range.ts";
-import { responseBytes } from "../../../../core/state_machine/key_value/key_value_range.ts";
+import { endOfRange, prefixRange, singleKeyRange } from "../../../../client/key_value/key_range.ts";
+import { responseBytes } from "../../../../stores/key_value/key_value_range.ts";
 import type { Index } from "../../../../base/types.ts";
 import type { KeyValue } from "../../../../core/wire/etcd/key_value_messages.ts";
 import type { KvKeys } from "../../../../core/wire/messages/kv_messages.ts";

@@ -8,7 +8,7 @@ import { joinAddress } from "../../../../base/address.ts";
 import { ETCD_PAGE_BYTES, ETCD_RESPONSE_BYTES_MAX } from "../../../../base/limits.ts";
 import type { HttpReply, HttpRequestOptions } from "../../../../base/runtime/process.ts";
 import { NetworkError } from "../../../../base/runtime/runtime.ts";
-import { endOfRange, singleKeyRange } from "../../../../core/state_machine/key_value/key_range.ts";
+import { endOfRange, singleKeyRange } from "../../../../client/key_value/key_range.ts";
 import {
   AuthenticateRequest,
   AuthenticateResponse,

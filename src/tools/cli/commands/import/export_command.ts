@@ -8,7 +8,7 @@ import { counted } from "../../../../base/counted.ts";
 import {
   type ExportedItem,
   exportKeyValues,
-} from "../../../../core/state_machine/key_value/export_key_values.ts";
+} from "../../../../stores/key_value/export_key_values.ts";
 import { readBackup, verifyBackup } from "../../../../core/storage/snapshots/snapshot_file.ts";
 import { keyDocument } from "./key_line.ts";
 import { startsWithBytes, toBytes } from "../../bytes_text.ts";

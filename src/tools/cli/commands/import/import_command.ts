@@ -16,7 +16,7 @@ import {
 } from "../../../../core/config/settings.ts";
 import { UsageError } from "../../../../core/config/usage_error.ts";
 import { REVISION_ABOVE_MAX } from "../../../../base/limits.ts";
-import { prefixRange } from "../../../../core/state_machine/key_value/key_range.ts";
+import { prefixRange } from "../../../../client/key_value/key_range.ts";
 import { EtcdImport } from "./etcd_import.ts";
 import { EtcdSource } from "./etcd_source.ts";
 import { type ImportFile, openImport } from "./import_file.ts";

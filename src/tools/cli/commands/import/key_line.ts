@@ -6,7 +6,7 @@
 import { nearestMatch } from "../../../../core/config/nearest_match.ts";
 import { UsageError } from "../../../../core/config/usage_error.ts";
 import { KEY_BYTES_MAX, TTL_MS_MAX, VALUE_BYTES_MAX } from "../../../../base/limits.ts";
-import type { ExportedItem } from "../../../../core/state_machine/key_value/export_key_values.ts";
+import type { ExportedItem } from "../../../../stores/key_value/export_key_values.ts";
 import { formatEtcdId, parseEtcdId } from "../../../../core/wire/messages/etcd_id.ts";
 import { fromBase64, keyFields, toBytes, valueFields } from "../../bytes_text.ts";
 import { jsonSourceAt } from "../../../../base/json_source.ts";

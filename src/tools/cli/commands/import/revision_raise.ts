@@ -10,10 +10,7 @@ import { expectResult } from "../../../../client/key_value/key_value_response.ts
 import { explainNewerCommand } from "../../../../client/key_value/key_value_client.ts";
 import { DeniedError, InvalidRequestError, RefusedError } from "../../../../base/errors.ts";
 import { REVISION_ABOVE_MAX, REVISION_LEAP } from "../../../../base/limits.ts";
-import {
-  isFarAbove,
-  isRestoreGap,
-} from "../../../../core/state_machine/key_value/undone_revisions.ts";
+import { isFarAbove, isRestoreGap } from "../../../../stores/key_value/undone_revisions.ts";
 import type { Index } from "../../../../base/types.ts";
 import { encodeKvCommand } from "../../../../core/wire/messages/kv_codec.ts";
 import { lastRevision } from "../../cluster/last_revision.ts";

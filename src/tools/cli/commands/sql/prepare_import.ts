@@ -7,8 +7,8 @@
 import { BadDataError, RefusedError } from "../../../../base/errors.ts";
 import { fileVersions } from "../../../../base/runtime/shared/file_versions.ts";
 import { loadSqlite, prepareNative } from "../../../../base/runtime/shared/node_sqlite.ts";
-import { PAGE_BYTES } from "../../../../server/sql/protocol/sql_limits.ts";
-import { sqlErrorCode } from "../../../../server/sql/sqlite/sql_error.ts";
+import { PAGE_BYTES } from "../../../../stores/sql/protocol/sql_limits.ts";
+import { sqlErrorCode } from "../../../../stores/sql/sqlite/sql_error.ts";
 import type { CommandContext } from "../../command.ts";
 import { copyTo } from "../../temporary_copy.ts";
 import { requireStandardInput } from "../../terminal.ts";

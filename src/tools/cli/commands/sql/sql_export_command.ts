@@ -25,7 +25,7 @@ import { readBackup, readBackupInfo } from "../../../../core/storage/snapshots/s
 import { withBackupFile } from "../../../../server/backup/backup_file.ts";
 import { chooseBackup } from "../../../../server/backup/choose_backup.ts";
 import { isDirectory } from "../../../../server/backup/saved_file.ts";
-import { snapshotToDatabase } from "../../../../server/sql/pages/page_snapshot.ts";
+import { snapshotToDatabase } from "../../../../stores/sql/pages/page_snapshot.ts";
 import { type CommandContext, declareCommand } from "../../command.ts";
 import { withProgress } from "../../output/progress_bar.ts";
 import { openTarget, type SaveTarget } from "../../output/save_target.ts";

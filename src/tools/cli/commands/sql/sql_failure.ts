@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { SqlFailure } from "../../../../server/sql/protocol/sql_call.ts";
+import type { SqlFailure } from "../../../../stores/sql/protocol/sql_call.ts";
 import { toErrorReport } from "../../errors/error_report.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 

@@ -6,9 +6,9 @@
 import { settings, text, toggle } from "../../../../core/config/settings.ts";
 import { formatSize } from "../../../../core/config/units.ts";
 import { ByteSource } from "../../../../core/state_machine/byte_source.ts";
-import { encodeImport } from "../../../../server/sql/protocol/sql_call.ts";
-import { IMPORT_CHUNK_BYTES, PAGE_BYTES } from "../../../../server/sql/protocol/sql_limits.ts";
-import { requireSqlite } from "../../../../server/sql/sqlite/start_process.ts";
+import { encodeImport } from "../../../../stores/sql/protocol/sql_call.ts";
+import { IMPORT_CHUNK_BYTES, PAGE_BYTES } from "../../../../stores/sql/protocol/sql_limits.ts";
+import { requireSqlite } from "../../../../stores/sql/sqlite/start_process.ts";
 import { declareCommand } from "../../command.ts";
 import { withProgress } from "../../output/progress_bar.ts";
 import { withTemporaryDirectory } from "../../temporary_copy.ts";

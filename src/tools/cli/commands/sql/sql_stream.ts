@@ -5,8 +5,8 @@
  */
 import { AbortedError } from "../../../../base/errors.ts";
 import { sendCall } from "../../../../client/proposer.ts";
-import { mayCommit } from "../../../../server/sql/protocol/pipeline.ts";
-import { decodeFailure } from "../../../../server/sql/protocol/sql_call.ts";
+import { mayCommit } from "../../../../stores/sql/protocol/pipeline.ts";
+import { decodeFailure } from "../../../../stores/sql/protocol/sql_call.ts";
 import { deliverCall } from "../../../../server/sql/send_call.ts";
 import { toBytes } from "../../bytes_text.ts";
 import type { CommandContext } from "../../command.ts";

@@ -7,13 +7,13 @@ import { describeValue } from "../../../../base/checks.ts";
 import { UsageError } from "../../../../core/config/usage_error.ts";
 import { StateMachineError, topStackFrames } from "../../../../base/errors.ts";
 import { CODE_NAME_LENGTH_MAX } from "../../../../base/limits.ts";
-import { KeyValueStore } from "../../../../core/state_machine/key_value/key_value_store.ts";
+import { KeyValueStore } from "../../../../stores/key_value/key_value_store.ts";
 import { inheritInitialState } from "../../../../core/state_machine/machine_reuse.ts";
 import type { StateMachine } from "../../../../core/state_machine/state_machine.ts";
 import type { Code } from "../../../../base/types.ts";
 import type { CommandContext } from "../../command.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
-import { isKeyValueCommand } from "../../../../core/state_machine/machine_kind.ts";
+import { isKeyValueCommand } from "../../../../server/node/options/machine_kind.ts";
 import { readIdentity } from "../../../../core/storage/directory/identity_file.ts";
 
 /** The value of `--state-machine` that selects the built-in key-value store. */

@@ -16,7 +16,7 @@ import { formatDuration } from "../../../../core/config/units.ts";
 import { counted } from "../../../../base/counted.ts";
 import { DeniedError, RaftError } from "../../../../base/errors.ts";
 import { sleep } from "../../../../base/runtime/next_turn.ts";
-import { isFarAbove } from "../../../../core/state_machine/key_value/undone_revisions.ts";
+import { isFarAbove } from "../../../../stores/key_value/undone_revisions.ts";
 import type { Index, NodeId } from "../../../../base/types.ts";
 import { keyBytes, keyFields, printable, toBytes, valueFields } from "../../bytes_text.ts";
 import { reserveReadTime } from "../../../../client/health/check_health.ts";

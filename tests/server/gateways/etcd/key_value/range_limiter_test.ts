@@ -10,7 +10,7 @@ import {
 } from "../../../../../src/core/wire/etcd/key_value_messages.ts";
 import { decodeMessage, encodeMessage } from "../../../../../src/core/wire/protobuf/binary.ts";
 import type { Sendable } from "../../../../../src/core/wire/protobuf/message_type.ts";
-import { bytes, put } from "../../../../core/state_machine/key_value/watched_replica.ts";
+import { bytes, put } from "../../../../stores/key_value/watched_replica.ts";
 import { RangeLimiter } from "../../../../../src/server/gateways/etcd/key_value/range_limiter.ts";
 import { PLAIN_RANGE } from "../../../../../src/core/wire/messages/kv_messages.ts";
 import { StoreClient } from "../store_client.ts";

@@ -5,7 +5,7 @@ import { LEASE_CALLS } from "../../../../../src/server/gateways/etcd/services/le
 import type { EtcdError } from "../../../../../src/server/gateways/etcd/etcd_error.ts";
 import type { LeaseKeepAliveResponse } from "../../../../../src/core/wire/etcd/lease_messages.ts";
 import type { KvCommand } from "../../../../../src/core/wire/messages/kv_messages.ts";
-import { bytes, put } from "../../../../core/state_machine/key_value/watched_replica.ts";
+import { bytes, put } from "../../../../stores/key_value/watched_replica.ts";
 import { StoreClient, TestResponses } from "../store_client.ts";
 
 class LeaseWorld {

@@ -11,11 +11,7 @@ import type { Index } from "../../../../../src/base/types.ts";
 import type { KeyValue } from "../../../../../src/core/wire/etcd/key_value_messages.ts";
 import type { LeaderKey } from "../../../../../src/core/wire/etcd/recipe_messages.ts";
 import type { KvCommand } from "../../../../../src/core/wire/messages/kv_messages.ts";
-import {
-  bytes,
-  deletePrefix,
-  textOf,
-} from "../../../../core/state_machine/key_value/watched_replica.ts";
+import { bytes, deletePrefix, textOf } from "../../../../stores/key_value/watched_replica.ts";
 import { StoreClient, TestResponses } from "../store_client.ts";
 import { plainPut } from "../../../../kit/plain_put.ts";
 

@@ -9,11 +9,7 @@ import {
 } from "../../../../../src/core/wire/etcd/key_value_messages.ts";
 import { fromJson } from "../../../../../src/core/wire/protobuf/json.ts";
 import type { Sendable } from "../../../../../src/core/wire/protobuf/message_type.ts";
-import {
-  deletePrefix,
-  put,
-  textOf,
-} from "../../../../core/state_machine/key_value/watched_replica.ts";
+import { deletePrefix, put, textOf } from "../../../../stores/key_value/watched_replica.ts";
 import { StoreClient, TestResponses } from "../store_client.ts";
 
 const KEYS = Array.from({ length: 2.5 * LIST_ITEMS_MAX }, (_, i) => `k${10_000 + i}`);

@@ -19,12 +19,7 @@ import type {
 } from "../../../../../src/core/wire/etcd/watch_messages.ts";
 import type { KvCommand } from "../../../../../src/core/wire/messages/kv_messages.ts";
 import type { Sendable } from "../../../../../src/core/wire/protobuf/message_type.ts";
-import {
-  bytes,
-  deletePrefix,
-  put,
-  textOf,
-} from "../../../../core/state_machine/key_value/watched_replica.ts";
+import { bytes, deletePrefix, put, textOf } from "../../../../stores/key_value/watched_replica.ts";
 import { StoreClient, TestResponses } from "../store_client.ts";
 
 const NOTHING: WatchCreateRequest = {

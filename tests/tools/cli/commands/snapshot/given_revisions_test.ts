@@ -5,7 +5,7 @@ import { CommandGate } from "../../../../../src/core/state_machine/exactly_once/
 import { COMMAND_ID_BYTES } from "../../../../../src/core/state_machine/exactly_once/command_id.ts";
 import { EntryKind } from "../../../../../src/base/types.ts";
 import { encodeKvCommand } from "../../../../../src/core/wire/messages/kv_codec.ts";
-import { Replica } from "../../../../core/state_machine/key_value/watched_replica.ts";
+import { Replica } from "../../../../stores/key_value/watched_replica.ts";
 import { runLine } from "../../run_line.ts";
 import { DataWorld, putEntry } from "../log/data_world.ts";
 

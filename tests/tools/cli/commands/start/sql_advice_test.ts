@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { ExitCode } from "../../../../../src/tools/cli/errors/exit_codes.ts";
-import { skip } from "../../../../server/sql/sqlite/child_kit.ts";
+import { skip } from "../../../../stores/sql/sqlite/child_kit.ts";
 import { AdviceWorld } from "../../cluster/advice_world.ts";
 
 // Load the store in advance, because virtual time does not wait for a dynamic import.

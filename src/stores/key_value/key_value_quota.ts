@@ -1,0 +1,137 @@
+/**
+ * The storage quota of the key-value store. A full store rejects writes, but allows deletes.
+ *
+ * The size counts the current keys and values plus fixed overheads, so it is the same on every
+ * node. The history has its own limits and is not counted.
+ *
+ * The quota is checked before a command is appended. A command in the log is always applied.
+ *
+ * @module
+ */
+import { unreachable } from "../../base/assert.ts";
+import { counted } from "../../base/counted.ts";
+import { RefusedError } from "../../base/errors.ts";
+import { describeQuotaUsage, quotaFix } from "../../core/state_machine/state_machine_advice.ts";
+import type { KvOperation } from "../../core/wire/messages/kv_messages.ts";
+import { decodeKvCommand } from "../../core/wire/messages/kv_request_decoder.ts";
+import type { KeyValueData } from "./key_value_data.ts";
+import type { Fullness } from "./key_value_settings.ts";
+import { NO_ENTRY } from "./key_value_table.ts";
+import { tryDecode } from "../../core/wire/messages/kv_codec.ts";
+
+const NORMAL = 0;
+const NEARLY_FULL = 1;
+const FULL = 2;
+
+/** Fractions of the quota. A state starts at `from` and ends below `until`, so it does not flap. */
+const FULL_SHARE = { from: 1, until: 0.95 };
+const NEAR_SHARE = { from: 0.9, until: 0.85 };
+
+/** The estimated overhead per key, and (`EXPIRY_BYTES`) per lease and per expiring key. */
+const KEY_BYTES = 64;
+const EXPIRY_BYTES = 256;
+
+/**
+ * Until the store is full, a write may exceed the quota by this much, so small commands need no
+ * decoding.
+ */
+const SLACK_BYTES = 64 * 1024;
+
+export interface QuotaState {
+  readonly usedBytes: number;
+  /** 0 if the size is unlimited. */
+  readonly quotaBytes: number;
+  readonly fullness: Fullness;
+}
+
+export function storeBytes({ table, leases }: KeyValueData): number {
+  return table.contentBytes + KEY_BYTES * table.count +
+    EXPIRY_BYTES * (leases.count + leases.attachmentCount);
+}
+
+export function quotaState(data: KeyValueData): QuotaState {
+  const { quotaBytes, fullness: before } = data.settings;
+  const usedBytes = storeBytes(data);
+  if (quotaBytes === 0) return { usedBytes, quotaBytes, fullness: NORMAL };
+  const share = usedBytes / quotaBytes;
+  const isFull = share >= (before === FULL ? FULL_SHARE.until : FULL_SHARE.from);
+  const isNear = share >= (before === NORMAL ? NEAR_SHARE.from : NEAR_SHARE.until);
+  const fullness = isFull ? FULL : isNear ? NEARLY_FULL : NORMAL;
+  return { usedBytes, quotaBytes, fullness };
+}
+
+/** Returns an error if the command would exceed the quota. The store must have a quota. */
+export function quotaRefusal(data: KeyValueData, bytes: Uint8Array): RefusedError | null {
+  const state = quotaState(data);
+  const { usedBytes, quotaBytes, fullness } = state;
+  const isFull = fullness === FULL;
+  const freeBytes = Math.max(0, quotaBytes - usedBytes) + SLACK_BYTES;
+  if (!isFull && bytes.length <= freeBytes) return null;
+  const growth = commandGrowth(data, bytes);
+  if (growth === null || (!isFull && growth <= freeBytes)) return null;
+  const why = isFull
+    ? "the store is full"
+    : `another ${counted(growth, "byte")} would exceed the storage quota`;
+  return new RefusedError(
+    `The write was not applied because ${why}`,
+    [describeQuotaUsage(usedBytes, quotaBytes)],
+    { fix: quotaFix(bytesToFree(state)), lacks: "room" },
+  );
+}
+
+function bytesToFree({ usedBytes, quotaBytes, fullness }: QuotaState): number {
+  return fullness === FULL ? Math.ceil(usedBytes - FULL_SHARE.until * quotaBytes) + 1 : 0;
+}
+
+/** Returns how many bytes a command can add, or null if the quota does not apply to it. */
+function commandGrowth(data: KeyValueData, bytes: Uint8Array): number | null {
+  const command = tryDecode(() => decodeKvCommand(bytes));
+  // The state machine will reject the command when it is applied.
+  if (command === null) return null;
+  switch (command.type) {
+    case "put":
+      return putGrowth(data, command);
+    case "increment":
+    case "leaseGrant":
+    case "leaseGrantAs":
+      return 0;
+    case "transaction":
+      return stepsGrowth(data, [command]);
+    case "delete":
+    case "deletePrefix":
+    case "leaseKeepAlive":
+    case "leaseRevoke":
+    case "compact":
+    case "keepHistory":
+    case "setAccess":
+    case "setQuota":
+    case "raiseRevision":
+      return null;
+    default:
+      return unreachable(command);
+  }
+}
+
+function stepsGrowth(data: KeyValueData, steps: readonly KvOperation[]): number | null {
+  let sum: number | null = null;
+  for (const step of steps) {
+    let growth: number | null = null;
+    if (step.type === "put") growth = putGrowth(data, step);
+    else if (step.type === "transaction") {
+      const branches = [step.then, step.else].map((branch) => stepsGrowth(data, branch));
+      const growths = branches.filter((branch) => branch !== null);
+      if (growths.length > 0) growth = Math.max(...growths);
+    }
+    if (growth !== null) sum = (sum ?? 0) + growth;
+  }
+  return sum;
+}
+
+function putGrowth(
+  { table }: KeyValueData,
+  { key, value }: { readonly key: Uint8Array; readonly value: Uint8Array | null },
+): number {
+  const found = table.find(key);
+  const before = found === NO_ENTRY ? 0 : table.contentBytesOf(found);
+  return Math.max(0, key.length + (value?.length ?? 0) - before);
+}

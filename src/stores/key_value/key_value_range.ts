@@ -1,0 +1,152 @@
+/**
+ * Executes range queries. As in etcd, the keys are first filtered, then sorted, and then limited.
+ *
+ * @module
+ */
+import { LIST_BYTES_MAX, LIST_ITEMS_MAX } from "../../base/limits.ts";
+import type { Bytes, Index } from "../../base/types.ts";
+import type {
+  KvCompacted,
+  KvEntry,
+  KvFutureRevision,
+  KvOrder,
+  KvRange,
+  KvRangeResult,
+} from "../../core/wire/messages/kv_messages.ts";
+import { comesBefore } from "../../core/state_machine/byte_string.ts";
+import type { LongWork } from "../../core/state_machine/long_work.ts";
+import { type KeyValueEntry, type KeyValueTable, NO_ENTRY } from "./key_value_table.ts";
+
+const NO_BYTES: Bytes = new Uint8Array(0);
+
+/**
+ * Returns an error result if `revision` has been compacted, or is above `lastIndex`, the revision
+ * of the last applied entry.
+ */
+export function revisionRefusal(
+  { history }: KeyValueTable,
+  revision: Index,
+  lastIndex: Index,
+): KvCompacted | KvFutureRevision | null {
+  const { lastRevision, readableFrom, keptFrom } = history;
+  // Revision 1 is never in the future, because log entry 1 precedes every command.
+  if (revision > Math.max(1, lastIndex)) return { type: "futureRevision", revision: lastIndex };
+  if (revision === 0 || revision >= Math.min(readableFrom, lastRevision)) return null;
+  return { type: "compacted", revision: lastRevision, keptFrom };
+}
+
+/** The overhead per entry in a response. */
+const ENTRY_BYTES = 64;
+
+export function responseBytes(
+  { key, value }: Readonly<Record<"key" | "value", Uint8Array>>,
+): number {
+  return key.length + value.length + ENTRY_BYTES;
+}
+
+interface RangeLimits {
+  /** A hard limit on the total size, which applies even to the first entry. */
+  readonly bytesMax?: number;
+  /** The overhead to count per entry, in addition to its key and value. Default: `ENTRY_BYTES`. */
+  readonly entryBytes?: number;
+}
+
+/**
+ * The caller must check that the revision is readable. The returned entries are only valid until
+ * the table changes.
+ */
+export function* queryRange(
+  table: KeyValueTable,
+  range: KvRange,
+  { bytesMax = Infinity, entryBytes = ENTRY_BYTES }: RangeLimits = {},
+): LongWork<KvRangeResult> {
+  const { keys, revision, order, countOnly } = range;
+  const withCount = countOnly || range.withCount;
+  const entriesMax = countOnly
+    ? 0
+    : range.limit === 0
+    ? LIST_ITEMS_MAX
+    : Math.min(range.limit, LIST_ITEMS_MAX);
+  const isByKey = order.by === "key" && !order.descending;
+  const isFiltered = range.revisionMin + range.revisionMax + range.createRevisionMin +
+      range.createRevisionMax > 0;
+  const compare = comparatorForOrder(order);
+  let found: KeyValueEntry[] = [];
+  let matching = 0;
+  let count = 0;
+  for (const id of table.walk(keys, revision)) {
+    yield;
+    if (id === NO_ENTRY) continue;
+    count += 1;
+    if (isByKey && !isFiltered && found.length === entriesMax) {
+      // The limit is reached, so the remaining keys only need to be counted.
+      if (withCount) count = yield* table.countIn(keys, revision);
+      matching = count;
+      break;
+    }
+    const entry = table.entryOf(id);
+    if (!matchesRevisionFilters(entry, range)) continue;
+    matching += 1;
+    if (!isByKey || found.length < entriesMax) found.push(entry);
+    // To bound memory use, keep only the entries that sort first.
+    if (found.length > 2 * LIST_ITEMS_MAX) found = sortAndLimit(found, entriesMax, compare);
+    if (!withCount && isByKey && matching > entriesMax) break;
+  }
+  if (!isByKey) found = sortAndLimit(found, entriesMax, compare);
+  const entries: KvEntry[] = [];
+  let bytes = 0;
+  for (const entry of found) {
+    const described = describeEntry(entry, range.withValues ? entry.value : NO_BYTES);
+    bytes += described.key.length + described.value.length + entryBytes;
+    if (bytes > bytesMax || (bytes > LIST_BYTES_MAX && entries.length > 0)) break;
+    entries.push(described);
+  }
+  return {
+    type: "range",
+    revision: table.history.lastRevision,
+    entries,
+    count: withCount ? count : 0,
+    more: !countOnly && matching > entries.length,
+  };
+}
+
+/** Does not copy the key or value. */
+export function describeEntry(entry: KeyValueEntry, value: Bytes): KvEntry {
+  const { key, revision, createRevision, version, leaseId } = entry;
+  return { key, value, revision, createRevision, version, leaseId };
+}
+
+function matchesRevisionFilters(entry: KeyValueEntry, range: KvRange): boolean {
+  return isBetween(entry.revision, range.revisionMin, range.revisionMax) &&
+    isBetween(entry.createRevision, range.createRevisionMin, range.createRevisionMax);
+}
+
+function isBetween(revision: Index, min: Index, max: Index): boolean {
+  return revision >= min && (max === 0 || revision <= max);
+}
+
+type SortFields = Pick<KvEntry, KvOrder["by"]>;
+type Comparator = (one: SortFields, other: SortFields) => number;
+
+/** The sort is stable, so ties stay in ascending key order. */
+function sortAndLimit(
+  entries: KeyValueEntry[],
+  count: number,
+  compare: Comparator,
+): KeyValueEntry[] {
+  return entries.sort(compare).slice(0, count);
+}
+
+/** The comparator does not break ties. */
+export function comparatorForOrder({ by, descending }: KvOrder): Comparator {
+  const sign = descending ? -1 : 1;
+  if (by === "key" || by === "value") {
+    return (one, other) => sign * compareBytes(one[by], other[by]);
+  }
+  return (one, other) => sign * (one[by] - other[by]);
+}
+
+export function compareBytes(one: Uint8Array, other: Uint8Array): number {
+  if (comesBefore(one, other)) return -1;
+  return comesBefore(other, one) ? 1 : 0;
+}

@@ -1,0 +1,331 @@
+/**
+ * Access control for the key-value store.
+ *
+ * Without rules, only the role in the client's certificate counts. With rules, both a rule and the
+ * role must allow a request. A single rule must cover a whole range, because a filtered response
+ * would silently omit keys.
+ *
+ * Decisions never depend on whether keys exist, so a denial reveals nothing about the data. The
+ * exception is a request for a lease, which is checked against the lease's keys.
+ *
+ * @module
+ */
+import { unreachable } from "../../base/assert.ts";
+import { LEASE_KEYS_CHECKED_MAX, LIST_ITEMS_MAX } from "../../base/limits.ts";
+import type { Index } from "../../base/types.ts";
+import { Command_Which } from "../../core/wire/format/generated/tags.ts";
+import type { Caller } from "../../core/wire/messages/hello.ts";
+import {
+  decodeKvResult,
+  decodeKvWatch,
+  type PlainGet,
+  type PlainPut,
+  readPlainGet,
+  readPlainPut,
+  tagOfKvCommand,
+  tryDecode,
+} from "../../core/wire/messages/kv_codec.ts";
+import type {
+  KvAccessResult,
+  KvAccessRule,
+  KvCommand,
+  KvKeys,
+  KvOperation,
+  KvOperationResult,
+  KvQuery,
+  KvTransaction,
+} from "../../core/wire/messages/kv_messages.ts";
+import { decodeKvCommand, decodeKvQuery } from "../../core/wire/messages/kv_request_decoder.ts";
+import { comesBefore, fromByteString, toByteString } from "../../core/state_machine/byte_string.ts";
+import type {
+  AdministrativeCommand,
+  MachineAccess,
+  MachineAuthorizer,
+  Missing,
+} from "../../core/state_machine/machine_access.ts";
+import {
+  coversAllKeys,
+  isOneKey,
+  isUnbounded,
+  prefixRange,
+  singleKeyRange,
+} from "../../client/key_value/key_range.ts";
+import type { KeyValueData } from "./key_value_data.ts";
+
+const plainPut: PlainPut = { keyStart: 0, keyEnd: 0, valueStart: 0, valueEnd: 0 };
+const plainGet: PlainGet = { keyStart: 0, keyEnd: 0 };
+const NOTHING = new Uint8Array(0);
+const EVERYTHING = prefixRange(NOTHING);
+const SHOWN_BYTES = 64;
+const ADMINISTRATIVE_TAGS: readonly Command_Which[] = [
+  Command_Which.SET_ACCESS,
+  Command_Which.SET_QUOTA,
+  Command_Which.COMPACT,
+  Command_Which.KEEP_HISTORY,
+  Command_Which.RAISE_REVISION,
+];
+
+export class KeyValueRules implements MachineAccess {
+  rulesChanged: () => void = () => {};
+  readonly #data: () => KeyValueData;
+
+  /** `data` is a function because a restore replaces the store's data. */
+  constructor(data: () => KeyValueData) {
+    this.#data = data;
+  }
+
+  get rules(): KvAccessResult {
+    return this.#data().settings.access;
+  }
+
+  /** A plain put has no data section. See `tagOfKvCommand`. */
+  isPlain(bytes: Uint8Array, start: number): boolean {
+    return bytes[start + 4] === 0 && bytes[start + 5] === 0;
+  }
+
+  administrativeCommand(bytes: Uint8Array): AdministrativeCommand | null {
+    const command = tryDecode(() =>
+      ADMINISTRATIVE_TAGS.includes(tagOfKvCommand(bytes)) ? decodeKvCommand(bytes.slice()) : null
+    );
+    return command as AdministrativeCommand | null;
+  }
+
+  revisionAt(index: Index): Index {
+    return index + this.#data().table.history.revisionOffset;
+  }
+
+  judgeOf(caller: Caller | null, rules = (): KvAccessResult => this.rules): MachineAuthorizer {
+    return new KeyValueAuthorizer(caller, this.#data, rules);
+  }
+
+  get hasRules(): boolean {
+    return this.rules.rules.length > 0;
+  }
+
+  isAboutRules(command: Uint8Array): boolean {
+    return !this.isPlain(command, 0) && this.administrativeCommand(command)?.type === "setAccess";
+  }
+}
+
+class KeyValueAuthorizer implements MachineAuthorizer {
+  readonly #caller: Caller | null;
+  readonly #data: () => KeyValueData;
+  readonly #activeRules: () => KvAccessResult;
+  /** The rule set from which `#cachedCallerRules` was computed. */
+  #cachedRuleSet: KvAccessResult | null = null;
+  #cachedCallerRules: readonly KvAccessRule[] = [];
+
+  constructor(caller: Caller | null, data: () => KeyValueData, activeRules: () => KvAccessResult) {
+    this.#caller = caller;
+    this.#activeRules = activeRules;
+    this.#data = data;
+  }
+
+  command(bytes: Uint8Array): Missing | null {
+    if (readPlainPut(bytes, plainPut)) return this.#checkKey("write", bytes, plainPut);
+    // Decode a copy, because decoding some old encodings modifies the buffer.
+    const command = tryDecode(() => decodeKvCommand(bytes.slice()));
+    // Only clients with access to all keys may send a request that cannot be decoded.
+    return command === null
+      ? this.#checkKeyRange("write", EVERYTHING)
+      : this.#checkCommand(command);
+  }
+
+  /** A legacy digest excludes the keys that a transaction reads, so a retry may name others. */
+  replay(bytes: Uint8Array): Missing | null {
+    if (this.readEverything() === null) return null;
+    const result = tryDecode(() => decodeKvResult(bytes.slice()));
+    if (result?.type !== "transaction" || this.#mayReadResult(result)) return null;
+    // The error must not reveal the names of the keys.
+    return { may: "read", what: "the result of the earlier transaction with this request id" };
+  }
+
+  query(bytes: Uint8Array): Missing | null {
+    if (readPlainGet(bytes, plainGet)) return this.#checkKey("read", bytes, plainGet);
+    const query = tryDecode(() => decodeKvQuery(bytes.slice()));
+    return query === null ? this.#checkKeyRange("read", EVERYTHING) : this.#checkQuery(query);
+  }
+
+  watch(bytes: Uint8Array): Missing | null {
+    const watch = tryDecode(() => decodeKvWatch(bytes));
+    return this.#checkKeyRange("read", watch === null ? EVERYTHING : watch.keys);
+  }
+
+  writeAnything(): Missing | null {
+    const isAllowed = this.#callerRules === null ||
+      this.#cachedCallerRules.some(({ may }) => may === "write");
+    return isAllowed && this.#caller?.role !== "reader" ? null : { may: "write", what: "any key" };
+  }
+
+  readEverything(): Missing | null {
+    return this.#checkKeyRange("read", EVERYTHING);
+  }
+
+  #checkCommand(command: KvCommand): Missing | null {
+    switch (command.type) {
+      case "put":
+      case "delete":
+      case "increment":
+        return this.#checkKeyRange("write", singleKeyRange(command.key));
+      case "deletePrefix":
+        return this.#checkKeyRange("write", prefixRange(command.prefix));
+      case "leaseGrant":
+      case "leaseGrantAs":
+      case "leaseKeepAlive":
+        return this.writeAnything();
+      case "leaseRevoke":
+        return this.writeAnything() ?? this.#checkLeaseKeys("write", command);
+      case "transaction":
+        return this.#checkTransaction(command);
+      case "compact":
+      case "keepHistory":
+      case "raiseRevision":
+        return this.#requireOperator("the history");
+      case "setAccess":
+        return { may: "operate", what: "the access rules" };
+      case "setQuota":
+        return this.#requireOperator("the quota");
+      default:
+        return unreachable(command);
+    }
+  }
+
+  #checkQuery(query: KvQuery): Missing | null {
+    switch (query.type) {
+      case "get":
+        return this.#checkKeyRange("read", singleKeyRange(query.key));
+      case "list":
+        return this.#checkKeyRange("read", prefixRange(query.prefix));
+      case "lease":
+        return this.#checkLeaseKeys("read", query);
+      case "leases":
+        return this.readEverything();
+      case "range":
+      case "copy":
+        return this.#checkKeyRange("read", query.keys);
+      case "transaction":
+        return this.#checkTransaction(query);
+      case "history":
+        return this.#requireOperator("the history");
+      case "access":
+        return this.#requireOperator("the access rules");
+      case "quota":
+        return this.#requireOperator("the quota");
+      default:
+        return unreachable(query);
+    }
+  }
+
+  #checkTransaction({ compares, then, else: otherwise }: KvTransaction): Missing | null {
+    for (const { keys } of compares) {
+      const missing = this.#checkKeyRange("read", keys);
+      if (missing !== null) return missing;
+    }
+    // Check both branches. Otherwise a denial would reveal the contents of keys.
+    for (const step of [...then, ...otherwise]) {
+      const missing = this.#checkStep(step);
+      if (missing !== null) return missing;
+    }
+    return null;
+  }
+
+  #checkStep(step: KvOperation): Missing | null {
+    switch (step.type) {
+      case "range":
+        return this.#checkKeyRange("read", step.keys);
+      case "put":
+        return this.#checkKeyRange("write", singleKeyRange(step.key));
+      case "delete":
+        return this.#checkKeyRange("write", step.keys);
+      case "transaction":
+        return this.#checkTransaction(step);
+      default:
+        return unreachable(step);
+    }
+  }
+
+  #mayReadResult(result: KvOperationResult): boolean {
+    if (result.type === "transaction") {
+      return result.results.every((one) => this.#mayReadResult(one));
+    }
+    return result.type !== "range" ||
+      result.entries.every(({ key }) => this.#checkKeyRange("read", singleKeyRange(key)) === null);
+  }
+
+  #checkLeaseKeys(
+    may: "read" | "write",
+    { leaseId, after = NOTHING }: { readonly leaseId: number; readonly after?: Uint8Array },
+  ): Missing | null {
+    const everything = this.#checkKeyRange(may, EVERYTHING);
+    const { leases } = this.#data();
+    if (everything === null || leases.get(leaseId) === undefined) return null;
+    let left = may === "read" ? LIST_ITEMS_MAX : LEASE_KEYS_CHECKED_MAX;
+    let isAllowed = true;
+    leases.visitKeys(leaseId, {
+      after: toByteString(after),
+      visit: (key) => {
+        left -= 1;
+        if (left < 0) isAllowed = may === "read";
+        else isAllowed = this.#checkKeyRange(may, singleKeyRange(fromByteString(key))) === null;
+        return isAllowed && left >= 0;
+      },
+    });
+    return isAllowed ? null : { may, what: `all keys of lease ${leaseId}` };
+  }
+
+  #requireOperator(what: string): Missing | null {
+    const isAllowed = this.#callerRules === null && (this.#caller?.role ?? null) === null;
+    return isAllowed ? null : { may: "operate", what };
+  }
+
+  #checkKey(
+    may: "read" | "write",
+    bytes: Uint8Array,
+    { keyStart, keyEnd }: PlainGet,
+  ): Missing | null {
+    return this.#checkKeyRange(may, singleKeyRange(bytes.subarray(keyStart, keyEnd)));
+  }
+
+  #checkKeyRange(may: "read" | "write", keys: KvKeys): Missing | null {
+    const isReadOnly = may === "write" && this.#caller?.role === "reader";
+    const rules = this.#callerRules;
+    const isAllowed = rules === null ||
+      rules.some((rule) =>
+        (may === "read" || rule.may === "write") && prefixCoversRange(rule.prefix, keys)
+      );
+    return isAllowed && !isReadOnly ? null : { may, what: describeKeys(keys) };
+  }
+
+  /** The rules that apply to this client, or null if the store has no rules at all. */
+  get #callerRules(): readonly KvAccessRule[] | null {
+    const access = this.#activeRules();
+    if (access !== this.#cachedRuleSet) {
+      this.#cachedRuleSet = access;
+      this.#cachedCallerRules = this.#caller === null ? [] : rulesFor(this.#caller, access.rules);
+    }
+    return access.rules.length === 0 ? null : this.#cachedCallerRules;
+  }
+}
+
+export function rulesFor(caller: Caller, rules: readonly KvAccessRule[]): KvAccessRule[] {
+  return rules.filter(({ name }) => name === "*" || name === caller.name);
+}
+
+/** True if every key in the range starts with `prefix`. */
+function prefixCoversRange(prefix: Uint8Array, keys: KvKeys): boolean {
+  if (prefix.length === 0) return true;
+  const { key, end } = keys;
+  for (let at = 0; at < prefix.length; at += 1) if (key[at] !== prefix[at]) return false;
+  if (isOneKey(keys)) return true;
+  const all = prefixRange(prefix);
+  if (isUnbounded(all)) return true;
+  return !isUnbounded(keys) && !comesBefore(all.end, end);
+}
+
+function describeKeys(keys: KvKeys): string {
+  if (coversAllKeys(keys)) return "every key";
+  const isTruncated = keys.key.length > SHOWN_BYTES;
+  const text = new TextDecoder().decode(keys.key.subarray(0, SHOWN_BYTES));
+  const key = JSON.stringify(isTruncated ? `${text}…` : text);
+  return isOneKey(keys) ? key : `all keys from ${key} on`;
+}

@@ -1,0 +1,128 @@
+/**
+ * Validates transactions independently of the store's contents. The leader rejects an invalid
+ * transaction before it reaches the log.
+ *
+ * A revision changes each key at most once. A transaction therefore must not put a key twice, or
+ * both put and delete it. Deletes may overlap. The two branches are checked separately, because
+ * only one of them runs.
+ *
+ * @module
+ */
+import { TRANSACTION_PARTS_MAX, TRANSACTION_STEPS_MAX } from "../../base/limits.ts";
+import type { KvKeys, KvOperation, KvTransaction } from "../../core/wire/messages/kv_messages.ts";
+import { fromByteString, toByteString } from "../../core/state_machine/byte_string.ts";
+import { isOneKey } from "../../client/key_value/key_range.ts";
+import { keyFault, prefixFault, ttlFault, valueFault } from "./key_value_data.ts";
+
+export function transactionFault(transaction: KvTransaction): string | null {
+  const count = countComparesAndSteps(transaction);
+  if (count > TRANSACTION_PARTS_MAX) {
+    return `The transaction has ${count} compares and steps in total: expected at most ` +
+      `${TRANSACTION_PARTS_MAX}`;
+  }
+  const fault = comparesAndStepsFault(transaction, TRANSACTION_STEPS_MAX);
+  if (fault !== null) return fault;
+  const key = findRepeatedKey(transaction);
+  if (key === null) return null;
+  const name = new TextDecoder().decode(key);
+  return `The transaction writes the key ${JSON.stringify(name)} twice: each key may be written ` +
+    "only once";
+}
+
+export function findRepeatedKey(transaction: KvTransaction): Uint8Array | null {
+  const key = addWrites([transaction], new WriteSet());
+  return key === null ? null : fromByteString(key);
+}
+
+function countComparesAndSteps({ compares, then, else: otherwise }: KvTransaction): number {
+  let count = compares.length + then.length + otherwise.length;
+  for (const step of [...then, ...otherwise]) {
+    if (step.type === "transaction") count += countComparesAndSteps(step);
+  }
+  return count;
+}
+
+/** `stepsMax` is the part of the step limit that the enclosing transactions have not used. */
+function comparesAndStepsFault(
+  { compares, then, else: otherwise }: KvTransaction,
+  stepsMax: number,
+): string | null {
+  const stepsLeft = stepsMax - Math.max(compares.length, then.length, otherwise.length);
+  if (stepsLeft < 0) {
+    return "The transaction has too many compares or steps: expected at most " +
+      `${TRANSACTION_STEPS_MAX} per branch, including nested transactions`;
+  }
+  for (const { keys } of compares) {
+    const fault = keysFault(keys);
+    if (fault !== null) return fault;
+  }
+  for (const step of [...then, ...otherwise]) {
+    const fault = step.type === "transaction"
+      ? comparesAndStepsFault(step, stepsLeft)
+      : stepFault(step);
+    if (fault !== null) return fault;
+  }
+  return null;
+}
+
+function stepFault(step: Exclude<KvOperation, KvTransaction>): string | null {
+  if (step.type !== "put") return keysFault(step.keys);
+  const { key, value, keepValue, keepLease, lifetime } = step;
+  if (keepValue && value.length > 0) {
+    return "A put cannot both set a value and keep the current value";
+  }
+  if (keepLease && lifetime !== undefined) {
+    return "A put cannot both set a lifetime and keep the current lifetime";
+  }
+  const lifetimeFault = lifetime?.type === "ttl" ? ttlFault(lifetime.ttlMs) : null;
+  return keyFault(key) ?? valueFault(value) ?? lifetimeFault;
+}
+
+export function keysFault(keys: KvKeys): string | null {
+  return isOneKey(keys) ? keyFault(keys.key) : prefixFault(keys.key) ?? prefixFault(keys.end);
+}
+
+/** The keys that some steps put and the ranges that they delete, as byte strings. */
+class WriteSet {
+  readonly puts = new Set<string>();
+  readonly deletes: { readonly key: string; readonly end: string }[] = [];
+
+  deletesKey(name: string): boolean {
+    return this.deletes.some(({ key, end }) =>
+      name >= key && (end === "" ? name === key : end === "\0" || name < end)
+    );
+  }
+
+  /** Overlapping deletes do not count. */
+  findConflictingKey(other: WriteSet): string | undefined {
+    return [...other.puts].find((key) => this.puts.has(key) || this.deletesKey(key)) ??
+      [...this.puts].find((key) => other.deletesKey(key));
+  }
+
+  add({ puts, deletes }: WriteSet): void {
+    for (const key of puts) this.puts.add(key);
+    this.deletes.push(...deletes);
+  }
+}
+
+/** Adds the writes of `steps` to `before`. Returns the first key that is written twice, or null. */
+function addWrites(steps: readonly KvOperation[], before: WriteSet): string | null {
+  for (const step of steps) {
+    const writes = new WriteSet();
+    if (step.type === "put") writes.puts.add(toByteString(step.key));
+    if (step.type === "delete") {
+      const { key, end } = step.keys;
+      writes.deletes.push({ key: toByteString(key), end: toByteString(end) });
+    }
+    if (step.type === "transaction") {
+      const others = new WriteSet();
+      const repeated = addWrites(step.then, writes) ?? addWrites(step.else, others);
+      if (repeated !== null) return repeated;
+      writes.add(others);
+    }
+    const common = before.findConflictingKey(writes);
+    if (common !== undefined) return common;
+    before.add(writes);
+  }
+  return null;
+}

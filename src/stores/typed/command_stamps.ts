@@ -1,0 +1,235 @@
+/**
+ * Writes the date, the seed and the schema's output into a command on the leader, and reads them
+ * back on every node. It also keeps the cluster's date, which never decreases.
+ *
+ * @module
+ */
+import { ENTRY_BYTES_MAX } from "../../base/limits.ts";
+import {
+  type ClockReading,
+  type Format,
+  FORMAT_MIN,
+  type LogTimeMs,
+  type MachineVersion,
+  type Stamp,
+  TYPED_FORMAT,
+} from "../../base/types.ts";
+import { COMMAND_ID_BYTES } from "../../core/state_machine/exactly_once/command_id.ts";
+import type {
+  MachineStamping,
+  StampContext,
+  StampRefusal,
+} from "../../core/state_machine/machine_stamping.ts";
+import { annotate, type LoggedStamp, splitAnnotation } from "./annotations.ts";
+import { type LoggedValues, withLoggedGlobals } from "./logged_globals.ts";
+import {
+  decodeRequest,
+  decodeUtf8OrEmpty,
+  encodeUtf8Pooled,
+  messageOf,
+  parseRequest,
+  type Request,
+} from "./messages.ts";
+import { INTERNAL, type OperationTable, type ValidatedCall } from "./operations.ts";
+import { type Container, decodeValue, encodeValue, kindOf } from "./state/values.ts";
+
+/** A date of the cluster, and the log time at which it was current. */
+export type DatePoint = readonly [timeMs: number, logTimeMs: LogTimeMs];
+
+type Position = Pick<StampContext, "logTimeMs" | "version">;
+
+const COMMAND_BYTES_MAX = ENTRY_BYTES_MAX - COMMAND_ID_BYTES;
+
+function nextMonotonicDateMs(
+  last: DatePoint | null,
+  reading: ClockReading,
+  logTimeMs: LogTimeMs,
+): number {
+  if (last === null) return reading.wallMs;
+  return Math.max(last[0], reading.isAgreed ? reading.wallMs : last[0] + logTimeMs - last[1]);
+}
+
+/** False if the encoding would lose a shared reference, or the subclass of a date. */
+function encodesLosslessly(value: unknown, seen: Set<unknown>): boolean {
+  const kind = kindOf(value);
+  if (kind === "primitive") return true;
+  if (kind === "date") return Object.hasOwn(Object.getPrototypeOf(value), "getUTCDay");
+  if (kind === null || seen.has(value)) return false;
+  seen.add(value);
+  const items = kind === "object" ? Object.values(value as Container) : (value as []).values();
+  for (const item of items) if (!encodesLosslessly(item, seen)) return false;
+  return true;
+}
+
+/** Returns the JSON of the elements `source` and `output` of a `LoggedStamp`. */
+function encodeInputSource({ name, text }: Request, output: unknown): string {
+  try {
+    if (!encodesLosslessly(output, new Set())) return '"schema"';
+    const json = JSON.stringify(encodeValue(output, ["input"]));
+    return text === `{${JSON.stringify(name)}:${json}}` ? '"input"' : `"output",${json}`;
+  } catch {
+    return '"schema"';
+  }
+}
+
+export class CommandStamps implements MachineStamping {
+  format: Format = FORMAT_MIN;
+  needsUpgradeStamp = false;
+  readonly #operations: OperationTable;
+  #lastAppliedDate: DatePoint | null = null;
+  /** The later of `#lastAppliedDate` and the last date that this node stamped. It is not replicated. */
+  #latestKnownDate: DatePoint | null = null;
+  #upgradeStamp: Stamp | null = null;
+  #readClock: (() => ClockReading) | null = null;
+
+  constructor(operations: OperationTable) {
+    this.#operations = operations;
+  }
+
+  /**
+   * A cluster that is created from a list of peers has format 1 until every member has connected,
+   * and its first commands must be safe too. Older releases apply a stamped command like any other.
+   * Only their command digests would differ, and format 1 has none.
+   */
+  get isEnabled(): boolean {
+    return this.format >= TYPED_FORMAT || this.format === FORMAT_MIN;
+  }
+
+  get hasClock(): boolean {
+    return this.#readClock !== null;
+  }
+
+  /** The date of the last applied stamp. It is part of the snapshot. */
+  get lastAppliedDate(): DatePoint | null {
+    return this.#lastAppliedDate;
+  }
+
+  get lastTimeMs(): number {
+    return this.#lastAppliedDate?.[0] ?? 0;
+  }
+
+  restore(applied: DatePoint | null): void {
+    this.#lastAppliedDate = this.#latestKnownDate = applied;
+  }
+
+  attach(readClock: () => ClockReading): void {
+    this.#readClock = readClock;
+  }
+
+  useUpgradeStamp(stamp: Stamp | null): void {
+    this.#upgradeStamp = stamp;
+  }
+
+  neededVersion(command: Uint8Array, version: MachineVersion): MachineVersion {
+    const text = decodeUtf8OrEmpty(command);
+    const [since] = splitAnnotation(text);
+    if (typeof since !== "number" || since <= version) return version;
+    try {
+      // The seed must not repeat, because a library may keep random bytes for later commands.
+      const values = this.#toLoggedValues(
+        this.#readClock?.().wallMs ?? Date.now(),
+        crypto.randomUUID(),
+      );
+      this.#operations.validateRequest(parseRequest(text), { kind: "command", version, values });
+      return version;
+    } catch {
+      return since;
+    }
+  }
+
+  stamp(command: Uint8Array, context: StampContext): Uint8Array | StampRefusal {
+    const { version, seed, logTimeMs } = context;
+    const timeMs = nextMonotonicDateMs(this.#latestKnownDate, context, logTimeMs);
+    this.#latestKnownDate = [timeMs, logTimeMs];
+    const text = decodeUtf8OrEmpty(command);
+    let request: Request | undefined;
+    const entryOf = (source: string): Uint8Array | null => {
+      const json = `[${version},${timeMs},"${seed}",${source}]`;
+      const entry = encodeUtf8Pooled(annotate(text, request!.name, json));
+      return entry.length <= COMMAND_BYTES_MAX ? entry : null;
+    };
+    try {
+      request = parseRequest(text);
+      const isInternal = request.name === INTERNAL.name && context.isFromClient !== true;
+      if (isInternal && this.isEnabled) return entryOf('"input"')!;
+      const values = this.isEnabled ? this.#toLoggedValues(timeMs, `${seed}/schema`) : null;
+      const { value } = this.#operations.validateRequest(request, {
+        kind: "command",
+        version,
+        values,
+      });
+      if (!this.isEnabled) return command;
+      const entry = entryOf(encodeInputSource(request, value)) ?? entryOf('"schema"');
+      if (entry !== null) return entry;
+      throw new Error(
+        `the command has more than ${COMMAND_BYTES_MAX} bytes together with its date and random ` +
+          "seed: split it into smaller commands",
+      );
+    } catch (error) {
+      return {
+        reason: messageOf(error),
+        neededVersion: request !== undefined && request.since > version ? request.since : null,
+        retryEntry: request !== undefined && this.isEnabled ? entryOf('"retry"') : null,
+      };
+    }
+  }
+
+  /** Reads the entry that is being applied. Returns null if it must not run a handler. */
+  decodeStampedCommand(
+    entry: Uint8Array,
+    { version, logTimeMs }: Position,
+  ): readonly [ValidatedCall, LoggedValues | null] | null {
+    const kind = "command";
+    const [stamp, text] = splitAnnotation(decodeUtf8OrEmpty(entry));
+    if (!this.isEnabled || !Array.isArray(stamp)) {
+      const request = decodeRequest(entry);
+      return [this.#operations.revalidate(request, { kind, version, values: null }), null];
+    }
+    const [validatedIn, timeMs, seed, source, output] = stamp as unknown as LoggedStamp;
+    if (source === "retry") return null;
+    this.#recordAppliedDate([timeMs, logTimeMs]);
+    const request = parseRequest(text);
+    const forHandler = this.#toLoggedValues(timeMs, seed);
+    if (request.name === INTERNAL.name) {
+      return [{ operation: INTERNAL, value: request.input }, forHandler];
+    }
+    // The stored output is valid only for the definition that produced it.
+    if (source === "schema" || validatedIn !== version) {
+      const values = this.#toLoggedValues(timeMs, `${seed}/schema`);
+      return [this.#operations.revalidate(request, { kind, version, values }), forHandler];
+    }
+    const operation = this.#operations.find(request.name, { kind, version });
+    const value = source === "input" ? request.input : decodeValue(output, ["input"]);
+    return [{ operation, value }, forHandler];
+  }
+
+  readUpgrade({ version, logTimeMs }: Position): LoggedValues | null {
+    const stamp = this.#upgradeStamp;
+    if (stamp === null) return null;
+    const timeMs = nextMonotonicDateMs(this.#lastAppliedDate, stamp, logTimeMs);
+    this.#recordAppliedDate([timeMs, logTimeMs]);
+    return this.#toLoggedValues(timeMs, `${stamp.seed}/upgrade ${version}`);
+  }
+
+  /** A query sees the date that a command would get now. */
+  valuesForQuery(logTimeMs: LogTimeMs): LoggedValues | null {
+    if (!this.isEnabled) return null;
+    const reading = this.#readClock?.() ?? { wallMs: Date.now(), isAgreed: false };
+    const timeMs = nextMonotonicDateMs(this.#latestKnownDate, reading, logTimeMs);
+    if (reading.isAgreed) this.#latestKnownDate = [timeMs, logTimeMs];
+    return this.#toLoggedValues(timeMs, null);
+  }
+
+  repeatably<Result>(query: () => Result): Result {
+    return withLoggedGlobals(this.#toLoggedValues(this.lastTimeMs, "query"), query);
+  }
+
+  #recordAppliedDate(point: DatePoint): void {
+    this.#lastAppliedDate = point;
+    if (point[0] >= (this.#latestKnownDate?.[0] ?? 0)) this.#latestKnownDate = point;
+  }
+
+  #toLoggedValues(timeMs: number, seed: string | null): LoggedValues {
+    return { timeMs, seed, clonesViews: this.format >= TYPED_FORMAT };
+  }
+}

@@ -1,0 +1,309 @@
+/**
+ * Serves the subscriptions to queries on one node, as the watches of a typed state machine.
+ *
+ * A command only marks the queries that it affects. The node then calls `catchUp` in time slices,
+ * and each call runs one query or sends one result. Only the latest result of a query is stored, so
+ * a busy node or a slow reader skips results instead of queueing them.
+ *
+ * @module
+ */
+import { isSameBytes } from "../../base/bytes.ts";
+import { OverloadedError, RaftError, TooLargeError } from "../../base/errors.ts";
+import {
+  LIVE_RESULT_BYTES_MAX,
+  MACHINE_SLICE_MS,
+  WATCHES_BYTES_MAX,
+  WATCHES_MAX,
+} from "../../base/limits.ts";
+import type { TimerHandle } from "../../base/runtime/runtime.ts";
+import type { Index } from "../../base/types.ts";
+import type {
+  MachineWatches,
+  NamedWatch,
+  WatchHandle,
+  WatchHost,
+  WatchReader,
+} from "../../core/state_machine/machine_watches.ts";
+import type { QueryContext } from "../../core/state_machine/state_machine.ts";
+import {
+  decodeLiveMessage,
+  encodeLiveMessage,
+} from "../../core/wire/messages/live_query_messages.ts";
+import type { PartListener } from "./state/draft.ts";
+import { decodeUtf8OrEmpty } from "./messages.ts";
+import { ReadTracker } from "./state/read_tracker.ts";
+import type { StateStore } from "./state/state_store.ts";
+
+/** How often a query that reads the clock runs again. */
+const CLOCK_REFRESH_MS = 1_000;
+
+/** A slow query pauses for this multiple of its duration, which leaves time for commands. */
+const PAUSE_FACTOR = 3;
+
+export interface QueryObserver {
+  readonly onRead: PartListener;
+  readonly onClockRead: () => void;
+}
+
+/** Returns the response, which may hold a handler's error, or an error for an invalid query. */
+type RunQuery = (
+  text: string,
+  context: QueryContext,
+  observer: QueryObserver,
+) => Uint8Array | RaftError;
+
+interface Subscriber extends NamedWatch {
+  /** The applied index at the start. An older result must not be sent. */
+  readonly startIndex: Index;
+  /** The `changeCount` of the last result that was sent. */
+  sentChangeCount: number;
+}
+
+/** The subscribers of one query on one connection. They share each message. */
+interface SubscriberGroup {
+  readonly query: SharedQuery;
+  readonly reader: WatchReader;
+  readonly subscribers: Set<Subscriber>;
+}
+
+class SharedQuery {
+  readonly text: string;
+  readonly groups = new Map<WatchReader, SubscriberGroup>();
+  result: Uint8Array = new Uint8Array(0);
+  /** An applied index at which `result` was current. */
+  index: Index = -1;
+  changeCount = 0;
+  isOutdated = false;
+  readsClock = false;
+  /** True if a new subscriber needs the next result even if it is unchanged. */
+  isAwaited = false;
+  durationMs = 0;
+  pausedUntilMs = 0;
+  timer: TimerHandle | null = null;
+
+  constructor(text: string) {
+    this.text = text;
+  }
+}
+
+/** A queue without duplicates. */
+class WorkQueue<Item> extends Set<Item> {
+  /** A new iterator would have to skip all deleted items again. */
+  #cursor: Iterator<Item> | null = null;
+
+  /** The queue must not be empty. */
+  take(): Item {
+    const item: Item = (this.#cursor ??= this.values()).next().value;
+    this.delete(item);
+    if (this.size === 0) this.#cursor = null;
+    return item;
+  }
+}
+
+export class LiveQueries implements MachineWatches {
+  readonly isOn = true;
+  count = 0;
+  toldCount = 0;
+  readonly #store: StateStore;
+  readonly #runQuery: RunQuery;
+  readonly #queries = new Map<string, SharedQuery>();
+  readonly #readTracker = new ReadTracker<SharedQuery>();
+  readonly #queriesToRun = new WorkQueue<SharedQuery>();
+  readonly #groupsToSend = new WorkQueue<SubscriberGroup>();
+  /** The audiences that wait because their reader applies backpressure. */
+  readonly #backpressuredGroups = new Map<WatchReader, Set<SubscriberGroup>>();
+  #unblockAtMs = 0;
+  /** The size of all queries and results. */
+  #queryAndResultBytes = 0;
+  #host!: WatchHost;
+
+  constructor(store: StateStore, runQuery: RunQuery) {
+    this.#store = store;
+    this.#runQuery = runQuery;
+  }
+
+  get isBehind(): boolean {
+    return this.#queriesToRun.size + this.#groupsToSend.size + this.#backpressuredGroups.size > 0;
+  }
+
+  serveQueries(host: WatchHost): void {
+    this.#host = host;
+  }
+
+  open(request: Uint8Array, reader: WatchReader, requestId: number): WatchHandle {
+    const text = decodeUtf8OrEmpty(decodeLiveMessage(request)!.body);
+    if (this.count >= WATCHES_MAX) throw this.#overloadedError();
+    const query = this.#queries.get(text) ?? this.#addQuery(text);
+    const audience = query.groups.get(reader) ?? { query, reader, subscribers: new Set() };
+    const subscriber = { requestId, startIndex: this.#host.appliedIndex(), sentChangeCount: 0 };
+    query.groups.set(reader, audience);
+    audience.subscribers.add(subscriber);
+    this.count += 1;
+    if (query.readsClock) this.#invalidate(query);
+    if (query.isOutdated) query.isAwaited = true;
+    else {
+      query.index = subscriber.startIndex;
+      this.#groupsToSend.add(audience);
+    }
+    return { tellProgress: () => {}, end: () => this.#removeSubscriber(audience, subscriber) };
+  }
+
+  /** Call this after the state, or the code that reads it, was replaced. */
+  invalidateAll(): void {
+    this.#queries.forEach(this.#invalidate);
+  }
+
+  /** Applying never waits for subscribers, because they need only the latest result. */
+  follow(): boolean {
+    return false;
+  }
+
+  tellProgress(): void {}
+
+  catchUp(): boolean {
+    if (this.#backpressuredGroups.size > 0) this.#resumeBackpressuredGroups();
+    if (this.#groupsToSend.size > 0) this.#sendResult(this.#groupsToSend.take());
+    else if (this.#queriesToRun.size > 0) this.#refreshQuery(this.#queriesToRun.take());
+    return this.#queriesToRun.size + this.#groupsToSend.size > 0;
+  }
+
+  #addQuery(text: string): SharedQuery {
+    if (this.#queryAndResultBytes + text.length > WATCHES_BYTES_MAX) throw this.#overloadedError();
+    const query = new SharedQuery(text);
+    this.#queries.set(text, query);
+    this.#queryAndResultBytes += text.length;
+    this.#store.onChange ??= (draft, written) =>
+      this.#readTracker.forEachAffected(draft, written, this.#invalidate);
+    this.#invalidate(query);
+    return query;
+  }
+
+  #removeSubscriber(group: SubscriberGroup, subscriber: Subscriber): void {
+    const { query, reader, subscribers } = group;
+    if (!subscribers.delete(subscriber)) return;
+    this.count -= 1;
+    if (subscribers.size > 0) return;
+    this.#groupsToSend.delete(group);
+    const blocked = this.#backpressuredGroups.get(reader);
+    if (blocked?.delete(group) && blocked.size === 0) this.#backpressuredGroups.delete(reader);
+    query.groups.delete(reader);
+    if (query.groups.size > 0) return;
+    this.#clearTimer(query);
+    this.#queriesToRun.delete(query);
+    this.#readTracker.forget(query);
+    this.#queries.delete(query.text);
+    this.#queryAndResultBytes -= query.text.length + query.result.length;
+    if (this.#queries.size === 0) this.#store.onChange = null;
+  }
+
+  readonly #invalidate = (query: SharedQuery): void => {
+    if (!query.isOutdated) this.#queriesToRun.add(query);
+    query.isOutdated = true;
+  };
+
+  #refreshQuery(query: SharedQuery): void {
+    const { clock, queryContext, appliedIndex } = this.#host;
+    const startMs = clock.nowMs();
+    this.#clearTimer(query);
+    if (startMs < query.pausedUntilMs) {
+      return this.#scheduleRefresh(query, query.pausedUntilMs - startMs);
+    }
+    query.isOutdated = query.readsClock = false;
+    const result = this.#enforceLimits(
+      query,
+      this.#runQuery(query.text, queryContext(), {
+        onRead: this.#readTracker.track(query),
+        onClockRead: () => query.readsClock = true,
+      }),
+    );
+    if (result instanceof RaftError) return this.#failSubscribers(query, result);
+    const endMs = clock.nowMs();
+    // A single slow run may be due to garbage collection.
+    const usualMs = Math.min(query.durationMs, endMs - startMs);
+    if (usualMs > MACHINE_SLICE_MS) query.pausedUntilMs = endMs + PAUSE_FACTOR * usualMs;
+    query.durationMs = endMs - startMs;
+    if (query.readsClock) this.#scheduleRefresh(query, CLOCK_REFRESH_MS);
+    query.index = appliedIndex();
+    if (!isSameBytes(result, query.result)) {
+      this.#queryAndResultBytes += result.length - query.result.length;
+      query.result = result;
+      query.changeCount += 1;
+    } else if (!query.isAwaited) return;
+    query.isAwaited = false;
+    for (const audience of query.groups.values()) this.#groupsToSend.add(audience);
+  }
+
+  /** Replaces a result that exceeds a limit with an error. */
+  #enforceLimits(query: SharedQuery, result: Uint8Array | RaftError): Uint8Array | RaftError {
+    if (result instanceof RaftError) return result;
+    if (result.length > LIVE_RESULT_BYTES_MAX) {
+      return new TooLargeError(
+        `Cannot send a live result of ${result.length} bytes: the limit is ${LIVE_RESULT_BYTES_MAX}`,
+        { fix: ["subscribe to a query that returns less data"] },
+      );
+    }
+    const fits =
+      this.#queryAndResultBytes + result.length - query.result.length <= WATCHES_BYTES_MAX;
+    return fits ? result : this.#overloadedError();
+  }
+
+  #scheduleRefresh(query: SharedQuery, delayMs: number): void {
+    query.timer = this.#host.clock.setTimer(() => {
+      query.timer = null;
+      query.isOutdated = true;
+      this.#queriesToRun.add(query);
+      this.#host.wake();
+    }, Math.ceil(delayMs));
+  }
+
+  #clearTimer(query: SharedQuery): void {
+    if (query.timer !== null) this.#host.clock.clearTimer(query.timer);
+    query.timer = null;
+  }
+
+  #sendResult(group: SubscriberGroup): void {
+    const { query: { index, result, changeCount }, reader, subscribers } = group;
+    if (!reader.takesMore) {
+      return void this.#backpressuredGroups.set(
+        reader,
+        (this.#backpressuredGroups.get(reader) ?? new Set<SubscriberGroup>()).add(group),
+      );
+    }
+    const due: Subscriber[] = [];
+    for (const subscriber of subscribers) {
+      if (subscriber.sentChangeCount === changeCount || subscriber.startIndex > index) continue;
+      subscriber.sentChangeCount = changeCount;
+      due.push(subscriber);
+    }
+    this.toldCount += due.length;
+    if (due.length > 0) reader.told(due, encodeLiveMessage({ index, body: result }));
+  }
+
+  #resumeBackpressuredGroups(): void {
+    const nowMs = this.#host.clock.nowMs();
+    if (nowMs < this.#unblockAtMs || this.#groupsToSend.size > 0) return;
+    for (const [reader, audiences] of this.#backpressuredGroups) {
+      if (!reader.takesMore) continue;
+      this.#backpressuredGroups.delete(reader);
+      for (const audience of audiences) this.#groupsToSend.add(audience);
+    }
+    this.#unblockAtMs = this.#host.clock.nowMs() + MACHINE_SLICE_MS;
+  }
+
+  #failSubscribers(query: SharedQuery, error: RaftError): void {
+    for (const audience of [...query.groups.values()]) {
+      for (const subscriber of [...audience.subscribers]) {
+        this.#removeSubscriber(audience, subscriber);
+        audience.reader.failed?.(subscriber, error);
+      }
+    }
+  }
+
+  #overloadedError(): RaftError {
+    return new OverloadedError(
+      `Cannot serve the subscription: this node has ${this.count} subscriptions, whose queries ` +
+        `and results use ${this.#queryAndResultBytes} bytes`,
+      { fix: ["close some subscriptions, or use another node"] },
+    );
+  }
+}

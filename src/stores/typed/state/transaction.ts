@@ -1,0 +1,193 @@
+/**
+ * Runs one handler against the state, so that either all of its changes take effect or none.
+ *
+ * The handler works on views (views.ts), which collect its changes in drafts. The commit validates
+ * and copies every new value before it modifies the state. The state therefore never contains an
+ * unsupported value, or an object that code outside the state machine can still modify.
+ *
+ * @module
+ */
+import { finishHash, hashInteger } from "../../../core/state_machine/content_hash.ts";
+import type { Draft, DraftOwner, Entry, PartListener } from "./draft.ts";
+import { labels, ValueHasher } from "./value_hash.ts";
+import { containerFilled } from "./key_log.ts";
+import {
+  ARRAY_GAP_MAX,
+  ARRAY_GAP_PROBLEM,
+  checkedKindOf,
+  checkKey,
+  type Container,
+  type ContainerKind,
+  createContainer,
+  entriesOf,
+  kindOf,
+  putEntry,
+  UnsupportedValueError,
+  type ValuePath,
+} from "./values.ts";
+import { dateViewOf, handlers, viewOf } from "./views.ts";
+
+export interface TransactionOptions {
+  readonly isReadOnly: boolean;
+  /** True if a view of a Date, Map or Set has that constructor. False for entries before format 10. */
+  readonly hasNativeViews: boolean;
+  /** The hash of all earlier writes. A commit adds its changes to it. */
+  readonly writes: { hash: number } | null;
+  /** Receives each part of the state that the handler reads. */
+  readonly onRead?: PartListener | undefined;
+}
+
+export interface TransactionTarget {
+  readonly root: Container;
+  /** Called before a draft modifies its container. */
+  beforeCommit(draft: Draft, written: readonly Entry[]): void;
+}
+
+const LATE_CHANGE = "A change of the state was discarded, because its handler had already " +
+  "returned. Send another command to change the state from a promise or a timer";
+
+/**
+ * Validates a value and returns a deep copy. `copies` maps each container to its copy, so that two
+ * references to one object stay references to one object.
+ */
+export function copyValue(
+  value: unknown,
+  path: ValuePath,
+  copies: Map<unknown, Container>,
+): unknown {
+  const known = copies.get(value);
+  if (known !== undefined) return known;
+  const kind = checkedKindOf(value, path);
+  if (kind === "primitive") return value;
+  if (kind === "date") return new Date((value as Date).getTime());
+  const copy = createContainer(kind);
+  copies.set(value, copy);
+  let missingCount = 0;
+  let size = 0;
+  for (const [key, item] of entriesOf(value as Container, kind)) {
+    checkKey(key, path);
+    const isMissing = item === undefined && kind === "array" && !(key as number in (value as []));
+    if (isMissing && ++missingCount > ARRAY_GAP_MAX) {
+      throw new UnsupportedValueError(path, ARRAY_GAP_PROBLEM);
+    }
+    putEntry(copy, kind, [key, copyValue(item, [...path, key], copies)]);
+    size += 1;
+  }
+  containerFilled(copy, size);
+  return copy;
+}
+
+/** Searches the state for a container. Only error messages need this. */
+function findContainerPath(root: Container, wanted: Container): ValuePath {
+  const parents = new Map<unknown, readonly [unknown, unknown] | null>([[root, null]]);
+  for (const container of parents.keys()) {
+    if (container === wanted) break;
+    const kind = kindOf(container) as ContainerKind;
+    for (const [key, value] of entriesOf(container as Container, kind)) {
+      const isContainer = typeof value === "object" && value !== null && kindOf(value) !== "date";
+      if (isContainer && !parents.has(value)) parents.set(value, [container, key]);
+    }
+  }
+  const keys = [];
+  for (let step = parents.get(wanted); step; step = parents.get(step[0])) keys.push(step[1]);
+  return ["state", ...keys.reverse()];
+}
+
+class Transaction implements DraftOwner {
+  isOpen = true;
+  onRead: PartListener | undefined;
+  readonly hasNativeViews: boolean;
+  readonly #options: TransactionOptions;
+  /** The view of each stored container that the handler has read. */
+  readonly #views = new Map<Container, object>();
+  readonly #changedDrafts = new Set<Draft>();
+  #hasLateChange = false;
+
+  constructor(options: TransactionOptions) {
+    this.hasNativeViews = options.hasNativeViews;
+    this.onRead = options.onRead;
+    this.#options = options;
+  }
+
+  toView(stored: unknown): unknown {
+    const kind = kindOf(stored)!;
+    if (kind === "primitive") return stored;
+    if (kind === "date") return dateViewOf(stored as Date, this);
+    const container = stored as Container;
+    const view = this.#views.get(container) ?? viewOf(container, kind, this);
+    this.#views.set(container, view);
+    return view;
+  }
+
+  /**
+   * Does not throw in a promise or a timer. That error would end the process on every node, and
+   * again at every replay.
+   */
+  checkOpen(): void {
+    if (this.isOpen || handlers.runningCount === 0) return;
+    throw new Error("Cannot use the state after its handler has returned");
+  }
+
+  beforeChange(draft: Draft): void {
+    this.checkOpen();
+    if (!this.isOpen) {
+      if (!this.#hasLateChange) console.error(new Error(LATE_CHANGE));
+      this.#hasLateChange = true;
+    } else if (this.#options.isReadOnly) {
+      throw new Error("Cannot change the state in a query: use a command");
+    } else this.#changedDrafts.add(draft);
+  }
+
+  commit(target: TransactionTarget): void {
+    if (this.#changedDrafts.size === 0) return;
+    // A view inside a new value stands for a container that is already in the state.
+    const copies = new Map<unknown, Container>();
+    for (const [stored, view] of this.#views) copies.set(view, stored);
+    const validated = [...this.#changedDrafts].map((draft) => {
+      try {
+        const written = draft.writtenEntries.map(([key, value]) => {
+          checkKey(key, [""]);
+          return [key, copyValue(value, ["", key], copies)] as const;
+        });
+        return { draft, written };
+      } catch (error) {
+        if (!(error instanceof UnsupportedValueError)) throw error;
+        const path = [...findContainerPath(target.root, draft.stored), ...error.path.slice(1)];
+        throw new UnsupportedValueError(path, error.problem);
+      }
+    });
+    const { writes } = this.#options;
+    if (writes !== null) {
+      let sum = 0;
+      for (const { draft, written } of validated) {
+        const place = hashInteger(writes.hash, labels.get(draft.stored)!);
+        const hash = draft.hash(written, new ValueHasher(place));
+        if (hash !== 0) sum = sum + finishHash(hashInteger(place, hash)) | 0;
+      }
+      if (sum !== 0) writes.hash = hashInteger(writes.hash, sum);
+    }
+    for (const { draft, written } of validated) {
+      target.beforeCommit(draft, written);
+      draft.commit(written);
+    }
+  }
+}
+
+/** Calls `handler` with a view of the state. Commits its changes unless it throws. */
+export function runTransaction<Result>(
+  target: TransactionTarget,
+  options: TransactionOptions,
+  handler: (state: unknown) => Result,
+): Result {
+  const transaction = new Transaction(options);
+  handlers.runningCount += 1;
+  try {
+    const result = handler(transaction.toView(target.root));
+    transaction.commit(target);
+    return result;
+  } finally {
+    handlers.runningCount -= 1;
+    transaction.isOpen = false;
+    transaction.onRead = undefined;
+  }
+}

@@ -1,0 +1,442 @@
+/**
+ * Implements the byte interface of a state machine with the handlers of a definition.
+ *
+ * @module
+ */
+import type { RaftError } from "../../base/errors.ts";
+import {
+  type Format,
+  type Index,
+  MACHINE_VERSION_MIN,
+  type MachineVersion,
+  type MachineVersions,
+  TYPED_FORMAT,
+} from "../../base/types.ts";
+import { type DigestKind, digestOfBytes } from "../../core/state_machine/command_digest.ts";
+import { HASH_SEED, toDigest } from "../../core/state_machine/content_hash.ts";
+import type {
+  HookedStateMachine,
+  WriteHistory,
+} from "../../core/state_machine/hooked_state_machine.ts";
+import type {
+  ApplyContext,
+  QueryContext,
+  StateHash,
+  VersionContext,
+} from "../../core/state_machine/state_machine.ts";
+import { AgendaCommands, BLOCKED_REASON } from "./agenda_commands.ts";
+import { AgendaRequests, type RunningHandler } from "./agenda_requests.ts";
+import { withoutAnnotation } from "./annotations.ts";
+import { CommandStamps, type DatePoint } from "./command_stamps.ts";
+import type { PartListener } from "./state/draft.ts";
+import { LiveQueries, type QueryObserver } from "./live_queries.ts";
+import {
+  CONTEXT_PROTOTYPE,
+  contextPrototype,
+  type LoggedValues,
+  refillRandomPools,
+  UNSTAMPED_CONTEXT_PROTOTYPE,
+  withLoggedGlobals,
+} from "./logged_globals.ts";
+import {
+  decodeRequest,
+  encodeError,
+  encodeInvalid,
+  encodeResult,
+  invalidQueryError,
+  messageOf,
+  parseRequest,
+} from "./messages.ts";
+import { INTERNAL, type Operation, OperationTable, type ValidatedCall } from "./operations.ts";
+import { decodeState, encodeState, encodeStateInChunks } from "./state/state_snapshot.ts";
+import { StateStore } from "./state/state_store.ts";
+import { ValueHasher } from "./state/value_hash.ts";
+import { copyContainers } from "./state/values.ts";
+
+export interface MachineParts {
+  /** The initial state as a snapshot, so that every instance gets its own copy. */
+  readonly initialState: Uint8Array;
+  /** Sorted by `since`, newest first. */
+  readonly operations: readonly Operation[];
+  readonly versions: MachineVersions | undefined;
+  readonly upgrade: ((state: never, context: never) => void) | undefined;
+  /** The functions that `version` has added. Each returns the state of its version. */
+  readonly migrations: ReadonlyMap<MachineVersion, Operation["handler"]>;
+}
+
+/** The conditions under which a handler runs. */
+interface HandlerRun {
+  readonly mode: "query" | "command" | "migration";
+  readonly version: MachineVersion;
+  /** The version for which the handler was written. */
+  readonly since: MachineVersion;
+  readonly values: LoggedValues | null;
+  readonly onRead?: PartListener | undefined;
+}
+
+/** A hash of the state at the upgrade to format 10, and of every later write. */
+interface WriteHashState {
+  /** See {@linkcode WriteHistory.origin}. */
+  readonly origin: number;
+  hash: number;
+}
+
+/** The replicated data that a snapshot stores next to the application's state. */
+interface SnapshotMeta {
+  readonly date: DatePoint | null;
+  readonly writes: WriteHashState | null;
+  readonly reshapedIn?: MachineVersion;
+}
+
+/** Nodes treat version 0 like the missing hash of an older release. */
+const NO_HASH: StateHash = { version: 0, value: 0 };
+
+const RETRY_TOO_LATE = "The schema rejected the retry of this command, and the result of the " +
+  "earlier attempt has left the deduplication cache";
+
+/** The messages of these errors come from the JavaScript engine, and differ between runtimes. */
+const ENGINE_ERRORS = [
+  ...["TypeError", "RangeError", "ReferenceError", "SyntaxError", "URIError"],
+  ...["DataCloneError", "InvalidCharacterError"],
+];
+
+/** Returns the response for an error of a handler. It must be the same on every replica. */
+function encodeFailure({ kind, name }: Operation, thrown: unknown): Uint8Array {
+  const error: { name?: unknown; message?: unknown; code?: unknown } = Object(thrown);
+  if (ENGINE_ERRORS.includes(error.name as string)) {
+    const message = `The handler of the ${kind} "${name}" threw a ${error.name}`;
+    console.error(`${message}:`, thrown);
+    return encodeError(`${message}; the node's standard error has the details`, null);
+  }
+  const message = typeof thrown === "string" ? thrown : error.message;
+  return encodeError(
+    typeof message === "string" ? message : `The handler of the ${kind} "${name}" failed`,
+    typeof error.code === "string" ? error.code : null,
+  );
+}
+
+function checkSynchronous(subject: string, result: unknown): void {
+  if (!(result instanceof Promise)) return;
+  result.catch(() => {});
+  throw new Error(`${subject} must not be async`);
+}
+
+function contextMachineVersion(context: object | undefined): MachineVersion {
+  return (context as Partial<VersionContext> | undefined)?.version ?? MACHINE_VERSION_MIN;
+}
+
+export class TypedMachine implements HookedStateMachine {
+  readonly machineVersions: MachineVersions | undefined;
+  readonly stamping: CommandStamps;
+  readonly agenda: AgendaCommands;
+  readonly watches: LiveQueries;
+  readonly #agendaRequests: AgendaRequests;
+  readonly #contextPrototypes: { readonly stamped: object; readonly unstamped: object };
+  readonly #definitionParts: MachineParts;
+  readonly #operations: OperationTable;
+  readonly #store: StateStore;
+  #writeHashState: WriteHashState | null = null;
+  /** False if the state is known to be the initial state. */
+  #mayDifferFromInitial = false;
+  /** The index at which each command last ran, for the report of a divergence. */
+  readonly #lastIndexByCommand = new Map<string, Index>();
+
+  constructor(parts: MachineParts) {
+    this.machineVersions = parts.versions;
+    this.#definitionParts = parts;
+    this.#operations = new OperationTable(parts.operations);
+    this.stamping = new CommandStamps(this.#operations);
+    // Without a stamp, a migration that schedules a timer would leave every node stuck.
+    this.stamping.needsUpgradeStamp = parts.migrations.size > 0;
+    this.#store = new StateStore(parts.initialState);
+    this.watches = new LiveQueries(this.#store, this.#runLiveQuery.bind(this));
+    this.agenda = new AgendaCommands(this.#store.agenda, this.#operations, this.stamping);
+    this.#agendaRequests = new AgendaRequests(this.#store.agenda, this.#operations);
+    const functions = this.#agendaRequests.contextFunctions(parts.operations);
+    this.#contextPrototypes = {
+      stamped: contextPrototype(functions, CONTEXT_PROTOTYPE),
+      unstamped: contextPrototype(functions, UNSTAMPED_CONTEXT_PROTOTYPE),
+    };
+  }
+
+  get state(): unknown {
+    return decodeState(encodeState(this.#store.root));
+  }
+
+  useFormat(format: Format): void {
+    this.stamping.format = format;
+    this.watches.invalidateAll();
+  }
+
+  versionOf(command: Uint8Array): MachineVersion {
+    const { name } = decodeRequest(command);
+    const oldest = this.#definitionParts.operations.findLast((one) =>
+      one.name === name && one.kind !== "effect"
+    );
+    return oldest?.since ?? MACHINE_VERSION_MIN;
+  }
+
+  refusal(command: Uint8Array, context?: VersionContext): string | null {
+    if (this.stamping.hasClock) return null;
+    try {
+      const selection = {
+        kind: "command",
+        version: contextMachineVersion(context),
+        values: null,
+      } as const;
+      this.#operations.validateRequest(decodeRequest(command), selection);
+      return null;
+    } catch (error) {
+      return messageOf(error);
+    }
+  }
+
+  /** Covers the caller's bytes, because each attempt of a command gets a different stamp. */
+  digestOf(command: Uint8Array, kind?: DigestKind): number {
+    if (!this.#hasTypedFormat) return digestOfBytes(command, kind);
+    const request = withoutAnnotation(command);
+    // The application's next release may retry with an id that the user chose, and a new version.
+    return digestOfBytes(kind === "thorough" ? withoutAnnotation(request) : request, kind);
+  }
+
+  /**
+   * Throws if this code does not accept a command that the leader accepted. The node is then stuck
+   * until its code is corrected. Skipping the command would silently lose a write on this replica.
+   */
+  apply(command: Uint8Array, applyContext: ApplyContext): Uint8Array {
+    const context = this.#createHandlerContext(applyContext);
+    const logged = this.stamping.decodeStampedCommand(command, context);
+    if (logged === null) return encodeError(RETRY_TOO_LATE, null);
+    const [call, values] = logged;
+    if (call.operation === INTERNAL) return this.#applyTimerOrEffect(call.value, context, values!);
+    this.#lastIndexByCommand.set(call.operation.name, context.index);
+    return this.#runHandler(call, context, values);
+  }
+
+  query(query: Uint8Array, queryContext: QueryContext): Uint8Array {
+    const { logTimeMs } = queryContext;
+    const version = contextMachineVersion(queryContext);
+    const values = this.stamping.valuesForQuery(logTimeMs);
+    let call: ValidatedCall;
+    try {
+      call = this.#operations.validateRequest(decodeRequest(query), {
+        kind: "query",
+        version,
+        values,
+      });
+    } catch (error) {
+      return encodeInvalid(messageOf(error));
+    }
+    const context = Object.assign(Object.create(CONTEXT_PROTOTYPE), { logTimeMs, version });
+    return this.#runHandler({ ...call, value: copyContainers(call.value) }, context, values);
+  }
+
+  upgrade(applyContext: ApplyContext & VersionContext): void {
+    const context = this.#createHandlerContext(applyContext);
+    const values = this.stamping.readUpgrade(context);
+    this.#lastIndexByCommand.set(`upgrade to version ${context.version}`, context.index);
+    const { version } = context;
+    this.watches.invalidateAll();
+    const migrate = this.#definitionParts.migrations.get(version);
+    const run: HandlerRun = {
+      mode: migrate ? "migration" : "command",
+      version,
+      since: version - 1,
+      values,
+    };
+    const isReshaped = this.#runInTransaction(run, (state) => {
+      const result = (migrate ?? this.#definitionParts.upgrade)?.(state as never, context as never);
+      checkSynchronous("The upgrade function", result);
+      return result;
+    });
+    if (migrate !== undefined && isReshaped) this.#store.agenda.reshapedIn = version;
+    this.#store.agenda.unblockTimers();
+  }
+
+  stateHash(): StateHash {
+    const writes = this.#ensureWriteHashState();
+    return writes === null ? NO_HASH : { version: 1, value: writes.hash >>> 0 };
+  }
+
+  get writeHistory(): WriteHistory | null {
+    const writes = this.#ensureWriteHashState();
+    return writes && {
+      origin: writes.origin,
+      commandsAfter: (index) =>
+        [...this.#lastIndexByCommand].filter(([, last]) => last > index).map(([name]) => name),
+    };
+  }
+
+  *takeSnapshot(): Generator<Uint8Array, void> {
+    const [date, writes] = [this.stamping.lastAppliedDate, this.#ensureWriteHashState()];
+    const { reshapedIn } = this.#store.agenda;
+    const meta: SnapshotMeta | undefined = (date ?? writes) === null
+      ? undefined
+      : { date, writes: writes && { ...writes }, ...reshapedIn > 0 && { reshapedIn } };
+    yield* this.#store.takeSnapshot(meta, { isStreamed: this.#hasTypedFormat });
+  }
+
+  /** Handlers can observe the order of keys and elements, so only equal bytes are equal states. */
+  *canonicalState(): Iterable<Uint8Array> {
+    yield* encodeStateInChunks(this.#store.root);
+    const fields = this.#store.agenda.toSnapshotFields();
+    if (fields.length > 0) yield* encodeStateInChunks({ agenda: fields });
+  }
+
+  async restoreSnapshot(chunks: AsyncIterable<Uint8Array>): Promise<void> {
+    const meta = await this.#store.restore(chunks) as SnapshotMeta | undefined;
+    this.stamping.restore(meta?.date ?? null);
+    this.#store.agenda.reshapedIn = meta?.reshapedIn ?? 0;
+    this.#writeHashState = meta?.writes ?? null;
+    this.#mayDifferFromInitial = true;
+    this.#lastIndexByCommand.clear();
+    this.watches.invalidateAll();
+  }
+
+  get #hasTypedFormat(): boolean {
+    return this.stamping.format >= TYPED_FORMAT;
+  }
+
+  /** Hashes the whole state once, before its first use in format 10. Null in older formats. */
+  #ensureWriteHashState(): WriteHashState | null {
+    if (!this.#hasTypedFormat) return null;
+    if (this.#writeHashState !== null) return this.#writeHashState;
+    const hashOf = (state: unknown): number => toDigest(new ValueHasher().hash(HASH_SEED, state));
+    const hash = hashOf(this.#store.root);
+    // The origin must not depend on whether this node restored the state or replayed the log.
+    const isInitial = !this.#mayDifferFromInitial ||
+      hash === hashOf(decodeState(this.#definitionParts.initialState));
+    return this.#writeHashState = { origin: isInitial ? 0 : hash >>> 0, hash };
+  }
+
+  #createHandlerContext(from: ApplyContext): ApplyContext & VersionContext {
+    const { isEnabled } = this.stamping;
+    const context = Object.create(this.#contextPrototypes[isEnabled ? "stamped" : "unstamped"]);
+    context.index = from.index;
+    context.term = from.term;
+    context.logTimeMs = from.logTimeMs;
+    context.version = contextMachineVersion(from);
+    return context;
+  }
+
+  /** Like `query`, but reports each read of the state or of a clock. */
+  #runLiveQuery(
+    text: string,
+    from: QueryContext,
+    { onRead, onClockRead }: QueryObserver,
+  ): Uint8Array | RaftError {
+    const version = contextMachineVersion(from);
+    const stamped = this.stamping.valuesForQuery(from.logTimeMs);
+    const timeMs = stamped?.timeMs ?? Date.now();
+    const observed = (clockMs: number): number => {
+      onClockRead();
+      return clockMs;
+    };
+    const values: LoggedValues = {
+      get timeMs() {
+        return observed(timeMs);
+      },
+      seed: null,
+      clonesViews: this.#hasTypedFormat,
+    };
+    let call: ValidatedCall;
+    try {
+      const { operation, value } = this.#operations.validateRequest(parseRequest(text), {
+        kind: "query",
+        version,
+        values,
+      });
+      call = { operation, value: copyContainers(value) };
+    } catch (error) {
+      return invalidQueryError(messageOf(error));
+    }
+    const context = Object.create(CONTEXT_PROTOTYPE, {
+      logTimeMs: { get: () => observed(from.logTimeMs), enumerable: true },
+      version: { value: version, enumerable: true },
+    });
+    return this.#runHandler({ ...call, onRead }, context, values);
+  }
+
+  /** Fires a timer or finishes an effect. No client waits for the handler's result. */
+  #applyTimerOrEffect(
+    input: unknown,
+    context: ApplyContext & VersionContext,
+    values: LoggedValues,
+  ): Uint8Array {
+    const finished = this.agenda.readFinishedItem(input, context.version, values);
+    if (finished === null) return encodeResult(undefined);
+    const { subject, call, removal, postponement } = finished;
+    this.#store.agenda.commit(call === null ? postponement : removal, this.#ensureWriteHashState());
+    if (call === null) return encodeError(`${subject} must wait: ${BLOCKED_REASON}`, null);
+    this.#lastIndexByCommand.set(call.operation.name, context.index);
+    const error = this.agenda.errorInResult(
+      this.#runHandler({ ...call, dropsResult: true }, context, values),
+    );
+    if (error === null) return encodeResult(undefined);
+    return encodeError(`${subject} failed: ${error}`, null);
+  }
+
+  /** Returns the handler's result, or that of `StateStore.migrate` for a migration. */
+  #runInTransaction<Result>(
+    { mode, version, since, values, onRead }: HandlerRun,
+    handler: (state: unknown) => Result,
+  ): Result {
+    const isReadOnly = mode === "query";
+    const store = this.#store;
+    const writes = isReadOnly ? null : this.#ensureWriteHashState();
+    this.#mayDifferFromInitial ||= !isReadOnly;
+    const options = { isReadOnly, hasNativeViews: this.#hasTypedFormat, writes, onRead };
+    // Reading the date here would make every live query depend on the clock.
+    const requests: RunningHandler = {
+      version,
+      since,
+      timeMs: isReadOnly ? null : values?.timeMs ?? null,
+    };
+    if (!isReadOnly) this.#agendaRequests.runningHandler = requests;
+    try {
+      const result = withLoggedGlobals(
+        values,
+        () => store[mode === "migration" ? "migrate" : "transact"](options, handler),
+      );
+      store.agenda.commit(requests, writes);
+      return result as Result;
+    } finally {
+      this.#agendaRequests.runningHandler = null;
+      refillRandomPools();
+    }
+  }
+
+  #runHandler(
+    { operation, value, onRead, dropsResult }: ValidatedCall & Pick<HandlerRun, "onRead"> & {
+      dropsResult?: true;
+    },
+    context: object,
+    values: LoggedValues | null,
+  ): Uint8Array {
+    const { kind, since, schema, handler } = operation;
+    let failure: Uint8Array | undefined;
+    const mode = kind === "query" ? kind : "command";
+    const run: HandlerRun = {
+      mode,
+      version: contextMachineVersion(context),
+      since,
+      values,
+      onRead,
+    };
+    try {
+      return this.#runInTransaction(run, (state) => {
+        try {
+          const result = schema === null ? handler(state, context) : handler(state, value, context);
+          checkSynchronous(`The handler of the ${kind} "${operation.name}"`, result);
+          return encodeResult(dropsResult ? undefined : result);
+        } catch (thrown) {
+          // The thrown value may be part of the state, which is readable only in the transaction.
+          failure = encodeFailure(operation, thrown);
+          throw thrown;
+        }
+      });
+    } catch (thrown) {
+      return failure ?? encodeFailure(operation, thrown);
+    }
+  }
+}

@@ -1,0 +1,217 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { LeadershipLostError, NoQuorumError, RefusedError } from "../../../../src/base/errors.ts";
+import { sleep } from "../../../../src/base/runtime/next_turn.ts";
+import {
+  type ServiceCaller,
+  START_SERVICE,
+} from "../../../../src/core/state_machine/leader_service.ts";
+import { emptyDatabase } from "../../../../src/stores/sql/pages/database_header.ts";
+import { mayCommit } from "../../../../src/stores/sql/protocol/pipeline.ts";
+import { encodeImport } from "../../../../src/stores/sql/protocol/sql_call.ts";
+import { STREAMS_MAX } from "../../../../src/stores/sql/protocol/sql_limits.ts";
+import { SqlMachine } from "../../../../src/stores/sql/sql_machine.ts";
+import { ENTRY, PageHost } from "../pages/page_host.ts";
+import { pipelineOf, type Reply, replyOf, StandIn } from "../simulation/stand_in.ts";
+
+const LIMITS = { statementTimeoutMs: 5_000, idleTimeoutMs: 2_000, transactionBytes: 20 * 4096 };
+const WRITER: ServiceCaller = { name: "app", may: "write" };
+
+async function started() {
+  const host = new PageHost();
+  const { clock, random } = host.runtime;
+  const standIn = new StandIn(host.runtime);
+  const machine = new SqlMachine(standIn.start, LIMITS);
+  await host.open(machine);
+  const node = {
+    clock,
+    random,
+    resignations: 0,
+    propose: (command: Uint8Array) => sleep(clock, 3).then(() => machine.apply(command, ENTRY)),
+    readBarrier: () => sleep(clock, 1),
+    resign: () => void (node.resignations += 1),
+    warn: () => {},
+  };
+  const service = machine[START_SERVICE](node);
+  const send = (text: string, after: Reply = {}, caller = WRITER) =>
+    service.call(pipelineOf(text.split("; "), after.baton), caller).then(replyOf);
+  const run = (...args: Parameters<typeof send>) => host.run(send(...args));
+  const list = async () => (await run("SELECT; close")).results![0]!.list;
+  await list();
+  return { host, standIn, node, service, send, run, list };
+}
+
+describe("the SQL service", () => {
+  it("queues writes in order while a transaction is open, and does not block reads", async () => {
+    const { host, send, run, list } = await started();
+    const open = await run("BEGIN; INSERT 1");
+    const queued = Promise.all([2, 3, 4].map((number) => send(`INSERT ${number}; close`)));
+    assert.deepEqual(await list(), []);
+    await run("COMMIT; close", open);
+    await host.run(queued);
+    assert.deepEqual(await list(), [1, 2, 3, 4]);
+  });
+
+  it("rolls back an abandoned transaction", async () => {
+    const { run, list } = await started();
+    const open = await run("BEGIN; INSERT 1");
+    await run("INSERT 2; close");
+    assert.equal((await run("COMMIT", open)).code, "STREAM_EXPIRED");
+    assert.deepEqual(await list(), [2]);
+  });
+
+  it("expires a transaction that stays active too long, and times out the write that waits for it", async () => {
+    const { host, send, run } = await started();
+    let open = await run("BEGIN");
+    const queued = send("INSERT 1; close");
+    for (let count = 0; count < 60 && open.code === undefined; count += 1) {
+      await host.advance(1_000);
+      open = await run("SELECT", open);
+    }
+    assert.deepEqual([open.code, (await host.run(queued)).code], [
+      "STREAM_EXPIRED",
+      "QUEUE_TIMEOUT",
+    ]);
+  });
+
+  it("serves other requests during an endless read, and stops that read at its timeout", async () => {
+    const { host, send, run, list } = await started();
+    const stream = await run("SELECT");
+    const endless = send("SELECT forever; close");
+    await list();
+    assert.ok(host.world.scheduler.nowMs < 1_000);
+    assert.equal((await host.run(endless)).code, "STATEMENT_TIMEOUT");
+    assert.equal((await run("INSERT 1", stream)).code, undefined);
+  });
+
+  it("discards an endless write, and runs each write that was queued after it exactly once", async () => {
+    const { host, send, list } = await started();
+    const calls = [send("INSERT 1; SELECT forever; close"), send("INSERT 2; close")];
+    const replies = await host.run(Promise.all(calls));
+    assert.deepEqual(replies.map(({ code }) => code), ["STATEMENT_TIMEOUT", undefined]);
+    assert.deepEqual(await list(), [2]);
+  });
+
+  it("keeps a transaction alive while another stream's read is stopped", async () => {
+    const { host, send, run, list } = await started();
+    await run("INSERT 1; close", await run("SELECT"));
+    const endless = send("SELECT forever");
+    await host.advance(4_000);
+    const open = await run("BEGIN; INSERT 2");
+    await host.run(endless);
+    await run("COMMIT; close", open);
+    const late = await run("BEGIN; INSERT 3", await run("SELECT"));
+    void send("SELECT forever");
+    await run("COMMIT; close", late);
+    assert.deepEqual(await list(), [1, 2, 3]);
+  });
+
+  it("returns no read that a quorum has not confirmed", async () => {
+    for (const [first, next] of [["SELECT", "SELECT"], ["BEGIN", "COMMIT; SELECT; BEGIN"]]) {
+      const { node, run } = await started();
+      const open = await run(first!);
+      node.readBarrier = () => Promise.reject(new NoQuorumError("Partitioned"));
+      assert.equal((await run(next!, open)).code, "STREAM_EXPIRED");
+    }
+  });
+
+  it("checks the file when it opens the database", async () => {
+    const { host, standIn } = await started();
+    await host.advance(1_000);
+    host.host.disk.corrupt({ path: "data/database", offset: 999, mask: 1 });
+    for (const process of standIn.processes) process.kill();
+    await host.advance(1_000);
+    assert.notEqual(host.damage.length, 0);
+  });
+
+  it("accepts a baton (stream token) only once, and only from the client that received it", async () => {
+    const { run } = await started();
+    const open = await run("BEGIN");
+    for (const caller of [{ ...WRITER, name: "other" }, { ...WRITER, may: "read" } as const]) {
+      assert.equal((await run("COMMIT", open, caller)).code, "BATON_INVALID");
+    }
+    assert.equal((await run("INSERT 1", open)).code, undefined);
+    assert.equal((await run("INSERT 1", open)).code, "BATON_INVALID");
+  });
+
+  it("limits open streams and the size of a transaction", async () => {
+    const { host, send, run, list } = await started();
+    await host.run(Promise.all(Array.from({ length: STREAMS_MAX }, () => send("SELECT"))));
+    assert.equal((await run("SELECT")).code, "TOO_MANY_STREAMS");
+    await host.advance(LIMITS.idleTimeoutMs + 1);
+    assert.equal((await run("SELECT")).code, undefined);
+    assert.equal((await run("INSERT 1 21; close")).code, "TRANSACTION_TOO_LARGE");
+    assert.deepEqual(await list(), []);
+  });
+
+  it("keeps the WAL small", async () => {
+    const { host, run, list } = await started();
+    for (let number = 1; number <= 30; number += 1) await run(`INSERT ${number} 9; close`);
+    assert.equal((await list()).length, 30);
+    assert.ok(host.host.disk.content("data/database-wal")!.length < 100 * 4096);
+  });
+
+  it("reports a full log, and continues to serve reads", async () => {
+    const { node, run, list } = await started();
+    node.propose = () => Promise.reject(new RefusedError("Full", [], { lacks: "room" }));
+    assert.equal((await run("INSERT 1; close")).code, "SQLITE_FULL");
+    assert.deepEqual(await list(), []);
+  });
+
+  it("acknowledges a commit that the next leader completes", async () => {
+    const { node, service, run } = await started();
+    const { propose } = node;
+    node.propose = (command) => {
+      void service.close();
+      void propose(command);
+      return Promise.reject(new LeadershipLostError("Lost"));
+    };
+    assert.deepEqual((await run("INSERT 1; close")).results![0]!.list, [1]);
+  });
+
+  it("reports that it cannot open the database, resigns, and recovers", async () => {
+    const { host, standIn, node, service, run, list } = await started();
+    await run("INSERT 1; close");
+    host.host.disk.faults.writeErrorChance = 1;
+    for (const process of standIn.processes) process.kill();
+    await host.advance(5_000);
+    assert.equal((await run("SELECT; close")).code, "UNAVAILABLE");
+    assert.deepEqual([service.notes[0]?.code, node.resignations], ["sql_unavailable", 1]);
+    host.host.disk.faults.writeErrorChance = 0;
+    assert.deepEqual([await list(), service.notes], [[1], []]);
+  });
+
+  it("accepts an import only from an operator, and never overwrites a concurrent write", async () => {
+    const { host, service, run, list } = await started();
+    const upload = async (firstPage: number, may: ServiceCaller["may"] = "operate") => {
+      const pages = firstPage === 1 ? emptyDatabase() : new Uint8Array(4096);
+      const chunk = encodeImport({ importId: 7, firstPage, pageCount: 2, replaces: true, pages });
+      return replyOf(await host.run(service.call(chunk, { name: "", may }))).code;
+    };
+    assert.equal(await upload(1, "write"), "DENIED");
+    await upload(1);
+    await run("INSERT 1; close");
+    assert.deepEqual([await upload(2), await list()], ["STREAM_EXPIRED", [1]]);
+    assert.deepEqual([await upload(1), await upload(2), await list()], [undefined, undefined, []]);
+  });
+});
+
+describe("mayCommit", () => {
+  it("is false only for requests that cannot commit a change", () => {
+    const cases = [
+      ["SELECT 1; close", null, false],
+      ["BEGIN DEFERRED; SELECT 1; COMMIT", null, false],
+      ["BEGIN IMMEDIATE; UPDATE t SET a = 1", null, false],
+      ["UPDATE t SET a = 1", "a.1.t", false],
+      ["UPDATE t SET a = 1", "a.1", true],
+      ["BEGIN nonsense; UPDATE t SET a = 1", null, true],
+      ["INSERT OR ROLLBACK INTO t VALUES (1); DELETE FROM t", "a.1.t", true],
+      ["WITH a AS (SELECT 1) DELETE FROM t", null, true],
+      ["COMMIT", "a.1.t", true],
+      ["RELEASE a", "a.1.t", true],
+    ] as const;
+    for (const [text, baton, expected] of cases) {
+      assert.equal(mayCommit(pipelineOf(text.split("; "), baton)), expected, text);
+    }
+  });
+});

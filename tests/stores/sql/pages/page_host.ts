@@ -1,0 +1,56 @@
+/** Runs a page machine on one simulated host, without a cluster. */
+import { getUint32 } from "../../../../src/base/bytes.ts";
+import type { PageMachine } from "../../../../src/stores/sql/pages/page_machine.ts";
+import {
+  type SimulatedRuntime,
+  SimulatedWorld,
+} from "../../../../src/tools/simulator/world/simulated_runtime.ts";
+import { drain } from "../../../kit/microtask_drain.ts";
+
+export const ENTRY = { index: 1, term: 1, logTimeMs: 0 };
+
+export class PageHost {
+  readonly world;
+  readonly host;
+  readonly damage: Error[] = [];
+  /** The number that the next save stores as its mark. */
+  mark = 0;
+  save = () => Promise.resolve();
+
+  constructor(seed = 1) {
+    this.world = new SimulatedWorld({ seed, drain });
+    this.host = this.world.addMachine("host");
+  }
+
+  get runtime(): SimulatedRuntime {
+    return this.host.runtime ?? this.host.boot();
+  }
+
+  /** Returns the saved mark. */
+  async open(machine: PageMachine): Promise<number | null> {
+    const { files, clock } = this.runtime;
+    let last = Promise.resolve();
+    const saveNow = () => machine.saveState(new Uint8Array(Uint32Array.of(this.mark).buffer));
+    const save = this.save = () => last = last.then(saveNow, saveNow);
+    const reportDamage = (error: Error) => void this.damage.push(error);
+    await this.run(files.makeDirectory("data").then(() => files.syncDirectory(".")));
+    const mark = await this.run(
+      machine.openFiles({ dataPath: "data", files, clock, save, reportDamage }),
+    );
+    return mark === null ? null : getUint32(mark, 0);
+  }
+
+  /** Advances virtual time until the promise has settled. */
+  async run<Result>(promise: Promise<Result>): Promise<Result> {
+    let isSettled = false;
+    void Promise.allSettled([promise]).then(() => isSettled = true);
+    const { scheduler } = this.world;
+    await scheduler.run({ untilMs: scheduler.nowMs + 600_000, until: () => isSettled });
+    if (!isSettled) throw new Error("The promise did not settle");
+    return promise;
+  }
+
+  async advance(durationMs: number): Promise<void> {
+    await this.world.scheduler.run({ untilMs: this.world.scheduler.nowMs + durationMs });
+  }
+}

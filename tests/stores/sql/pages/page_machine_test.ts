@@ -1,0 +1,123 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { joinBytes } from "../../../../src/base/bytes.ts";
+import { crc32 } from "../../../../src/base/runtime/checksum.ts";
+import { PartEncoder, type PartHeader } from "../../../../src/stores/sql/pages/page_change.ts";
+import { PageMachine, wasApplied } from "../../../../src/stores/sql/pages/page_machine.ts";
+import { Prng } from "../../../../src/tools/simulator/prng.ts";
+import { sliceOf } from "../../../kit/slice.ts";
+import { ENTRY, PageHost } from "./page_host.ts";
+
+const encoder = new PartEncoder();
+
+/** Fills the given pages with `byte`. Returns false if the part was void. */
+function write(machine: PageMachine, numbers: number[], byte: number, part: Partial<PartHeader>) {
+  const { files } = machine;
+  for (const number of numbers) {
+    encoder.add(number, files.read(number), new Uint8Array(4096).fill(byte, byte));
+  }
+  const header = { version: files.state.version, changeId: 1, part: 0, pageCount: 0, ...part };
+  return wasApplied(machine.apply(encoder.finish(header), ENTRY));
+}
+
+const rest = (chunks: Iterator<Uint8Array>) => [...{ [Symbol.iterator]: () => chunks }];
+const snapshotOf = (machine: PageMachine) => joinBytes(rest(machine.takeSnapshot()));
+const digestOf = (machine: PageMachine) => [crc32(snapshotOf(machine)), machine.stateHash().value];
+const flush = (machine: PageMachine) => machine.withFiles((files) => files.flush());
+
+async function* stream(bytes: Uint8Array) {
+  for (let at = 0; at < bytes.length; at += 5_000) yield bytes.subarray(at, at + 5_000);
+}
+
+async function opened(seed = 1) {
+  const [host, machine] = [new PageHost(seed), new PageMachine()];
+  await host.open(machine);
+  return { host, machine };
+}
+
+describe("PageMachine", () => {
+  it("ignores a page write with the wrong database version, change id or part number", async () => {
+    const { machine } = await opened();
+    assert.ok(write(machine, [2], 1, {}));
+    const before = digestOf(machine);
+    assert.ok(!write(machine, [3], 2, { version: 1, pageCount: 3 }));
+    assert.ok(!write(machine, [3], 2, { changeId: 2, part: 1, pageCount: 3 }));
+    assert.ok(!write(machine, [3], 2, { part: 2, pageCount: 3 }));
+    assert.deepEqual(digestOf(machine), before);
+  });
+
+  it("completes a multi-part change whose first part was restored from a snapshot", async () => {
+    const [one, other] = [await opened(), await opened()];
+    write(one.machine, [2], 7, {});
+    await other.host.run(other.machine.restoreSnapshot(stream(snapshotOf(one.machine))));
+    assert.equal(other.machine.files.state.pageCount, 1);
+    for (const { machine } of [one, other]) write(machine, [3], 8, { part: 1, pageCount: 3 });
+    assert.equal(other.machine.files.read(2)[100], 7);
+    assert.deepEqual(digestOf(other.machine), digestOf(one.machine));
+  });
+
+  it("keeps a snapshot intact through overwriting, shrinking and a restore", async () => {
+    const { host, machine } = await opened();
+    const empty = snapshotOf(machine);
+    write(machine, [2, 3, 4], 1, { pageCount: 4 });
+    await host.run(flush(machine));
+    const expected = snapshotOf(machine);
+    const chunks = machine.takeSnapshot();
+    const first = chunks.next().value!;
+    write(machine, [2], 2, { pageCount: 3 });
+    await host.run(flush(machine));
+    await host.run(machine.restoreSnapshot(stream(empty)));
+    assert.deepEqual(joinBytes([first, ...rest(chunks)]), expected);
+  });
+
+  it("rejects a snapshot that is truncated, too long or of another kind", async () => {
+    const { host, machine } = await opened();
+    const good = snapshotOf(machine);
+    for (const bad of [good.subarray(0, -1), joinBytes([good, good]), good.subarray(1)]) {
+      await assert.rejects(host.run(machine.restoreSnapshot(stream(bad))), { code: "bad_data" });
+    }
+  });
+
+  it("reports a corrupt page instead of passing it on", async () => {
+    const { host, machine } = await opened();
+    await host.run(flush(machine));
+    host.host.disk.corrupt({ path: "data/database", offset: 999, mask: 1 });
+    assert.throws(() => snapshotOf(machine));
+    assert.throws(() => write(machine, [1], 1, { pageCount: 1 }));
+    await assert.rejects(host.run(machine.verifyFiles()));
+    assert.equal(host.damage.length, 3);
+  });
+
+  it("applies changes while the disk is full, and flushes them later", async () => {
+    const { host, machine } = await opened();
+    host.host.disk.faults.capacityBytes = 0;
+    assert.ok(write(machine, [2], 1, { pageCount: 1_100 }));
+    await host.advance(2_000);
+    host.host.disk.faults.capacityBytes = Infinity;
+    write(machine, [3], 1, { pageCount: 1_100 });
+    await host.advance(5_000);
+    assert.equal(host.host.disk.content("data/database")!.length, 1_100 * 4096);
+  });
+
+  for (const seed of sliceOf([1, 2, 3, 4, 5, 6, 7, 8], { oneIn: 8 })) {
+    it(`opens at exactly the saved state after every crash, with seed ${seed}`, async () => {
+      let { host, machine } = await opened(seed);
+      const prng = new Prng(seed);
+      const digests = [digestOf(machine)];
+      await host.run(host.save());
+      for (let step = 0; step < 300; step += 1) {
+        const part = prng.chance(0.7) ? machine.files.state.stagedParts : 0;
+        const pageCount = prng.chance(0.3) ? 0 : prng.range(5, 12);
+        write(machine, [prng.range(1, 5), prng.range(6, 12)], step % 256, { part, pageCount });
+        digests[++host.mark] = digestOf(machine);
+        if (prng.chance(0.4)) void (prng.chance(0.5) ? flush(machine) : host.save());
+        await host.advance(prng.range(0, 12));
+        if (!prng.chance(0.15)) continue;
+        host.host.crash(prng.pick(["kill", "power_loss"]));
+        host.mark = (await host.open(machine = new PageMachine()))!;
+        assert.deepEqual(digestOf(machine), digests[host.mark]);
+      }
+      assert.ok(host.mark > 50);
+    });
+  }
+});

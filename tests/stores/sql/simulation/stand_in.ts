@@ -1,0 +1,218 @@
+/**
+ * A stand-in for SQLite on the simulated disk. It writes a real WAL, and reads the database file.
+ *
+ * The database is a list of numbers on page 2. All later pages hold one stamp, which shows whether a
+ * large change is atomic. Every statement returns the list without its own transaction's changes:
+ * `SELECT`, `SELECT forever`, `INSERT NUMBER [PAGES]`, `BEGIN`, `BEGIN TRANSACTION READONLY`, `COMMIT`.
+ */
+import { getUint32, putUint32, putUint32BigEndian } from "../../../../src/base/bytes.ts";
+import { sleep } from "../../../../src/base/runtime/next_turn.ts";
+import { type File, FileError, type Runtime } from "../../../../src/base/runtime/runtime.ts";
+import { readPipeline } from "../../../../src/stores/sql/protocol/pipeline.ts";
+import { PAGE_BYTES } from "../../../../src/stores/sql/protocol/sql_limits.ts";
+import type {
+  SqlProcess,
+  SqlReport,
+  SqlTask,
+  StartSqlProcess,
+} from "../../../../src/stores/sql/protocol/sql_process.ts";
+
+export interface Content {
+  readonly list: number[];
+  readonly isTorn: boolean;
+}
+
+interface Stream {
+  state: SqlReport["stream"];
+  statements: string[];
+  closesStream: boolean;
+  results: Content[];
+  inserts: number[][];
+  /** What a read-only transaction sees. */
+  view: Content | null;
+}
+
+/** The state that the processes share, as SQLite's do in the `-shm` file. */
+class Database {
+  position = { commits: 0, frames: 0, salt: 0 };
+  readonly readers = new Set<Stream>();
+  readonly #pages = new Map<number, Uint8Array>();
+
+  constructor(readonly file: File, readonly wal: File, private pageCount: number) {}
+
+  page(number: number): Uint8Array {
+    const bytes = this.#pages.get(number)?.slice() ?? new Uint8Array(PAGE_BYTES);
+    if (!this.#pages.has(number)) this.file.readNow!(bytes, (number - 1) * PAGE_BYTES);
+    return bytes;
+  }
+
+  content(): Content {
+    const [stamp, length, ...numbers] = new Uint32Array(this.page(2).buffer);
+    const isTorn = this.pageCount > 2 &&
+      [3, this.pageCount].some((number) => getUint32(this.page(number), 0) !== stamp);
+    return { list: numbers.slice(0, length), isTorn };
+  }
+
+  commit(inserts: number[][]): void {
+    if (inserts.length === 0) return;
+    const words = new Uint32Array(this.page(2).buffer);
+    const pages = new Map([[2, new Uint8Array(words.buffer)]]);
+    let pageCount = Math.max(2, this.pageCount);
+    for (const [value, extraPages] of inserts) {
+      words[2 + words[1]!++] = value!;
+      if (extraPages === undefined) continue;
+      const stamped = new Uint8Array(PAGE_BYTES);
+      putUint32(stamped, 0, words[0] = value!);
+      pageCount = 2 + extraPages;
+      for (let number = 3; number <= pageCount; number += 1) pages.set(number, stamped);
+    }
+    let { commits, frames, salt } = this.position;
+    if (this.#pages.size === 0) [frames, salt] = [0, salt + 1];
+    const parts = [...pages].flatMap(([number, bytes], at) => {
+      const header = new Uint8Array(24);
+      putUint32BigEndian(header, 0, number);
+      putUint32BigEndian(header, 4, at === pages.size - 1 ? pageCount : 0);
+      putUint32(header, 12, salt);
+      return [header, bytes];
+    });
+    this.wal.write(parts, 32 + frames * (24 + PAGE_BYTES));
+    pages.forEach((bytes, number) => this.#pages.set(number, bytes));
+    this.pageCount = pageCount;
+    this.position = { commits: commits + 1, frames: frames + pages.size, salt };
+  }
+
+  async checkpoint(): Promise<boolean> {
+    for (const [number, bytes] of this.#pages) {
+      if (number <= this.pageCount) this.file.write([bytes], (number - 1) * PAGE_BYTES);
+      if (this.readers.size > 0) return false;
+    }
+    await this.file.truncate(this.pageCount * PAGE_BYTES);
+    this.#pages.clear();
+    return true;
+  }
+}
+
+export class StandIn {
+  readonly processes = new Set<SqlProcess>();
+  #database: Promise<Database> | null = null;
+
+  constructor(readonly runtime: Pick<Runtime, "clock" | "files" | "random">) {}
+
+  readonly start: StartSqlProcess = (path, listener) => {
+    const { clock } = this.runtime;
+    const streams = new Map<number, Stream>();
+    let work: Promise<unknown> = sleep(clock, 5);
+    let reports = Promise.resolve();
+    let isStuck = false;
+    const isAlive = () => this.processes.has(process) && !isStuck;
+    const deliver = (event: () => void) => reports = reports.then(() => this.#delay()).then(event);
+    const perform = async (task: SqlTask) => {
+      if (!isAlive()) return;
+      const database = await (this.#database ??= this.#open(path));
+      const report = await this.#run(task, { database, streams, isAlive });
+      if (report === null) isStuck = true;
+      else if (isAlive()) deliver(() => listener.reported(report));
+    };
+    const process: SqlProcess = {
+      send: (task) => {
+        work = work.then(() => perform(task)).catch((error) => {
+          if (error instanceof FileError) process.kill();
+          else if (error.name !== "SimulatedCrashError") throw error;
+        });
+      },
+      kill: () => {
+        if (!this.processes.delete(process)) return;
+        this.#database?.then(
+          ({ readers }) => streams.forEach((one) => readers.delete(one)),
+          () => {},
+        );
+        if (this.processes.size === 0) this.#database = null;
+        void work.then(() => deliver(() => listener.exited("killed")));
+      },
+    };
+    this.processes.add(process);
+    return process;
+  };
+
+  #delay(): Promise<void> {
+    return sleep(this.runtime.clock, [0, 0, 1, 8][this.runtime.random.uint32() % 4]!);
+  }
+
+  async #open(path: string): Promise<Database> {
+    const { files } = this.runtime;
+    const file = await files.open(path, "write");
+    const wal = await files.open(`${path}-wal`, "create");
+    return new Database(file, wal, await file.size() / PAGE_BYTES);
+  }
+
+  /** Returns null if the task never ends. */
+  async #run(
+    task: SqlTask,
+    { database, streams, isAlive }: {
+      database: Database;
+      streams: Map<number, Stream>;
+      isAlive: () => boolean;
+    },
+  ): Promise<SqlReport | null> {
+    const report = (status: SqlReport["status"], stream?: Stream): SqlReport => ({
+      status,
+      stream: stream?.state ?? "closed",
+      position: database.position,
+      body: new TextEncoder().encode(JSON.stringify(stream?.results ?? [])),
+    });
+    if (task.type === "checkpoint") return report(await database.checkpoint() ? "done" : "blocked");
+    const stream: Stream = streams.get(task.stream) ??
+      { state: "idle", statements: [], closesStream: false, results: [], inserts: [], view: null };
+    streams.set(task.stream, stream);
+    if (task.type === "run") Object.assign(stream, readPipeline(task.body), { results: [] });
+    if (task.type === "drop") Object.assign(stream, { statements: [], closesStream: true });
+    for (; stream.statements.length > 0; stream.statements.shift()) {
+      const sql = stream.statements[0]!;
+      if (!isAlive() || sql === "SELECT forever") return null;
+      const isWrite = sql === "BEGIN" || sql.startsWith("INSERT");
+      if (isWrite && task.type === "run" && task.writes !== "allow") {
+        return report("blocked", stream);
+      }
+      execute(sql, stream, database);
+      await this.#delay();
+    }
+    if (stream.closesStream) {
+      stream.state = "closed";
+      streams.delete(task.stream);
+      database.readers.delete(stream);
+    }
+    return report("done", stream);
+  }
+}
+
+function execute(sql: string, stream: Stream, database: Database): void {
+  if (sql === "BEGIN") stream.state = "writing";
+  else if (sql.endsWith("READONLY")) {
+    Object.assign(stream, { state: "reading", view: database.content() });
+    database.readers.add(stream);
+  } else if (sql.startsWith("INSERT")) stream.inserts.push(sql.split(" ").slice(1).map(Number));
+  else if (sql === "COMMIT") {
+    Object.assign(stream, { state: "idle", view: null });
+    database.readers.delete(stream);
+  }
+  if (stream.state === "idle") database.commit(stream.inserts.splice(0));
+  stream.results.push(stream.view ?? database.content());
+}
+
+export interface Reply {
+  readonly baton?: string | null;
+  readonly results?: Content[];
+  readonly code?: string;
+}
+
+/** The statement `close` becomes a close request. */
+export function pipelineOf(statements: readonly string[], baton: string | null = null): Uint8Array {
+  const requests = statements.map((sql) =>
+    sql === "close" ? { type: "close" } : { type: "execute", stmt: { sql } }
+  );
+  return new TextEncoder().encode(JSON.stringify({ baton, requests }));
+}
+
+export function replyOf(bytes: Uint8Array): Reply {
+  return JSON.parse(new TextDecoder().decode(bytes));
+}

@@ -1,0 +1,101 @@
+/** Runs real SQLite child processes on a temporary database. */
+import assert from "node:assert/strict";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { loadSqlite } from "../../../../src/base/runtime/shared/node_sqlite.ts";
+import type {
+  SqlProcess,
+  SqlReport,
+  SqlTask,
+} from "../../../../src/stores/sql/protocol/sql_process.ts";
+import { startSqliteProcess } from "../../../../src/stores/sql/sqlite/start_process.ts";
+
+// deno-lint-ignore no-explicit-any
+export type Json = any;
+export type Reply = SqlReport & { readonly results: Json[] };
+export interface RunOptions {
+  readonly stream?: number;
+  readonly writes?: "allow" | "ask" | "deny";
+}
+
+export const skip: string | false = loadSqlite() === null && "this runtime has no node:sqlite";
+export const CLOSE = { type: "close" };
+
+export function execute(sql: string, fields: object = {}): object {
+  return { type: "execute", stmt: { sql, ...fields } };
+}
+
+/** The error code, or the rows with commas between values and semicolons between rows. */
+export function summary({ error, response }: Json): string {
+  const rows: Json[][] = response?.result?.rows ?? [];
+  return error?.code ?? rows.map((row) => row.map((cell) => cell.value).join()).join(";");
+}
+
+export class Child {
+  readonly process: SqlProcess;
+  readonly exited: Promise<string>;
+  readonly #waiting: ((report: SqlReport | string) => void)[] = [];
+
+  constructor(path: string) {
+    let resolve: (reason: string) => void;
+    this.exited = new Promise((settle) => resolve = settle);
+    this.process = startSqliteProcess(path, {
+      reported: (report) => this.#waiting.shift()!(report),
+      exited: (reason) => [resolve, ...this.#waiting].forEach((notify) => notify(reason)),
+    });
+  }
+
+  async send(task: SqlTask): Promise<Reply> {
+    this.process.send(task);
+    const report = await new Promise<SqlReport | string>((resolve) => this.#waiting.push(resolve));
+    if (typeof report === "string") throw new Error(report);
+    const text = new TextDecoder().decode(report.body);
+    return { ...report, results: report.status === "done" ? JSON.parse(text) : [] };
+  }
+
+  /** A string stands for an `execute` request. */
+  run(list: readonly unknown[], { stream = 0, writes = "allow" }: RunOptions = {}): Promise<Reply> {
+    const requests = list.map((item) => typeof item === "string" ? execute(item) : item);
+    const body = new TextEncoder().encode(JSON.stringify({ requests }));
+    return this.send({ type: "run", stream, writes, body });
+  }
+
+  /** Runs requests, closes the stream, and compares the summary of each result. Default: no rows. */
+  async expect(
+    cases: readonly (readonly [unknown, string?])[],
+    options?: RunOptions,
+  ): Promise<Reply> {
+    const reply = await this.run([...cases.map(([request]) => request), CLOSE], options);
+    assert.deepEqual([reply.status, reply.stream], ["done", "closed"]);
+    cases.forEach(([request, expected = ""], index) => {
+      const shown = [request, reply.results[index]].map((json) =>
+        JSON.stringify(json).slice(0, 300)
+      );
+      assert.equal(summary(reply.results[index]), expected, shown.join(" returned "));
+    });
+    return reply;
+  }
+}
+
+/** The database has the empty table `t (a UNIQUE)`. `start` starts another process. */
+export function withChild(
+  test: (child: Child, context: { path: string; start(): Child }) => Promise<unknown>,
+): () => Promise<void> {
+  return async () => {
+    const folder = mkdtempSync(join(tmpdir(), "raft-sqlite-"));
+    const path = join(folder, "test.db");
+    const database = new (loadSqlite()!.DatabaseSync)(path, {});
+    database.exec("PRAGMA synchronous = OFF; PRAGMA journal_mode = WAL; CREATE TABLE t (a UNIQUE)");
+    database.close();
+    const children: Child[] = [];
+    const start = (): Child => children[children.push(new Child(path)) - 1]!;
+    try {
+      await test(start(), { path, start });
+    } finally {
+      for (const child of children) child.process.kill();
+      await Promise.all(children.map(({ exited }) => exited));
+      rmSync(folder, { recursive: true });
+    }
+  };
+}
