@@ -28,10 +28,17 @@ export interface ServiceCaller {
   /** The authenticated name, which is the same through every node. Empty without TLS. */
   readonly name: string;
   readonly may: "read" | "write" | "operate";
+  /**
+   * Aborted when the caller has gone. The service must still settle the call with its true outcome.
+   * Several calls can share one signal, so remove a listener when its call has settled.
+   */
+  readonly signal?: AbortSignal | undefined;
 }
 
 export interface LeaderService {
   readonly notes: readonly Note[];
+  /** True while a write transaction is open. A planned leadership transfer waits for its end. */
+  readonly hasOpenTransaction?: boolean;
   /**
    * Rejects with a retryable `RaftError` if the call had no effect and should be sent again,
    * possibly to another leader. Calls are not deduplicated.

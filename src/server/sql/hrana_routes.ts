@@ -18,7 +18,7 @@ import { type CallSender, deliverCall } from "./send_call.ts";
 
 /** @throws {Problem} If there is no such route, or the body is not valid for it. */
 export async function serveHrana(
-  { method, path, body, client }: SqlRequest,
+  { method, path, body, signal }: SqlRequest,
   sender: CallSender,
 ): Promise<SqlResponse> {
   const isCursor = path === "/v3/cursor";
@@ -37,10 +37,10 @@ export async function serveHrana(
   if (call === null || decodeImport(call) !== null) {
     throw invalidRequest("The body is not a JSON object", "send a Hrana request as JSON");
   }
-  const reply = await deliverCall(sender, call);
+  const reply = await deliverCall(sender, call, signal);
   const failure = decodeFailure(reply);
   if (failure !== null) return sqlResponse(FAILURE_STATUS[failure.code] ?? 500, reply);
-  if (client?.isAbandoned) await rollBackAbandonedStream(reply, sender);
+  if (signal?.aborted) await rollBackAbandonedStream(reply, sender);
   if (!isCursor) return sqlResponse(200, reply);
   return { status: 200, contentType: "application/x-ndjson", body: toCursorResponse(reply) };
 }

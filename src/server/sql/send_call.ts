@@ -18,7 +18,7 @@ const NO_LEADER_CODES: readonly string[] = ["no_quorum", "overloaded", "shutdown
 
 /** Waits for a leader that accepts the call, and resolves with its reply. */
 export interface CallSender {
-  call(request: Uint8Array): Promise<Uint8Array>;
+  call(request: Uint8Array, signal?: AbortSignal): Promise<Uint8Array>;
 }
 
 /** `timeoutMs` limits only the wait for a leader. */
@@ -31,7 +31,11 @@ export function createCallSender(target: Raft | RaftClient, options: RequestOpti
  * Resolves with the reply, which may be a `SqlFailure`. Rejects with a `RaftError` if the call is
  * aborted, if the cluster refuses the client's certificate, or if it does not run the SQL store.
  */
-export async function deliverCall(sender: CallSender, call: Uint8Array): Promise<Uint8Array> {
+export async function deliverCall(
+  sender: CallSender,
+  call: Uint8Array,
+  signal?: AbortSignal,
+): Promise<Uint8Array> {
   if (call.length > SQL_REQUEST_BYTES_MAX) {
     const message = `The request has ${call.length} bytes, and the limit is ` +
       `${SQL_REQUEST_BYTES_MAX}: send the statements in several requests within one transaction`;
@@ -39,7 +43,7 @@ export async function deliverCall(sender: CallSender, call: Uint8Array): Promise
   }
   for (let attempt = 1;; attempt += 1) {
     try {
-      return await sender.call(call);
+      return await sender.call(call, signal);
     } catch (error) {
       if (!(error instanceof RaftError) || error instanceof AbortedError) throw error;
       if (error.applied !== "no") {

@@ -85,7 +85,7 @@ export async function handleRequest(
     if (isSql) {
       if (context.sqlRoutes === null) throw errorToProblem(noSqlStoreError()).with({ status: 501 });
       checkBodyIsPlain(exchange);
-      const request = { method, path, body: await exchange.body(), client: exchange };
+      const request = { method, path, body: await exchange.body(), signal: exchange.signal };
       const reply = await context.sqlRoutes(request, cluster);
       return exchange.respond(reply.status, reply.contentType, reply.body);
     }

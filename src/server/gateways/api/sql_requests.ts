@@ -13,7 +13,8 @@ export interface SqlRequest {
   readonly method: string;
   readonly path: string;
   readonly body: Uint8Array;
-  readonly client?: { readonly isAbandoned: boolean };
+  /** Aborted when the client has gone. */
+  readonly signal?: AbortSignal | undefined;
 }
 
 export interface SqlResponse {

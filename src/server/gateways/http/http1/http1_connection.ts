@@ -50,6 +50,7 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
   readonly #stream: ByteStream;
   readonly #options: Http1Options;
   readonly #reader: RequestReader;
+  readonly #clientGone = new AbortController();
   #exchange: Http1Exchange | null = null;
   #isRequestComplete = false;
   #isReading = false;
@@ -73,6 +74,10 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
 
   get isStopping(): boolean {
     return this.#isStopping;
+  }
+
+  get signal(): AbortSignal {
+    return this.#clientGone.signal;
   }
 
   get clock(): Clock {
@@ -215,7 +220,7 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
 
   /** Repeats, because a handler can mark its request as endless at any time. */
   #checkHalfClosed(): void {
-    if (this.#exchange !== null) this.#exchange.isAbandoned = true;
+    this.#clientGone.abort();
     if (this.#exchange?.isLongLived) this.#exchange.halfClosed();
     if (this.#isClosed) return;
     const { clock } = this.#options;
@@ -279,6 +284,7 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
     for (const timer of [this.#drainTimer, this.#halfClosedTimer]) {
       if (timer !== null) this.#options.clock.clearTimer(timer);
     }
+    this.#clientGone.abort();
     this.#exchange?.cancelled("The client disconnected");
     this.#exchange = null;
     this.#options.closed(this.#fault);

@@ -66,6 +66,7 @@ export interface ExchangeOwner {
   readonly canAcceptMore: boolean;
   /** True if the connection closes after the current response. */
   readonly isStopping: boolean;
+  readonly signal: AbortSignal;
   readonly builder: ByteBuilder;
   readonly errorPage: HttpOptions["errorPage"];
   flush(): void;
@@ -83,8 +84,6 @@ export class Http1Exchange implements HttpExchange {
   readonly #builder: ByteBuilder;
   readonly #body = new RequestBody();
   #listener: ExchangeListener = NO_LISTENER;
-  /** True if the client has disconnected or closed its sending side, which look the same. */
-  isAbandoned = false;
   #state: ResponseState = "pending";
   #endsConnection = false;
   #extraHeaders: Readonly<Record<string, string>> = {};
@@ -119,6 +118,11 @@ export class Http1Exchange implements HttpExchange {
 
   get canAcceptMore(): boolean {
     return this.#owner.canAcceptMore;
+  }
+
+  /** Aborted when the client has gone. The requests of a connection share it. */
+  get signal(): AbortSignal {
+    return this.#owner.signal;
   }
 
   header(name: string): string | null {
@@ -235,7 +239,6 @@ export class Http1Exchange implements HttpExchange {
 
   /** Abandons the exchange after a disconnect or an invalid request. Sends nothing. */
   cancelled(reason: string): void {
-    this.isAbandoned = true;
     this.#body.fail(reason);
     if (this.#state === "finished") return;
     this.#state = "finished";
