@@ -1,7 +1,7 @@
 /**
- * Runs after npm has installed the dependencies of a checkout. It bundles the web pages, which the
- * source imports. If npm is installing from a git URL, it also builds the package, just before npm
- * packs the clone.
+ * Runs after npm has installed the dependencies of a checkout. It bundles the web pages and the
+ * SQLite child program, which the source imports. If npm is installing from a git URL, it also
+ * builds the package, just before npm packs the clone.
  *
  * It is not a `prepare` script, because npm would ask every user for permission to run that.
  */
@@ -18,6 +18,6 @@ function run(script) {
 
 // The Containerfile installs the dependencies before it copies the source, and `--omit=dev`
 // installs no tools.
-if (existsSync("src") && existsSync("node_modules/tsx")) run("scripts/bundle_pages.ts");
+if (existsSync("src") && existsSync("node_modules/tsx")) run("scripts/bundle.ts");
 // npm sets this variable for an install in a clone that it will pack.
 if (process.env._PACOTE_NO_PREPARE_ !== undefined) run("scripts/package.ts");

@@ -1,7 +1,8 @@
 /**
  * Installs the pinned dependencies if they are missing or differ from package-lock.json, bundles
- * the web pages, and then runs the given TypeScript script on Bun. An up-to-date install is left
- * alone, because reinstalling would break other processes that run in this folder.
+ * the web pages and the SQLite child program, and then runs the given TypeScript script on Bun. An
+ * up-to-date install is left alone, because reinstalling would break other processes that run in
+ * this folder.
  *
  * Usage: node scripts/bootstrap.mjs SCRIPT [ARGUMENT…]
  *
@@ -62,12 +63,12 @@ function install() {
   }
 }
 
-/** The source imports the bundled pages, which are not committed. */
-function bundlePages() {
+/** The source imports these bundles, which are not committed. */
+function bundle() {
   const options = { cwd: root, stdio: ["ignore", "ignore", 2] };
-  const { status } = spawnSync(bun, ["scripts/bundle_pages.ts"], options);
+  const { status } = spawnSync(bun, ["scripts/bundle.ts"], options);
   if (status !== 0) {
-    console.error("bootstrap: cannot bundle the web pages");
+    console.error("bootstrap: cannot bundle the web pages or the SQLite child program");
     process.exit(status ?? 1);
   }
 }
@@ -100,6 +101,6 @@ if (script === undefined || !existsSync(join(root, script))) {
   process.exitCode = 2;
 } else {
   if (!isInstalled()) install();
-  bundlePages();
+  bundle();
   run(script, scriptArguments);
 }

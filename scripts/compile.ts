@@ -51,12 +51,12 @@ function build(commit: string): boolean {
 
 const values = readOptions(import.meta.url, { force: { type: "boolean", default: false } });
 // Its stdout has only the page sizes, which `npm run pages` reports.
-const bundled = spawnSync("bun", ["scripts/bundle_pages.ts"], {
+const bundled = spawnSync("bun", ["scripts/bundle.ts"], {
   cwd: root,
   stdio: ["ignore", "ignore", 2],
 });
 if (bundled.status !== 0) {
-  console.error("compile: Cannot bundle the pages");
+  console.error("compile: Cannot bundle the web pages or the SQLite child program");
   process.exit(1);
 }
 const commit = currentCommit(root);

@@ -148,13 +148,13 @@ if (existsSync(out) && !existsSync(join(out, SUMS))) {
 process.once("SIGINT", () => process.exit(130));
 // Give generated files the same modes for every user. Copied files would keep the checkout's modes.
 process.umask(0o022);
-// --check runs this script without npm, in a clone that has no bundled pages yet.
-const bundled = spawnSync(process.execPath, ["scripts/bundle_pages.ts"], {
+// --check runs this script without npm, in a clone that has no bundles yet.
+const bundled = spawnSync(process.execPath, ["scripts/bundle.ts"], {
   cwd: root,
   stdio: ["ignore", 2, 2],
 });
 if (bundled.status !== 0) {
-  console.error("release: Cannot bundle the pages");
+  console.error("release: Cannot bundle the web pages or the SQLite child program");
   process.exit(1);
 }
 // --check compares with a clone, so even a draft must not have uncommitted changes.

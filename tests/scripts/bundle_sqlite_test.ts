@@ -1,12 +1,23 @@
-import { execFileSync } from "node:child_process";
+import assert from "node:assert/strict";
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { describe, it } from "node:test";
-import { fileURLToPath } from "node:url";
-import { toolsPath } from "../../scripts/bench/repository.ts";
+import { after, describe, it } from "node:test";
+import { bundleChildProgram, isChildProgramCurrent } from "../../scripts/sqlite/child_program.ts";
 
-describe("scripts/bundle_sqlite.ts", () => {
-  it("finds that the bundled program matches its sources", () => {
-    const script = fileURLToPath(new URL("../../scripts/bundle_sqlite.ts", import.meta.url));
-    execFileSync(join(toolsPath, "bun"), [script, "--check"]);
+describe("the bundled program of the SQLite child processes", () => {
+  const root = mkdtempSync(join(tmpdir(), "raft-bundle-"));
+  after(() => rmSync(root, { recursive: true }));
+
+  it("is outdated if it is missing, and after a change to a file that it imports", async () => {
+    const folder = join(root, "src/stores/sql/sqlite");
+    mkdirSync(folder, { recursive: true });
+    writeFileSync(join(folder, "child_main.ts"), 'import "./part.ts";');
+    for (const version of [1, 2]) {
+      writeFileSync(join(folder, "part.ts"), `console.log(${version});`);
+      assert.equal(isChildProgramCurrent(root), false);
+      await bundleChildProgram(root);
+      assert.equal(isChildProgramCurrent(root), true);
+    }
   });
 });

@@ -22,6 +22,7 @@ import { sqlStore } from "../../../src/server/sql/sql_store.ts";
 import { FakeHost } from "../../tools/cli/fake_host.ts";
 import { runLine } from "../../tools/cli/run_line.ts";
 import { type Answer, parseAnswer, requestBytes } from "../gateways/api/api_messages.ts";
+import "../../kit/current_sqlite.ts";
 import { CLOSE, execute, type Json, skip } from "../../stores/sql/sqlite/child_kit.ts";
 
 const WAIT = { timeoutMs: 60_000 };

@@ -1,8 +1,6 @@
 /**
  * The program of a child process: it reads tasks, runs them and writes a report for each.
  *
- * Run `npm run sqlite` after a change to this file or to a file that it imports.
- *
  * @module
  */
 import {

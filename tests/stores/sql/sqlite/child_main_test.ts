@@ -7,6 +7,7 @@ import process from "node:process";
 import { describe, it } from "node:test";
 import { setTimeout } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
+import "../../../kit/current_sqlite.ts";
 import { skip, summary, withChild } from "./child_kit.ts";
 
 const ENDLESS = "WITH n(a) AS (SELECT 1 UNION ALL SELECT a + 1 FROM n)";

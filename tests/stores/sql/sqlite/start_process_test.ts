@@ -3,6 +3,7 @@ import { readdirSync, readFileSync, statSync } from "node:fs";
 import { dirname } from "node:path";
 import { describe, it } from "node:test";
 import { requireSqlite } from "../../../../src/stores/sql/sqlite/start_process.ts";
+import "../../../kit/current_sqlite.ts";
 import { Child, CLOSE, execute, type Json, skip, summary, withChild } from "./child_kit.ts";
 
 const text = (value: string) => ({ type: "text", value });

@@ -11,6 +11,7 @@ import { SystemUserFiles } from "../../../../../src/base/runtime/shared/system_u
 import { sendCall } from "../../../../../src/client/proposer.ts";
 import { sqlStore } from "../../../../../src/server/sql/mod.ts";
 import { connectCluster } from "../../../../../src/tools/cli/cluster_client.ts";
+import "../../../../kit/current_sqlite.ts";
 import { S3Mock } from "../../../../server/backup/s3_mock.ts";
 import type { FakeCluster } from "../../fake_cluster.ts";
 import { FakeHost } from "../../fake_host.ts";
