@@ -7,7 +7,7 @@ import { fileURLToPath } from "node:url";
 import { Raft, restoreBackup } from "raft";
 import { sqlStore } from "raft/sql";
 import { temporaryFolder } from "../kit/temporary_folder.ts";
-import { skip } from "../server/sql/sqlite/child_kit.ts";
+import { skip } from "../stores/sql/sqlite/child_kit.ts";
 import { dumpKeys, dumpSql, parcelsWith, runSql } from "./stored_state.ts";
 
 const FIXTURES = fileURLToPath(new URL("../testdata/formats/release-0.4.0", import.meta.url));
