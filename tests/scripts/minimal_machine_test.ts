@@ -66,6 +66,6 @@ describe("MinimalStore in a node", () => {
     assert.equal(gate.applyPart(payload, contextAt(1), 0, payload.length)?.type, "applied");
     assert.equal(store.keyCount, 0);
     assert.ok(store.snapshotBytes > 0);
-    assert.ok(gate.appliesInParts);
+    assert.ok(gate.store.slices.appliesInParts);
   });
 });

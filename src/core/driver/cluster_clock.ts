@@ -36,7 +36,7 @@ export class ClusterClock {
 
   /** Starts the periodic exchange if the state machine uses the date. */
   start(): void {
-    if (this.#options.gate.stamping === null) return;
+    if (this.#options.gate.store.stamping === null) return;
     this.#isActive = true;
     this.#exchangeWallClocks();
   }

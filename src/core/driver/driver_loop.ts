@@ -140,7 +140,7 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
     this.witness = isWitness ? new WitnessStore(options, this.logTime) : null;
     const { cache, logTime, proposals, witness } = this;
     const readClock = () => this.clusterClock.read();
-    const stamper = this.#stamper = isWitness || options.gate.stamping === null
+    const stamper = this.#stamper = isWitness || options.gate.store.stamping === null
       ? null
       : new CommandStamper(options, this, { proposals, readClock });
     this.logWriter = new LogWriter(options, this, { cache, logTime, proposals, witness, stamper });

@@ -1,7 +1,6 @@
 /**
- * Optional state machine hooks that `CommandGate` calls. They reduce allocations and latency, and
- * let the state machine follow changes of the cluster format. The key-value store and typed state
- * machines implement them.
+ * The optional hooks that have released names. store_adapter.ts maps them to the parts of a `Store`.
+ * Add no hook here: see `BUILT_IN` in store.ts.
  *
  * @module
  */
@@ -78,7 +77,7 @@ export interface HookedStateMachine extends VersionAwareMachine {
    */
   beginQuery?(query: Uint8Array, context: QueryContext): Uint8Array | LongWork<Uint8Array> | null;
 
-  /** Prefetches the data of the next commands into the CPU cache. Must not change the state. */
+  /** The node does not call this method. */
   prepare?(ahead: CommandsAhead): void;
 
   /**

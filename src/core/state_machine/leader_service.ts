@@ -1,17 +1,24 @@
 /**
- * The hooks of a state machine whose requests run on the leader before they become commands, as in
- * the SQL store. Such a request is a _call_. Only the service proposes commands. They bypass the
+ * The interface between a leader and the service that a store runs on it: the timers and effects of
+ * a typed state machine, or the SQL service. A request that runs in the service before it becomes a
+ * command is a _call_. If a store has calls, only its service proposes commands. They bypass the
  * deduplication cache, so they must be idempotent.
  *
  * @module
  */
 import type { Clock, Random } from "../../base/runtime/runtime.ts";
+import type { LogTimeMs, MachineVersion } from "../../base/types.ts";
 import type { Note } from "../wire/messages/note_codes.ts";
 
 /** The node, for one term in which it is the leader. */
 export interface LeaderHost {
   readonly clock: Clock;
   readonly random: Random;
+  readonly isDrill: boolean;
+  logTimeMs(): LogTimeMs;
+  version(): MachineVersion;
+  /** Like `clock.defer`, but the callback does not inherit the caller's `AsyncLocalStorage`. */
+  deferDetached(callback: () => void): void;
   /**
    * Resolves with the command's result after this node has applied it. Rejects with a `RaftError`.
    * The command is neither retried nor forwarded.
@@ -21,7 +28,7 @@ export interface LeaderHost {
   readBarrier(): Promise<void>;
   /** Transfers leadership if that is possible, because the service cannot run on this node. */
   resign(): void;
-  warn(message: string, event: string): void;
+  warn(message: string, event: string, fields?: Readonly<Record<string, string>>): void;
 }
 
 export interface ServiceCaller {
@@ -36,9 +43,11 @@ export interface LeaderService {
    * Rejects with a retryable `RaftError` if the call had no effect and should be sent again,
    * possibly to another leader. Calls are not deduplicated.
    */
-  call(request: Uint8Array, caller: ServiceCaller): Promise<Uint8Array>;
+  call?(request: Uint8Array, caller: ServiceCaller): Promise<Uint8Array>;
   /** True if the call continues earlier ones. A leadership transfer briefly waits for such calls. */
   continues?(request: Uint8Array): boolean;
+  /** Called after the start, and after entries were applied. */
+  update?(): void;
   /** Ends the service. Resolves after all pending calls have settled. */
   close(): Promise<void>;
 }
@@ -49,8 +58,4 @@ export const START_SERVICE: unique symbol = Symbol.for("raft.startService");
 export interface ServedMachine {
   /** Called after a leader has applied all entries of earlier terms. */
   [START_SERVICE](host: LeaderHost): LeaderService;
-}
-
-export function hasLeaderService(machine: object | undefined): machine is ServedMachine {
-  return machine !== undefined && START_SERVICE in machine;
 }

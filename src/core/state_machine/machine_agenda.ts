@@ -1,13 +1,12 @@
 /**
  * The hooks of a state machine with an _agenda_: the timers and effects that its commands have
  * requested, and that have not finished. The agenda is replicated. Only the leader acts on it, by
- * proposing internal commands (agenda/).
+ * proposing internal commands (stores/typed/leader).
  *
  * @module
  */
 import type { LogTimeMs, MachineVersion } from "../../base/types.ts";
 import type { Note } from "../wire/messages/note_codes.ts";
-import { stampingOf } from "./machine_stamping.ts";
 
 /** The error code of an attempt that has no usable definition. It never ends the retries. */
 export const EFFECT_BLOCKED = "effect_blocked";
@@ -65,9 +64,4 @@ export interface MachineAgenda {
   /** Describes an entry before it is applied. Returns null unless it is an internal command. */
   describe(entry: Uint8Array): string | null;
   hasEffect(name: string, version: MachineVersion): boolean;
-}
-
-export function agendaOf(machine: object): MachineAgenda | null {
-  if (stampingOf(machine) === null) return null;
-  return (machine as { readonly agenda?: MachineAgenda }).agenda ?? null;
 }

@@ -9,9 +9,10 @@
 import { InvalidRequestError } from "../../base/errors.ts";
 import { FIRST_STATE_BYTES_MAX } from "../../base/limits.ts";
 import { FORMAT_MIN } from "../../base/types.ts";
-import type { HookedStateMachine } from "./hooked_state_machine.ts";
 import { beginSnapshot, type VersionArgs } from "./machine_snapshot.ts";
 import { isPersistent } from "./persistent_state_machine.ts";
+import type { StateMachine } from "./state_machine.ts";
+import type { Store } from "./store.ts";
 import { declaredVersions } from "./versioned_state_machine.ts";
 
 interface MachineUsage {
@@ -20,12 +21,12 @@ interface MachineUsage {
   initialState?: readonly Uint8Array[] | null;
 }
 
-const usages = new WeakMap<HookedStateMachine, MachineUsage>();
+const usages = new WeakMap<StateMachine, MachineUsage>();
 
-const initialStates = new WeakMap<HookedStateMachine, Uint8Array[] | null>();
+const initialStates = new WeakMap<StateMachine, Uint8Array[] | null>();
 
 /** The first call takes the snapshot. Returns null if it is too large or has failed. */
-export function initialStateOf(machine: HookedStateMachine): readonly Uint8Array[] | null {
+export function initialStateOf(machine: StateMachine): readonly Uint8Array[] | null {
   // `openFiles` sets the state of a persistent state machine, so it needs no reset.
   if (isPersistent(machine)) return null;
   const known = usages.get(machine)?.initialState;
@@ -41,9 +42,10 @@ export function initialStateOf(machine: HookedStateMachine): readonly Uint8Array
  * @throws {InvalidRequestError} If another node is using the state machine, or the reset fails.
  */
 export async function acquireMachine(
-  machine: HookedStateMachine,
+  store: Store,
   open?: () => Promise<void>,
 ): Promise<() => void> {
+  const { machine } = store;
   const earlier = usages.get(machine);
   if (earlier?.isInUse === true) {
     throw new InvalidRequestError(
@@ -67,7 +69,7 @@ export async function acquireMachine(
   if (initialState === undefined) usage.initialState = initialStateOf(machine);
   if (!initialState) return end;
   try {
-    machine.useFormat?.(FORMAT_MIN);
+    store.formats.useFormat(FORMAT_MIN);
     await machine.restoreSnapshot(streamChunkCopies(initialState), ...oldestVersionArgs(machine));
     return end;
   } catch (cause) {
@@ -85,15 +87,15 @@ export async function acquireMachine(
  * class need this if they keep their state in module variables.
  */
 export function inheritInitialState(
-  machine: HookedStateMachine,
-  previous: HookedStateMachine,
+  machine: StateMachine,
+  previous: StateMachine,
 ): void {
   const initialState = usages.get(previous)?.initialState;
   if (initialState && !usages.has(machine)) usages.set(machine, { isInUse: false, initialState });
 }
 
 /** Returns null if the state is too large to keep a copy. Such a state machine is not reset. */
-function snapshotIfSmall(machine: HookedStateMachine): Uint8Array[] | null {
+function snapshotIfSmall(machine: StateMachine): Uint8Array[] | null {
   const chunks: Uint8Array[] = [];
   let bytes = 0;
   try {
@@ -113,7 +115,7 @@ function snapshotIfSmall(machine: HookedStateMachine): Uint8Array[] | null {
   }
 }
 
-function oldestVersionArgs(machine: HookedStateMachine): VersionArgs {
+function oldestVersionArgs(machine: StateMachine): VersionArgs {
   const versions = declaredVersions(machine);
   return versions === null ? [] : [{ version: versions.oldest }];
 }

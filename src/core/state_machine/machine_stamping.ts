@@ -47,9 +47,3 @@ export interface MachineStamping {
   /** Returns `active`, or a newer version if `active` would lose or reject part of the input. */
   neededVersion(command: Uint8Array, active: MachineVersion): MachineVersion;
 }
-
-export function stampingOf(machine: object): MachineStamping | null {
-  const { stamping } = machine as { readonly stamping?: MachineStamping };
-  // A custom state machine may have an unrelated field of this name.
-  return typeof stamping?.useUpgradeStamp === "function" ? stamping : null;
-}

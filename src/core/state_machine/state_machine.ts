@@ -1,6 +1,6 @@
 /**
  * The state machine interface that applications implement: commands, queries, expiry and snapshots.
- * The additional hooks of the built-in key-value store are in hooked_state_machine.ts.
+ * The engine uses it as part of a `Store` (store.ts).
  *
  * @module
  */
@@ -201,7 +201,7 @@ export interface StateMachine {
    */
   applyAt?(bytes: Uint8Array, start: number, end: number, context: ApplyContext): Uint8Array;
 
-  /** @deprecated A hook of the built-in key-value store. */
+  /** @deprecated A method of the built-in key-value store. The node does not call it. */
   prepare?(ahead: CommandsAhead): void;
 }
 

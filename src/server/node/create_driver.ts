@@ -51,7 +51,7 @@ export function createDriver(deps: Deps): DriverLoop {
     mayHavePromised: startupPromiseMs > 0,
     heartbeatsPerAnswer: heartbeatsPerAckOf(timing),
     ...declarationOf(options),
-    ...(gate.stamping?.needsUpgradeStamp && { versionFormat: TYPED_FORMAT }),
+    ...(gate.store.stamping?.needsUpgradeStamp && { versionFormat: TYPED_FORMAT }),
   };
   const owner = { nodeId, clusterId, instanceId, version, heartbeatMs, electionTimeoutMs };
   const consensus = blackBox?.createCore(coreOptions, owner) ?? new Consensus(coreOptions);

@@ -9,7 +9,7 @@ import type { Dependencies } from "./dependencies.ts";
 import type { DriverLoop } from "../../core/driver/driver_loop.ts";
 import type { Gateway } from "./gateway.ts";
 import type { ClientService } from "./clients/client_service.ts";
-import type { CallService } from "./call_service.ts";
+import type { LeaderRunner } from "./leader_runner.ts";
 import type { AcceptanceWatch } from "./status/acceptance_watch.ts";
 import { TaskScope } from "./task_scope.ts";
 
@@ -17,7 +17,7 @@ interface Deps extends Dependencies<"clock" | "options" | "timing" | "port" | "t
   readonly clients: ClientService;
   readonly gateways: readonly Gateway[];
   readonly acceptance: AcceptanceWatch;
-  readonly calls: CallService | null;
+  readonly calls: LeaderRunner | null;
   /** Null if the application has not used the node's embedded client. */
   readonly client: RaftClient | null;
 }

@@ -50,8 +50,6 @@ import {
   makeRequestId,
   REQUEST_ID_RANDOM_BYTES,
 } from "../../core/state_machine/exactly_once/command_id.ts";
-import { hasLeaderService } from "../../core/state_machine/leader_service.ts";
-import { agendaOf } from "../../core/state_machine/machine_agenda.ts";
 import { noSqlStoreError, onlySqlError } from "../../core/state_machine/state_machine_advice.ts";
 import type {
   SnapshotReader,
@@ -67,10 +65,8 @@ import type {
 } from "../../core/wire/messages/client_messages.ts";
 import type { Caller, Hello, HelloReply } from "../../core/wire/messages/hello.ts";
 import type { NodeActivity, NodeUsage } from "../../core/wire/messages/node_activity.ts";
-import { AgendaService } from "./agenda_service.ts";
 import { awaitQuery } from "./awaited_requests.ts";
 import { BackupService } from "./backup_service.ts";
-import { CallService } from "./call_service.ts";
 import { AccessControl } from "./clients/access_control.ts";
 import type { AuditedClient, AuditLog } from "./clients/audit_log.ts";
 import { ClientService, type ServedNode } from "./clients/client_service.ts";
@@ -99,6 +95,7 @@ import { createDriver } from "./create_driver.ts";
 import type { Dependencies } from "./dependencies.ts";
 import type { Gateway, GatewayOpeners, ServingNode } from "./gateway.ts";
 import { handOverAndDrain } from "./hand_over.ts";
+import { LeaderRunner } from "./leader_runner.ts";
 import { checkNodeOptions } from "./options/check_options.ts";
 import { timingOf } from "./options/derived_options.ts";
 import type { NodeOptions } from "./options/node_options.ts";
@@ -204,10 +201,10 @@ export class RaftNode implements ServedNode {
   readonly #witnessWatch: WitnessWatch;
   readonly #history: RecoveryHistory;
   readonly #configuredPeers: ConfiguredPeers;
-  /** Null unless the state machine has a service on the leader. */
-  readonly #callService: CallService | null;
-  /** These run the state machine's timers, effects and calls while this node is the leader. */
-  readonly #leaderServices: readonly (AgendaService | CallService)[];
+  /** Null unless the store has a service on the leader. */
+  readonly #leaderRunner: LeaderRunner | null;
+  /** The same runner if the service accepts calls, otherwise null. */
+  readonly #calls: LeaderRunner | null;
   /** Null until the node has bootstrapped, joined or resumed a cluster. */
   #driver: DriverLoop | null = null;
   /** The registered address, if it differs from the configured one and still reaches this node. */
@@ -250,7 +247,7 @@ export class RaftNode implements ServedNode {
     this.apiAddress = api?.address ?? null;
 
     // The state machine.
-    const { stateMachine, store, gate } = this.#machine = new NodeMachine(basics);
+    const { store, gate } = this.#machine = new NodeMachine(basics);
     const versioned = { gate, limiter: this.limiter, clock, driver };
     this.versioned = gate.activeVersion.isVersioned ? () => versioned : undefined;
 
@@ -322,11 +319,14 @@ export class RaftNode implements ServedNode {
     this.#backups = new BackupService({ ...basics, signal, requests: this, forks, history });
 
     // Client connections.
-    const rules = this.#accessRules = new ActiveRules({ ...cluster, identityWriter }, gate.access);
+    const rules = this.#accessRules = new ActiveRules(
+      { ...cluster, identityWriter },
+      gate.store.access,
+    );
     const access = this.#access = new AccessControl({
       clock,
       logger,
-      machine: gate.access,
+      machine: gate.store.access,
       rules,
       members: () => members.all,
       hasTls: port.certificate !== null,
@@ -367,12 +367,8 @@ export class RaftNode implements ServedNode {
     port.addService(peers);
 
     // The work that a state machine does on the leader.
-    const agenda = agendaOf(stateMachine);
-    const agendaService = agenda && new AgendaService({ ...basics, driver }, agenda);
-    this.#callService = hasLeaderService(stateMachine)
-      ? new CallService({ ...basics, driver, fail }, stateMachine)
-      : null;
-    this.#leaderServices = [agendaService, this.#callService].filter((service) => service !== null);
+    this.#leaderRunner = LeaderRunner.create({ ...basics, driver, fail }, gate.store);
+    this.#calls = gate.store.calls && this.#leaderRunner;
 
     // The status.
     this.#readyWaiters = new ReadinessWaiters((readiness) => {
@@ -397,7 +393,7 @@ export class RaftNode implements ServedNode {
       this.#acceptanceWatch,
       peers,
       this.#backups,
-      ...this.#leaderServices,
+      this.#leaderRunner ?? {},
     ];
   }
 
@@ -507,7 +503,7 @@ export class RaftNode implements ServedNode {
       callbacks: {
         roleChanged: () => {
           this.#accessRules.roleChanged();
-          for (const service of this.#leaderServices) service.update();
+          this.#leaderRunner?.update();
           this.#addressUpdater.updateNext();
           this.#notifyApplication("leader");
         },
@@ -524,7 +520,7 @@ export class RaftNode implements ServedNode {
         truncated: (lastIndexKept) => this.#accessRules.truncated(lastIndexKept),
         applied: () => {
           this.#accessRules.applied();
-          for (const service of this.#leaderServices) service.update();
+          this.#leaderRunner?.update();
           for (const listener of this.#applyListeners) listener();
           membershipEvents.logIfCommitted();
         },
@@ -541,7 +537,7 @@ export class RaftNode implements ServedNode {
             this.#machine.persistent?.requireRebuild();
           }
           // A node that has diverged starts to refuse requests only after this callback.
-          for (const service of this.#leaderServices) clock.defer(() => service.update());
+          if (this.#leaderRunner !== null) clock.defer(() => this.#leaderRunner!.update());
           this.emitter?.scheduleCheck("alarm");
         },
         failed: (error) => void this.#tearDownOnce(error),
@@ -643,7 +639,7 @@ export class RaftNode implements ServedNode {
     correlationId: number,
   ): void {
     if (this.#driver === null) sink.proposalFailed(correlationId, this.#init.notFormedError());
-    else if (this.#callService !== null) sink.proposalFailed(correlationId, onlySqlError());
+    else if (this.#calls !== null) sink.proposalFailed(correlationId, onlySqlError());
     else this.#driver.propose({ commandId, command, sink, correlationId });
   }
 
@@ -654,7 +650,7 @@ export class RaftNode implements ServedNode {
     correlationId: number,
   ): void {
     if (this.#driver === null) return sink.queryFailed(correlationId, this.#init.notFormedError());
-    if (this.#callService !== null && query !== READ_POINT) {
+    if (this.#calls !== null && query !== READ_POINT) {
       return sink.queryFailed(correlationId, onlySqlError());
     }
     const arrivedAtMs = this.#deps.clock.nowMs();
@@ -668,14 +664,14 @@ export class RaftNode implements ServedNode {
     correlationId: number,
   ): void {
     if (this.#driver === null) sink.watchFailed(correlationId, this.#init.notFormedError());
-    else if (this.#callService !== null) sink.watchFailed(correlationId, onlySqlError());
+    else if (this.#calls !== null) sink.watchFailed(correlationId, onlySqlError());
     else this.#driver.watch(watch, freshness, sink, correlationId);
   }
 
   call(request: Uint8Array, caller: Caller | null): Promise<Uint8Array> {
     if (this.#driver === null) return Promise.reject(this.#init.notFormedError());
     const { consensus, leaderContact } = this.#driver;
-    return this.#callService?.call(request, caller) ??
+    return this.#calls?.call(request, caller) ??
       Promise.reject(consensus.isWitness ? leaderContact.notLeader() : noSqlStoreError());
   }
 
@@ -784,7 +780,7 @@ export class RaftNode implements ServedNode {
       deniedRequests: this.#access.deniedCount,
       keys: store && store.keyCount,
       leases: store && store.leaseCount,
-      watches: gate.watches,
+      watches: gate.store.watches,
       peers: this.#peers.readings,
       etcdCalls: this.#etcd?.calls ?? [],
       certificate: this.#port.certificate?.readings ?? null,
@@ -817,7 +813,7 @@ export class RaftNode implements ServedNode {
     const driver = this.#requireDriver();
     const chosen = this.#acceptanceWatch.transferTarget(driver, target);
     const transfer = () => driver.transferLeadership(chosen);
-    return await (this.#callService?.whilePaused(transfer) ?? transfer());
+    return await (this.#calls?.whilePaused(transfer) ?? transfer());
   }
 
   get holdsUpgrade(): boolean {
@@ -851,7 +847,7 @@ export class RaftNode implements ServedNode {
       clients: this.#clientService,
       gateways: this.#gateways,
       acceptance: this.#acceptanceWatch,
-      calls: this.#callService,
+      calls: this.#calls,
       client: this.outerClient() ?? this.#client,
     }, this.#driver);
     await Promise.race([this.#gracefulStop, expired, this.stopped]);
@@ -884,7 +880,7 @@ export class RaftNode implements ServedNode {
       });
     }
     this.#tasks.close();
-    for (const service of this.#leaderServices) void service.close();
+    void this.#leaderRunner?.close();
     this.#driver?.stop(error);
     this.emitter?.scheduleCheck("leader");
     const { options, storage } = this.#deps;
@@ -900,7 +896,7 @@ export class RaftNode implements ServedNode {
     this.#transport.close();
     if (this.#driver === null) await this.#init.awaitWrites();
     if (this.#blackBox !== null) await this.#blackBox.close(error);
-    if (this.#callService !== null) await this.#callService.close();
+    if (this.#calls !== null) await this.#calls.close();
     const machineFailure = await this.#machine.close();
     const failure = await closeStorage(storage, this.#port) ?? machineFailure;
     this.#machine.release();

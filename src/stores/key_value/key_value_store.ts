@@ -79,6 +79,7 @@ import { KeyValueTable, NO_ENTRY } from "./key_value_table.ts";
 import { KeyValueWatches } from "./key_value_watches.ts";
 import { transactionFault } from "./transaction_fault.ts";
 import { isRestoreGap } from "./undone_revisions.ts";
+import { BUILT_IN, type BuiltInParts } from "../../core/state_machine/store.ts";
 
 // Results are replicated state, so the message omits details that could differ between builds.
 const UNKNOWN_COMMAND: KvResult = invalidResult("The command cannot be decoded");
@@ -117,6 +118,17 @@ const AT_LAST_ENTRY: QueryContext = { logTimeMs: 0 };
  * ```
  */
 export class KeyValueStore implements HookedStateMachine {
+  static {
+    // Defined outside the published type. A subclass may use the name `prepare` for its own purpose.
+    Object.defineProperty(this.prototype, BUILT_IN, {
+      get(): BuiltInParts {
+        const { prepare } = KeyValueStore.prototype;
+        // A proxy of the store has no private fields.
+        return { kind: "keyValue", prefetch: #data in this ? prepare.bind(this) : null };
+      },
+    });
+  }
+
   /**
    * The watches on this node.
    *

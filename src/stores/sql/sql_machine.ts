@@ -5,7 +5,6 @@
  */
 import {
   type LeaderHost,
-  type LeaderService,
   type ServedMachine,
   START_SERVICE,
 } from "../../core/state_machine/leader_service.ts";
@@ -24,7 +23,7 @@ export class SqlMachine extends PageMachine implements ServedMachine {
     this.limits = limits;
   }
 
-  [START_SERVICE](host: LeaderHost): LeaderService {
+  [START_SERVICE](host: LeaderHost): SqlService {
     const startProcess = this.#startProcess;
     return new SqlService({ host, machine: this, startProcess, limits: this.limits });
   }

@@ -52,6 +52,7 @@ import { decodeState, encodeState, encodeStateInChunks } from "./state/state_sna
 import { StateStore } from "./state/state_store.ts";
 import { ValueHasher } from "./state/value_hash.ts";
 import { copyContainers } from "./state/values.ts";
+import { BUILT_IN, type BuiltInParts } from "../../core/state_machine/store.ts";
 
 export interface MachineParts {
   /** The initial state as a snapshot, so that every instance gets its own copy. */
@@ -126,6 +127,7 @@ function contextMachineVersion(context: object | undefined): MachineVersion {
 }
 
 export class TypedMachine implements HookedStateMachine {
+  readonly [BUILT_IN]: BuiltInParts = { kind: "typed" };
   readonly machineVersions: MachineVersions | undefined;
   readonly stamping: CommandStamps;
   readonly agenda: AgendaCommands;

@@ -73,7 +73,7 @@ export class MachineCode {
     this.#factory = factory;
     this.#currentReplica = first;
     this.versions = first.gate.activeVersion.versions;
-    this.isTyped = first.gate.stamping !== null;
+    this.isTyped = first.gate.store.stamping !== null;
   }
 
   /**

@@ -12,7 +12,6 @@ import { nextTurn } from "../../base/runtime/next_turn.ts";
 import type { Clock } from "../../base/runtime/runtime.ts";
 import { digestOfBytes } from "../../core/state_machine/command_digest.ts";
 import { COMMAND_ID_BYTES } from "../../core/state_machine/exactly_once/command_gate.ts";
-import { agendaOf } from "../../core/state_machine/machine_agenda.ts";
 import type { StateHash } from "../../core/state_machine/state_machine.ts";
 import type { Configuration, LogTimeMs, MachineVersion } from "../../base/types.ts";
 import { BytePages } from "./byte_pages.ts";
@@ -22,6 +21,7 @@ import type { CommandStep, RecordedSnapshot, RecordedStep } from "./recording.ts
 import { type ClockMode, FakeGlobals } from "./fake_globals.ts";
 import { chunksOf, type Spool, type SpooledBytes } from "./spool.ts";
 import { loggedStampOf, restampCommand } from "./upgraded_steps.ts";
+import { agendaOf } from "../../core/state_machine/store_adapter.ts";
 
 /** The inputs and services shared by all runs of a rehearsal. */
 export interface RunContext {
@@ -251,8 +251,9 @@ export class MachineRun {
     const needed = gate.requiredVersion(id, command);
     const reason = needed > gate.activeVersion.version
       ? `versionOf reports that it needs version ${needed}`
-      : gate.stamping !== null && loggedStampOf(step) !== null
-      ? restampCommand(step, gate.stamping, { version: gate.activeVersion.version }).refusal ?? null
+      : gate.store.stamping !== null && loggedStampOf(step) !== null
+      ? restampCommand(step, gate.store.stamping, { version: gate.activeVersion.version })
+        .refusal ?? null
       : gate.refusalReason(id, command);
     if (reason !== null) this.firstRejection = { position: this.position, reason };
   }
@@ -273,7 +274,7 @@ export class MachineRun {
       const { payload } = step;
       // After a simulated upgrade, skip the commands that the new version rejects. In a real
       // cluster they would never reach `apply`.
-      const refusal = this.#upgradedVersion === 0 || gate.stamping !== null
+      const refusal = this.#upgradedVersion === 0 || gate.store.stamping !== null
         ? step.refusal ?? null
         : gate.refusalReason(
           payload.subarray(0, COMMAND_ID_BYTES),
@@ -288,7 +289,7 @@ export class MachineRun {
       if (step.type === "raise") this.#upgradedVersion = step.version;
       // A simulated upgrade may have activated a newer format than the recorded one.
       gate.useFormat(Math.max(step.format ?? 0, this.#upgradedVersion === 0 ? 0 : gate.format));
-      gate.stamping?.useUpgradeStamp(step.stamp ?? null);
+      gate.store.stamping?.useUpgradeStamp(step.stamp ?? null);
       gate.activeVersion.upgradeTo(Math.max(step.version, this.#upgradedVersion), context);
     }
     return "";
@@ -333,7 +334,7 @@ export class MachineRun {
     const ask = (query: Uint8Array): StepResult => {
       try {
         const run = () => gate.query(query.slice(), { logTimeMs }).slice();
-        return gate.stamping?.lastTimeMs ? gate.stamping.repeatably(run) : run();
+        return gate.store.stamping?.lastTimeMs ? gate.store.stamping.repeatably(run) : run();
       } catch (error) {
         return (error as Error).message;
       }

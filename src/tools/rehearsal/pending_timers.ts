@@ -5,7 +5,6 @@
  * @module
  */
 import { REHEARSAL_TIMERS_MAX } from "../../base/limits.ts";
-import { agendaOf } from "../../core/state_machine/machine_agenda.ts";
 import type { ApplyContext } from "../../core/state_machine/state_machine.ts";
 import type { Replica } from "./machine_code.ts";
 
@@ -17,8 +16,7 @@ export function firePendingTimers(
   last: ApplyContext,
   { errorsMax }: { readonly errorsMax: number },
 ): string[] {
-  const { stamping, activeVersion: { version } } = gate;
-  const agenda = agendaOf(machine);
+  const { store: { agenda, stamping }, activeVersion: { version } } = gate;
   if (agenda === null || stamping === null) return [];
   const errors: string[] = [];
   const { lastTimeMs } = stamping;

@@ -89,7 +89,7 @@ export async function stepsWithUpgrade(
     const stamp = stampAt(step);
     if (step.type === "raise") steps[at] = { ...step, format: TYPED_FORMAT, stamp };
     if (step.type === "command") {
-      steps[at] = restampCommand(step, gate.stamping!, { version, fallback: stamp });
+      steps[at] = restampCommand(step, gate.store.stamping!, { version, fallback: stamp });
     }
     if (at % SLICE_STEPS !== 0) continue;
     await nextTurn(runtimeClock);

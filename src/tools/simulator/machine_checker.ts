@@ -13,9 +13,7 @@ import { isSameBytes } from "../../base/bytes.ts";
 import { crc32 } from "../../base/runtime/checksum.ts";
 import type { TemporaryFiles } from "../../base/runtime/temporary_files.ts";
 import type { HookedStateMachine } from "../../core/state_machine/hooked_state_machine.ts";
-import { agendaOf } from "../../core/state_machine/machine_agenda.ts";
 import { beginSnapshot } from "../../core/state_machine/machine_snapshot.ts";
-import { stampingOf } from "../../core/state_machine/machine_stamping.ts";
 import {
   isPersistent,
   type PersistentStateMachine,
@@ -44,6 +42,8 @@ import { resultBytes } from "./machine_checks.ts";
 import { NodeMachines } from "./node_machines.ts";
 import type { Release } from "./releases.ts";
 import { isDiskFault } from "./world/simulated_disk.ts";
+import { agendaOf, builtInParts, stampingOf } from "../../core/state_machine/store_adapter.ts";
+import { BUILT_IN } from "../../core/state_machine/store.ts";
 
 export interface CheckerOptions {
   /** Oldest first. The last release is the one under test. */
@@ -527,6 +527,7 @@ function forwardTypedHooks(instance: NodeMachineInstance, watched: HookedStateMa
   watched.useFormat = (format) => machine.useFormat!(instance.format = format);
   watched.digestOf = machine.digestOf!.bind(machine);
   Object.defineProperties(watched, {
+    [BUILT_IN]: { value: builtInParts(machine) },
     stamping: { value: stamping },
     agenda: { value: agendaOf(machine) },
     watches: { get: () => machine.watches },

@@ -6,7 +6,7 @@ import { checkBytes } from "../../base/checks.ts";
 import { StateMachineError } from "../../base/errors.ts";
 import { sleep } from "../../base/runtime/next_turn.ts";
 import { MACHINE_VERSION_MIN, machineVersionOf } from "../../base/types.ts";
-import { agendaOf, type EffectFunctions } from "../../core/state_machine/machine_agenda.ts";
+import type { EffectFunctions } from "../../core/state_machine/machine_agenda.ts";
 import {
   pauseRandomly,
   proposeUntilKnown,
@@ -22,6 +22,7 @@ import type { SimulatedNode } from "./cluster/simulated_cluster.ts";
 import { isExpectedError } from "./expected_error.ts";
 import { type CheckerOptions, MachineChecker } from "./machine_checker.ts";
 import type { Prng } from "./prng.ts";
+import { agendaOf } from "../../core/state_machine/store_adapter.ts";
 
 /** Number of recently applied entries that a failure report shows. */
 export const LINES_SHOWN = 20;

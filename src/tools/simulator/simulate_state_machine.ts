@@ -9,7 +9,7 @@ import {
   detectRuntime,
   detectTemporaryFiles,
 } from "../../base/runtime/detect.ts";
-import { agendaOf, type EffectFunctions } from "../../core/state_machine/machine_agenda.ts";
+import type { EffectFunctions } from "../../core/state_machine/machine_agenda.ts";
 import { isPersistent } from "../../core/state_machine/persistent_state_machine.ts";
 import type { StateMachine } from "../../core/state_machine/state_machine.ts";
 import { TemporaryMachines } from "../../core/state_machine/temporary_machines.ts";
@@ -21,6 +21,7 @@ import type { Prng } from "./prng.ts";
 import { type Release, releasesOf } from "./releases.ts";
 import type { SimulationFailure, SimulationOptions } from "./simulation_report.ts";
 import { runSeed, type SeedResult, summarize } from "./simulation_series.ts";
+import { agendaOf } from "../../core/state_machine/store_adapter.ts";
 
 const SEEDS_DEFAULT = 10;
 const DURATION_MS_DEFAULT = 10_000;

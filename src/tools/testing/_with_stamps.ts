@@ -4,11 +4,11 @@
  */
 import { FORMAT_MAX, MACHINE_VERSION_MIN, type Stamp } from "../../base/types.ts";
 import type { HookedStateMachine } from "../../core/state_machine/hooked_state_machine.ts";
-import { agendaOf, type MachineAgenda } from "../../core/state_machine/machine_agenda.ts";
-import { stampingOf } from "../../core/state_machine/machine_stamping.ts";
+import type { MachineAgenda } from "../../core/state_machine/machine_agenda.ts";
 import type { ApplyContext, VersionContext } from "../../core/state_machine/state_machine.ts";
 import type { VersionedStateMachine } from "../../core/state_machine/versioned_state_machine.ts";
 import { WALL_START_MS } from "../simulator/world/simulated_clock.ts";
+import { agendaOf, stampingOf } from "../../core/state_machine/store_adapter.ts";
 
 type Machine = HookedStateMachine & Partial<VersionedStateMachine>;
 

@@ -30,6 +30,7 @@ import type { MachineVersion } from "../../base/types.ts";
 import { asVersion, type MachineAsVersion } from "./_as_version.ts";
 import { checkFaults, checkReopening, type PersistentTest } from "./_persistent_checks.ts";
 import { type StampedLog, withStamps } from "./_with_stamps.ts";
+import { builtInParts } from "../../core/state_machine/store_adapter.ts";
 
 export type { Prng };
 
@@ -470,13 +471,14 @@ const checks: readonly ContractCheck[] = [
     async (world) => {
       const wanted = await world.createReplica();
       const replica = await world.createReplica();
+      const prefetch = builtInParts(replica.machine)?.prefetch;
       // Only a state machine with these hooks receives commands in a shared buffer.
-      if (replica.machine.applyAt === undefined && replica.machine.prepare === undefined) return;
+      if (replica.machine.applyAt === undefined && !prefetch) return;
       const commands = [...world.drawCommands("together"), ...malformedInputs(world)];
       for (let at = 0; at < commands.length; at += COMMANDS_AHEAD_MAX) {
         const together = commands.slice(at, at + COMMANDS_AHEAD_MAX);
         const ahead = packCommands(together);
-        replica.machine.prepare?.(ahead);
+        prefetch?.(ahead);
         together.forEach((command, pos) => {
           const found = world.applyAt(replica, ahead, pos);
           assertSameBytes(
@@ -486,7 +488,7 @@ const checks: readonly ContractCheck[] = [
           );
         });
       }
-      world.compare(replica, wanted, "applyAt and prepare produced a different state than apply");
+      world.compare(replica, wanted, "applyAt produced a different state than apply");
     },
   ],
   ["restores a snapshot that is cut at any place", async (world) => {

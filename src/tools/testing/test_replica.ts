@@ -75,7 +75,7 @@ export class TestReplica implements Proposer {
     const { gate, logTimeMs } = this;
     const commandId = explicitCommandId(options) ?? this.#requestIds.next(logTimeMs);
     const { version } = gate.activeVersion;
-    let entry = gate.stamping!.stamp(command, { ...this.#createStamp(), logTimeMs, version });
+    let entry = gate.store.stamping!.stamp(command, { ...this.#createStamp(), logTimeMs, version });
     if ("reason" in entry) {
       if (!entry.retryEntry || !gate.hasResult(commandId)) {
         throw new InvalidRequestError(entry.reason);
@@ -106,8 +106,8 @@ export class TestReplica implements Proposer {
 
   #activateNewestVersion(gate: CommandGate): CommandGate {
     gate.useFormat(FORMAT_MAX);
-    gate.stamping!.attach(() => ({ wallMs: this.dateMs, isAgreed: true }));
-    gate.stamping!.useUpgradeStamp(this.#createStamp());
+    gate.store.stamping!.attach(() => ({ wallMs: this.dateMs, isAgreed: true }));
+    gate.store.stamping!.useUpgradeStamp(this.#createStamp());
     gate.activeVersion.upgradeTo(gate.activeVersion.versions.newest, this.#nextApplyContext());
     this.#subscriptions.attach(gate, this);
     return gate;

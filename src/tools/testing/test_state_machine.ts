@@ -12,7 +12,6 @@ import type { AgendaHost } from "../../stores/typed/leader/agenda_host.ts";
 import { EffectRunner } from "../../stores/typed/leader/effect_runner.ts";
 import { TimerRunner } from "../../stores/typed/leader/timer_runner.ts";
 import {
-  agendaOf,
   EFFECT_BLOCKED,
   type EffectContext,
   type EffectFunctions,
@@ -21,6 +20,7 @@ import type { StateMachine } from "../../core/state_machine/state_machine.ts";
 import { Prng } from "../simulator/prng.ts";
 import { WALL_START_MS } from "../simulator/world/simulated_clock.ts";
 import { TestReplica } from "./test_replica.ts";
+import { agendaOf } from "../../core/state_machine/store_adapter.ts";
 
 /** The real time after which an effect counts as hanging, and virtual time continues. */
 const EFFECT_WAIT_MS = 1_000;

@@ -26,7 +26,7 @@ export class TestSubscriptions {
 
   /** Moves all subscriptions to the state machine of `gate`. */
   attach(gate: CommandGate, replica: Replica): void {
-    this.#watches = gate.watches!;
+    this.#watches = gate.store.watches!;
     this.#watches.serveQueries!({
       clock: replica.clock,
       appliedIndex: () => replica.index,

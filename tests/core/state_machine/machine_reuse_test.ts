@@ -7,6 +7,7 @@ import { it } from "node:test";
 import { FIRST_STATE_BYTES_MAX } from "../../../src/base/limits.ts";
 import { acquireMachine } from "../../../src/core/state_machine/machine_reuse.ts";
 import { CounterMachine, decodeSum } from "./counter_machine.ts";
+import { toStore } from "../../../src/core/state_machine/store_adapter.ts";
 
 const CONTEXT = { index: 1, term: 1, logTimeMs: 1 };
 
@@ -15,9 +16,12 @@ it("rejects every attempt to reuse a state machine instance that cannot be reset
     override takeSnapshot = () => [].values() as Iterator<Uint8Array, void>;
   }
   const machine = new Forgetful();
-  (await acquireMachine(machine))();
-  await assert.rejects(acquireMachine(machine), /failed to restore .*: The sum has 0 bytes/);
-  await assert.rejects(acquireMachine(machine), /failed to restore/);
+  (await acquireMachine(toStore(machine)))();
+  await assert.rejects(
+    acquireMachine(toStore(machine)),
+    /failed to restore .*: The sum has 0 bytes/,
+  );
+  await assert.rejects(acquireMachine(toStore(machine)), /failed to restore/);
 });
 
 it("does not reset a reused state machine instance if its initial state was too large to save", async () => {
@@ -28,9 +32,9 @@ it("does not reset a reused state machine instance if its initial state was too 
     }
   }
   const machine = new Large();
-  (await acquireMachine(machine))();
+  (await acquireMachine(toStore(machine)))();
   assert.ok(drawn < 10, `${drawn} chunks were read`);
   machine.apply(Uint8Array.of(7), CONTEXT);
-  await acquireMachine(machine);
+  await acquireMachine(toStore(machine));
   assert.equal(decodeSum(machine.query(new Uint8Array(0))), 7);
 });

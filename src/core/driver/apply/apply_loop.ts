@@ -159,7 +159,7 @@ export class ApplyLoop {
     this.#lookahead = new Prefetcher(options.gate);
     this.#appliedBytes = options.appliedPosition.appliedBytes;
     this.#applyMs = options.appliedPosition.applyMs;
-    this.#clockCheckMask = options.gate.appliesInParts ? CLOCK_STRIDE_ENTRIES - 1 : 0;
+    this.#clockCheckMask = options.gate.store.slices.appliesInParts ? CLOCK_STRIDE_ENTRIES - 1 : 0;
     this.#replayedIndex = options.log.lastIndex;
     this.#setPosition(options.appliedPosition);
     this.#appliableIndex = this.#appliedIndex;
@@ -417,7 +417,7 @@ export class ApplyLoop {
       const configuration = decodeConfiguration(payload);
       this.#configuration = { index: header.index, configuration };
       this.#options.gate.useFormat(configuration.format);
-      this.#options.gate.stamping?.useUpgradeStamp(decodeUpgradeStamp(payload));
+      this.#options.gate.store.stamping?.useUpgradeStamp(decodeUpgradeStamp(payload));
       this.#options.gate.activeVersion.applyConfiguration(configuration, context);
     } else if (header.kind === EntryKind.command || header.kind === EntryKind.tick) {
       this.hasAppliedToMachine = true;
@@ -554,7 +554,7 @@ const PREFETCH_MIN = 4;
 
 /**
  * Passes upcoming commands to the state machine in small groups, so that it can prefetch their data
- * into the CPU cache. See {@linkcode HookedStateMachine.prepare}.
+ * into the CPU cache.
  */
 export class Prefetcher {
   readonly #gate: CommandGate;

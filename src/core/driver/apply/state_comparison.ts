@@ -64,7 +64,7 @@ type StateComparisonOptions =
   & {
     readonly transport: Pick<Transport, "send" | "peerReply" | "isConnected" | "flush">;
     readonly consensus: Pick<Consensus, "nodeId" | "configuration">;
-    readonly gate: Pick<CommandGate, "stateHash" | "writeHistory">;
+    readonly gate: Pick<CommandGate, "stateHash" | "store">;
     readonly node: Pick<DriverNode, "diverged" | "alarmRaised">;
     /** This node's software version, for alarm messages. */
     readonly version?: string;
@@ -143,7 +143,7 @@ export class StateComparison {
     if (this.#isClosed) return;
     this.#hashedIndex = index;
     const { gate } = this.#options;
-    const history = gate.writeHistory;
+    const history = gate.store.writeHistory;
     const { tables, machine } = gate.stateHash();
     const own: StateHashes = {
       tables,
@@ -258,7 +258,7 @@ export class StateComparison {
   }
 
   get #hasWriteHistory(): boolean {
-    return this.#options.gate.writeHistory !== null;
+    return this.#options.gate.store.writeHistory !== null;
   }
 
   /** The indexes for which a hash is known, in ascending order. */

@@ -61,7 +61,7 @@ const TIMED_QUERY_STRIDE = 31;
 
 type ReadsOptions = Pick<DriverOptions, "clock" | "random" | "electionTimeoutMs"> & {
   readonly consensus: Pick<Consensus, "nodeId">;
-  readonly gate: Pick<CommandGate, "answersInParts" | "beginQuery" | "needsNewerFormat">;
+  readonly gate: Pick<CommandGate, "beginQuery" | "needsNewerFormat" | "store">;
 };
 
 /** A query that can be served, and waits only for the next time slice. */
@@ -367,7 +367,7 @@ export class Reads {
       }
       const denied = query.sink.judge?.queryError(query.query) ?? null;
       if (denied !== null) return rejectQuery(query, denied);
-      const mayBlock = !this.#options.gate.answersInParts;
+      const mayBlock = !this.#options.gate.store.slices.answersInParts;
       if (mayBlock && query.sink.beforeBlockingQuery?.() === false) {
         const error = new ShutdownError("The query was not run because its client disconnected");
         return rejectQuery(query, error);

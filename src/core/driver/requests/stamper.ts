@@ -56,7 +56,7 @@ export class CommandStamper {
     this.#options = options;
     this.#driver = driver;
     this.#parts = parts;
-    options.gate.stamping!.attach(parts.readClock);
+    options.gate.store.stamping!.attach(parts.readClock);
   }
 
   /** False until the leader has applied the last date, format and version in its log. */
@@ -83,7 +83,7 @@ export class CommandStamper {
         version,
         isFromClient: sink.isInternal !== true,
       };
-      let entry = gate.stamping!.stamp(command, context);
+      let entry = gate.store.stamping!.stamp(command, context);
       if ("reason" in entry) {
         // A rule such as "must be in the future" can reject the retry of an accepted command.
         if (entry.retryEntry === null || !this.#isRetry(commandId, batch)) {

@@ -132,7 +132,7 @@ function unsupportedError(
 }
 
 type WatchesOptions = Pick<DriverOptions, "clock" | "electionTimeoutMs"> & {
-  readonly gate: Pick<CommandGate, "watches" | "access" | "activeVersion">;
+  readonly gate: Pick<CommandGate, "activeVersion" | "store">;
 };
 
 interface WatchesParts {
@@ -170,9 +170,9 @@ export class Watches {
     this.#unreadEvents = new UnreadEvents(options.clock);
     // Recheck permissions synchronously, so that no change made under the new access rules is
     // delivered under the old ones.
-    const { access } = options.gate;
+    const { access } = options.gate.store;
     if (access !== null) access.rulesChanged = () => this.#recheckAccess();
-    options.gate.watches?.serveQueries?.({
+    options.gate.store.watches?.serveQueries?.({
       clock: options.clock,
       appliedIndex: () => driver.appliedIndex,
       queryContext: () => options.gate.activeVersion.queryContext({ logTimeMs: driver.logTimeMs }),
@@ -188,7 +188,7 @@ export class Watches {
   ): void {
     this.cancel(sink, correlationId);
     const subscription = decodeLiveMessage(request);
-    const unsupported = unsupportedError(this.#options.gate.watches, subscription !== null);
+    const unsupported = unsupportedError(this.#options.gate.store.watches, subscription !== null);
     if (unsupported !== null) return sink.watchFailed(correlationId, unsupported);
     // If the subscriber has seen a later index, this node is behind or the cluster was restored. In
     // both cases, the result of a linearizable read is the newest that exists.
@@ -227,12 +227,12 @@ export class Watches {
       queryAnswered: () => {
         reads.watchCount -= 1;
         if (!isOpen()) return;
-        if (!this.#options.gate.watches!.isOn) return fail(this.#parts.formatTooOldError());
+        if (!this.#options.gate.store.watches!.isOn) return fail(this.#parts.formatTooOldError());
         const denied = sink.judge?.watchError(request) ?? null;
         if (denied !== null) return fail(denied);
         try {
           const { appliedIndex } = this.#driver;
-          const watches = this.#options.gate.watches!;
+          const watches = this.#options.gate.store.watches!;
           watch.handle = watches.open(request, reader, correlationId, appliedIndex);
         } catch (error) {
           if (!(error instanceof RaftError)) throw error;
@@ -285,7 +285,7 @@ export class Watches {
    */
   #deliverAppliedChanges(): void {
     const { clock, gate } = this.#options;
-    if (this.#isDeliveringChanges || !gate.watches?.follow()) return;
+    if (this.#isDeliveringChanges || !gate.store.watches?.follow()) return;
     this.#isDeliveringChanges = true;
     this.#parts.setApplyPaused(true);
     clock.defer(() => {
@@ -328,7 +328,7 @@ export class Watches {
   }
 
   #deferCatchUp(): void {
-    if (this.#isCatchingUp || !(this.#options.gate.watches?.isBehind ?? false)) return;
+    if (this.#isCatchingUp || !(this.#options.gate.store.watches?.isBehind ?? false)) return;
     this.#isCatchingUp = true;
     this.#options.clock.defer(() => this.#catchUp());
   }
@@ -338,8 +338,8 @@ export class Watches {
     this.#isCatchingUp = false;
     if (this.#driver.readableIndex < 0 || this.#readers.size === 0) return;
     const endMs = clock.nowMs() + CATCH_UP_SLICE_MS;
-    while (gate.watches!.catchUp()) if (clock.nowMs() >= endMs) return this.#deferCatchUp();
-    if (!gate.watches!.isBehind || this.#slowReaderTimer !== null) return;
+    while (gate.store.watches!.catchUp()) if (clock.nowMs() >= endMs) return this.#deferCatchUp();
+    if (!gate.store.watches!.isBehind || this.#slowReaderTimer !== null) return;
     this.#slowReaderTimer = clock.setTimer(() => {
       this.#slowReaderTimer = null;
       this.#deferCatchUp();
@@ -364,7 +364,7 @@ export class Watches {
       if (this.#readers.size === 0) return;
       if (clock.nowMs() - this.#progressAtMs >= WATCH_PROGRESS_MS) {
         this.#progressAtMs = clock.nowMs();
-        this.#options.gate.watches?.tellProgress();
+        this.#options.gate.store.watches?.tellProgress();
       }
       this.#armPeriodicCheck();
     }, electionTimeoutMs);

@@ -37,17 +37,11 @@ import {
 import { FileError } from "../../../base/runtime/runtime.ts";
 import { ByteSource } from "../byte_source.ts";
 import { toByteString } from "../byte_string.ts";
-import { type DigestKind, digestOfBytes } from "../command_digest.ts";
+import type { DigestKind } from "../command_digest.ts";
 import { finishHash, hashInteger } from "../content_hash.ts";
-import type { HookedStateMachine, WriteHistory } from "../hooked_state_machine.ts";
-import { hasLeaderService } from "../leader_service.ts";
 import type { LongWork } from "../long_work.ts";
 import { hasLifecycle, UnfinishedCalls } from "../machine_lifecycle.ts";
 import { beginSnapshot } from "../machine_snapshot.ts";
-import { completeAccess, type MachineAccess } from "../machine_access.ts";
-import { type MachineStamping, stampingOf } from "../machine_stamping.ts";
-import type { MachineWatches } from "../machine_watches.ts";
-import { isPersistent } from "../persistent_state_machine.ts";
 import { SnapshotFrameMemory } from "../snapshot_frames.ts";
 import {
   type ApplyContext,
@@ -78,6 +72,8 @@ import {
 import { encodeDeduplication, restoreDeduplication } from "./deduplication_snapshot.ts";
 import { encodeSessions, restoreSessions } from "./session_snapshot.ts";
 import { type SessionLimits, SessionTable } from "./session_table.ts";
+import type { Store } from "../store.ts";
+import { toStore } from "../store_adapter.ts";
 
 export { COMMAND_ID_BYTES };
 
@@ -194,7 +190,8 @@ interface CommandGateOptions {
 
 export class CommandGate {
   readonly activeVersion: ActiveVersion;
-  readonly #machine: HookedStateMachine;
+  readonly store: Store;
+  readonly #machine: Store["machine"];
   #deduplication: Deduplication;
   /** The size of the deduplication cache, if it was discarded for a restore. */
   #droppedCacheSize: Pick<Deduplication, "count" | "resultBytes"> | null = null;
@@ -214,13 +211,14 @@ export class CommandGate {
   };
 
   constructor(machine: StateMachine, options: CommandGateOptions = {}) {
-    this.#machine = machine;
-    this.#unfinishedCalls = hasLifecycle(machine) || isPersistent(machine)
+    const store = this.store = toStore(machine);
+    this.#machine = store.machine;
+    this.#unfinishedCalls = hasLifecycle(machine) || store.files !== null
       ? new UnfinishedCalls()
       : null;
     this.activeVersion = new ActiveVersion(machine);
-    this.#appliesInParts = this.#machine.appliesInParts === true;
-    this.#skipsDeduplication = hasLeaderService(machine);
+    this.#appliesInParts = store.slices.appliesInParts;
+    this.#skipsDeduplication = store.calls !== null;
     this.#deduplication = new Deduplication(options.limits);
     this.#sessions = new SessionTable(options.sessionLimits);
   }
@@ -237,15 +235,15 @@ export class CommandGate {
   useFormat(format: Format): void {
     if (format === this.#format) return;
     this.#format = format;
-    this.#machine.useFormat?.(format);
+    this.store.formats.useFormat(format);
   }
 
   renumber(index: Index): void {
-    this.#machine.renumber?.(index);
+    this.store.formats.renumber(index);
   }
 
   requiredFormat(command: Uint8Array): Format {
-    return this.#machine.formatOf?.(command) ?? FORMAT_MIN;
+    return this.store.formats.formatOf(command);
   }
 
   /** Returns the state machine version that a command requires. */
@@ -255,33 +253,7 @@ export class CommandGate {
 
   needsNewerFormat(query: Uint8Array): boolean {
     // The newest format allows every query, so skip parsing it.
-    return this.#format < FORMAT_MAX && this.#format < (this.#machine.formatOfQuery?.(query) ?? 0);
-  }
-
-  /** If false, one command can block the event loop for any length of time. */
-  get appliesInParts(): boolean {
-    return this.#appliesInParts;
-  }
-
-  /** If false, one query can block the event loop for any length of time. */
-  get answersInParts(): boolean {
-    return this.#machine.answersInParts === true;
-  }
-
-  get access(): MachineAccess | null {
-    return this.#machine.access ? completeAccess(this.#machine.access) : null;
-  }
-
-  get stamping(): MachineStamping | null {
-    return stampingOf(this.#machine);
-  }
-
-  get writeHistory(): WriteHistory | null {
-    return this.stamping === null ? null : this.#machine.writeHistory ?? null;
-  }
-
-  get watches(): MachineWatches | null {
-    return this.#machine.watches ?? null;
+    return this.#format < FORMAT_MAX && this.#format < this.store.formats.formatOfQuery(query);
   }
 
   /** Includes the results in the session table. */
@@ -336,13 +308,13 @@ export class CommandGate {
       ? "new"
       : this.#deduplication.classifyCommand(bytes, context.logTimeMs, start);
     if (admission === "new") {
-      const machine = this.#machine;
+      const { store } = this;
       const from = start + COMMAND_ID_BYTES;
       const result = this.#appliesInParts
-        ? machine.applyPart!(bytes, from, end, context)
-        : machine.applyAt === undefined
+        ? store.slices.applyPart(bytes, from, end, context)
+        : store.inPlace === null
         ? this.#applyToMachine(bytes.subarray(from, end), context)
-        : machine.applyAt(bytes, from, end, context);
+        : store.inPlace.applyAt(bytes, from, end, context);
       this.#isPartiallyApplied = result === null;
       if (result === null) return null;
       if (this.#skipsDeduplication) return { type: "applied", result };
@@ -363,10 +335,10 @@ export class CommandGate {
    */
   prefetch(ahead: CommandsAhead): void {
     this.#deduplication.prefetch(ahead);
-    if (this.#machine.prepare === undefined) return;
+    if (this.store.prefetch === null) return;
     const { starts, count } = ahead;
     for (let at = 0; at < count; at += 1) starts[at]! += COMMAND_ID_BYTES;
-    this.#machine.prepare(ahead);
+    this.store.prefetch(ahead);
   }
 
   #outcomeWithoutApply(
@@ -397,7 +369,7 @@ export class CommandGate {
   }
 
   #commandDigest(command: Uint8Array, kind: DigestKind): number {
-    return (this.#machine.digestOf?.(command, kind) ?? digestOfBytes(command, kind)) | 0;
+    return this.store.digests.digestOf(command, kind) | 0;
   }
 
   /**
@@ -406,7 +378,7 @@ export class CommandGate {
    */
   #lastDigest(kind: DigestKind): number | undefined {
     const isUsable = kind === "legacy" || (kind === "quick" && this.#appliesInParts);
-    return isUsable ? this.#machine.lastDigest : undefined;
+    return isUsable ? this.store.digests.lastDigest : undefined;
   }
 
   /** Validates a command before it is appended. Returns the reason for rejecting it, or null. */
@@ -431,7 +403,7 @@ export class CommandGate {
    */
   capacityError(id: Uint8Array, command: Uint8Array): RefusedError | null {
     if (isSessionControl(id)) return null;
-    const shortage = this.#machine.shortage?.(command) ?? null;
+    const shortage = this.store.capacity.shortage(command);
     return shortage === null || this.hasResult(id) ? null : shortage;
   }
 
@@ -451,13 +423,13 @@ export class CommandGate {
       if (numbers?.session === 0) return "session";
       if (numbers?.sequence === 0) return null;
     }
-    return this.#machine.grantsLease?.(command) ? "lease" : null;
+    return this.store.capacity.grantsLease(command) ? "lease" : null;
   }
 
   /** True if the session or lease that the entry at `index` created still exists. */
   grantExists(grant: GrantedResourceKind, index: Index): boolean {
     if (grant === "session") return this.#sessions.has(index);
-    return this.#machine.hasLease?.(index) ?? false;
+    return this.store.capacity.hasLease(index);
   }
 
   /** If the state machine's `refusal` method fails, only this command is rejected. */
@@ -470,9 +442,8 @@ export class CommandGate {
     }
     if (refusal === null || typeof refusal === "string") return refusal;
     if (refusal === undefined) return null;
-    return `The state machine's refusal method returned ${
-      describeBadResult(refusal)
-    }, expected a string or null`;
+    const found = describeBadResult(refusal);
+    return `The state machine's refusal method returned ${found}, expected a string or null`;
   }
 
   /**
@@ -531,10 +502,9 @@ export class CommandGate {
       throw queryError(cause);
     }
     if (isBytes(result)) return plainBytes(result);
+    const found = describeBadResult(result);
     throw new InvalidRequestError(
-      `The state machine's query method returned ${
-        describeBadResult(result)
-      }, expected a Uint8Array`,
+      `The state machine's query method returned ${found}, expected a Uint8Array`,
     );
   }
 
@@ -542,7 +512,7 @@ export class CommandGate {
   beginQuery(query: Uint8Array, context: QueryContext): Uint8Array | LongWork<Uint8Array> {
     let answer: Uint8Array | LongWork<Uint8Array> | null;
     try {
-      answer = this.#machine.beginQuery?.(query, context) ?? null;
+      answer = this.store.slices.beginQuery(query, context);
     } catch (cause) {
       throw queryError(cause);
     }
@@ -556,7 +526,7 @@ export class CommandGate {
   takeSnapshot(): Iterator<Uint8Array, void> & { giveBack(chunk: Uint8Array): void } {
     const version = this.activeVersion.snapshotArgs();
     const memory = this.#frameMemory;
-    const parts = this.#machine.takeSnapshotInParts?.(memory);
+    const parts = this.store.snapshots.takeSnapshotInParts(memory);
     const begin = () => parts?.main ?? beginSnapshot(this.#machine, ...version);
     const machine = this.#unfinishedCalls?.trackSnapshot(begin) ?? begin();
     const sessions = encodeSessions(this.#sessions.view());
@@ -625,7 +595,7 @@ export class CommandGate {
 
   /** The estimated size of a snapshot, or null if the state machine provides no estimate. */
   get snapshotBytes(): number | null {
-    const { snapshotBytes } = this.#machine;
+    const { snapshotBytes } = this.store.snapshots;
     if (snapshotBytes === undefined) return null;
     const { count, resultBytes } = this.#droppedCacheSize ?? this.#deduplication;
     return snapshotBytes + RESULT_OVERHEAD * count + resultBytes;
@@ -646,7 +616,7 @@ export class CommandGate {
     try {
       this.activeVersion.restore(taken.machineVersion ?? MACHINE_VERSION_MIN);
       this.useFormat(taken.format);
-      if (this.#machine.dropsState === true) this.#dropState();
+      if (this.store.snapshots.dropsState) this.#dropState();
       const sessions = await restoreSessions(source, this.#sessions.limits);
       const apart: Uint8Array[] = [];
       const table = await restoreDeduplication(source, this.#deduplication.limits, (bytes) => {
@@ -667,7 +637,7 @@ export class CommandGate {
     const { count, resultBytes, limits } = this.#deduplication;
     this.#droppedCacheSize = { count, resultBytes };
     this.#deduplication = new Deduplication(limits);
-    this.#machine.dropState!();
+    this.store.snapshots.dropState();
   }
 
   /**
@@ -709,7 +679,7 @@ export class CommandGate {
     if (admission !== "new") return SESSION_REFUSALS[admission];
     const { index, term } = context;
     const result = this.#appliesInParts
-      ? this.#machine.applyPart!(command, 0, command.length, context)
+      ? this.store.slices.applyPart(command, 0, command.length, context)
       : this.#applyToMachine(command, context);
     this.#isPartiallyApplied = result === null;
     if (result === null) return null;

@@ -56,7 +56,7 @@ export class VersionedClient extends RaftClient {
     const active = Math.max(version, versions.oldest);
     const needed = Math.max(
       gate.requiredVersion(isBytes(commandId) ? commandId : NEW_ID, command),
-      active < versions.newest ? gate.stamping?.neededVersion(command, active) ?? 0 : 0,
+      active < versions.newest ? gate.store.stamping?.neededVersion(command, active) ?? 0 : 0,
     );
     if (needed <= active) return super.propose(command, options);
     const copy = new Uint8Array(command);

@@ -11,7 +11,6 @@ import { formatNodeIds } from "../../../base/counted.ts";
 import { CODE_NAME_LENGTH_MAX, CODE_RUNS_KEPT } from "../../../base/limits.ts";
 import { crc32 } from "../../../base/runtime/checksum.ts";
 import { KeyValueStore } from "../../../stores/key_value/key_value_store.ts";
-import { hasLeaderService } from "../../../core/state_machine/leader_service.ts";
 import { declaredVersions } from "../../../core/state_machine/versioned_state_machine.ts";
 import { firstForMachine } from "../../../core/storage/needed_versions.ts";
 import { NoSpaceError } from "../../../core/storage/storage_errors.ts";
@@ -23,10 +22,11 @@ import {
 } from "../../../core/wire/messages/hello.ts";
 import type { NodeOptions } from "../options/node_options.ts";
 import type { Dependencies } from "../dependencies.ts";
+import { storeKindOf } from "../../../core/state_machine/store_adapter.ts";
 
 /** Returns the fingerprint of custom state machine code, if the options give one. */
 export function codeOf({ stateMachine, code, version, witness }: NodeOptions): Code | undefined {
-  if (witness === true || hasLeaderService(stateMachine)) return undefined;
+  if (witness === true || storeKindOf(stateMachine) === "sql") return undefined;
   if (stateMachine === undefined || stateMachine.constructor === KeyValueStore) return undefined;
   return code ?? versionFingerprint(version);
 }

@@ -24,7 +24,6 @@ import { assert } from "../../../base/assert.ts";
 import { newestAcceptedVersion, upgradedTo } from "../../../core/consensus/version_upgrade.ts";
 import type { LogContents } from "../../../core/driver/log_contents.ts";
 import { needsStamp, newStamp } from "../../../core/driver/requests/stamper.ts";
-import { stampingOf } from "../../../core/state_machine/machine_stamping.ts";
 import { encodeEntry } from "../../../core/storage/log/record.ts";
 import type { PeerAddress } from "../../../core/transport/transport.ts";
 import {
@@ -45,6 +44,7 @@ import { minFormatForKind } from "../../startup/decide_kind.ts";
 import { declarationOf } from "../options/derived_options.ts";
 import { syncLog } from "../../../core/storage/log/log.ts";
 import type { Dependencies } from "../dependencies.ts";
+import { stampingOf } from "../../../core/state_machine/store_adapter.ts";
 
 const FIRST_LOG_TIME_MS = 1;
 

@@ -8,21 +8,21 @@ import { MachineKind } from "../../../base/types.ts";
 import { decodeKvCommand } from "../../../core/wire/messages/kv_request_decoder.ts";
 import { KEY_VALUE_FORMAT } from "../../../stores/key_value/key_value_snapshot.ts";
 import { KeyValueStore } from "../../../stores/key_value/key_value_store.ts";
-import { hasLeaderService } from "../../../core/state_machine/leader_service.ts";
 import { initialStateOf } from "../../../core/state_machine/machine_reuse.ts";
 import { startsWithFrame } from "../../../core/state_machine/snapshot_frames.ts";
 import { hasSqlMagic } from "../../../core/state_machine/sql_magic.ts";
 import type { StateMachine } from "../../../core/state_machine/state_machine.ts";
 import { encodeKvQuery } from "../../../core/wire/messages/kv_codec.ts";
+import { storeKindOf } from "../../../core/state_machine/store_adapter.ts";
 
 const kinds = new WeakMap<StateMachine, MachineKind>();
 
 /** A wrapper of the key-value store is recognized by the snapshot of its initial state. */
 export function kindOfMachine(machine: StateMachine | undefined): MachineKind {
-  if (machine === undefined || machine instanceof KeyValueStore) return MachineKind.keyValue;
-  if (hasLeaderService(machine)) return MachineKind.sql;
+  const declared = storeKindOf(machine);
+  if (declared === "keyValue" || declared === "sql") return MachineKind[declared];
   // The kind is needed before `openState`, and no snapshot may be taken that early.
-  if (machine.openState !== undefined) return MachineKind.custom;
+  if (machine === undefined || machine.openState !== undefined) return MachineKind.custom;
   const kind = kinds.get(machine) ?? kindOfSnapshot(joinBytes(initialStateOf(machine) ?? []));
   kinds.set(machine, kind);
   return kind;
@@ -56,7 +56,7 @@ export function isKeyValueCommand(bytes: Uint8Array): boolean {
  * This may send a key-value query to a custom state machine, so call it only before a refusal.
  */
 export function extendsStore(machine: StateMachine | undefined): boolean {
-  if (machine === undefined || hasLeaderService(machine)) return false;
+  if (machine === undefined || storeKindOf(machine) === "sql") return false;
   if (machine instanceof KeyValueStore) {
     return !machine.appliesInParts ||
       machine.restoreSnapshot !== KeyValueStore.prototype.restoreSnapshot;

@@ -10,7 +10,7 @@ import type { DriverLoop } from "../../../core/driver/driver_loop.ts";
 
 export function clockNotes({ clusterClock, gate }: DriverLoop, ownMs: number): Note[] {
   const { isSkewed } = clusterClock;
-  const lastTimeMs = gate.stamping?.lastTimeMs ?? 0;
+  const lastTimeMs = gate.store.stamping?.lastTimeMs ?? 0;
   if (!isSkewed && lastTimeMs === 0) return [];
   const { wallMs, isAgreed } = clusterClock.read();
   const notes: Note[] = [];

@@ -9,7 +9,6 @@ import { allMembers, isVoter } from "../../../core/consensus/quorum.ts";
 import type { RaftStatus } from "../../../core/driver/requests/requests.ts";
 import type { RaftReadings } from "../../../core/observability/node_readings.ts";
 import type { NodeId } from "../../../base/types.ts";
-import { hasLeaderService } from "../../../core/state_machine/leader_service.ts";
 import type { StatusMember } from "../../../core/wire/messages/node_status.ts";
 import type { Note } from "../../../core/wire/messages/note_codes.ts";
 import { noteFields } from "../../../core/wire/messages/status_notes.ts";
@@ -21,6 +20,7 @@ import { UNKNOWN_WITNESS, type WitnessWatch } from "./witness_watch.ts";
 import { describeUpgradeWait } from "../../../core/driver/requests/upgrade_advice.ts";
 import type { Dependencies } from "../dependencies.ts";
 import type { DriverLoop } from "../../../core/driver/driver_loop.ts";
+import { storeKindOf } from "../../../core/state_machine/store_adapter.ts";
 
 /** A part of the node that contributes to its status. */
 export interface StatusSource {
@@ -171,7 +171,7 @@ function commonFields(deps: Deps) {
   const code = codeOf(options);
   const program = { version: options.version ?? "", ...(code !== undefined && { code }) };
   const list = port.certificate && { revocations: port.certificate.revocations };
-  const store = hasLeaderService(options.stateMachine) && { runsSql: true };
+  const store = storeKindOf(options.stateMachine) === "sql" && { runsSql: true };
   return { nodeId, clusterId, clusterName, ...program, ...list, ...store, uptimeMs, wallTimeMs };
 }
 

@@ -14,7 +14,6 @@ import type { Dependencies } from "../dependencies.ts";
 import { KeyValueStore } from "../../../stores/key_value/key_value_store.ts";
 import { DEDUPLICATION_LIMITS } from "../../../core/state_machine/exactly_once/deduplication.ts";
 import { PersistentState } from "../../../core/driver/persistent/persistent_state.ts";
-import { isPersistent } from "../../../core/state_machine/persistent_state_machine.ts";
 import { acquireMachine } from "../../../core/state_machine/machine_reuse.ts";
 import { restoreState } from "../../../core/driver/apply/restore_state.ts";
 import { NOTHING_APPLIED } from "../../../core/driver/apply/apply_loop.ts";
@@ -45,9 +44,8 @@ export class NodeMachine {
     this.stateMachine = machine;
     this.store = machine instanceof KeyValueStore ? machine : null;
     this.gate = new CommandGate(machine, { limits: { ...DEDUPLICATION_LIMITS, idsMax } });
-    this.persistent = isPersistent(machine)
-      ? new PersistentState(machine, { ...deps, gate: this.gate })
-      : undefined;
+    const { files } = this.gate.store;
+    this.persistent = files ? new PersistentState(files, { ...deps, gate: this.gate }) : undefined;
   }
 
   async open(): Promise<void> {
@@ -55,7 +53,7 @@ export class NodeMachine {
     const { gate, persistent, stateMachine } = this;
     const openState = hasLifecycle(stateMachine) ? () => this.#openState() : undefined;
     const open = persistent?.open.bind(persistent) ?? openState;
-    this.release = await acquireMachine(stateMachine, open);
+    this.release = await acquireMachine(gate.store, open);
     this.startPosition = await restoreState(runtime, storage, { gate, persistent, logger });
   }
 

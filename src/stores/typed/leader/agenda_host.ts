@@ -4,22 +4,18 @@
  * @module
  */
 import type { Clock } from "../../../base/runtime/runtime.ts";
-import type { LogTimeMs, MachineVersion } from "../../../base/types.ts";
+import type { LeaderHost } from "../../../core/state_machine/leader_service.ts";
 import type { MachineAgenda } from "../../../core/state_machine/machine_agenda.ts";
 
 /** The delay before a rejected internal command is proposed again. */
 export const PROPOSAL_RETRY_MS = 100;
 
-export interface AgendaHost {
+export interface AgendaHost
+  extends Pick<LeaderHost, "isDrill" | "logTimeMs" | "version" | "deferDetached"> {
   readonly agenda: MachineAgenda;
   readonly clock: Pick<Clock, "nowMs" | "setTimer" | "clearTimer" | "defer">;
-  readonly isDrill: boolean;
   /** The longest wait before the date is read again, because the wall clock can jump. */
   readonly dateCheckMs: number;
-  /** Like `clock.defer`, but the callback does not inherit the caller's `AsyncLocalStorage`. */
-  deferDetached(callback: () => void): void;
-  logTimeMs(): LogTimeMs;
-  version(): MachineVersion;
   /** Returns a random number from 0 to 1. */
   jitter(): number;
   /** Resolves with true after the command was applied, or with false if the proposal failed. */

@@ -23,7 +23,7 @@ import type {
 import { type RunningNode, startNode } from "../../../server/library/start_node.ts";
 import { silentLogger } from "../../../core/observability/logger.ts";
 import { hasReasonCode } from "../../../base/reason_codes.ts";
-import { agendaOf, type EffectFunctions } from "../../../core/state_machine/machine_agenda.ts";
+import type { EffectFunctions } from "../../../core/state_machine/machine_agenda.ts";
 import type { StateMachine } from "../../../core/state_machine/state_machine.ts";
 import { verifyDirectory } from "../../../core/storage/inspection/verify_directory.ts";
 import {
@@ -57,6 +57,7 @@ import { NodeWatch } from "./node_watch.ts";
 import { SimulatedMembers } from "./simulated_members.ts";
 import { TappedObserver } from "./tapped_observer.ts";
 import type { Timeline } from "./timeline.ts";
+import { agendaOf } from "../../../core/state_machine/store_adapter.ts";
 
 /** Options for {@linkcode SimulatedCluster}. */
 export interface SimulatedClusterOptions {

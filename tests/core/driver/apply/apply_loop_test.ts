@@ -167,7 +167,7 @@ describe("ApplyLoop", () => {
 });
 
 describe("Prefetcher", () => {
-  it("passes command entries, but not ticks or malformed entries, to prepare() in batches of limited size", () => {
+  it("passes command entries, but not ticks or malformed entries, to prefetch() in batches of limited size", () => {
     const entries: Entry[] = Array.from({ length: COMMANDS_AHEAD_MAX + 9 }, (_, at) => {
       if (at === 2) return { payload: new Uint8Array(8), kind: EntryKind.tick };
       if (at === 3) return { payload: new Uint8Array(15) };
@@ -188,7 +188,7 @@ describe("Prefetcher", () => {
     assert.deepEqual(gate.prepared, [first, payloads.slice(COMMANDS_AHEAD_MAX)]);
   });
 
-  it("does not pass commands to prepare() ahead of applying them if the batch has only a few commands", () => {
+  it("does not pass commands to prefetch() ahead of applying them if the batch has only a few commands", () => {
     const { bytes } = recordsOf([1, 2, 3].map(() => ({ payload: putPayload() })));
     const gate = new RecordingGate();
     assert.equal(new Prefetcher(gate).prefetch(bytes, 0, 1, 3), 4);

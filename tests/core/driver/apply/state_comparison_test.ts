@@ -63,7 +63,7 @@ class HashGroup {
           flush: () => {},
         },
         gate: {
-          writeHistory: null,
+          store: { writeHistory: null } as never,
           stateHash: () => ({
             tables: 5,
             machine: { version: this.versions.get(id) ?? 1, value: this.nodes.get(id)!.state },

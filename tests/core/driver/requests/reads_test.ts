@@ -39,7 +39,7 @@ class ReadsWorld {
         electionTimeoutMs: ELECTION_TIMEOUT_MS,
         consensus: { nodeId: 1 },
         gate: {
-          answersInParts,
+          store: { slices: { answersInParts } } as never,
           beginQuery: (query) => {
             this.clock.atMs += this.queryMs;
             return this.isLong ? this.#answerInParts() : query;

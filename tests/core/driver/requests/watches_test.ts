@@ -15,7 +15,7 @@ describe("Watches", () => {
     const options = {
       clock: new DriverClock(),
       random: { uint32: () => 1 },
-      gate: { access: null },
+      gate: { store: { access: null } },
     };
     const reads = new Reads(options as never, driver, {} as never);
     const asked: Query[] = [];

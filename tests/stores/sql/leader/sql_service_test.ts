@@ -31,6 +31,10 @@ async function started() {
     readBarrier: () => sleep(clock, 1),
     resign: () => void (node.resignations += 1),
     warn: () => {},
+    isDrill: false,
+    logTimeMs: () => 0,
+    version: () => 1,
+    deferDetached: (callback: () => void) => clock.defer(callback),
   };
   const service = machine[START_SERVICE](node);
   const send = (text: string, after: Reply = {}, caller = WRITER) =>

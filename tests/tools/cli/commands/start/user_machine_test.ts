@@ -10,6 +10,7 @@ import { defineStateMachine, type VersionedStateMachine } from "../../../../../m
 import { acquireMachine } from "../../../../../src/core/state_machine/machine_reuse.ts";
 import { FakeHost } from "../../fake_host.ts";
 import { encodePut } from "../../../../kit/plain_put.ts";
+import { toStore } from "../../../../../src/core/state_machine/store_adapter.ts";
 
 class Echo implements StateMachine {
   apply(command: Uint8Array): Uint8Array {
@@ -73,7 +74,7 @@ describe("a user-defined state machine", () => {
     }
     for (let start = 1; start <= 3; start += 1) {
       const { stateMachine } = await load(Counter);
-      const release = await acquireMachine(stateMachine);
+      const release = await acquireMachine(toStore(stateMachine));
       const result = stateMachine.apply(new Uint8Array(0), { index: 1, term: 1, logTimeMs: 0 });
       assert.deepEqual(result, Uint8Array.of(1));
       release();

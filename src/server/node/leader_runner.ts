@@ -1,5 +1,5 @@
 /**
- * Runs a state machine's `LeaderService` while this node is the leader, and passes calls to it.
+ * Runs a store's `LeaderService` while this node is the leader, and passes calls to it.
  *
  * @module
  */
@@ -11,14 +11,16 @@ import { RequestIds } from "../../core/state_machine/exactly_once/command_id.ts"
 import {
   type LeaderHost,
   type LeaderService,
-  type ServedMachine,
   START_SERVICE,
 } from "../../core/state_machine/leader_service.ts";
+import type { Store } from "../../core/state_machine/store.ts";
 import type { Caller } from "../../core/wire/messages/hello.ts";
 import type { Note } from "../../core/wire/messages/note_codes.ts";
 import type { Dependencies } from "./dependencies.ts";
 import type { DriverLoop } from "../../core/driver/driver_loop.ts";
 import { sleep } from "../../base/runtime/next_turn.ts";
+import { isDrillId } from "../../base/drill_id.ts";
+import { startAgendaService } from "../../stores/typed/leader/agenda_service.ts";
 
 const CHECK_MS = 10;
 /** How long a call waits here for the service, which is quicker than the client's retry. */
@@ -30,11 +32,13 @@ const SETTLE_MS = 1_000;
 
 const PERMISSIONS = { reader: "read", writer: "write", operator: "operate" } as const;
 
-type Deps = Dependencies<"runtime" | "clock" | "logger" | "driver" | "fail">;
+type Deps = Dependencies<"runtime" | "clock" | "logger" | "directory" | "driver" | "fail">;
 
-export class CallService {
+type StartService = (host: LeaderHost) => LeaderService;
+
+export class LeaderRunner {
   readonly #deps: Deps;
-  readonly #machine: ServedMachine;
+  readonly #start: StartService;
   readonly #requestIds: RequestIds;
   #activeService: { readonly term: Term; readonly service: LeaderService } | null = null;
   /** Two services must never use the state machine's files at the same time. */
@@ -43,12 +47,21 @@ export class CallService {
   #settledCount = 0;
   #pauseCount = 0;
   #allowsContinuationCalls = false;
+  readonly #detachedCallbacks: (() => void)[] = [];
+  #wake: () => void = () => {};
   #isClosed = false;
 
-  constructor(deps: Deps, machine: ServedMachine) {
+  /** Returns null if the store has no service. */
+  static create(deps: Deps, { calls, agenda }: Store): LeaderRunner | null {
+    if (calls !== null) return new LeaderRunner(deps, (host) => calls[START_SERVICE](host));
+    return agenda && new LeaderRunner(deps, (host) => startAgendaService(host, agenda));
+  }
+
+  private constructor(deps: Deps, start: StartService) {
     this.#deps = deps;
-    this.#machine = machine;
+    this.#start = start;
     this.#requestIds = new RequestIds(deps.runtime.random);
+    void this.#runDetached();
   }
 
   get notes(): readonly Note[] {
@@ -70,7 +83,7 @@ export class CallService {
     this.#startedCount += 1;
     try {
       const may = PERMISSIONS[caller?.role ?? "operator"];
-      return await this.#activeService!.service.call(request, { name: caller?.name ?? "", may });
+      return await this.#activeService!.service.call!(request, { name: caller?.name ?? "", may });
     } finally {
       this.#settledCount += 1;
     }
@@ -104,11 +117,10 @@ export class CallService {
         this.update();
       }).catch((error) => this.#deps.fail(error));
     } else if (active === null && term !== null && this.#closing === null) {
-      const service = this.#machine[START_SERVICE](
-        this.#createLeaderHost(this.#deps.driver()!, term),
-      );
+      const service = this.#start(this.#createLeaderHost(this.#deps.driver()!, term));
       this.#activeService = { term, service };
     }
+    this.#activeService?.service.update?.();
   }
 
   /** May be called repeatedly. Resolves after the service has ended, and never rejects. */
@@ -135,23 +147,47 @@ export class CallService {
     }
   }
 
-  /** Null on a leader that is applying its log, is rebuilding its state, is stuck or has diverged. */
+  /**
+   * Null on a leader that is applying its log, is rebuilding its state, is stuck or has diverged.
+   * Its service would act on an outdated or wrong state, and could repeat a finished effect.
+   */
   get #readyLeaderTerm(): Term | null {
     const driver = this.#deps.driver();
     if (this.#isClosed || !driver?.isLeader || driver.reads.refusalError !== null) return null;
     return driver.appliedTerm === driver.term && !driver.isRestoring ? driver.term : null;
   }
 
+  /**
+   * Code after an `await` keeps the async context in which the node started. The driver may run in
+   * the context of any local request, and an effect must not see that request's user or transaction.
+   */
+  async #runDetached(): Promise<void> {
+    while (!this.#isClosed) {
+      await new Promise<void>((resolve) => this.#wake = resolve);
+      for (const callback of this.#detachedCallbacks.splice(0)) callback();
+    }
+  }
+
   #createLeaderHost(driver: DriverLoop, term: Term): LeaderHost {
-    const { clock, logger, runtime } = this.#deps;
+    const { clock, directory, logger, runtime } = this.#deps;
     const isOver = (): boolean => this.#readyLeaderTerm !== term;
     return {
       clock,
       random: runtime.random,
+      isDrill: isDrillId(directory.identity.clusterId),
+      logTimeMs: () => driver.logTimeMs,
+      version: () => driver.gate.activeVersion.version,
+      deferDetached: (callback) =>
+        clock.defer(() => {
+          this.#detachedCallbacks.push(callback);
+          this.#wake();
+        }),
       propose: (command) =>
         new Promise((resolve, reject) => {
           if (isOver()) throw new NotLeaderError(null, null);
           const sink: ProposalSink = {
+            client: this,
+            isInternal: true,
             proposalApplied: (_, { result }) => resolve(result.slice()),
             proposalFailed: (_, error) => reject(error),
           };
@@ -172,7 +208,7 @@ export class CallService {
       resign: () => {
         if (!isOver()) driver.transferLeadership(null).catch(() => {});
       },
-      warn: (message, event) => logger.warn(message, { event }),
+      warn: (message, event, fields) => logger.warn(message, { event, ...fields }),
     };
   }
 }

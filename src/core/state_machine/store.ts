@@ -1,0 +1,56 @@
+/**
+ * The contract between the engine and a store. The key-value store, typed state machines, the SQL
+ * store and an application's own state machine all reach the engine as a `Store`.
+ *
+ * @module
+ */
+import type { HookedStateMachine, WriteHistory } from "./hooked_state_machine.ts";
+import type { ServedMachine } from "./leader_service.ts";
+import type { MachineAccess } from "./machine_access.ts";
+import type { MachineAgenda } from "./machine_agenda.ts";
+import type { VersionAwareMachine } from "./machine_snapshot.ts";
+import type { MachineStamping } from "./machine_stamping.ts";
+import type { MachineWatches } from "./machine_watches.ts";
+import type { PersistentStateMachine } from "./persistent_state_machine.ts";
+import type { CommandsAhead } from "./state_machine.ts";
+
+/** `HookedStateMachine` documents each hook. */
+type Hooks<Name extends keyof HookedStateMachine> = Required<Pick<HookedStateMachine, Name>>;
+
+/** A part that a store lacks is null, or has the default behavior. */
+export interface Store {
+  readonly kind: "keyValue" | "typed" | "sql" | "custom";
+  /** Apply, query, snapshot and hash, with the other methods of the public interface. */
+  readonly machine: VersionAwareMachine;
+  /** Splits long commands and queries, so that they do not block the event loop. */
+  readonly slices: Hooks<"appliesInParts" | "applyPart" | "answersInParts" | "beginQuery">;
+  /** Applies a command without copying it. */
+  readonly inPlace: Hooks<"applyAt"> | null;
+  /** Loads the data of the next commands into the CPU cache. */
+  readonly prefetch: ((ahead: CommandsAhead) => void) | null;
+  readonly digests: Hooks<"digestOf"> & { readonly lastDigest: number | undefined };
+  readonly formats: Hooks<"useFormat" | "formatOf" | "formatOfQuery" | "renumber">;
+  readonly snapshots:
+    & Hooks<"takeSnapshotInParts" | "dropsState" | "dropState">
+    & { readonly snapshotBytes: number | undefined };
+  /** Lets the leader enforce the quota and the limit on leases. */
+  readonly capacity: Hooks<"shortage" | "grantsLease" | "hasLease">;
+  /** Keeps the state across restarts. */
+  readonly files: PersistentStateMachine | null;
+  /** The leader's service that turns calls into commands. */
+  readonly calls: ServedMachine | null;
+  /** The timers and effects that the leader runs. */
+  readonly agenda: MachineAgenda | null;
+  readonly stamping: MachineStamping | null;
+  readonly writeHistory: WriteHistory | null;
+  readonly watches: MachineWatches | null;
+  readonly access: MachineAccess | null;
+}
+
+/**
+ * The key under which a built-in store identifies itself, and provides the parts that have no
+ * released name. Add new hooks here, because an application's own method can have any name.
+ */
+export const BUILT_IN: unique symbol = Symbol.for("raft.builtInStore");
+
+export type BuiltInParts = Pick<Store, "kind"> & Partial<Pick<Store, "prefetch">>;

@@ -1,0 +1,102 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { defineStateMachine, KeyValueStore } from "../../../mod.ts";
+import { CommandGate } from "../../../src/core/state_machine/exactly_once/command_gate.ts";
+import { toStore } from "../../../src/core/state_machine/store_adapter.ts";
+import { SqlMachine } from "../../../src/stores/sql/sql_machine.ts";
+import { DEFAULT_SQL_LIMITS } from "../../../src/stores/sql/protocol/sql_limits.ts";
+
+const NOTHING = new Uint8Array(0);
+
+const plainMachine = () => ({
+  apply: () => NOTHING,
+  query: () => NOTHING,
+  takeSnapshot: () => [NOTHING].values(),
+  restoreSnapshot: () => Promise.resolve(),
+});
+
+const oneCommandAhead = () => ({
+  bytes: new Uint8Array(32),
+  count: 1,
+  starts: Int32Array.of(0),
+  ends: Int32Array.of(32),
+});
+
+describe("toStore", () => {
+  it("reports the kind of each store", () => {
+    const machines = [
+      new KeyValueStore(),
+      new class extends KeyValueStore {}(),
+      defineStateMachine({ count: 0 }).create(),
+      new SqlMachine(() => assert.fail("no process is needed"), DEFAULT_SQL_LIMITS),
+      plainMachine(),
+    ];
+    assert.deepEqual(
+      machines.map((machine) => toStore(machine).kind),
+      ["keyValue", "keyValue", "typed", "sql", "custom"],
+    );
+  });
+
+  it("never calls an application's method named prepare", () => {
+    const prepare = () => assert.fail("prepare was called");
+    const subclass = new class extends KeyValueStore {
+      override prepare = prepare;
+    }();
+    for (const machine of [{ ...plainMachine(), prepare }, subclass]) {
+      new CommandGate(machine).prefetch(oneCommandAhead());
+    }
+    assert.notEqual(toStore(subclass).prefetch, null);
+  });
+
+  it("reads the getters of a state machine at each use", () => {
+    let count = 0;
+    const { digests, snapshots } = toStore({
+      ...plainMachine(),
+      get lastDigest() {
+        return count += 1;
+      },
+      get snapshotBytes() {
+        return count += 1;
+      },
+    });
+    const read = () => [digests.lastDigest, snapshots.snapshotBytes];
+    assert.deepEqual([...read(), ...read()], [1, 2, 3, 4]);
+  });
+
+  it("calls the released hooks by name, with the state machine as this", () => {
+    const parts = {
+      slices: ["applyPart", "beginQuery"],
+      inPlace: ["applyAt"],
+      digests: ["digestOf"],
+      formats: ["useFormat", "formatOf", "formatOfQuery", "renumber"],
+      snapshots: ["takeSnapshotInParts", "dropState"],
+      capacity: ["shortage", "grantsLease", "hasLease"],
+    };
+    const names = Object.values(parts).flat();
+    const called: string[] = [];
+    const machine = plainMachine();
+    for (const name of names) {
+      Reflect.set(machine, name, function (this: unknown) {
+        return this === machine && called.push(name);
+      });
+    }
+    const store = toStore(machine);
+    for (const [part, hooks] of Object.entries(parts)) {
+      for (const name of hooks) Reflect.get(store, part)[name]();
+    }
+    assert.deepEqual(called, names);
+  });
+
+  it("accepts a proxy of the key-value store", () => {
+    const store = new KeyValueStore();
+    const proxy = new Proxy(store, {
+      get: (target, key, receiver) => {
+        const value = Reflect.get(target, key, typeof key === "symbol" ? receiver : target);
+        return typeof value === "function" ? value.bind(target) : value;
+      },
+    });
+    const gate = new CommandGate(proxy);
+    gate.prefetch(oneCommandAhead());
+    assert.equal(gate.store.kind, "keyValue");
+  });
+});
