@@ -76,7 +76,8 @@ struct ClientMessage {
     watch @21 :Watch;
     cancelWatch @22 :Void;
     # Cancels the watch that has the same requestId. The node sends no response. WatchAnswers that
-    # are already in flight still arrive.
+    # are already in flight still arrive. It also cancels a Call, whose response then reports the
+    # outcome. A node of 0.4.0 lets the Call finish.
 
     # Node to client:
     watchAnswer @23 :WatchAnswer;

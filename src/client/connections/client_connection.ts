@@ -231,7 +231,7 @@ export class ClientConnection {
   /** The watches that have had their first response, by correlation id. */
   readonly #establishedWatches = new Map<number, ConnectionRequest>();
   readonly #sharedWatchProgress: { result: Uint8Array | null } = { result: null };
-  readonly #watchIdsToCancel: number[] = [];
+  readonly #idsToCancel: number[] = [];
   #state: "connecting" | "open" | "closed" = "connecting";
   #stream: ByteStream | null = null;
   #firstUnsentId = 1;
@@ -375,10 +375,24 @@ export class ClientConnection {
     this.#takeRequest(correlationId);
     const isSent = correlationId < this.#firstUnsentId;
     if (isSent && request.message.type === "watch" && this.#state === "open") {
-      this.#watchIdsToCancel.push(correlationId);
+      this.#idsToCancel.push(correlationId);
       this.#scheduleFlush();
     }
     return isSent;
+  }
+
+  /**
+   * Fails a call that was not sent yet. Otherwise asks the node to cancel it, and keeps waiting for
+   * the response, which reports the outcome. Does nothing if the call is not pending here.
+   */
+  cancelCall(message: OutgoingRequest): void {
+    const { correlationId } = message;
+    if (this.#pendingRequests.get(correlationId)?.message !== message) return;
+    if (correlationId < this.#firstUnsentId) {
+      this.#idsToCancel.push(correlationId);
+      return this.#scheduleFlush();
+    }
+    this.#takeRequest(correlationId)!.failed({ kind: "lost", sent: false, reason: "cancelled" });
   }
 
   abandonDial(): void {
@@ -696,8 +710,8 @@ export class ClientConnection {
 
   #flush(): void {
     assert(this.#stream !== null, "an open connection has no stream");
-    if (this.#watchIdsToCancel.length > 0) {
-      for (const correlationId of this.#watchIdsToCancel.splice(0)) {
+    if (this.#idsToCancel.length > 0) {
+      for (const correlationId of this.#idsToCancel.splice(0)) {
         writeClientMessage(this.#sendBuffer, { type: "cancelWatch", correlationId });
       }
     }

@@ -17,6 +17,7 @@ import {
   ClientConnection,
   type ConnectionOwner,
   type ConnectionRequest,
+  type OutgoingRequest,
   type SendFailure,
 } from "./client_connection.ts";
 import { liveLeader } from "./live_leader.ts";
@@ -178,6 +179,10 @@ export class Endpoint {
     return [this.#connection, ...this.#drainingConnections].some((one) =>
       one?.cancelRequest(request)
     );
+  }
+
+  cancelCall(message: OutgoingRequest): void {
+    for (const one of [this.#connection, ...this.#drainingConnections]) one?.cancelCall(message);
   }
 
   observeStatus(status: StatusResponse): void {

@@ -5,9 +5,12 @@
  * The timeout limits only the wait for a leader. The service limits how long a call runs, and the
  * connection detects a leader that has stopped responding.
  *
+ * An abort asks the leader to cancel the call. A call that was sent still waits for its reply,
+ * because only the leader knows whether the call took effect.
+ *
  * @module
  */
-import { type RaftError, UnknownOutcomeError } from "../../base/errors.ts";
+import { AbortedError, type RaftError, UnknownOutcomeError } from "../../base/errors.ts";
 import { noSqlStoreError } from "../../core/state_machine/state_machine_advice.ts";
 import type { ClientResponse } from "../../core/wire/messages/client_messages.ts";
 import { CALL_PROTOCOL } from "../../core/wire/messages/hello.ts";
@@ -21,6 +24,7 @@ export class CallOperation extends LeaderOperation<Uint8Array> {
   readonly message: { readonly type: "call"; correlationId: number; readonly request: Uint8Array };
   readonly #timeoutMs: number;
   #retryUntilMs: number | null = null;
+  #isOnConnection = false;
 
   constructor(options: OperationOptions<Uint8Array>, request: Uint8Array) {
     super({ ...options, bytes: request.length });
@@ -32,12 +36,20 @@ export class CallOperation extends LeaderOperation<Uint8Array> {
     // An older node would close the connection, which looks like a lost reply.
     if ((endpoint.directEndpoint ?? endpoint).protocol < CALL_PROTOCOL) {
       this.fail(noSqlStoreError());
-    } else if (super.sendTo(endpoint)) this.deadlineMs = Infinity;
-    else return false;
-    return true;
+      return true;
+    }
+    this.#isOnConnection = super.sendTo(endpoint);
+    if (this.#isOnConnection) this.deadlineMs = Infinity;
+    return this.#isOnConnection;
+  }
+
+  override aborted(signal: AbortSignal): void {
+    if (this.#isOnConnection) this.endpoint!.cancelCall(this.message);
+    else this.fail(new AbortedError(signal, "no", this.errorOptions()));
   }
 
   responded(answer: ClientResponse, atMs: number): void {
+    this.#isOnConnection = false;
     if (answer.type === "queryAnswer") {
       this.host.leaderFinder.onRequestServed(atMs);
       return this.succeed(this.host.slab.retainResult(answer.result));
@@ -45,6 +57,7 @@ export class CallOperation extends LeaderOperation<Uint8Array> {
     if (answer.type !== "errorAnswer") return this.failUnexpected(answer, "unknown");
     this.endpoint?.noteResponse();
     if (answer.applied !== "no") return this.#failWithUnknownOutcome(answer.message);
+    if (this.signal?.aborted) return this.aborted(this.signal);
     const error = responseError(answer, () => this.errorOptions());
     if (error !== null) return this.fail(error);
     this.#setRetryDeadline();
@@ -52,13 +65,11 @@ export class CallOperation extends LeaderOperation<Uint8Array> {
   }
 
   override failed(failure: SendFailure): void {
+    this.#isOnConnection = false;
     if (failure.sent) return this.#failWithUnknownOutcome(failure.reason);
+    if (this.signal?.aborted) return this.aborted(this.signal);
     this.#setRetryDeadline();
     super.failed(failure);
-  }
-
-  protected override isInDoubt(isSent: boolean): boolean {
-    return isSent;
   }
 
   protected giveUpError(): RaftError {

@@ -9,7 +9,7 @@ import type { Dependencies } from "./dependencies.ts";
 import type { DriverLoop } from "../../core/driver/driver_loop.ts";
 import type { Gateway } from "./gateway.ts";
 import type { ClientService } from "./clients/client_service.ts";
-import type { LeaderRunner } from "./leader_runner.ts";
+import type { LeaderRunner, PauseDeadlines } from "./leader_runner.ts";
 import type { AcceptanceWatch } from "./status/acceptance_watch.ts";
 import { TaskScope } from "./task_scope.ts";
 
@@ -20,7 +20,13 @@ interface Deps extends Dependencies<"clock" | "options" | "timing" | "port" | "t
   readonly calls: LeaderRunner | null;
   /** Null if the application has not used the node's embedded client. */
   readonly client: RaftClient | null;
+  /** The node stops after this time, even if it is still the leader. */
+  readonly timeoutMs: number;
 }
+
+/** The shares of the timeout after which the leader stops waiting. The rest is for the transfer. */
+const TRANSACTIONS_SHARE = 0.8;
+const CALLS_SHARE = 0.85;
 
 /**
  * Resolves early if no other voter is connected, because nothing can be committed then. That is
@@ -50,15 +56,23 @@ export function handOverAndDrain(deps: Deps, driver: DriverLoop): Promise<void> 
  * they can find the new leader.
  */
 async function drain(deps: Deps, driver: DriverLoop): Promise<void> {
-  const { acceptance, calls, client, clients, gateways } = deps;
+  const { acceptance, calls, client, clients, clock, gateways, timeoutMs } = deps;
+  const deadlines: PauseDeadlines = {
+    transactionsMs: clock.nowMs() + TRANSACTIONS_SHARE * timeoutMs,
+    callsMs: clock.nowMs() + CALLS_SHARE * timeoutMs,
+  };
+  const transfer = async (): Promise<void> => {
+    if (!driver.isLeader) return;
+    await driver.transferLeadership(acceptance.preferredTarget(driver)).catch(() => {});
+  };
+  // An open transaction needs the gateways for its remaining requests.
+  const hasCalls = calls !== null && driver.isLeader;
+  if (hasCalls) await calls.whilePaused(transfer, deadlines);
   const gatewaysLeft = Promise.all(gateways.map((gateway) => gateway.drain()));
   await client?.settled();
-  if (driver.isLeader) {
-    const transfer = () => driver.transferLeadership(acceptance.preferredTarget(driver));
-    await (calls?.whilePaused(transfer) ?? transfer()).catch(() => {});
-  }
+  if (!hasCalls) await transfer();
   const clientsLeft = clients.drain().then((streams) => deps.port.linger(streams));
   await gatewaysLeft;
-  if (calls !== null) await calls.whilePaused(() => calls.close());
+  if (calls !== null) await calls.whilePaused(() => calls.close(), deadlines);
   await Promise.all([driver.drain(), clientsLeft]);
 }

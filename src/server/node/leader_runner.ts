@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { NotLeaderError, OverloadedError, ShutdownError } from "../../base/errors.ts";
+import { AbortedError, NotLeaderError, OverloadedError, ShutdownError } from "../../base/errors.ts";
 import type { Term } from "../../base/types.ts";
 import { LINEARIZABLE, READ_POINT } from "../../core/driver/requests/reads.ts";
 import type { ProposalSink, QuerySink } from "../../core/driver/requests/requests.ts";
@@ -25,10 +25,21 @@ import { startAgendaService } from "../../stores/typed/leader/agenda_service.ts"
 const CHECK_MS = 10;
 /** How long a call waits here for the service, which is quicker than the client's retry. */
 const HOLD_MS = 100;
-/** Before a leadership transfer, how long clients may continue their open transactions. */
+/**
+ * Before a leadership transfer, how long a write transaction may stay open. The whole pause must be
+ * shorter than the 5 seconds for which the other clients wait for a leader.
+ */
+const TRANSACTION_MS = 3_000;
+/** How long clients may continue their streams while no write transaction is open. */
 const CONTINUE_MS = 500;
 /** How long the transfer then waits for the pending calls. */
 const SETTLE_MS = 1_000;
+
+/** The times at which a stopping node stops waiting, on its monotonic clock. */
+export interface PauseDeadlines {
+  readonly transactionsMs: number;
+  readonly callsMs: number;
+}
 
 const PERMISSIONS = { reader: "read", writer: "write", operator: "operate" } as const;
 
@@ -46,7 +57,8 @@ export class LeaderRunner {
   #startedCount = 0;
   #settledCount = 0;
   #pauseCount = 0;
-  #allowsContinuationCalls = false;
+  /** The number of pauses that also hold back the calls that continue a stream. */
+  #fullPauseCount = 0;
   readonly #detachedCallbacks: (() => void)[] = [];
   #wake: () => void = () => {};
   #isClosed = false;
@@ -69,7 +81,11 @@ export class LeaderRunner {
   }
 
   /** The node must be running. As for all requests, a client without a role is not restricted. */
-  async call(request: Uint8Array, caller: Caller | null): Promise<Uint8Array> {
+  async call(
+    request: Uint8Array,
+    caller: Caller | null,
+    signal?: AbortSignal,
+  ): Promise<Uint8Array> {
     for (let heldMs = 0; !this.#admitsRequest(request); heldMs += CHECK_MS) {
       const driver = this.#deps.driver()!;
       if (this.#isClosed) throw new ShutdownError("The node is stopping");
@@ -80,28 +96,37 @@ export class LeaderRunner {
       }
       await sleep(this.#deps.clock, CHECK_MS);
     }
+    if (signal?.aborted) throw new AbortedError(signal, "no");
     this.#startedCount += 1;
     try {
       const may = PERMISSIONS[caller?.role ?? "operator"];
-      return await this.#activeService!.service.call!(request, { name: caller?.name ?? "", may });
+      const name = caller?.name ?? "";
+      return await this.#activeService!.service.call!(request, { name, may, signal });
     } finally {
       this.#settledCount += 1;
     }
   }
 
   /**
-   * Holds new calls back, lets the pending ones settle, and then runs `action`. A call that is
-   * pending when leadership ends can have an unknown outcome.
+   * Holds new calls back, lets an open transaction finish and the pending calls settle, and then
+   * runs `action`. A call that is pending when leadership ends can have an unknown outcome.
    */
-  async whilePaused<Result>(action: () => Promise<Result>): Promise<Result> {
+  async whilePaused<Result>(
+    action: () => Promise<Result>,
+    { transactionsMs = Infinity, callsMs = Infinity }: Partial<PauseDeadlines> = {},
+  ): Promise<Result> {
+    const { clock } = this.#deps;
     this.#pauseCount += 1;
+    await this.#awaitTransactions(Math.min(transactionsMs, clock.nowMs() + TRANSACTION_MS));
+    this.#fullPauseCount += 1;
     try {
-      this.#allowsContinuationCalls = this.#pauseCount === 1;
-      await this.#awaitIdle(CONTINUE_MS);
-      this.#allowsContinuationCalls = false;
-      await this.#awaitIdle(SETTLE_MS);
+      const endMs = Math.min(callsMs, clock.nowMs() + SETTLE_MS);
+      while (this.#activeService !== null && clock.nowMs() < endMs) {
+        if (!await this.#isBusy()) break;
+      }
       return await action();
     } finally {
+      this.#fullPauseCount -= 1;
       this.#pauseCount -= 1;
     }
   }
@@ -133,18 +158,24 @@ export class LeaderRunner {
   #admitsRequest(request: Uint8Array): boolean {
     if (this.#activeService === null) return false;
     return this.#pauseCount === 0 ||
-      (this.#allowsContinuationCalls && this.#activeService.service.continues?.(request) === true);
+      (this.#fullPauseCount === 0 && this.#activeService.service.continues?.(request) === true);
   }
 
-  /** Waits for an interval without any call, because a transaction is idle between its calls. */
-  async #awaitIdle(timeoutMs: number): Promise<void> {
+  async #awaitTransactions(endMs: number): Promise<void> {
     const { clock } = this.#deps;
-    const endMs = clock.nowMs() + timeoutMs;
+    let lastOpenMs = clock.nowMs();
     while (this.#activeService !== null && clock.nowMs() < endMs) {
-      const settledCount = this.#settledCount;
-      await sleep(clock, 2 * CHECK_MS);
-      if (this.#startedCount === settledCount) return;
+      const isBusy = await this.#isBusy();
+      if (this.#activeService?.service.hasOpenTransaction) lastOpenMs = clock.nowMs();
+      else if (!isBusy || clock.nowMs() - lastOpenMs >= CONTINUE_MS) return;
     }
+  }
+
+  /** Observes a short interval, because a stream is idle between its calls. */
+  async #isBusy(): Promise<boolean> {
+    const settledCount = this.#settledCount;
+    await sleep(this.#deps.clock, 2 * CHECK_MS);
+    return this.#startedCount !== settledCount;
   }
 
   /**

@@ -668,10 +668,10 @@ export class RaftNode implements ServedNode {
     else this.#driver.watch(watch, freshness, sink, correlationId);
   }
 
-  call(request: Uint8Array, caller: Caller | null): Promise<Uint8Array> {
+  call(request: Uint8Array, caller: Caller | null, signal?: AbortSignal): Promise<Uint8Array> {
     if (this.#driver === null) return Promise.reject(this.#init.notFormedError());
     const { consensus, leaderContact } = this.#driver;
-    return this.#calls?.call(request, caller) ??
+    return this.#calls?.call(request, caller, signal) ??
       Promise.reject(consensus.isWitness ? leaderContact.notLeader() : noSqlStoreError());
   }
 
@@ -849,6 +849,7 @@ export class RaftNode implements ServedNode {
       acceptance: this.#acceptanceWatch,
       calls: this.#calls,
       client: this.outerClient() ?? this.#client,
+      timeoutMs,
     }, this.#driver);
     await Promise.race([this.#gracefulStop, expired, this.stopped]);
     ending.abort();

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { AbortedError, RaftError } from "../../base/errors.ts";
+import { RaftError } from "../../base/errors.ts";
 import { type RequestOptions, sendCall } from "../../client/proposer.ts";
 import type { RaftClient } from "../../client/raft_client.ts";
 import type { Raft } from "../library/raft.ts";
@@ -16,20 +16,30 @@ const ATTEMPTS_MAX = 4;
 
 const NO_LEADER_CODES: readonly string[] = ["no_quorum", "overloaded", "shutdown", "unreachable"];
 
+const CANCELLED: SqlFailure = {
+  code: "UNAVAILABLE",
+  message: "The request was cancelled, because its client has gone. Nothing was committed",
+};
+
 /** Waits for a leader that accepts the call, and resolves with its reply. */
 export interface CallSender {
+  /** `signal` asks the leader to cancel the call, which still settles with its true outcome. */
   call(request: Uint8Array, signal?: AbortSignal): Promise<Uint8Array>;
 }
 
 /** `timeoutMs` limits only the wait for a leader. */
-export function createCallSender(target: Raft | RaftClient, options: RequestOptions): CallSender {
+export function createCallSender(
+  target: Pick<RaftClient, typeof sendCall> | Raft,
+  options: Pick<RequestOptions, "timeoutMs">,
+): CallSender {
   const client = sendCall in target ? target : target.client;
-  return { call: (request) => client[sendCall](request, options) };
+  return { call: (request, signal) => client[sendCall](request, { ...options, signal }) };
 }
 
 /**
- * Resolves with the reply, which may be a `SqlFailure`. Rejects with a `RaftError` if the call is
- * aborted, if the cluster refuses the client's certificate, or if it does not run the SQL store.
+ * Resolves with the reply, which may be a `SqlFailure`. Rejects with a `RaftError` if the cluster
+ * refuses the client's certificate, or does not run the SQL store. After `signal` is aborted, the
+ * call is never sent again.
  */
 export async function deliverCall(
   sender: CallSender,
@@ -42,15 +52,17 @@ export async function deliverCall(
     return encodeFailure({ code: "REQUEST_TOO_LARGE", message });
   }
   for (let attempt = 1;; attempt += 1) {
+    if (signal?.aborted) return encodeFailure(CANCELLED);
     try {
       return await sender.call(call, signal);
     } catch (error) {
-      if (!(error instanceof RaftError) || error instanceof AbortedError) throw error;
+      if (!(error instanceof RaftError)) throw error;
       if (error.applied !== "no") {
         const failure = lostReplyFailure(call, error);
         if (failure !== null) return encodeFailure(failure);
         if (attempt < ATTEMPTS_MAX) continue;
-      } else if (!NO_LEADER_CODES.includes(error.code)) throw error;
+      } else if (signal?.aborted) return encodeFailure(CANCELLED);
+      else if (!NO_LEADER_CODES.includes(error.code)) throw error;
       const message = `No leader completed the request (${error.message}). Nothing was ` +
         "committed: retry the transaction, and check the cluster's health";
       return encodeFailure({ code: "UNAVAILABLE", message });

@@ -16,7 +16,8 @@ import { createCallSender } from "./send_call.ts";
 /**
  * Returns a `fetch` function for a libSQL client, as in
  * `createClient({ url: "http://raft", fetch: sqlFetch(raft) })`. It ignores the host in the URL, and
- * sends each request to the cluster's leader with the permissions of `target`.
+ * sends each request to the cluster's leader with the permissions of `target`. Aborting a request
+ * rejects it at once, and the leader cancels it unless its commit has begun.
  *
  * @param target A node in this process, or a client of the cluster.
  * @returns The function for the client's `fetch` option.
@@ -34,16 +35,24 @@ export function sqlFetch(
     const { method, url } = request;
     const signal = request.signal ?? undefined;
     const bytes = new Uint8Array(await request.arrayBuffer());
-    const { status, contentType, body } = await serveHrana(
-      { method, path: new URL(url).pathname, body: bytes },
-      createCallSender(target, { signal }),
-    ).catch((error) => {
-      signal?.throwIfAborted();
-      return sqlErrorResponse(errorToProblem(error));
-    });
+    signal?.throwIfAborted();
+    // An aborted request continues in the background, to roll back a transaction that it began.
+    const served = serveHrana(
+      { method, path: new URL(url).pathname, body: bytes, signal },
+      createCallSender(target, {}),
+    ).catch((error) => sqlErrorResponse(errorToProblem(error)));
+    const { status, contentType, body } = await unlessAborted(served, signal);
     return new Response(body as string | Bytes, {
       status,
       headers: { "content-type": contentType },
     });
   };
+}
+
+function unlessAborted<Result>(work: Promise<Result>, signal?: AbortSignal): Promise<Result> {
+  return new Promise((resolve, reject) => {
+    const abort = (): void => reject(signal!.reason);
+    signal?.addEventListener("abort", abort);
+    work.then(resolve, reject).finally(() => signal?.removeEventListener("abort", abort));
+  });
 }

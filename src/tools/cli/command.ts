@@ -166,6 +166,8 @@ export interface CommandDeclaration<A extends SettingShape, O extends SettingSha
   readonly returnsProgramCode?: boolean;
   /** True if the command can run inside `raft shell`. Default: true. */
   readonly canRunInShell?: boolean;
+  /** True if the command ends soon after an interrupt, and `raft shell` must await its report. */
+  readonly reportsInterrupt?: boolean;
   /** True if the output has no fields, so `--field` is rejected. */
   readonly hasNoFields?: boolean;
   /** Failures are thrown as typed errors, which error_report.ts formats. */

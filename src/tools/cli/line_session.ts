@@ -356,7 +356,8 @@ export class LineSession {
     const context = this.#createContext(line, command);
     const running = command.run(context, { arguments: checked, options });
     const { signal } = line.options;
-    const ended = signal ? this.#awaitUnlessAborted(line, running, signal) : running;
+    const mayAbandon = signal !== undefined && command.reportsInterrupt !== true;
+    const ended = mayAbandon ? this.#awaitUnlessAborted(line, running, signal) : running;
     const result = await ended.finally(() => line.waitingNotice?.end());
     context.verbose(`took ${Math.round(this.#options.host.nowMs() - line.startMs)}ms`);
     const { exit = ExitCode.ok, quietText = exit === ExitCode.ok ? "" : undefined } = result;

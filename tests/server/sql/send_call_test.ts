@@ -1,8 +1,9 @@
 /** Sends calls through a simulated cluster whose service commits one command for each call. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { isSameBytes } from "../../../src/base/bytes.ts";
 import { toBytes } from "../../../src/base/checks.ts";
-import { UnknownOutcomeError } from "../../../src/base/errors.ts";
+import { OverloadedError, UnknownOutcomeError } from "../../../src/base/errors.ts";
 import { RaftClient } from "../../../src/client/raft_client.ts";
 import {
   type LeaderHost,
@@ -12,6 +13,8 @@ import {
 import { hasBaton, IN_TRANSACTION } from "../../../src/stores/sql/protocol/pipeline.ts";
 import { decodeFailure } from "../../../src/stores/sql/protocol/sql_call.ts";
 import { createCallSender, deliverCall } from "../../../src/server/sql/send_call.ts";
+import { pause } from "../../../src/base/runtime/pause.ts";
+import type { Raft } from "../../../src/server/library/raft.ts";
 import { ClusterWorld } from "../node/cluster_world.ts";
 
 const callOf = (sql: string, baton: string | null = null): Uint8Array =>
@@ -20,10 +23,12 @@ const callOf = (sql: string, baton: string | null = null): Uint8Array =>
 const WRITE = callOf("INSERT INTO t VALUES (1)");
 const READ = callOf("SELECT 1");
 const CONTINUATION = callOf("SELECT 1", `1${IN_TRANSACTION}`);
+const BEGIN = callOf("BEGIN");
+const COMMIT = callOf("COMMIT", `1${IN_TRANSACTION}`);
 const NOTHING = new Uint8Array(0);
 
 async function setUp(route: string = "directly") {
-  const service = { delayMs: 0, count: 0 };
+  const service = { delayMs: 0, count: 0, cancelledCount: 0, canCancel: true, isOpen: false };
   const createMachine = () => ({
     apply: () => NOTHING,
     query: () => NOTHING,
@@ -33,10 +38,20 @@ async function setUp(route: string = "directly") {
       notes: [{ code: "sql_unavailable", message: "A note" }],
       continues: hasBaton,
       close: () => Promise.resolve(),
-      call: async (request) => {
+      get hasOpenTransaction() {
+        return service.isOpen;
+      },
+      call: async (request, caller) => {
         service.count += 1;
-        await new Promise<void>((resolve) => host.clock.setTimer(resolve, service.delayMs));
+        const signal = service.canCancel ? caller.signal! : new AbortController().signal;
+        await pause(service.delayMs, { clock: host.clock, signal });
+        if (signal.aborted) {
+          service.cancelledCount += 1;
+          throw new OverloadedError("A sender would retry after this error");
+        }
         await host.propose(toBytes("RSQL"));
+        if (isSameBytes(request, BEGIN)) service.isOpen = true;
+        if (isSameBytes(request, COMMIT)) service.isOpen = false;
         return request;
       },
     }),
@@ -53,11 +68,11 @@ async function setUp(route: string = "directly") {
   }
   const client = new RaftClient(runtime, { endpoints: [cluster.addressOf(follower.id)] });
   const target = route === "from a node" ? follower.running!.raft.client : client;
-  const send = async (call: Uint8Array): Promise<string> =>
-    decodeFailure(await deliverCall(createCallSender(target, {}), call))?.code ?? "ok";
+  const send = async (call: Uint8Array, signal?: AbortSignal): Promise<string> =>
+    decodeFailure(await deliverCall(createCallSender(target, {}), call, signal))?.code ?? "ok";
   assert.equal(await world.result(send(WRITE)), "ok");
   service.count = 0;
-  return { world, cluster, leader, service, client, send };
+  return { world, cluster, leader, follower, service, client, send };
 }
 
 for (const route of ["directly", "through a follower", "from a node"]) {
@@ -66,7 +81,7 @@ for (const route of ["directly", "through a follower", "from a node"]) {
       it(`retries a standalone read, but not a write or an open stream, if the leader is ${fault}`, async () => {
         const { world, cluster, leader, service, send } = await setUp(route);
         service.delayMs = 100;
-        const codes = Promise.all([WRITE, CONTINUATION, READ].map(send));
+        const codes = Promise.all([WRITE, CONTINUATION, READ].map((call) => send(call)));
         await world.until(() => service.count === 3, "the calls");
         if (fault === "killed") cluster.crash(leader, "kill");
         else leader.machine.runtime!.process.pause();
@@ -74,6 +89,43 @@ for (const route of ["directly", "through a follower", "from a node"]) {
         assert.equal(service.count, 4);
       });
     }
+
+    it("cancels only the call whose caller has gone, and does not send it again", async () => {
+      const { world, service, send } = await setUp(route);
+      service.delayMs = 10_000;
+      const caller = new AbortController();
+      const codes = Promise.all([send(WRITE), send(WRITE, caller.signal), send(WRITE)]);
+      await world.until(() => service.count === 3, "the calls");
+      caller.abort();
+      assert.deepEqual(await world.result(codes), ["ok", "UNAVAILABLE", "ok"]);
+      assert.deepEqual([service.count, service.cancelledCount], [3, 1]);
+    });
+
+    it("reports the result of a call that could not be cancelled", async () => {
+      const { world, service, send } = await setUp(route);
+      Object.assign(service, { delayMs: 100, canCancel: false });
+      const caller = new AbortController();
+      const code = send(WRITE, caller.signal);
+      await world.until(() => service.count === 1, "the call");
+      caller.abort();
+      assert.equal(await world.result(code), "ok");
+    });
+
+    it("sends nothing to the next leader after the caller has gone", async () => {
+      const { world, cluster, leader, service, send } = await setUp(route);
+      service.delayMs = 100;
+      const caller = new AbortController();
+      const sent = send(READ, caller.signal);
+      await world.until(() => service.count === 1, "the call");
+      cluster.crash(leader, "kill");
+      await world.pass(10);
+      const waiting = send(WRITE, caller.signal);
+      await world.pass(10);
+      caller.abort();
+      const codes = await world.result(Promise.all([sent, waiting]));
+      assert.deepEqual(codes, ["UNAVAILABLE", "UNAVAILABLE"]);
+      assert.deepEqual([await world.result(send(WRITE)), service.count], ["ok", 2]);
+    });
 
     it("waits for the reply of a slow former leader", async () => {
       const { world, leader, service, send } = await setUp(route);
@@ -122,6 +174,65 @@ describe("a call whose reply is lost", () => {
 });
 
 describe("a node with a leader service", () => {
+  for (const route of ["directly", "through a follower"]) {
+    it(`cancels the calls of a client that was connected ${route}`, async () => {
+      const { world, service, client, send } = await setUp(route);
+      service.delayMs = 60_000;
+      const code = send(WRITE);
+      await world.until(() => service.count === 1, "the call");
+      client.close();
+      await world.pass(100);
+      assert.deepEqual([await code, service.cancelledCount], ["OUTCOME_UNKNOWN", 1]);
+    });
+  }
+
+  for (const [fault, withinMs] of [["killed", 100], ["paused", 5_000]] as const) {
+    it(`cancels the calls of a forwarding node that is ${fault}`, async () => {
+      const { world, cluster, follower, service, send } = await setUp("through a follower");
+      service.delayMs = 60_000;
+      void send(WRITE);
+      await world.until(() => service.count === 1, "the call");
+      if (fault === "killed") cluster.crash(follower, "kill");
+      else follower.machine.runtime!.process.pause();
+      await world.pass(withinMs);
+      assert.equal(service.cancelledCount, 1);
+    });
+  }
+
+  const HANDOVERS: Record<string, (raft: Raft) => Promise<unknown>> = {
+    "transfers leadership": (raft) => raft.transferLeadership(),
+    "stops": (raft) => raft.stop(),
+    "stops during a transfer": (raft) =>
+      Promise.allSettled([raft.transferLeadership(), raft.stop()]),
+  };
+  for (const [name, handOver] of Object.entries(HANDOVERS)) {
+    it(`lets an idle transaction finish before it ${name}`, async () => {
+      const { world, leader, send } = await setUp();
+      const { raft } = leader.running!;
+      await world.result(send(BEGIN));
+      const handedOver = handOver(raft);
+      const later = send(WRITE);
+      await world.pass(2_000);
+      assert.deepEqual([await world.result(send(COMMIT)), raft.isLeader], ["ok", true]);
+      await world.pass(200);
+      assert.deepEqual([raft.isLeader, await world.result(later)], [false, "ok"]);
+      await world.result(handedOver);
+    });
+  }
+
+  for (const timeoutMs of [500, 60_000]) {
+    it(`transfers leadership despite an endless transaction, with a stop timeout of ${timeoutMs} ms`, async () => {
+      const { world, cluster, leader, service, send } = await setUp();
+      await world.result(send(BEGIN));
+      service.delayMs = 60_000;
+      void send(WRITE);
+      await world.until(() => service.count === 2, "the call");
+      void leader.running!.raft.stop({ timeoutMs });
+      await world.pass(Math.min(timeoutMs, 4_200));
+      assert.ok(cluster.leader !== null && cluster.leader !== leader);
+    });
+  }
+
   it("finishes a transaction before it stops, and forwards new calls", async () => {
     const { world, leader, service, send } = await setUp();
     service.delayMs = 100;

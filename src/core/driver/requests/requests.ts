@@ -218,8 +218,11 @@ export interface Requests {
   cancelWatch(sink: WatchSink, correlationId: number | null): void;
   /** Requests a progress notification for each watch of `sink`, without the usual delay. */
   requestProgress(sink: WatchSink): void;
-  /** Passes a call to the leader's service. `caller` is null for an anonymous client. */
-  call(request: Uint8Array, caller: Caller | null): Promise<Uint8Array>;
+  /**
+   * Passes a call to the leader's service. `caller` is null for an anonymous client. `signal` asks
+   * the service to cancel the call, which still settles with its true outcome.
+   */
+  call(request: Uint8Array, caller: Caller | null, signal?: AbortSignal): Promise<Uint8Array>;
   /** Changes the membership atomically. Resolves after the change is committed. */
   changeMembership(
     request: MembershipRequest,

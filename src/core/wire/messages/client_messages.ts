@@ -111,7 +111,10 @@ export interface WatchRequest extends Envelope<"watch">, QueryFreshness {
   readonly watch: Uint8Array;
 }
 
-/** Cancels the watch with this `correlationId`. Responses that are in flight still arrive. */
+/**
+ * Cancels the watch or the call with this `correlationId`. Responses that are in flight still
+ * arrive, and a call always gets its response. A node of 0.4.0 ignores the request for a call.
+ */
 export type CancelWatchRequest = Envelope<"cancelWatch">;
 
 /** The `correlationId` of a progress notification that applies to all watches of the connection. */

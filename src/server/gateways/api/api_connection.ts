@@ -224,7 +224,7 @@ export class ApiConnection implements BufferHolder, WatchConnection {
       clock,
       requests,
       forwarder: access.auditLogOf(origin).watch(forwarder.node),
-      call: (request) => forwarder.node.call(request, caller),
+      call: (request, signal) => forwarder.node.call(request, caller, signal),
       commandIds,
       authorizer: access.authorizerOf(origin, certificate),
       clientName: token?.name ?? this.clientName,

@@ -5,7 +5,7 @@
  *
  * @module
  */
-import { NoQuorumError, RaftError, ShutdownError } from "../../../base/errors.ts";
+import { AbortedError, NoQuorumError, RaftError, ShutdownError } from "../../../base/errors.ts";
 import { API_REQUEST_MS_MAX, WATCH_PROGRESS_MS } from "../../../base/limits.ts";
 import type { Index } from "../../../base/types.ts";
 import { isTemporary } from "../../../client/retry_rule.ts";
@@ -34,7 +34,7 @@ export interface ClusterCallsOptions extends ClusterAccess {
   readonly requests: Pick<Requests, "queryTo" | "watchTo" | "cancelWatch" | "logTimeMs">;
   readonly connection: WatchConnection;
   /** Makes one attempt of a call. Only a node with the SQL store needs it. */
-  readonly call?: (request: Uint8Array) => Promise<Uint8Array>;
+  readonly call?: (request: Uint8Array, signal?: AbortSignal) => Promise<Uint8Array>;
   /** Returns the index of the last entry that the local node has applied. Default: 0. */
   readonly appliedIndex?: () => Index;
 }
@@ -109,12 +109,13 @@ export class ClusterCalls {
    * Repeats only the attempts that had no effect. The time limit starts at the first failure,
    * because an accepted call may take minutes.
    */
-  async call(request: Uint8Array): Promise<Uint8Array> {
+  async call(request: Uint8Array, signal?: AbortSignal): Promise<Uint8Array> {
     const { call, clock } = this.#options;
     let failedAtMs: number | null = null;
     while (!this.#isClosed) {
+      if (signal?.aborted) throw new AbortedError(signal, "no");
       try {
-        return await call!(request);
+        return await call!(request, signal);
       } catch (error) {
         if (!isRetryable(error)) throw error;
         const waitedMs = clock.nowMs() - (failedAtMs ??= clock.nowMs());

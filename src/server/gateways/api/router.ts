@@ -86,7 +86,11 @@ export async function handleRequest(
       if (context.sqlRoutes === null) throw errorToProblem(noSqlStoreError()).with({ status: 501 });
       checkBodyIsPlain(exchange);
       const request = { method, path, body: await exchange.body(), signal: exchange.signal };
-      const reply = await context.sqlRoutes(request, cluster);
+      // A client that may have disconnected must not be left with an open transaction.
+      const reply = await context.sqlRoutes(request, {
+        call: (call, signal) =>
+          cluster.call(call, signal).finally(() => exchange.abortIfHalfClosed()),
+      });
       return exchange.respond(reply.status, reply.contentType, reply.body);
     }
     const { found, key } = findRoute(exchange, responseHeaders);

@@ -63,7 +63,7 @@ export class AuditLog {
           correlationId,
         );
       },
-      call: (request, caller) => leader.call(request, caller),
+      call: (request, caller, signal) => leader.call(request, caller, signal),
       changeMembership: (request) =>
         this.record("change_membership", leader.changeMembership(request), {
           changes: request.changes.map(({ action, id, address }) =>

@@ -138,6 +138,7 @@ export class ClientService {
       capabilities: client.hello,
       supportsEveryWatch: reply.protocol >= EVERY_WATCH_PROTOCOL,
       supportsKeepalive: reply.protocol >= KEEPALIVE_PROTOCOL,
+      isForwarder: client.hello.forwarding === "done",
       onPaused: (paused) => this.#onPaused(paused),
       closed: (closed, fault) => {
         served.release();

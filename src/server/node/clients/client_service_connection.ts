@@ -103,6 +103,7 @@ import type { AuditLog } from "./audit_log.ts";
 import { BackupSession } from "./backup_session.ts";
 import { errorCodeOf, snapshotError } from "./error_code.ts";
 import { ForwardedError, type LeaderRequests } from "./forwarder.ts";
+import { PendingCalls } from "./pending_calls.ts";
 import type { Port } from "../port/port.ts";
 import type { StatusBatch } from "./status_batch.ts";
 
@@ -160,6 +161,8 @@ export interface ClientServiceConnectionOptions {
   readonly supportsKeepalive: boolean;
   /** True if the client supports one response for all its watches. Default: false. */
   readonly supportsEveryWatch?: boolean;
+  /** True if the client is a node that forwards requests. Default: false. */
+  readonly isForwarder?: boolean;
   /** Returns null if a status request should be served at once. */
   readonly statusBatch: () => StatusBatch | null;
   /** Called when reading is paused. The owner must then call `resumeIfDrained` periodically. */
@@ -201,6 +204,8 @@ export class ClientServiceConnection
   /** The certificate name or host, under which per-client limits are accounted. */
   readonly clientName: string | undefined;
   #pendingCount = 0;
+  /** Null until the first call. */
+  #calls: PendingCalls | null = null;
   /** The sizes of the pending large commands, by correlation id. */
   readonly #largeRequests = new Map<number, number>();
   #largeBytes = 0;
@@ -237,6 +242,7 @@ export class ClientServiceConnection
 
   data(chunk: Uint8Array): void {
     if (this.#isClosed) return;
+    this.#calls?.noteTraffic();
     this.#decoder.push(chunk);
     this.#handleFrames();
     if (this.#decoder.partialBytes < LARGE_REQUEST_BYTES) return;
@@ -455,6 +461,7 @@ export class ClientServiceConnection
   }
 
   #handle(message: ClientMessage): void {
+    if (message.type === "cancelWatch") this.#calls?.abort(message.correlationId);
     if (this.#shutdownError !== null && "correlationId" in message) {
       if (message.type === "cancelWatch") return;
       // Let a started snapshot download finish.
@@ -535,14 +542,18 @@ export class ClientServiceConnection
   #call({ correlationId, request }: CallRequest): void {
     if (!this.#admitRequest(correlationId)) return;
     if (request.length >= LARGE_COMMAND_BYTES && !this.#admitLarge(correlationId, request)) return;
-    this.#toLeader.call(request, this.#options.caller).then(
-      (reply) => this.#sendReply(correlationId, reply),
-      (error) =>
-        this.proposalFailed(
-          correlationId,
-          error instanceof RaftError ? error : new InternalError(String(error), "unknown"),
-        ),
-    );
+    const { caller, clock, isForwarder = false } = this.#options;
+    const calls = this.#calls ??= new PendingCalls(clock, this, isForwarder);
+    this.#toLeader.call(request, caller, calls.add(correlationId)).then((reply) => {
+      calls.delete(correlationId);
+      this.#sendReply(correlationId, reply);
+    }, (error) => {
+      calls.delete(correlationId);
+      this.proposalFailed(
+        correlationId,
+        error instanceof RaftError ? error : new InternalError(String(error), "unknown"),
+      );
+    });
   }
 
   /** A call cannot be repeated like a query, so its reply waits for space in the write buffer. */
@@ -763,6 +774,7 @@ export class ClientServiceConnection
   #flush(): void {
     if (this.#isClosed || this.#builder.length === 0) return;
     this.#lastSentWasNotice = false;
+    this.#calls?.noteTraffic();
     this.#builder.sendTo(this.#stream);
     const waitingBytes = this.#stream.writeBufferedBytes;
     if (waitingBytes > WATCH_UNREAD_BYTES_MAX) this.#options.port.memory?.startChecks();
@@ -788,6 +800,7 @@ export class ClientServiceConnection
     this.#isClosed = true;
     if (this.#shutdownTimer !== null) this.#options.clock.clearTimer(this.#shutdownTimer);
     this.#backup.close();
+    this.#calls?.abortAll();
     this.#node.cancelWatch(this, null);
     this.#options.closed(this, fault);
   }

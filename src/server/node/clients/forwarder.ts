@@ -27,6 +27,7 @@ import type {
   TransferResult,
 } from "../../../core/driver/requests/requests.ts";
 import {
+  AbortedError,
   type Applied,
   LeadershipLostError,
   NoQuorumError,
@@ -115,11 +116,18 @@ class Forwarder implements LeaderRequests {
     });
   }
 
-  call(request: Uint8Array): Promise<Uint8Array> {
+  async call(request: Uint8Array, _: Caller | null, signal?: AbortSignal): Promise<Uint8Array> {
+    if (signal?.aborted) throw new AbortedError(signal, "no");
     const link = this.#linkToLeader();
-    if (link === null) return this.#options.node.call(request, this.#caller);
+    if (link === null) return await this.#options.node.call(request, this.#caller, signal);
     const message = { type: "call" as const, correlationId: 0, request };
-    return this.#request(link, message, "queryAnswer").then(({ result }) => result);
+    const cancel = (): void => link.connection.cancelCall(message);
+    signal?.addEventListener("abort", cancel);
+    try {
+      return (await this.#request(link, message, "queryAnswer")).result;
+    } finally {
+      signal?.removeEventListener("abort", cancel);
+    }
   }
 
   async changeMembership(request: MembershipRequest): Promise<MembershipOutcome> {

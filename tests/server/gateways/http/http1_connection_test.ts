@@ -7,6 +7,7 @@ import {
   STOP_GRACE_MS,
 } from "../../../../src/base/limits.ts";
 import type { HttpExchange } from "../../../../src/server/gateways/http/calls.ts";
+import type { Http1Exchange } from "../../../../src/server/gateways/http/http1/http1_exchange.ts";
 import { Http1Peer, post } from "./http1_peer.ts";
 
 const GET = "GET /version HTTP/1.1\r\nHost: node\r\n\r\n";
@@ -58,6 +59,24 @@ describe("Http1Connection", () => {
     assert.match(peer.read(), /<0>[^]*<1>$/);
     await assert.rejects(peer.exchanges[2]!.body());
     assert.deepEqual([peer.stream.isClosed, peer.closeError], [true, null]);
+  });
+
+  it("aborts the signal when the client has gone, but later if it half-closed with its request", async () => {
+    for (
+      const [afterMs, end, expected] of [
+        [0, "end", [true, true]],
+        [100, "halfClose", [true, true]],
+        [0, "halfClose", [false, true]],
+      ] as const
+    ) {
+      const peer = new Http1Peer();
+      const { signal } = peer.send(GET) as Http1Exchange;
+      await peer.clock.pass(afterMs);
+      peer.stream[end]();
+      const isAbortedAtOnce = signal.aborted;
+      await peer.clock.pass(500);
+      assert.deepEqual([isAbortedAtOnce, signal.aborted], expected);
+    }
   });
 
   it("cancels a long-lived request of a half-closed client, even if it becomes long-lived later", async () => {

@@ -25,6 +25,13 @@ const DRAIN_CHECK_MS = 50;
 /** How often an endless request is checked after the client has closed its sending side. */
 const HALF_CLOSED_CHECK_MS = 500;
 
+/**
+ * A disconnect and a half-close look the same. A client such as `nc -N` closes its sending side
+ * within this time after its request, and still reads the response. So such a client counts as gone
+ * only after `HALF_CLOSED_CHECK_MS`.
+ */
+const EARLY_HALF_CLOSE_MS = 20;
+
 const CONTINUE = new TextEncoder().encode("HTTP/1.1 100 Continue\r\n\r\n");
 
 /** A placeholder for sending an error response if no request could be parsed. */
@@ -50,7 +57,10 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
   readonly #stream: ByteStream;
   readonly #options: Http1Options;
   readonly #reader: RequestReader;
-  readonly #clientGone = new AbortController();
+  /** Null until a handler needs the signal. */
+  #clientGone: AbortController | null = null;
+  #isClientGone = false;
+  #requestEndMs = -Infinity;
   #exchange: Http1Exchange | null = null;
   #isRequestComplete = false;
   #isReading = false;
@@ -77,6 +87,8 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
   }
 
   get signal(): AbortSignal {
+    this.#clientGone ??= new AbortController();
+    if (this.#isClientGone) this.#clientGone.abort();
     return this.#clientGone.signal;
   }
 
@@ -154,6 +166,10 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
     else if (exchange.isLongLived || !this.#isRequestComplete) exchange.refuse(reason);
   }
 
+  abortIfHalfClosed(): void {
+    if (this.#isHalfClosed) this.#abort();
+  }
+
   closeAfterResponse(): void {
     this.#isStopping = true;
   }
@@ -207,6 +223,7 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
   #onPart(part: RequestPart): void {
     if (part === "end") {
       this.#isRequestComplete = true;
+      this.#requestEndMs = this.clock.nowMs();
       this.#exchange!.onRequestEnd();
       if (this.#exchange!.state === "finished") this.#exchange = null;
     } else if (part instanceof Uint8Array) this.#exchange!.onBodyData(part);
@@ -220,7 +237,7 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
 
   /** Repeats, because a handler can mark its request as endless at any time. */
   #checkHalfClosed(): void {
-    this.#clientGone.abort();
+    if (this.clock.nowMs() - this.#requestEndMs > EARLY_HALF_CLOSE_MS) this.#abort();
     if (this.#exchange?.isLongLived) this.#exchange.halfClosed();
     if (this.#isClosed) return;
     const { clock } = this.#options;
@@ -271,6 +288,11 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
     this.#read();
   }
 
+  #abort(): void {
+    this.#isClientGone = true;
+    this.#clientGone?.abort();
+  }
+
   #close(): void {
     if (this.#isClosed) return;
     this.#stream.close();
@@ -284,7 +306,7 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
     for (const timer of [this.#drainTimer, this.#halfClosedTimer]) {
       if (timer !== null) this.#options.clock.clearTimer(timer);
     }
-    this.#clientGone.abort();
+    this.#abort();
     this.#exchange?.cancelled("The client disconnected");
     this.#exchange = null;
     this.#options.closed(this.#fault);

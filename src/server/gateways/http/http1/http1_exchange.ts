@@ -70,6 +70,7 @@ export interface ExchangeOwner {
   readonly builder: ByteBuilder;
   readonly errorPage: HttpOptions["errorPage"];
   flush(): void;
+  abortIfHalfClosed(): void;
   onResponseEnd(exchange: Http1Exchange): void;
 }
 
@@ -123,6 +124,11 @@ export class Http1Exchange implements HttpExchange {
   /** Aborted when the client has gone. The requests of a connection share it. */
   get signal(): AbortSignal {
     return this.#owner.signal;
+  }
+
+  /** Aborts `signal` without the usual delay if the client has closed its sending side. */
+  abortIfHalfClosed(): void {
+    this.#owner.abortIfHalfClosed();
   }
 
   header(name: string): string | null {

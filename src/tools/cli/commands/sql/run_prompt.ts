@@ -58,6 +58,12 @@ class Session {
       warn("the transaction was rolled back");
     }
     if (result === undefined) throw failure;
+    if (options.signal?.aborted) {
+      const outcome = stream.isInTransaction
+        ? "the transaction is open"
+        : "any changes are committed";
+      warn(`the statement finished before it could be stopped, and ${outcome}`);
+    }
     await printResult(this.#context, result, { isListing: keyword.startsWith(".") });
     if (result.affected_row_count > 0) info(`${counted(result.affected_row_count, "row")} changed`);
   }

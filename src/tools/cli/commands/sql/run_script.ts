@@ -5,7 +5,7 @@
  */
 import type { CommandContext } from "../../command.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
-import { asFailure } from "./sql_failure.ts";
+import { asFailure, interruptedFailure } from "./sql_failure.ts";
 import { printResult } from "./sql_result.ts";
 import type { CallOptions, SqlStream } from "./sql_stream.ts";
 import { isQuit, isValidText, type Statement, toExecutableSql } from "./statement_reader.ts";
@@ -29,16 +29,19 @@ interface ScriptOptions {
   /** Each item has the statements that one chunk of the input has completed. */
   readonly input: AsyncIterable<readonly Statement[]> | Iterable<readonly Statement[]>;
   readonly callOptions: () => CallOptions;
+  /** Aborted when the user interrupts the script. */
+  readonly signal: AbortSignal;
 }
 
 export async function runScript(context: CommandContext, options: ScriptOptions): Promise<void> {
-  const { stream, input, callOptions } = options;
+  const { stream, input, callOptions, signal } = options;
   const progress: ScriptProgress = { line: 0, transactionLine: 0, committedLine: 0 };
   const runBatch = async (batch: readonly Statement[]): Promise<void> => {
     const { line, keyword } = batch[0]!;
     progress.line = line;
     const request = {
       ...callOptions(),
+      signal,
       closes: batch.at(-1)!.isLast,
       cannotCommit: batch.length > 1,
     };
@@ -52,18 +55,30 @@ export async function runScript(context: CommandContext, options: ScriptOptions)
     progress.line = batch[results.length]?.line ?? 0;
     if (failure !== null) throw failure;
   };
-  try {
-    reading: for await (const statements of input) {
+  let isWaitingForInput = true;
+  const stopped = (): CommandFailure => interruptedFailure("the rest of the input was not run");
+  const interruptedWait = new Promise<never>((_, reject) => {
+    signal.addEventListener("abort", () => isWaitingForInput && reject(stopped()));
+  });
+  const runAll = async (): Promise<void> => {
+    for await (const statements of input) {
+      isWaitingForInput = false;
       for (let end = 0; end < statements.length;) {
         const start = end++;
-        if (isQuit(statements[start]!)) break reading;
+        if (isQuit(statements[start]!)) return;
         // Outside a transaction, a lost response would not show which inserts were committed.
         if (stream.isInTransaction && isSmallInsert(statements[start]!)) {
           while (end < statements.length && isSmallInsert(statements[end]!)) end += 1;
         }
         await runBatch(statements.slice(start, end));
       }
+      if (statements.at(-1)?.isLast) return;
+      if (signal.aborted) throw stopped();
+      isWaitingForInput = true;
     }
+  };
+  try {
+    await Promise.race([runAll(), interruptedWait]);
     if (!stream.isInTransaction) return;
     throw new CommandFailure("The input ends inside a transaction", {
       exit: ExitCode.usage,

@@ -6,15 +6,20 @@
 import { data, optional, settings, text } from "../../../../core/config/settings.ts";
 import { UsageError } from "../../../../core/config/usage_error.ts";
 import { declareCommand } from "../../command.ts";
-import { requireStandardInput } from "../../terminal.ts";
+import { CommandFailure } from "../../errors/exit_codes.ts";
+import { onStopSignals, requireStandardInput, signalExitCode } from "../../terminal.ts";
 import { runPrompt } from "./run_prompt.ts";
 import { runScript } from "./run_script.ts";
 import { connectSql, SqlStream } from "./sql_stream.ts";
 import { DOT_COMMANDS, readStatements, StatementReader } from "./statement_reader.ts";
 
+const FINISHED_FIRST =
+  "the script finished before it could be stopped, and any changes are committed";
+
 export const sql = declareCommand({
   name: "sql",
   isWrite: true,
+  reportsInterrupt: true,
   summary: "Run SQL on a cluster that was started with --store sql",
   description: "Runs the statements in the argument, in a file or on standard input. Without " +
     "any of these, it opens a prompt. All statements share one SQLite connection. These " +
@@ -23,6 +28,8 @@ export const sql = declareCommand({
     "inside a transaction is an error. The exit code is 2 for invalid SQL, 4 for a violated " +
     "constraint, and 5 or 6 if it is safe to run the command again. It is 7 if the outcome is " +
     "unknown, or if the connection was lost after a part of the script was committed.\n\n" +
+    "Ctrl-C stops the running statement, and reports whether it was committed. An interrupted " +
+    "script exits with code 130, or with 7 if the outcome is unknown.\n\n" +
     "Piped text output has one line per row, with | between the values and no header. -o json " +
     "prints one line per statement, with the fields columns, rows and changes. Each row is an " +
     "array. Integers beyond 2^53 - 1 are strings, and a blob is an object with a base64 value.\n\n" +
@@ -45,7 +52,7 @@ export const sql = declareCommand({
     })),
   }),
   async run(context, { arguments: { sql }, options: { file } }) {
-    const { host, signal, globals: { timeoutMs } } = context;
+    const { host, globals: { timeoutMs } } = context;
     const source = sql ?? file ?? "-";
     const fix = ["pass the statements as one argument, or use --file FILE"];
     if (sql !== undefined && file !== undefined) {
@@ -61,18 +68,33 @@ export const sql = declareCommand({
     const send = await connectSql(context);
     if (source === "-" && host.standardInput.isTerminal) {
       await runPrompt(context, { send, callOptions: hasTimeout ? { timeoutMs } : {} });
-    } else {
-      const input = source === "-"
-        ? readStatements(requireStandardInput(host, fix))
-        : sql === undefined
-        ? readStatements(host.files.chunks(source))
-        : [new StatementReader().push(sql, { isEnd: true })];
+      return { document: {}, isPrinted: true };
+    }
+    const input = source === "-"
+      ? readStatements(requireStandardInput(host, fix))
+      : sql === undefined
+      ? readStatements(host.files.chunks(source))
+      : [new StatementReader().push(sql, { isEnd: true })];
+    const stop = new AbortController();
+    const { signal } = stop;
+    const release = onStopSignals(context, (name) => stop.abort(name));
+    try {
       await runScript(context, {
         input,
+        signal,
         stream: new SqlStream(send),
-        callOptions: () => ({ signal, ...(hasTimeout && { timeoutMs: context.remainingMs() }) }),
+        callOptions: () => hasTimeout ? { timeoutMs: context.remainingMs() } : {},
       });
+      if (signal.aborted) context.warn(FINISHED_FIRST);
+      return { document: {}, isPrinted: true };
+    } catch (error) {
+      if (!signal.aborted || !(error instanceof CommandFailure) || error.applied !== "no") {
+        throw error;
+      }
+      for (const line of [error.message, ...error.why]) context.warn(line);
+      return { document: {}, isPrinted: true, exit: signalExitCode(signal.reason) };
+    } finally {
+      release();
     }
-    return { document: {}, isPrinted: true };
   },
 });

@@ -58,6 +58,10 @@ export function sqlFailure({ code, message }: SqlError): CommandFailure {
   });
 }
 
+export function interruptedFailure(outcome: string): CommandFailure {
+  return new CommandFailure(`Interrupted: ${outcome}`, { exit: ExitCode.failed, applied: "no" });
+}
+
 /** Converts any error. The general advice for an unknown outcome applies only to keys. */
 export function asFailure(cause: unknown): CommandFailure {
   if (cause instanceof CommandFailure) return cause;

@@ -3,23 +3,27 @@
  *
  * @module
  */
-import { AbortedError } from "../../../../base/errors.ts";
-import { sendCall } from "../../../../client/proposer.ts";
+import type { TimerHandle } from "../../../../base/runtime/runtime.ts";
 import { mayCommit } from "../../../../stores/sql/protocol/pipeline.ts";
 import { decodeFailure } from "../../../../stores/sql/protocol/sql_call.ts";
-import { deliverCall } from "../../../../server/sql/send_call.ts";
+import { createCallSender, deliverCall } from "../../../../server/sql/send_call.ts";
 import { toBytes } from "../../bytes_text.ts";
 import type { CommandContext } from "../../command.ts";
 import type { CommandFailure } from "../../errors/exit_codes.ts";
-import { asFailure, type SqlError, sqlFailure } from "./sql_failure.ts";
+import { asFailure, interruptedFailure, type SqlError, sqlFailure } from "./sql_failure.ts";
 import type { StatementResult } from "./sql_result.ts";
 
 /** The leader rolls back an abandoned stream by itself, so closing need not wait for long. */
 const CLOSE_TIMEOUT_MS = 1_000;
 
+/** How long a cancelled call waits for its outcome. A statement may run for a second. */
+const INTERRUPTED_WAIT_MS = 5_000;
+const EXPIRED_WAIT_MS = 100;
+
 export interface CallOptions {
   /** Limits the whole call. By default, only the wait for a leader is limited. */
   readonly timeoutMs?: number;
+  /** Aborted when the user interrupts the call. */
   readonly signal?: AbortSignal;
   /** True if the call certainly commits nothing, so its outcome is never unknown. */
   readonly cannotCommit?: boolean;
@@ -31,36 +35,53 @@ export type SendCall = (call: Uint8Array, options?: CallOptions) => Promise<Uint
 /** Fails with the usual diagnosis if the cluster is unreachable or has no leader. */
 export async function connectSql(context: CommandContext): Promise<SendCall> {
   const cluster = await context.cluster();
-  await cluster.leader({ timeoutMs: context.remainingMs() });
+  await cluster.leader({ timeoutMs: context.remainingMs(), signal: context.signal });
   context.stopWaitingNotice();
   const { clock } = await context.runtime();
+  const sender = createCallSender(cluster, { timeoutMs: context.globals.timeoutMs });
   return async (call, { timeoutMs, signal, cannotCommit = false } = {}) => {
     const stop = new AbortController();
-    const interrupt = (): void => stop.abort("interrupted");
-    const expire = (): void => stop.abort("--timeout has expired");
+    const timers: TimerHandle[] = [];
+    let giveUp = (): void => {};
+    const gaveUp = new Promise<null>((resolve) => giveUp = () => resolve(null));
+    const cancel = (reason: string, waitMs: number): void => {
+      stop.abort(reason);
+      timers.push(clock.setTimer(giveUp, waitMs));
+    };
+    const interrupt = (): void => cancel("interrupted", INTERRUPTED_WAIT_MS);
+    const expire = (): void => cancel("--timeout has expired", EXPIRED_WAIT_MS);
     if (signal?.aborted) interrupt();
-    if (timeoutMs === 0) expire();
     signal?.addEventListener("abort", interrupt);
-    const timer = timeoutMs === undefined ? null : clock.setTimer(expire, timeoutMs);
-    const options = { timeoutMs: context.globals.timeoutMs, signal: stop.signal };
+    if (timeoutMs === 0) expire();
+    else if (timeoutMs !== undefined) timers.push(clock.setTimer(expire, timeoutMs));
     let failure: SqlError | null;
     try {
-      const reply = await deliverCall({ call: (bytes) => cluster[sendCall](bytes, options) }, call);
-      failure = decodeFailure(reply);
-      if (failure === null) return reply;
+      const reply = await Promise.race([deliverCall(sender, call, stop.signal), gaveUp]);
+      failure = reply === null
+        ? {
+          code: mayCommit(call) ? "OUTCOME_UNKNOWN" : "UNAVAILABLE",
+          message: `Stopped waiting for the response (${stop.signal.reason}). The request may ` +
+            "have been committed",
+        }
+        : decodeFailure(reply);
+      if (failure === null) return reply!;
     } catch (error) {
-      if (!(error instanceof AbortedError)) throw asFailure(error);
-      const code = error.applied !== "no" && mayCommit(call) ? "OUTCOME_UNKNOWN" : "UNAVAILABLE";
-      failure = { code, message: `Stopped waiting for the response (${error.reason})` };
+      throw asFailure(error);
     } finally {
-      if (timer !== null) clock.clearTimer(timer);
+      for (const timer of timers) clock.clearTimer(timer);
       signal?.removeEventListener("abort", interrupt);
     }
+    if (stop.signal.aborted && (failure.code !== "OUTCOME_UNKNOWN" || cannotCommit)) {
+      if (signal?.aborted) throw interruptedFailure("the statement was not committed");
+      failure = {
+        code: "UNAVAILABLE",
+        message: `The request committed nothing: ${stop.signal.reason}`,
+      };
+    }
     if (failure.code !== "OUTCOME_UNKNOWN" || !cannotCommit) throw sqlFailure(failure);
-    const reason = stop.signal.reason ?? "the leader or its connection failed";
     throw sqlFailure({
       code: "STREAM_EXPIRED",
-      message: `The request committed nothing: ${reason}`,
+      message: "The request committed nothing: the leader or its connection failed",
     });
   };
 }
@@ -98,6 +119,9 @@ export class SqlStream {
     { closes = false, ...options }: CallOptions & { readonly closes?: boolean } = {},
   ): Promise<StatementsOutcome> {
     if (this.#streamLostError !== null) return { results: [], failure: this.#streamLostError };
+    if (options.signal?.aborted) {
+      return { results: [], failure: interruptedFailure("the statement was not run") };
+    }
     const steps = statements.map((sql, step) => ({
       stmt: { sql, want_rows: true },
       ...(step > 0 && { condition: { type: "ok", step: step - 1 } }),

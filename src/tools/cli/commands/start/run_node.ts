@@ -15,6 +15,9 @@ import { BUILT_IN, explainMachineFailure, saveMachinePath } from "./user_machine
 /** A graceful shutdown is abandoned this long before `--stop-timeout` expires. */
 const GIVE_UP_AHEAD_MS = 500;
 
+/** A SQL node keeps this much of the timeout for closing its files. Transactions can use the rest. */
+const CLOSE_FILES_MS = 750;
+
 /** The process is forced to exit this long before `--stop-timeout` expires. */
 const EXIT_AHEAD_MS = 300;
 
@@ -105,7 +108,10 @@ function stopWithinTimeout(
       });
       context.host.exitNow(1);
     }, timeoutMs);
-    const stop = node.stop(values.leaveOnStop ? { timeoutMs } : {});
+    const sqlOptions = { timeoutMs: Math.max(timeoutMs - CLOSE_FILES_MS, timeoutMs / 2) };
+    const stop = node.stop(
+      values.leaveOnStop ? { timeoutMs } : values.store === "sql" ? sqlOptions : {},
+    );
     return stop.finally(() => clock.clearTimer(timer));
   }).catch((error) => {
     const reason = error instanceof Error ? error.message : String(error);
