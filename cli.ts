@@ -29,5 +29,5 @@ const { SystemProcess } = await import("./src/base/runtime/shared/system_process
 await main(new SystemProcess(), {
   version: typeof RAFT_BUILD_VERSION === "string" ? RAFT_BUILD_VERSION : "0.0.0-source",
   commit: typeof RAFT_BUILD_COMMIT === "string" ? RAFT_BUILD_COMMIT : "unknown",
-  library: () => import("./mod.ts"),
+  library: (entry) => entry === "client" ? import("./client.ts") : import("./mod.ts"),
 });

@@ -23,6 +23,7 @@ const stamp = join(root, "dist", ".raft-commit");
 /** Build inputs outside src/. */
 const otherSources = [
   "cli.ts",
+  "client.ts",
   "mod.ts",
   "package.json",
   "package-lock.json",

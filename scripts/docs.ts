@@ -174,7 +174,8 @@ const suites = findFiles(root, "src/tools/testing").filter((path) =>
 const isClean = writePages(["mod.ts"], {
   name: "raft",
   target,
-  more: "[raft/sql](sql/index.html) has the SQL store. " +
+  more: "raft/client has only the names that a client needs. " +
+    "[raft/sql](sql/index.html) has the SQL store. " +
     "[raft/testing](testing/index.html) has the simulator and the contract tests.",
 }) && writePages(["src/tools/testing/mod.ts", ...suites], {
   name: "raft/testing",

@@ -19,7 +19,7 @@
  * tslib, which defines 31 globals, and `debug`, which loads Node's modules in a way that fails in
  * bundled ES modules.
  */
-import { build, type BuildOptions, type Metafile, type Plugin } from "esbuild";
+import { build, type BuildOptions, type Plugin, transform } from "esbuild";
 import { spawnSync } from "node:child_process";
 import { mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { isBuiltin } from "node:module";
@@ -37,6 +37,7 @@ const commonJs = join(target, "commonjs");
 /** The entry points that package.json exports. */
 const library = {
   mod: join(root, "mod.ts"),
+  client: join(root, "client.ts"),
   sql: join(root, "src/server/sql/mod.ts"),
   testing: join(root, "src/tools/testing/mod.ts"),
   "hard_state_contract": join(root, "src/tools/testing/hard_state_contract.ts"),
@@ -126,38 +127,36 @@ async function buildScripts(): Promise<string[]> {
       },
     }),
   ]);
-  await buildCommonJs(parts[0].metafile);
+  await buildCommonJs();
   return parts.flatMap(({ metafile }) => Object.keys(metafile.inputs));
 }
 
 /**
- * esbuild cannot split CommonJS, so all entry points share one file. Each module in that file runs
- * when it is first required.
- *
- * @param modules The metafile of the ES module build, which lists the exports of each entry point.
+ * Converts each file of the ES module build to CommonJS, because esbuild cannot split CommonJS. An
+ * entry point then loads the same code in both formats.
  */
-async function buildCommonJs(modules: Metafile): Promise<void> {
-  const loaders = Object.entries(library).map(([name, path]) =>
-    `exports.${name} = () => require(${JSON.stringify(path)});`
-  );
-  await build({
-    ...common,
-    stdin: { contents: `"use strict";${loaders.join("")}`, resolveDir: root },
-    outfile: join(commonJs, "library.cjs"),
-    format: "cjs",
-    // Jest has no `import()` without a flag.
-    supported: { "dynamic-import": false },
-    // Keep names for stack traces. Keep lines short, because Node prints the line that throws.
-    minify: true,
-    keepNames: true,
-    lineLimit: 500,
+async function buildCommonJs(): Promise<void> {
+  const bundle = await rollup({
+    input: Object.keys(library).map((name) => join(target, `${name}.js`)),
+    external: (path) => isBuiltin(path) || path.startsWith("bun:"),
+    treeshake: false,
   });
-  for (const name of Object.keys(library)) {
-    // Assign each export separately, because Node finds named imports by scanning the source text.
-    const lines = modules.outputs[`dist/package/${name}.js`]!.exports
-      .map((symbol) => `exports.${symbol} = entry.${symbol};\n`);
-    const head = `const entry = require("./library.cjs").${name}();\n`;
-    writeFileSync(join(commonJs, `${name}.cjs`), head + lines.join(""));
+  const { output } = await bundle.generate({
+    format: "cjs",
+    preserveModules: true,
+    preserveModulesRoot: target,
+    entryFileNames: "[name].cjs",
+    exports: "named",
+    // Jest has no `import()` without a flag.
+    dynamicImportInCjs: false,
+  });
+  mkdirSync(join(commonJs, "library"), { recursive: true });
+  for (const file of output) {
+    if (file.type !== "chunk") continue;
+    // Keep names for stack traces. Keep lines short, because Node prints the line that throws.
+    const options = { minify: true, keepNames: true, lineLimit: 500, target: common.target };
+    const { code } = await transform(file.code, { ...options, format: "cjs" });
+    writeFileSync(join(commonJs, file.fileName), code);
   }
 }
 

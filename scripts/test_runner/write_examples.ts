@@ -55,6 +55,7 @@ function compilerSettings(root: string): object {
       typeRoots: [join(root, "node_modules/@types")],
       paths: {
         "raft": [join(root, "mod.ts")],
+        "raft/client": [join(root, "client.ts")],
         "raft/sql": [join(root, "src/server/sql/mod.ts")],
         "raft/testing": [join(testing, "mod.ts")],
         "raft/testing/*": [join(testing, "*.ts")],

@@ -114,7 +114,7 @@ const testBuiltins = new Set(["node:test", "node:assert/strict"]);
 
 /** Returns the layer of a path relative to the root, or undefined if the file is not shipped. */
 function layerOf(path: string): string | undefined {
-  if (path === "cli.ts" || path === "mod.ts") return "entry";
+  if (["cli.ts", "client.ts", "mod.ts"].includes(path)) return "entry";
   if (!path.startsWith("src/")) return undefined;
   if (baseFiles.test(path)) return "base";
   if (path === "src/base/runtime/detect.ts") return "detection";

@@ -106,14 +106,24 @@ for (const entry of ${JSON.stringify(entries)}) {
     if (required[name] !== imported[name]) console.log(entry, name);
   }
 }
+for (const [name, value] of Object.entries(require("raft/client"))) {
+  if (value !== require("raft")[name]) console.log("raft/client differs in", name);
+}
 const { Raft, RaftError } = require("raft");
 const error = await Raft.start(null).catch((error) => error);
 console.log(error instanceof RaftError, error.stack.includes(".cjs:") ? "CommonJS" : "ES modules");
 `;
 
+/** Prints the CommonJS files that raft/client loads. */
+const clientFiles = `
+require("raft/client");
+console.log(Object.keys(require.cache).filter((path) => path.includes("/commonjs/")).join("\\n"));
+`;
+
 /** A program that only type-checks with the package's own declarations. */
 const typed = `
 import { defineStateMachine, detectRuntime, KeyValueClient, RaftClient } from "raft";
+import * as light from "raft/client";
 import { sqlFetch, type SqlLimits, sqlStore } from "raft/sql";
 import { simulate } from "raft/testing";
 import { logContract } from "raft/testing/log_contract";
@@ -135,6 +145,7 @@ export const counter = defineStateMachine({ total: 0 }).command("add", (state) =
 // @ts-expect-error: the result is a number.
 export const add = (client: RaftClient): Promise<string> => counter.client(client).add();
 export const sql = (client: RaftClient, limits: SqlLimits) => [sqlStore(limits), sqlFetch(client)];
+export const same = (client: light.RaftClient): KeyValueClient => new light.KeyValueClient(client);
 export const others = [simulate, logContract];
 `;
 
@@ -149,6 +160,10 @@ function run(cwd: string, [program = "", ...args]: readonly string[]): string {
   assert.equal(ended.status, 0, `${program} ${args.join(" ")}: ${printed}`);
   return ended.stdout.trim();
 }
+
+const isRecent = run(folder, ["node", "-p", "process.features.require_module"]) === "true";
+/** Node without require(esm), which gets the CommonJS build. */
+const older = isRecent ? ["node", "--no-experimental-require-module"] : ["node"];
 
 const serverCode = /^src\/(?:core\/(?:consensus|driver|storage)|server|tools)\//;
 
@@ -195,6 +210,7 @@ describe("the npm package", () => {
     writeFileSync(join(folder, "typed.ts"), typed);
     writeFileSync(join(folder, "typed.cts"), typed);
     writeFileSync(join(folder, "both_ways.mjs"), bothWays);
+    writeFileSync(join(folder, "client_files.cjs"), clientFiles);
   });
 
   after(() => project.remove());
@@ -243,8 +259,6 @@ describe("the npm package", () => {
   }
 
   it("has the same exports for import and require, even without require(esm)", () => {
-    const isRecent = run(folder, ["node", "-p", "process.features.require_module"]) === "true";
-    const older = isRecent ? ["node", "--no-experimental-require-module"] : ["node"];
     assert.equal(run(folder, [...older, "both_ways.mjs"]), "true CommonJS");
     for (const command of [runners.Deno, runners.Bun, ...isRecent ? [["node"]] : []]) {
       assert.equal(run(folder, [...command, "both_ways.mjs"]), "true ES modules", command[0]);
@@ -284,6 +298,15 @@ describe("the npm package", () => {
       assert.deepEqual(sources.filter((path) => serverCode.test(path)), [], name);
     }
     assert.ok(bundledSources("Raft").some((path) => serverCode.test(path)), "Raft is server code");
+  });
+
+  it("loads no server code for raft/client", () => {
+    // Each CommonJS file has the code of the ES module with the same name, which names its sources.
+    const sources = run(folder, [...older, "client_files.cjs"]).split("\n")
+      .map((path) => path.replace("/commonjs/", "/").replace(/\.cjs$/, ".js"))
+      .flatMap((path) => readFileSync(path, "utf8").match(/(?<=^\/\/ )src\/.*/gm) ?? []);
+    assert.ok(sources.includes("src/client/raft_client.ts"), sources.join());
+    assert.deepEqual(sources.filter((path) => serverCode.test(path)), []);
   });
 
   it("can be published for Deno without a warning", () => {

@@ -73,6 +73,15 @@ describe("raft start --state-machine", () => {
     assert.match((await raft("status")).stdout, /\+bank\.[0-9a-f]{8}\n/);
   });
 
+  it("provides raft/client, with the same classes as raft", async () => {
+    const text = 'import { RaftError } from "raft";\n' +
+      'import { defineStateMachine, HandlerError } from "raft/client";\n' +
+      'export default defineStateMachine({}).query("same", () => new HandlerError("") instanceof RaftError);';
+    writeFileSync(bench.path("light.ts"), text);
+    await start("light.ts");
+    assert.equal((await raft("query", '{"same":null}')).stdout, '{"result":true}');
+  });
+
   it("reports where apply threw, and that the command will be replayed", async () => {
     const text = 'import accounts from "./accounts.ts";\n' +
       'export default Object.assign(accounts(), { apply(): never { throw new Error("rust"); } });';

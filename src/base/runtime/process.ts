@@ -204,7 +204,7 @@ export interface UserModuleOptions {
   readonly path: string;
   /** The specifier under which the module can import `loadLibrary` without installing the package. */
   readonly libraryName: string;
-  readonly loadLibrary: () => Promise<object>;
+  readonly loadLibrary: (entry?: "client") => Promise<object>;
   /** A different number forces the module to be evaluated again. Its imports stay cached. */
   readonly copy?: number;
 }

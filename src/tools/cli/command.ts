@@ -52,8 +52,8 @@ export type GlobalValues = SettingValues<(typeof globalSettings)["shape"]>;
 export interface ProgramVersion {
   readonly version: string;
   readonly commit: string;
-  /** Loads the library module, for a custom state machine that imports it. */
-  readonly library: () => Promise<object>;
+  /** Loads an entry of the library, for a custom state machine that imports it. */
+  readonly library: (entry?: "client") => Promise<object>;
 }
 
 export interface CatalogueEntry {

@@ -35,7 +35,7 @@ const files = readdirSync(join(root, "src/tools/cli/commands"), {
 /** The import graph of the program. esbuild reads it much faster than the TypeScript parser. */
 const { inputs } = buildSync({
   absWorkingDir: root,
-  entryPoints: ["cli.ts", "mod.ts"],
+  entryPoints: ["cli.ts", "client.ts", "mod.ts"],
   outdir: "unused",
   bundle: true,
   packages: "external",
@@ -122,6 +122,15 @@ describe("the modules that a command loads", () => {
 });
 
 describe("the modules that the library loads", () => {
+  it("include no node, storage or gateway code for raft/client, not even on demand", () => {
+    const paths = new Set(["client.ts"]);
+    for (const path of paths) inputs[path]?.imports.forEach(({ path }) => paths.add(path));
+    const server =
+      /^src\/(?:core\/(?:consensus|driver|storage)|stores\/(?!typed)|stores\/typed\/leader|server|tools)/;
+    assert.ok(paths.has("src/client/raft_client.ts"));
+    assert.deepEqual(matching(paths, server), []);
+  });
+
   it("do not include the optional features until they are used", () => {
     const optional =
       /^src\/(?:server\/(?:autopilot|backup|gateways|pages)|client\/leave|core\/storage\/repair\/re(?:cover|store))/;

@@ -18,7 +18,7 @@ interface BunPlugins {
 }
 
 /**
- * On Bun, an import of `libraryName` inside the module resolves to the running copy of this
+ * On Bun, an import of `libraryName` or of its entry `client` resolves to the running copy of this
  * library. On Node and Deno it resolves to the installed package.
  */
 export async function importUserModule(
@@ -27,8 +27,12 @@ export async function importUserModule(
   checkPathResolvable(path);
   if ("Bun" in globalThis) {
     const { Bun } = globalThis as unknown as { Bun: BunPlugins };
-    const load = async () => ({ exports: await loadLibrary(), loader: "object" as const });
-    Bun.plugin({ name: libraryName, setup: (build) => build.module(libraryName, load) });
+    const provide = (name: string, entry?: "client"): void => {
+      const load = async () => ({ exports: await loadLibrary(entry), loader: "object" as const });
+      Bun.plugin({ name, setup: (build) => build.module(name, load) });
+    };
+    provide(libraryName);
+    provide(`${libraryName}/client`, "client");
   }
   const { href } = pathToFileURL(resolve(path));
   if (copy === undefined) return await import(href);
