@@ -7,6 +7,7 @@
  *
  * @module
  */
+import { assert } from "../../../base/assert.ts";
 import { getUint32, getUint64, putUint32, putUint64 } from "../../../base/bytes.ts";
 import { crc32 } from "../../../base/runtime/checksum.ts";
 import { PAGE_BYTES } from "../protocol/sql_limits.ts";
@@ -44,6 +45,8 @@ export class PartEncoder {
 
   /** Both pages must start at a multiple of four bytes in their buffers. */
   add(number: number, before: Uint8Array, after: Uint8Array): void {
+    // A typed array would silently drop the words after its end.
+    assert(this.pagesAdded < PART_PAGES_MAX, "page {} is added to a full part", number);
     const old = new Int32Array(before.buffer, before.byteOffset, PAGE_WORDS);
     const next = new Int32Array(after.buffer, after.byteOffset, PAGE_WORDS);
     const words = this.#words;

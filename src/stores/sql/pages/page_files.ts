@@ -15,6 +15,7 @@ import { replaceFile } from "../../../core/storage/directory/replace_file.ts";
 import { isFileMissing, NoSpaceError } from "../../../core/storage/storage_errors.ts";
 import { syncFile } from "../../../core/storage/sync_file.ts";
 import { PAGE_BYTES } from "../protocol/sql_limits.ts";
+import type { PageAssertions } from "./page_assertions.ts";
 import { pageChecksum } from "./page_change.ts";
 import { type JournalPage, PageJournal } from "./page_journal.ts";
 import { copyState, decodeRecord, encodeRecord, newState, type PageState } from "./page_state.ts";
@@ -43,6 +44,7 @@ export class PageFiles {
   readonly context: PersistentContext;
   readonly journal: PageJournal;
   readonly #databaseFile: File;
+  readonly #assertions: PageAssertions;
   /** The states of the snapshots in progress. */
   readonly #snapshotStates = new Set<PageState>();
   /** The states that the record may describe after a crash. */
@@ -50,21 +52,29 @@ export class PageFiles {
   #flushingState: PageState | null = null;
   #verifying: Promise<void> | null = null;
   #unsyncedBytes = 0;
+  #isSaving = false;
   #isClosed = false;
 
-  private constructor(context: PersistentContext, database: File, journal: PageJournal) {
+  private constructor(
+    context: PersistentContext,
+    database: File,
+    journal: PageJournal,
+    assertions: PageAssertions,
+  ) {
     this.context = context;
     this.#databaseFile = database;
     this.journal = journal;
+    this.#assertions = assertions;
   }
 
-  static async open(context: PersistentContext): Promise<PageFiles> {
+  static async open(context: PersistentContext, assertions: PageAssertions): Promise<PageFiles> {
     const { files, dataPath } = context;
     const journalBytes = await files.size(`${dataPath}/${JOURNAL}`) ?? 0;
     const database = await files.open(`${dataPath}/${DATABASE}`, "write");
     try {
-      const journal = await files.open(`${dataPath}/${JOURNAL}`, "write");
-      return new PageFiles(context, database, new PageJournal(journal, journalBytes));
+      const file = await files.open(`${dataPath}/${JOURNAL}`, "write");
+      const journal = new PageJournal(file, journalBytes, assertions);
+      return new PageFiles(context, database, journal, assertions);
     } catch (error) {
       await database.close();
       throw error;
@@ -97,6 +107,7 @@ export class PageFiles {
     const { state, mark } = decodeRecord(record);
     this.state = state;
     this.#recoverableStates = [copyState(state)];
+    this.journal.adopt(this.#pagesInUse());
     await this.journal.keepOnly(this.#pagesInUse());
     return mark;
   }
@@ -166,11 +177,28 @@ export class PageFiles {
     if (this.#snapshotStates.delete(view) && this.#isClosed) this.#closeIfUnused().catch(() => {});
   }
 
+  /** Only one save may run at a time, because it frees the slots that it does not know about. */
   async save(mark: Uint8Array): Promise<void> {
+    this.#assertions.throwIfFailed();
+    this.#assertions.assert(!this.#isSaving, "two saves run at the same time");
+    this.#isSaving = true;
+    try {
+      await this.#replaceRecord(mark);
+    } finally {
+      this.#isSaving = false;
+    }
+  }
+
+  async #replaceRecord(mark: Uint8Array): Promise<void> {
     const { files, dataPath } = this.context;
     const state = copyState(this.state);
     this.journal.write(state.dirtyPages.values());
     this.journal.write(state.stagedPages.values());
+    // Until the record is replaced, a crash can return to any of these states.
+    for (const { dirtyPages, stagedPages } of [...this.#recoverableStates, state]) {
+      for (const page of dirtyPages.values()) this.journal.assertInFile(page);
+      for (const page of stagedPages.values()) this.journal.assertInFile(page);
+    }
     await syncFile(this.journal.file);
     try {
       await replaceFile(files, dataPath, { name: RECORD, bytes: encodeRecord(state, mark) });
@@ -184,10 +212,13 @@ export class PageFiles {
 
   /** Writes the current state into the database file. Only one flush may run at a time. */
   async flush(hooks: FlushHooks = {}): Promise<void> {
+    this.#assertions.throwIfFailed();
+    this.#assertions.assert(this.#flushingState === null, "two flushes run at the same time");
     const state = this.#flushingState = copyState(this.state);
     try {
       if (state.dirtyPages.size > 0) await this.context.save();
       for (const view of [...this.#snapshotStates]) await this.#preserveSnapshotPages(view, state);
+      this.#assertSafeToOverwrite(state);
       if (await hooks.beforeWrite?.() === false) return;
       await this.#writeChangedPages(state);
       hooks.written?.();
@@ -247,6 +278,20 @@ export class PageFiles {
         this.journal.add(view.checksums[number]!, this.read(number, view)),
       );
       if (view.dirtyPages.size % SLICE_PAGES === 0) await nextTurn(this.context.clock);
+    }
+  }
+
+  /** No saved state and no snapshot may depend on a page of the file that the flush overwrites. */
+  #assertSafeToOverwrite(flushed: PageState): void {
+    if (flushed.dirtyPages.size === 0) return;
+    const saved = this.#recoverableStates;
+    const isSaved = saved.length > 0 && saved.every(({ version }) => version >= flushed.version);
+    this.#assertions.assert(isSaved, "version {} is flushed before it is saved", flushed.version);
+    for (const { pageCount, dirtyPages } of [...saved, ...this.#snapshotStates]) {
+      for (const number of flushed.dirtyPages.keys()) {
+        const isSafe = number > pageCount || dirtyPages.has(number);
+        this.#assertions.assert(isSafe, "a flush overwrites the only copy of page {}", number);
+      }
     }
   }
 

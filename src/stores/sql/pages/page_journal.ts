@@ -6,6 +6,7 @@
  */
 import type { File } from "../../../base/runtime/runtime.ts";
 import { PAGE_BYTES } from "../protocol/sql_limits.ts";
+import type { PageAssertions } from "./page_assertions.ts";
 
 const MEMORY_PAGES_MAX = 1024;
 /** The file keeps this many slots, because overwriting is faster than growing. */
@@ -20,13 +21,17 @@ export interface JournalPage {
 export class PageJournal {
   readonly file: File;
   readonly #pagesInMemory = new Set<JournalPage>();
+  readonly #assertions: PageAssertions;
+  /** The pages whose slots have not been freed. Only assertions use it. */
+  #pagesInFile = new Set<JournalPage>();
   #slotCount: number;
   /** In descending order. The lowest slot is used first, so that the file can shrink. */
   #freeSlots: number[] = [];
   #isShrinking = false;
 
-  constructor(file: File, fileBytes: number) {
+  constructor(file: File, fileBytes: number, assertions: PageAssertions) {
     this.file = file;
+    this.#assertions = assertions;
     this.#slotCount = Math.floor(fileBytes / PAGE_BYTES);
   }
 
@@ -48,9 +53,21 @@ export class PageJournal {
     this.#pagesInMemory.delete(page);
   }
 
+  /** Registers the pages that the record of an earlier run lists. */
+  adopt(pages: Iterable<JournalPage>): void {
+    this.#pagesInFile = new Set(pages);
+  }
+
+  /** A freed slot may already hold another page. */
+  assertInFile(page: JournalPage): void {
+    this.#assertions.assert(this.#pagesInFile.has(page), "a page in use has no journal slot");
+  }
+
   /** The caller must verify the checksum, and must not modify the result. */
-  read({ content }: JournalPage): Uint8Array {
+  read(page: JournalPage): Uint8Array {
+    const { content } = page;
     if (typeof content !== "number") return content;
+    this.assertInFile(page);
     const bytes = new Uint8Array(PAGE_BYTES);
     this.file.readNow!(bytes, content * PAGE_BYTES);
     return bytes;
@@ -58,12 +75,14 @@ export class PageJournal {
 
   /** Moves the pages from memory into the file, without a sync. */
   write(pages: Iterable<JournalPage>): void {
+    this.#assertions.assert(!this.#isShrinking, "the journal is written during its truncation");
     for (const page of pages) {
       if (typeof page.content === "number") continue;
       const slot = this.#freeSlots.at(-1) ?? this.#slotCount;
       this.file.write([page.content], slot * PAGE_BYTES);
       if (this.#freeSlots.pop() === undefined) this.#slotCount += 1;
       page.content = slot;
+      this.#pagesInFile.add(page);
       this.#pagesInMemory.delete(page);
     }
   }
@@ -71,7 +90,14 @@ export class PageJournal {
   /** Frees the slots of all other pages. Do not call `write` until the promise has settled. */
   async keepOnly(pages: Iterable<JournalPage>): Promise<void> {
     const isUsed = new Uint8Array(this.#slotCount);
-    for (const { content } of pages) if (typeof content === "number") isUsed[content] = 1;
+    const kept = new Set<JournalPage>();
+    for (const page of pages) {
+      if (typeof page.content !== "number") continue;
+      this.assertInFile(page);
+      kept.add(page);
+      isUsed[page.content] = 1;
+    }
+    this.#pagesInFile = kept;
     this.#slotCount = Math.min(isUsed.length, Math.max(SLOTS_KEPT, isUsed.lastIndexOf(1) + 1));
     this.#freeSlots = [];
     for (let slot = this.#slotCount - 1; slot >= 0; slot -= 1) {

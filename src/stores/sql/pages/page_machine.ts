@@ -16,6 +16,7 @@ import {
 } from "../../../core/state_machine/state_machine.ts";
 import { PAGE_BYTES } from "../protocol/sql_limits.ts";
 import { emptyDatabase } from "./database_header.ts";
+import { PageAssertions } from "./page_assertions.ts";
 import { decodePartHeader, pageChecksum, type PartHeader, patchedPages } from "./page_change.ts";
 import { PageFiles } from "./page_files.ts";
 import type { JournalPage } from "./page_journal.ts";
@@ -36,6 +37,7 @@ export function wasApplied(result: Uint8Array): boolean {
 export class PageMachine implements PersistentStateMachine {
   /** Each listener is called after a change has become visible. */
   readonly changeListeners: Set<(change: PartHeader) => void> = new Set();
+  readonly #assertions = new PageAssertions();
   #files: PageFiles | null = null;
   #checksumSum = 0;
   /** One element for each caller of `withFiles` that has not finished. */
@@ -49,7 +51,7 @@ export class PageMachine implements PersistentStateMachine {
   }
 
   async openFiles(context: PersistentContext): Promise<Uint8Array | null> {
-    const files = this.#files = await PageFiles.open(context);
+    const files = this.#files = await PageFiles.open(context, this.#assertions);
     const mark = await files.load();
     this.#sumChecksums();
     if (mark === null) {
@@ -60,6 +62,7 @@ export class PageMachine implements PersistentStateMachine {
   }
 
   apply(command: Uint8Array, { index }: ApplyContext): Uint8Array {
+    this.#assertions.throwIfFailed();
     const header = decodePartHeader(command);
     if (header === null) throw newerCommandError(index, "a SQL change in an unknown format");
     const { files } = this;
@@ -102,7 +105,7 @@ export class PageMachine implements PersistentStateMachine {
     return this.withFiles(async (old) => {
       await old.close();
       await old.remove();
-      const files = this.#files = await PageFiles.open(old.context);
+      const files = this.#files = await PageFiles.open(old.context, this.#assertions);
       await files.load();
       await restorePageFiles(files, chunks);
       this.#sumChecksums();

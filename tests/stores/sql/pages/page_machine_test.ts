@@ -9,6 +9,7 @@ import { sliceOf } from "../../../kit/slice.ts";
 import { ENTRY, PageHost } from "./page_host.ts";
 
 const encoder = new PartEncoder();
+const FAILED_ASSERTION = { code: "assertion_failed" };
 
 /** Fills the given pages with `byte`. Returns false if the part was void. */
 function write(machine: PageMachine, numbers: number[], byte: number, part: Partial<PartHeader>) {
@@ -97,6 +98,45 @@ describe("PageMachine", () => {
     write(machine, [3], 1, { pageCount: 1_100 });
     await host.advance(5_000);
     assert.equal(host.host.disk.content("data/database")!.length, 1_100 * 4096);
+  });
+
+  it("refuses to flush unsaved pages, and then fails the next command", async () => {
+    const { host, machine } = await opened();
+    await host.run(host.save());
+    write(machine, [2], 1, { pageCount: 2 });
+    machine.files.context.save = () => Promise.resolve();
+    await assert.rejects(host.run(flush(machine)), FAILED_ASSERTION);
+    assert.equal(host.host.disk.content("data/database")!.length, 0);
+    assert.throws(() => write(machine, [2], 2, { pageCount: 2 }), FAILED_ASSERTION);
+  });
+
+  it("refuses two saves or two flushes at the same time", async () => {
+    const mark = new Uint8Array(4);
+    for (const step of ["save", "flush"]) {
+      const { host, machine: { files } } = await opened();
+      const start = () => step === "save" ? files.save(mark) : files.flush();
+      await assert.rejects(host.run(Promise.all([start(), start()])), FAILED_ASSERTION);
+    }
+  });
+
+  it("refuses to save after a slot of the last save was freed", async () => {
+    const { host, machine } = await opened();
+    await host.run(host.save());
+    write(machine, [1], 1, { pageCount: 1 });
+    await host.run(machine.files.journal.keepOnly([]));
+    await assert.rejects(host.run(host.save()), FAILED_ASSERTION);
+  });
+
+  it("reports a truncated journal as damage, not as a failed assertion", async () => {
+    const { host, machine } = await opened();
+    await host.run(host.save());
+    await host.run(machine.files.journal.file.truncate(0));
+    await host.run(machine.closeFiles());
+    await host.open(machine);
+    write(machine, [2], 1, { pageCount: 2 });
+    await host.run(host.save());
+    await assert.rejects(host.run(machine.verifyFiles()), { name: "Error" });
+    assert.equal(host.damage.length, 1);
   });
 
   for (const seed of sliceOf([1, 2, 3, 4, 5, 6, 7, 8], { oneIn: 8 })) {
