@@ -7,6 +7,7 @@
  *
  * @module
  */
+import { assert } from "../../base/assert.ts";
 import { isSameBytes } from "../../base/bytes.ts";
 import { OverloadedError, RaftError, TooLargeError } from "../../base/errors.ts";
 import {
@@ -91,9 +92,9 @@ class WorkQueue<Item> extends Set<Item> {
   /** A new iterator would have to skip all deleted items again. */
   #cursor: Iterator<Item> | null = null;
 
-  /** The queue must not be empty. */
   take(): Item {
-    const item: Item = (this.#cursor ??= this.values()).next().value;
+    const { value: item, done } = (this.#cursor ??= this.values()).next();
+    assert(!done, "the cursor has passed all {} items of a queue", this.size);
     this.delete(item);
     if (this.size === 0) this.#cursor = null;
     return item;
@@ -193,7 +194,9 @@ export class LiveQueries implements MachineWatches {
     this.#readTracker.forget(query);
     this.#queries.delete(query.text);
     this.#queryAndResultBytes -= query.text.length + query.result.length;
-    if (this.#queries.size === 0) this.#store.onChange = null;
+    if (this.#queries.size > 0) return;
+    assert(this.count === 0, "{} subscribers have no query", this.count);
+    this.#store.onChange = null;
   }
 
   readonly #invalidate = (query: SharedQuery): void => {
@@ -202,6 +205,7 @@ export class LiveQueries implements MachineWatches {
   };
 
   #refreshQuery(query: SharedQuery): void {
+    assert(query.isOutdated, "a query is queued although its result is current");
     const { clock, queryContext, appliedIndex } = this.#host;
     const startMs = clock.nowMs();
     this.#clearTimer(query);
@@ -263,6 +267,7 @@ export class LiveQueries implements MachineWatches {
 
   #sendResult(group: SubscriberGroup): void {
     const { query: { index, result, changeCount }, reader, subscribers } = group;
+    assert(subscribers.size > 0, "a result is sent to a group without subscribers");
     if (!reader.takesMore) {
       return void this.#backpressuredGroups.set(
         reader,

@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { assert, AssertionError } from "../../base/assert.ts";
 import type { RaftError } from "../../base/errors.ts";
 import {
   type Format,
@@ -210,7 +211,10 @@ export class TypedMachine implements HookedStateMachine {
     const logged = this.stamping.decodeStampedCommand(command, context);
     if (logged === null) return encodeError(RETRY_TOO_LATE, null);
     const [call, values] = logged;
-    if (call.operation === INTERNAL) return this.#applyTimerOrEffect(call.value, context, values!);
+    if (call.operation === INTERNAL) {
+      assert(values !== null, "the internal command at index {} has no stamp", context.index);
+      return this.#applyTimerOrEffect(call.value, context, values);
+    }
     this.#lastIndexByCommand.set(call.operation.name, context.index);
     return this.#runHandler(call, context, values);
   }
@@ -438,7 +442,10 @@ export class TypedMachine implements HookedStateMachine {
         }
       });
     } catch (thrown) {
-      return failure ?? encodeFailure(operation, thrown);
+      if (failure !== undefined) return failure;
+      // An `AssertionError` that the application throws is an ordinary error of its handler.
+      if (this.#store.isValidated && thrown instanceof AssertionError) throw thrown;
+      return encodeFailure(operation, thrown);
     }
   }
 }

@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { assert } from "../../../base/assert.ts";
 import { DeadlineQueue, type QueuedDeadline } from "../../../base/collections/deadline_queue.ts";
 import type { PendingEffect } from "../../../core/state_machine/machine_agenda.ts";
 import { foreignSnapshotError } from "./state_snapshot.ts";
@@ -158,6 +159,8 @@ export class Agenda {
       this.#blockedTimers.delete(replaced);
     }
     this.#timers.delete(key);
+    const { count } = this.#timerQueue;
+    assert(count === this.#timers.size, "{} of {} timers are queued", count, this.#timers.size);
     if (timer === null) return;
     const { name, input, timeMs, deadlineMs } = timer;
     const [sequence, heapDeadlineMs] = [this.#nextTimerSequence++, deadlineMs];

@@ -6,6 +6,7 @@
  *
  * @module
  */
+import { assert } from "../../../base/assert.ts";
 import { TYPED_PAGE_ENTRIES } from "../../../base/limits.ts";
 import { type KeyLog, keyLogOf } from "./key_log.ts";
 import { type Container, type ContainerKind, kindOf } from "./values.ts";
@@ -73,8 +74,10 @@ class LargeArray implements LargeContainer {
   }
 
   #pageAt(start: number): ContainerItems {
-    return this.#savedOriginals.get(start) ??
-      this.#liveContainer.slice(start, Math.min(this.#length, start + TYPED_PAGE_ENTRIES));
+    const end = Math.min(this.#length, start + TYPED_PAGE_ENTRIES);
+    const page = this.#savedOriginals.get(start) ?? this.#liveContainer.slice(start, end);
+    assert(page.length === end - start, "an array shrank before its page at {} was saved", start);
+    return page;
   }
 }
 

@@ -8,6 +8,7 @@
  *
  * @module
  */
+import { assert } from "../../../base/assert.ts";
 import { TYPED_PAGE_ENTRIES } from "../../../base/limits.ts";
 import { hiddenField } from "./hidden_field.ts";
 import { PagedList } from "./paged_list.ts";
@@ -47,6 +48,7 @@ export class KeyLog {
     }
     this.#compactedUpTo = end;
     if (end < keys.length) return this;
+    assert(compacted.keys.length <= keys.length, "a compaction has made the key log longer");
     this.#compactedLog = null;
     return compacted;
   }

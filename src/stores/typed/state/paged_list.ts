@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { assert } from "../../../base/assert.ts";
 import { TYPED_PAGE_ENTRIES } from "../../../base/limits.ts";
 
 export class PagedList<Item> {
@@ -13,8 +14,8 @@ export class PagedList<Item> {
     return this.#length;
   }
 
-  /** The index must exist. */
   get(index: number): Item {
+    assert(index >= 0 && index < this.#length, "no item {} in a list of {}", index, this.#length);
     return this.#pages[Math.floor(index / TYPED_PAGE_ENTRIES)]![index % TYPED_PAGE_ENTRIES]!;
   }
 

@@ -18,6 +18,8 @@ export class StateStore {
   readonly agenda: Agenda = new Agenda();
   /** Called before a draft commits. Null unless a live query has subscribers. */
   onChange: ((draft: Draft, written: readonly Entry[]) => void) | null = null;
+  /** True once the last transaction has been validated. It then runs no application code. */
+  isValidated = false;
   #root: Container;
   /** The references are weak, so that a snapshot that is dropped without `return` stops growing. */
   readonly #openSnapshots = new Set<WeakRef<FrozenState>>();
@@ -32,7 +34,10 @@ export class StateStore {
   }
 
   transact<Result>(options: TransactionOptions, handler: (state: unknown) => Result): Result {
-    return runTransaction(this, options, handler);
+    this.isValidated = false;
+    const result = runTransaction(this, options, handler);
+    this.isValidated = true;
+    return result;
   }
 
   /** Returns true if the migration has replaced or removed data. */
@@ -43,6 +48,7 @@ export class StateStore {
   }
 
   beforeCommit(draft: Draft, written: readonly Entry[]): void {
+    this.isValidated = true;
     this.onChange?.(draft, written);
     if (this.#openSnapshots.size === 0) return;
     const { stored, overwritten } = draft;

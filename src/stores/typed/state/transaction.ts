@@ -5,8 +5,12 @@
  * and copies every new value before it modifies the state. The state therefore never contains an
  * unsupported value, or an object that code outside the state machine can still modify.
  *
+ * Code that a handler can call has no assertions, because the handler could catch a failed one.
+ * Getters also run during validation, so assertions start with the first `beforeCommit`.
+ *
  * @module
  */
+import { assert } from "../../../base/assert.ts";
 import { finishHash, hashInteger } from "../../../core/state_machine/content_hash.ts";
 import type { Draft, DraftOwner, Entry, PartListener } from "./draft.ts";
 import { labels, ValueHasher } from "./value_hash.ts";
@@ -168,6 +172,7 @@ class Transaction implements DraftOwner {
     }
     for (const { draft, written } of validated) {
       target.beforeCommit(draft, written);
+      assert(!this.#options.isReadOnly, "a query commits a change");
       draft.commit(written);
     }
   }
