@@ -477,10 +477,8 @@ export class EntryPages {
     const otherStart = 4 * wordOffsetInPage(other) + HEADER_BYTES;
     // Keys often share a long prefix, which is skipped four bytes at a time.
     let i = 0;
-    while (
-      i + 4 <= length && first.words[(start + i) >> 2] === second.words[(otherStart + i) >> 2]
-    ) {
-      i += 4;
+    for (; i + 4 <= length; i += 4) {
+      if (first.words[(start + i) >> 2] !== second.words[(otherStart + i) >> 2]) break;
     }
     for (; i < length; i += 1) {
       const difference = first.bytes[start + i]! - second.bytes[otherStart + i]!;

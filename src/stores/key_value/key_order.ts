@@ -197,12 +197,11 @@ export class KeyCursor {
   #reorderFirstCursor(): void {
     const cursors = this.#cursors;
     const moved = cursors[0]!;
+    const { run, position } = moved;
     let at = 1;
     for (; at < cursors.length; at += 1) {
       const other = cursors[at]!;
-      if (
-        compareRunEntries(this.#pages, moved.run, moved.position, other.run, other.position) <= 0
-      ) break;
+      if (compareRunEntries(this.#pages, run, position, other.run, other.position) <= 0) break;
       cursors[at - 1] = other;
     }
     cursors[at - 1] = moved;

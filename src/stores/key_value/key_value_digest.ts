@@ -81,9 +81,8 @@ class FieldHash {
         const hash = hashInteger(this.hash, field.length);
         const isFast = this.#kind === "quick" && field.length >= FAST_HASH_BYTES_MIN;
         if (typeof field === "string") this.hash = hashByteString(hash, field);
-        else {this.hash = isFast
-            ? hashValueTail(hashBytes(hash, field), field)
-            : hashKey(hash, field);}
+        else if (isFast) this.hash = hashValueTail(hashBytes(hash, field), field);
+        else this.hash = hashKey(hash, field);
       }
     }
   }

@@ -261,10 +261,8 @@ export class KeyValueHistory {
   compact(revision: Index): void {
     // The current log entry changes no more keys, so watches may read all changes.
     this.#lastRevisionStart = this.#nextChangeNumber;
-    while (
-      this.#firstChangeNumber < this.#nextChangeNumber &&
-      this.#revisions[this.#firstChangeNumber & this.#ringMask]! < revision
-    ) {
+    while (this.#firstChangeNumber < this.#nextChangeNumber) {
+      if (this.#revisions[this.#firstChangeNumber & this.#ringMask]! >= revision) break;
       this.#compactOldest();
     }
     this.#retainedFromRevision = Math.max(this.#retainedFromRevision, revision);
@@ -440,11 +438,8 @@ export class KeyValueHistory {
   /** Points `#writtenEntries` to the copies of entries that have since been overwritten. */
   #linkOverwrittenEntries(): void {
     const pages = this.#pages;
-    for (
-      let number = Math.max(this.#firstUnlinkedChange, this.#firstChangeNumber);
-      number < this.#nextChangeNumber;
-      number += 1
-    ) {
+    const first = Math.max(this.#firstUnlinkedChange, this.#firstChangeNumber);
+    for (let number = first; number < this.#nextChangeNumber; number += 1) {
       const previous = this.#previousEntries[number & this.#ringMask]!;
       if (previous === NO_ENTRY) continue;
       const writer = pages.change(previous) & this.#ringMask;
@@ -576,11 +571,8 @@ export class KeyValueHistory {
     while (this.#firstChangeNumber < this.#lastRevisionStart && this.#isOverLimit(1, bytes)) {
       this.#compactOldest();
     }
-    for (
-      let left = RELEASES_PER_CHANGE;
-      left > 0 && this.#firstUnfreedChange < this.#firstChangeNumber;
-      left -= 1
-    ) {
+    for (let left = RELEASES_PER_CHANGE; left > 0; left -= 1) {
+      if (this.#firstUnfreedChange >= this.#firstChangeNumber) break;
       this.#freeOldestChange();
     }
   }
@@ -610,14 +602,13 @@ export class KeyValueHistory {
     const revision = this.#revisions[this.#firstChangeNumber & this.#ringMask]!;
     if (this.#firstChangeNumber >= this.watchedFrom) this.beforeForget?.(this.#lastRevisionStart);
     let number = this.#firstChangeNumber;
+    const end = this.#nextChangeNumber;
     do {
       const slot = number & this.#ringMask;
       this.#subtractHash(slot);
       this.#bytes -= this.#sizes[slot]!;
       number += 1;
-    } while (
-      number < this.#nextChangeNumber && this.#revisions[number & this.#ringMask] === revision
-    );
+    } while (number < end && this.#revisions[number & this.#ringMask] === revision);
     this.#firstChangeNumber = number;
     this.#retainedFromRevision = revision + 1;
   }

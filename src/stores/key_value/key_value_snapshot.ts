@@ -141,15 +141,11 @@ export class KeyValueRecords {
 
   /** @throws {BadDataError} If records are missing. */
   finish(): void {
-    if (
-      this.#keysRead === this.#expectedKeyCount && this.#leasesLeft === 0 && this.#reader.isEmpty
-    ) return;
-    throw badSnapshotError(
-      KEY_VALUE_FORMAT,
-      `it ends after ${counted(this.#keysRead, "key")}, expected ${
-        Math.max(0, this.#expectedKeyCount)
-      }`,
-    );
+    const hasAllRecords = this.#keysRead === this.#expectedKeyCount && this.#leasesLeft === 0;
+    if (hasAllRecords && this.#reader.isEmpty) return;
+    const expected = Math.max(0, this.#expectedKeyCount);
+    const problem = `it ends after ${counted(this.#keysRead, "key")}, expected ${expected}`;
+    throw badSnapshotError(KEY_VALUE_FORMAT, problem);
   }
 
   #readHeader(): boolean {

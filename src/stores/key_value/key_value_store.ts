@@ -371,9 +371,10 @@ export class KeyValueStore implements HookedStateMachine {
     // The table's hash of an empty value does not cover the key.
     if (valueEnd === valueStart) this.#lastDigest = this.digestOf(bytes.subarray(start, end));
     else if (this.#format < FULL_HASH_FORMAT) this.#lastDigest = toDigest(table.lastPutHash);
-    else {this.#lastDigest = quickDigestOfPut(
-        hashValueTail(table.lastPutHash, bytes, valueStart, valueEnd),
-      );}
+    else {
+      const hash = hashValueTail(table.lastPutHash, bytes, valueStart, valueEnd);
+      this.#lastDigest = quickDigestOfPut(hash);
+    }
     return this.#putResult.encode(this.#revision, created);
   }
 

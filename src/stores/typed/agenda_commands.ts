@@ -5,8 +5,9 @@
  * ```
  * fire the first timer   { "then": "timer" }
  * effect succeeded       { "then": { "id": ID, "ok": true, "result": VALUE } }
- * effect failed          { "then": { "id": ID, "ok": false, "error": { "message": …, "code": … } }
- * } ```
+ * effect failed          { "then": { "id": ID, "ok": false, "error": ERROR } }
+ * ERROR                  { "message": TEXT, "code": TEXT or null }
+ * ```
  *
  * @module
  */
@@ -144,10 +145,10 @@ export class AgendaCommands implements MachineAgenda {
     if (!decodeUtf8OrEmpty(entry).includes(`"${INTERNAL.name}"`)) return null;
     const request = orElse(() => decodeRequest(entry), null);
     if (request?.name !== INTERNAL.name) return null;
-    const callOf = ({ name, input }: Timer | Effect): string =>
-      `{"${name}":${
-        input.length > SHOWN_INPUT_MAX ? `${input.slice(0, SHOWN_INPUT_MAX)}…` : input
-      }}`;
+    const callOf = ({ name, input }: Timer | Effect): string => {
+      const shown = input.length > SHOWN_INPUT_MAX ? `${input.slice(0, SHOWN_INPUT_MAX)}…` : input;
+      return `{"${name}":${shown}}`;
+    };
     if (request.input === "timer") {
       const timer = this.#agenda.firstTimer;
       return timer === undefined

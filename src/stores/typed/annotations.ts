@@ -10,6 +10,9 @@
  * The unusual white space marks the annotation. A client annotates a request with the version of
  * its definition, if that is not 1. The leader annotates it again with a {@linkcode LoggedStamp}.
  *
+ * This is a stored format: logs and backups contain annotated requests. The duplicate key, the white
+ * space and the order of the stamp's elements must not change.
+ *
  * @module
  */
 import type { MachineVersion } from "../../base/types.ts";
@@ -38,9 +41,8 @@ const [BRACE, LINE_FEED] = [0x7b, 0x0a];
 /** `request` must be valid, and `json` must be JSON without a line break. */
 export function annotate(request: string, name: string, json: string): string {
   const at = request.indexOf("{");
-  return `${request.slice(0, at)}${START}${JSON.stringify(name)}:\t${json},\n${
-    request.slice(at + 1)
-  }`;
+  const annotation = `${START}${JSON.stringify(name)}:\t${json},\n`;
+  return request.slice(0, at) + annotation + request.slice(at + 1);
 }
 
 /** Returns the first annotation, or undefined, and the request without it. */

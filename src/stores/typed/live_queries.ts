@@ -111,7 +111,7 @@ export class LiveQueries implements MachineWatches {
   readonly #readTracker = new ReadTracker<SharedQuery>();
   readonly #queriesToRun = new WorkQueue<SharedQuery>();
   readonly #groupsToSend = new WorkQueue<SubscriberGroup>();
-  /** The audiences that wait because their reader applies backpressure. */
+  /** The groups that wait because their reader applies backpressure. */
   readonly #backpressuredGroups = new Map<WatchReader, Set<SubscriberGroup>>();
   #unblockAtMs = 0;
   /** The size of all queries and results. */
@@ -135,18 +135,18 @@ export class LiveQueries implements MachineWatches {
     const text = decodeUtf8OrEmpty(decodeLiveMessage(request)!.body);
     if (this.count >= WATCHES_MAX) throw this.#overloadedError();
     const query = this.#queries.get(text) ?? this.#addQuery(text);
-    const audience = query.groups.get(reader) ?? { query, reader, subscribers: new Set() };
+    const group = query.groups.get(reader) ?? { query, reader, subscribers: new Set() };
     const subscriber = { requestId, startIndex: this.#host.appliedIndex(), sentChangeCount: 0 };
-    query.groups.set(reader, audience);
-    audience.subscribers.add(subscriber);
+    query.groups.set(reader, group);
+    group.subscribers.add(subscriber);
     this.count += 1;
     if (query.readsClock) this.#invalidate(query);
     if (query.isOutdated) query.isAwaited = true;
     else {
       query.index = subscriber.startIndex;
-      this.#groupsToSend.add(audience);
+      this.#groupsToSend.add(group);
     }
-    return { tellProgress: () => {}, end: () => this.#removeSubscriber(audience, subscriber) };
+    return { tellProgress: () => {}, end: () => this.#removeSubscriber(group, subscriber) };
   }
 
   /** Call this after the state, or the code that reads it, was replaced. */
@@ -234,7 +234,7 @@ export class LiveQueries implements MachineWatches {
       query.changeCount += 1;
     } else if (!query.isAwaited) return;
     query.isAwaited = false;
-    for (const audience of query.groups.values()) this.#groupsToSend.add(audience);
+    for (const group of query.groups.values()) this.#groupsToSend.add(group);
   }
 
   /** Replaces a result that exceeds a limit with an error. */
@@ -287,19 +287,19 @@ export class LiveQueries implements MachineWatches {
   #resumeBackpressuredGroups(): void {
     const nowMs = this.#host.clock.nowMs();
     if (nowMs < this.#unblockAtMs || this.#groupsToSend.size > 0) return;
-    for (const [reader, audiences] of this.#backpressuredGroups) {
+    for (const [reader, groups] of this.#backpressuredGroups) {
       if (!reader.takesMore) continue;
       this.#backpressuredGroups.delete(reader);
-      for (const audience of audiences) this.#groupsToSend.add(audience);
+      for (const group of groups) this.#groupsToSend.add(group);
     }
     this.#unblockAtMs = this.#host.clock.nowMs() + MACHINE_SLICE_MS;
   }
 
   #failSubscribers(query: SharedQuery, error: RaftError): void {
-    for (const audience of [...query.groups.values()]) {
-      for (const subscriber of [...audience.subscribers]) {
-        this.#removeSubscriber(audience, subscriber);
-        audience.reader.failed?.(subscriber, error);
+    for (const group of [...query.groups.values()]) {
+      for (const subscriber of [...group.subscribers]) {
+        this.#removeSubscriber(group, subscriber);
+        group.reader.failed?.(subscriber, error);
       }
     }
   }

@@ -30,9 +30,8 @@ export class SeededRandom {
   uuid(): `${string}-${string}-${string}-${string}-${string}` {
     const variant = "89ab"[Number.parseInt(this.#takeHexDigits(1), 16) & 3];
     const start = `${this.#takeHexDigits(8)}-${this.#takeHexDigits(4)}` as const;
-    return `${start}-4${this.#takeHexDigits(3)}-${variant}${this.#takeHexDigits(3)}-${
-      this.#takeHexDigits(12)
-    }`;
+    const middle = `4${this.#takeHexDigits(3)}-${variant}${this.#takeHexDigits(3)}` as const;
+    return `${start}-${middle}-${this.#takeHexDigits(12)}`;
   }
 
   /** Validates the target itself, because the runtimes disagree on which targets are invalid. */

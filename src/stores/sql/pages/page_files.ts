@@ -134,12 +134,9 @@ export class PageFiles {
     for (let number = first; number < first + count; number += 1) {
       const at = (number - first) * PAGE_BYTES;
       const page = state.dirtyPages.get(number);
-      if (page !== undefined) bytes.set(this.readJournal(number, page), at);
-      else {this.#verifyPageChecksum(
-          number,
-          bytes.subarray(at, at + PAGE_BYTES),
-          state.checksums[number]!,
-        );}
+      const pageBytes = bytes.subarray(at, at + PAGE_BYTES);
+      if (page !== undefined) pageBytes.set(this.readJournal(number, page));
+      else this.#verifyPageChecksum(number, pageBytes, state.checksums[number]!);
     }
     return bytes;
   }
@@ -305,14 +302,8 @@ export class PageFiles {
   }
 
   *#pagesInUse(): Generator<JournalPage, void> {
-    for (
-      const state of [
-        this.state,
-        this.#flushingState,
-        ...this.#recoverableStates,
-        ...this.#snapshotStates,
-      ]
-    ) {
+    const copies = [this.#flushingState, ...this.#recoverableStates, ...this.#snapshotStates];
+    for (const state of [this.state, ...copies]) {
       if (state === null) continue;
       yield* state.dirtyPages.values();
       yield* state.stagedPages.values();

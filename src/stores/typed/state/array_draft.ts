@@ -62,9 +62,7 @@ export class ArrayDraft implements Draft {
       );
     }
     if (this.#workingCopy !== null) resizeWithoutHoles(this.#workingCopy, length);
-    else {for (let index = length; index < this.#length; index += 1) {
-        this.#writesByIndex.delete(index);
-      }}
+    else for (let at = length; at < this.#length; at += 1) this.#writesByIndex.delete(at);
     this.#storedPrefixLength = Math.min(this.#storedPrefixLength, length);
     this.#length = length;
   }

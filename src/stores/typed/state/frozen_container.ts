@@ -115,11 +115,8 @@ class LargeKeyedContainer implements LargeContainer {
 
   *pages(): Generator<ContainerItems, void> {
     if (this.#kind === "set") return yield* this.#keysInInsertionOrder();
-    for (
-      const keys of this.#kind === "map"
-        ? this.#keysInInsertionOrder()
-        : this.#keysInPropertyOrder()
-    ) {
+    const pages = this.#kind === "map" ? this.#keysInInsertionOrder() : this.#keysInPropertyOrder();
+    for (const keys of pages) {
       const items: ContainerItems = [];
       for (const key of keys) {
         const saved = this.#savedOriginals.get(key);
@@ -139,11 +136,8 @@ class LargeKeyedContainer implements LargeContainer {
   *#keysInInsertionOrder(): Generator<unknown[], void> {
     for (let at = 0; at < this.#frozenKeyLogLength;) {
       const keys = [];
-      for (
-        const end = Math.min(this.#frozenKeyLogLength, at + TYPED_PAGE_ENTRIES);
-        at < end;
-        at += 1
-      ) {
+      const end = Math.min(this.#frozenKeyLogLength, at + TYPED_PAGE_ENTRIES);
+      for (; at < end; at += 1) {
         const key = this.#keyLog.keys.get(at);
         if (at >= (this.#savedOriginals.get(key)?.validFrom ?? this.#keyLog.validFrom(key))) {
           keys.push(key);

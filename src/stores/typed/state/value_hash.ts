@@ -44,11 +44,8 @@ export class ValueHasher {
   /** Uses no recursion, because a state can be deeper than the call stack. */
   hash(start: number, value: unknown): number {
     let hash = this.#mixInValue(start, value);
-    for (
-      let next = this.#containersToHash.pop();
-      next !== undefined;
-      next = this.#containersToHash.pop()
-    ) {
+    while (this.#containersToHash.length > 0) {
+      const next = this.#containersToHash.pop()!;
       const kind = kindOf(next)!;
       hash = hashByteString(hash, kind);
       if (kind === "object") {
