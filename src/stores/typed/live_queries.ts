@@ -7,6 +7,7 @@
  *
  * @module
  */
+import { assert } from "../../base/assert.ts";
 import { isSameBytes } from "../../base/bytes.ts";
 import { OverloadedError, RaftError, TooLargeError } from "../../base/errors.ts";
 import {
@@ -91,9 +92,9 @@ class WorkQueue<Item> extends Set<Item> {
   /** A new iterator would have to skip all deleted items again. */
   #cursor: Iterator<Item> | null = null;
 
-  /** The queue must not be empty. */
   take(): Item {
-    const item: Item = (this.#cursor ??= this.values()).next().value;
+    const { value: item, done } = (this.#cursor ??= this.values()).next();
+    assert(!done, "the cursor has passed all {} items of a queue", this.size);
     this.delete(item);
     if (this.size === 0) this.#cursor = null;
     return item;
@@ -110,7 +111,7 @@ export class LiveQueries implements MachineWatches {
   readonly #readTracker = new ReadTracker<SharedQuery>();
   readonly #queriesToRun = new WorkQueue<SharedQuery>();
   readonly #groupsToSend = new WorkQueue<SubscriberGroup>();
-  /** The audiences that wait because their reader applies backpressure. */
+  /** The groups that wait because their reader applies backpressure. */
   readonly #backpressuredGroups = new Map<WatchReader, Set<SubscriberGroup>>();
   #unblockAtMs = 0;
   /** The size of all queries and results. */
@@ -134,18 +135,18 @@ export class LiveQueries implements MachineWatches {
     const text = decodeUtf8OrEmpty(decodeLiveMessage(request)!.body);
     if (this.count >= WATCHES_MAX) throw this.#overloadedError();
     const query = this.#queries.get(text) ?? this.#addQuery(text);
-    const audience = query.groups.get(reader) ?? { query, reader, subscribers: new Set() };
+    const group = query.groups.get(reader) ?? { query, reader, subscribers: new Set() };
     const subscriber = { requestId, startIndex: this.#host.appliedIndex(), sentChangeCount: 0 };
-    query.groups.set(reader, audience);
-    audience.subscribers.add(subscriber);
+    query.groups.set(reader, group);
+    group.subscribers.add(subscriber);
     this.count += 1;
     if (query.readsClock) this.#invalidate(query);
     if (query.isOutdated) query.isAwaited = true;
     else {
       query.index = subscriber.startIndex;
-      this.#groupsToSend.add(audience);
+      this.#groupsToSend.add(group);
     }
-    return { tellProgress: () => {}, end: () => this.#removeSubscriber(audience, subscriber) };
+    return { tellProgress: () => {}, end: () => this.#removeSubscriber(group, subscriber) };
   }
 
   /** Call this after the state, or the code that reads it, was replaced. */
@@ -193,7 +194,9 @@ export class LiveQueries implements MachineWatches {
     this.#readTracker.forget(query);
     this.#queries.delete(query.text);
     this.#queryAndResultBytes -= query.text.length + query.result.length;
-    if (this.#queries.size === 0) this.#store.onChange = null;
+    if (this.#queries.size > 0) return;
+    assert(this.count === 0, "{} subscribers have no query", this.count);
+    this.#store.onChange = null;
   }
 
   readonly #invalidate = (query: SharedQuery): void => {
@@ -202,6 +205,7 @@ export class LiveQueries implements MachineWatches {
   };
 
   #refreshQuery(query: SharedQuery): void {
+    assert(query.isOutdated, "a query is queued although its result is current");
     const { clock, queryContext, appliedIndex } = this.#host;
     const startMs = clock.nowMs();
     this.#clearTimer(query);
@@ -230,7 +234,7 @@ export class LiveQueries implements MachineWatches {
       query.changeCount += 1;
     } else if (!query.isAwaited) return;
     query.isAwaited = false;
-    for (const audience of query.groups.values()) this.#groupsToSend.add(audience);
+    for (const group of query.groups.values()) this.#groupsToSend.add(group);
   }
 
   /** Replaces a result that exceeds a limit with an error. */
@@ -263,6 +267,7 @@ export class LiveQueries implements MachineWatches {
 
   #sendResult(group: SubscriberGroup): void {
     const { query: { index, result, changeCount }, reader, subscribers } = group;
+    assert(subscribers.size > 0, "a result is sent to a group without subscribers");
     if (!reader.takesMore) {
       return void this.#backpressuredGroups.set(
         reader,
@@ -282,19 +287,19 @@ export class LiveQueries implements MachineWatches {
   #resumeBackpressuredGroups(): void {
     const nowMs = this.#host.clock.nowMs();
     if (nowMs < this.#unblockAtMs || this.#groupsToSend.size > 0) return;
-    for (const [reader, audiences] of this.#backpressuredGroups) {
+    for (const [reader, groups] of this.#backpressuredGroups) {
       if (!reader.takesMore) continue;
       this.#backpressuredGroups.delete(reader);
-      for (const audience of audiences) this.#groupsToSend.add(audience);
+      for (const group of groups) this.#groupsToSend.add(group);
     }
     this.#unblockAtMs = this.#host.clock.nowMs() + MACHINE_SLICE_MS;
   }
 
   #failSubscribers(query: SharedQuery, error: RaftError): void {
-    for (const audience of [...query.groups.values()]) {
-      for (const subscriber of [...audience.subscribers]) {
-        this.#removeSubscriber(audience, subscriber);
-        audience.reader.failed?.(subscriber, error);
+    for (const group of [...query.groups.values()]) {
+      for (const subscriber of [...group.subscribers]) {
+        this.#removeSubscriber(group, subscriber);
+        group.reader.failed?.(subscriber, error);
       }
     }
   }

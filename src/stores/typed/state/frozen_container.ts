@@ -6,6 +6,7 @@
  *
  * @module
  */
+import { assert } from "../../../base/assert.ts";
 import { TYPED_PAGE_ENTRIES } from "../../../base/limits.ts";
 import { type KeyLog, keyLogOf } from "./key_log.ts";
 import { type Container, type ContainerKind, kindOf } from "./values.ts";
@@ -73,8 +74,10 @@ class LargeArray implements LargeContainer {
   }
 
   #pageAt(start: number): ContainerItems {
-    return this.#savedOriginals.get(start) ??
-      this.#liveContainer.slice(start, Math.min(this.#length, start + TYPED_PAGE_ENTRIES));
+    const end = Math.min(this.#length, start + TYPED_PAGE_ENTRIES);
+    const page = this.#savedOriginals.get(start) ?? this.#liveContainer.slice(start, end);
+    assert(page.length === end - start, "an array shrank before its page at {} was saved", start);
+    return page;
   }
 }
 
@@ -112,11 +115,8 @@ class LargeKeyedContainer implements LargeContainer {
 
   *pages(): Generator<ContainerItems, void> {
     if (this.#kind === "set") return yield* this.#keysInInsertionOrder();
-    for (
-      const keys of this.#kind === "map"
-        ? this.#keysInInsertionOrder()
-        : this.#keysInPropertyOrder()
-    ) {
+    const pages = this.#kind === "map" ? this.#keysInInsertionOrder() : this.#keysInPropertyOrder();
+    for (const keys of pages) {
       const items: ContainerItems = [];
       for (const key of keys) {
         const saved = this.#savedOriginals.get(key);
@@ -136,11 +136,8 @@ class LargeKeyedContainer implements LargeContainer {
   *#keysInInsertionOrder(): Generator<unknown[], void> {
     for (let at = 0; at < this.#frozenKeyLogLength;) {
       const keys = [];
-      for (
-        const end = Math.min(this.#frozenKeyLogLength, at + TYPED_PAGE_ENTRIES);
-        at < end;
-        at += 1
-      ) {
+      const end = Math.min(this.#frozenKeyLogLength, at + TYPED_PAGE_ENTRIES);
+      for (; at < end; at += 1) {
         const key = this.#keyLog.keys.get(at);
         if (at >= (this.#savedOriginals.get(key)?.validFrom ?? this.#keyLog.validFrom(key))) {
           keys.push(key);
