@@ -188,7 +188,7 @@ export const FORMAT_MIN: Format = 1;
  * and docs/guides/upgrades-and-restarts.md, and create its test fixture with
  * scripts/write_format_fixture.ts.
  */
-export const FORMAT_MAX: Format = 10;
+export const FORMAT_MAX: Format = 11;
 
 export const VERSIONED_FORMAT: Format = 6;
 
@@ -204,6 +204,12 @@ export const FULL_HASH_FORMAT: Format = 9;
  * writes, and streams its snapshots.
  */
 export const TYPED_FORMAT: Format = 10;
+
+/**
+ * From this format on, a typed state machine gives its timers and effects stable ids, keeps failed
+ * work, and accepts an operator's commands for that work and for the date.
+ */
+export const AGENDA_FORMAT: Format = 11;
 
 /** A cluster with the SQL store starts in at least this format, so older releases refuse it. */
 export const SQL_STORE_FORMAT: Format = 10;
