@@ -193,10 +193,9 @@ export class Session implements Proposer {
     if (signal?.aborted === true) throw new AbortedError(signal, "no");
     const leftMs = endMs - clock.nowMs();
     if (leftMs > 0) return { ...options, timeoutMs: leftMs };
+    const timeoutText = formatElapsed(timeoutMs);
     throw new OverloadedError(
-      `The command was not sent within ${
-        formatElapsed(timeoutMs)
-      } because ${SESSION_RESULTS_MAX} ` +
+      `The command was not sent within ${timeoutText} because ${SESSION_RESULTS_MAX} ` +
         "commands of this session are in progress: increase the timeout, or await responses " +
         "before you send more",
     );

@@ -36,9 +36,8 @@ export function forkAlarmText(
 
 function describeForkSide({ clusterId, seen, last }: ForkSide): string {
   if (seen === "node") return `${clusterId}: ${describeLastActivity("write", last)}`;
-  return `${clusterId}, seen only at the backup destination: ${
-    describeLastActivity("backup", last)
-  }`;
+  const lastBackupText = describeLastActivity("backup", last);
+  return `${clusterId}, seen only at the backup destination: ${lastBackupText}`;
 }
 
 export function describeLastActivity(what: "write" | "backup", last: ForkSide["last"]): string {

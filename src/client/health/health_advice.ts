@@ -83,12 +83,11 @@ export function checkHostsAction(ids: readonly NodeId[]): HealthAction {
  * firewall.
  */
 export function recoverAction(missing: readonly NodeId[]): HealthAction {
+  const missingText = formatNodeIds(missing);
   return action(
     "recover_cluster",
     "only if a majority of the disks is permanently lost, recover the cluster. First check on " +
-      `the hosts that ${
-        formatNodeIds(missing)
-      } cannot be started: if a majority is still running ` +
+      `the hosts that ${missingText} cannot be started: if a majority is still running ` +
       "behind a firewall, recovery splits the cluster. Then stop the nodes that have data, and " +
       "compare their directories",
     "raft recover plan DIR…",

@@ -264,9 +264,8 @@ export abstract class Operation<Outcome = never> implements ConnectionRequest, A
     }
     // List the addresses, because the usual cause is a wrong address or a stopped node.
     const seen = cause.cause.observations.map(({ address, text }) => `${address} ${text}`);
-    const message = `No endpoint responded within ${this.elapsedText}: ${subject}; ${
-      seen.join(", ")
-    }`;
+    const seenText = seen.join(", ");
+    const message = `No endpoint responded within ${this.elapsedText}: ${subject}; ${seenText}`;
     return new UnreachableError(message, cause);
   }
 

@@ -187,10 +187,9 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
     // Without a connection to the leader, report that problem instead of an overload.
     if (this.leaderFinder.leader?.isOpen !== true) return operation.giveUp();
     const span = formatElapsed(this.clock.nowMs() - operation.startedMs);
+    const verbText = isOrAre(this.#admittedCount);
     const message = `The request was not sent within ${span} because ` +
-      `${counted(this.#admittedCount, "request")} of this client ${
-        isOrAre(this.#admittedCount)
-      } in progress: ` +
+      `${counted(this.#admittedCount, "request")} of this client ${verbText} in progress: ` +
       "increase the timeout, or await responses before you send more";
     operation.fail(new OverloadedError(message, operation.errorOptions()));
   }

@@ -135,9 +135,8 @@ export function stuckMessage(
   ids: readonly NodeId[],
   { reason, ...past }: PastEntry & { readonly reason: string },
 ): string {
-  return `${formatNodeIds(ids, "Node")} ${isOrAre(ids.length)} stuck. ${reason}. ${
-    stuckAdvice(past)
-  }`;
+  const adviceText = stuckAdvice(past);
+  return `${formatNodeIds(ids, "Node")} ${isOrAre(ids.length)} stuck. ${reason}. ${adviceText}`;
 }
 
 export function describeQuotaUsage(usedBytes: number, quotaBytes: number): string {

@@ -69,11 +69,8 @@ export async function chooseBackup(
   const clusterName = names[0]!;
   const { latest } = await scanDestination(destination.open(signal), { clusterName, runtime });
   if (latest.kind === "backup") return latest.backup;
-  const fix = [
-    `choose a backup with --file NAME; to list the names: raft backup ls ${
-      shellQuote(destination.name)
-    }`,
-  ];
+  const quotedName = shellQuote(destination.name);
+  const fix = [`choose a backup with --file NAME; to list the names: raft backup ls ${quotedName}`];
   if (latest.kind === "ambiguous") {
     const why = [ambiguityAdvice(destination.name, latest.clusterIds)];
     throw new RefusedError(

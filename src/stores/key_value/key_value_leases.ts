@@ -299,11 +299,6 @@ export class KeyValueLeases implements LeaseIds {
     this.#hash = (this.#hash + hashLease(ending, true)) | 0;
   }
 
-  /** True if the lease exists or is ending. */
-  existsOrIsEnding(id: Index): boolean {
-    return this.#leases.has(id) || this.#endingLeases.has(sortableLeaseId(id));
-  }
-
   #insert(fields: Pick<KeyLease, "id" | "ttlMs" | "deadlineMs">): OwnedLease {
     const { id, ttlMs, deadlineMs } = fields;
     assert(!this.#leases.has(id), () => `lease ${id} is granted twice`);

@@ -296,18 +296,16 @@ export class MachineChecker {
   #checkVersion(instance: NodeMachineInstance, { command, context: { index } }: Entry): void {
     const version = this.#options.versionAt(instance.node, index) ?? instance.version;
     if (version !== instance.version) {
-      const what = `${
-        this.#describeInstance(instance)
-      } applies entry ${index} as version ${instance.version}`;
+      const instanceText = this.#describeInstance(instance);
+      const what = `${instanceText} applies entry ${index} as version ${instance.version}`;
       this.#reportViolation(`${what}, but the active version is ${version}`);
     }
     if (typeof command === "string" || this.#newestRelease.requiredVersion(command) <= version) {
       return;
     }
+    const requiredVersion = this.#newestRelease.requiredVersion(command);
     this.#reportViolation(
-      `entry ${index}, ${describeBytes(command)}, needs version ${
-        this.#newestRelease.requiredVersion(command)
-      } ` +
+      `entry ${index}, ${describeBytes(command)}, needs version ${requiredVersion} ` +
         `but was accepted while version ${version} was active`,
     );
   }
@@ -315,10 +313,9 @@ export class MachineChecker {
   #checkCall(instance: NodeMachineInstance, action: string, context: object | undefined): void {
     const { version = MACHINE_VERSION_MIN } = (context ?? {}) as Partial<VersionContext>;
     if (instance.stuckIndex > 0) {
+      const instanceText = this.#describeInstance(instance);
       this.#reportViolation(
-        `${
-          this.#describeInstance(instance)
-        } ${action}, though it is stuck at entry ${instance.stuckIndex}`,
+        `${instanceText} ${action}, though it is stuck at entry ${instance.stuckIndex}`,
       );
     } else if (version !== instance.version) {
       const state = `its state has version ${instance.version}`;
@@ -382,10 +379,9 @@ export class MachineChecker {
       ? ""
       : `. Version ${instance.version} ` +
         `is defined by ${release.name}: any change to a result or to the state needs a new version`;
+    const instanceText = this.#describeInstance(instance);
     this.#reportViolation(
-      `${
-        this.#describeInstance(instance)
-      } diverged at entry ${context.index}, ${what}: it ${asked} ` +
+      `${instanceText} diverged at entry ${context.index}, ${what}: it ${asked} ` +
         `${describeBytes(found[at]!)}, but a machine that applied the whole log returns ` +
         `${describeBytes(wanted[at]!)}. Node ${instance.node} ${past}${hint}`,
     );
@@ -453,13 +449,11 @@ export class MachineChecker {
     const [, ...last] = [...this.#expectedResults.values()].at(-1)!.results;
     const describe = (results: EntryAndQueryResults) =>
       results.map((one) => one ? describeBytes(one) : "none");
+    const foundText = describe(found);
+    const instanceText = this.#describeInstance(instance);
     this.#reportViolation(
-      `${
-        this.#describeInstance(instance)
-      } has restored a snapshot to a state that the cluster never had: it ` +
-        `responds to the queries with ${
-          describe(found)
-        }, but after the last entry the results were ` +
+      `${instanceText} has restored a snapshot to a state that the cluster never had: it ` +
+        `responds to the queries with ${foundText}, but after the last entry the results were ` +
         `${describe(last)}`,
     );
   }

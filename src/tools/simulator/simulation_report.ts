@@ -179,15 +179,14 @@ function describeNodes({ nodeCount, witness, witnessStoreBytes: bytes }: Simulat
 
 export function describePlan(plan: SimulationPlan): string[] {
   const { workload, faults, parties } = plan;
+  const olderText = plan.olderChance > 0 ? ", some older nodes" : "";
   return [
     `${describeNodes(plan)}, heartbeat ${plan.heartbeatMs} ms, election timeout ` +
     `${plan.electionTimeoutMs} ms, segments of ${counted(plan.segmentBytes, "byte")}, ` +
     `messages of at most ${counted(plan.appendBytesMax, "byte")}, ` +
     `${counted(plan.tailCacheBytesMax, "byte")} in memory, ${plan.unreceivedBytesMax} bytes ` +
     "in flight on a first " +
-    `connection${plan.leaseReads ? ", lease reads on" : ""}${
-      plan.olderChance > 0 ? ", some older nodes" : ""
-    }`,
+    `connection${plan.leaseReads ? ", lease reads on" : ""}${olderText}`,
     `${counted(workload.clientCount, "client")}: ${workload.features.join(", ")}`,
     ...(parties === null ? [] : [
       `${counted(parties.watcherCount, "watcher")}, ${parties.etcdWatcherCount} using the etcd ` +

@@ -210,9 +210,8 @@ export function notCaughtUpFix(id: NodeId): Words {
 }
 
 function laggingServersMessage(ids: readonly NodeId[]): string {
-  return `Cannot change the voters because node ${
-    joinWithCommas(ids)
-  } lacks committed entries, and could ` +
+  const idsText = joinWithCommas(ids);
+  return `Cannot change the voters because node ${idsText} lacks committed entries, and could ` +
     "form a quorum with the witness";
 }
 

@@ -116,10 +116,9 @@ class SessionTableRestorer {
   finish(): SessionTable {
     const isComplete = this.#table.count === this.#expectedSessionCount && this.#resultsLeft === 0;
     if (!isComplete || !this.#reader.isEmpty) {
+      const expectedCount = Math.max(0, this.#expectedSessionCount);
       throw corruptSnapshotError(
-        `it ends after ${this.#table.count} sessions, expected ${
-          Math.max(0, this.#expectedSessionCount)
-        }`,
+        `it ends after ${this.#table.count} sessions, expected ${expectedCount}`,
       );
     }
     return this.#table;

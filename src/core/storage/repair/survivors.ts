@@ -118,9 +118,7 @@ export function planRecovery(survivors: readonly SurvivingDirectory[]): Recovery
     );
   const given = new Set([...voters, ...votersOld].filter(isGiven).map(({ id }) => id));
   const halves = votersOld.length === 0 ? [voters] : [voters, votersOld];
-  const missing = new Set(
-    halves.flat().map(({ id }) => id).filter((id) => !given.has(id)),
-  );
+  const missing = new Set(halves.flat().map(({ id }) => id).filter((id) => !given.has(id)));
   const areQuorum = hasQuorum(configuration, (id) => given.has(id));
   const witnessAhead = newest === keep ? null : newest;
   return {
@@ -186,12 +184,11 @@ export function repairPeersOf({ identity, log, snapshots }: DirectoryReport): Re
   const source = stored === null
     ? "its identity file"
     : `the configuration at index ${stored.index}`;
+  const quorumsText = halves.map((half) => describeQuorum(half, nodeId)).join(", and ");
   return {
     isAlone: halves.flat().every(({ id }) => id === nodeId),
     areMajority: hasQuorum(configuration, (id) => id !== nodeId),
-    quorumText: `${
-      halves.map((half) => describeQuorum(half, nodeId)).join(", and ")
-    }, according to ${source}`,
+    quorumText: `${quorumsText}, according to ${source}`,
   };
 }
 

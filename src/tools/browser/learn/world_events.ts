@@ -47,9 +47,8 @@ export function describeMembers(before: Configuration, after: Configuration): st
   const known = sortedMemberIds([...before.voters, ...before.learners]);
   const learners = sortedMemberIds(after.learners).filter((id) => !known.includes(id));
   if (learners.length > 0) {
-    return `Node ${
-      joinWithAnd(learners)
-    } joins as a learner: it receives the log but cannot vote yet`;
+    const learnersText = joinWithAnd(learners);
+    return `Node ${learnersText} joins as a learner: it receives the log but cannot vote yet`;
   }
   return `The voters are now ${joinWithAnd(sortedMemberIds(after.voters))}`;
 }

@@ -125,12 +125,11 @@ class Supervisor {
       this.#child?.otherUserProcesses().filter(({ pid }) => !this.#reportedPids.has(pid)) ?? [];
     if (found.length === 0) return;
     found.forEach(({ pid }) => this.#reportedPids.add(pid));
+    const pidsText = found.map(({ pid }) => pid).join(" ");
     const lines = [
       `error: cannot stop ${describeProcesses(found)}, which runs as another user`,
       `  why:  ${this.#heldResourceLabel} was lost, so the process may run at the same time as the next holder`,
-      `  fix:  if the process is still running, stop it now: sudo kill ${
-        found.map(({ pid }) => pid).join(" ")
-      }`,
+      `  fix:  if the process is still running, stop it now: sudo kill ${pidsText}`,
       "        next time, run sudo raft … -- CMD instead of raft … -- sudo CMD",
     ];
     this.#host.standardError.write(`${lines.join("\n")}\n`).catch(() => {});

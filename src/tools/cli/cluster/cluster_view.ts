@@ -235,9 +235,8 @@ function uniqueWarnings(statuses: readonly NodeStatus[]): string[] {
   const all = [...new Set(sorted.flatMap(({ warnings = [] }) => warnings))];
   const merged = all.map((warning) => {
     const reporters = sorted.filter(({ warnings }) => warnings?.includes(warning));
-    return `${formatNodeIds(reporters.map(({ nodeId }) => nodeId))}: ${
-      withoutOtherCodeFix(warning)
-    }`;
+    const warningText = withoutOtherCodeFix(warning);
+    return `${formatNodeIds(reporters.map(({ nodeId }) => nodeId))}: ${warningText}`;
   });
   const hasFix = all.some((warning) => withoutOtherCodeFix(warning) !== warning);
   return hasFix ? [...merged, OTHER_CODE_FIX] : merged;

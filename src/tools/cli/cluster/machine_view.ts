@@ -80,19 +80,17 @@ export function requiredVersionNotes(
   const notes: string[] = [];
   if (neededBy.length > 0) {
     const oldest = Math.min(...neededBy.map((id) => members.get(id)!.needed));
+    const neededByText = formatNodeIds(neededBy);
     notes.push(
-      `the log or snapshot of ${
-        formatNodeIds(neededBy)
-      } still requires the code of state machine ` +
+      `the log or snapshot of ${neededByText} still requires the code of state machine ` +
         `version ${oldest} and later; before you delete that code, take a new snapshot: ` +
         `${snapshotAdvice(neededBy)}`,
     );
   }
   if (unknown.length > 0) {
+    const unknownText = formatNodeIds(unknown);
     notes.push(
-      `cannot determine which state machine version is still required by ${
-        formatNodeIds(unknown)
-      } ` +
+      `cannot determine which state machine version is still required by ${unknownText} ` +
         "(unreachable)",
     );
   }

@@ -36,13 +36,10 @@ export async function getHistory(
   });
   const oldest = revisions.at(-1);
   if (oldest === undefined) {
+    const oldestRevision = Math.min(keptFrom ?? 1, revision);
     throw new CommandFailure(`key "${printable(key)}" has no revisions in the history`, {
       exit: ExitCode.notFound,
-      why: [
-        `the key did not exist at any revision from ${
-          Math.min(keptFrom ?? 1, revision)
-        } to ${revision}`,
-      ],
+      why: [`the key did not exist at any revision from ${oldestRevision} to ${revision}`],
       fix: [`check the name: ${commandHint(context, ["ls"])}`],
     });
   }

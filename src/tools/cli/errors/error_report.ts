@@ -265,11 +265,12 @@ function explainUnreachable(error: Error & CodedReason, command: FailedCommand):
   const report = requestReportOf(error);
   const codes = report?.observations.map(({ failure }) => failure?.code);
   const { messagePrefix, fix } = explainNoResponse(codes ?? [probeFailureCodeOf(error.reasonCode)]);
+  const appliedText = command.requestId === undefined
+    ? "nothing was applied"
+    : notAppliedText(command);
   return {
     exit: ExitCode.unreachable,
-    message: `${messagePrefix}: ${
-      command.requestId === undefined ? "nothing was applied" : notAppliedText(command)
-    }`,
+    message: `${messagePrefix}: ${appliedText}`,
     why: report?.why ?? [error.message],
     fix,
     retryable: true,

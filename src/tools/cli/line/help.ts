@@ -149,11 +149,10 @@ function commandHelp(command: Command, style: Style): string {
     formatTwoColumns(Object.entries(command.examples), style, true),
   );
   parts.push(comparisonSection(command.name, style));
-  parts.push(
-    `\n${
-      style.dim(hintLine("Global flags, such as --endpoints and --config: raft help flags", style))
-    }\n`,
+  const globalHint = style.dim(
+    hintLine("Global flags, such as --endpoints and --config: raft help flags", style),
   );
+  parts.push(`\n${globalHint}\n`);
   return parts.join("");
 }
 

@@ -113,9 +113,8 @@ function reportFault(
   const count = lostCount > 0
     ? `The network lost ${counted(lostCount, "message")}.`
     : "The messages arrived afterwards.";
-  const text = `${details.text} ${count}${
-    isOver ? "" : " The recording does not show a recovery."
-  }`;
+  const recoveryText = isOver ? "" : " The recording does not show a recovery.";
+  const text = `${details.text} ${count}${recoveryText}`;
   context.addEvent({ ...about, ...details, weight: WEIGHTS.fault, text });
   if (isOver) {
     const text = `The network between ${nodesText(nodes)} recovered.`;
@@ -143,9 +142,8 @@ function describeBlockedLinks(
   const nodes = few.length < many.length ? few : [...few, ...many];
   const outCount = links.filter(({ from }) => few.includes(from)).length;
   if (outCount > 0 && outCount < links.length) {
-    const clause = `${name(few)} ${few.length === 1 ? "was" : "were"} cut off from ${
-      nodesText(many)
-    }`;
+    const manyText = nodesText(many);
+    const clause = `${name(few)} ${few.length === 1 ? "was" : "were"} cut off from ${manyText}`;
     const text = `${capitalize(clause)} ${long}, in both directions, and kept running.`;
     return { kind: "cut_off", nodes, clause: `${clause} by a network partition`, text };
   }

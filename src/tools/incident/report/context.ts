@@ -277,9 +277,8 @@ export class AnalysisContext {
 
   #reportRepeated({ first, untilMs, count }: RepeatedEvent): void {
     if (count === 1) return this.addEvent(first);
-    const text = `${first.text} This happened ${count} times in ${
-      durationText(untilMs - first.atMs)
-    }.`;
+    const elapsedText = durationText(untilMs - first.atMs);
+    const text = `${first.text} This happened ${count} times in ${elapsedText}.`;
     this.addEvent({ ...first, untilMs, text });
   }
 

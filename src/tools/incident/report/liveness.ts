@@ -179,9 +179,8 @@ export class Liveness implements Analyzer {
       : absent.stopEvent ?? this.#describeAbsence(node, absent, how);
     if (moment === null) return false;
     const untilMs = how === "sign" ? absent!.handshakeAtMs ?? context.nowMs : context.nowMs;
-    const later = `${moment.provenFromMs === undefined ? "" : "up to "}${
-      durationText(untilMs - moment.atMs)
-    } later`;
+    const elapsedText = durationText(untilMs - moment.atMs);
+    const later = `${moment.provenFromMs === undefined ? "" : "up to "}${elapsedText} later`;
     const end = {
       start: `It restarted ${later}.`,
       sign: `It was reachable again ${later}.`,
@@ -254,9 +253,8 @@ export class Liveness implements Analyzer {
     const isDated = (hasRestarted && absent.isLastAliveReliable) ||
       noticedMs - lastAliveMs <= electionTimeoutMs;
     if (isDated) return { ...about, atMs: lastAliveMs, text };
-    const caveat = `That happened at an unrecorded time in the next ${
-      durationText(noticedMs - lastAliveMs)
-    }.`;
+    const delayText = durationText(noticedMs - lastAliveMs);
+    const caveat = `That happened at an unrecorded time in the next ${delayText}.`;
     return { ...about, atMs: lastAliveMs, provenFromMs: noticedMs, text: `${text} ${caveat}` };
   }
 

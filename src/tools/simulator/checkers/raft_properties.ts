@@ -170,11 +170,10 @@ export class LogMatching {
     const known = this.#firstObservation(observation);
     if (known === observation) return;
     if (known.payloadHash !== observation.payloadHash) {
+      const knownText = describeEntry(known);
       throw new PropertyViolation(
         LOG_MATCHING,
-        `node ${nodeId} wrote ${describeEntry(observation)}, node ${known.nodeId} ${
-          describeEntry(known)
-        }`,
+        `node ${nodeId} wrote ${describeEntry(observation)}, node ${known.nodeId} ${knownText}`,
       );
     }
     if (known.previousTerm !== observation.previousTerm) {

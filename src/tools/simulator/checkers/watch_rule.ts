@@ -72,11 +72,10 @@ export class WatchRule {
   #failUnexpectedChange(received: KvChange, next: KvChange | null): never {
     const { name, fromRevision } = this.#range;
     const wanted = next === null ? "no event was pending" : `"${describeChange(next)}" was next`;
+    const receivedText = describeChange(received);
     throw new PropertyViolation(
       "Watch",
-      `${name}, watching from revision ${fromRevision}, received "${
-        describeChange(received)
-      }", but ${wanted}`,
+      `${name}, watching from revision ${fromRevision}, received "${receivedText}", but ${wanted}`,
     );
   }
 }

@@ -77,11 +77,10 @@ export class SimulatedTransactions extends MixedClient {
     if (answer === null) return;
     const wanted = this.options.referenceStore.resultAt(answer.index);
     if (isSameMessage(answer.result, wanted)) return;
+    const resultText = toSortedJson(answer.result);
     throw new PropertyViolation(
       "Transaction",
-      `the transaction at entry ${answer.index} returned ${
-        toSortedJson(answer.result)
-      }, expected ` +
+      `the transaction at entry ${answer.index} returned ${resultText}, expected ` +
         toSortedJson(wanted!),
     );
   }
@@ -150,11 +149,10 @@ export class SimulatedTransactions extends MixedClient {
       ? { entries: result.entries, revision: result.revision }
       : result;
     if (isSameMessage(found, wanted)) return;
+    const foundText = toSortedJson(found);
     throw new PropertyViolation(
       "Older revisions",
-      `node ${servedBy} returned ${
-        toSortedJson(found)
-      } for revision ${revision} at index ${index}, ` +
+      `node ${servedBy} returned ${foundText} for revision ${revision} at index ${index}, ` +
         `expected ${toSortedJson(wanted)}`,
     );
   }

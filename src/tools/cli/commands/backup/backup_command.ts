@@ -174,10 +174,9 @@ async function runOnSchedule(
     stopping.abort();
     cluster.close();
   });
+  const intervalText = formatDuration(everyMs);
   context.info(
-    `writing a backup to ${destination.name} every ${
-      formatDuration(everyMs)
-    }; press Ctrl-C to stop`,
+    `writing a backup to ${destination.name} every ${intervalText}; press Ctrl-C to stop`,
   );
   await keeper.run(stopping.signal).finally(release);
   cluster.close();

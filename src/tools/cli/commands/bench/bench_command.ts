@@ -240,11 +240,8 @@ async function runBenchmark(
     );
   } finally {
     await ownKeys?.remove().catch(() => {
-      context.info(
-        `some benchmark keys were not deleted; to delete them: ${
-          cleanupCommandHint(context, values)
-        }`,
-      );
+      const cleanupHint = cleanupCommandHint(context, values);
+      context.info(`some benchmark keys were not deleted; to delete them: ${cleanupHint}`);
     });
     release();
     target.close();

@@ -302,9 +302,9 @@ function checkLogTime(probes: readonly StatusProbeResult[]): CheckResult {
   if (followerMs.length === 0 || differenceMs <= LOG_TIME_MS_HIGH) {
     return ok("log time", "nodes with the same last index agree on the cluster's clock (log time)");
   }
-  const text = `nodes with the same last index disagree on the cluster's clock (log time) by ${
-    formatDuration(differenceMs)
-  }`;
+  const differenceText = formatDuration(differenceMs);
+  const text =
+    `nodes with the same last index disagree on the cluster's clock (log time) by ${differenceText}`;
   return warning("log time", text, ["compare their logs: raft log ls DIR --from INDEX"]);
 }
 

@@ -76,9 +76,8 @@ function checkIdentityAndLock({ identity, holder }: DirectoryReport, path: strin
     });
   }
   const { nodeId, clusterName, removed, born, formatVersion } = identity;
-  const text = `${
-    identity.isWitness ? "witness" : "node"
-  } ${nodeId} of cluster "${clusterName}", format ${formatVersion}, ${use}`;
+  const roleText = identity.isWitness ? "witness" : "node";
+  const text = `${roleText} ${nodeId} of cluster "${clusterName}", format ${formatVersion}, ${use}`;
   if (removed) {
     const flags = identity.isWitness ? ["--witness"] : storeFlags(identity.machineKind);
     return problem("data directory", {

@@ -107,9 +107,8 @@ export async function checkFsync(
 function checkSyncLatency(times: readonly number[], isWitness: boolean): CheckResult {
   const medianMs = times[Math.floor(times.length / 2)]!;
   const maxMs = times.at(-1)!;
-  const text = `median ${medianMs.toFixed(1)}ms over ${times.length} syncs, maximum ${
-    maxMs.toFixed(1)
-  }ms`;
+  const maxText = maxMs.toFixed(1);
+  const text = `median ${medianMs.toFixed(1)}ms over ${times.length} syncs, maximum ${maxText}ms`;
   const fix = [
     "use a faster or less busy disk: every write waits for a disk sync on a majority of the voters",
   ];

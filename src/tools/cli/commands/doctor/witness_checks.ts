@@ -45,9 +45,8 @@ function checkColocation({ members, witness }: ClusterView): CheckResult[] {
     member.id !== id && normalizedHost(member.address) === normalizedHost(address)
   );
   if (beside.length === 0) return [];
-  const message = `node ${id} is on the same machine as ${
-    formatNodeIds(beside.map(({ id }) => id))
-  }`;
+  const besideText = formatNodeIds(beside.map(({ id }) => id));
+  const message = `node ${id} is on the same machine as ${besideText}`;
   return [
     warning(NAME, `${message}: if that machine fails, they fail together`, [
       "move the witness to a separate machine",
@@ -67,10 +66,9 @@ function checkRoundTrip(leader: NodeStatus | null): CheckResult[] {
 function checkVote({ voterCount: count, witness, drained }: ClusterView): CheckResult[] {
   const { id, state } = witness!;
   if (state !== "no_vote" || count % 2 === 0 || drained.length > 0) return [];
+  const votersText = counted(count, "voter");
   const message =
-    `node ${id} has no vote, because the number of voting servers is odd: ${
-      counted(count, "voter")
-    }` +
+    `node ${id} has no vote, because the number of voting servers is odd: ${votersText}` +
     (count === 1 ? ", so there is only one copy of the data" : "");
   return [
     warning(NAME, message, [`add a server, or remove the witness: raft member remove ${id}`]),

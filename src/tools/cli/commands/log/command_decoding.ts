@@ -159,9 +159,8 @@ function describeKeyValueCommand(bytes: Uint8Array, isFull: boolean): DecodedEnt
     case "put": {
       const { key, value, condition, lifetime } = command;
       const life = lifetimeText(lifetime);
-      const text = `put ${bytesPreview(key)} = ${bytesPreview(value)}${life}${
-        conditionText(condition)
-      }`;
+      const conditionPart = conditionText(condition);
+      const text = `put ${bytesPreview(key)} = ${bytesPreview(value)}${life}${conditionPart}`;
       return { document: putFields(command, isFull), text };
     }
     case "delete": {

@@ -194,7 +194,6 @@ function snapshotText({ fileName, name, fileBytes, snapshot, error }: FoundSnaps
     : name.state === "snapshot"
     ? ""
     : `, being ${name.state === "writing" ? "written" : "received"}`;
-  return `up to index ${name.lastIncludedIndex}${term}, ${
-    formatSize(fileBytes)
-  }${state}: ${fileName}`;
+  const sizeText = formatSize(fileBytes);
+  return `up to index ${name.lastIncludedIndex}${term}, ${sizeText}${state}: ${fileName}`;
 }

@@ -56,11 +56,8 @@ export async function runBatch(context: CommandContext, options: BatchOptions): 
     if (outcome.exit === ExitCode.ok) continue;
     exit = outcome.exit;
     if (!isJson) {
-      context.info(
-        `the error was on line ${lineNumber}${
-          continuesOnError ? "" : "; later lines were not run"
-        }`,
-      );
+      const skippedText = continuesOnError ? "" : "; later lines were not run";
+      context.info(`the error was on line ${lineNumber}${skippedText}`);
     }
     if (!continuesOnError) break;
   }

@@ -61,10 +61,9 @@ export function checkFindFlags(values: Values): void {
   if (
     voters !== undefined && replaceAfterMs < REPLACE_AFTER_ELECTIONS_MIN * electionTimeoutMs
   ) {
+    const electionText = formatDuration(electionTimeoutMs);
     throw flagConflictError(
-      `--replace-after ${formatDuration(replaceAfterMs)} with --election-timeout ${
-        formatDuration(electionTimeoutMs)
-      }`,
+      `--replace-after ${formatDuration(replaceAfterMs)} with --election-timeout ${electionText}`,
       `set --replace-after to at least ${REPLACE_AFTER_ELECTIONS_MIN} times ` +
         "--election-timeout",
     );

@@ -40,10 +40,9 @@ function nextSteps(
     : [node.address];
   const endpoints = known.join(",");
   const isDefault = endpoints === "127.0.0.1:7238";
+  const roleText = isWitness ? "witness" : "node";
   return [
-    `${
-      isWitness ? "witness" : "node"
-    } ${node.nodeId} is ready at ${node.address}; next, in another terminal:`,
+    `${roleText} ${node.nodeId} is ready at ${node.address}; next, in another terminal:`,
     ...(isDefault ? [] : [`  export RAFT_ENDPOINTS=${endpoints}`]),
     ...(tlsFilesOf(globals) === undefined
       ? []

@@ -60,10 +60,9 @@ export function authorityFaults({ certificates }: Chain): string[] {
     }
     if (one.pathLengthMax < below) {
       const allowed = counted(one.pathLengthMax, "intermediate CA");
+      const subjectText = quotedSubjectName(one);
       return [
-        `${
-          quotedSubjectName(one)
-        } allows ${allowed} below it (path length), but the chain has ${below}`,
+        `${subjectText} allows ${allowed} below it (path length), but the chain has ${below}`,
       ];
     }
     return [];

@@ -71,9 +71,8 @@ export async function revoke(
   const runtime = await context.runtime();
   const directories = [ca, ...await holderDirectories(runtime, ca)];
   const what = name === null ? kind : `${kind} of ${JSON.stringify(name)}`;
-  const comment = `${kind === "id" ? "" : `${what}, `}revoked on ${
-    formatUtcDate(runtime.clock.wallMs())
-  }`;
+  const todayText = formatUtcDate(runtime.clock.wallMs());
+  const comment = `${kind === "id" ? "" : `${what}, `}revoked on ${todayText}`;
   const written: string[] = [];
   const lock = await lockRevocationList(context, ca);
   let isNew: boolean;
