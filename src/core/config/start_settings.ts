@@ -94,6 +94,10 @@ export const nodeSettings = configurable({
     summary: "During an upgrade of your own state machine: keep its current version active, so " +
       "that you can roll back",
   }),
+  pauseEffects: toggle({
+    summary: "Start no effects of a typed state machine on this node. Use it for a copy of " +
+      "production data. The effects stay pending, and the pause is not stored",
+  }),
   snapshotEvery: integer({
     placeholder: "ENTRIES",
     summary: "Take a snapshot after this many log entries. The node takes it earlier if " +

@@ -48,7 +48,13 @@ export const startTopics: Readonly<Record<string, readonly SettingKey[]>> = {
   "SQL store": ["store", "sqlTimeoutMs", "sqlIdleTimeoutMs", "sqlTransactionBytes"],
   "HTTP API": ["api", "apiAllowHost", "apiTokens"],
   "etcd API": ["etcd", "etcdWatchProgressMs", "etcdMaxRequestBytes"],
-  "State machine and upgrades": ["stateMachine", "holdFormat", "holdVersion", "rehearsalBytes"],
+  "State machine and upgrades": [
+    "stateMachine",
+    "pauseEffects",
+    "holdFormat",
+    "holdVersion",
+    "rehearsalBytes",
+  ],
   "Readiness and shutdown": ["ready", "readyFile", "stopTimeoutMs"],
   "Timing and reads": ["heartbeatMs", "electionTimeoutMs", "leaseReads"],
   "Snapshots and log storage": [

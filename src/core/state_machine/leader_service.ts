@@ -15,6 +15,8 @@ export interface LeaderHost {
   readonly clock: Clock;
   readonly random: Random;
   readonly isDrill: boolean;
+  /** True if the service must start no effects. They stay pending. */
+  readonly pausesEffects: boolean;
   logTimeMs(): LogTimeMs;
   version(): MachineVersion;
   /** Like `clock.defer`, but the callback does not inherit the caller's `AsyncLocalStorage`. */

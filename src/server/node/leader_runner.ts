@@ -43,7 +43,9 @@ export interface PauseDeadlines {
 
 const PERMISSIONS = { reader: "read", writer: "write", operator: "operate" } as const;
 
-type Deps = Dependencies<"runtime" | "clock" | "logger" | "directory" | "driver" | "fail">;
+type Deps = Dependencies<
+  "runtime" | "clock" | "logger" | "options" | "directory" | "driver" | "fail"
+>;
 
 type StartService = (host: LeaderHost) => LeaderService;
 
@@ -200,12 +202,13 @@ export class LeaderRunner {
   }
 
   #createLeaderHost(driver: DriverLoop, term: Term): LeaderHost {
-    const { clock, directory, logger, runtime } = this.#deps;
+    const { clock, directory, logger, options, runtime } = this.#deps;
     const isOver = (): boolean => this.#readyLeaderTerm !== term;
     return {
       clock,
       random: runtime.random,
       isDrill: isDrillId(directory.identity.clusterId),
+      pausesEffects: options.pauseEffects === true,
       logTimeMs: () => driver.logTimeMs,
       version: () => driver.gate.activeVersion.version,
       deferDetached: (callback) =>

@@ -102,6 +102,7 @@ const OTHERS: Readonly<Record<Exclude<keyof NodeOptions, NumberOption>, true>> =
   leaseReads: true,
   holdFormat: true,
   holdVersion: true,
+  pauseEffects: true,
   savesBlackBox: true,
   openLog: true,
   openHardState: true,

@@ -205,6 +205,14 @@ export interface NodeOptions extends NodeSettings, ConnectionBounds, NodeWiring 
    */
   readonly holdVersion?: boolean;
   /**
+   * If true, this node starts no effects of a typed state machine while it is the leader. Use this
+   * for a copy of production data. Default: false.
+   *
+   * Commands and timers still run, and the effects that they request stay pending. The pause is not
+   * stored: the effects start as soon as a node without this option is the leader.
+   */
+  readonly pauseEffects?: boolean;
+  /**
    * The size of a log segment file, in bytes. The first segment has one sixteenth of this size.
    * Default: 16 MiB.
    */

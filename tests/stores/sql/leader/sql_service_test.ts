@@ -32,6 +32,7 @@ async function started() {
     resign: () => void (node.resignations += 1),
     warn: () => {},
     isDrill: false,
+    pausesEffects: false,
     logTimeMs: () => 0,
     version: () => 1,
     deferDetached: (callback: () => void) => clock.defer(callback),
