@@ -35,7 +35,7 @@ export const sqlMutations: readonly Mutation[] = [
     fault: "A transaction loses the write lock between its requests.",
     simulator: "sql",
     file: "src/stores/sql/leader/scheduler.ts",
-    find: "if (!call.pipeline.closesStream) this.#writeLockHolder = stream;",
-    replace: "",
+    find: 'if (isHolder && report.stream !== "writing") this.lock.release(stream);',
+    replace: "if (isHolder) this.lock.release(stream);",
   },
 ];

@@ -754,3 +754,4 @@ export const HTTP_IDLE_FRAMES_PER_MS = 1;
 /** The range of the SQL store's settings. Ten times the timeout must fit into a timer. */
 export const SQL_TIMEOUT_MS_MAX = 24 * 60 * 60 * 1000;
 export const SQL_TRANSACTION_BYTES_MIN = 64 * KIB;
+export const SQL_READERS_MAX = 64;

@@ -23,8 +23,10 @@ describe("a SQL client that disconnects while its transaction is queued", () => 
       await holder.execute("CREATE TABLE t (a)");
       await holder.execute("COMMIT");
       const { baton } = parseAnswer((await answer)[0]).json;
-      const next = { method: "POST", body: JSON.stringify({ baton, requests: [] }) };
-      assert.equal((await (await fetch(`${url}/v2/pipeline`, next)).json()).code, "STREAM_EXPIRED");
+      const requests = [{ type: "execute", stmt: { sql: "COMMIT" } }];
+      const next = { method: "POST", body: JSON.stringify({ baton, requests }) };
+      const { results } = await (await fetch(`${url}/v2/pipeline`, next)).json();
+      assert.equal(results[0].error.code, "STREAM_EXPIRED");
     } finally {
       await cluster.base.dispose();
     }

@@ -27,6 +27,7 @@ import {
   SNAPSHOT_BYTES_DEFAULT,
   SNAPSHOT_BYTES_MIN,
   SNAPSHOT_EVERY_DEFAULT,
+  SQL_READERS_MAX,
   SQL_TIMEOUT_MS_MAX,
   SQL_TRANSACTION_BYTES_MIN,
   TRAILING_BYTES_DEFAULT,
@@ -316,6 +317,13 @@ const configurableSettings = configurable({
     summary: "With --store sql: maximum size of the pages that one transaction changes",
     min: SQL_TRANSACTION_BYTES_MIN,
     defaultNote: "1GiB",
+  })),
+  sqlReaders: optional(integer({
+    placeholder: "N",
+    summary: "With --store sql: number of processes that run reads outside transactions",
+    min: 1,
+    max: SQL_READERS_MAX,
+    defaultNote: "4",
   })),
   stateMachine: text({
     placeholder: "FILE",

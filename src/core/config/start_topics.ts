@@ -45,7 +45,7 @@ export const startTopics: Readonly<Record<string, readonly SettingKey[]>> = {
     "blackBoxBytes",
     "trace",
   ],
-  "SQL store": ["store", "sqlTimeoutMs", "sqlIdleTimeoutMs", "sqlTransactionBytes"],
+  "SQL store": ["store", "sqlTimeoutMs", "sqlIdleTimeoutMs", "sqlTransactionBytes", "sqlReaders"],
   "HTTP API": ["api", "apiAllowHost", "apiTokens"],
   "etcd API": ["etcd", "etcdWatchProgressMs", "etcdMaxRequestBytes"],
   "State machine and upgrades": [

@@ -1,18 +1,20 @@
 /**
  * The routes of Hrana over HTTP, versions 2 and 3 with JSON. A pipeline and its response pass
- * through without being parsed.
+ * through without being parsed, unless the request fails.
  *
  * @module
  */
 import { invalidRequest, Problem } from "../gateways/api/problems.ts";
 import {
+  sqlErrorBody,
   type SqlRequest,
   type SqlResponse,
   sqlResponse,
   VERSION_PATHS,
 } from "../gateways/api/sql_requests.ts";
 import { cursorToPipeline, toCursorResponse } from "../../stores/sql/protocol/cursor.ts";
-import { IN_TRANSACTION } from "../../stores/sql/protocol/pipeline.ts";
+import { IN_TRANSACTION } from "../../stores/sql/protocol/baton.ts";
+import { failureResponse, withoutBaton } from "../../stores/sql/protocol/failure_response.ts";
 import { decodeFailure, decodeImport, FAILURE_STATUS } from "../../stores/sql/protocol/sql_call.ts";
 import { type CallSender, deliverCall } from "./send_call.ts";
 
@@ -37,10 +39,21 @@ export async function serveHrana(
   if (call === null || decodeImport(call) !== null) {
     throw invalidRequest("The body is not a JSON object", "send a Hrana request as JSON");
   }
-  const reply = await deliverCall(sender, call, signal);
-  const failure = decodeFailure(reply);
-  if (failure !== null) return sqlResponse(FAILURE_STATUS[failure.code] ?? 500, reply);
-  if (signal?.aborted) await rollBackAbandonedStream(reply, sender);
+  let reply = await deliverCall(sender, call, signal);
+  let failure = decodeFailure(reply);
+  const forOlderLeader = failure && withoutBaton(call, failure);
+  if (forOlderLeader !== null) {
+    reply = await deliverCall(sender, forOlderLeader, signal);
+    failure = decodeFailure(reply);
+  }
+  if (failure !== null) {
+    const { code, message } = failure;
+    const response = failureResponse(call, failure);
+    if (response === null) {
+      return sqlResponse(FAILURE_STATUS[code] ?? 500, sqlErrorBody(code, message));
+    }
+    reply = response;
+  } else if (signal?.aborted) await rollBackAbandonedStream(reply, sender);
   if (!isCursor) return sqlResponse(200, reply);
   return { status: 200, contentType: "application/x-ndjson", body: toCursorResponse(reply) };
 }

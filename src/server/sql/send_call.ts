@@ -7,7 +7,7 @@ import { RaftError } from "../../base/errors.ts";
 import { type RequestOptions, sendCall } from "../../client/proposer.ts";
 import type { RaftClient } from "../../client/raft_client.ts";
 import type { Raft } from "../library/raft.ts";
-import { hasBaton, mayCommit } from "../../stores/sql/protocol/pipeline.ts";
+import { hasBoundBaton, mayCommit } from "../../stores/sql/protocol/pipeline.ts";
 import { encodeFailure, type SqlFailure } from "../../stores/sql/protocol/sql_call.ts";
 import { SQL_REQUEST_BYTES_MAX } from "../../stores/sql/protocol/sql_limits.ts";
 
@@ -78,5 +78,5 @@ function lostReplyFailure(call: Uint8Array, error: RaftError): SqlFailure | null
     return { code: "OUTCOME_UNKNOWN", message };
   }
   const message = `${lost}. Nothing was committed: retry the transaction from its start`;
-  return hasBaton(call) ? { code: "STREAM_EXPIRED", message } : null;
+  return hasBoundBaton(call) ? { code: "STREAM_EXPIRED", message } : null;
 }

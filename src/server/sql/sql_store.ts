@@ -4,13 +4,24 @@
  * @module
  */
 import { checkNumber, checkObject, invalidArgument } from "../../base/checks.ts";
-import { SQL_TIMEOUT_MS_MAX, SQL_TRANSACTION_BYTES_MIN } from "../../base/limits.ts";
+import {
+  SQL_READERS_MAX,
+  SQL_TIMEOUT_MS_MAX,
+  SQL_TRANSACTION_BYTES_MIN,
+} from "../../base/limits.ts";
 import type { StateMachine } from "../../core/state_machine/state_machine.ts";
 import { SQL_ROUTES } from "../gateways/api/sql_requests.ts";
 import { serveHrana } from "./hrana_routes.ts";
 import { DEFAULT_SQL_LIMITS, type SqlLimits } from "../../stores/sql/protocol/sql_limits.ts";
 import { SqlMachine } from "../../stores/sql/sql_machine.ts";
 import { requireSqlite, startSqliteProcess } from "../../stores/sql/sqlite/start_process.ts";
+
+const RANGES = {
+  statementTimeoutMs: { min: 1, max: SQL_TIMEOUT_MS_MAX },
+  idleTimeoutMs: { min: 1, max: SQL_TIMEOUT_MS_MAX },
+  transactionBytes: { min: SQL_TRANSACTION_BYTES_MIN },
+  readers: { min: 1, max: SQL_READERS_MAX, isInteger: true },
+};
 
 /**
  * Creates the SQL store for one node. Pass it as `stateMachine` to `Raft.start`. The `api` option
@@ -28,10 +39,7 @@ export function sqlStore(limits: Partial<SqlLimits> = {}): StateMachine {
     if (!names.includes(name)) {
       throw invalidArgument("the limit", name, `one of ${names.join(", ")}`);
     }
-    const range = name === "transactionBytes"
-      ? { min: SQL_TRANSACTION_BYTES_MIN }
-      : { min: 1, max: SQL_TIMEOUT_MS_MAX };
-    checkNumber(name, value, range);
+    checkNumber(name, value, RANGES[name as keyof SqlLimits]);
   }
   requireSqlite();
   const all = { ...DEFAULT_SQL_LIMITS, ...Object.fromEntries(given) };

@@ -85,8 +85,8 @@ describe("the SQL store's routes", () => {
   async function assertError(answer: Promise<Answer>, expected: [number, string]): Promise<void> {
     const { status, headers, json } = await answer;
     assert.deepEqual(
-      [status, json.code, headers["content-type"], typeof json.message],
-      [...expected, "application/json", "string"],
+      [status, json.code, headers["content-type"], json.error],
+      [...expected, "application/json", `${json.code}: ${json.message}`],
     );
   }
 
@@ -186,9 +186,12 @@ describe("the SQL store's routes", () => {
       assert.equal(types.join(), "step_begin,row,row,step_end,step_error,step_begin,step_end");
       assert.equal(entries[2].row[0].value, text);
       assert.equal(entries[1].row[0].value, -Infinity);
-      const { baton } = (await send("POST /v3/cursor", { body: '{"batch":{"steps":[]}}' })).json;
+      const idle = (await send("POST /v3/cursor", { body: '{"batch":{"steps":[]}}' })).json;
+      const begin = JSON.stringify({ baton: idle.baton, requests: [execute("BEGIN")] });
+      const { baton } = (await send(PIPELINE, { body: begin })).json;
       const body = JSON.stringify({ baton, requests: [CLOSE] });
-      await assertError(send(PIPELINE, { body, token: tokens.operator }), [400, "BATON_INVALID"]);
+      const { status, json } = await send(PIPELINE, { body, token: tokens.operator });
+      assert.deepEqual([status, json.baton, codeOf(json)], [200, null, "BATON_INVALID"]);
       assert.equal(codeOf((await send(PIPELINE, { body, node: nodes[0]! })).json), "ok");
     },
   );

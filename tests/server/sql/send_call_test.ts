@@ -10,7 +10,8 @@ import {
   type LeaderService,
   START_SERVICE,
 } from "../../../src/core/state_machine/leader_service.ts";
-import { hasBaton, IN_TRANSACTION } from "../../../src/stores/sql/protocol/pipeline.ts";
+import { IN_TRANSACTION } from "../../../src/stores/sql/protocol/baton.ts";
+import { hasBoundBaton } from "../../../src/stores/sql/protocol/pipeline.ts";
 import { decodeFailure } from "../../../src/stores/sql/protocol/sql_call.ts";
 import { createCallSender, deliverCall } from "../../../src/server/sql/send_call.ts";
 import { pause } from "../../../src/base/runtime/pause.ts";
@@ -36,7 +37,7 @@ async function setUp(route: string = "directly") {
     restoreSnapshot: () => Promise.resolve(),
     [START_SERVICE]: (host: LeaderHost): LeaderService => ({
       notes: [{ code: "sql_unavailable", message: "A note" }],
-      continues: hasBaton,
+      continues: hasBoundBaton,
       close: () => Promise.resolve(),
       get hasOpenTransaction() {
         return service.isOpen;

@@ -62,12 +62,15 @@ export function sqlResponse(status: number, body: string | Uint8Array): SqlRespo
   return { status, contentType: JSON_TYPE, body };
 }
 
+/** The Go driver shows only the field `error`. */
+export function sqlErrorBody(code: string, message: string): string {
+  return JSON.stringify({ code, message, error: `${code}: ${message}` });
+}
+
 /** The advice is part of the message, because the clients show no other field. */
 export function sqlErrorResponse({ status, message, options }: Problem): HttpResponse {
   const { fix = [] } = options;
-  const error = {
-    code: CODES[status] ?? "BAD_REQUEST",
-    message: fix.length === 0 ? message : `${message}: ${fix.join("; ")}`,
-  };
-  return { status, contentType: JSON_TYPE, body: redactTokens(JSON.stringify(error)) };
+  const text = fix.length === 0 ? message : `${message}: ${fix.join("; ")}`;
+  const body = redactTokens(sqlErrorBody(CODES[status] ?? "BAD_REQUEST", text));
+  return { status, contentType: JSON_TYPE, body };
 }

@@ -8,6 +8,7 @@
  *
  * @module
  */
+import { assert } from "../../../base/assert.ts";
 import { RaftError } from "../../../base/errors.ts";
 import { sleep } from "../../../base/runtime/next_turn.ts";
 import { PART_PAGES_MAX, PartEncoder, type PartHeader } from "../pages/page_change.ts";
@@ -26,7 +27,10 @@ const OUTCOME_RETRIES = 100;
 export class SupersededError extends Error {}
 
 export interface HeldReply {
-  /** The request made the WAL's commits after `commitsBefore`, up to `commitsAfter`. Both are equal for a read. */
+  /**
+   * The request made the WAL's commits after `commitsBefore`, up to `commitsAfter`. Both are equal
+   * for a read.
+   */
   readonly commitsBefore: number;
   readonly commitsAfter: number;
   settle(outcome: "committed" | "discarded" | "unknown"): void;
@@ -78,6 +82,7 @@ export class Committer {
 
   /** Settles the remaining replies. Call it after `stop`, and after the last `holdReply`. */
   async close(): Promise<void> {
+    assert(this.#isStopped, "the committer was closed before it was stopped");
     await this.#commitLoop;
     for (const { commitsBefore, commitsAfter, settle } of this.#heldReplies.splice(0)) {
       if (commitsBefore === commitsAfter || commitsBefore >= this.#proposedCommits) {
@@ -115,6 +120,7 @@ export class Committer {
 
   /** Proposes one part at a time, so that a large change does not delay heartbeats. */
   async #replicateWalUpTo(target: WalPosition): Promise<void> {
+    assert(this.#proposedCommits === this.#committedPosition.commits, "two changes are in flight");
     const encoder = this.#encoder;
     const change = { version: this.#committedVersion, changeId: this.#parts.host.random.uint32() };
     let part = 0;

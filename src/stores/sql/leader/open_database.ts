@@ -13,12 +13,12 @@ import { sleep } from "../../../base/runtime/next_turn.ts";
 import type { PageFiles } from "../pages/page_files.ts";
 import type { SqlFailure } from "../protocol/sql_call.ts";
 import { PAGE_BYTES } from "../protocol/sql_limits.ts";
-import type { WalPosition } from "../protocol/sql_process.ts";
+import { framesBetween, type WalPosition } from "../protocol/sql_process.ts";
 import { Committer, SupersededError } from "./committer.ts";
 import { DISK_FULL, errorMessage, unavailable } from "./service_advice.ts";
 import { Scheduler } from "./scheduler.ts";
 import type { ServiceParts } from "./service_parts.ts";
-import { EMPTY_WAL, framesBetween } from "./wal_reader.ts";
+import { EMPTY_WAL } from "./wal_reader.ts";
 import { Watchdog } from "./watchdog.ts";
 
 const CHECKPOINT_BYTES = 32 * 1024 * 1024;

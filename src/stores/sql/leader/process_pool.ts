@@ -1,86 +1,103 @@
 /**
  * The child processes that run SQLite, and the tasks that each has not reported yet.
  *
- * A statement blocks its process, and only killing the process stops it. The pool therefore
- * separates writes, single reads and longer streams, and adds a process if one is stalled.
+ * A statement blocks its process, and only killing the process stops it. Each process therefore has
+ * one purpose, so that a slow read neither delays a write nor shares its process with a transaction:
+ *
+ * - `writes`: the one process that runs requests with the write lock.
+ * - `reads`: runs requests without the lock, and keeps no stream between them.
+ * - `transactions`: keeps read-only transactions.
+ * - `private`: has one stream that cannot leave it, usually because of temporary objects.
  *
  * @module
  */
-import type { SqlFailure } from "../protocol/sql_call.ts";
-import { PROCESSES_MAX } from "../protocol/sql_limits.ts";
-import type { SqlProcess, SqlReport, SqlTask } from "../protocol/sql_process.ts";
-import type { ServiceParts } from "./service_parts.ts";
+import { assert } from "../../../base/assert.ts";
+import { DEFAULT_SQL_LIMITS } from "../protocol/sql_limits.ts";
+import {
+  type SqlReport,
+  type SqlTask,
+  STALL_MS,
+  TASKS_PER_PROCESS_MAX,
+} from "../protocol/sql_process.ts";
+import type { ServiceParts, Task, Worker } from "./service_parts.ts";
 
-/** A process is stalled if one task has run for this long. */
-const STALL_MS = 200;
+/** No read is queued behind a task that has run for this long. */
+const BUSY_MS = 20;
 /** The first task also waits for the process to start. */
 const START_MS = 1_000;
-export const TASKS_PER_PROCESS_MAX = 64;
+/** Beyond this number, a stream that cannot leave its process shares it with other requests. */
+const PRIVATE_PROCESSES_MAX = 8;
 
-export interface Worker<Task> {
-  readonly purpose: "writes" | "reads" | "streams";
-  readonly process: SqlProcess;
-  /** The first task is running. The others have not started. */
-  readonly tasks: Task[];
-  /** When the first task started, or the process became idle. */
-  sinceMs: number;
-  hasReported: boolean;
-  isKilled: boolean;
-  /** The task for which the process was killed, and the reason. */
-  killCause: { readonly task: Task; readonly failure: SqlFailure } | null;
+interface PoolListener {
+  /** Must send a task that has no effect. Its report shows that the process is ready. */
+  started(worker: Worker): void;
+  reported(worker: Worker, task: Task, report: SqlReport, ranMs: number): void;
+  exited(worker: Worker, reason: string): void;
 }
 
-interface PoolListener<Task> {
-  reported(task: Task, report: SqlReport): void;
-  exited(worker: Worker<Task>, reason: string): void;
-}
-
-export class ProcessPool<Task> {
-  readonly workers: Set<Worker<Task>> = new Set();
-  readonly writer: Worker<Task>;
+export class ProcessPool {
+  readonly workers: Set<Worker> = new Set();
+  writer: Worker;
   readonly #parts: ServiceParts;
   readonly #databasePath: string;
-  readonly #listener: PoolListener<Task>;
+  readonly #listener: PoolListener;
   #onPoolEmpty: () => void = () => {};
 
-  constructor(parts: ServiceParts, databasePath: string, listener: PoolListener<Task>) {
+  constructor(parts: ServiceParts, databasePath: string, listener: PoolListener) {
     this.#parts = parts;
     this.#databasePath = databasePath;
     this.#listener = listener;
     this.writer = this.#startWorker("writes");
   }
 
-  /** Returns a process that can run a read soon, or null. */
-  pickReader(
-    purpose: "reads" | "streams",
-    { mustBeIdle, except }: { mustBeIdle: boolean; except: Worker<Task> | undefined },
-  ): Worker<Task> | null {
-    const tasksMax = mustBeIdle ? 1 : TASKS_PER_PROCESS_MAX;
-    let fallback: Worker<Task> | null = null;
+  /** Returns a process that can run a read soon, or null if all are busy. */
+  pickReader(mustBeIdle: boolean): Worker | null {
     for (const worker of this.workers) {
-      if (worker === this.writer || worker.isKilled || this.isStalled(worker)) continue;
-      if (worker === except || worker.tasks.length >= tasksMax) continue;
-      if (worker.purpose === purpose) return worker;
-      fallback = worker;
+      if (worker.purpose !== "reads" || !this.hasRoom(worker)) continue;
+      if (mustBeIdle ? worker.tasks.length === 0 : this.runningMs(worker) < BUSY_MS) return worker;
     }
-    return this.workers.size < PROCESSES_MAX ? this.#startWorker(purpose) : fallback;
+    return this.#addReader("reads");
   }
 
-  send(worker: Worker<Task>, task: Task, message: SqlTask): void {
+  /** Spreads the read-only transactions, because stopping one ends all in its process. */
+  pickForTransaction(): Worker | null {
+    const [least] = this.#withPurpose("transactions")
+      .filter((worker) => this.hasRoom(worker) && !this.isStalled(worker))
+      .sort((one, other) => one.streams.size - other.streams.size);
+    return least?.streams.size === 0 ? least : this.#addReader("transactions") ?? least ?? null;
+  }
+
+  /** Gives the process no more new streams, if the limit allows. It must have no tasks. */
+  makePrivate(worker: Worker): boolean {
+    assert(worker.tasks.length === 0, "a busy process was made private");
+    const others = this.#withPurpose("private");
+    const unused = others.find((other) => other.streams.size + other.tasks.length === 0);
+    if (unused === undefined && others.length >= PRIVATE_PROCESSES_MAX) return false;
+    if (unused !== undefined) unused.purpose = worker.purpose;
+    if (worker === this.writer) this.writer = unused ?? this.#addWorker("writes");
+    worker.purpose = "private";
+    return true;
+  }
+
+  hasRoom({ isKilled, tasks, tasksMax }: Worker): boolean {
+    return !isKilled && tasks.length < tasksMax;
+  }
+
+  send(worker: Worker, task: Task, message: SqlTask): void {
     if (worker.tasks.push(task) === 1) worker.sinceMs = this.#parts.host.clock.nowMs();
     worker.process.send(message);
   }
 
-  runningMs({ tasks, sinceMs, hasReported }: Worker<Task>): number {
+  runningMs({ tasks, sinceMs, hasReported }: Worker): number {
     if (tasks.length === 0) return 0;
     return this.#parts.host.clock.nowMs() - sinceMs - (hasReported ? 0 : START_MS);
   }
 
-  isStalled(worker: Worker<Task>): boolean {
+  isStalled(worker: Worker): boolean {
     return this.runningMs(worker) >= STALL_MS;
   }
 
-  kill(worker: Worker<Task>): void {
+  kill(worker: Worker): void {
     if (!worker.isKilled) worker.process.kill();
     worker.isKilled = true;
   }
@@ -91,13 +108,34 @@ export class ProcessPool<Task> {
     if (this.workers.size > 0) await new Promise<void>((resolve) => this.#onPoolEmpty = resolve);
   }
 
-  #startWorker(purpose: Worker<Task>["purpose"]): Worker<Task> {
+  #withPurpose(purpose: Worker["purpose"]): Worker[] {
+    return [...this.workers].filter((worker) => worker.purpose === purpose && !worker.isKilled);
+  }
+
+  #addReader(purpose: "reads" | "transactions"): Worker | null {
+    const { readers = DEFAULT_SQL_LIMITS.readers } = this.#parts.limits;
+    return this.#withPurpose(purpose).length < readers ? this.#addWorker(purpose) : null;
+  }
+
+  #addWorker(purpose: Worker["purpose"]): Worker {
+    const worker = this.#startWorker(purpose);
+    this.#listener.started(worker);
+    return worker;
+  }
+
+  #startWorker(purpose: Worker["purpose"]): Worker {
     const { host: { clock }, startProcess } = this.#parts;
     const process = startProcess(this.#databasePath, {
       reported: (report) => {
+        const ranMs = this.runningMs(worker);
+        const task = worker.tasks.shift();
+        assert(task !== undefined, "a SQLite process sent a report without a task");
         worker.sinceMs = clock.nowMs();
         worker.hasReported = true;
-        this.#listener.reported(worker.tasks.shift()!, report);
+        // A short queue keeps slow tasks from being sent and skipped many times.
+        const tasksMax = report.status === "skipped" ? 1 : worker.tasksMax + 1;
+        worker.tasksMax = Math.min(tasksMax, TASKS_PER_PROCESS_MAX);
+        this.#listener.reported(worker, task, report, ranMs);
       },
       exited: (reason) => {
         this.workers.delete(worker);
@@ -105,10 +143,12 @@ export class ProcessPool<Task> {
         if (this.workers.size === 0) this.#onPoolEmpty();
       },
     });
-    const worker: Worker<Task> = {
+    const worker: Worker = {
       purpose,
       process,
       tasks: [],
+      tasksMax: TASKS_PER_PROCESS_MAX,
+      streams: new Set(),
       sinceMs: clock.nowMs(),
       hasReported: false,
       isKilled: false,

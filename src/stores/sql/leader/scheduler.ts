@@ -1,34 +1,41 @@
 /**
  * Assigns calls to SQLite processes, and passes their reports to the committer.
  *
- * The scheduler owns the write lock, and grants it in order of arrival. A call without the lock runs
- * until its first write, and then joins the queue. Calls that close their own stream cannot keep
- * the lock, so many of them are sent to one process at once.
+ * A call first runs without the write lock, unless its first statement writes. If it reaches a
+ * write or a read-only transaction, it joins the queue for that. It then starts again in a process
+ * with that purpose, or continues in place if its stream cannot leave. The lock is granted in order
+ * of arrival.
  *
  * @module
  */
+import { assert } from "../../../base/assert.ts";
 import { Fifo } from "../../../base/collections/fifo.ts";
-import { probablyWrites } from "../protocol/pipeline.ts";
+import { encodeSession, isBound } from "../protocol/baton.ts";
+import { firstHead } from "../protocol/pipeline.ts";
 import type { SqlFailure } from "../protocol/sql_call.ts";
 import { CALLS_PENDING_BYTES_MAX, PAGE_BYTES, STREAMS_MAX } from "../protocol/sql_limits.ts";
-import type { SqlReport, SqlTask, WalPosition } from "../protocol/sql_process.ts";
-import type { Committer } from "./committer.ts";
 import {
+  type SqlReport,
+  type SqlTask,
+  STALL_MS,
+  type WalPosition,
+} from "../protocol/sql_process.ts";
+import { isBegin } from "../protocol/statement_head.ts";
+import type { Committer } from "./committer.ts";
+import { ProcessPool } from "./process_pool.ts";
+import {
+  BATON_INVALID,
+  CALLER_GONE,
   OUTCOME_UNKNOWN,
   processEnded,
+  STREAM_EXPIRED,
   TOO_MANY_STREAMS,
   transactionTooLarge,
 } from "./service_advice.ts";
-import { ProcessPool, TASKS_PER_PROCESS_MAX, type Worker } from "./process_pool.ts";
-import type { PipelineCall, ServiceParts } from "./service_parts.ts";
-import { type Stream, Streams, type Task } from "./streams.ts";
-import { EMPTY_WAL, framesBetween } from "./wal_reader.ts";
-
-interface Waiter {
-  readonly call: PipelineCall;
-  /** The stream of a suspended call. Null if the call has not started. */
-  readonly stream: Stream | null;
-}
+import type { Job, PipelineCall, ServiceParts, Stream, Task, Worker } from "./service_parts.ts";
+import { isInTransaction, newStream, Streams } from "./streams.ts";
+import { EMPTY_WAL } from "./wal_reader.ts";
+import { WriteLock } from "./write_lock.ts";
 
 interface SchedulerOwner {
   readonly databasePath: string;
@@ -40,19 +47,19 @@ interface SchedulerOwner {
 }
 
 export class Scheduler {
-  readonly pool: ProcessPool<Task>;
+  readonly pool: ProcessPool;
   readonly streams: Streams;
-  readonly writeQueue: Fifo<Waiter> = new Fifo();
-  readonly readQueue: Fifo<Waiter> = new Fifo();
+  readonly lock: WriteLock = new WriteLock();
   /** The end of the WAL after the last reported task that had the write lock. */
   writtenPosition: WalPosition = EMPTY_WAL;
-  /** The stream that keeps the write lock between its requests, or may do so. */
-  #writeLockHolder: Stream | null = null;
-  /** The unreported tasks that may write. They are all in `#writingWorker`. */
-  #writeTaskCount = 0;
-  #writingWorker: Worker<Task> | null = null;
-  /** While set, the lock is not granted. It is called when the lock is free. */
-  #onWritesPaused: (() => void) | null = null;
+  readonly #queues = {
+    /** These writes have had the lock before, so they go first. */
+    skippedWrites: new Fifo<Job>(),
+    writes: new Fifo<Job>(),
+    reads: new Fifo<Job>(),
+    transactions: new Fifo<Job>(),
+  };
+  #wakePauser: () => void = () => {};
   /** The size of the results that wait in the committer. */
   #heldReplyBytes = 0;
   #isStopped = false;
@@ -66,59 +73,69 @@ export class Scheduler {
     this.#owner = owner;
     this.streams = new Streams(parts.host.random);
     this.pool = new ProcessPool(parts, owner.databasePath, {
-      reported: (task, report) => this.#onTaskReport(task, report),
+      started: (worker) => this.#send(worker, { type: "drop", stream: 0 }, {}),
+      reported: (worker, task, report, ranMs) => this.#onReport(worker, task, report, ranMs),
       exited: (worker, reason) => this.#onWorkerExit(worker, reason),
     });
   }
 
   add(call: PipelineCall): void {
-    const { pipeline, caller } = call;
-    if (pipeline.baton === null) {
-      const writes = caller.may !== "read" && probablyWrites(pipeline);
-      (writes ? this.writeQueue : this.readQueue).add({ call, stream: null });
-      return this.dispatch();
-    }
-    const stream = this.streams.redeemBaton(pipeline.baton, caller);
-    if ("code" in stream) call.reply(stream);
-    else this.#runCall(call, stream, stream === this.#writeLockHolder);
+    const stream = this.#findStream(call);
+    if ("code" in stream) return call.reply(stream);
+    const job = { call, stream };
+    if (call.caller.signal?.aborted) return this.#reject(job, CALLER_GONE);
+    if (stream.worker !== null) this.#run(job, stream.worker, stream === this.lock.holder);
+    else (probablyWrites(call) ? this.#queues.writes : this.#queues.reads).add(job);
+    this.dispatch();
   }
 
   /** Starts the waiting calls that can run now. */
   dispatch(): void {
     if (this.#isStopped) return;
-    if (this.#writeLockHolder === null && this.#writeTaskCount === 0) this.#onWritesPaused?.();
-    while (
-      this.writeQueue.size > 0 && this.#writeLockHolder === null && this.#onWritesPaused === null
-    ) {
-      const waiter = this.writeQueue.first!;
-      const worker = waiter.stream?.worker ?? this.pool.writer;
-      const isOther = this.#writeTaskCount > 0 && worker !== this.#writingWorker;
-      if (isOther || worker.isKilled || worker.tasks.length >= TASKS_PER_PROCESS_MAX) break;
-      this.writeQueue.delete(waiter);
-      this.#grantWriteLock(waiter);
+    const { skippedWrites, writes, reads, transactions } = this.#queues;
+    const { pool, lock } = this;
+    const pickWriter = ({ stream }: Job): Worker | null => {
+      const worker = stream.worker ?? pool.writer;
+      // The first report of a process shows whether it has found the WAL's index intact.
+      return lock.canGrant(worker) && pool.hasRoom(worker) && worker.hasReported ? worker : null;
+    };
+    this.#startJobs(skippedWrites, true, pickWriter);
+    if (skippedWrites.size === 0) this.#startJobs(writes, true, pickWriter);
+    if (this.#heldReplyBytes >= CALLS_PENDING_BYTES_MAX) return;
+    this.#startJobs(reads, false, ({ call }) => pool.pickReader(call.needsIdleProcess));
+    this.#startJobs(transactions, false, () => pool.pickForTransaction());
+  }
+
+  /** Fails each waiting call for which `failureOf` returns a failure. */
+  rejectWaiting(failureOf: (call: PipelineCall) => SqlFailure | null): void {
+    for (const queue of Object.values(this.#queues)) {
+      for (const job of queue.toArray()) {
+        const failure = failureOf(job.call);
+        if (failure !== null && queue.delete(job)) this.#reject(job, failure);
+      }
     }
-    while (this.readQueue.size > 0 && this.#heldReplyBytes < CALLS_PENDING_BYTES_MAX) {
-      const waiter = this.readQueue.first!;
-      const { call } = waiter;
-      const worker = this.pool.pickReader(call.pipeline.closesStream ? "reads" : "streams", {
-        mustBeIdle: call.needsIdleProcess,
-        except: this.#writeLockHolder?.worker,
-      });
-      if (worker === null) break;
-      this.readQueue.delete(waiter);
-      const stream = this.#openStream(call, worker);
-      if (stream !== null) this.#runCall(call, stream, false);
+  }
+
+  /** Takes back the reads that wait behind the running task, and have not had any effect. */
+  moveQueuedReads(worker: Worker): void {
+    for (const task of worker.tasks.slice(1)) {
+      const { job, isMovable, mayWrite } = task;
+      if (job === null || mayWrite || !isMovable) continue;
+      task.job = null;
+      job.call.needsIdleProcess = true;
+      this.#evict(job.stream);
+      this.#queues.reads.add(job);
     }
   }
 
   /** Resolves after the running write transactions have ended, or the scheduler has stopped. */
   async pauseWrites(): Promise<void> {
     if (this.#isStopped) return;
-    await new Promise<void>((resolve) => this.#onWritesPaused = resolve);
+    await new Promise<void>((resolve) => this.lock.pause(this.#wakePauser = resolve));
   }
 
   resumeWrites(): void {
-    this.#onWritesPaused = null;
+    this.lock.resume();
     this.dispatch();
   }
 
@@ -126,30 +143,26 @@ export class Scheduler {
   checkpoint(): Promise<boolean> {
     return new Promise((resolve) => {
       if (this.#isStopped) return resolve(false);
+      assert(this.lock.worker === null, "a checkpoint started during a write");
       const finished = (report: SqlReport | null): void => resolve(report?.status === "done");
-      const task = { call: null, stream: null, mayWrite: false, finished };
-      this.pool.send(this.pool.writer, task, { type: "checkpoint" });
+      this.#send(this.pool.writer, { type: "checkpoint" }, { finished });
     });
   }
 
-  /** Rolls the stream's transaction back, and closes the stream. */
+  /** Rolls the stream's transaction back, and closes the stream. It must have no unreported task. */
   drop(stream: Stream): void {
-    if (stream.state === "closed" || this.#isStopped) return;
+    this.#evict(stream);
     this.streams.remove(stream);
-    const mayWrite = stream === this.#writeLockHolder;
-    if (mayWrite) this.#writeLockHolder = null;
-    this.#sendTask({ call: null, stream, mayWrite }, { type: "drop", stream: stream.number });
   }
 
   /** True if the death of the process can leave the WAL or its index in an unknown state. */
-  mayBeWriting(worker: Worker<Task>): boolean {
-    return worker === this.pool.writer || worker === this.#writeLockHolder?.worker ||
-      worker.tasks.some(({ mayWrite }) => mayWrite);
+  mayBeWriting(worker: Worker): boolean {
+    return worker === this.pool.writer || worker === this.lock.worker;
   }
 
   /** Stops the running task of the process, which fails with `failure`. */
-  abortTask(worker: Worker<Task>, failure: SqlFailure): void {
-    worker.killCause ??= { task: worker.tasks[0]!, failure };
+  abortTask(worker: Worker, failure: SqlFailure): void {
+    blameRunningTask(worker, failure);
     if (this.mayBeWriting(worker)) this.#owner.restart();
     else this.pool.kill(worker);
   }
@@ -158,118 +171,177 @@ export class Scheduler {
   stop(writeFailure: SqlFailure | null): void {
     this.#isStopped = true;
     this.#writeFailure ??= writeFailure;
-    this.#onWritesPaused?.();
+    this.#wakePauser();
   }
 
-  /** Ends all processes, and settles every call. Call it after `stop`. */
+  /** Ends all processes, and settles every call. */
   async close(): Promise<void> {
+    assert(this.#isStopped, "the scheduler was closed before it was stopped");
     await this.pool.close();
     try {
       await this.#owner.committer.close();
     } finally {
-      for (const queue of [this.writeQueue, this.readQueue]) {
-        for (const { call } of queue.toArray()) call.restart();
+      for (const queue of Object.values(this.#queues)) {
+        for (const job of queue.toArray()) if (queue.delete(job)) job.call.restart();
       }
     }
   }
 
-  #openStream(call: PipelineCall, worker: Worker<Task>): Stream | null {
-    if (!call.pipeline.closesStream && this.streams.bySecret.size >= STREAMS_MAX) {
-      const { host: { clock }, limits } = this.#parts;
-      const abandoned = this.streams.longestIdle(clock.nowMs() - limits.idleTimeoutMs);
-      if (abandoned === null) {
-        call.reply(TOO_MANY_STREAMS);
-        return null;
-      }
-      this.drop(abandoned);
+  #findStream({ baton, caller, pipeline }: PipelineCall): Stream | SqlFailure {
+    const found = pipeline.baton === null ? "unknown" : this.streams.redeemBaton(baton, caller);
+    if (typeof found === "object") {
+      if (isBound(baton) && baton.isInTransaction === isInTransaction(found)) return found;
+      // Another node has reported the transaction as lost, so it need not wait for its timeout.
+      this.drop(found);
     }
-    return this.streams.create(call, worker);
+    if (!isBound(baton)) return newStream(caller);
+    if (found === "invalid") return BATON_INVALID;
+    // A request that gives up the lost transaction needs nothing but the session.
+    const head = firstHead(pipeline);
+    const givesUp = !baton.session.hasLocalState && (head === "rollback" || isBegin(head));
+    return givesUp ? newStream(caller) : STREAM_EXPIRED;
   }
 
-  #grantWriteLock({ call, stream: suspended }: Waiter): void {
-    const stream = suspended ?? this.#openStream(call, this.pool.writer);
-    if (stream === null) return;
-    if (!call.pipeline.closesStream) this.#writeLockHolder = stream;
-    if (suspended === null) this.#runCall(call, stream, true);
-    else {this.#sendTask({ call, stream, mayWrite: true }, {
-        type: "resume",
-        stream: stream.number,
-      });}
+  #reject({ call, stream }: Job, failure: SqlFailure): void {
+    this.drop(stream);
+    call.reply(failure);
   }
 
-  #runCall(call: PipelineCall, stream: Stream, mayWrite: boolean): void {
-    const { body, caller, pipeline } = call;
-    const writes = mayWrite ? "allow" : caller.may === "read" ? "deny" : "ask";
-    this.#sendTask({ call, stream, mayWrite }, {
+  #startJobs(queue: Fifo<Job>, mayWrite: boolean, pick: (job: Job) => Worker | null): void {
+    for (let job = queue.first; job !== null; job = queue.first) {
+      const { call, stream } = job;
+      const worker = pick(job);
+      if (worker === null) return;
+      queue.delete(job);
+      if (call.caller.signal?.aborted) {
+        this.#reject(job, CALLER_GONE);
+        continue;
+      }
+      if (mayWrite) this.lock.grant(worker, call.pipeline.closesStream ? null : stream);
+      if (stream.worker === null) this.#run(job, worker, mayWrite);
+      else this.#send(worker, { type: "resume", stream: stream.number }, { job, mayWrite });
+    }
+  }
+
+  #run(job: Job, worker: Worker, mayWrite: boolean): void {
+    const { call: { body, baton, caller, pipeline }, stream } = job;
+    assert(!mayWrite || caller.may !== "read", "a client that may not write has the write lock");
+    const isMovable = stream.worker === null;
+    if (isMovable) this.streams.attach(stream, worker);
+    this.#send(worker, {
       type: "run",
       stream: stream.number,
       body,
-      writes,
-    });
-    if (!pipeline.closesStream || stream !== this.#writeLockHolder) return;
-    this.#writeLockHolder = null;
-    this.dispatch();
+      writes: mayWrite ? "allow" : caller.may === "read" ? "deny" : "ask",
+      mayBeginReading: pipeline.closesStream || worker.purpose !== "reads",
+      tasksAhead: isMovable && worker.hasReported ? worker.tasks.length : 0,
+      session: pipeline.baton === null ? "" : encodeSession(baton.session),
+      storedSql: stream.storedSql,
+    }, { job, mayWrite, isMovable });
+    if (pipeline.closesStream && stream === this.lock.holder) this.lock.release(stream);
   }
 
-  #sendTask(task: Task & { readonly stream: Stream }, message: SqlTask): void {
-    const { worker } = task.stream;
-    if (task.mayWrite) {
-      this.#writingWorker = worker;
-      this.#writeTaskCount += 1;
-    }
+  /** Removes the stream from its process, which rolls back its transaction. */
+  #evict(stream: Stream): void {
+    const { worker, number } = stream;
+    if (worker === null) return;
+    this.streams.detach(stream);
+    if (this.#isStopped) return;
+    const mayWrite = stream === this.lock.holder;
+    this.#send(worker, { type: "drop", stream: number }, { mayWrite });
+    if (mayWrite) this.lock.release(stream);
+  }
+
+  #send(worker: Worker, message: SqlTask, fields: Partial<Task>): void {
+    const knownCommits = this.writtenPosition.commits;
+    const task = { job: null, mayWrite: false, isMovable: false, knownCommits, ...fields };
+    if (task.mayWrite) this.lock.taskSent(worker);
     this.pool.send(worker, task, message);
   }
 
-  #onTaskReport(task: Task, report: SqlReport): void {
-    const { call, stream, mayWrite } = task;
+  #onReport(worker: Worker, task: Task, report: SqlReport, ranMs: number): void {
+    const { job, mayWrite } = task;
+    const { position } = report;
     // SQLite has rebuilt the WAL's index after a crash, so the position no longer counts commits.
-    if (report.position.commits === 0 && report.position.frames > 0) this.#owner.restart();
-    if (reportsCorruption(report)) void this.#parts.machine.checkFiles();
-    const before = mayWrite ? this.writtenPosition : report.position;
+    const isRebuilt = position.commits === 0 && position.frames > 0;
+    if (isRebuilt || position.commits < task.knownCommits) this.#owner.restart();
+    if (report.suspectsDamage) void this.#parts.machine.checkFiles();
+    const before = mayWrite ? this.writtenPosition : position;
     if (mayWrite) {
-      this.#writeTaskCount -= 1;
-      this.writtenPosition = report.position;
-      if (stream === this.#writeLockHolder && report.stream !== "writing") {
-        this.#writeLockHolder = null;
-      }
+      this.writtenPosition = position;
+      this.lock.taskReported(worker);
     }
-    if (call === null || stream === null) task.finished?.(report);
-    else if (report.status === "done") this.#finishCall({ call, stream }, report, before);
-    else if (report.status === "invalid") {
-      this.streams.remove(stream);
-      call.reply({ code: "BAD_REQUEST", message: new TextDecoder().decode(report.body) });
-    } else if (call.pipeline.baton === null) {
-      // The call starts again in the writer's process, so that it cannot delay reads.
-      this.drop(stream);
-      this.writeQueue.add({ call, stream: null });
-    } else this.writeQueue.add({ call, stream });
-    if (mayWrite) this.#owner.afterWriteTask(report.position);
+    if (job === null) task.finished?.(report);
+    else {
+      const { stream } = job;
+      const isHolder = stream === this.lock.holder;
+      assert(isHolder || report.stream !== "writing", "a transaction lacks the write lock");
+      if (isHolder && report.stream !== "writing") this.lock.release(stream);
+      if (report.stream === "closed" || report.stream === "detached") this.streams.detach(stream);
+      if (report.status === "done") this.#finishJob(job, report, before);
+      else if (report.status === "invalid") {
+        this.#reject(job, { code: "BAD_REQUEST", message: new TextDecoder().decode(report.body) });
+      } else this.#queueFor(task, report, { worker, ranMs }).add(job);
+    }
+    if (mayWrite) this.#owner.afterWriteTask(position);
     this.dispatch();
   }
 
+  /** Returns the queue for a job that its process has skipped or suspended. */
+  #queueFor(
+    { job, mayWrite, isMovable }: Task,
+    { status }: SqlReport,
+    { worker, ranMs }: { worker: Worker; ranMs: number },
+  ): Fifo<Job> {
+    const queues = this.#queues;
+    assert(isMovable || status === "blocked", "a stream that cannot move was {}", status);
+    if (status === "skipped") return mayWrite ? queues.skippedWrites : queues.reads;
+    // Starting again would repeat the slow reads while the call has the write lock.
+    const staysInPlace = !isMovable ||
+      (status === "blocked" && ranMs >= STALL_MS && this.#isolate(worker));
+    if (!staysInPlace) this.#evict(job!.stream);
+    return status === "blocked" ? queues.writes : queues.transactions;
+  }
+
+  /** Keeps other streams out of a process that has just one. Returns false if it cannot. */
+  #isolate(worker: Worker): boolean {
+    if (this.#isStopped || worker.purpose === "private") return false;
+    const isUnused = worker.tasks.length === 0 && worker !== this.lock.worker;
+    return isUnused && this.pool.makePrivate(worker);
+  }
+
   /** The call has made the commits between `before` and the position of its report. */
-  #finishCall(
-    { call, stream }: { readonly call: PipelineCall; readonly stream: Stream },
-    report: SqlReport,
-    before: WalPosition,
-  ): void {
+  #finishJob(job: Job, report: SqlReport, before: WalPosition): void {
     const { host: { clock }, limits } = this.#parts;
     const { committer } = this.#owner;
+    const { call, stream } = job;
     const { position } = report;
     const hasCommitted = position.commits > before.commits;
     const isSameState = stream.state === report.stream && !hasCommitted;
-    if (report.stream === "closed") this.streams.remove(stream);
-    else if (!isSameState) stream.stateSinceMs = clock.nowMs();
+    if (!isSameState) stream.stateSinceMs = clock.nowMs();
     stream.state = report.stream;
+    stream.storedSql = report.storedSql;
+    stream.isTooLarge &&= report.stream === "writing" && !hasCommitted;
+    const isTooLarge = stream.isTooLarge ||
+      report.transactionPages * PAGE_BYTES > limits.transactionBytes;
+    if (isTooLarge && !hasCommitted) return this.#reject(job, transactionTooLarge(limits));
+    if (isTooLarge) this.#owner.restart();
+    if (!this.#updateBinding(stream)) {
+      if (!hasCommitted) return this.#reject(job, TOO_MANY_STREAMS);
+      // The commit must be reported. The stream's next request then reports the loss.
+      this.drop(stream);
+    }
     const respond = (): void => {
+      if (call.caller.signal?.aborted && isInTransaction(stream)) {
+        if (!hasCommitted) return this.#reject(job, CALLER_GONE);
+        this.drop(stream);
+      }
       stream.lastReplyAtMs = clock.nowMs();
       call.reply(this.streams.buildResponse(stream, report));
     };
     // The first reply of a write transaction has confirmed its view, and its last reply will again.
     const isInside = isSameState && report.stream === "writing" && call.pipeline.isSingleStatement;
     if (isInside && committer.isCommitted(position)) return respond();
-    const isTooLarge = framesBetween(before, position) * PAGE_BYTES > limits.transactionBytes;
-    if (isTooLarge) this.#owner.restart();
     this.#heldReplyBytes += report.body.length;
     committer.holdReply(position, {
       commitsBefore: before.commits,
@@ -285,30 +357,44 @@ export class Scheduler {
     });
   }
 
-  #onWorkerExit(worker: Worker<Task>, reason: string): void {
-    const [running] = worker.tasks;
+  /** Keeps the stream if it has state that a baton cannot hold. Returns false at the limit. */
+  #updateBinding(stream: Stream): boolean {
+    const { streams } = this;
+    if (stream.worker === null && stream.storedSql === "") streams.unbind(stream);
+    else if (stream.secret === "") {
+      if (streams.bound.size >= STREAMS_MAX) {
+        const { host: { clock }, limits } = this.#parts;
+        const abandoned = streams.longestIdle(clock.nowMs() - limits.idleTimeoutMs);
+        if (abandoned === null) return false;
+        this.drop(abandoned);
+      }
+      streams.bind(stream);
+    }
+    // The stream's later reads would otherwise delay all writes.
+    if (stream.worker === this.pool.writer) this.#isolate(stream.worker);
+    return true;
+  }
+
+  #onWorkerExit(worker: Worker, reason: string): void {
     if (!worker.isKilled) {
       this.#parts.host.warn(`A SQLite process ended unexpectedly: ${reason}`, "sql_process_ended");
       // The statement may have caused the crash, so it does not run again.
-      if (running !== undefined) {
-        worker.killCause ??= { task: running, failure: processEnded(reason) };
-      }
+      blameRunningTask(worker, processEnded(reason));
     }
     // The process may have left a transaction in the WAL that the WAL's index does not show.
     if (this.mayBeWriting(worker)) this.#owner.restart();
-    for (const stream of this.streams.bySecret.values()) {
-      if (stream.worker === worker) this.streams.remove(stream);
-    }
-    for (const waiter of this.writeQueue.toArray()) {
-      if (waiter.stream?.worker === worker && this.writeQueue.delete(waiter)) waiter.call.restart();
-    }
+    const { writes } = this.#queues;
+    const suspended = writes.toArray().filter(({ stream }) => stream.worker === worker);
+    for (const stream of worker.streams) this.streams.remove(stream);
+    for (const job of suspended) writes.delete(job);
+    for (const job of suspended) job.call.restart();
     for (const task of worker.tasks) this.#abandonTask(task, worker);
     this.dispatch();
   }
 
-  #abandonTask(task: Task, { tasks: [running], killCause }: Worker<Task>): void {
-    const { call } = task;
-    if (call === null) return task.finished?.(null);
+  #abandonTask(task: Task, { tasks: [running], killCause }: Worker): void {
+    if (task.job === null) return task.finished?.(null);
+    const { call } = task.job;
     const discard = (): void =>
       task === killCause?.task ? call.reply(killCause.failure) : call.restart();
     if (task !== running || !task.mayWrite) return discard();
@@ -321,8 +407,15 @@ export class Scheduler {
   }
 }
 
-/** Decodes only short results that contain a capital Q, because this runs for every request. */
-function reportsCorruption({ body }: SqlReport): boolean {
-  return body.length < PAGE_BYTES && body.includes(0x51) &&
-    /"SQLITE_(?:CORRUPT|NOTADB|IOERR)/.test(new TextDecoder().decode(body));
+/** A guess that saves a round trip to a process. A wrong guess affects only the waiting time. */
+function probablyWrites({ caller, baton: { session }, pipeline }: PipelineCall): boolean {
+  if (caller.may === "read" || session.pragmas.get("query_only")) return false;
+  const head = firstHead(pipeline);
+  return head === "begin_locking" || (head === "write" && session.guard === "none");
+}
+
+/** If the process has not started, its first call fails, so that the call is not retried forever. */
+function blameRunningTask(worker: Worker, failure: SqlFailure): void {
+  const task = worker.hasReported ? worker.tasks[0] : worker.tasks.find(({ job }) => job !== null);
+  if (task !== undefined) worker.killCause ??= { task, failure };
 }

@@ -27,26 +27,33 @@ export const OVERLOADED: SqlFailure = {
 
 export const TOO_MANY_STREAMS: SqlFailure = {
   code: "TOO_MANY_STREAMS",
-  message: `The cluster has ${STREAMS_MAX} open streams, which is the limit. ` +
-    "Close the transactions and connections that are no longer needed.",
+  message:
+    `The cluster has ${STREAMS_MAX} streams with a transaction, temporary objects or stored ` +
+    "SQL, which is the limit. Close the transactions and connections that are no longer needed.",
 };
 
 export const BATON_INVALID: SqlFailure = {
   code: "BATON_INVALID",
-  message: "The baton was already used, or belongs to another client. " +
+  message: "The baton is malformed, was already used, or belongs to another client. " +
     "Send one request at a time, with the baton of the last response.",
 };
 
 export const STREAM_EXPIRED: SqlFailure = {
   code: "STREAM_EXPIRED",
-  message: "The stream has ended, because it was idle or open for too long, the leader changed, " +
-    `or SQLite was restarted. ${ROLLED_BACK} It is safe to retry the whole transaction.`,
+  message: "The stream has lost its transaction, temporary objects and stored SQL, because it " +
+    "was idle or open for too long, the leader changed, or SQLite was restarted. " +
+    "The request committed nothing. It is safe to retry the whole transaction.",
 };
 
 export const OUTCOME_UNKNOWN: SqlFailure = {
   code: "OUTCOME_UNKNOWN",
   message: "The request was interrupted while its changes were being replicated, so they may or " +
-    "may not be committed. Check the data before you retry.",
+    "may not be committed. Retry only if a unique key keeps the write from being applied twice.",
+};
+
+export const CALLER_GONE: SqlFailure = {
+  code: "UNAVAILABLE",
+  message: `The request was cancelled, because its client has gone. ${ROLLED_BACK}`,
 };
 
 export const DISK_FULL: SqlFailure = {

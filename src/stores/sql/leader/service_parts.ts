@@ -5,10 +5,11 @@
  */
 import type { LeaderHost, ServiceCaller } from "../../../core/state_machine/leader_service.ts";
 import type { PageMachine } from "../pages/page_machine.ts";
+import type { Baton } from "../protocol/baton.ts";
 import type { Pipeline } from "../protocol/pipeline.ts";
 import type { SqlFailure } from "../protocol/sql_call.ts";
 import type { SqlLimits } from "../protocol/sql_limits.ts";
-import type { StartSqlProcess } from "../protocol/sql_process.ts";
+import type { SqlProcess, SqlReport, StartSqlProcess } from "../protocol/sql_process.ts";
 
 export interface ServiceParts {
   readonly host: LeaderHost;
@@ -21,11 +22,67 @@ export interface ServiceParts {
 export interface PipelineCall {
   readonly body: Uint8Array;
   readonly pipeline: Pipeline;
+  readonly baton: Baton;
   readonly caller: ServiceCaller;
   readonly arrivedMs: number;
   /** True after the call was taken from behind a slow statement. It then needs an idle process. */
   needsIdleProcess: boolean;
   reply(reply: Uint8Array | SqlFailure): void;
-  /** Starts the call again if it has no baton, and fails it otherwise. It must have had no effect. */
+  /** Starts the call again, or fails it if its baton is bound. It must have had no effect. */
   restart(): void;
+}
+
+/** A stream during a request. Between requests, the leader keeps only the bound streams. */
+export interface Stream {
+  readonly caller: ServiceCaller;
+  /** Null if no process has the stream. Any process can then run its next request. */
+  worker: Worker | null;
+  /** Identifies the stream in its process. It changes whenever the stream enters a process. */
+  number: number;
+  state: SqlReport["stream"];
+  /** When the state last changed, or the stream last committed. */
+  stateSinceMs: number;
+  storedSql: string;
+  /** Empty unless the stream is bound. */
+  secret: string;
+  /** The id of the only valid baton. Null while a request is in progress. */
+  batonId: string | null;
+  lastReplyAtMs: number;
+  /** True if the WAL has shown that the open transaction exceeds its size limit. */
+  isTooLarge: boolean;
+}
+
+/** A call that waits or runs, with its stream. */
+export interface Job {
+  readonly call: PipelineCall;
+  readonly stream: Stream;
+}
+
+export interface Task {
+  /** Null if no client waits for the report. */
+  job: Job | null;
+  readonly mayWrite: boolean;
+  /** True if the job has had no effect, and can therefore start again in another process. */
+  readonly isMovable: boolean;
+  /** The commits that the WAL had when the task was sent. */
+  readonly knownCommits: number;
+  /** Set for a checkpoint. The argument is null if the process has exited. */
+  readonly finished?: (report: SqlReport | null) => void;
+}
+
+/** A child process. `process_pool.ts` explains the purposes. */
+export interface Worker {
+  purpose: "writes" | "reads" | "transactions" | "private";
+  readonly process: SqlProcess;
+  /** The first task is running. The others have not started. */
+  readonly tasks: Task[];
+  /** How many tasks the process may have. It is lower for a while after a skipped task. */
+  tasksMax: number;
+  readonly streams: Set<Stream>;
+  /** When the first task started, or the process became idle. */
+  sinceMs: number;
+  hasReported: boolean;
+  isKilled: boolean;
+  /** The task for which the process was killed, and the reason. */
+  killCause: { readonly task: Task; readonly failure: SqlFailure } | null;
 }

@@ -3,12 +3,14 @@
  *
  * @module
  */
+import { assert } from "../../../base/assert.ts";
 import { NoQuorumError } from "../../../base/errors.ts";
 import { pause } from "../../../base/runtime/pause.ts";
 import type { LeaderService, ServiceCaller } from "../../../core/state_machine/leader_service.ts";
 import type { Note } from "../../../core/wire/messages/note_codes.ts";
 import type { PageFiles } from "../pages/page_files.ts";
-import { hasBaton, readPipeline } from "../protocol/pipeline.ts";
+import { decodeBaton, IN_TRANSACTION, isBound } from "../protocol/baton.ts";
+import { parsePipeline, readPipeline } from "../protocol/pipeline.ts";
 import { decodeImport, encodeFailure, type ImportChunk } from "../protocol/sql_call.ts";
 import {
   CALLS_PENDING_BYTES_MAX,
@@ -17,6 +19,8 @@ import {
 } from "../protocol/sql_limits.ts";
 import { DatabaseImport } from "./database_import.ts";
 import {
+  BATON_INVALID,
+  CALLER_GONE,
   errorMessage,
   NOT_A_PIPELINE,
   OVERLOADED,
@@ -61,24 +65,32 @@ export class SqlService implements LeaderService {
       if (chunk !== null) return resolve(this.#importChunk(chunk, caller));
       const pipeline = readPipeline(body);
       if (pipeline === null) return resolve(encodeFailure(NOT_A_PIPELINE));
+      const baton = decodeBaton(pipeline.baton);
+      if (baton === null) return resolve(encodeFailure(BATON_INVALID));
       // An open transaction must be able to finish, because the other calls may be waiting for it.
-      const share = pipeline.baton === null ? 1 : 2;
+      const share = baton.isInTransaction ? 2 : 1;
       const isFull = this.#pendingCount >= share * CALLS_PENDING_MAX ||
         this.#pendingBytes + body.length > share * CALLS_PENDING_BYTES_MAX;
       if (isFull) return resolve(encodeFailure(OVERLOADED));
       this.#adjustPendingTotals(1, body);
+      let isSettled = false;
       const call: PipelineCall = {
         body,
         pipeline,
+        baton,
         caller,
         arrivedMs: this.#parts.host.clock.nowMs(),
         needsIdleProcess: false,
         reply: (reply) => {
+          assert(!isSettled, "a SQL call received two replies");
+          isSettled = true;
           this.#adjustPendingTotals(-1, body);
           resolve(reply instanceof Uint8Array ? reply : encodeFailure(reply));
         },
         restart: () => {
-          if (pipeline.baton !== null) call.reply(STREAM_EXPIRED);
+          assert(!isSettled, "a SQL call was restarted after its reply");
+          if (caller.signal?.aborted) call.reply(CALLER_GONE);
+          else if (isBound(baton)) call.reply(STREAM_EXPIRED);
           else if (this.#isClosed) reject(leadershipLostError());
           else this.#submitCall(call);
         },
@@ -88,7 +100,11 @@ export class SqlService implements LeaderService {
   }
 
   continues(body: Uint8Array): boolean {
-    return hasBaton(body);
+    return parsePipeline(body)?.baton?.endsWith(IN_TRANSACTION) === true;
+  }
+
+  get hasOpenTransaction(): boolean {
+    return this.#database?.isEnded === false && this.#database.scheduler.lock.holder !== null;
   }
 
   close(): Promise<void> {
@@ -113,9 +129,8 @@ export class SqlService implements LeaderService {
   }
 
   async #importChunk(chunk: ImportChunk, caller: ServiceCaller): Promise<Uint8Array> {
-    const result = await this.#import.addChunk(chunk, caller).catch((error) =>
-      unavailable(errorMessage(error))
-    );
+    const result = await this.#import.addChunk(chunk, caller)
+      .catch((error) => unavailable(errorMessage(error)));
     if (result === true) this.#database?.end();
     return typeof result === "boolean" ? IMPORTED : encodeFailure(result);
   }
@@ -148,9 +163,8 @@ export class SqlService implements LeaderService {
       this.#isDatabaseOpen = true;
       this.#failedOpens = 0;
       this.notes = [];
-      const calls = this.#callsAwaitingOpen.splice(0).sort((one, other) =>
-        one.arrivedMs - other.arrivedMs
-      );
+      const calls = this.#callsAwaitingOpen.splice(0);
+      calls.sort((one, other) => one.arrivedMs - other.arrivedMs);
       for (const call of calls) this.#submitCall(call);
     });
   }

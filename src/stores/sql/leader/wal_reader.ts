@@ -8,18 +8,13 @@ import { nextTurn } from "../../../base/runtime/next_turn.ts";
 import type { File } from "../../../base/runtime/runtime.ts";
 import { type PageFiles, SLICE_PAGES } from "../pages/page_files.ts";
 import { PAGE_BYTES } from "../protocol/sql_limits.ts";
-import type { WalPosition } from "../protocol/sql_process.ts";
+import { framesBetween, type WalPosition } from "../protocol/sql_process.ts";
 
 const WAL_HEADER_BYTES = 32;
 const FRAME_HEADER_BYTES = 24;
 export const FRAME_BYTES: number = FRAME_HEADER_BYTES + PAGE_BYTES;
 
 export const EMPTY_WAL: WalPosition = { commits: 0, frames: 0, salt: 0 };
-
-/** The WAL restarts at most once in between, because a checkpoint waits for replication. */
-export function framesBetween(from: WalPosition, to: WalPosition): number {
-  return to.salt === from.salt ? to.frames - from.frames : to.frames;
-}
 
 /** `bytes` is valid until the visitor has returned, or its promise has settled. */
 type PageVisitor = (number: number, bytes: Uint8Array) => Promise<void> | undefined;

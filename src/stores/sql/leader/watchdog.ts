@@ -1,27 +1,31 @@
 /**
- * Enforces the limits on time and disk space for statements, transactions and waiting calls.
+ * Enforces the limits on time and disk space for statements, transactions and waiting calls, and
+ * ends the work of callers that have gone.
  *
  * @module
  */
+import { getUint32 } from "../../../base/bytes.ts";
 import type { TimerHandle } from "../../../base/runtime/runtime.ts";
 import type { PageFiles } from "../pages/page_files.ts";
 import { PAGE_BYTES, STREAM_IDLE_MS } from "../protocol/sql_limits.ts";
 import {
+  CALLER_GONE,
   DISK_FULL,
   queueTimeout,
   statementTimeout,
   transactionTooLarge,
 } from "./service_advice.ts";
-import type { Worker } from "./process_pool.ts";
 import type { Scheduler } from "./scheduler.ts";
-import type { ServiceParts } from "./service_parts.ts";
-import type { Task } from "./streams.ts";
+import type { ServiceParts, Stream, Task, Worker } from "./service_parts.ts";
+import { isInTransaction } from "./streams.ts";
 import { FRAME_BYTES } from "./wal_reader.ts";
 
 const CHECK_MS = 50;
 /** These two limits are multiples of the statement timeout. */
 const QUEUE_TIMEOUTS = 2;
 const TRANSACTION_TIMEOUTS = 10;
+/** A shorter statement finishes without its caller, because killing its process costs more. */
+const ABANDONED_RUN_MS = 1_000;
 const PROCESS_IDLE_MS = 60_000;
 /** A statement must leave this much disk space for the log. */
 const FREE_BYTES_MIN = 96 * 1024 * 1024;
@@ -32,8 +36,10 @@ export class Watchdog {
   readonly #scheduler: Scheduler;
   #timer: TimerHandle;
   #isCheckingDisk = false;
-  /** The first measurement of each long task. */
-  readonly #diskBaselines = new WeakMap<Task, { walBytes: number; freeBytes: number }>();
+  /** The free space at the first check of each long task. */
+  readonly #freeBytesAtStart = new WeakMap<Task, number>();
+  /** The WAL at the previous check. */
+  #lastWal: { stream: Stream; bytes: number; salt: number } | null = null;
 
   constructor(parts: ServiceParts, files: PageFiles, scheduler: Scheduler) {
     this.#parts = parts;
@@ -59,73 +65,97 @@ export class Watchdog {
 
   #expireStreams(nowMs: number): void {
     const { idleTimeoutMs, statementTimeoutMs } = this.#parts.limits;
-    for (const stream of this.#scheduler.streams.bySecret.values()) {
-      if (stream.baton === null) continue;
+    for (const stream of this.#scheduler.streams.bound.values()) {
+      if (stream.batonId === null) continue;
       const idleMs = nowMs - stream.lastReplyAtMs;
       const isTooOld = nowMs - stream.stateSinceMs > TRANSACTION_TIMEOUTS * statementTimeoutMs;
-      const isExpired = stream.state === "idle"
-        ? idleMs > Math.max(STREAM_IDLE_MS, idleTimeoutMs)
-        : idleMs > idleTimeoutMs || isTooOld;
+      const isExpired = isInTransaction(stream)
+        ? idleMs > idleTimeoutMs || isTooOld
+        : idleMs > Math.max(STREAM_IDLE_MS, idleTimeoutMs);
       if (isExpired) this.#scheduler.drop(stream);
     }
   }
 
   #expireWaiters(nowMs: number): void {
     const waitMs = QUEUE_TIMEOUTS * this.#parts.limits.statementTimeoutMs;
-    for (const queue of [this.#scheduler.writeQueue, this.#scheduler.readQueue]) {
-      for (const waiter of queue.toArray()) {
-        if (nowMs - waiter.call.arrivedMs < waitMs) continue;
-        queue.delete(waiter);
-        if (waiter.stream !== null) this.#scheduler.drop(waiter.stream);
-        waiter.call.reply(queueTimeout(waitMs));
-      }
-    }
+    this.#scheduler.rejectWaiting(({ caller, arrivedMs }) => {
+      if (caller.signal?.aborted) return CALLER_GONE;
+      return nowMs - arrivedMs < waitMs ? null : queueTimeout(waitMs);
+    });
   }
 
-  #checkProcess(worker: Worker<Task>, nowMs: number): void {
+  #checkProcess(worker: Worker, nowMs: number): void {
     const { limits } = this.#parts;
-    const { pool, streams, readQueue } = this.#scheduler;
-    if (pool.runningMs(worker) > limits.statementTimeoutMs) {
-      return this.#scheduler.abortTask(worker, statementTimeout(limits));
+    const scheduler = this.#scheduler;
+    const runningMs = scheduler.pool.runningMs(worker);
+    if (runningMs > limits.statementTimeoutMs) {
+      return scheduler.abortTask(worker, statementTimeout(limits));
     }
-    if (!pool.isStalled(worker) && nowMs - worker.sinceMs < PROCESS_IDLE_MS) return;
-    // A new read has no effects, so it can also run in another process.
-    for (const task of worker.tasks.slice(1)) {
-      const { call, stream, mayWrite } = task;
-      if (call === null || mayWrite || call.pipeline.baton !== null) continue;
-      task.call = null;
-      call.needsIdleProcess = true;
-      this.#scheduler.drop(stream!);
-      readQueue.add({ call, stream: null });
+    if (runningMs >= ABANDONED_RUN_MS && worker.tasks[0]!.job?.call.caller.signal?.aborted) {
+      return scheduler.abortTask(worker, CALLER_GONE);
     }
-    const isNeeded = this.#scheduler.mayBeWriting(worker) ||
-      worker.tasks.some(({ call }) => call !== null) ||
-      [...streams.bySecret.values()].some((stream) => stream.worker === worker);
-    if (!isNeeded) pool.kill(worker);
+    if (!worker.hasReported) return;
+    if (!scheduler.pool.isStalled(worker) && nowMs - worker.sinceMs < PROCESS_IDLE_MS) return;
+    scheduler.moveQueuedReads(worker);
+    if (worker.streams.size === 0 && !scheduler.mayBeWriting(worker)) scheduler.pool.kill(worker);
+  }
+
+  async #checkDisk(): Promise<void> {
+    this.#isCheckingDisk = true;
+    // A failed measurement is repeated at the next check.
+    await Promise.allSettled([this.#checkTransactionSize(), this.#checkFreeSpace()]);
+    this.#isCheckingDisk = false;
+  }
+
+  /** SQLite moves the pages of a large transaction into the WAL before it commits them. */
+  async #checkTransactionSize(): Promise<void> {
+    const { lock } = this.#scheduler;
+    const { context: { files }, databasePath } = this.#files;
+    const { limits } = this.#parts;
+    const writingStream = (): Stream | null => lock.worker?.tasks[0]?.job?.stream ?? lock.holder;
+    const [stream, last] = [writingStream(), this.#lastWal];
+    this.#lastWal = null;
+    if (stream === null) return;
+    const bytes = await files.size(`${databasePath}-wal`) ?? 0;
+    if (bytes <= limits.transactionBytes) return;
+    const { frames, salt } = await this.#readWalIndex();
+    if (writingStream() !== stream) return;
+    this.#lastWal = { stream, bytes, salt };
+    // The WAL keeps its size when it restarts, so its size counts only while it grows.
+    if (last?.stream !== stream || last.salt !== salt || bytes <= last.bytes) return;
+    if ((Math.floor(bytes / FRAME_BYTES) - frames) * PAGE_BYTES <= limits.transactionBytes) return;
+    const worker = lock.worker!;
+    if (worker.tasks[0]?.job?.stream === stream && this.#scheduler.pool.isStalled(worker)) {
+      this.#scheduler.abortTask(worker, transactionTooLarge(limits));
+    } else stream.isTooLarge = true;
+  }
+
+  /** The end of the last commit, which can be later than the last report. */
+  async #readWalIndex(): Promise<{ frames: number; salt: number }> {
+    const file = await this.#files.context.files.open(`${this.#files.databasePath}-shm`, "read");
+    try {
+      const header = new Uint8Array(40);
+      file.readNow!(header, 0);
+      return { frames: getUint32(header, 16), salt: getUint32(header, 36) };
+    } finally {
+      await file.close();
+    }
   }
 
   /** A statement can fill the disk with its WAL, or with temporary files for sorting. */
-  async #checkDisk(): Promise<void> {
+  async #checkFreeSpace(): Promise<void> {
     const { pool } = this.#scheduler;
     const busy = [...pool.workers].filter((worker) => pool.runningMs(worker) >= CHECK_MS);
     if (busy.length === 0) return;
-    const { context: { files, dataPath }, databasePath } = this.#files;
-    const { limits } = this.#parts;
+    const { files, dataPath } = this.#files.context;
     const tasks = busy.map((worker) => worker.tasks[0]!);
-    this.#isCheckingDisk = true;
-    const walBytes = await files.size(`${databasePath}-wal`).catch(() => null) ?? 0;
-    const freeBytes = await files.freeBytes(dataPath).catch(() => null) ?? Infinity;
-    this.#isCheckingDisk = false;
-    const newBytes = (walBytes / FRAME_BYTES - this.#scheduler.writtenPosition.frames) * PAGE_BYTES;
+    const freeBytes = await files.freeBytes(dataPath) ?? Infinity;
     busy.forEach((worker, at) => {
       const task = tasks[at]!;
       if (worker.tasks[0] !== task || task.finished !== undefined) return;
-      const first = this.#diskBaselines.get(task);
-      if (first === undefined) this.#diskBaselines.set(task, { walBytes, freeBytes });
-      // The WAL keeps its size when it restarts, so its size counts only while it grows.
-      else if (task.mayWrite && walBytes > first.walBytes && newBytes > limits.transactionBytes) {
-        this.#scheduler.abortTask(worker, transactionTooLarge(limits));
-      } else if (freeBytes < Math.min(FREE_BYTES_MIN, first.freeBytes / 2)) {
+      const atStart = this.#freeBytesAtStart.get(task);
+      if (atStart === undefined) this.#freeBytesAtStart.set(task, freeBytes);
+      else if (freeBytes < Math.min(FREE_BYTES_MIN, atStart / 2)) {
         this.#scheduler.abortTask(worker, DISK_FULL);
       }
     });

@@ -4,15 +4,9 @@
  *
  * @module
  */
+import { decodeBaton, IN_TRANSACTION, isBound } from "./baton.ts";
 import { isTooComplex } from "./json_shape.ts";
-
-/** A baton ends with this text if its stream is in a transaction. */
-export const IN_TRANSACTION = ".t";
-
-const BEGIN = /^begin(?: (?:deferred|immediate|exclusive))?(?: transaction(?: readonly)?)?;?$/i;
-const READ = /^\s*(?:select|values|begin|rollback)\b/i;
-const COMMIT = /^\s*(?:commit|end)\b/i;
-const WRITE = /^\s*(?:insert|update|delete|replace|create|drop|alter|begin\s+immediate)\b/i;
+import { classifyHead, isBegin, type StatementHead } from "./statement_head.ts";
 
 const decoder = new TextDecoder();
 
@@ -26,43 +20,59 @@ export interface Pipeline {
   readonly statements: readonly string[];
 }
 
-type Json = { readonly [key: string]: Json } | null | undefined;
+export type Json = { readonly [key: string]: Json } | null | undefined;
 
 /** Returns null if the call is not a JSON object with a list of requests. */
-export function readPipeline(call: Uint8Array): Pipeline | null {
+export function parsePipeline(call: Uint8Array): { baton: string | null; requests: Json[] } | null {
   if (isTooComplex(call)) return null;
-  let body: { readonly baton?: unknown; readonly requests?: unknown } | null;
   try {
-    body = JSON.parse(decoder.decode(call));
+    const { baton = null, requests } = JSON.parse(decoder.decode(call));
+    const isValid = Array.isArray(requests) && (baton === null || typeof baton === "string");
+    return isValid ? { baton, requests } : null;
   } catch {
     return null;
   }
-  const { baton = null, requests } = body ?? {};
-  if (!Array.isArray(requests) || (baton !== null && typeof baton !== "string")) return null;
-  const statements: string[] = [];
+}
+
+/** `sql` is empty if the text is unknown. `step` is null for a script of several statements. */
+export function forEachStatement(
+  requests: readonly Json[],
+  visit: (sql: string, step: NonNullable<Json> | null) => void,
+): void {
   let stored: Map<unknown, unknown> | undefined;
-  let closesStream = false;
-  const add = (step: Json): void => {
-    const sql = step?.stmt?.sql ?? stored?.get(step?.stmt?.sql_id);
-    // A BEGIN that may be skipped or rejected proves nothing about the next statement.
-    statements.push(
-      typeof sql !== "string" || (stepMightNotRun(step) && BEGIN.test(sql)) ? "" : sql,
-    );
+  const textOf = (source: Json): string => {
+    const sql = source?.sql ?? stored?.get(source?.sql_id);
+    return typeof sql === "string" ? sql : "";
   };
-  for (const request of requests as Json[]) {
+  const visitStep = (step: Json): void => visit(textOf(step?.stmt), step ?? {});
+  for (const request of requests) {
     const type: unknown = request?.type;
     const steps = request?.batch?.steps;
-    if (type === "close") closesStream = true;
-    else if (type === "execute") add(request);
-    else if (type === "sequence") statements.push("");
-    else if (type === "batch" && Array.isArray(steps)) steps.forEach(add);
+    if (type === "execute") visitStep(request);
+    else if (type === "sequence") visit(textOf(request), null);
+    else if (type === "batch" && Array.isArray(steps)) steps.forEach(visitStep);
     else if (type === "store_sql") {
       stored ??= new Map();
       stored.set(request?.sql_id, stored.has(request?.sql_id) ? "" : request?.sql);
     }
   }
-  const isSingleStatement = statements.length <= 1 &&
-    !requests.some((one) => one?.type === "sequence");
+}
+
+/** Returns null if the call is not a JSON object with a list of requests. */
+export function readPipeline(call: Uint8Array): Pipeline | null {
+  const parsed = parsePipeline(call);
+  if (parsed === null) return null;
+  const { baton, requests } = parsed;
+  const statements: string[] = [];
+  let hasScript = false;
+  forEachStatement(requests, (sql, step) => {
+    hasScript ||= step === null;
+    // A BEGIN that may be skipped or rejected proves nothing about the next statement.
+    const isUnknown = step === null || (stepMightNotRun(step) && isBegin(classifyHead(sql)));
+    statements.push(isUnknown ? "" : sql);
+  });
+  const closesStream = requests.some((request) => request?.type as unknown === "close");
+  const isSingleStatement = statements.length <= 1 && !hasScript;
   return { baton, closesStream, isSingleStatement, statements };
 }
 
@@ -71,24 +81,28 @@ function stepMightNotRun(step: Json): boolean {
   return Boolean(step?.condition || !sql || args?.length || namedArgs?.length);
 }
 
-/** A guess that saves a round trip to a process. A wrong guess affects only the waiting time. */
-export function probablyWrites({ statements: [first = ""] }: Pipeline): boolean {
-  return WRITE.test(first);
+export function firstHead({ statements: [first = ""] }: Pipeline): StatementHead {
+  return classifyHead(first);
 }
 
-export function hasBaton(call: Uint8Array): boolean {
-  return typeof readPipeline(call)?.baton === "string";
+/** True if only the leader that issued the call's baton can run the call. */
+export function hasBoundBaton(call: Uint8Array): boolean {
+  const baton = decodeBaton(parsePipeline(call)?.baton ?? null);
+  return baton === null || isBound(baton);
 }
 
 /** False only if the call certainly commits no change. */
 export function mayCommit(call: Uint8Array): boolean {
   const pipeline = readPipeline(call);
   if (pipeline === null) return true;
-  const { baton, statements } = pipeline;
-  const wasOpen = baton?.endsWith(IN_TRANSACTION) === true;
-  if (statements.every((sql) => READ.test(sql) || (!wasOpen && COMMIT.test(sql)))) return false;
+  const heads = pipeline.statements.map(classifyHead);
+  const wasOpen = pipeline.baton?.endsWith(IN_TRANSACTION) === true;
+  const isHarmless = (head: StatementHead): boolean =>
+    head === "read" || isBegin(head) || head.startsWith("rollback") ||
+    (head === "commit" && !wasOpen);
+  if (heads.every(isHarmless)) return false;
   // An error can roll a transaction back, so only its next statement is certain to be inside it.
-  const begins = BEGIN.test(statements[0]!);
-  const [next = "", ...later] = statements.slice(begins ? 1 : 0);
-  return !((wasOpen || begins) && later.length === 0 && WRITE.test(next));
+  const begins = isBegin(heads[0]!) && heads[0] !== "begin_other";
+  const [next, ...later] = heads.slice(begins ? 1 : 0);
+  return !((wasOpen || begins) && later.length === 0 && next === "write");
 }

@@ -10,7 +10,7 @@ import { getUint32, joinBytes } from "../../../base/bytes.ts";
 
 /**
  * The HTTP status of each failure. Except for `OUTCOME_UNKNOWN`, the failed request has committed
- * nothing. The client cannot use the stream again, and its transaction is rolled back.
+ * nothing. Its transaction is rolled back. A client that keeps its stream receives status 200.
  */
 export const FAILURE_STATUS = {
   BAD_REQUEST: 400,

@@ -10,12 +10,11 @@ export const PAGE_BYTES = 4096;
 export const SQL_REQUEST_BYTES_MAX: number = 15 * MIB;
 export const SQL_RESULT_BYTES_MAX: number = 15 * MIB;
 export const IMPORT_CHUNK_BYTES: number = MIB;
-/** Each open stream is a SQLite connection. A request that closes its own stream does not count. */
+/** Only streams with a transaction, temporary objects or stored SQL count. */
 export const STREAMS_MAX = 256;
 export const STREAM_IDLE_MS = 300_000;
 export const CALLS_PENDING_MAX = 10_000;
 export const CALLS_PENDING_BYTES_MAX: number = 64 * MIB;
-export const PROCESSES_MAX = 4;
 
 /** The adjustable limits of the SQL store. The values of the current leader apply. */
 export interface SqlLimits {
@@ -28,10 +27,16 @@ export interface SqlLimits {
   readonly idleTimeoutMs: number;
   /** The size of the pages that one transaction may change. Default: 1 GiB. */
   readonly transactionBytes: number;
+  /**
+   * How many processes run reads outside transactions. A read waits only while all of them are
+   * busy. Read-only transactions have as many processes of their own. Default: 4.
+   */
+  readonly readers?: number;
 }
 
-export const DEFAULT_SQL_LIMITS: SqlLimits = {
+export const DEFAULT_SQL_LIMITS: Required<SqlLimits> = {
   statementTimeoutMs: 30_000,
   idleTimeoutMs: 10_000,
   transactionBytes: 1024 * MIB,
+  readers: 4,
 };

@@ -8,16 +8,33 @@
  * @module
  */
 
+/** A task that takes this long holds up the tasks behind it, so they should run elsewhere. */
+export const STALL_MS = 200;
+export const TASKS_PER_PROCESS_MAX = 64;
+
+export interface RunTask {
+  /** Runs a Hrana pipeline. An unknown stream number opens a stream. */
+  readonly type: "run";
+  readonly stream: number;
+  /** The JSON of the request. The process validates all of it before it runs any of it. */
+  readonly body: Uint8Array;
+  /** `ask` suspends the pipeline before its first write. `deny` makes each write fail. */
+  readonly writes: "allow" | "ask" | "deny";
+  /** If false, the pipeline is suspended before it begins a read-only transaction. */
+  readonly mayBeginReading: boolean;
+  /**
+   * The number of unreported tasks ahead of this one. If they take `STALL_MS` in total, the process
+   * skips this task, because its caller may have gone. A task with 0 is never skipped.
+   */
+  readonly tasksAhead: number;
+  /** The encoded `Session` of the request's baton. Empty for a null baton. */
+  readonly session: string;
+  /** `storedSql` of the stream's last report. */
+  readonly storedSql: string;
+}
+
 export type SqlTask =
-  | {
-    /** Runs a Hrana pipeline. An unknown stream number opens a stream. */
-    readonly type: "run";
-    readonly stream: number;
-    /** The JSON of the request. The process validates all of it before it runs any of it. */
-    readonly body: Uint8Array;
-    /** `ask` suspends the pipeline before its first write. `deny` makes each write fail. */
-    readonly writes: "allow" | "ask" | "deny";
-  }
+  | RunTask
   /** Continues a suspended pipeline, and allows its writes. */
   | { readonly type: "resume"; readonly stream: number }
   /** Rolls back and closes a stream, also a suspended one. Ignores an unknown stream. */
@@ -35,11 +52,31 @@ export interface WalPosition {
   readonly salt: number;
 }
 
+/** The WAL restarts at most once in between, because a checkpoint waits for replication. */
+export function framesBetween(from: WalPosition, to: WalPosition): number {
+  return to.salt === from.salt ? to.frames - from.frames : to.frames;
+}
+
 export interface SqlReport {
-  /** `blocked`: the pipeline is suspended, or the checkpoint is incomplete. */
-  readonly status: "done" | "blocked" | "invalid";
-  /** `writing`: the stream is in a transaction that may write. An invalid request closes it. */
-  readonly stream: "closed" | "idle" | "reading" | "writing";
+  /**
+   * `blocked`: the pipeline is suspended before a write, or the checkpoint is incomplete.
+   * `begins_reading`: the pipeline is suspended before a read-only transaction.
+   */
+  readonly status: "done" | "blocked" | "begins_reading" | "skipped" | "invalid";
+  /**
+   * `detached`: the process has forgotten the stream, and any process can continue it.
+   * `idle`: the process keeps the stream for its temporary objects or its suspended pipeline.
+   * `writing`: the stream is in a transaction that may write. An invalid request closes it.
+   */
+  readonly stream: "closed" | "detached" | "idle" | "reading" | "writing";
+  /** The encoded `Session` after a pipeline that has left its stream open. */
+  readonly session: string;
+  /** The stored SQL of a detached stream. Empty if there is none. */
+  readonly storedSql: string;
+  /** The pages changed by the pipeline's largest transaction. A lower bound if that is still open. */
+  readonly transactionPages: number;
+  /** True if SQLite has failed with an error that can mean a damaged file. */
+  readonly suspectsDamage: boolean;
   /** Read after the task has ended, so it covers everything that the task has seen. */
   readonly position: WalPosition;
   /** For `done`, the JSON array of the pipeline's results. For `invalid`, the reason as text. */

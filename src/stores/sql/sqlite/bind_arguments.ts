@@ -17,11 +17,11 @@ function throwInvalidArguments(message: string): never {
 }
 
 /** A named argument may omit the prefix, and takes precedence over a positional one. */
-export function bindArguments({ parameters }: Statement, { args, namedArgs }: Arguments): Bindings {
+export function bindArguments(statement: Statement, { args, namedArgs }: Arguments): Bindings {
+  const { parameters, kind } = statement;
   if (args.length > parameters.length) {
-    throwInvalidArguments(
-      `Too many arguments: received ${args.length}, expected ${parameters.length}`,
-    );
+    const counts = `received ${args.length}, expected ${parameters.length}`;
+    throwInvalidArguments(`Too many arguments: ${counts}`);
   }
   const isPositional = args.length === parameters.length && namedArgs.length === 0;
   if (isPositional && parameters.every((name) => name === "?")) return args;
@@ -34,12 +34,13 @@ export function bindArguments({ parameters }: Statement, { args, namedArgs }: Ar
     const key = name === "?" ? undefined : [name, name.slice(1)].find((key) => given.has(key));
     if (key !== undefined) unused.delete(key);
     const value = key === undefined ? args[index] : given.get(key);
-    if (value === undefined) {
+    // EXPLAIN does not run the statement, so it needs no arguments.
+    if (value === undefined && kind !== "explain") {
       throwInvalidArguments(`No argument for parameter ${index + 1} (${name})`);
     }
-    if (name !== "?") named[name] = value;
+    if (name !== "?") named[name] = value ?? null;
     if (name === "?" || (name[0] === "?" && !sqliteQuirks().skipsNumberedParams)) {
-      positional.push(value);
+      positional.push(value ?? null);
     }
   });
   for (const name of unused) {

@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { assert } from "../../../base/assert.ts";
 import {
   abortIfOrphaned,
   guardProcess,
@@ -11,12 +12,16 @@ import {
   trackGarbage,
   writeOutput,
 } from "../../../base/runtime/shared/script_host.ts";
-import type { SqlReport, SqlTask } from "../protocol/sql_process.ts";
+import {
+  type SqlReport,
+  type SqlTask,
+  STALL_MS,
+  TASKS_PER_PROCESS_MAX,
+} from "../protocol/sql_process.ts";
 import { MIB, PROCESS_BYTES_MAX } from "./child_limits.ts";
 import { Database } from "./database.ts";
 import { decodeTask, encodeReport, FrameReader } from "./frames.ts";
-import { decodeRequests } from "./requests.ts";
-import { Stream } from "./stream.ts";
+import { EMPTY_OUTCOME, type Outcome, Stream } from "./stream.ts";
 
 /** With more open streams, each one frees its caches after a pipeline. */
 const CACHING_STREAMS_MAX = 16;
@@ -25,36 +30,51 @@ const streams = new Map<number, Stream>();
 const encoder = new TextEncoder();
 let opened: Database | undefined;
 
-type Outcome = [status: SqlReport["status"], stream: SqlReport["stream"], body?: string];
+/** How long each of the latest tasks took, oldest first. */
+const durationsMs: number[] = [];
+let lastStatus: SqlReport["status"] = "done";
+
+/** After one task is skipped, the tasks behind it are skipped too, so that their order is kept. */
+function hasWaitedTooLong(tasksAhead: number): boolean {
+  if (tasksAhead === 0) return false;
+  const waitedMs = durationsMs.slice(-tasksAhead).reduce((sum, one) => sum + one, 0);
+  return lastStatus === "skipped" || waitedMs >= STALL_MS;
+}
 
 function runTask(task: SqlTask, database: Database): Outcome {
-  if (task.type === "checkpoint") return [database.checkpoint() ? "done" : "blocked", "closed"];
-  const stream = streams.get(task.stream) ?? new Stream(database);
+  if (task.type === "checkpoint") {
+    return { ...EMPTY_OUTCOME, status: database.checkpoint() ? "done" : "blocked" };
+  }
+  let stream = streams.get(task.stream);
   streams.delete(task.stream);
   if (task.type === "drop") {
-    stream.close();
-    return ["done", "closed"];
+    stream?.close();
+    return EMPTY_OUTCOME;
   }
-  try {
-    if (stream.hasPipeline !== (task.type === "resume")) throw new Error(`Unexpected ${task.type}`);
-    if (task.type === "run") stream.loadPipeline(decodeRequests(task.body));
-  } catch (error) {
-    stream.close();
-    return ["invalid", "closed", (error as Error).message.slice(0, 200)];
+  if (task.type === "run") {
+    if (stream === undefined && hasWaitedTooLong(task.tasksAhead)) {
+      return { ...EMPTY_OUTCOME, status: "skipped", stream: "detached" };
+    }
+    stream ??= new Stream(database);
   }
-  const results = stream.runPipeline(task.type === "run" ? task.writes : "allow");
-  if (stream.state !== "closed") streams.set(task.stream, stream);
-  if (streams.size > CACHING_STREAMS_MAX && stream.state !== "writing") stream.shrinkCaches();
-  return results === null ? ["blocked", stream.state] : ["done", stream.state, results];
+  assert(stream !== undefined, "stream {} was resumed, but is not open", task.stream);
+  const outcome = task.type === "run" ? stream.run(task) : stream.resume();
+  if (outcome.stream === "closed" || outcome.stream === "detached") return outcome;
+  streams.set(task.stream, stream);
+  if (streams.size > CACHING_STREAMS_MAX && outcome.stream !== "writing") stream.shrinkCaches();
+  return outcome;
 }
 
 const reader = new FrameReader((frame) => {
   // The pipe can still hold tasks after the parent has ended.
   abortIfOrphaned();
+  const startMs = performance.now();
   opened ??= new Database(scriptFile);
-  const [status, stream, text = "[]"] = runTask(decodeTask(frame), opened);
-  const body = encoder.encode(text);
-  writeOutput(encodeReport({ status, stream, position: opened.walPosition(), body }));
+  const outcome = runTask(decodeTask(frame), opened);
+  const body = encoder.encode(outcome.text);
+  writeOutput(encodeReport({ ...outcome, position: opened.walPosition(), body }));
+  lastStatus = outcome.status;
+  if (durationsMs.push(performance.now() - startMs) > TASKS_PER_PROCESS_MAX) durationsMs.shift();
   // Decoding and encoding make several copies.
   if (frame.length + body.length > MIB) trackGarbage(4 * (frame.length + body.length));
 });

@@ -1,9 +1,10 @@
 /**
- * A SQLite connection that streams use one after another. It caches prepared statements, and removes
- * the state that a stream leaves behind.
+ * A SQLite connection that streams use one after another. It caches prepared statements, and
+ * replaces the pragmas and counters of the previous stream with those of the next.
  *
  * @module
  */
+import { assert } from "../../../base/assert.ts";
 import {
   loadSqlite,
   type NativeDatabase,
@@ -12,16 +13,19 @@ import {
   type SqlValue,
 } from "../../../base/runtime/shared/node_sqlite.ts";
 import { abortIfOrphaned, trackGarbage } from "../../../base/runtime/shared/script_host.ts";
+import { type Counters, NEW_SESSION, type Session, STREAM_PRAGMAS } from "../protocol/baton.ts";
 import { MIB, VALUE_BYTES_MAX, WAL_FILE_BYTES_MAX } from "./child_limits.ts";
 import { refusal } from "./sql_error.ts";
 import { CACHED_LENGTH_MAX, type Statement } from "./statement.ts";
 
-/** Only an insert can reset `last_insert_rowid()`. This temporary table receives it. */
+/** Only an insert can set `last_insert_rowid()`. This temporary table receives it. */
 const RESET_TABLE = "temp._raft_reset";
 const MAY_SEE_RESET_TABLE = /_raft_reset|sqlite_temp_|table_list|\btemp\W+sqlite_/i;
 /** Another process holds a lock while it rebuilds the `-shm` file. */
 const BUSY_TIMEOUT_MS = 5_000;
 const CACHE_BYTES_MAX = 2 * MIB;
+/** A stream applies these pragmas itself. */
+const EMULATED_PRAGMAS = ["query_only", "auto_vacuum"];
 
 const estimateStatementBytes = (sql: string): number => 4_096 + 32 * sql.length;
 
@@ -32,15 +36,21 @@ export class Connection {
   #cacheBytes = 0;
   #isWritable = true;
   #hasWritten = false;
-  /** True if the connection may have settings or temporary objects. It is then never reused. */
-  #mayHaveSessionState = false;
+  /** True if the connection may have temporary objects or other hidden state. It is never reused. */
+  #mayHaveLocalState = false;
   #hasResetTable = false;
-  /** The value of `total_changes()` when the current stream received the connection. */
-  totalChangesAtStart = 0n;
-  /** True after the stream has run a `PRAGMA foreign_keys` that takes effect. */
-  hasSetForeignKeys = false;
+  /** The default value of each pragma that the current stream has set. */
+  readonly #pragmaDefaults = new Map<string, number>();
+  /** False if the connection only ever reads. */
+  readonly isForWrites: boolean;
+  /** The stream's values, while SQLite's own differ. Statements are rewritten to return them. */
+  rowidOverride: bigint | null = null;
+  changesOverride: bigint | null = null;
+  /** The stream's `total_changes()` minus SQLite's, which cannot be set. */
+  totalChangesOffset = 0n;
 
-  constructor(path: string) {
+  constructor(path: string, isForWrites: boolean) {
+    this.isForWrites = isForWrites;
     // After the parent has ended, the path may belong to a new node.
     abortIfOrphaned();
     // SQLite accepts such literals by default, so existing schemas and queries contain them.
@@ -68,9 +78,27 @@ export class Connection {
     return this.#nativeDatabase.isTransaction;
   }
 
-  /** False if any other connection could continue the stream. */
-  get hasStreamState(): boolean {
-    return this.#hasWritten || this.#mayHaveSessionState || this.isInTransaction;
+  /** True if the stream has run a `PRAGMA foreign_keys` that took effect. */
+  get hasSetForeignKeys(): boolean {
+    return this.#pragmaDefaults.has("foreign_keys");
+  }
+
+  hasTemporaryObjects(): boolean {
+    if (!this.#mayHaveLocalState) return false;
+    try {
+      return this.queryRow("SELECT 1 FROM temp.sqlite_master LIMIT 1").length > 0;
+    } catch {
+      return true;
+    }
+  }
+
+  /** Includes the pages of the open transaction. Returns NaN if SQLite cannot read the database. */
+  pageCount(): number {
+    try {
+      return Number(this.queryRow("PRAGMA page_count")[0]);
+    } catch {
+      return NaN;
+    }
   }
 
   get isWritable(): boolean {
@@ -79,22 +107,81 @@ export class Connection {
 
   /** Must be called before each statement of a client. */
   beforeStatement({ sql, kind, pragma }: Statement, isWritable: boolean): void {
-    if (kind === "schema" || pragma?.changesConnection || MAY_SEE_RESET_TABLE.test(sql)) {
-      this.#mayHaveSessionState = true;
+    const setsPragma = pragma?.changesConnection === true && STREAM_PRAGMAS.has(pragma.name);
+    if (kind === "schema" || pragma?.writes || MAY_SEE_RESET_TABLE.test(sql)) {
+      this.#mayHaveLocalState = true;
       if (this.#hasResetTable) {
         this.#setWritable(true);
         this.#nativeDatabase.exec(`DROP TABLE ${RESET_TABLE}`);
         this.#hasResetTable = false;
       }
     }
-    if (pragma?.name === "foreign_keys" && pragma.value !== null && !this.isInTransaction) {
-      this.hasSetForeignKeys = true;
+    // SQLite ignores this pragma inside a transaction.
+    if (setsPragma && !(pragma.name === "foreign_keys" && this.isInTransaction)) {
+      this.#trackPragma(pragma.name);
     }
     this.#setWritable(isWritable);
     this.#hasWritten ||= isWritable;
   }
 
+  /** Gives the connection the state of the stream that uses it next. */
+  restore({ lastInsertRowid, changes, totalChanges }: Counters, pragmas: Session["pragmas"]): void {
+    let actual = NEW_SESSION.counters;
+    // A statement that writes can both read and change the rowid, so it needs the real value.
+    if (this.#hasWritten || (this.isForWrites && lastInsertRowid !== 0n)) {
+      this.#hasWritten = true;
+      this.#setWritable(true);
+      if (!this.#hasResetTable) this.#nativeDatabase.exec(`CREATE TABLE ${RESET_TABLE} (unused)`);
+      this.#hasResetTable = true;
+      this.queryRow(`REPLACE INTO ${RESET_TABLE} (rowid) VALUES (?)`, lastInsertRowid);
+      this.queryRow(`DELETE FROM ${RESET_TABLE} WHERE rowid <> 0`);
+      actual = this.#actualCounters();
+    }
+    this.rowidOverride = lastInsertRowid === actual.lastInsertRowid ? null : lastInsertRowid;
+    this.changesOverride = changes === actual.changes ? null : changes;
+    this.totalChangesOffset = totalChanges - actual.totalChanges;
+    for (const name of pragmas.keys()) this.#trackPragma(name);
+    for (const [name, defaultValue] of this.#pragmaDefaults) {
+      const value = pragmas.get(name) ?? defaultValue;
+      // Setting a pragma invalidates all prepared statements.
+      if (value !== this.#readPragma(name)) {
+        const text = name === "secure_delete" && value === 2 ? "FAST" : value;
+        this.#nativeDatabase.exec(`PRAGMA ${name} = ${text}`);
+      }
+      if (!pragmas.has(name)) this.#pragmaDefaults.delete(name);
+    }
+  }
+
+  /** Updates the stream's `pragmas`, and returns its counters. */
+  save(pragmas: Map<string, number>): Counters {
+    for (const name of this.#pragmaDefaults.keys()) pragmas.set(name, this.#readPragma(name));
+    const actual = this.#hasWritten ? this.#actualCounters() : NEW_SESSION.counters;
+    return {
+      lastInsertRowid: this.rowidOverride ?? actual.lastInsertRowid,
+      changes: this.changesOverride ?? actual.changes,
+      totalChanges: BigInt.asUintN(63, actual.totalChanges + this.totalChangesOffset),
+    };
+  }
+
+  #actualCounters(): Counters {
+    const row = this.queryRow("SELECT last_insert_rowid(), changes(), total_changes()");
+    const [lastInsertRowid, changes, totalChanges] = row as [bigint, bigint, bigint];
+    return { lastInsertRowid, changes, totalChanges };
+  }
+
+  #trackPragma(name: string): void {
+    if (this.#pragmaDefaults.has(name) || EMULATED_PRAGMAS.includes(name)) return;
+    this.#pragmaDefaults.set(name, this.#readPragma(name));
+  }
+
+  #readPragma(name: string): number {
+    // SQLite cannot report this pragma.
+    const sql = name === "case_sensitive_like" ? "SELECT 'a' NOT LIKE 'A'" : `PRAGMA ${name}`;
+    return Number(this.queryRow(sql)[0]);
+  }
+
   #setWritable(isWritable: boolean): void {
+    assert(this.isForWrites || !isWritable, "a connection for reads was made writable");
     if (isWritable !== this.#isWritable) {
       this.#nativeDatabase.exec(`PRAGMA query_only = ${!isWritable}`);
     }
@@ -102,12 +189,12 @@ export class Connection {
   }
 
   /** Runs a fixed statement of the store, and returns its first row. */
-  queryRow(sql: string): SqlValue[] {
+  queryRow(sql: string, ...args: SqlValue[]): SqlValue[] {
     let prepared = this.#internalStatements.get(sql);
     if (prepared === undefined) {
       this.#internalStatements.set(sql, prepared = prepareNative(this.#nativeDatabase, sql));
     }
-    return prepared.all()[0] ?? [];
+    return prepared.all(...args)[0] ?? [];
   }
 
   /** Runs a statement of the store without caching it. */
@@ -169,17 +256,7 @@ export class Connection {
   reset(): boolean {
     try {
       if (this.isInTransaction) this.queryRow("ROLLBACK");
-      if (this.#mayHaveSessionState) return false;
-      if (!this.#hasWritten) return true;
-      this.#setWritable(true);
-      if (!this.#hasResetTable) this.#nativeDatabase.exec(`CREATE TABLE ${RESET_TABLE} (unused)`);
-      this.#hasResetTable = true;
-      this.queryRow(`REPLACE INTO ${RESET_TABLE} (rowid) VALUES (0)`);
-      // This resets `changes()`.
-      this.queryRow(`DELETE FROM ${RESET_TABLE} WHERE 0`);
-      this.totalChangesAtStart = this.queryRow("SELECT total_changes()")[0] as bigint;
-      this.#hasWritten = false;
-      return true;
+      return !this.#mayHaveLocalState;
     } catch {
       return false;
     }
@@ -187,10 +264,8 @@ export class Connection {
 
   close(): void {
     // An open statement could keep the connection open.
-    for (
-      const prepared of [...this.#statementCache.values(), ...this.#internalStatements.values()]
-    ) {
-      prepared.close?.();
+    for (const cache of [this.#statementCache, this.#internalStatements]) {
+      for (const prepared of cache.values()) prepared.close?.();
     }
     this.#nativeDatabase.close();
   }

@@ -6,6 +6,7 @@
  */
 import { getUint32 } from "../../../base/bytes.ts";
 import { abort, openHeaderReader, sleep } from "../../../base/runtime/shared/script_host.ts";
+import type { Counters, Session } from "../protocol/baton.ts";
 import type { WalPosition } from "../protocol/sql_process.ts";
 import { HEAP_BYTES_MAX } from "./child_limits.ts";
 import { Connection } from "./connection.ts";
@@ -28,7 +29,7 @@ export class Database {
 
   constructor(path: string) {
     this.#path = path;
-    this.#keepOpenConnection = new Connection(path);
+    this.#keepOpenConnection = new Connection(path, true);
     this.#keepOpenConnection.configure();
     if (this.#keepOpenConnection.queryRow("PRAGMA journal_mode")[0] !== "wal") {
       abort(`${path} is not in WAL mode`);
@@ -38,12 +39,12 @@ export class Database {
     this.#readWalIndexHeaders = openHeaderReader(`${path}-shm`);
   }
 
-  acquire(isWritable: boolean): Connection {
-    const pooled = (isWritable ? this.#writeConnections : this.#readConnections).pop();
-    if (pooled !== undefined) return pooled;
-    const connection = new Connection(this.#path);
+  acquire(isForWrites: boolean, counters: Counters, pragmas: Session["pragmas"]): Connection {
+    const pooled = (isForWrites ? this.#writeConnections : this.#readConnections).pop();
+    const connection = pooled ?? new Connection(this.#path, isForWrites);
     try {
-      connection.configure();
+      if (pooled === undefined) connection.configure();
+      connection.restore(counters, pragmas);
       return connection;
     } catch (error) {
       connection.close();
@@ -54,7 +55,7 @@ export class Database {
   /** Rolls back an open transaction. */
   release(connection: Connection): void {
     const isReusable = connection.reset();
-    const pool = connection.isWritable ? this.#writeConnections : this.#readConnections;
+    const pool = connection.isForWrites ? this.#writeConnections : this.#readConnections;
     if (isReusable && pool.length < POOLED_MAX) pool.push(connection);
     else connection.close();
   }

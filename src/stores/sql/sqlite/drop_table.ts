@@ -9,7 +9,7 @@
  */
 import type { Connection } from "./connection.ts";
 import { SqlError } from "./sql_error.ts";
-import { Tokenizer, unquote } from "./tokenizer.ts";
+import { Tokenizer, unquote } from "../protocol/tokenizer.ts";
 
 /** Lists each foreign key with an action: its table, and a query for a row that uses the key. */
 const REFERENCES = `WITH target AS (

@@ -1,45 +1,75 @@
 /**
  * The encoding of tasks and reports on the pipes of a child process. Both sides are always of the
- * same release. A frame has its length (4 bytes), two tags, 12 bytes of numbers, and a body.
+ * same release. A frame has its length (4 bytes), a header of tags and numbers, a session,
+ * stored SQL, and a body.
  *
  * @module
  */
 import { getUint32, getUint64, joinBytes, putUint32, putUint64 } from "../../../base/bytes.ts";
-import type { SqlReport, SqlTask } from "../protocol/sql_process.ts";
+import type { RunTask, SqlReport, SqlTask } from "../protocol/sql_process.ts";
 
-const HEADER_BYTES = 18;
+const HEADER_BYTES = 32;
 const TYPES = ["run", "resume", "drop", "checkpoint"] as const;
 const WRITES = ["allow", "ask", "deny"] as const;
-const STATUSES = ["done", "blocked", "invalid"] as const;
-const STATES = ["closed", "idle", "reading", "writing"] as const;
+const STATUSES = ["done", "blocked", "begins_reading", "skipped", "invalid"] as const;
+const STATES = ["closed", "detached", "idle", "reading", "writing"] as const;
 
-function buildFrame(body: ArrayLike<number>): Uint8Array {
-  const frame = new Uint8Array(HEADER_BYTES + body.length);
+type Payload = Pick<RunTask, "session" | "storedSql" | "body">;
+
+const NO_PAYLOAD: Payload = { session: "", storedSql: "", body: new Uint8Array(0) };
+const encoder = new TextEncoder();
+const decoder = new TextDecoder();
+
+/** A session is ASCII, so its length is the same in bytes and in characters. */
+function buildFrame({ session, storedSql, body }: Payload): Uint8Array {
+  const text = session === "" ? NO_PAYLOAD.body : encoder.encode(session + storedSql);
+  const frame = new Uint8Array(HEADER_BYTES + text.length + body.length);
   putUint32(frame, 0, frame.length);
-  frame.set(body, HEADER_BYTES);
+  putUint32(frame, 24, session.length);
+  putUint32(frame, 28, text.length);
+  frame.set(text, HEADER_BYTES);
+  frame.set(body, HEADER_BYTES + text.length);
   return frame;
 }
 
+function readPayload(frame: Uint8Array): Payload {
+  const [sessionLength, end] = [getUint32(frame, 24), HEADER_BYTES + getUint32(frame, 28)];
+  const text = sessionLength === 0 ? "" : decoder.decode(frame.subarray(HEADER_BYTES, end));
+  const body = frame.subarray(end);
+  return { session: text.slice(0, sessionLength), storedSql: text.slice(sessionLength), body };
+}
+
 export function encodeTask(task: SqlTask): Uint8Array {
-  const frame = buildFrame(task.type === "run" ? task.body : []);
+  const frame = buildFrame(task.type === "run" ? task : NO_PAYLOAD);
   frame[4] = TYPES.indexOf(task.type);
-  if (task.type === "run") frame[5] = WRITES.indexOf(task.writes);
-  if (task.type !== "checkpoint") putUint64(frame, 6, task.stream);
+  if (task.type !== "checkpoint") putUint64(frame, 8, task.stream);
+  if (task.type !== "run") return frame;
+  frame[5] = WRITES.indexOf(task.writes);
+  frame[6] = Number(task.mayBeginReading);
+  frame[7] = task.tasksAhead;
   return frame;
 }
 
 export function decodeTask(frame: Uint8Array): SqlTask {
-  const body = frame.subarray(HEADER_BYTES);
-  return { type: TYPES[frame[4]!]!, writes: WRITES[frame[5]!]!, stream: getUint64(frame, 6), body };
+  return {
+    type: TYPES[frame[4]!]!,
+    writes: WRITES[frame[5]!]!,
+    mayBeginReading: frame[6] === 1,
+    tasksAhead: frame[7]!,
+    stream: getUint64(frame, 8),
+    ...readPayload(frame),
+  };
 }
 
-export function encodeReport({ status, stream, position, body }: SqlReport): Uint8Array {
-  const frame = buildFrame(body);
-  frame[4] = STATUSES.indexOf(status);
-  frame[5] = STATES.indexOf(stream);
-  putUint32(frame, 6, position.commits);
-  putUint32(frame, 10, position.frames);
-  putUint32(frame, 14, position.salt);
+export function encodeReport(report: SqlReport): Uint8Array {
+  const frame = buildFrame(report);
+  frame[4] = STATUSES.indexOf(report.status);
+  frame[5] = STATES.indexOf(report.stream);
+  frame[6] = Number(report.suspectsDamage);
+  putUint32(frame, 8, report.position.commits);
+  putUint32(frame, 12, report.position.frames);
+  putUint32(frame, 16, report.position.salt);
+  putUint32(frame, 20, report.transactionPages);
   return frame;
 }
 
@@ -47,12 +77,14 @@ export function decodeReport(frame: Uint8Array): SqlReport {
   return {
     status: STATUSES[frame[4]!]!,
     stream: STATES[frame[5]!]!,
+    suspectsDamage: frame[6] === 1,
     position: {
-      commits: getUint32(frame, 6),
-      frames: getUint32(frame, 10),
-      salt: getUint32(frame, 14),
+      commits: getUint32(frame, 8),
+      frames: getUint32(frame, 12),
+      salt: getUint32(frame, 16),
     },
-    body: frame.subarray(HEADER_BYTES),
+    transactionPages: getUint32(frame, 20),
+    ...readPayload(frame),
   };
 }
 

@@ -7,8 +7,9 @@
  *
  * @module
  */
+import { STREAM_PRAGMAS } from "../protocol/baton.ts";
 import { refusal, SqlError } from "./sql_error.ts";
-import { unquote } from "./tokenizer.ts";
+import { unquote } from "../protocol/tokenizer.ts";
 
 const wordSet = (names: string): ReadonlySet<string> => new Set(names.split(/\s+/));
 
@@ -16,9 +17,6 @@ const wordSet = (names: string): ReadonlySet<string> => new Set(names.split(/\s+
 const REPORTS = wordSet(`collation_list compile_options data_version database_list foreign_key_check
   foreign_key_list freelist_count function_list index_info index_list index_xinfo integrity_check
   module_list page_count pragma_list quick_check table_info table_list table_xinfo`);
-const STREAM_SETTINGS = wordSet(`analysis_limit automatic_index case_sensitive_like cell_size_check
-  defer_foreign_keys foreign_keys ignore_check_constraints legacy_alter_table query_only
-  recursive_triggers reverse_unordered_selects secure_delete trusted_schema`);
 const STORED_SETTINGS = wordSet("application_id auto_vacuum user_version");
 const MAINTENANCE = wordSet("incremental_vacuum optimize");
 /** Applications routinely set these. The value is ignored, and the result is the actual value. */
@@ -26,7 +24,7 @@ const IGNORED = wordSet(`busy_timeout cache_size cache_spill checkpoint_fullfsyn
   journal_mode journal_size_limit locking_mode mmap_size page_size read_uncommitted shrink_memory
   soft_heap_limit synchronous temp_store threads wal_autocheckpoint`);
 const READ_ONLY = wordSet("hard_heap_limit max_page_count schema_version writable_schema");
-const ALLOWED = [REPORTS, STREAM_SETTINGS, STORED_SETTINGS, MAINTENANCE, IGNORED];
+const ALLOWED = [REPORTS, STREAM_PRAGMAS, STORED_SETTINGS, MAINTENANCE, IGNORED];
 /** Only the store runs checkpoints. This is SQLite's result for an empty WAL. */
 const NO_CHECKPOINT = "SELECT 0 AS busy, 0 AS log, 0 AS checkpointed";
 
@@ -63,10 +61,13 @@ export function checkPragma(tokens: readonly string[]): Pragma {
   if (!ALLOWED.some((names) => names.has(name)) && !(value === null && READ_ONLY.has(name))) {
     throw refusal(`PRAGMA ${name}`, "it is unknown, or unsafe in a replicated database");
   }
+  // A quoted number would be the name of a table, as in `integrity_check('10')`.
+  const isNumber = /^[-+]?\d+$/.test(rest.join(""));
+  const argument = value === null ? "" : `(${isNumber ? value : quoteSqlString(value)})`;
   return {
     name,
     value,
-    sql: `PRAGMA ${schema}${name}${value === null ? "" : `(${quoteSqlString(value)})`}`,
+    sql: `PRAGMA ${schema}${name}${argument}`,
     writes: MAINTENANCE.has(name) || (value !== null && STORED_SETTINGS.has(name)),
     changesConnection: value !== null && !REPORTS.has(name),
   };

@@ -78,16 +78,8 @@ function parseStreamRequest(json: unknown): StreamRequest {
     case "execute":
       return { type, step: parseStep(fields.stmt, null) };
     case "batch": {
-      const steps = expectArray(expectObject(fields.batch, '"batch"').steps, "steps").map(
-        (step, index) => {
-          const { stmt, condition = null } = expectObject(step, "A step");
-          return parseStep(
-            stmt,
-            condition === null ? null : parseCondition(condition, { index, depth: 0 }),
-          );
-        },
-      );
-      return { type, steps };
+      const { steps } = expectObject(fields.batch, '"batch"');
+      return { type, steps: expectArray(steps, "steps").map(parseBatchStep) };
     }
     case "sequence":
     case "describe":
@@ -102,6 +94,12 @@ function parseStreamRequest(json: unknown): StreamRequest {
       return { type, id: expectInteger(fields.sql_id, "sql_id") };
   }
   return throwInvalidField("The type of a request", 'a request type of Hrana 3, such as "execute"');
+}
+
+function parseBatchStep(json: unknown, index: number): Step {
+  const { stmt, condition = null } = expectObject(json, "A step");
+  const parsed = condition === null ? null : parseCondition(condition, { index, depth: 0 });
+  return parseStep(stmt, parsed);
 }
 
 function parseSqlSource({ sql = null, sql_id: id = null }: Fields): SqlSource {
@@ -162,10 +160,8 @@ function parseSqlValue(json: unknown): SqlValue {
       const number = /^[-+]?\d{1,19}$/.test(expectString(value, "value")) &&
         BigInt(value as string);
       if (number !== false && BigInt.asIntN(64, number) === number) return number;
-      return throwInvalidField(
-        "The value of an integer",
-        "a decimal number that fits into 64 bits",
-      );
+      const expected = "a decimal number that fits into 64 bits";
+      return throwInvalidField("The value of an integer", expected);
     }
     case "blob": {
       const bytes = fromBase64(expectString(base64, "base64"));

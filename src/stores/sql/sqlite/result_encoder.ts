@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { AssertionError } from "../../../base/assert.ts";
 import { toBase64 } from "../../../base/runtime/base64.ts";
 import type { SqlValue } from "../../../base/runtime/shared/node_sqlite.ts";
 import { utf8Length } from "../../../base/runtime/shared/script_host.ts";
@@ -17,10 +18,13 @@ const STEP_BYTES = 112;
 /** For the fields that the leader adds. */
 const ENVELOPE_BYTES = 1_024;
 const MESSAGE_LENGTH_MAX = 1_000;
+const DAMAGE_CODES = ["SQLITE_CORRUPT", "SQLITE_NOTADB", "SQLITE_IOERR"];
 
 export class ResultEncoder {
   /** The caller restores this value if it discards JSON. */
   freeBytes: number = SQL_RESULT_BYTES_MAX - ENVELOPE_BYTES;
+  /** True after an error that can mean a damaged file. */
+  suspectsDamage = false;
 
   constructor(requests: readonly StreamRequest[]) {
     for (const request of requests) {
@@ -48,20 +52,17 @@ export class ResultEncoder {
     return json;
   }
 
-  /** Never throws. */
+  /** Throws only a failed assertion, which must end the process. */
   error(error: unknown): string {
+    if (error instanceof AssertionError) throw error;
     const code = sqlErrorCode(error);
+    this.suspectsDamage ||= DAMAGE_CODES.includes(code);
     try {
-      return this.encodeJson({
-        message: (error as Error).message.slice(0, MESSAGE_LENGTH_MAX),
-        code,
-      });
+      const message = (error as Error).message.slice(0, MESSAGE_LENGTH_MAX);
+      return this.encodeJson({ message, code });
     } catch {
-      return JSON.stringify({
-        message: "The error message was omitted, because the response is " +
-          "too large",
-        code,
-      });
+      const message = "The error message was omitted, because the response is too large";
+      return JSON.stringify({ message, code });
     }
   }
 

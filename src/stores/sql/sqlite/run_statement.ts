@@ -15,23 +15,25 @@ import type { Arguments } from "./requests.ts";
 import type { ResultEncoder } from "./result_encoder.ts";
 import { SqlError } from "./sql_error.ts";
 import type { Statement } from "./statement.ts";
-import { Tokenizer, unquote } from "./tokenizer.ts";
+import { Tokenizer, unquote } from "../protocol/tokenizer.ts";
 import { canWrap, unwrapRows, wrapQuery } from "./wrapped_query.ts";
 
 const NO_ROWS = '"cols":[],"rows":[]';
 
-function resultJson(table: string, [changes, rowid]: readonly unknown[] = [0]): string {
-  const id = rowid === undefined ? null : `"${rowid}"`;
+function resultJson(table: string, changes: unknown = 0, rowid: unknown = null): string {
+  const id = rowid === null ? null : `"${rowid}"`;
   return `{${table},"affected_row_count":${changes},"last_insert_rowid":${id}}`;
 }
+
+export const EMPTY_RESULT: string = resultJson(NO_ROWS);
 
 export function runStatement(
   connection: Connection,
   statement: Statement,
   { input, encoder }: { readonly input: Arguments; readonly encoder: ResultEncoder },
 ): string {
-  statement = rewriteTotalChanges(statement, connection);
-  const { kind } = statement;
+  statement = rewriteCounters(statement, connection);
+  const { kind, verb } = statement;
   const { iterateHidesErrors, truncatesText } = sqliteQuirks();
   const args = bindArguments(statement, input);
   let boundBytes = 0;
@@ -67,15 +69,20 @@ export function runStatement(
       () => describeColumns(prepared),
     );
   };
+  const changeResult = (table: string, [changes, rowid]: readonly unknown[]): string => {
+    const hasRowid = rowid !== 0n || verb === "insert" || verb === "replace";
+    return resultJson(table, changes, hasRowid ? rowid : null);
+  };
   const run = (prepared: NativeStatement): string => {
+    if (kind === "change" && connection.isWritable) connection.changesOverride = null;
     if (kind === "change" && statement.hasReturning) {
       // SQLite makes all changes before it returns a row, and stopping early would commit them.
       const table = withSavepoint(connection, () => readTable(prepared));
-      return resultJson(table, connection.queryRow("SELECT changes(), last_insert_rowid()"));
+      return changeResult(table, connection.queryRow("SELECT changes(), last_insert_rowid()"));
     }
     if (kind === "change") {
       const { changes, lastInsertRowid } = prepared.run(...args);
-      return resultJson(NO_ROWS, [changes, lastInsertRowid]);
+      return changeResult(NO_ROWS, [changes, lastInsertRowid]);
     }
     if (!statement.writes && kind !== "begin" && kind !== "end") {
       return resultJson(readTable(prepared));
@@ -83,7 +90,7 @@ export function runStatement(
     // `run` would stop at the first of the empty rows that `PRAGMA incremental_vacuum` returns.
     prepared.all(...args);
     if (statement.pragma?.name === "auto_vacuum") applyAutoVacuum(connection);
-    return resultJson(NO_ROWS);
+    return EMPTY_RESULT;
   };
   const execute = (): string => connection.withPrepared(statement, run, { boundBytes });
   if (statement.leadingTokens.startsWith("drop table ")) {
@@ -94,7 +101,7 @@ export function runStatement(
 
 /** SQLite enables `auto_vacuum` at once only in a new file, but an empty store already has a page. */
 function applyAutoVacuum(connection: Connection): void {
-  if (connection.isInTransaction || connection.queryRow("PRAGMA page_count")[0] !== 1n) return;
+  if (connection.isInTransaction || !connection.isWritable || connection.pageCount() !== 1) return;
   connection.queryRows("VACUUM");
 }
 
@@ -135,25 +142,35 @@ function withSavepoint(connection: Connection, read: () => string): string {
   }
 }
 
-/** `total_changes()` cannot be reset, so each call subtracts the changes of earlier streams. */
-function rewriteTotalChanges(statement: Statement, { totalChangesAtStart }: Connection): Statement {
+/** Makes SQLite's counter functions return the values of the stream, not those of the connection. */
+function rewriteCounters(statement: Statement, connection: Connection): Statement {
   const { sql, kind } = statement;
-  if ((kind !== "query" && kind !== "change") || !/total_changes/i.test(sql)) return statement;
+  if (kind !== "query" && kind !== "change") return statement;
+  if (!/changes|last_insert_rowid/i.test(sql)) return statement;
+  const { totalChangesOffset, changesOverride, rowidOverride } = connection;
+  const corrections = new Map([["total_changes", `+${totalChangesOffset}`]]);
+  if (changesOverride !== null) corrections.set("changes", `*0+${changesOverride}`);
+  if (rowidOverride !== null) corrections.set("last_insert_rowid", `*0+${rowidOverride}`);
   const tokens = new Tokenizer(sql);
   let [result, copied] = ["", 0];
   for (let token = tokens.next(); token !== ""; token = tokens.next()) {
     const { start } = tokens;
-    if (unquote(token).toLowerCase() !== "total_changes") continue;
-    if (tokens.next() !== "(" || tokens.next() !== ")") continue;
+    const correction = corrections.get(unquote(token).toLowerCase());
+    if (correction === undefined) continue;
+    const { end } = tokens;
+    if (tokens.next() !== "(" || tokens.next() !== ")") {
+      tokens.end = end;
+      continue;
+    }
     const call = sql.slice(start, tokens.end);
-    result += `${sql.slice(copied, start)}(/*raft*/${call}/*raft*/-${totalChangesAtStart})`;
+    result += `${sql.slice(copied, start)}(/*raft*/${call}/*raft*/${correction})`;
     copied = tokens.end;
   }
   return { ...statement, sql: result + sql.slice(copied) };
 }
 
-/** The text that `rewriteTotalChanges` adds, which must not appear in column names. */
-const ADDED_TEXT = /\(\/\*raft\*\/|\/\*raft\*\/-\d+\)/g;
+/** The text that `rewriteCounters` adds, which must not appear in column names. */
+const ADDED_TEXT = /\(\/\*raft\*\/|\/\*raft\*\/[-+*\d]+\)/g;
 
 function describeColumns(prepared: NativeStatement): object[] {
   return prepared.columns()

@@ -6,10 +6,11 @@
  *
  * @module
  */
+import { classifyHead, type StatementHead } from "../protocol/statement_head.ts";
 import { MIB, PARAMETERS_MAX, STATEMENT_BYTES_MAX } from "./child_limits.ts";
 import { checkPragma, type Pragma } from "./pragmas.ts";
 import { refusal, SqlError } from "./sql_error.ts";
-import { findStatement, Tokenizer, unquote } from "./tokenizer.ts";
+import { findStatement, Tokenizer, unquote } from "../protocol/tokenizer.ts";
 
 const KINDS = {
   query: ["select", "values", "with"],
@@ -33,6 +34,9 @@ export const CACHED_LENGTH_MAX = 8_192;
 export interface Statement {
   readonly sql: string;
   readonly kind: Kind;
+  readonly head: StatementHead;
+  /** The keyword that decides what the statement does, in lower case. */
+  readonly verb: string;
   /** The first tokens, in lower case and separated by spaces. */
   readonly leadingTokens: string;
   /** A prediction. SQLite enforces the access mode. */
@@ -101,8 +105,17 @@ export function classifyStatement(sql: string): Statement {
   const kind = statementKind(verb, leadingTokens.startsWith("explain "));
   const pragma = kind === "pragma" ? checkPragma(first.slice(1)) : null;
   const writes = pragma?.writes ?? (kind === "change" || kind === "schema");
-  const parameters = assignParameterPositions(variables);
-  return { sql: pragma?.sql ?? sql, kind, leadingTokens, writes, hasReturning, parameters, pragma };
+  return {
+    sql: pragma?.sql ?? sql,
+    kind,
+    head: classifyHead(sql),
+    verb,
+    leadingTokens,
+    writes,
+    hasReturning,
+    parameters: assignParameterPositions(variables),
+    pragma,
+  };
 }
 
 function statementKind(verb: string, isExplain: boolean): Kind {

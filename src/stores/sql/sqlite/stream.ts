@@ -1,68 +1,119 @@
 /**
  * A Hrana stream. It runs pipelines, and decides which statements need the write lock.
  *
+ * The process keeps a stream only while it has a transaction, temporary objects or a suspended
+ * pipeline. Otherwise the stream's state leaves in the report, and returns with its next task.
+ *
  * @module
  */
+import { assert } from "../../../base/assert.ts";
 import { utf8Length } from "../../../base/runtime/shared/script_host.ts";
-import type { SqlReport } from "../protocol/sql_process.ts";
+import { decodeSession, encodeSession, NEW_SESSION } from "../protocol/baton.ts";
+import {
+  framesBetween,
+  type RunTask,
+  type SqlReport,
+  type WalPosition,
+} from "../protocol/sql_process.ts";
+import { classifyHead } from "../protocol/statement_head.ts";
+import { TRANSACTION_LOST, TransactionGuard } from "../protocol/transaction_guard.ts";
 import { MIB, STORED_SQL_BYTES_MAX, STORED_SQL_MAX } from "./child_limits.ts";
 import type { Connection } from "./connection.ts";
 import type { Database } from "./database.ts";
-import type { Arguments, Condition, SqlSource, Step, StreamRequest } from "./requests.ts";
+import {
+  type Arguments,
+  type Condition,
+  decodeRequests,
+  type SqlSource,
+  type Step,
+  type StreamRequest,
+} from "./requests.ts";
 import { ResultEncoder } from "./result_encoder.ts";
-import { describeStatement, runStatement } from "./run_statement.ts";
+import { describeStatement, EMPTY_RESULT, runStatement } from "./run_statement.ts";
 import { SqlError, sqlErrorCode } from "./sql_error.ts";
 import { classifyStatement, parseStatement, splitStatements, type Statement } from "./statement.ts";
 
-/** Yields to wait for the write lock, and returns JSON. */
-type Work = Generator<void, string>;
-type Writes = "allow" | "ask" | "deny";
-type Outcome = "ok" | "error" | "skipped";
+/** A report without its position, and with its body as text. */
+export type Outcome = Omit<SqlReport, "position" | "body"> & { readonly text: string };
+
+export const EMPTY_OUTCOME: Outcome = {
+  status: "done",
+  stream: "closed",
+  session: "",
+  storedSql: "",
+  transactionPages: 0,
+  suspectsDamage: false,
+  text: "[]",
+};
+
+/** Yields the reason for a suspension, and returns JSON. */
+type Work = Generator<"blocked" | "begins_reading", string>;
+type StepOutcome = "ok" | "error" | "skipped";
 
 const NO_ARGUMENTS: Arguments = { args: [], namedArgs: [], wantsRows: false };
-const BEGIN_READ_ONLY = /^begin( deferred)?( transaction)? read ?only$/;
-const BEGIN_DEFERRED = /^begin( deferred)?( transaction)?$/;
-const BEGIN_LOCKING = /^begin (immediate|exclusive)( transaction)?$/;
-const ENDS_TRANSACTION = /^(commit|end|rollback)( transaction)?$/;
+const AUTO_VACUUM_MODES = [/^/, /^(full|1)$/i, /^(incremental|2)$/i];
 
 export class Stream {
   readonly #database: Database;
   #connection: Connection | null = null;
-  #state: SqlReport["stream"] = "idle";
+  #state: Exclude<SqlReport["stream"], "detached"> = "idle";
+  readonly #guard = new TransactionGuard("none");
+  /** While the stream has a connection, that has the current counters and pragmas. */
+  #counters = NEW_SESSION.counters;
+  #pragmas = new Map<string, number>();
+  #hasTemporaryObjects = false;
   readonly #storedSql = new Map<number, string>();
   #storedSqlBytes = 0;
-  /** The client's `PRAGMA query_only`. The real setting belongs to the store. */
-  #isQueryOnly = false;
-  #writePermission: Writes = "deny";
-  #encoder!: ResultEncoder;
+  /** The database's size at the start of the open write transaction. */
+  #pageCountAtBegin = 0;
+
+  // The following fields belong to the current pipeline.
   #pipelineInProgress: Work | null = null;
+  #encoder!: ResultEncoder;
+  #writePermission: RunTask["writes"] = "deny";
+  #mayBeginReading = false;
+  #hasSqliteRolledBack = false;
+  #hasAskedForAutocommit = false;
+  #walPosition: WalPosition | null = null;
+  #largestCommitPages = 0;
 
   constructor(database: Database) {
     this.#database = database;
   }
 
-  get state(): SqlReport["stream"] {
-    return this.#state;
+  /** Runs nothing, and closes the stream, if any part of the request is invalid. */
+  run(task: RunTask): Outcome {
+    assert(this.#pipelineInProgress === null, "stream {} already has a pipeline", task.stream);
+    const session = task.session === "" ? NEW_SESSION : decodeSession(task.session);
+    assert(session !== null, "the leader sent the malformed session {}", task.session);
+    try {
+      const requests = decodeRequests(task.body);
+      this.#encoder = new ResultEncoder(requests);
+      this.#pipelineInProgress = this.#runPipeline(requests);
+    } catch (error) {
+      this.close();
+      return { ...EMPTY_OUTCOME, status: "invalid", text: (error as Error).message.slice(0, 200) };
+    }
+    if (this.#connection === null) {
+      this.#counters = session.counters;
+      this.#pragmas = new Map(session.pragmas);
+      for (const [id, sql] of task.storedSql === "" ? [] : JSON.parse(task.storedSql)) {
+        this.#storeSql(id, sql);
+      }
+    }
+    if (this.#state === "idle") this.#guard.state = session.guard;
+    this.#writePermission = task.writes;
+    this.#mayBeginReading = task.mayBeginReading;
+    this.#hasSqliteRolledBack = this.#hasAskedForAutocommit = false;
+    this.#walPosition = null;
+    this.#largestCommitPages = 0;
+    return this.#continuePipeline();
   }
 
-  get hasPipeline(): boolean {
-    return this.#pipelineInProgress !== null;
-  }
-
-  /** Runs nothing yet. Throws if the results could not fit into a response. */
-  loadPipeline(requests: readonly StreamRequest[]): void {
-    this.#encoder = new ResultEncoder(requests);
-    this.#pipelineInProgress = this.#runPipeline(requests);
-  }
-
-  /** Returns the results, or null if the pipeline is suspended. */
-  runPipeline(writes: Writes): string | null {
-    this.#writePermission = writes;
-    const { done, value } = this.#pipelineInProgress!.next();
-    // Thousands of streams can wait for the write lock, so they must not each hold a connection.
-    if (this.#connection?.hasStreamState === false) this.#releaseConnection();
-    if (done) this.#pipelineInProgress = null;
-    return done ? value : null;
+  resume(): Outcome {
+    this.#writePermission = "allow";
+    this.#mayBeginReading = true;
+    return this.#continuePipeline();
   }
 
   shrinkCaches(): void {
@@ -74,9 +125,65 @@ export class Stream {
     this.#state = "closed";
   }
 
+  #continuePipeline(): Outcome {
+    assert(this.#pipelineInProgress !== null, "a stream without a pipeline was resumed");
+    const { done, value } = this.#pipelineInProgress.next();
+    const state = this.#state;
+    const connection = this.#connection;
+    if (connection !== null) {
+      this.#counters = connection.save(this.#pragmas);
+      // A rollback can bring back a temporary object that the transaction has dropped.
+      this.#hasTemporaryObjects = (this.#hasTemporaryObjects && state !== "idle") ||
+        connection.hasTemporaryObjects();
+      if (state === "idle" && !this.#hasTemporaryObjects) this.#releaseConnection();
+    }
+    if (!done) return { ...EMPTY_OUTCOME, status: value, stream: state };
+    this.#pipelineInProgress = null;
+    if (this.#hasAskedForAutocommit) this.#forgetSqliteRollback();
+    const isDetached = state === "idle" && this.#connection === null;
+    const hasStoredSql = this.#storedSql.size > 0;
+    const addedPages = state === "writing" ? connection!.pageCount() - this.#pageCountAtBegin : 0;
+    const session = state === "closed" ? "" : encodeSession({
+      guard: this.#guard.state,
+      hasLocalState: this.#hasTemporaryObjects || hasStoredSql,
+      counters: this.#counters,
+      pragmas: this.#pragmas,
+    });
+    return {
+      status: "done",
+      stream: isDetached ? "detached" : state,
+      session,
+      storedSql: isDetached && hasStoredSql ? JSON.stringify([...this.#storedSql]) : "",
+      transactionPages: Math.max(this.#largestCommitPages, addedPages || 0),
+      suspectsDamage: this.#encoder.suspectsDamage,
+      text: value,
+    };
+  }
+
+  /** A connection for reads never writes, so it has nothing that its replacement would lack. */
+  #acquireConnection(isWritable: boolean): Connection {
+    if (isWritable && this.#connection?.isForWrites === false) {
+      assert(this.#state === "idle", "a {} stream changes its connection", this.#state);
+      this.#counters = this.#connection.save(this.#pragmas);
+      this.#releaseConnection();
+    }
+    return this.#connection ??= this.#database.acquire(isWritable, this.#counters, this.#pragmas);
+  }
+
   #releaseConnection(): void {
     if (this.#connection !== null) this.#database.release(this.#connection);
     this.#connection = null;
+  }
+
+  /** A client that asks for the autocommit state notices SQLite's own rollback, as it would locally. */
+  #forgetSqliteRollback(): void {
+    if (this.#hasSqliteRolledBack && this.#guard.state === "lost") this.#guard.state = "none";
+  }
+
+  #isAutocommit(): boolean {
+    this.#hasAskedForAutocommit = true;
+    this.#forgetSqliteRollback();
+    return this.#state === "idle" && !this.#guard.isBlocking;
   }
 
   *#runPipeline(requests: readonly StreamRequest[]): Work {
@@ -97,25 +204,20 @@ export class Stream {
     if (this.#state === "closed") throw new SqlError("STREAM_CLOSED", "The stream is closed");
     switch (request.type) {
       case "execute":
-        return `,"result":${yield* this.#executeStatement(
-          this.#parseSource(request.step),
-          request.step,
-        )}`;
+        return `,"result":${yield* this.#runGuarded(request.step.source, request.step)}`;
       case "batch":
         return `,"result":${yield* this.#runBatch(request.steps)}`;
       case "describe": {
         const statement = this.#parseSource(request);
-        this.#connection ??= this.#database.acquire(false);
-        return `,"result":${
-          this.#encoder.encodeJson(describeStatement(this.#connection, statement))
-        }`;
+        const description = describeStatement(this.#acquireConnection(false), statement);
+        return `,"result":${this.#encoder.encodeJson(description)}`;
       }
       case "get_autocommit":
-        return `,"is_autocommit":${this.#state === "idle"}`;
+        return `,"is_autocommit":${this.#isAutocommit()}`;
       case "sequence":
         for (const sql of splitStatements(this.#resolveSqlText(request.source))) {
           const { freeBytes } = this.#encoder;
-          yield* this.#executeStatement(classifyStatement(sql), NO_ARGUMENTS);
+          yield* this.#runGuarded(sql, NO_ARGUMENTS, classifyStatement);
           this.#encoder.freeBytes = freeBytes;
         }
         return "";
@@ -161,20 +263,15 @@ export class Stream {
   }
 
   *#runBatch(steps: readonly Step[]): Work {
-    const outcomes: Outcome[] = [];
+    const outcomes: StepOutcome[] = [];
     const results = steps.map(() => "null");
     const errors = [...results];
     for (const [index, step] of steps.entries()) {
       outcomes[index] = "skipped";
       if (step.condition !== null && !this.#conditionHolds(step.condition, outcomes)) continue;
       try {
-        let statement = this.#parseSource(step);
-        const wouldWait = this.#writePermission === "ask" &&
-          BEGIN_DEFERRED.test(statement.leadingTokens);
-        if (wouldWait && this.#transactionOnlyReads(steps, index + 1)) {
-          statement = parseStatement("BEGIN READONLY");
-        }
-        results[index] = yield* this.#executeStatement(statement, step);
+        const isReadOnly = this.#writePermission === "ask" && this.#beginsOnlyReads(steps, index);
+        results[index] = yield* this.#runGuarded(isReadOnly ? "BEGIN READONLY" : step.source, step);
         outcomes[index] = "ok";
       } catch (error) {
         errors[index] = this.#encoder.error(error);
@@ -184,7 +281,7 @@ export class Stream {
     return `{"step_results":[${results.join()}],"step_errors":[${errors.join()}]}`;
   }
 
-  #conditionHolds(condition: Condition, outcomes: readonly Outcome[]): boolean {
+  #conditionHolds(condition: Condition, outcomes: readonly StepOutcome[]): boolean {
     switch (condition.type) {
       case "ok":
       case "error":
@@ -196,18 +293,19 @@ export class Stream {
       case "or":
         return condition.conds.some((inner) => this.#conditionHolds(inner, outcomes));
       case "is_autocommit":
-        return this.#state === "idle";
+        return this.#isAutocommit();
     }
   }
 
-  /** Whether the steps from `start` are certain to end the transaction before any write. */
-  #transactionOnlyReads(steps: readonly Step[], start: number): boolean {
+  /** True if the step begins a deferred transaction that is certain to end before any write. */
+  #beginsOnlyReads(steps: readonly Step[], begin: number): boolean {
     let lastEnd = -1;
     try {
-      for (let index = start; index < steps.length; index += 1) {
-        const { writes, leadingTokens, kind } = this.#parseSource(steps[index]!);
+      if (this.#parseSource(steps[begin]!).head !== "begin_deferred") return false;
+      for (let index = begin + 1; index < steps.length; index += 1) {
+        const { writes, head, kind } = this.#parseSource(steps[index]!);
         if (writes || kind === "begin") return false;
-        if (!ENDS_TRANSACTION.test(leadingTokens)) continue;
+        if (head !== "commit" && head !== "rollback") continue;
         const { condition } = steps[index]!;
         // Clients end a batch with a ROLLBACK that runs unless the COMMIT has succeeded.
         const unless = condition?.type === "not" ? condition.cond : null;
@@ -220,19 +318,47 @@ export class Stream {
     return false;
   }
 
+  *#runGuarded(source: SqlSource, input: Arguments, parse = parseStatement): Work {
+    const sql = this.#resolveSqlText(source);
+    let statement: Statement;
+    try {
+      statement = parse(sql);
+    } catch (error) {
+      if (this.#state === "idle") this.#guard.recordFailure(classifyHead(sql), false);
+      throw error;
+    }
+    const verdict = this.#guard.admit(statement.head);
+    if (verdict === "succeed") return EMPTY_RESULT;
+    if (verdict === "fail") {
+      const { code, message } = TRANSACTION_LOST;
+      throw new SqlError(code, `${code}: ${message}`);
+    }
+    const wasInTransaction = this.#state !== "idle";
+    try {
+      return yield* this.#executeStatement(statement, input);
+    } catch (error) {
+      if (this.#state === "idle") {
+        this.#guard.recordFailure(statement.head, wasInTransaction);
+        this.#hasSqliteRolledBack = wasInTransaction;
+      }
+      throw error;
+    }
+  }
+
   *#executeStatement(statement: Statement, input: Arguments): Work {
-    const { kind, leadingTokens, pragma } = statement;
+    const { kind, head, pragma } = statement;
+    // The real `query_only` belongs to the store.
     if (pragma?.name === "query_only") {
-      if (pragma.value !== null) this.#isQueryOnly = /^(on|yes|true|[1-9]\d*)$/i.test(pragma.value);
+      const isOn = /^(on|yes|true|[1-9]\d*)$/i.test(pragma.value ?? "");
+      if (pragma.value !== null) this.#pragmas.set(pragma.name, Number(isOn));
       statement = parseStatement(`SELECT ${Number(this.#isQueryOnly)} AS query_only`);
     }
     let mayWrite = this.#writePermission !== "deny" && this.#state !== "reading" &&
       !this.#isQueryOnly;
+    // Unlike other writes, VACUUM waits for SQLite's write lock before it notices `query_only`.
+    if (!mayWrite && isVacuum(statement)) throw this.#readOnlyError();
     // SQLite would take READONLY for the name of the transaction.
-    if (
-      kind === "begin" &&
-      (BEGIN_READ_ONLY.test(leadingTokens) || (!mayWrite && BEGIN_LOCKING.test(leadingTokens)))
-    ) {
+    if (head === "begin_read_only" || (head === "begin_locking" && !mayWrite)) {
       statement = parseStatement("BEGIN");
       mayWrite = false;
     }
@@ -240,6 +366,7 @@ export class Stream {
       // `query_only` stops neither a COMMIT, nor a query that spills changed pages to the WAL.
       if (this.#writePermission === "deny") throw this.#readOnlyError();
     } else if (!mayWrite || !(statement.writes || kind === "begin")) {
+      if (kind === "begin" && !this.#mayBeginReading) yield "begins_reading";
       try {
         return this.#runOnConnection(statement, { input, isWritable: false });
       } catch (error) {
@@ -248,8 +375,12 @@ export class Stream {
         if (!mayWrite) throw this.#readOnlyError();
       }
     }
-    if (this.#writePermission === "ask") yield;
+    if (this.#writePermission === "ask") yield "blocked";
     return this.#runOnConnection(statement, { input, isWritable: mayWrite });
+  }
+
+  get #isQueryOnly(): boolean {
+    return Boolean(this.#pragmas.get("query_only"));
   }
 
   #readOnlyError(): SqlError {
@@ -260,24 +391,51 @@ export class Stream {
 
   #runOnConnection(
     statement: Statement,
-    options: { input: Arguments; isWritable: boolean },
+    { input, isWritable }: { input: Arguments; isWritable: boolean },
   ): string {
-    const { input, isWritable } = options;
-    if (this.#connection?.isWritable === !isWritable && !this.#connection.hasStreamState) {
-      this.#releaseConnection();
-    }
-    const connection = this.#connection ??= this.#database.acquire(isWritable);
+    assert(!isWritable || this.#writePermission === "allow", "a write runs without the write lock");
+    const connection = this.#acquireConnection(isWritable);
     const encoder = this.#encoder;
     const { freeBytes } = encoder;
+    const mayCommit = isWritable || this.#state === "writing";
+    if (mayCommit) this.#walPosition ??= this.#database.walPosition();
     try {
       connection.beforeStatement(statement, isWritable);
+      if (isWritable) this.#carryAutoVacuum(connection, statement);
       return runStatement(connection, statement, { input, encoder });
     } catch (error) {
       encoder.freeBytes = freeBytes;
       throw error;
     } finally {
-      if (!connection.isInTransaction) this.#state = "idle";
-      else if (this.#state === "idle") this.#state = isWritable ? "writing" : "reading";
+      if (!connection.isInTransaction) {
+        this.#state = "idle";
+        if (mayCommit) this.#measureCommit();
+      } else if (this.#state === "idle") {
+        this.#state = isWritable ? "writing" : "reading";
+        if (isWritable) this.#pageCountAtBegin = connection.pageCount();
+      }
     }
   }
+
+  /** `PRAGMA auto_vacuum` takes effect in a later VACUUM, which may run on another connection. */
+  #carryAutoVacuum(connection: Connection, statement: Statement): void {
+    const { name, value } = statement.pragma ?? {};
+    const mode = this.#pragmas.get("auto_vacuum");
+    if (name === "auto_vacuum" && typeof value === "string") {
+      this.#pragmas.set(name, AUTO_VACUUM_MODES.findLastIndex((pattern) => pattern.test(value)));
+    } else if (mode !== undefined && isVacuum(statement)) {
+      connection.queryRows(`PRAGMA auto_vacuum = ${mode}`);
+    }
+  }
+
+  #measureCommit(): void {
+    const position = this.#database.walPosition();
+    const pages = framesBetween(this.#walPosition!, position);
+    this.#largestCommitPages = Math.max(this.#largestCommitPages, pages);
+    this.#walPosition = position;
+  }
+}
+
+function isVacuum({ kind, verb }: Statement): boolean {
+  return kind === "schema" && verb === "vacuum";
 }

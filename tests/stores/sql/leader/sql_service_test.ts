@@ -15,6 +15,7 @@ import { ENTRY, PageHost } from "../pages/page_host.ts";
 import { pipelineOf, type Reply, replyOf, StandIn } from "../simulation/stand_in.ts";
 
 const LIMITS = { statementTimeoutMs: 5_000, idleTimeoutMs: 2_000, transactionBytes: 20 * 4096 };
+const READ_ONLY = "BEGIN TRANSACTION READONLY";
 const WRITER: ServiceCaller = { name: "app", may: "write" };
 
 async function started() {
@@ -112,7 +113,7 @@ describe("the SQL service", () => {
   });
 
   it("returns no read that a quorum has not confirmed", async () => {
-    for (const [first, next] of [["SELECT", "SELECT"], ["BEGIN", "COMMIT; SELECT; BEGIN"]]) {
+    for (const [first, next] of [[READ_ONLY, "SELECT"], ["BEGIN", "COMMIT; SELECT; BEGIN"]]) {
       const { node, run } = await started();
       const open = await run(first!);
       node.readBarrier = () => Promise.reject(new NoQuorumError("Partitioned"));
@@ -141,10 +142,14 @@ describe("the SQL service", () => {
 
   it("limits open streams and the size of a transaction", async () => {
     const { host, send, run, list } = await started();
-    await host.run(Promise.all(Array.from({ length: STREAMS_MAX }, () => send("SELECT"))));
-    assert.equal((await run("SELECT")).code, "TOO_MANY_STREAMS");
-    await host.advance(LIMITS.idleTimeoutMs + 1);
+    const open = (sql: string) =>
+      host.run(Promise.all(Array.from({ length: STREAMS_MAX }, () => send(sql))));
+    await open("SELECT");
+    assert.deepEqual((await open(READ_ONLY)).filter(({ code }) => code !== undefined), []);
+    assert.equal((await run("BEGIN")).code, "TOO_MANY_STREAMS");
     assert.equal((await run("SELECT")).code, undefined);
+    await host.advance(LIMITS.idleTimeoutMs + 100);
+    assert.equal((await run(READ_ONLY)).code, undefined);
     assert.equal((await run("INSERT 1 21; close")).code, "TRANSACTION_TOO_LARGE");
     assert.deepEqual(await list(), []);
   });

@@ -3,27 +3,45 @@
  *
  * The database is a list of numbers on page 2. All later pages hold one stamp, which shows whether a
  * large change is atomic. Every statement returns the list without its own transaction's changes:
- * `SELECT`, `SELECT forever`, `INSERT NUMBER [PAGES]`, `BEGIN`, `BEGIN TRANSACTION READONLY`, `COMMIT`.
+ * `SELECT`, `SELECT forever`, `SELECT slow MS`, `INSERT NUMBER [PAGES]`, `BEGIN`,
+ * `BEGIN TRANSACTION READONLY`, `COMMIT`, `ROLLBACK`, `CREATE TEMP`. `INSERT OR ROLLBACK` fails and
+ * ends its transaction. The stand-in uses the real `TransactionGuard`.
  */
 import { getUint32, putUint32, putUint32BigEndian } from "../../../../src/base/bytes.ts";
 import { sleep } from "../../../../src/base/runtime/next_turn.ts";
 import { type File, FileError, type Runtime } from "../../../../src/base/runtime/runtime.ts";
+import {
+  decodeSession,
+  encodeSession,
+  NEW_SESSION,
+} from "../../../../src/stores/sql/protocol/baton.ts";
 import { readPipeline } from "../../../../src/stores/sql/protocol/pipeline.ts";
 import { PAGE_BYTES } from "../../../../src/stores/sql/protocol/sql_limits.ts";
-import type {
-  SqlProcess,
-  SqlReport,
-  SqlTask,
-  StartSqlProcess,
+import {
+  type SqlProcess,
+  type SqlReport,
+  type SqlTask,
+  STALL_MS,
+  type StartSqlProcess,
 } from "../../../../src/stores/sql/protocol/sql_process.ts";
+import { classifyHead } from "../../../../src/stores/sql/protocol/statement_head.ts";
+import {
+  TRANSACTION_LOST,
+  TransactionGuard,
+} from "../../../../src/stores/sql/protocol/transaction_guard.ts";
 
 export interface Content {
   readonly list: number[];
   readonly isTorn: boolean;
+  /** Set if the statement has failed. */
+  readonly error?: { readonly code: string };
 }
 
 interface Stream {
   state: SqlReport["stream"];
+  guard: TransactionGuard;
+  hasTemporaryObjects: boolean;
+  transactionPages: number;
   statements: string[];
   closesStream: boolean;
   results: Content[];
@@ -53,8 +71,9 @@ class Database {
     return { list: numbers.slice(0, length), isTorn };
   }
 
-  commit(inserts: number[][]): void {
-    if (inserts.length === 0) return;
+  /** Returns the number of changed pages. */
+  commit(inserts: number[][]): number {
+    if (inserts.length === 0) return 0;
     const words = new Uint32Array(this.page(2).buffer);
     const pages = new Map([[2, new Uint8Array(words.buffer)]]);
     let pageCount = Math.max(2, this.pageCount);
@@ -79,6 +98,7 @@ class Database {
     pages.forEach((bytes, number) => this.#pages.set(number, bytes));
     this.pageCount = pageCount;
     this.position = { commits: commits + 1, frames: frames + pages.size, salt };
+    return pages.size;
   }
 
   async checkpoint(): Promise<boolean> {
@@ -106,16 +126,21 @@ export class StandIn {
     let isStuck = false;
     const isAlive = () => this.processes.has(process) && !isStuck;
     const deliver = (event: () => void) => reports = reports.then(() => this.#delay()).then(event);
-    const perform = async (task: SqlTask) => {
+    const perform = async (task: SqlTask, sentMs: number) => {
       if (!isAlive()) return;
       const database = await (this.#database ??= this.#open(path));
-      const report = await this.#run(task, { database, streams, isAlive });
+      const isLate = task.type === "run" && task.tasksAhead > 0 &&
+        clock.nowMs() - sentMs >= STALL_MS;
+      const report = isLate
+        ? { ...reportOf("skipped", database), stream: "detached" as const }
+        : await this.#run(task, { database, streams, isAlive });
       if (report === null) isStuck = true;
       else if (isAlive()) deliver(() => listener.reported(report));
     };
     const process: SqlProcess = {
       send: (task) => {
-        work = work.then(() => perform(task)).catch((error) => {
+        const sentMs = clock.nowMs();
+        work = work.then(() => perform(task, sentMs)).catch((error) => {
           if (error instanceof FileError) process.kill();
           else if (error.name !== "SimulatedCrashError") throw error;
         });
@@ -154,30 +179,41 @@ export class StandIn {
       isAlive: () => boolean;
     },
   ): Promise<SqlReport | null> {
-    const report = (status: SqlReport["status"], stream?: Stream): SqlReport => ({
-      status,
-      stream: stream?.state ?? "closed",
-      position: database.position,
-      body: new TextEncoder().encode(JSON.stringify(stream?.results ?? [])),
-    });
+    const report = (status: SqlReport["status"], stream?: Stream) =>
+      reportOf(status, database, stream);
     if (task.type === "checkpoint") return report(await database.checkpoint() ? "done" : "blocked");
-    const stream: Stream = streams.get(task.stream) ??
-      { state: "idle", statements: [], closesStream: false, results: [], inserts: [], view: null };
+    const stream = streams.get(task.stream) ?? newStream();
     streams.set(task.stream, stream);
-    if (task.type === "run") Object.assign(stream, readPipeline(task.body), { results: [] });
+    if (task.type === "run") {
+      Object.assign(stream, readPipeline(task.body), { results: [], transactionPages: 0 });
+      if (stream.state === "idle") {
+        stream.guard.state = decodeSession(task.session)?.guard ?? "none";
+      }
+    }
     if (task.type === "drop") Object.assign(stream, { statements: [], closesStream: true });
     for (; stream.statements.length > 0; stream.statements.shift()) {
       const sql = stream.statements[0]!;
-      if (!isAlive() || sql === "SELECT forever") return null;
-      const isWrite = sql === "BEGIN" || sql.startsWith("INSERT");
-      if (isWrite && task.type === "run" && task.writes !== "allow") {
-        return report("blocked", stream);
+      if (!isAlive()) return null;
+      const verdict = stream.guard.admit(classifyHead(sql));
+      if (verdict !== "run") {
+        const error = verdict === "fail" && { error: { code: TRANSACTION_LOST.code } };
+        stream.results.push({ ...database.content(), ...error });
+        continue;
       }
+      if (sql === "SELECT forever") return null;
+      if (task.type === "run") {
+        const isWrite = /^(BEGIN$|INSERT|CREATE)/.test(sql);
+        if (isWrite && task.writes !== "allow") return report("blocked", stream);
+        const mustMove = sql.endsWith("READONLY") && !task.mayBeginReading;
+        if (mustMove) return report("begins_reading", stream);
+      }
+      if (sql.startsWith("SELECT slow")) await sleep(this.runtime.clock, Number(sql.split(" ")[2]));
       execute(sql, stream, database);
       await this.#delay();
     }
-    if (stream.closesStream) {
-      stream.state = "closed";
+    if (stream.closesStream) stream.state = "closed";
+    else if (stream.state === "idle" && !stream.hasTemporaryObjects) stream.state = "detached";
+    if (stream.state === "closed" || stream.state === "detached") {
       streams.delete(task.stream);
       database.readers.delete(stream);
     }
@@ -185,18 +221,53 @@ export class StandIn {
   }
 }
 
+function newStream(): Stream {
+  return {
+    state: "idle",
+    guard: new TransactionGuard("none"),
+    hasTemporaryObjects: false,
+    transactionPages: 0,
+    statements: [],
+    closesStream: false,
+    results: [],
+    inserts: [],
+    view: null,
+  };
+}
+
+function reportOf(status: SqlReport["status"], { position }: Database, stream?: Stream): SqlReport {
+  const { guard, hasTemporaryObjects: hasLocalState, transactionPages } = stream ?? newStream();
+  return {
+    status,
+    stream: stream?.state ?? "closed",
+    session: encodeSession({ ...NEW_SESSION, guard: guard.state, hasLocalState }),
+    storedSql: "",
+    transactionPages,
+    suspectsDamage: false,
+    position,
+    body: new TextEncoder().encode(JSON.stringify(stream?.results ?? [])),
+  };
+}
+
 function execute(sql: string, stream: Stream, database: Database): void {
+  const fails = sql === "INSERT OR ROLLBACK";
+  if (fails) stream.guard.recordFailure("write", stream.state !== "idle");
+  if (fails || sql === "ROLLBACK") stream.inserts = [];
   if (sql === "BEGIN") stream.state = "writing";
+  else if (sql === "CREATE TEMP") stream.hasTemporaryObjects = true;
   else if (sql.endsWith("READONLY")) {
     Object.assign(stream, { state: "reading", view: database.content() });
     database.readers.add(stream);
-  } else if (sql.startsWith("INSERT")) stream.inserts.push(sql.split(" ").slice(1).map(Number));
-  else if (sql === "COMMIT") {
+  } else if (fails || sql === "COMMIT" || sql === "ROLLBACK") {
     Object.assign(stream, { state: "idle", view: null });
     database.readers.delete(stream);
-  }
-  if (stream.state === "idle") database.commit(stream.inserts.splice(0));
-  stream.results.push(stream.view ?? database.content());
+  } else if (sql.startsWith("INSERT")) stream.inserts.push(sql.split(" ").slice(1).map(Number));
+  const pages = stream.state === "idle"
+    ? database.commit(stream.inserts.splice(0))
+    : Math.max(0, ...stream.inserts.map(([, extraPages = 0]) => extraPages));
+  stream.transactionPages = Math.max(stream.transactionPages, pages);
+  const error = fails && { error: { code: "SQLITE_CONSTRAINT" } };
+  stream.results.push({ ...stream.view ?? database.content(), ...error });
 }
 
 export interface Reply {

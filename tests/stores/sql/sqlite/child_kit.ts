@@ -5,6 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { loadSqlite } from "../../../../src/base/runtime/shared/node_sqlite.ts";
 import type {
+  RunTask,
   SqlProcess,
   SqlReport,
   SqlTask,
@@ -14,10 +15,7 @@ import { startSqliteProcess } from "../../../../src/stores/sql/sqlite/start_proc
 // deno-lint-ignore no-explicit-any
 export type Json = any;
 export type Reply = SqlReport & { readonly results: Json[] };
-export interface RunOptions {
-  readonly stream?: number;
-  readonly writes?: "allow" | "ask" | "deny";
-}
+export type RunOptions = Partial<Omit<RunTask, "type" | "body">>;
 
 export const skip: string | false = loadSqlite() === null && "this runtime has no node:sqlite";
 export const CLOSE = { type: "close" };
@@ -36,6 +34,8 @@ export class Child {
   readonly process: SqlProcess;
   readonly exited: Promise<string>;
   readonly #waiting: ((report: SqlReport | string) => void)[] = [];
+  /** Like the leader, `run` continues a stream with the state of its last report. */
+  readonly #lastReports = new Map<number, SqlReport>();
 
   constructor(path: string) {
     let resolve: (reason: string) => void;
@@ -50,15 +50,19 @@ export class Child {
     this.process.send(task);
     const report = await new Promise<SqlReport | string>((resolve) => this.#waiting.push(resolve));
     if (typeof report === "string") throw new Error(report);
+    if (task.type !== "checkpoint") this.#lastReports.set(task.stream, report);
     const text = new TextDecoder().decode(report.body);
     return { ...report, results: report.status === "done" ? JSON.parse(text) : [] };
   }
 
   /** A string stands for an `execute` request. */
-  run(list: readonly unknown[], { stream = 0, writes = "allow" }: RunOptions = {}): Promise<Reply> {
+  run(list: readonly unknown[], options: RunOptions = {}): Promise<Reply> {
+    const { stream = 0, writes = "allow", ...fields } = options;
     const requests = list.map((item) => typeof item === "string" ? execute(item) : item);
     const body = new TextEncoder().encode(JSON.stringify({ requests }));
-    return this.send({ type: "run", stream, writes, body });
+    const { session = "", storedSql = "" } = this.#lastReports.get(stream) ?? {};
+    const task = { stream, writes, body, session, storedSql, mayBeginReading: true, tasksAhead: 0 };
+    return this.send({ type: "run", ...task, ...fields });
   }
 
   /** Runs requests, closes the stream, and compares the summary of each result. Default: no rows. */

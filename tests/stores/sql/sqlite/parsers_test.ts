@@ -10,7 +10,7 @@ import {
   parseStatement,
   splitStatements,
 } from "../../../../src/stores/sql/sqlite/statement.ts";
-import { findStatement } from "../../../../src/stores/sql/sqlite/tokenizer.ts";
+import { findStatement } from "../../../../src/stores/sql/protocol/tokenizer.ts";
 import { canWrap, unwrapRows, wrapQuery } from "../../../../src/stores/sql/sqlite/wrapped_query.ts";
 import { fc } from "../../../kit/fast_check.ts";
 import { valuesOf } from "../../../kit/slice.ts";
@@ -186,7 +186,16 @@ describe("FrameReader", () => {
         const tasks = bodies.map((
           body,
           stream,
-        ) => ({ type: "run", writes: "ask", stream, body } as const));
+        ) => ({
+          type: "run",
+          writes: "ask",
+          mayBeginReading: true,
+          tasksAhead: 3,
+          session: "0,1,0,0,0",
+          storedSql: '[[1,"SELECT ž"]]',
+          stream,
+          body,
+        } as const));
         const bytes = joinBytes(tasks.map(encodeTask));
         const found: unknown[] = [];
         const reader = new FrameReader((frame) => found.push(decodeTask(frame.slice())));

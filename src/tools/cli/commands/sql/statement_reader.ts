@@ -7,7 +7,7 @@ import { joinBytes } from "../../../../base/bytes.ts";
 import { escapeBytes } from "../../../../base/runtime/escaped_text.ts";
 import { UsageError } from "../../../../core/config/usage_error.ts";
 import { SQL_REQUEST_BYTES_MAX } from "../../../../stores/sql/protocol/sql_limits.ts";
-import { findStatement, unquote } from "../../../../stores/sql/sqlite/tokenizer.ts";
+import { findStatement, unquote } from "../../../../stores/sql/protocol/tokenizer.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 
 export const DOT_COMMANDS = ".tables [PATTERN], .schema [PATTERN], .quit";

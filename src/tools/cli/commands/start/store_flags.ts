@@ -12,11 +12,10 @@ type Values = SettingValues<(typeof startSettings)["shape"]>;
 
 export function checkStoreFlags(values: Values): void {
   if (values.store !== "sql") {
-    if (!(values.sqlTimeoutMs ?? values.sqlIdleTimeoutMs ?? values.sqlTransactionBytes)) return;
+    const { sqlTimeoutMs, sqlIdleTimeoutMs, sqlTransactionBytes, sqlReaders } = values;
+    if (!(sqlTimeoutMs ?? sqlIdleTimeoutMs ?? sqlTransactionBytes ?? sqlReaders)) return;
     throw new UsageError("Cannot use the SQL limits without --store sql", {
-      fix: [
-        "add --store sql, or omit --sql-timeout, --sql-idle-timeout and --sql-transaction-size",
-      ],
+      fix: ["add --store sql, or omit the flags that start with --sql-"],
     });
   }
   if (values.stateMachine !== BUILT_IN) {
@@ -42,6 +41,7 @@ export async function openSqlStore(values: Values): Promise<Partial<UserMachine>
     ...values.sqlTimeoutMs && { statementTimeoutMs: values.sqlTimeoutMs },
     ...values.sqlIdleTimeoutMs && { idleTimeoutMs: values.sqlIdleTimeoutMs },
     ...values.sqlTransactionBytes && { transactionBytes: values.sqlTransactionBytes },
+    ...values.sqlReaders && { readers: values.sqlReaders },
   };
   return { stateMachine: sqlStore(limits) };
 }

@@ -1,0 +1,109 @@
+/**
+ * The content of a Hrana baton: `SECRET.COUNT.SESSION`, and then `.t` inside a transaction.
+ *
+ * The session is all the state of a stream that has no transaction, temporary objects or stored
+ * SQL. Any leader continues such a stream from its baton alone. Every other stream is _bound_: only
+ * the leader that knows the secret can continue it, and it accepts each count once.
+ *
+ * A baton is client input. It grants no permission, and a forged session can set only what the
+ * client could also set with SQL. The batons of release 0.4 have no session.
+ *
+ * @module
+ */
+import { GUARD_STATES, type GuardState } from "./transaction_guard.ts";
+
+/** Nodes of release 0.4 also read this suffix, to decide whether a lost request can have committed. */
+export const IN_TRANSACTION = ".t";
+
+/** The pragmas that belong to a stream. `auto_vacuum` is the mode for the stream's next `VACUUM`. */
+export const STREAM_PRAGMAS: ReadonlySet<string> = new Set(
+  `analysis_limit auto_vacuum automatic_index case_sensitive_like cell_size_check defer_foreign_keys
+  foreign_keys ignore_check_constraints legacy_alter_table query_only recursive_triggers
+  reverse_unordered_selects secure_delete trusted_schema`.split(/\s+/),
+);
+
+export interface Counters {
+  readonly lastInsertRowid: bigint;
+  readonly changes: bigint;
+  readonly totalChanges: bigint;
+}
+
+export interface Session {
+  /** The state that applies if the stream has no transaction, or has lost it. */
+  readonly guard: GuardState;
+  /** True if the stream has temporary objects or stored SQL, which do not fit into a baton. */
+  readonly hasLocalState: boolean;
+  readonly counters: Counters;
+  /** Only the pragmas that the client has set. */
+  readonly pragmas: ReadonlyMap<string, number>;
+}
+
+export interface Baton {
+  /** `SECRET.COUNT`. */
+  readonly id: string;
+  readonly session: Session;
+  readonly isInTransaction: boolean;
+}
+
+export const NEW_SESSION: Session = {
+  guard: "none",
+  hasLocalState: false,
+  counters: { lastInsertRowid: 0n, changes: 0n, totalChanges: 0n },
+  pragmas: new Map(),
+};
+/** The equivalent of a null baton. Its id matches no stream. */
+export const NEW_BATON: Baton = { id: "0.0", session: NEW_SESSION, isInTransaction: false };
+
+const BATON = /^(\w{1,64}\.\d{1,16})(?:\.(\d[^.]{0,600}))?(\.t)?$/;
+const SESSION = /^([0-3]),([01]),(-?\d{1,19}),(\d{1,19}),(\d{1,19})((?:,\w+=\d{1,10})*)$/;
+
+export function isBound({ isInTransaction, session }: Baton): boolean {
+  return isInTransaction || session.hasLocalState;
+}
+
+/** @param session A result of `encodeSession`. */
+export function encodeBaton(id: string, session: string, isInTransaction: boolean): string {
+  return `${id}.${session}${isInTransaction ? IN_TRANSACTION : ""}`;
+}
+
+/** Returns null if the baton is malformed. */
+export function decodeBaton(text: string | null): Baton | null {
+  if (text === null) return NEW_BATON;
+  const [, id, sessionText, suffix] = BATON.exec(text) ?? [];
+  if (id === undefined) return null;
+  // Without a session, the stream may have any state.
+  const session = sessionText === undefined
+    ? { ...NEW_SESSION, hasLocalState: true }
+    : decodeSession(sessionText);
+  if (session === null) return null;
+  if (suffix === undefined) return { id, session, isInTransaction: false };
+  return { id, session: { ...session, guard: "lost" }, isInTransaction: true };
+}
+
+export function encodeSession({ guard, hasLocalState, counters, pragmas }: Session): string {
+  let text = `${GUARD_STATES.indexOf(guard)},${Number(hasLocalState)},` +
+    `${counters.lastInsertRowid},${counters.changes},${counters.totalChanges}`;
+  for (const [name, value] of pragmas) text += `,${name}=${value}`;
+  return text;
+}
+
+/** Returns null if the text is malformed. */
+export function decodeSession(text: string): Session | null {
+  const match = SESSION.exec(text);
+  if (match === null) return null;
+  const numbers = match.slice(3, 6).map(BigInt) as [bigint, bigint, bigint];
+  if (numbers.some((number) => BigInt.asIntN(64, number) !== number)) return null;
+  const pragmas = new Map<string, number>();
+  for (const pragma of match[6]!.split(",").slice(1)) {
+    const [name, value] = pragma.split("=") as [string, string];
+    if (!STREAM_PRAGMAS.has(name)) return null;
+    pragmas.set(name, Number(value));
+  }
+  const [lastInsertRowid, changes, totalChanges] = numbers;
+  return {
+    guard: GUARD_STATES[Number(match[1])]!,
+    hasLocalState: match[2] === "1",
+    counters: { lastInsertRowid, changes, totalChanges },
+    pragmas,
+  };
+}

@@ -1,0 +1,129 @@
+/**
+ * Turns the failure of a whole request into a response that keeps the client's stream usable.
+ * Several drivers treat an HTTP error as final, or keep sending the baton that was rejected.
+ *
+ * The node that received the request builds the response, because there may be no leader.
+ *
+ * @module
+ */
+import { joinBytes } from "../../../base/bytes.ts";
+import {
+  decodeBaton,
+  encodeBaton,
+  encodeSession,
+  IN_TRANSACTION,
+  isBound,
+  NEW_BATON,
+  NEW_SESSION,
+} from "./baton.ts";
+import { firstHead, forEachStatement, type Json, parsePipeline, readPipeline } from "./pipeline.ts";
+import type { SqlFailure } from "./sql_call.ts";
+import { classifyHead, type StatementHead } from "./statement_head.ts";
+import { findStatement } from "./tokenizer.ts";
+import { TransactionGuard } from "./transaction_guard.ts";
+
+/** Splitting more text of scripts would block the node for too long. */
+const SCRIPT_LENGTH_MAX = 1024 * 1024;
+const NO_ROWS = { cols: [], rows: [], "affected_row_count": 0, "last_insert_rowid": null };
+/** With more results, the errors have only their code, so that the response stays small. */
+const EXPLAINED_RESULTS_MAX = 1_000;
+/** No valid pipeline has more requests. */
+const RESULTS_MAX = 100_000;
+
+const encoder = new TextEncoder();
+
+/** Returns null if the request is not a pipeline, or both opens and closes its stream. */
+export function failureResponse(call: Uint8Array, failure: SqlFailure): Uint8Array | null {
+  const pipeline = parsePipeline(call);
+  if (pipeline === null || pipeline.requests.length > RESULTS_MAX) return null;
+  const { requests } = pipeline;
+  const closesStream = requests.some((request) => request?.type as unknown === "close");
+  if (closesStream && pipeline.baton === null) return null;
+  const baton = decodeBaton(pipeline.baton);
+  const { id, session } = baton ?? NEW_BATON;
+  const wasInTransaction = pipeline.baton?.endsWith(IN_TRANSACTION) === true;
+  const guard = new TransactionGuard(wasInTransaction ? "lost" : session.guard);
+  const verdicts = new Set<string>();
+  for (const head of statementHeads(requests)) {
+    const verdict = guard.admit(head);
+    if (verdict === "run") guard.recordFailure(head, false);
+    verdicts.add(verdict);
+  }
+  // A rollback needs no leader, because the client's next baton cannot continue the transaction.
+  // After BATON_INVALID, another request may have received a baton that can.
+  const { code } = failure;
+  const isContested = code === "BATON_INVALID" && wasInTransaction;
+  const onlyRollsBack = verdicts.size === 1 && verdicts.has("succeed") && !isContested;
+  const responses = onlyRollsBack ? requests.map((one) => rollbackResponse(one, guard)) : [null];
+  const hasFailed = responses.includes(null);
+  const results = requests.map((_, at) => {
+    if (!hasFailed) return { type: "ok", response: responses[at] };
+    const message = at < EXPLAINED_RESULTS_MAX ? `${code}: ${failure.message}` : code;
+    return { type: "error", error: { code, message } };
+  });
+  // The stream stays bound to its local state until the client has seen that the state is lost.
+  const showsLoss = hasFailed && requests.length > 0 && rejectsBaton(failure);
+  // Only a leader of release 0.4 rejects an unbound baton, and it cannot restore the session.
+  const isSessionLost = showsLoss && baton !== null && !isBound(baton);
+  const nextSession = encodeSession({
+    ...isSessionLost ? NEW_SESSION : session,
+    guard: guard.state,
+    hasLocalState: session.hasLocalState && !showsLoss,
+  });
+  const isUnchanged = baton !== null && !wasInTransaction && nextSession === encodeSession(session);
+  const nextBaton = (isUnchanged ? pipeline.baton : null) ??
+    encodeBaton(showsLoss ? NEW_BATON.id : id, nextSession, false);
+  const response = { baton: closesStream ? null : nextBaton, "base_url": null, results };
+  return encoder.encode(JSON.stringify(response));
+}
+
+/**
+ * A leader of release 0.4 rejects every unbound baton. Returns the same request for a new stream,
+ * or null if the client could notice the difference.
+ */
+export function withoutBaton(call: Uint8Array, failure: SqlFailure): Uint8Array | null {
+  const pipeline = rejectsBaton(failure) ? readPipeline(call) : null;
+  const baton = pipeline?.baton ? decodeBaton(pipeline.baton) : null;
+  if (baton === null || isBound(baton)) return null;
+  const { session } = baton;
+  if (encodeSession({ ...session, guard: "none" }) !== encodeSession(NEW_SESSION)) return null;
+  if (new TransactionGuard(session.guard).admit(firstHead(pipeline!)) !== "run") return null;
+  // Of two fields with the same name, the last one applies.
+  const end = call.lastIndexOf("}".charCodeAt(0));
+  return joinBytes([call.subarray(0, end), encoder.encode(',"baton":null}')]);
+}
+
+function rejectsBaton({ code }: SqlFailure): boolean {
+  return code === "STREAM_EXPIRED" || code === "BATON_INVALID";
+}
+
+function statementHeads(requests: readonly Json[]): StatementHead[] {
+  const heads: StatementHead[] = [];
+  let freeLength = SCRIPT_LENGTH_MAX;
+  forEachStatement(requests, (sql, step) => {
+    if (step !== null) return void heads.push(classifyHead(sql));
+    const start = sql.slice(0, freeLength);
+    freeLength -= start.length;
+    for (let span = findStatement(start, 0); span; span = findStatement(start, span.next)) {
+      heads.push(classifyHead(start.slice(span.start, span.end)));
+    }
+    if (start.length === sql.length) return;
+    // Assume the worst about the rest of the script, unless it ends with a COMMIT.
+    if (/\b(?:begin|savepoint)\b/i.test(sql)) heads.push("begin_other");
+    if (/;\s*commit[\s;]*$/i.test(sql.slice(-100))) heads.push("commit");
+  });
+  return heads;
+}
+
+/** Returns null if the request needs a leader. Each of its statements must be a rollback. */
+function rollbackResponse(request: Json, { isBlocking }: TransactionGuard): object | null {
+  const type: unknown = request?.type;
+  if (type === "close" || type === "close_sql" || type === "sequence") return { type };
+  if (type === "execute") return { type, result: NO_ROWS };
+  if (type === "get_autocommit") return { type, "is_autocommit": !isBlocking };
+  const steps: unknown = request?.batch?.steps;
+  if (type !== "batch" || !Array.isArray(steps) || steps.length !== 1 || steps[0].condition) {
+    return null;
+  }
+  return { type, result: { "step_results": [NO_ROWS], "step_errors": [null] } };
+}

@@ -1,0 +1,45 @@
+/**
+ * Classifies a statement by its first words. The receiving node, the leader and the child processes
+ * all use this module to recognize the statements that begin and end transactions.
+ *
+ * @module
+ */
+import { Tokenizer } from "./tokenizer.ts";
+
+/** The first match applies. Only `begin_other` can be a `BEGIN` with a syntax error. */
+const CONTROL_PATTERNS = [
+  ["begin_deferred", /^begin( deferred)?( transaction)?$/],
+  ["begin_locking", /^begin (immediate|exclusive)( transaction)?$/],
+  ["begin_read_only", /^begin( deferred)?( transaction)? read ?only$/],
+  ["begin_other", /^begin/],
+  ["commit", /^(commit|end)( transaction( \S+)?)?$/],
+  ["rollback_to", /^rollback( transaction( \S+)?)? to \S/],
+  ["rollback", /^rollback( transaction( \S+)?)?$/],
+] as const;
+const CONTROL_VERBS = ["begin", "commit", "end", "rollback"];
+const WRITE_VERBS = ["insert", "update", "delete", "replace", "create", "drop", "alter"];
+/** More than any of the patterns needs. */
+const WORDS_MAX = 7;
+
+export type StatementHead =
+  | (typeof CONTROL_PATTERNS)[number][0]
+  | "savepoint"
+  | "read"
+  | "write"
+  | "other";
+
+export function classifyHead(sql: string): StatementHead {
+  const tokens = new Tokenizer(sql);
+  const nextWord = (): string => tokens.next().slice(0, 12).toLowerCase().replaceAll(/\s/g, "_");
+  const verb = nextWord();
+  if (verb === "select" || verb === "values") return "read";
+  if (verb === "savepoint") return verb;
+  if (!CONTROL_VERBS.includes(verb)) return WRITE_VERBS.includes(verb) ? "write" : "other";
+  const words = [verb, ...Array.from({ length: WORDS_MAX }, nextWord)];
+  const text = words.join(" ").replace(/[ ;]+$/, "");
+  return CONTROL_PATTERNS.find(([, pattern]) => pattern.test(text))?.[0] ?? "other";
+}
+
+export function isBegin(head: StatementHead): boolean {
+  return head.startsWith("begin");
+}
