@@ -467,7 +467,7 @@ export class RaftClient {
   }
 
   /**
-   * Sends a call to the leader's service. Used by the SQL store.
+   * Sends a call to the leader's service. Used by the SQL store and by the CLI.
    *
    * @ignore
    */

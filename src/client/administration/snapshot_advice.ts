@@ -58,9 +58,10 @@ export function saveCopySteps(
   const hasTls = flags.some((flag) => flag.startsWith("--tls-"));
   return [
     // With the node's RAFT_BACKUP, the copy would write backups that compete with the cluster's own.
+    // Without the pause, it would run the effects that the cluster runs after it has resumed.
     cliOnlyAdvice(
       `start the copy without the node's other settings${machine}`,
-      `env -i PATH="$PATH" raft start ${copy}${flagsText(flags)}`,
+      `env -i PATH="$PATH" raft start ${copy} --pause-effects${flagsText(flags)}`,
     ),
     cliOnlyAdvice(
       `save its data${hasTls ? ", using your client certificate" : ""}`,

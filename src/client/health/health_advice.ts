@@ -159,6 +159,10 @@ export function actionsFor(code: NoteCode, id: NodeId): HealthAction[] {
       return [
         action("check_node", `look for the error in the log of node ${id} (event effect_failed)`),
       ];
+    case "effects_paused":
+      return [
+        action("check_node", `unless node ${id} is a copy, restart it without --pause-effects`),
+      ];
     case "backup_late":
       return [action("check_backups", "look for the cause in the events", "raft events")];
     default:

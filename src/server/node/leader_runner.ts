@@ -41,6 +41,12 @@ export interface PauseDeadlines {
   readonly callsMs: number;
 }
 
+/** Followers report it too, because each of them can become the leader. */
+const PAUSED_NOTE: Note = {
+  code: "effects_paused",
+  message: "effects are paused: they stay pending while this node is the leader",
+};
+
 const PERMISSIONS = { reader: "read", writer: "write", operator: "operate" } as const;
 
 type Deps = Dependencies<
@@ -52,6 +58,7 @@ type StartService = (host: LeaderHost) => LeaderService;
 export class LeaderRunner {
   readonly #deps: Deps;
   readonly #start: StartService;
+  readonly #hasEffects: boolean;
   readonly #requestIds: RequestIds;
   #activeService: { readonly term: Term; readonly service: LeaderService } | null = null;
   /** Two services must never use the state machine's files at the same time. */
@@ -67,19 +74,21 @@ export class LeaderRunner {
 
   /** Returns null if the store has no service. */
   static create(deps: Deps, { calls, agenda }: Store): LeaderRunner | null {
-    if (calls !== null) return new LeaderRunner(deps, (host) => calls[START_SERVICE](host));
-    return agenda && new LeaderRunner(deps, (host) => startAgendaService(host, agenda));
+    if (calls !== null) return new LeaderRunner(deps, (host) => calls[START_SERVICE](host), false);
+    return agenda && new LeaderRunner(deps, (host) => startAgendaService(host, agenda), true);
   }
 
-  private constructor(deps: Deps, start: StartService) {
+  private constructor(deps: Deps, start: StartService, hasEffects: boolean) {
     this.#deps = deps;
     this.#start = start;
+    this.#hasEffects = hasEffects;
     this.#requestIds = new RequestIds(deps.runtime.random);
     void this.#runDetached();
   }
 
   get notes(): readonly Note[] {
-    return this.#activeService?.service.notes ?? [];
+    const notes = this.#activeService?.service.notes ?? [];
+    return this.#hasEffects && this.#deps.options.pauseEffects ? [PAUSED_NOTE, ...notes] : notes;
   }
 
   /** The node must be running. As for all requests, a client without a role is not restricted. */

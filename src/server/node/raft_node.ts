@@ -95,6 +95,7 @@ import { createDriver } from "./create_driver.ts";
 import type { Dependencies } from "./dependencies.ts";
 import type { Gateway, GatewayOpeners, ServingNode } from "./gateway.ts";
 import { handOverAndDrain } from "./hand_over.ts";
+import { isOperatorCall } from "../../core/wire/messages/operator_call.ts";
 import { LeaderRunner } from "./leader_runner.ts";
 import { checkNodeOptions } from "./options/check_options.ts";
 import { timingOf } from "./options/derived_options.ts";
@@ -671,7 +672,9 @@ export class RaftNode implements ServedNode {
   call(request: Uint8Array, caller: Caller | null, signal?: AbortSignal): Promise<Uint8Array> {
     if (this.#driver === null) return Promise.reject(this.#init.notFormedError());
     const { consensus, leaderContact } = this.#driver;
-    return this.#calls?.call(request, caller, signal) ??
+    const { agenda } = this.#machine.gate.store;
+    const runner = isOperatorCall(request) ? agenda && this.#leaderRunner : this.#calls;
+    return runner?.call(request, caller, signal) ??
       Promise.reject(consensus.isWitness ? leaderContact.notLeader() : noSqlStoreError());
   }
 

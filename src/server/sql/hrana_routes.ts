@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { isOperatorCall } from "../../core/wire/messages/operator_call.ts";
 import { invalidRequest, Problem } from "../gateways/api/problems.ts";
 import {
   sqlErrorBody,
@@ -36,7 +37,7 @@ export async function serveHrana(
     });
   }
   const call = isCursor ? cursorToPipeline(body) : body;
-  if (call === null || decodeImport(call) !== null) {
+  if (call === null || decodeImport(call) !== null || isOperatorCall(call)) {
     throw invalidRequest("The body is not a JSON object", "send a Hrana request as JSON");
   }
   let reply = await deliverCall(sender, call, signal);

@@ -65,6 +65,8 @@ export const NOTE_CODES = [
   "date_ahead",
   /** An effect of a typed state machine has failed several times in a row. */
   "effect_failing",
+  /** The node was started with its effects paused. */
+  "effects_paused",
   /** An overdue timer waits for a version of the state machine that accepts its input. */
   "timer_blocked",
   /** The leader cannot open the SQL database. */

@@ -9,6 +9,7 @@ import { unreachable } from "../../../base/assert.ts";
 import type { MachineAuthorizer, Missing } from "../../../core/state_machine/machine_access.ts";
 import type { ClientRequest } from "../../../core/wire/messages/client_messages.ts";
 import type { Role } from "../../../core/wire/messages/hello.ts";
+import { isOperatorCall } from "../../../core/wire/messages/operator_call.ts";
 
 /** The requests of the protocol, and the parts of them that need their own check. */
 export type RequestKind =
@@ -60,8 +61,8 @@ export function decideAccess(
     case "cancelWatch":
       return null;
     case "call":
-      // Only the leader's service can tell what a call does. It receives the caller's role.
-      return null;
+      // Only the leader's service can tell what an SQL call does. It receives the caller's role.
+      return isOperatorCall(bytes) ? { may: "operate", what: "timers and effects" } : null;
     case "changeMembership":
     case "retire":
       return { may: "operate", what: "the membership" };

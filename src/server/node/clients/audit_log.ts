@@ -18,6 +18,7 @@ import type {
 import type { Caller } from "../../../core/wire/messages/hello.ts";
 import { decodeKvResult, tryDecode } from "../../../core/wire/messages/kv_codec.ts";
 import type { KvAccessRule } from "../../../core/wire/messages/kv_messages.ts";
+import { decodeOperatorCall, LIST_WORK } from "../../../core/wire/messages/operator_call.ts";
 import type { LeaderRequests } from "./forwarder.ts";
 
 export interface AuditedClient {
@@ -63,7 +64,14 @@ export class AuditLog {
           correlationId,
         );
       },
-      call: (request, caller, signal) => leader.call(request, caller, signal),
+      call: (request, caller, signal) => {
+        const outcome = leader.call(request, caller, signal);
+        const call = decodeOperatorCall(request);
+        if (call === null || call.action === LIST_WORK) return outcome;
+        // One field holds the arguments, so that they cannot replace the other fields.
+        const { action, ...target } = call;
+        return this.record(action, outcome, { target: JSON.stringify(target) });
+      },
       changeMembership: (request) =>
         this.record("change_membership", leader.changeMembership(request), {
           changes: request.changes.map(({ action, id, address }) =>

@@ -482,7 +482,7 @@ export class ClientServiceConnection
     }
     const denied = message.type === "changeMembership"
       ? this.judge?.membershipError(message.changes)
-      : this.judge?.accessError(message.type);
+      : this.judge?.accessError(message.type, message.type === "call" ? message.request : NO_BYTES);
     if (denied) return this.#writeError(message.correlationId, denied);
     const { correlationId } = message;
     switch (message.type) {

@@ -7,6 +7,7 @@ import type { LeaderHost, LeaderService } from "../../../core/state_machine/lead
 import type { MachineAgenda } from "../../../core/state_machine/machine_agenda.ts";
 import type { AgendaHost } from "./agenda_host.ts";
 import { EffectRunner } from "./effect_runner.ts";
+import { type OperatorActions, serveOperatorCall } from "./operator_calls.ts";
 import { TimerRunner } from "./timer_runner.ts";
 
 const DATE_CHECK_MS = 1_000;
@@ -26,10 +27,12 @@ export function startAgendaService(leader: LeaderHost, agenda: MachineAgenda): L
     effectFailed: (message, reason) => leader.warn(message, "effect_failed", { reason }),
   };
   const [timers, effects] = [new TimerRunner(host), new EffectRunner(host)];
+  const actions: OperatorActions = {};
   return {
     get notes() {
       return [...agenda.notes, ...effects.notes];
     },
+    call: (request, caller) => serveOperatorCall(actions, request, caller),
     update: () => timers.update(),
     close: async () => {
       timers.close();

@@ -687,6 +687,12 @@ export const scenarios: Readonly<Record<string, Scenario>> = {
       world.up(1, `--id 1 ${TYPED}`);
     },
   },
+  "a node has its effects paused": {
+    findings: ["effects_paused"],
+    advice: "check_node",
+    cause: (world) => world.form(1, `${TYPED} --pause-effects`),
+    follow: (world) => world.up(1, `--id 1 ${TYPED}`),
+  },
   "the clock of a node is wrong": {
     findings: ["clock_skew"],
     advice: "check_node",
