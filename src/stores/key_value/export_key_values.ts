@@ -9,9 +9,7 @@ import { ByteSource } from "../../core/state_machine/byte_source.ts";
 import { DEDUPLICATION_LIMITS } from "../../core/state_machine/exactly_once/deduplication.ts";
 import { restoreDeduplication } from "../../core/state_machine/exactly_once/deduplication_snapshot.ts";
 import { SESSIONS_FORMAT } from "../../core/state_machine/exactly_once/session_snapshot.ts";
-import { isSqlSnapshot } from "../../core/state_machine/sql_magic.ts";
 import { badSnapshotError, readSnapshotFrames } from "../../core/state_machine/snapshot_frames.ts";
-import { onlySqlError } from "../../core/state_machine/state_machine_advice.ts";
 import { HISTORY_FORMAT } from "./key_value_history_snapshot.ts";
 import type { KeyLeaseView } from "./key_value_leases.ts";
 import {
@@ -41,39 +39,36 @@ export interface ExportedItem {
 }
 
 /**
- * Yields the keys of a snapshot in ascending order, in batches.
- *
- * @throws {BadDataError} If the snapshot is not from a key-value store.
+ * Yields the keys of a snapshot in ascending order, in batches. `source` must be at the store's own
+ * bytes, and `etcdIds` is the result of `skipTables`.
  */
 export async function* exportKeyValues(
-  chunks: AsyncIterable<Uint8Array>,
+  source: ByteSource,
+  etcdIds: ReadonlyMap<Index, bigint>,
 ): AsyncGenerator<readonly ExportedItem[], void> {
-  const source = new ByteSource(chunks);
-  try {
-    for await (const _ of readSnapshotFrames(source, SESSIONS_FORMAT));
-    const batch = new ExportBatch(await readEtcdIds(source));
-    if (await isSqlSnapshot(source)) throw onlySqlError();
-    const records = new KeyValueRecords(batch);
-    for await (const body of readSnapshotFrames(source, KEY_VALUE_FORMAT)) {
-      records.push(body);
-      const items = batch.take();
-      if (items.length > 0) yield items;
-    }
-    records.finish();
-    for (const format of [SETTINGS_FORMAT, HISTORY_FORMAT]) {
-      if (await source.isAtEnd()) break;
-      for await (const _ of readSnapshotFrames(source, format));
-    }
-    if (!await source.isAtEnd()) {
-      throw badSnapshotError(KEY_VALUE_FORMAT, "there is unexpected data after its end");
-    }
-  } finally {
-    await source.close();
+  const batch = new ExportBatch(etcdIds);
+  const records = new KeyValueRecords(batch);
+  for await (const body of readSnapshotFrames(source, KEY_VALUE_FORMAT)) {
+    records.push(body);
+    const items = batch.take();
+    if (items.length > 0) yield items;
+  }
+  records.finish();
+  for (const format of [SETTINGS_FORMAT, HISTORY_FORMAT]) {
+    if (await source.isAtEnd()) break;
+    for await (const _ of readSnapshotFrames(source, format));
+  }
+  if (!await source.isAtEnd()) {
+    throw badSnapshotError(KEY_VALUE_FORMAT, "there is unexpected data after its end");
   }
 }
 
-/** The etcd ids of leases are in the store's settings, which follow the deduplication cache. */
-async function readEtcdIds(source: ByteSource): Promise<ReadonlyMap<Index, bigint>> {
+/**
+ * Reads the sessions and the deduplication cache at the start of any snapshot. Returns the etcd ids
+ * of leases, which the key-value store appends to that cache.
+ */
+export async function skipTables(source: ByteSource): Promise<ReadonlyMap<Index, bigint>> {
+  for await (const _ of readSnapshotFrames(source, SESSIONS_FORMAT));
   const ids = new Map<Index, bigint>();
   const settings: Uint8Array[] = [];
   let bytes = 0;

@@ -41,9 +41,12 @@ function containerValues(container: Container): Iterable<unknown> {
   return isObject ? Object.values(container) : (container as unknown[]).values();
 }
 
-function findReferences(root: Container): ContainerReferences {
+export function findReferences(
+  root: Container,
+  seen: { has(container: Container): boolean; add(container: Container): void } = new Set(),
+): ContainerReferences {
   const references = new Map<unknown, number>();
-  const seen = new Set<unknown>([root]);
+  seen.add(root);
   let level = [root];
   for (let depth = 1; level.length > 0; depth += 1) {
     const next: Container[] = [];

@@ -73,8 +73,13 @@ export function readField(document: JsonObject, path: string): Json {
   return value;
 }
 
+/** Escapes the control characters that `JSON.stringify` leaves, because terminals obey them. */
+export function escapeControls(json: string): string {
+  return json.replace(/[\x7f-\x9f]/g, (control) => `\\u00${control.charCodeAt(0).toString(16)}`);
+}
+
 export function formatJson(document: Json, isTerminal: boolean): string {
-  return `${JSON.stringify(document, null, isTerminal ? 2 : undefined)}\n`;
+  return `${escapeControls(JSON.stringify(document, null, isTerminal ? 2 : undefined))}\n`;
 }
 
 export function formatField(value: Json): string {

@@ -56,7 +56,7 @@ export const commandComparisons: readonly CommandComparison[] = [
       [
         "export",
         "Print keys and values as JSON Lines, to read them or copy them into a running cluster " +
-        "with raft import. This is not a full backup",
+        "with raft import. Typed state is printed as one JSON object. This is not a full backup",
       ],
       [
         "snapshot trigger",

@@ -1,32 +1,29 @@
 /**
- * `raft export`: prints each key of a snapshot as one line of JSON.
+ * `raft export`: prints the keys or the typed state in a snapshot as JSON.
  *
  * @module
  */
 import { data, optional, settings, text } from "../../../../core/config/settings.ts";
+import { UsageError } from "../../../../core/config/usage_error.ts";
 import { counted } from "../../../../base/counted.ts";
+import { MachineKind } from "../../../../base/types.ts";
+import { ByteSource } from "../../../../core/state_machine/byte_source.ts";
+import { SNAPSHOT_FRAME_BYTES_MAX } from "../../../../core/state_machine/snapshot_frames.ts";
+import { kindOfSnapshot } from "../../../../server/node/options/machine_kind.ts";
 import {
   type ExportedItem,
   exportKeyValues,
+  skipTables,
 } from "../../../../stores/key_value/export_key_values.ts";
-import { readBackup, verifyBackup } from "../../../../core/storage/snapshots/snapshot_file.ts";
+import { readTypedState, stateToJson } from "../../../../stores/typed/export_state.ts";
+import type { Container } from "../../../../stores/typed/state/values.ts";
 import { keyDocument } from "./key_line.ts";
 import { startsWithBytes, toBytes } from "../../bytes_text.ts";
 import { type CommandContext, declareCommand } from "../../command.ts";
 import { BROKEN_PIPE_EXIT } from "../../errors/exit_codes.ts";
-import { openDownload, streamMachineState } from "../snapshot/open_download.ts";
-import { readSnapshotFile } from "../snapshot/snapshot_contents.ts";
-import type { JsonObject } from "../../format/json.ts";
-import { withProgress } from "../../output/progress_bar.ts";
+import { readExportSource, sourceSettings } from "../snapshot/export_source.ts";
+import { escapeControls, type JsonObject } from "../../format/json.ts";
 import { interruptible } from "../../terminal.ts";
-import { refuseWitnessSnapshot } from "../../../../core/storage/directory/witness_files.ts";
-
-interface ExportSummary {
-  /** Number of printed keys, or null if the output pipe closed early. */
-  readonly keys: number | null;
-  readonly index: number;
-  readonly origin: string;
-}
 
 /** Returns the number of printed keys, or null if the output pipe closed early. */
 async function printExportedKeys(
@@ -50,68 +47,99 @@ async function printExportedKeys(
   return sink.isPipeClosed ? null : keys;
 }
 
-async function exportCluster(context: CommandContext, prefix: Uint8Array): Promise<ExportSummary> {
-  const download = await openDownload(context);
-  const { source } = download;
-  const keys = await withProgress(context, `exporting from ${source.address}`, (progress) => {
-    const batches = exportKeyValues(streamMachineState(download, progress));
-    return interruptible(
-      context,
-      () => printExportedKeys(context, batches, prefix),
-      () => download.close(),
+/** Prints keys while they arrive. Typed state is returned, because it must be complete first. */
+async function readState(
+  context: CommandContext,
+  source: ByteSource,
+  prefix: string | undefined,
+): Promise<{ readonly keys: number | null } | { readonly root: Container }> {
+  const etcdIds = await skipTables(source);
+  const kind = kindOfSnapshot(await source.peek(SNAPSHOT_FRAME_BYTES_MAX));
+  if (kind === MachineKind.keyValue) {
+    const batches = exportKeyValues(source, etcdIds);
+    return { keys: await printExportedKeys(context, batches, toBytes(prefix ?? "")) };
+  }
+  if (kind === MachineKind.sql) {
+    throw new UsageError("Cannot export the SQL store as JSON", {
+      fix: ["save the database as a SQLite file: raft sql export FILE"],
+    });
+  }
+  const root = await readTypedState(source);
+  if (root === null) {
+    throw new UsageError(
+      "Cannot export a custom state machine: only its own code can read its data",
+      {
+        fix: ["read the data with raft query, or save it with raft snapshot save FILE"],
+      },
     );
-  }).finally(() => download.close());
-  return { keys, index: source.index, origin: `node ${source.nodeId}` };
+  }
+  if (prefix === undefined && context.globals.field === undefined) return { root };
+  throw new UsageError("Cannot use --prefix or --field with a typed state machine", {
+    fix: ["select a part with a JSON tool: raft export | jq .state"],
+  });
 }
 
-async function exportFile(
-  context: CommandContext,
-  file: string,
-  prefix: Uint8Array,
-): Promise<ExportSummary> {
-  const runtime = await context.runtime();
-  return await readSnapshotFile(context, file, async (path) => {
-    // Verify the whole file first, so that no keys are printed from a corrupt snapshot.
-    const { meta } = await verifyBackup(runtime, path);
-    refuseWitnessSnapshot(file, meta);
-    const batches = exportKeyValues(readBackup(runtime, path));
-    const keys = await printExportedKeys(context, batches, prefix);
-    return { keys, index: meta.lastIncludedIndex, origin: file };
-  });
+/** Returns false if the output pipe closed early. */
+async function printState(
+  { host }: CommandContext,
+  root: Container,
+  index: number,
+): Promise<boolean> {
+  for (const part of stateToJson(root, index)) {
+    await host.standardOutput.write(escapeControls(part));
+    if (host.standardOutput.readerIsGone) return false;
+  }
+  return true;
 }
 
 export const exportKeys = declareCommand({
   name: "export",
-  summary: "Print every key as a line of JSON",
-  description: "Prints one line per key, sorted by key, with the fields key, value, revision, " +
-    "createRevision and version. Keys that expire also have ttlMs (the remaining time) and, if " +
-    "they have one, lease. If an etcd client chose the lease id, lease is an object with id, " +
-    "etcdId and the full ttlMs. Data that is not UTF-8 is printed as base64, with keyEncoding " +
-    'or encoding set to "base64".\n\n' +
+  summary: "Print all keys, or the typed state, as JSON",
+  description: "For the key-value store, prints one line per key, sorted by key, with the " +
+    "fields key, value, revision, createRevision and version. Keys that expire also have ttlMs " +
+    "(the remaining time) and, if they have one, lease. If an etcd client chose the lease id, " +
+    "lease is an object with id, etcdId and the full ttlMs. Data that is not UTF-8 is printed as " +
+    'base64, with keyEncoding or encoding set to "base64".\n\n' +
+    "For a typed state machine, prints one JSON object with the fields index, state and shared. " +
+    "The command needs memory for the whole state, but not the application's code. A Map is " +
+    '{"$map":[[KEY,VALUE]]}, a Set is {"$set":[VALUE]}, a Date is {"$date":TEXT} and a bigint is ' +
+    '{"$bigint":TEXT}. An object that is stored in several places, or is nested 64 levels deep, ' +
+    'is {"$ref":N}, where N is its position in shared.\n\n' +
     "The export is consistent even during writes. It is read from a snapshot that the leader " +
     "takes, and contains every write acknowledged before the command started. With " +
     "--consistency stale, any node can supply the snapshot, as for raft snapshot save. " +
-    "--snapshot reads a file written by raft snapshot save instead of a cluster.\n\n" +
+    "With --from, the command reads a backup and needs no running cluster.\n\n" +
     "--timeout limits only the time to find a node.",
   examples: {
     "raft export > all.jsonl": "export all keys",
     "raft export --prefix users/ --field key": "print only the keys",
     "raft export --snapshot backup.snapshot": "export a saved snapshot, offline",
+    "raft export --from /mnt/backups > state.json": "export from the latest backup",
   },
   canRunInShell: false,
   options: settings({
     prefix: optional(data({ placeholder: "P", summary: "Export only keys with this prefix" })),
     snapshot: optional(text({ placeholder: "FILE", summary: "Read this snapshot file" })),
+    ...sourceSettings,
   }),
-  async run(context, { options: { prefix = "", snapshot: file } }) {
-    const bytes = toBytes(prefix);
-    const exported = file === undefined
-      ? await exportCluster(context, bytes)
-      : await exportFile(context, file, bytes);
-    const { keys, index, origin } = exported;
-    const document = { keys, index };
-    if (keys === null) return { document, exit: BROKEN_PIPE_EXIT, isPrinted: true };
-    context.info(`exported ${counted(keys, "key")} as of index ${index}, from ${origin}`);
+  async run(context, { options: { prefix, ...values } }) {
+    if (values.snapshot !== undefined && values.from !== undefined) {
+      throw new UsageError("Cannot use --snapshot together with --from");
+    }
+    const options = { ...values, verifiesFirst: true };
+    const { result, index, from } = await readExportSource(context, options, (state, abort) => {
+      const source = new ByteSource(state);
+      const read = () => readState(context, source, prefix).finally(() => source.close());
+      return abort === undefined ? read() : interruptible(context, read, abort);
+    });
+    const isTyped = "root" in result;
+    const document = isTyped ? { index } : { ...result, index };
+    const isComplete = isTyped
+      ? await printState(context, result.root, index)
+      : result.keys !== null;
+    if (!isComplete) return { document, exit: BROKEN_PIPE_EXIT, isPrinted: true };
+    const what = isTyped ? "the state" : counted(result.keys!, "key");
+    context.info(`exported ${what} as of index ${index}, from ${from}`);
     return { document, isPrinted: true };
   },
 });

@@ -1,0 +1,89 @@
+/**
+ * Opens the snapshot that an export command reads: from the cluster, a file or a backup destination.
+ *
+ * @module
+ */
+import type { Runtime } from "../../../../base/runtime/runtime.ts";
+import { optional, type SettingValues, text } from "../../../../core/config/settings.ts";
+import { storeSettings } from "../../../../core/config/store_settings.ts";
+import { UsageError } from "../../../../core/config/usage_error.ts";
+import { refuseWitnessSnapshot } from "../../../../core/storage/directory/witness_files.ts";
+import {
+  readBackup,
+  readBackupInfo,
+  verifyBackup,
+} from "../../../../core/storage/snapshots/snapshot_file.ts";
+import { withBackupFile } from "../../../../server/backup/backup_file.ts";
+import { chooseBackup } from "../../../../server/backup/choose_backup.ts";
+import { isDirectory } from "../../../../server/backup/saved_file.ts";
+import type { CommandContext } from "../../command.ts";
+import { withProgress } from "../../output/progress_bar.ts";
+import { explainOutage } from "../backup/backup_arguments.ts";
+import { isBucket, openDestination } from "../backup/open_destination.ts";
+import { openDownload, streamMachineState } from "./open_download.ts";
+import { readSnapshotFile } from "./snapshot_contents.ts";
+
+export const sourceSettings = {
+  from: optional(text({
+    placeholder: "FILE|DIR|URL",
+    summary: "Read a snapshot file, a backup directory or s3://BUCKET/PREFIX",
+    defaultNote: "the cluster",
+  })),
+  file: optional(text({
+    placeholder: "NAME",
+    summary: "The backup to read in that directory or bucket",
+    defaultNote: "the latest",
+  })),
+  ...storeSettings,
+};
+
+export interface SourceOptions extends SettingValues<typeof sourceSettings> {
+  /** Like `from`, but always a file. */
+  readonly snapshot?: string | undefined;
+  /** If true, a file is read twice, so that nothing is exported from a corrupt one. */
+  readonly verifiesFirst?: boolean;
+}
+
+/** Reads the state in a snapshot. `abort` ends a download from the cluster. */
+type StateReader<Result> = (
+  state: AsyncIterable<Uint8Array>,
+  abort?: () => void,
+) => Promise<Result>;
+
+export function readExportSource<Result>(
+  context: CommandContext,
+  values: SourceOptions,
+  read: StateReader<Result>,
+): Promise<{ readonly result: Result; readonly index: number; readonly from: string }> {
+  const { from: pathOrUrl, file, snapshot = pathOrUrl } = values;
+  const { signal, globals: { cluster: clusterName } } = context;
+  return withProgress(context, "exporting", async (progress) => {
+    const readFile = async (runtime: Runtime, path: string, from = path) => {
+      const { meta } = await (values.verifiesFirst ? verifyBackup : readBackupInfo)(runtime, path);
+      refuseWitnessSnapshot(from, meta);
+      const state = readBackup(runtime, path, (read) => progress(read.bytes, read.totalBytes));
+      return { result: await read(state), index: meta.lastIncludedIndex, from };
+    };
+    const runtime = await context.runtime();
+    if (
+      pathOrUrl !== undefined &&
+      (isBucket(pathOrUrl, values) || await isDirectory(runtime, pathOrUrl))
+    ) {
+      const destination = await openDestination(context, { pathOrUrl, values });
+      const backup = await chooseBackup(destination, { runtime, signal, clusterName, file });
+      const path = `${destination.name}/${backup.file}`;
+      const stored = { io: destination.open(signal), backup, path };
+      return await readFile(withBackupFile(runtime, stored), path);
+    }
+    if (file !== undefined) {
+      throw new UsageError("Cannot use --file unless --from is a backup directory or bucket");
+    }
+    if (snapshot !== undefined) {
+      return await readSnapshotFile(context, snapshot, (path) => readFile(runtime, path, snapshot));
+    }
+    const download = await openDownload(context);
+    const close = () => download.close();
+    const result = await read(streamMachineState(download, progress), close).finally(close);
+    return { result, index: download.source.index, from: `node ${download.source.nodeId}` };
+  }).catch(explainOutage);
+}
