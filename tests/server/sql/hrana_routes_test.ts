@@ -24,6 +24,7 @@ import { runLine } from "../../tools/cli/run_line.ts";
 import { type Answer, parseAnswer, requestBytes } from "../gateways/api/api_messages.ts";
 import "../../kit/current_sqlite.ts";
 import { CLOSE, execute, type Json, skip } from "../../stores/sql/sqlite/child_kit.ts";
+import { CallObserver } from "./call_observer.ts";
 
 const WAIT = { timeoutMs: 60_000 };
 const API = { host: "127.0.0.1", port: 0, tokens: true };
@@ -36,6 +37,7 @@ const codeOf = (reply: Json): string => reply.code ?? reply.results[0].error?.co
 describe("the SQL store's routes", () => {
   const folder = mkdtempSync(join(tmpdir(), "raft-hrana-"));
   const nodes: Raft[] = [];
+  const calls = new CallObserver();
   const tokens = { reader: "", writer: "", operator: "" };
 
   async function tls(words: string): Promise<Json> {
@@ -97,7 +99,7 @@ describe("the SQL store's routes", () => {
       tokens[role] = (await tls(`token a-${role} --role ${role} --ca`)).token;
       await tls(`client a-${role} --role ${role} --ca`);
     }
-    const { address } = await start({ stateMachine: sqlStore(), api: API });
+    const { address } = await start({ stateMachine: calls.observe(sqlStore()), api: API });
     const formation = { kind: "join", endpoints: [address], learner: false } as const;
     await start({ stateMachine: sqlStore(), api: API, formation });
     await start({ witness: true, formation });
@@ -205,11 +207,58 @@ describe("the SQL store's routes", () => {
     assert.equal((await post(`${body} `)).status, 413);
   });
 
+  it("drop the queued write of a client that has gone, and no other", { skip }, async () => {
+    const ca = readFileSync(join(folder, "tls/ca.crt"), "utf8");
+    const headers = { authorization: `Bearer ${tokens.writer}` };
+    const overHttps = (node: Raft) => (body: string) => {
+      const socket = connect({ ...splitAtPort(node.apiAddress!)!, ca }, () => {
+        socket.write(requestBytes(PIPELINE, { headers, body }));
+      });
+      return () => void socket.destroy();
+    };
+    const withFetch = (body: string) => {
+      const stop = new AbortController();
+      const init = { method: "POST", body, signal: stop.signal };
+      const response = sqlFetch(nodes[1]!)("http://raft/v2/pipeline", init);
+      return () => (stop.abort(), assert.rejects(response, { name: "AbortError" }));
+    };
+    await send(PIPELINE, { body: once("CREATE TABLE payments (a)") });
+    const begin = JSON.stringify({ requests: [execute("BEGIN IMMEDIATE")] });
+    const { baton } = (await send(PIPELINE, { body: begin })).json;
+    const kept = send(PIPELINE, { body: once("INSERT INTO payments VALUES ('kept')") });
+    await calls.next("kept");
+    for (const start of [overHttps(nodes[0]!), overHttps(nodes[1]!), withFetch]) {
+      const leave = start(once("INSERT INTO payments VALUES ('abandoned')"));
+      const { settled } = await calls.next("abandoned");
+      await leave();
+      await settled;
+    }
+    const commit = JSON.stringify({ baton, requests: [execute("COMMIT"), CLOSE] });
+    assert.equal(codeOf((await send(PIPELINE, { body: commit })).json), "ok");
+    assert.equal(codeOf((await kept).json), "ok");
+    const { results } = (await send(PIPELINE, { body: once("SELECT a FROM payments") })).json;
+    assert.deepEqual(results[0].response.result.rows, [[{ type: "text", value: "kept" }]]);
+  });
+
   it("are refused by a key-value node", { skip }, async () => {
     const node = await start({ api: API });
     await assertError(send(PIPELINE, { body: INSERT, node }), [501, "BAD_REQUEST"]);
     const init = { method: "POST", body: INSERT };
     const response = await sqlFetch(node.client)("http://raft/v2/pipeline", init);
     assert.equal(codeOf(await response.json()), "BAD_REQUEST");
+  });
+
+  it("accept the rest of a transaction on a leader that is stopping", { skip }, async () => {
+    const node = nodes[0]!;
+    const begin = JSON.stringify({ requests: [execute("BEGIN IMMEDIATE")] });
+    let { baton } = (await send(PIPELINE, { body: begin, node })).json;
+    const stopped = node.stop({ timeoutMs: WAIT.timeoutMs });
+    for (const sql of ["INSERT INTO t VALUES (2)", "COMMIT"]) {
+      const body = JSON.stringify({ baton, requests: [execute(sql)] });
+      const { json } = await send(PIPELINE, { body, node });
+      assert.equal(codeOf(json), "ok");
+      baton = json.baton;
+    }
+    await stopped;
   });
 });

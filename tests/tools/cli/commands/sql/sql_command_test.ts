@@ -13,6 +13,7 @@ import { sqlStore } from "../../../../../src/server/sql/mod.ts";
 import { connectCluster } from "../../../../../src/tools/cli/cluster_client.ts";
 import "../../../../kit/current_sqlite.ts";
 import { S3Mock } from "../../../../server/backup/s3_mock.ts";
+import { CallObserver } from "../../../../server/sql/call_observer.ts";
 import type { FakeCluster } from "../../fake_cluster.ts";
 import { FakeHost } from "../../fake_host.ts";
 import { runLine } from "../../run_line.ts";
@@ -25,9 +26,10 @@ class Bench {
   readonly folder = fs.mkdtempSync(join(tmpdir(), "raft-sql-"));
   address = "";
   callCount = 0;
+  readonly calls = new CallObserver();
 
   /** The reply to a call that contains the word LOST is lost. */
-  async run(words: string[], host = newHost()) {
+  async run(words: string[], host = newHost(), shell: { signal?: AbortSignal } = {}) {
     const cluster = await connectCluster({
       runtime: await detectRuntime(),
       endpoints: [this.address],
@@ -50,7 +52,7 @@ class Bench {
       RAFT_S3_ACCESS_KEY_ID: "id",
       RAFT_S3_SECRET_ACCESS_KEY: "secret",
     };
-    return await runLine(words, { host, cluster: cluster as unknown as FakeCluster })
+    return await runLine(words, { host, cluster: cluster as unknown as FakeCluster, ...shell })
       .finally(() => cluster.close());
   }
 
@@ -92,7 +94,7 @@ function test(title: string, body: (bench: Bench) => Promise<void>): void {
       dataPath: join(bench.folder, "data"),
       listen: "127.0.0.1:0",
       formation: { kind: "bootstrap" },
-      stateMachine: sqlStore(),
+      stateMachine: bench.calls.observe(sqlStore()),
       logger: silentLogger,
       segmentBytes: 256 * 1024,
     });
@@ -148,6 +150,35 @@ describe("raft sql", () => {
     assert.deepEqual(await bench.failure(`INSERT INTO t VALUES (1); BEGIN;\n${lost}`), [7, 2]);
     assert.deepEqual(await bench.failure(lost), [7, 1]);
     assert.equal(await bench.sql("SELECT * FROM t"), "1\nLOST\n");
+  });
+
+  test("stops a statement after Ctrl-C, and reports what was committed", async (bench) => {
+    const endless = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i FROM n) " +
+      "DELETE FROM t WHERE (SELECT count(*) FROM n)";
+    for (const isInShell of [false, true]) {
+      const [host, stop] = [newHost(), new AbortController()];
+      const script = `REPLACE INTO t VALUES (1);\n${endless}`;
+      const ran = bench.run(["sql", script], host, isInShell ? { signal: stop.signal } : {});
+      await bench.calls.next("RECURSIVE");
+      if (isInShell) stop.abort();
+      else host.signal("SIGINT");
+      const { exit, errors } = await ran;
+      assert.equal(exit, 130);
+      assert.match(errors, /line 2: .* not committed\n.* line 1, are committed/);
+    }
+    assert.equal(await bench.sql("INSERT INTO t VALUES (2); SELECT * FROM t"), "1\n2\n");
+  });
+
+  test("rolls back after Ctrl-C while it waits for input", async (bench) => {
+    const host = newHost();
+    host.standardInput.chunks = async function* () {
+      yield new TextEncoder().encode("BEGIN; INSERT INTO t VALUES (1);\n");
+      host.signal("SIGINT");
+      await new Promise(() => {});
+    };
+    const { exit, errors } = await bench.run(["sql"], host);
+    assert.deepEqual([exit, /rolled back/.test(errors)], [130, true]);
+    assert.equal(await bench.sql("INSERT INTO t VALUES (2); SELECT * FROM t"), "2\n");
   });
 
   test("prompts for more lines, and discards pasted lines after an error", async (bench) => {
