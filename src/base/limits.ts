@@ -590,6 +590,13 @@ export const TIMER_COMMANDS_MAX = 256;
 /** The delay between the attempts of an effect stops doubling here. */
 export const EFFECT_BACKOFF_MS_MAX = 60_000;
 
+/** An effect is set aside after this many leaders have started it and have not finished it. */
+export const EFFECT_MARKS_MAX = 3;
+
+/** The list of failed timers and outcomes. Both limits are part of data format 11. */
+export const FAILED_WORK_MAX = 10_000;
+export const FAILED_WORK_BYTES_MAX = 16 * MIB;
+
 /** The encoded size of the result that an effect reports to its outcome handler. */
 export const EFFECT_RESULT_BYTES_MAX = 8 * MIB;
 

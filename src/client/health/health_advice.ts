@@ -147,8 +147,8 @@ export function actionsFor(code: NoteCode, id: NodeId): HealthAction[] {
       return [
         action(
           "check_node",
-          "correct the system clocks of the voters if they are behind; otherwise wait until they " +
-            "reach the date",
+          "correct the system clocks of the voters if they are behind; otherwise reset the date",
+          "raft date reset",
         ),
       ];
     case "sql_unavailable":
@@ -158,6 +158,26 @@ export function actionsFor(code: NoteCode, id: NodeId): HealthAction[] {
     case "effect_failing":
       return [
         action("check_node", `look for the error in the log of node ${id} (event effect_failed)`),
+      ];
+    case "work_failed":
+      return [
+        action(
+          "check_node",
+          "read the errors, correct the handler, and retry the work",
+          "raft work ls",
+        ),
+      ];
+    case "effect_set_aside":
+      return [
+        action(
+          "check_node",
+          "correct the effect's function, and retry or cancel it",
+          "raft work ls",
+        ),
+      ];
+    case "timer_overdue":
+      return [
+        action("check_node", "look for a timer that runs too often or too long", "raft work ls"),
       ];
     case "effects_paused":
       return [

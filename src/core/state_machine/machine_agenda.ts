@@ -37,9 +37,81 @@ export interface EffectPolicy {
 export interface PendingEffect {
   readonly id: string;
   readonly name: string;
+  /** The number of leaders in a row that have started an attempt and have not ended it. */
+  readonly marks?: number | undefined;
+  /** The command that reported the outcome. It is present if only the outcome handler is left. */
+  readonly outcome?: string | undefined;
+}
+
+/** A timer or an effect, as an operator sees it. */
+export interface WorkItem {
+  readonly id: string;
+  readonly kind: "timer" | "effect";
+  readonly name: string;
+  /** The key of a timer. */
+  readonly key: string | null;
+  /** `failed` means that the handler of the timer or of the effect's outcome threw. */
+  readonly state: "pending" | "running" | "blocked" | "set_aside" | "failed";
+  /** JSON in the encoding of a request. */
+  readonly input: string;
+  readonly requestedAtMs: number;
+  /** Null for an effect. */
+  readonly dueAtMs: number | null;
+  readonly failedAtMs: number | null;
+  /**
+   * The failed runs of the handler. For an effect without an outcome, it is the attempts of this
+   * leader, or the marks if there are none.
+   */
+  readonly attempts: number;
+  readonly error: string | null;
+}
+
+/** Selects the item with an id, or all items with a name. */
+export interface SteerRequest {
+  readonly action: "retry" | "cancel";
+  /** A repeat of one of the last 100 requests changes nothing, and gets the first result. */
+  readonly requestId: string;
+  readonly id?: string | undefined;
+  readonly name?: string | undefined;
+  /** Selects only failed work. */
+  readonly isFailedOnly?: boolean | undefined;
+}
+
+/** Both counts are 0 if the request selected nothing. */
+export interface SteerResult {
+  readonly changed: number;
+  /** The timers that a retry left alone, because they or others with their keys are pending. */
+  readonly skipped: number;
+}
+
+export interface DateReset {
+  readonly fromMs: number;
+  readonly toMs: number;
+  readonly movedTimers: number;
+  /** The timers that were scheduled after `toMs`, but have a fixed or an unknown kind of due date. */
+  readonly keptTimers: number;
+}
+
+/** The hooks that came with data format 11. The leader may propose their commands only in it. */
+export interface AgendaWork {
+  readonly isEnabled: boolean;
+  readonly counts: { readonly timers: number; readonly effects: number; readonly failed: number };
+  /** Its result is a `DateReset`. */
+  readonly resetDateCommand: Uint8Array;
+  /** Yields the failed work, the effects and then the timers, each with the oldest first. */
+  list(): Iterable<WorkItem>;
+  /** The handlers that have failed between two dates. */
+  failedBetween(fromMs: number, toMs: number): readonly { readonly name: string }[];
+  /** Its result is a `SteerResult`. */
+  steerCommand(request: SteerRequest): Uint8Array;
+  markCommand(id: string, marks: number): Uint8Array;
+  /** Reports each effect that an operator has cancelled. Null ends the calls. */
+  setCancelListener(listener: ((id: string) => void) | null): void;
 }
 
 export interface MachineAgenda {
+  /** Absent if a bundled copy of release 0.4.0 has created the state machine. */
+  readonly work?: AgendaWork;
   readonly notes: readonly Note[];
   /** The date at which the first timer is due, or Infinity. */
   readonly nextDueMs: number;
@@ -49,7 +121,10 @@ export interface MachineAgenda {
   dateAt(logTimeMs: LogTimeMs): number | null;
   /** Counts the timers that are due at `dateMs`, up to `max`. */
   dueTimerCount(dateMs: number, max: number): number;
-  /** Calls `listener` for each pending effect, and later for each new one. Null ends the calls. */
+  /**
+   * Calls `listener` for each pending effect, and later for each one that is new or that an operator
+   * has retried. Null ends the calls.
+   */
   setEffectListener(listener: ((effect: PendingEffect) => void) | null): void;
   /** Replaces the application's functions. An effect without a replacement stays pending. */
   replaceEffects(functions: EffectFunctions): void;

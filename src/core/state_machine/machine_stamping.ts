@@ -12,6 +12,8 @@ export interface StampContext extends Stamp {
   readonly version: MachineVersion;
   /** If true, an internal command is refused, so that no client can forge an effect's outcome. */
   readonly isFromClient?: boolean;
+  /** True if the date and the seed come from a logged entry, and must be used as they are. */
+  readonly isRecorded?: boolean;
 }
 
 export interface StampRefusal {

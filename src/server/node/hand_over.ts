@@ -18,6 +18,7 @@ interface Deps extends Dependencies<"clock" | "options" | "timing" | "port" | "t
   readonly gateways: readonly Gateway[];
   readonly acceptance: AcceptanceWatch;
   readonly calls: LeaderRunner | null;
+  readonly leaderRunner: LeaderRunner | null;
   /** Null if the application has not used the node's embedded client. */
   readonly client: RaftClient | null;
   /** The node stops after this time, even if it is still the leader. */
@@ -70,7 +71,7 @@ async function drain(deps: Deps, driver: DriverLoop): Promise<void> {
   if (hasCalls) await calls.whilePaused(transfer, deadlines);
   const gatewaysLeft = Promise.all(gateways.map((gateway) => gateway.drain()));
   await client?.settled();
-  if (!hasCalls) await transfer();
+  if (!hasCalls) await (deps.leaderRunner?.afterPreparing(transfer) ?? transfer());
   const clientsLeft = clients.drain().then((streams) => deps.port.linger(streams));
   await gatewaysLeft;
   if (calls !== null) await calls.whilePaused(() => calls.close(), deadlines);

@@ -34,6 +34,8 @@ const TRANSACTION_MS = 3_000;
 const CONTINUE_MS = 500;
 /** How long the transfer then waits for the pending calls. */
 const SETTLE_MS = 1_000;
+/** How long a transfer waits for the service's `beforeTransfer`. */
+const PREPARE_MS = 500;
 
 /** The times at which a stopping node stops waiting, on its monotonic clock. */
 export interface PauseDeadlines {
@@ -140,6 +142,16 @@ export class LeaderRunner {
       this.#fullPauseCount -= 1;
       this.#pauseCount -= 1;
     }
+  }
+
+  /** Runs `transfer` after the service has prepared for it, or has failed to do so in time. */
+  async afterPreparing<Result>(transfer: () => Promise<Result>): Promise<Result> {
+    const { clock } = this.#deps;
+    const preparing = this.#activeService?.service.beforeTransfer?.();
+    let isPrepared = !preparing;
+    void preparing?.then(() => isPrepared = true);
+    for (let ms = 0; !isPrepared && ms < PREPARE_MS; ms += CHECK_MS) await sleep(clock, CHECK_MS);
+    return await transfer();
   }
 
   /** Call this after entries were applied, and after the role or an alarm has changed. */

@@ -816,7 +816,8 @@ export class RaftNode implements ServedNode {
     const driver = this.#requireDriver();
     const chosen = this.#acceptanceWatch.transferTarget(driver, target);
     const transfer = () => driver.transferLeadership(chosen);
-    return await (this.#calls?.whilePaused(transfer) ?? transfer());
+    return await (this.#calls?.whilePaused(transfer) ??
+      this.#leaderRunner?.afterPreparing(transfer) ?? transfer());
   }
 
   get holdsUpgrade(): boolean {
@@ -851,6 +852,7 @@ export class RaftNode implements ServedNode {
       gateways: this.#gateways,
       acceptance: this.#acceptanceWatch,
       calls: this.#calls,
+      leaderRunner: this.#leaderRunner,
       client: this.outerClient() ?? this.#client,
       timeoutMs,
     }, this.#driver);

@@ -9,6 +9,14 @@
  * ERROR                  { "message": TEXT, "code": TEXT or null }
  * ```
  *
+ * Format 11 adds these commands, which agenda_work.ts applies:
+ *
+ * ```
+ * set an effect's marks  { "then": { "mark": ID, "marks": COUNT } }
+ * retry or cancel        { "then": { "steer": a SteerRequest } }
+ * reset the date         { "then": "resetDate" }
+ * ```
+ *
  * @module
  */
 import { counted } from "../../base/counted.ts";
@@ -29,9 +37,12 @@ import {
   type AgendaChanges,
   asBlockedTimer,
   type Effect,
+  type FailedWork,
+  idOf,
   type Timer,
 } from "./state/agenda.ts";
 import { decodeStoredInput } from "./agenda_requests.ts";
+import { WorkCommands } from "./agenda_work.ts";
 import type { CommandStamps } from "./command_stamps.ts";
 import { type LoggedValues, refillRandomPools } from "./logged_globals.ts";
 import { decodeRequest, decodeUtf8OrEmpty, encodeRequest, messageOf } from "./messages.ts";
@@ -46,6 +57,7 @@ export const BLOCKED_REASON = "no definition for the current state accepts the i
 
 /** The timer or effect that an internal command finishes. */
 interface FinishedItem {
+  readonly item: Timer | Effect;
   /** Describes the handler, for an error message. */
   readonly subject: string;
   /** Applies even if the handler throws, because another attempt would throw again. */
@@ -58,6 +70,7 @@ interface FinishedItem {
 
 export class AgendaCommands implements MachineAgenda {
   readonly timerCommand: Uint8Array = encodeRequest(INTERNAL, "timer");
+  readonly work: WorkCommands;
   readonly #agenda: Agenda;
   readonly #operations: OperationTable;
   readonly #stamps: CommandStamps;
@@ -67,6 +80,7 @@ export class AgendaCommands implements MachineAgenda {
     this.#agenda = agenda;
     this.#operations = operations;
     this.#stamps = stamps;
+    this.work = new WorkCommands(agenda, stamps);
   }
 
   get nextDueMs(): number {
@@ -113,6 +127,7 @@ export class AgendaCommands implements MachineAgenda {
     if (call === null) {
       throw Object.assign(new Error(`Cannot start: ${BLOCKED_REASON}`), { code: EFFECT_BLOCKED });
     }
+    if (effect.outcome !== undefined) return new TextEncoder().encode(effect.outcome);
     const { operation, value } = call;
     const run = this.#effectOverrides?.[effect.name] ?? operation.handler;
     const result = await run(value as never, context);
@@ -155,7 +170,9 @@ export class AgendaCommands implements MachineAgenda {
         ? "a check for due timers"
         : `the timer "${timer.key}": ${callOf(timer)}`;
     }
-    const { id, ok } = Object(request.input);
+    const { id, ok, mark, steer } = Object(request.input);
+    if (mark !== undefined) return `a mark for the effect ${mark}`;
+    if (id === undefined) return `an operator's request to ${steer?.action ?? "reset the date"}`;
     const effect = this.#agenda.effects.get(id);
     return `the ${ok ? "success" : "failure"} of the effect ${effect ? callOf(effect) : id}`;
   }
@@ -173,6 +190,7 @@ export class AgendaCommands implements MachineAgenda {
     if (input === "timer") {
       const timer = this.#agenda.firstTimer;
       return timer === undefined || timer.deadlineMs > timeMs ? null : {
+        item: timer,
         subject: `The command "${timer.name}" of the timer "${timer.key}"`,
         removal: { timers: new Map([[timer.key, null]]) },
         postponement: { timers: new Map([[timer.key, asBlockedTimer(timer)]]) },
@@ -183,6 +201,7 @@ export class AgendaCommands implements MachineAgenda {
     if (effect === undefined) return null;
     const call = this.#resolveHandlerCall(effect, version, effect.seed);
     return {
+      item: effect,
       subject: `The outcome handler of the effect "${effect.name}" (id ${effect.id})`,
       removal: { effects: new Map([[effect.id, null]]) },
       postponement: {},
@@ -194,6 +213,22 @@ export class AgendaCommands implements MachineAgenda {
         value: { ...Object(input), input: call.value },
       },
     };
+  }
+
+  /** Keeps an item whose handler threw while `entry` was applied. */
+  failureChanges(
+    item: Timer | Effect,
+    entry: Uint8Array,
+    { error, failedAtMs }: Omit<FailedWork, "item">,
+  ): AgendaChanges {
+    if (!this.work.isEnabled) return {};
+    const [id, failures] = [idOf(item), (item.failures ?? 0) + 1];
+    // The outcome comes from the entry, because the handler may have modified its argument.
+    const kept = "key" in item
+      ? { ...item, id, failures }
+      : { ...item, failures, marks: 0, outcome: decodeRequest(entry).text };
+    const work = { item: kept, failedAtMs, error: error.slice(0, ERROR_LENGTH_MAX) };
+    return { failed: new Map([[id, work]]) };
   }
 
   /** Selects the newest usable definition that accepts the stored input. */

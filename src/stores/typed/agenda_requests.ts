@@ -5,10 +5,11 @@
  * @module
  */
 import { checkNumber, checkText, invalidArgument } from "../../base/checks.ts";
-import type { MachineVersion } from "../../base/types.ts";
-import type { Agenda, AgendaChanges, StoredRequest } from "./state/agenda.ts";
+import type { LogTimeMs, MachineVersion } from "../../base/types.ts";
+import type { Agenda, AgendaChanges, StoredRequest, Timer } from "./state/agenda.ts";
 import { CONTEXT_PROTOTYPE, refuseUnstamped } from "./logged_globals.ts";
 import { checkOptionNames, type Operation, type OperationTable } from "./operations.ts";
+import { SeededRandom } from "./seeded_random.ts";
 import { decodeValue, encodeValue, kindOf } from "./state/values.ts";
 
 /** The due time of a timer, as either `afterMs` or `at`, and its key. */
@@ -22,6 +23,15 @@ export type TimerOptions =
     | { readonly at: Date | number; readonly afterMs?: never }
   );
 
+/** The cause of a handler's run. The ids of the handler's timers and effects derive from it. */
+export interface Origin {
+  /** The seed of a command, or the id of the timer or of the finished effect. */
+  readonly id: string;
+  readonly logTimeMs: LogTimeMs;
+  /** The due date, if the origin is a timer. */
+  readonly dueMs?: number | undefined;
+}
+
 /** The requests of one handler. */
 export interface RunningHandler extends AgendaChanges {
   readonly version: MachineVersion;
@@ -29,6 +39,10 @@ export interface RunningHandler extends AgendaChanges {
   readonly since: MachineVersion;
   /** Null if the entry has no stamp. */
   readonly timeMs: number | null;
+  /** Null before format 11, in which ids are random. */
+  readonly origin: Origin | null;
+  /** How often the handler has made each request. */
+  requestCounts?: Map<string, number>;
 }
 
 /** The range of a `Date`. A time in the past is allowed, and is due immediately. */
@@ -102,8 +116,37 @@ export class AgendaRequests {
     const timers = this.runningHandler!.timers ??= new Map();
     // A replacement runs after the timers with the same deadline that were scheduled before it.
     timers.delete(key);
-    timers.set(key, { ...request, key, deadlineMs });
+    timers.set(key, this.#completeTimer({ ...request, key, deadlineMs }, options));
     return key;
+  }
+
+  /** Adds the fields of format 11. */
+  #completeTimer(timer: Timer, { at }: TimerOptions): Timer {
+    const { origin } = this.runningHandler!;
+    if (origin === null) return timer;
+    const { timeMs, deadlineMs } = timer;
+    // A timer fires at another date after a restore, so only the delay to its successor is stable.
+    const id = this.#nextId(timer, at === undefined ? `+${deadlineMs - timeMs}` : `@${deadlineMs}`);
+    // Such a timer would stay the first one, and no other timer would ever fire.
+    const isStalling = deadlineMs <= (origin.dueMs ?? -Infinity);
+    if (at !== undefined && !isStalling) return { ...timer, id };
+    return {
+      ...timer,
+      id,
+      deadlineMs: isStalling ? timeMs : deadlineMs,
+      delayStartMs: timeMs,
+      delayStartLogMs: origin.logTimeMs,
+    };
+  }
+
+  /** The same run of a handler gets the same ids, whichever entry carries it. */
+  #nextId({ name, input }: StoredRequest, due: string | null): string {
+    const handler = this.runningHandler!;
+    const request = JSON.stringify([handler.origin!.id, name, due]) + input;
+    const counts = handler.requestCounts ??= new Map();
+    const count = counts.get(request) ?? 0;
+    counts.set(request, count + 1);
+    return new SeededRandom(`${count}${request}`).uuid();
   }
 
   #cancelTimer(key: string): boolean {
@@ -116,7 +159,9 @@ export class AgendaRequests {
 
   #requestEffect(effect: Operation, input: unknown): string {
     const request = this.#buildValidatedRequest(effect, input);
-    const [id, seed] = [CONTEXT_PROTOTYPE.randomUUID(), CONTEXT_PROTOTYPE.randomUUID()];
+    const isRandom = this.runningHandler!.origin === null;
+    const id = isRandom ? CONTEXT_PROTOTYPE.randomUUID() : this.#nextId(request, null);
+    const seed = CONTEXT_PROTOTYPE.randomUUID();
     (this.runningHandler!.effects ??= new Map()).set(id, { ...request, id, seed });
     return id;
   }

@@ -1,11 +1,16 @@
 /**
  * Writes the date, the seed and the schema's output into a command on the leader, and reads them
- * back on every node. It also keeps the cluster's date, which never decreases.
+ * back on every node. It also keeps the cluster's date, which decreases only if an operator resets it.
+ *
+ * The leader stamps commands with the old date until it has applied the reset. Each seed therefore
+ * ends with the number of resets that the leader has applied, unless that is 0. An entry with an
+ * outdated number gets the date of the reset.
  *
  * @module
  */
 import { ENTRY_BYTES_MAX } from "../../base/limits.ts";
 import {
+  AGENDA_FORMAT,
   type ClockReading,
   type Format,
   FORMAT_MIN,
@@ -33,8 +38,14 @@ import {
 import { INTERNAL, type OperationTable, type ValidatedCall } from "./operations.ts";
 import { type Container, decodeValue, encodeValue, kindOf } from "./state/values.ts";
 
-/** A date of the cluster, and the log time at which it was current. */
-export type DatePoint = readonly [timeMs: number, logTimeMs: LogTimeMs];
+/** A date of the cluster, the log time at which it was current, and the resets so far, if any. */
+export type DatePoint = readonly [timeMs: number, logTimeMs: LogTimeMs, resetCount?: number];
+
+/** The input of the internal command that sets the date to the voters' clocks. */
+export const RESET_DATE = "resetDate";
+
+const NO_AGREED_CLOCK = "no majority of the voters has system clocks that agree: synchronize the " +
+  "clocks, wait a few seconds, and try again";
 
 type Position = Pick<StampContext, "logTimeMs" | "version">;
 
@@ -75,6 +86,8 @@ function encodeInputSource({ name, text }: Request, output: unknown): string {
 export class CommandStamps implements MachineStamping {
   format: Format = FORMAT_MIN;
   needsUpgradeStamp = false;
+  /** The date that the last applied reset has replaced. */
+  timeBeforeResetMs = 0;
   readonly #operations: OperationTable;
   #lastAppliedDate: DatePoint | null = null;
   /** The later of `#lastAppliedDate` and the last date that this node stamped. It is not replicated. */
@@ -138,8 +151,9 @@ export class CommandStamps implements MachineStamping {
   }
 
   stamp(command: Uint8Array, context: StampContext): Uint8Array | StampRefusal {
-    const { version, seed, logTimeMs } = context;
-    const timeMs = nextMonotonicDateMs(this.#latestKnownDate, context, logTimeMs);
+    const { version, logTimeMs, isRecorded } = context;
+    const seed = isRecorded ? context.seed : context.seed + this.#seedSuffix;
+    let timeMs = nextMonotonicDateMs(isRecorded ? null : this.#latestKnownDate, context, logTimeMs);
     this.#latestKnownDate = [timeMs, logTimeMs];
     const text = decodeUtf8OrEmpty(command);
     let request: Request | undefined;
@@ -151,6 +165,10 @@ export class CommandStamps implements MachineStamping {
     try {
       request = parseRequest(text);
       const isInternal = request.name === INTERNAL.name && context.isFromClient !== true;
+      if (isInternal && this.#isReset(request)) {
+        if (!context.isAgreed) throw new Error(NO_AGREED_CLOCK);
+        timeMs = context.wallMs;
+      }
       if (isInternal && this.isEnabled) return entryOf('"input"')!;
       const values = this.isEnabled ? this.#toLoggedValues(timeMs, `${seed}/schema`) : null;
       const { value } = this.#operations.validateRequest(request, {
@@ -185,10 +203,15 @@ export class CommandStamps implements MachineStamping {
       const request = decodeRequest(entry);
       return [this.#operations.revalidate(request, { kind, version, values: null }), null];
     }
-    const [validatedIn, timeMs, seed, source, output] = stamp as unknown as LoggedStamp;
+    const [validatedIn, stampedMs, seed, source, output] = stamp as unknown as LoggedStamp;
     if (source === "retry") return null;
-    this.#recordAppliedDate([timeMs, logTimeMs]);
     const request = parseRequest(text);
+    if (this.#isReset(request)) {
+      this.timeBeforeResetMs = this.lastTimeMs || stampedMs;
+      this.restore([stampedMs, logTimeMs, (this.#lastAppliedDate?.[2] ?? 0) + 1]);
+    }
+    const timeMs = seed.endsWith(this.#seedSuffix) ? stampedMs : this.lastTimeMs;
+    this.#recordAppliedDate(timeMs, logTimeMs);
     const forHandler = this.#toLoggedValues(timeMs, seed);
     if (request.name === INTERNAL.name) {
       return [{ operation: INTERNAL, value: request.input }, forHandler];
@@ -207,7 +230,7 @@ export class CommandStamps implements MachineStamping {
     const stamp = this.#upgradeStamp;
     if (stamp === null) return null;
     const timeMs = nextMonotonicDateMs(this.#lastAppliedDate, stamp, logTimeMs);
-    this.#recordAppliedDate([timeMs, logTimeMs]);
+    this.#recordAppliedDate(timeMs, logTimeMs);
     return this.#toLoggedValues(timeMs, `${stamp.seed}/upgrade ${version}`);
   }
 
@@ -224,7 +247,18 @@ export class CommandStamps implements MachineStamping {
     return withLoggedGlobals(this.#toLoggedValues(this.lastTimeMs, "query"), query);
   }
 
-  #recordAppliedDate(point: DatePoint): void {
+  get #seedSuffix(): string {
+    const resetCount = this.#lastAppliedDate?.[2];
+    return resetCount === undefined ? "" : `@${resetCount}`;
+  }
+
+  #isReset({ name, input }: Request): boolean {
+    return input === RESET_DATE && name === INTERNAL.name && this.format >= AGENDA_FORMAT;
+  }
+
+  #recordAppliedDate(timeMs: number, logTimeMs: LogTimeMs): void {
+    const resetCount = this.#lastAppliedDate?.[2];
+    const point: DatePoint = resetCount ? [timeMs, logTimeMs, resetCount] : [timeMs, logTimeMs];
     this.#lastAppliedDate = point;
     if (point[0] >= (this.#latestKnownDate?.[0] ?? 0)) this.#latestKnownDate = point;
   }

@@ -26,7 +26,7 @@ import type {
   VersionContext,
 } from "../../core/state_machine/state_machine.ts";
 import { AgendaCommands, BLOCKED_REASON } from "./agenda_commands.ts";
-import { AgendaRequests, type RunningHandler } from "./agenda_requests.ts";
+import { AgendaRequests, type Origin, type RunningHandler } from "./agenda_requests.ts";
 import { withoutAnnotation } from "./annotations.ts";
 import { CommandStamps, type DatePoint } from "./command_stamps.ts";
 import type { PartListener } from "./state/draft.ts";
@@ -50,6 +50,7 @@ import {
 } from "./messages.ts";
 import { INTERNAL, type Operation, OperationTable, type ValidatedCall } from "./operations.ts";
 import { decodeState, encodeState, encodeStateInChunks } from "./state/state_snapshot.ts";
+import { idOf } from "./state/agenda.ts";
 import { StateStore } from "./state/state_store.ts";
 import { ValueHasher } from "./state/value_hash.ts";
 import { copyContainers } from "./state/values.ts";
@@ -74,6 +75,7 @@ interface HandlerRun {
   readonly since: MachineVersion;
   readonly values: LoggedValues | null;
   readonly onRead?: PartListener | undefined;
+  readonly origin: Origin | null;
 }
 
 /** A hash of the state at the upgrade to format 10, and of every later write. */
@@ -213,7 +215,7 @@ export class TypedMachine implements HookedStateMachine {
     const [call, values] = logged;
     if (call.operation === INTERNAL) {
       assert(values !== null, "the internal command at index {} has no stamp", context.index);
-      return this.#applyTimerOrEffect(call.value, context, values);
+      return this.#applyInternal(command, call.value, context, values);
     }
     this.#lastIndexByCommand.set(call.operation.name, context.index);
     return this.#runHandler(call, context, values);
@@ -249,6 +251,7 @@ export class TypedMachine implements HookedStateMachine {
       version,
       since: version - 1,
       values,
+      origin: this.#originOf(values?.seed, context),
     };
     const isReshaped = this.#runInTransaction(run, (state) => {
       const result = (migrate ?? this.#definitionParts.upgrade)?.(state as never, context as never);
@@ -363,28 +366,40 @@ export class TypedMachine implements HookedStateMachine {
     return this.#runHandler({ ...call, onRead }, context, values);
   }
 
-  /** Fires a timer or finishes an effect. No client waits for the handler's result. */
-  #applyTimerOrEffect(
+  /** No client waits for the result of a timer's or an outcome's handler. */
+  #applyInternal(
+    entry: Uint8Array,
     input: unknown,
     context: ApplyContext & VersionContext,
     values: LoggedValues,
   ): Uint8Array {
+    const writes = this.#ensureWriteHashState();
+    const result = this.agenda.work.apply(input, [values.timeMs, context.logTimeMs], writes);
+    if (result !== null) return result;
     const finished = this.agenda.readFinishedItem(input, context.version, values);
     if (finished === null) return encodeResult(undefined);
-    const { subject, call, removal, postponement } = finished;
-    this.#store.agenda.commit(call === null ? postponement : removal, this.#ensureWriteHashState());
+    const { item, subject, call, removal, postponement } = finished;
+    this.#store.agenda.commit(call === null ? postponement : removal, writes);
     if (call === null) return encodeError(`${subject} must wait: ${BLOCKED_REASON}`, null);
     this.#lastIndexByCommand.set(call.operation.name, context.index);
+    const origin = this.#originOf(idOf(item), context, "key" in item ? item.deadlineMs : undefined);
     const error = this.agenda.errorInResult(
-      this.#runHandler({ ...call, dropsResult: true }, context, values),
+      this.#runHandler({ ...call, origin, dropsResult: true }, context, values),
     );
     if (error === null) return encodeResult(undefined);
+    const failure = { error, failedAtMs: values.timeMs };
+    this.#store.agenda.commit(this.agenda.failureChanges(item, entry, failure), writes);
     return encodeError(`${subject} failed: ${error}`, null);
+  }
+
+  #originOf(id: string | null | undefined, context: object, dueMs?: number): Origin | null {
+    const { logTimeMs } = context as ApplyContext;
+    return id && this.agenda.work.isEnabled ? { id, logTimeMs, dueMs } : null;
   }
 
   /** Returns the handler's result, or that of `StateStore.migrate` for a migration. */
   #runInTransaction<Result>(
-    { mode, version, since, values, onRead }: HandlerRun,
+    { mode, version, since, values, onRead, origin }: HandlerRun,
     handler: (state: unknown) => Result,
   ): Result {
     const isReadOnly = mode === "query";
@@ -397,6 +412,7 @@ export class TypedMachine implements HookedStateMachine {
       version,
       since,
       timeMs: isReadOnly ? null : values?.timeMs ?? null,
+      origin,
     };
     if (!isReadOnly) this.#agendaRequests.runningHandler = requests;
     try {
@@ -413,9 +429,10 @@ export class TypedMachine implements HookedStateMachine {
   }
 
   #runHandler(
-    { operation, value, onRead, dropsResult }: ValidatedCall & Pick<HandlerRun, "onRead"> & {
-      dropsResult?: true;
-    },
+    { operation, value, onRead, origin, dropsResult }:
+      & ValidatedCall
+      & Partial<Pick<HandlerRun, "onRead" | "origin">>
+      & { dropsResult?: true },
     context: object,
     values: LoggedValues | null,
   ): Uint8Array {
@@ -428,6 +445,7 @@ export class TypedMachine implements HookedStateMachine {
       since,
       values,
       onRead,
+      origin: origin ?? (mode === "query" ? null : this.#originOf(values?.seed, context)),
     };
     try {
       return this.#runInTransaction(run, (state) => {

@@ -47,7 +47,7 @@ export function restampCommand(
   if (isSessionControl(id) || logged?.[3] === "retry") return step;
   const stamp = logged ? { wallMs: logged[1], isAgreed: true, seed: logged[2] } : fallback!;
   const request = logged ? withoutAnnotation(command) : command;
-  const entry = stamping.stamp(request, { ...stamp, logTimeMs, version });
+  const entry = stamping.stamp(request, { ...stamp, logTimeMs, version, isRecorded: !!logged });
   if ("reason" in entry) return { ...step, refusal: entry.reason };
   return { ...step, payload: encodeCommandPayload(id, entry), label: undefined };
 }

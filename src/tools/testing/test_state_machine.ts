@@ -145,6 +145,7 @@ class MachineTest {
       agenda,
       clock: replica.clock,
       isDrill: false,
+      pausesEffects: false,
       dateCheckMs: Infinity,
       logTimeMs: () => replica.logTimeMs,
       version: () => replica.gate.activeVersion.version,

@@ -13,6 +13,7 @@ import { fileURLToPath } from "node:url";
 import { gunzipSync } from "node:zlib";
 import { systemMachine } from "../../../src/base/runtime/shared/system_machine.ts";
 import { SystemUserFiles } from "../../../src/base/runtime/shared/system_user_files.ts";
+import { defineStateMachine } from "../../../src/stores/typed/define_state_machine.ts";
 import { catalogue } from "../../../src/tools/cli/catalogue.ts";
 import { loadSupervisor } from "../../../src/server/library/optional_parts.ts";
 import { BackupWorld, SHARE } from "../../server/backup/backup_world.ts";
@@ -49,6 +50,10 @@ class Script {
   readonly #files = new FakeHost().files;
   readonly #modules = new Map([
     ["old.ts", () => Promise.resolve({ default: () => shop() })],
+    [
+      "typed.ts",
+      () => Promise.resolve({ default: () => defineStateMachine({}).create() as never }),
+    ],
     ["new.ts", () => Promise.resolve({ default: () => shop({ lack: () => "none left" }) })],
   ]);
 

@@ -69,6 +69,12 @@ export const NOTE_CODES = [
   "effects_paused",
   /** An overdue timer waits for a version of the state machine that accepts its input. */
   "timer_blocked",
+  /** Timers fire long after their due dates. */
+  "timer_overdue",
+  /** An effect no longer runs, because several leaders have failed during its attempts. */
+  "effect_set_aside",
+  /** The handler of a timer or of an effect's outcome has thrown in the last five minutes. */
+  "work_failed",
   /** The leader cannot open the SQL database. */
   "sql_unavailable",
   /** A note of an older or newer version that this version cannot classify. */

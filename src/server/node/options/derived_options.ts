@@ -8,7 +8,8 @@ import {
   HEARTBEAT_MS_DEFAULT,
   MACHINE_VERSION_MAX,
 } from "../../../base/limits.ts";
-import { type Format, FORMAT_MAX, MACHINE_VERSION_MIN } from "../../../base/types.ts";
+import { type Format, FORMAT_MAX, MACHINE_VERSION_MIN, TYPED_FORMAT } from "../../../base/types.ts";
+import { agendaOf } from "../../../core/state_machine/store_adapter.ts";
 import { declaredVersions } from "../../../core/state_machine/versioned_state_machine.ts";
 import type { Hello, MachineFields } from "../../../core/wire/messages/hello.ts";
 import type { NodeOptions } from "./node_options.ts";
@@ -21,8 +22,15 @@ export interface RaftTiming {
   readonly leaseReads: boolean;
 }
 
-export function formatMaxOf({ formatMax }: Pick<NodeOptions, "formatMax">): Format {
-  return formatMax ?? FORMAT_MAX;
+/**
+ * A typed state machine from a bundled copy of release 0.4.0 would apply the entries of a newer
+ * format by the old rules. Its node therefore supports only the formats of that release.
+ */
+export function formatMaxOf(
+  { formatMax, stateMachine }: Pick<NodeOptions, "formatMax" | "stateMachine">,
+): Format {
+  const agenda = stateMachine && agendaOf(stateMachine);
+  return formatMax ?? (agenda && agenda.work === undefined ? TYPED_FORMAT : FORMAT_MAX);
 }
 
 /** Returns the formats, state machine and holds that a node declares in its handshake. */

@@ -25,7 +25,7 @@ export function clockNotes({ clusterClock, gate }: DriverLoop, ownMs: number): N
   }
   if (isAgreed && lastTimeMs - wallMs > CLOCK_SKEW_MS_MAX) {
     const message = `the date in commands is ${formatDuration(lastTimeMs - wallMs)} ahead of the ` +
-      "voters' system clocks. The date never decreases, so it is frozen until those clocks catch up";
+      "voters' system clocks. It is frozen until those clocks catch up, or until an operator resets it";
     notes.push({ code: "date_ahead", message });
   }
   return notes;

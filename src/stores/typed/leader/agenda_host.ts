@@ -11,7 +11,8 @@ import type { MachineAgenda } from "../../../core/state_machine/machine_agenda.t
 export const PROPOSAL_RETRY_MS = 100;
 
 export interface AgendaHost
-  extends Pick<LeaderHost, "isDrill" | "logTimeMs" | "version" | "deferDetached"> {
+  extends
+    Pick<LeaderHost, "isDrill" | "pausesEffects" | "logTimeMs" | "version" | "deferDetached"> {
   readonly agenda: MachineAgenda;
   readonly clock: Pick<Clock, "nowMs" | "setTimer" | "clearTimer" | "defer">;
   /** The longest wait before the date is read again, because the wall clock can jump. */

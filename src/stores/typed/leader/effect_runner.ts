@@ -4,11 +4,16 @@
  * An effect stays in the agenda until its outcome is applied, so the next leader runs it again if
  * this one fails. Attempts are not logged, so that a receiver's outage does not fill the log.
  *
+ * An effect may have killed or blocked the previous leader. This leader therefore logs a _mark_
+ * before its first attempt of an inherited effect, and clears the marks when that attempt ends. An
+ * effect that already has marks is a _suspect_. Suspects run one at a time, and the attempt with the
+ * last mark runs alone, so that no effect is set aside for the fault of another.
+ *
  * @module
  */
 import { Fifo } from "../../../base/collections/fifo.ts";
 import { counted } from "../../../base/counted.ts";
-import { EFFECT_BACKOFF_MS_MAX } from "../../../base/limits.ts";
+import { EFFECT_BACKOFF_MS_MAX, EFFECT_MARKS_MAX } from "../../../base/limits.ts";
 import { orElse } from "../../../base/or_else.ts";
 import type { TimerHandle } from "../../../base/runtime/runtime.ts";
 import type { Note } from "../../../core/wire/messages/note_codes.ts";
@@ -16,6 +21,7 @@ import {
   EFFECT_BLOCKED,
   type EffectPolicy,
   type PendingEffect,
+  type WorkItem,
 } from "../../../core/state_machine/machine_agenda.ts";
 import { type AgendaHost, PROPOSAL_RETRY_MS } from "./agenda_host.ts";
 
@@ -24,16 +30,25 @@ const FAILURES_REPORTED = 3;
 /** How long health reports effects that have used all of their attempts. */
 const REPORT_MS = 300_000;
 const WARNING_INTERVAL_MS = 10_000;
+const ERROR_LENGTH_MAX = 1_000;
 
 interface EffectJob {
   readonly id: string;
   readonly queue: EffectQueue;
   failureCount: number;
+  /** The marks from earlier leaders. Null if the next attempt needs no mark. */
+  marks: number | null;
+  isRunning: boolean;
+  attempt?: AbortController | undefined;
+  retryTimer?: TimerHandle | undefined;
+  error?: string;
 }
 
 /** The effects of one name. A slow receiver does not delay the effects of other names. */
 class EffectQueue {
   readonly name: string;
+  /** True if the jobs only report a stored outcome again. They call no function. */
+  readonly hasOutcomes: boolean;
   readonly readyJobs: Fifo<EffectJob> = new Fifo();
   /** The jobs that have failed at least `FAILURES_REPORTED` times. */
   readonly failingJobs: Set<EffectJob> = new Set();
@@ -43,26 +58,46 @@ class EffectQueue {
   failedAtMs = -Infinity;
   warnedAtMs = -Infinity;
 
-  constructor(name: string) {
+  constructor(name: string, hasOutcomes: boolean) {
     this.name = name;
+    this.hasOutcomes = hasOutcomes;
   }
 }
 
 export class EffectRunner {
   readonly #host: AgendaHost;
   readonly #queues = new Map<string, EffectQueue>();
-  readonly #runningAttempts = new Set<AbortController>();
+  /** A job that is no longer in this map has finished or was cancelled. */
+  readonly #jobs = new Map<string, EffectJob>();
+  /** Those with the most marks come first. The running one stays until its attempt has ended. */
+  readonly #suspects: EffectJob[] = [];
+  readonly #setAside = new Set<EffectJob>();
+  /** The jobs for which this leader has proposed a mark that it has not cleared. */
+  readonly #marked = new Set<EffectJob>();
   readonly #timers = new Set<TimerHandle>();
   #isStartDue = false;
   #isClosed = false;
 
   constructor(host: AgendaHost) {
     this.#host = host;
-    host.agenda.setEffectListener((effect) => this.#addEffect(effect));
+    let isInherited = true;
+    host.agenda.setEffectListener((effect) => this.#addEffect(effect, isInherited));
+    isInherited = false;
+    this.#suspects.sort((a, b) => b.marks! - a.marks!);
+    host.agenda.work?.setCancelListener((id) => this.#cancel(id));
   }
 
   /** The notes omit the error, because it may contain a secret, and health needs no credential. */
   get notes(): Note[] {
+    const names = new Set([...this.#setAside].map(({ queue }) => `"${queue.name}"`));
+    if (names.size === 0) return this.#failingNotes;
+    const message = `${counted(this.#setAside.size, "request")} of the effect ` +
+      `${[...names].join(", ")} will not run again, because ${EFFECT_MARKS_MAX} leaders in a ` +
+      "row crashed or lost leadership during an attempt";
+    return [{ code: "effect_set_aside", message }, ...this.#failingNotes];
+  }
+
+  get #failingNotes(): Note[] {
     const nowMs = this.#host.clock.nowMs();
     return [...this.#queues.values()].flatMap(({ name, failingJobs, failureCount, failedAtMs }) => {
       const isRecent = failureCount >= FAILURES_REPORTED && nowMs - failedAtMs < REPORT_MS;
@@ -74,22 +109,91 @@ export class EffectRunner {
     });
   }
 
+  /** Adds what only this leader knows about a pending effect. */
+  withProgress(item: WorkItem): WorkItem {
+    const job = item.state === "failed" ? undefined : this.#jobs.get(item.id);
+    if (job === undefined || job.queue.hasOutcomes) return item;
+    const { isRunning, failureCount, error = null } = job;
+    const attempts = failureCount + Number(isRunning) || item.attempts;
+    return { ...item, state: isRunning ? "running" : item.state, attempts, error };
+  }
+
+  /** Call this before a planned change of leader, for which no running effect is to blame. */
+  clearMarks(): Promise<unknown> | null {
+    if (this.#marked.size === 0) return null;
+    return Promise.all([...this.#marked].map((job) => this.#proposeMarks(job, 0)));
+  }
+
   close(): void {
     const { agenda, clock } = this.#host;
     this.#isClosed = true;
     agenda.setEffectListener(null);
+    agenda.work?.setCancelListener(null);
     for (const timer of this.#timers) clock.clearTimer(timer);
     // The application's listeners must not run inside the driver.
-    queueMicrotask(() => this.#runningAttempts.forEach((attempt) => attempt.abort()));
+    queueMicrotask(() => this.#jobs.forEach(({ attempt }) => attempt?.abort()));
   }
 
-  #addEffect({ id, name }: PendingEffect): void {
-    const queue = this.#queues.get(name) ?? new EffectQueue(name);
-    this.#queues.set(name, queue);
-    this.#enqueue({ id, queue, failureCount: 0 });
+  #addEffect({ id, name, marks = 0, outcome }: PendingEffect, isInherited: boolean): void {
+    const hasOutcome = outcome !== undefined;
+    const known = this.#jobs.get(id);
+    if (known?.queue.hasOutcomes === false && !hasOutcome) return this.#retryNow(known);
+    this.#cancel(id);
+    const key = `${hasOutcome} ${name}`;
+    const queue = this.#queues.get(key) ?? new EffectQueue(name, hasOutcome);
+    this.#queues.set(key, queue);
+    const job: EffectJob = {
+      id,
+      queue,
+      failureCount: 0,
+      marks: isInherited && !hasOutcome ? marks : null,
+      isRunning: false,
+    };
+    this.#jobs.set(id, job);
+    if (marks >= EFFECT_MARKS_MAX) this.#setAside.add(job);
+    else if (marks > 0) this.#suspects.push(job);
+    else queue.readyJobs.add(job);
+    this.#startSoon();
+  }
+
+  #retryNow(job: EffectJob): void {
+    if (job.isRunning && job.retryTimer === undefined) return;
+    this.#stopWaiting(job);
+    job.marks &&= 0;
+    this.#enqueue(job);
+  }
+
+  #cancel(id: string): void {
+    const job = this.#jobs.get(id);
+    if (job === undefined) return;
+    this.#jobs.delete(id);
+    this.#stopWaiting(job);
+    job.queue.readyJobs.delete(job);
+    job.queue.failingJobs.delete(job);
+    queueMicrotask(() => job.attempt?.abort());
+    this.#startSoon();
+  }
+
+  #stopWaiting(job: EffectJob): void {
+    this.#setAside.delete(job);
+    if (!job.isRunning) this.#removeSuspect(job);
+    if (job.retryTimer === undefined) return;
+    this.#timers.delete(job.retryTimer);
+    this.#host.clock.clearTimer(job.retryTimer);
+    job.retryTimer = undefined;
+  }
+
+  #removeSuspect(job: EffectJob): void {
+    const at = this.#suspects.indexOf(job);
+    if (at >= 0) this.#suspects.splice(at, 1);
+  }
+
+  #isWanted(job: EffectJob): boolean {
+    return !this.#isClosed && this.#jobs.get(job.id) === job;
   }
 
   #enqueue(job: EffectJob): void {
+    job.retryTimer = undefined;
     job.queue.readyJobs.add(job);
     this.#startSoon();
   }
@@ -99,50 +203,82 @@ export class EffectRunner {
     this.#isStartDue = true;
     this.#host.deferDetached(() => {
       this.#isStartDue = false;
-      for (const lane of this.#queues.values()) this.#startReadyJobs(lane);
+      const suspect = this.#suspects.find(({ queue }) => this.#policyOf(queue) !== null);
+      if (suspect?.isRunning === false) this.#tryStart(suspect, this.#policyOf(suspect.queue));
+      if (suspect?.marks === EFFECT_MARKS_MAX - 1) return;
+      for (const queue of this.#queues.values()) {
+        const policy = this.#policyOf(queue);
+        while (queue.readyJobs.size > 0 && this.#tryStart(queue.readyJobs.first!, policy));
+      }
     });
   }
 
-  #startReadyJobs(lane: EffectQueue): void {
-    const policy = this.#host.agenda.effectPolicy(lane.name, this.#host.version());
-    if (policy === null || (this.#host.isDrill && !policy.runsInDrill)) return;
-    while (!this.#isClosed && lane.readyJobs.size > 0 && lane.runningCount < policy.concurrency) {
-      const job = lane.readyJobs.first!;
-      lane.readyJobs.delete(job);
-      lane.runningCount += 1;
-      void this.#runJob(job, policy).then(() => {
-        lane.runningCount -= 1;
-        this.#startSoon();
-      });
-    }
+  /** Returns null if the jobs of the queue must not run on this node. */
+  #policyOf({ name, hasOutcomes }: EffectQueue): EffectPolicy | null {
+    const { agenda, isDrill, pausesEffects } = this.#host;
+    const policy = agenda.effectPolicy(name, this.#host.version());
+    return !hasOutcomes && (pausesEffects || (isDrill && !policy?.runsInDrill)) ? null : policy;
+  }
+
+  #tryStart(job: EffectJob, policy: EffectPolicy | null): boolean {
+    const { queue } = job;
+    if (this.#isClosed || policy === null || queue.runningCount >= policy.concurrency) return false;
+    queue.readyJobs.delete(job);
+    queue.runningCount += 1;
+    job.isRunning = true;
+    void this.#runJob(job, policy).then(() => {
+      queue.runningCount -= 1;
+      job.isRunning = false;
+      job.marks = null;
+      this.#marked.delete(job);
+      this.#removeSuspect(job);
+      this.#startSoon();
+    });
+    return true;
   }
 
   /** A job counts as running until its outcome is applied. That bounds the repeats after a crash. */
   async #runJob(job: EffectJob, policy: EffectPolicy): Promise<void> {
+    if (job.marks !== null && this.#host.agenda.work?.isEnabled) {
+      this.#marked.add(job);
+      await this.#proposeMarks(job, job.marks + 1);
+      if (!this.#isWanted(job)) return;
+    }
     let outcome: Uint8Array;
     try {
       outcome = await this.#runAttempt(job, policy);
       job.queue.failureCount = 0;
     } catch (thrown) {
-      if (this.#isClosed || this.#maybeScheduleRetry(job, policy, thrown)) return;
+      if (!this.#isWanted(job)) return;
+      const delayMs = this.#recordFailure(job, policy, thrown);
+      if (delayMs !== null) {
+        if (this.#marked.has(job)) await this.#proposeMarks(job, 0);
+        if (this.#isWanted(job)) job.retryTimer = this.#setTimer(delayMs, () => this.#enqueue(job));
+        return;
+      }
       outcome = this.#host.agenda.failureCommand(job.id, thrown);
     }
     job.queue.failingJobs.delete(job);
-    while (!this.#isClosed && !await this.#host.propose(outcome)) {
+    await this.#propose(job, outcome);
+    if (this.#isWanted(job)) this.#jobs.delete(job.id);
+  }
+
+  #proposeMarks(job: EffectJob, marks: number): Promise<void> {
+    return this.#propose(job, this.#host.agenda.work!.markCommand(job.id, marks));
+  }
+
+  async #propose(job: EffectJob, command: Uint8Array): Promise<void> {
+    while (this.#isWanted(job) && !await this.#host.propose(command)) {
       if (this.#isClosed) return;
       await new Promise<void>((resolve) => this.#setTimer(PROPOSAL_RETRY_MS, resolve));
     }
   }
 
   /** Rejects at the timeout, even if the application's function ignores its signal. */
-  async #runAttempt(
-    { id, failureCount }: EffectJob,
-    { timeoutMs }: EffectPolicy,
-  ): Promise<Uint8Array> {
+  async #runAttempt(job: EffectJob, { timeoutMs }: EffectPolicy): Promise<Uint8Array> {
     const { agenda, clock } = this.#host;
-    const controller = new AbortController();
-    const context = { id, attempt: failureCount + 1, signal: controller.signal };
-    this.#runningAttempts.add(controller);
+    const controller = job.attempt = new AbortController();
+    const context = { id: job.id, attempt: job.failureCount + 1, signal: controller.signal };
     let timer!: TimerHandle;
     try {
       return await new Promise<Uint8Array>((resolve, reject) => {
@@ -154,21 +290,23 @@ export class EffectRunner {
         agenda.runEffect(context, this.#host.version()).then(resolve, reject);
       });
     } finally {
-      this.#runningAttempts.delete(controller);
+      job.attempt = undefined;
       this.#timers.delete(timer);
       clock.clearTimer(timer);
     }
   }
 
-  /** Records a failure. Returns true if it has planned another attempt. */
-  #maybeScheduleRetry(
+  /** Records a failure. Returns the delay before the next attempt, or null if there is none. */
+  #recordFailure(
     job: EffectJob,
     { attempts, backoffMs }: EffectPolicy,
     thrown: unknown,
-  ): boolean {
+  ): number | null {
     const { id, queue } = job;
     const nowMs = this.#host.clock.nowMs();
     const count = job.failureCount += 1;
+    const reason = orElse(() => String(thrown), "unknown error");
+    job.error = reason.slice(0, ERROR_LENGTH_MAX);
     const isPermanent = orElse(() => Object(thrown).permanent === true, false);
     // A permanent failure, such as a declined card, shows that the receiver works.
     queue.failureCount = isPermanent ? 0 : queue.failureCount + 1;
@@ -180,16 +318,15 @@ export class EffectRunner {
       const next = isLast ? "giving up" : "retrying";
       this.#host.effectFailed(
         `Effect "${queue.name}" failed in attempt ${count}, ${next} (id ${id})`,
-        orElse(() => String(thrown), "unknown error"),
+        reason,
         thrown,
       );
     }
-    if (isLast) return false;
+    if (isLast) return null;
     if (count >= FAILURES_REPORTED) queue.failingJobs.add(job);
     const limitMs = Math.max(backoffMs, EFFECT_BACKOFF_MS_MAX);
     const delayMs = Math.min(backoffMs * 2 ** (count - 1), limitMs);
-    this.#setTimer(delayMs * (1 + this.#host.jitter() / 4), () => this.#enqueue(job));
-    return true;
+    return delayMs * (1 + this.#host.jitter() / 4);
   }
 
   #setTimer(delayMs: number, callback: () => void): TimerHandle {

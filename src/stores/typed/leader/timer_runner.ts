@@ -9,17 +9,33 @@
  */
 import { TIMER_COMMANDS_MAX } from "../../../base/limits.ts";
 import type { TimerHandle } from "../../../base/runtime/runtime.ts";
+import type { Note } from "../../../core/wire/messages/note_codes.ts";
+import { formatDuration } from "../../../core/config/units.ts";
 import { type AgendaHost, PROPOSAL_RETRY_MS } from "./agenda_host.ts";
+
+/** Health warns after the first timer has been this late for this long. */
+const OVERDUE_MS = 10_000;
 
 export class TimerRunner {
   readonly #host: AgendaHost;
   #checkTimer: TimerHandle | null = null;
   /** Only a timer before this date needs an earlier check than the one that is already planned. */
   #plannedCheckMs = Infinity;
+  /** Since when the first timer has been late at every check, on the monotonic clock. */
+  #lateSinceMs = Infinity;
   #isClosed = false;
 
   constructor(host: AgendaHost) {
     this.#host = host;
+  }
+
+  get notes(): Note[] {
+    const { agenda, clock } = this.#host;
+    if (clock.nowMs() - this.#lateSinceMs < OVERDUE_MS) return [];
+    const lateMs = (agenda.dateAt(this.#host.logTimeMs()) ?? -Infinity) - agenda.nextDueMs;
+    if (lateMs < OVERDUE_MS) return [];
+    const message = `Timers are overdue: the next one was due ${formatDuration(lateMs)} ago`;
+    return [{ code: "timer_overdue", message }];
   }
 
   /** Call this after entries were applied. */
@@ -38,9 +54,14 @@ export class TimerRunner {
   readonly #checkDueTimers = (): void => {
     const { agenda, dateCheckMs } = this.#host;
     const dueMs = this.#plannedCheckMs = agenda.nextDueMs;
+    const lateSinceMs = this.#lateSinceMs;
+    this.#lateSinceMs = Infinity;
     if (this.#isClosed || dueMs === Infinity) return;
     const dateMs = agenda.dateAt(this.#host.logTimeMs()) ?? -Infinity;
     if (dateMs < dueMs) return this.#checkAfter(Math.min(dueMs - dateMs, dateCheckMs));
+    if (dateMs - dueMs >= OVERDUE_MS) {
+      this.#lateSinceMs = Math.min(lateSinceMs, this.#host.clock.nowMs());
+    }
     this.#plannedCheckMs = -Infinity;
     const length = agenda.dueTimerCount(dateMs, TIMER_COMMANDS_MAX);
     const proposals = Array.from({ length }, () => this.#host.propose(agenda.timerCommand));

@@ -1,12 +1,14 @@
 /**
- * The pending timers and effects of a typed state machine. They are replicated, hashed and stored
- * in snapshots, like the application's state.
+ * The pending timers and effects of a typed state machine, and those whose handlers have failed.
+ * They are replicated, hashed and stored in snapshots, like the application's state.
  *
  * @module
  */
 import { assert } from "../../../base/assert.ts";
 import { DeadlineQueue, type QueuedDeadline } from "../../../base/collections/deadline_queue.ts";
-import type { PendingEffect } from "../../../core/state_machine/machine_agenda.ts";
+import { FAILED_WORK_BYTES_MAX, FAILED_WORK_MAX } from "../../../base/limits.ts";
+import type { PendingEffect, SteerResult } from "../../../core/state_machine/machine_agenda.ts";
+import { SeededRandom } from "../seeded_random.ts";
 import { foreignSnapshotError } from "./state_snapshot.ts";
 import { hashPrimitive } from "./value_hash.ts";
 
@@ -17,11 +19,18 @@ export interface StoredRequest {
   readonly input: string;
   /** The date of the request. The schema sees it, so "must be in the future" holds later too. */
   readonly timeMs: number;
+  /** How often the handler of the timer or of the outcome has thrown. */
+  readonly failures?: number | undefined;
 }
 
 export interface Timer extends StoredRequest {
   readonly key: string;
   readonly deadlineMs: number;
+  /** Absent in a timer from before format 11. Read it with `idOf`. */
+  readonly id?: string | undefined;
+  /** The date and the log time at which the delay began. Absent if the deadline is a fixed date. */
+  readonly delayStartMs?: number | undefined;
+  readonly delayStartLogMs?: number | undefined;
 }
 
 export interface Effect extends StoredRequest, PendingEffect {
@@ -29,31 +38,53 @@ export interface Effect extends StoredRequest, PendingEffect {
   readonly seed: string;
 }
 
+export interface FailedWork {
+  /** A timer has its id, and an effect has its outcome. */
+  readonly item: Timer | Effect;
+  readonly failedAtMs: number;
+  readonly error: string;
+}
+
 interface QueuedTimer extends Timer, QueuedDeadline {
   /** Orders timers with the same deadline. It follows the order of `#timers`. */
   readonly sequence: number;
 }
 
-/** Null removes the timer with that key, or the effect with that id. */
+/** Null removes the timer with that key, or the effect or the failed work with that id. */
 export interface AgendaChanges {
   timers?: Map<string, Timer | null>;
   effects?: Map<string, Effect | null>;
+  failed?: Map<string, FailedWork | null>;
 }
 
-type AgendaItemFields = [
-  id: string,
-  name: string,
-  input: string,
-  timeMs: number,
-  last: number | string,
-];
+/**
+ * A snapshot stores records of five fields. The record of a timer or an effect starts with text.
+ * The records of format 11 start with one of these tags. All but `steered` describe the next item.
+ */
+const TAG = { timer: 1, effect: 2, failed: 3, steered: 4 } as const;
 const FIELD_COUNT = 5;
 
-function toFieldTuple(item: Timer | Effect): AgendaItemFields {
-  const { name, input, timeMs } = item;
-  return "key" in item
-    ? [item.key, name, input, timeMs, item.deadlineMs]
-    : [item.id, name, input, timeMs, item.seed];
+/** The number of an operator's requests whose repeats are recognized. It is part of format 11. */
+const STEERED_MAX = 100;
+
+function toFields(item: Timer | Effect): unknown[] {
+  const { name, input, timeMs, failures = 0 } = item;
+  if ("key" in item) {
+    const { id, delayStartMs = null, delayStartLogMs = null } = item;
+    const fields = [item.key, name, input, timeMs, item.deadlineMs];
+    if (id === undefined) return fields;
+    return [TAG.timer, id, failures, delayStartMs, delayStartLogMs, ...fields];
+  }
+  const { marks = 0, outcome = null } = item;
+  const fields = [item.id, name, input, timeMs, item.seed];
+  if (marks === 0 && outcome === null) return fields;
+  return [TAG.effect, marks, failures, outcome, null, ...fields];
+}
+
+/** It omits the error, whose length is limited, and whose text may depend on the runtime. */
+function byteCountOf({ item }: FailedWork): number {
+  const text = item.name + item.input + ("key" in item ? item.key : item.outcome);
+  return new TextEncoder().encode(text).length;
 }
 
 /** Adding this to a deadline moves it beyond every date, and keeps the order of timers. */
@@ -64,11 +95,24 @@ export function asBlockedTimer(timer: Timer): Timer {
   return { ...timer, deadlineMs: Math.max(0, timer.deadlineMs) + BLOCKED_MS };
 }
 
+export function dueMsOf({ deadlineMs }: Timer): number {
+  return deadlineMs >= BLOCKED_MS ? deadlineMs - BLOCKED_MS : deadlineMs;
+}
+
+/** A timer from before format 11 derives its id from the fields that never change. */
+export function idOf(item: Timer | Effect): string {
+  if (item.id !== undefined) return item.id;
+  const { key, name, input, timeMs } = item as Timer;
+  const dueMs = Math.max(0, dueMsOf(item as Timer));
+  return new SeededRandom(JSON.stringify([key, name, input, timeMs, dueMs])).uuid();
+}
+
 function newTimerQueue(): DeadlineQueue<QueuedTimer> {
   return new DeadlineQueue((a, b) => a.sequence < b.sequence);
 }
 
 export class Agenda {
+  /** Called for an effect that a change adds or replaces. */
   onEffect: ((effect: PendingEffect) => void) | null = null;
   /**
    * The last version whose migration replaced or removed data, or 0. A handler that was replaced by
@@ -78,6 +122,9 @@ export class Agenda {
   readonly #blockedTimers = new Set<Timer>();
   readonly #timers = new Map<string, QueuedTimer>();
   readonly #effects = new Map<string, Effect>();
+  readonly #failed = new Map<string, FailedWork>();
+  #failedBytes = 0;
+  readonly #steered = new Map<string, SteerResult>();
   #timerQueue = newTimerQueue();
   #nextTimerSequence = 0;
 
@@ -87,6 +134,16 @@ export class Agenda {
 
   get effects(): ReadonlyMap<string, Effect> {
     return this.#effects;
+  }
+
+  /** By id, with the oldest first. */
+  get failed(): ReadonlyMap<string, FailedWork> {
+    return this.#failed;
+  }
+
+  /** The results of an operator's last requests, by request id. */
+  get steered(): ReadonlyMap<string, SteerResult> {
+    return this.#steered;
   }
 
   get firstTimer(): Timer | undefined {
@@ -110,46 +167,91 @@ export class Agenda {
   }
 
   /** Applies the changes, and adds them to the hash of all writes. */
-  commit({ timers, effects }: AgendaChanges, writes: { hash: number } | null): void {
-    if (timers === undefined && effects === undefined) return;
+  commit({ timers, effects, failed }: AgendaChanges, writes: { hash: number } | null): void {
+    if (timers === undefined && effects === undefined && failed === undefined) return;
     timers?.forEach((timer, key) => this.#setTimer(key, timer));
     effects?.forEach((effect, id) => this.#setEffect(id, effect));
+    failed?.forEach((work, id) => this.#setFailed(id, work));
     if (writes === null) return;
-    for (const [id, item] of [...timers ?? [], ...effects ?? []]) {
-      for (const field of item === null ? [id] : toFieldTuple(item)) {
-        writes.hash = hashPrimitive(writes.hash, field);
-      }
+    for (const [id, change] of [...timers ?? [], ...effects ?? [], ...failed ?? []]) {
+      const fields = change === null ? [id] : toFields("item" in change ? change.item : change);
+      for (const field of fields) writes.hash = hashPrimitive(writes.hash, field);
     }
   }
 
-  /** Returns the fields of all timers and effects in one flat list, for a snapshot. */
+  /** It does not call `onEffect`, because the leader has set the marks itself. */
+  setMarks(effect: Effect, marks: number, writes: { hash: number } | null): void {
+    this.#effects.set(effect.id, { ...effect, marks });
+    if (writes !== null) writes.hash = hashPrimitive(hashPrimitive(writes.hash, effect.id), marks);
+  }
+
+  recordSteered(requestId: string, result: SteerResult): void {
+    this.#steered.set(requestId, result);
+    if (this.#steered.size > STEERED_MAX) this.#steered.delete(this.#steered.keys().next().value!);
+  }
+
+  /** Returns all records in one flat list, for a snapshot. */
   toSnapshotFields(): unknown[] {
-    const fields = new Array(FIELD_COUNT * (this.#timers.size + this.#effects.size));
-    let at = 0;
-    const add = (item: Timer | Effect): void => {
-      for (const field of toFieldTuple(item)) fields[at++] = field;
-    };
+    const fields: unknown[] = [];
+    const add = (item: Timer | Effect): void => void fields.push(...toFields(item));
     this.#timers.forEach(add);
     this.#effects.forEach(add);
+    for (const { item, failedAtMs, error } of this.#failed.values()) {
+      fields.push(TAG.failed, failedAtMs, error, null, null, ...toFields(item));
+    }
+    for (const [requestId, { changed, skipped }] of this.#steered) {
+      fields.push(TAG.steered, requestId, changed, skipped, null);
+    }
     return fields;
   }
 
   restore(fields: readonly unknown[]): void {
-    this.#timers.clear();
-    this.#blockedTimers.clear();
-    this.#effects.clear();
+    const all = [this.#timers, this.#blockedTimers, this.#effects, this.#failed, this.#steered];
+    for (const collection of all) collection.clear();
+    this.#failedBytes = 0;
     this.#timerQueue = newTimerQueue();
+    let extras: object | null = null;
+    let failure: Omit<FailedWork, "item"> | null = null;
     for (let at = 0; at < fields.length; at += FIELD_COUNT) {
-      const [id, name, input, timeMs, last] = fields.slice(
-        at,
-        at + FIELD_COUNT,
-      ) as AgendaItemFields;
-      const hasTexts = [id, name, input].every((field) => typeof field === "string");
-      if (!hasTexts || !Number.isFinite(timeMs)) throw foreignSnapshotError();
-      if (typeof last === "string") this.#setEffect(id, { id, name, input, timeMs, seed: last });
-      else if (!Number.isFinite(last)) throw foreignSnapshotError();
-      else this.#setTimer(id, { key: id, name, input, timeMs, deadlineMs: last });
+      const [first, a, b, c, d] = fields.slice(at, at + FIELD_COUNT) as never[];
+      if (first === TAG.timer) {
+        extras = {
+          id: a,
+          failures: b,
+          delayStartMs: c ?? undefined,
+          delayStartLogMs: d ?? undefined,
+        };
+      } else if (first === TAG.effect) extras = { marks: a, failures: b, outcome: c ?? undefined };
+      else if (first === TAG.failed) failure = { failedAtMs: a!, error: b! };
+      else if (first === TAG.steered) this.#steered.set(a!, { changed: b!, skipped: c! });
+      else {
+        const hasTexts = [first, a, b].every((field) => typeof field === "string");
+        const hasNumbers = Number.isFinite(c) && (typeof d === "string" || Number.isFinite(d));
+        if (!hasTexts || !hasNumbers) throw foreignSnapshotError();
+        const item: Timer | Effect = typeof d === "string"
+          ? { id: first!, name: a!, input: b!, timeMs: c!, seed: d, ...extras }
+          : { key: first!, name: a!, input: b!, timeMs: c!, deadlineMs: d!, ...extras };
+        if (failure !== null) this.#setFailed(idOf(item), { ...failure, item });
+        else if ("key" in item) this.#setTimer(item.key, item);
+        else this.#setEffect(item.id, item);
+        extras = failure = null;
+      }
     }
+  }
+
+  /** Drops the oldest entries beyond the limits, but never the new one. */
+  #setFailed(id: string, work: FailedWork | null): void {
+    const replaced = this.#failed.get(id);
+    if (replaced !== undefined) this.#failedBytes -= byteCountOf(replaced);
+    this.#failed.delete(id);
+    if (work === null) return;
+    this.#failedBytes += byteCountOf(work);
+    const isFull = (): boolean =>
+      this.#failed.size >= FAILED_WORK_MAX || this.#failedBytes > FAILED_WORK_BYTES_MAX;
+    while (this.#failed.size > 0 && isFull()) {
+      this.#setFailed(this.#failed.keys().next().value!, null);
+    }
+    this.#failed.set(id, work);
   }
 
   #setTimer(key: string, timer: Timer | null): void {
@@ -162,7 +264,7 @@ export class Agenda {
     const { count } = this.#timerQueue;
     assert(count === this.#timers.size, "{} of {} timers are queued", count, this.#timers.size);
     if (timer === null) return;
-    const { name, input, timeMs, deadlineMs } = timer;
+    const { name, input, timeMs, deadlineMs, id, failures, delayStartMs, delayStartLogMs } = timer;
     const [sequence, heapDeadlineMs] = [this.#nextTimerSequence++, deadlineMs];
     const queued = {
       key,
@@ -170,6 +272,10 @@ export class Agenda {
       input,
       timeMs,
       deadlineMs,
+      id,
+      failures,
+      delayStartMs,
+      delayStartLogMs,
       sequence,
       heapDeadlineMs,
       queuePlace: -1,

@@ -1,5 +1,6 @@
 /** For each finding of the health report: how to cause it, and how to follow its advice. */
 import assert from "node:assert/strict";
+import { EFFECT_MARKS_MAX } from "../../../../src/base/limits.ts";
 import { KeyValueClient } from "../../../../src/client/key_value/key_value_client.ts";
 import { RaftClient } from "../../../../src/client/raft_client.ts";
 import type { ActionCode, FindingCode } from "../../../../src/core/wire/messages/health_verdict.ts";
@@ -35,6 +36,12 @@ const COUNTER = "--state-machine counter.ts";
 const SMALL_SEGMENTS = "--segment-bytes 64KiB";
 const BACKUP = "--cluster prod --backup backups --backup-every 10s";
 const AUTOPILOT = "--voters 3 --replace-after 4s";
+
+/** `plan` schedules `ring`, which schedules itself for the date that `next` returns. */
+const withTimer = (next: (count: number) => number): never =>
+  typedMachine()
+    .command("ring", (state, { schedule }) => schedule.ring({ at: next(++state.count) }))
+    .command("plan", (_, { schedule }) => schedule.ring({ at: 0 })) as never;
 
 const run = (world: AdviceWorld, command: string) => world.exec(command);
 const wait = (): void => {};
@@ -693,6 +700,52 @@ export const scenarios: Readonly<Record<string, Scenario>> = {
     cause: (world) => world.form(1, `${TYPED} --pause-effects`),
     follow: (world) => world.up(1, `--id 1 ${TYPED}`),
   },
+  "the handler of a timer throws": {
+    findings: ["work_failed"],
+    advice: "check_node",
+    async cause(world) {
+      world.definitions.set(1, withTimer(() => assert.fail("A bug in the handler")));
+      await world.form(1, TYPED);
+      await world.run(["propose", '{"plan":null}']);
+    },
+    async follow(world) {
+      await world.result(world.operate({ action: "cancel_work", name: "ring" }));
+    },
+  },
+  "a timer works through a long backlog": {
+    findings: ["timer_overdue"],
+    advice: "check_node",
+    async cause(world) {
+      world.definitions.set(1, withTimer((count) => count));
+      await world.form(1, TYPED);
+      world.host(1).disk.faults.syncLatency = {
+        minMs: 100,
+        typicalMs: 100,
+        tailChance: 0,
+        tailMs: 0,
+      };
+      await world.run(["propose", '{"plan":null}']);
+    },
+    async follow(world) {
+      await world.result(world.operate({ action: "cancel_work", name: "ring" }));
+    },
+  },
+  "an effect crashes every leader": {
+    findings: ["effect_set_aside"],
+    advice: "check_node",
+    async cause(world) {
+      world.definitions.set(1, typedMachine(() => new Promise(() => {})));
+      await world.form(1, TYPED);
+      await world.result(world.typedClient().request());
+      for (let crashes = 0; crashes <= EFFECT_MARKS_MAX; crashes += 1) {
+        await world.pass(3_000);
+        world.up(1, `--id 1 ${TYPED}`);
+      }
+    },
+    async follow(world) {
+      await world.result(world.operate({ action: "retry_work", name: "produce" }));
+    },
+  },
   "the clock of a node is wrong": {
     findings: ["clock_skew"],
     advice: "check_node",
@@ -707,7 +760,7 @@ export const scenarios: Readonly<Record<string, Scenario>> = {
       await world.result(world.typedClient().now());
       world.host(1).clock.stepWall(-3_600_000);
     },
-    follow: (world) => world.host(1).clock.stepWall(3_600_000),
+    follow: run,
   },
   "--join points to a node with an untrusted certificate": {
     findings: ["other_cluster_suspected"],

@@ -15,6 +15,11 @@ import { loadLeave, loadSupervisor } from "../../../../src/server/library/option
 import type { SimulatedMachine } from "../../../../src/tools/simulator/world/simulated_runtime.ts";
 import { defineStateMachine } from "../../../../src/stores/typed/define_state_machine.ts";
 import { RaftClient } from "../../../../src/client/raft_client.ts";
+import { sendCall } from "../../../../src/client/proposer.ts";
+import {
+  encodeOperatorCall,
+  type OperatorCall,
+} from "../../../../src/core/wire/messages/operator_call.ts";
 import { FakeHost } from "../fake_host.ts";
 import { runLine } from "../run_line.ts";
 import { LineWorld, type RunningLine, textOf } from "../line_world.ts";
@@ -172,6 +177,16 @@ export class AdviceWorld extends LineWorld {
     const runtime = this.world.addMachine(`client-${this.world.machines.length}`).boot();
     const { endpoints } = this;
     return typedMachine().client(new RaftClient(runtime, { endpoints, timeoutMs: 20_000 }));
+  }
+
+  /** Sends an operator's call from a new machine, and resolves with the reply. */
+  async operate(call: OperatorCall): Promise<unknown> {
+    const name = `client-${this.world.machines.length}`;
+    const { endpoints } = this;
+    const client = new RaftClient(this.world.addMachine(name).boot(), { endpoints });
+    const request = encodeOperatorCall({ requestId: name, ...call });
+    const reply = await client[sendCall](request, { timeoutMs: 20_000 });
+    return JSON.parse(new TextDecoder().decode(reply));
   }
 
   kill(...numbers: number[]): void {

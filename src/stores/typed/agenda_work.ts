@@ -1,0 +1,185 @@
+/**
+ * Lists the timers and effects, and applies the internal commands of format 11, which run no
+ * handler. agenda_commands.ts has their syntax.
+ *
+ * @module
+ */
+import { CLOCK_SKEW_MS_MAX, EFFECT_MARKS_MAX } from "../../base/limits.ts";
+import { AGENDA_FORMAT } from "../../base/types.ts";
+import type {
+  AgendaWork,
+  DateReset,
+  SteerRequest,
+  SteerResult,
+  WorkItem,
+} from "../../core/state_machine/machine_agenda.ts";
+import { type CommandStamps, type DatePoint, RESET_DATE } from "./command_stamps.ts";
+import { encodeRequest, encodeResult } from "./messages.ts";
+import { INTERNAL } from "./operations.ts";
+import {
+  type Agenda,
+  type AgendaChanges,
+  dueMsOf,
+  type Effect,
+  type FailedWork,
+  idOf,
+  type Timer,
+} from "./state/agenda.ts";
+
+/** The share by which log time, which follows monotonic clocks, may run faster than the date. */
+const DRIFT_MAX = 0.001;
+
+type Writes = { hash: number } | null;
+
+function toWorkItem(item: Timer | Effect, state: WorkItem["state"], work?: FailedWork): WorkItem {
+  const isTimer = "key" in item;
+  return {
+    id: idOf(item),
+    kind: isTimer ? "timer" : "effect",
+    name: item.name,
+    key: isTimer ? item.key : null,
+    state,
+    input: item.input,
+    requestedAtMs: item.timeMs,
+    dueAtMs: isTimer ? dueMsOf(item) : null,
+    failedAtMs: work?.failedAtMs ?? null,
+    attempts: item.failures || ((item as Effect).marks ?? 0),
+    error: work?.error ?? null,
+  };
+}
+
+export class WorkCommands implements AgendaWork {
+  readonly resetDateCommand: Uint8Array = encodeRequest(INTERNAL, RESET_DATE);
+  readonly #agenda: Agenda;
+  readonly #stamps: CommandStamps;
+  #onCancel: ((id: string) => void) | null = null;
+
+  constructor(agenda: Agenda, stamps: CommandStamps) {
+    this.#agenda = agenda;
+    this.#stamps = stamps;
+  }
+
+  get isEnabled(): boolean {
+    return this.#stamps.format >= AGENDA_FORMAT;
+  }
+
+  get counts(): AgendaWork["counts"] {
+    const { timers, effects, failed } = this.#agenda;
+    return { timers: timers.size, effects: effects.size, failed: failed.size };
+  }
+
+  *list(): Generator<WorkItem, void> {
+    const { timers, blockedTimers, effects, failed } = this.#agenda;
+    for (const work of failed.values()) yield toWorkItem(work.item, "failed", work);
+    for (const effect of effects.values()) {
+      yield toWorkItem(effect, (effect.marks ?? 0) >= EFFECT_MARKS_MAX ? "set_aside" : "pending");
+    }
+    for (const timer of timers.values()) {
+      yield toWorkItem(timer, blockedTimers.has(timer) ? "blocked" : "pending");
+    }
+  }
+
+  failedBetween(fromMs: number, toMs: number): (Timer | Effect)[] {
+    return [...this.#agenda.failed.values()]
+      .filter(({ failedAtMs }) => failedAtMs >= fromMs && failedAtMs <= toMs)
+      .map(({ item }) => item);
+  }
+
+  steerCommand({ action, requestId, id, name, isFailedOnly }: SteerRequest): Uint8Array {
+    const target = id === undefined ? { name } : { id };
+    const steer = { action, requestId, ...target, isFailedOnly: isFailedOnly === true };
+    return encodeRequest(INTERNAL, { steer });
+  }
+
+  markCommand(id: string, marks: number): Uint8Array {
+    return encodeRequest(INTERNAL, { mark: id, marks });
+  }
+
+  setCancelListener(listener: ((id: string) => void) | null): void {
+    this.#onCancel = listener;
+  }
+
+  /** Returns null if the input is that of another internal command. */
+  apply(input: unknown, now: DatePoint, writes: Writes): Uint8Array | null {
+    if (!this.isEnabled) return null;
+    if (input === RESET_DATE) return encodeResult(this.#resetDate(now, writes));
+    const { steer, mark, marks } = Object(input);
+    if (steer !== undefined) return encodeResult(this.#steer(steer, now, writes));
+    if (mark === undefined) return null;
+    const effect = this.#agenda.effects.get(mark);
+    if (effect !== undefined) this.#agenda.setMarks(effect, marks, writes);
+    return encodeResult(undefined);
+  }
+
+  #steer(request: SteerRequest, now: DatePoint, writes: Writes): SteerResult {
+    const agenda = this.#agenda;
+    const { action, requestId, id, name, isFailedOnly } = request;
+    const earlier = agenda.steered.get(requestId);
+    if (earlier !== undefined) return earlier;
+    const isSelected = (item: Timer | Effect): boolean =>
+      id === undefined ? item.name === name : idOf(item) === id;
+    const failed = [...agenda.failed.values()].map(({ item }) => item).filter(isSelected);
+    const effects = isFailedOnly ? [] : [...agenda.effects.values()].filter(isSelected);
+    // A retry by name leaves pending timers alone, and an id selects at most one item.
+    const hasTimers = id === undefined ? action === "cancel" : failed.length + effects.length === 0;
+    const timers = hasTimers && !isFailedOnly ? [...agenda.timers.values()].filter(isSelected) : [];
+    const changes: Required<AgendaChanges> = {
+      timers: new Map(),
+      effects: new Map(),
+      failed: new Map(),
+    };
+    if (action === "cancel") {
+      for (const item of failed) changes.failed.set(idOf(item), null);
+      for (const { id } of effects) changes.effects.set(id, null);
+      for (const { id } of effects) this.#onCancel?.(id);
+      for (const { key } of timers) changes.timers.set(key, null);
+    } else this.#planRetry([...failed, ...effects], now, changes);
+    agenda.commit(changes, writes);
+    const changed = changes.failed.size + effects.length +
+      (action === "cancel" ? timers.length : 0);
+    const result = { changed, skipped: failed.length + effects.length + timers.length - changed };
+    agenda.recordSteered(requestId, result);
+    return result;
+  }
+
+  #planRetry(
+    items: readonly (Timer | Effect)[],
+    [delayStartMs, delayStartLogMs]: DatePoint,
+    { timers, effects, failed }: Required<AgendaChanges>,
+  ): void {
+    for (const item of items) {
+      if (!("key" in item)) effects.set(item.id, { ...item, marks: 0 });
+      else if (this.#agenda.timers.has(item.key) || timers.has(item.key)) continue;
+      else {timers.set(item.key, {
+          ...item,
+          deadlineMs: delayStartMs,
+          delayStartMs,
+          delayStartLogMs,
+        });}
+      if (this.#agenda.failed.has(idOf(item))) failed.set(idOf(item), null);
+    }
+  }
+
+  /**
+   * Moves each delay that began under a wrong date. Log time gives the true date of its beginning.
+   * It stands still without a leader, so a moved timer can be late, but not early.
+   */
+  #resetDate([toMs, logTimeMs]: DatePoint, writes: Writes): DateReset {
+    const timers = new Map<string, Timer>();
+    let keptTimers = 0;
+    for (const timer of this.#agenda.timers.values()) {
+      const { delayStartMs, delayStartLogMs, deadlineMs } = timer;
+      if (delayStartMs === undefined) {
+        if (timer.timeMs > toMs) keptTimers += 1;
+        continue;
+      }
+      const elapsedMs = logTimeMs - delayStartLogMs!;
+      const aheadMs = delayStartMs - (toMs - elapsedMs);
+      if (delayStartMs <= toMs && aheadMs <= CLOCK_SKEW_MS_MAX + DRIFT_MAX * elapsedMs) continue;
+      const moved = { deadlineMs: deadlineMs - aheadMs, delayStartMs: delayStartMs - aheadMs };
+      timers.set(timer.key, { ...timer, ...moved });
+    }
+    this.#agenda.commit({ timers }, writes);
+    return { fromMs: this.#stamps.timeBeforeResetMs, toMs, movedTimers: timers.size, keptTimers };
+  }
+}
