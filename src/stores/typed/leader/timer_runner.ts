@@ -10,7 +10,6 @@
 import { TIMER_COMMANDS_MAX } from "../../../base/limits.ts";
 import type { TimerHandle } from "../../../base/runtime/runtime.ts";
 import type { Note } from "../../../core/wire/messages/note_codes.ts";
-import { formatDuration } from "../../../core/config/units.ts";
 import { type AgendaHost, PROPOSAL_RETRY_MS } from "./agenda_host.ts";
 
 /** Health warns after the first timer has been this late for this long. */
@@ -34,7 +33,7 @@ export class TimerRunner {
     if (clock.nowMs() - this.#lateSinceMs < OVERDUE_MS) return [];
     const lateMs = (agenda.dateAt(this.#host.logTimeMs()) ?? -Infinity) - agenda.nextDueMs;
     if (lateMs < OVERDUE_MS) return [];
-    const message = `Timers are overdue: the next one was due ${formatDuration(lateMs)} ago`;
+    const message = `Timers are overdue: the next one was due ${Math.round(lateMs / 1000)} s ago`;
     return [{ code: "timer_overdue", message }];
   }
 

@@ -63,7 +63,7 @@ export class WorkControl {
   async #propose(command: Uint8Array): Promise<unknown> {
     if (this.#work.isEnabled) return decodeResponse(await this.#leader.propose(command));
     throw new RefusedError(`This request needs data format ${AGENDA_FORMAT}`, [], {
-      fix: ["upgrade every node, and let no node hold the format; raft status names the node"],
+      fix: ["upgrade every node, and let no node hold the format"],
     });
   }
 }
