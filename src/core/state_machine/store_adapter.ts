@@ -86,8 +86,10 @@ export function storeKindOf(machine: object | undefined): Store["kind"] {
   return START_SERVICE in machine ? "sql" : builtInParts(machine)?.kind ?? "custom";
 }
 
+/** Bypasses the `get` trap of a proxy, because an application's trap may accept only strings. */
 export function builtInParts(machine: object): BuiltInParts | undefined {
-  return (machine as { readonly [BUILT_IN]?: BuiltInParts })[BUILT_IN];
+  return Object.getOwnPropertyDescriptor(machine, BUILT_IN)?.value ??
+    Reflect.get(Object.getPrototypeOf(machine) ?? {}, BUILT_IN, machine);
 }
 
 export function stampingOf(machine: object): MachineStamping | null {

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { defineStateMachine, KeyValueStore } from "../../../mod.ts";
+import { defineStateMachine, KeyValueStore, type StateMachine } from "../../../mod.ts";
 import { CommandGate } from "../../../src/core/state_machine/exactly_once/command_gate.ts";
 import { toStore } from "../../../src/core/state_machine/store_adapter.ts";
 import { SqlMachine } from "../../../src/stores/sql/sql_machine.ts";
@@ -85,6 +85,19 @@ describe("toStore", () => {
       for (const name of hooks) Reflect.get(store, part)[name]();
     }
     assert.deepEqual(called, names);
+  });
+
+  it("passes no symbol to the get trap of a proxy", () => {
+    const traced = (machine: StateMachine) =>
+      new Proxy(machine, {
+        get: (target, key) => typeof key === "string" ? Reflect.get(target, key) : assert.fail(),
+      });
+    const typed = defineStateMachine({ count: 0 }).create();
+    const machines = [new KeyValueStore(), typed, Object.setPrototypeOf(plainMachine(), null)];
+    assert.deepEqual(
+      machines.map((machine) => toStore(traced(machine)).kind),
+      ["keyValue", "typed", "custom"],
+    );
   });
 
   it("accepts a proxy of the key-value store", () => {
