@@ -30,6 +30,8 @@ export interface LeaderHost {
   readBarrier(): Promise<void>;
   /** Transfers leadership if that is possible, because the service cannot run on this node. */
   resign(): void;
+  /** Stops the node if `error` is an `AssertionError`. Call it wherever an error is swallowed. */
+  stopIfAssertion(error: unknown): void;
   warn(message: string, event: string, fields?: Readonly<Record<string, string>>): void;
 }
 

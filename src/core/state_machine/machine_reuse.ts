@@ -86,10 +86,7 @@ export async function acquireMachine(
  * Makes `acquireMachine` reset `machine` to the initial state of `previous`. Two instances of one
  * class need this if they keep their state in module variables.
  */
-export function inheritInitialState(
-  machine: StateMachine,
-  previous: StateMachine,
-): void {
+export function inheritInitialState(machine: StateMachine, previous: StateMachine): void {
   const initialState = usages.get(previous)?.initialState;
   if (initialState && !usages.has(machine)) usages.set(machine, { isInUse: false, initialState });
 }

@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { AssertionError } from "../../base/assert.ts";
 import { AbortedError, NotLeaderError, OverloadedError, ShutdownError } from "../../base/errors.ts";
 import type { Term } from "../../base/types.ts";
 import { LINEARIZABLE, READ_POINT } from "../../core/driver/requests/reads.ts";
@@ -55,12 +56,9 @@ type Deps = Dependencies<
   "runtime" | "clock" | "logger" | "options" | "directory" | "driver" | "fail"
 >;
 
-type StartService = (host: LeaderHost) => LeaderService;
-
 export class LeaderRunner {
   readonly #deps: Deps;
-  readonly #start: StartService;
-  readonly #hasEffects: boolean;
+  readonly #store: Store;
   readonly #requestIds: RequestIds;
   #activeService: { readonly term: Term; readonly service: LeaderService } | null = null;
   /** Two services must never use the state machine's files at the same time. */
@@ -74,23 +72,17 @@ export class LeaderRunner {
   #wake: () => void = () => {};
   #isClosed = false;
 
-  /** Returns null if the store has no service. */
-  static create(deps: Deps, { calls, agenda }: Store): LeaderRunner | null {
-    if (calls !== null) return new LeaderRunner(deps, (host) => calls[START_SERVICE](host), false);
-    return agenda && new LeaderRunner(deps, (host) => startAgendaService(host, agenda), true);
-  }
-
-  private constructor(deps: Deps, start: StartService, hasEffects: boolean) {
+  /** The store must have calls or an agenda. */
+  constructor(deps: Deps, store: Store) {
     this.#deps = deps;
-    this.#start = start;
-    this.#hasEffects = hasEffects;
+    this.#store = store;
     this.#requestIds = new RequestIds(deps.runtime.random);
     void this.#runDetached();
   }
 
   get notes(): readonly Note[] {
     const notes = this.#activeService?.service.notes ?? [];
-    return this.#hasEffects && this.#deps.options.pauseEffects ? [PAUSED_NOTE, ...notes] : notes;
+    return this.#store.agenda && this.#deps.options.pauseEffects ? [PAUSED_NOTE, ...notes] : notes;
   }
 
   /** The node must be running. As for all requests, a client without a role is not restricted. */
@@ -115,6 +107,9 @@ export class LeaderRunner {
       const may = PERMISSIONS[caller?.role ?? "operator"];
       const name = caller?.name ?? "";
       return await this.#activeService!.service.call!(request, { name, may, signal });
+    } catch (error) {
+      this.#stopIfAssertion(error);
+      throw error;
     } finally {
       this.#settledCount += 1;
     }
@@ -165,7 +160,9 @@ export class LeaderRunner {
         this.update();
       }).catch((error) => this.#deps.fail(error));
     } else if (active === null && term !== null && this.#closing === null) {
-      const service = this.#start(this.#createLeaderHost(this.#deps.driver()!, term));
+      const { calls, agenda } = this.#store;
+      const host = this.#createLeaderHost(this.#deps.driver()!, term);
+      const service = calls?.[START_SERVICE](host) ?? startAgendaService(host, agenda!);
       this.#activeService = { term, service };
     }
     this.#activeService?.service.update?.();
@@ -177,6 +174,10 @@ export class LeaderRunner {
     this.update();
     await this.#closing;
   }
+
+  readonly #stopIfAssertion = (error: unknown): void => {
+    if (error instanceof AssertionError) this.#deps.fail(error);
+  };
 
   #admitsRequest(request: Uint8Array): boolean {
     if (this.#activeService === null) return false;
@@ -263,6 +264,7 @@ export class LeaderRunner {
       resign: () => {
         if (!isOver()) driver.transferLeadership(null).catch(() => {});
       },
+      stopIfAssertion: this.#stopIfAssertion,
       warn: (message, event, fields) => logger.warn(message, { event, ...fields }),
     };
   }

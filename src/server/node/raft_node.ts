@@ -320,14 +320,12 @@ export class RaftNode implements ServedNode {
     this.#backups = new BackupService({ ...basics, signal, requests: this, forks, history });
 
     // Client connections.
-    const rules = this.#accessRules = new ActiveRules(
-      { ...cluster, identityWriter },
-      gate.store.access,
-    );
+    const machine = gate.store.access;
+    const rules = this.#accessRules = new ActiveRules({ ...cluster, identityWriter }, machine);
     const access = this.#access = new AccessControl({
       clock,
       logger,
-      machine: gate.store.access,
+      machine,
       rules,
       members: () => members.all,
       hasTls: port.certificate !== null,
@@ -368,7 +366,8 @@ export class RaftNode implements ServedNode {
     port.addService(peers);
 
     // The work that a state machine does on the leader.
-    this.#leaderRunner = LeaderRunner.create({ ...basics, driver, fail }, gate.store);
+    const service = gate.store.calls ?? gate.store.agenda;
+    this.#leaderRunner = service && new LeaderRunner({ ...basics, driver, fail }, gate.store);
     this.#calls = gate.store.calls && this.#leaderRunner;
 
     // The status.

@@ -21,7 +21,6 @@ import type { CommandStep, RecordedSnapshot, RecordedStep } from "./recording.ts
 import { type ClockMode, FakeGlobals } from "./fake_globals.ts";
 import { chunksOf, type Spool, type SpooledBytes } from "./spool.ts";
 import { loggedStampOf, restampCommand } from "./upgraded_steps.ts";
-import { agendaOf } from "../../core/state_machine/store_adapter.ts";
 
 /** The inputs and services shared by all runs of a rehearsal. */
 export interface RunContext {
@@ -224,7 +223,7 @@ export class MachineRun {
   #applyBatch(replica: Replica, stop: number): void {
     const { clock } = this.#context;
     const end = Math.min(stop, this.position + SLICE_STEPS);
-    const agenda = agendaOf(replica.machine);
+    const { agenda } = replica.gate.store;
     let beforeMs = clock.nowMs();
     for (const endMs = beforeMs + SLICE_MS; this.position < end && beforeMs < endMs;) {
       const step = this.plan.steps[this.position]!;

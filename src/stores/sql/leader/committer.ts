@@ -106,6 +106,7 @@ export class Committer {
     } catch (error) {
       this.#isStopped = true;
       this.#onFailure(error);
+      this.#parts.host.stopIfAssertion(error);
     }
     this.#commitLoop = null;
   }
@@ -149,6 +150,7 @@ export class Committer {
     try {
       await this.#propose(this.#encoder.finish(header));
     } catch (error) {
+      host.stopIfAssertion(error);
       const isRejected = error instanceof RaftError && error.applied === "no";
       if (isRejected || error instanceof SupersededError) throw error;
       for (let count = 0; count < OUTCOME_RETRIES && nextChangeId === null; count += 1) {

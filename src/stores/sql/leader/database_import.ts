@@ -65,6 +65,7 @@ export class DatabaseImport {
     try {
       return wasApplied(await host.propose(command)) ? isLast : INTERRUPTED;
     } catch (error) {
+      host.stopIfAssertion(error);
       const isRejected = error instanceof RaftError && error.applied === "no";
       return isLast && !isRejected ? OUTCOME_UNKNOWN : unavailable(errorMessage(error));
     }

@@ -69,7 +69,8 @@ export class OpenDatabase {
     } finally {
       this.end();
       watchdog?.close();
-      await Promise.allSettled([this.scheduler.close(), this.#flushInProgress]);
+      const ends = [this.scheduler.close(), this.#flushInProgress];
+      await Promise.all(ends.map((end) => end?.catch(this.#parts.host.stopIfAssertion)));
       await this.#files.removeWal();
     }
   }
@@ -137,6 +138,7 @@ export class OpenDatabase {
     try {
       await this.#files.flush({ beforeWrite });
     } catch (error) {
+      this.#parts.host.stopIfAssertion(error);
       const message = `Cannot checkpoint the SQL database: ${errorMessage(error)}`;
       if (!this.isEnded) this.#parts.host.warn(message, "sql_checkpoint_failed");
       scheduler.resumeWrites();

@@ -129,8 +129,10 @@ export class SqlService implements LeaderService {
   }
 
   async #importChunk(chunk: ImportChunk, caller: ServiceCaller): Promise<Uint8Array> {
-    const result = await this.#import.addChunk(chunk, caller)
-      .catch((error) => unavailable(errorMessage(error)));
+    const result = await this.#import.addChunk(chunk, caller).catch((error) => {
+      this.#parts.host.stopIfAssertion(error);
+      return unavailable(errorMessage(error));
+    });
     if (result === true) this.#database?.end();
     return typeof result === "boolean" ? IMPORTED : encodeFailure(result);
   }
@@ -149,6 +151,7 @@ export class SqlService implements LeaderService {
           if (!isInterrupted && !this.#isClosed) await this.#serveDatabase(files);
         }, interrupt);
       } catch (error) {
+        this.#parts.host.stopIfAssertion(error);
         if (this.#isClosed) return;
         if (++this.#failedOpens >= OPEN_ATTEMPTS) this.#reportUnavailable(error);
         await pause(REOPEN_MS, { clock, signal: this.#closeController.signal });

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { AssertionError } from "../../../../src/base/assert.ts";
 import { LeadershipLostError, NoQuorumError, RefusedError } from "../../../../src/base/errors.ts";
 import { sleep } from "../../../../src/base/runtime/next_turn.ts";
 import {
@@ -32,6 +33,8 @@ async function started() {
     readBarrier: () => sleep(clock, 1),
     resign: () => void (node.resignations += 1),
     warn: () => {},
+    caught: [] as unknown[],
+    stopIfAssertion: (error: unknown) => void node.caught.push(error),
     isDrill: false,
     pausesEffects: false,
     logTimeMs: () => 0,
@@ -44,7 +47,7 @@ async function started() {
   const run = (...args: Parameters<typeof send>) => host.run(send(...args));
   const list = async () => (await run("SELECT; close")).results![0]!.list;
   await list();
-  return { host, standIn, node, service, send, run, list };
+  return { host, standIn, machine, node, service, send, run, list };
 }
 
 describe("the SQL service", () => {
@@ -189,6 +192,23 @@ describe("the SQL service", () => {
     assert.deepEqual([service.notes[0]?.code, node.resignations], ["sql_unavailable", 1]);
     host.host.disk.faults.writeErrorChance = 0;
     assert.deepEqual([await list(), service.notes], [[1], []]);
+  });
+
+  it("stops the node if an assertion fails during a commit, an import or an opening", async () => {
+    const pages = emptyDatabase();
+    const upload = encodeImport({ importId: 7, firstPage: 1, pageCount: 1, replaces: true, pages });
+    for (const step of ["commit", "import", "open"]) {
+      const { host, standIn, machine, node, service, send } = await started();
+      const bug = new AssertionError(step);
+      if (step === "open") {
+        machine.files.flush = () => Promise.reject(bug);
+        for (const process of standIn.processes) process.kill();
+      } else node.propose = () => Promise.reject(bug);
+      if (step === "commit") void send("INSERT 1; close");
+      if (step === "import") void service.call(upload, { name: "", may: "operate" });
+      await host.advance(100);
+      assert.ok(node.caught.includes(bug), step);
+    }
   });
 
   it("accepts an import only from an operator, and never overwrites a concurrent write", async () => {
