@@ -167,14 +167,8 @@ function createDefinition(parts: MachineParts): unknown {
  * The state, inputs and results may contain JSON values, `undefined`, `bigint`, `Date`, `Map` and
  * `Set`. A command that stores anything else fails, and the error names the path of the value.
  *
- * A handler works on a view of the state, which differs from plain objects in these ways:
- *
- * - A stored `Date` is read-only. Its `constructor` is the replaced `Date`, so a library that
- *   compares it with a `Date` that it saved earlier does not recognize dates.
- * - An object inherits no methods. Use `Object.hasOwn(object, key)`.
- * - A `Map` or `Set` lacks newer methods such as `union`.
- * - `Object.freeze` does not work. Native functions such as `util.isDeepStrictEqual` may not see the
- *   contents of a view, so pass them a `structuredClone`.
+ * A handler works on a view of the state. A stored `Date` is read-only, and an object inherits no
+ * properties. docs/guides/typed-state-machine.md lists all differences from plain JavaScript.
  *
  * @throws {InvalidRequestError} If the initial state contains an unsupported value.
  * @example
@@ -214,8 +208,9 @@ export function defineStateMachine<State extends object>(
   }
   const machine = { machineVersions: versions } as unknown as StateMachine;
   try {
+    const copy = copyValue(initialState, ["state"], { copies: new Map(), isStrict: false });
     return createDefinition({
-      initialState: encodeState(copyValue(initialState, ["state"], new Map()) as Container),
+      initialState: encodeState(copy as Container),
       operations: [],
       versions: declaredVersions(machine) ?? undefined,
       upgrade,

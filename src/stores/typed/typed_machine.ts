@@ -6,6 +6,7 @@
 import { assert, AssertionError } from "../../base/assert.ts";
 import type { RaftError } from "../../base/errors.ts";
 import {
+  AGENDA_FORMAT,
   type Format,
   type Index,
   MACHINE_VERSION_MIN,
@@ -406,7 +407,8 @@ export class TypedMachine implements HookedStateMachine {
     const store = this.#store;
     const writes = isReadOnly ? null : this.#ensureWriteHashState();
     this.#mayDifferFromInitial ||= !isReadOnly;
-    const options = { isReadOnly, hasNativeViews: this.#hasTypedFormat, writes, onRead };
+    const isStrict = this.stamping.format >= AGENDA_FORMAT;
+    const options = { isReadOnly, hasNativeViews: this.#hasTypedFormat, isStrict, writes, onRead };
     // Reading the date here would make every live query depend on the clock.
     const requests: RunningHandler = {
       version,

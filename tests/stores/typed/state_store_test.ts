@@ -31,7 +31,10 @@ const bytesOf = (store: StateStore) => joinBytes(allChunks(begin(store)));
 const decode = (bytes: Uint8Array) => decodeSnapshot(asyncChunks([bytes]));
 
 function change(store: StateStore, handler: (state: Loose) => unknown): void {
-  store.transact({ isReadOnly: false, hasNativeViews: true, writes: null }, handler);
+  store.transact(
+    { isReadOnly: false, hasNativeViews: true, isStrict: true, writes: null },
+    handler,
+  );
 }
 
 /** Does not print the bytes, because the difference of two large states takes long to format. */

@@ -8,6 +8,7 @@ import { finishHash, hashInteger } from "../../../core/state_machine/content_has
 import { hashPrimitive, type ValueHasher } from "./value_hash.ts";
 import type { OverwrittenEntries } from "./frozen_container.ts";
 import { keysChanged } from "./key_log.ts";
+import { remainingKeys } from "./remaining_keys.ts";
 import { type Container, type ContainerKind, putEntry } from "./values.ts";
 
 export type Entry = readonly [key: unknown, value: unknown];
@@ -46,6 +47,7 @@ export interface Draft {
 /** The part of a transaction that its drafts need. */
 export interface DraftOwner {
   readonly hasNativeViews: boolean;
+  readonly isStrict: boolean;
   /** Set only while a live query runs. */
   readonly onRead: PartListener | undefined;
   /** Returns the form of a stored value that a handler may see. */
@@ -66,6 +68,7 @@ export class KeyedDraft implements Draft {
   #updatedEntries: Map<unknown, unknown> | undefined;
   #deletedKeys: Set<unknown> | undefined;
   #appendedEntries: Map<unknown, unknown> | undefined;
+  #remainingKeys: Iterable<unknown> | undefined;
 
   constructor(stored: Container, kind: Exclude<ContainerKind, "array">, owner: DraftOwner) {
     this.stored = stored;
@@ -98,9 +101,7 @@ export class KeyedDraft implements Draft {
   *keys(): Generator<unknown, void> {
     this.#owner.checkOpen();
     this.#owner.onRead?.(this.stored, "shape", KEYS);
-    const stored = this.kind === "object"
-      ? Object.keys(this.stored)
-      : (this.stored as Set<unknown>).keys();
+    const stored = this.#storedKeys();
     for (const key of stored) if (!this.#deletedKeys?.has(key)) yield key;
     yield* this.#appendedEntries?.keys() ?? [];
   }
@@ -172,7 +173,15 @@ export class KeyedDraft implements Draft {
     keysChanged(stored, { deleted: this.#deletedKeys, added: this.#appendedEntries });
     // A promise of the handler may still read the view.
     this.#updatedEntries = this.#deletedKeys = this.#appendedEntries = undefined;
+    this.#remainingKeys = undefined;
     this.#sizeChange = 0;
+  }
+
+  #storedKeys(): Iterable<unknown> {
+    if (this.kind === "object") return Object.keys(this.stored);
+    const stored = this.stored as Set<unknown>;
+    if (this.#deletedKeys === undefined) return stored.keys();
+    return this.#remainingKeys ??= remainingKeys(stored.keys(), this.#deletedKeys);
   }
 
   #getStoredValue(key: unknown): unknown {

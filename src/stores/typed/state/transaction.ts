@@ -15,11 +15,13 @@ import { finishHash, hashInteger } from "../../../core/state_machine/content_has
 import type { Draft, DraftOwner, Entry, PartListener } from "./draft.ts";
 import { labels, ValueHasher } from "./value_hash.ts";
 import { containerFilled } from "./key_log.ts";
+import { GUARD_STORAGE } from "./strict_collection.ts";
 import {
   ARRAY_GAP_MAX,
   ARRAY_GAP_PROBLEM,
   checkedKindOf,
   checkKey,
+  checkProperties,
   type Container,
   type ContainerKind,
   createContainer,
@@ -35,6 +37,8 @@ export interface TransactionOptions {
   readonly isReadOnly: boolean;
   /** True if a view of a Date, Map or Set has that constructor. False for entries before format 10. */
   readonly hasNativeViews: boolean;
+  /** True if a change that the state would lose is an error. False for entries before format 11. */
+  readonly isStrict: boolean;
   /** The hash of all earlier writes. A commit adds its changes to it. */
   readonly writes: { hash: number } | null;
   /** Receives each part of the state that the handler reads. */
@@ -47,23 +51,30 @@ export interface TransactionTarget {
   beforeCommit(draft: Draft, written: readonly Entry[]): void;
 }
 
+/** The global is a slower Proxy while a handler runs. */
+const RealDate = Date;
+
 const LATE_CHANGE = "A change of the state was discarded, because its handler had already " +
   "returned. Send another command to change the state from a promise or a timer";
 
+interface CopyContext {
+  /** The copy of each container, so that two references to one object still share an object. */
+  readonly copies: Map<unknown, Container>;
+  readonly isStrict: boolean;
+}
+
 /**
- * Validates a value and returns a deep copy. `copies` maps each container to its copy, so that two
- * references to one object stay references to one object.
+ * Validates a value and returns a deep copy. Each place gets its own Date, because a snapshot does
+ * not record which places share one.
  */
-export function copyValue(
-  value: unknown,
-  path: ValuePath,
-  copies: Map<unknown, Container>,
-): unknown {
+export function copyValue(value: unknown, path: ValuePath, context: CopyContext): unknown {
+  const { copies, isStrict } = context;
   const known = copies.get(value);
   if (known !== undefined) return known;
   const kind = checkedKindOf(value, path);
   if (kind === "primitive") return value;
   if (kind === "date") return new Date((value as Date).getTime());
+  if (isStrict) checkProperties(value as Container, kind, path);
   const copy = createContainer(kind);
   copies.set(value, copy);
   let missingCount = 0;
@@ -74,7 +85,9 @@ export function copyValue(
     if (isMissing && ++missingCount > ARRAY_GAP_MAX) {
       throw new UnsupportedValueError(path, ARRAY_GAP_PROBLEM);
     }
-    putEntry(copy, kind, [key, copyValue(item, [...path, key], copies)]);
+    path.push(key);
+    putEntry(copy, kind, [key, copyValue(item, path, context)]);
+    path.pop();
     size += 1;
   }
   containerFilled(copy, size);
@@ -101,25 +114,33 @@ class Transaction implements DraftOwner {
   isOpen = true;
   onRead: PartListener | undefined;
   readonly hasNativeViews: boolean;
+  readonly isStrict: boolean;
   readonly #options: TransactionOptions;
   /** The view of each stored container that the handler has read. */
   readonly #views = new Map<Container, object>();
   readonly #changedDrafts = new Set<Draft>();
+  /** The copy of each stored Date that the handler has read. */
+  #dateViews: Map<Date, Date> | undefined;
+  #collectionViews: Record<symbol, () => void>[] | undefined;
   #hasLateChange = false;
+  #isCommitting = false;
 
   constructor(options: TransactionOptions) {
     this.hasNativeViews = options.hasNativeViews;
+    this.isStrict = options.isStrict;
     this.onRead = options.onRead;
     this.#options = options;
   }
 
   toView(stored: unknown): unknown {
-    const kind = kindOf(stored)!;
-    if (kind === "primitive") return stored;
-    if (kind === "date") return dateViewOf(stored as Date, this);
+    if (typeof stored !== "object" || stored === null) return stored;
     const container = stored as Container;
-    const view = this.#views.get(container) ?? viewOf(container, kind, this);
-    this.#views.set(container, view);
+    let view = this.#views.get(container);
+    if (view !== undefined) return view;
+    const kind = kindOf(stored) as ContainerKind | "date";
+    if (kind === "date") return this.#toDateView(stored as Date);
+    this.#views.set(container, view = viewOf(container, kind, this));
+    if (kind === "map" || kind === "set") (this.#collectionViews ??= []).push(view as never);
     return view;
   }
 
@@ -139,19 +160,22 @@ class Transaction implements DraftOwner {
       this.#hasLateChange = true;
     } else if (this.#options.isReadOnly) {
       throw new Error("Cannot change the state in a query: use a command");
+    } else if (this.#isCommitting && this.isStrict) {
+      throw new Error("Cannot change the state from a getter or Proxy in a value that is stored");
     } else this.#changedDrafts.add(draft);
   }
 
   commit(target: TransactionTarget): void {
+    this.#isCommitting = true;
+    if (this.isStrict) this.#checkViews();
     if (this.#changedDrafts.size === 0) return;
-    // A view inside a new value stands for a container that is already in the state.
-    const copies = new Map<unknown, Container>();
-    for (const [stored, view] of this.#views) copies.set(view, stored);
+    let context: CopyContext | undefined;
     const validated = [...this.#changedDrafts].map((draft) => {
       try {
         const written = draft.writtenEntries.map(([key, value]) => {
           checkKey(key, [""]);
-          return [key, copyValue(value, ["", key], copies)] as const;
+          if (typeof value !== "object" && kindOf(value) !== null) return [key, value] as const;
+          return [key, copyValue(value, ["", key], context ??= this.#createCopyContext())] as const;
         });
         return { draft, written };
       } catch (error) {
@@ -175,6 +199,33 @@ class Transaction implements DraftOwner {
       assert(!this.#options.isReadOnly, "a query commits a change");
       draft.commit(written);
     }
+  }
+
+  /** A view inside a new value stands for a container that is already in the state. */
+  #createCopyContext(): CopyContext {
+    const copies = new Map<unknown, Container>();
+    this.#views.forEach((view, stored) => copies.set(view, stored));
+    return { copies, isStrict: this.isStrict };
+  }
+
+  /** A strict view is an ordinary Date, because comparisons check the prototype. */
+  #toDateView(stored: Date): Date {
+    if (!this.isStrict) return dateViewOf(stored, this);
+    const views = this.#dateViews ??= new Map();
+    let view = views.get(stored);
+    if (view === undefined) {
+      views.set(stored, view = Object.preventExtensions(new RealDate(stored.getTime())));
+    }
+    return view;
+  }
+
+  /** Throws if the handler has changed a view in a way that no draft has recorded. */
+  #checkViews(): void {
+    this.#dateViews?.forEach((view, stored) => {
+      if (Object.is(view.getTime(), stored.getTime())) return;
+      throw new Error("Cannot call a setter on a Date in the state: assign a new Date");
+    });
+    this.#collectionViews?.forEach((view) => view[GUARD_STORAGE]!());
   }
 }
 

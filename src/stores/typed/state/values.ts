@@ -53,8 +53,8 @@ export function formatPath([root, ...keys]: ValuePath): string {
   return `${root}${steps.join("")}${keys.length > steps.length ? "…" : ""}`;
 }
 
-/** Marks the subclasses of Map and Set that are views of the state. */
-export const IS_VIEW: unique symbol = Symbol("view");
+/** The kind of a subclass of Map or Set that is a view of the state. */
+export const VIEW_KIND: unique symbol = Symbol("view");
 
 /**
  * Classifies a value. It uses no `instanceof`, because test runners create values in other realms.
@@ -69,9 +69,10 @@ export function kindOf(value: unknown): ContainerKind | "date" | "primitive" | n
   // A subclass of a container would lose its methods and fields.
   const isSubclass = Object.getPrototypeOf(base) !== null;
   if (Array.isArray(value)) return isSubclass ? null : "array";
+  if (isSubclass && VIEW_KIND in value) return value[VIEW_KIND] as ContainerKind;
   const tag = Object.prototype.toString.call(value);
   if (tag === "[object Date]") return "date";
-  if (isSubclass && !(IS_VIEW in value)) return null;
+  if (isSubclass) return null;
   if (tag === "[object Map]") return "map";
   return tag === "[object Set]" ? "set" : null;
 }
@@ -103,6 +104,28 @@ export function checkKey(key: unknown, path: ValuePath): void {
   throw new UnsupportedValueError(path, "has a key that is not a primitive value: use an id");
 }
 
+/** Rejects the properties that a copy of a container would lose. It calls no getter. */
+export function checkProperties(container: Container, kind: ContainerKind, path: ValuePath): void {
+  const reject = (key: unknown, problem: string): never => {
+    throw new UnsupportedValueError([...path, key], `${problem}, which cannot be stored`);
+  };
+  if (kind !== "object") {
+    // Indexes are listed first. The result of `match` is accepted for its elements.
+    const last = Object.keys(container).at(-1);
+    if (last === undefined || kind === "array" && /^(?:\d+|groups|indices)$/.test(last)) return;
+    return reject(last, "is a property of an array, Map or Set");
+  }
+  for (const key of Object.getOwnPropertyNames(container)) {
+    const { enumerable, writable } = Object.getOwnPropertyDescriptor(container, key)!;
+    if (writable === undefined) reject(key, "is a getter or setter");
+    if (!enumerable) reject(key, "is a non-enumerable property");
+  }
+  // Libraries mark objects with non-enumerable symbols, which are not data.
+  for (const key of Object.getOwnPropertySymbols(container)) {
+    if (Object.prototype.propertyIsEnumerable.call(container, key)) reject(key, "has a symbol key");
+  }
+}
+
 export function createContainer(kind: ContainerKind): Container {
   if (kind === "map") return new Map();
   if (kind === "set") return new Set();
@@ -131,16 +154,20 @@ export function putEntry(
   } else (container as Record<string, unknown>)[key as string] = value;
 }
 
-/** Returns a deep copy, except that unsupported values stay the same objects. */
-export function copyContainers(value: unknown, copies = new Map<unknown, Container>()): unknown {
+/** Copies `depth` levels of containers. Deeper or unsupported values stay the same objects. */
+export function copyContainers(
+  value: unknown,
+  depth = Infinity,
+  copies = new Map<unknown, Container>(),
+): unknown {
   const kind = kindOf(value);
   if (kind === null || kind === "primitive" || kind === "date") return value;
   const known = copies.get(value);
-  if (known !== undefined) return known;
+  if (known !== undefined || depth < 1) return known ?? value;
   const copy = createContainer(kind);
   copies.set(value, copy);
   for (const [key, item] of entriesOf(value as Container, kind)) {
-    putEntry(copy, kind, [key, copyContainers(item, copies)]);
+    putEntry(copy, kind, [key, copyContainers(item, depth - 1, copies)]);
   }
   return copy;
 }

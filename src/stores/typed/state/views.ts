@@ -6,7 +6,9 @@
  */
 import { ArrayDraft } from "./array_draft.ts";
 import { type DraftOwner, KeyedDraft } from "./draft.ts";
-import { type Container, type ContainerKind, IS_VIEW } from "./values.ts";
+import { ArrayTarget, ObjectTarget } from "./printing.ts";
+import { type CollectionClass, createStrictViewClass, GUARD_STORAGE } from "./strict_collection.ts";
+import { type Container, type ContainerKind, VIEW_KIND } from "./values.ts";
 
 /** Distinguishes code in a handler from a promise or timer that the handler has left behind. */
 export const handlers = { runningCount: 0 };
@@ -21,15 +23,31 @@ function dataPropertyDescriptor(value: unknown): PropertyDescriptor {
 
 /** Rejects the operations that would modify the stored container directly, such as a freeze. */
 class ReadOnlyProxyTraps implements ProxyHandler<object> {
+  readonly #isStrict: boolean;
+
+  constructor({ isStrict }: DraftOwner) {
+    this.#isStrict = isStrict;
+  }
+
+  getPrototypeOf(target: object): object {
+    return Array.isArray(target) ? Array.prototype : Object.prototype;
+  }
+
   defineProperty(): boolean {
-    return false;
+    return this.reject("define a property in the state: assign it");
   }
 
   preventExtensions(): boolean {
-    return false;
+    return this.reject("freeze or seal a part of the state: use a copy");
   }
 
   setPrototypeOf(): boolean {
+    return this.reject("set a prototype in the state");
+  }
+
+  /** Code that is not in strict mode ignores a trap that returns false. */
+  protected reject(action: string): false {
+    if (this.#isStrict) throw new Error(`Cannot ${action}`);
     return false;
   }
 }
@@ -41,8 +59,8 @@ class ReadOnlyProxyTraps implements ProxyHandler<object> {
 class ObjectTraps extends ReadOnlyProxyTraps {
   readonly #draft: KeyedDraft;
 
-  constructor(draft: KeyedDraft) {
-    super();
+  constructor(draft: KeyedDraft, owner: DraftOwner) {
+    super(owner);
     this.#draft = draft;
   }
 
@@ -55,7 +73,7 @@ class ObjectTraps extends ReadOnlyProxyTraps {
   }
 
   set(_: object, key: string | symbol, value: unknown): boolean {
-    if (typeof key === "symbol") return false;
+    if (typeof key === "symbol") return this.reject("use a symbol as a key in the state");
     this.#draft.set(key, value);
     return true;
   }
@@ -78,8 +96,8 @@ class ObjectTraps extends ReadOnlyProxyTraps {
 class ArrayTraps extends ReadOnlyProxyTraps {
   readonly #draft: ArrayDraft;
 
-  constructor(draft: ArrayDraft) {
-    super();
+  constructor(draft: ArrayDraft, owner: DraftOwner) {
+    super(owner);
     this.#draft = draft;
   }
 
@@ -115,7 +133,7 @@ class ArrayTraps extends ReadOnlyProxyTraps {
     if (isArrayIndex(key)) this.#draft.set(Number(key), value);
     else if (key === "length" && typeof value === "number" && isArrayIndex(String(value))) {
       this.#draft.length = value;
-    } else return false;
+    } else return this.reject(`set [${String(key)}] of an array in the state to this value`);
     return true;
   }
 
@@ -137,8 +155,6 @@ class ArrayTraps extends ReadOnlyProxyTraps {
   }
 }
 
-type CollectionClass = new (draft: KeyedDraft) => object;
-
 /** Returns a class with the methods that Map and Set share. It stores nothing in `Base`. */
 const createCollectionViewClass = (Base: new () => object): CollectionClass =>
   class extends Base {
@@ -147,9 +163,9 @@ const createCollectionViewClass = (Base: new () => object): CollectionClass =>
     constructor(draft: KeyedDraft) {
       super();
       this.#draft = draft;
-      // Writing `map[key] = value` by mistake must fail, because the value would not be stored.
-      Object.preventExtensions(this);
     }
+
+    [GUARD_STORAGE](): void {}
 
     get [Symbol.toStringTag](): string {
       return this.#draft.kind === "map" ? "Map" : "Set";
@@ -168,15 +184,19 @@ const createCollectionViewClass = (Base: new () => object): CollectionClass =>
     }
 
     set(key: unknown, value: unknown): this {
+      this[GUARD_STORAGE]();
       this.#draft.set(key, value);
       return this;
     }
 
     add(key: unknown): this {
-      return this.set(key, null);
+      this[GUARD_STORAGE]();
+      this.#draft.set(key, null);
+      return this;
     }
 
     delete(key: unknown): boolean {
+      this[GUARD_STORAGE]();
       return this.#draft.delete(key);
     }
 
@@ -184,8 +204,8 @@ const createCollectionViewClass = (Base: new () => object): CollectionClass =>
       for (const key of this.keys()) this.delete(key);
     }
 
-    keys(): Generator<unknown, void> {
-      return this.#draft.keys();
+    *keys(): Generator<unknown, void> {
+      yield* this.#draft.keys();
     }
 
     *values(): Generator<unknown, void> {
@@ -203,7 +223,7 @@ const createCollectionViewClass = (Base: new () => object): CollectionClass =>
     [Symbol.iterator](): Generator<unknown, void> {
       return this.#draft.kind === "map" ? this.entries() : this.keys();
     }
-  };
+  } as never;
 
 /**
  * Libraries such as lodash recognize only a real Map or Set, and copy it with its `constructor`.
@@ -216,14 +236,22 @@ function createNativeViewClass(Base: MapConstructor | SetConstructor): Collectio
   for (const name of Object.getOwnPropertyNames(Base.prototype)) {
     if (!Object.hasOwn(prototype, name)) Object.defineProperty(prototype, name, {});
   }
-  Object.defineProperties(prototype, { constructor: { value: Base }, [IS_VIEW]: {} });
+  const kind = Base === Map ? "map" : "set";
+  Object.defineProperties(prototype, {
+    constructor: { value: Base },
+    [VIEW_KIND]: { value: kind },
+  });
   return View;
 }
 
 const CollectionView = createCollectionViewClass(Object);
 const NATIVE_VIEWS = { map: createNativeViewClass(Map), set: createNativeViewClass(Set) };
+const STRICT_VIEWS = {
+  map: createStrictViewClass(createNativeViewClass(Map), Map),
+  set: createStrictViewClass(createNativeViewClass(Set), Set),
+};
 
-/** A copy of a stored date. Its setters throw, because the change would not be stored. */
+/** A copy of a stored date before format 11. Its setters throw, because the change would not be stored. */
 class DateView extends Date {}
 
 for (const name of Object.getOwnPropertyNames(Date.prototype)) {
@@ -247,9 +275,15 @@ export function dateViewOf(stored: Date, { hasNativeViews }: DraftOwner): Date {
 
 export function viewOf(stored: Container, kind: ContainerKind, owner: DraftOwner): object {
   if (kind === "array") {
-    return new Proxy(stored, new ArrayTraps(new ArrayDraft(stored as unknown[], owner)));
+    const traps = new ArrayTraps(new ArrayDraft(stored as unknown[], owner), owner);
+    return owner.isStrict ? new ArrayTarget().createView(traps) : new Proxy(stored, traps);
   }
   const draft = new KeyedDraft(stored, kind, owner);
-  if (kind === "object") return new Proxy(stored, new ObjectTraps(draft));
-  return new (owner.hasNativeViews ? NATIVE_VIEWS[kind] : CollectionView)(draft);
+  if (kind === "object") {
+    const traps = new ObjectTraps(draft, owner);
+    return owner.isStrict ? new ObjectTarget().createView(traps) : new Proxy(stored, traps);
+  }
+  const views = owner.isStrict ? STRICT_VIEWS : NATIVE_VIEWS;
+  // Writing `map[key] = value` by mistake must fail, because the value would not be stored.
+  return Object.preventExtensions(new (owner.hasNativeViews ? views[kind] : CollectionView)(draft));
 }
