@@ -65,6 +65,7 @@ const run: MutantRun = {
     clusters: seedsOf(30),
     releases: seedsOf(3),
     files: seedsOf(1),
+    replay: seedsOf(3),
     deployments: seedsOf(1),
     hastyDeployments: seedsOf(1),
     sql: seedsOf(10),

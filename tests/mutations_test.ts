@@ -36,6 +36,7 @@ describe("the catalogue of source mutations", () => {
         clusters: none,
         releases: none,
         files: none,
+        replay: none,
         deployments: none,
         hastyDeployments: none,
         sql: none,

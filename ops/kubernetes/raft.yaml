@@ -39,6 +39,9 @@ spec:
     start: 1
   # With ordered startup, one pod that cannot start would block the later pods and prevent a quorum.
   podManagementPolicy: Parallel
+  # A node that runs changed code stops being ready within seconds after its state has diverged.
+  # This delay lets the rollout stop at that pod.
+  minReadySeconds: 15
   updateStrategy:
     type: RollingUpdate
   selector:

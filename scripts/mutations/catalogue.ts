@@ -12,6 +12,7 @@ import { fileMutations } from "./file_mutations.ts";
 import { healthMutations } from "./health_mutations.ts";
 import type { Mutation } from "./mutation.ts";
 import { nodeMutations } from "./node_mutations.ts";
+import { replayMutations } from "./replay_mutations.ts";
 import { retryMutations } from "./retry_mutations.ts";
 import { sqlMutations } from "./sql_mutations.ts";
 import { storeMutations } from "./store_mutations.ts";
@@ -30,6 +31,7 @@ export const catalogue: readonly Mutation[] = [
   ...disasterMutations,
   ...fileMutations,
   ...healthMutations,
+  ...replayMutations,
   ...sqlMutations,
   ...storeMutations,
   ...versionMutations,

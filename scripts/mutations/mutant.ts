@@ -61,6 +61,7 @@ function argsOf(mutation: Mutation | null, run: MutantRun): string[] {
     clusters: () => [run.seconds, witness, ...kinds],
     releases: () => kinds,
     files: () => [],
+    replay: () => [],
     deployments: () => [],
     hastyDeployments: () => [],
     sql: () => [],

@@ -14,6 +14,7 @@ export type Simulator =
   | "clusters"
   | "releases"
   | "files"
+  | "replay"
   | "deployments"
   | "hastyDeployments"
   | "disasters"

@@ -431,6 +431,9 @@ export const STATE_HASH_INTERVAL_MS = 5_000;
 /** A typed state machine's writes are compared after this time without a new entry. */
 export const WRITE_HASH_IDLE_MS = 500;
 
+/** How long after an entry a node records its write hash in its data directory. */
+export const WRITE_HASH_RECORD_MS = 1_000;
+
 /** Two wall clocks agree if they differ by at most this much. */
 export const CLOCK_SKEW_MS_MAX = 60_000;
 

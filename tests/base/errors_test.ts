@@ -107,6 +107,8 @@ type InCommandsOnly =
   | "RECOVERING_FIX"
   | "REJOIN_SPACE_FIX"
   | "REPAIR_FIX"
+  | "replayDiffersReason"
+  | "SAME_CODE_FIX"
   | "REJOIN_UNNEEDED_FIX"
   | "renewalCommand"
   | "justStartFix"

@@ -195,6 +195,7 @@ describe("raft start --http", () => {
     const health = await page("/health");
     assert.equal(health.status, 503);
     assert.match(health.text, /state of node 1 has diverged from the majority/);
+    assert.equal((await page("/readyz")).status, 503);
   });
 
   it("exits with code 1 and writes no data if the address is in use", async () => {

@@ -93,6 +93,9 @@ export const TYPED_SEEDS: Runs = { whole: 30, slice: 1 };
 /** Clusters with timers, effects and subscribers. Each takes one or two seconds. */
 export const AGENDA_SEEDS: Runs = { whole: 15, slice: 1 };
 
+/** Clusters that restart with unchanged and with edited code. */
+export const REPLAY_SEEDS: Runs = { whole: 100, slice: 2 };
+
 /** Simulations that save and replay incidents. Each takes one or two seconds. */
 export const INCIDENT_SEEDS: Runs = { whole: 100, slice: 1 };
 

@@ -181,7 +181,10 @@ export function actionsFor(code: NoteCode, id: NodeId): HealthAction[] {
       ];
     case "effects_paused":
       return [
-        action("check_node", `unless node ${id} is a copy, restart it without --pause-effects`),
+        action(
+          "check_node",
+          `unless node ${id} is a copy, restart it without --pause-effects and --accept-replay`,
+        ),
       ];
     case "backup_late":
       return [action("check_backups", "look for the cause in the events", "raft events")];

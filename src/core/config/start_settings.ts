@@ -99,6 +99,12 @@ export const nodeSettings = configurable({
     summary: "Start no effects of a typed state machine on this node. Use it for a copy of " +
       "production data. The effects stay pending, and the pause is not stored",
   }),
+  acceptReplay: optional(integer({
+    placeholder: "INDEX",
+    summary: "Accept that a typed state machine replays its log with another result than before " +
+      "the restart. Give the index that the stuck node reports. This also pauses effects",
+    min: 1,
+  })),
   snapshotEvery: integer({
     placeholder: "ENTRIES",
     summary: "Take a snapshot after this many log entries. The node takes it earlier if " +

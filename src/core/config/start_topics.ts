@@ -51,6 +51,7 @@ export const startTopics: Readonly<Record<string, readonly SettingKey[]>> = {
   "State machine and upgrades": [
     "stateMachine",
     "pauseEffects",
+    "acceptReplay",
     "holdFormat",
     "holdVersion",
     "rehearsalBytes",

@@ -371,6 +371,9 @@ export class Consensus {
         return stepApplyLag(state, input.isBehind);
       case "stateDeviates":
         return stepStateDiverged(state);
+      case "stateAgrees":
+        state.health.stateDiverged = false;
+        return;
       case "connectionLost":
         return this.#stepConnectionLost(input.peer);
       case "peerReached":

@@ -155,6 +155,8 @@ export type Input =
   | { readonly type: "applyLag"; readonly isBehind: boolean }
   /** This node's state has diverged from the majority, possibly before a restart. */
   | { readonly type: "stateDeviates" }
+  /** The state of this diverged node equals that of the majority again. */
+  | { readonly type: "stateAgrees" }
   /**
    * Unacknowledged messages to `peer` may be lost. The driver steps this input before any message
    * from a new connection.

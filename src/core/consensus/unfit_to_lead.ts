@@ -5,7 +5,7 @@
  * prevent a failover. It therefore steps down, and does not campaign until a sync completes.
  *
  * Diverged state machine: the node's log is still correct, so it continues to vote and acknowledge
- * entries. It never becomes leader again, because its responses to clients would be wrong.
+ * entries. It does not become leader, because its responses to clients would be wrong.
  *
  * Witness: a witness becomes leader only to transfer leadership to a server (witness.ts).
  *

@@ -55,6 +55,10 @@ export const SEE_STATUS_FIX: Words = {
   command: "check the status of each node: raft status",
 };
 
+/** Precedes the advice to rejoin, for a typed state machine. */
+export const SAME_CODE_FIX = ". If the node runs other code than the majority, first restart it " +
+  "with their code. If the alarm remains, repair the node";
+
 export function divergenceMessage(id: NodeId, index: Index, details = ""): string {
   return `${divergenceSummary(id, index)}${details}. If the other voters have a quorum, stop it, ` +
     'run "raft recover rejoin --data DIR" on its data directory, and start it again';

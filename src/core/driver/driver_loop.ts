@@ -228,6 +228,7 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
 
   start(): void {
     this.#stateKeeper?.start();
+    this.#startReplayCheck();
     this.stateComparison.start();
     this.clusterClock.start();
     this.#options.log.watchShortage?.(() => this.#onDiskSpaceChanged());
@@ -237,6 +238,17 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
     }
     if (this.logWriter.isFull) this.#onDiskSpaceChanged();
     this.wake();
+  }
+
+  #startReplayCheck(): void {
+    const { replayCheck } = this.#options;
+    if (replayCheck === undefined) return;
+    const { applyLoop, snapshotTaker, stateComparison } = this;
+    replayCheck.source = () =>
+      applyLoop.isReadable && !stateComparison.mayHaveDiverged ? applyLoop.position : null;
+    if (replayCheck.dueIndex === 0) return;
+    // A snapshot of a wrong replay would replace the log entries, and make that state permanent.
+    snapshotTaker.postponeUntil(new Promise((resolve) => replayCheck.onFinished = resolve));
   }
 
   #runTurn(): void {
@@ -515,6 +527,7 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
     const { proposals, leaderRequests, reads } = this;
     this.applyLoop.stop();
     this.#stateKeeper?.stop(failure);
+    this.#options.replayCheck?.stop(failure);
     this.snapshotTaker.stop();
     this.stateComparison.close();
     this.clusterClock.close();
@@ -556,6 +569,7 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
     if (watches.hasReaders) watches.applied();
     snapshotTaker.applied(position);
     this.#stateKeeper?.applied();
+    this.#options.replayCheck?.applied();
     if (stateComparison.needsIdleTimer) stateComparison.applied(position.index);
     this.applyLag?.applied();
     this.#options.node.applied();
@@ -672,6 +686,7 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
       return this.push({ type: "snapshotRestored", index: meta.lastIncludedIndex });
     }
     this.#installedSnapshotIndex = meta.lastIncludedIndex;
+    this.#options.replayCheck?.skip();
     applyLoop.restore({
       position: snapshotPosition(meta),
       run: () => this.#restoreFromSnapshot(received),

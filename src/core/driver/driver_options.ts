@@ -13,6 +13,7 @@ import type { Log, RecordBatch } from "../storage/log/log.ts";
 import type { SnapshotStore } from "../storage/snapshots/snapshot_store.ts";
 import type { Transport } from "../transport/transport.ts";
 import type { ClusterId, Format, Index, LogTimeMs } from "../../base/types.ts";
+import type { ReplayCheck } from "./persistent/replay_check.ts";
 import type { PersistentState } from "./persistent/persistent_state.ts";
 import type { AppliedPosition } from "./inbox.ts";
 import type { RaftObserver } from "./observer.ts";
@@ -108,6 +109,8 @@ export interface DriverOptions extends NodeSettings {
   readonly gate: CommandGate;
   /** Undefined unless the state machine keeps its files across restarts. */
   readonly persistent?: PersistentState | undefined;
+  /** Undefined unless the state machine is typed. */
+  readonly replayCheck?: ReplayCheck | undefined;
   readonly transport: Transport;
   readonly log: Log;
   readonly hardState: HardStateStore;
@@ -143,9 +146,9 @@ export interface DriverNode {
   membersChanged(): void;
   /** Durably records the data format, before entries of that format are written to the log. */
   saveFormat(format: Format): Promise<void>;
-  /** Records that this node's state has diverged from the other nodes since entry `index`. */
+  /** Records that this node's state has diverged from the other nodes since entry `index`. 0 clears it. */
   diverged(index: Index): void;
-  /** Called for a new alarm, which is visible by the end of the current driver loop iteration. */
+  /** Called if an alarm begins or ends. The change is visible by the end of the current driver loop iteration. */
   alarmRaised?(): void;
   /** Called once if the driver has stopped because of a fatal error. */
   failed(error: Error): void;

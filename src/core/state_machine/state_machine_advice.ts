@@ -2,7 +2,7 @@
 import type { Words } from "../../base/advice.ts";
 import { counted, formatNodeIds, isOrAre } from "../../base/counted.ts";
 import { DeniedError, InvalidRequestError } from "../../base/errors.ts";
-import { MachineKind, type NodeId } from "../../base/types.ts";
+import { type Index, MachineKind, type NodeId } from "../../base/types.ts";
 
 export const BAD_SNAPSHOT_FIX: Words = {
   program: "keep this node stopped, keep its data directory, and repair it from the other " +
@@ -99,6 +99,22 @@ export function olderRulesFix(where: string): Words[] {
         "raft snapshot trigger ID",
     },
   ];
+}
+
+/** Leaves space for the advice within `STUCK_REASON_LENGTH_MAX`. */
+const COMMAND_NAMES_LENGTH_MAX = 400;
+
+export function replayDiffersReason(first: Index, last: Index, names: readonly string[]): string {
+  const all = names.join(", ") || "none";
+  const shown = all.slice(0, COMMAND_NAMES_LENGTH_MAX);
+  return `the replay of entries ${first} to ${last} (commands: ${shown}${
+    shown === all ? "" : "…"
+  }) ` +
+    "produces another state than this node had before its restart. A handler or the initial " +
+    "state has changed, or a handler is not deterministic. Start the previous code with its " +
+    "previous environment, and make the change in a new version. To accept the new state instead, " +
+    `start this node with --accept-replay ${last} (acceptReplay in a program), which also ` +
+    "pauses effects";
 }
 
 export interface PastEntry {

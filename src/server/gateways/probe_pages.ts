@@ -5,8 +5,8 @@
  * 503. A witness never serves clients. The body is the cluster's health as this node sees it.
  *
  * `/readyz` is for orchestrators. It does not require a leader, because starting the nodes one
- * after another would deadlock. A node is ready if it accepts connections, is not stuck, and has
- * its cluster's data (see node/status/catch_up.ts).
+ * after another would deadlock. A node is ready if it accepts connections, is neither stuck nor
+ * diverged, and has its cluster's data (see node/status/catch_up.ts).
  *
  * @module
  */
@@ -25,6 +25,7 @@ export const STARTING = "the node is starting: it is loading its data from disk"
 const RESTORING = "the node is restoring a snapshot from the leader";
 const WITNESS = "this node is a witness and does not serve clients";
 const STUCK = "the node is stuck at a log entry that it cannot apply: see /health";
+const DIVERGED = "the state of the node has diverged from the majority: see /health";
 
 export function healthPage(node: ProbedNode): HttpResponse {
   if (typeof node === "string") return jsonPage(503, verdictFields(unknownVerdict(node, [])));
@@ -34,7 +35,7 @@ export function healthPage(node: ProbedNode): HttpResponse {
 export function readinessPage(node: ProbedNode): HttpResponse {
   if (typeof node === "string") return probePage(node);
   if (node.lacksData) return probePage("the node has not caught up with its cluster yet");
-  return probePage(node.raft?.isStuck ? STUCK : null);
+  return probePage(node.raft?.isStuck ? STUCK : node.raft?.deviates ? DIVERGED : null);
 }
 
 /** `failure` is null if the probe succeeds. */

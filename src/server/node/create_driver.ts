@@ -29,7 +29,7 @@ type Deps =
 export function createDriver(deps: Deps): DriverLoop {
   const { clock, directory: { identity }, logger, options, runtime, storage, timing } = deps;
   const { init, blackBox, callbacks, transport } = deps;
-  const { gate, persistent, startPosition: appliedPosition } = deps.machine;
+  const { gate, persistent, replayCheck, startPosition: appliedPosition } = deps.machine;
   const { nodeId, version = "" } = options;
   const { clusterId, instanceId } = identity;
   const { heartbeatMs, electionTimeoutMs } = timing;
@@ -69,6 +69,7 @@ export function createDriver(deps: Deps): DriverLoop {
     startupPromiseMs,
     gate,
     persistent,
+    replayCheck,
     clusterId,
     usesTls: deps.port.certificate !== null,
     lastTimestampMs: contents.lastTimestampMs,

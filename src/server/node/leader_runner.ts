@@ -82,7 +82,7 @@ export class LeaderRunner {
 
   get notes(): readonly Note[] {
     const notes = this.#activeService?.service.notes ?? [];
-    return this.#store.agenda && this.#deps.options.pauseEffects ? [PAUSED_NOTE, ...notes] : notes;
+    return this.#store.agenda && this.#pausesEffects ? [PAUSED_NOTE, ...notes] : notes;
   }
 
   /** The node must be running. As for all requests, a client without a role is not restricted. */
@@ -179,6 +179,11 @@ export class LeaderRunner {
     if (error instanceof AssertionError) this.#deps.fail(error);
   };
 
+  get #pausesEffects(): boolean {
+    const { pauseEffects, acceptReplay } = this.#deps.options;
+    return pauseEffects === true || acceptReplay !== undefined;
+  }
+
   #admitsRequest(request: Uint8Array): boolean {
     if (this.#activeService === null) return false;
     return this.#pauseCount === 0 ||
@@ -224,13 +229,13 @@ export class LeaderRunner {
   }
 
   #createLeaderHost(driver: DriverLoop, term: Term): LeaderHost {
-    const { clock, directory, logger, options, runtime } = this.#deps;
+    const { clock, directory, logger, runtime } = this.#deps;
     const isOver = (): boolean => this.#readyLeaderTerm !== term;
     return {
       clock,
       random: runtime.random,
       isDrill: isDrillId(directory.identity.clusterId),
-      pausesEffects: options.pauseEffects === true,
+      pausesEffects: this.#pausesEffects,
       logTimeMs: () => driver.logTimeMs,
       version: () => driver.gate.activeVersion.version,
       deferDetached: (callback) =>

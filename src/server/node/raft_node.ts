@@ -493,6 +493,7 @@ export class RaftNode implements ServedNode {
   #startDriver(): void {
     const { clock, directory, logger, options, timing } = this.#deps;
     const identityWriter = this.#identityWriter;
+    let savedMark = directory.identity.deviatesSince;
     const driver: DriverLoop = this.#driver = createDriver({
       ...this.#deps,
       port: this.#port,
@@ -529,7 +530,8 @@ export class RaftNode implements ServedNode {
           await identityWriter.save({ formatVersion });
         },
         diverged: (deviatesSince) => {
-          if (!directory.identity.deviatesSince) void identityWriter.save({ deviatesSince });
+          if (deviatesSince !== savedMark) void identityWriter.save({ deviatesSince });
+          savedMark = deviatesSince;
         },
         alarmRaised: () => {
           // The driver's constructor raises a stored alarm again.

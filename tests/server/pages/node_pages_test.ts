@@ -94,6 +94,8 @@ describe("NodePages", () => {
     assert.deepEqual(await probe(pagesOf(forming)), [200, 200]);
     const stuck = nodeReadings({ raft: raftReadings({ isStuck: true }) });
     assert.deepEqual(await probe(pagesOf(stuck)), [503, 200]);
+    const diverged = nodeReadings({ raft: raftReadings({ deviates: true }) });
+    assert.deepEqual(await probe(pagesOf(diverged)), [503, 200]);
     const stopped = { readings: () => forming, usage: () => null, hasStopped: () => true };
     assert.deepEqual(await probe(new NodePages(stopped)), [503, 503]);
   });

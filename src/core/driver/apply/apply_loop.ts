@@ -53,6 +53,7 @@ import type { LastWrite } from "../../wire/messages/node_status.ts";
 import type { AppliedPosition, Inbox } from "../inbox.ts";
 import type { Proposal, Proposals } from "../requests/proposals.ts";
 import { recordOffset, type TailCache } from "../tail_cache.ts";
+import { ReplayError } from "../persistent/replay_check.ts";
 
 /** The maximum number of entries that are applied before yielding to the event loop. */
 const APPLY_SLICE_ENTRIES = 4096;
@@ -97,7 +98,7 @@ export interface ApplyListener extends Pick<Inbox, "fail"> {
 type ApplyLoopOptions =
   & Pick<
     DriverOptions,
-    "clock" | "gate" | "observer" | "appliedPosition" | "persistent"
+    "clock" | "gate" | "observer" | "appliedPosition" | "persistent" | "replayCheck"
   >
   & { readonly log: Pick<Log, "lastIndex" | "read"> };
 
@@ -362,7 +363,7 @@ export class ApplyLoop {
 
   /** Returns false if an entry failed or is only partially applied. */
   #applyBatch(batch: RecordBatch, countMax: number, endMs: number): boolean {
-    const { clock } = this.#options;
+    const { clock, replayCheck } = this.#options;
     let index = this.#appliedIndex + 1;
     const last = Math.min(batch.lastIndex, this.#appliableIndex, this.#appliedIndex + countMax);
     const clockMask = this.#clockCheckMask;
@@ -383,6 +384,7 @@ export class ApplyLoop {
           return false;
         }
         this.#appliedIndex = index;
+        if (index === replayCheck?.dueIndex) replayCheck.verify(this.position);
         if (this.#hashSchedule.advanceIfDue(index, this.#appliedLogTimeMs)) {
           this.#listener.onHashDue(index);
         }
@@ -461,7 +463,9 @@ export class ApplyLoop {
     const entry = describeEntry(bytes, offset) + (client === undefined ? "" : `, from ${client}`);
     this.#stopped = true;
     this.#listener.onApplyFailed(
-      new StateMachineError(index, `${thrown} (${entry})`, { cause: error }),
+      error instanceof ReplayError
+        ? error
+        : new StateMachineError(index, `${thrown} (${entry})`, { cause: error }),
     );
   }
 

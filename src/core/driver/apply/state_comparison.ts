@@ -18,7 +18,9 @@
  * An alarm stays until an operator replaces an affected node or reinitializes its data directory
  * (`raft recover rejoin`). A diverged node records the divergence in its data directory, and
  * reports it with every hash. An alarm without a majority also ends if the write histories agree
- * again, which happens if the nodes replay their logs with the same code.
+ * again, which happens if the nodes replay their logs with the same code. From format 11 on, a
+ * diverged node also drops its mark after a restart, if its write history then equals the
+ * majority's. Its own hash does not count towards that majority.
  *
  * Two cases are not prevented. A leader that sends a snapshot before its divergence is detected
  * passes the wrong state to the receiver. A majority with the same wrong state counts as correct.
@@ -29,6 +31,7 @@ import {
   COPY_STATE_FIX,
   divergedReadMessage,
   divergenceMessage,
+  SAME_CODE_FIX,
   UNDECIDED_STATE_FIX,
 } from "../driver_advice.ts";
 import type { Consensus } from "../../consensus/consensus.ts";
@@ -43,7 +46,7 @@ import {
 import type { TimerHandle } from "../../../base/runtime/runtime.ts";
 import type { CommandGate } from "../../state_machine/exactly_once/command_gate.ts";
 import type { Transport } from "../../transport/transport.ts";
-import type { Index, InstanceId, NodeId } from "../../../base/types.ts";
+import { AGENDA_FORMAT, type Index, type InstanceId, type NodeId } from "../../../base/types.ts";
 import type { WireAlarm } from "../../wire/messages/node_status.ts";
 import { STATE_HASH_PROTOCOL } from "../../wire/messages/hello.ts";
 import type { StateHashes, StateHashMessage } from "../../wire/messages/peer_codec.ts";
@@ -60,11 +63,11 @@ const TABLES_VERSION = 1;
 const UNDECIDED: NodeId = 0;
 
 type StateComparisonOptions =
-  & Pick<DriverOptions, "clock" | "logger" | "observer" | "deviatesSince">
+  & Pick<DriverOptions, "clock" | "logger" | "observer" | "deviatesSince" | "replayCheck">
   & {
     readonly transport: Pick<Transport, "send" | "peerReply" | "isConnected" | "flush">;
     readonly consensus: Pick<Consensus, "nodeId" | "configuration">;
-    readonly gate: Pick<CommandGate, "stateHash" | "store">;
+    readonly gate: Pick<CommandGate, "format" | "stateHash" | "store">;
     readonly node: Pick<DriverNode, "diverged" | "alarmRaised">;
     /** This node's software version, for alarm messages. */
     readonly version?: string;
@@ -92,7 +95,11 @@ export class StateComparison {
   readonly #alarms = new Map<NodeId, RaisedAlarm>();
   /** The data directory of each member. Hashes from a directory that was replaced are discarded. */
   #memberInstanceIds: ReadonlyMap<NodeId, InstanceId | ""> = new Map();
+  /** The peers whose last hash reported their own divergence. */
+  readonly #markedPeers = new Set<NodeId>();
   #divergedSinceIndex: Index;
+  /** True while the mark is from an earlier run, whose code may have been corrected since. */
+  #isMarkInherited: boolean;
   /** The index at which this node last hashed its state. */
   #hashedIndex: Index = 0;
   /** The applied index when the idle timer was started. */
@@ -112,6 +119,7 @@ export class StateComparison {
     this.#nodeId = options.consensus.nodeId;
     const { deviatesSince } = options;
     this.#divergedSinceIndex = deviatesSince;
+    this.#isMarkInherited = deviatesSince > 0;
     this.#loadInstances();
     if (deviatesSince > 0) this.#addAlarm(this.#alarmFor(this.#nodeId, deviatesSince));
   }
@@ -140,7 +148,8 @@ export class StateComparison {
    * Hashes the state, sends the hashes and compares them. `index` must be the last applied entry.
    */
   hashAndCompare(index: Index): void {
-    if (this.#isClosed) return;
+    // Nodes with the same wrong replay could otherwise outvote a correct node.
+    if (this.#isClosed || this.#options.replayCheck?.dueIndex) return;
     this.#hashedIndex = index;
     const { gate } = this.#options;
     const history = gate.store.writeHistory;
@@ -213,8 +222,9 @@ export class StateComparison {
     const { index, deviatesSince } = message;
     if (this.#isClosed || !this.#memberInstanceIds.has(from)) return;
     if (deviatesSince > 0) {
+      this.#markedPeers.add(from);
       this.#raiseDivergenceAlarm(from, deviatesSince, { comparedTo: this.#nodeId });
-    }
+    } else this.#markedPeers.delete(from);
     // The peer may have missed this node's hash while it was starting, or may have discarded it.
     if (this.#hasWriteHistory && this.#hashes.get(index)?.has(from) === false) {
       this.#sendHashes(from, index);
@@ -300,6 +310,7 @@ export class StateComparison {
     const own = known?.get(this.#nodeId);
     if (known === undefined || own === undefined) return;
     this.#maybeClearUndecidedAlarm();
+    this.#clearResolvedAlarms(index, known);
     const comparable = [...known].filter(([id, hashes]) =>
       !this.#alarms.has(id) && haveSameHashVersions(hashes, own)
     );
@@ -349,6 +360,44 @@ export class StateComparison {
     }
   }
 
+  /** Ends the alarm of each diverged node whose write history is correct again at `index`. */
+  #clearResolvedAlarms(index: Index, known: ReadonlyMap<NodeId, StateHashes>): void {
+    const { consensus, gate, logger, node } = this.#options;
+    if (this.#alarms.size === 0 || gate.format < AGENDA_FORMAT || !this.#hasWriteHistory) return;
+    const voters = votingServers(consensus.configuration).map(({ id }) => id);
+    for (const [id, hashes] of known) {
+      if (index < (this.#alarms.get(id)?.index ?? Infinity)) continue;
+      const agreeing = [...known].flatMap(([other, theirs]) =>
+        !this.#alarms.has(other) && hashesEqual(hashes, theirs) ? [other] : []
+      );
+      const isResolved = id === this.#nodeId
+        ? this.#isMarkInherited && this.#driver.readableIndex >= 0 &&
+          agreeing.filter((other) => voters.includes(other)).length >= majority(voters.length)
+        : !this.#markedPeers.has(id) && agreeing.includes(this.#nodeId);
+      if (!isResolved) continue;
+      this.#alarms.delete(id);
+      // A hash from before the correction would raise the alarm again.
+      for (const [at, earlier] of this.#hashes) if (at < index) earlier.delete(id);
+      if (id === this.#nodeId) this.#resumeServing(index);
+      logger.info("The state of a diverged node equals that of the other nodes again", {
+        event: "divergence_ended",
+        node: id,
+        index,
+      });
+      node.alarmRaised?.();
+    }
+  }
+
+  #resumeServing(index: Index): void {
+    this.#divergedSinceIndex = 0;
+    this.#isMarkInherited = false;
+    this.#reads.refuseQueries(null);
+    this.#options.node.diverged(0);
+    this.#options.replayCheck?.applied();
+    this.#driver.push({ type: "stateAgrees" });
+    this.#broadcastHashes(index);
+  }
+
   #raiseDivergenceAlarm(
     id: NodeId,
     index: Index,
@@ -371,10 +420,11 @@ export class StateComparison {
   }
 
   #alarmFor(id: NodeId, index: Index, range = ""): RaisedAlarm {
+    const restart = this.#options.gate.store.kind === "typed" ? SAME_CODE_FIX : "";
     return {
       nodeId: id,
       index,
-      message: divergenceMessage(id, index, this.#versionsText + range),
+      message: divergenceMessage(id, index, this.#versionsText + range + restart),
       nodes: new Map([[id, this.#memberInstanceId(id)]]),
     };
   }
@@ -412,6 +462,7 @@ export class StateComparison {
 
   #addAlarm(alarm: RaisedAlarm): void {
     this.#alarms.set(alarm.nodeId, alarm);
+    if (this.mayHaveDiverged) void this.#options.replayCheck?.erase();
     const { nodeId, index, message } = alarm;
     const fields = { event: "alarm", node: nodeId, index, reason: message };
     this.#options.logger.error("State divergence detected between nodes", fields);

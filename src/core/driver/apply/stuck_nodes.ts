@@ -98,6 +98,10 @@ export class StuckNodes {
   markSelfStuck({ index, message, cause }: StateMachineError): void {
     this.#ownFailure = { index, reason: message.slice(0, STUCK_REASON_LENGTH_MAX) };
     const { consensus, logger, node } = this.#options;
+    // After a failed replay check, the node knows that it had applied the entry before its restart.
+    if (this.#driver.appliedIndex >= index) {
+      this.#relayedHighestApplied = { id: consensus.nodeId, index };
+    }
     logger.error("This node is stuck: its state machine has failed", {
       event: "alarm",
       node: consensus.nodeId,

@@ -150,8 +150,8 @@ export class Reads {
     return this.#refusalError;
   }
 
-  /** Rejects all future queries with this error, because the local state cannot be trusted. */
-  refuseQueries(error: RaftError): void {
+  /** Rejects all future queries with this error, because the state is wrong. Null ends that. */
+  refuseQueries(error: RaftError | null): void {
     this.#refusalError = error;
   }
 

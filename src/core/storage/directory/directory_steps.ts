@@ -57,11 +57,9 @@ export async function withLock<Result>(
 
 /** Returns the names that prevent a directory from counting as empty. */
 export function unexpectedNames(names: readonly string[]): string[] {
-  return names.filter((name) =>
-    !/^(?:lost\+found$|lock|(?:newcomer|tls_settings)(?:\.new)?$|black_box$|machine_state$)/.test(
-      name,
-    )
-  );
+  const harmless =
+    /^(?:lock.*|lost\+found|(?:newcomer|tls_settings)(?:\.new)?|black_box|machine_state|write_hash)$/;
+  return names.filter((name) => !harmless.test(name));
 }
 
 export async function createMarkerFile(

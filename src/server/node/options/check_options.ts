@@ -73,6 +73,7 @@ const RANGES: Readonly<Record<NumberOption, NumberRange>> = {
   trailingBytes: { min: 0 },
   rehearsalBytes: { min: 0 },
   witnessStoreBytes: { min: 1 },
+  acceptReplay: { min: 1, isInteger: true },
   appendBytesMax: { min: 1 },
   tailCacheBytesMax: { min: 0 },
   unreceivedBytesMax: { min: 0 },

@@ -213,6 +213,15 @@ export interface NodeOptions extends NodeSettings, ConnectionBounds, NodeWiring 
    */
   readonly pauseEffects?: boolean;
   /**
+   * Accepts that a typed state machine replays its log with another result than before the restart.
+   * The value is the log index that the stuck node reports. It accepts no difference at any other
+   * index. This option implies `pauseEffects`. Default: none.
+   *
+   * The new state can contradict results that clients have received, and finished effects can be
+   * pending again with new ids. Check the state, and then restart the node without this option.
+   */
+  readonly acceptReplay?: number | undefined;
+  /**
    * The size of a log segment file, in bytes. The first segment has one sixteenth of this size.
    * Default: 16 MiB.
    */

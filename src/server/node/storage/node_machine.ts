@@ -16,6 +16,7 @@ import { DEDUPLICATION_LIMITS } from "../../../core/state_machine/exactly_once/d
 import { PersistentState } from "../../../core/driver/persistent/persistent_state.ts";
 import { acquireMachine } from "../../../core/state_machine/machine_reuse.ts";
 import { restoreState } from "../../../core/driver/apply/restore_state.ts";
+import { ReplayCheck } from "../../../core/driver/persistent/replay_check.ts";
 import { NOTHING_APPLIED } from "../../../core/driver/apply/apply_loop.ts";
 import type { AppliedPosition } from "../../../core/driver/inbox.ts";
 
@@ -29,6 +30,8 @@ export class NodeMachine {
   readonly gate: CommandGate;
   /** Undefined unless the state machine keeps its files across restarts. */
   readonly persistent: PersistentState | undefined;
+  /** Undefined unless the state machine is typed. */
+  readonly replayCheck: ReplayCheck | undefined;
   /** The position up to which `open` has restored the state. */
   startPosition: AppliedPosition = NOTHING_APPLIED;
   /** Lets another node use the state machine. */
@@ -46,6 +49,9 @@ export class NodeMachine {
     this.gate = new CommandGate(machine, { limits: { ...DEDUPLICATION_LIMITS, idsMax } });
     const { files } = this.gate.store;
     this.persistent = files ? new PersistentState(files, { ...deps, gate: this.gate }) : undefined;
+    this.replayCheck = this.gate.store.stamping === null
+      ? undefined
+      : new ReplayCheck({ ...deps, gate: this.gate, acceptedIndex: deps.options.acceptReplay });
   }
 
   async open(): Promise<void> {
@@ -55,6 +61,7 @@ export class NodeMachine {
     const open = persistent?.open.bind(persistent) ?? openState;
     this.release = await acquireMachine(gate.store, open);
     this.startPosition = await restoreState(runtime, storage, { gate, persistent, logger });
+    await this.replayCheck?.open(this.startPosition.index);
   }
 
   /** Gives the state machine an empty directory. */
@@ -69,6 +76,7 @@ export class NodeMachine {
 
   /** Returns the error from `closeState`, or null. */
   async close(): Promise<Error | null> {
+    if (this.replayCheck !== undefined) await this.replayCheck.settled;
     if (this.persistent !== undefined) return await this.persistent.close();
     if (!hasLifecycle(this.stateMachine)) return null;
     try {

@@ -63,6 +63,7 @@ class HashGroup {
           flush: () => {},
         },
         gate: {
+          format: 1,
           store: { writeHistory: null } as never,
           stateHash: () => ({
             tables: 5,

@@ -1,58 +1,21 @@
 import assert from "node:assert/strict";
 import { randomFillSync } from "node:crypto";
 import { describe, it } from "node:test";
-import { NoQuorumError } from "../../../../src/base/errors.ts";
 import { STATE_HASHES_KEPT } from "../../../../src/base/limits.ts";
-import { AdviceWorld, JOIN, TYPED, typedMachine } from "../../../tools/cli/cluster/advice_world.ts";
-import { nodeAddress } from "../../../tools/cli/node_lines.ts";
-
-const IDS = [1, 2, 3];
-const DETECTION_MS = 2_000;
+import { JOIN, TYPED, typedMachine } from "../../../tools/cli/cluster/advice_world.ts";
+import { IDS, RECORD, TypedWorld } from "./typed_world.ts";
 
 // On Deno, `randomBytes` calls the global `crypto`, which is deterministic in a handler.
 const randomText = () => randomFillSync(new Uint8Array(8)).join();
 
-class TypedWorld extends AdviceWorld {
-  async command(name: "store" | "count"): Promise<void> {
-    await this.result<unknown>(this.typedClient()[name]());
-    await this.pass(DETECTION_MS);
-  }
-
-  async deploy(id: number, definition: ReturnType<typeof typedMachine>): Promise<void> {
-    this.definitions.set(id, definition);
-    this.up(id);
-    await this.pass(DETECTION_MS);
-  }
-
-  async divergences() {
-    const { findings } = await this.healthUntil(() => true, "a verdict");
-    return findings.filter(({ code }) => code === "state_divergence");
-  }
-
-  valuesAt(id: number) {
-    const options = { consistency: "stale", endpoint: nodeAddress(id), timeoutMs: 1_000 } as const;
-    return this.settle(this.typedClient().values(options));
-  }
-
-  /** Checks the nodes of each finding, and that exactly these nodes have stopped serving. */
-  async assertDiverged(...expected: number[][]): Promise<void> {
-    assert.deepEqual((await this.divergences()).map(({ nodes }) => nodes), expected);
-    for (const id of IDS) {
-      const outcome = await this.valuesAt(id);
-      const type = expected.flat().includes(id) ? NoQuorumError : Array;
-      assert.ok(outcome instanceof type, `node ${id}: ${outcome}`);
-    }
-  }
-
-  async upgradeAfterStore(): Promise<void> {
-    await this.form(3, `${TYPED} --hold-format`);
-    await this.command("store");
-    await this.assertDiverged();
-    for (const id of IDS) {
-      this.up(id, `--id ${id} ${TYPED}`);
-      await this.pass(5_000);
-    }
-  }
+/** Without its record, a node detects changed code only by comparing itself with the others. */
+async function deployWithoutRecord(
+  world: TypedWorld,
+  ...[id, definition]: Parameters<TypedWorld["deploy"]>
+): Promise<void> {
+  world.kill(id);
+  await world.rename(id, RECORD, "elsewhere");
+  await world.deploy(id, definition);
 }
 
 describe("the state comparison of a typed state machine", () => {
@@ -84,12 +47,12 @@ describe("the state comparison of a typed state machine", () => {
     await world.deploy(3, typedMachine());
     await world.assertDiverged();
     const changed = typedMachine(() => 2);
-    await world.deploy(3, changed);
+    await deployWithoutRecord(world, 3, changed);
     await world.assertDiverged([3]);
     assert.match((await world.divergences())[0]!.message, /\(commands: count, store\)/);
-    await world.deploy(2, changed);
+    await deployWithoutRecord(world, 2, changed);
     await world.assertDiverged([], [3]);
-    await world.deploy(1, changed);
+    await deployWithoutRecord(world, 1, changed);
     await world.command("store");
     await world.assertDiverged([3]);
   });
@@ -98,7 +61,7 @@ describe("the state comparison of a typed state machine", () => {
     const world = new TypedWorld();
     await world.form(3, TYPED);
     await world.command("count");
-    await world.deploy(3, typedMachine(undefined, { added: 0 }));
+    await deployWithoutRecord(world, 3, typedMachine(undefined, { added: 0 }));
     await world.assertDiverged([3]);
   });
 

@@ -7,6 +7,7 @@ import { describeValue } from "../../../../base/checks.ts";
 import { UsageError } from "../../../../core/config/usage_error.ts";
 import { StateMachineError, topStackFrames } from "../../../../base/errors.ts";
 import { CODE_NAME_LENGTH_MAX } from "../../../../base/limits.ts";
+import { ReplayError } from "../../../../core/driver/persistent/replay_check.ts";
 import { KeyValueStore } from "../../../../stores/key_value/key_value_store.ts";
 import { inheritInitialState } from "../../../../core/state_machine/machine_reuse.ts";
 import type { StateMachine } from "../../../../core/state_machine/state_machine.ts";
@@ -105,6 +106,16 @@ async function makeMachine(path: string, exported: unknown): Promise<StateMachin
  */
 export function explainMachineFailure(path: string, error: unknown): unknown {
   if (!(error instanceof StateMachineError) || path === BUILT_IN) return error;
+  if (error instanceof ReplayError) {
+    return new CommandFailure(`the state machine ${path} failed: ${error.message}`, {
+      exit: ExitCode.failed,
+      fix: [
+        "on a single development server, you can apply an edit only to later commands: start the " +
+        'previous code, run "raft snapshot trigger", stop the server, and start the edited code',
+      ],
+      cause: error,
+    });
+  }
   return new CommandFailure(`the state machine ${path} failed: ${error.message}`, {
     exit: ExitCode.failed,
     why: topStackFrames(error.cause),

@@ -1,0 +1,150 @@
+/**
+ * Detects that a typed state machine replays its log with another result than in its first run.
+ * The comparison between nodes cannot detect this if all nodes restart with the same changed code.
+ *
+ * From format 11 on, a node records its applied index and its write hash each second and at a clean
+ * stop. After a restart, the apply loop calls `verify` at the recorded index. If the hash differs,
+ * the node is stuck, and keeps the record for its next start.
+ *
+ * Until that check, the node takes no snapshot, and sends and records no hash. Reads, timers and
+ * effects need no guard. They wait for an entry of the current leader's term and for that leader's
+ * commit index, and the recorded entry was committed before the restart.
+ *
+ * @module
+ */
+import { StateMachineError } from "../../../base/errors.ts";
+import { WRITE_HASH_RECORD_MS } from "../../../base/limits.ts";
+import type { Clock, TimerHandle } from "../../../base/runtime/runtime.ts";
+import { AGENDA_FORMAT, type Index } from "../../../base/types.ts";
+import type { Logger } from "../../observability/logger.ts";
+import type { CommandGate } from "../../state_machine/exactly_once/command_gate.ts";
+import { replayDiffersReason } from "../../state_machine/state_machine_advice.ts";
+import { WriteHashFile, type WriteHashRecord } from "../../storage/directory/write_hash_file.ts";
+import type { RaftStorage } from "../../storage/stores.ts";
+
+type Position = Omit<WriteHashRecord, "hash">;
+
+interface ReplayCheckOptions {
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly gate: Pick<CommandGate, "format" | "stateHash" | "store">;
+  readonly storage: Pick<RaftStorage, "directory" | "log">;
+  /** The recorded index at which the operator accepts a different result. */
+  readonly acceptedIndex: Index | undefined;
+}
+
+/** The replay up to the entry at `index` has another result than the first run. */
+export class ReplayError extends StateMachineError {}
+
+export class ReplayCheck {
+  /** The index at which the apply loop must call `verify`, or 0 if no check is pending. */
+  dueIndex: Index = 0;
+  /** Returns the applied position, or null if the state must not be recorded now. */
+  source: () => Position | null = () => null;
+  /** Called when a pending check ends, unless it has failed. */
+  onFinished: () => void = () => {};
+  readonly #options: ReplayCheckOptions;
+  readonly #file: WriteHashFile;
+  /** The record that the node found at startup. */
+  #record: WriteHashRecord | null = null;
+  #startIndex: Index = 0;
+  #timer: TimerHandle | null = null;
+  #fileWork: Promise<void> = Promise.resolve();
+  #isWriting = false;
+  #hasWarned = false;
+
+  constructor(options: ReplayCheckOptions) {
+    this.#options = options;
+    this.#file = new WriteHashFile(options.storage.directory);
+  }
+
+  /** Reads the record. `startIndex` is the index of the snapshot that the node has restored. */
+  async open(startIndex: Index): Promise<void> {
+    const { directory, log } = this.#options.storage;
+    this.#startIndex = startIndex;
+    await this.#enqueue(async () => void (this.#record = await this.#file.read()));
+    if (this.#record === null) return;
+    const { index } = this.#record;
+    // The node may have crashed before it erased the record, or a repair may have cut the log.
+    if (directory.identity.deviatesSince > 0 || index > log.lastIndex) await this.erase();
+    else if (index > startIndex) this.dueIndex = index;
+  }
+
+  /**
+   * Call this directly after the entry at `dueIndex` was applied.
+   *
+   * @throws {ReplayError} If the state differs from the record.
+   */
+  verify({ index, term, logTimeMs }: Position): void {
+    const { acceptedIndex, gate, logger } = this.#options;
+    const record = this.#record!;
+    const isSameEntry = term === record.term && logTimeMs === record.logTimeMs;
+    if (isSameEntry && gate.stateHash().machine?.value !== record.hash) {
+      if (index !== acceptedIndex) {
+        const names = gate.store.writeHistory?.commandsAfter(this.#startIndex) ?? [];
+        throw new ReplayError(index, replayDiffersReason(this.#startIndex + 1, index, names));
+      }
+      logger.warn("Accepted a replay that differs from the first run", {
+        event: "replay_accepted",
+        index,
+      });
+    }
+    this.skip();
+  }
+
+  /** Ends a pending check, for example because a snapshot from the leader replaces the replay. */
+  skip(): void {
+    if (this.dueIndex === 0) return;
+    this.dueIndex = 0;
+    this.onFinished();
+  }
+
+  /** Schedules a record. Call it after entries were applied. */
+  applied(): void {
+    this.#timer ??= this.#options.clock.setTimer(() => {
+      this.#timer = null;
+      // A slow disk must not build up a queue of writes.
+      if (this.#isWriting) this.applied();
+      else this.#recordState();
+    }, WRITE_HASH_RECORD_MS);
+  }
+
+  /** Call this if the state may be wrong. Corrected code must not be compared with that state. */
+  erase(): Promise<void> {
+    return this.#enqueue(() => this.#file.erase());
+  }
+
+  /** Records the state for the last time, unless the node has failed. */
+  stop(failure: Error | null): void {
+    if (this.#timer !== null) this.#options.clock.clearTimer(this.#timer);
+    if (failure === null) this.#recordState();
+    this.source = () => null;
+  }
+
+  /** Resolves after all writes have ended. Never rejects. */
+  get settled(): Promise<void> {
+    return this.#fileWork;
+  }
+
+  #recordState(): void {
+    const { gate } = this.#options;
+    const position = this.dueIndex === 0 && gate.format >= AGENDA_FORMAT ? this.source() : null;
+    if (position === null) return;
+    const { index, term, logTimeMs } = position;
+    const record = { index, term, logTimeMs, hash: gate.stateHash().machine!.value };
+    this.#isWriting = true;
+    void this.#enqueue(() => this.#file.write(record).finally(() => this.#isWriting = false));
+  }
+
+  /** A failure does not stop the node. An older record is still true, and only covers less. */
+  #enqueue(work: () => Promise<void>): Promise<void> {
+    return this.#fileWork = this.#fileWork.then(work).catch((error) => {
+      if (this.#hasWarned) return;
+      this.#hasWarned = true;
+      this.#options.logger.warn(
+        "Cannot use the file write_hash, so the node may not detect changed code after a restart",
+        { event: "write_hash_failed", reason: String(error) },
+      );
+    });
+  }
+}

@@ -1,0 +1,65 @@
+/** A simulated cluster of a typed state machine, whose nodes can run different code. */
+import assert from "node:assert/strict";
+import { NoQuorumError } from "../../../../src/base/errors.ts";
+import type { HealthVerdict } from "../../../../src/core/wire/messages/health_verdict.ts";
+import { AdviceWorld, TYPED, type typedMachine } from "../../../tools/cli/cluster/advice_world.ts";
+import { nodeAddress } from "../../../tools/cli/node_lines.ts";
+
+export const IDS = [1, 2, 3];
+export const DETECTION_MS = 2_000;
+export const RECORD = "data/write_hash";
+
+export class TypedWorld extends AdviceWorld {
+  async command(name: "store" | "count" | "request"): Promise<void> {
+    await this.result<unknown>(this.typedClient()[name]());
+    await this.pass(DETECTION_MS);
+  }
+
+  async deploy(id: number, definition: ReturnType<typeof typedMachine>): Promise<void> {
+    this.definitions.set(id, definition);
+    this.up(id);
+    await this.pass(DETECTION_MS);
+  }
+
+  /** Restarts these nodes at the same time. */
+  async deployAll(definition: ReturnType<typeof typedMachine>, ids = IDS): Promise<void> {
+    this.kill(...ids);
+    for (const id of ids) this.definitions.set(id, definition);
+    for (const id of ids) this.up(id);
+    await this.pass(4 * DETECTION_MS);
+  }
+
+  divergences(): Promise<HealthVerdict["findings"]> {
+    return this.findings("state_divergence");
+  }
+
+  async findings(wanted: string): Promise<HealthVerdict["findings"]> {
+    const { findings } = await this.healthUntil(() => true, "a verdict");
+    return findings.filter(({ code }) => code === wanted);
+  }
+
+  valuesAt(id: number): Promise<unknown> {
+    const options = { consistency: "stale", endpoint: nodeAddress(id), timeoutMs: 1_000 } as const;
+    return this.settle(this.typedClient().values(options));
+  }
+
+  /** Checks the nodes of each finding, and that exactly these nodes have stopped serving. */
+  async assertDiverged(...expected: number[][]): Promise<void> {
+    assert.deepEqual((await this.divergences()).map(({ nodes }) => nodes), expected);
+    for (const id of IDS) {
+      const outcome = await this.valuesAt(id);
+      const type = expected.flat().includes(id) ? NoQuorumError : Array;
+      assert.ok(outcome instanceof type, `node ${id}: ${outcome}`);
+    }
+  }
+
+  async upgradeAfterStore(): Promise<void> {
+    await this.form(3, `${TYPED} --hold-format`);
+    await this.command("store");
+    await this.assertDiverged();
+    for (const id of IDS) {
+      this.up(id, `--id ${id} ${TYPED}`);
+      await this.pass(5_000);
+    }
+  }
+}
