@@ -191,6 +191,24 @@ groups:
             "raft events" shows the cause, and "raft backup ls" lists the existing backups. If a
             backup becomes overdue, the alarm backup_late is also raised.
 
+      # Only the leader counts, because a follower's state may be behind.
+      - alert: RaftWorkUnfinished
+        expr: >-
+          group by (job, namespace, cluster) (
+            instance:raft:up
+            and on (job, namespace, instance) raft_is_leader == 1
+            and on (job, namespace, instance) (
+              raft_work_failed > 0 or raft_timer_delay_seconds > 300 or raft_effect_age_seconds > 900
+            )
+          )
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ or $labels.cluster $labels.job }} has failed or late timers or effects"
+          description: >-
+            A handler has failed, a timer is 5 minutes late, or an effect has been pending for 15
+            minutes. "raft work ls" shows the work and its errors. See docs/guides/failed-work.md.
+
       - alert: RaftSlowDisk
         expr: >-
           histogram_quantile(0.99, rate(raft_log_sync_duration_seconds_bucket[5m])) > 0.1

@@ -6,6 +6,7 @@
 export const SLOW_TESTS: readonly string[] = [
   "tests/client/back_pressure_test.ts",
   "tests/client/recipes/once_test.ts",
+  "tests/server/node/clients/operator_call_test.ts",
   "tests/stores/typed/agenda_simulation_test.ts",
   "tests/stores/typed/agenda_tools_test.ts",
   "tests/stores/typed/plain_javascript_test.ts",
@@ -53,6 +54,7 @@ export const SLOW_TESTS: readonly string[] = [
   "tests/tools/cli/commands/sql/sql_command_test.ts",
   "tests/tools/cli/commands/start/start_backups_test.ts",
   "tests/tools/cli/commands/tls/tls_command_test.ts",
+  "tests/tools/cli/commands/work_command_test.ts",
   "tests/tools/cli/json_golden_test.ts",
   "tests/tools/cli/settings/setting_sources_test.ts",
   "tests/tools/incident/simulated_incidents_test.ts",

@@ -600,6 +600,9 @@ export const EFFECT_MARKS_MAX = 3;
 export const FAILED_WORK_MAX = 10_000;
 export const FAILED_WORK_BYTES_MAX = 16 * MIB;
 
+/** The items in one response to `raft work ls`. */
+export const WORK_PAGE_ITEMS_MAX = 1_000;
+
 /** The encoded size of the result that an effect reports to its outcome handler. */
 export const EFFECT_RESULT_BYTES_MAX = 8 * MIB;
 

@@ -25,6 +25,15 @@ export function storeFlags(kind: MachineKind | undefined): readonly string[] {
   return kind === MachineKind.sql ? ["--store", "sql"] : [];
 }
 
+/** True if `path` has the name that `saveWholeLogFix` gives to the copy. */
+export function isRescueCopy(path: string): boolean {
+  return /(?:^|\/)raft-copy(?:-\d+)?\/*$/.test(path);
+}
+
+export function rescueCopyFlags(path: string): readonly string[] {
+  return isRescueCopy(path) ? ["--pause-effects"] : [];
+}
+
 /** Appends `--store sql` if `text` ends with the start command of a server. */
 export function withSqlStore(text: string): string {
   return START_COMMAND.test(text) && !/ --(?:store|witness)\b/.test(text)

@@ -38,11 +38,6 @@ export function saveWholeLogFix(node: SourceNode): Words[] {
   ];
 }
 
-/** True if `path` has the name that `saveWholeLogFix` gives to the copy. */
-export function isRescueCopy(path: string): boolean {
-  return /(?:^|\/)raft-copy(?:-\d+)?\/*$/.test(path);
-}
-
 /** The steps after the copy was recovered. `flags` are the node's settings that the copy needs. */
 export function saveCopySteps(
   { nodeId, copyPath, flags }: {

@@ -181,6 +181,7 @@ export const counter = unlabeledMetricBuilder("counter", (all) => all);
 // These metrics have a sample only after the node has become part of a cluster.
 const raftGauge = unlabeledMetricBuilder("gauge", ({ raft }) => raft);
 const raftCounter = unlabeledMetricBuilder("counter", ({ raft }) => raft);
+const workGauge = unlabeledMetricBuilder("gauge", ({ raft }) => raft?.work ?? null);
 
 /** A gauge with one sample per peer. */
 function perPeerGauge(
@@ -534,6 +535,31 @@ export const metricCatalogue: readonly Metric[] = [
     help: "Number of changes delivered to watches, counted once per watch",
     alert: "it increases much faster than writes: many clients watch the same keys",
     value: ({ watches }) => watches && watches.toldCount,
+  }),
+  workGauge("raft_timers_pending", {
+    help: "Number of pending timers of a typed state machine",
+    alert: "it keeps growing: each timer uses memory",
+    value: ({ timers }) => timers,
+  }),
+  workGauge("raft_timer_delay_seconds", {
+    help: "Time since the next timer became due, or 0 if no timer is due",
+    alert: "above 300 on the leader: timers become due faster than they run",
+    value: ({ timerDelayMs }) => timerDelayMs / 1000,
+  }),
+  workGauge("raft_effects_pending", {
+    help: "Number of effects that have no outcome yet",
+    alert: "it keeps growing: a receiver is slow or down",
+    value: ({ effects }) => effects,
+  }),
+  workGauge("raft_effect_age_seconds", {
+    help: "Time since the oldest pending effect was requested, or 0 if none is pending",
+    alert: "above 900: an effect keeps failing, is set aside or is paused",
+    value: ({ effectAgeMs }) => effectAgeMs / 1000,
+  }),
+  workGauge("raft_work_failed", {
+    help: "Number of timers and outcomes whose handler threw, and that wait for an operator",
+    alert: "above 0: see `raft work ls --state failed`",
+    value: ({ failed }) => failed,
   }),
   raftGauge("raft_sessions", {
     help: "Number of client sessions",

@@ -57,6 +57,14 @@ export interface RaftReadings {
   readonly isRestoring: boolean;
   readonly sessions: number;
   readonly rememberedAnswers: number;
+  /** The timers and effects. Omitted unless the state machine is typed. */
+  readonly work?: {
+    readonly timers: number;
+    readonly effects: number;
+    readonly failed: number;
+    readonly timerDelayMs: number;
+    readonly effectAgeMs: number;
+  };
 }
 
 export interface QuotaReadings {

@@ -96,6 +96,8 @@ export interface DateReset {
 export interface AgendaWork {
   readonly isEnabled: boolean;
   readonly counts: { readonly timers: number; readonly effects: number; readonly failed: number };
+  /** The date of the request of the longest pending effect, or Infinity. */
+  readonly firstEffectAtMs: number;
   /** Its result is a `DateReset`. */
   readonly resetDateCommand: Uint8Array;
   /** Yields the failed work, the effects and then the timers, each with the oldest first. */

@@ -1,7 +1,7 @@
 /** Advice texts for data directory errors: damage, recovery and file ownership. */
 import { cliOnlyAdvice, shellQuote, START_ONCE, type Words } from "../../base/advice.ts";
 import type { ClusterId, NodeId } from "../../base/types.ts";
-import { flagsText } from "../../base/tls_advice.ts";
+import { flagsText, rescueCopyFlags } from "../../base/tls_advice.ts";
 
 const MOUNT_FIX = "if the data directory was moved, is not mounted or is not readable, fix that " +
   "and start the node again";
@@ -102,7 +102,8 @@ export const OTHER_SOURCE_FIX = "recover from another member: raft recover plan 
 
 /** Advice for a node that is a quorum by itself. A recovery would create a second cluster. */
 export function justStartFix(path: string, id: NodeId, flags: readonly string[]): string {
-  return `start it: raft start --id ${id} --data ${shellQuote(path)}${flagsText(flags)}`;
+  const rest = flagsText([...rescueCopyFlags(path), ...flags]);
+  return `start it: raft start --id ${id} --data ${shellQuote(path)}${rest}`;
 }
 
 /** `file` records that TLS is required, and `flags` are the TLS flags of the last run. */

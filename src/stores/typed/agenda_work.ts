@@ -68,6 +68,10 @@ export class WorkCommands implements AgendaWork {
     return { timers: timers.size, effects: effects.size, failed: failed.size };
   }
 
+  get firstEffectAtMs(): number {
+    return this.#agenda.effects.values().next().value?.timeMs ?? Infinity;
+  }
+
   *list(): Generator<WorkItem, void> {
     const { timers, blockedTimers, effects, failed } = this.#agenda;
     for (const work of failed.values()) yield toWorkItem(work.item, "failed", work);

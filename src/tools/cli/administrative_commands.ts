@@ -10,7 +10,16 @@ const NAMES: ReadonlySet<string> = new Set([
   ...["status", "health", "leader", "events", "top", "doctor", "incident"],
   ...["member", "transfer", "drain", "undrain", "leave"],
   ...["wait leader", "wait healthy", "wait safe-to-stop", "wait member"],
-  ...["snapshot", "backup", "recover", "access", "quota", "history keep", "history compact"],
+  ...[
+    "snapshot",
+    "backup",
+    "recover",
+    "access",
+    "quota",
+    "work",
+    "history keep",
+    "history compact",
+  ],
 ]);
 
 export function isAdministrative(name: string): boolean {

@@ -75,6 +75,24 @@ describe("the alert rules", () => {
     });
   }
 
+  const workCases = [
+    ["raft_work_failed", 0, 1],
+    ["raft_timer_delay_seconds", 300, 301],
+    ["raft_effect_age_seconds", 900, 901],
+  ] as const;
+  for (const [metric, fine, bad] of workCases) {
+    it(`raise WorkUnfinished for ${metric} on the leader`, { skip: needsTool("promtool") }, () => {
+      const alertsFor = (leader: number, alerts: string[]): void =>
+        assertAlerts([
+          ...seriesOf(healthy("kv")),
+          { series: `${metric}{job="kv",instance="b-0"}`, values: `${leader}x15` },
+          { series: `${metric}{job="kv",instance="b-1"}`, values: `${bad}x15` },
+        ], alerts);
+      alertsFor(fine, []);
+      alertsFor(bad, ["WorkUnfinished"]);
+    });
+  }
+
   it("raise no alert for a node that disappeared without ever joining a cluster", {
     skip: needsTool("promtool"),
   }, () => {

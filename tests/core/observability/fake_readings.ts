@@ -26,6 +26,7 @@ export function raftReadings(fields: Partial<RaftReadings> = {}): RaftReadings {
       unusable: 0,
       recentlyUnusable: false,
     },
+    work: { timers: 3, effects: 2, failed: 1, timerDelayMs: 500, effectAgeMs: 1_500 },
     deviates: false,
     isStuck: false,
     isStalled: false,

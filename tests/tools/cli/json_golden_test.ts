@@ -35,6 +35,10 @@ const encoder = new TextEncoder();
 /** These commands need real processes. sql_command_test.ts pins the JSON of the SQL commands. */
 const UNCOVERED = ["sql import", "sql export", "demo", "sql"];
 
+const failingWork = defineStateMachine({})
+  .command("fail", () => assert.fail("A bug"))
+  .command("plan", (_, { schedule }) => schedule.fail({ afterMs: 0 }));
+
 function parseLines(text: string): Record<string, unknown>[] {
   return text.split("\n").filter((line) => line.startsWith("{")).map((line) => JSON.parse(line));
 }
@@ -50,6 +54,7 @@ class Script {
   readonly #files = new FakeHost().files;
   readonly #modules = new Map([
     ["old.ts", () => Promise.resolve({ default: () => shop() })],
+    ["work.ts", () => Promise.resolve({ default: () => failingWork.create() as never })],
     [
       "typed.ts",
       () => Promise.resolve({ default: () => defineStateMachine({}).create() as never }),

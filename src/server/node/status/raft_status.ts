@@ -197,6 +197,15 @@ function reachabilityOf(
   };
 }
 
+function workReadings({ gate, logTimeMs }: DriverLoop): Pick<RaftReadings, "work"> {
+  const { agenda } = gate.store;
+  if (agenda?.work === undefined) return {};
+  const dateMs = agenda.dateAt(logTimeMs) ?? 0;
+  const timerDelayMs = Math.max(0, dateMs - agenda.nextDueMs);
+  const effectAgeMs = Math.max(0, dateMs - agenda.work.firstEffectAtMs);
+  return { work: { ...agenda.work.counts, timerDelayMs, effectAgeMs } };
+}
+
 export function raftReadings(driver: DriverLoop): RaftReadings {
   const {
     consensus,
@@ -225,5 +234,6 @@ export function raftReadings(driver: DriverLoop): RaftReadings {
     isRestoring: driver.isRestoring,
     sessions: gate.sessionCount,
     rememberedAnswers: gate.resultCount,
+    ...workReadings(driver),
   };
 }

@@ -12,6 +12,7 @@ import { EffectRunner } from "./effect_runner.ts";
 import { type OperatorActions, serveOperatorCall } from "./operator_calls.ts";
 import { TimerRunner } from "./timer_runner.ts";
 import { WorkControl } from "./work_control.ts";
+import { listWork } from "./work_list.ts";
 
 const DATE_CHECK_MS = 1_000;
 /** How long health reports a failed handler. */
@@ -45,9 +46,10 @@ export function startAgendaService(leader: LeaderHost, agenda: MachineAgenda): L
   const [timers, effects] = [new TimerRunner(host), new EffectRunner(host)];
   const work = new WorkControl(leader, agenda.work, effects);
   const actions: OperatorActions = {
-    retry_work: (call) => work.steer("retry", call),
-    cancel_work: (call) => work.steer("cancel", call),
-    reset_date: () => work.resetDate(),
+    "list_work": (call) => listWork(leader, work, call),
+    "retry_work": (call) => work.steer("retry", call),
+    "cancel_work": (call) => work.steer("cancel", call),
+    "reset_date": () => work.resetDate(),
   };
   return {
     get notes() {

@@ -3,8 +3,9 @@
  *
  * @module
  */
-import { RaftError } from "../../../base/errors.ts";
+import { NoQuorumError, NotFoundError, RaftError } from "../../../base/errors.ts";
 import { hasReasonCode } from "../../../base/reason_codes.ts";
+import type { TimerHandle } from "../../../base/runtime/runtime.ts";
 import { sendCall } from "../../../client/proposer.ts";
 import { UsageError } from "../../../core/config/usage_error.ts";
 import {
@@ -12,6 +13,7 @@ import {
   LIST_WORK,
   type OperatorCall,
 } from "../../../core/wire/messages/operator_call.ts";
+import { shellWord, toBytes } from "../bytes_text.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandFailure, ExitCode } from "../errors/exit_codes.ts";
 
@@ -22,35 +24,50 @@ function unsupportedError(): UsageError {
   });
 }
 
-/** Resolves with the leader's reply. A change whose reply is lost fails with an unknown outcome. */
+/**
+ * Resolves with the leader's reply. After a lost reply, a list or a call with a `requestId` is sent
+ * again until the timeout. Any other call fails with an unknown outcome.
+ */
 export async function callLeader<Reply>(
   context: CommandContext,
   call: OperatorCall,
 ): Promise<Reply> {
   const cluster = await context.cluster();
   const { clock } = await context.runtime();
-  const { signal } = context;
+  const { signal, remainingMs } = context;
   // This fails with the usual diagnosis if the cluster is unreachable or has no leader.
-  await cluster.leader({ timeoutMs: context.remainingMs(), signal });
-  const timeoutMs = Math.max(1, context.remainingMs());
+  await cluster.leader({ timeoutMs: remainingMs(), signal });
+  const isRead = call.action === LIST_WORK;
+  let isUnknown = false;
+  const send = async (): Promise<Uint8Array | null> => {
+    do {
+      try {
+        const options = { timeoutMs: Math.max(1, remainingMs()), signal };
+        return await cluster[sendCall](encodeOperatorCall(call), options);
+      } catch (error) {
+        if (hasReasonCode(error, "machine_kind_differs")) throw unsupportedError();
+        if (error instanceof RaftError && error.applied !== "no") isUnknown = true;
+        else if (!isUnknown || error instanceof NotFoundError) throw error;
+        else break;
+      }
+    } while ((isRead || call.requestId !== undefined) && remainingMs() > 0);
+    return null;
+  };
   // The client's own timeout covers only a call that was not sent, and must expire first.
-  let expire!: (reply: null) => void;
-  const expired = new Promise<null>((resolve) => expire = resolve);
-  const timer = clock.setTimer(() => expire(null), timeoutMs + 100);
-  const sent = cluster[sendCall](encodeOperatorCall(call), { timeoutMs, signal });
-  const reply = await Promise.race([sent, expired]).catch((error) => {
-    if (hasReasonCode(error, "machine_kind_differs")) throw unsupportedError();
-    if (error instanceof RaftError && error.applied !== "no") return null;
-    throw error;
-  }).finally(() => clock.clearTimer(timer));
+  let timer!: TimerHandle;
+  const expired = new Promise<null>((resolve) => {
+    timer = clock.setTimer(() => resolve(null), remainingMs() + 100);
+  });
+  const reply = await Promise.race([send(), expired]).finally(() => clock.clearTimer(timer));
+  if (reply === null && isRead) throw new NoQuorumError("The leader did not respond");
   if (reply === null) {
-    const isRead = call.action === LIST_WORK;
-    const outcome = isRead ? "" : ": the change may have been applied";
-    throw new CommandFailure(`The leader did not respond${outcome}`, {
-      exit: isRead ? ExitCode.noQuorum : ExitCode.unknownOutcome,
-      applied: isRead ? "no" : "unknown",
-      fix: [isRead ? "try again" : "check the result with raft work ls before you try again"],
-      isRetryable: isRead,
+    const repeat = `repeat the command with --request-id ${
+      shellWord(toBytes(String(call.requestId)))
+    }`;
+    throw new CommandFailure("The leader did not respond: the change may have been applied", {
+      exit: ExitCode.unknownOutcome,
+      applied: "unknown",
+      fix: [call.requestId === undefined ? "check the result before you try again" : repeat],
     });
   }
   const document = JSON.parse(new TextDecoder().decode(reply));

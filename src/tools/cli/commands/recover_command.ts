@@ -37,9 +37,9 @@ import { alignColumns } from "../format/style.ts";
 import { aboveSetting } from "./snapshot/restored_result.ts";
 import { readMachinePath } from "./start/user_machine.ts";
 import { cliText, tlsFlagsFor } from "../../../base/advice.ts";
-import { flagsText, storeFlags } from "../../../base/tls_advice.ts";
+import { flagsText, isRescueCopy, rescueCopyFlags, storeFlags } from "../../../base/tls_advice.ts";
 import type { NodeId } from "../../../base/types.ts";
-import { isRescueCopy, saveCopySteps } from "../../../client/administration/snapshot_advice.ts";
+import { saveCopySteps } from "../../../client/administration/snapshot_advice.ts";
 import { readTlsFlags } from "../../../core/storage/directory/tls_settings_file.ts";
 
 async function readSurvivors(
@@ -156,7 +156,8 @@ async function readStartFlags(context: CommandContext, path: string): Promise<st
 }
 
 function startCommand(id: NodeId, path: string, flags: readonly string[]): string {
-  return `raft start --id ${id} --data ${shellPath(path)}${flagsText(flags)}`;
+  const rest = flagsText([...rescueCopyFlags(path), ...flags]);
+  return `raft start --id ${id} --data ${shellPath(path)}${rest}`;
 }
 
 async function nextCommands(

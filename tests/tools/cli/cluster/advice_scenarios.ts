@@ -697,7 +697,10 @@ export const scenarios: Readonly<Record<string, Scenario>> = {
   "a node has its effects paused": {
     findings: ["effects_paused"],
     advice: "check_node",
-    cause: (world) => world.form(1, `${TYPED} --pause-effects`),
+    async cause(world) {
+      await world.form(1, TYPED);
+      world.up(1, `--id 1 ${TYPED} --pause-effects`);
+    },
     follow: (world) => world.up(1, `--id 1 ${TYPED}`),
   },
   "the handler of a timer throws": {

@@ -21,7 +21,7 @@ import { keyDocument } from "./key_line.ts";
 import { startsWithBytes, toBytes } from "../../bytes_text.ts";
 import { type CommandContext, declareCommand } from "../../command.ts";
 import { BROKEN_PIPE_EXIT } from "../../errors/exit_codes.ts";
-import { readExportSource, sourceSettings } from "../snapshot/export_source.ts";
+import { readExportSource, sourceSettings } from "../backup/export_source.ts";
 import { escapeControls, type JsonObject } from "../../format/json.ts";
 import { interruptible } from "../../terminal.ts";
 

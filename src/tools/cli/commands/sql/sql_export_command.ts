@@ -16,7 +16,7 @@ import { snapshotToDatabase } from "../../../../stores/sql/pages/page_snapshot.t
 import { declareCommand } from "../../command.ts";
 import { openTarget, type SaveTarget } from "../../output/save_target.ts";
 import { interruptible } from "../../terminal.ts";
-import { readExportSource, sourceSettings } from "../snapshot/export_source.ts";
+import { readExportSource, sourceSettings } from "../backup/export_source.ts";
 
 /** Returns the size of the database. */
 async function writeDatabase(

@@ -18,10 +18,10 @@ import { chooseBackup } from "../../../../server/backup/choose_backup.ts";
 import { isDirectory } from "../../../../server/backup/saved_file.ts";
 import type { CommandContext } from "../../command.ts";
 import { withProgress } from "../../output/progress_bar.ts";
-import { explainOutage } from "../backup/backup_arguments.ts";
-import { isBucket, openDestination } from "../backup/open_destination.ts";
-import { openDownload, streamMachineState } from "./open_download.ts";
-import { readSnapshotFile } from "./snapshot_contents.ts";
+import { explainOutage } from "./backup_arguments.ts";
+import { isBucket, openDestination } from "./open_destination.ts";
+import { openDownload, streamMachineState } from "../snapshot/open_download.ts";
+import { readSnapshotFile } from "../snapshot/snapshot_contents.ts";
 
 export const sourceSettings = {
   from: optional(text({
