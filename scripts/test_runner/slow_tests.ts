@@ -47,6 +47,7 @@ export const SLOW_TESTS: readonly string[] = [
   "tests/server/sql/send_call_test.ts",
   "tests/stores/sql/simulation/simulate_sql_test.ts",
   "tests/stores/sql/sqlite/child_main_test.ts",
+  "tests/stores/sql/sqlite/stream_test.ts",
   "tests/tools/cli/cluster/health_advice_test.ts",
   "tests/tools/cli/commands/del/undelete_command_test.ts",
   "tests/tools/cli/commands/lock/held_lock_test.ts",

@@ -15,6 +15,7 @@ import { firstHead } from "../protocol/pipeline.ts";
 import type { SqlFailure } from "../protocol/sql_call.ts";
 import { CALLS_PENDING_BYTES_MAX, PAGE_BYTES, STREAMS_MAX } from "../protocol/sql_limits.ts";
 import {
+  type RunTask,
   type SqlReport,
   type SqlTask,
   STALL_MS,
@@ -128,6 +129,18 @@ export class Scheduler {
     }
   }
 
+  /** A call that waits for a reading process may turn out to be a write, which must not wait. */
+  probeWaitingReads(): void {
+    const { reads, transactions } = this.#queues;
+    for (const job of reads.toArray()) {
+      const { call } = job;
+      if (call.probe === "done") continue;
+      call.probe = firstHead(call.pipeline) === "read" ? "done" : "wanted";
+      if (call.probe === "wanted" && reads.delete(job)) transactions.add(job);
+    }
+    this.dispatch();
+  }
+
   /** Resolves after the running write transactions have ended, or the scheduler has stopped. */
   async pauseWrites(): Promise<void> {
     if (this.#isStopped) return;
@@ -233,7 +246,7 @@ export class Scheduler {
       stream: stream.number,
       body,
       writes: mayWrite ? "allow" : caller.may === "read" ? "deny" : "ask",
-      mayBeginReading: pipeline.closesStream || worker.purpose !== "reads",
+      reads: allowedReads(job.call, worker),
       tasksAhead: isMovable && worker.hasReported ? worker.tasks.length : 0,
       session: pipeline.baton === null ? "" : encodeSession(baton.session),
       storedSql: stream.storedSql,
@@ -300,7 +313,9 @@ export class Scheduler {
     const staysInPlace = !isMovable ||
       (status === "blocked" && ranMs >= STALL_MS && this.#isolate(worker));
     if (!staysInPlace) this.#evict(job!.stream);
-    return status === "blocked" ? queues.writes : queues.transactions;
+    if (status === "blocked") return queues.writes;
+    job!.call.probe = "done";
+    return worker.purpose === "reads" ? queues.transactions : queues.reads;
   }
 
   /** Keeps other streams out of a process that has just one. Returns false if it cannot. */
@@ -411,7 +426,13 @@ export class Scheduler {
 function probablyWrites({ caller, baton: { session }, pipeline }: PipelineCall): boolean {
   if (caller.may === "read" || session.pragmas.get("query_only")) return false;
   const head = firstHead(pipeline);
+  if (head === "begin_deferred") return pipeline.isSingleStatement;
   return head === "begin_locking" || (head === "write" && session.guard === "none");
+}
+
+function allowedReads({ pipeline, probe }: PipelineCall, { purpose }: Worker): RunTask["reads"] {
+  if (purpose === "reads") return pipeline.closesStream ? "all" : "outside_transaction";
+  return purpose === "transactions" && probe === "wanted" ? "in_transaction" : "all";
 }
 
 /** If the process has not started, its first call fails, so that the call is not retried forever. */

@@ -27,6 +27,8 @@ export interface PipelineCall {
   readonly arrivedMs: number;
   /** True after the call was taken from behind a slow statement. It then needs an idle process. */
   needsIdleProcess: boolean;
+  /** A probe finds out whether the call starts with a write, while all reading processes are busy. */
+  probe: "none" | "wanted" | "done";
   reply(reply: Uint8Array | SqlFailure): void;
   /** Starts the call again, or fails it if its baton is bound. It must have had no effect. */
   restart(): void;

@@ -81,6 +81,7 @@ export class SqlService implements LeaderService {
         caller,
         arrivedMs: this.#parts.host.clock.nowMs(),
         needsIdleProcess: false,
+        probe: "none",
         reply: (reply) => {
           assert(!isSettled, "a SQL call received two replies");
           isSettled = true;

@@ -60,6 +60,7 @@ export class Watchdog {
     this.#expireWaiters(nowMs);
     for (const worker of this.#scheduler.pool.workers) this.#checkProcess(worker, nowMs);
     this.#scheduler.dispatch();
+    this.#scheduler.probeWaitingReads();
     if (!this.#isCheckingDisk) void this.#checkDisk();
   }
 

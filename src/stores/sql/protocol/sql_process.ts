@@ -20,8 +20,8 @@ export interface RunTask {
   readonly body: Uint8Array;
   /** `ask` suspends the pipeline before its first write. `deny` makes each write fail. */
   readonly writes: "allow" | "ask" | "deny";
-  /** If false, the pipeline is suspended before it begins a read-only transaction. */
-  readonly mayBeginReading: boolean;
+  /** The pipeline is suspended before it begins a read-only transaction, or reads outside one. */
+  readonly reads: "all" | "outside_transaction" | "in_transaction";
   /**
    * The number of unreported tasks ahead of this one. If they take `STALL_MS` in total, the process
    * skips this task, because its caller may have gone. A task with 0 is never skipped.
@@ -60,9 +60,9 @@ export function framesBetween(from: WalPosition, to: WalPosition): number {
 export interface SqlReport {
   /**
    * `blocked`: the pipeline is suspended before a write, or the checkpoint is incomplete.
-   * `begins_reading`: the pipeline is suspended before a read-only transaction.
+   * `misplaced`: the pipeline is suspended before a read that the task does not allow.
    */
-  readonly status: "done" | "blocked" | "begins_reading" | "skipped" | "invalid";
+  readonly status: "done" | "blocked" | "misplaced" | "skipped" | "invalid";
   /**
    * `detached`: the process has forgotten the stream, and any process can continue it.
    * `idle`: the process keeps the stream for its temporary objects or its suspended pipeline.

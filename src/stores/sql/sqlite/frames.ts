@@ -11,7 +11,8 @@ import type { RunTask, SqlReport, SqlTask } from "../protocol/sql_process.ts";
 const HEADER_BYTES = 32;
 const TYPES = ["run", "resume", "drop", "checkpoint"] as const;
 const WRITES = ["allow", "ask", "deny"] as const;
-const STATUSES = ["done", "blocked", "begins_reading", "skipped", "invalid"] as const;
+const READS = ["all", "outside_transaction", "in_transaction"] as const;
+const STATUSES = ["done", "blocked", "misplaced", "skipped", "invalid"] as const;
 const STATES = ["closed", "detached", "idle", "reading", "writing"] as const;
 
 type Payload = Pick<RunTask, "session" | "storedSql" | "body">;
@@ -45,7 +46,7 @@ export function encodeTask(task: SqlTask): Uint8Array {
   if (task.type !== "checkpoint") putUint64(frame, 8, task.stream);
   if (task.type !== "run") return frame;
   frame[5] = WRITES.indexOf(task.writes);
-  frame[6] = Number(task.mayBeginReading);
+  frame[6] = READS.indexOf(task.reads);
   frame[7] = task.tasksAhead;
   return frame;
 }
@@ -54,7 +55,7 @@ export function decodeTask(frame: Uint8Array): SqlTask {
   return {
     type: TYPES[frame[4]!]!,
     writes: WRITES[frame[5]!]!,
-    mayBeginReading: frame[6] === 1,
+    reads: READS[frame[6]!]!,
     tasksAhead: frame[7]!,
     stream: getUint64(frame, 8),
     ...readPayload(frame),

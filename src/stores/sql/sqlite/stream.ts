@@ -47,7 +47,7 @@ export const EMPTY_OUTCOME: Outcome = {
 };
 
 /** Yields the reason for a suspension, and returns JSON. */
-type Work = Generator<"blocked" | "begins_reading", string>;
+type Work = Generator<"blocked" | "misplaced", string>;
 type StepOutcome = "ok" | "error" | "skipped";
 
 const NO_ARGUMENTS: Arguments = { args: [], namedArgs: [], wantsRows: false };
@@ -71,7 +71,7 @@ export class Stream {
   #pipelineInProgress: Work | null = null;
   #encoder!: ResultEncoder;
   #writePermission: RunTask["writes"] = "deny";
-  #mayBeginReading = false;
+  #allowedReads: RunTask["reads"] = "all";
   #hasSqliteRolledBack = false;
   #hasAskedForAutocommit = false;
   #walPosition: WalPosition | null = null;
@@ -103,7 +103,7 @@ export class Stream {
     }
     if (this.#state === "idle") this.#guard.state = session.guard;
     this.#writePermission = task.writes;
-    this.#mayBeginReading = task.mayBeginReading;
+    this.#allowedReads = task.reads;
     this.#hasSqliteRolledBack = this.#hasAskedForAutocommit = false;
     this.#walPosition = null;
     this.#largestCommitPages = 0;
@@ -112,7 +112,7 @@ export class Stream {
 
   resume(): Outcome {
     this.#writePermission = "allow";
-    this.#mayBeginReading = true;
+    this.#allowedReads = "all";
     return this.#continuePipeline();
   }
 
@@ -366,7 +366,7 @@ export class Stream {
       // `query_only` stops neither a COMMIT, nor a query that spills changed pages to the WAL.
       if (this.#writePermission === "deny") throw this.#readOnlyError();
     } else if (!mayWrite || !(statement.writes || kind === "begin")) {
-      if (kind === "begin" && !this.#mayBeginReading) yield "begins_reading";
+      if (this.#isMisplaced(statement)) yield "misplaced";
       try {
         return this.#runOnConnection(statement, { input, isWritable: false });
       } catch (error) {
@@ -377,6 +377,12 @@ export class Stream {
     }
     if (this.#writePermission === "ask") yield "blocked";
     return this.#runOnConnection(statement, { input, isWritable: mayWrite });
+  }
+
+  #isMisplaced({ kind, pragma }: Statement): boolean {
+    if (kind === "begin") return this.#allowedReads === "outside_transaction";
+    const mayBeSlow = kind !== "end" && !pragma?.changesConnection;
+    return mayBeSlow && this.#state === "idle" && this.#allowedReads === "in_transaction";
   }
 
   get #isQueryOnly(): boolean {

@@ -8,9 +8,10 @@ import {
   START_SERVICE,
 } from "../../../../src/core/state_machine/leader_service.ts";
 import { emptyDatabase } from "../../../../src/stores/sql/pages/database_header.ts";
+import { failureResponse } from "../../../../src/stores/sql/protocol/failure_response.ts";
 import { mayCommit } from "../../../../src/stores/sql/protocol/pipeline.ts";
 import { encodeImport } from "../../../../src/stores/sql/protocol/sql_call.ts";
-import { STREAMS_MAX } from "../../../../src/stores/sql/protocol/sql_limits.ts";
+import { type SqlLimits, STREAMS_MAX } from "../../../../src/stores/sql/protocol/sql_limits.ts";
 import { SqlMachine } from "../../../../src/stores/sql/sql_machine.ts";
 import { ENTRY, PageHost } from "../pages/page_host.ts";
 import { pipelineOf, type Reply, replyOf, StandIn } from "../simulation/stand_in.ts";
@@ -19,11 +20,11 @@ const LIMITS = { statementTimeoutMs: 5_000, idleTimeoutMs: 2_000, transactionByt
 const READ_ONLY = "BEGIN TRANSACTION READONLY";
 const WRITER: ServiceCaller = { name: "app", may: "write" };
 
-async function started() {
+async function started(limits: Partial<SqlLimits> = {}) {
   const host = new PageHost();
   const { clock, random } = host.runtime;
   const standIn = new StandIn(host.runtime);
-  const machine = new SqlMachine(standIn.start, LIMITS);
+  const machine = new SqlMachine(standIn.start, { ...LIMITS, ...limits });
   await host.open(machine);
   const node = {
     clock,
@@ -47,8 +48,40 @@ async function started() {
   const run = (...args: Parameters<typeof send>) => host.run(send(...args));
   const list = async () => (await run("SELECT; close")).results![0]!.list;
   await list();
-  return { host, standIn, machine, node, service, send, run, list };
+  /** Sends a request whose caller can leave. */
+  const sendAndLeave = (text: string, after: Reply = {}) => {
+    const controller = new AbortController();
+    const reply = send(text, after, { ...WRITER, signal: controller.signal });
+    return { reply, leave: () => controller.abort() };
+  };
+  /** Fails if `work` takes a second of virtual time. */
+  const promptly = async <Result>(work: () => Promise<Result>): Promise<Result> => {
+    const startMs = clock.nowMs();
+    const result = await work();
+    assert.ok(clock.nowMs() - startMs < 1_000, `waited ${clock.nowMs() - startMs} ms`);
+    return result;
+  };
+  const restartSqlite = async () => {
+    for (const process of standIn.processes) process.kill();
+    await host.advance(500);
+  };
+  return {
+    host,
+    standIn,
+    machine,
+    node,
+    service,
+    send,
+    run,
+    list,
+    sendAndLeave,
+    promptly,
+    restartSqlite,
+  };
 }
+
+const codesOf = ({ code, results }: Reply) =>
+  code ?? results!.map(({ error }) => error?.code ?? "ok").join();
 
 describe("the SQL service", () => {
   it("queues writes in order while a transaction is open, and does not block reads", async () => {
@@ -223,6 +256,158 @@ describe("the SQL service", () => {
     await run("INSERT 1; close");
     assert.deepEqual([await upload(2), await list()], ["STREAM_EXPIRED", [1]]);
     assert.deepEqual([await upload(1), await upload(2), await list()], [undefined, undefined, []]);
+  });
+});
+
+describe("the SQL service's streams", () => {
+  it("continues a stream without a transaction on another leader, and after any idle time", async () => {
+    const [first, second] = [await started(), await started()];
+    const stream = await first.run("INSERT 1");
+    assert.ok(!stream.baton!.endsWith(".t"));
+    await first.host.advance(400_000);
+    for (const { run } of [first, second]) {
+      assert.equal(codesOf(await run("INSERT 2", stream)), "ok");
+    }
+  });
+
+  it("reports the loss of temporary objects, and rejects a malformed baton", async () => {
+    const { run, restartSqlite } = await started();
+    const created = await run("CREATE TEMP");
+    const stream = await run("SELECT", created);
+    assert.equal(codesOf(await run("SELECT", created)), "BATON_INVALID");
+    await restartSqlite();
+    assert.equal(codesOf(await run("SELECT", stream)), "STREAM_EXPIRED");
+    assert.equal(
+      codesOf(await run("SELECT", { baton: "0.0.0,0,0,0,0,writable_schema=1" })),
+      "BATON_INVALID",
+    );
+  });
+
+  it("runs no statement of a lost transaction, but lets the client roll back or begin again", async () => {
+    const { run, list, restartSqlite } = await started();
+    const open = await run("BEGIN; INSERT 1");
+    await restartSqlite();
+    assert.equal(codesOf(await run("INSERT 2", open)), "STREAM_EXPIRED");
+    assert.equal(codesOf(await run("ROLLBACK; INSERT 3", open)), "ok,ok");
+    const lost = await run("BEGIN; INSERT OR ROLLBACK", open);
+    assert.equal(
+      codesOf(await run("INSERT 4; COMMIT; ROLLBACK", lost)),
+      "STREAM_EXPIRED,STREAM_EXPIRED,ok",
+    );
+    assert.deepEqual(await list(), [3]);
+  });
+
+  it("frees the write lock as soon as it learns that another node has failed the transaction", async () => {
+    const { service, run } = await started();
+    const { baton } = await run("BEGIN; INSERT 1");
+    assert.equal(service.hasOpenTransaction, true);
+    const failure = { code: "UNAVAILABLE", message: "No leader" } as const;
+    const failed = replyOf(failureResponse(pipelineOf(["INSERT 2"], baton), failure)!);
+    assert.equal(codesOf(await run("COMMIT", failed)), "STREAM_EXPIRED");
+    assert.equal(service.hasOpenTransaction, false);
+  });
+
+  it("applies the size limit to each transaction, before its commit", async () => {
+    const { run, list } = await started();
+    assert.equal(codesOf(await run("INSERT 1 15; INSERT 2 15; close")), "ok,ok");
+    assert.equal(codesOf(await run("INSERT 3 21", await run("BEGIN"))), "TRANSACTION_TOO_LARGE");
+    assert.deepEqual(await list(), [1, 2]);
+  });
+});
+
+describe("a slow read in the SQL service", () => {
+  const streams = {
+    "an open stream": "SELECT",
+    "a stream that wrote": "INSERT 9",
+    "a stream with temporary objects": "CREATE TEMP",
+  };
+  for (const [name, opening] of Object.entries(streams)) {
+    it(`on ${name} delays no write, and its end affects no transaction`, async () => {
+      const { host, send, run, promptly } = await started({ idleTimeoutMs: 20_000 });
+      const stream = await run(opening);
+      const [reading, writing] = [await run(READ_ONLY), await run("BEGIN")];
+      const endless = send("SELECT forever", stream);
+      await host.advance(50);
+      const next = await promptly(() => run("INSERT 1; COMMIT; BEGIN", writing));
+      assert.equal((await host.run(endless)).code, "STATEMENT_TIMEOUT");
+      for (const open of [reading, next]) assert.equal(codesOf(await run("COMMIT", open)), "ok");
+    });
+  }
+
+  it("delays other reads only if all reading processes are busy, and never a write", async () => {
+    const { host, send, run, list, promptly } = await started({ readers: 2 });
+    void send("SELECT forever; close");
+    await promptly(list);
+    void send("SELECT forever; close");
+    await host.advance(500);
+    let hasRead = false;
+    const read = send("COMMIT; SELECT; close").then(() => hasRead = true);
+    // The leader cannot tell from the text that this request writes.
+    assert.equal(codesOf(await promptly(() => run("BEGIN; INSERT 1; COMMIT"))), "ok,ok,ok");
+    await host.advance(1_000);
+    assert.equal(hasRead, false);
+    await host.run(read);
+  });
+
+  it("is not repeated with the write lock if its request writes afterwards", async () => {
+    const { host, send, run, list, promptly } = await started();
+    const slow = send("SELECT slow 2000; INSERT 1; close");
+    await host.advance(2_200);
+    await promptly(() => run("INSERT 2; close"));
+    await host.run(slow);
+    assert.deepEqual(await list(), [1, 2]);
+  });
+});
+
+describe("the SQL service, after a caller has gone", () => {
+  it("drops the caller's request from the queue for the write lock", async () => {
+    const { host, run, list, sendAndLeave } = await started();
+    const open = await run("BEGIN");
+    const { reply, leave } = sendAndLeave("INSERT 1; close");
+    leave();
+    assert.equal((await host.run(reply)).code, "UNAVAILABLE");
+    await run("COMMIT", open);
+    assert.deepEqual(await list(), []);
+  });
+
+  it("drops a write that waits inside the process, and keeps the order of the others", async () => {
+    const { host, send, list, sendAndLeave } = await started();
+    const slow = send("INSERT 1; SELECT slow 3000; close");
+    const { reply, leave } = sendAndLeave("INSERT 2; close");
+    const others = Array.from({ length: 70 }, (_, at) => at + 3);
+    const queued = others.map((number) => send(`INSERT ${number}; close`));
+    await host.advance(1_000);
+    leave();
+    await host.run(Promise.all([slow, ...queued]));
+    assert.deepEqual([(await reply).code, await list()], ["UNAVAILABLE", [1, ...others]]);
+  });
+
+  it("stops a statement after a second, and runs each other write once", async () => {
+    const { host, send, list, sendAndLeave, promptly } = await started();
+    const before = send("INSERT 1; close");
+    const abandoned = [
+      sendAndLeave("INSERT 2; SELECT forever; close"),
+      sendAndLeave("SELECT forever"),
+    ];
+    const after = send("INSERT 3; close");
+    await host.advance(500);
+    for (const { leave } of abandoned) leave();
+    for (const { reply } of abandoned) {
+      await host.advance(300);
+      assert.equal((await promptly(() => host.run(reply))).code, "UNAVAILABLE");
+    }
+    await host.run(Promise.all([before, after]));
+    assert.deepEqual(await list(), [1, 3]);
+  });
+
+  it("reports a commit that has begun, and rolls back a transaction that the request leaves open", async () => {
+    const { host, service, list, sendAndLeave } = await started();
+    for (const [text, expected] of [["INSERT 1; close", "ok"], ["BEGIN", "UNAVAILABLE"]]) {
+      const { reply, leave } = sendAndLeave(text!);
+      leave();
+      assert.equal(codesOf(await host.run(reply)), expected);
+    }
+    assert.deepEqual([service.hasOpenTransaction, await list()], [false, [1]]);
   });
 });
 

@@ -124,13 +124,14 @@ export class StandIn {
     let work: Promise<unknown> = sleep(clock, 5);
     let reports = Promise.resolve();
     let isStuck = false;
+    let isLate = false;
     const isAlive = () => this.processes.has(process) && !isStuck;
     const deliver = (event: () => void) => reports = reports.then(() => this.#delay()).then(event);
     const perform = async (task: SqlTask, sentMs: number) => {
       if (!isAlive()) return;
       const database = await (this.#database ??= this.#open(path));
-      const isLate = task.type === "run" && task.tasksAhead > 0 &&
-        clock.nowMs() - sentMs >= STALL_MS;
+      isLate = task.type === "run" && task.tasksAhead > 0 &&
+        (isLate || clock.nowMs() - sentMs >= STALL_MS);
       const report = isLate
         ? { ...reportOf("skipped", database), stream: "detached" as const }
         : await this.#run(task, { database, streams, isAlive });
@@ -200,13 +201,15 @@ export class StandIn {
         stream.results.push({ ...database.content(), ...error });
         continue;
       }
-      if (sql === "SELECT forever") return null;
       if (task.type === "run") {
         const isWrite = /^(BEGIN$|INSERT|CREATE)/.test(sql);
         if (isWrite && task.writes !== "allow") return report("blocked", stream);
-        const mustMove = sql.endsWith("READONLY") && !task.mayBeginReading;
-        if (mustMove) return report("begins_reading", stream);
+        const isMisplaced = sql.endsWith("READONLY")
+          ? task.reads === "outside_transaction"
+          : task.reads === "in_transaction" && stream.state === "idle" && sql.startsWith("SELECT");
+        if (isMisplaced) return report("misplaced", stream);
       }
+      if (sql === "SELECT forever") return null;
       if (sql.startsWith("SELECT slow")) await sleep(this.runtime.clock, Number(sql.split(" ")[2]));
       execute(sql, stream, database);
       await this.#delay();

@@ -61,8 +61,8 @@ export class Child {
     const requests = list.map((item) => typeof item === "string" ? execute(item) : item);
     const body = new TextEncoder().encode(JSON.stringify({ requests }));
     const { session = "", storedSql = "" } = this.#lastReports.get(stream) ?? {};
-    const task = { stream, writes, body, session, storedSql, mayBeginReading: true, tasksAhead: 0 };
-    return this.send({ type: "run", ...task, ...fields });
+    const task = { stream, writes, body, session, storedSql, tasksAhead: 0 };
+    return this.send({ type: "run", reads: "all", ...task, ...fields });
   }
 
   /** Runs requests, closes the stream, and compares the summary of each result. Default: no rows. */

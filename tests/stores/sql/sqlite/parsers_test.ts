@@ -189,7 +189,7 @@ describe("FrameReader", () => {
         ) => ({
           type: "run",
           writes: "ask",
-          mayBeginReading: true,
+          reads: "in_transaction",
           tasksAhead: 3,
           session: "0,1,0,0,0",
           storedSql: '[[1,"SELECT ž"]]',

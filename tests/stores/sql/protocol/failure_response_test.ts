@@ -1,0 +1,114 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { toBytes } from "../../../../src/base/checks.ts";
+import { decodeBaton, isBound } from "../../../../src/stores/sql/protocol/baton.ts";
+import {
+  failureResponse,
+  withoutBaton,
+} from "../../../../src/stores/sql/protocol/failure_response.ts";
+import { readPipeline } from "../../../../src/stores/sql/protocol/pipeline.ts";
+import type { SqlFailure } from "../../../../src/stores/sql/protocol/sql_call.ts";
+import { CLOSE, execute, type Json } from "../sqlite/child_kit.ts";
+
+const IDLE = "0.0.0,0,7,1,3,foreign_keys=0";
+const IN_TRANSACTION = "ab.5.0,0,7,1,3,foreign_keys=0.t";
+
+function callOf(baton: string | null, list: readonly unknown[]): Uint8Array {
+  const requests = list.map((item) => typeof item === "string" ? execute(item) : item);
+  return toBytes(JSON.stringify({ baton, requests }));
+}
+
+function fail(
+  baton: string | null,
+  list: unknown[],
+  code: SqlFailure["code"] = "UNAVAILABLE",
+): Json {
+  const response = failureResponse(callOf(baton, list), { code, message: "Why" });
+  return response && JSON.parse(new TextDecoder().decode(response));
+}
+
+const script = (sql: string) => ({ type: "sequence", sql });
+const typesOf = ({ results }: Json): string => results.map(({ type }: Json) => type).join();
+
+describe("failureResponse", () => {
+  it("fails every request with the code, and returns a null baton only after close", () => {
+    const error = { type: "error", error: { code: "UNAVAILABLE", message: "UNAVAILABLE: Why" } };
+    const { baton, results } = fail(IDLE, ["SELECT 1", { type: "get_autocommit" }]);
+    assert.deepEqual([baton, results], [IDLE, [error, error]]);
+    assert.notEqual(decodeBaton(fail(null, ["SELECT 1"]).baton), null);
+    assert.notEqual(decodeBaton(fail("nonsense", [null, 1], "BATON_INVALID").baton), null);
+    assert.equal(fail(IDLE, ["SELECT 1", CLOSE]).baton, null);
+    assert.equal(fail(null, ["SELECT 1", CLOSE]), null);
+  });
+
+  it("remembers whether the client believes that it is in a transaction", () => {
+    const padding = "SELECT 1;".repeat(10) + " ".repeat(1_100_000);
+    const cases = [
+      [IDLE, ["INSERT INTO t VALUES ('BEGIN')"], "none"],
+      [IDLE, ["/* c */ begin immediate;"], "begin_failed"],
+      [IDLE, ["SAVEPOINT a"], "begin_failed"],
+      [IDLE, [script("SELECT ';'; BEGIN; DELETE FROM t")], "begin_failed"],
+      [IDLE, [script(`${padding}; BEGIN; DELETE FROM t`)], "begin_failed"],
+      [IDLE, [script(`BEGIN; ${padding}; COMMIT;`)], "commit_failed"],
+      [IDLE, ["BEGIN", "DELETE FROM t", "COMMIT", "ROLLBACK"], "none"],
+      [IN_TRANSACTION, ["DELETE FROM t"], "lost"],
+      [IN_TRANSACTION, [script("CREATE TRIGGER g INSERT ON t BEGIN SELECT 1; END;")], "lost"],
+      [IN_TRANSACTION, ["ROLLBACK TRANSACTION TO a", "RELEASE a"], "lost"],
+      [IN_TRANSACTION, ["END"], "commit_failed"],
+    ] as const;
+    for (const [before, requests, guard] of cases) {
+      const { session, isInTransaction } = decodeBaton(fail(before, [...requests]).baton)!;
+      const expected = { ...decodeBaton(IDLE)!.session, guard };
+      assert.deepEqual(
+        [session, isInTransaction],
+        [expected, false],
+        JSON.stringify(requests).slice(0, 80),
+      );
+    }
+  });
+
+  it("lets ROLLBACK succeed without a leader, except after a failed BEGIN", () => {
+    const rollBack = (baton: string) =>
+      typesOf(fail(baton, ["ROLLBACK", { type: "get_autocommit" }]));
+    assert.equal(rollBack(IN_TRANSACTION), "ok,ok");
+    assert.equal(rollBack(fail(IN_TRANSACTION, ["COMMIT"]).baton), "ok,ok");
+    assert.equal(rollBack(fail(IDLE, ["BEGIN"]).baton), "error,error");
+    assert.equal(typesOf(fail(IN_TRANSACTION, ["ROLLBACK", "SELECT 1"])), "error,error");
+    assert.equal(typesOf(fail(IN_TRANSACTION, ["ROLLBACK"], "BATON_INVALID")), "error");
+  });
+
+  it("keeps a stream bound until the client has seen that its temporary objects are lost", () => {
+    const staysBound = (...args: Parameters<typeof fail>) =>
+      isBound(decodeBaton(fail(...args).baton)!);
+    assert.equal(staysBound("ab.5.0,1,0,0,0", ["SELECT 1"]), true);
+    assert.equal(staysBound("ab.5.0,1,0,0,0.t", ["ROLLBACK"], "STREAM_EXPIRED"), true);
+    assert.equal(staysBound("ab.5.0,1,0,0,0", ["SELECT 1"], "STREAM_EXPIRED"), false);
+  });
+
+  it("keeps a stream usable with a leader of release 0.4", () => {
+    const expired = { code: "STREAM_EXPIRED", message: "" } as const;
+    const resent = (baton: string, sql: string) => {
+      const call = withoutBaton(callOf(baton, [sql]), expired);
+      return call !== null && readPipeline(call)!.baton === null;
+    };
+    assert.equal(fail("ab.5", ["SELECT 1"]).baton, "ab.5");
+    const lost = fail("ab.5.t", ["DELETE FROM t"], expired.code).baton;
+    assert.deepEqual([resent(lost, "DELETE FROM t"), resent(lost, "BEGIN")], [false, true]);
+    assert.deepEqual([resent("ab.5", "SELECT 1"), resent(IDLE, "SELECT 1")], [false, false]);
+    assert.equal(resent(fail(IDLE, ["SELECT 1"], expired.code).baton, "SELECT 1"), true);
+  });
+});
+
+describe("decodeBaton", () => {
+  it("rejects a session that SQL could not have produced", () => {
+    const sessions = [
+      "4,0,0,0,0",
+      "0,0,9223372036854775808,0,0",
+      "0,0,0,-1,0",
+      "0,0,0,0,0,writable_schema=1",
+      "0,0,0,0,0,foreign_keys=1;VACUUM",
+      `0,0,0,0,0${",foreign_keys=1".repeat(100)}`,
+    ];
+    for (const session of sessions) assert.equal(decodeBaton(`0.0.${session}`), null, session);
+  });
+});

@@ -1,0 +1,171 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { decodeSession } from "../../../../src/stores/sql/protocol/baton.ts";
+import { CLOSE, type Json, skip, summary, withChild } from "./child_kit.ts";
+
+const COUNTERS = "SELECT last_insert_rowid(), changes(), total_changes()";
+const ROLLS_BACK = ["INSERT OR ROLLBACK INTO t VALUES (1), (1)", "SQLITE_CONSTRAINT"] as const;
+const LOST = "STREAM_EXPIRED";
+
+function test(title: string, body: Parameters<typeof withChild>[0]): void {
+  it(title, { skip }, withChild(body));
+}
+
+describe("a stream in a SQLite process", () => {
+  test(
+    "continues in another process with its pragmas, counters and stored SQL",
+    async (child, { start }) => {
+      const pragmas = Object.entries({
+        "analysis_limit": "7",
+        "foreign_keys": "0",
+        "recursive_triggers": "1",
+      });
+      const { stream, session, storedSql } = await child.run([
+        ...pragmas.map(([name, value]) => `PRAGMA ${name} = ${value}`),
+        "PRAGMA case_sensitive_like = ON",
+        "PRAGMA secure_delete = FAST",
+        "PRAGMA auto_vacuum = INCREMENTAL",
+        "CREATE TABLE u (a)",
+        "INSERT INTO t (rowid, a) VALUES (1, 1), (2, 2), (-9223372036854775808, 3)",
+        { type: "store_sql", "sql_id": 1, sql: "SELECT 'ž'" },
+      ]);
+      assert.equal(stream, "detached");
+      const other = start();
+      const { results } = await other.expect([
+        [COUNTERS, "-9223372036854775808,3,3"],
+        ...pragmas.map(([name, value]) => [`PRAGMA ${name}`, value] as const),
+        ["SELECT 'a' LIKE 'A'", "0"],
+        ["PRAGMA secure_delete", "2"],
+        [{ type: "execute", stmt: { "sql_id": 1 } }, "ž"],
+        ["INSERT INTO u VALUES (last_insert_rowid()), (last_insert_rowid()), (changes()), (0)"],
+        ["SELECT a FROM u", "-9223372036854775808;1;3;0"],
+        [COUNTERS, "4,4,7"],
+      ], { session, storedSql });
+      const names = results[0].response.result.cols.map(({ name }: Json) => name);
+      assert.equal(`SELECT ${names.join(", ")}`, COUNTERS);
+      for (const begin of ["BEGIN", "BEGIN READONLY"]) {
+        await other.expect([[begin], [COUNTERS, "0,0,0"], ["PRAGMA foreign_keys", "1"], [
+          "SELECT 'a' LIKE 'A'",
+          "1",
+        ]]);
+      }
+      await other.expect([["VACUUM"], ["PRAGMA auto_vacuum", "2"]], { session });
+    },
+  );
+
+  test("stays in its process exactly while it has temporary objects", async (child) => {
+    const after = async (sql: string) => {
+      const { stream, session } = await child.run([sql]);
+      return [stream, decodeSession(session)!.hasLocalState];
+    };
+    assert.deepEqual(await after("CREATE TABLE temp.x (a)"), ["idle", true]);
+    assert.deepEqual(await after("INSERT INTO x VALUES (1)"), ["idle", true]);
+    assert.deepEqual(await after("DROP TABLE x"), ["detached", false]);
+    await child.expect([[COUNTERS, "1,1,1"]]);
+  });
+
+  test("rejects the rest of a transaction that SQLite has rolled back", async (child) => {
+    const insert = "INSERT INTO t VALUES (2)";
+    await child.run(["BEGIN", ROLLS_BACK[0]]);
+    await child.expect([
+      [insert, LOST],
+      ["ROLLBACK TO a"],
+      ["RELEASE a", LOST],
+      [{ type: "sequence", sql: insert }, LOST],
+      ["COMMIT", LOST],
+      ["ROLLBACK"],
+      ["ROLLBACK", "SQLITE_ERROR"],
+      ["BEGIN"],
+      ROLLS_BACK,
+      ["BEGIN"],
+      ROLLS_BACK,
+      ["ROLLBACK"],
+      ["BEGIN nonsense", "SQLITE_ERROR"],
+      [insert, LOST],
+      ["ROLLBACK", LOST],
+      ["SELECT count(*) FROM t", "0"],
+    ]);
+  });
+
+  test("leaves SQLite's rollback to a request that asks for the autocommit state", async (child) => {
+    const ask = { type: "get_autocommit" };
+    const { results } = await child.run(["BEGIN", ROLLS_BACK[0], "SELECT 1", ask]);
+    assert.deepEqual([summary(results[2]), results[3].response.is_autocommit], [LOST, true]);
+    await child.expect([["SELECT 1", "1"]]);
+    await child.run(["BEGIN", ROLLS_BACK[0]]);
+    const later = await child.expect([[ask], ["SELECT 1", LOST]]);
+    assert.equal(later.results[0].response.is_autocommit, false);
+  });
+
+  test("never waits for SQLite's write lock if it may not write", async (child, { start }) => {
+    await child.expect([["DROP TABLE t"], ["VACUUM"]]);
+    await child.run(["BEGIN IMMEDIATE"]);
+    const cases = [["VACUUM", "SQLITE_READONLY"], ["PRAGMA auto_vacuum = NONE"]] as const;
+    await start().expect(cases, { writes: "deny" });
+  });
+
+  test("is suspended before a read that belongs in another process", async (child) => {
+    const cases = [
+      ["BEGIN READONLY", "outside_transaction", "misplaced"],
+      ["SELECT 1", "outside_transaction", "done"],
+      ["PRAGMA integrity_check", "in_transaction", "misplaced"],
+      ["WITH a AS (SELECT 1) DELETE FROM t", "in_transaction", "blocked"],
+    ] as const;
+    for (const [sql, reads, expected] of cases) {
+      const { status } = await child.run(["PRAGMA foreign_keys = OFF", sql], {
+        writes: "ask",
+        reads,
+      });
+      assert.equal(status, expected, sql);
+      await child.send({ type: "drop", stream: 0 });
+    }
+  });
+
+  test("skips the tasks that have waited behind a slow one", async (child) => {
+    const slow = `WITH n(a) AS (SELECT 1 UNION ALL SELECT a + 1 FROM n)
+      SELECT 1 FROM n WHERE a > 5e6 LIMIT 1`;
+    const replies = await Promise.all([
+      child.run([slow, CLOSE]),
+      child.run(["INSERT INTO t VALUES (1)", CLOSE], { stream: 1, tasksAhead: 1 }),
+      child.run(["SELECT count(*) FROM t", CLOSE], { stream: 2 }),
+    ]);
+    assert.deepEqual([replies[1].status, summary(replies[2].results[0])], ["skipped", "0"]);
+  });
+
+  test("reports the pages of its largest transaction", async (child) => {
+    const insert = (rowid: number) => `INSERT INTO u (rowid, a) VALUES (${rowid}, zeroblob(4e5))`;
+    const hundreds = async (requests: string[]) =>
+      Math.round((await child.run(requests)).transactionPages / 100);
+    assert.equal(await hundreds(["CREATE TABLE u (a)", insert(1), insert(2), insert(3)]), 1);
+    assert.equal(await hundreds(["BEGIN", insert(4), insert(5)]), 2);
+    assert.equal(await hundreds([insert(6), "COMMIT"]), 3);
+  });
+
+  test("suspects damage after an error of SQLite, and not after stored text", async (child) => {
+    assert.equal((await child.run(["SELECT 'SQLITE_CORRUPT'"])).suspectsDamage, false);
+    await child.run([
+      "CREATE VIRTUAL TABLE g USING fts5(a, content = t)",
+      "INSERT INTO g (rowid, a) VALUES (5, 'a')",
+    ]);
+    const { results, suspectsDamage } = await child.run([
+      "INSERT INTO g (g, rank) VALUES ('integrity-check', 1)",
+    ]);
+    assert.deepEqual([summary(results[0]), suspectsDamage], ["SQLITE_CORRUPT", true]);
+  });
+
+  test("accepts the forms that SQLite accepts", async (child) => {
+    const { results } = await child.run([
+      "UPDATE t SET a = 1",
+      "INSERT INTO t (rowid) VALUES (0)",
+      "PRAGMA integrity_check(10)",
+      "EXPLAIN QUERY PLAN SELECT * FROM t WHERE a IN (?, :b)",
+    ]);
+    assert.deepEqual(results.map(({ response }) => response.result.last_insert_rowid), [
+      null,
+      "0",
+      null,
+      null,
+    ]);
+    assert.equal(summary(results[2]), "ok");
+  });
+});
