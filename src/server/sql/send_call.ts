@@ -74,7 +74,8 @@ export async function deliverCall(
 function lostReplyFailure(call: Uint8Array, error: RaftError): SqlFailure | null {
   const lost = `The leader's response was lost (${error.message})`;
   if (mayCommit(call)) {
-    const message = `${lost}. The request may have been committed: check the data before you retry`;
+    const message = `${lost}. The request may have been committed, or may still commit: retry it ` +
+      "only if a unique key keeps it from being applied twice";
     return { code: "OUTCOME_UNKNOWN", message };
   }
   const message = `${lost}. Nothing was committed: retry the transaction from its start`;

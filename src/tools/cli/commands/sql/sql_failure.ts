@@ -39,13 +39,14 @@ const STATEMENT_EXITS: readonly (readonly [RegExp, ExitCode])[] = [
   [/^SQLITE_TOOBIG|TOO_LARGE$/, ExitCode.refused],
 ];
 
-const CHECK_FIRST = "read the data to check whether the change was committed, before you repeat it";
+const RETRY_SAFELY = "repeat the change only if it is idempotent or inserts a unique key: it can " +
+  "still commit after you have read the data";
 const IMPORT_INSTEAD = "if the dump has virtual tables, convert it to a database file and import " +
   "that: sqlite3 new.db < DUMP && raft sql import new.db";
 
 const FIXES: Readonly<Record<string, string[]>> = {
   DATABASE_NOT_EMPTY: ["save the current data with raft sql export FILE, then add --force"],
-  OUTCOME_UNKNOWN: [CHECK_FIRST],
+  OUTCOME_UNKNOWN: [RETRY_SAFELY],
 };
 
 export function sqlFailure({ code, message }: SqlError): CommandFailure {
@@ -66,6 +67,6 @@ export function interruptedFailure(outcome: string): CommandFailure {
 export function asFailure(cause: unknown): CommandFailure {
   if (cause instanceof CommandFailure) return cause;
   const report = toErrorReport(cause, { isWrite: true, name: "sql" });
-  const fix = report.exit === ExitCode.unknownOutcome ? [CHECK_FIRST] : report.fix;
+  const fix = report.exit === ExitCode.unknownOutcome ? [RETRY_SAFELY] : report.fix;
   return new CommandFailure(report.message, { ...report, fix, isRetryable: report.retryable });
 }
