@@ -28,6 +28,7 @@ export const replayMutations: readonly Mutation[] = [
     file: "src/core/driver/persistent/replay_check.ts",
     find: "if (failure === null) this.#recordState();",
     replace: "",
+    seedFactor: 5,
     simulator: "replay",
   },
   {

@@ -4,9 +4,11 @@
  */
 import assert from "node:assert/strict";
 import { z } from "zod";
-import { defineStateMachine, type EffectContext, StateMachineError } from "../../../mod.ts";
+import { StateMachineError } from "../../../src/base/errors.ts";
+import type { EffectContext } from "../../../src/core/state_machine/machine_agenda.ts";
+import { defineStateMachine } from "../../../src/stores/typed/define_state_machine.ts";
 import type { SimulatedNode } from "../../../src/tools/simulator/cluster/simulated_cluster.ts";
-import { Prng } from "../../../src/tools/testing/mod.ts";
+import { Prng } from "../../../src/tools/simulator/prng.ts";
 import { ClusterWorld } from "../../server/node/cluster_world.ts";
 
 const ROUNDS = 8;

@@ -144,13 +144,13 @@ describe("the record of the write hash checks nothing", () => {
     }
   });
 
-  for (const laterCount of [0, 3]) {
+  for (const laterCount of [0, 8]) {
     it(`in an older copy of the directory that got ${laterCount} other commands`, async () => {
       const world = await storedOnce(1);
       const { disk } = world.host(1);
       const copy = world.host(9).disk;
       copy.copyFrom(disk);
-      for (const _ of IDS) await world.command("store");
+      for (let at = 0; at < 8; at += 1) await world.command("store");
       const record = disk.content(RECORD)!;
       world.kill(1);
       disk.copyFrom(copy);
@@ -188,7 +188,13 @@ describe("the record of the write hash checks nothing", () => {
     const world = new TypedWorld();
     for (const id of IDS) world.definitions.set(id, typedMachine(() => id));
     await world.form(3, TYPED);
-    await world.command("store");
+    // A busy node records its hash before it compares it with the others.
+    const client = world.typedClient();
+    for (let at = 0; at < 15; at += 1) {
+      await world.result(client.store());
+      await world.pass(100);
+    }
+    await world.pass(DETECTION_MS);
     await world.assertDiverged([]);
     await world.deployAll(typedMachine());
     await world.assertDiverged();
