@@ -1,5 +1,5 @@
 /**
- * Runs migrations and transactions through unmodified ORMs, against a follower. The ORMs are large,
+ * Runs migrations, transactions and failovers through unmodified drivers and ORMs. They are large,
  * so this test installs them from tests/testdata/orms into a temporary folder.
  */
 import assert from "node:assert/strict";
@@ -8,12 +8,17 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import { fileURLToPath } from "node:url";
+import { DriverWriter } from "./kit/driver_writer.ts";
 import { TEST_TIMEOUT_MS } from "./kit/eventually.ts";
 import { OwnProcess } from "./kit/own_process.ts";
 import { assertExit, resultOf, runRaft } from "./kit/run_raft.ts";
 import { SqlCluster } from "./kit/sql_cluster.ts";
+import { assertStopped, type TestNode } from "./kit/test_node.ts";
 
 const options = { timeout: TEST_TIMEOUT_MS };
+
+/** These drivers use one stream for all their transactions. */
+const STREAM_KEEPERS = ["libsql", "@tursodatabase/serverless", "knex", "typeorm", "mikro-orm"];
 
 describe("the SQL store", () => {
   let folder: string;
@@ -49,4 +54,51 @@ describe("the SQL store", () => {
       }
     });
   }
+
+  it("keeps the connections of six drivers through five leader kills", options, async () => {
+    const cluster = await SqlCluster.create();
+    const { base } = cluster;
+    const writers: DriverWriter[] = [];
+    const allCommitAgain = () => Promise.all(writers.map((writer) => writer.commitsAgain()));
+    try {
+      await cluster.start();
+      await DriverWriter.createTable(cluster);
+      const entryNode = await cluster.follower();
+      const [first, second] = base.others(entryNode) as [TestNode, TestNode];
+      for (const driver of [...STREAM_KEEPERS, "@libsql/client"]) {
+        writers.push(new DriverWriter(driver, { folder, url: cluster.urlOf(entryNode) }));
+      }
+      await allCommitAgain();
+
+      // Each kill interrupts the transaction of another driver. The rest wait for the write lock.
+      const interrupted = new Map<DriverWriter, number>();
+      for (const [round, writer] of writers.slice(0, STREAM_KEEPERS.length).entries()) {
+        const [leader, other] = round % 2 === 0 ? [first, second] : [second, first];
+        await cluster.lead(leader);
+        await allCommitAgain();
+        interrupted.set(writer, await writer.interrupt(() => leader.kill()));
+        await allCommitAgain();
+        await cluster.start();
+        await base.caughtUp();
+        assertStopped(await other.stop(), other.log);
+        await cluster.start();
+        await allCommitAgain();
+      }
+
+      await Promise.all(writers.map((writer) => writer.stop()));
+      for (const writer of writers) {
+        const stored = await writer.assertStored(cluster);
+        const number = interrupted.get(writer);
+        if (number === undefined) continue;
+        assert.ok(writer.hasFailed(number), `${writer.driver} reports its lost transaction`);
+        assert.ok(!stored.has(number), `the lost transaction of ${writer.driver} is absent`);
+      }
+    } catch (error) {
+      base.showLogs();
+      throw error;
+    } finally {
+      await Promise.all(writers.map((writer) => writer.stop()));
+      await base.dispose();
+    }
+  });
 });

@@ -4,7 +4,7 @@
  * @module
  */
 import type { RaftClient } from "../../../mod.ts";
-import { WAIT_MAX_MS } from "./eventually.ts";
+import { eventually, WAIT_MAX_MS } from "./eventually.ts";
 import { findFreePorts } from "./free_ports.ts";
 import { type Json, raftCommand } from "./run_raft.ts";
 import { type ClusterOptions, TestCluster } from "./test_cluster.ts";
@@ -92,6 +92,17 @@ export class SqlCluster {
 
   async follower(): Promise<TestNode> {
     return this.base.others(await this.leader())[0]!;
+  }
+
+  /** Transfers leadership to this node, unless it is the leader already. */
+  async lead(node: TestNode): Promise<void> {
+    const look = async (): Promise<true | null> => {
+      if (await this.leader() === node) return true;
+      // A transfer fails if its target is still catching up, so the next look repeats it.
+      await this.client.transferLeadership({ target: node.id, timeoutMs: 10_000 }).catch(() => {});
+      return null;
+    };
+    await eventually({ what: `node ${node.id} to lead`, look });
   }
 
   /** Runs one statement on a stream of its own, through a running node. */

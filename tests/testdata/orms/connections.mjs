@@ -1,0 +1,96 @@
+/**
+ * Opens one connection with each driver. Each function returns another one, which inserts rows in
+ * one transaction through the driver's usual API.
+ *
+ * Every statement is prepared inside its transaction. Native libsql would run a statement that was
+ * prepared earlier outside of the transaction.
+ */
+import process from "node:process";
+
+const INSERT = "INSERT INTO parts (driver, number, part) VALUES (?, ?, ?)";
+const valuesOf = ({ driver, number, part }) => [driver, number, part];
+
+/** The columns of the table, in a form that TypeORM and MikroORM both accept. */
+const columns = () => ({
+  driver: { type: "text", primary: true },
+  number: { type: "integer", primary: true },
+  part: { type: "integer", primary: true },
+});
+
+export const connections = {
+  async "@libsql/client"(url) {
+    const { createClient } = await import("@libsql/client");
+    const client = createClient({ url });
+    return async (rows) => {
+      const transaction = await client.transaction("write");
+      try {
+        for (const row of rows) await transaction.execute({ sql: INSERT, args: valuesOf(row) });
+        await transaction.commit();
+      } finally {
+        transaction.close();
+      }
+    };
+  },
+
+  async "libsql"(url) {
+    const { default: Database } = await import("libsql");
+    const db = new Database(url);
+    return db.transaction((rows) => {
+      for (const row of rows) db.prepare(INSERT).run(valuesOf(row));
+    });
+  },
+
+  async "@tursodatabase/serverless"(url) {
+    const { connect } = await import("@tursodatabase/serverless");
+    const db = connect({ url });
+    return db.transaction(async (rows) => {
+      for (const row of rows) await (await db.prepare(INSERT)).run(valuesOf(row));
+    });
+  },
+
+  async "knex"(url) {
+    const { default: Knex } = await import("knex");
+    const { default: client } = await import("@libsql/knex-libsql");
+    let connectionCount = 0;
+    // A pool that replaces its connection would hide a broken one.
+    const afterCreate = (connection, done) => {
+      connectionCount += 1;
+      if (connectionCount === 1) return done(null, connection);
+      console.error("Knex has replaced its connection");
+      process.exit(1);
+    };
+    const pool = { min: 1, max: 1, afterCreate };
+    const knex = Knex({ client, connection: { filename: url }, pool, useNullAsDefault: true });
+    return (rows) =>
+      knex.transaction(async (transaction) => {
+        for (const row of rows) await transaction("parts").insert(row);
+      });
+  },
+
+  async "typeorm"(url) {
+    const { DataSource, EntitySchema } = await import("typeorm");
+    const { default: driver } = await import("libsql");
+    const Part = new EntitySchema({ name: "Part", tableName: "parts", columns: columns() });
+    const source = await new DataSource({
+      type: "better-sqlite3",
+      driver,
+      database: url,
+      statementCacheSize: 0,
+      entities: [Part],
+    }).initialize();
+    return (rows) =>
+      source.transaction(async (manager) => {
+        for (const row of rows) await manager.insert(Part, row);
+      });
+  },
+
+  async "mikro-orm"(url) {
+    const { EntitySchema, MikroORM } = await import("@mikro-orm/libsql");
+    const Part = new EntitySchema({ name: "Part", tableName: "parts", properties: columns() });
+    const orm = await MikroORM.init({ dbName: url, entities: [Part] });
+    return (rows) =>
+      orm.em.fork().transactional(async (manager) => {
+        for (const row of rows) await manager.insert(Part, row);
+      });
+  },
+};
