@@ -1,8 +1,12 @@
 /**
  * Runs a bank on three real nodes with the SQL store, and injects faults: kills of nodes and of
- * their child processes, pauses, partitions and full disks.
+ * their child processes, pauses, partitions, full disks and disconnects of clients.
  *
  * Usage: bun scripts/sql_bank.ts [--for 20m] [--binary dist/raft] [--writers 6] [--pause 5ms]
+ *                                [--older BINARY]
+ *
+ * With --older, the cluster starts with that binary, and is upgraded node by node before the faults
+ * begin. In each mixed cluster, every node becomes the leader once and is killed.
  *
  * Each client waits for --pause between its transactions. Exits with code 0 if all checks pass.
  * Prints the folder with the logs and the exported databases. Needs sqlite3, and root to mount a
@@ -17,7 +21,7 @@ import { elapse, eventually } from "../tests/e2e/kit/eventually.ts";
 import { assertExit, runRaft } from "../tests/e2e/kit/run_raft.ts";
 import { SmallDisk } from "../tests/e2e/kit/small_disk.ts";
 import { HranaError, HranaStream, SqlCluster } from "../tests/e2e/kit/sql_cluster.ts";
-import type { TestNode } from "../tests/e2e/kit/test_node.ts";
+import { assertStopped, type TestNode } from "../tests/e2e/kit/test_node.ts";
 import { exitOnSignal } from "./bench/exit_on_signal.ts";
 import { childrenOf } from "./bench/processes.ts";
 import { readDuration, readOptions, readWholeNumber } from "./command_line.ts";
@@ -36,6 +40,7 @@ const values = readOptions(import.meta.url, {
   binary: { type: "string", default: "dist/raft" },
   writers: { type: "string", default: "6" },
   pause: { type: "string", default: "5ms" },
+  older: { type: "string" },
 });
 const durationMs = readDuration(values, "for");
 const pauseMs = readDuration(values, "pause");
@@ -48,7 +53,7 @@ const cluster = await SqlCluster.create({
     ...["--election-timeout", "1s", "--sql-idle-timeout", "2s", "--segment-bytes", "4MiB"],
     ...["--snapshot-bytes", "48MiB", "--trailing-bytes", "8MiB", "--log-format", "json"],
   ],
-}, command);
+}, values.older === undefined ? command : [resolve(values.older)]);
 const { nodes, folder } = cluster.base;
 exitOnSignal();
 process.on("exit", () => {
@@ -67,6 +72,8 @@ const acknowledged = new Set<string>();
 const seen = new Set<string>();
 /** The ids of the transfers that must be absent. */
 const failed = new Set<string>();
+/** The current stream of each client. */
+const streams = new Set<HranaStream>();
 /** The highest position that any finished transaction has written or read. */
 let newest = 0;
 /** The position of the next large transfer. A timer would starve the others on a slow machine. */
@@ -99,11 +106,13 @@ async function readNewest(stream: HranaStream, least: number): Promise<number> {
   return position;
 }
 
-async function transfer(stream: HranaStream): Promise<void> {
-  const [id, least, amount] = [randomUUID(), newest, randomInt(1, 100)];
-  const [source, target] = [randomInt(ACCOUNTS), randomInt(ACCOUNTS)];
-  failed.add(id);
-  await stream.execute(pick(["BEGIN", "BEGIN IMMEDIATE"]));
+/** Runs the statements between BEGIN and COMMIT. */
+async function writeTransfer(
+  stream: HranaStream,
+  id: string,
+  least: number,
+): Promise<{ position: number; isLarge: boolean }> {
+  const [source, target, amount] = [randomInt(ACCOUNTS), randomInt(ACCOUNTS), randomInt(1, 100)];
   const position = await readNewest(stream, least) + 1;
   // The client computes the balances, so that a lost update changes the total.
   for (const [account, change] of [[source, -amount], [target, amount]] as const) {
@@ -122,9 +131,22 @@ async function transfer(stream: HranaStream): Promise<void> {
     `REPLACE INTO receipts SELECT ${slot}, id, bytes, ${CONTENT}
      FROM (SELECT '${id}' AS id, ${bytes} AS bytes)`,
   );
+  return { position, isLarge };
+}
+
+async function transfer(stream: HranaStream): Promise<void> {
+  const [id, least] = [randomUUID(), newest];
+  failed.add(id);
+  await stream.execute(pick(["BEGIN", "BEGIN IMMEDIATE"]));
+  const { position, isLarge } = await writeTransfer(stream, id, least).catch(async (error) => {
+    // Some applications ignore an error and continue. That must not write outside the transaction.
+    await stream.execute(`INSERT INTO strays VALUES ('${id}')`).catch(() => {});
+    count("statements after an error");
+    throw error;
+  });
   if (randomInt(20) === 0) return count("rollbacks");
   try {
-    await stream.execute("COMMIT", { closes: true });
+    await stream.execute("COMMIT", { closes: randomInt(4) === 0 });
   } catch (error) {
     count(`COMMIT failed: ${codeOf(error)}`);
     if (UNKNOWN.includes(codeOf(error))) failed.delete(id);
@@ -149,15 +171,27 @@ async function audit(stream: HranaStream): Promise<void> {
   count("audits");
 }
 
+/** Runs transactions on one stream, until one of them fails or is left open. */
+async function useStream(work: typeof audit, stream: HranaStream): Promise<void> {
+  try {
+    while (isRunning && !stream.isInTransaction) {
+      await work(stream);
+      if (!stream.isInTransaction) await elapse(pauseMs);
+    }
+  } catch (error) {
+    count(`error: ${codeOf(error)}`);
+    check([...RETRY_IS_SAFE, ...UNKNOWN].includes(codeOf(error)), `Unexpected ${error}`);
+    check((error as Error).name !== "TimeoutError", "A request received no response");
+  }
+}
+
 /** Each client has a home node, so that a paused node does not block all clients. */
 async function runClient(work: typeof audit, home: TestNode): Promise<void> {
   while (isRunning) {
     const stream = new HranaStream(randomInt(20) === 0 ? anyUrl : () => cluster.urlOf(home));
-    await work(stream).catch((error) => {
-      count(`error: ${codeOf(error)}`);
-      check([...RETRY_IS_SAFE, ...UNKNOWN].includes(codeOf(error)), `Unexpected ${error}`);
-      check(error.name !== "TimeoutError", "A request received no response");
-    });
+    streams.add(stream);
+    await useStream(work, stream);
+    streams.delete(stream);
     await stream.close();
     await elapse(pauseMs);
   }
@@ -198,10 +232,27 @@ const faults: Record<string, (node: TestNode) => Promise<void>> = {
     await elapse(randomInt(500, 8000));
     cluster.base.heal();
   },
+  "disconnect the clients": async () => {
+    for (let remaining = 5; remaining > 0; remaining -= 1) {
+      for (const stream of streams) if (randomInt(2) === 0) stream.disconnect();
+      await elapse(randomInt(500));
+    }
+  },
   "fill a disk": (node) => fill([node]),
   "kill all": () => kill(nodes),
   "fill all disks": () => fill(nodes),
 };
+
+/** Waits until the cluster is busy again after the named event. */
+async function awaitCommits(name: string): Promise<void> {
+  const before = acknowledged.size;
+  const look = async (): Promise<true | null> => {
+    for (const { id, isRunning } of nodes) check(isRunning, `Node ${id} exited after "${name}"`);
+    await cluster.start();
+    return acknowledged.size >= before + COMMITS_BETWEEN_FAULTS || null;
+  };
+  await eventually({ what: `commits after "${name}"`, withinMs: RECOVERY_MS, look });
+}
 
 async function injectFaults(): Promise<void> {
   const endMs = performance.now() + durationMs;
@@ -215,13 +266,28 @@ async function injectFaults(): Promise<void> {
     log(`${name} (node ${node.id}, leader ${leader.id}) after ${acknowledged.size} commits`);
     count(`fault: ${name}`);
     await faults[name]!(node);
-    const before = acknowledged.size;
-    const look = async (): Promise<true | null> => {
-      for (const { id, isRunning } of nodes) check(isRunning, `Node ${id} exited after "${name}"`);
-      await cluster.start();
-      return acknowledged.size >= before + COMMITS_BETWEEN_FAULTS || null;
-    };
-    await eventually({ what: `commits after "${name}"`, withinMs: RECOVERY_MS, look });
+    await awaitCommits(name);
+  }
+}
+
+/** Makes each node the leader in each mixed cluster, so that both releases forward to each other. */
+async function upgrade(): Promise<void> {
+  await awaitCommits("the start");
+  for (const node of nodes) {
+    log(`upgrade (node ${node.id}) after ${acknowledged.size} commits`);
+    count("upgraded nodes");
+    assertStopped(await node.stop(), node.log);
+    node.command = command;
+    await cluster.start();
+    await awaitCommits("upgrade");
+    if (node === nodes.at(-1)) return;
+    for (const leader of nodes) {
+      await cluster.lead(leader);
+      await awaitCommits("transfer");
+      log(`kill (leader ${leader.id}) after ${acknowledged.size} commits`);
+      await kill([leader]);
+      await awaitCommits("kill");
+    }
   }
 }
 
@@ -245,6 +311,7 @@ function checkDatabase(path: string): void {
   };
   expect("PRAGMA integrity_check", "ok");
   expect("PRAGMA foreign_key_check", "");
+  expect("SELECT id FROM strays", "");
   expect("SELECT sum(balance) FROM accounts", `${ACCOUNTS * BALANCE}`);
   expect(`SELECT id FROM receipts WHERE content != ${CONTENT}`, "");
   expect(
@@ -267,6 +334,7 @@ await cluster.execute(
 await cluster.execute(
   "CREATE TABLE receipts (slot INTEGER PRIMARY KEY, id REFERENCES transfers (id), bytes, content)",
 );
+await cluster.execute("CREATE TABLE strays (id)");
 const accounts = Array.from({ length: ACCOUNTS }, (_, id) => `(${id}, ${BALANCE})`);
 await cluster.execute(`INSERT INTO accounts VALUES ${accounts.join()}`);
 
@@ -274,7 +342,12 @@ const clients = [
   ...Array.from({ length: writers }, (_, i) => runClient(transfer, nodes[i % nodes.length]!)),
   ...nodes.map((node) => runClient(audit, node)),
 ];
-await injectFaults().catch((error) => check(false, String(error)));
+try {
+  if (values.older !== undefined) await upgrade();
+  await injectFaults();
+} catch (error) {
+  check(false, String(error));
+}
 isRunning = false;
 await Promise.all(clients);
 for (const line of nodes.flatMap((node) => node.log.split("\n"))) {

@@ -23,10 +23,21 @@ export class HranaError extends Error {
 export class HranaStream {
   readonly #nextUrl: () => string;
   #baton: string | null = null;
+  #request: AbortController | null = null;
 
   /** Calls `nextUrl` for each request, because a baton is valid on every node. */
   constructor(nextUrl: () => string) {
     this.#nextUrl = nextUrl;
+  }
+
+  /** True if the last response showed an open transaction. */
+  get isInTransaction(): boolean {
+    return this.#baton?.endsWith(".t") ?? false;
+  }
+
+  /** Closes the connection of the request in flight, if there is one. */
+  disconnect(): void {
+    this.#request?.abort();
   }
 
   /** Returns the rows. Integers are strings, as in the protocol. */
@@ -43,11 +54,12 @@ export class HranaStream {
   }
 
   async #send(requests: readonly object[]): Promise<Json[]> {
+    this.#request = new AbortController();
     const response = await fetch(`${this.#nextUrl()}/v2/pipeline`, {
       method: "POST",
       headers: { "content-type": "application/json" },
       body: JSON.stringify({ baton: this.#baton, requests }),
-      signal: AbortSignal.timeout(WAIT_MAX_MS),
+      signal: AbortSignal.any([this.#request.signal, AbortSignal.timeout(WAIT_MAX_MS)]),
     });
     const body = await response.json();
     if (!response.ok) throw new HranaError(body);
