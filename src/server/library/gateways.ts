@@ -24,9 +24,9 @@ export async function preloadApiPort(): Promise<void> {
   apiPort ??= (await import("../gateways/api/api_port.ts")).ApiPort;
 }
 
-export async function openApiPort(port: Port, api: ApiOptions): Promise<Gateway> {
+export async function openApiPort(port: Port, api: ApiOptions, machine?: object): Promise<Gateway> {
   if (apiPort === null) await preloadApiPort();
-  return await apiPort!.open(port, api);
+  return await apiPort!.open(port, api, machine);
 }
 
 export async function openEtcdPort(port: Port, etcd: EtcdOptions): Promise<Gateway> {

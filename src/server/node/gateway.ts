@@ -49,5 +49,5 @@ export interface Gateway {
 
 export interface GatewayOpeners {
   readonly etcd?: (port: Port, options: EtcdOptions) => Promise<Gateway>;
-  readonly api?: (port: Port, options: ApiOptions) => Promise<Gateway>;
+  readonly api?: (port: Port, options: ApiOptions, machine?: object) => Promise<Gateway>;
 }

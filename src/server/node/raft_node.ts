@@ -409,7 +409,7 @@ export class RaftNode implements ServedNode {
     let api: Gateway | null = null;
     let storage: RaftStorage;
     try {
-      if (options.api && gateways.api) api = await gateways.api(port, options.api);
+      if (options.api) api = await gateways.api?.(port, options.api, options.stateMachine) ?? null;
       storage = await openStorage(port.runtime, options);
     } catch (error) {
       etcd?.stop();

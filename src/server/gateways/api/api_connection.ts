@@ -27,7 +27,7 @@ import { EVENTS_MEDIA, rejectionStream } from "./event_source.ts";
 import { PROBES, serveProbe, withoutDetails } from "./probes.ts";
 import { Problem, PROBLEM_TYPE, protocolProblem, unauthenticated } from "./problems.ts";
 import { handleRequest, type RouterContext } from "./router.ts";
-import { sqlErrorResponse } from "./sql_requests.ts";
+import { isSqlRequest, sqlErrorResponse, type SqlRoutes } from "./sql_requests.ts";
 import type { TokenVerifier } from "./token_verifier.ts";
 
 const BEARER = /^Bearer(?: +|$)/i;
@@ -56,6 +56,8 @@ interface ApiConnectionOptions {
   readonly port: Port;
   /** Null while the node is starting. The connection then rejects one request and closes. */
   readonly served: SharedApiState | null;
+  /** Null unless the node has the SQL store. Also set while the node is starting. */
+  readonly sqlRoutes: SqlRoutes | null;
   readonly acceptsTokens: boolean;
   /** The reason why the connection exceeds a limit, or null. */
   readonly overLimitReason: string | null;
@@ -145,7 +147,14 @@ export class ApiConnection implements BufferHolder, WatchConnection {
     const probe = exchange.path.startsWith("/v1/") ? undefined : PROBES.get(exchange.path);
     if (probe === undefined || this.stream.refusalCode === "tls_required") {
       const header = this.#options.acceptsTokens ? exchange.header("authorization") : null;
-      const handled = header !== null && BEARER.test(header)
+      const hasToken = header !== null && BEARER.test(header);
+      const { sqlRoutes } = this.#options;
+      const isSql = sqlRoutes !== null && isSqlRequest(exchange, sqlRoutes);
+      const refusal = isSql ? this.#refusal({ hasToken }) : null;
+      if (refusal?.code === "shutdown" || refusal?.code === "overloaded") {
+        return void this.#rejectSql(exchange, sqlRoutes!, refusal);
+      }
+      const handled = hasToken
         ? this.#handleWithToken(exchange, header.replace(BEARER, ""))
         : handleRequest(exchange, this.#context);
       const mayLock = this.#context.sqlRoutes !== null || exchange.path.startsWith("/v1/locks/");
@@ -158,6 +167,20 @@ export class ApiConnection implements BufferHolder, WatchConnection {
     const isTrusted = (this.stream.refusal ?? null) === null &&
       browserRequestProblem(exchange, this.#context.knownHosts) === null;
     serveProbe(exchange, isTrusted ? page : withoutDetails(page));
+  }
+
+  /** Several SQL drivers treat an HTTP error as final, so an open stream fails with status 200. */
+  async #rejectSql(exchange: Http1Exchange, routes: SqlRoutes, problem: Problem): Promise<void> {
+    const { method, path } = exchange;
+    const call = (): Promise<Uint8Array> =>
+      Promise.resolve(new TextEncoder().encode(sqlErrorResponse(problem).body));
+    const reply = method !== "POST" ? null : await exchange.body()
+      .then((body) => routes({ method, path, body }, { call })).catch(() => null);
+    if (reply?.status !== 200) {
+      return handleRequest(exchange, { ...this.#context, cluster: () => this.#reject(problem) });
+    }
+    this.stop();
+    exchange.respond(reply.status, reply.contentType, reply.body);
   }
 
   async #handleWithToken(exchange: Http1Exchange, token: string): Promise<void> {

@@ -3,7 +3,7 @@
  * loaded. Its clients share the certificates, roles, access rules and limits of the main port.
  *
  * The port is opened before the data directory, so that "address in use" is reported before any
- * work is done. Until the node has started, requests get the status 503.
+ * work is done. Until the node has started, requests fail, usually with status 503.
  *
  * @module
  */
@@ -18,7 +18,7 @@ import type { ApiOptions } from "../../node/options/node_options.ts";
 import type { NamedListener, NodeAddresses } from "../../node/port/named_listener.ts";
 import type { Port } from "../../node/port/port.ts";
 import { ApiConnection, type SharedApiState } from "./api_connection.ts";
-import { sqlRoutesOf } from "./sql_requests.ts";
+import { type SqlRoutes, sqlRoutesOf } from "./sql_requests.ts";
 import { TokenVerifier } from "./token_verifier.ts";
 
 export class ApiPort implements Gateway {
@@ -28,6 +28,7 @@ export class ApiPort implements Gateway {
   readonly #connections = new Set<ApiConnection>();
   #listener: NamedListener<Listener> | null = null;
   #nodeAddresses: NodeAddresses | null = null;
+  #sqlRoutes: SqlRoutes | null = null;
   /** Null until the node has started. */
   #servedApi: SharedApiState | null = null;
 
@@ -37,8 +38,9 @@ export class ApiPort implements Gateway {
   }
 
   /** @throws {NetworkError} If listening on the address fails. */
-  static async open(port: Port, options: ApiOptions): Promise<ApiPort> {
+  static async open(port: Port, options: ApiOptions, machine?: object): Promise<ApiPort> {
     const opened = new ApiPort(port, options);
+    opened.#sqlRoutes = sqlRoutesOf(machine);
     opened.#listener = await port.openListener({ host: options.host, port: options.port }, {
       protocols: () => ["http/1.1"],
       hearsRefused: true,
@@ -114,6 +116,7 @@ export class ApiPort implements Gateway {
     const connection = new ApiConnection(stream, {
       port,
       served: this.#servedApi,
+      sqlRoutes: this.#sqlRoutes,
       overLimitReason: connections.exceededLimit(stream),
       acceptsTokens: this.#options.tokens === true,
       onSocketClosed: () => {

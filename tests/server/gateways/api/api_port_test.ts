@@ -19,7 +19,10 @@ import { joinBytes } from "../../../../src/base/bytes.ts";
 import { requestIdFromText } from "../../../../src/client/idempotency_key.ts";
 import { encodePlainPut, readPutResult } from "../../../../src/core/wire/messages/kv_codec.ts";
 import { ApiPort } from "../../../../src/server/gateways/api/api_port.ts";
+import { SQL_ROUTES } from "../../../../src/server/gateways/api/sql_requests.ts";
+import { serveHrana } from "../../../../src/server/sql/hrana_routes.ts";
 import { Port } from "../../../../src/server/node/port/port.ts";
+import { decodeBaton } from "../../../../src/stores/sql/protocol/baton.ts";
 import { TestAuthority } from "../../../e2e/kit/certificates.ts";
 import { eventually } from "../../../e2e/kit/eventually.ts";
 import {
@@ -195,6 +198,31 @@ describe("HTTP API port", () => {
     assert.deepEqual(probes.map(({ status }) => status), [503, 503, 503]);
     assert.deepEqual([watch.status, parseEvents(watch.body)[0]!.data.code], [200, "shutdown"]);
   });
+
+  for (const [code, connectionsPerAddress] of [["UNAVAILABLE", 9], ["OVERLOADED", 1]] as const) {
+    it(`keeps a SQL stream usable if it rejects the connection with ${code}`, async () => {
+      const port = new Port(runtime, { nodeId: 1, listen: LOOPBACK, connectionsPerAddress });
+      const api = await ApiPort.open(port, LOOPBACK, { [SQL_ROUTES]: serveHrana });
+      const idle = await runtime.network.connect({
+        ...splitAtPort(api.address)!,
+        timeoutMs: 30_000,
+      });
+      idle.start({ data: () => {}, closed: () => {} });
+      const post = (body: string) => send(api.address, "POST /v2/pipeline", { body });
+      const begin = { type: "execute", stmt: { sql: "BEGIN" } };
+      const open = await post(JSON.stringify({ requests: [begin] }));
+      const closed = await post(JSON.stringify({ requests: [begin, { type: "close" }] }));
+      const malformed = await post("{");
+      idle.destroy();
+      api.stop();
+      await port.close();
+      assert.deepEqual([open.status, open.json.results[0].error.code], [200, code]);
+      assert.equal(decodeBaton(open.json.baton)!.session.guard, "begin_failed");
+      for (const { status, json } of [closed, malformed]) {
+        assert.deepEqual([status >= 400, json.code], [true, code]);
+      }
+    });
+  }
 
   it("is ready but not healthy without a quorum", async () => {
     await using first = await start(8);
