@@ -128,7 +128,7 @@ class Simulation {
     const cluster = new SimulatedCluster({
       ...plan,
       ...own,
-      answersApi,
+      answersApi: answersApi || subject?.answersApi === true,
       answersEtcd: answersApi || (parties?.etcdWatcherCount ?? 0) > 0,
       requestIdsMax: parties?.requestIdsMax,
       world,

@@ -73,6 +73,8 @@ export interface SubjectContext {
 /** The state machine that a simulation tests, and the workload that exercises it. */
 export interface SimulationSubject
   extends Pick<SimulatedClusterOptions, "effects" | "holdsVersion" | "explains" | "olderChance"> {
+  /** If true, the nodes serve the HTTP API. */
+  readonly answersApi?: boolean;
   /** Called before the first node starts. */
   readonly begin?: (context: SubjectContext) => void;
   /** Awaited after `begin`, before virtual time starts. */

@@ -1,6 +1,7 @@
 /**
  * Runs the SQL store in a simulated cluster, with a stand-in for SQLite. In addition to the usual
- * faults, child processes are killed, and proposals take effect after they were reported as lost.
+ * faults, clients disconnect, forwarding nodes and child processes are killed, and proposals take
+ * effect after they were reported as lost.
  */
 import { LeadershipLostError } from "../../../../src/base/errors.ts";
 import { sleep } from "../../../../src/base/runtime/next_turn.ts";
@@ -8,9 +9,9 @@ import {
   type LeaderHost,
   START_SERVICE,
 } from "../../../../src/core/state_machine/leader_service.ts";
-import { createCallSender, deliverCall } from "../../../../src/server/sql/send_call.ts";
+import { SQL_ROUTES } from "../../../../src/server/gateways/api/sql_requests.ts";
+import { serveHrana } from "../../../../src/server/sql/hrana_routes.ts";
 import { SqlMachine } from "../../../../src/stores/sql/sql_machine.ts";
-import { PropertyViolation } from "../../../../src/tools/simulator/checkers/raft_properties.ts";
 import {
   pauseRandomly,
   type SimulationSubject,
@@ -21,30 +22,59 @@ import {
   type WorkloadOptions,
 } from "../../../../src/tools/simulator/clients/workload.ts";
 import { simulate } from "../../../../src/tools/simulator/simulation.ts";
-import { frameFaultKinds } from "../../../../src/tools/simulator/faults/fault_table.ts";
+import {
+  type FaultKind,
+  frameFaultKinds,
+} from "../../../../src/tools/simulator/faults/fault_table.ts";
 import { drawPlan } from "../../../../src/tools/simulator/simulation_plan.ts";
 import { drain } from "../../../kit/microtask_drain.ts";
-import { pipelineOf, replyOf, StandIn } from "./stand_in.ts";
+import { ClientStream } from "./client_stream.ts";
+import { Departures } from "./departures.ts";
+import { ListChecker } from "./list_checker.ts";
+import { StandIn } from "./stand_in.ts";
+import { Transports } from "./transports.ts";
+
+/** These faults delay nothing, so the leader must notice at once that a caller has gone. */
+const PROMPT_KINDS: readonly FaultKind[] = ["kill", "leadership_transfer", "graceful_stop"];
+
+interface Variant {
+  readonly pagesMax: number;
+  /** True if the run has only `PROMPT_KINDS`, and checks the deadlines of `Departures`. */
+  readonly isPrompt: boolean;
+}
 
 export function simulateSql(seed: number): ReturnType<typeof simulate> {
   // Changes of several entries are slow to simulate, so the other runs use a small WAL instead.
-  const pagesMax = seed % 4 === 0 ? 270 : 6;
+  const variant = { pagesMax: seed % 4 === 0 ? 270 : 6, isPrompt: seed % 4 === 1 };
   const options = { seed, durationMs: 12_000, clientCount: 4, witness: seed % 5 === 0 };
   // Calls have no request ids. They rely on TCP to deliver each frame once and in order.
   const kinds = drawPlan(seed, options).faults.kinds.filter((kind) =>
     !frameFaultKinds.includes(kind)
   );
-  return simulate({ ...options, kinds }, { drain, subject: () => sqlSubject(pagesMax) });
+  const faults = variant.isPrompt ? { kinds: PROMPT_KINDS, nodeCount: 3 } : { kinds };
+  const subject = (found: (error: unknown) => void) => sqlSubject(variant, found);
+  return simulate({ ...options, ...faults }, { drain, subject });
 }
 
-function sqlSubject(pagesMax: number): SimulationSubject {
+function sqlSubject(
+  { pagesMax, isPrompt }: Variant,
+  found: (error: unknown) => void,
+): SimulationSubject {
   const transactionBytes = 3 * pagesMax * 4096;
-  const limits = { statementTimeoutMs: 700, idleTimeoutMs: 300, transactionBytes };
+  // A statement without a caller is stopped after a second, which needs a longer timeout.
+  const statementTimeoutMs = isPrompt ? 2_000 : 700;
+  const limits = { statementTimeoutMs, idleTimeoutMs: 300, transactionBytes };
   let context: SubjectContext;
+  const departures = new Departures(() => context.world.scheduler.nowMs, found);
   return {
     olderChance: 0,
+    answersApi: true,
     begin: (given) => context = given,
-    hire: (options) => new ListClients(options, pagesMax),
+    hire: (options) => {
+      const crashKinds = isPrompt ? ["kill"] as const : ["kill", "power_loss"] as const;
+      const transports = new Transports(context, departures, crashKinds);
+      return new ListClients(options, transports, { pagesMax, slowMs: 0.9 * statementTimeoutMs });
+    },
     createMachine: (id) => {
       const runtime = context.cluster.nodes[id - 1]!.machine.runtime!;
       const strikes = (oneIn: number) => runtime.random.uint32() % oneIn === 0 && !context.isCalm();
@@ -61,31 +91,44 @@ function sqlSubject(pagesMax: number): SimulationSubject {
         return Promise.reject(new LeadershipLostError("The proposal is delayed"));
       };
       return new class extends SqlMachine {
+        readonly [SQL_ROUTES] = serveHrana;
         override [START_SERVICE](host: LeaderHost) {
           return super[START_SERVICE]({ ...host, propose: delayed(host) });
         }
-      }(standIn.start, limits);
+      }(isPrompt ? departures.observe(standIn.start) : standIn.start, limits);
     },
   };
 }
 
-/** Appends unique numbers to the list. All results must be prefixes of one list that only grows. */
+interface Client {
+  readonly worker: Worker;
+  readonly stream: ClientStream;
+  readonly isHttp: boolean;
+}
+
+/** The requests of one unit of work. Each request is a list of statements. */
+type Script = readonly (readonly string[])[];
+
+/** Each client keeps its stream until a script closes it, as a driver keeps its connection. */
 class ListClients implements Workload {
   calledCount = 0;
   answeredCount = 0;
   stopping = false;
   #activeCount = 0;
   #lastNumber = 0;
-  #longest: number[] = [];
-  /** The numbers of the transactions that were reported as rolled back. */
-  readonly #rolledBack = new Set<number>();
+  #lastRequestId = 0;
+  readonly #checker = new ListChecker();
   readonly #history: string[] = [];
   readonly #prober: Worker;
 
-  constructor(readonly options: WorkloadOptions, readonly pagesMax: number) {
+  constructor(
+    readonly options: WorkloadOptions,
+    readonly transports: Transports,
+    readonly sizes: { readonly pagesMax: number; readonly slowMs: number },
+  ) {
     this.#prober = spawnWorker("prober", options);
     for (let number = 1; number <= options.clientCount; number += 1) {
-      this.#work(spawnWorker(`client-${number}`, options)).catch(options.found);
+      this.#work(spawnWorker(`client-${number}`, options), number > 1).catch(options.found);
     }
   }
 
@@ -94,7 +137,8 @@ class ListClients implements Workload {
   }
 
   probe(served: () => void): void {
-    this.#send(this.#prober, [[`INSERT ${++this.#lastNumber}`, "close"]]).then(async (isDone) => {
+    const client = { worker: this.#prober, stream: new ClientStream(this.#checker), isHttp: false };
+    this.#run(client, [[`INSERT ${++this.#lastNumber}`, "close"]]).then(async (isDone) => {
       if (isDone) return served();
       await pauseRandomly(this.#prober, 100);
       this.probe(served);
@@ -102,9 +146,7 @@ class ListClients implements Workload {
   }
 
   check(): number {
-    const ghost = this.#longest.find((number) => this.#rolledBack.has(number));
-    if (ghost !== undefined) violate(`${ghost} is committed, but was reported as rolled back`);
-    if (new Set(this.#longest).size < this.#longest.length) violate("a request ran twice");
+    this.#checker.checkAtEnd();
     return 0;
   }
 
@@ -112,67 +154,75 @@ class ListClients implements Workload {
     return this.#history.slice(-20);
   }
 
-  async #work(worker: Worker): Promise<void> {
+  async #work(worker: Worker, isHttp: boolean): Promise<void> {
     const { prng } = worker;
+    const { pagesMax, slowMs } = this.sizes;
     const insert = () =>
-      `INSERT ${++this.#lastNumber}${prng.chance(0.2) ? ` ${prng.pick([1, this.pagesMax])}` : ""}`;
-    const usual = [
+      `INSERT ${++this.#lastNumber}${prng.chance(0.2) ? ` ${prng.pick([1, pagesMax])}` : ""}`;
+    const usual: (() => Script)[] = [
       () => [[insert(), "close"]],
+      () => [[insert()]],
       () => [["SELECT", "close"]],
       () => [[insert(), insert(), "close"]],
       () => [["BEGIN", "SELECT"], [insert()], [insert()], ["COMMIT", "close"]],
+      () => [["BEGIN"], [insert()], [insert(), insert()], ["COMMIT"]],
       () => [["SELECT"], ["BEGIN", insert()], ["COMMIT"], ["close"]],
       () => [["BEGIN TRANSACTION READONLY"], ["SELECT", "close"]],
     ];
-    const rare = [
+    const rare: (() => Script)[] = [
       () => [["SELECT forever", "close"]],
       () => [[insert(), "SELECT forever", "close"]],
+      () => [[insert(), `SELECT slow ${slowMs}`]],
       () => [["BEGIN"]],
+      () => [["BEGIN", insert()], ["INSERT OR ROLLBACK"], [insert()], ["COMMIT"]],
+      () => [["BEGIN", insert()], ["INSERT OR ROLLBACK", insert()], ["COMMIT"]],
     ];
+    const client = { worker, stream: new ClientStream(this.#checker), isHttp };
     this.#activeCount += 1;
     while (!this.stopping) {
-      await this.#send(worker, prng.pick(prng.chance(0.03) ? rare : usual)());
+      await this.#run(client, prng.pick(prng.chance(0.05) ? rare : usual)());
+      if (client.stream.isInTransaction) client.stream.abandon();
       await pauseRandomly(worker, 250);
     }
     this.#activeCount -= 1;
   }
 
-  /** Sends the requests on one stream. Returns false if one of them failed. */
-  async #send({ client, name }: Worker, requests: string[][]): Promise<boolean> {
-    const lengthAtStart = this.#longest.length;
-    const pending: number[] = [];
-    let baton: string | null = null;
+  /**
+   * Returns false if a request has failed. The client then either rolls back, or ignores the error
+   * and sends the rest of the script.
+   */
+  async #run(client: Client, script: Script): Promise<boolean> {
+    const lengthAtStart = this.#checker.length;
+    const ignoresErrors = client.worker.prng.chance(0.5);
+    let hasFailed = false;
     this.calledCount += 1;
-    for (const statements of requests) {
-      for (const sql of statements) if (sql[0] === "I") pending.push(Number(sql.split(" ")[1]));
-      const reply = replyOf(
-        await deliverCall(createCallSender(client, {}), pipelineOf(statements, baton)),
-      );
-      const nowMs = Math.round(this.options.world.scheduler.nowMs);
-      this.#history.push(`${nowMs} ${name}: ${statements.join("; ")}: ${reply.code ?? "ok"}`);
-      if (reply.code !== undefined) {
-        if (reply.code !== "OUTCOME_UNKNOWN") pending.forEach((one) => this.#rolledBack.add(one));
-        return false;
-      }
-      for (const { list, isTorn } of reply.results!) {
-        if (isTorn) violate("a read saw a part of a transaction");
-        if (list.length < lengthAtStart) violate("a read missed a commit that was already seen");
-        if (list.some((number, at) => number !== (this.#longest[at] ?? number))) {
-          violate("two results disagree on the committed transactions");
-        }
-        if (list.length > this.#longest.length) this.#longest = list;
-      }
-      baton = reply.baton!;
-      if (baton?.endsWith(".t")) continue;
-      if (pending.splice(0).some((one) => !this.#longest.includes(one))) {
-        violate("a commit is lost");
-      }
+    for (const statements of script) {
+      const { code, hasLeft } = await this.#send(client, statements, lengthAtStart);
+      if (hasLeft) return false;
+      hasFailed ||= code !== null;
+      if (!hasFailed || ignoresErrors) continue;
+      if (client.stream.isInTransaction) await this.#send(client, ["ROLLBACK"], lengthAtStart);
+      return false;
     }
-    this.answeredCount += 1;
-    return true;
+    if (!hasFailed) this.answeredCount += 1;
+    return !hasFailed;
   }
-}
 
-function violate(message: string): never {
-  throw new PropertyViolation("Linearizability", message);
+  async #send(
+    { worker, stream, isHttp }: Client,
+    statements: readonly string[],
+    lengthMin: number,
+  ): Promise<{ code: string | null; hasLeft: boolean }> {
+    const request = { id: ++this.#lastRequestId, baton: stream.baton, statements };
+    const exchange = isHttp
+      ? await this.transports.sendOverHttp(worker, request)
+      : await this.transports.sendNatively(worker, request);
+    const { reply, hasLeft } = exchange;
+    const codes = reply?.results?.map(({ error }) => error?.code ?? "ok").join("; ");
+    this.#history.push(
+      `${Math.round(this.options.world.scheduler.nowMs)} ${worker.name}, request ${request.id}: ` +
+        `${statements.join("; ")}: ${reply?.code ?? codes ?? "no response"}`,
+    );
+    return { code: stream.receive(statements, exchange, lengthMin), hasLeft };
+  }
 }
