@@ -11,6 +11,7 @@ export const SLOW_TESTS: readonly string[] = [
   "tests/stores/typed/agenda_tools_test.ts",
   "tests/stores/typed/plain_javascript_test.ts",
   "tests/stores/typed/state_store_test.ts",
+  "tests/stores/typed/time_limit_test.ts",
   "tests/core/consensus/random_test.ts",
   "tests/core/driver/apply/replay_check_test.ts",
   "tests/core/observability/simulated_trace_test.ts",

@@ -581,6 +581,16 @@ export const STATE_REBUILD_WINDOW_MS = 600_000;
 /** How long the state machine may run before the node yields to the event loop. */
 export const MACHINE_SLICE_MS = 4;
 
+/** The time limit of one handler of a typed state machine. */
+export const HANDLER_TIMEOUT_MS_DEFAULT = 30_000;
+export const HANDLER_TIMEOUT_MS_MAX = 86_400_000;
+/** How long a node rejects a request that has exceeded the time limit. */
+export const HANDLER_BLOCKED_MS = 600_000;
+/** A process that reaches the time limit with less CPU time than this was paused. */
+export const PAUSED_CPU_MS_MAX = 1_000;
+/** The maximum number of queries that share one watchdog. */
+export const LIMITED_QUERIES_MAX = 256;
+
 /** Entries of one container that the snapshot of a typed state machine copies at a time. */
 export const TYPED_PAGE_ENTRIES = 256;
 

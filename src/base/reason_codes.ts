@@ -44,6 +44,8 @@ export type RefusalCode =
   | "machine_kind_differs"
   /** The request id was already used for a different command. */
   | "request_id_reused"
+  /** A query, or the schema of a command, has exceeded the time limit for handlers. */
+  | "handler_timeout"
   /** The state machine cannot apply an entry. `reasonArgs` holds the failure, then the advice. */
   | "node_stuck";
 

@@ -140,6 +140,7 @@ const sentences: Record<Exclude<keyof typeof advice, InCommandsOnly>, readonly W
   raiseLimitFix: [advice.raiseLimitFix("leasesPerClient")],
   BAD_SNAPSHOT_FIX: [advice.BAD_SNAPSHOT_FIX],
   CUSTOM_MACHINE_FIX: [advice.CUSTOM_MACHINE_FIX],
+  TIME_LIMIT_ADVICE: [advice.TIME_LIMIT_ADVICE],
   certificateDatesFix: advice.certificateDatesFix(3, {
     hasExpired: true,
     isOfAuthority: false,

@@ -34,4 +34,5 @@ export const nodeCrypto = lazyModuleProxy<typeof import("node:crypto")>("node:cr
 export const os = lazyModuleProxy<typeof import("node:os")>("node:os");
 export const paths = lazyModuleProxy<typeof import("node:path")>("node:path");
 export const util = lazyModuleProxy<typeof import("node:util")>("node:util");
+export const vm = lazyModuleProxy<typeof import("node:vm")>("node:vm");
 export const zlib = lazyModuleProxy<typeof import("node:zlib")>("node:zlib");

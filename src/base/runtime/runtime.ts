@@ -57,6 +57,12 @@ export interface Clock {
    * already pending.
    */
   defer(callback: () => void): void;
+  /**
+   * Calls `work`, which must not throw, and returns null. If `work` takes longer than `limitMs`, it
+   * is stopped without running its `catch` and `finally` blocks. The result is then the CPU time
+   * that the process has used meanwhile. Without this method, handlers have no time limit.
+   */
+  runWithLimit?(work: () => void, limitMs: number): { readonly cpuMs: number } | null;
 }
 
 /** A source of random numbers, for jitter, ids and tests. */

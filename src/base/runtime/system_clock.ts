@@ -4,7 +4,9 @@
  * @module
  */
 import { clearTimeout, setImmediate, setTimeout } from "node:timers";
+import type { Script } from "node:vm";
 import type { Clock, Random, TimerHandle } from "./runtime.ts";
+import { vm } from "./lazy_builtins.ts";
 
 /** With a longer delay, `setTimeout` fires immediately. */
 const TIMEOUT_MS_MAX = 2 ** 31 - 1;
@@ -51,6 +53,9 @@ class SystemTimer {
   }
 }
 
+/** Only a script can have a timeout. This one calls `scope.work`, and is created at its first use. */
+let caller: { readonly script: Script; readonly scope: { work?: (() => void) | null } } | undefined;
+
 export class SystemClock implements Clock {
   nowMs(): number {
     return performance.now();
@@ -79,6 +84,23 @@ export class SystemClock implements Clock {
 
   defer(callback: () => void): void {
     setImmediate(callback);
+  }
+
+  runWithLimit(work: () => void, limitMs: number): { readonly cpuMs: number } | null {
+    caller ??= { script: new vm.Script("work()"), scope: vm.createContext({ work: null }) };
+    const { script, scope } = caller;
+    const before = globalThis.process.cpuUsage();
+    scope.work = work;
+    try {
+      script.runInContext(scope, { timeout: Math.ceil(limitMs) });
+      return null;
+    } catch (error) {
+      if (Object(error).code !== "ERR_SCRIPT_EXECUTION_TIMEOUT") throw error;
+      const { user, system } = globalThis.process.cpuUsage(before);
+      return { cpuMs: (user + system) / 1_000 };
+    } finally {
+      scope.work = null;
+    }
   }
 }
 

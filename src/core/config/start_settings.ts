@@ -16,6 +16,8 @@ import {
   ENTRY_BYTES_MAX,
   ETCD_WATCH_PROGRESS_MS,
   ETCD_WATCH_PROGRESS_MS_MIN,
+  HANDLER_TIMEOUT_MS_DEFAULT,
+  HANDLER_TIMEOUT_MS_MAX,
   HEARTBEAT_MS_DEFAULT,
   INITIAL_VOTERS_MAX,
   REPLACE_AFTER_MS_DEFAULT,
@@ -129,6 +131,14 @@ export const nodeSettings = configurable({
       "if disk space is low",
     min: 0,
     defaultText: formatSize(TRAILING_BYTES_DEFAULT),
+  }),
+  handlerTimeoutMs: duration({
+    flag: "handler-timeout",
+    summary: "Time limit for each command, query or schema of a typed state machine. Migrations " +
+      "have no limit. 0 disables it",
+    min: 0,
+    max: HANDLER_TIMEOUT_MS_MAX,
+    defaultText: formatDuration(HANDLER_TIMEOUT_MS_DEFAULT),
   }),
   rehearsalBytes: size({
     summary: "Maximum size of older snapshots and log files to retain for raft rehearse",

@@ -50,6 +50,7 @@ export const startTopics: Readonly<Record<string, readonly SettingKey[]>> = {
   "etcd API": ["etcd", "etcdWatchProgressMs", "etcdMaxRequestBytes"],
   "State machine and upgrades": [
     "stateMachine",
+    "handlerTimeoutMs",
     "pauseEffects",
     "acceptReplay",
     "holdFormat",

@@ -80,7 +80,7 @@ import {
   stepStorageSpace,
   stepStorageStalled,
 } from "./unfit_to_lead.ts";
-import { versionWaits } from "./version_upgrade.ts";
+import { versionToTry, versionWaits } from "./version_upgrade.ts";
 import { handOverToServer } from "./witness.ts";
 import { activateWitnessIfNeeded } from "./witness_replication.ts";
 
@@ -300,6 +300,11 @@ export class Consensus {
     return versionWaits(this.#state, version);
   }
 
+  /** On the leader: the version whose upgrade waits only for a successful trial run, or null. */
+  get versionToTry(): MachineVersion | null {
+    return versionToTry(this.#state);
+  }
+
   /** On the leader: true if the member has responded within one or two election timeouts. */
   isUp(id: NodeId): boolean {
     return isUp(this.#state, id);
@@ -374,6 +379,11 @@ export class Consensus {
       case "stateAgrees":
         state.health.stateDiverged = false;
         return;
+      case "versionTried": {
+        const { version, hasPassed } = input;
+        state.capabilities = { ...state.capabilities, trial: { version, hasPassed } };
+        return maybeUpgrade(state);
+      }
       case "connectionLost":
         return this.#stepConnectionLost(input.peer);
       case "peerReached":

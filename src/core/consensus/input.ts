@@ -9,6 +9,7 @@ import type {
   Format,
   Index,
   InstanceId,
+  MachineVersion,
   MachineVersions,
   MemberChange,
   NodeId,
@@ -30,6 +31,11 @@ export interface Capabilities {
   readonly holdsVersion?: boolean | undefined;
   /** The format that the state machine needs for a version upgrade. Peers do not declare it. */
   readonly versionFormat?: Format;
+  /**
+   * Present if a version needs a trial run of its migrations before this node proposes it. It holds
+   * the result of the last trial, or version 0. Peers do not declare it.
+   */
+  readonly trial?: { readonly version: MachineVersion; readonly hasPassed: boolean };
 }
 
 /** The timers that the core arms. The driver runs them and adds the random jitter. */
@@ -157,6 +163,8 @@ export type Input =
   | { readonly type: "stateDeviates" }
   /** The state of this diverged node equals that of the majority again. */
   | { readonly type: "stateAgrees" }
+  /** The trial run of the migrations up to `version` has ended. See version_trial.ts. */
+  | { readonly type: "versionTried"; readonly version: MachineVersion; readonly hasPassed: boolean }
   /**
    * Unacknowledged messages to `peer` may be lost. The driver steps this input before any message
    * from a new connection.

@@ -83,6 +83,8 @@ export interface ConsensusOptions {
   readonly holdsVersion?: boolean | undefined;
   /** See {@linkcode Capabilities.versionFormat}. */
   readonly versionFormat?: Format;
+  /** See {@linkcode Capabilities.trial}. */
+  readonly triesVersions?: boolean;
   readonly isWitness?: boolean | undefined;
 }
 
@@ -106,7 +108,7 @@ export class ConsensusState {
   // Log variables.
   readonly log: LogView;
   readonly membership: Membership;
-  readonly capabilities: Capabilities;
+  capabilities: Capabilities;
   readonly peerCapabilities = new Map<NodeId, Capabilities>();
   commitIndex: Index;
   /** The highest index that the driver has been allowed to apply. */
@@ -145,6 +147,7 @@ export class ConsensusState {
       machineVersions: options.machineVersions,
       holdsVersion: options.holdsVersion,
       ...(options.versionFormat !== undefined && { versionFormat: options.versionFormat }),
+      ...(options.triesVersions === true && { trial: { version: 0, hasPassed: true } }),
     };
     this.commitIndex = options.commitIndex;
     this.appliableIndex = options.commitIndex;

@@ -36,7 +36,8 @@ export function appendUpgrade(state: ConsensusState): Index | null {
   if (state.isWitness) return null;
   const present = state.membership.latest.configuration;
   const format = nextFormat(state) ?? present.format;
-  const version = nextVersion(state, format);
+  const next = nextVersion(state, format);
+  const version = next !== null && needsTrial(state, next) ? null : next;
   if (format === present.format && version === null) return null;
   const declared = allServers(present).flatMap((member) => capabilitiesOf(state, member) ?? []);
   const upgraded = version === null ? present : upgradedTo(present, version, declared);
@@ -64,7 +65,18 @@ export function upgradedTo(
   return isBeginning ? { ...upgraded, firstMachineVersion: first } : upgraded;
 }
 
-/** Returns the version to which the cluster can upgrade now, or null. */
+export function versionToTry(state: ConsensusState): MachineVersion | null {
+  if (state.role !== "leader") return null;
+  const next = nextVersion(state, state.membership.latest.configuration.format);
+  return next !== null && needsTrial(state, next) ? next : null;
+}
+
+/** A success outlasts the term, because a long trial can cost the leader its leadership. */
+function needsTrial({ capabilities: { trial } }: ConsensusState, version: MachineVersion): boolean {
+  return trial !== undefined && !(trial.hasPassed && trial.version >= version);
+}
+
+/** Returns the version that all members accept now, or null. */
 function nextVersion(state: ConsensusState, format: Format): MachineVersion | null {
   const { configuration } = state.membership.latest;
   const present = machineVersionOf(configuration);
@@ -109,6 +121,10 @@ export function versionWaits(state: ConsensusState, next: MachineVersion): Upgra
     const isHeld = capabilities.holdsFormat && configuration.format < VERSIONED_FORMAT;
     return isHeld ? [{ id, cause: "holds_format" }] : [];
   });
+  const { trial } = state.capabilities;
+  if (trial?.hasPassed === false && trial.version === versionToTry(state)) {
+    waits.push({ id: state.nodeId, cause: "migration_failed" });
+  }
   const lacksFormat = configuration.format < (state.capabilities.versionFormat ?? 0);
   return waits.length === 0 && lacksFormat ? formatWaits(state) : waits;
 }

@@ -69,6 +69,8 @@ import { TailCache } from "./tail_cache.ts";
 import { Timers } from "./timers.ts";
 import { TurnSchedule } from "./turns.ts";
 import { WitnessStore } from "./witness_store.ts";
+import { rebuildState } from "./apply/rebuild_state.ts";
+import { VersionTrial } from "./apply/version_trial.ts";
 
 export class DriverLoop implements Inbox, DriverView, ApplyListener {
   // Each component depends on those declared before it, and calls back through `Inbox`.
@@ -97,10 +99,13 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
   readonly watches: Watches;
   readonly clientShares: ClientShares;
   readonly admission: AdmissionControl;
+  /** Null unless the state machine has migrations. */
+  readonly versionTrial: VersionTrial | null;
 
   readonly #options: DriverOptions;
   readonly #turnSchedule: TurnSchedule;
   readonly #backlog: BacklogLimiter;
+  readonly #stopController = new AbortController();
   /** Null unless the state machine takes its date and randomness from the log. */
   readonly #stamper: CommandStamper | null;
   /** Null unless the state machine keeps its files across restarts. */
@@ -175,6 +180,9 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
     });
     this.admission = new AdmissionControl(options, this, { leaderContact, clientShares });
     this.#stateKeeper = options.persistent ? new StateKeeper(options, this) : null;
+    this.versionTrial = stamper !== null && gate.store.handlers?.hasMigrations
+      ? new VersionTrial(options, this, { stamper, signal: this.#stopController.signal })
+      : null;
   }
 
   get consensus(): DriverOptions["consensus"] {
@@ -288,6 +296,8 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
       leaderContact.step(input);
       this.#notifySnapshotSender(input);
     }
+    if (reads.refusalError === null) this.versionTrial?.update();
+    if (this.versionTrial?.holdsRequests) return;
     // More client requests may be about to arrive. Wait, so that they join the same batch.
     if (this.#turnSchedule.isBatching) return;
     if (
@@ -316,7 +326,8 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
       const { accepted, refused } = stamper.stampCommands(proposals.takeWaiting(UNIT_BYTES_MAX));
       if (accepted.length > 0) this.#stepProposalBatch(proposals.startBatch(accepted));
       for (const [{ sink, correlationId }, refusal] of refused) {
-        sink.proposalFailed(correlationId, this.admission.stampError(refusal));
+        const error = refusal instanceof RaftError ? refusal : this.admission.stampError(refusal);
+        sink.proposalFailed(correlationId, error);
       }
     } else {
       // The commands wait until `applied` is called. With a full disk, that may never happen.
@@ -526,6 +537,7 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
     const shutdown = this.#shutdownError;
     const { proposals, leaderRequests, reads } = this;
     this.applyLoop.stop();
+    this.#stopController.abort();
     this.#stateKeeper?.stop(failure);
     this.#options.replayCheck?.stop(failure);
     this.snapshotTaker.stop();
@@ -575,7 +587,9 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
     this.#options.node.applied();
     this.#checkDrained();
     const awaitsStamps = this.#stamper !== null && this.proposals.hasWaiting;
-    if (this.#backlog.applied(position.index) || awaitsStamps) this.wake();
+    const awaitsUpgrade = this.versionTrial !== null &&
+      (reads.isBatchDue || this.consensus.versionToTry !== null);
+    if (this.#backlog.applied(position.index) || awaitsStamps || awaitsUpgrade) this.wake();
   }
 
   onRestored(position: AppliedPosition): void {
@@ -603,6 +617,24 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
     this.tickTimer.close();
     this.proposals.failLogged(this.appliedIndex, `The command is in the log: ${error.message}`);
     this.stuckNodes.markSelfStuck(error);
+  }
+
+  onPaused(): void {
+    const { logger, node, observer } = this.#options;
+    const fields = { event: "state_rebuilding", index: this.appliedIndex + 1 };
+    logger.warn("A pause of the process interrupted a command: rebuilding the state", fields);
+    this.applyLoop.rebuild(async () => {
+      // Leave the apply loop first.
+      await Promise.resolve();
+      const reached = await rebuildState(
+        this.#options,
+        this.applyLoop,
+        this.#stopController.signal,
+      );
+      observer?.rebuilt?.(reached.index);
+      return reached;
+    });
+    node.applied();
   }
 
   refuseRequests(error: RaftError): void {

@@ -117,6 +117,6 @@ function oldestVersionArgs(machine: StateMachine): VersionArgs {
   return versions === null ? [] : [{ version: versions.oldest }];
 }
 
-async function* streamChunkCopies(chunks: readonly Uint8Array[]): AsyncGenerator<Uint8Array> {
+export async function* streamChunkCopies(chunks: Iterable<Uint8Array>): AsyncGenerator<Uint8Array> {
   for (const chunk of chunks) yield chunk.slice();
 }

@@ -10,6 +10,7 @@ import type { RaftError } from "../../base/errors.ts";
 import type { Clock } from "../../base/runtime/runtime.ts";
 import type { Index } from "../../base/types.ts";
 import type { QueryContext } from "./state_machine.ts";
+import type { HandlerLimit } from "./handler_limit.ts";
 
 /** A watch, identified by the request that opened it. */
 export interface NamedWatch {
@@ -40,6 +41,7 @@ export interface WatchReader {
 /** The parts of a node that live queries need. */
 export interface WatchHost {
   readonly clock: Pick<Clock, "nowMs" | "setTimer" | "clearTimer">;
+  readonly handlerLimit?: HandlerLimit | null | undefined;
   readonly appliedIndex: () => Index;
   readonly queryContext: () => QueryContext;
   /** Requests calls of `catchUp`, although no entry was applied. */

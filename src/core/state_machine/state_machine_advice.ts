@@ -117,6 +117,10 @@ export function replayDiffersReason(first: Index, last: Index, names: readonly s
     "pauses effects";
 }
 
+export const TIME_LIMIT_ADVICE: string =
+  "If no node has applied it, deploy a handler that throws for this input. Otherwise raise " +
+  "handlerTimeoutMs, or with the command line: --handler-timeout";
+
 export interface PastEntry {
   /** The members that have applied the entry. */
   readonly passed: readonly NodeId[];

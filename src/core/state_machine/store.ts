@@ -4,6 +4,7 @@
  *
  * @module
  */
+import type { MachineHandlers } from "./handler_limit.ts";
 import type { HookedStateMachine, WriteHistory } from "./hooked_state_machine.ts";
 import type { ServedMachine } from "./leader_service.ts";
 import type { MachineAccess } from "./machine_access.ts";
@@ -41,6 +42,8 @@ export interface Store {
   readonly calls: ServedMachine | null;
   /** The timers and effects that the leader runs. */
   readonly agenda: MachineAgenda | null;
+  /** Lets the node interrupt the application's handlers, and try its migrations. */
+  readonly handlers: MachineHandlers | null;
   readonly stamping: MachineStamping | null;
   readonly writeHistory: WriteHistory | null;
   readonly watches: MachineWatches | null;
@@ -53,4 +56,4 @@ export interface Store {
  */
 export const BUILT_IN: unique symbol = Symbol.for("raft.builtInStore");
 
-export type BuiltInParts = Pick<Store, "kind"> & Partial<Pick<Store, "prefetch">>;
+export type BuiltInParts = Pick<Store, "kind"> & Partial<Pick<Store, "prefetch" | "handlers">>;

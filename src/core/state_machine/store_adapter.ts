@@ -20,6 +20,7 @@ export function toStore(machine: HookedStateMachine): Store {
   const kind = storeKindOf(machine);
   return {
     prefetch: null,
+    handlers: null,
     ...builtInParts(machine),
     kind,
     machine,

@@ -52,6 +52,7 @@ export function createDriver(deps: Deps): DriverLoop {
     heartbeatsPerAnswer: heartbeatsPerAckOf(timing),
     ...declarationOf(options),
     ...(gate.store.stamping?.needsUpgradeStamp && { versionFormat: TYPED_FORMAT }),
+    ...(gate.store.handlers?.hasMigrations && { triesVersions: true }),
   };
   const owner = { nodeId, clusterId, instanceId, version, heartbeatMs, electionTimeoutMs };
   const consensus = blackBox?.createCore(coreOptions, owner) ?? new Consensus(coreOptions);

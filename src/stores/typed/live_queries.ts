@@ -2,7 +2,7 @@
  * Serves the subscriptions to queries on one node, as the watches of a typed state machine.
  *
  * A command only marks the queries that it affects. The node then calls `catchUp` in time slices,
- * and each call runs one query or sends one result. Only the latest result of a query is stored, so
+ * and each call runs a batch of queries or sends one result. Only the latest result of a query is stored, so
  * a busy node or a slow reader skips results instead of queueing them.
  *
  * @module
@@ -11,13 +11,14 @@ import { assert } from "../../base/assert.ts";
 import { isSameBytes } from "../../base/bytes.ts";
 import { OverloadedError, RaftError, TooLargeError } from "../../base/errors.ts";
 import {
+  LIMITED_QUERIES_MAX,
   LIVE_RESULT_BYTES_MAX,
   MACHINE_SLICE_MS,
   WATCHES_BYTES_MAX,
   WATCHES_MAX,
 } from "../../base/limits.ts";
 import type { TimerHandle } from "../../base/runtime/runtime.ts";
-import type { Index } from "../../base/types.ts";
+import { type Index, MACHINE_VERSION_MIN } from "../../base/types.ts";
 import type {
   MachineWatches,
   NamedWatch,
@@ -25,7 +26,7 @@ import type {
   WatchHost,
   WatchReader,
 } from "../../core/state_machine/machine_watches.ts";
-import type { QueryContext } from "../../core/state_machine/state_machine.ts";
+import type { QueryContext, VersionContext } from "../../core/state_machine/state_machine.ts";
 import {
   decodeLiveMessage,
   encodeLiveMessage,
@@ -69,6 +70,7 @@ interface SubscriberGroup {
 
 class SharedQuery {
   readonly text: string;
+  readonly request: Uint8Array;
   readonly groups = new Map<WatchReader, SubscriberGroup>();
   result: Uint8Array = new Uint8Array(0);
   /** An applied index at which `result` was current. */
@@ -84,6 +86,7 @@ class SharedQuery {
 
   constructor(text: string) {
     this.text = text;
+    this.request = new TextEncoder().encode(text);
   }
 }
 
@@ -108,8 +111,10 @@ export class LiveQueries implements MachineWatches {
   readonly #store: StateStore;
   readonly #runQuery: RunQuery;
   readonly #queries = new Map<string, SharedQuery>();
-  readonly #readTracker = new ReadTracker<SharedQuery>();
+  #readTracker = new ReadTracker<SharedQuery>();
   readonly #queriesToRun = new WorkQueue<SharedQuery>();
+  /** The queries that have left `#queriesToRun` and run next, under one watchdog. */
+  #batch: SharedQuery[] = [];
   readonly #groupsToSend = new WorkQueue<SubscriberGroup>();
   /** The groups that wait because their reader applies backpressure. */
   readonly #backpressuredGroups = new Map<WatchReader, Set<SubscriberGroup>>();
@@ -124,7 +129,11 @@ export class LiveQueries implements MachineWatches {
   }
 
   get isBehind(): boolean {
-    return this.#queriesToRun.size + this.#groupsToSend.size + this.#backpressuredGroups.size > 0;
+    return this.#hasWork || this.#backpressuredGroups.size > 0;
+  }
+
+  get #hasWork(): boolean {
+    return this.#queriesToRun.size + this.#batch.length + this.#groupsToSend.size > 0;
   }
 
   serveQueries(host: WatchHost): void {
@@ -164,8 +173,8 @@ export class LiveQueries implements MachineWatches {
   catchUp(): boolean {
     if (this.#backpressuredGroups.size > 0) this.#resumeBackpressuredGroups();
     if (this.#groupsToSend.size > 0) this.#sendResult(this.#groupsToSend.take());
-    else if (this.#queriesToRun.size > 0) this.#refreshQuery(this.#queriesToRun.take());
-    return this.#queriesToRun.size + this.#groupsToSend.size > 0;
+    else this.#refreshQueries();
+    return this.#hasWork;
   }
 
   #addQuery(text: string): SharedQuery {
@@ -204,30 +213,60 @@ export class LiveQueries implements MachineWatches {
     query.isOutdated = true;
   };
 
-  #refreshQuery(query: SharedQuery): void {
-    assert(query.isOutdated, "a query is queued although its result is current");
-    const { clock, queryContext, appliedIndex } = this.#host;
-    const startMs = clock.nowMs();
-    this.#clearTimer(query);
-    if (startMs < query.pausedUntilMs) {
-      return this.#scheduleRefresh(query, query.pausedUntilMs - startMs);
+  #refreshQueries(): void {
+    const { clock, handlerLimit, queryContext } = this.#host;
+    const batch = this.#batch = this.#batch.filter(({ groups }) => groups.size > 0);
+    const countMax = handlerLimit ? LIMITED_QUERIES_MAX : 1;
+    for (let count = batch.length; count < countMax && this.#queriesToRun.size > 0; count += 1) {
+      const query = this.#queriesToRun.take();
+      assert(query.isOutdated, "a query is queued although its result is current");
+      this.#clearTimer(query);
+      const pauseMs = query.pausedUntilMs - clock.nowMs();
+      if (pauseMs > 0) this.#scheduleRefresh(query, pauseMs);
+      else batch.push(query);
     }
-    query.isOutdated = query.readsClock = false;
-    const result = this.#enforceLimits(
-      query,
-      this.#runQuery(query.text, queryContext(), {
-        onRead: this.#readTracker.track(query),
-        onClockRead: () => query.readsClock = true,
-      }),
-    );
-    if (result instanceof RaftError) return this.#failSubscribers(query, result);
+    if (batch.length === 0) return;
+    const context: QueryContext & Partial<VersionContext> = queryContext();
+    let wasInterrupted = false;
+    const run = (at: number): Uint8Array | RaftError => this.#runTracked(batch[at]!, context);
+    const results = handlerLimit?.runRequests({
+      requests: batch.map(({ request }) => request),
+      version: context.version ?? MACHINE_VERSION_MIN,
+      run,
+      // The interruption may have stopped the tracker in the middle of an update.
+      onInterrupted: () => {
+        this.#readTracker = new ReadTracker();
+        wasInterrupted = true;
+      },
+    }) ?? [run(0)];
+    batch.splice(0, results.length).forEach((query, at) => this.#storeResult(query, results[at]!));
+    if (wasInterrupted) this.invalidateAll();
+  }
+
+  #runTracked(query: SharedQuery, context: QueryContext): Uint8Array | RaftError {
+    const { clock } = this.#host;
+    const startMs = clock.nowMs();
+    query.readsClock = false;
+    const result = this.#runQuery(query.text, context, {
+      onRead: this.#readTracker.track(query),
+      onClockRead: () => query.readsClock = true,
+    });
     const endMs = clock.nowMs();
     // A single slow run may be due to garbage collection.
     const usualMs = Math.min(query.durationMs, endMs - startMs);
     if (usualMs > MACHINE_SLICE_MS) query.pausedUntilMs = endMs + PAUSE_FACTOR * usualMs;
     query.durationMs = endMs - startMs;
+    return result;
+  }
+
+  #storeResult(query: SharedQuery, response: Uint8Array | RaftError): void {
+    // The failure of an earlier query of the batch may have closed the reader.
+    if (query.groups.size === 0) return;
+    query.isOutdated = false;
+    const result = this.#enforceLimits(query, response);
+    if (result instanceof RaftError) return this.#failSubscribers(query, result);
     if (query.readsClock) this.#scheduleRefresh(query, CLOCK_REFRESH_MS);
-    query.index = appliedIndex();
+    query.index = this.#host.appliedIndex();
     if (!isSameBytes(result, query.result)) {
       this.#queryAndResultBytes += result.length - query.result.length;
       query.result = result;

@@ -56,8 +56,8 @@ function fillWithSeededBytes<Target extends ArrayBufferView>(target: Target): Ta
  */
 export function refillRandomPools(): void {
   const filled = pools;
-  pools = null;
   filled?.forEach((pool) => pool.byteLength > 0 && crypto.getRandomValues(pool as never));
+  pools = null;
 }
 
 /** Returns the object that has the methods of `crypto`. A test may have mocked them. */
@@ -124,6 +124,16 @@ function installGlobals(globals: Globals, { Date: RealDate }: Globals, methods: 
   }
 }
 
+/** Undoes the replacement of the globals. Null while the real globals are installed. */
+let restoreGlobals: (() => void) | null = null;
+
+/** Ends a call of `withLoggedGlobals`. It also completes a call that was interrupted at any point. */
+export function leaveLoggedGlobals(): void {
+  current = generator = null;
+  restoreGlobals?.();
+  restoreGlobals = null;
+}
+
 /** Calls `work` with the globals replaced. If `values` is null, the globals stay as they are. */
 export function withLoggedGlobals<Result>(values: LoggedValues | null, work: () => Result): Result {
   if (values === null || current !== null) return work();
@@ -139,17 +149,18 @@ export function withLoggedGlobals<Result>(values: LoggedValues | null, work: () 
   // Libraries compare `value.constructor` with `Date`, and call it to get the current date.
   const { prototype } = real.Date;
   const { constructor } = prototype;
+  restoreGlobals = () => {
+    if (prototype.constructor !== constructor) prototype.constructor = constructor;
+    installGlobals(real, real, methods);
+  };
   installGlobals(logged, real, methods);
-  const isReplaced = Date === logged.Date;
-  if (isReplaced) prototype.constructor = logged.Date;
+  if (Date === logged.Date) prototype.constructor = logged.Date;
   current = values;
   pools = null;
   try {
     return work();
   } finally {
-    current = generator = null;
-    if (isReplaced) prototype.constructor = constructor;
-    installGlobals(real, real, methods);
+    leaveLoggedGlobals();
   }
 }
 

@@ -28,13 +28,14 @@ import type {
 } from "../../core/state_machine/state_machine.ts";
 import { AgendaCommands, BLOCKED_REASON } from "./agenda_commands.ts";
 import { AgendaRequests, type Origin, type RunningHandler } from "./agenda_requests.ts";
-import { withoutAnnotation } from "./annotations.ts";
+import { splitAnnotation, withoutAnnotation } from "./annotations.ts";
 import { CommandStamps, type DatePoint } from "./command_stamps.ts";
 import type { PartListener } from "./state/draft.ts";
 import { LiveQueries, type QueryObserver } from "./live_queries.ts";
 import {
   CONTEXT_PROTOTYPE,
   contextPrototype,
+  leaveLoggedGlobals,
   type LoggedValues,
   refillRandomPools,
   UNSTAMPED_CONTEXT_PROTOTYPE,
@@ -42,6 +43,7 @@ import {
 } from "./logged_globals.ts";
 import {
   decodeRequest,
+  decodeUtf8OrEmpty,
   encodeError,
   encodeInvalid,
   encodeResult,
@@ -56,6 +58,9 @@ import { StateStore } from "./state/state_store.ts";
 import { ValueHasher } from "./state/value_hash.ts";
 import { copyContainers } from "./state/values.ts";
 import { BUILT_IN, type BuiltInParts } from "../../core/state_machine/store.ts";
+import { orElse } from "../../base/or_else.ts";
+import type { MachineHandlers } from "../../core/state_machine/handler_limit.ts";
+import { closeTransactions } from "./state/transaction.ts";
 
 export interface MachineParts {
   /** The initial state as a snapshot, so that every instance gets its own copy. */
@@ -131,7 +136,7 @@ function contextMachineVersion(context: object | undefined): MachineVersion {
 }
 
 export class TypedMachine implements HookedStateMachine {
-  readonly [BUILT_IN]: BuiltInParts = { kind: "typed" };
+  readonly [BUILT_IN]: BuiltInParts;
   readonly machineVersions: MachineVersions | undefined;
   readonly stamping: CommandStamps;
   readonly agenda: AgendaCommands;
@@ -148,6 +153,7 @@ export class TypedMachine implements HookedStateMachine {
   readonly #lastIndexByCommand = new Map<string, Index>();
 
   constructor(parts: MachineParts) {
+    this[BUILT_IN] = { kind: "typed", handlers: this.#createHandlerHooks(parts) };
     this.machineVersions = parts.versions;
     this.#definitionParts = parts;
     this.#operations = new OperationTable(parts.operations);
@@ -301,6 +307,29 @@ export class TypedMachine implements HookedStateMachine {
     this.#mayDifferFromInitial = true;
     this.#lastIndexByCommand.clear();
     this.watches.invalidateAll();
+  }
+
+  #createHandlerHooks(parts: MachineParts): MachineHandlers {
+    return {
+      hasMigrations: parts.migrations.size > 0 || parts.upgrade !== undefined,
+      createInitial: () => new TypedMachine(parts),
+      resetAfterInterruption: () => {
+        closeTransactions();
+        leaveLoggedGlobals();
+        this.#agendaRequests.runningHandler = null;
+        refillRandomPools();
+      },
+      isNewerThan: (command, version) => {
+        const [since] = splitAnnotation(decodeUtf8OrEmpty(command));
+        return typeof since === "number" && since > version;
+      },
+      nameOf: (command, index) => {
+        // The command of a timer or of an effect's outcome does not contain the name.
+        const started = [...this.#lastIndexByCommand].find(([, last]) => last === index);
+        const name = started?.[0] ?? orElse(() => decodeRequest(command).name, "");
+        return name === INTERNAL.name ? "schema of a timer or an effect" : name;
+      },
+    };
   }
 
   get #hasTypedFormat(): boolean {

@@ -54,6 +54,8 @@ import type { AppliedPosition, Inbox } from "../inbox.ts";
 import type { Proposal, Proposals } from "../requests/proposals.ts";
 import { recordOffset, type TailCache } from "../tail_cache.ts";
 import { ReplayError } from "../persistent/replay_check.ts";
+import type { HandlerLimit } from "../../state_machine/handler_limit.ts";
+import { TIME_LIMIT_ADVICE } from "../../state_machine/state_machine_advice.ts";
 
 /** The maximum number of entries that are applied before yielding to the event loop. */
 const APPLY_SLICE_ENTRIES = 4096;
@@ -93,6 +95,11 @@ export interface ApplyListener extends Pick<Inbox, "fail"> {
   onRestored(position: AppliedPosition): void;
   /** Called if the state machine throws while applying an entry. No further entries are applied. */
   onApplyFailed(error: StateMachineError): void;
+  /**
+   * Called if a pause of the process has interrupted an entry. The listener must call `rebuild`.
+   * Without this method, the entry fails.
+   */
+  onPaused?(): void;
 }
 
 type ApplyLoopOptions =
@@ -135,6 +142,8 @@ export class ApplyLoop {
   #running = false;
   #stopped = false;
   #isPartiallyApplied = false;
+  /** The last entry that the time limit has interrupted. */
+  #interruptedIndex: Index = 0;
   /** The number of readers that have paused the loop with `setPaused`. */
   #pauseCount = 0;
   #isRestoring = false;
@@ -288,7 +297,10 @@ export class ApplyLoop {
         return;
       }
       const before = this.#appliedIndex;
-      const mayContinue = this.#applyBatch(batch, budget, endMs);
+      const { handlerLimit } = this.#options.gate;
+      const mayContinue = handlerLimit === null
+        ? this.#applyBatch(batch, budget, endMs)
+        : this.#applyWithLimit(batch, budget, handlerLimit);
       // Stop measuring before the callback. It serves queries and watches, which are not part of
       // the time needed to replay the log.
       this.#applyMs += clock.nowMs() - nowMs;
@@ -363,7 +375,7 @@ export class ApplyLoop {
 
   /** Returns false if an entry failed or is only partially applied. */
   #applyBatch(batch: RecordBatch, countMax: number, endMs: number): boolean {
-    const { clock, replayCheck } = this.#options;
+    const { clock } = this.#options;
     let index = this.#appliedIndex + 1;
     const last = Math.min(batch.lastIndex, this.#appliableIndex, this.#appliedIndex + countMax);
     const clockMask = this.#clockCheckMask;
@@ -384,10 +396,7 @@ export class ApplyLoop {
           return false;
         }
         this.#appliedIndex = index;
-        if (index === replayCheck?.dueIndex) replayCheck.verify(this.position);
-        if (this.#hashSchedule.advanceIfDue(index, this.#appliedLogTimeMs)) {
-          this.#listener.onHashDue(index);
-        }
+        this.#checkState(index);
         offset = recordEnd(batch.bytes, offset);
         // Stop after a long entry or at the end of the time slice, so that the changes so far are
         // reported before more entries are applied.
@@ -403,17 +412,104 @@ export class ApplyLoop {
     return true;
   }
 
-  /** Returns false if only a part was applied. The caller must then pass the same entry again. */
-  #applyRecord(bytes: Uint8Array, offset: number): boolean {
-    const header = recordHeader(bytes, offset);
-    assert(header.index === this.#appliedIndex + 1, "entry {} is out of order", header.index);
-    if (!this.#isPartiallyApplied) {
-      this.#options.observer?.applying(header, recordPayload(bytes, offset));
+  /**
+   * Like `#applyBatch`, for a store with handlers. Only the gate runs under the time limit, so an
+   * interruption can corrupt the state, but not this loop, a connection or a client's result.
+   */
+  #applyWithLimit(batch: RecordBatch, countMax: number, limit: HandlerLimit): boolean {
+    const { gate, observer, replayCheck } = this.#options;
+    const { bytes } = batch;
+    const first = this.#appliedIndex + 1;
+    const last = Math.min(batch.lastIndex, this.#appliableIndex, this.#appliedIndex + countMax);
+    let offset = recordOffset(batch, first);
+    // Other entries run no handler except a migration, which has no limit.
+    if (recordKind(bytes, offset) !== EntryKind.command) return this.#applyBatch(batch, 1, 0);
+    this.hasAppliedToMachine = this.#isPartiallyApplied = true;
+    const context = this.#context;
+    let [next, groupEnd] = [offset, first];
+    const applyNext = (at: number): ApplyOutcome => {
+      if (first + at === groupEnd) groupEnd = this.#lookahead.prefetch(bytes, next, groupEnd, last);
+      const header = this.#readHeader(bytes, next, first + at);
+      observer?.applying(header, recordPayload(bytes, next));
+      const end = next + getUint32(bytes, next);
+      const outcome = gate.applyPart(bytes, context, next + RECORD_HEADER_BYTES, end)!;
+      next = recordEnd(bytes, next);
+      // The next command reuses the outcome, and may overwrite a cached result.
+      if (outcome.type === "applied") return { type: "applied", result: outcome.result };
+      if (outcome.type !== "duplicate") return outcome;
+      return { ...outcome, result: outcome.result.slice() };
+    };
+    // The batch ends at each entry after which the state is hashed.
+    const hasNext = (): boolean =>
+      context.index < last && recordKind(bytes, next) === EntryKind.command &&
+      context.index !== replayCheck?.dueIndex &&
+      !this.#hashSchedule.isDue(context.index, context.logTimeMs);
+    const { results, failure } = limit.runBatch(applyNext, hasNext);
+    for (const outcome of results) {
+      const { index, term, timestampMs } = this.#readHeader(bytes, offset, this.#appliedIndex + 1);
+      this.#finishCommand(outcome);
+      this.#appliedIndex = index;
+      this.#appliedTerm = term;
+      this.#appliedLogTimeMs = timestampMs;
+      this.#appliedBytes += recordEnd(bytes, offset) - offset;
+      offset = recordEnd(bytes, offset);
     }
+    if (typeof failure === "string") this.#onInterrupted(bytes, offset, failure === "paused");
+    else if (failure !== null) this.#failAtEntry(bytes, offset, failure.thrown);
+    if (failure !== null) return false;
+    this.#isPartiallyApplied = false;
+    try {
+      this.#checkState(this.#appliedIndex);
+      return true;
+    } catch (error) {
+      this.#failAtEntry(bytes, recordOffset(batch, this.#appliedIndex), error);
+      return false;
+    }
+  }
+
+  /** Compares the state after the entry at `index` with its first run or other nodes, if due. */
+  #checkState(index: Index): void {
+    const { replayCheck } = this.#options;
+    if (index === replayCheck?.dueIndex) replayCheck.verify(this.position);
+    if (this.#hashSchedule.advanceIfDue(index, this.#appliedLogTimeMs)) {
+      this.#listener.onHashDue(index);
+    }
+  }
+
+  /** The entry is never skipped, because another node may have applied it. */
+  #onInterrupted(bytes: Uint8Array, offset: number, wasPaused: boolean): void {
+    const { gate } = this.#options;
+    const index = this.#appliedIndex + 1;
+    // A snapshot in progress still reads parts of the live state, which may now be corrupt.
+    void gate.abortSnapshotCalls();
+    gate.allowSnapshotCalls();
+    // A handler that sleeps uses no CPU either, but it does so again in the second attempt.
+    const mayRetry = wasPaused && index !== this.#interruptedIndex;
+    this.#interruptedIndex = index;
+    if (mayRetry && this.#listener.onPaused) return this.#listener.onPaused();
+    const command = recordPayload(bytes, offset).subarray(COMMAND_ID_BYTES);
+    const problem = gate.handlerLimit!.describeExcess(command, index);
+    this.#failAtEntry(bytes, offset, `the handler ${problem}`, `. ${TIME_LIMIT_ADVICE}`);
+  }
+
+  /** Also sets `#context` to this entry. */
+  #readHeader(bytes: Uint8Array, offset: number, index: Index): ReturnType<typeof recordHeader> {
+    const header = recordHeader(bytes, offset);
+    assert(header.index === index, "entry {} is out of order", header.index);
     const context = this.#context;
     context.index = header.index;
     context.term = header.term;
     context.logTimeMs = header.timestampMs;
+    return header;
+  }
+
+  /** Returns false if only a part was applied. The caller must then pass the same entry again. */
+  #applyRecord(bytes: Uint8Array, offset: number): boolean {
+    const header = this.#readHeader(bytes, offset, this.#appliedIndex + 1);
+    if (!this.#isPartiallyApplied) {
+      this.#options.observer?.applying(header, recordPayload(bytes, offset));
+    }
+    const context = this.#context;
     if (header.kind === EntryKind.configuration) {
       const payload = recordPayload(bytes, offset).slice();
       const configuration = decodeConfiguration(payload);
@@ -441,18 +537,23 @@ export class ApplyLoop {
     if (outcome === null) return false;
     // A result from damaged files must not reach the client.
     if (this.#options.persistent?.damageError) throw this.#options.persistent.damageError;
+    this.#finishCommand(outcome);
+    return true;
+  }
+
+  #finishCommand(outcome: ApplyOutcome): void {
+    const context = this.#context;
     this.#lastWriteIndex = context.index;
     this.#lastWriteAtMs = this.#runStartedAtMs;
     const proposal = this.#proposals.takeLogged(context.index);
     if (proposal !== null) respondToProposal(proposal, outcome, context);
-    return true;
   }
 
   /**
    * Reports a state machine error with a description of the entry. Passes other errors on
    * unchanged.
    */
-  #failAtEntry(bytes: Uint8Array, offset: number, error: unknown): void {
+  #failAtEntry(bytes: Uint8Array, offset: number, error: unknown, advice = ""): void {
     const isOwn = error instanceof AssertionError || error instanceof BadDataError;
     // The failed entry may be partially applied, so the state must not be read or saved.
     this.#isPartiallyApplied = true;
@@ -465,7 +566,7 @@ export class ApplyLoop {
     this.#listener.onApplyFailed(
       error instanceof ReplayError
         ? error
-        : new StateMachineError(index, `${thrown} (${entry})`, { cause: error }),
+        : new StateMachineError(index, `${thrown} (${entry})${advice}`, { cause: error }),
     );
   }
 
@@ -545,9 +646,13 @@ export class HashSchedule {
       STATE_HASH_INTERVAL_MS;
   }
 
+  isDue(index: Index, logTimeMs: LogTimeMs): boolean {
+    return index >= this.#nextIndex || logTimeMs >= this.#nextLogTimeMs;
+  }
+
   /** If the state must be hashed after this entry, schedules the next hash and returns true. */
   advanceIfDue(index: Index, logTimeMs: LogTimeMs): boolean {
-    if (index < this.#nextIndex && logTimeMs < this.#nextLogTimeMs) return false;
+    if (!this.isDue(index, logTimeMs)) return false;
     this.startAfter(index, logTimeMs);
     return true;
   }

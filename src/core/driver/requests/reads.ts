@@ -20,6 +20,7 @@ import {
   StaleReadError,
 } from "../../../base/errors.ts";
 import {
+  LIMITED_QUERIES_MAX,
   MACHINE_SLICE_MS,
   READS_SERVED_BYTES_MAX,
   READS_SERVED_MAX,
@@ -33,6 +34,7 @@ import type { DriverOptions } from "../driver_options.ts";
 import type { DriverView, Inbox } from "../inbox.ts";
 import { FairQueue } from "../../../base/collections/fair_queue.ts";
 import type { QuerySink } from "./requests.ts";
+import type { HandlerLimit } from "../../state_machine/handler_limit.ts";
 
 const REBUILDING = "this node is rebuilding its state";
 
@@ -61,7 +63,9 @@ const TIMED_QUERY_STRIDE = 31;
 
 type ReadsOptions = Pick<DriverOptions, "clock" | "random" | "electionTimeoutMs"> & {
   readonly consensus: Pick<Consensus, "nodeId">;
-  readonly gate: Pick<CommandGate, "beginQuery" | "needsNewerFormat" | "store">;
+  readonly gate:
+    & Pick<CommandGate, "beginQuery" | "needsNewerFormat" | "store">
+    & Partial<Pick<CommandGate, "handlerLimit" | "activeVersion">>;
 };
 
 /** A query that can be served, and waits only for the next time slice. */
@@ -112,6 +116,12 @@ export class Reads {
   #sliceUsedMs = 0;
   #untimedQueryCount = 0;
   #isServing = false;
+  /** If set, all queries pass through `#readyQueries`, so that they can share a watchdog. */
+  readonly #limit: HandlerLimit | null;
+  /** The checked queries that `#runLimitedBatch` runs next. */
+  #limitedBatch: { readonly query: Query; readonly ageMs: number }[] = [];
+  /** Follows the number of queries that fit into a time slice, so that clients still take turns. */
+  #limitedBatchMax = 1;
   /** Only one multi-step query runs at a time, because it pauses applying entries. */
   #longRead: MultiStepQuery | null = null;
   /** Other multi-step queries. Each one starts over after pending entries have been applied. */
@@ -121,6 +131,7 @@ export class Reads {
     this.#options = options;
     this.#driver = driver;
     this.#parts = parts;
+    this.#limit = options.gate.handlerLimit ?? null;
     // Start at a random id, so that a response from before a restart cannot match a new read.
     this.#nextReadId = options.random.uint32() * 65536 + 1;
   }
@@ -244,7 +255,7 @@ export class Reads {
       if (this.#confirmedBatches[0]!.readIndex > this.#driver.readableIndex) return;
       const { queries } = this.#confirmedBatches.shift()!;
       this.#confirmedCount -= queries.length;
-      if (queries.length > READS_SERVED_MAX || this.#readyQueries.size > 0) {
+      if (this.#limit || queries.length > READS_SERVED_MAX || this.#readyQueries.size > 0) {
         this.#readyQueries.addAll(queries);
       } else this.#serveAtOnce(queries);
     }
@@ -256,7 +267,7 @@ export class Reads {
 
   /** After the time slice is used up, even a query that needs no confirmation must queue. */
   get #mustWaitForTurn(): boolean {
-    return this.#sliceUsedMs >= MACHINE_SLICE_MS;
+    return this.#limit !== null || this.#sliceUsedMs >= MACHINE_SLICE_MS;
   }
 
   #waitForTurn(query: ReadyQuery): void {
@@ -265,7 +276,8 @@ export class Reads {
       return rejectAsOverloaded(query, `${size} reads are waiting to be served`);
     }
     this.#readyQueries.addAll([query]);
-    this.#serveReady();
+    if (this.#limit === null) this.#serveReady();
+    else if (!this.#isServing) this.#serveReadyLater();
   }
 
   #serveOrQueueStale(query: Query, maxAgeMs: number): void {
@@ -288,9 +300,48 @@ export class Reads {
       const query = this.#readyQueries.take();
       if (query.maxAgeMs === undefined) this.#serve(query);
       else this.#serveStale(query, query.maxAgeMs);
+      if (this.#limitedBatch.length >= this.#limitedBatchMax) this.#runLimitedBatch();
     }
-    this.#isServing = this.#readyQueries.size > 0;
-    if (!this.#isServing) return this.#driver.wake();
+    if (this.#limitedBatch.length > 0) this.#runLimitedBatch();
+    if (this.#readyQueries.size === 0) this.#driver.wake();
+    else if (!this.#isServing) this.#serveReadyLater();
+  }
+
+  #runLimitedBatch(): void {
+    const { clock, gate } = this.#options;
+    const batch = this.#limitedBatch.splice(0).filter(({ query }) => mayRunBlocking(query));
+    if (batch.length === 0) return;
+    const context = { logTimeMs: this.#driver.logTimeMs };
+    const startMs = clock.nowMs();
+    let bytes = this.#sliceUsedBytes;
+    const results = this.#limit!.runRequests({
+      requests: batch.map(({ query }) => query.query),
+      version: gate.activeVersion!.version,
+      run: (at) => {
+        try {
+          return gate.beginQuery(batch[at]!.query.query, context) as Uint8Array;
+        } catch (error) {
+          if (error instanceof InvalidRequestError) return error;
+          throw error;
+        }
+      },
+      isLast: (result) =>
+        result instanceof Uint8Array && (bytes += result.length) >= READS_SERVED_BYTES_MAX,
+    });
+    this.#sliceUsedMs += clock.nowMs() - startMs;
+    const left = batch.splice(results.length);
+    const nextMax = left.length > 0 ? results.length : 2 * this.#limitedBatchMax;
+    this.#limitedBatchMax = Math.min(nextMax, LIMITED_QUERIES_MAX);
+    this.#readyQueries.addAll(left.map(({ query }) => query));
+    const index = this.#driver.appliedIndex;
+    results.forEach((result, at) => {
+      if (result instanceof Uint8Array) this.#respond({ ...batch[at]!, index }, result);
+      else rejectQuery(batch[at]!.query, result);
+    });
+  }
+
+  #serveReadyLater(): void {
+    this.#isServing = true;
     this.#options.clock.defer(() => {
       this.#isServing = false;
       this.#sliceUsedBytes = 0;
@@ -367,11 +418,9 @@ export class Reads {
       }
       const denied = query.sink.judge?.queryError(query.query) ?? null;
       if (denied !== null) return rejectQuery(query, denied);
+      if (this.#limit !== null) return void this.#limitedBatch.push({ query, ageMs });
       const mayBlock = !this.#options.gate.store.slices.answersInParts;
-      if (mayBlock && query.sink.beforeBlockingQuery?.() === false) {
-        const error = new ShutdownError("The query was not run because its client disconnected");
-        return rejectQuery(query, error);
-      }
+      if (mayBlock && !mayRunBlocking(query)) return;
       try {
         const answer = this.#runQuery(query.query, mayBlock ? 1 : TIMED_QUERY_STRIDE);
         if (!(answer instanceof Uint8Array)) return this.#beginLongRead(query, ageMs, answer);
@@ -451,6 +500,13 @@ export class Reads {
 
 function rejectQuery({ sink, correlationId }: Query, error: RaftError): void {
   sink.queryFailed(correlationId, error);
+}
+
+/** Notifies the client. Rejects the query and returns false if the client has disconnected. */
+function mayRunBlocking(query: Query): boolean {
+  if (query.sink.beforeBlockingQuery?.() !== false) return true;
+  rejectQuery(query, new ShutdownError("The query was not run because its client disconnected"));
+  return false;
 }
 
 function rejectAsOverloaded(query: Query, why: string): void {

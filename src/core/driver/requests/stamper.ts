@@ -22,6 +22,7 @@ import type { StampRefusal } from "../../state_machine/machine_stamping.ts";
 import type { DriverOptions } from "../driver_options.ts";
 import type { DriverView } from "../inbox.ts";
 import type { Proposal, Proposals } from "./proposals.ts";
+import { OverloadedError, RaftError } from "../../../base/errors.ts";
 
 type StamperOptions = Pick<DriverOptions, "consensus" | "gate" | "random">;
 
@@ -32,7 +33,7 @@ interface StamperParts {
 
 interface StampedBatch {
   readonly accepted: Proposal[];
-  readonly refused: (readonly [Proposal, StampRefusal])[];
+  readonly refused: (readonly [Proposal, StampRefusal | RaftError])[];
 }
 
 /** False if the configuration cannot cause a call of `upgrade` that takes a stamp. */
@@ -62,6 +63,7 @@ export class CommandStamper {
   /** False until the leader has applied the last date, format and version in its log. */
   get isReady(): boolean {
     const { gate, consensus: { configuration } } = this.#options;
+    if (this.#driver.isRestoring) return false;
     return this.#driver.appliedTerm === this.#driver.term && gate.format === configuration.format &&
       gate.activeVersion.version === machineVersionOf(configuration);
   }
@@ -72,9 +74,9 @@ export class CommandStamper {
     const { logTimeMs } = this.#driver;
     const { version } = gate.activeVersion;
     const batch: StampedBatch = { accepted: [], refused: [] };
-    proposals.forEach((proposal, position) => {
-      const { commandId, command, sink, correlationId } = proposal;
-      if (isSessionControl(commandId)) return void batch.accepted.push(proposal);
+    const stamp = (position: number): Uint8Array | StampRefusal => {
+      const { commandId, command, sink } = proposals[position]!;
+      if (isSessionControl(commandId)) return command;
       const context = {
         wallMs,
         isAgreed,
@@ -83,7 +85,26 @@ export class CommandStamper {
         version,
         isFromClient: sink.isInternal !== true,
       };
-      let entry = gate.store.stamping!.stamp(command, context);
+      return gate.store.stamping!.stamp(command, context);
+    };
+    const entries: (Uint8Array | StampRefusal | RaftError)[] = [];
+    while (entries.length < proposals.length) {
+      const from = entries.length;
+      const stamped = gate.handlerLimit?.runRequests({
+        requests: proposals.slice(from).map(({ command }) => command),
+        version,
+        run: (at) => stamp(from + at),
+      });
+      entries.push(...stamped ?? [stamp(from)]);
+    }
+    proposals.forEach((proposal, position) => {
+      const { commandId, sink, correlationId } = proposal;
+      let entry = entries[position]!;
+      if (entry instanceof RaftError) {
+        // A definite rejection would be wrong if an earlier attempt was accepted.
+        const error = this.#isRetry(commandId, batch) ? new OverloadedError(entry.message) : entry;
+        return void batch.refused.push([proposal, error]);
+      }
       if ("reason" in entry) {
         // A rule such as "must be in the future" can reject the retry of an accepted command.
         if (entry.retryEntry === null || !this.#isRetry(commandId, batch)) {

@@ -23,6 +23,8 @@ export function describeUpgradeWait(wait: UpgradeWait): FormatWait {
       return { id, reason: HOLDS_FORMAT, code: "holds_format" };
     case "holds_version":
       return { id, reason: HOLDS_VERSION };
+    case "migration_failed":
+      return { id, reason: "a migration failed in its trial run: see raft health" };
     case "lacks_version": {
       const lack = `its state machine does not support version ${wait.version}`;
       return { id, reason: `${lack}: restart it with a release that does` };

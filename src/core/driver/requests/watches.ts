@@ -132,7 +132,9 @@ function unsupportedError(
 }
 
 type WatchesOptions = Pick<DriverOptions, "clock" | "electionTimeoutMs"> & {
-  readonly gate: Pick<CommandGate, "activeVersion" | "store">;
+  readonly gate:
+    & Pick<CommandGate, "activeVersion" | "store">
+    & Partial<Pick<CommandGate, "handlerLimit">>;
 };
 
 interface WatchesParts {
@@ -174,6 +176,7 @@ export class Watches {
     if (access !== null) access.rulesChanged = () => this.#recheckAccess();
     options.gate.store.watches?.serveQueries?.({
       clock: options.clock,
+      handlerLimit: options.gate.handlerLimit,
       appliedIndex: () => driver.appliedIndex,
       queryContext: () => options.gate.activeVersion.queryContext({ logTimeMs: driver.logTimeMs }),
       wake: () => this.#deferCatchUp(),

@@ -34,7 +34,7 @@ import {
   machineVersionOf,
   type Term,
 } from "../../../base/types.ts";
-import { FileError } from "../../../base/runtime/runtime.ts";
+import { type Clock, FileError } from "../../../base/runtime/runtime.ts";
 import { ByteSource } from "../byte_source.ts";
 import { toByteString } from "../byte_string.ts";
 import type { DigestKind } from "../command_digest.ts";
@@ -74,6 +74,7 @@ import { encodeSessions, restoreSessions } from "./session_snapshot.ts";
 import { type SessionLimits, SessionTable } from "./session_table.ts";
 import type { Store } from "../store.ts";
 import { toStore } from "../store_adapter.ts";
+import { HandlerLimit } from "../handler_limit.ts";
 
 export { COMMAND_ID_BYTES };
 
@@ -186,11 +187,15 @@ interface CommandGateOptions {
   readonly limits?: DeduplicationLimits;
   /** The limits of the session table. Default: `SESSION_LIMITS`. */
   readonly sessionLimits?: SessionLimits;
+  /** The time limit for the application's handlers. Default, or with 0 ms: no limit. */
+  readonly timeLimit?: { readonly clock: Clock; readonly limitMs: number };
 }
 
 export class CommandGate {
   readonly activeVersion: ActiveVersion;
   readonly store: Store;
+  /** Null if the store runs no handlers, or if they have no time limit. */
+  readonly handlerLimit: HandlerLimit | null;
   readonly #machine: Store["machine"];
   #deduplication: Deduplication;
   /** The size of the deduplication cache, if it was discarded for a restore. */
@@ -202,7 +207,7 @@ export class CommandGate {
   readonly #skipsDeduplication: boolean;
   /** True while a long command is partially applied (see `applyPart`). */
   #isPartiallyApplied = false;
-  /** Null if the state machine is never closed. */
+  /** Null if the state machine is never closed or interrupted. */
   #unfinishedCalls: UnfinishedCalls | null;
   /** Reused for every command, to avoid allocations. */
   readonly #reusedOutcome: { type: "applied"; result: Uint8Array } = {
@@ -213,7 +218,11 @@ export class CommandGate {
   constructor(machine: StateMachine, options: CommandGateOptions = {}) {
     const store = this.store = toStore(machine);
     this.#machine = store.machine;
-    this.#unfinishedCalls = hasLifecycle(machine) || store.files !== null
+    const { clock, limitMs = 0 } = options.timeLimit ?? {};
+    this.handlerLimit = store.handlers !== null && clock?.runWithLimit !== undefined && limitMs > 0
+      ? new HandlerLimit(clock, store.handlers, limitMs)
+      : null;
+    this.#unfinishedCalls = hasLifecycle(machine) || store.files !== null || this.handlerLimit
       ? new UnfinishedCalls()
       : null;
     this.activeVersion = new ActiveVersion(machine);

@@ -75,6 +75,8 @@ export const NOTE_CODES = [
   "effect_set_aside",
   /** The handler of a timer or of an effect's outcome has thrown in the last five minutes. */
   "work_failed",
+  /** A migration threw in the leader's trial run, so the old state machine version stays active. */
+  "migration_failed",
   /** The leader cannot open the SQL database. */
   "sql_unavailable",
   /** A note of an older or newer version that this version cannot classify. */

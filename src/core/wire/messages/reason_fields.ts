@@ -28,6 +28,7 @@ const KNOWN_CODES: Readonly<Record<RefusalCode, true>> = {
   "machine_version_missing": true,
   "machine_kind_differs": true,
   "request_id_reused": true,
+  "handler_timeout": true,
   "node_stuck": true,
 };
 

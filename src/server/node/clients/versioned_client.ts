@@ -19,7 +19,7 @@ import {
   throwRetryError,
 } from "../../../client/retry_error.ts";
 import { versionError } from "../../../core/driver/requests/admission.ts";
-import { NoQuorumError } from "../../../base/errors.ts";
+import { NoQuorumError, type RaftError, type RefusedError } from "../../../base/errors.ts";
 import { sleep } from "../../../base/runtime/next_turn.ts";
 import type { CommandGate } from "../../../core/state_machine/exactly_once/command_gate.ts";
 import { COMMAND_ID_BYTES } from "../../../core/state_machine/exactly_once/command_id.ts";
@@ -54,9 +54,12 @@ export class VersionedClient extends RaftClient {
     // The leader of a new cluster delays commands until the oldest version is in effect.
     const { version, versions } = gate.activeVersion;
     const active = Math.max(version, versions.oldest);
+    const forInput = active < versions.newest ? versionForInput(gate, command, active) : 0;
+    // The leader runs the same schema, so it would be blocked too.
+    if (typeof forInput !== "number") return rejectUnsent(forInput, options);
     const needed = Math.max(
       gate.requiredVersion(isBytes(commandId) ? commandId : NEW_ID, command),
-      active < versions.newest ? gate.store.stamping?.neededVersion(command, active) ?? 0 : 0,
+      forInput,
     );
     if (needed <= active) return super.propose(command, options);
     const copy = new Uint8Array(command);
@@ -73,11 +76,7 @@ export class VersionedClient extends RaftClient {
             `${gate.activeVersion.version}`,
         ),
       end: () => void (wait.isOver = true),
-    }).then(() => super.propose(copy, options), (error) => {
-      const givenId = explicitCommandId(options);
-      if (!isBytes(givenId) || (options as AttemptOptions)[reportsAttemptOnly]) throw error;
-      return throwRetryError(error, { commandId: givenId, signal });
-    });
+    }).then(() => super.propose(copy, options), (error) => rejectUnsent(error, options));
   }
 
   /**
@@ -97,4 +96,22 @@ export class VersionedClient extends RaftClient {
       await sleep(this.#currentNode().clock, POLL_MS);
     }
   }
+}
+
+/** Runs the schema of the command, if the state machine has one. */
+function versionForInput(
+  { store, handlerLimit }: CommandGate,
+  command: Uint8Array,
+  version: MachineVersion,
+): MachineVersion | RefusedError {
+  const run = (): MachineVersion => store.stamping?.neededVersion(command, version) ?? 0;
+  const isLimited = handlerLimit !== null && store.handlers!.isNewerThan(command, version);
+  return isLimited ? handlerLimit.runRequests({ requests: [command], version, run })[0]! : run();
+}
+
+/** An earlier call with the same id may have been applied. */
+async function rejectUnsent(error: RaftError, options: ProposeOptions): Promise<never> {
+  const givenId = explicitCommandId(options);
+  if (!isBytes(givenId) || (options as AttemptOptions)[reportsAttemptOnly]) throw error;
+  return await throwRetryError(error, { commandId: givenId, signal: options.signal });
 }

@@ -222,6 +222,13 @@ export interface NodeOptions extends NodeSettings, ConnectionBounds, NodeWiring 
    */
   readonly acceptReplay?: number | undefined;
   /**
+   * The time limit for each command, query or schema of a typed state machine, in milliseconds.
+   * Migrations have no limit. 0 disables it. Default: 30,000.
+   *
+   * A query that exceeds the limit fails. A command that exceeds it leaves the node stuck.
+   */
+  readonly handlerTimeoutMs?: number;
+  /**
    * The size of a log segment file, in bytes. The first segment has one sixteenth of this size.
    * Default: 16 MiB.
    */

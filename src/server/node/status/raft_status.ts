@@ -61,6 +61,7 @@ export function nodeStatus(deps: Deps): RaftStatus {
     ...driver.witness?.notes ?? [],
     ...snapshotFaults.notes,
     ...applyLagNotes(driver),
+    ...driver.versionTrial?.notes ?? [],
     ...clockNotes(driver, deps.clock.wallMs()),
     ...deps.port.certificate?.notes ?? [],
   ];

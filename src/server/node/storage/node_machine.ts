@@ -19,6 +19,7 @@ import { restoreState } from "../../../core/driver/apply/restore_state.ts";
 import { ReplayCheck } from "../../../core/driver/persistent/replay_check.ts";
 import { NOTHING_APPLIED } from "../../../core/driver/apply/apply_loop.ts";
 import type { AppliedPosition } from "../../../core/driver/inbox.ts";
+import { HANDLER_TIMEOUT_MS_DEFAULT } from "../../../base/limits.ts";
 
 type Deps = Dependencies<"runtime" | "clock" | "logger" | "options" | "directory" | "storage">;
 
@@ -46,7 +47,11 @@ export class NodeMachine {
     this.#deps = deps;
     this.stateMachine = machine;
     this.store = machine instanceof KeyValueStore ? machine : null;
-    this.gate = new CommandGate(machine, { limits: { ...DEDUPLICATION_LIMITS, idsMax } });
+    const { handlerTimeoutMs: limitMs = HANDLER_TIMEOUT_MS_DEFAULT } = deps.options;
+    this.gate = new CommandGate(machine, {
+      limits: { ...DEDUPLICATION_LIMITS, idsMax },
+      timeLimit: { clock: deps.clock, limitMs },
+    });
     const { files } = this.gate.store;
     this.persistent = files ? new PersistentState(files, { ...deps, gate: this.gate }) : undefined;
     this.replayCheck = this.gate.store.stamping === null

@@ -229,6 +229,20 @@ class Transaction implements DraftOwner {
   }
 }
 
+/** The transactions whose handlers are running. A handler may run another state machine. */
+const openTransactions: Transaction[] = [];
+
+/** Closes all but the first `keptCount` transactions. An interruption leaves them open. */
+export function closeTransactions(keptCount = 0): void {
+  while (openTransactions.length > keptCount) {
+    const transaction = openTransactions.at(-1)!;
+    transaction.isOpen = false;
+    transaction.onRead = undefined;
+    openTransactions.pop();
+  }
+  handlers.runningCount = keptCount;
+}
+
 /** Calls `handler` with a view of the state. Commits its changes unless it throws. */
 export function runTransaction<Result>(
   target: TransactionTarget,
@@ -236,14 +250,12 @@ export function runTransaction<Result>(
   handler: (state: unknown) => Result,
 ): Result {
   const transaction = new Transaction(options);
-  handlers.runningCount += 1;
+  const depth = handlers.runningCount = openTransactions.push(transaction);
   try {
     const result = handler(transaction.toView(target.root));
     transaction.commit(target);
     return result;
   } finally {
-    handlers.runningCount -= 1;
-    transaction.isOpen = false;
-    transaction.onRead = undefined;
+    closeTransactions(depth - 1);
   }
 }

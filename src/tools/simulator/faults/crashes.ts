@@ -48,6 +48,12 @@ export function crashLoop(fault: FaultContext): void {
   round(rounds);
 }
 
+/**
+ * The first pause of a process also interrupts a handler, if the store has any. A second one could
+ * hit the same entry, which rightly leaves the node stuck.
+ */
+const interrupted = new WeakSet<object>();
+
 export function pause(fault: FaultContext): void {
   const node = drawNode(fault);
   const paused = node.machine.runtime?.process;
@@ -56,6 +62,10 @@ export function pause(fault: FaultContext): void {
   if (node === fault.cluster.leader) keepReadingOn(fault, node);
   paused.pause();
   fault.onEnd(() => {
+    if (node.machine.runtime?.process === paused && !interrupted.has(paused)) {
+      interrupted.add(paused);
+      node.machine.clock.interruptionCpuMs = 0;
+    }
     paused.resume();
     readStaleAfterPause(fault, node);
   });

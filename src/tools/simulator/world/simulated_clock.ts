@@ -31,6 +31,8 @@ export class ClockSettings {
    * {@linkcode BUSY_TURN_MS_MAX}.
    */
   latenessMs = 0;
+  /** If set, the next batch of handlers is reported as interrupted, after this much CPU time. */
+  interruptionCpuMs: number | null = null;
 
   /** Creates the clocks of a host. The monotonic clock starts at `originMs`. */
   constructor(scheduler: SimulatedScheduler, originMs: number) {
@@ -109,6 +111,7 @@ export class SimulatedClock implements Clock {
     this.#process = options.process;
     this.#settings = options.settings;
     this.#prng = options.prng;
+    options.settings.interruptionCpuMs = null;
   }
 
   /** Returns the host's monotonic time, in milliseconds. */
@@ -152,6 +155,14 @@ export class SimulatedClock implements Clock {
       this.#lastDeferredRunMs = this.nowMs();
       callback();
     }, this.#lastDeferredDueMs - virtualMs);
+  }
+
+  /** Work takes no virtual time, so only `interruptionCpuMs` causes an interruption. */
+  runWithLimit(work: () => void): { readonly cpuMs: number } | null {
+    work();
+    const cpuMs = this.#settings.interruptionCpuMs;
+    this.#settings.interruptionCpuMs = null;
+    return cpuMs === null ? null : { cpuMs };
   }
 
   #armTimer(

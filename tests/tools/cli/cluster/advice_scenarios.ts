@@ -650,6 +650,31 @@ export const scenarios: Readonly<Record<string, Scenario>> = {
     },
     follow: (world) => world.up(1, "--id 1"),
   },
+  "a migration throws": {
+    findings: ["migration_failed"],
+    advice: "check_node",
+    async cause(world) {
+      await world.form(1, TYPED);
+      const broken = typedMachine().version(2, ({ values }) => void (values[0] as string).trim());
+      world.definitions.set(1, broken as never);
+      world.up(1, `--id 1 ${TYPED}`);
+    },
+    follow(world) {
+      world.definitions.clear();
+      world.up(1, `--id 1 ${TYPED}`);
+    },
+  },
+  "a command exceeds the time limit on one node": {
+    findings: ["stuck"],
+    advice: /"count" exceeded the time limit of 2 s.*--handler-timeout/,
+    async cause(world) {
+      await world.form(3, `${TYPED} --handler-timeout 2s`);
+      await world.pass(1_000);
+      world.host(3).clock.interruptionCpuMs = 2_000;
+      await world.run(["propose", '{"count":null}']);
+    },
+    follow: (world) => world.up(3, `--id 3 ${TYPED} --handler-timeout 1m`),
+  },
   "a release has deleted the command of a pending timer": {
     findings: ["timer_blocked"],
     advice: "check_node",

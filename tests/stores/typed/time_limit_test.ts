@@ -1,0 +1,275 @@
+/**
+ * The time limit for handlers. The clusters run in virtual time. A handler that loops is stopped by
+ * the real watchdog, so these tests also see the `finally` blocks that it skips.
+ */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { z } from "zod";
+import { defineStateMachine, HandlerError, RaftClient } from "../../../mod.ts";
+import { HANDLER_BLOCKED_MS } from "../../../src/base/limits.ts";
+import { hasReasonCode } from "../../../src/base/reason_codes.ts";
+import { SystemClock } from "../../../src/base/runtime/system_clock.ts";
+import { CommandGate } from "../../../src/core/state_machine/exactly_once/command_gate.ts";
+import { KeyValueStore } from "../../../src/stores/key_value/key_value_store.ts";
+import { handlers } from "../../../src/stores/typed/state/views.ts";
+import type { SimulatedNode } from "../../../src/tools/simulator/cluster/simulated_cluster.ts";
+import { ManualClock } from "../../kit/manual_clock.ts";
+import { ClusterWorld } from "../../server/node/cluster_world.ts";
+
+const REAL_GLOBALS = [Date, Date.now, Date.prototype.constructor, Math.random, crypto.randomUUID];
+
+function assertGlobalsRestored(): void {
+  const globals = [Date, Date.now, Date.prototype.constructor, Math.random, crypto.randomUUID];
+  assert.deepEqual(globals, REAL_GLOBALS);
+  assert.equal(handlers.runningCount, 0);
+}
+
+/** A cluster whose handlers loop for the input 0. */
+class LoopWorld {
+  /** The number of loops that have started. */
+  loopCount = 0;
+  isFixed = false;
+  /** The CPU time that the next interruptions report. Later ones report the whole limit. */
+  cpuMs: number[] = [];
+  /** While true, batches run under the real watchdog. */
+  #isWatched = false;
+  readonly #step = (step: number, read: () => unknown = () => {}): number => {
+    if (step !== 0) return step;
+    if (this.isFixed) throw new Error("The step must not be 0");
+    assert.ok(this.#isWatched);
+    this.loopCount += 1;
+    for (;;) read();
+  };
+  readonly definition = defineStateMachine({ total: 0, seen: new Map<number, number>() })
+    .command("bill", z.int(), (state, step) => state.total += this.#step(step))
+    .command("later", z.int(), (_, step, { schedule }) => schedule.bill(step, { afterMs: 1_000 }))
+    .command("checked", z.int().refine((step) => this.#step(step) > 0), () => {})
+    .query("preview", z.int(), ({ seen }, step) => this.#step(step, () => seen.get(Date.now())))
+    .query("total", ({ total }) => total);
+  readonly world: ClusterWorld;
+
+  constructor(options: { nodeCount?: number; snapshotEvery?: number } = {}) {
+    const createMachine = this.definition.create;
+    this.world = new ClusterWorld(1, { nodeCount: 3, createMachine, ...options });
+  }
+
+  async start(): Promise<this> {
+    await this.world.until(() => this.world.cluster.leader !== null, "a leader");
+    await this.world.result(this.client().bill(1));
+    await this.world.pass(1_000);
+    return this;
+  }
+
+  get leader(): SimulatedNode {
+    return this.world.cluster.leader!;
+  }
+
+  client(node = this.leader) {
+    const runtime = this.world.world.addMachine(`client ${this.world.world.machines.length}`)
+      .boot();
+    const endpoints = [this.world.cluster.addressOf(node.id)];
+    return this.definition.client(new RaftClient(runtime, { endpoints }));
+  }
+
+  /** Lets the real watchdog stop the loops of the running nodes. */
+  watch(): void {
+    this.#isWatched = true;
+    for (const { machine } of this.world.cluster.nodes) {
+      machine.runtime!.clock.runWithLimit = (work) => {
+        const { loopCount } = this;
+        if (new SystemClock().runWithLimit(work, 200) === null) return null;
+        // A stall of the test machine is a pause.
+        return { cpuMs: this.loopCount === loopCount ? 0 : this.cpuMs.shift() ?? 30_000 };
+      };
+    }
+  }
+
+  totals(): Promise<number[]> {
+    const { cluster } = this.world;
+    return this.world.result(Promise.all(cluster.nodes.map((node) => {
+      const endpoint = cluster.addressOf(node.id);
+      return this.client(node).total({ consistency: "stale", endpoint });
+    })));
+  }
+
+  /** The reasons for which the leader knows that nodes are stuck. */
+  get stuck(): string[] {
+    return this.world.cluster.leader?.running!.status().stuck?.map(({ reason }) => reason) ?? [];
+  }
+}
+
+describe("a request that exceeds the time limit", () => {
+  it("fails as a query, and runs only once", async () => {
+    const test = await new LoopWorld().start();
+    const { world } = test;
+    const client = test.client();
+    test.watch();
+    const [before, failed, after] = await world.result(
+      Promise.all([1, 0, 2].map((step) => client.preview(step).catch((error) => error))),
+    );
+    assert.deepEqual([before, failed.reasonCode, after], [1, "handler_timeout", 2]);
+    assertGlobalsRestored();
+    assert.ok(hasReasonCode(await world.settle(client.preview(0)), "handler_timeout"));
+    assert.equal(test.loopCount, 1);
+    assert.equal(await world.result(client.bill(1)), 2);
+  });
+
+  it("ends a live query, and the other subscriptions still follow the state", async () => {
+    const test = await new LoopWorld({ nodeCount: 1 }).start();
+    const { world } = test;
+    const client = test.client();
+    const totals = client.total.subscribe();
+    assert.equal((await world.result(totals.next())).value, 1);
+    test.watch();
+    for (let round = 0; round < 2; round += 1) {
+      const error = await world.settle(client.preview.subscribe(0).next());
+      assert.ok(hasReasonCode(error, "handler_timeout"));
+    }
+    assert.equal(test.loopCount, 1);
+    assertGlobalsRestored();
+    await world.result(client.bill(2));
+    assert.equal((await world.result(totals.next())).value, 3);
+  });
+
+  it("is refused by the leader if its schema loops, and its batch is applied", async () => {
+    const test = await new LoopWorld().start();
+    const client = test.client();
+    test.watch();
+    const [, error] = await test.world.result(
+      Promise.all([client.bill(1), client.checked(0).catch((error) => error), client.bill(1)]),
+    );
+    assert.deepEqual([error.reasonCode, error.applied], ["handler_timeout", "no"]);
+    assertGlobalsRestored();
+    await test.world.pass(1_000);
+    assert.deepEqual([await test.totals(), test.loopCount], [[3, 3, 3], 1]);
+  });
+
+  it("runs again if the process was paused", async () => {
+    const test = await new LoopWorld().start();
+    test.leader.machine.clock.interruptionCpuMs = 0;
+    assert.equal(await test.world.result(test.client().preview(5)), 5);
+    assert.equal(test.leader.machine.clock.interruptionCpuMs, null);
+  });
+});
+
+describe("a command that exceeds the time limit", () => {
+  for (const name of ["bill", "later"] as const) {
+    it(`leaves the nodes stuck until its handler throws (${name})`, async () => {
+      const test = await new LoopWorld().start();
+      const { world } = test;
+      const client = test.client();
+      test.watch();
+      const earlier = client.bill(1);
+      client[name](0, { timeoutMs: 5_000 }).catch(() => {});
+      assert.equal(await world.result(earlier), 2);
+      await world.until(() => test.stuck.length === 3, "three stuck nodes");
+      const { appliedIndex } = test.leader.running!.status();
+      for (const reason of test.stuck) assert.match(reason, RegExp(`${appliedIndex + 1}.*"bill"`));
+      assertGlobalsRestored();
+      assert.ok(hasReasonCode(await world.settle(client.total()), "node_stuck"));
+      const snapshot = await world.settle(test.leader.running!.raft.triggerSnapshot());
+      assert.ok(hasReasonCode(snapshot, "node_stuck"));
+      test.isFixed = true;
+      for (const node of world.cluster.nodes) {
+        world.cluster.crash(node, "kill");
+        world.cluster.start(node);
+        await world.pass(5_000);
+      }
+      assert.ok(await world.settle(test.client().bill(0)) instanceof HandlerError);
+      assert.deepEqual(await test.totals(), [2, 2, 2]);
+    });
+  }
+
+  it("is applied after a restart, if only one node was too slow", async () => {
+    const test = await new LoopWorld().start();
+    const { world } = test;
+    const [slow] = world.others(test.leader);
+    slow!.machine.clock.interruptionCpuMs = 30_000;
+    await world.result(test.client().bill(1));
+    await world.until(() => test.stuck.length === 1, "a stuck node");
+    world.cluster.crash(slow!, "kill");
+    world.cluster.start(slow!);
+    await world.pass(5_000);
+    assert.deepEqual([await test.totals(), test.stuck], [[2, 2, 2], []]);
+  });
+
+  for (const options of [{}, { snapshotEvery: 3 }, { nodeCount: 1 }]) {
+    it(`is applied once after a pause of the process: ${JSON.stringify(options)}`, async () => {
+      const test = await new LoopWorld(options).start();
+      const { world } = test;
+      const client = test.client();
+      const totals = client.total.subscribe();
+      await world.result(totals.next());
+      for (let round = 0; round < 5; round += 1) await world.result(client.later(1));
+      await world.pass(2_000);
+      const paused = new Set<SimulatedNode>();
+      for (const node of world.cluster.nodes) {
+        const { clock } = node.machine.runtime!;
+        clock.runWithLimit = (work) => {
+          const { commitIndex, appliedIndex } = node.running!.status();
+          work();
+          const isFirstApply = commitIndex > appliedIndex && !paused.has(node);
+          return isFirstApply && paused.add(node) ? { cpuMs: 5 } : null;
+        };
+      }
+      const results = await world.result(Promise.all([1, 1, 1].map((step) => client.bill(step))));
+      await world.result(client.later(1));
+      await world.pass(3_000);
+      assert.deepEqual([results, paused.size], [[7, 8, 9], world.cluster.nodes.length]);
+      assert.deepEqual([new Set(await test.totals()), test.stuck], [new Set([10]), []]);
+      assert.equal((await world.result(totals.next())).value, 10);
+    });
+  }
+
+  it("leaves the node stuck if it uses no CPU in two attempts", async () => {
+    const test = await new LoopWorld().start();
+    test.cpuMs = Array(6).fill(0);
+    test.watch();
+    test.client().bill(0, { timeoutMs: 5_000 }).catch(() => {});
+    await test.world.until(() => test.stuck.length === 3, "three stuck nodes");
+    assert.equal(test.loopCount, 6);
+  });
+});
+
+describe("HandlerLimit", () => {
+  function limitOf(limitMs: number) {
+    const clock = Object.assign(new ManualClock(), {
+      runWithLimit(work: () => void, limitMs: number) {
+        const startMs = clock.atMs;
+        work();
+        return clock.atMs - startMs > limitMs ? { cpuMs: limitMs } : null;
+      },
+    });
+    const timeLimit = { clock, limitMs };
+    const { handlerLimit } = new CommandGate(defineStateMachine({}).create(), { timeLimit });
+    return { clock, timeLimit, limit: handlerLimit! };
+  }
+
+  it("gives each call the whole limit, however many calls came before it", () => {
+    const { clock, limit } = limitOf(1_000);
+    const spend = (durationsMs: number[]) =>
+      limit.runBatch((at) => clock.atMs += durationsMs[at] ?? 1, () => true);
+    assert.equal(spend([]).failure, null);
+    assert.equal(spend([1, 1, 1, 1_000]).failure, null);
+    const { results, failure } = spend([1, 1, 1_010]);
+    assert.deepEqual([results.length, failure], [2, "exceeded"]);
+  });
+
+  it("blocks a request for ten minutes, and only in its version", () => {
+    const { clock, limit } = limitOf(1_000);
+    const requests = [new TextEncoder().encode('{"slow":null}')];
+    const attempt = (version: number, durationMs: number) =>
+      limit.runRequests({ requests, version, run: () => clock.atMs += durationMs })[0];
+    assert.ok(attempt(1, 2_000) instanceof Error);
+    clock.atMs += HANDLER_BLOCKED_MS - 1;
+    assert.ok(attempt(1, 0) instanceof Error);
+    assert.equal(typeof attempt(2, 1), "number");
+    assert.equal(typeof attempt(1, 1), "number");
+  });
+
+  it("does not exist for the key-value store, or with a limit of 0", () => {
+    const { timeLimit } = limitOf(1_000);
+    assert.equal(new CommandGate(new KeyValueStore(), { timeLimit }).handlerLimit, null);
+    assert.equal(limitOf(0).limit, null);
+  });
+});
