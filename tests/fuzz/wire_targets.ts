@@ -1,4 +1,8 @@
 /** Fuzz targets for the wire protocol and the key-value encodings. */
+import {
+  decodeOperatorCall,
+  encodeOperatorCall,
+} from "../../src/core/wire/messages/operator_call.ts";
 import assert from "node:assert/strict";
 import { getUint32, putUint32 } from "../../src/base/bytes.ts";
 import { ProtocolError } from "../../src/base/errors.ts";
@@ -112,6 +116,12 @@ function readResult(input: Uint8Array): KvResult {
 }
 
 export const wireTargets: readonly Target[] = [
+  {
+    name: "operator-call",
+    samples: () => [encodeOperatorCall({ action: "retry_work", name: "a", isFailedOnly: true })],
+    read: decodeOperatorCall,
+    refusals: [],
+  },
   {
     name: "stream",
     samples: () => [Uint8Array.from(clientFrames.flatMap((frame) => [...frame]))],

@@ -12,6 +12,7 @@ import {
 } from "../../../../src/core/wire/messages/operator_call.ts";
 import { metricCatalogue } from "../../../../src/core/observability/metric_catalogue.ts";
 import type { RaftOptions } from "../../../../src/server/node/options/node_options.ts";
+import { serveHrana } from "../../../../src/server/sql/hrana_routes.ts";
 import { defineStateMachine } from "../../../../src/stores/typed/define_state_machine.ts";
 import { withHealth } from "../../../core/observability/fake_readings.ts";
 import { PORTS, TlsWorld, WITNESS } from "./tls_world.ts";
@@ -79,6 +80,12 @@ describe("an operator's call", () => {
     const response = world.http(world.client("root", "operator"), world.leader, request);
     assert.match(await world.result(response), /^HTTP\/1.1 501/);
     assert.equal(await totalOf(world), 3);
+  });
+
+  it("is not passed on by the SQL routes that an application serves", () => {
+    const request = { method: "POST", path: "/v2/pipeline", body: encodeOperatorCall(CANCEL) };
+    const sender = { call: () => assert.fail("The call was sent") };
+    return assert.rejects(serveHrana(request as never, sender), { code: "invalid_request" });
   });
 
   it("is audited on the follower and on the leader if it changes work", async () => {
