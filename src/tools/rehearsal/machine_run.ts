@@ -114,6 +114,8 @@ export class MachineRun {
   /** The first command that `plan.checksRefusal` found. */
   firstRejection: { readonly position: number; readonly reason: string } | null = null;
   timerErrors: readonly string[] = [];
+  /** The errors of the recorded timers and outcomes, by position. */
+  readonly handlerErrors = new Map<number, string>();
   readonly #context: RunContext;
   readonly #results: StepResult[] = [];
   #resultBytes = 0;
@@ -237,6 +239,9 @@ export class MachineRun {
       }
       const result = this.#apply(replica, step);
       this.#recordResult(result);
+      const isInternal = step.type === "command" && step.label && typeof result !== "string";
+      const error = isInternal ? agenda?.errorInResult(result) : null;
+      if (error) this.handlerErrors.set(this.position, error);
       const afterMs = clock.nowMs();
       this.stepDurationsMs[this.position] = afterMs - beforeMs;
       beforeMs = afterMs;

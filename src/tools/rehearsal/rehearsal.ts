@@ -14,6 +14,7 @@
  *
  * @module
  */
+import { BLOCKED_REASON } from "../../stores/typed/agenda_commands.ts";
 import { InvalidRequestError } from "../../base/errors.ts";
 import { REHEARSAL_SNAPSHOT_BYTES_MAX, REHEARSAL_STOPS_MAX } from "../../base/limits.ts";
 import { describeVersions } from "../../core/state_machine/versioned_state_machine.ts";
@@ -64,7 +65,7 @@ const OLD_THROWS_FIX =
   "this change is safe only if no node has applied this entry; the alarm of a stuck node shows " +
   "whether another node has applied it";
 
-const TIMER_WARNINGS_MAX = 5;
+const TIMER_FAULTS_MAX = 5;
 
 export class Rehearsal {
   readonly findings: Findings;
@@ -128,7 +129,7 @@ export class Rehearsal {
   }
 
   get #timerErrorsMax(): number {
-    return this.#knownTimerErrors.size + TIMER_WARNINGS_MAX;
+    return this.#knownTimerErrors.size + TIMER_FAULTS_MAX;
   }
 
   #runPlan(plan: Pick<RunPlan, "code" | "steps"> & Partial<RunPlan>): Promise<MachineRun> {
@@ -173,17 +174,16 @@ export class Rehearsal {
   #checkThrows(run: MachineRun): boolean {
     const { findings } = this;
     if (run.failure?.phase !== "start") findings.performedChecks.add("throws");
-    // This is not a fault, because a handler may throw on purpose.
     const unknown = run.timerErrors.filter((error) => !this.#knownTimerErrors.has(error));
-    for (const error of unknown.slice(0, TIMER_WARNINGS_MAX)) {
+    for (const error of unknown.slice(0, TIMER_FAULTS_MAX)) {
       this.#knownTimerErrors.add(error);
-      findings.warnings.push({
+      findings.fail({
         check: "throws",
         message: "A pending timer would fail with the new code",
         ...findings.locationAfter(run.plan.steps, run.position),
         found: formatResult(error),
         fix: "keep the timer's command defined; it must accept the stored input and work on the " +
-          "state of this version; a failed timer is not retried",
+          "state of this version; if it throws on purpose, also pass the old code",
       });
     }
     if (run.failure === null) return true;
@@ -323,12 +323,31 @@ export class Rehearsal {
         const run = await this.#runPlan({ code, steps, from, timerErrorsMax });
         this.upgradeResult ??= this.#summarizeUpgradeChanges(present, run);
         this.#checkThrows(run);
+        this.#checkHandlers(present, run);
         return await this.#checkRepeatable(run);
       });
       const baselineMs = (at: number): number =>
         at === position ? NaN : present.stepDurationsMs[at - 1]!;
       checkSpeed(findings, { runs, baselineMs, heartbeatMs });
       if (findings.faults.length > count) return;
+    }
+  }
+
+  /** Reports the first recorded timer or outcome that fails only after the upgrade. */
+  #checkHandlers(present: MachineRun, upgraded: MachineRun): void {
+    // The upgrade is an extra step. A timer may also fire at another step than in the recording.
+    const known = new Set(present.handlerErrors.values());
+    for (const [position, error] of upgraded.handlerErrors) {
+      if (present.handlerErrors.has(position - 1) || known.has(error)) continue;
+      // The timers of an earlier time may have inputs that the next version no longer needs.
+      if (error.endsWith(BLOCKED_REASON)) continue;
+      return this.findings.fail({
+        check: "throws",
+        message: "The handler of a timer or an outcome would fail with the new code",
+        ...this.findings.locationAt(upgraded.plan.steps, position),
+        found: formatResult(error),
+        fix: "define the handler again, so that it works on the state of this version",
+      });
     }
   }
 

@@ -191,7 +191,7 @@ class MachineTest {
  *   I/O. A run lasts about 10 virtual seconds, so raise `durationMs` to reach later timers.
  * - The contract tests advance the date by about a year, and report effects as failed.
  * - A rehearsal replays the recorded timers and outcomes. It then fires up to 10,000 pending timers,
- *   and warns if one fails only with the new release.
+ *   and reports a fault if one fails only with the new release.
  *
  * @example
  * ```ts

@@ -189,14 +189,14 @@ describe("rehearse with timers and effects", () => {
     const world = await worldOf([MONTH_MS, 2 * MONTH_MS]);
     const failing = (count: number) =>
       releasesOf({ inTimer: () => count-- > 0 ? assert.fail("broken") : 1 }).first;
-    const { warnings } = await world.rehearse({
+    const { faults } = await world.rehearse({
       createMachine: failing(2),
       createOldMachine: failing(1),
     });
-    assert.deepEqual(warnings.map(({ found }) => found!.match(/hold\/\d/)![0]), ["hold/2"]);
+    assert.deepEqual(faults.map(({ found }) => found!.match(/hold\/\d/)![0]), ["hold/2"]);
   });
 
-  it("warns about a pending timer that would fail after the upgrade", async () => {
+  it("reports a pending timer that would fail after the upgrade", async () => {
     const world = await worldOf([MONTH_MS]);
     const { first } = releasesOf();
     const createMachine = first.version(2).command(
@@ -204,8 +204,20 @@ describe("rehearse with timers and effects", () => {
       z.string(),
       () => assert.fail("broken"),
     );
-    const { warnings } = await world.rehearse({ createMachine, createOldMachine: first });
-    assert.deepEqual(warnings.map(({ check, version }) => [check, version]), [["throws", 2]]);
-    assert.match(warnings[0]!.found!, /hold\/1/);
+    const { faults } = await world.rehearse({ createMachine, createOldMachine: first });
+    assert.deepEqual(faults.map(({ check, version }) => [check, version]), [["throws", 2]]);
+    assert.match(faults[0]!.found!, /hold\/1/);
+  });
+
+  it("reports a recorded outcome that fails only after the upgrade", async () => {
+    const world = await worldOf([500]);
+    const faultsWith = async (inOutcome: () => number) => {
+      const createMachine = releasesOf({ inOutcome }).first.version(2)
+        .effect("mail", z.string(), () => {}, { outcome: () => assert.fail("broken") });
+      const { faults } = await world.rehearse({ createMachine });
+      return faults.map(({ check, version }) => [check, version]);
+    };
+    assert.deepEqual(await faultsWith(one), [["throws", 2]]);
+    assert.deepEqual(await faultsWith(() => assert.fail("already broken")), []);
   });
 });
