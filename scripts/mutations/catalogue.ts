@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { agendaMutations } from "./agenda_mutations.ts";
 import { autopilotMutations } from "./autopilot_mutations.ts";
 import { consensusMutations } from "./consensus_mutations.ts";
 import { decoderMutations } from "./decoder_mutations.ts";
@@ -27,6 +28,7 @@ export const catalogue: readonly Mutation[] = [
   ...nodeMutations,
   ...retryMutations,
   ...witnessNodeMutations,
+  ...agendaMutations,
   ...autopilotMutations,
   ...disasterMutations,
   ...fileMutations,

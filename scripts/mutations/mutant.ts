@@ -32,7 +32,7 @@ export interface SeedResult {
   readonly fault: string | null;
 }
 
-const COPIED = ["src", "scripts/mutations", "tests", "package.json", "tsconfig.json"];
+const COPIED = ["mod.ts", "src", "scripts/mutations", "tests", "package.json", "tsconfig.json"];
 
 /** Runs seeds against a mutated copy of `root`. If `mutation` is null, the copy is unchanged. */
 export async function runMutant(
@@ -65,6 +65,7 @@ function argsOf(mutation: Mutation | null, run: MutantRun): string[] {
     deployments: () => [],
     hastyDeployments: () => [],
     sql: () => [],
+    billing: () => [],
     disasters: () => [],
     health: () => [],
     cores: () => [JSON.stringify(cores)],

@@ -20,6 +20,7 @@ export type Simulator =
   | "disasters"
   | "health"
   | "sql"
+  | "billing"
   | "cores"
   | "decoders";
 

@@ -4,6 +4,7 @@
  *     bun run_seeds.ts clusters FIRST COUNT SECONDS HAS_WITNESS [KIND…]
  *     bun run_seeds.ts releases FIRST COUNT [KIND…]
  *     bun run_seeds.ts files|replay|deployments|hastyDeployments|disasters|health|sql FIRST COUNT
+ *     bun run_seeds.ts billing FIRST COUNT
  *     bun run_seeds.ts cores FIRST COUNT [JSON]
  *     bun run_seeds.ts decoders FIRST COUNT INPUTS
  *
@@ -73,6 +74,10 @@ const runs: Record<Simulator, () => Promise<(seed: number) => Promise<void>>> = 
   sql: async () => {
     const { simulateSql } = await import("../../tests/stores/sql/simulation/simulate_sql.ts");
     return async (seed) => void await simulateSql(seed);
+  },
+  billing: async () => {
+    const { runBilling } = await import("../../tests/stores/typed/billing_run.ts");
+    return async (seed) => void await runBilling(seed);
   },
   decoders: async () => {
     // The fuzz targets are large, so only this simulator loads them.

@@ -75,3 +75,28 @@ describe("a backup with pending timers and effects", () => {
     assert.deepEqual([attempts, later], [original.slice(1), []]);
   });
 });
+
+it("repeats the ids of overdue timers from a backup in an older format", async () => {
+  const world = await BackupWorld.create(1);
+  const ids: string[][] = [[], [], []];
+  const startShop = (node: number, flags: string): void => {
+    const machine = defineStateMachine({})
+      .effect("charge", z.null(), (_, { id }) => void ids[node]!.push(id))
+      .command("renew", (_, { effects }) => effects.charge(null))
+      .command("begin", (_, { schedule }) => schedule.renew({ afterMs: DELAY_MS }));
+    const { host } = world.startNode(node, `${flags} --state-machine m.ts`);
+    host.files.contents.set("m.ts", new Uint8Array());
+    host.modules.set("m.ts", () => Promise.resolve({ default: machine }));
+  };
+  startShop(1, "--bootstrap --hold-format");
+  await world.document('propose {"begin":null}');
+  await world.document(`backup run ${SHARE}`);
+  world.stopAll();
+  startShop(1, "--bootstrap");
+  await world.pass(2 * DELAY_MS);
+  world.stopAll();
+  await world.document(`backup restore ${SHARE} --data ${SHARE}-data --id 2`);
+  startShop(2, `--data ${SHARE}-data`);
+  await world.pass(10_000);
+  assert.deepEqual([ids[1]!.length, ids[2]], [1, ids[1]]);
+});

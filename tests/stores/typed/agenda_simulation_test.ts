@@ -1,6 +1,7 @@
 /** Checks the guarantees of timers, effects and live queries during crashes and partitions. */
 import { describe, it } from "node:test";
 import { AGENDA_SEEDS, seedsOf } from "../../kit/slice.ts";
+import { runBilling } from "./billing_run.ts";
 import { runLedger } from "./ledger_run.ts";
 
 /** A stale subscriber loses all of its connections, and its preferred node stays down. */
@@ -9,5 +10,11 @@ const DEAD_NODE_SEED = 1128;
 describe("timers, effects and live queries in the simulator", () => {
   for (const seed of new Set([...seedsOf(AGENDA_SEEDS), DEAD_NODE_SEED])) {
     it(`keep their guarantees with seed ${seed}`, async () => void await runLedger(seed));
+  }
+});
+
+describe("retries, cancellations and a restore in the simulator", () => {
+  for (const seed of seedsOf(AGENDA_SEEDS)) {
+    it(`repeat no timer or charge with seed ${seed}`, async () => void await runBilling(seed));
   }
 });

@@ -212,9 +212,10 @@ describe("rehearse with timers and effects", () => {
   it("reports a recorded outcome that fails only after the upgrade", async () => {
     const world = await worldOf([500]);
     const faultsWith = async (inOutcome: () => number) => {
-      const createMachine = releasesOf({ inOutcome }).first.version(2)
+      const { first } = releasesOf({ inOutcome });
+      const createMachine = first.version(2)
         .effect("mail", z.string(), () => {}, { outcome: () => assert.fail("broken") });
-      const { faults } = await world.rehearse({ createMachine });
+      const { faults } = await world.rehearse({ createMachine, createOldMachine: first });
       return faults.map(({ check, version }) => [check, version]);
     };
     assert.deepEqual(await faultsWith(one), [["throws", 2]]);

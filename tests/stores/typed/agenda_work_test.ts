@@ -39,7 +39,8 @@ const shop = defineStateMachine({ isBroken: false, log: [] as unknown[] })
     state.log.push(input.charges);
     for (const customer of input.charges) effects.charge(customer);
     for (const options of input.depth > 0 ? input.next : []) {
-      schedule.ring({ ...input, depth: input.depth - 1 }, options);
+      const depth = input.depth - 1;
+      schedule.ring({ ...input, depth, next: depth > 0 ? input.next : [] }, options);
     }
   })
   .command("plan", z.tuple([z.any(), z.any()]), (_, [input, options], { schedule }) => {
