@@ -7,7 +7,8 @@ import { HandlerError, type RaftError } from "../../mod.ts";
 import { Prng } from "../../src/tools/simulator/prng.ts";
 import { IS_FULL_RUN, SEED } from "../kit/slice.ts";
 import { parseEvents } from "../server/gateways/api/api_messages.ts";
-import machine, { type Attempt } from "./kit/agenda_machine.ts";
+import { checkEffects, checkTimers, readAttempts } from "./kit/agenda_checks.ts";
+import machine from "./kit/agenda_machine.ts";
 import { elapse, eventually } from "./kit/eventually.ts";
 import { findFreePorts } from "./kit/free_ports.ts";
 import { itWithCluster, type TestCluster } from "./kit/test_cluster.ts";
@@ -24,7 +25,6 @@ const FLAGS = [
 ];
 
 type Client = ReturnType<typeof machine.client>;
-type State = Awaited<ReturnType<Client["all"]>>;
 
 const byText = (a: string, b: string) => a.localeCompare(b);
 
@@ -127,23 +127,6 @@ class Killer {
   }
 }
 
-function checkTimers({ started, cancelled, fired }: State, attempts: readonly Attempt[]): void {
-  // The sort is stable, so timers with the same due time stay in the order of their commands.
-  const due = started.filter(({ name }) => !cancelled.has(name)).sort((a, b) => a.dueMs - b.dueMs);
-  assert.deepEqual(fired.map(({ name }) => name), due.map(({ name }) => name));
-  assert.deepEqual(fired.filter(({ atMs }, at) => atMs < due[at]!.dueMs), []);
-  // An effect reads the real clock, and not the date of the cluster.
-  const dueOf = new Map(due.map(({ name, dueMs }) => [`fired ${name}`, dueMs]));
-  assert.deepEqual(attempts.filter(({ subject, atMs }) => atMs < (dueOf.get(subject) ?? 0)), []);
-}
-
-function checkEffects({ requested, finished }: State, attempts: readonly Attempt[]): void {
-  assert.deepEqual(attempts.filter(({ id, subject }) => requested.get(id) !== subject), []);
-  const succeeded = new Set(attempts.filter(({ fails }) => !fails).map(({ id }) => id));
-  assert.deepEqual([...requested].filter(([id]) => !succeeded.has(id)), []);
-  assert.deepEqual([...finished].sort(byText), [...requested.keys()].sort(byText));
-}
-
 itWithCluster({
   name: `timers, effects and live queries keep their guarantees in ${ROUNDS} rounds of SIGKILL`,
   flags: FLAGS,
@@ -210,9 +193,7 @@ itWithCluster({
       state.started.map(({ name }) => name).sort(byText),
       writers.committed.sort(byText),
     );
-    // A kill can truncate a line.
-    const attempts: Attempt[] = readFileSync(attemptsPath, "utf8").split("\n")
-      .filter((line) => line.endsWith("}")).map((line) => JSON.parse(line));
+    const attempts = readAttempts(attemptsPath);
     checkTimers(state, attempts);
     checkEffects(state, attempts);
     const logs = cluster.nodes.map(({ log }) => log).join();

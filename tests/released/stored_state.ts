@@ -64,6 +64,30 @@ export const reminders = defineStateMachine({ done: [] as unknown[] })
   })
   .query("count", ({ done }) => done.length);
 
+/**
+ * The snapshot and the log of v11/agenda each have failed, retried and cancelled work, marks and a
+ * reset of the date.
+ */
+export const renewals = defineStateMachine({ ids: [] as string[] })
+  .effect("charge", z.boolean(), (hangs) => hangs ? new Promise(() => {}) : 1n, {
+    outcome: () => {
+      throw new Error("The outcome fails");
+    },
+  })
+  .command("fail", () => {
+    throw new Error("The timer fails");
+  })
+  .command("renew", z.boolean(), ({ ids }, repeats, { schedule, effects }) => {
+    ids.push(effects.charge(repeats));
+    if (repeats) schedule.renew(false, { at: 0 });
+    else schedule.fail({ afterMs: 1e14 });
+  })
+  .command("plan", (_, { schedule }) => {
+    schedule.renew(true, { afterMs: 0 });
+    schedule.fail({ at: 0 });
+  })
+  .query("count", ({ ids }) => ids.length);
+
 /** The state machine behind release-0.4.0/typed. `notify` is the function of its effect. */
 // deno-lint-ignore explicit-module-boundary-types -- The builder infers the type.
 export const parcelsWith = (notify: (parcel: string, effectId: string) => Promise<string>) =>

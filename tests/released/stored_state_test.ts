@@ -5,7 +5,7 @@ import { it } from "node:test";
 import { fileURLToPath } from "node:url";
 import { KeyValueClient, Raft } from "raft";
 import { temporaryFolder } from "../kit/temporary_folder.ts";
-import { chosenId, orders, reminders, tickets, WRITES } from "./stored_state.ts";
+import { chosenId, orders, reminders, renewals, tickets, WRITES } from "./stored_state.ts";
 
 async function withNode(name: string, options: object, body: (raft: Raft) => Promise<void>) {
   using folder = temporaryFolder();
@@ -64,6 +64,19 @@ it("restores and replays the timers and effects of format 10", () => {
     assert.equal(await reminders.client(raft).count(), 4);
     const state = [...machine.canonicalState!()].map((one) => new TextDecoder().decode(one));
     const path = new URL("../testdata/formats/v10/agenda.json", import.meta.url);
+    assert.deepEqual(
+      [state.join(""), machine.stateHash!()],
+      JSON.parse(readFileSync(path, "utf8")),
+    );
+  });
+});
+
+it("restores and replays the ids, marks and failed work of format 11", () => {
+  const machine = renewals.create();
+  return withNode("v11/agenda", { stateMachine: machine, pauseEffects: true }, async (raft) => {
+    assert.equal(await renewals.client(raft).count(), 4);
+    const state = [...machine.canonicalState!()].map((one) => new TextDecoder().decode(one));
+    const path = new URL("../testdata/formats/v11/agenda.json", import.meta.url);
     assert.deepEqual(
       [state.join(""), machine.stateHash!()],
       JSON.parse(readFileSync(path, "utf8")),

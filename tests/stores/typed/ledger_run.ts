@@ -3,6 +3,8 @@ import assert from "node:assert/strict";
 import { type EffectContext, RaftClient } from "../../../mod.ts";
 import { detectMicrotaskDrain, detectTemporaryFiles } from "../../../src/base/runtime/detect.ts";
 import { sleep } from "../../../src/base/runtime/next_turn.ts";
+import { sendCall } from "../../../src/client/proposer.ts";
+import { encodeOperatorCall } from "../../../src/core/wire/messages/operator_call.ts";
 import type {
   SimulationSubject,
   SubjectContext,
@@ -64,6 +66,7 @@ class LedgerRun {
       ...subject,
       begin: (context) => {
         subject.begin!(this.#context = context);
+        this.#retrySetAsideEffects().catch(found);
         for (const at of SUBSCRIBERS.keys()) this.#subscribe(at).catch(found);
       },
       unfinished: () => {
@@ -95,6 +98,23 @@ class LedgerRun {
     assert.ok(earlyMs <= 0, `a timer fired ${earlyMs} ms before the true time`);
     for (const [id, token] of state.effects) this.committed.set(id, token);
     if (state.isClosed && state.timers.size + state.effects.size === 0) this.final = state;
+  }
+
+  /** The faults can end three leaderships in a row during the attempts of one effect. */
+  async #retrySetAsideEffects(): Promise<void> {
+    const { world, cluster, isCalm } = this.#context;
+    const runtime = world.addMachine("operator").boot();
+    const client = new RaftClient({ runtime, endpoints: cluster.addresses });
+    for (let round = 0; this.final === null; round += 1) {
+      await sleep(runtime.clock, 1_000);
+      const call = encodeOperatorCall({
+        action: "retry_work",
+        requestId: `${round}`,
+        name: "send",
+      });
+      // The next round repeats a request that fails.
+      if (isCalm()) await client[sendCall](call, {}).catch(() => {});
+    }
   }
 
   /** Some attempts fail, and some exceed their timeout. */
