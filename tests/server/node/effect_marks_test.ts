@@ -95,7 +95,7 @@ describe("an effect that keeps crashing its leader", () => {
     const orders = Array.from({ length: 9 }, (_, at) => `${at % 4 ? "crashes" : "slow"} ${at}`);
     await shop.result(shop.client.order(orders));
     await shop.supervise();
-    assert.deepEqual((await shop.result(shop.client.done())).sort(), [
+    assert.deepEqual((await shop.result(shop.client.done())).sort((a, b) => a.localeCompare(b)), [
       "slow 0",
       "slow 4",
       "slow 8",

@@ -310,7 +310,7 @@ describe("a reset of the date", () => {
     first.wallMs -= YEAR_MS;
     first.plan({}, { key: "frozen", afterMs: 5 });
     const second = await first.restored();
-    const ids = second.ids({}).sort();
+    const ids = second.ids({}).sort((a, b) => a.localeCompare(b));
     assert.deepEqual(second.run(second.work.resetDateCommand), {
       fromMs: START_MS + YEAR_MS,
       toMs: START_MS + HOUR_MS,
@@ -324,7 +324,7 @@ describe("a reset of the date", () => {
       fixed: 3 * YEAR_MS,
       frozen: HOUR_MS + 5,
     });
-    assert.deepEqual(second.ids({}).sort(), ids);
+    assert.deepEqual(second.ids({}).sort((a, b) => a.localeCompare(b)), ids);
   });
 
   it("is not undone by the commands in flight, on any replica", async () => {
