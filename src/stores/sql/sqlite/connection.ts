@@ -18,8 +18,16 @@ import { MIB, VALUE_BYTES_MAX, WAL_FILE_BYTES_MAX } from "./child_limits.ts";
 import { refusal } from "./sql_error.ts";
 import { CACHED_LENGTH_MAX, type Statement } from "./statement.ts";
 
-/** Only an insert can set `last_insert_rowid()`. This temporary table receives it. */
+/** Only an insert can set `last_insert_rowid()` and `changes()`. This table keeps its last row. */
 const RESET_TABLE = "temp._raft_reset";
+const SET_COUNTERS = `REPLACE INTO ${RESET_TABLE} (rowid, one) VALUES (?, 1)`;
+const SET_COUNTERS_REPEATEDLY = `WITH RECURSIVE n(i) AS (VALUES (?) UNION ALL
+  SELECT i - 1 FROM n WHERE i > 1) REPLACE INTO ${RESET_TABLE} (rowid, one) SELECT ?, 1 FROM n`;
+/** Each restored change costs one insert. */
+const RESTORED_CHANGES_MAX = 1_000n;
+/** A rollback can bring the reset table back, and SQLite never drops its own tables. */
+const FIND_TEMPORARY_OBJECT = `SELECT 1 FROM temp.sqlite_master
+  WHERE tbl_name NOT IN ('_raft_reset', 'sqlite_sequence') LIMIT 1`;
 const MAY_SEE_RESET_TABLE = /_raft_reset|sqlite_temp_|table_list|\btemp\W+sqlite_/i;
 /** Another process holds a lock while it rebuilds the `-shm` file. */
 const BUSY_TIMEOUT_MS = 5_000;
@@ -43,8 +51,9 @@ export class Connection {
   readonly #pragmaDefaults = new Map<string, number>();
   /** False if the connection only ever reads. */
   readonly isForWrites: boolean;
-  /** The stream's values, while SQLite's own differ. Statements are rewritten to return them. */
-  rowidOverride: bigint | null = null;
+  /** The counters of the current stream when it received the connection. */
+  #restoredCounters = NEW_SESSION.counters;
+  /** The stream's `changes()`, while SQLite's own differs. Statements are rewritten to return it. */
   changesOverride: bigint | null = null;
   /** The stream's `total_changes()` minus SQLite's, which cannot be set. */
   totalChangesOffset = 0n;
@@ -71,6 +80,11 @@ export class Connection {
     };
     native.function("fts3_tokenizer", (_name) => refuse());
     native.function("fts3_tokenizer", (_name, _address) => refuse());
+    if (!this.isForWrites) {
+      native.function("last_insert_rowid", () => this.#restoredCounters.lastInsertRowid);
+      native.function("changes", () => this.#restoredCounters.changes);
+      native.function("total_changes", () => this.#restoredCounters.totalChanges);
+    }
     this.#refreshSchema();
   }
 
@@ -86,7 +100,7 @@ export class Connection {
   hasTemporaryObjects(): boolean {
     if (!this.#mayHaveLocalState) return false;
     try {
-      return this.queryRow("SELECT 1 FROM temp.sqlite_master LIMIT 1").length > 0;
+      return this.queryRow(FIND_TEMPORARY_OBJECT).length > 0;
     } catch {
       return true;
     }
@@ -125,21 +139,9 @@ export class Connection {
   }
 
   /** Gives the connection the state of the stream that uses it next. */
-  restore({ lastInsertRowid, changes, totalChanges }: Counters, pragmas: Session["pragmas"]): void {
-    let actual = NEW_SESSION.counters;
-    // A statement that writes can both read and change the rowid, so it needs the real value.
-    if (this.#hasWritten || (this.isForWrites && lastInsertRowid !== 0n)) {
-      this.#hasWritten = true;
-      this.#setWritable(true);
-      if (!this.#hasResetTable) this.#nativeDatabase.exec(`CREATE TABLE ${RESET_TABLE} (unused)`);
-      this.#hasResetTable = true;
-      this.queryRow(`REPLACE INTO ${RESET_TABLE} (rowid) VALUES (?)`, lastInsertRowid);
-      this.queryRow(`DELETE FROM ${RESET_TABLE} WHERE rowid <> 0`);
-      actual = this.#actualCounters();
-    }
-    this.rowidOverride = lastInsertRowid === actual.lastInsertRowid ? null : lastInsertRowid;
-    this.changesOverride = changes === actual.changes ? null : changes;
-    this.totalChangesOffset = totalChanges - actual.totalChanges;
+  restore(counters: Counters, pragmas: Session["pragmas"]): void {
+    this.#restoredCounters = counters;
+    if (this.isForWrites) this.#restoreCounters(counters);
     for (const name of pragmas.keys()) this.#trackPragma(name);
     for (const [name, defaultValue] of this.#pragmaDefaults) {
       const value = pragmas.get(name) ?? defaultValue;
@@ -155,12 +157,33 @@ export class Connection {
   /** Updates the stream's `pragmas`, and returns its counters. */
   save(pragmas: Map<string, number>): Counters {
     for (const name of this.#pragmaDefaults.keys()) pragmas.set(name, this.#readPragma(name));
-    const actual = this.#hasWritten ? this.#actualCounters() : NEW_SESSION.counters;
+    if (!this.isForWrites) return this.#restoredCounters;
+    const actual = this.#actualCounters();
     return {
-      lastInsertRowid: this.rowidOverride ?? actual.lastInsertRowid,
+      lastInsertRowid: actual.lastInsertRowid,
       changes: this.changesOverride ?? actual.changes,
       totalChanges: BigInt.asUintN(63, actual.totalChanges + this.totalChangesOffset),
     };
+  }
+
+  /** A statement that writes can both read and change the counters, so it needs the real values. */
+  #restoreCounters({ lastInsertRowid, changes, totalChanges }: Counters): void {
+    let actual = NEW_SESSION.counters;
+    if (this.#hasWritten || lastInsertRowid !== 0n || changes !== 0n) {
+      this.#hasWritten = true;
+      this.#setWritable(true);
+      if (!this.#hasResetTable) {
+        this.#nativeDatabase.exec(`CREATE TABLE ${RESET_TABLE} (one UNIQUE)`);
+      }
+      this.#hasResetTable = true;
+      if (changes > 1n && changes <= RESTORED_CHANGES_MAX) {
+        this.queryRow(SET_COUNTERS_REPEATEDLY, changes, lastInsertRowid);
+      } else this.queryRow(SET_COUNTERS, lastInsertRowid);
+      if (changes === 0n) this.queryRow(`DELETE FROM ${RESET_TABLE} WHERE 0`);
+      actual = this.#actualCounters();
+    }
+    this.changesOverride = changes === actual.changes ? null : changes;
+    this.totalChangesOffset = totalChanges - actual.totalChanges;
   }
 
   #actualCounters(): Counters {

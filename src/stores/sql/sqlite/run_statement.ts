@@ -146,11 +146,10 @@ function withSavepoint(connection: Connection, read: () => string): string {
 function rewriteCounters(statement: Statement, connection: Connection): Statement {
   const { sql, kind } = statement;
   if (kind !== "query" && kind !== "change") return statement;
-  if (!/changes|last_insert_rowid/i.test(sql)) return statement;
-  const { totalChangesOffset, changesOverride, rowidOverride } = connection;
+  if (!connection.isForWrites || !/changes/i.test(sql)) return statement;
+  const { totalChangesOffset, changesOverride } = connection;
   const corrections = new Map([["total_changes", `+${totalChangesOffset}`]]);
   if (changesOverride !== null) corrections.set("changes", `*0+${changesOverride}`);
-  if (rowidOverride !== null) corrections.set("last_insert_rowid", `*0+${rowidOverride}`);
   const tokens = new Tokenizer(sql);
   let [result, copied] = ["", 0];
   for (let token = tokens.next(); token !== ""; token = tokens.next()) {

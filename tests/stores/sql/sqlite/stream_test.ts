@@ -64,6 +64,31 @@ describe("a stream in a SQLite process", () => {
     await child.expect([[COUNTERS, "1,1,1"]]);
   });
 
+  test("has no temporary objects after it has rolled back a change of the schema", async (child) => {
+    await child.run(["INSERT INTO t VALUES (1)"]);
+    assert.equal((await child.run(["BEGIN", "CREATE TABLE u (a)", "ROLLBACK"])).stream, "detached");
+    const create = "CREATE TEMP TABLE x (a INTEGER PRIMARY KEY AUTOINCREMENT)";
+    assert.equal((await child.run([create, "DROP TABLE x"])).stream, "detached");
+  });
+
+  test("shows the counters of earlier requests to views and triggers", async (child) => {
+    await child.expect([
+      [`CREATE VIEW counters AS ${COUNTERS}`],
+      ["CREATE TABLE u (a, b)"],
+      [`CREATE TRIGGER g BEFORE DELETE ON t BEGIN
+        INSERT INTO u VALUES (last_insert_rowid(), changes()); END`],
+    ]);
+    await child.run(["INSERT INTO t (rowid, a) VALUES (5, 5), (6, 6), (7, 7)"]);
+    assert.equal(summary((await child.run(["SELECT * FROM counters"])).results[0]), "7,3,3");
+    await child.expect([["DELETE FROM t WHERE a = 5"], ["SELECT * FROM u", "7,3"]]);
+    await child.expect([["SELECT * FROM counters", "0,0,0"]]);
+    // A forged count must not cause work.
+    await child.expect([["INSERT INTO t VALUES (changes())"], [
+      "SELECT max(a) FROM t",
+      "9000000000000",
+    ]], { session: "0,0,0,9000000000000,0" });
+  });
+
   test("rejects the rest of a transaction that SQLite has rolled back", async (child) => {
     const insert = "INSERT INTO t VALUES (2)";
     await child.run(["BEGIN", ROLLS_BACK[0]]);
