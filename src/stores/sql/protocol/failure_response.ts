@@ -101,7 +101,7 @@ function statementHeads(requests: readonly Json[]): StatementHead[] {
   const heads: StatementHead[] = [];
   let freeLength = SCRIPT_LENGTH_MAX;
   forEachStatement(requests, (sql, step) => {
-    if (step !== null) return void heads.push(classifyHead(sql));
+    if (step !== null || sql === "") return void heads.push(classifyHead(sql));
     const start = sql.slice(0, freeLength);
     freeLength -= start.length;
     for (let span = findStatement(start, 0); span; span = findStatement(start, span.next)) {
@@ -109,7 +109,7 @@ function statementHeads(requests: readonly Json[]): StatementHead[] {
     }
     if (start.length === sql.length) return;
     // Assume the worst about the rest of the script, unless it ends with a COMMIT.
-    if (/\b(?:begin|savepoint)\b/i.test(sql)) heads.push("begin_other");
+    heads.push(/\b(?:begin|savepoint)\b/i.test(sql) ? "begin_other" : "other");
     if (/;\s*commit[\s;]*$/i.test(sql.slice(-100))) heads.push("commit");
   });
   return heads;

@@ -31,7 +31,8 @@ export type StatementHead =
 export function classifyHead(sql: string): StatementHead {
   const tokens = new Tokenizer(sql);
   const nextWord = (): string => tokens.next().slice(0, 12).toLowerCase().replaceAll(/\s/g, "_");
-  const verb = nextWord();
+  let verb = nextWord();
+  while (verb === ";") verb = nextWord();
   if (verb === "select" || verb === "values") return "read";
   if (verb === "savepoint") return verb;
   if (!CONTROL_VERBS.includes(verb)) return WRITE_VERBS.includes(verb) ? "write" : "other";

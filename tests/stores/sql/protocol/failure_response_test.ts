@@ -46,6 +46,7 @@ describe("failureResponse", () => {
     const cases = [
       [IDLE, ["INSERT INTO t VALUES ('BEGIN')"], "none"],
       [IDLE, ["/* c */ begin immediate;"], "begin_failed"],
+      [IDLE, ["; ;BEGIN"], "begin_failed"],
       [IDLE, ["SAVEPOINT a"], "begin_failed"],
       [IDLE, [script("SELECT ';'; BEGIN; DELETE FROM t")], "begin_failed"],
       [IDLE, [script(`${padding}; BEGIN; DELETE FROM t`)], "begin_failed"],
@@ -75,6 +76,13 @@ describe("failureResponse", () => {
     assert.equal(rollBack(fail(IDLE, ["BEGIN"]).baton), "error,error");
     assert.equal(typesOf(fail(IN_TRANSACTION, ["ROLLBACK", "SELECT 1"])), "error,error");
     assert.equal(typesOf(fail(IN_TRANSACTION, ["ROLLBACK"], "BATON_INVALID")), "error");
+  });
+
+  it("reports no success for a script whose text it has not read", () => {
+    const long = script(`ROLLBACK;${" ".repeat(1_100_000)}DELETE FROM t`);
+    assert.equal(typesOf(fail(IN_TRANSACTION, [long])), "error");
+    const stored = { type: "sequence", "sql_id": 1 };
+    assert.equal(typesOf(fail(IN_TRANSACTION, ["ROLLBACK", stored])), "error,error");
   });
 
   it("keeps a stream bound until the client has seen that its temporary objects are lost", () => {
