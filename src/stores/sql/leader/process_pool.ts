@@ -67,9 +67,8 @@ export class ProcessPool {
     return least?.streams.size === 0 ? least : this.#addReader("transactions") ?? least ?? null;
   }
 
-  /** Gives the process no more new streams, if the limit allows. It must have no tasks. */
+  /** Gives the process no more new streams, if the limit allows. */
   makePrivate(worker: Worker): boolean {
-    assert(worker.tasks.length === 0, "a busy process was made private");
     const others = this.#withPurpose("private");
     const unused = others.find((other) => other.streams.size + other.tasks.length === 0);
     if (unused === undefined && others.length >= PRIVATE_PROCESSES_MAX) return false;

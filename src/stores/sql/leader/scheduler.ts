@@ -321,7 +321,9 @@ export class Scheduler {
   /** Keeps other streams out of a process that has just one. Returns false if it cannot. */
   #isolate(worker: Worker): boolean {
     if (this.#isStopped || worker.purpose === "private") return false;
-    const isUnused = worker.tasks.length === 0 && worker !== this.lock.worker;
+    if (worker === this.lock.worker) return false;
+    // The process skips the reads that have waited behind a slow task.
+    const isUnused = worker.purpose === "reads" || worker.tasks.length === 0;
     return isUnused && this.pool.makePrivate(worker);
   }
 

@@ -352,9 +352,10 @@ describe("a slow read in the SQL service", () => {
   it("is not repeated with the write lock if its request writes afterwards", async () => {
     const { host, send, run, list, promptly } = await started();
     const slow = send("SELECT slow 2000; INSERT 1; close");
+    const queuedBehind = send("SELECT; close");
     await host.advance(2_200);
     await promptly(() => run("INSERT 2; close"));
-    await host.run(slow);
+    await host.run(Promise.all([slow, queuedBehind]));
     assert.deepEqual(await list(), [1, 2]);
   });
 });
