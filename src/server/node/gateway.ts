@@ -41,6 +41,8 @@ export interface Gateway {
   serve(node: ServingNode): void;
   /** Listens on the same additional addresses as the main port. See `NamedListener`. */
   follow(nodeAddresses: NodeAddresses): Promise<void>;
+  /** Keeps serving until its clients have no open SQL transaction, or until `endMs`. */
+  awaitTransactions?(endMs: number): Promise<void>;
   /** Directs the clients to other nodes, and resolves after all their requests have finished. */
   drain(): Promise<void>;
   /** Stops listening. Connected clients still receive the responses that are ready. */

@@ -9,7 +9,7 @@ import type { Dependencies } from "./dependencies.ts";
 import type { DriverLoop } from "../../core/driver/driver_loop.ts";
 import type { Gateway } from "./gateway.ts";
 import type { ClientService } from "./clients/client_service.ts";
-import type { LeaderRunner, PauseDeadlines } from "./leader_runner.ts";
+import { type LeaderRunner, type PauseDeadlines, TRANSACTION_MS } from "./leader_runner.ts";
 import type { AcceptanceWatch } from "./status/acceptance_watch.ts";
 import { TaskScope } from "./task_scope.ts";
 
@@ -69,6 +69,10 @@ async function drain(deps: Deps, driver: DriverLoop): Promise<void> {
   // An open transaction needs the gateways for its remaining requests.
   const hasCalls = calls !== null && driver.isLeader;
   if (hasCalls) await calls.whilePaused(transfer, deadlines);
+  else if (calls !== null) {
+    const endMs = Math.min(deadlines.transactionsMs, clock.nowMs() + TRANSACTION_MS);
+    for (const gateway of gateways) await gateway.awaitTransactions?.(endMs);
+  }
   const gatewaysLeft = Promise.all(gateways.map((gateway) => gateway.drain()));
   await client?.settled();
   if (!hasCalls) await (deps.leaderRunner?.afterPreparing(transfer) ?? transfer());

@@ -30,7 +30,7 @@ const HOLD_MS = 100;
  * Before a leadership transfer, how long a write transaction may stay open. The whole pause must be
  * shorter than the 5 seconds for which the other clients wait for a leader.
  */
-const TRANSACTION_MS = 3_000;
+export const TRANSACTION_MS = 3_000;
 /** How long clients may continue their streams while no write transaction is open. */
 const CONTINUE_MS = 500;
 /** How long the transfer then waits for the pending calls. */

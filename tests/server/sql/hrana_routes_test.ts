@@ -248,8 +248,16 @@ describe("the SQL store's routes", () => {
     assert.equal(codeOf(await response.json()), "BAD_REQUEST");
   });
 
+  it("accept the rest of a transaction on a follower that is stopping", { skip }, async () => {
+    const formation = { kind: "join", endpoints: [nodes[0]!.address], learner: true } as const;
+    await commitWhileStopping(await start({ stateMachine: sqlStore(), api: API, formation }));
+  });
+
   it("accept the rest of a transaction on a leader that is stopping", { skip }, async () => {
-    const node = nodes[0]!;
+    await commitWhileStopping(nodes[0]!);
+  });
+
+  async function commitWhileStopping(node: Raft): Promise<void> {
     const begin = JSON.stringify({ requests: [execute("BEGIN IMMEDIATE")] });
     let { baton } = (await send(PIPELINE, { body: begin, node })).json;
     const stopped = node.stop({ timeoutMs: WAIT.timeoutMs });
@@ -260,5 +268,5 @@ describe("the SQL store's routes", () => {
       baton = json.baton;
     }
     await stopped;
-  });
+  }
 });

@@ -18,6 +18,7 @@ import type { ApiOptions } from "../../node/options/node_options.ts";
 import type { NamedListener, NodeAddresses } from "../../node/port/named_listener.ts";
 import type { Port } from "../../node/port/port.ts";
 import { ApiConnection, type SharedApiState } from "./api_connection.ts";
+import { OpenTransactions } from "./open_transactions.ts";
 import { type SqlRoutes, sqlRoutesOf } from "./sql_requests.ts";
 import { TokenVerifier } from "./token_verifier.ts";
 
@@ -29,6 +30,7 @@ export class ApiPort implements Gateway {
   #listener: NamedListener<Listener> | null = null;
   #nodeAddresses: NodeAddresses | null = null;
   #sqlRoutes: SqlRoutes | null = null;
+  #transactions: OpenTransactions | null = null;
   /** Null until the node has started. */
   #servedApi: SharedApiState | null = null;
 
@@ -62,10 +64,11 @@ export class ApiPort implements Gateway {
     const { requests, store } = host;
     this.#listener?.onExposed((address) => this.#port.warnAboutPlaintext(address));
     const sqlRoutes = sqlRoutesOf(host.options.stateMachine);
+    this.#transactions = new OpenTransactions(host.clock);
     this.#servedApi = {
       host,
       machine: sqlRoutes !== null ? "sql" : store === null ? "custom" : "keyValue",
-      sqlRoutes,
+      sqlRoutes: sqlRoutes && this.#transactions.observe(sqlRoutes),
       forwarders: new Forwarders(host.runtime, requests, host.port.connections),
       commandIds: new RequestIds(host.runtime.random),
       tokens: this.#options.tokens === true ? this.#tokenVerifier(host) : null,
@@ -80,6 +83,10 @@ export class ApiPort implements Gateway {
   async follow(nodes: NodeAddresses): Promise<void> {
     this.#nodeAddresses = nodes;
     await this.#listener?.follow(nodes);
+  }
+
+  async awaitTransactions(endMs: number): Promise<void> {
+    await this.#transactions?.settled(endMs);
   }
 
   async drain(): Promise<void> {
