@@ -19,7 +19,11 @@ function expectedOf(name: string) {
 /** Starts a node from a fixture. `without` names a folder to delete from the data directory. */
 async function withNode(
   name: string,
-  { without, ...options }: { stateMachine?: ReturnType<typeof sqlStore>; without?: string },
+  { without, ...options }: {
+    stateMachine?: ReturnType<typeof sqlStore>;
+    holdFormat?: boolean;
+    without?: string;
+  },
   body: (raft: Raft) => Promise<void>,
 ): Promise<void> {
   using folder = temporaryFolder();
@@ -51,19 +55,25 @@ describe("the stored data of release 0.4.0", () => {
       }));
   }
 
-  for (const name of ["typed", "typed_backup"]) {
-    it(`has the state and timers in ${name}, and runs the pending effects with their ids`, () => {
+  const typedCases = ["typed", "typed_backup"]
+    .flatMap((name) => [{ name, holdFormat: true }, { name, holdFormat: false }]);
+  for (const { name, holdFormat } of typedCases) {
+    const source = holdFormat ? `${name} in its own format` : name;
+    it(`has the state and timers in ${source}, and runs the pending effects with their ids`, () => {
       const { state, hash, effects } = expectedOf(name);
       // An outcome changes the state, so the effects wait until the state has been compared.
       let finishEffects: () => void;
       const compared = new Promise<void>((resolve) => finishEffects = resolve);
       const parcels = parcelsWith((_, effectId) => compared.then(() => effectId));
       const machine = parcels.create();
-      return withNode(name, { stateMachine: machine }, async (raft) => {
+      return withNode(name, { stateMachine: machine, holdFormat }, async (raft) => {
         const client = parcels.client(raft);
         const finished = await client.receipts();
         const chunks = [...machine.canonicalState!()].map((one) => new TextDecoder().decode(one));
-        assert.deepEqual([chunks.join(""), machine.stateHash!()], [state, hash]);
+        // After the upgrade of the format, the leader marks the pending effects in the agenda.
+        const withoutAgenda = (text: string) => text.split('{"state":{"agenda":')[0];
+        assert.equal(withoutAgenda(chunks.join("")), withoutAgenda(state));
+        if (holdFormat) assert.deepEqual([chunks.join(""), machine.stateHash!()], [state, hash]);
 
         finishEffects();
         const all = new Map([...finished, ...Object.entries(effects)]);
