@@ -611,6 +611,10 @@ struct Stuck {
   passedBy @2 :UInt64;
   # The id of a node that is known to have applied the entry successfully, even if that node has
   # since failed or left. 0 for none.
+
+  recordedHash @3 :UInt64;
+  # If the sender's replay differs from its first run: the write hash that it had after the entry in
+  # that run, plus 1. Otherwise 0.
 }
 
 struct RulesNotice {

@@ -579,7 +579,7 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
     tickTimer.reschedule();
     if (reads.hasQueries) reads.applied();
     if (watches.hasReaders) watches.applied();
-    snapshotTaker.applied(position);
+    snapshotTaker.applied(position, stateComparison.awaitsReplay);
     this.#stateKeeper?.applied();
     this.#options.replayCheck?.applied();
     if (stateComparison.needsIdleTimer) stateComparison.applied(position.index);
@@ -620,7 +620,11 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
   }
 
   onPaused(): void {
-    const { logger, node, observer } = this.#options;
+    const { logger, node, observer, replayCheck, snapshots } = this.#options;
+    if (!this.stateComparison.mayHaveDiverged) {
+      const startIndex = snapshots.latest?.meta.lastIncludedIndex ?? 0;
+      replayCheck?.beforeRebuild(startIndex, this.applyLoop.position);
+    }
     const fields = { event: "state_rebuilding", index: this.appliedIndex + 1 };
     logger.warn("A pause of the process interrupted a command: rebuilding the state", fields);
     this.applyLoop.rebuild(async () => {
@@ -631,6 +635,7 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
         this.applyLoop,
         this.#stopController.signal,
       );
+      if (reached.index === replayCheck?.dueIndex) replayCheck.verify(reached);
       observer?.rebuilt?.(reached.index);
       return reached;
     });

@@ -101,6 +101,9 @@ interface SnapshotMeta {
 /** Nodes treat version 0 like the missing hash of an older release. */
 const NO_HASH: StateHash = { version: 0, value: 0 };
 
+/** At least this many past hashes are kept. A peer's record is from its last second. */
+const RECENT_HASHES_MIN = 16_384;
+
 const RETRY_TOO_LATE = "The schema rejected the retry of this command, and the result of the " +
   "earlier attempt has left the deduplication cache";
 
@@ -151,6 +154,8 @@ export class TypedMachine implements HookedStateMachine {
   #mayDifferFromInitial = false;
   /** The index at which each command last ran, for the report of a divergence. */
   readonly #lastIndexByCommand = new Map<string, Index>();
+  /** The last entries that may have changed the write hash, and the hash after each. */
+  readonly #recent = { indexes: [] as Index[], hashes: [] as number[] };
 
   constructor(parts: MachineParts) {
     this[BUILT_IN] = { kind: "typed", handlers: this.#createHandlerHooks(parts) };
@@ -220,12 +225,16 @@ export class TypedMachine implements HookedStateMachine {
     const logged = this.stamping.decodeStampedCommand(command, context);
     if (logged === null) return encodeError(RETRY_TOO_LATE, null);
     const [call, values] = logged;
+    let result: Uint8Array;
     if (call.operation === INTERNAL) {
       assert(values !== null, "the internal command at index {} has no stamp", context.index);
-      return this.#applyInternal(command, call.value, context, values);
+      result = this.#applyInternal(command, call.value, context, values);
+    } else {
+      this.#lastIndexByCommand.set(call.operation.name, context.index);
+      result = this.#runHandler(call, context, values);
     }
-    this.#lastIndexByCommand.set(call.operation.name, context.index);
-    return this.#runHandler(call, context, values);
+    this.#rememberHash(context.index);
+    return result;
   }
 
   query(query: Uint8Array, queryContext: QueryContext): Uint8Array {
@@ -267,6 +276,7 @@ export class TypedMachine implements HookedStateMachine {
     });
     if (migrate !== undefined && isReshaped) this.#store.agenda.reshapedIn = version;
     this.#store.agenda.unblockTimers();
+    this.#rememberHash(context.index);
   }
 
   stateHash(): StateHash {
@@ -280,6 +290,8 @@ export class TypedMachine implements HookedStateMachine {
       origin: writes.origin,
       commandsAfter: (index) =>
         [...this.#lastIndexByCommand].filter(([, last]) => last > index).map(([name]) => name),
+      hashAt: (index) =>
+        this.#recent.hashes[this.#recent.indexes.findLastIndex((at) => at <= index)],
     };
   }
 
@@ -306,6 +318,7 @@ export class TypedMachine implements HookedStateMachine {
     this.#writeHashState = meta?.writes ?? null;
     this.#mayDifferFromInitial = true;
     this.#lastIndexByCommand.clear();
+    this.#recent.indexes.length = this.#recent.hashes.length = 0;
     this.watches.invalidateAll();
   }
 
@@ -330,6 +343,14 @@ export class TypedMachine implements HookedStateMachine {
         return name === INTERNAL.name ? "schema of a timer or an effect" : name;
       },
     };
+  }
+
+  #rememberHash(index: Index): void {
+    if (this.stamping.format < AGENDA_FORMAT) return;
+    const { indexes, hashes } = this.#recent;
+    hashes.push(this.#ensureWriteHashState()!.hash >>> 0);
+    if (indexes.push(index) < 2 * RECENT_HASHES_MIN) return;
+    for (const list of [indexes, hashes]) list.splice(0, RECENT_HASHES_MIN);
   }
 
   get #hasTypedFormat(): boolean {

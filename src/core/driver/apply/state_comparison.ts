@@ -49,7 +49,11 @@ import type { Transport } from "../../transport/transport.ts";
 import { AGENDA_FORMAT, type Index, type InstanceId, type NodeId } from "../../../base/types.ts";
 import type { WireAlarm } from "../../wire/messages/node_status.ts";
 import { STATE_HASH_PROTOCOL } from "../../wire/messages/hello.ts";
-import type { StateHashes, StateHashMessage } from "../../wire/messages/peer_codec.ts";
+import type {
+  StateHashes,
+  StateHashMessage,
+  StuckMessage,
+} from "../../wire/messages/peer_codec.ts";
 import type { DriverNode, DriverOptions } from "../driver_options.ts";
 import type { DriverView, Inbox } from "../inbox.ts";
 import type { Reads } from "../requests/reads.ts";
@@ -97,6 +101,8 @@ export class StateComparison {
   #memberInstanceIds: ReadonlyMap<NodeId, InstanceId | ""> = new Map();
   /** The peers whose last hash reported their own divergence. */
   readonly #markedPeers = new Set<NodeId>();
+  /** The last message of each stuck peer, which may carry the hash of its first run. */
+  readonly #stuckPeers = new Map<NodeId, StuckMessage>();
   #divergedSinceIndex: Index;
   /** True while the mark is from an earlier run, whose code may have been corrected since. */
   #isMarkInherited: boolean;
@@ -137,6 +143,12 @@ export class StateComparison {
   /** True if this node has diverged, or if no majority shows which state is correct. */
   get mayHaveDiverged(): boolean {
     return this.#alarms.has(this.#nodeId) || this.#alarms.has(UNDECIDED);
+  }
+
+  /** True if a replay with other code can end this node's divergence. A snapshot prevents that. */
+  get awaitsReplay(): boolean {
+    return this.#divergedSinceIndex > 0 && this.#options.gate.format >= AGENDA_FORMAT &&
+      this.#hasWriteHistory;
   }
 
   /** The index at which this node's divergence was detected, or 0. */
@@ -186,11 +198,27 @@ export class StateComparison {
   }
 
   /**
-   * Called if a peer is stuck at `index`. If this node has applied that entry, it sends a newer
-   * hash as proof.
+   * If this node has applied the entry at which a peer is stuck, it sends a newer hash as proof.
+   * It has diverged if its state contradicts the first run of a majority. That stops a node which
+   * restarted with the same changed code as they did, but had no record of the affected commands.
    */
-  sendHashAfter(index: Index): void {
-    const { readableIndex } = this.#driver;
+  receiveStuck(from: NodeId, message: StuckMessage): void {
+    const { consensus, gate, replayCheck } = this.#options;
+    const [{ readableIndex }, { index }] = [this.#driver, message];
+    if (this.#isClosed || replayCheck?.dueIndex) return;
+    this.#stuckPeers.set(from, message);
+    const voters = votingServers(consensus.configuration).map(({ id }) => id);
+    const contradicted = voters.filter((id) => {
+      const { index = Infinity, recordedHash } = this.#stuckPeers.get(id) ?? {};
+      const own = index <= readableIndex ? gate.store.writeHistory?.hashAt(index) : undefined;
+      return recordedHash !== undefined && own !== undefined && own + 1 !== recordedHash;
+    });
+    if (contradicted.length >= majority(voters.length)) {
+      this.#raiseDivergenceAlarm(this.#nodeId, readableIndex, { comparedTo: from });
+      if (this.#hashedIndex < readableIndex) this.hashAndCompare(readableIndex);
+    }
+    // The proof would make a stuck leader transfer its leadership to this node at once.
+    if (contradicted.includes(from)) return;
     if (this.#hashedIndex < index && readableIndex >= index) this.hashAndCompare(readableIndex);
   }
 
@@ -214,6 +242,7 @@ export class StateComparison {
   /** Discards the hashes of a peer whose process may have ended. The next one can differ. */
   dropHashes(peer: NodeId): void {
     if (this.#isClosed) return;
+    this.#stuckPeers.delete(peer);
     for (const known of this.#hashes.values()) known.delete(peer);
     this.#compareHashesAt(this.#hashedIndex);
   }

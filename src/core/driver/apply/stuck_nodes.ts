@@ -39,6 +39,7 @@ import type { StuckNode, WireAlarm } from "../../wire/messages/node_status.ts";
 import type { StuckMessage } from "../../wire/messages/peer_codec.ts";
 import type { DriverOptions } from "../driver_options.ts";
 import type { DriverView } from "../inbox.ts";
+import { ReplayError } from "../persistent/replay_check.ts";
 
 const NOTICES_PER_TIMEOUT = 4;
 
@@ -67,6 +68,7 @@ export class StuckNodes {
   /** The highest index that some node has applied, as relayed by stuck peers. */
   #relayedHighestApplied: { readonly id: NodeId; readonly index: Index } = { id: 0, index: 0 };
   #ownFailure: ApplyFailure | null = null;
+  #recordedHash: StuckMessage["recordedHash"];
   /** The last logged alarm about this node, kept to avoid duplicate log lines. */
   #lastLoggedAlarm = "";
   #isTransferring = false;
@@ -95,8 +97,10 @@ export class StuckNodes {
   }
 
   /** Marks this node as stuck, and starts notifying the peers. */
-  markSelfStuck({ index, message, cause }: StateMachineError): void {
+  markSelfStuck(error: StateMachineError): void {
+    const { index, message, cause } = error;
     this.#ownFailure = { index, reason: message.slice(0, STUCK_REASON_LENGTH_MAX) };
+    if (error instanceof ReplayError) this.#recordedHash = error.recordedHash + 1;
     const { consensus, logger, node } = this.#options;
     // After a failed replay check, the node knows that it had applied the entry before its restart.
     if (this.#driver.appliedIndex >= index) {
@@ -149,7 +153,8 @@ export class StuckNodes {
     for (const id of this.#nonWitnessIds) {
       const isUnderstood = (transport.peerReply(id)?.protocol ?? 0) >= STUCK_PROTOCOL;
       if (!isUnderstood || !transport.isConnected(id)) continue;
-      transport.send(id, { type: "stuck", term: this.#driver.term, ...own, passedBy }, []);
+      const fields = { ...own, passedBy, recordedHash: this.#recordedHash };
+      transport.send(id, { type: "stuck", term: this.#driver.term, ...fields }, []);
     }
     transport.flush();
     this.#handleOwnFailure(own);

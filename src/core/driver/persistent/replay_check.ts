@@ -34,7 +34,9 @@ interface ReplayCheckOptions {
 }
 
 /** The replay up to the entry at `index` has another result than the first run. */
-export class ReplayError extends StateMachineError {}
+export class ReplayError extends StateMachineError {
+  recordedHash = 0;
+}
 
 export class ReplayCheck {
   /** The index at which the apply loop must call `verify`, or 0 if no check is pending. */
@@ -70,6 +72,15 @@ export class ReplayCheck {
     else if (index > startIndex) this.dueIndex = index;
   }
 
+  /** Call this before a running node replays its log from `startIndex` up to `position`. */
+  beforeRebuild(startIndex: Index, { index, term, logTimeMs }: Position): void {
+    const hash = this.#options.gate.store.writeHistory?.hashAt(index);
+    if (hash === undefined || this.dueIndex > 0) return;
+    const record = this.#record = { index, term, logTimeMs, hash };
+    [this.#startIndex, this.dueIndex] = [startIndex, index];
+    void this.#enqueue(() => this.#file.write(record));
+  }
+
   /**
    * Call this directly after the entry at `dueIndex` was applied.
    *
@@ -82,7 +93,8 @@ export class ReplayCheck {
     if (isSameEntry && gate.stateHash().machine?.value !== record.hash) {
       if (index !== acceptedIndex) {
         const names = gate.store.writeHistory?.commandsAfter(this.#startIndex) ?? [];
-        throw new ReplayError(index, replayDiffersReason(this.#startIndex + 1, index, names));
+        const reason = replayDiffersReason(this.#startIndex + 1, index, names);
+        throw Object.assign(new ReplayError(index, reason), { recordedHash: record.hash });
       }
       logger.warn("Accepted a replay that differs from the first run", {
         event: "replay_accepted",

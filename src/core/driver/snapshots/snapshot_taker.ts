@@ -59,6 +59,9 @@ const RETRY_AFTER_MS = 60_000;
  */
 const SLOW_FOLLOWER_SNAPSHOTS = 10;
 
+/** A diverged node postpones its snapshot by up to this many intervals. */
+const DIVERGED_INTERVALS_MAX = 10;
+
 type SnapshotTakerOptions = Pick<
   DriverOptions,
   | ("clock" | "random" | "logger" | "log" | "gate" | "snapshots" | "clusterId")
@@ -171,11 +174,13 @@ export class SnapshotTaker {
   }
 
   /** Starts a snapshot if one is due. Called between two batches of applied entries. */
-  applied(position: AppliedPosition): void {
+  applied(position: AppliedPosition, awaitsReplay = false): void {
     this.#appliedPosition = position;
     this.#beginForWaiters();
     if (this.#isTaking || this.#isStopped || this.#driver.isRestoring) return;
-    if (this.#isDue(position)) this.#beginSnapshot();
+    const isPostponed = awaitsReplay &&
+      position.index - this.#lastBaseline.index < DIVERGED_INTERVALS_MAX * this.#everyEntries;
+    if (!isPostponed && this.#isDue(position)) this.#beginSnapshot();
     else if (position.appliedBytes - this.#appliedBytesAtSpaceCheck >= SPACE_CHECK_BYTES) {
       this.reclaimSpace();
     }

@@ -89,6 +89,8 @@ export interface StuckMessage {
   readonly reason: string;
   /** A node that is known to have applied the entry, or 0. */
   readonly passedBy: number;
+  /** If a replay differs: the write hash of the first run at `index`, plus 1. */
+  readonly recordedHash: number | undefined;
 }
 
 /** The leader reports to the witness whether the cluster has access rules. */
@@ -184,11 +186,14 @@ const readIndex: FieldEncoding<Index | null> = (scope, name) => {
 
 /** A state hash without an origin omits the last word of the struct. */
 const SHORT_STATE_HASH = { dataWords: 4, pointers: 0 } as const;
+const SHORT_STUCK = { dataWords: 2, pointers: 1 } as const;
 
-const origin: FieldEncoding<number | undefined> = (scope, name) => {
-  const { read, write } = optional(uint32, 0)(scope, name);
-  return { read, write: (struct, value) => value !== undefined && write(struct, value) };
-};
+/** A field in the last word of a struct, which the short form omits. */
+const trailing =
+  (field: FieldEncoding<number>): FieldEncoding<number | undefined> => (scope, name) => {
+    const { read, write } = optional(field, 0)(scope, name);
+    return { read, write: (struct, value) => value !== undefined && write(struct, value) };
+  };
 
 const snapshotId = checked(id, (value) => {
   if (value === "") throw new ProtocolError("Cannot use a snapshot without an id");
@@ -257,13 +262,14 @@ const MESSAGES = unionCodec<PeerFrame, { term: number }>(layouts.peerPeerMessage
     machine: uint32,
     machineVersion: uint32,
     deviatesSince: integer,
-    origin,
+    origin: trailing(uint32),
   }, ({ origin }) => origin === undefined ? SHORT_STATE_HASH : layouts.peerStateHashLayout),
   stuck: struct({
     index: integer,
     reason: text,
     passedBy: integer,
-  }),
+    recordedHash: trailing(integer),
+  }, ({ recordedHash }) => recordedHash === undefined ? SHORT_STUCK : layouts.peerStuckLayout),
   rulesNotice: struct({ hasRules: bool }),
   wallClock: struct({ wallMs: integer, isResponse: bool }),
 }, { term: integer });

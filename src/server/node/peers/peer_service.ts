@@ -212,7 +212,7 @@ export class PeerService implements PortService, TransportHandler {
     }
     if (frame.type === "stuck") {
       driver?.stuckNodes.receive(from, frame);
-      return driver?.stateComparison.sendHashAfter(frame.index);
+      return driver?.stateComparison.receiveStuck(from, frame);
     }
     if (frame.type === "wallClock") return driver?.clusterClock.receive(from, frame);
     if (frame.type === "rulesNotice") return this.#deps.onRulesNotice(frame);

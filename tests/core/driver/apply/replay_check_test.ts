@@ -1,13 +1,27 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { z } from "zod";
+import { defineStateMachine } from "../../../../mod.ts";
 import { NoQuorumError } from "../../../../src/base/errors.ts";
 import { STATE_HASH_INTERVAL_MS } from "../../../../src/base/limits.ts";
 import { decodeChecksummed } from "../../../../src/core/storage/checked_message.ts";
 import { readIdentity } from "../../../../src/core/storage/directory/identity_file.ts";
 import { JOIN, TYPED, typedMachine } from "../../../tools/cli/cluster/advice_world.ts";
+import { nodeAddress } from "../../../tools/cli/node_lines.ts";
 import { DETECTION_MS, IDS, RECORD, TypedWorld } from "./typed_world.ts";
 
 const EDITED = typedMachine(() => 2);
+
+/** An edit after which the replay leaves an effect pending. */
+function requestingTwice(run: () => unknown): typeof EDITED {
+  return defineStateMachine({ values: [] as unknown[], count: 0 })
+    .command("store", ({ values }) => void values.push(1))
+    .command("count", (state) => ++state.count)
+    .effect("produce", z.null(), run)
+    .command("request", (_, { effects }) => effects.produce(null) && effects.produce(null))
+    .command("now", () => Date.now())
+    .query("values", ({ values }) => values);
+}
 
 async function storedOnce(count = 3, flags = ""): Promise<TypedWorld> {
   const world = new TypedWorld();
@@ -48,6 +62,73 @@ describe("a typed state machine whose replay differs from its first run", () => 
     }
     await world.deployAll(EDITED, [2, 3]);
     assert.deepEqual(await world.findings("state_divergence"), []);
+    assert.deepEqual(await world.valuesAt(1), [1]);
+  });
+
+  for (const lacking of [1, 3]) {
+    it(`stops node ${lacking} too, whose record is older than the edited command`, async () => {
+      const world = new TypedWorld();
+      await world.form(3, TYPED);
+      await world.command("count");
+      await world.exec(`transfer ${lacking % 3 + 1}`);
+      world.kill(lacking);
+      world.endpoints = IDS.map(nodeAddress);
+      await world.command("store");
+      await world.command("request");
+      let effectCount = 0;
+      await world.deployAll(requestingTwice(() => effectCount += 1));
+      assert.equal(effectCount, 0);
+      for (const id of IDS) assert.ok(await world.valuesAt(id) instanceof Error, `node ${id}`);
+      assert.ok(
+        await world.settle(world.typedClient().count({ timeoutMs: 2_000 })) instanceof Error,
+      );
+      // A node with the previous code serves, although the others are still stuck.
+      const first = lacking % 3 + 1;
+      await world.deployAll(typedMachine(), [first]);
+      assert.deepEqual(await world.valuesAt(first), [1]);
+      await world.deployAll(typedMachine(), IDS.filter((id) => id !== first));
+      await world.assertDiverged();
+      for (const id of IDS) assert.deepEqual(await world.valuesAt(id), [1]);
+    });
+  }
+
+  it("does not stop a node without a record that runs the previous code", async () => {
+    const world = await storedOnce();
+    world.kill(2, 3);
+    await world.deployAll(EDITED, [2]);
+    await world.command("store");
+    await world.rename(1, RECORD, "elsewhere");
+    await world.deployAll(typedMachine(), [1]);
+    await world.deployAll(EDITED, [3]);
+    assert.deepEqual((await world.findings("stuck"))[0]!.nodes, [2, 3]);
+    assert.deepEqual(await world.valuesAt(1), [1, 1]);
+  });
+
+  it("is detected if a pause of the process interrupts the replay", async () => {
+    const world = await storedOnce(1);
+    world.host(1).clock.interruptionCpuMs = 0;
+    assert.match(await refusedStart(world), /--accept-replay/);
+    assert.equal(world.host(1).clock.interruptionCpuMs, null);
+    world.host(1).clock.interruptionCpuMs = 0;
+    await world.deploy(1, typedMachine());
+    assert.deepEqual(await world.valuesAt(1), [1]);
+  });
+
+  it("is detected in the replay that follows a pause of a running process", async () => {
+    const world = new TypedWorld();
+    let value = 1;
+    world.definitions.set(1, typedMachine(() => value));
+    await world.form(1, TYPED);
+    await world.result(world.typedClient().store());
+    value = 2;
+    // The first interruption would hit the schema on the leader, which needs no replay.
+    const { clock } = world.host(1).runtime!;
+    let callCount = 0;
+    clock.runWithLimit = (work) => (work(), ++callCount === 2 ? { cpuMs: 0 } : null);
+    await world.settle(world.typedClient().count({ timeoutMs: 2_000 }));
+    assert.ok(await world.valuesAt(1) instanceof Error);
+    assert.match(await refusedStart(world), /--accept-replay/);
+    await world.deploy(1, typedMachine());
     assert.deepEqual(await world.valuesAt(1), [1]);
   });
 
@@ -202,10 +283,10 @@ describe("the record of the write hash checks nothing", () => {
 });
 
 describe("a diverged node of a typed state machine", () => {
-  async function withDivergedNode(): Promise<TypedWorld> {
+  async function withDivergedNode(flags = ""): Promise<TypedWorld> {
     const world = new TypedWorld();
     world.definitions.set(3, EDITED);
-    await world.form(3, TYPED);
+    await world.form(3, `${TYPED} ${flags}`);
     await world.command("count");
     await world.command("store");
     await world.assertDiverged([3]);
@@ -226,6 +307,14 @@ describe("a diverged node of a typed state machine", () => {
     assert.deepEqual(await world.valuesAt(3), [1]);
     await world.deploy(3, EDITED);
     assert.deepEqual((await world.findings("stuck"))[0]!.nodes, [3]);
+  });
+
+  it("postpones its snapshots, so that a restart can still correct its state", async () => {
+    const world = await withDivergedNode("--snapshot-every 30");
+    for (let at = 0; at < 40; at += 1) await world.result(world.typedClient().count());
+    await world.pass(DETECTION_MS);
+    await world.deploy(3, typedMachine());
+    await world.assertDiverged();
   });
 
   it("does not count its own hash towards the majority", async () => {

@@ -790,13 +790,15 @@ export class StateHash extends __S {
     override toString(): string { return "StateHash_" + super.toString(); }
 }
 export class Stuck extends __S {
-    static override readonly _capnp = { displayName: "Stuck", id: "e881b6894953e9cf", size: new __O(16, 1) };
+    static override readonly _capnp = { displayName: "Stuck", id: "e881b6894953e9cf", size: new __O(24, 1) };
     getIndex(): bigint { return __S.getUint64(0, this); }
     setIndex(value: bigint): void { __S.setUint64(0, value, this); }
     getReason(): string { return __S.getText(0, this); }
     setReason(value: string): void { __S.setText(0, value, this); }
     getPassedBy(): bigint { return __S.getUint64(8, this); }
     setPassedBy(value: bigint): void { __S.setUint64(8, value, this); }
+    getRecordedHash(): bigint { return __S.getUint64(16, this); }
+    setRecordedHash(value: bigint): void { __S.setUint64(16, value, this); }
     override toString(): string { return "Stuck_" + super.toString(); }
 }
 export class RulesNotice extends __S {
