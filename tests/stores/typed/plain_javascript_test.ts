@@ -5,6 +5,7 @@ import process from "node:process";
 import { Readable, Writable } from "node:stream";
 import { describe, it } from "node:test";
 import { inspect, isDeepStrictEqual, types } from "node:util";
+import { z } from "zod";
 import { AGENDA_FORMAT, TYPED_FORMAT } from "../../../src/base/types.ts";
 import { defineStateMachine } from "../../../src/stores/typed/define_state_machine.ts";
 import { decodeResponse, HandlerError } from "../../../src/stores/typed/messages.ts";
@@ -269,4 +270,11 @@ describe("an operation that the state cannot reproduce", () => {
     replica.run(operations["a stored getter"]!);
     assert.deepEqual(replica.run(({ x }) => x), { a: 1 });
   });
+});
+
+it("stores an object without the hidden marks of its library", () => {
+  const replica = new Replica();
+  const schema = z.toJSONSchema(z.string());
+  replica.run((state) => void (state.x = schema));
+  assert.deepEqual(replica.run(({ x }) => x), { ...schema });
 });
