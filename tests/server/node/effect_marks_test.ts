@@ -140,6 +140,18 @@ describe("an operator's request", () => {
     assert.deepEqual(await shop.result(shop.client.done()), ["fails"]);
   });
 
+  it("frees the effects that wait for a last attempt, even if it ignores its signal", async () => {
+    const shop = await Shop.open();
+    const [id] = await shop.result(shop.client.order(["hangs"]));
+    for (let count = 0; count < 3; count += 1) await shop.restart();
+    await shop.result(shop.client.order(["slow"]));
+    await shop.pass(1_000);
+    assert.deepEqual(await shop.result(shop.client.done()), []);
+    await shop.result(shop.operate({ action: "cancel_work", id }));
+    await shop.pass(1_000);
+    assert.deepEqual(await shop.result(shop.client.done()), ["slow"]);
+  });
+
   it("reruns a failed outcome without its effect, even if effects are paused", async () => {
     const shop = await Shop.open();
     await shop.result(shop.client.break(true));

@@ -69,7 +69,7 @@ export class EffectRunner {
   readonly #queues = new Map<string, EffectQueue>();
   /** A job that is no longer in this map has finished or was cancelled. */
   readonly #jobs = new Map<string, EffectJob>();
-  /** Those with the most marks come first. The running one stays until its attempt has ended. */
+  /** Those with the most marks come first. The running one stays until it ends or is cancelled. */
   readonly #suspects: EffectJob[] = [];
   readonly #setAside = new Set<EffectJob>();
   /** The jobs for which this leader has proposed a mark that it has not cleared. */
@@ -168,6 +168,8 @@ export class EffectRunner {
     if (job === undefined) return;
     this.#jobs.delete(id);
     this.#stopWaiting(job);
+    // The function may ignore its signal, and must not hold up other effects until its timeout.
+    this.#removeSuspect(job);
     job.queue.readyJobs.delete(job);
     job.queue.failingJobs.delete(job);
     queueMicrotask(() => job.attempt?.abort());
