@@ -221,6 +221,36 @@ describe("a command that exceeds the time limit", () => {
     });
   }
 
+  it("discards a snapshot in progress after a pause, and takes it again", async () => {
+    const test = await new LoopWorld({ nodeCount: 1, snapshotEvery: 20 }).start();
+    const { world, leader } = test;
+    const client = test.client();
+    const { clock, files } = leader.machine.runtime!;
+    const { open } = files;
+    const isDue = (): boolean => leader.running!.status().appliedIndex >= 20;
+    const disk = Promise.withResolvers<void>();
+    files.open = async (path, ...rest) => {
+      if (path.includes("snapshot")) await disk.promise;
+      return await open.call(files, path, ...rest);
+    };
+    while (!isDue()) await world.result(client.bill(1));
+    clock.runWithLimit = (work) => {
+      const { commitIndex, appliedIndex } = leader.running!.status();
+      work();
+      if (commitIndex === appliedIndex) return null;
+      Reflect.deleteProperty(clock, "runWithLimit");
+      return { cpuMs: 5 };
+    };
+    await world.result(client.bill(1));
+    disk.resolve();
+    await world.pass(61_000);
+    assert.equal(leader.running!.status().snapshotIndex, 0);
+    await world.result(client.bill(1));
+    await world.pass(1_000);
+    const { appliedIndex, snapshotIndex } = leader.running!.status();
+    assert.equal(snapshotIndex, appliedIndex);
+  });
+
   it("leaves the node stuck if it uses no CPU in two attempts", async () => {
     const test = await new LoopWorld().start();
     test.cpuMs = Array(6).fill(0);

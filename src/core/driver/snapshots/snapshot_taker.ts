@@ -198,7 +198,8 @@ export class SnapshotTaker {
     const { persistent, snapshots: { latest } } = this.#options;
     this.#appliedPosition = position;
     // A rebuilt state is ahead of the snapshot, so the interval continues.
-    if (persistent === undefined || position.index === latest?.meta.lastIncludedIndex) {
+    const aheadCount = position.index - (latest?.meta.lastIncludedIndex ?? 0);
+    if (aheadCount === 0 || (aheadCount < 0 && persistent === undefined)) {
       this.#lastBaseline = this.#baselineAt(position);
       this.#appliedBytesAtSnapshot = position.appliedBytes;
     }
