@@ -16,6 +16,7 @@ import type { Clock } from "../../base/runtime/runtime.ts";
 import type { Index, MachineVersion } from "../../base/types.ts";
 import { digestOfBytes } from "./command_digest.ts";
 import type { StateMachine } from "./state_machine.ts";
+import { REQUEST_TIME_LIMIT_FIX } from "./state_machine_advice.ts";
 
 /** The hooks of a store that runs the application's handlers. */
 export interface MachineHandlers {
@@ -141,13 +142,7 @@ function timeLimitError(problem: string): RefusedError {
   return new RefusedError(`The request ${problem}`, [
     `this node rejects the same request for ${HANDLER_BLOCKED_MS / 60_000} minutes`,
   ], {
-    fix: [
-      "check its handler and its schema for an endless loop",
-      {
-        program: "if the request needs more time, raise handlerTimeoutMs on every node",
-        command: "if the request needs more time, raise --handler-timeout on every node",
-      },
-    ],
+    fix: REQUEST_TIME_LIMIT_FIX,
     reasonCode: "handler_timeout",
   });
 }

@@ -121,6 +121,14 @@ export const TIME_LIMIT_ADVICE: string =
   "If no node has applied it, deploy a handler that throws for this input. Otherwise raise " +
   "handlerTimeoutMs, or with the command line: --handler-timeout";
 
+export const REQUEST_TIME_LIMIT_FIX: readonly Words[] = [
+  "check its handler and its schema for an endless loop",
+  {
+    program: "if the request needs more time, raise handlerTimeoutMs on every node",
+    command: "if the request needs more time, raise --handler-timeout on every node",
+  },
+];
+
 export interface PastEntry {
   /** The members that have applied the entry. */
   readonly passed: readonly NodeId[];

@@ -94,7 +94,7 @@ class LoopWorld {
 
   /** The reasons for which the leader knows that nodes are stuck. */
   get stuck(): string[] {
-    return this.world.cluster.leader?.running!.status().stuck?.map(({ reason }) => reason) ?? [];
+    return this.world.cluster.leader?.running?.status().stuck?.map(({ reason }) => reason) ?? [];
   }
 }
 
