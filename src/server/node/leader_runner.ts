@@ -95,6 +95,8 @@ export class LeaderRunner {
       const driver = this.#deps.driver()!;
       if (this.#isClosed) throw new ShutdownError("The node is stopping");
       if (!driver.isLeader) throw driver.leaderContact.notLeader();
+      // An operator must see why the node is stuck, instead of a timeout.
+      if (this.#store.agenda && driver.reads.refusalError) throw driver.reads.refusalError;
       if (heldMs >= HOLD_MS) {
         const reason = "The leader is applying its log, or is transferring leadership";
         throw new OverloadedError(driver.reads.refusalError?.message ?? reason);

@@ -94,6 +94,23 @@ describe("raft work ls", () => {
     await world.exec("work ls no-such-id", 3);
   });
 
+  it("reports that the nodes are stuck, as a query does", async () => {
+    const world = await WorkWorld.open(3);
+    await world.send("plan", [["ada"], 2_000]);
+    for (const id of [1, 2, 3]) {
+      const { runtime } = world.host(id);
+      let count = 0;
+      // The leader's first batch stamps the timer's command.
+      runtime!.clock.runWithLimit = (
+        work,
+      ) => (work(), id > 1 || ++count > 1 ? { cpuMs: 3e4 } : null);
+    }
+    await world.pass(5_000);
+    for (const line of ["export", "work ls", "work cancel --name renew --failed"]) {
+      assert.match(textOf(await world.run(line), 6), /"renew"/, line);
+    }
+  });
+
   it("prints a large backlog in bounded pages", async () => {
     const world = await WorkWorld.open();
     const long = "x".repeat(5_000);
