@@ -141,6 +141,7 @@ const sentences: Record<Exclude<keyof typeof advice, InCommandsOnly>, readonly W
   BAD_SNAPSHOT_FIX: [advice.BAD_SNAPSHOT_FIX],
   CUSTOM_MACHINE_FIX: [advice.CUSTOM_MACHINE_FIX],
   TIME_LIMIT_ADVICE: [advice.TIME_LIMIT_ADVICE],
+  REQUEST_TIME_LIMIT_FIX: advice.REQUEST_TIME_LIMIT_FIX,
   certificateDatesFix: advice.certificateDatesFix(3, {
     hasExpired: true,
     isOfAuthority: false,
