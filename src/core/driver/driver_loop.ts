@@ -579,9 +579,10 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
     tickTimer.reschedule();
     if (reads.hasQueries) reads.applied();
     if (watches.hasReaders) watches.applied();
-    snapshotTaker.applied(position, stateComparison.awaitsReplay);
+    const { replayCheck } = this.#options;
+    snapshotTaker.applied(position, stateComparison.divergedSince > 0 && replayCheck?.isEnabled);
     this.#stateKeeper?.applied();
-    this.#options.replayCheck?.applied();
+    replayCheck?.applied();
     if (stateComparison.needsIdleTimer) stateComparison.applied(position.index);
     this.applyLag?.applied();
     this.#options.node.applied();
@@ -620,11 +621,8 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
   }
 
   onPaused(): void {
-    const { logger, node, observer, replayCheck, snapshots } = this.#options;
-    if (!this.stateComparison.mayHaveDiverged) {
-      const startIndex = snapshots.latest?.meta.lastIncludedIndex ?? 0;
-      replayCheck?.beforeRebuild(startIndex, this.applyLoop.position);
-    }
+    const { logger, node, observer, replayCheck } = this.#options;
+    if (!this.stateComparison.mayHaveDiverged) replayCheck?.beforeRebuild(this.applyLoop.position);
     const fields = { event: "state_rebuilding", index: this.appliedIndex + 1 };
     logger.warn("A pause of the process interrupted a command: rebuilding the state", fields);
     this.applyLoop.rebuild(async () => {

@@ -225,14 +225,12 @@ export class TypedMachine implements HookedStateMachine {
     const logged = this.stamping.decodeStampedCommand(command, context);
     if (logged === null) return encodeError(RETRY_TOO_LATE, null);
     const [call, values] = logged;
-    let result: Uint8Array;
-    if (call.operation === INTERNAL) {
-      assert(values !== null, "the internal command at index {} has no stamp", context.index);
-      result = this.#applyInternal(command, call.value, context, values);
-    } else {
-      this.#lastIndexByCommand.set(call.operation.name, context.index);
-      result = this.#runHandler(call, context, values);
-    }
+    const isInternal = call.operation === INTERNAL;
+    if (isInternal) assert(values !== null, "the internal command {} has no stamp", context.index);
+    else this.#lastIndexByCommand.set(call.operation.name, context.index);
+    const result = isInternal
+      ? this.#applyInternal(command, call.value, context, values!)
+      : this.#runHandler(call, context, values);
     this.#rememberHash(context.index);
     return result;
   }

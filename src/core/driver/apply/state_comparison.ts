@@ -145,12 +145,6 @@ export class StateComparison {
     return this.#alarms.has(this.#nodeId) || this.#alarms.has(UNDECIDED);
   }
 
-  /** True if a replay with other code can end this node's divergence. A snapshot prevents that. */
-  get awaitsReplay(): boolean {
-    return this.#divergedSinceIndex > 0 && this.#options.gate.format >= AGENDA_FORMAT &&
-      this.#hasWriteHistory;
-  }
-
   /** The index at which this node's divergence was detected, or 0. */
   get divergedSince(): Index {
     return this.#divergedSinceIndex;

@@ -28,7 +28,7 @@ interface ReplayCheckOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly gate: Pick<CommandGate, "format" | "stateHash" | "store">;
-  readonly storage: Pick<RaftStorage, "directory" | "log">;
+  readonly storage: Pick<RaftStorage, "directory" | "log" | "snapshots">;
   /** The recorded index at which the operator accepts a different result. */
   readonly acceptedIndex: Index | undefined;
 }
@@ -60,6 +60,10 @@ export class ReplayCheck {
     this.#file = new WriteHashFile(options.storage.directory);
   }
 
+  get isEnabled(): boolean {
+    return this.#options.gate.format >= AGENDA_FORMAT;
+  }
+
   /** Reads the record. `startIndex` is the index of the snapshot that the node has restored. */
   async open(startIndex: Index): Promise<void> {
     const { directory, log } = this.#options.storage;
@@ -72,12 +76,13 @@ export class ReplayCheck {
     else if (index > startIndex) this.dueIndex = index;
   }
 
-  /** Call this before a running node replays its log from `startIndex` up to `position`. */
-  beforeRebuild(startIndex: Index, { index, term, logTimeMs }: Position): void {
+  /** Call this before a running node replays its log up to this position. */
+  beforeRebuild({ index, term, logTimeMs }: Position): void {
     const hash = this.#options.gate.store.writeHistory?.hashAt(index);
     if (hash === undefined || this.dueIndex > 0) return;
     const record = this.#record = { index, term, logTimeMs, hash };
-    [this.#startIndex, this.dueIndex] = [startIndex, index];
+    this.#startIndex = this.#options.storage.snapshots.latest?.meta.lastIncludedIndex ?? 0;
+    this.dueIndex = index;
     void this.#enqueue(() => this.#file.write(record));
   }
 
@@ -139,11 +144,10 @@ export class ReplayCheck {
   }
 
   #recordState(): void {
-    const { gate } = this.#options;
-    const position = this.dueIndex === 0 && gate.format >= AGENDA_FORMAT ? this.source() : null;
+    const position = this.dueIndex === 0 && this.isEnabled ? this.source() : null;
     if (position === null) return;
     const { index, term, logTimeMs } = position;
-    const record = { index, term, logTimeMs, hash: gate.stateHash().machine!.value };
+    const record = { index, term, logTimeMs, hash: this.#options.gate.stateHash().machine!.value };
     this.#isWriting = true;
     void this.#enqueue(() => this.#file.write(record).finally(() => this.#isWriting = false));
   }

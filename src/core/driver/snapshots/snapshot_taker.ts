@@ -59,7 +59,7 @@ const RETRY_AFTER_MS = 60_000;
  */
 const SLOW_FOLLOWER_SNAPSHOTS = 10;
 
-/** A diverged node postpones its snapshot by up to this many intervals. */
+/** The intervals by which a diverged node postpones a snapshot, so that a replay can correct it. */
 const DIVERGED_INTERVALS_MAX = 10;
 
 type SnapshotTakerOptions = Pick<

@@ -184,11 +184,10 @@ const readIndex: FieldEncoding<Index | null> = (scope, name) => {
   };
 };
 
-/** A state hash without an origin omits the last word of the struct. */
+/** These forms omit the last word of the struct, because its `trailing` field is absent. */
 const SHORT_STATE_HASH = { dataWords: 4, pointers: 0 } as const;
 const SHORT_STUCK = { dataWords: 2, pointers: 1 } as const;
 
-/** A field in the last word of a struct, which the short form omits. */
 const trailing =
   (field: FieldEncoding<number>): FieldEncoding<number | undefined> => (scope, name) => {
     const { read, write } = optional(field, 0)(scope, name);

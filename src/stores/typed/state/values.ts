@@ -117,12 +117,11 @@ export function checkProperties(container: Container, kind: ContainerKind, path:
   }
   for (const key of Object.getOwnPropertyNames(container)) {
     const { enumerable, writable } = Object.getOwnPropertyDescriptor(container, key)!;
-    // Libraries mark objects with properties such as zod's `~standard`, which are not data.
+    // Libraries mark objects with hidden symbols, or names such as zod's `~standard`. They are not data.
     if (!enumerable && /^(?:~|__|\$\$)/.test(key)) continue;
     if (writable === undefined) reject(key, "is a getter or setter");
     if (!enumerable) reject(key, "is a non-enumerable property");
   }
-  // A non-enumerable symbol is such a mark too.
   for (const key of Object.getOwnPropertySymbols(container)) {
     if (Object.prototype.propertyIsEnumerable.call(container, key)) reject(key, "has a symbol key");
   }
