@@ -3,7 +3,9 @@
  *
  * With foreign keys on, SQLite first deletes the table's rows, which runs `ON DELETE` actions. A
  * migration that rebuilds a table therefore turns foreign keys off. That has no effect inside a
- * transaction, or if the driver sends each statement on a new stream.
+ * transaction, or if the driver sends each statement on a new stream. So a drop runs with foreign
+ * keys off if it is outside a transaction and its stream has not set the pragma. Any other drop
+ * fails if it would run an action.
  *
  * @module
  */
@@ -11,22 +13,31 @@ import type { Connection } from "./connection.ts";
 import { SqlError } from "./sql_error.ts";
 import { Tokenizer, unquote } from "../protocol/tokenizer.ts";
 
-/** Lists each foreign key with an action: its table, and a query for a row that uses the key. */
+/**
+ * Lists each foreign key with an action: its table, and a query for a row that uses the key. A
+ * self-reference that sets a column of the dropped table can also start an `ON UPDATE` action.
+ */
 const REFERENCES = `WITH target AS (
     SELECT schema, name FROM pragma_table_list(?) WHERE schema = coalesce(lower(?), schema)
     ORDER BY schema = 'main' LIMIT 1
   )
-  SELECT child.name, format('SELECT 1 FROM %s."%w" WHERE %s LIMIT 1', child.schema, child.name,
+  SELECT child.name, format(
+    'SELECT 1 FROM %s."%w" WHERE EXISTS (SELECT 1 FROM %s."%w") AND %s LIMIT 1',
+    child.schema, child.name, target.schema, target.name,
     group_concat(format('"%w" NOTNULL', link."from"), ' AND '))
   FROM target, pragma_table_list child, pragma_foreign_key_list(child.name, child.schema) link
   WHERE child.schema = target.schema AND child.name <> target.name
-    AND link."table" = target.name COLLATE NOCASE AND link.on_delete NOT IN ('NO ACTION', 'RESTRICT')
+    AND link."table" = target.name COLLATE NOCASE
+    AND (link.on_delete NOT IN ('NO ACTION', 'RESTRICT')
+      OR link.on_update NOT IN ('NO ACTION', 'RESTRICT') AND link."to" COLLATE NOCASE IN (
+        SELECT own."from" FROM pragma_foreign_key_list(target.name, target.schema) own
+        WHERE own."table" = target.name COLLATE NOCASE AND own.on_delete GLOB 'SET *'))
   GROUP BY child.name, link.id`;
 
 /** @param drop Runs the statement `sql`. */
 export function dropTable(connection: Connection, sql: string, drop: () => string): string {
-  if (connection.hasSetForeignKeys || !connection.isWritable) return drop();
-  if (connection.isInTransaction) {
+  if (!connection.isWritable || !connection.queryRows("PRAGMA foreign_keys")[0]![0]) return drop();
+  if (connection.isInTransaction || connection.hasSetForeignKeys) {
     rejectForeignKeyActions(connection, sql);
     return drop();
   }
@@ -48,8 +59,8 @@ function rejectForeignKeyActions(connection: Connection, sql: string): void {
     throw new SqlError(
       "SQLITE_CONSTRAINT",
       `Dropping "${table}" would delete or change rows of "${child}" through a foreign key. ` +
-        "To keep these rows, drop the table outside a transaction, or run " +
-        `PRAGMA foreign_keys = OFF before BEGIN. Otherwise, delete the rows of "${table}" first`,
+        "To keep these rows, first run PRAGMA foreign_keys = OFF on the same connection, outside " +
+        `a transaction. Otherwise, delete the rows of "${table}" first`,
     );
   }
 }

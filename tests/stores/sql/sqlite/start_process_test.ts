@@ -207,7 +207,7 @@ describe("startSqliteProcess", () => {
     await child.expect([[counters, "3,2,2"]], { stream: 2 ** 40 });
   });
 
-  test("cascades DROP TABLE to other tables only after an explicit PRAGMA foreign_keys = ON", async (child) => {
+  test("never cascades DROP TABLE to other tables", async (child) => {
     const create = [["CREATE TABLE t (a UNIQUE)"], ["INSERT INTO t VALUES (1)"]] as const;
     await child.expect([
       create[1],
@@ -229,8 +229,50 @@ describe("startSqliteProcess", () => {
       ["ROLLBACK"],
       [`SELECT count(*) FROM 'c"'`, "2"],
       ["PRAGMA foreign_keys = ON"],
+      ["DROP TABLE t", "SQLITE_CONSTRAINT"],
+      ["PRAGMA foreign_keys = OFF"],
+      ["BEGIN"],
       ["DROP TABLE t"],
-      [`SELECT count(*) FROM 'c"'`, "1"],
+      ["COMMIT"],
+      ["PRAGMA foreign_keys = ON"],
+      // An empty table has no rows that could start an action.
+      create[0],
+      ["DROP TABLE t"],
+      [`SELECT count(*) FROM 'c"'`, "2"],
+    ]);
+  });
+
+  test("refuses DROP TABLE for each kind of foreign key if the stream has turned them on", async (child) => {
+    await child.expect([["DROP TABLE t"]]);
+    const actions = ["CASCADE", "SET NULL", "SET DEFAULT", "RESTRICT", "NO ACTION"];
+    for (const action of actions) {
+      for (const timing of ["", "DEFERRABLE INITIALLY DEFERRED"]) {
+        await child.expect([
+          ["CREATE TABLE t (a PRIMARY KEY, up REFERENCES t ON DELETE CASCADE)"],
+          [`CREATE TABLE c (a REFERENCES t ON DELETE ${action} ${timing})`],
+          ["INSERT INTO t VALUES (1, NULL), (2, 1)"],
+          ["INSERT INTO c VALUES (2)"],
+          ["PRAGMA foreign_keys = ON"],
+          ["DROP TABLE IF EXISTS main.`T`", "SQLITE_CONSTRAINT"],
+          ["SELECT a, (SELECT count(*) FROM t) FROM c", "2,2"],
+          ["UPDATE c SET a = NULL"],
+          ["DROP TABLE t"],
+          ["DROP TABLE IF EXISTS t"],
+          ["DROP TABLE c"],
+        ]);
+      }
+    }
+  });
+
+  test("refuses DROP TABLE if a self-reference would start an ON UPDATE action", async (child) => {
+    await child.expect([
+      ["CREATE TABLE p (a PRIMARY KEY, up UNIQUE REFERENCES p ON DELETE SET NULL)"],
+      ["CREATE TABLE c (up REFERENCES p (up) ON UPDATE CASCADE)"],
+      ["INSERT INTO p VALUES (1, NULL), (2, 1)"],
+      ["INSERT INTO c VALUES (1)"],
+      ["PRAGMA foreign_keys = ON"],
+      ["DROP TABLE p", "SQLITE_CONSTRAINT"],
+      ["SELECT up FROM c", "1"],
     ]);
   });
 

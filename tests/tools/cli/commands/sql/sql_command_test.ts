@@ -11,6 +11,7 @@ import { SystemUserFiles } from "../../../../../src/base/runtime/shared/system_u
 import { sendCall } from "../../../../../src/client/proposer.ts";
 import { sqlStore } from "../../../../../src/server/sql/mod.ts";
 import { connectCluster } from "../../../../../src/tools/cli/cluster_client.ts";
+import { ExitCode } from "../../../../../src/tools/cli/errors/exit_codes.ts";
 import "../../../../kit/current_sqlite.ts";
 import { S3Mock } from "../../../../server/backup/s3_mock.ts";
 import { CallObserver } from "../../../../server/sql/call_observer.ts";
@@ -194,6 +195,20 @@ describe("raft sql", () => {
       output: "1\n",
     });
     assert.equal(await bench.sql("SELECT * FROM t"), "");
+  });
+
+  test("refuses to drop a table that a foreign key protects, unless foreign keys are off", async (bench) => {
+    await bench.sql(`CREATE TABLE p (a PRIMARY KEY); CREATE TABLE c (a REFERENCES p);
+      INSERT INTO p VALUES (1); INSERT INTO c VALUES (1)`);
+    const noEffect = ["", "PRAGMA foreign_keys;", "BEGIN; PRAGMA foreign_keys = OFF; COMMIT;"];
+    for (const before of noEffect) {
+      const failure = await bench.failure(`${before} /* old */ drop table p`);
+      assert.deepEqual(failure, [ExitCode.condition, 1], before);
+    }
+    const typed = await bench.type("PRAGMA foreign_keys = ;", "DROP TABLE p;", "SELECT a FROM p;");
+    assert.equal(typed.output, "1\n");
+    await bench.sql('pragma main."FOREIGN_KEYS"(0); DROP TABLE p');
+    assert.equal(await bench.sql("SELECT a FROM c"), "1\n");
   });
 
   test("refuses statements at the prompt after a disconnect has discarded the session's state", async (bench) => {
