@@ -33,6 +33,11 @@ export interface Session {
   readonly guard: GuardState;
   /** True if the stream has temporary objects or stored SQL, which do not fit into a baton. */
   readonly hasLocalState: boolean;
+  /**
+   * A mask of `storedSqlBit` for each stored text that may begin a transaction. The guard needs it
+   * where the text is unknown: on the receiving node, and after the stored SQL is lost.
+   */
+  readonly storedBegins: number;
   readonly counters: Counters;
   /** Only the pragmas that the client has set. */
   readonly pragmas: ReadonlyMap<string, number>;
@@ -48,6 +53,7 @@ export interface Baton {
 export const NEW_SESSION: Session = {
   guard: "none",
   hasLocalState: false,
+  storedBegins: 0,
   counters: { lastInsertRowid: 0n, changes: 0n, totalChanges: 0n },
   pragmas: new Map(),
 };
@@ -55,7 +61,13 @@ export const NEW_SESSION: Session = {
 export const NEW_BATON: Baton = { id: "0.0", session: NEW_SESSION, isInTransaction: false };
 
 const BATON = /^(\w{1,64}\.\d{1,16})(?:\.(\d[^.]{0,600}))?(\.t)?$/;
-const SESSION = /^([0-3]),([01]),(-?\d{1,19}),(\d{1,19}),(\d{1,19})((?:,\w+=\d{1,10})*)$/;
+const SESSION =
+  /^([0-3]),([01]),(-?\d{1,19}),(\d{1,19}),(\d{1,19})(?:,(\d{1,9}))?((?:,\w+=\d{1,10})*)$/;
+
+/** Several ids share a bit, so the guard can only err towards rejecting statements. */
+export function storedSqlBit(id: number): number {
+  return 1 << Math.abs(id % 29);
+}
 
 export function isBound({ isInTransaction, session }: Baton): boolean {
   return isInTransaction || session.hasLocalState;
@@ -80,9 +92,11 @@ export function decodeBaton(text: string | null): Baton | null {
   return { id, session: { ...session, guard: "lost" }, isInTransaction: true };
 }
 
-export function encodeSession({ guard, hasLocalState, counters, pragmas }: Session): string {
+export function encodeSession(session: Session): string {
+  const { guard, hasLocalState, storedBegins, counters, pragmas } = session;
   let text = `${GUARD_STATES.indexOf(guard)},${Number(hasLocalState)},` +
     `${counters.lastInsertRowid},${counters.changes},${counters.totalChanges}`;
+  if (storedBegins !== 0) text += `,${storedBegins}`;
   for (const [name, value] of pragmas) text += `,${name}=${value}`;
   return text;
 }
@@ -94,7 +108,7 @@ export function decodeSession(text: string): Session | null {
   const numbers = match.slice(3, 6).map(BigInt) as [bigint, bigint, bigint];
   if (numbers.some((number) => BigInt.asIntN(64, number) !== number)) return null;
   const pragmas = new Map<string, number>();
-  for (const pragma of match[6]!.split(",").slice(1)) {
+  for (const pragma of match[7]!.split(",").slice(1)) {
     const [name, value] = pragma.split("=") as [string, string];
     if (!STREAM_PRAGMAS.has(name)) return null;
     pragmas.set(name, Number(value));
@@ -103,6 +117,7 @@ export function decodeSession(text: string): Session | null {
   return {
     guard: GUARD_STATES[Number(match[1])]!,
     hasLocalState: match[2] === "1",
+    storedBegins: Number(match[6] ?? 0) % 2 ** 29,
     counters: { lastInsertRowid, changes, totalChanges },
     pragmas,
   };

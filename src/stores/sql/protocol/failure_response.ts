@@ -15,10 +15,11 @@ import {
   isBound,
   NEW_BATON,
   NEW_SESSION,
+  storedSqlBit,
 } from "./baton.ts";
 import { firstHead, forEachStatement, type Json, parsePipeline, readPipeline } from "./pipeline.ts";
 import type { SqlFailure } from "./sql_call.ts";
-import { classifyHead, type StatementHead } from "./statement_head.ts";
+import { classifyHead, mayBegin, type StatementHead } from "./statement_head.ts";
 import { findStatement } from "./tokenizer.ts";
 import { TransactionGuard } from "./transaction_guard.ts";
 
@@ -44,7 +45,12 @@ export function failureResponse(call: Uint8Array, failure: SqlFailure): Uint8Arr
   const wasInTransaction = pipeline.baton?.endsWith(IN_TRANSACTION) === true;
   const guard = new TransactionGuard(wasInTransaction ? "lost" : session.guard);
   const verdicts = new Set<string>();
-  for (const head of statementHeads(requests)) {
+  const storedBegins = requests.reduce((mask, request) => {
+    const { type, sql, sql_id: sqlId } = (request ?? {}) as Record<string, unknown>;
+    const storesBegin = type === "store_sql" && typeof sql === "string" && mayBegin(sql);
+    return storesBegin && typeof sqlId === "number" ? mask | storedSqlBit(sqlId) : mask;
+  }, session.storedBegins);
+  for (const head of statementHeads(requests, storedBegins)) {
     const verdict = guard.admit(head);
     if (verdict === "run") guard.recordFailure(head, false);
     verdicts.add(verdict);
@@ -68,6 +74,7 @@ export function failureResponse(call: Uint8Array, failure: SqlFailure): Uint8Arr
   const nextSession = encodeSession({
     ...isSessionLost ? NEW_SESSION : session,
     guard: guard.state,
+    storedBegins,
     hasLocalState: session.hasLocalState && !showsLoss,
   });
   const isUnchanged = baton !== null && !wasInTransaction && nextSession === encodeSession(session);
@@ -97,10 +104,13 @@ function rejectsBaton({ code }: SqlFailure): boolean {
   return code === "STREAM_EXPIRED" || code === "BATON_INVALID";
 }
 
-function statementHeads(requests: readonly Json[]): StatementHead[] {
+function statementHeads(requests: readonly Json[], storedBegins: number): StatementHead[] {
   const heads: StatementHead[] = [];
   let freeLength = SCRIPT_LENGTH_MAX;
-  forEachStatement(requests, (sql, step) => {
+  forEachStatement(requests, (sql, step, source) => {
+    const id: unknown = source?.sql_id;
+    const isStoredBegin = sql === "" && typeof id === "number" && storedBegins & storedSqlBit(id);
+    if (isStoredBegin) return void heads.push("begin_other");
     if (step !== null || sql === "") return void heads.push(classifyHead(sql));
     const start = sql.slice(0, freeLength);
     freeLength -= start.length;
@@ -109,7 +119,7 @@ function statementHeads(requests: readonly Json[]): StatementHead[] {
     }
     if (start.length === sql.length) return;
     // Assume the worst about the rest of the script, unless it ends with a COMMIT.
-    heads.push(/\b(?:begin|savepoint)\b/i.test(sql) ? "begin_other" : "other");
+    heads.push(mayBegin(sql) ? "begin_other" : "other");
     if (/;\s*commit[\s;]*$/i.test(sql.slice(-100))) heads.push("commit");
   });
   return heads;

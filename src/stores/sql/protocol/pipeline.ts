@@ -37,19 +37,19 @@ export function parsePipeline(call: Uint8Array): { baton: string | null; request
 /** `sql` is empty if the text is unknown. `step` is null for a script of several statements. */
 export function forEachStatement(
   requests: readonly Json[],
-  visit: (sql: string, step: NonNullable<Json> | null) => void,
+  visit: (sql: string, step: NonNullable<Json> | null, source: Json) => void,
 ): void {
   let stored: Map<unknown, unknown> | undefined;
   const textOf = (source: Json): string => {
     const sql = source?.sql ?? stored?.get(source?.sql_id);
     return typeof sql === "string" ? sql : "";
   };
-  const visitStep = (step: Json): void => visit(textOf(step?.stmt), step ?? {});
+  const visitStep = (step: Json): void => visit(textOf(step?.stmt), step ?? {}, step?.stmt);
   for (const request of requests) {
     const type: unknown = request?.type;
     const steps = request?.batch?.steps;
     if (type === "execute") visitStep(request);
-    else if (type === "sequence") visit(textOf(request), null);
+    else if (type === "sequence") visit(textOf(request), null, request);
     else if (type === "batch" && Array.isArray(steps)) steps.forEach(visitStep);
     else if (type === "store_sql") {
       stored ??= new Map();

@@ -41,6 +41,11 @@ export function classifyHead(sql: string): StatementHead {
   return CONTROL_PATTERNS.find(([, pattern]) => pattern.test(text))?.[0] ?? "other";
 }
 
+/** False only if no statement of the script begins a transaction. */
+export function mayBegin(script: string): boolean {
+  return /\b(?:begin|savepoint)\b/i.test(script);
+}
+
 export function isBegin(head: StatementHead): boolean {
   return head.startsWith("begin");
 }

@@ -8,14 +8,14 @@
  */
 import { assert } from "../../../base/assert.ts";
 import { utf8Length } from "../../../base/runtime/shared/script_host.ts";
-import { decodeSession, encodeSession, NEW_SESSION } from "../protocol/baton.ts";
+import { decodeSession, encodeSession, NEW_SESSION, storedSqlBit } from "../protocol/baton.ts";
 import {
   framesBetween,
   type RunTask,
   type SqlReport,
   type WalPosition,
 } from "../protocol/sql_process.ts";
-import { classifyHead } from "../protocol/statement_head.ts";
+import { classifyHead, mayBegin } from "../protocol/statement_head.ts";
 import { TRANSACTION_LOST, TransactionGuard } from "../protocol/transaction_guard.ts";
 import { MIB, STORED_SQL_BYTES_MAX, STORED_SQL_MAX } from "./child_limits.ts";
 import type { Connection } from "./connection.ts";
@@ -64,6 +64,7 @@ export class Stream {
   #hasTemporaryObjects = false;
   readonly #storedSql = new Map<number, string>();
   #storedSqlBytes = 0;
+  #storedBegins = 0;
   /** The database's size at the start of the open write transaction. */
   #pageCountAtBegin = 0;
 
@@ -101,6 +102,7 @@ export class Stream {
         this.#storeSql(id, sql);
       }
     }
+    this.#storedBegins |= session.storedBegins;
     if (this.#state === "idle") this.#guard.state = session.guard;
     this.#writePermission = task.writes;
     this.#allowedReads = task.reads;
@@ -146,6 +148,7 @@ export class Stream {
     const session = state === "closed" ? "" : encodeSession({
       guard: this.#guard.state,
       hasLocalState: this.#hasTemporaryObjects || hasStoredSql,
+      storedBegins: this.#storedBegins,
       counters: this.#counters,
       pragmas: this.#pragmas,
     });
@@ -215,7 +218,7 @@ export class Stream {
       case "get_autocommit":
         return `,"is_autocommit":${this.#isAutocommit()}`;
       case "sequence":
-        for (const sql of splitStatements(this.#resolveSqlText(request.source))) {
+        for (const sql of splitStatements(this.#resolveGuarded(request.source))) {
           const { freeBytes } = this.#encoder;
           yield* this.#runGuarded(sql, NO_ARGUMENTS, classifyStatement);
           this.#encoder.freeBytes = freeBytes;
@@ -235,6 +238,7 @@ export class Stream {
   }
 
   #storeSql(id: number, sql: string): void {
+    if (mayBegin(sql)) this.#storedBegins |= storedSqlBit(id);
     if (this.#storedSql.has(id)) {
       throw new SqlError("SQL_ID_IN_USE", `SQL id ${id} is already in use`);
     }
@@ -256,6 +260,14 @@ export class Stream {
       throw new SqlError("SQL_NOT_FOUND", `No stored SQL has the id ${source}`);
     }
     return sql;
+  }
+
+  /** A stored `BEGIN` whose text is lost counts as a failed `BEGIN`. */
+  #resolveGuarded(source: SqlSource): string {
+    const isLostBegin = typeof source === "number" && !this.#storedSql.has(source) &&
+      this.#storedBegins & storedSqlBit(source);
+    if (isLostBegin && this.#state === "idle") this.#guard.recordFailure("begin_other", false);
+    return this.#resolveSqlText(source);
   }
 
   #parseSource({ source }: { readonly source: SqlSource }): Statement {
@@ -319,7 +331,7 @@ export class Stream {
   }
 
   *#runGuarded(source: SqlSource, input: Arguments, parse = parseStatement): Work {
-    const sql = this.#resolveSqlText(source);
+    const sql = this.#resolveGuarded(source);
     let statement: Statement;
     try {
       statement = parse(sql);

@@ -68,6 +68,18 @@ describe("failureResponse", () => {
     }
   });
 
+  it("recognizes a BEGIN that an earlier request has tried to store", () => {
+    const store = (id: number, sql: string) => ({ type: "store_sql", "sql_id": id, sql });
+    const { baton } = fail(IDLE, [store(1, "DELETE FROM t"), store(-2, "BEGIN")]);
+    const guardAfter = (request: object) =>
+      decodeBaton(fail(baton, [request]).baton)!.session.guard;
+    const stmt = { "sql_id": -2 };
+    assert.equal(guardAfter({ type: "execute", stmt }), "begin_failed");
+    assert.equal(guardAfter({ type: "batch", batch: { steps: [{ stmt }] } }), "begin_failed");
+    assert.equal(guardAfter({ type: "sequence", ...stmt }), "begin_failed");
+    assert.equal(guardAfter({ type: "execute", stmt: { "sql_id": 1 } }), "none");
+  });
+
   it("lets ROLLBACK succeed without a leader, except after a failed BEGIN", () => {
     const rollBack = (baton: string) =>
       typesOf(fail(baton, ["ROLLBACK", { type: "get_autocommit" }]));
