@@ -34,7 +34,10 @@ import { ListChecker } from "./list_checker.ts";
 import { StandIn } from "./stand_in.ts";
 import { Transports } from "./transports.ts";
 
-/** These faults delay nothing, so the leader must notice at once that a caller has gone. */
+/**
+ * With these faults, the leader must notice at once that a caller has gone. The only exception is a
+ * leadership transfer that also isolates the leader, which `Departures` observes.
+ */
 const PROMPT_KINDS: readonly FaultKind[] = ["kill", "leadership_transfer", "graceful_stop"];
 
 interface Variant {
@@ -69,7 +72,10 @@ function sqlSubject(
   return {
     olderChance: 0,
     answersApi: true,
-    begin: (given) => context = given,
+    begin: (given) => {
+      context = given;
+      departures.observeCuts(given.world.network);
+    },
     hire: (options) => {
       const crashKinds = isPrompt ? ["kill"] as const : ["kill", "power_loss"] as const;
       const transports = new Transports(context, departures, crashKinds);
