@@ -237,7 +237,7 @@ export class Scheduler {
   }
 
   #run(job: Job, worker: Worker, mayWrite: boolean): void {
-    const { call: { body, baton, caller, pipeline }, stream } = job;
+    const { call: { body, baton, caller, pipeline }, stream, handover } = job;
     assert(!mayWrite || caller.may !== "read", "a client that may not write has the write lock");
     const isMovable = stream.worker === null;
     if (isMovable) this.streams.attach(stream, worker);
@@ -248,8 +248,9 @@ export class Scheduler {
       writes: mayWrite ? "allow" : caller.may === "read" ? "deny" : "ask",
       reads: allowedReads(job.call, worker),
       tasksAhead: isMovable && worker.hasReported ? worker.tasks.length : 0,
-      session: pipeline.baton === null ? "" : encodeSession(baton.session),
-      storedSql: stream.storedSql,
+      session: handover?.session ?? (pipeline.baton === null ? "" : encodeSession(baton.session)),
+      storedSql: (handover ?? stream).storedSql,
+      ...handover && { progress: handover.body },
     }, { job, mayWrite, isMovable });
     if (pipeline.closesStream && stream === this.lock.holder) this.lock.release(stream);
   }
@@ -303,12 +304,19 @@ export class Scheduler {
   /** Returns the queue for a job that its process has skipped or suspended. */
   #queueFor(
     { job, mayWrite, isMovable }: Task,
-    { status }: SqlReport,
+    report: SqlReport,
     { worker, ranMs }: { worker: Worker; ranMs: number },
   ): Fifo<Job> {
     const queues = this.#queues;
+    const { status } = report;
     assert(isMovable || status === "blocked", "a stream that cannot move was {}", status);
     if (status === "skipped") return mayWrite ? queues.skippedWrites : queues.reads;
+    if (status === "blocked" && report.stream === "detached") {
+      // A quick call starts again instead, so that the queue does not hold its results.
+      if (!isMovable || ranMs >= STALL_MS) job!.handover = report;
+      job!.stream.state = "detached";
+      return queues.writes;
+    }
     // Starting again would repeat the slow reads while the call has the write lock.
     const staysInPlace = !isMovable ||
       (status === "blocked" && ranMs >= STALL_MS && this.#isolate(worker));

@@ -58,6 +58,8 @@ export interface Stream {
 export interface Job {
   readonly call: PipelineCall;
   readonly stream: Stream;
+  /** Set if a process has handed the call over before its first write. */
+  handover?: SqlReport;
 }
 
 export interface Task {

@@ -33,10 +33,7 @@ export interface Session {
   readonly guard: GuardState;
   /** True if the stream has temporary objects or stored SQL, which do not fit into a baton. */
   readonly hasLocalState: boolean;
-  /**
-   * A mask of `storedSqlBit` for each stored text that may begin a transaction. The guard needs it
-   * where the text is unknown: on the receiving node, and after the stored SQL is lost.
-   */
+  /** The `storedSqlBit` of each stored text that may begin a transaction, even if it is lost. */
   readonly storedBegins: number;
   readonly counters: Counters;
   /** Only the pragmas that the client has set. */

@@ -31,6 +31,8 @@ export interface RunTask {
   readonly session: string;
   /** `storedSql` of the stream's last report. */
   readonly storedSql: string;
+  /** The body of the report that handed the pipeline over. The pipeline continues from there. */
+  readonly progress?: Uint8Array;
 }
 
 export type SqlTask =
@@ -59,7 +61,8 @@ export function framesBetween(from: WalPosition, to: WalPosition): number {
 
 export interface SqlReport {
   /**
-   * `blocked`: the pipeline is suspended before a write, or the checkpoint is incomplete.
+   * `blocked`: the pipeline is suspended before a write, or the checkpoint is incomplete. If the
+   * stream is `detached`, the pipeline is handed over, and the body has its progress.
    * `misplaced`: the pipeline is suspended before a read that the task does not allow.
    */
   readonly status: "done" | "blocked" | "misplaced" | "skipped" | "invalid";

@@ -41,24 +41,32 @@ function readPayload(frame: Uint8Array): Payload {
 }
 
 export function encodeTask(task: SqlTask): Uint8Array {
-  const frame = buildFrame(task.type === "run" ? task : NO_PAYLOAD);
+  const payload = task.type === "run" ? task : NO_PAYLOAD;
+  const progress = task.type === "run" ? task.progress : undefined;
+  const frame = buildFrame(
+    progress ? { ...payload, body: joinBytes([progress, payload.body]) } : payload,
+  );
   frame[4] = TYPES.indexOf(task.type);
   if (task.type !== "checkpoint") putUint64(frame, 8, task.stream);
   if (task.type !== "run") return frame;
   frame[5] = WRITES.indexOf(task.writes);
   frame[6] = READS.indexOf(task.reads);
   frame[7] = task.tasksAhead;
+  putUint32(frame, 16, progress?.length ?? 0);
   return frame;
 }
 
 export function decodeTask(frame: Uint8Array): SqlTask {
+  const [payload, progressBytes] = [readPayload(frame), getUint32(frame, 16)];
   return {
     type: TYPES[frame[4]!]!,
     writes: WRITES[frame[5]!]!,
     reads: READS[frame[6]!]!,
     tasksAhead: frame[7]!,
     stream: getUint64(frame, 8),
-    ...readPayload(frame),
+    ...payload,
+    ...progressBytes > 0 && { progress: payload.body.subarray(0, progressBytes) },
+    body: payload.body.subarray(progressBytes),
   };
 }
 

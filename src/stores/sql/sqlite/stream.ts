@@ -50,6 +50,19 @@ export const EMPTY_OUTCOME: Outcome = {
 type Work = Generator<"blocked" | "misplaced", string>;
 type StepOutcome = "ok" | "error" | "skipped";
 
+/** What a pipeline has done so far. */
+interface Progress {
+  readonly results: string[];
+  /** The finished steps of the current batch, each with its result or error as JSON. */
+  steps: { readonly outcome: StepOutcome; readonly json: string }[];
+  /** The number of finished statements of the current script. */
+  statements: number;
+  /** True if the condition of the current step has held. */
+  isInStep: boolean;
+}
+
+/** The leader keeps a pipeline's progress in memory while it waits for the write lock. */
+const PROGRESS_LENGTH_MAX = MIB;
 const NO_ARGUMENTS: Arguments = { args: [], namedArgs: [], wantsRows: false };
 const AUTO_VACUUM_MODES = [/^/, /^(full|1)$/i, /^(incremental|2)$/i];
 
@@ -70,9 +83,11 @@ export class Stream {
 
   // The following fields belong to the current pipeline.
   #pipelineInProgress: Work | null = null;
+  #progress!: Progress;
   #encoder!: ResultEncoder;
   #writePermission: RunTask["writes"] = "deny";
   #allowedReads: RunTask["reads"] = "all";
+  #hasEndedReadOnly = false;
   #hasSqliteRolledBack = false;
   #hasAskedForAutocommit = false;
   #walPosition: WalPosition | null = null;
@@ -106,7 +121,13 @@ export class Stream {
     if (this.#state === "idle") this.#guard.state = session.guard;
     this.#writePermission = task.writes;
     this.#allowedReads = task.reads;
-    this.#hasSqliteRolledBack = this.#hasAskedForAutocommit = false;
+    this.#hasSqliteRolledBack = this.#hasAskedForAutocommit = this.#hasEndedReadOnly = false;
+    this.#progress = { results: [], steps: [], statements: 0, isInStep: false };
+    if (task.progress !== undefined) {
+      [this.#progress, this.#encoder.freeBytes, this.#hasAskedForAutocommit] = JSON.parse(
+        new TextDecoder().decode(task.progress),
+      );
+    }
     this.#walPosition = null;
     this.#largestCommitPages = 0;
     return this.#continuePipeline();
@@ -139,10 +160,18 @@ export class Stream {
         connection.hasTemporaryObjects();
       if (state === "idle" && !this.#hasTemporaryObjects) this.#releaseConnection();
     }
-    if (!done) return { ...EMPTY_OUTCOME, status: value, stream: state };
-    this.#pipelineInProgress = null;
-    if (this.#hasAskedForAutocommit) this.#forgetSqliteRollback();
     const isDetached = state === "idle" && this.#connection === null;
+    // Here, the write could wait behind another stream's slow read while it has the write lock.
+    const handsOver = !done && value === "blocked" && isDetached && this.#hasEndedReadOnly;
+    const text = handsOver
+      ? JSON.stringify([this.#progress, this.#encoder.freeBytes, this.#hasAskedForAutocommit])
+      : value;
+    if (!done && (!handsOver || text.length > PROGRESS_LENGTH_MAX)) {
+      return { ...EMPTY_OUTCOME, status: value, stream: state };
+    }
+    this.#pipelineInProgress = null;
+    this.#progress.results.length = 0;
+    if (this.#hasAskedForAutocommit) this.#forgetSqliteRollback();
     const hasStoredSql = this.#storedSql.size > 0;
     const addedPages = state === "writing" ? connection!.pageCount() - this.#pageCountAtBegin : 0;
     const session = state === "closed" ? "" : encodeSession({
@@ -153,13 +182,13 @@ export class Stream {
       pragmas: this.#pragmas,
     });
     return {
-      status: "done",
+      status: done ? "done" : value,
       stream: isDetached ? "detached" : state,
       session,
       storedSql: isDetached && hasStoredSql ? JSON.stringify([...this.#storedSql]) : "",
       transactionPages: Math.max(this.#largestCommitPages, addedPages || 0),
       suspectsDamage: this.#encoder.suspectsDamage,
-      text: value,
+      text,
     };
   }
 
@@ -190,14 +219,16 @@ export class Stream {
   }
 
   *#runPipeline(requests: readonly StreamRequest[]): Work {
-    const results: string[] = [];
-    for (const request of requests) {
+    const { results } = this.#progress;
+    for (const request of requests.slice(results.length)) {
       try {
         const fields = yield* this.#runRequest(request);
         results.push(`{"type":"ok","response":{"type":"${request.type}"${fields}}}`);
       } catch (error) {
         results.push(`{"type":"error","error":${this.#encoder.error(error)}}`);
       }
+      this.#progress.steps = [];
+      this.#progress.statements = 0;
     }
     return `[${results.join()}]`;
   }
@@ -217,13 +248,17 @@ export class Stream {
       }
       case "get_autocommit":
         return `,"is_autocommit":${this.#isAutocommit()}`;
-      case "sequence":
+      case "sequence": {
+        let finished = this.#progress.statements;
         for (const sql of splitStatements(this.#resolveGuarded(request.source))) {
+          if (finished-- > 0) continue;
           const { freeBytes } = this.#encoder;
           yield* this.#runGuarded(sql, NO_ARGUMENTS, classifyStatement);
           this.#encoder.freeBytes = freeBytes;
+          this.#progress.statements += 1;
         }
         return "";
+      }
       case "store_sql":
         this.#storeSql(request.id, request.sql);
         return "";
@@ -275,35 +310,39 @@ export class Stream {
   }
 
   *#runBatch(steps: readonly Step[]): Work {
-    const outcomes: StepOutcome[] = [];
-    const results = steps.map(() => "null");
-    const errors = [...results];
-    for (const [index, step] of steps.entries()) {
-      outcomes[index] = "skipped";
-      if (step.condition !== null && !this.#conditionHolds(step.condition, outcomes)) continue;
+    const progress = this.#progress;
+    for (let index = progress.steps.length; index < steps.length; index += 1) {
+      const step = steps[index]!;
+      progress.isInStep ||= step.condition === null || this.#conditionHolds(step.condition);
+      if (!progress.isInStep) {
+        progress.steps.push({ outcome: "skipped", json: "null" });
+        continue;
+      }
       try {
         const isReadOnly = this.#writePermission === "ask" && this.#beginsOnlyReads(steps, index);
-        results[index] = yield* this.#runGuarded(isReadOnly ? "BEGIN READONLY" : step.source, step);
-        outcomes[index] = "ok";
+        const json = yield* this.#runGuarded(isReadOnly ? "BEGIN READONLY" : step.source, step);
+        progress.steps.push({ outcome: "ok", json });
       } catch (error) {
-        errors[index] = this.#encoder.error(error);
-        outcomes[index] = "error";
+        progress.steps.push({ outcome: "error", json: this.#encoder.error(error) });
       }
+      progress.isInStep = false;
     }
-    return `{"step_results":[${results.join()}],"step_errors":[${errors.join()}]}`;
+    const listOf = (wanted: StepOutcome): string =>
+      progress.steps.map(({ outcome, json }) => outcome === wanted ? json : "null").join();
+    return `{"step_results":[${listOf("ok")}],"step_errors":[${listOf("error")}]}`;
   }
 
-  #conditionHolds(condition: Condition, outcomes: readonly StepOutcome[]): boolean {
+  #conditionHolds(condition: Condition): boolean {
     switch (condition.type) {
       case "ok":
       case "error":
-        return outcomes[condition.step] === condition.type;
+        return this.#progress.steps[condition.step]!.outcome === condition.type;
       case "not":
-        return !this.#conditionHolds(condition.cond, outcomes);
+        return !this.#conditionHolds(condition.cond);
       case "and":
-        return condition.conds.every((inner) => this.#conditionHolds(inner, outcomes));
+        return condition.conds.every((inner) => this.#conditionHolds(inner));
       case "or":
-        return condition.conds.some((inner) => this.#conditionHolds(inner, outcomes));
+        return condition.conds.some((inner) => this.#conditionHolds(inner));
       case "is_autocommit":
         return this.#isAutocommit();
     }
@@ -426,6 +465,7 @@ export class Stream {
       throw error;
     } finally {
       if (!connection.isInTransaction) {
+        this.#hasEndedReadOnly ||= this.#state === "reading";
         this.#state = "idle";
         if (mayCommit) this.#measureCommit();
       } else if (this.#state === "idle") {

@@ -349,6 +349,20 @@ describe("a slow read in the SQL service", () => {
     await host.run(read);
   });
 
+  it("delays no request that writes after its read-only transaction in the same process", async () => {
+    const { host, send, run, list, promptly } = await started({ readers: 1 });
+    const [first, second] = [await run(READ_ONLY), await run(READ_ONLY)];
+    const holder = await run("BEGIN; INSERT 1");
+    const writing = send("SELECT; COMMIT; BEGIN; INSERT 2", first);
+    void send("SELECT forever", second);
+    await host.advance(100);
+    await run("COMMIT; close", holder);
+    const open = await promptly(() => host.run(writing));
+    assert.deepEqual([codesOf(open), open.results![0]!.list], ["ok,ok,ok,ok", []]);
+    await promptly(() => run("COMMIT; close", open));
+    assert.deepEqual(await list(), [1, 2]);
+  });
+
   it("is not repeated with the write lock if its request writes afterwards", async () => {
     const { host, send, run, list, promptly } = await started();
     const slow = send("SELECT slow 2000; INSERT 1; close");

@@ -187,11 +187,16 @@ export class StandIn {
     streams.set(task.stream, stream);
     if (task.type === "run") {
       Object.assign(stream, readPipeline(task.body), { results: [], transactionPages: 0 });
+      if (task.progress !== undefined) {
+        stream.results = JSON.parse(new TextDecoder().decode(task.progress));
+        stream.statements.splice(0, stream.results.length);
+      }
       if (stream.state === "idle") {
         stream.guard.state = decodeSession(task.session)?.guard ?? "none";
       }
     }
     if (task.type === "drop") Object.assign(stream, { statements: [], closesStream: true });
+    let hasEndedReadOnly = false;
     for (; stream.statements.length > 0; stream.statements.shift()) {
       const sql = stream.statements[0]!;
       if (!isAlive()) return null;
@@ -203,7 +208,13 @@ export class StandIn {
       }
       if (task.type === "run") {
         const isWrite = /^(BEGIN$|INSERT|CREATE)/.test(sql);
-        if (isWrite && task.writes !== "allow") return report("blocked", stream);
+        if (isWrite && task.writes !== "allow") {
+          if (hasEndedReadOnly && stream.state === "idle" && !stream.hasTemporaryObjects) {
+            stream.state = "detached";
+            streams.delete(task.stream);
+          }
+          return report("blocked", stream);
+        }
         const isMisplaced = sql.endsWith("READONLY")
           ? task.reads === "outside_transaction"
           : task.reads === "in_transaction" && stream.state === "idle" && sql.startsWith("SELECT");
@@ -211,7 +222,9 @@ export class StandIn {
       }
       if (sql === "SELECT forever") return null;
       if (sql.startsWith("SELECT slow")) await sleep(this.runtime.clock, Number(sql.split(" ")[2]));
+      const wasReading = stream.state === "reading";
       execute(sql, stream, database);
+      hasEndedReadOnly ||= wasReading && stream.state === "idle";
       await this.#delay();
     }
     if (stream.closesStream) stream.state = "closed";

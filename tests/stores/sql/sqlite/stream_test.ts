@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { decodeSession } from "../../../../src/stores/sql/protocol/baton.ts";
+import { failureResponse } from "../../../../src/stores/sql/protocol/failure_response.ts";
 import { CLOSE, type Json, skip, summary, withChild } from "./child_kit.ts";
 
 const COUNTERS = "SELECT last_insert_rowid(), changes(), total_changes()";
@@ -112,6 +113,28 @@ describe("a stream in a SQLite process", () => {
     ]);
   });
 
+  test("rejects the rest of a transaction whose stored BEGIN has failed", async (child) => {
+    const insert = "INSERT INTO t VALUES (1)";
+    const stored = (id: number) => ({ type: "execute", stmt: { "sql_id": id } });
+    const { session, storedSql } = await child.run(
+      ["BEGIN", insert].map((sql, id) => ({ type: "store_sql", "sql_id": id, sql })),
+    );
+    const call = JSON.stringify({ baton: `a.1.${session}`, requests: [stored(0)] });
+    const failure = { code: "QUEUE_TIMEOUT", message: "" } as const;
+    const response = failureResponse(new TextEncoder().encode(call), failure)!;
+    const failed = JSON.parse(new TextDecoder().decode(response)).baton.split(".")[2];
+    await child.expect([[stored(1), LOST]], { session: failed, storedSql });
+    // A new leader does not have the stored SQL.
+    for (const begin of [stored(0), { type: "sequence", "sql_id": 0 }]) {
+      await child.expect([
+        [stored(1), "SQL_NOT_FOUND"],
+        ["SELECT count(*) FROM t", "0"],
+        [begin, "SQL_NOT_FOUND"],
+        [insert, LOST],
+      ], { session, storedSql: "" });
+    }
+  });
+
   test("leaves SQLite's rollback to a request that asks for the autocommit state", async (child) => {
     const ask = { type: "get_autocommit" };
     const { results } = await child.run(["BEGIN", ROLLS_BACK[0], "SELECT 1", ask]);
@@ -145,6 +168,43 @@ describe("a stream in a SQLite process", () => {
       await child.send({ type: "drop", stream: 0 });
     }
   });
+
+  test(
+    "hands a request over if it writes after a read-only transaction",
+    async (child, { start }) => {
+      const other = start();
+      const [read, insert] = ["SELECT count(*) FROM t", "INSERT INTO t VALUES (NULL)"];
+      const steps = [read, "nonsense", "COMMIT", insert, read].map((sql, at) => ({
+        stmt: { sql },
+        condition: at < 3 ? null : { type: "error", step: 1 },
+      }));
+      const store = { type: "store_sql", "sql_id": 1, sql: read };
+      const middles = [
+        [read, "COMMIT", insert],
+        [{ type: "batch", batch: { steps } }],
+        [{ type: "sequence", sql: `${read}; COMMIT; ${insert}; ${insert}` }],
+      ];
+      for (const middle of middles) {
+        const last = { type: "execute", stmt: { "sql_id": 1 } };
+        const requests = [store, ...middle, { type: "sequence", sql: read }, last, CLOSE];
+        const outline = ({ results }: Json) =>
+          JSON.stringify(results).replaceAll(/"query_duration_ms":[^,}]*/g, "");
+        await child.run(["DELETE FROM t", "BEGIN READONLY"], { storedSql: "" });
+        const expected = outline(await child.run(requests));
+        await child.run(["DELETE FROM t", "BEGIN READONLY"], { storedSql: "" });
+        const { status, stream, session, storedSql, body } = await child.run(requests, {
+          writes: "ask",
+        });
+        assert.deepEqual([status, stream], ["blocked", "detached"]);
+        assert.equal(
+          outline(await other.run(requests, { session, storedSql, progress: body })),
+          expected,
+        );
+      }
+      await child.run(["CREATE TEMP TABLE x (a)", "BEGIN READONLY"]);
+      assert.equal((await child.run(["COMMIT", insert], { writes: "ask" })).stream, "idle");
+    },
+  );
 
   test("skips the tasks that have waited behind a slow one", async (child) => {
     const slow = `WITH n(a) AS (SELECT 1 UNION ALL SELECT a + 1 FROM n)
