@@ -387,7 +387,9 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
     }
     if (effects.appliableIndex !== null) {
       observer?.committed(effects.appliableIndex, logWriter.durableTerm);
-      if (this.witness === null) applyLoop.applyUpTo(effects.appliableIndex);
+      const mayCollect = this.gate.handlerLimit !== null && !this.isLeader &&
+        !this.reads.hasQueries && !this.watches.hasReaders && proposals.isEmpty;
+      if (this.witness === null) applyLoop.applyUpTo(effects.appliableIndex, mayCollect);
     }
     if (effects.roundPromised !== null) lease.onQuorumAck(effects.roundPromised);
     for (const read of effects.reads) this.reads.onReadOutcome(read);
@@ -456,6 +458,7 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
   /** The query's sink is called exactly once. */
   query(query: Query, { consistency, maxAgeMs }: QueryFreshness): void {
     const { reads } = this;
+    this.applyLoop.applyCollected();
     const refusal = this.witness === null ? reads.refusalError : this.leaderContact.notLeader();
     const error = refusal ?? (this.#stopped ? this.#shutdownError() : null);
     if (error !== null) query.sink.queryFailed(query.correlationId, error);

@@ -261,6 +261,27 @@ describe("a command that exceeds the time limit", () => {
   });
 });
 
+describe("a busy follower", () => {
+  it("applies many batches under one watchdog, and all of them before a stale read", async () => {
+    const test = await new LoopWorld().start();
+    const { world } = test;
+    const [follower] = world.others(test.leader);
+    let watchdogCount = 0;
+    follower!.machine.runtime!.clock.runWithLimit = (work) => (watchdogCount += 1, work(), null);
+    const { raft } = follower!.running!;
+    const client = test.client();
+    const status = () => follower!.running!.status();
+    let total = 1;
+    while (total < 50) total = await world.result(client.bill(1));
+    assert.ok(watchdogCount < 25, `${watchdogCount} watchdogs`);
+    while (status().appliedIndex === status().commitIndex) await world.result(client.bill(1));
+    const { commitIndex } = status();
+    const query = test.definition.encode.total();
+    const read = raft.query(query, { consistency: "stale" });
+    assert.ok((await world.result(read)).index >= commitIndex);
+  });
+});
+
 describe("HandlerLimit", () => {
   function limitOf(limitMs: number) {
     const clock = Object.assign(new ManualClock(), {

@@ -11,7 +11,7 @@
  * @module
  */
 import { assert, AssertionError } from "../../../base/assert.ts";
-import { getUint32 } from "../../../base/bytes.ts";
+import { getUint32, joinBytes } from "../../../base/bytes.ts";
 import type { IndexedConfiguration } from "../../consensus/membership.ts";
 import { counted } from "../../../base/counted.ts";
 import {
@@ -31,7 +31,7 @@ import {
   STATE_HASH_ENTRIES,
   STATE_HASH_INTERVAL_MS,
 } from "../../../base/limits.ts";
-import { FileError } from "../../../base/runtime/runtime.ts";
+import { FileError, type TimerHandle } from "../../../base/runtime/runtime.ts";
 import type { ApplyOutcome, CommandGate } from "../../state_machine/exactly_once/command_gate.ts";
 import {
   COMMAND_ID_BYTES,
@@ -66,6 +66,11 @@ const APPLY_SLICE_ENTRIES = 4096;
  * slow, so it reads the clock after every entry. Must be a power of two.
  */
 const CLOCK_STRIDE_ENTRIES = 32;
+
+/** How long a busy follower without readers collects entries, so that they share one watchdog. */
+const COLLECT_MS = 20;
+/** Larger batches are not worth a copy. */
+const JOINED_BYTES_MAX = 262_144;
 
 const FORGOTTEN =
   "The command was already applied, but its result was too large for the deduplication cache";
@@ -140,6 +145,7 @@ export class ApplyLoop {
   readonly #hashSchedule = new HashSchedule();
   readonly #lookahead: Prefetcher;
   #running = false;
+  #collectTimer: TimerHandle | null = null;
   #stopped = false;
   #isPartiallyApplied = false;
   /** The last entry that the time limit has interrupted. */
@@ -198,12 +204,25 @@ export class ApplyLoop {
 
   /**
    * Allows the entries up to `index` to be applied. Entries that are in memory may be applied
-   * before this method returns.
+   * before this method returns. `mayCollect` is true if no request waits for them.
    */
-  applyUpTo(index: Index): void {
+  applyUpTo(index: Index, mayCollect = false): void {
     assert(index >= this.#appliableIndex, "the appliable index decreased to {}", index);
     this.#appliableIndex = index;
-    if (!this.#running) this.#run();
+    if (this.#running) return;
+    const { clock } = this.#options;
+    if (!mayCollect || clock.nowMs() - this.#runStartedAtMs >= COLLECT_MS) this.#run();
+    else this.#collectTimer ??= clock.setTimer(() => this.applyCollected(), COLLECT_MS);
+  }
+
+  /** Applies the entries that `applyUpTo` has postponed. */
+  applyCollected(): void {
+    if (this.#collectTimer !== null) this.#run();
+  }
+
+  #stopCollecting(): void {
+    if (this.#collectTimer !== null) this.#options.clock.clearTimer(this.#collectTimer);
+    this.#collectTimer = null;
   }
 
   get appliableIndex(): Index {
@@ -254,6 +273,7 @@ export class ApplyLoop {
 
   stop(): void {
     this.#stopped = true;
+    this.#stopCollecting();
   }
 
   get position(): AppliedPosition {
@@ -280,6 +300,7 @@ export class ApplyLoop {
   }
 
   #run(): void {
+    this.#stopCollecting();
     let budget = APPLY_SLICE_ENTRIES;
     const { clock } = this.#options;
     let nowMs = clock.nowMs();
@@ -322,7 +343,24 @@ export class ApplyLoop {
     const read = this.#lastReadBatch;
     if (read !== null && read.firstIndex <= index && index <= read.lastIndex) return read;
     this.#lastReadBatch = null;
-    return this.#tailCache.batchAt(index);
+    const batch = this.#tailCache.batchAt(index);
+    return batch === null || this.#options.gate.handlerLimit === null ? batch : this.#join(batch);
+  }
+
+  /** Appends the following cached batches that are committed, so that they share one watchdog. */
+  #join(first: RecordBatch): RecordBatch {
+    const parts = [first.bytes];
+    let [{ lastIndex }, size] = [first, first.bytes.length];
+    while (lastIndex < this.#appliableIndex) {
+      const next = this.#tailCache.batchAt(lastIndex + 1);
+      if (next?.firstIndex !== lastIndex + 1 || next.lastIndex > this.#appliableIndex) break;
+      if ((size += next.bytes.length) > JOINED_BYTES_MAX) break;
+      parts.push(next.bytes);
+      lastIndex = next.lastIndex;
+    }
+    if (parts.length === 1) return first;
+    const { firstIndex } = first;
+    return this.#lastReadBatch = { firstIndex, lastIndex, bytes: joinBytes(parts) };
   }
 
   /** Reads uncached entries from storage, as after a restart, then resumes the loop. */
