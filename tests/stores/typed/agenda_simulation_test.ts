@@ -11,6 +11,12 @@ describe("timers, effects and live queries in the simulator", () => {
   for (const seed of new Set([...seedsOf(AGENDA_SEEDS), DEAD_NODE_SEED])) {
     it(`keep their guarantees with seed ${seed}`, async () => void await runLedger(seed));
   }
+
+  for (const seed of [...seedsOf(AGENDA_SEEDS)].slice(0, 6)) {
+    it(`keep them if pauses interrupt handlers, with seed ${seed}`, async () => {
+      await runLedger(seed, ["pause", "pause", "pause", "kill"]);
+    });
+  }
 });
 
 describe("retries, cancellations and a restore in the simulator", () => {

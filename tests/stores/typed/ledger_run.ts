@@ -158,14 +158,17 @@ class LedgerRun {
 }
 
 /** Rejects if a guarantee is violated. Returns how often each event occurred. */
-export async function runLedger(seed: number): Promise<Record<string, number>> {
+export async function runLedger(
+  seed: number,
+  onlyKinds?: readonly ("pause" | "kill")[],
+): Promise<Record<string, number>> {
   const run = new LedgerRun(seed);
   const witness = seed % 5 === 0;
   // Without clock steps, the true time shows whether a timer is early.
   const drawn = drawPlan(seed, { witness }).faults.kinds.filter((kind) => kind !== "clock_step");
   const kinds = [...drawn, "kill", "power_loss", "partition", "leader_isolation"] as const;
   const { faults, installations } = await simulate(
-    { seed, witness, kinds, durationMs: 10_000, clientCount: 1 },
+    { seed, witness, kinds: onlyKinds ?? kinds, durationMs: 10_000, clientCount: 1 },
     { subject: (found) => run.subject(found), drain },
   );
   assert.deepEqual(run.received, run.committed);
