@@ -158,6 +158,9 @@ describe("a migration that succeeds", () => {
   it("is active for the first query of a single server", async () => {
     const world = await new TrialWorld(1).fill(["ann", "Ann@"]);
     await world.deploy(second(), 0);
-    assert.equal((await world.result(world.client.state())).emails.get("ann"), "ann@");
+    const node = world.node(1);
+    await world.until(() => node.running?.status().role === "leader", "the election");
+    const { result } = await world.result(node.running!.raft.query(first.encode.state()));
+    assert.match(new TextDecoder().decode(result), /"ann@"/);
   });
 });
