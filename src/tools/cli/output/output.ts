@@ -8,6 +8,7 @@ import type { OutputStream } from "../../../base/runtime/process.ts";
 import type { CommandResult, Table } from "../command.ts";
 import { errorDocument, type ErrorReport, formatErrorText } from "../errors/error_report.ts";
 import { LINE_END } from "../terminal.ts";
+import { drawTable } from "../format/draw_table.ts";
 import type { ItemOptions } from "../format/item_printer.ts";
 import {
   formatField,
@@ -63,16 +64,6 @@ function tableFromDocument(document: JsonObject): Table {
     columns,
     rows: rows.map((row) => columns.map((column) => formatValue(row[column]))),
   };
-}
-
-async function drawTable(table: Table, style: Style): Promise<string> {
-  const { default: Drawing } = await import("cli-table3");
-  const drawing = new Drawing({
-    head: table.columns.map((column) => style.bold(column)),
-    style: { head: [], border: [] },
-  });
-  for (const row of table.rows) drawing.push([...row]);
-  return `${drawing.toString()}\n`;
 }
 
 async function writeRaw(
