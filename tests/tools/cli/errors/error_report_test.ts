@@ -305,6 +305,15 @@ describe("toErrorReport", () => {
   });
 });
 
+describe("formatErrorText with stored data in the error", () => {
+  it("escapes control characters, and keeps line breaks", () => {
+    const text = "a\x1b]0;b\x07\r\x9b\nc";
+    const failure = new CommandFailure(text, { exit: 2, why: [text], fix: [text] });
+    const shown = formatErrorText(toErrorReport(failure), createStyle(false));
+    assert.equal(shown.split("a\\x1b]0;b\\x07\\x0d\\x9b\n").length - 1, 3, shown);
+  });
+});
+
 describe("errorDocument", () => {
   it("has the documented fields", () => {
     const { error } = errorDocument(toErrorReport(new NoQuorumError("x", { cause: report })));
