@@ -64,6 +64,8 @@ export interface ErrorReport {
   readonly retryable: boolean;
   /** The id with which a write of unknown outcome can be retried safely. */
   readonly requestId?: string;
+  /** Identifies the cause more precisely than `code`, such as `request_id_reused`. */
+  readonly reasonCode?: string;
 }
 
 export interface FailedCommand {
@@ -409,6 +411,7 @@ function buildErrorReport(
   { returnsProgramCode }: FailedCommand,
 ): ErrorReport {
   const { why } = error as Error & Partial<Pick<ErrorReport, "why">>;
+  const { reasonCode } = error as Error & CodedReason;
   const { message, fix } = errorText(error);
   const preservesExitCode = error instanceof CommandFailure && error.preservesExitCode;
   const report: ErrorReport = {
@@ -417,6 +420,7 @@ function buildErrorReport(
     // If a node gave a final response, the state of the other endpoints is irrelevant.
     why: why ?? (fields.retryable === true ? requestReportOf(error)?.why ?? [] : []),
     retryable: false,
+    ...(reasonCode && { reasonCode }),
     ...fields,
     fix: fix.length > 0 ? fix.map(cliText) : fields.fix ?? [],
     code: exitCodeName(fields.exit),
@@ -460,8 +464,17 @@ export function toErrorReport(
 }
 
 export function errorDocument(report: ErrorReport): { readonly error: JsonObject } {
-  const { exit, code, applied, message, why, fix, retryable, requestId } = report;
-  const error = { code, exit, applied, message, why, fix, retryable };
+  const { exit, code, applied, message, why, fix, retryable, requestId, reasonCode } = report;
+  const error = {
+    code,
+    exit,
+    applied,
+    message,
+    why,
+    fix,
+    retryable,
+    ...(reasonCode && { reasonCode }),
+  };
   return { error: requestId === undefined ? error : { ...error, requestId } };
 }
 

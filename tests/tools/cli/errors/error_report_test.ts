@@ -328,6 +328,12 @@ describe("errorDocument", () => {
     ]);
     assert.equal(error["code"], "no_quorum");
   });
+
+  it("has the reason code of a reused request id", () => {
+    const reused = new RefusedError("Used", [], { reasonCode: "request_id_reused" });
+    const { error } = errorDocument(toErrorReport(reused, { isWrite: true, requestId: "a" }));
+    assert.deepEqual([error["code"], error["reasonCode"]], ["refused", "request_id_reused"]);
+  });
 });
 
 describe("toErrorReport for a command that returns a program's exit code", () => {
