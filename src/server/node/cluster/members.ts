@@ -78,6 +78,8 @@ export class Members {
   #isLeaving = false;
   /** The outdated registered address of this node that was last logged, or "". */
   #loggedStaleAddress: Address = "";
+  /** The members last passed to the identity writer, which may not have written them yet. */
+  #queuedMembers: readonly Member[] | null = null;
 
   constructor(deps: Deps) {
     this.#deps = deps;
@@ -355,12 +357,18 @@ export class Members {
     const { identity } = this.#deps.directory;
     if (!hasJoined) return;
     const { configuration } = identity.born && committed !== null ? committed : latest;
-    const members = allMembers(configuration);
-    if (identity.born && isSameMembers(identity.members, members)) return;
+    const saved = this.#queuedMembers ?? identity.members;
+    // At each start, a restored node replays a configuration in which it has no address yet.
+    const address = saved.find(({ id }) => id === identity.nodeId)?.address ?? "";
+    const members = allMembers(configuration).map((member) =>
+      member.id === identity.nodeId && member.address === "" ? { ...member, address } : member
+    );
+    if (identity.born && isSameMembers(saved, members)) return;
     if (memberOf(configuration, identity.nodeId) === null) return;
     // Sync the log first. After a crash, an initialized node whose log lacks this configuration
     // would appear to have been removed.
     if (!identity.born) this.#deps.identityWriter.delayUntil(() => syncLog(this.#deps.storage.log));
+    this.#queuedMembers = members;
     this.#deps.identityWriter.save({ members, born: true, replaces: [] });
   }
 

@@ -85,6 +85,33 @@ describe("members", () => {
     assert.deepEqual(saved.map(({ born }) => born), [true]);
   });
 
+  for (const [kind, earlier] of [["restored", ""], ["moved", "old:7238"]] as const) {
+    it(`a ${kind} node keeps its stored address after it replays an earlier configuration`, async () => {
+      const at = (address: string) => [{ id: 4, address, instanceId: JOINING.instanceId }];
+      const stored: string[] = [];
+      const directory = {
+        identity: { ...JOINING, born: true, members: at("node-4:7238") } as Identity,
+        saveIdentity: (identity: Identity) => {
+          directory.identity = identity;
+          return Promise.resolve(void stored.push(identity.members[0]!.address));
+        },
+      };
+      const { members, node } = membersOf({ directory });
+      const entry = (index: number, address: string) => ({
+        index,
+        configuration: { ...configurationOf([4]), voters: at(address) },
+      });
+      const latest = entry(3, "node-4:7238");
+      for (const committed of [entry(1, earlier), latest]) {
+        run(node, { latest, committed, hasJoined: true, isRemoved: false });
+        members.applyConfiguration();
+      }
+      for (let hop = 0; hop < 50; hop += 1) await undefined;
+      assert.deepEqual(directory.identity.members, at("node-4:7238"));
+      assert.ok(!stored.includes(""), "a crash at any time leaves an address");
+    });
+  }
+
   it("a lagging node remembers a rejoined member's new data directory from an earlier handshake", () => {
     const { members, node } = membersOf({ directory: { identity: { ...JOINING, joinIndex: 1 } } });
     const learn = (index: number): void => {
