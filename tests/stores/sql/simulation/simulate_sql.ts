@@ -174,6 +174,7 @@ class ListClients implements Workload {
       () => [["BEGIN"], [insert()], [insert(), insert()], ["COMMIT"]],
       () => [["SELECT"], ["BEGIN", insert()], ["COMMIT"], ["close"]],
       () => [["BEGIN TRANSACTION READONLY"], ["SELECT", "close"]],
+      () => [["BEGIN TRANSACTION READONLY"], ["SELECT", "COMMIT", insert()]],
     ];
     const rare: (() => Script)[] = [
       () => [["SELECT forever", "close"]],
