@@ -17,8 +17,16 @@ import { assertStopped, type TestNode } from "./kit/test_node.ts";
 
 const options = { timeout: TEST_TIMEOUT_MS };
 
-/** These drivers use one stream for all their transactions. */
-const STREAM_KEEPERS = ["libsql", "@tursodatabase/serverless", "knex", "typeorm", "mikro-orm"];
+const DRIVERS = [
+  "libsql",
+  "@tursodatabase/serverless",
+  "knex",
+  "typeorm",
+  "mikro-orm",
+  "@libsql/client",
+];
+/** In these first rounds, another node also restarts after the leader was killed. */
+const RESTART_ROUNDS = 4;
 
 describe("the SQL store", () => {
   let folder: string;
@@ -55,7 +63,7 @@ describe("the SQL store", () => {
     });
   }
 
-  it("keeps the connections of six drivers through five leader kills", options, async () => {
+  it("keeps the connections of six drivers through six leader kills", options, async () => {
     const cluster = await SqlCluster.create();
     const { base } = cluster;
     const writers: DriverWriter[] = [];
@@ -65,14 +73,14 @@ describe("the SQL store", () => {
       await DriverWriter.createTable(cluster);
       const entryNode = await cluster.follower();
       const [first, second] = base.others(entryNode) as [TestNode, TestNode];
-      for (const driver of [...STREAM_KEEPERS, "@libsql/client"]) {
+      for (const driver of DRIVERS) {
         writers.push(new DriverWriter(driver, { folder, url: cluster.urlOf(entryNode) }));
       }
       await allCommitAgain();
 
       // Each kill interrupts the transaction of another driver. The rest wait for the write lock.
       const interrupted = new Map<DriverWriter, number>();
-      for (const [round, writer] of writers.slice(0, STREAM_KEEPERS.length).entries()) {
+      for (const [round, writer] of writers.entries()) {
         const [leader, other] = round % 2 === 0 ? [first, second] : [second, first];
         await cluster.lead(leader);
         await allCommitAgain();
@@ -80,6 +88,7 @@ describe("the SQL store", () => {
         await allCommitAgain();
         await cluster.start();
         await base.caughtUp();
+        if (round >= RESTART_ROUNDS) continue;
         assertStopped(await other.stop(), other.log);
         await cluster.start();
         await allCommitAgain();
@@ -88,8 +97,7 @@ describe("the SQL store", () => {
       await Promise.all(writers.map((writer) => writer.stop()));
       for (const writer of writers) {
         const stored = await writer.assertStored(cluster);
-        const number = interrupted.get(writer);
-        if (number === undefined) continue;
+        const number = interrupted.get(writer)!;
         assert.ok(writer.hasFailed(number), `${writer.driver} reports its lost transaction`);
         assert.ok(!stored.has(number), `the lost transaction of ${writer.driver} is absent`);
       }
