@@ -37,6 +37,7 @@ const fileSchema = z.fromJSONSchema(configurationJsonSchema());
 const SAMPLES: Readonly<Record<string, readonly Value[]>> = {
   "N": [2],
   "ENTRIES": [77],
+  "INDEX": [77],
   "DUR": ["2m", "250ms"],
   "SIZE": ["8MiB"],
   "BYTES": [1_572_864, "1.5MiB"],
@@ -282,6 +283,7 @@ describe("a setting as a flag, a variable and a key of the configuration file", 
       const words = [
         ...command.name.split(" "),
         ...command.name === "sql export" ? ["-", "--from"] : [],
+        ...command.name === "export" ? ["--from"] : [],
         "s3://bucket/prefix",
         ...BACKUP_WORDS[command.name] ?? [],
       ];
