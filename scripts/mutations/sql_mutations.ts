@@ -94,5 +94,6 @@ export const sqlMutations: readonly Mutation[] = [
     file: "src/stores/sql/leader/watchdog.ts",
     find: "const ABANDONED_RUN_MS = 1_000;",
     replace: "const ABANDONED_RUN_MS = Infinity;",
+    seedFactor: 4,
   },
 ];

@@ -1,5 +1,5 @@
 /**
- * Converts an application's object to a `Store`. No other code looks up internal hooks on it.
+ * Converts an application's object to a `Store`. The engine looks up no hook by itself.
  *
  * Released hooks are found by name, also on a built-in store, because a subclass or a wrapper may
  * override them. A property is read at each use, because it may be a getter.
