@@ -56,7 +56,14 @@ class SystemTimer {
 /** Only a script can have a timeout. This one calls `scope.work`, and is created at its first use. */
 let caller: { readonly script: Script; readonly scope: { work?: (() => void) | null } } | undefined;
 
+/** Reading the CPU time costs as much as the watchdog, so calls within this interval share a reading. */
+const CPU_READING_MS = 50;
+
 export class SystemClock implements Clock {
+  #cpuReading:
+    | { readonly atMs: number; readonly usage: { user: number; system: number } }
+    | undefined;
+
   nowMs(): number {
     return performance.now();
   }
@@ -89,14 +96,19 @@ export class SystemClock implements Clock {
   runWithLimit(work: () => void, limitMs: number): { readonly cpuMs: number } | null {
     caller ??= { script: new vm.Script("work()"), scope: vm.createContext({ work: null }) };
     const { script, scope } = caller;
-    const before = globalThis.process.cpuUsage();
+    const nowMs = performance.now();
+    if (
+      !this.#cpuReading || nowMs - this.#cpuReading.atMs > Math.min(CPU_READING_MS, limitMs / 20)
+    ) {
+      this.#cpuReading = { atMs: nowMs, usage: globalThis.process.cpuUsage() };
+    }
     scope.work = work;
     try {
       script.runInContext(scope, { timeout: Math.ceil(limitMs) });
       return null;
     } catch (error) {
       if (Object(error).code !== "ERR_SCRIPT_EXECUTION_TIMEOUT") throw error;
-      const { user, system } = globalThis.process.cpuUsage(before);
+      const { user, system } = globalThis.process.cpuUsage(this.#cpuReading.usage);
       return { cpuMs: (user + system) / 1_000 };
     } finally {
       scope.work = null;
