@@ -228,9 +228,10 @@ describe("a command that exceeds the time limit", () => {
     const { clock, files } = leader.machine.runtime!;
     const { open } = files;
     const isDue = (): boolean => leader.running!.status().appliedIndex >= 20;
-    const disk = Promise.withResolvers<void>();
+    let releaseDisk!: () => void;
+    const diskReleased = new Promise<void>((resolve) => releaseDisk = resolve);
     files.open = async (path, ...rest) => {
-      if (path.includes("snapshot")) await disk.promise;
+      if (path.includes("snapshot")) await diskReleased;
       return await open.call(files, path, ...rest);
     };
     while (!isDue()) await world.result(client.bill(1));
@@ -242,7 +243,7 @@ describe("a command that exceeds the time limit", () => {
       return { cpuMs: 5 };
     };
     await world.result(client.bill(1));
-    disk.resolve();
+    releaseDisk();
     await world.pass(61_000);
     assert.equal(leader.running!.status().snapshotIndex, 0);
     await world.result(client.bill(1));
