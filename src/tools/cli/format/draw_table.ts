@@ -3,12 +3,16 @@
  *
  * @module
  */
+import type Table from "cli-table3";
 import type { Style } from "./style.ts";
 
 /** The layout of cli-table3 takes quadratic time, so a long table is drawn in chunks. */
 const CHUNK_ROWS = 100;
 /** The top border of a later chunk is the line between two rows. */
 const CONTINUED = { "top-left": "├", "top-mid": "┼", "top-right": "┤" };
+
+/** Cached, because on Node.js even a repeated `import()` takes real time. */
+let library: Promise<{ default: typeof Table }> | undefined;
 
 export async function drawTable(
   { columns, rows }: {
@@ -17,7 +21,7 @@ export async function drawTable(
   },
   style: Style,
 ): Promise<string> {
-  const { default: Drawing } = await import("cli-table3");
+  const { default: Drawing } = await (library ??= import("cli-table3"));
   const draw = (chunk: number, colWidths: number[]): { text: string; widths: number[] } => {
     const drawing = new Drawing({
       ...(chunk === 0 ? { head: columns.map(style.bold) } : { chars: CONTINUED }),

@@ -2,13 +2,14 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { z } from "zod";
 import { defineStateMachine } from "../../../../src/stores/typed/define_state_machine.ts";
+import { drawTable } from "../../../../src/tools/cli/format/draw_table.ts";
+import { createStyle } from "../../../../src/tools/cli/format/style.ts";
 import { AdviceWorld, TYPED } from "../cluster/advice_world.ts";
 import { textOf } from "../line_world.ts";
 import { nodeAddress } from "../node_lines.ts";
 
-// Commands load these modules on demand, which takes real time.
-await import("cli-table3");
-await import("../../../../src/tools/cli/settings/variable_warnings.ts");
+// The first table loads a module, which takes real time.
+await drawTable({ columns: ["a"], rows: [["b"]] }, createStyle(false));
 
 const HOUR_MS = 3_600_000;
 
@@ -271,7 +272,8 @@ describe("raft start --pause-effects", () => {
   it("can be set in the environment", async () => {
     const world = await WorkWorld.open();
     world.environment = { RAFT_PAUSE_EFFECTS: "true" };
-    world.up(1);
+    // --quiet skips the check for unknown variables, which loads a module in real time.
+    world.up(1, `--id 1 ${TYPED} --quiet`);
     world.environment = {};
     await world.exec("wait leader");
     assert.ok((await findingsOf(world)).includes("effects_paused 1"));
