@@ -1,15 +1,20 @@
 /**
  * Compares the SQL store with dqlite and PostgreSQL, each with three nodes and durable commits.
  *
- * Usage: bun scripts/measure_sql.ts [--binary dist/raft] [--systems raft,dqlite,postgres]
- *   [--loads insert,read,interactive,batch] [--rounds 3] [--seconds 3] [--in-flight 64]
+ * Usage: bun scripts/measure_sql.ts [--binary dist/raft] [--older BINARY]
+ *   [--systems raft,dqlite,postgres] [--loads insert,read,rows,interactive,batch]
+ *   [--rounds 3] [--seconds 3] [--in-flight 64]
  *   or:  bun scripts/measure_sql.ts [--binary dist/raft] --data MIB | --transaction MIB
  *
  * The systems alternate, with a new cluster in each round. Each load has a warm-up of one second.
+ * --older adds another binary of this project as a system. "rows" reads 1,000 rows of four columns.
  * "interactive" is a transaction of five statements in seven round trips, and "batch" is the same
  * in one (for dqlite, also in seven). dqlite allows one writer, so its writes use one connection.
  * PostgreSQL's failover includes no failure detection. Only this project confirms its leadership
  * with a quorum before a read.
+ *
+ * The first table has the rates. The others have the CPU time per transaction: of all three nodes,
+ * and then of the leader's main process, of its child processes, and of the two followers together.
  *
  * --data and --transaction measure the snapshots, restarts and memory of the SQL store, after
  * writing that much data in small transactions or in one.
@@ -25,6 +30,7 @@ import { exitOnSignal } from "./bench/exit_on_signal.ts";
 import { type Figures, mediansOf } from "./bench/figures.ts";
 import { describeMachine } from "./bench/machine.ts";
 import { printRow } from "./bench/print_row.ts";
+import { childProcessorSeconds, processorSeconds } from "./bench/processes.ts";
 import { measureLargeData } from "./bench/sql/large_data.ts";
 import {
   KEYS,
@@ -39,8 +45,9 @@ import { readOptionalNumber, readOptions, readWholeNumber, refuse } from "./comm
 
 const values = readOptions(import.meta.url, {
   "binary": { type: "string", default: "dist/raft" },
+  "older": { type: "string" },
   "systems": { type: "string", default: "raft,dqlite,postgres" },
-  "loads": { type: "string", default: "insert,read,interactive,batch" },
+  "loads": { type: "string", default: "insert,read,rows,interactive,batch" },
   "rounds": { type: "string", default: "3" },
   "seconds": { type: "string", default: "3" },
   "in-flight": { type: "string", default: "64" },
@@ -60,12 +67,14 @@ function choose<T>(option: "systems" | "loads", choices: Record<string, T>): [st
 
 const INSERT = `INSERT INTO events (account, body) VALUES (:key, '${"x".repeat(100)}')`;
 const READ = "SELECT balance FROM accounts WHERE id = :key";
+const ROWS = "SELECT id, name, price, stock FROM products";
 const UPDATE = "UPDATE accounts SET balance = balance + 1 WHERE id = :key";
 const TRANSACTION = ["BEGIN", READ, UPDATE, INSERT, UPDATE, INSERT, "COMMIT"];
 
 const loads = choose<{ statements: string[]; isBatch?: boolean }>("loads", {
   insert: { statements: [INSERT] },
   read: { statements: [READ] },
+  rows: { statements: [ROWS] },
   interactive: { statements: TRANSACTION },
   batch: { statements: TRANSACTION, isBatch: true },
 });
@@ -74,20 +83,48 @@ const systems = choose<typeof startDqlite>("systems", {
   dqlite: startDqlite,
   postgres: startPostgres,
 });
+const { older } = values;
+if (older !== undefined) systems.splice(1, 0, ["older", () => startOwn(resolve(older))]);
 
-async function measure(system: SqlSystem): Promise<Figures> {
-  const { execute, serial } = system;
+const CPU_PARTS = ["all nodes", "leader", "leader's children", "followers"];
+
+/** Returns the CPU seconds so far, for each of `CPU_PARTS`. */
+function cpuSecondsOf([leader, ...followers]: readonly number[]): number[] {
+  const [own, children] = [processorSeconds(leader!)!, childProcessorSeconds(leader!)];
+  let others = 0;
+  for (const pid of followers) others += processorSeconds(pid)! + childProcessorSeconds(pid);
+  return [own + children + others, own, children, others];
+}
+
+async function createTables({ execute, serial }: SqlSystem): Promise<void> {
   await execute(`CREATE TABLE events (id ${serial} PRIMARY KEY, account INTEGER, body TEXT)`);
   await execute("CREATE TABLE accounts (id INTEGER PRIMARY KEY, balance INTEGER)");
   await execute(
     `WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < ${KEYS})
      INSERT INTO accounts SELECT i, 0 FROM n`,
   );
+  await execute(
+    "CREATE TABLE products (id INTEGER PRIMARY KEY, name TEXT, price FLOAT, stock INTEGER)",
+  );
+  await execute(
+    `INSERT INTO products SELECT id, 'Product number ' || id, id / 4.0, id % 97
+     FROM accounts WHERE id <= 1000`,
+  );
+}
+
+async function measure(system: SqlSystem): Promise<Figures> {
+  const { execute } = system;
+  await createTables(system);
   const figures: Record<string, number> = {};
   const expected = { inserts: 0, updates: 0 };
   for (const [name, load] of loads) {
     for (const duration of [1, seconds]) {
+      const pids = await system.pids();
+      const before = cpuSecondsOf(pids);
       const [count, elapsed] = await system.load({ ...load, inFlight, seconds: duration });
+      cpuSecondsOf(pids).forEach((after, at) => {
+        figures[`${name}, ${CPU_PARTS[at]}`] = 1e6 * (after - before[at]!) / count!;
+      });
       expected.inserts += count! * load.statements.filter((sql) => sql === INSERT).length;
       expected.updates += count! * load.statements.filter((sql) => sql === UPDATE).length;
       figures[name] = count! / elapsed!;
@@ -104,18 +141,29 @@ async function measure(system: SqlSystem): Promise<Figures> {
 }
 
 async function compare(folder: string): Promise<void> {
-  const results = new Map<string, Figures[]>();
-  printRow("transactions/s", ...loads.map(([name]) => name), "failover ms");
+  const results = new Map(systems.map(([name]) => [name, [] as Figures[]]));
+  const names = loads.map(([name]) => name);
+  const printRates = (title: string, figures: Figures): void =>
+    printRow(title, ...[...names, "failover"].map((name) => figures[name]!));
+  printRow("transactions/s", ...names, "failover ms");
   for (let round = 1; round <= readWholeNumber(values, "rounds"); round += 1) {
     for (const [name, start] of systems) {
       const system = await start(mkdtempSync(join(folder, name)));
       const figures = await measure(system).finally(system.stop);
-      printRow(`${name}, round ${round}`, ...Object.values(figures));
-      results.set(name, [...results.get(name) ?? [], figures]);
+      printRates(`${name}, round ${round}`, figures);
+      results.get(name)!.push(figures);
     }
     systems.push(systems.shift()!);
   }
-  for (const [name, all] of results) printRow(`${name}, median`, ...Object.values(mediansOf(all)));
+  for (const [name, all] of results) printRates(`${name}, median`, mediansOf(all));
+  for (const part of CPU_PARTS) {
+    console.log();
+    printRow(`CPU µs/transaction, ${part}`, ...names);
+    for (const [name, all] of results) {
+      const medians = mediansOf(all);
+      printRow(`${name}, median`, ...names.map((load) => medians[`${load}, ${part}`]!));
+    }
+  }
 }
 
 const folder = mkdtempSync(join(tmpdir(), "raft-sql-"));

@@ -5,9 +5,9 @@
  */
 import { readFileSync } from "node:fs";
 
-/** Positions of utime and stime in /proc/PID/stat, counted after the process name. */
-const USER_FIELD = 11;
-const KERNEL_FIELD = 12;
+/** Positions of utime and cutime in /proc/PID/stat, counted after the process name. */
+const OWN_FIELD = 11;
+const EXITED_CHILDREN_FIELD = 13;
 /** USER_HZ, which is 100 on all current Linux systems. */
 const TICKS_PER_SECOND = 100;
 const KIB_PER_MIB = 1024;
@@ -28,10 +28,26 @@ export function childrenOf(pid: number): number[] {
 
 /** CPU seconds used by all threads of a process; null if it has exited. */
 export function processorSeconds(pid: number): number | null {
+  return statSeconds(pid, OWN_FIELD);
+}
+
+/** Adds the user time in `field` and the kernel time in the field after it. */
+function statSeconds(pid: number, field: number): number | null {
   const stat = read(`/proc/${pid}/stat`);
   if (stat === null) return null;
   const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
-  return (Number(fields[USER_FIELD]) + Number(fields[KERNEL_FIELD])) / TICKS_PER_SECOND;
+  return (Number(fields[field]) + Number(fields[field + 1])) / TICKS_PER_SECOND;
+}
+
+/** CPU seconds used by the child processes of a process, including those that have exited. */
+export function childProcessorSeconds(pid: number): number {
+  for (;;) {
+    const children = childrenOf(pid);
+    const exited = statSeconds(pid, EXITED_CHILDREN_FIELD) ?? 0;
+    const total = children.reduce((sum, child) => sum + (processorSeconds(child) ?? 0), exited);
+    // A child that has exited in between may have been counted twice, or not at all.
+    if (childrenOf(pid).join() === children.join()) return total;
+  }
 }
 
 /** The time that the main thread was runnable but waited for a CPU; 0 if it has exited. */

@@ -16,10 +16,10 @@
 #include <time.h>
 #include <unistd.h>
 
-enum { FAILURE = 0, OPEN = 3, PREPARE = 4, EXEC = 5, QUERY = 6, ADD = 12, ASSIGN = 13 };
+enum { FAILURE = 0, OPEN = 3, PREPARE = 4, EXEC = 5, QUERY = 6, ROWS = 7, ADD = 12, ASSIGN = 13 };
 
 // A message consists of 64-bit words. The first has the number of further words and the type.
-static uint64_t out[512], in[512];
+static uint64_t out[512], in[65536];
 static size_t words = 1;
 
 static void put(uint64_t word) { out[words++] = word; }
@@ -38,13 +38,21 @@ static void send_request(int fd, uint64_t type) {
   words = 1;
 }
 
+// A large result has several messages. Each but the last ends with this word.
+static const uint64_t MORE_ROWS = 0xeeeeeeeeeeeeeeee;
+
 static void receive(int fd) {
-  for (size_t have = 0; have < 8 || have < 8 + 8 * (uint32_t)in[0];) {
-    ssize_t count = read(fd, (char *)in + have, sizeof in - have);
-    if (count <= 0) errx(1, "The connection was lost");
-    have += count;
+  for (size_t have = 0, at = 0;;) {
+    while (have < 8 * (at + 1) || have < 8 * (at + 1 + (uint32_t)in[at])) {
+      ssize_t count = read(fd, (char *)in + have, sizeof in - have);
+      if (count <= 0) errx(1, "The connection was lost, or the result is too large");
+      have += count;
+    }
+    uint8_t type = in[at] >> 32;
+    if (type == FAILURE) errx(1, "%s", (char *)&in[at + 2]);
+    at += 1 + (uint32_t)in[at];
+    if (type != ROWS || in[at - 1] != MORE_ROWS) return;
   }
-  if ((uint8_t)(in[0] >> 32) == FAILURE) errx(1, "%s", (char *)&in[2]);
 }
 
 static void call(int fd, int type) {

@@ -32,6 +32,8 @@ export interface SqlSystem {
   execute(sql: string): Promise<number>;
   /** Returns the number of completed transactions, and the duration in seconds. */
   load(load: SqlLoad): Promise<number[]>;
+  /** Returns the process id of each node, with the leader first. */
+  pids(): Promise<number[]>;
   killLeader(): Promise<void>;
   stop(): Promise<unknown>;
 }
@@ -82,6 +84,10 @@ export async function startOwn(binary: string): Promise<SqlSystem> {
       const script = ["-s", sourcePath("hrana.lua"), url, "--", load.seconds, KEYS];
       return lastNumbers(await run("wrk", ...flags, ...script, ...roundTripsOf(load)));
     },
+    pids: async () => {
+      const leader = await cluster.leader();
+      return [leader, ...cluster.base.others(leader)].map((node) => node.process.pid);
+    },
     killLeader: async () => (await cluster.leader()).kill(),
     stop: () => cluster.base.dispose(),
   };
@@ -108,6 +114,7 @@ export async function startDqlite(folder: string): Promise<SqlSystem> {
       const count = statements[0]!.startsWith("SELECT") ? inFlight : 1;
       return lastNumbers(await run(program, "load", first, seconds, KEYS, count, ...statements));
     },
+    pids: () => Promise.resolve(nodes.map(({ pid }) => pid)),
     killLeader: () => nodes[0]!.kill(),
     stop: () => Promise.all(nodes.map((node) => node.kill())),
   };
@@ -167,6 +174,7 @@ export async function startPostgres(folder: string): Promise<SqlSystem> {
       if (count === 0) return [0, seconds];
       return [count, count / Number(/tps = ([\d.]+)/.exec(report)![1])];
     },
+    pids: () => Promise.resolve(nodes.map(({ pid }) => pid)),
     // PostgreSQL does not detect the failure, so promote the most advanced standby immediately.
     killLeader: async () => {
       await kill(nodes[0]!);
