@@ -18,6 +18,11 @@ const STEP_BYTES = 112;
 /** For the fields that the leader adds. */
 const ENVELOPE_BYTES = 1_024;
 const MESSAGE_LENGTH_MAX = 1_000;
+/** One call of `JSON.stringify` for many rows is several times faster than one for each value. */
+const BATCH_BYTES = 32 * 1024;
+const VALUE_BYTES_MIN = '{"type":"null"}'.length;
+/** A float that `JSON.stringify` cannot write. No text matches, because its quotes are escaped. */
+const QUOTED_FLOAT = /("float","value":)"([^"]+)"/g;
 const DAMAGE_CODES = ["SQLITE_CORRUPT", "SQLITE_NOTADB", "SQLITE_IOERR"];
 
 export class ResultEncoder {
@@ -36,14 +41,27 @@ export class ResultEncoder {
     }
   }
 
-  /** Stops reading at the first row that does not fit. */
+  /** Stops reading soon after the first row that does not fit. */
   encodeRows(rows: Iterable<SqlValue[]>): string {
-    const parts: string[] = [];
+    let json = "";
+    const batch: object[][] = [];
+    /** A lower bound of the batch's size as JSON. */
+    let batchBytes = 0;
+    const toValue = (value: SqlValue): object => {
+      const hasLength = typeof value === "string" || value instanceof Uint8Array;
+      batchBytes += VALUE_BYTES_MIN + (hasLength ? value.length : 0);
+      // Check before encoding, which copies the value.
+      this.#requireFreeBytes(batchBytes);
+      return toHranaValue(value);
+    };
     for (const row of rows) {
-      this.#consumeFreeBytes(2);
-      parts.push(`[${row.map((value) => this.#encodeWithinLimit(value)).join()}]`);
+      batch.push(row.map(toValue));
+      if (batchBytes < BATCH_BYTES) continue;
+      json += this.#encodeBatch(batch.splice(0), json === "");
+      batchBytes = 0;
     }
-    return `[${parts.join()}]`;
+    if (batch.length > 0) json += this.#encodeBatch(batch, json === "");
+    return `[${json}]`;
   }
 
   encodeJson(value: unknown): string {
@@ -66,14 +84,11 @@ export class ResultEncoder {
     }
   }
 
-  #encodeWithinLimit(value: SqlValue): string {
-    // Check before encoding, which copies the value.
-    if (typeof value === "string" || value instanceof Uint8Array) {
-      this.#requireFreeBytes(value.length);
-    }
-    const json = encodeValue(value);
-    this.#consumeFreeBytes(1 + (typeof value === "string" ? utf8Length(json) : json.length));
-    return json;
+  /** Returns the rows without the brackets around them. */
+  #encodeBatch(rows: readonly object[][], isFirst: boolean): string {
+    const json = JSON.stringify(rows).replace(QUOTED_FLOAT, "$1$2");
+    this.#consumeFreeBytes(utf8Length(json) - 1);
+    return (isFirst ? "" : ",") + json.slice(1, -1);
   }
 
   #consumeFreeBytes(bytes: number): void {
@@ -90,16 +105,20 @@ export class ResultEncoder {
   }
 }
 
-function encodeValue(value: SqlValue): string {
-  if (value === null) return '{"type":"null"}';
-  if (typeof value === "bigint") return `{"type":"integer","value":"${value}"}`;
-  if (typeof value === "string") return `{"type":"text","value":${JSON.stringify(value)}}`;
+function toHranaValue(value: SqlValue): object {
+  if (value === null) return { type: "null" };
+  if (typeof value === "bigint") {
+    // The runtime formats a number faster than a bigint.
+    const number = Number(value);
+    return { type: "integer", value: Number.isSafeInteger(number) ? `${number}` : `${value}` };
+  }
+  if (typeof value === "string") return { type: "text", value };
   if (typeof value === "number") {
+    if (Object.is(value, -0)) return { type: "float", value: "-0.0" };
+    if (Number.isFinite(value)) return { type: "float", value };
     // JSON has no infinity, but parsers round 1e999 to it. SQLite has no NaN.
-    const text = Object.is(value, -0) ? "-0.0" : String(value).replace("Infinity", "1e999");
-    return `{"type":"float","value":${text}}`;
+    return { type: "float", value: value > 0 ? "1e999" : "-1e999" };
   }
   // libSQL's server sends no padding, so clients may not accept it.
-  const base64 = toBase64(value).slice(0, Math.ceil(value.length * 4 / 3));
-  return `{"type":"blob","base64":"${base64}"}`;
+  return { type: "blob", base64: toBase64(value).slice(0, Math.ceil(value.length * 4 / 3)) };
 }

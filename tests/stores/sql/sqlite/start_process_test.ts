@@ -74,6 +74,21 @@ describe("startSqliteProcess", () => {
     assert.deepEqual(join.cols, [column, column, { name: "1", decltype: null }]);
   });
 
+  test("returns many rows exactly, also with text that looks like JSON", async (child) => {
+    const lookalike = '{"type":"float","value":"1"}';
+    const sql = `WITH n(i) AS (SELECT 9007199254740000 UNION ALL SELECT i + 1 FROM n LIMIT 2000)
+      SELECT i, -i, 0.0 * -1, -1e999, ? FROM n`;
+    const rows = Array.from({ length: 2000 }, (_, at) => 9007199254740000n + BigInt(at)).map((
+      i,
+    ) => [
+      ...[i, -i].map((value) => ({ type: "integer", value: `${value}` })),
+      ...[-0, -Infinity].map((value) => ({ type: "float", value })),
+      text(lookalike),
+    ]);
+    const { results } = await child.run([execute(sql, args(lookalike))]);
+    assert.deepEqual(results[0].response.result.rows, rows);
+  });
+
   test("runs every type of request, but no request of an invalid pipeline", async (child) => {
     const invalid = await child.run(["INSERT INTO t VALUES (0)", { type: "other" }]);
     assert.deepEqual([invalid.status, invalid.stream], ["invalid", "closed"]);
