@@ -31,7 +31,7 @@ export class OpenTransactions {
       const batons = this.#sentAtMs;
       const used = batons.size === 0 ? undefined : transactionBaton(request.body);
       const response = await routes(request, cluster);
-      const next = transactionBaton(response.body);
+      const next = hasNullBaton(response.body) ? undefined : transactionBaton(response.body);
       if (next !== undefined && !request.signal?.aborted) batons.set(next, this.#clock.nowMs());
       if (used !== undefined) batons.delete(used);
       for (const [baton, atMs] of batons) {
@@ -55,6 +55,11 @@ export class OpenTransactions {
       };
     });
   }
+}
+
+/** Saves the search in most responses. Each successful response starts with its baton. */
+function hasNullBaton(body: string | Uint8Array): boolean {
+  return body['{"baton":'.length] === "n".charCodeAt(0);
 }
 
 function transactionBaton(body: string | Uint8Array): string | undefined {

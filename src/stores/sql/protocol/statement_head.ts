@@ -29,6 +29,9 @@ export type StatementHead =
   | "other";
 
 export function classifyHead(sql: string): StatementHead {
+  // The leader classifies every request, and most need no tokenizer.
+  if (/^select /i.test(sql)) return "read";
+  if (/^(?:insert|update|delete) /i.test(sql)) return "write";
   const tokens = new Tokenizer(sql);
   const nextWord = (): string => tokens.next().slice(0, 12).toLowerCase().replaceAll(/\s/g, "_");
   let verb = nextWord();
@@ -36,7 +39,8 @@ export function classifyHead(sql: string): StatementHead {
   if (verb === "select" || verb === "values") return "read";
   if (verb === "savepoint") return verb;
   if (!CONTROL_VERBS.includes(verb)) return WRITE_VERBS.includes(verb) ? "write" : "other";
-  const words = [verb, ...Array.from({ length: WORDS_MAX }, nextWord)];
+  const words = [verb];
+  while (words.length <= WORDS_MAX && words.at(-1) !== "") words.push(nextWord());
   const text = words.join(" ").replace(/[ ;]+$/, "");
   return CONTROL_PATTERNS.find(([, pattern]) => pattern.test(text))?.[0] ?? "other";
 }

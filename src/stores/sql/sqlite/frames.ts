@@ -57,17 +57,19 @@ export function encodeTask(task: SqlTask): Uint8Array {
 }
 
 export function decodeTask(frame: Uint8Array): SqlTask {
-  const [payload, progressBytes] = [readPayload(frame), getUint32(frame, 16)];
-  return {
+  const [{ session, storedSql, body }, progressBytes] = [readPayload(frame), getUint32(frame, 16)];
+  const task = {
     type: TYPES[frame[4]!]!,
     writes: WRITES[frame[5]!]!,
     reads: READS[frame[6]!]!,
     tasksAhead: frame[7]!,
     stream: getUint64(frame, 8),
-    ...payload,
-    ...progressBytes > 0 && { progress: payload.body.subarray(0, progressBytes) },
-    body: payload.body.subarray(progressBytes),
+    session,
+    storedSql,
+    body,
   };
+  if (progressBytes === 0) return task;
+  return { ...task, progress: body.subarray(0, progressBytes), body: body.subarray(progressBytes) };
 }
 
 export function encodeReport(report: SqlReport): Uint8Array {
@@ -83,6 +85,7 @@ export function encodeReport(report: SqlReport): Uint8Array {
 }
 
 export function decodeReport(frame: Uint8Array): SqlReport {
+  const { session, storedSql, body } = readPayload(frame);
   return {
     status: STATUSES[frame[4]!]!,
     stream: STATES[frame[5]!]!,
@@ -93,7 +96,9 @@ export function decodeReport(frame: Uint8Array): SqlReport {
       salt: getUint32(frame, 16),
     },
     transactionPages: getUint32(frame, 20),
-    ...readPayload(frame),
+    session,
+    storedSql,
+    body,
   };
 }
 
