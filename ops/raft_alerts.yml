@@ -209,6 +209,31 @@ groups:
             A handler has failed, a timer is 5 minutes late, or an effect has been pending for 15
             minutes. "raft work ls" shows the work and its errors. See docs/guides/failed-work.md.
 
+      - alert: RaftSqlWaiting
+        expr: raft_sql_wait_seconds > 5
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "SQL requests on {{ $labels.instance }} wait for {{ $value | humanizeDuration }}"
+          description: >-
+            A transaction holds the write lock, or slow queries occupy all reading processes.
+            "raft sql ps" shows them, and "raft sql kill" ends one.
+
+      # A failed statement, such as a violated constraint, is the application's own concern.
+      - alert: RaftSqlRequestsFail
+        expr: >-
+          increase(raft_sql_errors_total{code=~".*_TIMEOUT|SQLITE_.*|OVERLOADED|TOO_MANY_STREAMS"}[15m]) > 0
+          or (
+            raft_sql_errors_total{code=~".*_TIMEOUT|SQLITE_.*|OVERLOADED|TOO_MANY_STREAMS"} > 0
+            unless raft_sql_errors_total offset 15m
+          )
+        labels: { severity: warning }
+        annotations:
+          summary: "SQL requests on {{ $labels.instance }} fail with {{ $labels.code }}"
+          description: >-
+            The events sql_timeout and sql_slow in the log of the node name the client and the
+            statement. docs/guides/sqlite.md explains each code.
+
       - alert: RaftSlowDisk
         expr: >-
           histogram_quantile(0.99, rate(raft_log_sync_duration_seconds_bucket[5m])) > 0.1

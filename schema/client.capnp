@@ -457,6 +457,9 @@ struct Call {
   # deduplicated. The reply is the `result` of a QueryAnswer, whose other fields are 0.
 
   request @0 :Data;
+
+  origin @1 :Text;
+  # The address of the client, if a node forwards the call. It is used only for display and logs.
 }
 
 struct Retire {
@@ -605,6 +608,9 @@ struct Usage {
 
   store @5 :StoreUsage;
   # Not set on a witness, or if the state machine is not the key-value store.
+
+  databaseBytes @6 :UInt64;
+  # The size of the SQL database. 0 for the other stores.
 }
 
 struct StoreUsage {

@@ -75,7 +75,7 @@ export const sqlMutations: readonly Mutation[] = [
     fault: "The leader runs a discarded request again after its caller has gone.",
     simulator: "sql",
     file: "src/stores/sql/leader/sql_service.ts",
-    find: "if (caller.signal?.aborted) call.reply(CALLER_GONE);",
+    find: "if (call.caller.signal?.aborted) call.reply(CALLER_GONE);",
     replace: "if (caller.signal?.aborted && !isBound(baton) && !this.#isClosed) " +
       "this.#submitCall({ ...call, caller: { ...caller, signal: undefined } });",
   },

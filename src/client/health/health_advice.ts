@@ -153,6 +153,8 @@ export function actionsFor(code: NoteCode, id: NodeId): HealthAction[] {
       ];
     case "sql_unavailable":
       return [action("check_node", `check the log, the disk space and the memory of node ${id}`)];
+    case "sql_waiting":
+      return [action("check_node", "find the blocking request, and kill it", "raft sql ps")];
     case "migration_failed":
       return [action("check_node", "roll back the release, or deploy a corrected migration")];
     case "timer_blocked":

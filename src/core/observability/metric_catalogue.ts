@@ -182,6 +182,7 @@ export const counter = unlabeledMetricBuilder("counter", (all) => all);
 const raftGauge = unlabeledMetricBuilder("gauge", ({ raft }) => raft);
 const raftCounter = unlabeledMetricBuilder("counter", ({ raft }) => raft);
 const workGauge = unlabeledMetricBuilder("gauge", ({ raft }) => raft?.work ?? null);
+const sqlGauge = unlabeledMetricBuilder("gauge", ({ sql }) => sql ?? null);
 
 /** A gauge with one sample per peer. */
 function perPeerGauge(
@@ -560,6 +561,41 @@ export const metricCatalogue: readonly Metric[] = [
     help: "Number of timers and outcomes whose handler threw, and that wait for an operator",
     alert: "above 0: see `raft work ls --state failed`",
     value: ({ failed }) => failed,
+  }),
+  sqlGauge("raft_sql_database_bytes", {
+    help: "Size of the SQL database",
+    alert: "it approaches a third of the disk",
+    value: ({ databaseBytes }) => databaseBytes,
+  }),
+  counter("raft_sql_statements_total", {
+    help: "SQL statements received as the leader; a script counts as one",
+    alert: "it stops increasing",
+    value: ({ sql }) => sql?.statements ?? null,
+  }),
+  {
+    type: "histogram",
+    name: "raft_sql_request_duration_seconds",
+    help: "Time from the arrival of a SQL request on the leader to its response",
+    alert: "the 99th percentile is above 1 second",
+    labels: [],
+    read: ({ sql }) => sql ? [{ labels: {}, value: sql.durations.read() }] : [],
+  },
+  sqlGauge("raft_sql_wait_seconds", {
+    help: "The longest current wait for the write lock or a reading process",
+    alert: "above 5: see `raft sql ps`",
+    value: ({ longestWaitMs }) => longestWaitMs / 1000,
+  }),
+  labeledMetric("counter", "raft_sql_errors_total", {
+    help: "Failed SQL requests, by error code",
+    alert: "it increases for a timeout",
+    labels: ["code"],
+    read: ({ sql }) =>
+      Object.entries(sql?.errors ?? {}).map(([code, value]) => ({ labels: { code }, value })),
+  }),
+  sqlGauge("raft_sql_process_memory_bytes", {
+    help: "Resident memory of all SQLite processes; Linux only",
+    alert: "near the memory size of the machine",
+    value: ({ residentBytes }) => residentBytes,
   }),
   raftGauge("raft_sessions", {
     help: "Number of client sessions",

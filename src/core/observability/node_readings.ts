@@ -122,6 +122,10 @@ export interface BackupReadings {
   readonly hasConflict?: boolean;
 }
 
+export type SqlReadings =
+  & Readonly<Record<"databaseBytes" | "statements" | "longestWaitMs" | "residentBytes", number>>
+  & { readonly errors: Readonly<Record<string, number>>; readonly durations: DurationHistogram };
+
 export interface NodeReadings {
   readonly status: Omit<StatusResponse, "type" | "correlationId">;
   /** Null until the node has become part of a cluster. */
@@ -142,6 +146,7 @@ export interface NodeReadings {
   readonly leases: number | null;
   /** Null if the state machine does not support watches. */
   readonly watches: WatchReadings | null;
+  readonly sql?: SqlReadings | undefined;
   readonly peers: readonly PeerReadings[];
   /** Counters for each etcd API method. Empty if the etcd port is not enabled. */
   readonly etcdCalls: readonly CallReadings[];

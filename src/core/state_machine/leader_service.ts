@@ -15,6 +15,11 @@ export interface LeaderHost {
   readonly clock: Clock;
   readonly random: Random;
   readonly isDrill: boolean;
+  readonly counters: {
+    statements: number;
+    readonly errors: Record<string, number>;
+    readonly durations: { add(durationMs: number): void };
+  };
   /** True if the service must start no effects. They stay pending. */
   readonly pausesEffects: boolean;
   logTimeMs(): LogTimeMs;
@@ -32,13 +37,17 @@ export interface LeaderHost {
   resign(): void;
   /** Stops the node if `error` is an `AssertionError`. Call it wherever an error is swallowed. */
   stopIfAssertion(error: unknown): void;
-  warn(message: string, event: string, fields?: Readonly<Record<string, string>>): void;
+  warn(message: string, event: string, fields?: Readonly<Record<string, string | number>>): void;
+  /** Logs an administrative action or a denial that only the service can recognize. */
+  audit(caller: ServiceCaller, action: string, outcome: "done" | "unknown" | "denied"): void;
 }
 
 export interface ServiceCaller {
   /** The authenticated name, which is the same through every node. Empty without TLS. */
   readonly name: string;
   readonly may: "read" | "write" | "operate";
+  /** The client's address, also if a node has forwarded the call. */
+  readonly address?: string | undefined;
   /**
    * Aborted when the caller has gone. The service must still settle the call with its true outcome.
    * Several calls can share one signal, so remove a listener when its call has settled.
@@ -46,10 +55,14 @@ export interface ServiceCaller {
   readonly signal?: AbortSignal | undefined;
 }
 
+export type CallOptions = Pick<ServiceCaller, "address" | "signal">;
+
 export interface LeaderService {
   readonly notes: readonly Note[];
   /** True while a write transaction is open. A planned leadership transfer waits for its end. */
   readonly hasOpenTransaction?: boolean;
+  readonly longestWaitMs?: number;
+  readonly residentBytes?: number;
   /**
    * Rejects with a retryable `RaftError` if the call had no effect and should be sent again,
    * possibly to another leader. Calls are not deduplicated.
@@ -69,6 +82,7 @@ export interface LeaderService {
 export const START_SERVICE: unique symbol = Symbol.for("raft.startService");
 
 export interface ServedMachine {
+  readonly databaseBytes?: number;
   /** Called after a leader has applied all entries of earlier terms. */
   [START_SERVICE](host: LeaderHost): LeaderService;
 }

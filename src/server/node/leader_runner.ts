@@ -8,8 +8,10 @@ import { AbortedError, NotLeaderError, OverloadedError, ShutdownError } from "..
 import type { Term } from "../../base/types.ts";
 import { LINEARIZABLE, READ_POINT } from "../../core/driver/requests/reads.ts";
 import type { ProposalSink, QuerySink } from "../../core/driver/requests/requests.ts";
+import { DurationHistogram, type SqlReadings } from "../../core/observability/node_readings.ts";
 import { RequestIds } from "../../core/state_machine/exactly_once/command_id.ts";
 import {
+  type CallOptions,
   type LeaderHost,
   type LeaderService,
   START_SERVICE,
@@ -17,6 +19,7 @@ import {
 import type { Store } from "../../core/state_machine/store.ts";
 import type { Caller } from "../../core/wire/messages/hello.ts";
 import type { Note } from "../../core/wire/messages/note_codes.ts";
+import type { AccessControl } from "./clients/access_control.ts";
 import type { Dependencies } from "./dependencies.ts";
 import type { DriverLoop } from "../../core/driver/driver_loop.ts";
 import { sleep } from "../../base/runtime/next_turn.ts";
@@ -51,10 +54,11 @@ const PAUSED_NOTE: Note = {
 };
 
 const PERMISSIONS = { reader: "read", writer: "write", operator: "operate" } as const;
+const ROLES = { read: "reader", write: "writer", operate: "operator" } as const;
 
-type Deps = Dependencies<
-  "runtime" | "clock" | "logger" | "options" | "directory" | "driver" | "fail"
->;
+type Deps =
+  & Dependencies<"runtime" | "clock" | "logger" | "options" | "directory" | "driver" | "fail">
+  & { readonly access: AccessControl };
 
 export class LeaderRunner {
   readonly #deps: Deps;
@@ -63,6 +67,7 @@ export class LeaderRunner {
   #activeService: { readonly term: Term; readonly service: LeaderService } | null = null;
   /** Two services must never use the state machine's files at the same time. */
   #closing: Promise<void> | null = null;
+  readonly #counters = { statements: 0, errors: {}, durations: new DurationHistogram() };
   #startedCount = 0;
   #settledCount = 0;
   #pauseCount = 0;
@@ -85,11 +90,17 @@ export class LeaderRunner {
     return this.#store.agenda && this.#pausesEffects ? [PAUSED_NOTE, ...notes] : notes;
   }
 
+  get readings(): SqlReadings {
+    const { longestWaitMs = 0, residentBytes = 0 } = this.#activeService?.service ?? {};
+    const databaseBytes = this.#store.calls?.databaseBytes ?? 0;
+    return { ...this.#counters, databaseBytes, longestWaitMs, residentBytes };
+  }
+
   /** The node must be running. As for all requests, a client without a role is not restricted. */
   async call(
     request: Uint8Array,
     caller: Caller | null,
-    signal?: AbortSignal,
+    { signal, address }: CallOptions = {},
   ): Promise<Uint8Array> {
     for (let heldMs = 0; !this.#admitsRequest(request); heldMs += CHECK_MS) {
       const driver = this.#deps.driver()!;
@@ -108,7 +119,7 @@ export class LeaderRunner {
     try {
       const may = PERMISSIONS[caller?.role ?? "operator"];
       const name = caller?.name ?? "";
-      return await this.#activeService!.service.call!(request, { name, may, signal });
+      return await this.#activeService!.service.call!(request, { name, may, address, signal });
     } catch (error) {
       this.#stopIfAssertion(error);
       throw error;
@@ -231,11 +242,12 @@ export class LeaderRunner {
   }
 
   #createLeaderHost(driver: DriverLoop, term: Term): LeaderHost {
-    const { clock, directory, logger, runtime } = this.#deps;
+    const { access, clock, directory, logger, runtime } = this.#deps;
     const isOver = (): boolean => this.#readyLeaderTerm !== term;
     return {
       clock,
       random: runtime.random,
+      counters: this.#counters,
       isDrill: isDrillId(directory.identity.clusterId),
       pausesEffects: this.#pausesEffects,
       logTimeMs: () => driver.logTimeMs,
@@ -273,6 +285,11 @@ export class LeaderRunner {
       },
       stopIfAssertion: this.#stopIfAssertion,
       warn: (message, event, fields) => logger.warn(message, { event, ...fields }),
+      audit: ({ name, may, address = "" }, action, outcome) => {
+        const client = { caller: { name, role: ROLES[may] }, address };
+        if (outcome !== "denied") access.auditLogOf(client).log(action, outcome);
+        else access.deny(client, { may: may === "read" ? "write" : "operate", what: action });
+      },
     };
   }
 }

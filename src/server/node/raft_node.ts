@@ -95,7 +95,8 @@ import { createDriver } from "./create_driver.ts";
 import type { Dependencies } from "./dependencies.ts";
 import type { Gateway, GatewayOpeners, ServingNode } from "./gateway.ts";
 import { handOverAndDrain } from "./hand_over.ts";
-import { isOperatorCall } from "../../core/wire/messages/operator_call.ts";
+import type { CallOptions } from "../../core/state_machine/leader_service.ts";
+import { isAgendaCall } from "../../core/wire/messages/operator_call.ts";
 import { LeaderRunner } from "./leader_runner.ts";
 import { checkNodeOptions } from "./options/check_options.ts";
 import { timingOf } from "./options/derived_options.ts";
@@ -367,7 +368,8 @@ export class RaftNode implements ServedNode {
 
     // The work that a state machine does on the leader.
     const service = gate.store.calls ?? gate.store.agenda;
-    this.#leaderRunner = service && new LeaderRunner({ ...basics, driver, fail }, gate.store);
+    this.#leaderRunner = service &&
+      new LeaderRunner({ ...basics, driver, fail, access }, gate.store);
     this.#calls = gate.store.calls && this.#leaderRunner;
 
     // The status.
@@ -670,12 +672,12 @@ export class RaftNode implements ServedNode {
     else this.#driver.watch(watch, freshness, sink, correlationId);
   }
 
-  call(request: Uint8Array, caller: Caller | null, signal?: AbortSignal): Promise<Uint8Array> {
+  call(request: Uint8Array, caller: Caller | null, options?: CallOptions): Promise<Uint8Array> {
     if (this.#driver === null) return Promise.reject(this.#init.notFormedError());
     const { consensus, leaderContact } = this.#driver;
     const { agenda } = this.#machine.gate.store;
-    const runner = isOperatorCall(request) ? agenda && this.#leaderRunner : this.#calls;
-    return runner?.call(request, caller, signal) ??
+    const runner = isAgendaCall(request) ? agenda && this.#leaderRunner : this.#calls;
+    return runner?.call(request, caller, options) ??
       Promise.reject(consensus.isWitness ? leaderContact.notLeader() : noSqlStoreError());
   }
 
@@ -785,6 +787,7 @@ export class RaftNode implements ServedNode {
       keys: store && store.keyCount,
       leases: store && store.leaseCount,
       watches: gate.store.watches,
+      sql: this.#calls?.readings,
       peers: this.#peers.readings,
       etcdCalls: this.#etcd?.calls ?? [],
       certificate: this.#port.certificate?.readings ?? null,

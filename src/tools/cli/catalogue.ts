@@ -53,6 +53,8 @@ const SECTIONS: Readonly<Record<string, Readonly<Record<string, CommandFile>>>> 
     "sql": () => import("./commands/sql/sql_command.ts"),
     "sql import": () => import("./commands/sql/sql_import_command.ts"),
     "sql export": () => import("./commands/sql/sql_export_command.ts"),
+    "sql ps": () => import("./commands/sql/sql_ps_command.ts"),
+    "sql kill": () => import("./commands/sql/sql_ps_command.ts"),
   },
   "ANY STATE MACHINE": {
     "propose, query": () => import("./commands/machine_command.ts"),

@@ -93,6 +93,21 @@ describe("the alert rules", () => {
     });
   }
 
+  const sqlCases = [
+    ["raft_sql_wait_seconds{", "5x15", []],
+    ["raft_sql_wait_seconds{", "6x15", ["SqlWaiting"]],
+    ['raft_sql_errors_total{code="STATEMENT_FAILED",', "1+1x15", []],
+    ['raft_sql_errors_total{code="QUEUE_TIMEOUT",', "1+1x15", ["SqlRequestsFail"]],
+    // The series of a code starts with its first error.
+    ['raft_sql_errors_total{code="STATEMENT_TIMEOUT",', "_x5 1x10", ["SqlRequestsFail"]],
+  ] as const;
+  for (const [start, values, alerts] of sqlCases) {
+    it(`raise [${alerts}] for ${start}} at ${values}`, { skip: needsTool("promtool") }, () => {
+      const series = `${start}job="kv",instance="b-0"}`;
+      assertAlerts([...seriesOf(healthy("kv")), { series, values }], alerts);
+    });
+  }
+
   it("raise no alert for a node that disappeared without ever joining a cluster", {
     skip: needsTool("promtool"),
   }, () => {

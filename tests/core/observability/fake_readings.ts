@@ -58,6 +58,14 @@ export function nodeReadings(
     keys: 8,
     leases: 9,
     watches: { count: 10, toldCount: 11 },
+    sql: {
+      databaseBytes: 8192,
+      statements: 15,
+      longestWaitMs: 1500,
+      residentBytes: 16,
+      errors: { QUEUE_TIMEOUT: 17 },
+      durations: new DurationHistogram(),
+    },
     peers: [{
       id: 26,
       sentBytes: 12,

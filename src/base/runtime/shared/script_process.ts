@@ -5,7 +5,8 @@
  * @module
  */
 import { joinBytes, plainBytes } from "../../bytes.ts";
-import { childProcess, paths } from "../lazy_builtins.ts";
+import { orElse } from "../../or_else.ts";
+import { childProcess, fs, paths } from "../lazy_builtins.ts";
 
 export interface ScriptOptions {
   /** Identifies the process in the output of `ps`. */
@@ -21,6 +22,8 @@ export interface ScriptProcess {
   /** The writes of one event-loop turn share a system call. */
   write(bytes: Uint8Array): void;
   kill(): void;
+  /** 0 on systems other than Linux. */
+  residentBytes?(): number;
 }
 
 /** Other variables, such as `NODE_OPTIONS`, could make the child load the application's code. */
@@ -105,6 +108,10 @@ function spawnScript(script: string, options: ScriptOptions): ScriptProcess {
     },
     kill(): void {
       if (child.pid !== undefined) child.kill("SIGKILL");
+    },
+    residentBytes(): number {
+      const status = orElse(() => fs.readFileSync(`/proc/${child.pid}/status`, "utf8"), "");
+      return 1024 * Number(/^VmRSS:\s*(\d+)/m.exec(status)?.[1] ?? 0);
     },
   };
 }

@@ -31,6 +31,7 @@ import type {
   StatusResponse,
   WireEvent,
 } from "../../wire/messages/client_messages.ts";
+import type { CallOptions } from "../../state_machine/leader_service.ts";
 import type { Caller } from "../../wire/messages/hello.ts";
 import type { NodeActivity, NodeUsage } from "../../wire/messages/node_activity.ts";
 import type { WatchConnection } from "./unread_events.ts";
@@ -222,7 +223,7 @@ export interface Requests {
    * Passes a call to the leader's service. `caller` is null for an anonymous client. `signal` asks
    * the service to cancel the call, which still settles with its true outcome.
    */
-  call(request: Uint8Array, caller: Caller | null, signal?: AbortSignal): Promise<Uint8Array>;
+  call(request: Uint8Array, caller: Caller | null, options?: CallOptions): Promise<Uint8Array>;
   /** Changes the membership atomically. Resolves after the change is committed. */
   changeMembership(
     request: MembershipRequest,

@@ -98,6 +98,8 @@ export interface QueryRequest extends Envelope<"query">, QueryFreshness {
 /** A request for the leader's service. The reply is the `result` of a `QueryResponse`. */
 export interface CallRequest extends Envelope<"call"> {
   readonly request: Uint8Array;
+  /** The address of the client, if a node forwards the call. */
+  readonly origin?: string | undefined;
 }
 
 export type StatusRequest = Envelope<"status">;

@@ -50,6 +50,7 @@ import type {
 } from "./node_status.ts";
 import { NOTE_CODES, type NoteCode } from "./note_codes.ts";
 import {
+  type CallRequest,
   type ChangeMembershipRequest,
   type ClientMessage,
   ERROR_CODES,
@@ -209,6 +210,7 @@ const USAGE = structCodec<NodeUsage>(layouts.clientUsageLayout, {
   timedCommits: integer,
   timedCommitsMs: named("timedCommitsUs", fineDuration),
   store: nullable(STORE_USAGE),
+  databaseBytes: optional(integer, 0),
 });
 
 const ACTIVITY = structCodec<NodeActivity>(layouts.clientActivityLayout, {
@@ -446,7 +448,7 @@ export const MESSAGES = unionCodec<Message, { correlationId: number }>(
     transferLeadership: struct({
       target: integer,
     }),
-    call: struct({ request: data }),
+    call: struct<Body<CallRequest>>({ request: data, origin: optional(text, "") }),
     retire: struct({ clusterId: id }),
     retireAnswer: struct({
       backupFailure: text,

@@ -93,4 +93,5 @@ export interface NodeUsage {
   readonly timedCommitsMs: number;
   /** Null on a witness and for a custom state machine. `quotaBytes` is 0 if no quota is set. */
   readonly store: Readonly<Record<"usedBytes" | "quotaBytes" | "keys", number>> | null;
+  readonly databaseBytes?: number | undefined;
 }

@@ -79,6 +79,8 @@ export const NOTE_CODES = [
   "migration_failed",
   /** The leader cannot open the SQL database. */
   "sql_unavailable",
+  /** A SQL request has waited long for the write lock, or for a reading process. */
+  "sql_waiting",
   /** A note of an older or newer version that this version cannot classify. */
   "other",
 ] as const;

@@ -242,12 +242,13 @@ export class ApiConnection implements BufferHolder, WatchConnection {
       ? access.callerOf(certificate, { forwarding: "none" })
       : { name: token.name, role: token.role };
     const forwarder = forwarders.acquire(caller);
-    const origin = { caller, address: this.stream.remoteAddress };
+    const address = this.stream.remoteAddress;
+    const origin = { caller, address };
     const cluster = new ClusterCalls({
       clock,
       requests,
       forwarder: access.auditLogOf(origin).watch(forwarder.node),
-      call: (request, signal) => forwarder.node.call(request, caller, signal),
+      call: (request, signal) => forwarder.node.call(request, caller, { address, signal }),
       commandIds,
       authorizer: access.authorizerOf(origin, certificate),
       clientName: token?.name ?? this.clientName,

@@ -118,7 +118,7 @@ export class AccessControl {
     const { caller } = client;
     if (caller?.role === "operator") return null;
     return new ClientAuthorizer(caller, this.#options, {
-      deny: (missing) => this.#deny(client, missing),
+      deny: (missing) => this.deny(client, missing),
       isOwnJoin: (change) => isOwnJoinRequest(certificate, change, this.#options.members()),
     });
   }
@@ -143,7 +143,7 @@ export class AccessControl {
     return decideAccess("transferLeadership", facts, NO_BYTES) === null ? "operator" : "client";
   }
 
-  #deny(client: AuditedClient, missing: Missing): DeniedError {
+  deny(client: AuditedClient, missing: Missing): DeniedError {
     this.#deniedCount += 1;
     const { clock, logger } = this.#options;
     const { caller } = client;

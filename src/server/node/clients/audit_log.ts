@@ -18,7 +18,7 @@ import type {
 import type { Caller } from "../../../core/wire/messages/hello.ts";
 import { decodeKvResult, tryDecode } from "../../../core/wire/messages/kv_codec.ts";
 import type { KvAccessRule } from "../../../core/wire/messages/kv_messages.ts";
-import { decodeOperatorCall, LIST_WORK } from "../../../core/wire/messages/operator_call.ts";
+import { decodeOperatorCall, READ_ACTIONS } from "../../../core/wire/messages/operator_call.ts";
 import type { LeaderRequests } from "./forwarder.ts";
 
 export interface AuditedClient {
@@ -43,7 +43,7 @@ export class AuditLog {
   /** Logs the action after `outcome` has settled, and returns `outcome`. */
   record<Result>(action: string, outcome: Promise<Result>, details?: LogFields): Promise<Result> {
     outcome.then(
-      () => this.#log(action, "done", details),
+      () => this.log(action, "done", details),
       (error) => this.#logIfOutcomeUnknown(action, error, details),
     );
     return outcome;
@@ -64,10 +64,10 @@ export class AuditLog {
           correlationId,
         );
       },
-      call: (request, caller, signal) => {
-        const outcome = leader.call(request, caller, signal);
+      call: (request, caller, options) => {
+        const outcome = leader.call(request, caller, options);
         const call = decodeOperatorCall(request);
-        if (call === null || call.action === LIST_WORK) return outcome;
+        if (call === null || READ_ACTIONS.includes(call.action)) return outcome;
         // One field holds the arguments, so that they cannot replace the other fields.
         const { action, ...target } = call;
         return this.record(action, outcome, { target: JSON.stringify(target) });
@@ -95,7 +95,7 @@ export class AuditLog {
       proposalApplied: (correlationId, outcome) => {
         const type = tryDecode(() => decodeKvResult(outcome.result.slice()))?.type;
         if (type !== "conditionFailed" && type !== "invalid") {
-          this.#log(action, "done", { ...details, index: outcome.index });
+          this.log(action, "done", { ...details, index: outcome.index });
         }
         sink.proposalApplied(correlationId, outcome);
       },
@@ -108,11 +108,11 @@ export class AuditLog {
 
   #logIfOutcomeUnknown(action: string, error: unknown, details?: LogFields): void {
     if (!(error instanceof RaftError) || error.applied !== "no") {
-      this.#log(action, "unknown", details);
+      this.log(action, "unknown", details);
     }
   }
 
-  #log(action: string, outcome: "done" | "unknown", details?: LogFields): void {
+  log(action: string, outcome: "done" | "unknown", details?: LogFields): void {
     this.#logger.info("A client requested an administrative action", {
       event: "audit",
       action,

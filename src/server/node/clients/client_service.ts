@@ -131,6 +131,7 @@ export class ClientService {
       caller,
       authorizer: access?.authorizerOf(origin, certificate) ?? null,
       audit: node.auditLogOf?.(origin),
+      isFromNode,
       retire: this.#options.retire,
       port,
       statusBatch: () =>

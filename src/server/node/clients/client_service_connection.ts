@@ -152,6 +152,7 @@ export interface ClientServiceConnectionOptions {
   readonly authorizer: ClientAuthorizer | null;
   /** Default: administrative actions are not logged. */
   readonly audit?: AuditLog | undefined;
+  readonly isFromNode?: boolean;
   /** Default: requests to retire the node are rejected. */
   readonly retire?: ((request: RetireRequest) => Promise<RetireResponse>) | undefined;
   readonly port: Partial<Pick<Port, "memory" | "addressLimitOf">>;
@@ -539,12 +540,15 @@ export class ClientServiceConnection
     );
   }
 
-  #call({ correlationId, request }: CallRequest): void {
+  #call({ correlationId, request, origin }: CallRequest): void {
     if (!this.#admitRequest(correlationId)) return;
     if (request.length >= LARGE_COMMAND_BYTES && !this.#admitLarge(correlationId, request)) return;
-    const { caller, clock, isForwarder = false } = this.#options;
+    const { caller, clock, stream, isForwarder = false, isFromNode } = this.#options;
+    // A client must not choose the address that the log shows. Without TLS, it has no name either.
+    const address = isFromNode || !caller ? origin ?? stream.remoteAddress : stream.remoteAddress;
     const calls = this.#calls ??= new PendingCalls(clock, this, isForwarder);
-    this.#toLeader.call(request, caller, calls.add(correlationId)).then((reply) => {
+    const signal = calls.add(correlationId);
+    this.#toLeader.call(request, caller, { address, signal }).then((reply) => {
       calls.delete(correlationId);
       this.#sendReply(correlationId, reply);
     }, (error) => {

@@ -38,6 +38,7 @@ import {
 import { PROPOSALS_WAITING_BYTES_MAX } from "../../../base/limits.ts";
 import type { Runtime } from "../../../base/runtime/runtime.ts";
 import type { Address, NodeId } from "../../../base/types.ts";
+import type { CallOptions } from "../../../core/state_machine/leader_service.ts";
 import type { ClientResponse, ErrorResponse } from "../../../core/wire/messages/client_messages.ts";
 import type { Caller } from "../../../core/wire/messages/hello.ts";
 import type { ConnectionLimits } from "../port/connection_limits.ts";
@@ -116,11 +117,12 @@ class Forwarder implements LeaderRequests {
     });
   }
 
-  async call(request: Uint8Array, _: Caller | null, signal?: AbortSignal): Promise<Uint8Array> {
+  async call(request: Uint8Array, _: Caller | null, options?: CallOptions): Promise<Uint8Array> {
+    const { signal, address: origin } = options ?? {};
     if (signal?.aborted) throw new AbortedError(signal, "no");
     const link = this.#linkToLeader();
-    if (link === null) return await this.#options.node.call(request, this.#caller, signal);
-    const message = { type: "call" as const, correlationId: 0, request };
+    if (link === null) return await this.#options.node.call(request, this.#caller, options);
+    const message = { type: "call" as const, correlationId: 0, request, origin };
     const cancel = (): void => link.connection.cancelCall(message);
     signal?.addEventListener("abort", cancel);
     try {

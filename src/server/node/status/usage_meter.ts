@@ -34,6 +34,7 @@ export class UsageMeter {
     return {
       dataBytes: (log.usage?.bytes ?? 0) + (snapshots.latest?.totalBytes ?? 0),
       freeBytes: this.#freeBytes,
+      databaseBytes: driver?.gate.store.calls?.databaseBytes,
       timedCommits: timed?.count ?? 0,
       timedCommitsMs: timed?.totalMs ?? 0,
       store: store && {

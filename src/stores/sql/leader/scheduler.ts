@@ -38,6 +38,9 @@ import { isInTransaction, newStream, Streams } from "./streams.ts";
 import { EMPTY_WAL } from "./wal_reader.ts";
 import { WriteLock } from "./write_lock.ts";
 
+/** A transaction does not keep a larger request in memory just to show its statement. */
+const KEPT_BODY_BYTES_MAX = 256 * 1024;
+
 interface SchedulerOwner {
   readonly databasePath: string;
   readonly committer: Committer;
@@ -83,10 +86,12 @@ export class Scheduler {
   add(call: PipelineCall): void {
     const stream = this.#findStream(call);
     if ("code" in stream) return call.reply(stream);
-    const job = { call, stream };
+    const job = { call, stream: call.stream = stream };
     if (call.caller.signal?.aborted) return this.#reject(job, CALLER_GONE);
-    if (stream.worker !== null) this.#run(job, stream.worker, stream === this.lock.holder);
-    else (probablyWrites(call) ? this.#queues.writes : this.#queues.reads).add(job);
+    const mayWrite = stream.worker === null ? probablyWrites(call) : stream === this.lock.holder;
+    call.state = mayWrite ? "waiting_for_lock" : "waiting_for_reader";
+    if (stream.worker !== null) this.#run(job, stream.worker, mayWrite);
+    else (mayWrite ? this.#queues.writes : this.#queues.reads).add(job);
     this.dispatch();
   }
 
@@ -287,7 +292,11 @@ export class Scheduler {
     }
     if (job === null) task.finished?.(report);
     else {
-      const { stream } = job;
+      const { call, stream } = job;
+      call.ranMs += Math.max(0, ranMs);
+      call.error = report.error;
+      if (report.status === "blocked") call.state = "waiting_for_lock";
+      else if (report.status === "done") call.state = "replicating";
       const isHolder = stream === this.lock.holder;
       assert(isHolder || report.stream !== "writing", "a transaction lacks the write lock");
       if (isHolder && report.stream !== "writing") this.lock.release(stream);
@@ -361,6 +370,9 @@ export class Scheduler {
         if (!hasCommitted) return this.#reject(job, CALLER_GONE);
         this.drop(stream);
       }
+      const { id, caller, arrivedMs } = hasCommitted ? call : stream.transaction ?? call;
+      const body = call.body.length > KEPT_BODY_BYTES_MAX ? new Uint8Array(0) : call.body;
+      stream.transaction = isInTransaction(stream) ? { id, caller, arrivedMs, body } : null;
       stream.lastReplyAtMs = clock.nowMs();
       call.reply(this.streams.buildResponse(stream, report));
     };

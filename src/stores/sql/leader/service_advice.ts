@@ -41,7 +41,7 @@ export const BATON_INVALID: SqlFailure = {
 export const STREAM_EXPIRED: SqlFailure = {
   code: "STREAM_EXPIRED",
   message: "The stream has lost its transaction, temporary objects and stored SQL, because it " +
-    "was idle or open for too long, the leader changed, or SQLite was restarted. " +
+    "was idle or open for too long, it was killed, the leader changed, or SQLite was restarted. " +
     "The request committed nothing. It is safe to retry the whole transaction.",
 };
 
@@ -54,6 +54,11 @@ export const OUTCOME_UNKNOWN: SqlFailure = {
 export const CALLER_GONE: SqlFailure = {
   code: "UNAVAILABLE",
   message: `The request was cancelled, because its client has gone. ${ROLLED_BACK}`,
+};
+
+export const KILLED: SqlFailure = {
+  code: "KILLED",
+  message: `An operator killed the request. ${ROLLED_BACK}`,
 };
 
 export const DISK_FULL: SqlFailure = {

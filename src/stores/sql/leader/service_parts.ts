@@ -20,11 +20,17 @@ export interface ServiceParts {
 
 /** A pipeline request from its arrival until its reply. */
 export interface PipelineCall {
+  readonly id: number;
   readonly body: Uint8Array;
   readonly pipeline: Pipeline;
   readonly baton: Baton;
-  readonly caller: ServiceCaller;
+  caller: ServiceCaller;
   readonly arrivedMs: number;
+  stream: Stream | null;
+  /** A call that a process is running keeps the state of its last wait. */
+  state: "starting" | "waiting_for_lock" | "waiting_for_reader" | "replicating";
+  ranMs: number;
+  error: SqlReport["error"];
   /** True after the call was taken from behind a slow statement. It then needs an idle process. */
   needsIdleProcess: boolean;
   /** A probe finds out whether the call starts with a write, while all reading processes are busy. */
@@ -52,7 +58,11 @@ export interface Stream {
   lastReplyAtMs: number;
   /** True if the WAL has shown that the open transaction exceeds its size limit. */
   isTooLarge: boolean;
+  /** As of the last reply: the call that began the transaction, with the body of the latest call. */
+  transaction: Origin | null;
 }
+
+export type Origin = Pick<PipelineCall, "id" | "caller" | "arrivedMs" | "body">;
 
 /** A call that waits or runs, with its stream. */
 export interface Job {

@@ -6,8 +6,10 @@
 import { assert } from "../../../base/assert.ts";
 import { NoQuorumError } from "../../../base/errors.ts";
 import { pause } from "../../../base/runtime/pause.ts";
+import { formatDuration } from "../../../core/config/units.ts";
 import type { LeaderService, ServiceCaller } from "../../../core/state_machine/leader_service.ts";
 import type { Note } from "../../../core/wire/messages/note_codes.ts";
+import { isOperatorCall, serveOperator } from "../../../core/wire/messages/operator_call.ts";
 import type { PageFiles } from "../pages/page_files.ts";
 import { decodeBaton, IN_TRANSACTION, isBound } from "../protocol/baton.ts";
 import { parsePipeline, readPipeline } from "../protocol/pipeline.ts";
@@ -17,12 +19,14 @@ import {
   CALLS_PENDING_MAX,
   SQL_REQUEST_BYTES_MAX,
 } from "../protocol/sql_limits.ts";
+import { kill, list, logStatement, stateOf } from "./activity.ts";
 import { DatabaseImport } from "./database_import.ts";
 import {
   BATON_INVALID,
   CALLER_GONE,
   errorMessage,
   NOT_A_PIPELINE,
+  OUTCOME_UNKNOWN,
   OVERLOADED,
   REQUEST_TOO_LARGE,
   STREAM_EXPIRED,
@@ -34,11 +38,13 @@ import type { PipelineCall, ServiceParts } from "./service_parts.ts";
 const REOPEN_MS = 200;
 /** After this many failed attempts to open the database, the waiting calls fail. */
 const OPEN_ATTEMPTS = 3;
+const SLOW_MS = 1_000;
+const LONG_WAIT_MS = 5_000;
 
 const IMPORTED = new TextEncoder().encode('{"baton":null,"base_url":null,"results":[]}');
 
 export class SqlService implements LeaderService {
-  notes: readonly Note[] = [];
+  #openNotes: readonly Note[] = [];
   readonly #parts: ServiceParts;
   readonly #import: DatabaseImport;
   readonly #closeController = new AbortController();
@@ -46,13 +52,15 @@ export class SqlService implements LeaderService {
   #database: OpenDatabase | null = null;
   #isDatabaseOpen = false;
   #failedOpens = 0;
-  /** The calls that wait until the database is open. */
-  readonly #callsAwaitingOpen: PipelineCall[] = [];
-  #pendingCount = 0;
+  readonly #pendingCalls = new Set<PipelineCall>();
   #pendingBytes = 0;
+  /** Starts at a random number, so that an id from an earlier leader matches no call. */
+  #lastCallId: number;
+  #nextQueueLogMs = 0;
 
   constructor(parts: ServiceParts) {
     this.#parts = parts;
+    this.#lastCallId = parts.host.random.uint32();
     this.#import = new DatabaseImport(parts);
     this.#serviceLoop = this.#runServiceLoop();
   }
@@ -63,40 +71,46 @@ export class SqlService implements LeaderService {
       if (body.length > SQL_REQUEST_BYTES_MAX) return resolve(encodeFailure(REQUEST_TOO_LARGE));
       const chunk = decodeImport(body);
       if (chunk !== null) return resolve(this.#importChunk(chunk, caller));
+      if (isOperatorCall(body)) return resolve(serveOperator(this.#actions, body, caller));
       const pipeline = readPipeline(body);
       if (pipeline === null) return resolve(encodeFailure(NOT_A_PIPELINE));
       const baton = decodeBaton(pipeline.baton);
       if (baton === null) return resolve(encodeFailure(BATON_INVALID));
       // An open transaction must be able to finish, because the other calls may be waiting for it.
       const share = baton.isInTransaction ? 2 : 1;
-      const isFull = this.#pendingCount >= share * CALLS_PENDING_MAX ||
+      const isFull = this.#pendingCalls.size >= share * CALLS_PENDING_MAX ||
         this.#pendingBytes + body.length > share * CALLS_PENDING_BYTES_MAX;
-      if (isFull) return resolve(encodeFailure(OVERLOADED));
-      this.#adjustPendingTotals(1, body);
-      let isSettled = false;
       const call: PipelineCall = {
+        id: ++this.#lastCallId,
         body,
         pipeline,
         baton,
         caller,
         arrivedMs: this.#parts.host.clock.nowMs(),
+        stream: null,
+        state: "starting",
+        ranMs: 0,
+        error: undefined,
         needsIdleProcess: false,
         probe: "none",
         reply: (reply) => {
-          assert(!isSettled, "a SQL call received two replies");
-          isSettled = true;
-          this.#adjustPendingTotals(-1, body);
+          assert(this.#pendingCalls.delete(call), "a SQL call received two replies");
+          this.#pendingBytes -= body.length;
+          this.#recordOutcome(call, reply instanceof Uint8Array ? call.error : reply.code);
           resolve(reply instanceof Uint8Array ? reply : encodeFailure(reply));
         },
         restart: () => {
-          assert(!isSettled, "a SQL call was restarted after its reply");
-          if (caller.signal?.aborted) call.reply(CALLER_GONE);
+          assert(this.#pendingCalls.has(call), "a SQL call was restarted after its reply");
+          if (call.caller.signal?.aborted) call.reply(CALLER_GONE);
           else if (isBound(baton)) call.reply(STREAM_EXPIRED);
           else if (this.#isClosed) reject(leadershipLostError());
           else this.#submitCall(call);
         },
       };
-      this.#submitCall(call);
+      this.#pendingCalls.add(call);
+      this.#pendingBytes += body.length;
+      if (isFull) call.reply(OVERLOADED);
+      else this.#submitCall(call);
     });
   }
 
@@ -108,10 +122,27 @@ export class SqlService implements LeaderService {
     return this.#database?.isEnded === false && this.#database.scheduler.lock.holder !== null;
   }
 
+  get notes(): readonly Note[] {
+    const waitMs = this.longestWaitMs;
+    const message = `a SQL request has waited ${formatDuration(waitMs)} for the lock or a reader`;
+    const isLong = waitMs >= Math.min(LONG_WAIT_MS, this.#parts.limits.statementTimeoutMs);
+    return isLong ? [...this.#openNotes, { code: "sql_waiting", message }] : this.#openNotes;
+  }
+
+  get longestWaitMs(): number {
+    const oldest = [...this.#pendingCalls].find((call) => stateOf(call).startsWith("waiting"));
+    return oldest ? this.#parts.host.clock.nowMs() - oldest.arrivedMs : 0;
+  }
+
+  get residentBytes(): number {
+    const workers = [...this.#database?.scheduler.pool.workers ?? []];
+    return workers.reduce((sum, { process }) => sum + (process.residentBytes?.() ?? 0), 0);
+  }
+
   close(): Promise<void> {
     this.#closeController.abort();
     this.#database?.end();
-    for (const call of this.#callsAwaitingOpen.splice(0)) call.restart();
+    for (const call of this.#callsAwaitingOpen) call.restart();
     return this.#serviceLoop;
   }
 
@@ -119,14 +150,33 @@ export class SqlService implements LeaderService {
     return this.#closeController.signal.aborted;
   }
 
-  #adjustPendingTotals(change: 1 | -1, { length }: Uint8Array): void {
-    this.#pendingCount += change;
-    this.#pendingBytes += change * length;
+  get #callsAwaitingOpen(): PipelineCall[] {
+    return [...this.#pendingCalls].filter(({ state }) => state === "starting");
+  }
+
+  #recordOutcome(call: PipelineCall, error: string | undefined): void {
+    const { host, host: { counters } } = this.#parts;
+    const nowMs = host.clock.nowMs();
+    counters.statements += call.pipeline.statements.length;
+    counters.durations.add(nowMs - call.arrivedMs);
+    if (error !== undefined) counters.errors[error] = (counters.errors[error] ?? 0) + 1;
+    if (error === "DENIED") host.audit(call.caller, "write_sql", "denied");
+    // Thousands of waiting calls can time out at once, so one per second is logged.
+    const logsQueue = error === "QUEUE_TIMEOUT" && nowMs >= this.#nextQueueLogMs;
+    if (logsQueue) this.#nextQueueLogMs = nowMs + 1_000;
+    if (logsQueue || error === "STATEMENT_TIMEOUT") logStatement(host, call, error);
+    else if (call.ranMs >= SLOW_MS) logStatement(host, call);
+  }
+
+  get #actions(): Parameters<typeof serveOperator>[0] {
+    const { host } = this.#parts;
+    const work = { host, calls: this.#pendingCalls, scheduler: this.#database?.scheduler };
+    return { "list_sql": () => list(work), "kill_sql": ({ id }) => kill(id, work) };
   }
 
   #submitCall(call: PipelineCall): void {
     if (this.#isDatabaseOpen && !this.#database!.isEnded) this.#database!.scheduler.add(call);
-    else this.#callsAwaitingOpen.push(call);
+    else call.state = "starting";
   }
 
   async #importChunk(chunk: ImportChunk, caller: ServiceCaller): Promise<Uint8Array> {
@@ -135,6 +185,10 @@ export class SqlService implements LeaderService {
       return unavailable(errorMessage(error));
     });
     if (result === true) this.#database?.end();
+    const { host } = this.#parts;
+    if (result === true) host.audit(caller, "import_sql", "done");
+    if (result === OUTCOME_UNKNOWN) host.audit(caller, "import_sql", "unknown");
+    if (caller.may !== "operate") host.audit(caller, "import_sql", "denied");
     return typeof result === "boolean" ? IMPORTED : encodeFailure(result);
   }
 
@@ -166,19 +220,17 @@ export class SqlService implements LeaderService {
     return this.#database.run(() => {
       this.#isDatabaseOpen = true;
       this.#failedOpens = 0;
-      this.notes = [];
-      const calls = this.#callsAwaitingOpen.splice(0);
-      calls.sort((one, other) => one.arrivedMs - other.arrivedMs);
-      for (const call of calls) this.#submitCall(call);
+      this.#openNotes = [];
+      for (const call of this.#callsAwaitingOpen) this.#submitCall(call);
     });
   }
 
   #reportUnavailable(error: unknown): void {
     const { host } = this.#parts;
     const message = `The leader cannot open the SQL database: ${errorMessage(error)}`;
-    if (this.notes.length === 0) host.warn(message, "sql_unavailable");
-    this.notes = [{ code: "sql_unavailable", message }];
-    for (const call of this.#callsAwaitingOpen.splice(0)) call.reply(unavailable(message));
+    if (this.#openNotes.length === 0) host.warn(message, "sql_unavailable");
+    this.#openNotes = [{ code: "sql_unavailable", message }];
+    for (const call of this.#callsAwaitingOpen) call.reply(unavailable(message));
     // Wait before resigning, so that health shows the note even if no node can open the database.
     if (this.#failedOpens % (5 * OPEN_ATTEMPTS) === 0) host.resign();
   }

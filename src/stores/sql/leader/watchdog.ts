@@ -8,6 +8,7 @@ import { getUint32 } from "../../../base/bytes.ts";
 import type { TimerHandle } from "../../../base/runtime/runtime.ts";
 import type { PageFiles } from "../pages/page_files.ts";
 import { PAGE_BYTES, STREAM_IDLE_MS } from "../protocol/sql_limits.ts";
+import { logStatement } from "./activity.ts";
 import {
   CALLER_GONE,
   DISK_FULL,
@@ -73,7 +74,9 @@ export class Watchdog {
       const isExpired = isInTransaction(stream)
         ? idleMs > idleTimeoutMs || isTooOld
         : idleMs > Math.max(STREAM_IDLE_MS, idleTimeoutMs);
-      if (isExpired) this.#scheduler.drop(stream);
+      if (!isExpired) continue;
+      if (stream.transaction) logStatement(this.#parts.host, stream.transaction, "STREAM_EXPIRED");
+      this.#scheduler.drop(stream);
     }
   }
 

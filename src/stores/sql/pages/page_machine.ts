@@ -50,6 +50,10 @@ export class PageMachine implements PersistentStateMachine {
     return this.#files;
   }
 
+  get databaseBytes(): number {
+    return (this.#files?.state.pageCount ?? 0) * PAGE_BYTES;
+  }
+
   async openFiles(context: PersistentContext): Promise<Uint8Array | null> {
     const files = this.#files = await PageFiles.open(context, this.#assertions);
     const mark = await files.load();

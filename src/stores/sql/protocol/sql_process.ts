@@ -80,6 +80,8 @@ export interface SqlReport {
   readonly transactionPages: number;
   /** True if SQLite has failed with an error that can mean a damaged file. */
   readonly suspectsDamage: boolean;
+  /** Set if a statement has failed. `DENIED` is a write of a client that may only read. */
+  readonly error?: "STATEMENT_FAILED" | "DENIED" | undefined;
   /** Read after the task has ended, so it covers everything that the task has seen. */
   readonly position: WalPosition;
   /** For `done`, the JSON array of the pipeline's results. For `invalid`, the reason as text. */
@@ -91,6 +93,7 @@ export interface SqlProcess {
   send(task: SqlTask): void;
   /** Sends SIGKILL. */
   kill(): void;
+  residentBytes?(): number;
 }
 
 /** The methods are never called from within `send`, `kill` or the start of the process. */

@@ -56,6 +56,17 @@ export function unquote(token: string): string {
   return token.slice(1, -1).replaceAll(quote! + quote, quote!);
 }
 
+/** Replaces each literal with `?`, and removes the comments. It stops soon after `lengthMax`. */
+export function withoutLiterals(sql: string, lengthMax: number): string {
+  const tokens = new Tokenizer(sql);
+  let [text, end] = ["", 0];
+  for (let token; text.length <= lengthMax && (token = tokens.next()); end = tokens.end) {
+    text += (tokens.start > end ? " " : "") + (/^['\d]/.test(token) ? "?" : token);
+  }
+  // A blob or a floating-point number consists of several tokens.
+  return text.replace(/\bx\?|\?\.\?/gi, "?").trim();
+}
+
 export interface StatementSpan {
   /** The start of the first token, and the end of the last token before the semicolon. */
   readonly start: number;

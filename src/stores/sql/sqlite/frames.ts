@@ -14,6 +14,7 @@ const WRITES = ["allow", "ask", "deny"] as const;
 const READS = ["all", "outside_transaction", "in_transaction"] as const;
 const STATUSES = ["done", "blocked", "misplaced", "skipped", "invalid"] as const;
 const STATES = ["closed", "detached", "idle", "reading", "writing"] as const;
+const ERRORS = [undefined, "STATEMENT_FAILED", "DENIED"] as const;
 
 type Payload = Pick<RunTask, "session" | "storedSql" | "body">;
 
@@ -77,6 +78,7 @@ export function encodeReport(report: SqlReport): Uint8Array {
   frame[4] = STATUSES.indexOf(report.status);
   frame[5] = STATES.indexOf(report.stream);
   frame[6] = Number(report.suspectsDamage);
+  frame[7] = ERRORS.indexOf(report.error);
   putUint32(frame, 8, report.position.commits);
   putUint32(frame, 12, report.position.frames);
   putUint32(frame, 16, report.position.salt);
@@ -90,6 +92,7 @@ export function decodeReport(frame: Uint8Array): SqlReport {
     status: STATUSES[frame[4]!]!,
     stream: STATES[frame[5]!]!,
     suspectsDamage: frame[6] === 1,
+    error: ERRORS[frame[7]!],
     position: {
       commits: getUint32(frame, 8),
       frames: getUint32(frame, 12),

@@ -35,5 +35,5 @@ export function startSqliteProcess(databasePath: string, listener: SqlProcessLis
     onData: (chunk) => reader.push(chunk),
     onExit: (reason) => listener.exited(reason),
   });
-  return { send: (task) => child.write(encodeTask(task)), kill: child.kill };
+  return { ...child, send: (task) => child.write(encodeTask(task)) };
 }

@@ -188,6 +188,7 @@ export class Stream {
       storedSql: isDetached && hasStoredSql ? JSON.stringify([...this.#storedSql]) : "",
       transactionPages: Math.max(this.#largestCommitPages, addedPages || 0),
       suspectsDamage: this.#encoder.suspectsDamage,
+      error: this.#encoder.reportedError,
       text,
     };
   }
@@ -443,6 +444,7 @@ export class Stream {
   #readOnlyError(): SqlError {
     let why = this.#isQueryOnly ? "PRAGMA query_only is on" : "the transaction is read-only";
     if (this.#writePermission === "deny") why = "this client has only read access";
+    if (this.#writePermission === "deny") this.#encoder.reportedError = "DENIED";
     return new SqlError("SQLITE_READONLY", `Cannot write, because ${why}`);
   }
 

@@ -7,9 +7,9 @@ import { counted } from "../../../base/counted.ts";
 import type { LeaderHost, LeaderService } from "../../../core/state_machine/leader_service.ts";
 import type { MachineAgenda } from "../../../core/state_machine/machine_agenda.ts";
 import type { Note } from "../../../core/wire/messages/note_codes.ts";
+import { type OperatorActions, serveOperator } from "../../../core/wire/messages/operator_call.ts";
 import type { AgendaHost } from "./agenda_host.ts";
 import { EffectRunner } from "./effect_runner.ts";
-import { type OperatorActions, serveOperatorCall } from "./operator_calls.ts";
 import { TimerRunner } from "./timer_runner.ts";
 import { WorkControl } from "./work_control.ts";
 import { listWork } from "./work_list.ts";
@@ -55,7 +55,7 @@ export function startAgendaService(leader: LeaderHost, agenda: MachineAgenda): L
     get notes() {
       return [...agenda.notes, ...failureNotes(host), ...timers.notes, ...effects.notes];
     },
-    call: (request, caller) => serveOperatorCall(actions, request, caller),
+    call: (request, caller) => serveOperator(actions, request, caller),
     beforeTransfer: () => effects.clearMarks(),
     update: () => timers.update(),
     close: async () => {

@@ -66,7 +66,8 @@ function storeSizeFigure(view: LiveView): KeyFigure {
   if (store === undefined) return { title, tone, ...UNKNOWN };
   if (store === null) {
     const runsSql = view.members.some(({ status }) => status?.runsSql);
-    return { title, tone, value: "–", detail: runsSql ? "SQL store" : "Custom state machine" };
+    const value = usages[0]!.databaseBytes ? formatSize(usages[0]!.databaseBytes) : "–";
+    return { title, tone, value, detail: runsSql ? "SQL database" : "Custom state machine" };
   }
   const { usedBytes, quotaBytes, keys } = store;
   const value = formatSize(usedBytes);

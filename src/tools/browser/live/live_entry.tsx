@@ -40,13 +40,15 @@ function Page(): JSX.Element {
     : newest?.situation.headline ?? "Connecting to the cluster";
   useTabStatus(headline, isUnreachable ? "waiting" : newest?.situation.tone ?? "waiting");
   const current = VIEWS.has(route.view) ? route.view : "";
+  const hasNoKeys = newest?.view.members.some(({ status }) => status?.runsSql);
+  const views = [...VIEWS].filter(([view]) => !hasNoKeys || view === "" || view === "raft");
   return (
     <>
       <header class="top">
         <b>Raft</b>
         <span>{newest?.view.clusterName}</span>
         <nav aria-label="Views">
-          {[...VIEWS].map(([view, title]) => (
+          {views.map(([view, title]) => (
             <a key={view} href={linkTo({ view })} aria-current={view === current && "page"}>
               {title}
             </a>

@@ -1,5 +1,5 @@
 /**
- * Sends an operator's call to the leader of a typed state machine, through any node.
+ * Sends an operator's call to the leader, through any node.
  *
  * @module
  */
@@ -10,16 +10,17 @@ import { sendCall } from "../../../client/proposer.ts";
 import { UsageError } from "../../../core/config/usage_error.ts";
 import {
   encodeOperatorCall,
-  LIST_WORK,
   type OperatorCall,
+  READ_ACTIONS,
 } from "../../../core/wire/messages/operator_call.ts";
 import { shellWord, toBytes } from "../bytes_text.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandFailure, ExitCode } from "../errors/exit_codes.ts";
 
-function unsupportedError(): UsageError {
-  return new UsageError("Cannot manage timers and effects in this cluster", {
-    why: ["its leader runs no state machine from defineStateMachine, or a release before 0.5.0"],
+function unsupportedError({ action }: OperatorCall): UsageError {
+  const needed = action.endsWith("_sql") ? "SQL store" : "state machine from defineStateMachine";
+  return new UsageError("Cannot use this command with this cluster", {
+    why: [`its leader runs no ${needed}, or a release before 0.5.0`],
     fix: ["check --endpoints, and the versions in raft status"],
   });
 }
@@ -37,7 +38,7 @@ export async function callLeader<Reply>(
   const { signal, remainingMs } = context;
   // This fails with the usual diagnosis if the cluster is unreachable or has no leader.
   await cluster.leader({ timeoutMs: remainingMs(), signal });
-  const isRead = call.action === LIST_WORK;
+  const isRead = READ_ACTIONS.includes(call.action);
   let isUnknown = false;
   const send = async (): Promise<Uint8Array | null> => {
     do {
@@ -45,7 +46,7 @@ export async function callLeader<Reply>(
         const options = { timeoutMs: Math.max(1, remainingMs()), signal };
         return await cluster[sendCall](encodeOperatorCall(call), options);
       } catch (error) {
-        if (hasReasonCode(error, "machine_kind_differs")) throw unsupportedError();
+        if (hasReasonCode(error, "machine_kind_differs")) throw unsupportedError(call);
         if (error instanceof RaftError && error.applied !== "no") isUnknown = true;
         else if (!isUnknown || error instanceof NotFoundError) throw error;
         else break;
@@ -72,6 +73,6 @@ export async function callLeader<Reply>(
   }
   const document = JSON.parse(new TextDecoder().decode(reply));
   // This is the reply of the SQL service in release 0.4.0.
-  if (document.code === "BAD_REQUEST") throw unsupportedError();
+  if (document.code === "BAD_REQUEST") throw unsupportedError(call);
   return document;
 }

@@ -1014,13 +1014,15 @@ export class LastWrite extends __S {
     override toString(): string { return "LastWrite_" + super.toString(); }
 }
 export class Call extends __S {
-    static override readonly _capnp = { displayName: "Call", id: "d2e7e08b18644755", size: new __O(0, 1) };
+    static override readonly _capnp = { displayName: "Call", id: "d2e7e08b18644755", size: new __O(0, 2) };
     adoptRequest(value: capnp.Orphan<capnp.Data>): void { __S.adopt(value, __S.getPointer(0, this)); }
     disownRequest(): capnp.Orphan<capnp.Data> { return __S.disown(this.getRequest()); }
     getRequest(): capnp.Data { return __S.getData(0, this); }
     hasRequest(): boolean { return !__S.isNull(__S.getPointer(0, this)); }
     initRequest(length: number): capnp.Data { return __S.initData(0, length, this); }
     setRequest(value: capnp.Data): void { __S.copyFrom(value, __S.getPointer(0, this)); }
+    getOrigin(): string { return __S.getText(1, this); }
+    setOrigin(value: string): void { __S.setText(1, value, this); }
     override toString(): string { return "Call_" + super.toString(); }
 }
 export class Retire extends __S {
@@ -1148,7 +1150,7 @@ export class Activity extends __S {
     override toString(): string { return "Activity_" + super.toString(); }
 }
 export class Usage extends __S {
-    static override readonly _capnp = { displayName: "Usage", id: "bdab9b7f4d0f4826", size: new __O(40, 1) };
+    static override readonly _capnp = { displayName: "Usage", id: "bdab9b7f4d0f4826", size: new __O(48, 1) };
     getDataBytes(): bigint { return __S.getUint64(0, this); }
     setDataBytes(value: bigint): void { __S.setUint64(0, value, this); }
     getFreeBytes(): bigint { return __S.getUint64(8, this); }
@@ -1165,6 +1167,8 @@ export class Usage extends __S {
     hasStore(): boolean { return !__S.isNull(__S.getPointer(0, this)); }
     initStore(): StoreUsage { return __S.initStructAt(0, StoreUsage, this); }
     setStore(value: StoreUsage): void { __S.copyFrom(value, __S.getPointer(0, this)); }
+    getDatabaseBytes(): bigint { return __S.getUint64(40, this); }
+    setDatabaseBytes(value: bigint): void { __S.setUint64(40, value, this); }
     override toString(): string { return "Usage_" + super.toString(); }
 }
 export class StoreUsage extends __S {

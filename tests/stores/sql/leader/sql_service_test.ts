@@ -3,14 +3,20 @@ import { describe, it } from "node:test";
 import { AssertionError } from "../../../../src/base/assert.ts";
 import { LeadershipLostError, NoQuorumError, RefusedError } from "../../../../src/base/errors.ts";
 import { sleep } from "../../../../src/base/runtime/next_turn.ts";
+import { DurationHistogram } from "../../../../src/core/observability/node_readings.ts";
 import {
   type ServiceCaller,
   START_SERVICE,
 } from "../../../../src/core/state_machine/leader_service.ts";
+import {
+  encodeOperatorCall,
+  type OperatorCall,
+} from "../../../../src/core/wire/messages/operator_call.ts";
+import type { Listing } from "../../../../src/stores/sql/leader/activity.ts";
 import { emptyDatabase } from "../../../../src/stores/sql/pages/database_header.ts";
 import { failureResponse } from "../../../../src/stores/sql/protocol/failure_response.ts";
 import { mayCommit } from "../../../../src/stores/sql/protocol/pipeline.ts";
-import { encodeImport } from "../../../../src/stores/sql/protocol/sql_call.ts";
+import { encodeImport, type SqlFailure } from "../../../../src/stores/sql/protocol/sql_call.ts";
 import { type SqlLimits, STREAMS_MAX } from "../../../../src/stores/sql/protocol/sql_limits.ts";
 import { SqlMachine } from "../../../../src/stores/sql/sql_machine.ts";
 import { ENTRY, PageHost } from "../pages/page_host.ts";
@@ -30,10 +36,14 @@ async function started(limits: Partial<SqlLimits> = {}) {
     clock,
     random,
     resignations: 0,
+    counters: { statements: 0, errors: {}, durations: new DurationHistogram() },
     propose: (command: Uint8Array) => sleep(clock, 3).then(() => machine.apply(command, ENTRY)),
     readBarrier: () => sleep(clock, 1),
     resign: () => void (node.resignations += 1),
-    warn: () => {},
+    logged: [] as Record<string, unknown>[],
+    warn: (_: string, event: string, fields = {}) => void node.logged.push({ event, ...fields }),
+    audit: ({ name }: ServiceCaller, action: string, outcome: string) =>
+      void node.logged.push({ event: "audit", name, action, outcome }),
     caught: [] as unknown[],
     stopIfAssertion: (error: unknown) => void node.caught.push(error),
     isDrill: false,
@@ -443,5 +453,142 @@ describe("mayCommit", () => {
     for (const [text, baton, expected] of cases) {
       assert.equal(mayCommit(pipelineOf(text.split("; "), baton)), expected, text);
     }
+  });
+});
+
+describe("an operator of the SQL service", () => {
+  async function operated(limits: Partial<SqlLimits> = {}) {
+    const kit = await started({ idleTimeoutMs: 60_000, ...limits });
+    const operate = (call: OperatorCall, may: ServiceCaller["may"] = "operate") =>
+      kit.service.call(encodeOperatorCall(call), { name: "root", may })
+        .then((reply) => JSON.parse(new TextDecoder().decode(reply)));
+    const ps = async () => (await kit.host.run<Listing>(operate({ action: "list_sql" }))).items;
+    const kill = (id: string) => operate({ action: "kill_sql", id });
+    return { ...kit, operate, ps, kill };
+  }
+
+  it("sees the holder of the lock first, then running and waiting requests", async () => {
+    const { host, send, run, ps, service } = await operated({ readers: 1 });
+    await run(READ_ONLY);
+    await run("INSERT 1", await run("BEGIN"));
+    for (const text of ["INSERT 2; close", "SELECT forever; close", "SELECT; close"]) {
+      void send(text);
+      await host.advance(500);
+    }
+    const items = await ps();
+    assert.deepEqual(items.map(({ state, lock, statement }) => [state, lock, statement]), [
+      ["idle", "write", "INSERT 1"],
+      ["idle", "read", READ_ONLY],
+      ["waiting_for_lock", null, "INSERT 2"],
+      ["running", null, "SELECT forever"],
+      ["waiting_for_reader", null, "SELECT"],
+    ]);
+    assert.deepEqual([items[0]!.client, items[2]!.ageMs], ["app", 1_500]);
+    assert.ok(service.longestWaitMs >= 1_500 && service.longestWaitMs < 1_600);
+  });
+
+  it("is the only client that can list and kill", async () => {
+    const { run, operate, ps } = await operated();
+    await run("BEGIN");
+    const [{ id }] = await ps() as [Listing["items"][0]];
+    for (const may of ["read", "write"] as const) {
+      await assert.rejects(operate({ action: "list_sql" }, may), { code: "denied" });
+      await assert.rejects(operate({ action: "kill_sql", id }, may), { code: "denied" });
+    }
+    assert.equal((await ps()).length, 1);
+  });
+
+  for (const busy of [null, "SELECT forever", "SELECT slow 300"]) {
+    it(`kills a transaction that runs ${busy}, and its client cannot continue`, async () => {
+      const { host, send, run, list, ps, kill } = await operated();
+      const open = await run("BEGIN; INSERT 1");
+      const { id } = (await ps())[0]!;
+      const waiting = send("INSERT 2; close");
+      const running = busy === null ? null : send(busy, open);
+      await host.advance(100);
+      assert.equal(await host.run(kill(id)), true);
+      const failure = await host.run(running ?? send("SELECT", open)) as SqlFailure;
+      assert.equal(failure.code, busy === null ? "STREAM_EXPIRED" : "KILLED");
+      const next = replyOf(failureResponse(pipelineOf(["SELECT"], open.baton), failure)!);
+      assert.equal(codesOf(await run("INSERT 3; COMMIT", next)), "STREAM_EXPIRED,STREAM_EXPIRED");
+      await host.run(waiting);
+      assert.deepEqual([await list(), await ps()], [[2], []]);
+    });
+  }
+
+  it("kills a waiting write by an id that survives a restart of SQLite", async () => {
+    const { host, send, list, ps, kill } = await operated();
+    const calls = ["INSERT 1; SELECT forever", "INSERT 2; close", "INSERT 3; close"].map((one) =>
+      send(one)
+    );
+    await host.advance(500);
+    const [first, second] = await ps();
+    assert.deepEqual(await host.run(Promise.all([kill(first!.id), kill(second!.id)])), [
+      true,
+      true,
+    ]);
+    const replies = await host.run(Promise.all(calls));
+    assert.deepEqual([replies.map(codesOf), await list()], [["KILLED", "KILLED", "ok"], [3]]);
+  });
+
+  it("is told the truth about a kill that races with a commit", async () => {
+    const { host, node, send, run, list, ps, kill } = await operated();
+    const { propose } = node;
+    for (const [number, delayMs] of [[1, 500], [2, 4_000]] as const) {
+      node.propose = (command) => sleep(node.clock, delayMs).then(() => propose(command));
+      const commit = send("COMMIT", await run(`BEGIN; INSERT ${number}`));
+      await host.advance(100);
+      const { id, state } = (await ps())[0]!;
+      const outcome = await host.run(kill(id).catch(({ code }) => code));
+      assert.deepEqual([state, outcome], ["replicating", number === 1 ? "not_found" : false]);
+      assert.equal(codesOf(await host.run(commit)), "ok");
+    }
+    assert.deepEqual(await list(), [1, 2]);
+  });
+
+  it("cannot kill a later transaction with an old id, on this leader or the next", async () => {
+    const { host, node, machine, service, run, ps, kill } = await operated();
+    const first = await run("BEGIN; CREATE TEMP; INSERT 1");
+    const { id } = (await ps())[0]!;
+    await run("COMMIT; BEGIN", first);
+    await assert.rejects(kill(id), { code: "not_found" });
+    await host.run(service.close());
+    const next = machine[START_SERVICE](node);
+    await host.run(next.call(pipelineOf(["SELECT"]), WRITER));
+    await host.run(next.call(pipelineOf(["BEGIN"]), WRITER));
+    const request = encodeOperatorCall({ action: "kill_sql", id });
+    await assert.rejects(next.call(request, { name: "", may: "operate" }), { code: "not_found" });
+  });
+
+  it("finds slow statements and timeouts in the log, without their literals", async () => {
+    const { host, node, service, send, run } = await operated({ idleTimeoutMs: 12_000 });
+    await run("SELECT slow 1500; close");
+    await run("SELECT forever; close");
+    await run("BEGIN; INSERT 41");
+    const waiting = Promise.all([send("INSERT 42; close"), send("INSERT 43; close")]);
+    await host.advance(6_000);
+    assert.deepEqual(service.notes.map(({ code }) => code), ["sql_waiting"]);
+    await host.run(waiting);
+    await host.advance(3_000);
+    assert.deepEqual(node.logged.map(({ event, statement }) => `${event} ${statement}`), [
+      "sql_slow SELECT slow ?",
+      "sql_timeout SELECT forever",
+      "sql_timeout INSERT ?",
+      "sql_timeout BEGIN; INSERT ?",
+    ]);
+    assert.deepEqual([node.counters.errors, service.notes], [
+      { STATEMENT_TIMEOUT: 1, QUEUE_TIMEOUT: 2 },
+      [],
+    ]);
+  });
+
+  it("finds one audit line for each import, and for each denied one", async () => {
+    const { host, node, service } = await operated();
+    for (const [firstPage, may] of [[1, "write"], [1, "operate"], [2, "operate"]] as const) {
+      const pages = firstPage === 1 ? emptyDatabase() : new Uint8Array(4096);
+      const chunk = encodeImport({ importId: 7, firstPage, pageCount: 2, replaces: true, pages });
+      await host.run(service.call(chunk, { name: "", may }));
+    }
+    assert.deepEqual(node.logged.map(({ outcome }) => outcome), ["denied", "done"]);
   });
 });

@@ -1,7 +1,7 @@
 /**
  * Runs the SQL store in a simulated cluster, with a stand-in for SQLite. In addition to the usual
- * faults, clients disconnect, forwarding nodes and child processes are killed, and proposals take
- * effect after they were reported as lost.
+ * faults, clients disconnect, requests, forwarding nodes and child processes are killed, and
+ * proposals take effect after they were reported as lost.
  */
 import { LeadershipLostError } from "../../../../src/base/errors.ts";
 import { sleep } from "../../../../src/base/runtime/next_turn.ts";
@@ -9,6 +9,10 @@ import {
   type LeaderHost,
   START_SERVICE,
 } from "../../../../src/core/state_machine/leader_service.ts";
+import {
+  encodeOperatorCall,
+  type OperatorCall,
+} from "../../../../src/core/wire/messages/operator_call.ts";
 import { SQL_ROUTES } from "../../../../src/server/gateways/api/sql_requests.ts";
 import { serveHrana } from "../../../../src/server/sql/hrana_routes.ts";
 import { SqlMachine } from "../../../../src/stores/sql/sql_machine.ts";
@@ -99,7 +103,21 @@ function sqlSubject(
       return new class extends SqlMachine {
         readonly [SQL_ROUTES] = serveHrana;
         override [START_SERVICE](host: LeaderHost) {
-          return super[START_SERVICE]({ ...host, propose: delayed(host) });
+          const service = super[START_SERVICE]({ ...host, propose: delayed(host) });
+          const operate = (call: OperatorCall) =>
+            service.call(encodeOperatorCall(call), { name: "", may: "operate" });
+          const killRequests = async (): Promise<void> => {
+            for (;;) {
+              await sleep(runtime.clock, 100);
+              const reply = await operate({ action: "list_sql" }).catch(() => null);
+              if (reply === null) return;
+              for (const { id } of JSON.parse(new TextDecoder().decode(reply)).items) {
+                if (strikes(20)) operate({ action: "kill_sql", id }).catch(host.stopIfAssertion);
+              }
+            }
+          };
+          void killRequests();
+          return service;
         }
       }(isPrompt ? departures.observe(standIn.start) : standIn.start, limits);
     },

@@ -6,6 +6,8 @@ import { RaftClient } from "../../../../src/client/raft_client.ts";
 import type { ActionCode, FindingCode } from "../../../../src/core/wire/messages/health_verdict.ts";
 import { LAG_MAX } from "../../../../src/client/health/tolerance.ts";
 import { healthyDisk } from "../../../../src/tools/simulator/world/simulated_disk.ts";
+import { DEFAULT_SQL_LIMITS } from "../../../../src/stores/sql/protocol/sql_limits.ts";
+import { pipelineOf } from "../../../stores/sql/simulation/stand_in.ts";
 import { nodeAddress } from "../node_lines.ts";
 import {
   type AdviceWorld,
@@ -50,6 +52,14 @@ const repairNetwork = (world: AdviceWorld) => world.world.network.mendAll();
 async function diagnoseNetwork(world: AdviceWorld, command: string): Promise<void> {
   await world.exec(command);
   repairNetwork(world);
+}
+
+/** The finding must end through the kill, before any timeout could end it. */
+async function killBlockers(world: AdviceWorld, command: string): Promise<void> {
+  const { items: [{ id }] } = await world.document(command);
+  await world.exec(`sql kill ${id}`);
+  await world.pass(500);
+  await world.exec("health");
 }
 
 function startNode(number: number): Scenario["follow"] {
@@ -705,6 +715,29 @@ export const scenarios: Readonly<Record<string, Scenario>> = {
       world.up(1, "--id 1 --state-machine sql.ts");
     },
     follow: (world) => void (world.canStartProcesses = true),
+  },
+  "a transaction keeps the write lock": {
+    findings: ["sql_waiting"],
+    advice: "check_node",
+    async cause(world) {
+      await world.form(1, "--state-machine sql.ts");
+      await world.result(world.call(pipelineOf(["BEGIN", "INSERT 1"])));
+      void world.call(pipelineOf(["INSERT 2", "close"]));
+    },
+    follow: killBlockers,
+  },
+  "slow queries occupy all reading processes": {
+    findings: ["sql_waiting"],
+    advice: "check_node",
+    async cause(world) {
+      await world.form(1, "--state-machine sql.ts");
+      for (let count = 0; count < DEFAULT_SQL_LIMITS.readers; count += 1) {
+        void world.call(pipelineOf(["SELECT forever", "close"]));
+        await world.pass(500);
+      }
+      void world.call(pipelineOf(["SELECT", "close"]));
+    },
+    follow: killBlockers,
   },
   "an effect keeps failing": {
     findings: ["effect_failing"],

@@ -179,12 +179,15 @@ export class AdviceWorld extends LineWorld {
     return typedMachine().client(new RaftClient(runtime, { endpoints, timeoutMs: 20_000 }));
   }
 
-  /** Sends an operator's call from a new machine, and resolves with the reply. */
-  async operate(call: OperatorCall): Promise<unknown> {
+  operate(call: OperatorCall): Promise<unknown> {
+    return this.call(encodeOperatorCall({ requestId: `${this.world.machines.length}`, ...call }));
+  }
+
+  /** Sends a call from a new machine, and resolves with the reply. */
+  async call(request: Uint8Array): Promise<unknown> {
     const name = `client-${this.world.machines.length}`;
     const { endpoints } = this;
     const client = new RaftClient(this.world.addMachine(name).boot(), { endpoints });
-    const request = encodeOperatorCall({ requestId: name, ...call });
     const reply = await client[sendCall](request, { timeoutMs: 20_000 });
     return JSON.parse(new TextDecoder().decode(reply));
   }

@@ -18,6 +18,7 @@ const EXITS: Readonly<Record<string, ExitCode>> = {
   BATON_INVALID: ExitCode.noQuorum,
   STREAM_EXPIRED: ExitCode.noQuorum,
   STATEMENT_TIMEOUT: ExitCode.refused,
+  KILLED: ExitCode.refused,
   DENIED: ExitCode.denied,
   DATABASE_NOT_EMPTY: ExitCode.refused,
   REQUEST_TOO_LARGE: ExitCode.refused,

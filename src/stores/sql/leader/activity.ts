@@ -1,0 +1,85 @@
+/**
+ * Shows the pending calls and the open transactions to an operator, and kills them.
+ *
+ * @module
+ */
+import { NotFoundError } from "../../../base/errors.ts";
+import type { LeaderHost } from "../../../core/state_machine/leader_service.ts";
+import { forEachStatement, parsePipeline } from "../protocol/pipeline.ts";
+import { withoutLiterals } from "../protocol/tokenizer.ts";
+import type { Scheduler } from "./scheduler.ts";
+import { CALLER_GONE, KILLED, OUTCOME_UNKNOWN } from "./service_advice.ts";
+import type { Origin, PipelineCall } from "./service_parts.ts";
+
+const TEXT_LENGTH_MAX = 1_000;
+const LISTED_MAX = 1_000;
+const KILL_WAIT_MS = 3_000;
+
+type Item = Record<"id" | "client" | "address" | "state" | "statement", string>;
+export type Listing = { items: (Item & { lock: string | null; ageMs: number })[]; total: number };
+type Work = { host: LeaderHost; calls: Set<PipelineCall>; scheduler: Scheduler | undefined };
+
+export function stateOf(call: PipelineCall): string {
+  return call.stream?.worker?.tasks[0]?.job?.call === call ? "running" : call.state;
+}
+
+/** The holder of the write lock is first, then the oldest. A call has the id of its transaction. */
+export function list({ host, calls, scheduler }: Work): Listing {
+  const { streams, lock: writeLock } = scheduler ?? {};
+  const writer = writeLock?.holder ?? writeLock?.worker?.tasks[0]?.job?.stream;
+  const busy = Array.from(calls, (call) => ({ ...call, state: stateOf(call) }));
+  const idle = [...streams?.bound.values() ?? []].flatMap((stream) =>
+    stream.transaction && stream.batonId ? { ...stream.transaction, stream, state: "idle" } : []
+  );
+  const all = [...busy, ...idle].map(({ caller, stream, state, body, ...call }) => {
+    const { id, arrivedMs } = stream?.transaction ?? call;
+    const lock = stream === writer ? "write" : stream?.state === "reading" ? "read" : null;
+    const [ageMs, statement] = [Math.round(host.clock.nowMs() - arrivedMs), statementText(body)];
+    const { name: client, address = "" } = caller;
+    return { id: id.toString(16), client, address, state, lock, ageMs, statement };
+  }).sort((a, b) => Number(b.lock === "write") - Number(a.lock === "write") || b.ageMs - a.ageMs);
+  return { items: all.slice(0, LISTED_MAX), total: all.length };
+}
+
+/** A killed call ends like one whose caller has gone. Resolves with false if it may still commit. */
+export function kill(id: unknown, { host, calls, scheduler }: Work): Promise<boolean> {
+  const ended = new NotFoundError("The request or transaction has ended, and may have committed");
+  const matches = (origin: Origin | null): boolean => origin?.id.toString(16) === id;
+  const call = [...calls].find((one) => matches(one.stream?.transaction ?? one));
+  if (call === undefined) {
+    const streams = [...scheduler?.streams.bound.values() ?? []];
+    const stream = streams.find(({ transaction }) => matches(transaction));
+    if (stream === undefined) throw ended;
+    scheduler!.drop(stream);
+    return Promise.resolve(true);
+  }
+  const { reply } = call;
+  call.caller = { ...call.caller, signal: AbortSignal.abort() };
+  return new Promise((resolve, reject) => {
+    call.reply = (result) => {
+      reply(result === CALLER_GONE ? KILLED : result);
+      if (result instanceof Uint8Array) reject(ended);
+      else resolve(result !== OUTCOME_UNKNOWN);
+    };
+    host.clock.setTimer(() => resolve(false), KILL_WAIT_MS);
+  });
+}
+
+function statementText(body: Uint8Array, format = (sql: string): string => sql): string {
+  let text = "";
+  forEachStatement(parsePipeline(body)?.requests ?? [], (sql) => {
+    if (text.length <= TEXT_LENGTH_MAX) text += `${text && "; "}${format(sql || "(stored SQL)")}`;
+  });
+  return text.length > TEXT_LENGTH_MAX ? `${text.slice(0, TEXT_LENGTH_MAX)}…` : text;
+}
+
+/** The journal must not record these events, because every client can read it. */
+export function logStatement(host: LeaderHost, origin: Origin, timeout?: string): void {
+  const message = timeout ? `SQL timed out with ${timeout}` : "A SQL request was slow";
+  host.warn(message, timeout ? "sql_timeout" : "sql_slow", {
+    client: origin.caller.name,
+    address: origin.caller.address ?? "",
+    durationMs: Math.round(host.clock.nowMs() - origin.arrivedMs),
+    statement: statementText(origin.body, (sql) => withoutLiterals(sql, TEXT_LENGTH_MAX)),
+  });
+}

@@ -1,0 +1,48 @@
+/**
+ * `raft sql ps` and `raft sql kill`: the requests and transactions on the leader.
+ *
+ * @module
+ */
+import { settings, text } from "../../../../core/config/settings.ts";
+import { formatDuration } from "../../../../core/config/units.ts";
+import type { Listing } from "../../../../stores/sql/leader/activity.ts";
+import { printable, toBytes } from "../../bytes_text.ts";
+import { callLeader } from "../../cluster/operator_call.ts";
+import { declareCommand } from "../../command.ts";
+import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
+import { alignColumns } from "../../format/style.ts";
+
+export const sqlPs = declareCommand({
+  name: "sql ps",
+  summary: "List the running and waiting SQL requests, and the open transactions",
+  description: "Lists the holder of the write lock first, and then the oldest. A transaction " +
+    "shows its latest statement. Only operators may use this command.",
+  examples: { "raft sql ps": "find the transaction that blocks the others" },
+  async run(context) {
+    const { items, total } = await callLeader<Listing>(context, { action: "list_sql" });
+    const columns = ["ID", "CLIENT", "ADDRESS", "STATE", "LOCK", "AGE", "STATEMENT"];
+    const rows = items.map(({ id, client, address, state, lock, ageMs, statement }) =>
+      [id, client, address, state, lock, formatDuration(ageMs), statement.replace(/\s+/g, " ")]
+        .map((cell) => printable(toBytes(cell || "-")))
+    );
+    const notes = total > rows.length ? [`${total - rows.length} more are not shown`] : [];
+    const text = alignColumns([columns, ...rows]);
+    return { document: { items, total }, text, table: { columns, rows }, notes };
+  },
+});
+
+export const sqlKill = declareCommand({
+  name: "sql kill",
+  isWrite: true,
+  summary: "Stop a SQL request, or roll back an open transaction",
+  description: "Exits with code 3 if the request has already finished, and with 7 if it may " +
+    "still commit. Only operators may use this command.",
+  examples: { "raft sql kill 5f3a9c21": "end the transaction with this id" },
+  arguments: settings({ id: text({ placeholder: "ID", summary: "An id from raft sql ps" }) }),
+  async run(context, { arguments: { id } }) {
+    const isStopped = await callLeader<boolean>(context, { action: "kill_sql", id });
+    if (isStopped) return { document: { id }, text: `killed ${id}` };
+    const message = `Request ${id} may commit: it is queued behind a write, or is being replicated`;
+    throw new CommandFailure(message, { exit: ExitCode.unknownOutcome, applied: "unknown" });
+  },
+});
