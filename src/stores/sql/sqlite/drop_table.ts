@@ -5,7 +5,7 @@
  * migration that rebuilds a table therefore turns foreign keys off. That has no effect inside a
  * transaction, or if the driver sends each statement on a new stream. So a drop runs with foreign
  * keys off if it is outside a transaction and its stream has not set the pragma. Any other drop
- * fails if it would run an action.
+ * fails if it would run an action. `raft sql` also keeps foreign keys on if one protects the table.
  *
  * @module
  */
@@ -13,54 +13,70 @@ import type { Connection } from "./connection.ts";
 import { SqlError } from "./sql_error.ts";
 import { Tokenizer, unquote } from "../protocol/tokenizer.ts";
 
+/** A comment, because a leader of release 0.4 runs the actions after `PRAGMA foreign_keys = ON`. */
+const CHECK_HINT = "/* unless a foreign key protects it */";
+
 /**
- * Lists each foreign key with an action: its table, and a query for a row that uses the key. A
- * self-reference that sets a column of the dropped table can also start an `ON UPDATE` action.
+ * Lists each foreign key: its table, whether it protects the dropped table, whether it has an
+ * action, and a query for a row that uses the key. A self-reference that sets a column of the
+ * dropped table can also start an `ON UPDATE` action.
  */
 const REFERENCES = `WITH target AS (
     SELECT schema, name FROM pragma_table_list(?) WHERE schema = coalesce(lower(?), schema)
     ORDER BY schema = 'main' LIMIT 1
   )
-  SELECT child.name, format(
-    'SELECT 1 FROM %s."%w" WHERE EXISTS (SELECT 1 FROM %s."%w") AND %s LIMIT 1',
-    child.schema, child.name, target.schema, target.name,
-    group_concat(format('"%w" NOTNULL', link."from"), ' AND '))
+  SELECT child.name, link.on_delete IN ('NO ACTION', 'RESTRICT'),
+    max(link.on_delete NOT IN ('NO ACTION', 'RESTRICT')
+      OR link.on_update NOT IN ('NO ACTION', 'RESTRICT') AND link."to" COLLATE NOCASE IN (
+        SELECT own."from" FROM pragma_foreign_key_list(target.name, target.schema) own
+        WHERE own."table" = target.name COLLATE NOCASE AND own.on_delete GLOB 'SET *')),
+    format('SELECT 1 FROM %s."%w" WHERE EXISTS (SELECT 1 FROM %s."%w") AND %s LIMIT 1',
+      child.schema, child.name, target.schema, target.name,
+      group_concat(format('"%w" NOTNULL', link."from"), ' AND '))
   FROM target, pragma_table_list child, pragma_foreign_key_list(child.name, child.schema) link
   WHERE child.schema = target.schema AND child.name <> target.name
     AND link."table" = target.name COLLATE NOCASE
-    AND (link.on_delete NOT IN ('NO ACTION', 'RESTRICT')
-      OR link.on_update NOT IN ('NO ACTION', 'RESTRICT') AND link."to" COLLATE NOCASE IN (
-        SELECT own."from" FROM pragma_foreign_key_list(target.name, target.schema) own
-        WHERE own."table" = target.name COLLATE NOCASE AND own.on_delete GLOB 'SET *'))
   GROUP BY child.name, link.id`;
 
-/** @param drop Runs the statement `sql`. */
-export function dropTable(connection: Connection, sql: string, drop: () => string): string {
-  if (!connection.isWritable || !connection.queryRows("PRAGMA foreign_keys")[0]![0]) return drop();
-  if (connection.isInTransaction || connection.hasSetForeignKeys) {
-    rejectForeignKeyActions(connection, sql);
-    return drop();
-  }
-  connection.queryRows("PRAGMA foreign_keys = OFF");
-  try {
-    return drop();
-  } finally {
-    connection.queryRows("PRAGMA foreign_keys = ON");
-  }
+type DropConnection = Pick<
+  Connection,
+  "isWritable" | "isInTransaction" | "hasSetForeignKeys" | "queryRows"
+>;
+
+/** Makes a `DROP TABLE` fail if a foreign key protects the table. `sql` starts with its verb. */
+export function withDropCheck(sql: string): string {
+  return sql.replace(/^drop\b/i, `$& ${CHECK_HINT}`);
 }
 
-function rejectForeignKeyActions(connection: Connection, sql: string): void {
+/** @param drop Runs the statement `sql`. */
+export function dropTable<Result>(
+  connection: DropConnection,
+  sql: string,
+  drop: () => Result,
+): Result {
+  if (!connection.isWritable || !connection.queryRows("PRAGMA foreign_keys")[0]![0]) return drop();
   const tokenizer = new Tokenizer(sql);
   const tokens = Array.from({ length: 7 }, () => tokenizer.next()).filter((token) => token !== "");
   const table = unquote(tokens.at(-1)!);
   const schema = tokens.at(-2) === "." ? unquote(tokens.at(-3)!) : null;
-  for (const [child, query] of connection.queryRows(REFERENCES, [table, schema])) {
-    if (connection.queryRows(query as string).length === 0) continue;
+  const keepsForeignKeys = connection.isInTransaction || connection.hasSetForeignKeys;
+  const isChecked = keepsForeignKeys || sql.includes(CHECK_HINT);
+  const usedKeys = (isChecked ? connection.queryRows(REFERENCES, [table, schema]) : [])
+    .filter(([, , , query]) => connection.queryRows(query as string).length > 0);
+  if (keepsForeignKeys || usedKeys.some(([, protects]) => protects)) {
+    const [child] = usedKeys.find(([, , hasAction]) => hasAction) ?? [];
+    if (child === undefined) return drop();
     throw new SqlError(
       "SQLITE_CONSTRAINT",
       `Dropping "${table}" would delete or change rows of "${child}" through a foreign key. ` +
         "To keep these rows, first run PRAGMA foreign_keys = OFF on the same connection, outside " +
         `a transaction. Otherwise, delete the rows of "${table}" first`,
     );
+  }
+  connection.queryRows("PRAGMA foreign_keys = OFF");
+  try {
+    return drop();
+  } finally {
+    connection.queryRows("PRAGMA foreign_keys = ON");
   }
 }

@@ -6,7 +6,7 @@
 import type { TimerHandle } from "../../../../base/runtime/runtime.ts";
 import { mayCommit } from "../../../../stores/sql/protocol/pipeline.ts";
 import { decodeFailure } from "../../../../stores/sql/protocol/sql_call.ts";
-import { Tokenizer, unquote } from "../../../../stores/sql/protocol/tokenizer.ts";
+import { withDropCheck } from "../../../../stores/sql/sqlite/drop_table.ts";
 import { createCallSender, deliverCall } from "../../../../server/sql/send_call.ts";
 import { toBytes } from "../../bytes_text.ts";
 import type { CommandContext } from "../../command.ts";
@@ -93,21 +93,12 @@ interface StatementsOutcome {
   readonly failure: CommandFailure | null;
 }
 
-const SETS_FOREIGN_KEYS = /^pragma (\w+ \. )?foreign_keys [=(]/;
-
-/** Returns the first tokens without quotes, in lower case and separated by spaces. */
-function leadingWords(sql: string): string {
-  const tokens = new Tokenizer(sql);
-  return Array.from({ length: 5 }, () => unquote(tokens.next())).join(" ").toLowerCase();
-}
-
 /** Calls must not overlap. */
 export class SqlStream {
   readonly #send: SendCall;
   #baton: string | null = null;
   #streamLostError: CommandFailure | null = null;
   #isInTransaction = false;
-  #hasSetForeignKeys = false;
 
   constructor(send: SendCall) {
     this.#send = send;
@@ -132,16 +123,8 @@ export class SqlStream {
     if (options.signal?.aborted) {
       return { results: [], failure: interruptedFailure("the statement was not run") };
     }
-    // `PRAGMA foreign_keys` has no effect inside a transaction.
-    const words = this.#isInTransaction ? "" : leadingWords(statements[0] ?? "");
-    if (words.startsWith("drop table ") && !this.#hasSetForeignKeys) {
-      // Outside a transaction, the leader checks a drop only if the stream has set this pragma.
-      const pragmaOptions = { ...options, cannotCommit: true };
-      const { failure } = await this.run(["PRAGMA foreign_keys = ON"], pragmaOptions);
-      if (failure !== null) return { results: [], failure };
-    }
     const steps = statements.map((sql, step) => ({
-      stmt: { sql, want_rows: true },
+      stmt: { sql: withDropCheck(sql), want_rows: true },
       ...(step > 0 && { condition: { type: "ok", step: step - 1 } }),
     }));
     const requests = [{ type: "batch", batch: { steps } }, { type: "get_autocommit" }];
@@ -160,7 +143,6 @@ export class SqlStream {
       }
       const { step_results: results, step_errors: errors } = batch.response.result;
       const error: SqlError | undefined = errors.find(Boolean);
-      if (results[0] && SETS_FOREIGN_KEYS.test(words)) this.#hasSetForeignKeys = true;
       return { results: results.filter(Boolean), failure: error ? sqlFailure(error) : null };
     } catch (error) {
       this.#streamLostError = asFailure(error);

@@ -211,6 +211,20 @@ describe("raft sql", () => {
     assert.equal(await bench.sql("SELECT a FROM c"), "1\n");
   });
 
+  test("rebuilds a table without running the ON DELETE actions of its children", async (bench) => {
+    await bench.sql(`CREATE TABLE p (a PRIMARY KEY); INSERT INTO p VALUES (1);
+      CREATE TABLE c (a REFERENCES p ON DELETE CASCADE, b REFERENCES p ON DELETE SET NULL);
+      CREATE TABLE guard (a REFERENCES p ON DELETE RESTRICT);
+      INSERT INTO c VALUES (1, 1); INSERT INTO guard VALUES (NULL)`);
+    const rebuild = `CREATE TABLE n (a PRIMARY KEY); INSERT INTO n SELECT a FROM p;
+      DROP TABLE p; ALTER TABLE n RENAME TO p;`;
+    assert.equal(await bench.sql(`${rebuild} ${rebuild} SELECT * FROM c, p`), "1|1|1\n");
+    for (const before of ["BEGIN", "PRAGMA foreign_keys = ON", "UPDATE guard SET a = 1"]) {
+      assert.deepEqual(await bench.failure(`${before}; DROP TABLE p`), [ExitCode.condition, 1]);
+    }
+    assert.equal(await bench.sql("SELECT * FROM c, p"), "1|1|1\n");
+  });
+
   test("refuses statements at the prompt after a disconnect has discarded the session's state", async (bench) => {
     const lost = "SELECT 'LOST';";
     for (
