@@ -1,10 +1,10 @@
-/** The nginx configuration of the HTTP API guide, with only its addresses replaced. */
+/** The nginx configurations of the HTTP API guide and the SQL guide, with only their addresses replaced. */
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { randomBytes } from "node:crypto";
 import { once } from "node:events";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { type IncomingMessage, request } from "node:http";
+import { createServer, type IncomingMessage, request } from "node:http";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { it } from "node:test";
@@ -16,6 +16,7 @@ import { eventually, TEST_TIMEOUT_MS } from "./kit/eventually.ts";
 import { findFreePorts } from "./kit/free_ports.ts";
 import { OwnProcess } from "./kit/own_process.ts";
 import { cleanEnvironment, raftCommand } from "./kit/run_raft.ts";
+import { HranaStream, SqlCluster } from "./kit/sql_cluster.ts";
 import { plainVariables } from "./kit/tls_everywhere.ts";
 
 const HOST = "raft.example.com";
@@ -26,8 +27,8 @@ interface Sent {
 }
 
 /** `ports` has the API ports of the three nodes, and then the port of nginx. */
-function startNginx(folder: string, ports: readonly number[]): OwnProcess {
-  const guide = readFileSync(new URL("../../docs/guides/http-api.md", import.meta.url), "utf8");
+function startNginx(folder: string, ports: readonly number[], page: string): OwnProcess {
+  const guide = readFileSync(new URL(`../../docs/guides/${page}`, import.meta.url), "utf8");
   const site = /```nginx\n([^]*?)```/.exec(guide)![1]!
     .replace(/10\.0\.0\.(\d):8238/g, (_, id) => `127.0.0.1:${ports[Math.min(id - 1, 3)]}`);
   const paths = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"]
@@ -61,7 +62,7 @@ it("serves the HTTP API through nginx with the guide's configuration", {
       environment: { ...cleanEnvironment(), ...plainVariables },
     })
   );
-  const nginx = startNginx(folder, ports);
+  const nginx = startNginx(folder, ports, "http-api.md");
 
   /** Unlike `fetch`, this neither normalizes the path nor decompresses the body. */
   async function open(line: string, { headers, body }: Sent = {}): Promise<IncomingMessage> {
@@ -144,5 +145,51 @@ it("serves the HTTP API through nginx with the guide's configuration", {
   } finally {
     await Promise.all([nginx, ...nodes].map((one) => one.kill()));
     rmSync(folder, { recursive: true });
+  }
+});
+
+it("serves SQL through nginx with the guide's configuration, and never resends a POST", {
+  skip: needsTool("nginx"),
+  timeout: TEST_TIMEOUT_MS,
+}, async () => {
+  const cluster = await SqlCluster.create();
+  const { folder, nodes } = cluster.base;
+  const ports = nodes.map((node) => Number(new URL(cluster.urlOf(node)).port));
+  const [port] = await findFreePorts(1);
+  const url = `http://127.0.0.1:${port}`;
+  const nginx = startNginx(folder, [...ports, port!], "sqlite.md");
+  let lostCount = 0;
+  /** Stands for a node that crashes after it has received a request. */
+  const crashing = createServer(({ socket }) => {
+    lostCount += 1;
+    socket.destroy();
+  });
+  try {
+    await cluster.start();
+    const stream = new HranaStream(() => url);
+    await eventually({ what: "nginx", look: () => stream.execute("SELECT 1").catch(() => null) });
+    const large = `INSERT INTO t VALUES ('${"x".repeat(2 * 2 ** 20)}')`;
+    for (const sql of ["CREATE TABLE t (a)", "BEGIN", large, "COMMIT"]) await stream.execute(sql);
+
+    const follower = await cluster.follower();
+    await follower.kill();
+    await once(crashing.listen(ports[follower.id - 1], "127.0.0.1"), "listening");
+    const requests = [{ type: "execute", stmt: { sql: "INSERT INTO t VALUES (1)" } }];
+    const post = { method: "POST", body: JSON.stringify({ requests }) };
+    const insert = async () => (await fetch(`${url}/v2/pipeline`, post)).status;
+    const statuses = [await insert(), await insert(), await insert()];
+    assert.deepEqual([statuses.sort((a, b) => a - b), lostCount], [[200, 200, 502], 1]);
+
+    // nginx tries another node if it cannot connect. It has not yet seen this node fail.
+    await once(crashing.close(), "close");
+    await cluster.start();
+    await cluster.base.caughtUp();
+    await cluster.base.others(await cluster.leader()).find((node) => node !== follower)!.kill();
+    for (let count = 0; count < 3; count += 1) assert.equal(await insert(), 200);
+    assert.deepEqual(await cluster.execute("SELECT count(*) FROM t"), [["6"]]);
+  } finally {
+    crashing.close();
+    await nginx.kill();
+    await cluster.base.dispose();
   }
 });

@@ -1,9 +1,10 @@
 /**
- * Runs migrations, transactions and failovers through unmodified drivers and ORMs. They are large,
- * so this test installs them from tests/testdata/orms into a temporary folder.
+ * Runs migrations, transactions and failovers through unmodified drivers and ORMs, and a vector
+ * search through sqlite-vec. They are large, so this test installs them from tests/testdata/orms
+ * into a temporary folder.
  */
 import assert from "node:assert/strict";
-import { cpSync, mkdtempSync, rmSync } from "node:fs";
+import { cpSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
@@ -62,6 +63,70 @@ describe("the SQL store", () => {
       }
     });
   }
+
+  it("returns the same vector search after a failover and a restore", options, async () => {
+    const command = ["node", "-p", "require('sqlite-vec').getLoadablePath()"];
+    const extension = (await runRaft([], { command, folder })).stdout.trim();
+    const flags = ["--sql-extensions", extension];
+    const search = "SELECT rowid, distance FROM items WHERE v MATCH '[3, 4]' AND k = 3";
+    const [cluster, restored] = [
+      await SqlCluster.create(),
+      await SqlCluster.create({ nodeCount: 1 }),
+    ];
+    const { base } = cluster;
+    const [script, snapshot, file] = ["script", "snapshot", "file"].map((name) =>
+      join(base.folder, name)
+    ) as [string, string, string];
+    try {
+      const wrongPath = ["--store", "sql", "--sql-extensions", `${extension}.absent`];
+      base.node(1).spawn(wrongPath);
+      assert.equal((await base.node(1).process.ended).code, 2);
+
+      await cluster.start(flags);
+      writeFileSync(script, "CREATE VIRTUAL TABLE items USING vec0(v float[2])");
+      assertExit(await base.run(["sql", "import", script]), 9);
+      assertExit(await base.run(["sql", "import", script, ...flags]), 0);
+      await cluster.execute(
+        `WITH RECURSIVE n(i) AS (SELECT 0 UNION ALL SELECT i + 1 FROM n LIMIT 2000)
+        INSERT INTO items (rowid, v) SELECT i, json_array(3, 4 + abs(i - 1500.25)) FROM n`,
+      );
+      const expected = [["1500", 0.25], ["1501", 0.75], ["1499", 1.25]];
+      assert.deepEqual(await cluster.execute(search), expected);
+      await assert.rejects(
+        cluster.execute(`SELECT load_extension('${extension}')`),
+        /not authorized/,
+      );
+
+      const first = await cluster.leader();
+      await first.kill();
+      assertExit(await base.run(["wait", "leader"]), 0);
+      assert.deepEqual(await cluster.execute(search), expected, "after a failover");
+
+      // A leader without the extension serves the other tables, and cannot harm this one.
+      await cluster.start();
+      await cluster.lead(first);
+      await cluster.execute("CREATE TABLE other (a)");
+      for (const sql of [search, "DROP TABLE items"]) {
+        await assert.rejects(cluster.execute(sql), /no such module: vec0.* extension/);
+      }
+      await cluster.execute("VACUUM");
+      assertExit(await base.run(["snapshot", "save", snapshot]), 0);
+
+      const data = ["--data", restored.base.node(1).dataPath, "--id", "1", "--cluster", "e2e"];
+      assertExit(await runRaft(["snapshot", "restore", snapshot, ...data]), 0);
+      await restored.start(flags);
+      assert.deepEqual(await restored.execute(search), expected, "after a restore");
+
+      assertExit(await base.run(["sql", "export", file]), 0);
+      assertExit(await restored.base.run(["sql", "import", file, "--force"]), 0);
+      assert.deepEqual(await restored.execute(search), expected, "after an export and an import");
+    } catch (error) {
+      base.showLogs();
+      throw error;
+    } finally {
+      await Promise.all([base.dispose(), restored.base.dispose()]);
+    }
+  });
 
   it("keeps the connections of six drivers through six leader kills", options, async () => {
     const cluster = await SqlCluster.create();

@@ -341,6 +341,10 @@ const configurableSettings = configurable({
     max: SQL_READERS_MAX,
     defaultNote: "4",
   })),
+  sqlExtensions: optional(nameList({
+    placeholder: "FILE,…",
+    summary: "With --store sql: load these SQLite extensions. Use the same ones on every node",
+  })),
   stateMachine: text({
     placeholder: "FILE",
     summary: "The .ts or .js file that exports your state machine, or kv for the built-in " +

@@ -45,7 +45,14 @@ export const startTopics: Readonly<Record<string, readonly SettingKey[]>> = {
     "blackBoxBytes",
     "trace",
   ],
-  "SQL store": ["store", "sqlTimeoutMs", "sqlIdleTimeoutMs", "sqlTransactionBytes", "sqlReaders"],
+  "SQL store": [
+    "store",
+    "sqlTimeoutMs",
+    "sqlIdleTimeoutMs",
+    "sqlTransactionBytes",
+    "sqlReaders",
+    "sqlExtensions",
+  ],
   "HTTP API": ["api", "apiAllowHost", "apiTokens"],
   "etcd API": ["etcd", "etcdWatchProgressMs", "etcdMaxRequestBytes"],
   "State machine and upgrades": [

@@ -13,6 +13,7 @@ import type { StateMachine } from "../../core/state_machine/state_machine.ts";
 import { SQL_ROUTES } from "../gateways/api/sql_requests.ts";
 import { serveHrana } from "./hrana_routes.ts";
 import { DEFAULT_SQL_LIMITS, type SqlLimits } from "../../stores/sql/protocol/sql_limits.ts";
+import type { StartSqlProcess } from "../../stores/sql/protocol/sql_process.ts";
 import { SqlMachine } from "../../stores/sql/sql_machine.ts";
 import { requireSqlite, startSqliteProcess } from "../../stores/sql/sqlite/start_process.ts";
 
@@ -27,12 +28,16 @@ const RANGES = {
  * Creates the SQL store for one node. Pass it as `stateMachine` to `Raft.start`. The `api` option
  * then serves libSQL clients. With `discovery` or `selfRepair`, pass `() => sqlStore()`.
  *
- * @param limits The limits that differ from their defaults.
+ * @param options The limits that differ from their defaults, and in `extensions` the paths of the
+ * SQLite extensions to load. Use the same extensions on every node.
  * @returns The state machine.
- * @throws {InvalidRequestError} If a limit is invalid.
+ * @throws {InvalidRequestError} If a limit is invalid, or an extension cannot be loaded.
  */
-export function sqlStore(limits: Partial<SqlLimits> = {}): StateMachine {
-  checkObject("the limits", limits, "an object");
+export function sqlStore(
+  options: Partial<SqlLimits> & { readonly extensions?: readonly string[] | undefined } = {},
+): StateMachine {
+  checkObject("the limits", options, "an object");
+  const { extensions = [], ...limits } = options;
   const names = Object.keys(DEFAULT_SQL_LIMITS);
   const given = Object.entries(limits).filter(([, value]) => value !== undefined);
   for (const [name, value] of given) {
@@ -41,7 +46,8 @@ export function sqlStore(limits: Partial<SqlLimits> = {}): StateMachine {
     }
     checkNumber(name, value, RANGES[name as keyof SqlLimits]);
   }
-  requireSqlite();
+  const files = requireSqlite(extensions);
+  const start: StartSqlProcess = (path, listener) => startSqliteProcess(path, listener, files);
   const all = { ...DEFAULT_SQL_LIMITS, ...Object.fromEntries(given) };
-  return Object.assign(new SqlMachine(startSqliteProcess, all), { [SQL_ROUTES]: serveHrana });
+  return Object.assign(new SqlMachine(start, all), { [SQL_ROUTES]: serveHrana });
 }

@@ -92,9 +92,9 @@ export class SqlCluster {
   }
 
   /** Starts all stopped nodes, and waits until they listen. */
-  async start(): Promise<void> {
+  async start(flags: readonly string[] = []): Promise<void> {
     const start = (node: TestNode): Promise<void> =>
-      node.start(["--store", "sql", "--api", new URL(this.urlOf(node)).host]);
+      node.start(["--store", "sql", "--api", new URL(this.urlOf(node)).host, ...flags]);
     await Promise.all(this.base.nodes.filter((node) => !node.isRunning).map(start));
   }
 

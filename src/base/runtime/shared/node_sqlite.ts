@@ -26,6 +26,9 @@ export interface NativeDatabase {
   exec(sql: string): void;
   prepare(sql: string): NativeStatement;
   function(name: string, body: (...args: SqlValue[]) => SqlValue): void;
+  loadExtension(path: string): void;
+  /** Deno lacks this method. */
+  enableLoadExtension?(isAllowed: boolean): void;
   close(): void;
 }
 

@@ -11,6 +11,7 @@ import { Worker } from "node:worker_threads";
 const { process } = globalThis;
 const parent = Number(process.env["SCRIPT_PARENT"]);
 export const scriptFile: string = process.env["SCRIPT_FILE"]!;
+export const scriptArgs: readonly string[] = JSON.parse(process.env["SCRIPT_ARGS"] ?? "[]");
 
 /** The runtime frees some memory only between turns of the event loop. */
 const READS_PER_TURN = 64;

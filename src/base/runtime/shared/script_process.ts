@@ -13,6 +13,7 @@ export interface ScriptOptions {
   readonly name: string;
   /** The file that the script works on. Its folder is the working and the temporary directory. */
   readonly file: string;
+  readonly args: readonly string[];
   onData(chunk: Uint8Array): void;
   /** Called once, after the last chunk. */
   onExit(reason: string): void;
@@ -79,6 +80,7 @@ function spawnScript(script: string, options: ScriptOptions): ScriptProcess {
       ...Object.fromEntries(inherited),
       SCRIPT: script,
       SCRIPT_FILE: file,
+      SCRIPT_ARGS: JSON.stringify(options.args),
       SCRIPT_PARENT: String(process.pid),
       TMPDIR: paths.dirname(file),
       // These make a compiled executable act as the plain runtime.

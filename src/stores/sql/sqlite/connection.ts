@@ -6,16 +6,19 @@
  */
 import { assert } from "../../../base/assert.ts";
 import {
-  loadSqlite,
   type NativeDatabase,
   type NativeStatement,
   prepareNative,
   type SqlValue,
 } from "../../../base/runtime/shared/node_sqlite.ts";
-import { abortIfOrphaned, trackGarbage } from "../../../base/runtime/shared/script_host.ts";
+import {
+  abortIfOrphaned,
+  scriptArgs,
+  trackGarbage,
+} from "../../../base/runtime/shared/script_host.ts";
 import { type Counters, NEW_SESSION, type Session, STREAM_PRAGMAS } from "../protocol/baton.ts";
 import { MIB, VALUE_BYTES_MAX, WAL_FILE_BYTES_MAX } from "./child_limits.ts";
-import { refusal } from "./sql_error.ts";
+import { openNative } from "./open_native.ts";
 import { CACHED_LENGTH_MAX, type Statement } from "./statement.ts";
 
 /** Only an insert can set `last_insert_rowid()` and `changes()`. This table keeps its last row. */
@@ -62,10 +65,7 @@ export class Connection {
     this.isForWrites = isForWrites;
     // After the parent has ended, the path may belong to a new node.
     abortIfOrphaned();
-    // SQLite accepts such literals by default, so existing schemas and queries contain them.
-    this.#nativeDatabase = new (loadSqlite()!.DatabaseSync)(path, {
-      enableDoubleQuotedStringLiterals: true,
-    });
+    this.#nativeDatabase = openNative(path, scriptArgs);
     abortIfOrphaned();
   }
 
@@ -75,11 +75,6 @@ export class Connection {
       PRAGMA synchronous = OFF; PRAGMA journal_size_limit = ${WAL_FILE_BYTES_MAX};
       PRAGMA foreign_keys = ON`);
     if (native.limits !== undefined) native.limits.length = VALUE_BYTES_MAX;
-    const refuse = (): never => {
-      throw refusal("fts3_tokenizer()", "it gives access to raw memory addresses");
-    };
-    native.function("fts3_tokenizer", (_name) => refuse());
-    native.function("fts3_tokenizer", (_name, _address) => refuse());
     if (!this.isForWrites) {
       native.function("last_insert_rowid", () => this.#restoredCounters.lastInsertRowid);
       native.function("changes", () => this.#restoredCounters.changes);

@@ -49,11 +49,7 @@ export function withDropCheck(sql: string): string {
 }
 
 /** @param drop Runs the statement `sql`. */
-export function dropTable<Result>(
-  connection: DropConnection,
-  sql: string,
-  drop: () => Result,
-): Result {
+export function dropTable<T>(connection: DropConnection, sql: string, drop: () => T): T {
   if (!connection.isWritable || !connection.queryRows("PRAGMA foreign_keys")[0]![0]) return drop();
   const tokenizer = new Tokenizer(sql);
   const tokens = Array.from({ length: 7 }, () => tokenizer.next()).filter((token) => token !== "");

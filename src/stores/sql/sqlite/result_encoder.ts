@@ -79,7 +79,8 @@ export class ResultEncoder {
     this.suspectsDamage ||= DAMAGE_CODES.includes(code);
     this.reportedError ??= "STATEMENT_FAILED";
     try {
-      const message = (error as Error).message.slice(0, MESSAGE_LENGTH_MAX);
+      const message = (error as Error).message.slice(0, MESSAGE_LENGTH_MAX)
+        .replace(/^no such module: .*/, "$&. Start every node with its SQLite extension");
       return this.encodeJson({ message, code });
     } catch {
       const message = "The error message was omitted, because the response is too large";

@@ -5,14 +5,19 @@
  * @module
  */
 import { InvalidRequestError } from "../../../base/errors.ts";
+import { paths } from "../../../base/runtime/lazy_builtins.ts";
 import { loadSqlite } from "../../../base/runtime/shared/node_sqlite.ts";
 import { missingRuntime, startScript } from "../../../base/runtime/shared/script_process.ts";
 import type { SqlProcess, SqlProcessListener } from "../protocol/sql_process.ts";
 import { decodeReport, encodeTask, FrameReader } from "./frames.ts";
 import { program } from "./generated/child_program.ts";
+import { openNative } from "./open_native.ts";
 
-/** Throws an `InvalidRequestError` if this runtime cannot run SQLite. */
-export function requireSqlite(): void {
+/**
+ * Returns the absolute paths of the extensions. Throws an `InvalidRequestError` if this runtime
+ * cannot run SQLite with them.
+ */
+export function requireSqlite(extensions: readonly string[] = []): string[] {
   if (loadSqlite() === null) {
     throw new InvalidRequestError(
       "The SQL store needs the module node:sqlite, which is missing or too old in this runtime",
@@ -20,18 +25,33 @@ export function requireSqlite(): void {
     );
   }
   const missing = missingRuntime();
-  if (missing === null) return;
-  throw new InvalidRequestError(
-    `The SQL store runs SQLite in child processes, and this executable needs ${missing} for that`,
-    { fix: [`install ${missing} in the PATH, or compile the application with Bun`] },
-  );
+  if (missing !== null) {
+    throw new InvalidRequestError(
+      `The SQL store runs SQLite in child processes, and this executable needs ${missing} for that`,
+      { fix: [`install ${missing} in the PATH, or compile the application with Bun`] },
+    );
+  }
+  try {
+    const files = extensions.map((file) => paths.resolve(file));
+    if (files.length > 0) openNative(":memory:", files).close();
+    return files;
+  } catch (cause) {
+    const message = `Cannot load the SQLite extensions ${extensions}: ${(cause as Error).message}`;
+    const fix = ["list the paths of shared libraries for this platform, and do not use Deno"];
+    throw new InvalidRequestError(message, { fix, cause });
+  }
 }
 
-export function startSqliteProcess(databasePath: string, listener: SqlProcessListener): SqlProcess {
+export function startSqliteProcess(
+  databasePath: string,
+  listener: SqlProcessListener,
+  extensions: readonly string[] = [],
+): SqlProcess {
   const reader = new FrameReader((frame) => listener.reported(decodeReport(frame)));
   const child = startScript(program, {
     name: "raft-sqlite",
     file: databasePath,
+    args: extensions,
     onData: (chunk) => reader.push(chunk),
     onExit: (reason) => listener.exited(reason),
   });

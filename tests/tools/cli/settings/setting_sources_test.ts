@@ -47,6 +47,7 @@ const SAMPLES: Readonly<Record<string, readonly Value[]>> = {
   "URL": ["http://127.0.0.1:7009"],
   "DIR": ["/absent/a b,c", "~/absent"],
   "FILE": ["/absent/a b,c.ts", "~/absent.ts"],
+  "FILE,…": [["/absent/vec0.so"], ["/absent/vec0.so", "~/absent.so"]],
   "DIR|URL": ["/absent/backups"],
   "HOST:PORT": ["127.0.0.1:7001"],
   "HOST:PORT,…": [["127.0.0.2:7002"], ["127.0.0.2:7002", "127.0.0.3:7003"]],
@@ -201,7 +202,9 @@ async function compareSources(given: Given, observe: Observe): Promise<boolean> 
   const { flag, ...others } = inputsOf(given);
   const expected = await observe(flag!);
   const hasEffect = JSON.stringify(expected) !== JSON.stringify(await observe({ words: [] }));
-  if (expected.exit === 2 || !hasEffect) return false;
+  // No sample is a real SQLite extension, so the effect is an error that names the files.
+  const isRejected = expected.exit === 2 && !/Cannot load .*vec0\.so/.test(`${expected.seen}`);
+  if (isRejected || !hasEffect) return false;
   for (const [source, input] of Object.entries(others)) {
     assert.deepEqual(await observe(input), expected, `${source}: ${JSON.stringify(input)}`);
     if (input.file) fileSchema.parse(input.file);

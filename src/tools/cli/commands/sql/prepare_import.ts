@@ -1,28 +1,45 @@
 /**
- * Turns a user's SQLite database into one verified file with the store's page size. SQLite opens
- * only a copy, because even a read-only connection can write beside the original.
+ * Turns a user's SQLite database or SQL script into one verified file with the store's page size.
+ * SQLite opens only a copy, because even a read-only connection can write beside the original.
  *
  * @module
  */
 import { BadDataError, RefusedError } from "../../../../base/errors.ts";
 import { fileVersions } from "../../../../base/runtime/shared/file_versions.ts";
-import { loadSqlite, prepareNative } from "../../../../base/runtime/shared/node_sqlite.ts";
+import { prepareNative } from "../../../../base/runtime/shared/node_sqlite.ts";
 import { PAGE_BYTES } from "../../../../stores/sql/protocol/sql_limits.ts";
+import { openNative } from "../../../../stores/sql/sqlite/open_native.ts";
 import { sqlErrorCode } from "../../../../stores/sql/sqlite/sql_error.ts";
 import type { CommandContext } from "../../command.ts";
 import { copyTo } from "../../temporary_copy.ts";
 import { requireStandardInput } from "../../terminal.ts";
+import { buildDatabase } from "./build_database.ts";
 
 /** A WAL has committed transactions. A rollback journal undoes an interrupted one. */
 const SUFFIXES = ["", "-wal", "-journal"];
 
-const FIXES: Readonly<Record<string, string[]>> = {
-  SQLITE_NOTADB: [
-    "to run a script or a dump: raft sql --file FILE",
-    "decompress or decrypt the file first",
-  ],
-  SQLITE_FULL: ["set TMPDIR to a directory with free space for twice the size of the file"],
-};
+const NO_SPACE_FIX = ["set TMPDIR to a directory with free space for twice the size of the file"];
+const SCRIPT_FIX = [
+  "correct the script, or import the database file instead",
+  "if the file is compressed, encrypted or in another encoding, convert it first",
+];
+const DATABASE_FIX = [
+  "if the file is damaged, use a backup, or salvage its rows: sqlite3 FILE .recover",
+  "if its schema uses custom functions or collations, remove them from the schema first",
+];
+
+function importError(file: string, error: Error, advice: readonly string[]): BadDataError {
+  const isFull = sqlErrorCode(error.cause ?? error) === "SQLITE_FULL";
+  const fix = isFull ? NO_SPACE_FIX : [...advice, "if it needs an extension, add --sql-extensions"];
+  return new BadDataError(`Cannot import "${file}": ${error.message}`, fix, { cause: error });
+}
+
+async function isDatabase({ host }: CommandContext, path: string): Promise<boolean> {
+  for await (const chunk of host.files.chunks(path)) {
+    return String.fromCharCode(...chunk.subarray(0, 16)) === "SQLite format 3\0";
+  }
+  return false;
+}
 
 async function copyDatabase(context: CommandContext, file: string, copy: string): Promise<void> {
   const { host } = context;
@@ -47,19 +64,20 @@ async function copyDatabase(context: CommandContext, file: string, copy: string)
 /** Returns the path of the result, which is in `directory`, and its number of pages. */
 export async function prepareImport(
   context: CommandContext,
-  { file, directory }: { readonly file: string; readonly directory: string },
+  { file, directory, extensions }: { file: string; directory: string; extensions: string[] },
 ): Promise<{ readonly path: string; readonly pageCount: number }> {
   const { files } = await context.runtime();
-  const [copy, converted] = [`${directory}/copy`, `${directory}/converted`];
-  await copyDatabase(context, file, copy);
-  const database = new (loadSqlite()!.DatabaseSync)(copy, {
-    // Old schemas can have such literals, and VACUUM runs their statements again.
-    enableDoubleQuotedStringLiterals: true,
-  });
+  const [input, converted] = [`${directory}/input`, `${directory}/converted`];
+  await copyDatabase(context, file, input);
+  const copy = await isDatabase(context, input) ? input : `${directory}/built`;
+  if (copy !== input) {
+    await buildDatabase(context.host.files.chunks(input), { path: copy, extensions })
+      .catch((error) => Promise.reject(importError(file, error, SCRIPT_FIX)));
+  }
+  const database = openNative(copy, extensions);
   const pragma = (text: string) => prepareNative(database, `PRAGMA ${text}`).all()[0]?.[0];
   try {
     const pageCount = Number(pragma("page_count"));
-    if (pageCount === 0) throw new Error("the file is empty");
     // Leaving WAL mode moves the WAL into the file.
     pragma("journal_mode = DELETE");
     const pageBytes = Number(pragma("page_size"));
@@ -74,12 +92,8 @@ export async function prepareImport(
     // Unlike a plain VACUUM, VACUUM INTO keeps the rowids of all tables.
     prepareNative(database, "VACUUM INTO ?").run(converted);
     return { path: converted, pageCount: (await files.size(converted))! / PAGE_BYTES };
-  } catch (cause) {
-    const fix = FIXES[sqlErrorCode(cause)] ?? [
-      "if the file is damaged, use a backup, or salvage its rows: sqlite3 FILE .recover",
-      "if its schema uses custom functions or collations, remove them from the schema first",
-    ];
-    throw new BadDataError(`Cannot import "${file}": ${(cause as Error).message}`, fix, { cause });
+  } catch (error) {
+    throw importError(file, error as Error, copy === input ? DATABASE_FIX : SCRIPT_FIX);
   } finally {
     database.close();
   }

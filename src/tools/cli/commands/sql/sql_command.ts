@@ -38,7 +38,7 @@ export const sql = declareCommand({
   examples: {
     'raft sql "SELECT * FROM notes"': "run one statement",
     "raft sql --file migration.sql": "run a script",
-    "sqlite3 app.db .dump | raft sql": "load a dump",
+    "sqlite3 app.db .dump | raft sql import -": "load a dump",
     "raft sql": "open a prompt",
   },
   arguments: settings({

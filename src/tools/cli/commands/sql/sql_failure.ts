@@ -42,8 +42,7 @@ const STATEMENT_EXITS: readonly (readonly [RegExp, ExitCode])[] = [
 
 const RETRY_SAFELY = "repeat the change only if it is idempotent or inserts a unique key: it can " +
   "still commit after you have read the data";
-const IMPORT_INSTEAD = "if the dump has virtual tables, convert it to a database file and import " +
-  "that: sqlite3 new.db < DUMP && raft sql import new.db";
+const IMPORT_INSTEAD = "to load a dump, run: raft sql import FILE";
 
 const FIXES: Readonly<Record<string, string[]>> = {
   DATABASE_NOT_EMPTY: ["save the current data with raft sql export FILE, then add --force"],

@@ -1,9 +1,9 @@
 /**
- * `raft sql import`: uploads a SQLite file, which replaces the cluster's database.
+ * `raft sql import`: uploads a SQLite file or the result of a script, which replaces the cluster's database.
  *
  * @module
  */
-import { settings, text, toggle } from "../../../../core/config/settings.ts";
+import { nameList, optional, settings, text, toggle } from "../../../../core/config/settings.ts";
 import { formatSize } from "../../../../core/config/units.ts";
 import { ByteSource } from "../../../../core/state_machine/byte_source.ts";
 import { encodeImport } from "../../../../stores/sql/protocol/sql_call.ts";
@@ -19,9 +19,11 @@ export const sqlImport = declareCommand({
   name: "sql import",
   isConfirmationOnly: true,
   isWrite: true,
-  summary: "Load an existing SQLite file into the cluster",
+  summary: "Load a SQLite file or a SQL dump into the cluster",
   description: "The file replaces the cluster's database atomically. If that database has " +
     "tables, the command needs --force.\n\n" +
+    "A SQL script runs in a new file in TMPDIR, and cannot open other files. If it fails, ends " +
+    "inside a transaction or creates no table, nothing is loaded.\n\n" +
     "Stop the programs that write to FILE first. The command copies FILE and its -wal or " +
     "-journal file to TMPDIR, checks the integrity of the copy, and converts it to pages of " +
     "4096 bytes. Rowids are kept. FILE itself is never modified.\n\n" +
@@ -32,15 +34,18 @@ export const sqlImport = declareCommand({
   },
   canRunInShell: false,
   arguments: settings({
-    file: text({ placeholder: "FILE", summary: "A SQLite database file; - is standard input" }),
+    file: text({ placeholder: "FILE", summary: "A database or a SQL script; - is standard input" }),
   }),
-  options: settings({ force: toggle({ summary: "Replace a database that has tables" }) }),
-  async run(context, { arguments: { file }, options: { force: replaces } }) {
-    requireSqlite();
+  options: settings({
+    force: toggle({ summary: "Replace a database that has tables" }),
+    sqlExtensions: optional(nameList({ placeholder: "FILE,…", summary: "Extensions to load" })),
+  }),
+  async run(context, { arguments: { file }, options: { force: replaces, sqlExtensions = [] } }) {
+    const extensions = requireSqlite(sqlExtensions);
     const send = await connectSql(context);
     const importId = (await context.runtime()).random.uint32();
     return await withTemporaryDirectory(context, "raft-import-", async (directory) => {
-      const { path, pageCount } = await prepareImport(context, { file, directory });
+      const { path, pageCount } = await prepareImport(context, { file, directory, extensions });
       const bytes = pageCount * PAGE_BYTES;
       const source = new ByteSource(context.host.files.chunks(path));
       await withProgress(context, "importing", async (progress) => {

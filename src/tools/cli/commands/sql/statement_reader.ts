@@ -34,11 +34,13 @@ export class StatementReader {
   }
 
   /** Returns the statements that `chunk` completes. The last one of the input needs no semicolon. */
-  push(chunk: string, { isEnd = false } = {}): Statement[] {
-    if (this.#unparsedText.length > SQL_REQUEST_BYTES_MAX) {
+  push(chunk: string, { isEnd = false, lengthMax = SQL_REQUEST_BYTES_MAX } = {}): Statement[] {
+    if (this.#unparsedText.length > lengthMax) {
       throw new CommandFailure(`line ${this.#lineNumber}: The statement is too long`, {
         exit: ExitCode.refused,
-        fix: ["check for a missing quote or semicolon, or load the data with raft sql import"],
+        fix: [
+          "check for a missing quote or semicolon, or import a database file with raft sql import",
+        ],
       });
     }
     this.#unparsedText += chunk;
@@ -84,6 +86,7 @@ function checkLastComment(sql: string): void {
 /** Yields the statements of each chunk without waiting for more input. */
 export async function* readStatements(
   chunks: AsyncIterable<Uint8Array>,
+  lengthMax: number = SQL_REQUEST_BYTES_MAX,
 ): AsyncGenerator<Statement[], void> {
   const reader = new StatementReader();
   let held: Uint8Array = new Uint8Array();
@@ -94,10 +97,10 @@ export async function* readStatements(
       const start = bytes.findLastIndex((byte) => byte >> 6 !== 0b10);
       const end = start >= bytes.length - 3 && bytes[start]! >= 0x80 ? start : bytes.length;
       held = bytes.slice(end);
-      yield reader.push(escapeBytes(bytes.subarray(0, end)));
+      yield reader.push(escapeBytes(bytes.subarray(0, end)), { lengthMax });
     }
   }
-  yield reader.push(escapeBytes(held), { isEnd: true });
+  yield reader.push(escapeBytes(held), { isEnd: true, lengthMax });
 }
 
 export function isQuit({ keyword }: Statement): boolean {

@@ -12,9 +12,8 @@ type Values = SettingValues<(typeof startSettings)["shape"]>;
 
 export function checkStoreFlags(values: Values): void {
   if (values.store !== "sql") {
-    const { sqlTimeoutMs, sqlIdleTimeoutMs, sqlTransactionBytes, sqlReaders } = values;
-    if (!(sqlTimeoutMs ?? sqlIdleTimeoutMs ?? sqlTransactionBytes ?? sqlReaders)) return;
-    throw new UsageError("Cannot use the SQL limits without --store sql", {
+    if (!Object.entries(values).some(([key, value]) => key.startsWith("sql") && value)) return;
+    throw new UsageError("Cannot use the SQL settings without --store sql", {
       fix: ["add --store sql, or omit the flags that start with --sql-"],
     });
   }
@@ -43,5 +42,5 @@ export async function openSqlStore(values: Values): Promise<Partial<UserMachine>
     ...values.sqlTransactionBytes && { transactionBytes: values.sqlTransactionBytes },
     ...values.sqlReaders && { readers: values.sqlReaders },
   };
-  return { stateMachine: sqlStore(limits) };
+  return { stateMachine: sqlStore({ ...limits, extensions: values.sqlExtensions }) };
 }

@@ -4,6 +4,7 @@ import * as fs from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, it } from "node:test";
+import { fileURLToPath } from "node:url";
 import { detectRuntime, Raft, silentLogger, UnknownOutcomeError } from "../../../../../mod.ts";
 import type { LineEditorOptions } from "../../../../../src/base/runtime/process.ts";
 import { loadSqlite, prepareNative } from "../../../../../src/base/runtime/shared/node_sqlite.ts";
@@ -264,6 +265,80 @@ describe("raft sql import", () => {
       source.close();
       assert.equal(await bench.sql("SELECT rowid, length(b) FROM u"), `${pageBytes}|1100000\n`);
     }
+  });
+
+  test("loads the dumps of sqlite3 and Python, with virtual tables and counters", async (bench) => {
+    for (const name of ["sqlite3_3_40", "sqlite3_3_53", "python_3_11", "python_3_13"]) {
+      const dump = new URL(`../../../../testdata/sql_dumps/${name}.sql`, import.meta.url);
+      await bench.sql("import", fileURLToPath(dump), "--force");
+      const output = await bench.sql(`INSERT INTO a_posts VALUES (50, 1, 'new fox');
+        INSERT INTO users (name) VALUES ('next'); SELECT id, name FROM users;
+        SELECT group_concat(rowid) FROM f('world'); SELECT group_concat(rowid) FROM ext('fox');
+        SELECT rowid FROM cl('ghost'); SELECT docid FROM f4 WHERE f4 MATCH 'four';
+        SELECT id FROM r WHERE x0 > 0; PRAGMA integrity_check`);
+      assert.equal(output, "1|Zoë; x'y\n8|next\n5,11\n4,40,50\n77\n8\n6\nok\n", name);
+    }
+  });
+
+  test("loads a D1 dump from standard input, with a statement larger than a request", async (bench) => {
+    const host = newHost();
+    host.standardInput.chunks = async function* () {
+      yield new TextEncoder().encode(`PRAGMA defer_foreign_keys=TRUE;
+        CREATE TABLE c (p REFERENCES p ON DELETE CASCADE); INSERT INTO "c" VALUES(1);
+        CREATE TABLE p (id INTEGER PRIMARY KEY, b);
+        INSERT INTO "p" VALUES(1,X'${"00".repeat(8 * 2 ** 20)}');
+        DELETE FROM sqlite_sequence;`);
+    };
+    const { exit, errors } = await bench.run(["sql", "import", "-", "--force"], host);
+    assert.equal(exit, 0, errors);
+    assert.equal(await bench.sql("SELECT p, length(b) FROM c, p"), "1|8388608\n");
+  });
+
+  test("runs no ON DELETE action if a script drops a table", async (bench) => {
+    const script = join(bench.folder, "script.sql");
+    const start =
+      `PRAGMA foreign_keys = ON; CREATE TABLE p (a PRIMARY KEY); INSERT INTO p VALUES (1);
+      CREATE TABLE c (a REFERENCES p ON DELETE CASCADE); INSERT INTO c VALUES (1);`;
+    fs.writeFileSync(script, `${start}\nBEGIN; DROP TABLE p; COMMIT`);
+    assert.deepEqual(await bench.failure("import", script, "--force"), [ExitCode.badData, 3]);
+    fs.writeFileSync(script, `${start} DROP TABLE p`);
+    await bench.sql("import", script, "--force");
+    assert.equal(await bench.sql("SELECT a FROM c"), "1\n");
+  });
+
+  test("loads nothing from a script that fails, is incomplete or names a file", async (bench) => {
+    const [script, other] = [join(bench.folder, "script.sql"), join(bench.folder, "other")];
+    const failure = (text: string) => {
+      fs.writeFileSync(script, text);
+      return bench.failure("import", script, "--force");
+    };
+    const failing = [
+      "INSERT INTO missing VALUES (1)",
+      'INSERT INTO "missing" VALUES(1)',
+      "INSERT INTO u SELECT seq FROM sqlite_sequence",
+      "CREATE TABLE 'u' (a)",
+      "CREATE VIRTUAL TABLE f USING fts5(a); CREATE TABLE f_content (a)",
+      "INSERT INTO u VALUES ('truncated",
+      `/* first */ attach '${other}' AS other`,
+      `VACUUM main INTO '${other}'`,
+      `PRAGMA temp_store_directory = '${bench.folder}'`,
+      `EXPLAIN PRAGMA temp_store_directory = '${bench.folder}'`,
+      `INSERT INTO u VALUES (load_extension('${other}'))`,
+      "INSERT INTO u VALUES (fts3_tokenizer('simple'))",
+      `.output ${other}`,
+    ];
+    for (const sql of failing) {
+      assert.deepEqual(await failure(`CREATE TABLE u (a);\n${sql}`), [ExitCode.badData, 2], sql);
+    }
+    const incomplete = [
+      "CREATE TABLE u (a); BEGIN; INSERT INTO u VALUES (1);",
+      "BEGIN; CREATE TABLE u (a); ROLLBACK; -- due to errors",
+      "CREATE TEMP TABLE u (a); CREATE VIEW v AS SELECT 1; ANALYZE",
+      "CREATE TABLE u (a); PRAGMA writable_schema = ON; UPDATE sqlite_schema SET sql = 'CREATE'",
+    ];
+    for (const sql of incomplete) assert.deepEqual(await failure(sql), [ExitCode.badData], sql);
+    assert.ok(!fs.existsSync(other));
+    assert.equal(await bench.sql(".tables"), "t\n");
   });
 
   test("rejects a file that is damaged or that changes", async (bench) => {

@@ -1,0 +1,33 @@
+/**
+ * Opens a SQLite connection that has the operator's extensions. Its SQL cannot load native code.
+ *
+ * @module
+ */
+import { loadSqlite, type NativeDatabase } from "../../../base/runtime/shared/node_sqlite.ts";
+import { refusal } from "./sql_error.ts";
+
+export function openNative(
+  path: string,
+  extensions: readonly string[],
+  options: object = {},
+): NativeDatabase {
+  const allowExtension = extensions.length > 0;
+  const native = new (loadSqlite()!.DatabaseSync)(path, {
+    ...options,
+    allowExtension,
+    // SQLite accepts such literals by default, so existing schemas and queries contain them.
+    enableDoubleQuotedStringLiterals: true,
+  });
+  if (allowExtension && native.enableLoadExtension === undefined) {
+    native.close();
+    throw new Error("this runtime cannot keep SQL from loading further extensions");
+  }
+  for (const file of extensions) native.loadExtension(file);
+  if (allowExtension) native.enableLoadExtension!(false);
+  const refuse = (): never => {
+    throw refusal("fts3_tokenizer()", "it gives access to raw memory addresses");
+  };
+  native.function("fts3_tokenizer", (_name) => refuse());
+  native.function("fts3_tokenizer", (_name, _address) => refuse());
+  return native;
+}

@@ -1,0 +1,84 @@
+/**
+ * Runs a SQL script, usually a dump, in a new database file. The script can open no other file,
+ * because its statements pass the same checks as those of a client.
+ *
+ * @module
+ */
+import { prepareNative, type SqlValue } from "../../../../base/runtime/shared/node_sqlite.ts";
+import { unquote } from "../../../../stores/sql/protocol/tokenizer.ts";
+import { VALUE_BYTES_MAX } from "../../../../stores/sql/sqlite/child_limits.ts";
+import { dropTable } from "../../../../stores/sql/sqlite/drop_table.ts";
+import { openNative } from "../../../../stores/sql/sqlite/open_native.ts";
+import { classifyStatement } from "../../../../stores/sql/sqlite/statement.ts";
+import { isValidText, readStatements, type Statement } from "./statement_reader.ts";
+
+/** A blob doubles its size in hex. */
+const STATEMENT_LENGTH_MAX = 2 * VALUE_BYTES_MAX;
+const FIND_TABLE = "SELECT 1 FROM sqlite_schema WHERE type = 'table' AND name NOT GLOB 'sqlite_*'";
+/** sqlite-vec does not declare all of its storage. */
+const FIND_SHADOW_TABLE = `SELECT 1 FROM pragma_table_list(?)
+  WHERE type = 'shadow' OR name GLOB '*_vector_chunks[0-9][0-9]'`;
+
+/** A prepared statement ignores any text after its end, which the checks may not have seen. */
+type Query = (sql: string, args?: readonly SqlValue[]) => SqlValue[][];
+
+/** Rejects if the script fails, ends inside a transaction or creates no table. */
+export async function buildDatabase(
+  script: AsyncIterable<Uint8Array>,
+  { path, extensions }: { readonly path: string; readonly extensions: readonly string[] },
+): Promise<void> {
+  // A dump writes the schema and the storage of virtual tables directly, and has rows in any order.
+  const options = { defensive: false, enableForeignKeyConstraints: false };
+  const database = openNative(path, extensions, options);
+  const query: Query = (sql, args = []) => prepareNative(database, sql).all(...args);
+  try {
+    database.exec("PRAGMA journal_mode = MEMORY; PRAGMA synchronous = OFF");
+    for await (const statements of readStatements(script, STATEMENT_LENGTH_MAX)) {
+      for (const statement of statements) {
+        try {
+          runStatement(query, statement, database.isTransaction);
+        } catch (cause) {
+          if (recover(query, statement, cause as Error)) continue;
+          throw new Error(`line ${statement.line}: ${(cause as Error).message}`, { cause });
+        }
+      }
+    }
+    if (database.isTransaction) throw new Error("the script ends inside a transaction");
+    if (query(FIND_TABLE).length === 0) throw new Error("the script creates no table");
+  } finally {
+    database.close();
+  }
+}
+
+function runStatement(query: Query, input: Statement, isInTransaction: boolean): unknown {
+  if (!isValidText(input)) throw new Error("the file is neither a SQLite database nor UTF-8 text");
+  if (input.keyword.startsWith(".")) throw new Error("a script cannot have dot commands");
+  // An insert cannot name a file, and may exceed the size limit of a client's statement.
+  if (input.keyword === "INSERT") return query(input.text);
+  if (/^pragma\s+writable_schema\s*=\s*\w+$/i.test(input.text)) {
+    // Unlike OFF, RESET also loads the virtual tables that the script has added to the schema.
+    return query(input.text.replace(/\b(off|0|no|false)$/i, "RESET"));
+  }
+  const { sql, leadingTokens } = classifyStatement(input.text);
+  if (!leadingTokens.startsWith("drop table ")) return query(sql);
+  const state = { isWritable: true, isInTransaction, hasSetForeignKeys: false };
+  return dropTable({ ...state, queryRows: query }, sql, () => query(sql));
+}
+
+/** Handles the errors that an intact dump can cause. Returns false for any other error. */
+function recover(query: Query, { text }: Statement, { message }: Error): boolean {
+  const [, existing] = /^table (['"].*) already exists$/.exec(message) ?? [];
+  if (existing !== undefined && query(FIND_SHADOW_TABLE, [unquote(existing)]).length > 0) {
+    // Older Python versions fill a virtual table, and then dump its storage. Only that has the
+    // original rowids. The savepoint makes the virtual table write its buffered rows first.
+    for (const sql of ["SAVEPOINT s", "RELEASE s", `DELETE FROM ${existing}`]) query(sql);
+    return true;
+  }
+  const [, missing = ""] = /^no such table: (.*)/.exec(message) ?? [];
+  // Only some builds of SQLite have these samples. The counters exist only with AUTOINCREMENT.
+  if (/^sqlite_stat[234]$/.test(missing)) return /^INSERT INTO "?sqlite_stat/i.test(text);
+  if (missing === "sqlite_sequence") return /^DELETE FROM "?sqlite_sequence/i.test(text);
+  // Newer Python versions dump the rows of a virtual table that is not loaded, and then its storage.
+  return text.startsWith(`INSERT INTO "${missing}" VALUES(`) &&
+    query(`${FIND_TABLE} AND rootpage = 0 AND name = ?`, [missing]).length > 0;
+}
