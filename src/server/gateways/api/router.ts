@@ -20,7 +20,13 @@ import { errorToProblem, invalidRequest, Problem, PROBLEM_TYPE } from "./problem
 import { percentDecode } from "./request_text.ts";
 import { JSON_MEDIA, jsonReply, type Reply, type Route, route } from "./route.ts";
 import { headers, parameters } from "./schemas.ts";
-import { isSqlRequest, sqlErrorResponse, type SqlRoutes, VERSION_PATHS } from "./sql_requests.ts";
+import {
+  inChunks,
+  isSqlRequest,
+  sqlErrorResponse,
+  type SqlRoutes,
+  VERSION_PATHS,
+} from "./sql_requests.ts";
 import { subscribeRoute } from "./subscribe_route.ts";
 import { readHeaders, readParameters } from "./validation.ts";
 import { watchRoutes } from "./watch_routes.ts";
@@ -91,7 +97,7 @@ export async function handleRequest(
         call: (call, signal) =>
           cluster.call(call, signal).finally(() => exchange.abortIfHalfClosed()),
       });
-      return exchange.respond(reply.status, reply.contentType, reply.body);
+      return exchange.respond(reply.status, reply.contentType, inChunks(reply.body));
     }
     const { found, key } = findRoute(exchange, responseHeaders);
     if ((found.machine ?? context.machine) !== context.machine) {

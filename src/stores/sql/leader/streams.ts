@@ -9,11 +9,11 @@ import { joinBytes } from "../../../base/bytes.ts";
 import { type Random, randomHexId } from "../../../base/runtime/runtime.ts";
 import type { ServiceCaller } from "../../../core/state_machine/leader_service.ts";
 import { type Baton, encodeBaton, NEW_BATON } from "../protocol/baton.ts";
+import { responseStart } from "../protocol/sql_call.ts";
 import type { SqlReport } from "../protocol/sql_process.ts";
 import type { Stream, Worker } from "./service_parts.ts";
 
 const encoder = new TextEncoder();
-const CLOSED_START = responseJsonPrefix(null);
 const RESPONSE_END = encoder.encode("}");
 
 export function isInTransaction({ state }: Stream): boolean {
@@ -86,11 +86,11 @@ export class Streams {
   }
 
   /** Returns the pipeline response, with the next baton unless the request closed the stream. */
-  buildResponse(stream: Stream, { stream: state, session, body }: SqlReport): Uint8Array {
-    if (state === "closed") return joinBytes([CLOSED_START, body, RESPONSE_END]);
+  buildResponse(stream: Stream, { stream: state, session, body, response }: SqlReport): Uint8Array {
+    if (state === "closed") return response ?? encodeResponse(null, body);
     stream.batonId = stream.secret === "" ? NEW_BATON.id : `${stream.secret}.${++this.#batonCount}`;
     const baton = encodeBaton(stream.batonId, session, state === "reading" || state === "writing");
-    return joinBytes([responseJsonPrefix(baton), body, RESPONSE_END]);
+    return encodeResponse(baton, body);
   }
 
   /** Considers only the streams without a transaction whose last reply was before `beforeMs`. */
@@ -104,6 +104,6 @@ export class Streams {
   }
 }
 
-function responseJsonPrefix(baton: string | null): Uint8Array {
-  return encoder.encode(`{"baton":${JSON.stringify(baton)},"base_url":null,"results":`);
+function encodeResponse(baton: string | null, results: Uint8Array): Uint8Array {
+  return joinBytes([encoder.encode(responseStart(baton)), results, RESPONSE_END]);
 }

@@ -40,6 +40,11 @@ export interface SqlFailure {
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
+/** A pipeline response continues with the JSON array of its results, and a closing brace. */
+export function responseStart(baton: string | null): string {
+  return `{"baton":${JSON.stringify(baton)},"base_url":null,"results":`;
+}
+
 export function encodeFailure({ code, message }: SqlFailure): Uint8Array {
   return encoder.encode(JSON.stringify({ code, message }));
 }

@@ -86,6 +86,8 @@ export interface SqlReport {
   readonly position: WalPosition;
   /** For `done`, the JSON array of the pipeline's results. For `invalid`, the reason as text. */
   readonly body: Uint8Array;
+  /** The whole response, which contains `body`. It may be set if the pipeline closed its stream. */
+  readonly response?: Uint8Array | undefined;
 }
 
 export interface SqlProcess {

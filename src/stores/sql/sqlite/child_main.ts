@@ -27,7 +27,6 @@ import { EMPTY_OUTCOME, type Outcome, Stream } from "./stream.ts";
 const CACHING_STREAMS_MAX = 16;
 
 const streams = new Map<number, Stream>();
-const encoder = new TextEncoder();
 let opened: Database | undefined;
 
 /** How long each of the latest tasks took, oldest first. */
@@ -71,12 +70,12 @@ const reader = new FrameReader((frame) => {
   const startMs = performance.now();
   opened ??= new Database(scriptFile);
   const outcome = runTask(decodeTask(frame), opened);
-  const body = encoder.encode(outcome.text);
-  writeOutput(encodeReport({ ...outcome, position: opened.walPosition(), body }));
+  const report = encodeReport(outcome, opened.walPosition());
+  writeOutput(report);
   lastStatus = outcome.status;
   if (durationsMs.push(performance.now() - startMs) > TASKS_PER_PROCESS_MAX) durationsMs.shift();
   // Decoding and encoding make several copies.
-  if (frame.length + body.length > MIB) trackGarbage(4 * (frame.length + body.length));
+  if (frame.length + report.length > MIB) trackGarbage(4 * (frame.length + report.length));
 });
 
 const limit = `${PROCESS_BYTES_MAX / MIB} MiB`;

@@ -6,7 +6,9 @@
  * @module
  */
 import { getUint32, getUint64, joinBytes, putUint32, putUint64 } from "../../../base/bytes.ts";
-import type { RunTask, SqlReport, SqlTask } from "../protocol/sql_process.ts";
+import { responseStart } from "../protocol/sql_call.ts";
+import type { RunTask, SqlReport, SqlTask, WalPosition } from "../protocol/sql_process.ts";
+import type { Outcome } from "./stream.ts";
 
 const HEADER_BYTES = 32;
 const TYPES = ["run", "resume", "drop", "checkpoint"] as const;
@@ -21,6 +23,10 @@ type Payload = Pick<RunTask, "session" | "storedSql" | "body">;
 const NO_PAYLOAD: Payload = { session: "", storedSql: "", body: new Uint8Array(0) };
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
+const CLOSED_START = responseStart(null);
+/** New memory for each report would cost a page fault for every 4 KiB. */
+const reusedFrame = new Uint8Array(512 * 1024);
+const reusedPayload = reusedFrame.subarray(HEADER_BYTES);
 
 /** A session is ASCII, so its length is the same in bytes and in characters. */
 function buildFrame({ session, storedSql, body }: Payload): Uint8Array {
@@ -73,24 +79,41 @@ export function decodeTask(frame: Uint8Array): SqlTask {
   return { ...task, progress: body.subarray(0, progressBytes), body: body.subarray(progressBytes) };
 }
 
-export function encodeReport(report: SqlReport): Uint8Array {
-  const frame = buildFrame(report);
+/** The frame of such a report has the whole response, so that the leader need not copy the results. */
+function isFinal(status: SqlReport["status"], stream: SqlReport["stream"]): boolean {
+  return status === "done" && stream === "closed";
+}
+
+/** The frame is valid until the next call. */
+export function encodeReport(report: Outcome, position: WalPosition): Uint8Array {
+  const { status, stream, session, storedSql, text } = report;
+  const payload = session + storedSql +
+    (isFinal(status, stream) ? `${CLOSED_START}${text}}` : text);
+  const { read, written } = encoder.encodeInto(payload, reusedPayload);
+  const frame = read === payload.length
+    ? reusedFrame.subarray(0, HEADER_BYTES + written)
+    : joinBytes([reusedFrame.subarray(0, HEADER_BYTES), encoder.encode(payload)]);
+  putUint32(frame, 0, frame.length);
+  putUint32(frame, 24, session.length);
+  putUint32(frame, 28, session.length + (storedSql === "" ? 0 : encoder.encode(storedSql).length));
   frame[4] = STATUSES.indexOf(report.status);
   frame[5] = STATES.indexOf(report.stream);
   frame[6] = Number(report.suspectsDamage);
   frame[7] = ERRORS.indexOf(report.error);
-  putUint32(frame, 8, report.position.commits);
-  putUint32(frame, 12, report.position.frames);
-  putUint32(frame, 16, report.position.salt);
+  putUint32(frame, 8, position.commits);
+  putUint32(frame, 12, position.frames);
+  putUint32(frame, 16, position.salt);
   putUint32(frame, 20, report.transactionPages);
   return frame;
 }
 
 export function decodeReport(frame: Uint8Array): SqlReport {
   const { session, storedSql, body } = readPayload(frame);
+  const [status, stream] = [STATUSES[frame[4]!]!, STATES[frame[5]!]!];
+  const response = isFinal(status, stream) ? body : undefined;
   return {
-    status: STATUSES[frame[4]!]!,
-    stream: STATES[frame[5]!]!,
+    status,
+    stream,
     suspectsDamage: frame[6] === 1,
     error: ERRORS[frame[7]!],
     position: {
@@ -101,7 +124,8 @@ export function decodeReport(frame: Uint8Array): SqlReport {
     transactionPages: getUint32(frame, 20),
     session,
     storedSql,
-    body,
+    body: response?.subarray(CLOSED_START.length, -1) ?? body,
+    response,
   };
 }
 

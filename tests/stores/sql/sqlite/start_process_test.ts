@@ -89,6 +89,16 @@ describe("startSqliteProcess", () => {
     assert.deepEqual(results[0].response.result.rows, rows);
   });
 
+  test("reports results of any size, within the response if the stream is closed", async (child) => {
+    for (const length of [400_000, 0, 262_000, 1]) {
+      const value = "ž".repeat(length);
+      const report = await child.run([execute("SELECT ?", args(value)), CLOSE]);
+      assert.deepEqual(report.results[0].response.result.rows, [[text(value)]]);
+      const expected = { baton: null, "base_url": null, results: report.results };
+      assert.deepEqual(JSON.parse(new TextDecoder().decode(report.response)), expected);
+    }
+  });
+
   test("runs every type of request, but no request of an invalid pipeline", async (child) => {
     const invalid = await child.run(["INSERT INTO t VALUES (0)", { type: "other" }]);
     assert.deepEqual([invalid.status, invalid.stream], ["invalid", "closed"]);
