@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { z } from "zod";
-import { LIVE_RESULT_BYTES_MAX } from "../../../src/base/limits.ts";
+import { LIVE_QUERY_READS_MAX, LIVE_RESULT_BYTES_MAX } from "../../../src/base/limits.ts";
 import { FORMAT_MAX } from "../../../src/base/types.ts";
 import { RaftClient } from "../../../src/client/raft_client.ts";
 import { defineStateMachine } from "../../../src/stores/typed/define_state_machine.ts";
@@ -74,6 +74,9 @@ describe("live queries on a node", () => {
     c: ({ map }) => map.get("c"),
     size: ({ map }) => map.size,
     keys: ({ map }) => [...map.keys()],
+    values: ({ map }) => [...map.values()],
+    entries: ({ map }) => [...map],
+    filter: ({ list }) => list.filter((item) => item > 1),
     first: ({ list }) => list[0],
     third: ({ list }) => list[2],
     length: ({ list }) => list.length,
@@ -81,15 +84,15 @@ describe("live queries on a node", () => {
     user: ({ user }) => user,
   };
   const writes: [Handler, string][] = [
-    [({ map }) => map.set("a", 5), "a"],
-    [({ map }) => map.set("a", 1).set("b", 5), ""],
-    [({ map }) => map.set("c", 1), "c keys size"],
-    [({ map }) => map.set("d", 1).delete("a"), "a hasA keys"],
-    [({ list }) => list.push(4), "length"],
-    [({ list }) => list.pop(), "length third"],
-    [({ list }) => list.length = 1, "length third"],
-    [({ list }) => list.splice(1, 1, 9), ""],
-    [({ list }) => list.shift(), "first length third"],
+    [({ map }) => map.set("a", 5), "a entries values"],
+    [({ map }) => map.set("a", 1).set("b", 5), "entries values"],
+    [({ map }) => map.set("c", 1), "c entries keys size values"],
+    [({ map }) => map.set("d", 1).delete("a"), "a entries hasA keys values"],
+    [({ list }) => list.push(4), "filter length"],
+    [({ list }) => list.pop(), "filter length third"],
+    [({ list }) => list.length = 1, "filter length third"],
+    [({ list }) => list.splice(1, 1, 9), "filter"],
+    [({ list }) => list.shift(), "filter first length third"],
     [({ user }) => user.rank = 2, "user"],
     [(state) => state.user = { age: 1, rank: 1 }, "age user"],
     [({ user }) => assert.fail(`${user.age = 2}`), ""],
@@ -205,6 +208,31 @@ describe("live queries on a node", () => {
     for (const { end } of all) end();
     const { count, isBehind } = host.apply(timed.encode.add(1)).machine.watches;
     assert.deepEqual([count, isBehind, host.clock.waiting], [0, false, 0]);
+  });
+
+  it("treats a long scan as a read of the whole state, until the scan is short again", () => {
+    const rows = [{ n: 0 }, { n: 0 }];
+    let runCount = 0;
+    const definition = defineStateMachine({ rows, padding: LIVE_QUERY_READS_MAX, other: 0 })
+      .command("add", z.int(), ({ rows }, at) => rows[at]!.n += 1)
+      .command("shorten", (state) => state.padding = 0)
+      .command("other", (state) => state.other += 1)
+      .query("scan", ({ rows, padding }) => {
+        runCount += 1;
+        const first = rows[0]!;
+        for (let at = 2; at < padding + 2; at += 1) assert.equal(rows[at], undefined);
+        return [first === rows[0], first.n, rows[1]!.n];
+      });
+    const host = new Host(definition());
+    const { results } = host.subscribe(definition.encode.scan());
+    host.catchUp();
+    const { add, other, shorten } = definition.encode;
+    for (const command of [add(1), other(), shorten(), other(), add(0)]) {
+      host.apply(command).catchUp();
+    }
+    const expected = [[true, 0, 0], [true, 0, 1], [true, 1, 1]];
+    assert.deepEqual(results.map((text) => JSON.parse(text).result), expected);
+    assert.equal(runCount, 5);
   });
 
   it("reruns a query after every change if it has read too many parts to track", () => {

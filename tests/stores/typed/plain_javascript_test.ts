@@ -40,7 +40,8 @@ const initialState = () => ({
 
 class Replica {
   readonly #definition = defineStateMachine(initialState())
-    .command("run", (state) => this.#handler(state));
+    .command("run", (state) => this.#handler(state))
+    .query("read", (state) => this.#handler(state));
   readonly machine = this.#definition.create() as unknown as TypedMachine;
   #handler: Handler = () => {};
 
@@ -52,6 +53,11 @@ class Replica {
     this.#handler = handler;
     const entry = this.machine.stamping.stamp(this.#definition.encode.run(), STAMP) as Uint8Array;
     return decodeResponse(this.machine.apply(entry, CONTEXT));
+  }
+
+  read(handler: Handler): Loose {
+    this.#handler = handler;
+    return decodeResponse(this.machine.query(this.#definition.encode.read(), CONTEXT));
   }
 
   snapshot(): Uint8Array[] {
@@ -202,6 +208,143 @@ describe("the state in a handler", () => {
       deleted.add(oldest);
     }
     assert.ok(lookups <= 3 * size, `${lookups} lookups`);
+  });
+});
+
+/** Reads that only a query performs without drafts. */
+const SCANS: ((state: Loose, n: number) => unknown)[] = [
+  ({ list }, n) => list.filter((row: Loose) => row.n >= n).map((row: Loose) => list.indexOf(row)),
+  ({ list }) => list.map((row: Loose, at: number, all: Loose) => [all === list, all[at] === row]),
+  ({ list }, n) =>
+    list.flatMap(function (this: number, row: Loose) {
+      return [row, this];
+    }, n),
+  ({ list, dates }) => [list.map.call(dates, Number), list.forEach(() => 1)],
+  ({ list }) => [...list].sort((a, b) => b.n - a.n),
+  ({ list, record }) => new Set([...list, ...Object.values(record), ...list]).size,
+  ({ record }, n) => [Object.keys(record), `k${n}` in record, { ...record }, record[`k${n}`]],
+  ({ rows }) => [[...rows], [...rows.values()], [...rows.keys()]],
+  ({ rows, list }) => [...rows].map(([key, row]) => [row === rows.get(key), list.indexOf(row)]),
+  ({ rows, set }) => {
+    const visited: unknown[] = [];
+    for (const from of [rows, set]) from.forEach((...args: unknown[]) => visited.push(args));
+    return visited;
+  },
+];
+
+/** Yields every object that a handler can reach from `value`, by each way of reading it. */
+function* reachableFrom(value: Loose): Generator<Loose> {
+  if (typeof value !== "object" || value === null) return;
+  yield value;
+  const children: unknown[] = [];
+  if (value instanceof Map) children.push(...value.values(), ...[...value].flat());
+  else if (Array.isArray(value)) children.push(...value, ...value.filter(() => true));
+  else children.push(...Object.values(Object.getOwnPropertyDescriptors(value)).map((d) => d.value));
+  value.forEach?.((item: unknown, _: unknown, all: unknown) => {
+    assert.equal(all, value);
+    children.push(item);
+  });
+  for (const child of new Set(children)) yield* reachableFrom(child);
+}
+
+function changesOf(value: Loose): (() => unknown)[] {
+  if (value instanceof Date) return [() => value.setTime(99)];
+  if (value instanceof Map) return [() => value.set(9, 9), () => value.delete(0)];
+  if (value instanceof Set) return [() => value.add(9), () => value.clear()];
+  const changes = [
+    () => value[0] = 9,
+    () => delete value[0],
+    () => Object.assign(value, [9]),
+    () => Reflect.set({}, "0", 9, value),
+    () => Reflect.set(value, Symbol(), 9),
+    () => Object.defineProperty(value, "0", { value: 9 }),
+    () => Object.setPrototypeOf(value, null),
+    () => Object.freeze(value),
+  ];
+  if (!Array.isArray(value)) return [...changes, () => Reflect.set(value, "__proto__", {})];
+  const methods = ["push", "pop", "shift", "unshift", "splice", "sort", "reverse", "fill"] as const;
+  return [...changes, ...methods.map((name) => () => (value as Loose)[name]())];
+}
+
+describe("the state in a query", () => {
+  const addRows = (state: Loose) => {
+    state.rows = new Map<unknown, unknown>([[0, state.list[0]], [1, undefined], [2, null]]);
+    state.rows.set("nested", { 7: { tags: ["a", "b"] }, 2: new Set([1]), at: new Date(5) });
+  };
+  const changeRows = ({ rows, list }: Loose, n: number) => [rows.delete(n), rows.set(n, list[n])];
+  const { identity, searching, equality, copying, printing } = STEPS;
+  const reads = [identity!, searching!, equality!, copying!, printing!].flat()
+    .filter((read) => !/state\.\w+ ?=[^=]|shift|splice/.test(String(read)));
+
+  it("equals plain JavaScript between commands", () => {
+    const change = fc.tuple(fc.constantFrom(...STEPS.changes!, changeRows), fc.nat(3));
+    const read = fc.oneof(fc.constantFrom(...SCANS), fc.constantFrom(...reads));
+    const round = fc.tuple(change, fc.array(fc.tuple(read, fc.nat(3)), { minLength: 3 }));
+    const property = fc.property(fc.array(round, { minLength: 4 }), (rounds) => {
+      const [model, replica] = [initialState(), new Replica()];
+      addRows(model);
+      replica.run(addRows);
+      for (const [[change, n], steps] of rounds) {
+        change(model, n);
+        replica.run((state) => void change(state, n));
+        const query = (state: Loose) => steps.map(([step, n]) => dump(step(state, n)));
+        assert.deepEqual(replica.read(query), query(model));
+      }
+    });
+    fc.assert(property, valuesOf({ whole: 60, slice: 15 }));
+  });
+
+  for (const format of [TYPED_FORMAT, AGENDA_FORMAT]) {
+    it(`rejects every change of every reachable value in format ${format}`, () => {
+      const replica = new Replica(format);
+      replica.run(addRows);
+      const before = replica.snapshot();
+      const attempts = (state: Loose) => [...reachableFrom(state)].flatMap(changesOf);
+      const count = replica.read((state) => attempts(state).length);
+      assert.ok(count > 100, `${count} attempts`);
+      const { error: log } = console;
+      console.error = () => {};
+      try {
+        for (let at = 0; at < count; at += 1) {
+          // In format 10, `Reflect.set` reports a rejection with its result.
+          const attempt = (state: Loose) => attempts(state)[at]!() === false && assert.fail();
+          const { handlerCode } = thrownBy(() => replica.read(attempt), HandlerError);
+          if (format === AGENDA_FORMAT) assert.equal(handlerCode, null);
+        }
+      } finally {
+        console.error = log;
+      }
+      assert.deepEqual(replica.snapshot(), before);
+    });
+  }
+
+  it("inherits no properties", () => {
+    const inherited = (
+      { record }: Loose,
+    ) => [record.__proto__, record.valueOf, "valueOf" in record];
+    assert.deepEqual(new Replica().read(inherited), [undefined, undefined, false]);
+  });
+
+  it("discards a change after the query, and is unreadable in a later handler", () => {
+    const replica = new Replica();
+    const before = replica.run(dump);
+    let [record, values]: Loose[] = [];
+    replica.read((state) => void ([record, values] = [state.record, state.map.values()])[1].next());
+    for (const use of [() => record.a, () => Object.keys(record), () => values.next()]) {
+      thrownBy(() => replica.run(use), HandlerError);
+      thrownBy(() => replica.read(() => record.a), HandlerError);
+    }
+    const { error: log } = console;
+    let errorCount = 0;
+    console.error = () => errorCount += 1;
+    try {
+      record.late = [];
+      record.late.push(record.a.n += 1);
+    } finally {
+      console.error = log;
+    }
+    assert.deepEqual([record.late, errorCount], [[1], 1]);
+    assert.equal(replica.run(dump), before);
   });
 });
 

@@ -24,7 +24,8 @@ export const SIZE: unique symbol = Symbol("size");
 /** All keys, and their order. */
 const KEYS = Symbol("keys");
 
-export type PartListener = (container: Container, aspect: ContainerAspect, key: unknown) => void;
+/** Returns false if the query now depends on the whole state. It must not be called again then. */
+export type PartListener = (container: Container, aspect: ContainerAspect, key: unknown) => unknown;
 export type ChangeListener = (aspect: ContainerAspect, key: unknown) => void;
 
 /** The part of a draft that its transaction needs. */
@@ -48,7 +49,9 @@ export interface Draft {
 export interface DraftOwner {
   readonly hasNativeViews: boolean;
   readonly isStrict: boolean;
-  /** Set only while a live query runs. */
+  /** True while a query runs. No draft has changes then. */
+  readonly isQuerying: boolean;
+  /** Set only while the reads of a live query are tracked. */
   readonly onRead: PartListener | undefined;
   /** Returns the form of a stored value that a handler may see. */
   toView(stored: unknown): unknown;
@@ -89,11 +92,12 @@ export class KeyedDraft implements Draft {
     return this.#appendedEntries?.has(key) === true || this.#retainsStoredKey(key);
   }
 
-  get(key: unknown): unknown {
+  get(key: unknown, scannedValue?: unknown): unknown {
     this.#owner.checkOpen();
     if (typeof key !== "symbol") this.#owner.onRead?.(this.stored, "value", key);
     if (this.#appendedEntries?.has(key)) return this.#appendedEntries.get(key);
     if (this.#updatedEntries?.has(key)) return this.#updatedEntries.get(key);
+    if (scannedValue !== undefined) return this.#owner.toView(scannedValue);
     if (!this.#retainsStoredKey(key)) return undefined;
     return this.#owner.toView(this.#getStoredValue(key));
   }
@@ -104,6 +108,13 @@ export class KeyedDraft implements Draft {
     const stored = this.#storedKeys();
     for (const key of stored) if (!this.#deletedKeys?.has(key)) yield key;
     yield* this.#appendedEntries?.keys() ?? [];
+  }
+
+  /** Returns the stored entries of a Map in a query. Pass each to `get`, which skips the lookup. */
+  scan(): Iterable<Entry> | null {
+    if (this.kind !== "map" || !this.#owner.isQuerying) return null;
+    this.#owner.onRead?.(this.stored, "shape", KEYS);
+    return this.stored as Map<unknown, unknown>;
   }
 
   set(key: unknown, value: unknown): void {

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { LIVE_READS_MAX } from "../../../base/limits.ts";
+import { LIVE_QUERY_READS_MAX, LIVE_READS_MAX } from "../../../base/limits.ts";
 import type { ContainerAspect, Draft, Entry, PartListener } from "./draft.ts";
 import type { Container } from "./values.ts";
 
@@ -32,21 +32,19 @@ export class ReadTracker<Query extends object> {
     this.forget(query);
     const reads: Parameters<PartListener>[] = [];
     this.#readsByQuery.set(query, reads);
-    let isTracked = true;
     return (container, aspect, key) => {
-      if (!isTracked) return;
       let byKey = this.#queriesByContainer[aspect].get(container);
       if (byKey === undefined) this.#queriesByContainer[aspect].set(container, byKey = new Map());
       const readers = byKey.get(key);
-      if (readers instanceof Set ? readers.has(query) : readers === query) return;
+      if (readers instanceof Set ? readers.has(query) : readers === query) return true;
       if (readers instanceof Set) readers.add(query);
       else byKey.set(key, readers === undefined ? query : new Set([readers, query]));
       reads.push([container, aspect, key]);
       this.#capacity -= 1;
-      if (this.#capacity >= 0) return;
-      isTracked = false;
+      if (this.#capacity >= 0 && reads.length <= LIVE_QUERY_READS_MAX) return true;
       this.forget(query);
       this.#untrackedQueries.add(query);
+      return false;
     };
   }
 

@@ -31,7 +31,7 @@ import {
   UnsupportedValueError,
   type ValuePath,
 } from "./values.ts";
-import { dateViewOf, handlers, viewOf } from "./views.ts";
+import { dateViewOf, handlers, QueryObjects, viewOf } from "./views.ts";
 
 export interface TransactionOptions {
   readonly isReadOnly: boolean;
@@ -112,12 +112,14 @@ function findContainerPath(root: Container, wanted: Container): ValuePath {
 
 class Transaction implements DraftOwner {
   isOpen = true;
+  isQuerying: boolean;
   onRead: PartListener | undefined;
   readonly hasNativeViews: boolean;
   readonly isStrict: boolean;
   readonly #options: TransactionOptions;
   /** The view of each stored container that the handler has read. */
   readonly #views = new Map<Container, object>();
+  #queryObjects: QueryObjects | undefined;
   readonly #changedDrafts = new Set<Draft>();
   /** The copy of each stored Date that the handler has read. */
   #dateViews: Map<Date, Date> | undefined;
@@ -128,7 +130,11 @@ class Transaction implements DraftOwner {
   constructor(options: TransactionOptions) {
     this.hasNativeViews = options.hasNativeViews;
     this.isStrict = options.isStrict;
-    this.onRead = options.onRead;
+    this.isQuerying = options.isReadOnly;
+    const { onRead } = options;
+    this.onRead = onRead && ((container, aspect, key) => {
+      if (onRead(container, aspect, key) === false) this.onRead = undefined;
+    });
     this.#options = options;
   }
 
@@ -137,6 +143,9 @@ class Transaction implements DraftOwner {
     const container = stored as Container;
     let view = this.#views.get(container);
     if (view !== undefined) return view;
+    if (this.isQuerying && !this.onRead && Object.getPrototypeOf(stored) === Object.prototype) {
+      return (this.#queryObjects ??= new QueryObjects(this)).viewOf(stored);
+    }
     const kind = kindOf(stored) as ContainerKind | "date";
     if (kind === "date") return this.#toDateView(stored as Date);
     this.#views.set(container, view = viewOf(container, kind, this));
@@ -236,7 +245,7 @@ const openTransactions: Transaction[] = [];
 export function closeTransactions(keptCount = 0): void {
   while (openTransactions.length > keptCount) {
     const transaction = openTransactions.at(-1)!;
-    transaction.isOpen = false;
+    transaction.isOpen = transaction.isQuerying = false;
     transaction.onRead = undefined;
     openTransactions.pop();
   }

@@ -6,6 +6,7 @@
  */
 import { ArrayDraft } from "./array_draft.ts";
 import { type DraftOwner, KeyedDraft } from "./draft.ts";
+import { hiddenField } from "./hidden_field.ts";
 import { ArrayTarget, ObjectTarget } from "./printing.ts";
 import { type CollectionClass, createStrictViewClass, GUARD_STORAGE } from "./strict_collection.ts";
 import { type Container, type ContainerKind, VIEW_KIND } from "./values.ts";
@@ -23,10 +24,10 @@ function dataPropertyDescriptor(value: unknown): PropertyDescriptor {
 
 /** Rejects the operations that would modify the stored container directly, such as a freeze. */
 class ReadOnlyProxyTraps implements ProxyHandler<object> {
-  readonly #isStrict: boolean;
+  protected readonly owner: DraftOwner;
 
-  constructor({ isStrict }: DraftOwner) {
-    this.#isStrict = isStrict;
+  constructor(owner: DraftOwner) {
+    this.owner = owner;
   }
 
   getPrototypeOf(target: object): object {
@@ -47,7 +48,7 @@ class ReadOnlyProxyTraps implements ProxyHandler<object> {
 
   /** Code that is not in strict mode ignores a trap that returns false. */
   protected reject(action: string): false {
-    if (this.#isStrict) throw new Error(`Cannot ${action}`);
+    if (this.owner.isStrict) throw new Error(`Cannot ${action}`);
     return false;
   }
 }
@@ -57,41 +58,80 @@ class ReadOnlyProxyTraps implements ProxyHandler<object> {
  * therefore an ordinary key.
  */
 class ObjectTraps extends ReadOnlyProxyTraps {
-  readonly #draft: KeyedDraft;
+  readonly #draftOf: (target: object) => KeyedDraft;
 
-  constructor(draft: KeyedDraft, owner: DraftOwner) {
+  constructor(draftOf: (target: object) => KeyedDraft, owner: DraftOwner) {
     super(owner);
-    this.#draft = draft;
+    this.#draftOf = draftOf;
   }
 
-  get(_: object, key: string | symbol): unknown {
-    return this.#draft.get(key);
+  get(target: object, key: string | symbol): unknown {
+    return this.#draftOf(target).get(key);
   }
 
-  has(_: object, key: string | symbol): boolean {
-    return this.#draft.has(key);
+  has(target: object, key: string | symbol): boolean {
+    return this.#draftOf(target).has(key);
   }
 
-  set(_: object, key: string | symbol, value: unknown): boolean {
+  set(target: object, key: string | symbol, value: unknown): boolean {
     if (typeof key === "symbol") return this.reject("use a symbol as a key in the state");
-    this.#draft.set(key, value);
+    this.#draftOf(target).set(key, value);
     return true;
   }
 
-  deleteProperty(_: object, key: string | symbol): boolean {
-    this.#draft.delete(key);
+  deleteProperty(target: object, key: string | symbol): boolean {
+    this.#draftOf(target).delete(key);
     return true;
   }
 
-  ownKeys(): string[] {
+  ownKeys(target: object): string[] {
+    const keys = this.#draftOf(target).keys();
+    if (this.owner.isQuerying) return [...keys] as string[];
     // The temporary object sorts integer keys first, as every object does.
-    return Object.keys(Object.fromEntries(Array.from(this.#draft.keys(), (key) => [key, null])));
+    return Object.keys(Object.fromEntries(Array.from(keys, (key) => [key, null])));
   }
 
-  getOwnPropertyDescriptor(_: object, key: string | symbol): PropertyDescriptor | undefined {
-    return this.#draft.has(key) ? dataPropertyDescriptor(this.#draft.get(key)) : undefined;
+  getOwnPropertyDescriptor(target: object, key: string | symbol): PropertyDescriptor | undefined {
+    return this.has(target, key) ? dataPropertyDescriptor(this.get(target, key)) : undefined;
   }
 }
+
+/** The position of a stored object in the `QueryObjects` of the last query that has read it. */
+const positions = hiddenField<number>();
+
+/**
+ * The views of all objects that one query reads without tracking. They share these traps, and their
+ * targets are the stored objects. Drafts are kept only for changes after the query has returned.
+ */
+export class QueryObjects extends ObjectTraps {
+  /** Each stored object is followed by its view. A Map would double the cost of a scan. */
+  readonly #pairs: object[] = [];
+
+  constructor(owner: DraftOwner) {
+    const drafts = new Map<object, KeyedDraft>();
+    super((stored) => {
+      const draft = drafts.get(stored) ?? new KeyedDraft(stored as Container, "object", owner);
+      if (!owner.isQuerying) drafts.set(stored, draft);
+      return draft;
+    }, owner);
+  }
+
+  viewOf(stored: object): object {
+    const position = positions.get(stored) ?? 0;
+    if (this.#pairs[position] === stored) return this.#pairs[position + 1]!;
+    const view = new Proxy(stored, this);
+    positions.set(stored, this.#pairs.push(stored, view) - 2);
+    return view;
+  }
+
+  override get(stored: Record<PropertyKey, unknown>, key: string | symbol): unknown {
+    if (!this.owner.isQuerying) return super.get(stored, key);
+    return Object.hasOwn(stored, key) ? this.owner.toView(stored[key]) : undefined;
+  }
+}
+
+/** A query calls these methods on a copy, because two traps for each element are slower. */
+const ARRAY_SCANS = new Set<string | symbol>(["filter", "flatMap", "forEach", "map"]);
 
 class ArrayTraps extends ReadOnlyProxyTraps {
   readonly #draft: ArrayDraft;
@@ -121,7 +161,12 @@ class ArrayTraps extends ReadOnlyProxyTraps {
         return (compare?: () => number) =>
           Array.prototype.sort.call(draft.length < 2 ? [] : view, compare) && view;
       default:
-        return Reflect.get(Array.prototype, key);
+        if (!this.owner.isQuerying || !ARRAY_SCANS.has(key)) return Array.prototype[key as never];
+        return function (this: unknown, visit: (...args: unknown[]) => unknown, self?: unknown) {
+          if (this !== view) return Array.prototype[key as "map"].call(this, visit, self);
+          const copy = Array.from({ length: draft.length }, (_, at) => draft.get(at));
+          return copy[key as "map"]((item, at) => visit.call(self, item, at, view));
+        };
     }
   }
 
@@ -209,11 +254,16 @@ const createCollectionViewClass = (Base: new () => object): CollectionClass =>
     }
 
     *values(): Generator<unknown, void> {
-      for (const [, value] of this.entries()) yield value;
+      const stored = this.#draft.scan();
+      if (stored) { for (const [key, value] of stored) yield this.#draft.get(key, value); }
+      else for (const [, value] of this.entries()) yield value;
     }
 
     *entries(): Generator<[unknown, unknown], void> {
-      for (const key of this.keys()) yield [key, this.#draft.kind === "map" ? this.get(key) : key];
+      const draft = this.#draft;
+      const stored = draft.scan();
+      if (stored) { for (const [key, value] of stored) yield [key, draft.get(key, value)]; }
+      else for (const key of this.keys()) yield [key, draft.kind === "map" ? this.get(key) : key];
     }
 
     forEach(visit: (value: unknown, key: unknown, view: this) => void, self?: unknown): void {
@@ -280,7 +330,7 @@ export function viewOf(stored: Container, kind: ContainerKind, owner: DraftOwner
   }
   const draft = new KeyedDraft(stored, kind, owner);
   if (kind === "object") {
-    const traps = new ObjectTraps(draft, owner);
+    const traps = new ObjectTraps(() => draft, owner);
     return owner.isStrict ? new ObjectTarget().createView(traps) : new Proxy(stored, traps);
   }
   const views = owner.isStrict ? STRICT_VIEWS : NATIVE_VIEWS;
