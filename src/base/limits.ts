@@ -84,6 +84,7 @@ export const BACKUP_LEFTOVER_MS = 86_400_000;
 export const BACKUP_READ_BYTES = 4_194_304;
 /** Applies to each file operation. */
 export const BACKUP_FOLDER_TIMEOUT_MS = 60_000;
+export const ARCHIVE_KEEP_MS_DEFAULT = 604_800_000;
 
 /** An S3 request times out after making no progress for this long. */
 export const S3_TIMEOUT_MS = 30_000;

@@ -81,6 +81,9 @@ export const DEPLOYMENT_SEEDS: Runs = { whole: 200, slice: 1 };
 
 export const DISASTER_SEEDS: Runs = { whole: 200, slice: 3 };
 
+/** SQL clusters that archive their changes through faults. Each takes a few seconds. */
+export const ARCHIVE_SEEDS: Runs = { whole: 12, slice: 1 };
+
 /** Rolling deployments that do not wait between nodes. They take half as long. */
 export const HASTY_SEEDS: Runs = { whole: 50, slice: 1 };
 

@@ -52,8 +52,13 @@ export function retry<T>(what: string, attempt: () => Promise<T>): Promise<T> {
 }
 
 /** Starts this project's nodes with their default settings. */
-export async function startSqlCluster(binary: string): Promise<SqlCluster> {
-  const cluster = await SqlCluster.create({ flags: ["--election-timeout", "1s"] }, [binary]);
+export async function startSqlCluster(
+  binary: string,
+  more: readonly string[] = [],
+): Promise<SqlCluster> {
+  const cluster = await SqlCluster.create({ flags: ["--election-timeout", "1s", ...more] }, [
+    binary,
+  ]);
   await cluster.start();
   return cluster;
 }
@@ -73,8 +78,8 @@ function roundTripsOf({ statements, isBatch }: SqlLoad): string[] {
   return trips.map((requests) => JSON.stringify(requests));
 }
 
-export async function startOwn(binary: string): Promise<SqlSystem> {
-  const cluster = await startSqlCluster(binary);
+export async function startOwn(binary: string, flags: readonly string[] = []): Promise<SqlSystem> {
+  const cluster = await startSqlCluster(binary, flags);
   return {
     serial: "INTEGER",
     execute: async (sql) => Number((await cluster.execute(sql))[0]?.[0]),

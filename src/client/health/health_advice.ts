@@ -191,6 +191,7 @@ export function actionsFor(code: NoteCode, id: NodeId): HealthAction[] {
         ),
       ];
     case "backup_late":
+    case "archive_behind":
       return [action("check_backups", "look for the cause in the events", "raft events")];
     default:
       return [];

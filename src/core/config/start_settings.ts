@@ -5,6 +5,7 @@
  * @module
  */
 import {
+  ARCHIVE_KEEP_MS_DEFAULT,
   BACKUP_EVERY_MS_DEFAULT,
   BACKUP_EVERY_MS_MIN,
   BLACK_BOX_BYTES_DEFAULT,
@@ -284,6 +285,13 @@ const configurableSettings = configurable({
       "per day for 7 days, and one per week for 4 weeks",
     defaultNote: "keep all",
   })),
+  archiveKeepMs: duration({
+    flag: "archive-keep",
+    summary: "With --backup and the SQL store: how long to keep the archive of changes for " +
+      "point-in-time recovery. 0s turns the archive off",
+    min: 0,
+    defaultText: formatDuration(ARCHIVE_KEEP_MS_DEFAULT),
+  }),
   ...storeSettings,
   restore: optional(choice(["latest"], {
     summary: "With --backup, on the first start: restore a new cluster from the latest backup " +

@@ -20,6 +20,8 @@ type StoredEvent = Omit<WireEvent, "ageMs"> & { readonly atMs: number };
  */
 const RECORDED_EVENTS = new Set([
   "alarm",
+  "archive_failed",
+  "archive_gap",
   "backup",
   "backup_conflict",
   "backup_failed",

@@ -136,7 +136,7 @@ export const alarms: readonly Alarm[] = [
     isRaised: ({ certificate }) => certificate?.isDue ?? false,
   }),
   alarm("backup_late", {
-    help: "a backup is overdue: the backup destination has no recent verified backup",
+    help: "the backup destination has no recent verified backup, or lacks recent SQL changes",
     isRaised: ({ backups }) => backups?.isLate ?? false,
   }),
   alarm("backup_conflict", {

@@ -48,6 +48,9 @@ export interface BackupKeeperOptions {
   /** Called once per attempt. */
   readonly source: () => Promise<BackupSource>;
   readonly onBackup?: (backup: TakenBackup) => void;
+  /** A backup is also due if none has reached the archive's `startIndex`. */
+  readonly archive?: { readonly startIndex: number } | undefined;
+  readonly archiveKeepMs?: number;
 }
 
 type BackupAttemptOptions = Omit<
@@ -126,8 +129,8 @@ export class BackupKeeper {
   }
 
   get #isDue(): boolean {
-    const { everyMs, runtime } = this.#options;
-    if (this.#lastBackup === null) return true;
+    const { everyMs, runtime, archive: { startIndex = 0 } = {} } = this.#options;
+    if (this.#lastBackup === null || this.#lastBackup.index < startIndex) return true;
     const nowMs = runtime.clock.wallMs();
     const { timeMs } = this.#lastBackup;
     // A backup dated in the future means that a clock is wrong. Do not wait for that date.
@@ -276,6 +279,7 @@ export class BackupKeeper {
       clusterId,
       keep,
       everyMs,
+      archiveKeepMs: this.#options.archive && this.#options.archiveKeepMs,
       nowMs: runtime.clock.wallMs(),
       onRetentionIgnored: (reason) =>
         logger.warn(RETENTION_IGNORED, { event: "backup_retention_ignored", reason }),

@@ -1,6 +1,6 @@
 /**
- * The interface of a backup destination: a flat set of files, each of which is written atomically.
- * Every call has a timeout, and no call blocks the event loop.
+ * The interface of a backup destination: a set of files, each of which is written atomically. A name
+ * may start with one folder. Every call has a timeout, and no call blocks the event loop.
  *
  * @module
  */
@@ -35,6 +35,8 @@ export interface ByteRange {
 export interface DestinationIo {
   /** Lists only complete files. */
   list(prefix: string): Promise<StoredFile[]>;
+  /** `folder` ends with a slash, and starts each returned name. A missing folder is empty. */
+  listFolder(folder: string): Promise<string[]>;
   listUnfinished(prefix: string): Promise<UnfinishedFile[]>;
   /** The file is durable when the promise resolves. The caller must choose a unique name. */
   write(name: string, content: FileContent): Promise<void>;

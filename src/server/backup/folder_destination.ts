@@ -45,6 +45,7 @@ export class FolderDestination implements Destination {
       );
     return {
       list: (prefix) => this.#list(prefix, signal),
+      listFolder: (folder) => this.#listFileNames(folder, signal),
       listUnfinished: async (prefix) =>
         (await this.#listFileNames(prefix, signal)).filter((name) => PARTIAL.test(name))
           .map((name) => ({ name: name.replace(PARTIAL, ""), discard: () => remove(name) })),
@@ -59,14 +60,16 @@ export class FolderDestination implements Destination {
   }
 
   async #listFileNames(prefix: string, signal: AbortSignal): Promise<string[]> {
+    const folder = prefix.slice(0, prefix.indexOf("/") + 1);
     try {
       const names = await this.#callWithTimeout(
         signal,
-        () => this.#runtime.files.readDirectory(this.name),
+        () => this.#runtime.files.readDirectory(folder ? this.#pathOf(folder) : this.name),
       );
-      return names.filter((name) => name.startsWith(prefix));
+      return names.map((name) => folder + name).filter((name) => name.startsWith(prefix));
     } catch (cause) {
       if (!isMissing(cause)) throw cause;
+      if (folder !== "") return [];
       throw new NotFoundError(
         `Cannot use "${this.name}" for backups: the directory does not exist`,
         { fix: ["check that its disk is mounted, or create the directory with mkdir -p"], cause },
@@ -92,10 +95,14 @@ export class FolderDestination implements Destination {
     const options = { path: this.#pathOf(name), overwrite: true, isForDirectoryOwner: true };
     let file: SavedFile | undefined;
     try {
-      await this.#callWithTimeout(
-        signal,
-        async () => file = await SavedFile.create(this.#runtime, options),
-      );
+      await this.#callWithTimeout(signal, async () => {
+        if (name.includes("/")) {
+          // The sync fails if the destination is missing, which `makeDirectory` would create.
+          await this.#runtime.files.syncDirectory(this.name);
+          await this.#runtime.files.makeDirectory(this.#pathOf(name.split("/")[0]!));
+        }
+        file = await SavedFile.create(this.#runtime, options);
+      });
       for await (const chunk of chunks) {
         await this.#callWithTimeout(signal, () => file!.write(chunk));
       }

@@ -9,6 +9,7 @@ import { SNAPSHOT_SEND_BYTES_MAX } from "../../base/limits.ts";
 import type { BackedUpNode, NodeBackups } from "../node/options/node_wiring.ts";
 import { pause } from "../../base/runtime/pause.ts";
 import type { Runtime } from "../../base/runtime/runtime.ts";
+import { Archiver } from "./archiver.ts";
 import { BackupKeeper } from "./backup_keeper.ts";
 import type { Destination } from "./destination.ts";
 import { DestinationWatch, type WatchOptions } from "./destination_watch.ts";
@@ -25,6 +26,8 @@ export interface ScheduleOptions
   readonly everyMs: number;
   /** Null keeps all backups. */
   readonly keep: RetentionPolicy | null;
+  /** Without it, or with 0, nothing is archived. */
+  readonly archiveKeepMs?: number;
 }
 
 export class BackupSchedule {
@@ -38,7 +41,7 @@ export class BackupSchedule {
 
   /** Starts the backup tasks, which run until the node stops. */
   start(node: BackedUpNode): NodeBackups {
-    const { destination, everyMs } = this.#options;
+    const { runtime: { clock }, destination, everyMs, archiveKeepMs } = this.#options;
     const watch = new DestinationWatch(node, {
       ...this.#options,
       onNoBackup: () => keeper.forgetLastBackup(),
@@ -47,23 +50,27 @@ export class BackupSchedule {
       await watch.beforeBackup();
       return await openNodeSnapshot(node, watch);
     };
+    const io = destination.open(node.stopping);
+    const deps = { ...node, clock, io, checkDestination: () => watch.beforeBackup() };
+    const archive = node.sql && archiveKeepMs ? new Archiver({ ...deps, ...node.sql }) : undefined;
     const keeper: BackupKeeper = new BackupKeeper({
       ...this.#options,
+      archive,
       logger: node.logger,
       isWriter: node.leads,
       source: () => Promise.resolve({ ...node.cluster, openSnapshot }),
     });
-    this.#tasksFinished = Promise.all([keeper.run(node.stopping), watch.run()]);
+    this.#tasksFinished = Promise.all([keeper.run(node.stopping), watch.run(), archive?.run()]);
     return {
       everyMs,
       get notes() {
         // The keeper's note on a late backup has the more specific reason.
-        const late = keeper.notes;
+        const late = [...keeper.notes, ...archive?.notes ?? []];
         return [...watch.notes.filter(({ code }) => code !== late[0]?.code), ...late];
       },
       get readings() {
         const codes = this.notes.map(({ code }) => code);
-        const isLate = codes.includes("backup_late");
+        const isLate = codes.includes("backup_late") || codes.includes("archive_behind");
         return { ...keeper.readings, isLate, hasConflict: codes.includes("backup_conflict") };
       },
       get otherClusters() {

@@ -72,7 +72,7 @@ export function expiredUnverified(
 }
 
 /** Implements rule 2. */
-function backupsWithinPeriod(
+export function backupsWithinPeriod(
   newestFirst: readonly Backup[],
   { count, unitMs }: RetentionPeriod,
 ): Backup[] {

@@ -72,6 +72,10 @@ class S3Io implements DestinationIo {
     }));
   }
 
+  async listFolder(folder: string): Promise<string[]> {
+    return (await this.list(folder)).map(({ name }) => name);
+  }
+
   async listUnfinished(prefix: string): Promise<UnfinishedFile[]> {
     const items = await this.#listAllItems({
       query: { uploads: "", prefix: this.#options.prefix + prefix },

@@ -18,6 +18,7 @@ import { Sha256 } from "../../base/runtime/sha256.ts";
 import { SnapshotScanner } from "../../core/storage/snapshots/snapshot_file.ts";
 import { SnapshotFault, type SnapshotMeta } from "../../core/storage/snapshots/snapshot_format.ts";
 import type { ClusterId, Index } from "../../base/types.ts";
+import { listChunks } from "./archive_chunk.ts";
 import { shortRetentionAdvice } from "./backup_advice.ts";
 import { matchesName } from "./backup_file.ts";
 import {
@@ -30,6 +31,7 @@ import {
 import type { DestinationIo } from "./destination.ts";
 import { findForeignBackup, ForeignBackupError } from "./foreign_backups.ts";
 import {
+  backupsWithinPeriod,
   expiredBackups,
   expiredUnverified,
   longestRetentionMs,
@@ -260,6 +262,8 @@ interface PruneOptions extends BackedUpCluster {
   /** Called with the reason if the retention rule is ignored. */
   readonly onRetentionIgnored: (reason: string) => void;
   readonly nowMs: number;
+  /** The retention period of the archive. Without it, or with 0, no chunk is deleted. */
+  readonly archiveKeepMs?: number | undefined;
   readonly onRemoved: (file: string, reason: string) => void;
 }
 
@@ -307,5 +311,13 @@ export async function pruneBackups(io: DestinationIo, options: PruneOptions): Pr
     if (!isOvertaken(name) && nowMs - parseBackupName(name)!.timeMs < BACKUP_LEFTOVER_MS) continue;
     await discard();
     onRemoved(name, "left over from an interrupted write");
+  }
+  if (!options.archiveKeepMs) return;
+  const starts = backups.filter((one) => one.isVerified && one.clusterId === clusterId)
+    .filter((one) => !expired?.includes(one)).reverse();
+  const oldest = backupsWithinPeriod(starts, { count: 1, unitMs: options.archiveKeepMs }).at(-1);
+  // The last chunk stays, because the leader continues from it.
+  for (const { index, file } of (await listChunks(io, clusterId)).slice(0, -1)) {
+    if (index < (oldest?.index ?? 0)) await io.remove(file);
   }
 }

@@ -54,6 +54,7 @@ const BACKUP = knownOptions("backup", {
     "s3",
     "everyMs",
     "keep",
+    "archiveKeepMs",
     "restore",
     "allowNew",
     "restoreAfterMs",
@@ -171,6 +172,7 @@ function checkBackup(backup: BackupOptions, node: NodeOptions): void {
   const { everyMs = BACKUP_EVERY_MS_MIN, keep, restore, allowNew, restoreAfterMs = 0 } = backup;
   checkNumber("backup.everyMs", everyMs, { min: BACKUP_EVERY_MS_MIN, isInteger: true });
   checkNumber("backup.restoreAfterMs", restoreAfterMs, { min: 0 });
+  checkNumber("backup.archiveKeepMs", backup.archiveKeepMs ?? 0, { min: 0 });
   checkBooleanOption("backup.allowNew", allowNew);
   if (restore !== undefined && restore !== "latest") {
     throw invalidArgument(

@@ -76,6 +76,8 @@ export interface BackupOptions extends BackupLocation {
    * week for 4 weeks. Default: keep all.
    */
   readonly keep?: string | undefined;
+  /** How long to keep archived SQL changes, in milliseconds. 0 archives none. Default: 7 days. */
+  readonly archiveKeepMs?: number | undefined;
   /**
    * With `"latest"`, empty nodes that find no running cluster restore the latest backup. Writes
    * after that backup are lost. Default: no automatic restore.

@@ -6,6 +6,7 @@
  */
 import { AbortedError, InvalidRequestError } from "../../base/errors.ts";
 import {
+  ARCHIVE_KEEP_MS_DEFAULT,
   BACKUP_EVERY_MS_DEFAULT,
   REPLACE_AFTER_MS_DEFAULT,
   RESTORE_AFTER_MS_DEFAULT,
@@ -178,6 +179,7 @@ async function resolveBackupOptions(
     destination: await openLocation(runtime, backup),
     everyMs: backup.everyMs ?? BACKUP_EVERY_MS_DEFAULT,
     keep: backup.keep === undefined ? null : parseRetention(backup.keep),
+    archiveKeepMs: backup.archiveKeepMs ?? ARCHIVE_KEEP_MS_DEFAULT,
     restoreLatest: backup.restore !== undefined || backup.restoreFrom !== undefined,
     // A drill that starts empty would hide that the backups are missing.
     allowNew: backup.allowNew === true && backup.restoreFrom === undefined,

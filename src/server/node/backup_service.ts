@@ -14,7 +14,8 @@ import type { RecoveryHistory } from "./status/recovery_history.ts";
 import type { Dependencies } from "./dependencies.ts";
 import type { DriverLoop } from "../../core/driver/driver_loop.ts";
 
-interface Deps extends Dependencies<"logger" | "options" | "directory" | "signal"> {
+interface Deps
+  extends Dependencies<"logger" | "options" | "directory" | "signal" | "storage" | "afterApplied"> {
   readonly requests: Pick<Requests, "leader" | "openSnapshot">;
   readonly forks: ForkWatch;
   readonly history: RecoveryHistory;
@@ -29,7 +30,7 @@ export class BackupService {
     this.#deps = deps;
   }
 
-  start({ consensus }: DriverLoop): void {
+  start({ consensus, gate, applyLoop, snapshotTaker }: DriverLoop): void {
     const { directory: { identity }, logger, options, requests, signal } = this.#deps;
     if (options.backups === undefined || identity.isWitness === true) return;
     if (isDrillId(identity.clusterId)) {
@@ -59,6 +60,12 @@ export class BackupService {
       onRetired: (clusterId, index) =>
         void this.#deps.history.addRetirement({ clusterId, nodeId: 0, index }),
       openSnapshot: () => requests.openSnapshot("linearizable"),
+      sql: gate.store.kind !== "sql" ? undefined : {
+        log: this.#deps.storage.log,
+        appliedIndex: () => applyLoop.appliedIndex,
+        afterApplied: this.#deps.afterApplied,
+        retainFrom: (index) => snapshotTaker.firstUnarchivedIndex = index,
+      },
     });
     void this.#deps.forks.watch();
   }

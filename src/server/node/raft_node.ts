@@ -318,7 +318,8 @@ export class RaftNode implements ServedNode {
       floor: store &&
         new RevisionFloor({ ...basics, driver, store, identityWriter, forkRevision, client }),
     });
-    this.#backups = new BackupService({ ...basics, signal, requests: this, forks, history });
+    const backupDeps = { ...basics, signal, afterApplied, forks, history };
+    this.#backups = new BackupService({ ...backupDeps, requests: this });
 
     // Client connections.
     const machine = gate.store.access;

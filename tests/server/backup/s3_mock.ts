@@ -22,6 +22,7 @@ export class S3Mock {
   readonly uploads = new Map<string, { readonly key: string; readonly parts: Buffer[] }>();
   readonly calls: string[] = [];
   fault: Fault = () => undefined;
+  pageItems = PAGE_ITEMS;
   readonly #server = createServer((request, response) => {
     const chunks: Buffer[] = [];
     request.on("data", (chunk) => chunks.push(chunk)).on("end", () => {
@@ -97,13 +98,15 @@ export class S3Mock {
 
   #page(query: URLSearchParams): string {
     const from = Number(query.get("continuation-token"));
-    const all = [...this.objects].filter(([key]) => key.startsWith(query.get("prefix")!));
-    const items = all.slice(from, from + PAGE_ITEMS).map(([key, { length }]) =>
+    const prefix = query.get("prefix")!;
+    const isInFolder = (key: string) => query.has("delimiter") && key.includes("/", prefix.length);
+    const all = [...this.objects].filter(([key]) => key.startsWith(prefix) && !isInFolder(key));
+    const items = all.slice(from, from + this.pageItems).map(([key, { length }]) =>
       `<Contents><Key>${escaped(key)}</Key><Size>${length}</Size></Contents>`
     );
     return `<ListBucketResult xmlns="x">${items.join("")}` +
-      `<IsTruncated>${from + PAGE_ITEMS < all.length}</IsTruncated>` +
-      `<NextContinuationToken>${from + PAGE_ITEMS}</NextContinuationToken></ListBucketResult>`;
+      `<IsTruncated>${from + this.pageItems < all.length}</IsTruncated>` +
+      `<NextContinuationToken>${from + this.pageItems}</NextContinuationToken></ListBucketResult>`;
   }
 }
 

@@ -96,6 +96,8 @@ interface LastSnapshotBaseline {
 }
 
 export class SnapshotTaker {
+  /** Compaction treats the archive like a slow follower that needs the entries from this index on. */
+  firstUnarchivedIndex: () => Index = () => Infinity;
   readonly #options: SnapshotTakerOptions;
   readonly #driver: Inbox & DriverView;
   readonly #everyEntries: number;
@@ -547,7 +549,8 @@ export class SnapshotTaker {
       SLOW_FOLLOWER_SNAPSHOTS * this.#everyEntries,
       SLOW_FOLLOWER_SNAPSHOTS * this.#everyBytes,
     );
-    const allowed = Math.max(this.#driver.compactableIndex, retentionLimit);
+    const unneeded = Math.min(this.#driver.compactableIndex, this.firstUnarchivedIndex() - 1);
+    const allowed = Math.max(unneeded, retentionLimit);
     const removable = Math.min(cutoff(this.#trailingEntries, this.#trailingBytes), allowed);
     await this.#truncateLogPrefix(Math.min(removable, past?.index ?? removable));
     if (past === null || past.index >= removable || this.#isStopped) return;

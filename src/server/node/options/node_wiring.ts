@@ -9,6 +9,7 @@ import type { Address, Code, Configuration, NodeId } from "../../../base/types.t
 import type { Tracer } from "../../../core/consensus/tracing.ts";
 import type { LogFields, Logger } from "../../../core/observability/logger.ts";
 import type { BackupReadings } from "../../../core/observability/node_readings.ts";
+import type { Log } from "../../../core/storage/log/log.ts";
 import type { SnapshotReader } from "../../../core/storage/snapshots/snapshot_store.ts";
 import type { InboundConnection } from "../../../core/transport/transport.ts";
 import type { Note } from "../../../core/wire/messages/note_codes.ts";
@@ -155,6 +156,14 @@ export interface BackedUpNode {
   readonly onRetired?: (clusterId: string, index: number) => void;
   /** Opens a snapshot that contains every write that was acknowledged before the call. */
   readonly openSnapshot: () => Promise<SnapshotReader>;
+  /** The source of the archive. Only a node with the SQL store has it. */
+  readonly sql?: undefined | {
+    readonly log: Pick<Log, "firstIndex" | "lastIndex" | "read">;
+    readonly appliedIndex: () => number;
+    readonly afterApplied: { add(listener: () => void): void };
+    /** Makes log compaction keep the entries from this index on, up to a size limit. */
+    readonly retainFrom: (index: () => number) => void;
+  };
 }
 
 /**

@@ -3,9 +3,10 @@
  *
  * The database is a list of numbers on page 2. All later pages hold one stamp, which shows whether a
  * large change is atomic. Every statement returns the list without its own transaction's changes:
- * `SELECT`, `SELECT forever`, `SELECT slow MS`, `INSERT NUMBER [PAGES]`, `BEGIN`,
+ * `SELECT`, `SELECT forever`, `SELECT slow MS`, `INSERT NUMBER [PAGES [BYTES]]`, `BEGIN`,
  * `BEGIN TRANSACTION READONLY`, `COMMIT`, `ROLLBACK`, `CREATE TEMP`. `INSERT OR ROLLBACK` fails and
- * ends its transaction. The stand-in uses the real `TransactionGuard`.
+ * ends its transaction. An insert changes the first BYTES of each page, to make the log grow. The
+ * stand-in uses the real `TransactionGuard`.
  */
 import { getUint32, putUint32, putUint32BigEndian } from "../../../../src/base/bytes.ts";
 import { sleep } from "../../../../src/base/runtime/next_turn.ts";
@@ -77,10 +78,10 @@ class Database {
     const words = new Uint32Array(this.page(2).buffer);
     const pages = new Map([[2, new Uint8Array(words.buffer)]]);
     let pageCount = Math.max(2, this.pageCount);
-    for (const [value, extraPages] of inserts) {
+    for (const [value, extraPages, extraBytes = 0] of inserts) {
       words[2 + words[1]!++] = value!;
       if (extraPages === undefined) continue;
-      const stamped = new Uint8Array(PAGE_BYTES);
+      const stamped = new Uint8Array(PAGE_BYTES).fill(value!, 0, extraBytes);
       putUint32(stamped, 0, words[0] = value!);
       pageCount = 2 + extraPages;
       for (let number = 3; number <= pageCount; number += 1) pages.set(number, stamped);

@@ -583,6 +583,19 @@ export const scenarios: Readonly<Record<string, Scenario>> = {
       world.breakWrites(1, null);
     },
   },
+  "the archive of SQL changes rejects writes": {
+    findings: ["archive_behind"],
+    advice: "check_backups",
+    async cause(world) {
+      await world.makeDirectory(1, "backups");
+      world.breakWrites(1, "backups/archive.");
+      await world.form(1, `${BACKUP} --state-machine sql.ts`);
+    },
+    async follow(world, command) {
+      assert.match(await world.exec(command), /Read-only file system/);
+      world.breakWrites(1, null);
+    },
+  },
   "a new cluster uses the backup destination of an earlier one": {
     findings: ["backup_conflict"],
     advice: /raft (backup retire \S+ \w+)/,

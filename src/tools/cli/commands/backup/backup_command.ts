@@ -4,6 +4,7 @@
  * @module
  */
 import { shellQuote } from "../../../../base/advice.ts";
+import { openArchives, periodsOf } from "../../../../server/backup/archive.ts";
 import { ambiguityAdvice } from "../../../../server/backup/backup_advice.ts";
 import { BackupKeeper, errorWithFix } from "../../../../server/backup/backup_keeper.ts";
 import {
@@ -253,7 +254,7 @@ async function findLatestBackups(
 
 export const backupLs = declareCommand({
   name: "backup ls",
-  summary: "List the backups in a directory or in S3",
+  summary: "List the backups and archived periods in a directory or S3",
   description: "Lists the oldest backup first. No running cluster is needed. For each cluster " +
     'name, the backup marked "latest" is the one that raft start --restore latest restores. An ' +
     '"unverified" backup is still being written, or its writer was interrupted.',
@@ -294,6 +295,11 @@ export const backupLs = declareCommand({
       stateOf(one),
       one.file,
     ]);
+    const archives = await openArchives(destination.open(context.signal), all).catch(explainOutage);
+    const periods = archives.flatMap(periodsOf).filter(({ from, to }) => from !== to);
+    const periodLines = periods.map(({ clusterId, from, to }) =>
+      `\narchive of ${clusterId}: ${from.time} to ${to.time}, index ${from.index} to ${to.index}`
+    );
     const whose = cluster === undefined ? "" : ` of cluster "${cluster}"`;
     return {
       document: {
@@ -303,10 +309,12 @@ export const backupLs = declareCommand({
           latest: latest.has(one.file),
           ...(labels.has(one.clusterId) && { history: labels.get(one.clusterId)! }),
         })),
+        periods,
       },
       text: rows.length === 0
         ? `no backups${whose} at ${destination.name}`
-        : alignColumns([columns.map((column) => column.toUpperCase()), ...rows]),
+        : alignColumns([columns.map((column) => column.toUpperCase()), ...rows]) +
+          periodLines.join(""),
       table: { columns, rows },
     };
   },

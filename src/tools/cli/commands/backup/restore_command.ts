@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { checkChunks, openArchives } from "../../../../server/backup/archive.ts";
 import { notReplacedAdvice } from "../../../../server/backup/backup_advice.ts";
 import type { Backup } from "../../../../server/backup/backup_names.ts";
 import { chooseBackup, selectBackups } from "../../../../server/backup/choose_backup.ts";
@@ -92,22 +93,24 @@ export const backupRestore = declareCommand({
   },
 });
 
-/** `problem` is null if the backup is intact. */
-interface CheckedBackup {
-  readonly backup: Backup;
-  readonly problem: BackupProblem | null;
+/** `problem` is null if the backup or archive chunk is intact. */
+interface Checked {
+  readonly backup: Pick<Backup, "file">;
+  readonly problem: BackupProblem | { kind: "bad_chunk"; message: string } | null;
 }
 
-function verifiedResult(destination: string, checked: readonly CheckedBackup[]): CommandResult {
-  const problems = checked.flatMap(({ backup: { file }, problem }) =>
+function verifiedResult(destination: string, checked: Checked[], chunks: Checked[]): CommandResult {
+  const listed = [...checked, ...chunks.filter(({ problem }) => problem !== null)];
+  const problems = listed.flatMap(({ backup: { file }, problem }) =>
     problem === null ? [] : [{ file, ...problem }]
   );
   const ok = problems.length === 0;
   const backups = checked.map(({ backup, problem }) => ({ file: backup.file, ok: !problem }));
-  const lines = checked.map(({ backup: { file }, problem }) =>
+  const lines = listed.map(({ backup: { file }, problem }) =>
     problem === null ? `ok      ${file}` : `FAILED  ${file}: ${problem.message}`
   );
-  const total = `checked ${counted(checked.length, "backup")} at ${destination}: ` +
+  const andChunks = chunks.length === 0 ? "" : ` and ${counted(chunks.length, "archive chunk")}`;
+  const total = `checked ${counted(checked.length, "backup")}${andChunks} at ${destination}: ` +
     (ok ? "no problems" : `${problems.length} failed`);
   return {
     document: { ok, place: destination, backups, problems },
@@ -121,8 +124,9 @@ export const backupVerify = declareCommand({
   isConfirmationOnly: true,
   summary: "Check every byte of the backups in a directory or S3",
   description: "Reads each backup, and checks it against its own checksums, its name and its " +
-    ".verified file. The command changes nothing and needs no running cluster.\n\nIt exits with " +
-    "code 9 if a backup is damaged or unreadable, and with code 3 if there is no backup.",
+    ".verified file. Without --file, it also checks the archived SQL changes after these " +
+    "backups. The command changes nothing and needs no running cluster.\n\nIt exits with " +
+    "code 9 if a file is damaged, unreadable or missing, and with code 3 if there is no backup.",
   examples: {
     "raft backup verify /mnt/backups": "check all backups",
     "raft backup verify /mnt/backups --cluster shop --latest":
@@ -141,7 +145,8 @@ export const backupVerify = declareCommand({
     const runtime = await context.runtime();
     const destination = await openDestination(context, { pathOrUrl, values });
     const selection = { runtime, signal, clusterName: cluster, file };
-    const checked: CheckedBackup[] = [];
+    const checked: Checked[] = [];
+    const chunks: Checked[] = [];
     await withProgress(context, "verifying", async (progress) => {
       const backups = latest
         ? [await chooseBackup(destination, selection)]
@@ -154,8 +159,14 @@ export const backupVerify = declareCommand({
         if (verdict === "removed") continue;
         checked.push({ backup, problem: verdict === "intact" ? null : verdict });
       }
+      const starts = file === undefined ? backups : [];
+      for (const archive of await openArchives(destination.open(signal), starts)) {
+        for await (const { chunk: backup, problem: message } of checkChunks(archive)) {
+          chunks.push({ backup, problem: message ? { kind: "bad_chunk", message } : null });
+        }
+      }
     }).catch(explainOutage);
-    if (checked.length > 0) return verifiedResult(destination.name, checked);
+    if (checked.length > 0) return verifiedResult(destination.name, checked, chunks);
     throw new NotFoundError(
       `The selected backups were deleted from ${destination.name} during the check`,
       { fix: ["retention may have replaced them with newer backups: run the command again"] },

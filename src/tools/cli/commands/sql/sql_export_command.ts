@@ -5,30 +5,34 @@
  */
 import { RefusedError } from "../../../../base/errors.ts";
 import type { Runtime } from "../../../../base/runtime/runtime.ts";
-import { settings, text, toggle } from "../../../../core/config/settings.ts";
+import { optional, settings, text, toggle } from "../../../../core/config/settings.ts";
 import { formatSize } from "../../../../core/config/units.ts";
 import { ByteSource } from "../../../../core/state_machine/byte_source.ts";
 import { DEDUPLICATION_LIMITS } from "../../../../core/state_machine/exactly_once/deduplication.ts";
 import { restoreDeduplication } from "../../../../core/state_machine/exactly_once/deduplication_snapshot.ts";
 import { restoreSessions } from "../../../../core/state_machine/exactly_once/session_snapshot.ts";
 import { SESSION_LIMITS } from "../../../../core/state_machine/exactly_once/session_table.ts";
+import type { Entry } from "../../../../server/backup/archive_chunk.ts";
+import { replayOnSnapshot } from "../../../../stores/sql/pages/page_replay.ts";
 import { snapshotToDatabase } from "../../../../stores/sql/pages/page_snapshot.ts";
 import { declareCommand } from "../../command.ts";
 import { openTarget, type SaveTarget } from "../../output/save_target.ts";
 import { interruptible } from "../../terminal.ts";
+import { explainOutage } from "../backup/backup_arguments.ts";
 import { readExportSource, sourceSettings } from "../backup/export_source.ts";
+import { planReplay } from "./point_in_time.ts";
+
+type Bytes = AsyncIterable<Uint8Array>;
+type Replay = (snapshot: Bytes) => Bytes;
 
 /** Returns the size of the database. */
-async function writeDatabase(
-  state: AsyncIterable<Uint8Array>,
-  target: SaveTarget,
-): Promise<number> {
+async function writeDatabase(state: Bytes, target: SaveTarget, replay: Replay): Promise<number> {
   const source = new ByteSource(state);
   let bytes = 0;
   try {
     await restoreSessions(source, SESSION_LIMITS);
     await restoreDeduplication(source, DEDUPLICATION_LIMITS);
-    for await (const chunk of snapshotToDatabase(source)) {
+    for await (const chunk of snapshotToDatabase(replay(source))) {
       await target.write(chunk);
       bytes += chunk.length;
     }
@@ -55,7 +59,8 @@ export const sqlExport = declareCommand({
   description: "The file contains every transaction that was acknowledged before the command " +
     "started. It appears only when it is complete. With --consistency stale, the node in " +
     "--endpoints sends its own copy, as for raft snapshot save. With --from, the command reads " +
-    "a backup and needs no running cluster.\n\n--timeout limits only the time to find a node.",
+    "a backup and needs no running cluster. With --at, it also replays archived changes, on a " +
+    "temporary copy of the database in TMPDIR.\n\n--timeout limits only the time to find a node.",
   examples: {
     "raft sql export app.db": "export from the leader",
     "raft sql export app.db --from /mnt/backups": "export from the latest backup",
@@ -66,29 +71,47 @@ export const sqlExport = declareCommand({
   }),
   options: settings({
     ...sourceSettings,
+    at: optional(text({
+      placeholder: "TIME|INDEX|latest",
+      summary: "Go back to this ISO 8601 time with a zone, or to this log index",
+    })),
     overwrite: toggle({ summary: "Replace the file if it exists" }),
   }),
   async run(context, { arguments: { named }, options }) {
-    await refuseJournals(await context.runtime(), named);
+    const runtime = await context.runtime();
+    await refuseJournals(runtime, named);
     const { overwrite } = options;
+    const plan = await planReplay(context, options).catch(explainOutage);
+    const source = { ...options, file: plan?.file ?? options.file };
+    let reached = plan?.start;
     const { file, target } = await openTarget(context, { dataKind: "database", named, overwrite });
+    const dataPath = plan === null ? "" : await context.host.files.makeTemporaryDirectory("raft-");
+    const { files, clock } = runtime;
+    const replayOptions = { files, clock, dataPath, onChange: (entry: Entry) => reached = entry };
+    const replay = (snapshot: Bytes): Bytes =>
+      plan === null ? snapshot : replayOnSnapshot(snapshot, plan.entries, replayOptions);
+    const write = (state: Bytes): Promise<number> => writeDatabase(state, target, replay);
     let interrupt!: () => void;
     const interrupted = new Promise<never>((_, reject) => interrupt = reject);
     const exported = await interruptible(context, async () => {
       try {
-        const written = readExportSource(context, options, (state) => writeDatabase(state, target));
+        const written = readExportSource(context, source, write);
         const exported = await Promise.race([written, interrupted]);
         await target.finish();
         return exported;
       } finally {
+        if (plan !== null) context.host.files.removeDirectory(dataPath);
         await target.discard();
       }
     }, interrupt);
-    const { result: bytes, index, from } = exported;
-    const line = `exported ${formatSize(bytes)} as of index ${index}, from ${from}`;
+    const { result: bytes, from } = exported;
+    const { index } = reached ?? exported;
+    const time = reached && { time: new Date(reached.timeMs).toISOString() };
+    const point = time ? `index ${index} at ${time.time}` : `index ${index}`;
+    const line = `exported ${formatSize(bytes)} as of ${point}, from ${from}`;
     if (file === "-") context.info(line);
     return {
-      document: { file, bytes, index, from },
+      document: { file, bytes, index, from, ...time },
       text: `${line}, to ${file}`,
       isPrinted: file === "-",
     };

@@ -9,7 +9,7 @@ import type { SettingValues } from "../../../../core/config/settings.ts";
 import type { startSettings } from "../../../../core/config/start_settings.ts";
 import { UsageError } from "../../../../core/config/usage_error.ts";
 import { shellQuote } from "../../../../base/advice.ts";
-import { BACKUP_EVERY_MS_DEFAULT } from "../../../../base/limits.ts";
+import { ARCHIVE_KEEP_MS_DEFAULT, BACKUP_EVERY_MS_DEFAULT } from "../../../../base/limits.ts";
 import { shellWord } from "../../bytes_text.ts";
 import type { CommandContext } from "../../command.ts";
 import type { ResolvedField } from "../../settings/resolve_settings.ts";
@@ -35,6 +35,8 @@ export function checkBackupFlags(values: Values): void {
     ? "--restore"
     : backupKeep !== undefined
     ? "--backup-keep"
+    : values.archiveKeepMs !== ARCHIVE_KEEP_MS_DEFAULT
+    ? "--archive-keep"
     : backupEveryMs !== BACKUP_EVERY_MS_DEFAULT && "--backup-every";
   if (flag === false) return;
   throw new UsageError(`Cannot use ${flag} without --backup`, {
@@ -51,6 +53,7 @@ export async function backupOptionsOf(
     ...await resolveLocation(context, { pathOrUrl: values.backup, values }),
     everyMs: values.backupEveryMs,
     keep: values.backupKeep && formatRetention(values.backupKeep),
+    archiveKeepMs: values.archiveKeepMs,
     restore: values.restore,
     allowNew: values.new,
     restoreAfterMs: values.restoreAfterMs,

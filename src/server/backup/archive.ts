@@ -1,0 +1,131 @@
+/**
+ * Reads the archive of a cluster: finds the reachable periods, and the entries that lead to a point.
+ *
+ * @module
+ */
+import { isSameBytes } from "../../base/bytes.ts";
+import { BadDataError, NotFoundError } from "../../base/errors.ts";
+import type { Index } from "../../base/types.ts";
+import { type Chunk, type Entry, listChunks, readChunk } from "./archive_chunk.ts";
+import type { Backup } from "./backup_names.ts";
+import type { DestinationIo } from "./destination.ts";
+
+interface Archive {
+  readonly io: DestinationIo;
+  /** The backups from which a replay may start, sorted by index. */
+  readonly backups: readonly Backup[];
+  readonly chunks: readonly Chunk[];
+}
+
+type Moment = { readonly index: Index; readonly time: string };
+type Period = { readonly clusterId: string; from: Moment; to: Moment };
+
+/** Returns the archive of each cluster id, without the chunks that end before all its backups. */
+export function openArchives(io: DestinationIo, all: readonly Backup[]): Promise<Archive[]> {
+  return Promise.all([...new Set(all.map(({ clusterId }) => clusterId))].map(async (id) => {
+    const backups = all.filter((one) => one.clusterId === id).sort((a, b) => a.index - b.index);
+    const chunks = (await listChunks(io, id)).filter(({ index }) => index >= backups[0]!.index);
+    return { io, backups, chunks };
+  }));
+}
+
+/** Each period starts at a backup, and ends before the first missing entry. */
+export function periodsOf({ backups, chunks }: Archive): Period[] {
+  const periods: Period[] = [];
+  for (const backup of backups) {
+    if (backup.index <= (periods.at(-1)?.to.index ?? -1)) continue;
+    const start = { index: backup.index, time: new Date(backup.timeMs).toISOString() };
+    const period: Period = { clusterId: backup.clusterId, from: start, to: start };
+    for (const { firstIndex, index, timeMs } of chunks) {
+      if (firstIndex > period.to.index + 1) break;
+      if (index < period.to.index) continue;
+      period.to = { index, time: new Date(timeMs).toISOString() };
+      if (period.from === start) period.from = { ...period.to, index: start.index };
+    }
+    periods.push(period);
+  }
+  return periods;
+}
+
+/** Returns the newest backup from which all entries up to `index` exist. */
+export function startingBackup(archive: Archive, index: Index): Backup {
+  const backup = archive.backups.findLast((one) => one.index <= index);
+  const end = backup && periodsOf({ ...archive, backups: [backup] })[0]!.to.index;
+  if (end === undefined || end < index) throw unreachableError(archive, index);
+  return backup!;
+}
+
+/** Stops before the first later entry, because a clock that was set back dates entries early. */
+export async function indexAt(archive: Archive, timeMs: number): Promise<Index> {
+  const { io, backups, chunks } = archive;
+  const later = chunks.find((chunk) => chunk.timeMs > timeMs);
+  const earlier = later === undefined ? chunks : chunks.slice(0, chunks.indexOf(later));
+  const end = earlier.reduce((last, { index }) => Math.max(last, index), -1);
+  if (timeMs === Infinity) return Math.max(end, backups.at(-1)!.index);
+  if (later !== undefined) {
+    const entries = await readChunk(io, later);
+    if (typeof entries === "string") throw damageError(archive, later, entries);
+    const index = entries.find((entry) => entry.timeMs > timeMs)!.index - 1;
+    if (index >= later.firstIndex || index <= end) return index;
+  } else if (end >= backups.at(-1)!.index) return end;
+  // The entries after `end` are missing, so their dates are unknown.
+  if (earlier.at(-1)?.timeMs === timeMs) return end;
+  throw unreachableError(archive, end + 1);
+}
+
+type CheckedChunk = { chunk: Chunk; entries: Entry[]; problem: string | null };
+
+/** Reads one chunk at a time, and compares it with the earlier chunks. */
+export async function* checkChunks({ io, chunks }: Archive): AsyncGenerator<CheckedChunk, void> {
+  // The chunks are sorted, so the one that reaches furthest contains every overlap.
+  let furthest: (Chunk & { entries: Entry[] }) | undefined;
+  for (const chunk of chunks) {
+    const read = await readChunk(io, chunk);
+    const entries = typeof read === "string" ? [] : read;
+    let problem = typeof read === "string" ? read : null;
+    if (furthest && chunk.firstIndex > furthest.index + 1 && !chunk.followsGap) {
+      problem ??= "the chunk before it is missing";
+    }
+    for (const { index, record } of entries) {
+      const other = furthest?.entries[index - furthest.firstIndex]?.record;
+      if (other && !isSameBytes(other, record)) problem ??= `it differs from ${furthest!.file}`;
+    }
+    if (chunk.index > (furthest?.index ?? 0)) furthest = { ...chunk, entries };
+    yield { chunk, entries, problem };
+  }
+}
+
+/** Yields each entry after the index `start` up to `end`, once and in order. */
+export async function* readEntries(all: Archive, start: Index, end: Index): AsyncGenerator<Entry> {
+  const chunks = all.chunks.filter((one) => start < one.index && one.firstIndex <= end);
+  let last = start;
+  for await (const { chunk, entries, problem } of checkChunks({ ...all, chunks })) {
+    if (problem !== null && start < end) throw damageError(all, chunk, problem);
+    for (const entry of entries) {
+      if (entry.index !== last + 1 || last === end) continue;
+      last += 1;
+      yield entry;
+    }
+  }
+  if (last < end) throw unreachableError(all, last + 1);
+}
+
+function unreachableError(archive: Archive, index: Index): NotFoundError {
+  const fix = nearestPoints(archive, index);
+  return new NotFoundError("The backups and the archive do not cover that point", { fix });
+}
+
+function damageError(archive: Archive, { file, firstIndex, index }: Chunk, problem: string): Error {
+  const chunks = archive.chunks.filter((one) => one.index < firstIndex || one.firstIndex > index);
+  const fix = nearestPoints({ ...archive, chunks }, firstIndex);
+  return new BadDataError(`Cannot use the chunk ${file}: ${problem}`, fix);
+}
+
+function nearestPoints(archive: Archive, index: Index): string[] {
+  const periods = periodsOf(archive);
+  const before = periods.findLast(({ from }) => from.index < index)?.to;
+  const after = periods.find(({ from }) => from.index >= index)?.from;
+  return [before, after].filter((point) => point !== undefined)
+    .map((point) => `export the nearest reachable point, ${point.time}, with --at ${point.index}`)
+    .concat("or choose another backup or an earlier cluster with --file; see raft backup ls");
+}

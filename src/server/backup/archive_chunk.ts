@@ -1,0 +1,77 @@
+/**
+ * A chunk of the archive: consecutive log entries with their dates. See docs/internals/formats.md.
+ *
+ * @module
+ */
+import { getUint64, joinBytes, putUint64 } from "../../base/bytes.ts";
+import type { ClusterId, Index } from "../../base/types.ts";
+import { decodeChecksummed, encodeChecksummed } from "../../core/storage/checked_message.ts";
+import type { RecordBatch } from "../../core/storage/log/log.ts";
+import { recordEnd } from "../../core/storage/log/record.ts";
+import type { DestinationIo } from "./destination.ts";
+import { isUnreadable } from "./file_head.ts";
+
+const MAGIC = "RAFTARCH";
+const CHUNK_FILE = /\/(\d{16})\.(\d{16})\.(\d{1,15})\.(\d{1,8})(\.gap)?\.chunk$/;
+
+/** A log index, and a time at which its entry was already committed. */
+export type Point = { readonly index: Index; readonly timeMs: number };
+export type Entry = Point & { readonly record: Uint8Array };
+
+/** As a point, a chunk has its last index and its latest date. */
+export interface Chunk extends Point {
+  readonly file: string;
+  readonly firstIndex: Index;
+  readonly bytes: number;
+  /** True if the writer no longer had the entries before this chunk. */
+  readonly followsGap: boolean;
+}
+
+/** Sorts by the first index, and ignores unrelated files. */
+export async function listChunks(io: DestinationIo, clusterId: ClusterId): Promise<Chunk[]> {
+  const files = await io.listFolder(`archive.${clusterId}.changes/`);
+  return files.filter((file) => CHUNK_FILE.test(file)).sort((a, b) => a < b ? -1 : 1).map(chunkOf);
+}
+
+function chunkOf(file: string): Chunk {
+  const fields = CHUNK_FILE.exec(file)!.slice(1);
+  const [firstIndex = 0, index = 0, timeMs = 0, bytes = 0] = fields.map(Number);
+  return { file, firstIndex, index, timeMs, bytes, followsGap: fields[4] !== undefined };
+}
+
+/** `dates` has one element for each entry of the batch. */
+export async function writeChunk(
+  io: DestinationIo,
+  batch: RecordBatch & { clusterId: ClusterId; dates: number[]; followsGap: boolean },
+): Promise<Chunk> {
+  const { clusterId, firstIndex, lastIndex, dates, followsGap } = batch;
+  const table = new Uint8Array(8 * dates.length);
+  dates.forEach((timeMs, at) => putUint64(table, 8 * at, timeMs));
+  const range = [firstIndex, lastIndex].map((index) => String(index).padStart(16, "0")).join(".");
+  const stem = `archive.${clusterId}.changes/${range}.${dates.reduce((a, b) => Math.max(a, b))}`;
+  const message = joinBytes([table, batch.bytes, new TextEncoder().encode(stem)]);
+  const content = encodeChecksummed({ magic: MAGIC, formatVersion: 1, generation: 0 }, message);
+  const file = `${stem}.${content.length}${followsGap ? ".gap" : ""}.chunk`;
+  await io.write(file, { totalBytes: content.length, chunks: [content] });
+  return chunkOf(file);
+}
+
+/** Returns an error message if the chunk is damaged or unreadable. */
+export async function readChunk(io: DestinationIo, chunk: Chunk): Promise<Entry[] | string> {
+  const { file, firstIndex, index: lastIndex, bytes } = chunk;
+  const checked = await io.read(file, { offset: 0, bytes }).then(
+    (content) => decodeChecksummed(MAGIC, content),
+    (error) => isUnreadable(error) ? error.message : Promise.reject(error),
+  );
+  if (typeof checked === "string") return checked;
+  const { formatVersion, message } = checked;
+  if (formatVersion !== 1) return "a newer release has written it";
+  const stem = file.slice(0, file.lastIndexOf(`.${bytes}.`));
+  if (new TextDecoder().decode(message.subarray(-stem.length)) !== stem) return "it was renamed";
+  let offset = 8 * (lastIndex + 1 - firstIndex);
+  return Array.from({ length: offset / 8 }, (_, at) => {
+    const record = message.subarray(offset, recordEnd(message, offset));
+    offset += record.length;
+    return { index: firstIndex + at, timeMs: getUint64(message, 8 * at), record };
+  });
+}

@@ -1,0 +1,136 @@
+/**
+ * Copies committed log entries to the backup destination. Only the leader writes, but every server
+ * dates the entries that it applies, so that it can continue after a failover. A deposed leader may
+ * finish its upload, because committed entries are the same on every node.
+ *
+ * @module
+ */
+import { isSameBytes } from "../../base/bytes.ts";
+import { BACKUP_READ_BYTES, BACKUP_TICK_MS } from "../../base/limits.ts";
+import { pause } from "../../base/runtime/pause.ts";
+import type { Clock } from "../../base/runtime/runtime.ts";
+import type { Index } from "../../base/types.ts";
+import type { Note } from "../../core/wire/messages/note_codes.ts";
+import type { BackedUpNode } from "../node/options/node_wiring.ts";
+import { type Chunk, listChunks, type Point, readChunk, writeChunk } from "./archive_chunk.ts";
+import { errorWithFix } from "./backup_keeper.ts";
+import type { DestinationIo } from "./destination.ts";
+import { isMissing } from "./file_head.ts";
+
+const EVERY_MS = 5_000;
+const BEHIND_MS = 30_000;
+/** With more marks, as in an outage, the entries of one second share a mark. */
+const EXACT_MARKS_MAX = 100_000;
+
+type ArchiverOptions = BackedUpNode & NonNullable<BackedUpNode["sql"]> & {
+  readonly clock: Clock;
+  readonly io: DestinationIo;
+  /** Rejects if another cluster with the same id uses the destination. */
+  readonly checkDestination: () => Promise<void>;
+};
+
+export class Archiver {
+  /** The first index after the last gap. A replay needs a backup at or after it. */
+  startIndex: Index = 0;
+  readonly #options: ArchiverOptions;
+  /** The applied indexes with their dates. An entry has the date of the first mark that covers it. */
+  #marks: Point[] = [];
+  /** Undefined if the archive is empty, or this leader has not listed it yet. */
+  #lastChunk: Chunk | undefined;
+  /** When this node last had nothing to archive, by the monotonic clock. */
+  #caughtUpMs = Infinity;
+  #failure: string | null = null;
+
+  constructor(options: ArchiverOptions) {
+    this.#options = options;
+  }
+
+  get notes(): Note[] {
+    if (this.#options.clock.nowMs() - this.#caughtUpMs < BEHIND_MS) return [];
+    const reason = this.#failure ?? "the backup destination is too slow";
+    return [{ code: "archive_behind", message: `recent SQL changes are not archived: ${reason}` }];
+  }
+
+  /** Runs until the node stops. Never rejects. */
+  async run(): Promise<void> {
+    const { leads, logger, stopping: signal, clock, log, afterApplied, retainFrom } = this.#options;
+    afterApplied.add(() => this.#mark());
+    retainFrom(() => leads() ? (this.#lastChunk?.index ?? 0) + 1 : Infinity);
+    this.#caughtUpMs = clock.nowMs();
+    while (!signal.aborted) {
+      const startMs = clock.nowMs();
+      const firstIndex = Math.max(log.firstIndex, this.#lastChunk?.index ?? 0);
+      this.#marks = this.#marks.filter(({ index }) => index >= firstIndex);
+      try {
+        if (leads()) await this.#archiveUpTo(this.#mark());
+        else this.#lastChunk = undefined;
+        this.#caughtUpMs = startMs;
+        this.#failure = null;
+      } catch (error) {
+        if (signal.aborted) return;
+        const fields = { event: "archive_failed", reason: errorWithFix(error) };
+        if (this.#failure === null) logger.warn("Cannot archive the SQL changes", fields);
+        this.#failure = fields.reason;
+        if (isMissing(error)) this.#lastChunk = undefined;
+      }
+      const nextMs = startMs + (leads() ? EVERY_MS : BACKUP_TICK_MS);
+      await pause(Math.max(0, nextMs - clock.nowMs()), { clock, signal });
+    }
+  }
+
+  /** Dates the applied index, and returns it. */
+  #mark(): Index {
+    const index = this.#options.appliedIndex();
+    const timeMs = Math.ceil(this.#options.clock.wallMs());
+    const last = this.#marks.at(-1);
+    if (index === last?.index) return index;
+    const isSameSecond = last && Math.ceil(last.timeMs / 1000) === Math.ceil(timeMs / 1000);
+    if (isSameSecond && this.#marks.length > EXACT_MARKS_MAX) this.#marks.pop();
+    this.#marks.push({ index, timeMs });
+    return index;
+  }
+
+  async #archiveUpTo(lastIndex: Index): Promise<void> {
+    const { cluster: { clusterId }, leads, logger, log, io } = this.#options;
+    if (this.#lastChunk === undefined) await this.#findLastChunk();
+    else if (this.#lastChunk.index < lastIndex) {
+      // This fails if the archive was deleted, or if another file system is mounted in its place.
+      await io.read(this.#lastChunk.file, { offset: 0, bytes: 1 });
+    }
+    while (leads()) {
+      const nextIndex = (this.#lastChunk?.index ?? 0) + 1;
+      const firstIndex = Math.max(nextIndex, log.firstIndex);
+      if (firstIndex > lastIndex) return;
+      const batch = await log.read({ firstIndex, lastIndex, bytesMax: BACKUP_READ_BYTES });
+      const dates: number[] = [];
+      for (const { index, timeMs } of this.#marks) {
+        while (firstIndex + dates.length <= Math.min(index, batch.lastIndex)) dates.push(timeMs);
+      }
+      const followsGap = firstIndex > nextIndex;
+      this.#lastChunk = await writeChunk(io, { ...batch, clusterId, dates, followsGap });
+      if (!followsGap) continue;
+      this.startIndex = firstIndex;
+      const reason = `entries ${nextIndex} to ${firstIndex - 1} are no longer in the log`;
+      logger.warn("The archive has a gap, so a backup follows", { event: "archive_gap", reason });
+    }
+  }
+
+  async #findLastChunk(): Promise<void> {
+    const { cluster: { clusterId }, io, log, checkDestination } = this.#options;
+    await checkDestination();
+    const chunks = await listChunks(io, clusterId);
+    const last = chunks.at(-1);
+    const entries = last && last.index >= log.firstIndex ? await readChunk(io, last) : null;
+    if (Array.isArray(entries)) {
+      const { index, record } = entries.at(-1)!;
+      const range = { firstIndex: index, lastIndex: index, bytesMax: record.length };
+      const isOwn = index <= log.lastIndex && isSameBytes((await log.read(range)).bytes, record);
+      if (!isOwn) throw new Error(`${last!.file} is from another cluster: move its folder away`);
+    }
+    for (const chunk of chunks) {
+      const end = this.#lastChunk?.index ?? 0;
+      if (chunk.firstIndex > end + 1) this.startIndex = chunk.firstIndex;
+      if (chunk.index > end) this.#lastChunk = chunk;
+    }
+  }
+}

@@ -1,0 +1,284 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { encodeEntry } from "../../../src/core/storage/log/record.ts";
+import { EntryKind } from "../../../src/base/types.ts";
+import { type Chunk, readChunk, writeChunk } from "../../../src/server/backup/archive_chunk.ts";
+import { ARCHIVED_MS, ArchiveWorld } from "./archive_world.ts";
+import { BackupWorld, IDS, SHARE } from "./backup_world.ts";
+
+const SHORT_LOG = "--snapshot-every 5 --trailing-entries 0 --segment-bytes 64KiB";
+
+/** Inserts each number into a chunk of its own. Returns the time after each insert. */
+async function archive(world: ArchiveWorld, ...numbers: number[]): Promise<string[]> {
+  const times = [];
+  for (const number of numbers) {
+    await world.insert(number);
+    times.push(world.time);
+    await world.pass(ARCHIVED_MS);
+  }
+  return times;
+}
+
+/** Returns a stopped cluster with three changes, and the chunk of the second one. */
+async function stopped(): Promise<{ world: ArchiveWorld; times: string[]; middle: Chunk }> {
+  const world = await ArchiveWorld.started(1);
+  await world.pass(ARCHIVED_MS);
+  const times = await archive(world, 1, 2, 3);
+  world.stopAll();
+  return { world, times, middle: (await world.chunks()).at(-2)! };
+}
+
+async function loseAllDisks(world: ArchiveWorld): Promise<void> {
+  world.stopAll();
+  world.flags = `--data data-${world.world.machines.length} --restore latest --new`;
+  await world.upAll();
+}
+
+const suggestions = (errors: string): number[] =>
+  [...errors.matchAll(/--at (\d+)/g)].map(([, index]) => Number(index));
+
+describe("raft sql export --at", () => {
+  it("takes a time in any zone, an index or latest, and prints the last change", async () => {
+    const { world, times, middle } = await stopped();
+    const second = await world.exportAt(times[1]!);
+    assert.deepEqual([second.list, second.index, second.errors], [[1, 2], middle.index, ""]);
+    assert.deepEqual((await world.exportAt(second.time!)).list, [1, 2]);
+    const earlier = Date.parse(second.time!) - 1;
+    const inParis = new Date(earlier + 3_600_000).toISOString().replace("Z", "+01:00");
+    assert.deepEqual((await world.exportAt(inParis)).list, [1]);
+    assert.deepEqual((await world.exportAt(middle.index - 1)).list, [1]);
+    assert.deepEqual((await world.exportAt("latest")).list, [1, 2, 3]);
+    const { periods: [{ from, to }, ...others] } = await world.document(`backup ls ${SHARE}`);
+    assert.deepEqual([from.index, others], [world.backups[0]!.index, []]);
+    assert.deepEqual((await world.exportAt(from.time)).list, []);
+    assert.deepEqual((await world.exportAt(to.time)).list, [1, 2, 3]);
+  });
+
+  it("rejects a point outside the archive, and warns about a time after its end", async () => {
+    const { world, middle } = await stopped();
+    const first = world.backups[0]!.index;
+    for (const at of ["1990-01-01T00:00:00Z", first - 1]) {
+      const { exit, errors } = await world.exportAt(at);
+      assert.deepEqual([exit, suggestions(errors)], [3, [first]]);
+    }
+    const beyond = await world.exportAt(middle.index + 2);
+    assert.deepEqual([beyond.exit, suggestions(beyond.errors)], [3, [middle.index + 1]]);
+    const future = await world.exportAt("2999-01-01T00:00Z");
+    assert.deepEqual(future.list, [1, 2, 3]);
+    assert.match(future.errors, /warning/);
+    for (
+      const at of [
+        "2030-01-31T14:02:59",
+        "2030-02-30T00:00:00Z",
+        "14:02",
+        "1.5",
+        "2030-13-01T00:00Z",
+      ]
+    ) {
+      assert.equal((await world.exportAt(at)).exit, 2, at);
+    }
+    await world.exec("sql export out.db --at latest", 2);
+  });
+
+  const faults: Record<string, [number, (world: ArchiveWorld, chunk: Chunk) => unknown]> = {
+    missing: [3, (world, { file }) => world.result(world.io.remove(file))],
+    damaged: [9, (world, { file }) => {
+      world.store.disk.corrupt({ path: `${SHARE}/${file}`, offset: 100, mask: 1 });
+    }],
+    renamed: [9, (world, { file, timeMs }) => {
+      const path = `${SHARE}/${file}`;
+      return world.result(
+        world.storeFiles.rename(path, path.replace(`${timeMs}`, `${timeMs - 1}`)),
+      );
+    }],
+    contradicted: [9, (world, { index, timeMs }) => {
+      const header = { firstIndex: index, term: 9, timestampMs: 1 };
+      const batch = encodeEntry(EntryKind.noop, new Uint8Array(), header);
+      const { clusterId } = world.backups[0]!;
+      const chunk = { ...batch, clusterId, dates: [timeMs + 1], followsGap: false };
+      return world.result(writeChunk(world.io, chunk));
+    }],
+  };
+  for (const [name, [exit, cause]] of Object.entries(faults)) {
+    it(`names the nearest points around a ${name} chunk, and verify reports it`, async () => {
+      const { world, times, middle } = await stopped();
+      await world.upAll();
+      await world.exec(`backup run ${SHARE}`);
+      await archive(world, 4);
+      await cause(world, middle);
+      const nearest = [middle.index - 1, world.backups[1]!.index];
+      for (const at of [middle.index, middle.index + 1, times[1]!, times[2]!]) {
+        const failed = await world.exportAt(at);
+        assert.deepEqual([failed.exit, suggestions(failed.errors)], [exit, nearest], `${at}`);
+      }
+      assert.deepEqual((await world.exportAt(nearest[0]!)).list, [1]);
+      assert.deepEqual((await world.exportAt("latest")).list, [1, 2, 3, 4]);
+      assert.notEqual((await world.exportAt("latest", `--file ${world.backups[0]!.file}`)).exit, 0);
+      const { exit: verified, output } = await world.run(`backup verify ${SHARE} -o json`);
+      assert.deepEqual([verified, JSON.parse(output).problems[0].kind], [9, "bad_chunk"]);
+    });
+  }
+
+  it("accepts the overlapping upload of a deposed leader", async () => {
+    const { world, middle } = await stopped();
+    const [entry] = await world.result(readChunk(world.io, middle));
+    assert.ok(typeof entry === "object");
+    const batch = { firstIndex: entry.index, lastIndex: entry.index, bytes: entry.record };
+    const { clusterId } = world.backups[0]!;
+    const dates = [entry.timeMs + 7];
+    await world.result(writeChunk(world.io, { ...batch, clusterId, dates, followsGap: false }));
+    assert.deepEqual((await world.exportAt("latest")).list, [1, 2, 3]);
+    await world.exec(`backup verify ${SHARE}`);
+  });
+
+  it("includes no later change after the clocks were set back", async () => {
+    const world = await ArchiveWorld.started(1);
+    const [time] = await archive(world, 1, 2);
+    for (const id of IDS) world.machineOf(id).clock.stepWall(-3_600_000);
+    await archive(world, 3);
+    await world.exec(`backup run ${SHARE}`);
+    assert.deepEqual((await world.exportAt(time!)).list, [1]);
+    assert.deepEqual((await world.exportAt("latest")).list, [1, 2, 3]);
+  });
+
+  it("separates the histories of restored clusters, although their indexes repeat", async () => {
+    const { world } = await stopped();
+    const [lost] = world.backups;
+    await loseAllDisks(world);
+    await archive(world, 7, 8);
+    assert.notEqual(world.backups.at(-1)!.clusterId, lost!.clusterId);
+    assert.deepEqual((await world.exportAt("latest")).list, [7, 8]);
+    assert.deepEqual((await world.exportAt("latest", `--file ${lost!.file}`)).list, [1, 2, 3]);
+    assert.equal((await world.document(`backup ls ${SHARE}`)).periods.length, 2);
+  });
+});
+
+describe("Archiver", () => {
+  it("writes nothing while the database does not change", async () => {
+    const world = await ArchiveWorld.started(1);
+    await archive(world, 1);
+    const before = await world.chunks();
+    await world.pass(60_000);
+    assert.deepEqual(await world.chunks(), before);
+  });
+
+  it("archives nothing with --archive-keep 0s, in a drill, or for keys", async () => {
+    const hasArchive = ({ names }: BackupWorld) => names.some((name) => name.startsWith("archive"));
+    const world = await ArchiveWorld.started(1, "--archive-keep 0s");
+    await archive(world, 1);
+    assert.deepEqual((await world.exportAt("latest")).list, []);
+    world.stopAll();
+    world.name = "drill";
+    world.flags = "--data drill --restore-from shop";
+    await world.upAll();
+    await archive(world, 2);
+    assert.ok(!hasArchive(world));
+    const keys = await BackupWorld.create(1);
+    await keys.startAll(`--cluster shop --backup ${SHARE}`);
+    await keys.exec("put a 1");
+    await keys.pass(ARCHIVED_MS);
+    assert.ok(!hasArchive(keys));
+  });
+
+  it("keeps the log and the dates during an outage, and does not delay writes", async () => {
+    const world = await ArchiveWorld.started(1, SHORT_LOG);
+    await archive(world, 1);
+    world.store.disk.stall(50_000);
+    const startMs = world.nowMs;
+    const times = [];
+    for (let number = 2; number <= 20; number += 1) {
+      assert.ok(await world.tryInsert(number, 8));
+      times.push(world.time);
+    }
+    assert.ok(world.nowMs - startMs < 10_000);
+    await world.pass(30_000 + ARCHIVED_MS);
+    assert.match(await world.exec("health -o json", 4), /archive_behind/);
+    await world.pass(30_000);
+    await world.exec("health");
+    assert.deepEqual((await world.exportAt(times[1]!)).list, [1, 2, 3]);
+    assert.equal(world.backups.length, 1);
+  });
+
+  it("continues after a failover with the dates that the new leader has recorded", async () => {
+    const world = await ArchiveWorld.started(1);
+    world.fail("write");
+    await world.insert(1);
+    await world.pass(1_000);
+    const { time } = world;
+    await world.insert(2);
+    world.stopNode(await world.leaderId());
+    world.fail();
+    await world.pass(ARCHIVED_MS);
+    assert.deepEqual((await world.exportAt(time)).list, [1]);
+    assert.deepEqual((await world.exportAt("latest")).list, [1, 2]);
+  });
+
+  it("records a gap and takes one backup if the entries are gone", async () => {
+    const world = await ArchiveWorld.started(1, SHORT_LOG);
+    await archive(world, 1);
+    const end = (await world.chunks()).at(-1)!.index;
+    world.fail("write");
+    let time = "";
+    for (let number = 2; number <= 80; number += 1) {
+      assert.ok(await world.tryInsert(number, 8));
+      time ||= world.time;
+    }
+    world.fail();
+    await world.pass(120_000);
+    assert.equal((await world.chunks()).filter(({ followsGap }) => followsGap).length, 1);
+    assert.equal(world.backups.length, 2);
+    const { exit, errors } = await world.exportAt(time);
+    assert.deepEqual([exit, suggestions(errors)], [3, [end, world.backups[1]!.index]]);
+    assert.equal((await world.exportAt("latest")).list!.length, 80);
+    await world.exec(`backup verify ${SHARE}`);
+  });
+
+  it("writes the archive again after its folder was deleted", async () => {
+    const world = await ArchiveWorld.started(1);
+    await archive(world, 1);
+    for (const { file } of await world.chunks()) await world.result(world.io.remove(file));
+    await archive(world, 2, 3);
+    assert.deepEqual((await world.exportAt("latest")).list, [1, 2, 3]);
+  });
+
+  it("does not continue the archive of an earlier cluster with the same id", async () => {
+    const world = await ArchiveWorld.started(1, "--new");
+    await archive(world, 1, 2, 3, 4);
+    world.stopAll();
+    const [{ clusterId }, before] = [world.backups[0]!, await world.chunks()];
+    for (const name of world.names.filter((one) => one.startsWith("shop."))) {
+      await world.result(world.io.remove(name));
+    }
+    world.flags = "--new --data other";
+    await world.upAll();
+    await archive(world, 5, 6, 7, 8, 9, 10);
+    assert.equal(world.backups[0]!.clusterId, clusterId);
+    assert.match(await world.exec("health -o json", 4), /archive_behind/);
+    assert.deepEqual((await world.chunks()).at(-1), before.at(-1));
+  });
+
+  it("keeps the changes since the newest backup that is older than the period", async () => {
+    const world = await ArchiveWorld.started(1, "--backup-every 10s --archive-keep 30s");
+    await archive(world, 1, 2);
+    const lostId = world.backups[0]!.clusterId;
+    const lost = await world.chunks();
+    await loseAllDisks(world);
+    world.stopAll();
+    world.flags += " --backup-every 10s --archive-keep 30s";
+    await world.upAll();
+    world.fail("remove");
+    const times = await archive(world, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12);
+    assert.match(await world.exec("events -o json"), /backup_not_removed/);
+    await world.exec("health");
+    assert.equal((await world.exportAt(times[1]!)).list!.at(-1), 4);
+    world.fail();
+    await world.nextBackup();
+    await world.pass(1_000);
+    const { backups } = world;
+    const oldest = backups.findLast(({ timeMs }) => timeMs <= backups.at(-1)!.timeMs - 30_000)!;
+    const [first] = await world.chunks();
+    assert.ok(first!.firstIndex <= oldest.index && oldest.index <= first!.index);
+    assert.equal((await world.exportAt(times[1]!)).exit, 3);
+    assert.deepEqual(await world.chunks(lostId), lost);
+  });
+});
