@@ -26,6 +26,7 @@ const CRITICAL: readonly FindingCode[] = [
   "data_directory_lost",
   "store_full",
   "sql_unavailable",
+  "sql_damaged",
   "witness_disk",
   "cloned_node",
   "forked_cluster",

@@ -155,6 +155,16 @@ export function actionsFor(code: NoteCode, id: NodeId): HealthAction[] {
       return [action("check_node", `check the log, the disk space and the memory of node ${id}`)];
     case "sql_waiting":
       return [action("check_node", "find the blocking request, and kill it", "raft sql ps")];
+    case "sql_damaged":
+      return [
+        action("check_node", "check the database's integrity", 'raft sql "PRAGMA integrity_check"'),
+        action(
+          "check_backups",
+          "if it fails, export the data from before that period; its import discards later writes",
+          "raft sql export FILE --from DESTINATION --at TIME",
+        ),
+        action("clear_alarm", "then clear the alarm", `raft sql clear-alarm ${id}`),
+      ];
     case "migration_failed":
       return [action("check_node", "roll back the release, or deploy a corrected migration")];
     case "timer_blocked":

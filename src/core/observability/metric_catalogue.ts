@@ -83,6 +83,10 @@ export const alarms: readonly Alarm[] = [
     help: "the state of this node diverges from the majority, so it rejects client requests",
     isRaised: (_, { deviates }) => deviates,
   }),
+  alarm("sql_damaged", {
+    help: "this node has served SQL from a damaged file",
+    isRaised: ({ status }) => status.noteCodes?.includes("sql_damaged") === true,
+  }),
   alarm("disk_full", {
     help: "there is no space for the log, so this node rejects writes",
     isRaised: (_, { isFull }) => isFull,

@@ -9,6 +9,7 @@
  *
  * @module
  */
+import { readBytes } from "../../base/runtime/read_bytes.ts";
 import { MAKE_CERTIFICATES_FIX } from "../../base/security_advice.ts";
 import { checkObject, checkText, invalidArgument } from "../../base/checks.ts";
 import { InvalidRequestError } from "../../base/errors.ts";
@@ -309,15 +310,7 @@ function isSameTls(one: TlsOptions, other: TlsOptions): boolean {
 export function readableFiles(files: FileSystem): ReadableFiles {
   return {
     readDirectory: (path) => files.readDirectory(path),
-    read: async (path) => {
-      const file = await files.open(path, "read");
-      try {
-        const content = new Uint8Array(Math.min(await file.size(), TLS_FILE_BYTES_MAX));
-        return content.subarray(0, await file.read(content, 0));
-      } finally {
-        await file.close();
-      }
-    },
+    read: (path) => readBytes(files, path, TLS_FILE_BYTES_MAX),
   };
 }
 

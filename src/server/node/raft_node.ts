@@ -397,6 +397,7 @@ export class RaftNode implements ServedNode {
       peers,
       this.#backups,
       this.#leaderRunner ?? {},
+      this.#machine.persistent?.damageAlarm ?? {},
     ];
   }
 

@@ -55,6 +55,7 @@ const SECTIONS: Readonly<Record<string, Readonly<Record<string, CommandFile>>>> 
     "sql export": () => import("./commands/sql/sql_export_command.ts"),
     "sql ps": () => import("./commands/sql/sql_ps_command.ts"),
     "sql kill": () => import("./commands/sql/sql_ps_command.ts"),
+    "sql clear-alarm": () => import("./commands/sql/sql_ps_command.ts"),
   },
   "ANY STATE MACHINE": {
     "propose, query": () => import("./commands/machine_command.ts"),

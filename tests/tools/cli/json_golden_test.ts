@@ -33,7 +33,15 @@ const REWRITE = process.env.JSON_SHAPES === "rewrite";
 const TOKEN = "0123456789abcdef";
 const encoder = new TextEncoder();
 /** These commands need real processes. sql_command_test.ts pins the JSON of the SQL commands. */
-const UNCOVERED = ["sql import", "sql export", "sql kill", "sql ps", "demo", "sql"];
+const UNCOVERED = [
+  "sql clear-alarm",
+  "sql import",
+  "sql export",
+  "sql kill",
+  "sql ps",
+  "demo",
+  "sql",
+];
 
 const failingWork = defineStateMachine({})
   .command("fail", () => assert.fail("A bug"))

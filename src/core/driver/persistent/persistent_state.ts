@@ -11,6 +11,7 @@ import { type Clock, FileError } from "../../../base/runtime/runtime.ts";
 import type { Logger } from "../../observability/logger.ts";
 import type { CommandGate } from "../../state_machine/exactly_once/command_gate.ts";
 import type { PersistentStateMachine } from "../../state_machine/persistent_state_machine.ts";
+import { DamageAlarm } from "../../storage/directory/damage_alarm.ts";
 import { MachineFiles } from "../../storage/directory/machine_files.ts";
 import { isResourceShortage, storageError } from "../../storage/storage_errors.ts";
 import type { RaftStorage } from "../../storage/stores.ts";
@@ -41,6 +42,7 @@ export class PersistentState {
   replaySource: MarkSource | null = null;
   /** Called once for each set of files, possibly from within a call of the state machine. */
   onDamage: () => void = () => {};
+  readonly damageAlarm: DamageAlarm | undefined;
   readonly #machine: PersistentStateMachine;
   readonly #parts: PersistentParts;
   readonly #files: MachineFiles;
@@ -61,8 +63,9 @@ export class PersistentState {
   constructor(machine: PersistentStateMachine, parts: PersistentParts) {
     this.#machine = machine;
     this.#parts = parts;
-    const { files, path } = parts.storage.directory;
-    this.#files = new MachineFiles(files, path);
+    const { directory } = parts.storage;
+    this.#files = new MachineFiles(directory.files, directory.path);
+    if (parts.gate.store.kind === "sql") this.damageAlarm = new DamageAlarm(directory, parts.clock);
   }
 
   /** Null unless the current files are known to be corrupt. */
@@ -85,10 +88,13 @@ export class PersistentState {
   /** Resumes from the files if that is safe. Otherwise the state machine has its initial state. */
   async open(): Promise<void> {
     const { logger, storage: { snapshots } } = this.#parts;
-    if (await this.#files.isComplete()) {
-      const reason = await this.#tryResumeFromFiles().catch((error) =>
-        String(error?.message ?? error)
-      );
+    const isComplete = await this.#files.isComplete();
+    await this.damageAlarm?.load(isComplete);
+    if (isComplete) {
+      const reason = await this.#tryResumeFromFiles().catch((error) => {
+        this.damageAlarm?.onDamage();
+        return String(error?.message ?? error);
+      });
       if (reason === null) return;
       logger.warn("Cannot resume from the state machine's files: rebuilding the state", {
         event: "state_discarded",
@@ -106,7 +112,7 @@ export class PersistentState {
   async #tryResumeFromFiles(): Promise<string | null> {
     const { gate, storage } = this.#parts;
     const bytes = await this.#openFiles();
-    if (bytes === null) return "the files have no saved log position (mark)";
+    if (bytes === null) throw new Error("the files have no saved log position (mark)");
     const mark = decodeMark(bytes);
     const fault = this.#damageError?.message ?? cannotResumeReason(mark, storage);
     if (fault !== null) return fault;
@@ -124,6 +130,8 @@ export class PersistentState {
   /** Deletes the files, and opens the state machine in its initial state. */
   reset(): Promise<void> {
     return this.#enqueue(async () => {
+      // After the deletion, no check can find damage from which the node has served SQL.
+      if (this.damageAlarm?.record.servedSince && this.#openFilesToken) await this.verify();
       // The files are deleted next, so a failure to close them loses nothing.
       await this.#closeFiles().catch(() => {});
       if (this.#isClosed) throw new ShutdownError("The state machine was closed");
@@ -207,6 +215,7 @@ export class PersistentState {
         fix: ["check the disk, and start the node again: it rebuilds the files from its snapshot"],
       },
     );
+    this.damageAlarm?.onDamage();
     // A snapshot of damaged files must never replace an intact one.
     void this.#parts.gate.abortSnapshotCalls();
     this.requireRebuild();
@@ -242,6 +251,7 @@ export class PersistentState {
         dataPath: this.#files.path,
         files: this.#files.files,
         clock: this.#parts.clock,
+        ...this.damageAlarm && { damageAlarm: this.damageAlarm },
         save: () => this.save(),
         reportDamage: (error) => {
           if (this.#openFilesToken === opening) this.reportDamage(error);
@@ -259,8 +269,9 @@ export class PersistentState {
     await this.#machine.closeFiles();
   }
 
+  /** An alarm must be on disk before the damaged files are deleted. */
   #enqueue<Result>(operation: () => Promise<Result>): Promise<Result> {
-    const result = this.#fileOperationQueue.then(operation);
+    const result = this.#fileOperationQueue.then(() => this.damageAlarm?.lastWrite).then(operation);
     this.#fileOperationQueue = result.catch(() => {});
     return result;
   }

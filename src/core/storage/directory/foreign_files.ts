@@ -17,8 +17,8 @@ import {
 } from "../../../base/runtime/runtime.ts";
 
 const OWN_NAME = new RegExp(
-  "^(?:(?:identity|hard_state|newcomer|tls_settings)(?:\\.new)?|log|spare|snapshots|cut|replaced-\\w+|" +
-    "lock\\..+|creating|restoring|rejoining|state-machine|black_box|machine_state|write_hash)$",
+  "^(?:(?:identity|hard_state|newcomer|tls_settings|sql_alarm)(?:\\.new)?|log|spare|snapshots|cut|" +
+    "replaced-\\w+|lock\\..+|creating|restoring|rejoining|state-machine|black_box|machine_state|write_hash)$",
 );
 /** The paths to which a node needs write access. */
 const WRITTEN = /^(?:\.|hard_state|\w+\.new|log|log\/.+|spare|snapshots)$/;

@@ -35,6 +35,7 @@ export type ProblemKind =
   | "stray_bytes"
   | "bad_snapshot"
   | "foreign_snapshot"
+  | "bad_database"
   /** There is a gap between the newest snapshot and the start of the log. */
   | "missing_entries"
   /** The node was a member, but neither its log nor its snapshot contains a configuration. */

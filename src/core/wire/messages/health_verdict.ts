@@ -57,6 +57,7 @@ export type ActionCode =
   | "remove_member"
   | "undrain"
   | "save_backup"
+  | "clear_alarm"
   | "recover_cluster";
 
 /** A recommended step to resolve a finding. */

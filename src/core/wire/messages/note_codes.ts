@@ -83,6 +83,8 @@ export const NOTE_CODES = [
   "sql_unavailable",
   /** A SQL request has waited long for the write lock, or for a reading process. */
   "sql_waiting",
+  /** The node has found damage in a database file from which it had served SQL. */
+  "sql_damaged",
   /** A note of an older or newer version that this version cannot classify. */
   "other",
 ] as const;

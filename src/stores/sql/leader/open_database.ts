@@ -71,6 +71,9 @@ export class OpenDatabase {
       watchdog?.close();
       const ends = [this.scheduler.close(), this.#flushInProgress];
       await Promise.all(ends.map((end) => end?.catch(this.#parts.host.stopIfAssertion)));
+      const { damageAlarm, clock } = this.#files.context;
+      if (damageAlarm?.servedUntilMs === Infinity) damageAlarm.servedUntilMs = clock.nowMs();
+      void this.#parts.machine.checkFiles();
       await this.#files.removeWal();
     }
   }
@@ -89,6 +92,7 @@ export class OpenDatabase {
       this.#startFlush(this.#files.flush({ written }).catch(failed));
     });
     await checked;
+    if (!this.isEnded) await this.#files.context.damageAlarm?.beginServing();
     const { pool } = this.scheduler;
     const timer = clock.setTimer(() => this.end(), START_TIMEOUT_MS);
     // An empty checkpoint proves that SQLite runs, and creates the WAL before any reader starts.

@@ -10,6 +10,7 @@ import { formatDuration } from "../../../core/config/units.ts";
 import type { LeaderService, ServiceCaller } from "../../../core/state_machine/leader_service.ts";
 import type { Note } from "../../../core/wire/messages/note_codes.ts";
 import { isOperatorCall, serveOperator } from "../../../core/wire/messages/operator_call.ts";
+import { PartEncoder } from "../pages/page_change.ts";
 import type { PageFiles } from "../pages/page_files.ts";
 import { decodeBaton, IN_TRANSACTION, isBound } from "../protocol/baton.ts";
 import { parsePipeline, readPipeline } from "../protocol/pipeline.ts";
@@ -17,6 +18,7 @@ import { decodeImport, encodeFailure, type ImportChunk } from "../protocol/sql_c
 import {
   CALLS_PENDING_BYTES_MAX,
   CALLS_PENDING_MAX,
+  CLEAR_ALARM,
   SQL_REQUEST_BYTES_MAX,
 } from "../protocol/sql_limits.ts";
 import { kill, list, logStatement, stateOf } from "./activity.ts";
@@ -171,7 +173,12 @@ export class SqlService implements LeaderService {
   get #actions(): Parameters<typeof serveOperator>[0] {
     const { host } = this.#parts;
     const work = { host, calls: this.#pendingCalls, scheduler: this.#database?.scheduler };
-    return { "list_sql": () => list(work), "kill_sql": ({ id }) => kill(id, work) };
+    return {
+      "list_sql": () => list(work),
+      "kill_sql": ({ id }) => kill(id, work),
+      "clear_alarm_sql": ({ id }) =>
+        host.propose(new PartEncoder().finish({ ...CLEAR_ALARM, changeId: Number(id) })),
+    };
   }
 
   #submitCall(call: PipelineCall): void {

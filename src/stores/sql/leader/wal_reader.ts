@@ -6,6 +6,7 @@
 import { getUint32, getUint32BigEndian } from "../../../base/bytes.ts";
 import { nextTurn } from "../../../base/runtime/next_turn.ts";
 import type { File } from "../../../base/runtime/runtime.ts";
+import { pageChecksum } from "../pages/page_change.ts";
 import { type PageFiles, SLICE_PAGES } from "../pages/page_files.ts";
 import { PAGE_BYTES } from "../protocol/sql_limits.ts";
 import { framesBetween, type WalPosition } from "../protocol/sql_process.ts";
@@ -22,6 +23,9 @@ type PageVisitor = (number: number, bytes: Uint8Array) => Promise<void> | undefi
 export class WalReader {
   readonly #files: PageFiles;
   readonly #buffer = new Uint8Array(SLICE_PAGES * FRAME_BYTES);
+  readonly #page = new Uint8Array(PAGE_BYTES);
+  /** The last visited frame of each page: its offset after the WAL's header, and its checksum. */
+  readonly #frames = new Map<number, { at: number; crc: number }>();
   #file: File | null = null;
 
   constructor(files: PageFiles) {
@@ -33,6 +37,7 @@ export class WalReader {
     const { context: { files, clock }, databasePath } = this.#files;
     const file = this.#file ??= await files.open(`${databasePath}-wal`, "read");
     const first = to.frames - framesBetween(from, to);
+    if (first === 0) this.#frames.clear();
     const seen = new Set<number>();
     let pageCount: number | null = null;
     for (let end = to.frames; end > first; end -= SLICE_PAGES) {
@@ -48,16 +53,33 @@ export class WalReader {
         const number = getUint32BigEndian(frames, at);
         if (number > pageCount || seen.has(number)) continue;
         seen.add(number);
-        const pending = visit(number, frames.subarray(at + FRAME_HEADER_BYTES, at + FRAME_BYTES));
+        this.#verifyLastFrame(number);
+        const page = frames.subarray(at + FRAME_HEADER_BYTES, at + FRAME_BYTES);
+        this.#frames.set(number, { at: start * FRAME_BYTES + at, crc: pageChecksum(number, page) });
+        const pending = visit(number, page);
         if (pending !== undefined) await pending;
       }
     }
     if (pageCount === null || pageCount === 0) throw walIndexMismatchError();
+    // The change may derive from the pages that it cuts off, and no later check will see them.
+    for (let number = pageCount + 1; number <= this.#files.state.pageCount; number += 1) {
+      this.#files.read(number);
+      this.#verifyLastFrame(number);
+      if (number % SLICE_PAGES === 0) await nextTurn(clock);
+    }
     return pageCount;
   }
 
   async close(): Promise<void> {
     await this.#file?.close();
+  }
+
+  /** SQLite has read the frame without a checksum, and may have copied damage from it. */
+  #verifyLastFrame(number: number): void {
+    const frame = this.#frames.get(number);
+    if (frame === undefined) return;
+    this.#file!.readNow!(this.#page, WAL_HEADER_BYTES + frame.at + FRAME_HEADER_BYTES);
+    this.#files.verifyPageChecksum(number, this.#page, frame.crc);
   }
 }
 

@@ -5,6 +5,7 @@
  * @module
  */
 import { getUint32 } from "../../../base/bytes.ts";
+import { readBytes } from "../../../base/runtime/read_bytes.ts";
 import type { TimerHandle } from "../../../base/runtime/runtime.ts";
 import type { PageFiles } from "../pages/page_files.ts";
 import { PAGE_BYTES, STREAM_IDLE_MS } from "../protocol/sql_limits.ts";
@@ -136,14 +137,9 @@ export class Watchdog {
 
   /** The end of the last commit, which can be later than the last report. */
   async #readWalIndex(): Promise<{ frames: number; salt: number }> {
-    const file = await this.#files.context.files.open(`${this.#files.databasePath}-shm`, "read");
-    try {
-      const header = new Uint8Array(40);
-      file.readNow!(header, 0);
-      return { frames: getUint32(header, 16), salt: getUint32(header, 36) };
-    } finally {
-      await file.close();
-    }
+    const { context: { files }, databasePath } = this.#files;
+    const header = await readBytes(files, `${databasePath}-shm`, 40);
+    return { frames: getUint32(header, 16), salt: getUint32(header, 36) };
   }
 
   /** A statement can fill the disk with its WAL, or with temporary files for sorting. */

@@ -9,10 +9,13 @@
  * @module
  */
 import { nextTurn, sleep } from "../../../base/runtime/next_turn.ts";
-import type { File, FileSystem } from "../../../base/runtime/runtime.ts";
+import { readBytes } from "../../../base/runtime/read_bytes.ts";
+import type { File } from "../../../base/runtime/runtime.ts";
 import type { PersistentContext } from "../../../core/state_machine/persistent_state_machine.ts";
+import type { DamageAlarm } from "../../../core/storage/directory/damage_alarm.ts";
+import { removeTree } from "../../../core/storage/directory/machine_directory.ts";
 import { replaceFile } from "../../../core/storage/directory/replace_file.ts";
-import { isFileMissing, NoSpaceError } from "../../../core/storage/storage_errors.ts";
+import { NoSpaceError } from "../../../core/storage/storage_errors.ts";
 import { syncFile } from "../../../core/storage/sync_file.ts";
 import { PAGE_BYTES } from "../protocol/sql_limits.ts";
 import type { PageAssertions } from "./page_assertions.ts";
@@ -41,7 +44,7 @@ export interface FlushHooks {
 
 export class PageFiles {
   state: PageState = newState({ version: 0, pageCount: 0, stagedId: 0, stagedParts: 0 });
-  readonly context: PersistentContext;
+  readonly context: PersistentContext & { readonly damageAlarm?: DamageAlarm | undefined };
   readonly journal: PageJournal;
   readonly #databaseFile: File;
   readonly #assertions: PageAssertions;
@@ -67,12 +70,16 @@ export class PageFiles {
     this.#assertions = assertions;
   }
 
-  static async open(context: PersistentContext, assertions: PageAssertions): Promise<PageFiles> {
+  static async open(
+    context: PersistentContext,
+    assertions: PageAssertions,
+    mode: "read" | "write" = "write",
+  ): Promise<PageFiles> {
     const { files, dataPath } = context;
     const journalBytes = await files.size(`${dataPath}/${JOURNAL}`) ?? 0;
-    const database = await files.open(`${dataPath}/${DATABASE}`, "write");
+    const database = await files.open(`${dataPath}/${DATABASE}`, mode);
     try {
-      const file = await files.open(`${dataPath}/${JOURNAL}`, "write");
+      const file = await files.open(`${dataPath}/${JOURNAL}`, mode);
       const journal = new PageJournal(file, journalBytes, assertions);
       return new PageFiles(context, database, journal, assertions);
     } catch (error) {
@@ -95,16 +102,8 @@ export class PageFiles {
     await this.removeWal();
     // After a crash of the process, the record may be visible but not durable.
     await files.syncDirectory(dataPath);
-    const size = await files.size(`${dataPath}/${RECORD}`);
-    if (size === null) return null;
-    const record = new Uint8Array(size);
-    const file = await files.open(`${dataPath}/${RECORD}`, "read");
-    try {
-      await file.read(record, 0);
-    } finally {
-      await file.close();
-    }
-    const { state, mark } = decodeRecord(record);
+    if (await files.size(`${dataPath}/${RECORD}`) === null) return null;
+    const { state, mark } = decodeRecord(await readBytes(files, `${dataPath}/${RECORD}`));
     this.state = state;
     this.#recoverableStates = [copyState(state)];
     this.journal.adopt(this.#pagesInUse());
@@ -115,7 +114,7 @@ export class PageFiles {
   /** SQLite's WAL is never needed after its processes have ended, and may have uncommitted pages. */
   async removeWal(): Promise<void> {
     for (const suffix of ["-wal", "-shm"]) {
-      await removeIfExists(this.context.files, this.databasePath + suffix);
+      await removeTree(this.context.files, this.databasePath + suffix);
     }
   }
 
@@ -136,14 +135,14 @@ export class PageFiles {
       const page = state.dirtyPages.get(number);
       const pageBytes = bytes.subarray(at, at + PAGE_BYTES);
       if (page !== undefined) pageBytes.set(this.readJournal(number, page));
-      else this.#verifyPageChecksum(number, pageBytes, state.checksums[number]!);
+      else this.verifyPageChecksum(number, pageBytes, state.checksums[number]!);
     }
     return bytes;
   }
 
   readJournal(number: number, page: JournalPage): Uint8Array {
     const bytes = this.journal.read(page);
-    if (bytes !== page.content) this.#verifyPageChecksum(number, bytes, page.checksum);
+    if (bytes !== page.content) this.verifyPageChecksum(number, bytes, page.checksum);
     return bytes;
   }
 
@@ -157,10 +156,12 @@ export class PageFiles {
   }
 
   async #verifyAllPages(): Promise<void> {
+    const onIntact = this.context.damageAlarm?.beginCheck();
     for (let first = 1; first <= this.state.pageCount && !this.#isClosed; first += SLICE_PAGES) {
       this.readRange(this.state, first, SLICE_PAGES);
       await sleep(this.context.clock, 1);
     }
+    if (!this.#isClosed) onIntact?.();
   }
 
   /** Returns a copy of the state that stays readable until `closeView`. */
@@ -227,8 +228,9 @@ export class PageFiles {
     state.dirtyPages.forEach((page, number) =>
       dirtyPages.get(number) === page && dirtyPages.delete(number)
     );
-    // Otherwise the journal of an idle node would stay large, and a restart would repeat the flush.
-    if (state.dirtyPages.size * PAGE_BYTES > 4 * UNSYNCED_BYTES_MAX) await this.context.save();
+    // Otherwise an idle node would keep a large journal, and no offline check would read the pages.
+    const bytesMin = dirtyPages.size === 0 ? 0 : 4 * UNSYNCED_BYTES_MAX;
+    if (state.dirtyPages.size * PAGE_BYTES > bytesMin) await this.context.save();
   }
 
   /** Writes consecutive pages into the database file. */
@@ -246,9 +248,9 @@ export class PageFiles {
   /** Deletes the files. Open views stay readable. */
   async remove(): Promise<void> {
     const { files, dataPath } = this.context;
-    await removeIfExists(files, `${dataPath}/${RECORD}`);
+    await removeTree(files, `${dataPath}/${RECORD}`);
     await files.syncDirectory(dataPath);
-    for (const name of [DATABASE, JOURNAL]) await removeIfExists(files, `${dataPath}/${name}`);
+    for (const name of [DATABASE, JOURNAL]) await removeTree(files, `${dataPath}/${name}`);
   }
 
   /** The descriptors stay open until the last view is closed. */
@@ -310,19 +312,11 @@ export class PageFiles {
     }
   }
 
-  #verifyPageChecksum(number: number, bytes: Uint8Array, checksum: number): void {
+  verifyPageChecksum(number: number, bytes: Uint8Array, checksum: number): void {
     if (pageChecksum(number, bytes) === checksum) return;
     const { dataPath } = this.context;
     const error = new Error(`Page ${number} of the SQL database in "${dataPath}" is corrupt`);
     if (!this.#isClosed) this.context.reportDamage(error);
     throw error;
-  }
-}
-
-async function removeIfExists(files: FileSystem, path: string): Promise<void> {
-  try {
-    await files.remove(path);
-  } catch (error) {
-    if (!isFileMissing(error)) throw error;
   }
 }

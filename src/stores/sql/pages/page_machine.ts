@@ -14,7 +14,7 @@ import {
   newerCommandError,
   type StateHash,
 } from "../../../core/state_machine/state_machine.ts";
-import { PAGE_BYTES } from "../protocol/sql_limits.ts";
+import { CLEAR_ALARM, PAGE_BYTES } from "../protocol/sql_limits.ts";
 import { emptyDatabase } from "./database_header.ts";
 import { PageAssertions } from "./page_assertions.ts";
 import { decodePartHeader, pageChecksum, type PartHeader, patchedPages } from "./page_change.ts";
@@ -70,7 +70,8 @@ export class PageMachine implements PersistentStateMachine {
     const header = decodePartHeader(command);
     if (header === null) throw newerCommandError(index, "a SQL change in an unknown format");
     const { files } = this;
-    const { state, journal } = files;
+    const { context, state, journal } = files;
+    if (header.version === CLEAR_ALARM.version) context.damageAlarm?.clear(header.changeId, index);
     if (header.version !== state.version) return VOID;
     if (header.part === 0) state.stagedPages.clear();
     else if (header.changeId !== state.stagedId || header.part !== state.stagedParts) return VOID;

@@ -6,6 +6,8 @@
 const MIB = 1024 * 1024;
 
 export const PAGE_BYTES = 4096;
+/** A change that is void in every release. It clears the alarm of the node in its `changeId`. */
+export const CLEAR_ALARM = { version: 2 ** 52, part: 0, pageCount: 0 };
 /** The JSON of a request or a response must fit into one frame between nodes. */
 export const SQL_REQUEST_BYTES_MAX: number = 15 * MIB;
 export const SQL_RESULT_BYTES_MAX: number = 15 * MIB;

@@ -752,6 +752,17 @@ export const scenarios: Readonly<Record<string, Scenario>> = {
     },
     follow: killBlockers,
   },
+  "a bit flips in the leader's SQL database": {
+    findings: ["sql_damaged"],
+    advice: "clear_alarm",
+    async cause(world) {
+      await world.form(3, "--state-machine sql.ts");
+      await world.sql("INSERT 1");
+      world.host(1).disk.corrupt({ path: "data/machine_state/files/database", offset: 9, mask: 1 });
+      await world.run("snapshot trigger 1");
+    },
+    follow: (world, command) => world.exec(`${command} -t 20s`),
+  },
   "an effect keeps failing": {
     findings: ["effect_failing"],
     advice: "check_node",

@@ -21,6 +21,7 @@ const ACTION_CODES = Object.keys(
     "remove_member": true,
     "undrain": true,
     "save_backup": true,
+    "clear_alarm": true,
     "recover_cluster": true,
   } satisfies Record<ActionCode, true>,
 ) as ActionCode[];

@@ -5,7 +5,7 @@ import { readTlsFacts } from "../../../../src/base/runtime/shared/tls_facts.ts";
 import { FileError, NetworkError, type TlsOptions } from "../../../../src/base/runtime/runtime.ts";
 import { DEFAULT_SQL_LIMITS } from "../../../../src/stores/sql/protocol/sql_limits.ts";
 import { SqlMachine } from "../../../../src/stores/sql/sql_machine.ts";
-import { StandIn } from "../../../stores/sql/simulation/stand_in.ts";
+import { pipelineOf, type Reply, StandIn } from "../../../stores/sql/simulation/stand_in.ts";
 import { KeyValueStore } from "../../../../src/stores/key_value/key_value_store.ts";
 import type { StateMachine } from "../../../../src/core/state_machine/state_machine.ts";
 import { helloOfClient } from "../../../../src/core/transport/dial.ts";
@@ -54,6 +54,7 @@ function counter(step: number): StateMachine {
   };
 }
 
+export const SQL = "--state-machine sql.ts";
 export const TYPED = "--state-machine typed.ts";
 
 /** A typed state machine. `store` does not return its value, so only a hash of writes covers it. */
@@ -190,6 +191,11 @@ export class AdviceWorld extends LineWorld {
     const client = new RaftClient(this.world.addMachine(name).boot(), { endpoints });
     const reply = await client[sendCall](request, { timeoutMs: 20_000 });
     return JSON.parse(new TextDecoder().decode(reply));
+  }
+
+  /** Runs one statement of the stand-in for SQLite from a new machine. */
+  async sql(statement: string): Promise<Reply> {
+    return await this.result(this.call(pipelineOf([statement, "close"]))) as Reply;
   }
 
   kill(...numbers: number[]): void {

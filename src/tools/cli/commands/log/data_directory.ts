@@ -6,6 +6,7 @@
  */
 import { settings, text } from "../../../../core/config/settings.ts";
 import type { Runtime } from "../../../../base/runtime/runtime.ts";
+import { MachineKind } from "../../../../base/types.ts";
 import { checkFileAccess } from "../../../../core/storage/directory/foreign_files.ts";
 import { BOOTSTRAP_FILE } from "../../../../core/storage/directory/bootstrap_file.ts";
 import { readDirectoryIdentity } from "../../../../core/storage/inspection/directory_contents.ts";
@@ -17,6 +18,7 @@ import {
   type VerifyOptions,
 } from "../../../../core/storage/inspection/verify_directory.ts";
 import { isFileMissing } from "../../../../core/storage/storage_errors.ts";
+import { verifyPageFiles } from "../../../../stores/sql/pages/verify_page_files.ts";
 import { shellPath } from "../../bytes_text.ts";
 import type { CommandContext } from "../../command.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
@@ -99,9 +101,10 @@ export async function readReport(
 ): Promise<DirectoryReport> {
   const runtime = await context.runtime();
   await requireDirectory(runtime, directory);
-  return await withProgress(
-    context,
-    "reading",
-    (onProgress) => verifyDirectory(runtime, directory, { ...options, onProgress }),
-  );
+  return await withProgress(context, "reading", async (onProgress) => {
+    const report = await verifyDirectory(runtime, directory, { ...options, onProgress });
+    if (!options.isThorough || report.identity?.machineKind !== MachineKind.sql) return report;
+    const problems = [...report.problems, ...await verifyPageFiles(runtime, directory)];
+    return { ...report, problems };
+  });
 }

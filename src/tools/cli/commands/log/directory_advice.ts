@@ -112,7 +112,10 @@ function harmlessDamageAdvice(problems: readonly Problem[]): string[] {
     ...(problems.some(({ segment }) => segment === "hard_state")
       ? ["the node repairs the hard state (term and vote) when it starts"]
       : []),
-    ...(problems.some(({ segment }) => segment !== "hard_state")
+    ...(problems.some(({ kind }) => kind === "bad_database")
+      ? ["start or restart the node, which rebuilds its SQL database; then run: raft health"]
+      : []),
+    ...(problems.some(({ segment, kind }) => segment !== "hard_state" && kind !== "bad_database")
       ? [
         "the node deletes the affected log file after later snapshots; to take one now: raft " +
         "snapshot trigger",

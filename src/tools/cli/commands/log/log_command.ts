@@ -150,9 +150,9 @@ export const logVerify = declareCommand({
   name: "log verify",
   isConfirmationOnly: true,
   summary: "Check everything in a data directory, offline",
-  description: "Checks every log segment and record, every snapshot, the term and vote, and the " +
-    "node identity. Lists each problem with its file, offset and index, and exits with code 9 " +
-    "if there are any. The command changes nothing.\n\n" +
+  description: "Checks every log segment and record, every snapshot, the term and vote, the " +
+    "node identity and the SQL database. Lists each problem with its file, offset and index, and " +
+    "exits with code 9 if there are any. The command changes nothing.\n\n" +
     "The node can be running: a write in progress is not reported as damage. A torn tail is " +
     "not damage either. It is an incomplete write, left by a crash, that was never acknowledged.",
   examples: {

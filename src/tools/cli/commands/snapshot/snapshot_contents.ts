@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { readBytes } from "../../../../base/runtime/read_bytes.ts";
 import type { Runtime } from "../../../../base/runtime/runtime.ts";
 import { toByteString } from "../../../../core/state_machine/byte_string.ts";
 import { refuseEtcdDirectory } from "../../../../core/storage/directory/etcd_directory.ts";
@@ -28,7 +29,8 @@ export async function readSnapshotFile<Result>(
 ): Promise<Result> {
   const { host } = context;
   const read = async (copy: string): Promise<Result> => {
-    refuseForeignBackup(await readFileMagic(await context.runtime(), copy));
+    const { files } = await context.runtime();
+    refuseForeignBackup(toByteString(await readBytes(files, copy, MAGIC_BYTES)));
     return await readFile(copy);
   };
   const isInput = path === "-";
@@ -42,16 +44,6 @@ export async function readSnapshotFile<Result>(
   return await withTemporaryDirectory(context, "raft-snapshot-", async (directory) => {
     return await read(await copyTo(await context.runtime(), `${directory}/snapshot`, chunks));
   });
-}
-
-async function readFileMagic(runtime: Runtime, path: string): Promise<string> {
-  const file = await runtime.files.open(path, "read");
-  try {
-    const head = new Uint8Array(MAGIC_BYTES);
-    return toByteString(head.subarray(0, await file.read(head, 0)));
-  } finally {
-    await file.close();
-  }
 }
 
 async function requireFile(runtime: Runtime, path: string): Promise<void> {

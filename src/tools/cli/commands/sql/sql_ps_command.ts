@@ -1,12 +1,13 @@
 /**
- * `raft sql ps` and `raft sql kill`: the requests and transactions on the leader.
+ * An operator's calls to the leader's SQL service: `raft sql ps`, `kill` and `clear-alarm`.
  *
  * @module
  */
-import { settings, text } from "../../../../core/config/settings.ts";
+import { integer, settings, text } from "../../../../core/config/settings.ts";
 import { formatDuration } from "../../../../core/config/units.ts";
 import type { Listing } from "../../../../stores/sql/leader/activity.ts";
 import { printable, toBytes } from "../../bytes_text.ts";
+import { requireMember } from "../../cluster/member_change.ts";
 import { callLeader } from "../../cluster/operator_call.ts";
 import { declareCommand } from "../../command.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
@@ -44,5 +45,19 @@ export const sqlKill = declareCommand({
     if (isStopped) return { document: { id }, text: `killed ${id}` };
     const message = `Request ${id} may commit: it is queued behind a write, or is being replicated`;
     throw new CommandFailure(message, { exit: ExitCode.unknownOutcome, applied: "unknown" });
+  },
+});
+
+export const sqlClearAlarm = declareCommand({
+  name: "sql clear-alarm",
+  summary: "Clear the alarm sql_damaged of a node, after you have checked the database",
+  description: "The node clears its alarm when it applies this request from the leader's log.",
+  examples: { "raft sql clear-alarm 2": "clear the alarm of node 2" },
+  arguments: settings({ id: integer({ placeholder: "ID", summary: "The node's id", min: 1 }) }),
+  async run(context, { arguments: { id } }) {
+    const cluster = await context.cluster();
+    requireMember(await cluster.members({ timeoutMs: context.remainingMs() }), id);
+    await callLeader(context, { action: "clear_alarm_sql", id });
+    return { document: { id }, text: `cleared the alarm of node ${id}` };
   },
 });

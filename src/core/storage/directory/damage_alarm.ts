@@ -1,0 +1,66 @@
+/**
+ * The file `sql_alarm`. SQLite reads the database without our checksums, so a leader can replicate
+ * a change that it derived from a damaged page. A rebuild of the node's files does not undo that
+ * change, so the alarm is stored outside those files until an operator clears it.
+ */
+import { readBytes } from "../../../base/runtime/read_bytes.ts";
+import type { Clock } from "../../../base/runtime/runtime.ts";
+import type { Note } from "../../wire/messages/note_codes.ts";
+import type { DataDirectory } from "./data_directory.ts";
+import { replaceFile } from "./replace_file.ts";
+
+const dateOf = (clock: Clock): string => new Date(clock.wallMs()).toISOString();
+
+export class DamageAlarm {
+  /** On the monotonic clock. It is infinite while the node serves SQL. */
+  servedUntilMs = -Infinity;
+  /** `servedSince` is empty if the node has served no SQL since its last good check began. */
+  readonly record = { servedSince: "", from: "", to: "", clearedIndex: 0 };
+  lastWrite: Promise<void> = Promise.resolve();
+
+  constructor(readonly directory: DataDirectory, readonly clock: Clock) {}
+
+  get notes(): readonly Note[] {
+    const { from, to } = this.record;
+    const message = "it has served SQL from a damaged file: writes between " +
+      `${from} and ${to} may have corrupted the database on all nodes`;
+    return from === "" ? [] : [{ code: "sql_damaged", message }];
+  }
+
+  /** Without a readable record, as after release 0.4, existing files count as served. */
+  async load(hasFiles: boolean): Promise<void> {
+    await readBytes(this.directory.files, `${this.directory.path}/sql_alarm`)
+      .then((bytes) => Object.assign(this.record, JSON.parse(new TextDecoder().decode(bytes))))
+      .catch(() => this.#save({ servedSince: hasFiles ? "an unknown time" : "" }));
+  }
+
+  beginServing(): Promise<void> {
+    this.servedUntilMs = Infinity;
+    return this.#save({ servedSince: this.record.servedSince || dateOf(this.clock) });
+  }
+
+  /** Returns the function to call if the check finds all pages intact. */
+  beginCheck(): () => void {
+    const [start, startMs] = [dateOf(this.clock), this.clock.nowMs()];
+    return () => void this.#save({ servedSince: this.servedUntilMs > startMs ? start : "" });
+  }
+
+  onDamage(): void {
+    const [from, to] = [this.record.from || this.record.servedSince, dateOf(this.clock)];
+    if (this.record.servedSince !== "") void this.#save({ servedSince: "", from, to });
+  }
+
+  /** `id` has the low 32 bits of a node id. A replay of entry `index` clears no later alarm. */
+  clear(id: number, index: number): void {
+    if (id !== this.directory.identity.nodeId >>> 0 || index <= this.record.clearedIndex) return;
+    void this.#save({ from: "", to: "", clearedIndex: index });
+  }
+
+  /** Never rejects, so that a node with a full disk still serves. The next call writes again. */
+  #save(changes: Partial<DamageAlarm["record"]>): Promise<void> {
+    const { files, path } = this.directory;
+    const bytes = new TextEncoder().encode(JSON.stringify(Object.assign(this.record, changes)));
+    const write = (): Promise<void> => replaceFile(files, path, { name: "sql_alarm", bytes });
+    return this.lastWrite = this.lastWrite.then(write).catch(() => {});
+  }
+}
