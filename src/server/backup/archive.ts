@@ -112,7 +112,7 @@ export async function* readEntries(all: Archive, start: Index, end: Index): Asyn
 
 function unreachableError(archive: Archive, index: Index): NotFoundError {
   const fix = nearestPoints(archive, index);
-  return new NotFoundError("The backups and the archive do not cover that point", { fix });
+  return new NotFoundError("That point is outside the archive, or a chunk is missing", { fix });
 }
 
 function damageError(archive: Archive, { file, firstIndex, index }: Chunk, problem: string): Error {

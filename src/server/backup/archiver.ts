@@ -108,8 +108,8 @@ export class Archiver {
       }
       const followsGap = firstIndex > nextIndex;
       this.#lastChunk = await writeChunk(io, { ...batch, clusterId, dates, followsGap });
-      if (!followsGap) continue;
-      this.startIndex = firstIndex;
+      if (followsGap) this.startIndex = firstIndex;
+      if (!followsGap || nextIndex === 1) continue;
       const reason = `entries ${nextIndex} to ${firstIndex - 1} are no longer in the log`;
       logger.warn("The archive has a gap, so a backup follows", { event: "archive_gap", reason });
     }

@@ -3,6 +3,7 @@ import { describe, it } from "node:test";
 import { encodeEntry } from "../../../src/core/storage/log/record.ts";
 import { EntryKind } from "../../../src/base/types.ts";
 import { type Chunk, readChunk, writeChunk } from "../../../src/server/backup/archive_chunk.ts";
+import { FolderDestination } from "../../../src/server/backup/folder_destination.ts";
 import { ARCHIVED_MS, ArchiveWorld } from "./archive_world.ts";
 import { BackupWorld, IDS, SHARE } from "./backup_world.ts";
 
@@ -146,6 +147,7 @@ describe("raft sql export --at", () => {
     const [lost] = world.backups;
     await loseAllDisks(world);
     await archive(world, 7, 8);
+    assert.doesNotMatch(await world.exec("events -o json"), /archive_gap/);
     assert.notEqual(world.backups.at(-1)!.clusterId, lost!.clusterId);
     assert.deepEqual((await world.exportAt("latest")).list, [7, 8]);
     assert.deepEqual((await world.exportAt("latest", `--file ${lost!.file}`)).list, [1, 2, 3]);
@@ -227,10 +229,20 @@ describe("Archiver", () => {
     await world.pass(120_000);
     assert.equal((await world.chunks()).filter(({ followsGap }) => followsGap).length, 1);
     assert.equal(world.backups.length, 2);
+    assert.match(await world.exec("events -o json"), /archive_gap/);
     const { exit, errors } = await world.exportAt(time);
     assert.deepEqual([exit, suggestions(errors)], [3, [end, world.backups[1]!.index]]);
     assert.equal((await world.exportAt("latest")).list!.length, 80);
     await world.exec(`backup verify ${SHARE}`);
+  });
+
+  it("never creates a missing destination directory", async () => {
+    const world = await BackupWorld.create(1);
+    const io = new FolderDestination(world.store.runtime!, "/absent").open(
+      new AbortController().signal,
+    );
+    await assert.rejects(world.result(io.write("archive/chunk", { totalBytes: 0, chunks: [] })));
+    await assert.rejects(world.result(io.list("")), { code: "not_found" });
   });
 
   it("writes the archive again after its folder was deleted", async () => {

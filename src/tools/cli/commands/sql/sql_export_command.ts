@@ -85,9 +85,8 @@ export const sqlExport = declareCommand({
     const source = { ...options, file: plan?.file ?? options.file };
     let reached = plan?.start;
     const { file, target } = await openTarget(context, { dataKind: "database", named, overwrite });
-    const dataPath = plan === null ? "" : await context.host.files.makeTemporaryDirectory("raft-");
-    const { files, clock } = runtime;
-    const replayOptions = { files, clock, dataPath, onChange: (entry: Entry) => reached = entry };
+    const onChange = (entry: Entry): void => void (reached = entry);
+    const replayOptions = { files: runtime.files, clock: runtime.clock, dataPath: "", onChange };
     const replay = (snapshot: Bytes): Bytes =>
       plan === null ? snapshot : replayOnSnapshot(snapshot, plan.entries, replayOptions);
     const write = (state: Bytes): Promise<number> => writeDatabase(state, target, replay);
@@ -95,12 +94,13 @@ export const sqlExport = declareCommand({
     const interrupted = new Promise<never>((_, reject) => interrupt = reject);
     const exported = await interruptible(context, async () => {
       try {
+        if (plan) replayOptions.dataPath = await context.host.files.makeTemporaryDirectory("raft-");
         const written = readExportSource(context, source, write);
         const exported = await Promise.race([written, interrupted]);
         await target.finish();
         return exported;
       } finally {
-        if (plan !== null) context.host.files.removeDirectory(dataPath);
+        if (replayOptions.dataPath) context.host.files.removeDirectory(replayOptions.dataPath);
         await target.discard();
       }
     }, interrupt);
