@@ -119,14 +119,14 @@ export class QueryObjects extends ObjectTraps {
   viewOf(stored: object): object {
     const position = positions.get(stored) ?? 0;
     if (this.#pairs[position] === stored) return this.#pairs[position + 1]!;
-    const view = new Proxy(stored, this);
-    positions.set(stored, this.#pairs.push(stored, view) - 2);
-    return view;
+    positions.set(stored, this.#pairs.push(stored, new Proxy(stored, this)) - 2);
+    return this.#pairs.at(-1)!;
   }
 
   override get(stored: Record<PropertyKey, unknown>, key: string | symbol): unknown {
     if (!this.owner.isQuerying) return super.get(stored, key);
-    return Object.hasOwn(stored, key) ? this.owner.toView(stored[key]) : undefined;
+    const value = Object.hasOwn(stored, key) ? stored[key] : undefined;
+    return typeof value === "object" ? this.owner.toView(value) : value;
   }
 }
 
