@@ -55,8 +55,6 @@ export interface ServiceCaller {
   readonly signal?: AbortSignal | undefined;
 }
 
-export type CallOptions = Pick<ServiceCaller, "address" | "signal">;
-
 export interface LeaderService {
   readonly notes: readonly Note[];
   /** True while a write transaction is open. A planned leadership transfer waits for its end. */

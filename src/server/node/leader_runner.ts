@@ -11,13 +11,12 @@ import type { ProposalSink, QuerySink } from "../../core/driver/requests/request
 import { DurationHistogram, type SqlReadings } from "../../core/observability/node_readings.ts";
 import { RequestIds } from "../../core/state_machine/exactly_once/command_id.ts";
 import {
-  type CallOptions,
   type LeaderHost,
   type LeaderService,
   START_SERVICE,
 } from "../../core/state_machine/leader_service.ts";
 import type { Store } from "../../core/state_machine/store.ts";
-import type { Caller } from "../../core/wire/messages/hello.ts";
+import type { Caller, CallOptions } from "../../core/wire/messages/hello.ts";
 import type { Note } from "../../core/wire/messages/note_codes.ts";
 import type { AccessControl } from "./clients/access_control.ts";
 import type { Dependencies } from "./dependencies.ts";

@@ -63,7 +63,7 @@ import type {
   QueryFreshness,
   WireEvent,
 } from "../../core/wire/messages/client_messages.ts";
-import type { Caller, Hello, HelloReply } from "../../core/wire/messages/hello.ts";
+import type { Caller, CallOptions, Hello, HelloReply } from "../../core/wire/messages/hello.ts";
 import type { NodeActivity, NodeUsage } from "../../core/wire/messages/node_activity.ts";
 import { awaitQuery } from "./awaited_requests.ts";
 import { BackupService } from "./backup_service.ts";
@@ -95,8 +95,7 @@ import { createDriver } from "./create_driver.ts";
 import type { Dependencies } from "./dependencies.ts";
 import type { Gateway, GatewayOpeners, ServingNode } from "./gateway.ts";
 import { handOverAndDrain } from "./hand_over.ts";
-import type { CallOptions } from "../../core/state_machine/leader_service.ts";
-import { isAgendaCall } from "../../core/wire/messages/operator_call.ts";
+import { isOperatorCall } from "../../core/wire/messages/operator_call.ts";
 import { LeaderRunner } from "./leader_runner.ts";
 import { checkNodeOptions } from "./options/check_options.ts";
 import { timingOf } from "./options/derived_options.ts";
@@ -677,8 +676,7 @@ export class RaftNode implements ServedNode {
   call(request: Uint8Array, caller: Caller | null, options?: CallOptions): Promise<Uint8Array> {
     if (this.#driver === null) return Promise.reject(this.#init.notFormedError());
     const { consensus, leaderContact } = this.#driver;
-    const { agenda } = this.#machine.gate.store;
-    const runner = isAgendaCall(request) ? agenda && this.#leaderRunner : this.#calls;
+    const runner = isOperatorCall(request) ? this.#leaderRunner : this.#calls;
     return runner?.call(request, caller, options) ??
       Promise.reject(consensus.isWitness ? leaderContact.notLeader() : noSqlStoreError());
   }

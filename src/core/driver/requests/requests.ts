@@ -31,8 +31,7 @@ import type {
   StatusResponse,
   WireEvent,
 } from "../../wire/messages/client_messages.ts";
-import type { CallOptions } from "../../state_machine/leader_service.ts";
-import type { Caller } from "../../wire/messages/hello.ts";
+import type { Caller, CallOptions } from "../../wire/messages/hello.ts";
 import type { NodeActivity, NodeUsage } from "../../wire/messages/node_activity.ts";
 import type { WatchConnection } from "./unread_events.ts";
 

@@ -170,6 +170,9 @@ export interface Caller {
   readonly role: Role | null;
 }
 
+/** The address of the client of a call, and the signal of its departure. */
+export type CallOptions = { address?: string | undefined; signal?: AbortSignal | undefined };
+
 export interface Hello extends MachineFields, CloneFields {
   readonly protocolMin: number;
   readonly protocolMax: number;

@@ -29,11 +29,6 @@ export function isOperatorCall(request: Uint8Array): boolean {
   return request[0] === MARKER;
 }
 
-/** False for a call that the SQL service handles. */
-export function isAgendaCall(request: Uint8Array): boolean {
-  return isOperatorCall(request) && !decodeOperatorCall(request)?.action.endsWith("_sql");
-}
-
 /** Returns null if the request is not a well-formed operator call. */
 export function decodeOperatorCall(request: Uint8Array): OperatorCall | null {
   if (!isOperatorCall(request) || request.length > CALL_BYTES_MAX) return null;
@@ -58,6 +53,7 @@ export async function serveOperator(
   if (call === null || !Object.hasOwn(actions, call.action)) {
     throw new InvalidRequestError("The leader does not support this request", {
       fix: ["use the same release of raft as the leader"],
+      reasonCode: "machine_kind_differs",
     });
   }
   return new TextEncoder().encode(JSON.stringify(await actions[call.action]!(call)));

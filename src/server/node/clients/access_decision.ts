@@ -9,7 +9,7 @@ import { unreachable } from "../../../base/assert.ts";
 import type { MachineAuthorizer, Missing } from "../../../core/state_machine/machine_access.ts";
 import type { ClientRequest } from "../../../core/wire/messages/client_messages.ts";
 import type { Role } from "../../../core/wire/messages/hello.ts";
-import { isAgendaCall, isOperatorCall } from "../../../core/wire/messages/operator_call.ts";
+import { isOperatorCall } from "../../../core/wire/messages/operator_call.ts";
 
 /** The requests of the protocol, and the parts of them that need their own check. */
 export type RequestKind =
@@ -62,8 +62,7 @@ export function decideAccess(
       return null;
     case "call":
       // Only the leader's service can tell what an SQL call does. It receives the caller's role.
-      if (!isOperatorCall(bytes)) return null;
-      return { may: "operate", what: isAgendaCall(bytes) ? "timers and effects" : "SQL requests" };
+      return isOperatorCall(bytes) ? { may: "operate", what: "timers, effects or SQL" } : null;
     case "changeMembership":
     case "retire":
       return { may: "operate", what: "the membership" };

@@ -38,9 +38,8 @@ import {
 import { PROPOSALS_WAITING_BYTES_MAX } from "../../../base/limits.ts";
 import type { Runtime } from "../../../base/runtime/runtime.ts";
 import type { Address, NodeId } from "../../../base/types.ts";
-import type { CallOptions } from "../../../core/state_machine/leader_service.ts";
 import type { ClientResponse, ErrorResponse } from "../../../core/wire/messages/client_messages.ts";
-import type { Caller } from "../../../core/wire/messages/hello.ts";
+import type { Caller, CallOptions } from "../../../core/wire/messages/hello.ts";
 import type { ConnectionLimits } from "../port/connection_limits.ts";
 
 /** Delay before reconnecting to a leader that rejected a forwarding connection. */

@@ -43,7 +43,8 @@ export function list({ host, calls, scheduler }: Work): Listing {
 
 /** A killed call ends like one whose caller has gone. Resolves with false if it may still commit. */
 export function kill(id: unknown, { host, calls, scheduler }: Work): Promise<boolean> {
-  const ended = new NotFoundError("The request or transaction has ended, and may have committed");
+  const fix = ["list the current requests: raft sql ps"];
+  const ended = new NotFoundError("The request has ended, and may have committed", { fix });
   const matches = (origin: Origin | null): boolean => origin?.id.toString(16) === id;
   const call = [...calls].find((one) => matches(one.stream?.transaction ?? one));
   if (call === undefined) {

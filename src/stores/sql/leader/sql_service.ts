@@ -125,9 +125,9 @@ export class SqlService implements LeaderService {
   }
 
   get notes(): readonly Note[] {
-    const waitMs = this.longestWaitMs;
-    const message = `a SQL request has waited ${formatDuration(waitMs)} for the lock or a reader`;
-    const isLong = waitMs >= Math.min(LONG_WAIT_MS, this.#parts.limits.statementTimeoutMs);
+    const ms = this.longestWaitMs;
+    const message = `a SQL request has waited ${formatDuration(ms)} for the write lock or a reader`;
+    const isLong = ms >= Math.min(LONG_WAIT_MS, this.#parts.limits.statementTimeoutMs);
     return isLong ? [...this.#openNotes, { code: "sql_waiting", message }] : this.#openNotes;
   }
 
