@@ -7,6 +7,7 @@ export const SLOW_TESTS: readonly string[] = [
   "tests/client/back_pressure_test.ts",
   "tests/client/recipes/once_test.ts",
   "tests/server/node/clients/operator_call_test.ts",
+  "tests/server/node/clients/sql_access_test.ts",
   "tests/stores/typed/agenda_simulation_test.ts",
   "tests/stores/typed/agenda_tools_test.ts",
   "tests/stores/typed/plain_javascript_test.ts",

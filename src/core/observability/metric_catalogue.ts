@@ -186,7 +186,6 @@ export const counter = unlabeledMetricBuilder("counter", (all) => all);
 const raftGauge = unlabeledMetricBuilder("gauge", ({ raft }) => raft);
 const raftCounter = unlabeledMetricBuilder("counter", ({ raft }) => raft);
 const workGauge = unlabeledMetricBuilder("gauge", ({ raft }) => raft?.work ?? null);
-const sqlGauge = unlabeledMetricBuilder("gauge", ({ sql }) => sql ?? null);
 
 /** A gauge with one sample per peer. */
 function perPeerGauge(
@@ -566,10 +565,10 @@ export const metricCatalogue: readonly Metric[] = [
     alert: "above 0: see `raft work ls --state failed`",
     value: ({ failed }) => failed,
   }),
-  sqlGauge("raft_sql_database_bytes", {
+  gauge("raft_sql_database_bytes", {
     help: "Size of the SQL database",
     alert: "it approaches a third of the disk",
-    value: ({ databaseBytes }) => databaseBytes,
+    value: ({ sql }) => sql?.databaseBytes ?? null,
   }),
   counter("raft_sql_statements_total", {
     help: "SQL statements received as the leader; a script counts as one",
@@ -584,10 +583,10 @@ export const metricCatalogue: readonly Metric[] = [
     labels: [],
     read: ({ sql }) => sql ? [{ labels: {}, value: sql.durations.read() }] : [],
   },
-  sqlGauge("raft_sql_wait_seconds", {
+  gauge("raft_sql_wait_seconds", {
     help: "The longest current wait for the write lock or a reading process",
     alert: "above 5: see `raft sql ps`",
-    value: ({ longestWaitMs }) => longestWaitMs / 1000,
+    value: ({ sql }) => sql ? sql.longestWaitMs / 1000 : null,
   }),
   labeledMetric("counter", "raft_sql_errors_total", {
     help: "Failed SQL requests, by error code",
@@ -596,10 +595,10 @@ export const metricCatalogue: readonly Metric[] = [
     read: ({ sql }) =>
       Object.entries(sql?.errors ?? {}).map(([code, value]) => ({ labels: { code }, value })),
   }),
-  sqlGauge("raft_sql_process_memory_bytes", {
+  gauge("raft_sql_process_memory_bytes", {
     help: "Resident memory of all SQLite processes; Linux only",
     alert: "near the memory size of the machine",
-    value: ({ residentBytes }) => residentBytes,
+    value: ({ sql }) => sql?.residentBytes ?? null,
   }),
   raftGauge("raft_sessions", {
     help: "Number of client sessions",

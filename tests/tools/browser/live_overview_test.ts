@@ -9,6 +9,15 @@ import { describeInBrowser, type OpenedPage, type OpenOptions, openPage } from "
 import { MockCluster } from "./kit/live_views.ts";
 import { SCREENS, screenshot } from "./kit/screens.ts";
 
+function withSql(view: LiveView): LiveView {
+  const members = view.members.map(({ status, activity, ...member }) => ({
+    ...member,
+    status: { ...status!, runsSql: true as const },
+    activity: { ...activity!, usage: { ...activity!.usage!, store: null, databaseBytes: 3 << 20 } },
+  }));
+  return { ...view, members, changes: null };
+}
+
 describe("the key figures", () => {
   const valuesOf = (view: LiveView) => figuresOf(view).map(({ value, tone }) => [value, tone]);
 
@@ -22,6 +31,11 @@ describe("the key figures", () => {
       ["47 GiB", null],
       ["12 min ago", "warning"],
     ]);
+  });
+
+  it("show the size of a SQL database", () => {
+    const view = new MockCluster().view();
+    assert.deepEqual(valuesOf(withSql(view))[1], ["3 MiB", null]);
   });
 
   it("are unknown if the nodes are too old to report them", () => {
@@ -57,6 +71,16 @@ const styleOf = (page: Page, selector: string, property: string): Promise<string
   page.evaluate(`getComputedStyle(document.querySelector("${selector}")).${property}`);
 
 describeInBrowser("the overview", (test) => {
+  test("has no tabs for keys with the SQL store", async (browser) => {
+    const cluster = new MockCluster();
+    const view = cluster.view.bind(cluster);
+    cluster.view = (...args) => withSql(view(...args));
+    const { page, close } = await open(browser, cluster);
+    const tabs = page.getByRole("navigation", { name: "Views" }).getByRole("link");
+    assert.deepEqual(await tabs.allTextContents(), ["Overview", "Raft"]);
+    await close();
+  });
+
   for (const viewport of sliceOf(SCREENS, { oneIn: 2 })) {
     test(`shows the figures and a failed node at ${viewport.width} px`, async (browser) => {
       const cluster = new MockCluster();

@@ -25,18 +25,16 @@ export function stateOf(call: PipelineCall): string {
 
 /** The holder of the write lock is first, then the oldest. A call has the id of its transaction. */
 export function list({ host, calls, scheduler }: Work): Listing {
-  const { streams, lock: writeLock } = scheduler ?? {};
-  const writer = writeLock?.holder ?? writeLock?.worker?.tasks[0]?.job?.stream;
+  const writer = scheduler?.lock.holder ?? scheduler?.lock.worker?.tasks[0]?.job?.stream;
   const busy = Array.from(calls, (call) => ({ ...call, state: stateOf(call) }));
-  const idle = [...streams?.bound.values() ?? []].flatMap((stream) =>
+  const idle = [...scheduler?.streams.bound.values() ?? []].flatMap((stream) =>
     stream.transaction && stream.batonId ? { ...stream.transaction, stream, state: "idle" } : []
   );
-  const all = [...busy, ...idle].map(({ caller, stream, state, body, ...call }) => {
-    const { id, arrivedMs } = stream?.transaction ?? call;
+  const all = [...busy, ...idle].map(({ caller: { name, address = "" }, stream, ...one }) => {
+    const { id, arrivedMs } = stream?.transaction ?? one;
     const lock = stream === writer ? "write" : stream?.state === "reading" ? "read" : null;
-    const [ageMs, statement] = [Math.round(host.clock.nowMs() - arrivedMs), statementText(body)];
-    const { name: client, address = "" } = caller;
-    return { id: id.toString(16), client, address, state, lock, ageMs, statement };
+    const [ageMs, statement] = [Math.ceil(host.clock.nowMs() - arrivedMs), statementText(one.body)];
+    return { id: id.toString(16), client: name, address, state: one.state, lock, ageMs, statement };
   }).sort((a, b) => Number(b.lock === "write") - Number(a.lock === "write") || b.ageMs - a.ageMs);
   return { items: all.slice(0, LISTED_MAX), total: all.length };
 }
@@ -57,8 +55,8 @@ export function kill(id: unknown, { host, calls, scheduler }: Work): Promise<boo
   const { reply } = call;
   call.caller = { ...call.caller, signal: AbortSignal.abort() };
   return new Promise((resolve, reject) => {
-    call.reply = (result) => {
-      reply(result === CALLER_GONE ? KILLED : result);
+    call.reply = (result, error) => {
+      reply(result === CALLER_GONE ? KILLED : result, error);
       if (result instanceof Uint8Array) reject(ended);
       else resolve(result !== OUTCOME_UNKNOWN);
     };

@@ -294,7 +294,6 @@ export class Scheduler {
     else {
       const { call, stream } = job;
       call.ranMs += Math.max(0, ranMs);
-      call.error = report.error;
       if (report.status === "blocked") call.state = "waiting_for_lock";
       else if (report.status === "done") call.state = "replicating";
       const isHolder = stream === this.lock.holder;
@@ -374,7 +373,7 @@ export class Scheduler {
       const body = call.body.length > KEPT_BODY_BYTES_MAX ? new Uint8Array(0) : call.body;
       stream.transaction = isInTransaction(stream) ? { id, caller, arrivedMs, body } : null;
       stream.lastReplyAtMs = clock.nowMs();
-      call.reply(this.streams.buildResponse(stream, report));
+      call.reply(this.streams.buildResponse(stream, report), report.error);
     };
     // The first reply of a write transaction has confirmed its view, and its last reply will again.
     const isInside = isSameState && report.stream === "writing" && call.pipeline.isSingleStatement;

@@ -30,12 +30,11 @@ export interface PipelineCall {
   /** A call that a process is running keeps the state of its last wait. */
   state: "starting" | "waiting_for_lock" | "waiting_for_reader" | "replicating";
   ranMs: number;
-  error: SqlReport["error"];
   /** True after the call was taken from behind a slow statement. It then needs an idle process. */
   needsIdleProcess: boolean;
   /** A probe finds out whether the call starts with a write, while all reading processes are busy. */
   probe: "none" | "wanted" | "done";
-  reply(reply: Uint8Array | SqlFailure): void;
+  reply(reply: Uint8Array | SqlFailure, error?: SqlReport["error"]): void;
   /** Starts the call again, or fails it if its baton is bound. It must have had no effect. */
   restart(): void;
 }

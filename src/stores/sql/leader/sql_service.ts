@@ -54,7 +54,7 @@ export class SqlService implements LeaderService {
   #database: OpenDatabase | null = null;
   #isDatabaseOpen = false;
   #failedOpens = 0;
-  readonly #pendingCalls = new Set<PipelineCall>();
+  readonly #calls = new Set<PipelineCall>();
   #pendingBytes = 0;
   /** Starts at a random number, so that an id from an earlier leader matches no call. */
   #lastCallId: number;
@@ -80,7 +80,7 @@ export class SqlService implements LeaderService {
       if (baton === null) return resolve(encodeFailure(BATON_INVALID));
       // An open transaction must be able to finish, because the other calls may be waiting for it.
       const share = baton.isInTransaction ? 2 : 1;
-      const isFull = this.#pendingCalls.size >= share * CALLS_PENDING_MAX ||
+      const isFull = this.#calls.size >= share * CALLS_PENDING_MAX ||
         this.#pendingBytes + body.length > share * CALLS_PENDING_BYTES_MAX;
       const call: PipelineCall = {
         id: ++this.#lastCallId,
@@ -92,24 +92,23 @@ export class SqlService implements LeaderService {
         stream: null,
         state: "starting",
         ranMs: 0,
-        error: undefined,
         needsIdleProcess: false,
         probe: "none",
-        reply: (reply) => {
-          assert(this.#pendingCalls.delete(call), "a SQL call received two replies");
+        reply: (reply, error) => {
+          assert(this.#calls.delete(call), "a SQL call received two replies");
           this.#pendingBytes -= body.length;
-          this.#recordOutcome(call, reply instanceof Uint8Array ? call.error : reply.code);
+          this.#recordOutcome(call, reply instanceof Uint8Array ? error : reply.code);
           resolve(reply instanceof Uint8Array ? reply : encodeFailure(reply));
         },
         restart: () => {
-          assert(this.#pendingCalls.has(call), "a SQL call was restarted after its reply");
+          assert(this.#calls.has(call), "a SQL call was restarted after its reply");
           if (call.caller.signal?.aborted) call.reply(CALLER_GONE);
           else if (isBound(baton)) call.reply(STREAM_EXPIRED);
           else if (this.#isClosed) reject(leadershipLostError());
           else this.#submitCall(call);
         },
       };
-      this.#pendingCalls.add(call);
+      this.#calls.add(call);
       this.#pendingBytes += body.length;
       if (isFull) call.reply(OVERLOADED);
       else this.#submitCall(call);
@@ -132,13 +131,13 @@ export class SqlService implements LeaderService {
   }
 
   get longestWaitMs(): number {
-    const oldest = [...this.#pendingCalls].find((call) => stateOf(call).startsWith("waiting"));
+    const oldest = [...this.#calls].find((call) => stateOf(call).startsWith("waiting"));
     return oldest ? this.#parts.host.clock.nowMs() - oldest.arrivedMs : 0;
   }
 
   get residentBytes(): number {
     const workers = [...this.#database?.scheduler.pool.workers ?? []];
-    return workers.reduce((sum, { process }) => sum + (process.residentBytes?.() ?? 0), 0);
+    return workers.reduce((sum, worker) => sum + (worker.process.residentBytes?.() ?? 0), 0);
   }
 
   close(): Promise<void> {
@@ -153,7 +152,7 @@ export class SqlService implements LeaderService {
   }
 
   get #callsAwaitingOpen(): PipelineCall[] {
-    return [...this.#pendingCalls].filter(({ state }) => state === "starting");
+    return [...this.#calls].filter(({ state }) => state === "starting");
   }
 
   #recordOutcome(call: PipelineCall, error: string | undefined): void {
@@ -171,13 +170,12 @@ export class SqlService implements LeaderService {
   }
 
   get #actions(): Parameters<typeof serveOperator>[0] {
-    const { host } = this.#parts;
-    const work = { host, calls: this.#pendingCalls, scheduler: this.#database?.scheduler };
+    const work = { ...this.#parts, calls: this.#calls, scheduler: this.#database?.scheduler };
     return {
       "list_sql": () => list(work),
       "kill_sql": ({ id }) => kill(id, work),
       "clear_alarm_sql": ({ id }) =>
-        host.propose(new PartEncoder().finish({ ...CLEAR_ALARM, changeId: Number(id) })),
+        work.host.propose(new PartEncoder().finish({ ...CLEAR_ALARM, changeId: Number(id) })),
     };
   }
 
@@ -192,10 +190,9 @@ export class SqlService implements LeaderService {
       return unavailable(errorMessage(error));
     });
     if (result === true) this.#database?.end();
-    const { host } = this.#parts;
-    if (result === true) host.audit(caller, "import_sql", "done");
-    if (result === OUTCOME_UNKNOWN) host.audit(caller, "import_sql", "unknown");
-    if (caller.may !== "operate") host.audit(caller, "import_sql", "denied");
+    if (result === true) this.#parts.host.audit(caller, "import_sql", "done");
+    if (result === OUTCOME_UNKNOWN) this.#parts.host.audit(caller, "import_sql", "unknown");
+    if (caller.may !== "operate") this.#parts.host.audit(caller, "import_sql", "denied");
     return typeof result === "boolean" ? IMPORTED : encodeFailure(result);
   }
 

@@ -8,7 +8,6 @@ import { toBase64 } from "../../../base/runtime/base64.ts";
 import type { SqlValue } from "../../../base/runtime/shared/node_sqlite.ts";
 import { utf8Length } from "../../../base/runtime/shared/script_host.ts";
 import { SQL_RESULT_BYTES_MAX } from "../protocol/sql_limits.ts";
-import type { SqlReport } from "../protocol/sql_process.ts";
 import { MIB } from "./child_limits.ts";
 import type { StreamRequest } from "./requests.ts";
 import { SqlError, sqlErrorCode } from "./sql_error.ts";
@@ -31,7 +30,7 @@ export class ResultEncoder {
   freeBytes: number = SQL_RESULT_BYTES_MAX - ENVELOPE_BYTES;
   /** True after an error that can mean a damaged file. */
   suspectsDamage = false;
-  reportedError: SqlReport["error"];
+  reportedError: "STATEMENT_FAILED" | "DENIED" | undefined;
 
   constructor(requests: readonly StreamRequest[]) {
     for (const request of requests) {

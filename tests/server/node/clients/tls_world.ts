@@ -46,18 +46,20 @@ export interface HttpRequest {
   readonly header?: string;
 }
 
+type OptionsOf = (id: NodeId, runtime: Runtime) => Partial<RaftOptions>;
+
 export class TlsWorld {
   readonly world = new SimulatedWorld({ seed: 1, drain });
   readonly nodes = new Map<NodeId, Raft>();
   readonly logged: LogFields[] = [];
   readonly #machines = new Map<string, SimulatedMachine>();
-  readonly #optionsOf: (id: NodeId) => Partial<RaftOptions>;
+  readonly #optionsOf: OptionsOf;
 
-  private constructor(optionsOf: (id: NodeId) => Partial<RaftOptions>) {
+  private constructor(optionsOf: OptionsOf) {
     this.#optionsOf = optionsOf;
   }
 
-  static async open(optionsOf = (_: NodeId): Partial<RaftOptions> => ({})): Promise<TlsWorld> {
+  static async open(optionsOf: OptionsOf = () => ({})): Promise<TlsWorld> {
     const world = new TlsWorld(optionsOf);
     await world.start(1, 2, WITNESS);
     await world.result(world.node(WITNESS).ready("joined"));
@@ -89,7 +91,7 @@ export class TlsWorld {
       const runtime = this.#machine(host).boot();
       const peers = [1, 2].map((one) => ({ id: one, address: addressOf(one) }));
       const endpoints = [1, 2].map(addressOf);
-      const own = { tls: TLS, ...this.#optionsOf(id) };
+      const own = { tls: TLS, ...this.#optionsOf(id, runtime) };
       const listen = `${host}:${PORTS.pages}`;
       const pages = RaftMonitor.open({ runtime, listen, tls: TLS, token: PAGE_TOKEN, usage });
       const log = (_: string, fields?: LogFields) => void this.logged.push({ on: id, ...fields });

@@ -10,7 +10,7 @@ import {
   parseStatement,
   splitStatements,
 } from "../../../../src/stores/sql/sqlite/statement.ts";
-import { findStatement } from "../../../../src/stores/sql/protocol/tokenizer.ts";
+import { findStatement, withoutLiterals } from "../../../../src/stores/sql/protocol/tokenizer.ts";
 import { canWrap, unwrapRows, wrapQuery } from "../../../../src/stores/sql/sqlite/wrapped_query.ts";
 import { fc } from "../../../kit/fast_check.ts";
 import { valuesOf } from "../../../kit/slice.ts";
@@ -35,6 +35,17 @@ function attempt<Result>(action: () => Result): Result | undefined {
 }
 
 describe("the SQL parser", () => {
+  it("removes literals and comments for the log", () => {
+    const cases = [
+      ["SELECT 'it''s', x'AB', 0x1F, 1.5e3, -7 FROM \"t1\"", 'SELECT ?, ?, ?, ?, -? FROM "t1"'],
+      ["/* ada's */ UPDATE t2\n  SET a=?1, b=:b -- 42", "UPDATE t2 SET a=?1, b=:b"],
+      ["SELECT 'never ends", "SELECT ?"],
+      [`SELECT '${"a".repeat(200)}', b`, "SELECT ?, b"],
+    ] as const;
+    for (const [sql, expected] of cases) assert.equal(withoutLiterals(sql, 100), expected);
+    assert.ok(withoutLiterals("1,".repeat(1_000), 100).length < 110);
+  });
+
   it("ends a statement where SQLite does", { skip }, () => {
     const database = open();
     database.exec("CREATE TABLE t (a)");

@@ -152,6 +152,17 @@ describe("a stream in a SQLite process", () => {
     await start().expect(cases, { writes: "deny" });
   });
 
+  test("reports a failed statement, and a write of a reader as denied", async (child) => {
+    const cases = [
+      [["SELECT 1"], undefined],
+      [["SELECT nothing_of_that_name"], "STATEMENT_FAILED"],
+      [["SELEC", "CREATE TABLE u (a)", "SELEC"], "DENIED"],
+    ] as const;
+    for (const [statements, expected] of cases) {
+      assert.equal((await child.run([...statements], { writes: "deny" })).error, expected);
+    }
+  });
+
   test("is suspended before a read that belongs in another process", async (child) => {
     const cases = [
       ["BEGIN READONLY", "outside_transaction", "misplaced"],

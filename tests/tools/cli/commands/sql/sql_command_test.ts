@@ -131,6 +131,25 @@ describe("raft sql", () => {
     assert.equal(await bench.sql(".tables\n.schema t"), "t\nCREATE TABLE t (a UNIQUE);\n");
   });
 
+  test("lists a running statement safely, and kills it", async (bench) => {
+    const statement = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) " +
+      "INSERT INTO t SELECT '\x1b[2J' FROM n WHERE i = 0";
+    const arrived = bench.calls.next("RECURSIVE");
+    const client = bench.run(["sql", statement]);
+    await arrived;
+    const { items: [item], total } = JSON.parse(await bench.sql("ps", "--json"));
+    const fields = ["id", "client", "address", "state", "lock", "ageMs", "statement"];
+    assert.deepEqual([Object.keys(item), item.statement, total], [fields, statement, 1]);
+    for (const format of ["text", "table"]) {
+      assert.ok(!(await bench.sql("ps", "-o", format)).includes("\x1b"), format);
+    }
+    assert.deepEqual(JSON.parse(await bench.sql("kill", item.id, "--json")), { id: item.id });
+    const { exit, errors } = await client;
+    assert.deepEqual([exit, errors.includes("KILLED")], [ExitCode.refused, true]);
+    assert.deepEqual(await bench.failure("kill", item.id), [ExitCode.notFound]);
+    assert.equal((await bench.run(["work", "ls"])).exit, ExitCode.usage);
+  });
+
   test("batches inserts, and stops at the line of the first error", async (bench) => {
     const inserts = Array.from(
       { length: 500 },
