@@ -650,4 +650,8 @@ struct SignOfLife {
   # Whether the sender accepts new connections. 0: it does, or it is an older release. 1: it is full
   # of clients, and accepts only nodes and operators. 2: it accepts none, because its certificate is
   # not valid. A receiver treats any other value as 0.
+
+  diskScale @3 :UInt16;
+  # The disk space that the data directory of a SQL server can use: 2^(diskScale / 1024) bytes.
+  # 0: the space is unknown, or the sender is an older release.
 }

@@ -4,6 +4,7 @@
  * @module
  */
 import assert from "node:assert/strict";
+import { readdirSync, statSync } from "node:fs";
 import { eventually } from "../../../tests/e2e/kit/eventually.ts";
 import { HranaStream, type SqlCluster } from "../../../tests/e2e/kit/sql_cluster.ts";
 import type { TestNode } from "../../../tests/e2e/kit/test_node.ts";
@@ -16,15 +17,22 @@ const ROWS_PER_MIB = 1024;
 const INSERT_MIB = `WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n
   LIMIT ${ROWS_PER_MIB}) INSERT INTO blobs SELECT randomblob(1000) FROM n`;
 
-/** Prints the duration of `work`, the elections, and the peak memory of a node with its children. */
+function treeBytes(path: string): number {
+  const status = statSync(path, { throwIfNoEntry: false });
+  if (!status?.isDirectory()) return status?.size ?? 0;
+  return readdirSync(path).reduce((sum, name) => sum + treeBytes(`${path}/${name}`), 0);
+}
+
+/** Prints the duration of `work`, the elections, and the peak memory and disk use of a node. */
 async function measure(
   { base, client }: SqlCluster,
   name: string,
   work: () => Promise<unknown>,
 ): Promise<void> {
-  const peaks = [0, 0];
+  const peaks = [0, 0, 0];
   const sample = (): void => {
-    for (const { process: { pid } } of base.nodes) {
+    for (const { process: { pid }, dataPath } of base.nodes) {
+      peaks[2] = Math.max(peaks[2]!, treeBytes(dataPath) / 2 ** 20);
       const pids = [pid, ...childrenOf(pid)];
       [(id: number) => memoryMebibytes(id).now, anonMebibytes].forEach((read, i) => {
         peaks[i] = Math.max(peaks[i]!, pids.reduce((sum, id) => sum + (read(id) || 0), 0));
@@ -61,7 +69,7 @@ export async function measureLargeData(
   };
   await cluster.execute("CREATE TABLE blobs (data)");
   // The sum of RSS counts the shared pages of the executable once for each process.
-  printRow("", "ms", "elections", "RSS MiB", "anon MiB");
+  printRow("", "ms", "elections", "RSS MiB", "anon MiB", "disk MiB");
   const url = cluster.urlOf(await cluster.leader());
   const stream = new HranaStream(() => url);
   if (isOneTransaction) await stream.execute("BEGIN");
@@ -103,5 +111,11 @@ export async function measureLargeData(
   await measure(cluster, "count the rows with 8 clients", async () => {
     const scans = Array.from({ length: 8 }, () => cluster.execute("SELECT count(*) FROM blobs"));
     for (const result of await Promise.all(scans)) assert.deepEqual(result, [[`${rows}`]]);
+  });
+  await measure(cluster, "update every row, 1 MiB at a time", async () => {
+    for (let first = 0; first <= rows; first += ROWS_PER_MIB) {
+      await cluster.execute(`UPDATE blobs SET data = randomblob(length(data))
+        WHERE rowid >= ${first} AND rowid < ${first + ROWS_PER_MIB}`);
+    }
   });
 }

@@ -123,6 +123,7 @@ export function actionsFor(code: NoteCode, id: NodeId): HealthAction[] {
         action("check_disk", "repair the disk of the witness, or free space on it"),
         action("replace_member", "replace the witness", `raft member replace ${id} NEW HOST:PORT`),
       ]);
+    case "disk_low":
     case "disk_full":
       return [
         action(

@@ -342,6 +342,12 @@ const configurableSettings = configurable({
     min: SQL_TRANSACTION_BYTES_MIN,
     defaultNote: "1GiB",
   })),
+  sqlMaxBytes: optional(size({
+    flag: "sql-max-size",
+    summary: "With --store sql: reject writes that would grow the database beyond this size",
+    min: SQL_TRANSACTION_BYTES_MIN,
+    defaultNote: "no limit",
+  })),
   sqlReaders: optional(integer({
     placeholder: "N",
     summary: "With --store sql: number of processes that run reads outside transactions",

@@ -51,6 +51,7 @@ export const startTopics: Readonly<Record<string, readonly SettingKey[]>> = {
     "sqlTimeoutMs",
     "sqlIdleTimeoutMs",
     "sqlTransactionBytes",
+    "sqlMaxBytes",
     "sqlReaders",
     "sqlExtensions",
   ],

@@ -81,6 +81,9 @@ export const START_SERVICE: unique symbol = Symbol.for("raft.startService");
 
 export interface ServedMachine {
   readonly databaseBytes?: number;
+  readonly notes?: readonly Note[];
+  /** Periodically receives the disk space of this server and of a quorum. Must not reject. */
+  disksMeasured?(ownBytes: number, quorumBytes: number): Promise<void>;
   /** Called after a leader has applied all entries of earlier terms. */
   [START_SERVICE](host: LeaderHost): LeaderService;
 }

@@ -33,11 +33,7 @@ import {
   type PeerPayload,
   writePeerMessage,
 } from "../wire/messages/peer_codec.ts";
-import {
-  type ConnectionAcceptance,
-  encodeAppendEntries,
-  type Keepalive,
-} from "../wire/messages/peer_hot_codec.ts";
+import { encodeAppendEntries, type Keepalive } from "../wire/messages/peer_hot_codec.ts";
 import { Dial, type DialedConnection } from "./dial.ts";
 import { SendWindow } from "./send_window.ts";
 import type { PeerAddress, PeerCounts } from "./transport.ts";
@@ -112,8 +108,8 @@ export class PeerConnection {
   #rateSampleAtMs = 0;
   #bytesPerMs = 0;
   #window: SendWindow | null = null;
-  /** From the latest keepalive. */
-  acceptance: ConnectionAcceptance = "open";
+  /** The latest keepalive. Empty until the first one arrives. */
+  peerState: Partial<Keepalive> = {};
   #hasKeepalives = false;
   #keepaliveMs = 0;
   /** True if a message that expects a response was queued since the last flush. */
@@ -318,8 +314,8 @@ export class PeerConnection {
     this.#window = new SendWindow(runtime.clock, { rttMs, delayMsMax });
   }
 
-  #handleKeepalive({ receivedBytes, intervalMs, acceptance = "open" }: Keepalive): void {
-    this.acceptance = acceptance;
+  #handleKeepalive(keepalive: Keepalive): void {
+    const { receivedBytes, intervalMs } = this.peerState = keepalive;
     this.#keepaliveMs = intervalMs;
     const isProgress = receivedBytes > this.#ackedBytes || receivedBytes >= this.#sentBytes;
     // Count a keepalive only if sent data is arriving, because a link can fail in one direction.

@@ -14,7 +14,7 @@ import type { AppendEntriesRequest, AppendEntriesResponse } from "../consensus/m
 import type { TimerHandle } from "../../base/runtime/runtime.ts";
 import type { Hello, HelloReply } from "../wire/messages/hello.ts";
 import type { PeerPayload } from "../wire/messages/peer_codec.ts";
-import type { ConnectionAcceptance } from "../wire/messages/peer_hot_codec.ts";
+import type { Keepalive } from "../wire/messages/peer_hot_codec.ts";
 import { Backoff } from "./backoff.ts";
 import { BulkLane, type BulkLaneOptions } from "./bulk_lane.ts";
 import { PeerConnection, type PeerConnectionOwner } from "./peer_connection.ts";
@@ -69,8 +69,8 @@ export class PeerLink implements PeerConnectionOwner {
   }
 
   /** Null unless the link is connected. */
-  get acceptance(): ConnectionAcceptance | null {
-    return this.isConnected ? this.#connection!.acceptance : null;
+  get peerState(): Partial<Keepalive> | null {
+    return this.isConnected ? this.#connection!.peerState : null;
   }
 
   send(message: PeerPayload, records: readonly Uint8Array[]): void {

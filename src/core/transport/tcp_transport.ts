@@ -25,7 +25,7 @@ import {
   encodePeerMessage,
   type PeerPayload,
 } from "../wire/messages/peer_codec.ts";
-import type { ConnectionAcceptance } from "../wire/messages/peer_hot_codec.ts";
+import type { Keepalive } from "../wire/messages/peer_hot_codec.ts";
 import { PeerLink } from "./peer_link.ts";
 import type {
   InboundConnection,
@@ -72,8 +72,8 @@ export interface TcpTransportOptions {
   readonly unreceivedBytesMax?: number | undefined;
   readonly handler: TransportHandler;
   readonly countsOf?: (peer: NodeId) => PeerCounts;
-  /** Returns the value that the keepalives report. Default: `open`. */
-  readonly acceptance?: () => ConnectionAcceptance;
+  /** Returns the values that the keepalives report. */
+  readonly ownState?: () => Pick<Keepalive, "acceptance" | "diskBytes">;
 }
 
 export class TcpTransport implements Transport {
@@ -137,9 +137,9 @@ export class TcpTransport implements Transport {
     return this.#links.get(peer)?.helloReply ?? null;
   }
 
-  /** Returns whether the peer accepts new connections, or null if it is not connected. */
-  acceptanceOf(peer: NodeId): ConnectionAcceptance | null {
-    return this.#links.get(peer)?.acceptance ?? null;
+  /** Returns what the peer has reported in its latest keepalive, or null if it is not connected. */
+  stateOf(peer: NodeId): Partial<Keepalive> | null {
+    return this.#links.get(peer)?.peerState ?? null;
   }
 
   /** Returns null if the node is not a peer. */
@@ -292,8 +292,8 @@ export class TcpTransport implements Transport {
     const { receivedBytes } = inbound;
     inbound.ackedBytes = receivedBytes;
     const intervalMs = Math.ceil(this.#keepaliveMsMax);
-    const acceptance = this.#options.acceptance?.() ?? "open";
-    const keepalive = { type: "signOfLife", receivedBytes, intervalMs, acceptance } as const;
+    const state = this.#options.ownState?.();
+    const keepalive = { type: "signOfLife", receivedBytes, intervalMs, ...state } as const;
     inbound.stream.write(encodePeerMessage(keepalive));
   }
 }

@@ -258,7 +258,7 @@ export class RaftNode implements ServedNode {
       nodeId: options.nodeId,
       livenessMs: 3 * timing.electionTimeoutMs,
       unreceivedBytesMax: options.unreceivedBytesMax,
-      acceptance: () => port.acceptance,
+      ownState: () => ({ acceptance: port.acceptance, diskBytes: this.#usageMeter.diskBytes }),
       countsOf: (peer) => this.#peers.countsOf(peer),
       get handler(): PeerService {
         return peers;
@@ -377,7 +377,7 @@ export class RaftNode implements ServedNode {
       if (readiness === "listening") return true;
       return readiness === "joined" ? members.isMember : this.leader !== null;
     });
-    this.#usageMeter = new UsageMeter({ ...basics, driver }, store);
+    this.#usageMeter = new UsageMeter({ ...basics, transport, driver }, store);
     this.#catchUp = new CatchUp({ ...basics, driver, init });
     this.#acceptanceWatch = new AcceptanceWatch({ ...basics, port, transport, timers, driver });
     const status = this.status = (): RaftStatus =>
@@ -391,6 +391,7 @@ export class RaftNode implements ServedNode {
       members,
       this.#configuredPeers,
       store === null ? {} : new QuotaWatch({ logger, afterApplied, driver }, store),
+      gate.store.calls ?? {},
       this.#replacement,
       this.#acceptanceWatch,
       peers,
@@ -558,6 +559,7 @@ export class RaftNode implements ServedNode {
     this.#forkWatch.start();
     this.#history.save();
     this.#acceptanceWatch.start(driver);
+    if (this.#calls !== null) void this.#usageMeter.watchDisks(driver, this.#signal);
     const { stopped } = this;
     savePromiseLater({ ...timing, clock, identity: directory.identity, identityWriter, stopped });
     watchDirectory({ clock, directory, stopped }, driver);

@@ -21,6 +21,7 @@ const RANGES = {
   statementTimeoutMs: { min: 1, max: SQL_TIMEOUT_MS_MAX },
   idleTimeoutMs: { min: 1, max: SQL_TIMEOUT_MS_MAX },
   transactionBytes: { min: SQL_TRANSACTION_BYTES_MIN },
+  maxBytes: { min: SQL_TRANSACTION_BYTES_MIN },
   readers: { min: 1, max: SQL_READERS_MAX, isInteger: true },
 };
 

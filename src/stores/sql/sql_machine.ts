@@ -1,21 +1,30 @@
 /**
- * Combines the page machine of every server with the SQL service of the leader.
+ * Combines the page machine of every server with the SQL service of the leader, and limits its size.
  *
  * @module
  */
+import { formatSize } from "../../core/config/units.ts";
 import {
   type LeaderHost,
   type ServedMachine,
   START_SERVICE,
 } from "../../core/state_machine/leader_service.ts";
+import type { Note } from "../../core/wire/messages/note_codes.ts";
 import { SqlService } from "./leader/sql_service.ts";
+import { freePageCount } from "./pages/database_header.ts";
 import { PageMachine } from "./pages/page_machine.ts";
-import type { SqlLimits } from "./protocol/sql_limits.ts";
+import { PAGE_BYTES, type SqlLimits } from "./protocol/sql_limits.ts";
 import type { StartSqlProcess } from "./protocol/sql_process.ts";
+
+/** docs/internals/sql.md explains how these two values divide the disk. */
+const DISK_PER_DATABASE = 3.5;
+const RESERVE_BYTES = 128 * 1024 * 1024;
 
 export class SqlMachine extends PageMachine implements ServedMachine {
   readonly #startProcess: StartSqlProcess;
   readonly limits: SqlLimits;
+  /** The largest database that the disk of this server, and the disks of a quorum, can hold. */
+  #capacity = { own: Infinity, quorum: Infinity };
 
   constructor(startProcess: StartSqlProcess, limits: SqlLimits) {
     super();
@@ -23,8 +32,46 @@ export class SqlMachine extends PageMachine implements ServedMachine {
     this.limits = limits;
   }
 
-  [START_SERVICE](host: LeaderHost): SqlService {
-    const startProcess = this.#startProcess;
-    return new SqlService({ host, machine: this, startProcess, limits: this.limits });
+  get notes(): Note[] {
+    const [{ own, quorum }, { maxBytes = Infinity }] = [this.#capacity, this.limits];
+    const usedBytes = this.#usedBytes();
+    const noteAt = (share: number, bytes: number, code: Note["code"], limit: string): Note[] => {
+      if (usedBytes < share * bytes) return [];
+      const use = `the database has ${formatSize(usedBytes)}, and ${limit} ${formatSize(bytes)}`;
+      const fix = bytes === maxBytes ? "raise the limit" : "enlarge the disk";
+      return [{ code, message: `${use}; delete data, or ${fix}` }];
+    };
+    const full = noteAt(0.99, Math.min(quorum, maxBytes), "store_full", "it cannot grow beyond");
+    const near = full.length > 0 ? [] : noteAt(0.8, maxBytes, "store_nearly_full", "its limit is");
+    return [...full, ...near, ...noteAt(0.8, own, "disk_low", "this disk can hold a database of")];
   }
+
+  disksMeasured(ownBytes: number, quorumBytes: number): Promise<void> {
+    this.#capacity = { own: capacityOf(ownBytes), quorum: capacityOf(quorumBytes) };
+    return this.shrinkFile();
+  }
+
+  [START_SERVICE](host: LeaderHost): SqlService {
+    const [startProcess, { limits }] = [this.#startProcess, this];
+    const pagesMax = (): { database: number; change: number } => {
+      const [{ quorum }, { pageCount }] = [this.#capacity, this.files.state];
+      const limit = Math.floor(Math.min(quorum, limits.maxBytes ?? Infinity) / PAGE_BYTES);
+      const sparePages = Math.max(0, DISK_PER_DATABASE * quorum / PAGE_BYTES - 3 * pageCount);
+      return { database: Math.max(limit, pageCount), change: 4096 + sparePages / 4 };
+    };
+    return new SqlService({ host, machine: this, startProcess, limits, pagesMax });
+  }
+
+  /** Later writes reuse the free pages. Returns 0 while the database cannot be read. */
+  #usedBytes(): number {
+    try {
+      return this.databaseBytes - freePageCount(this.files.read(1)) * PAGE_BYTES;
+    } catch {
+      return 0;
+    }
+  }
+}
+
+function capacityOf(diskBytes: number): number {
+  return Math.floor(Math.max(diskBytes - RESERVE_BYTES, diskBytes * 2 / 3) / DISK_PER_DATABASE);
 }

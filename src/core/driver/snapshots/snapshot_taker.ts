@@ -287,8 +287,11 @@ export class SnapshotTaker {
   #isDue({ index, appliedBytes, applyMs }: AppliedPosition): boolean {
     const isLong = index - this.#lastBaseline.index >= this.#everyEntries ||
       appliedBytes - this.#lastBaseline.appliedBytes >= this.#everyBytes;
+    // After `VACUUM`, the old snapshot would otherwise occupy the space that the state has freed.
+    const hasShrunk = this.#options.gate.store.kind === "sql" &&
+      this.#lastBaseline.stateBytes > 2 * this.#nextSnapshotBytes + SNAPSHOT_BYTES_LARGE;
     const isDue = (isLong && this.#hasLogGrownEnough(appliedBytes)) || this.#isReplaySlow(applyMs);
-    return isDue && this.#options.clock.nowMs() >= this.#notBeforeMs;
+    return (isDue || hasShrunk) && this.#options.clock.nowMs() >= this.#notBeforeMs;
   }
 
   #isReplaySlow(applyMs: number): boolean {

@@ -15,6 +15,8 @@ export const NOTE_CODES = [
   "not_formed",
   /** The disk has no space for the log, so the node stores no entries. */
   "disk_full",
+  /** The SQL database is close to the largest size that the disk can hold. */
+  "disk_low",
   /** A write to the log does not complete. */
   "disk_stalled",
   /** The data directory was removed or unmounted while the node was running. */
@@ -23,9 +25,9 @@ export const NOTE_CODES = [
   "snapshot_failed",
   /** The state machine is far behind the log. */
   "apply_behind",
-  /** The key-value store is close to its quota. */
+  /** The store is close to its quota or size limit. */
   "store_nearly_full",
-  /** The key-value store is at its quota, and rejects writes that add data. */
+  /** The store is at its quota or size limit, and rejects writes that add data. */
   "store_full",
   /** The certificate of the node or of its CA expires soon, has expired, or was rejected. */
   "certificate",

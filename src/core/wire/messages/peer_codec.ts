@@ -202,7 +202,7 @@ const MESSAGE_TAG = unionTagField(layouts.peerPeerMessageLayout);
 const KEEPALIVE = unionMember(
   layouts.peerPeerMessageLayout,
   "signOfLife",
-  struct({ receivedBytes: integer, intervalMs: uint32, acceptance: uint16 }),
+  struct({ receivedBytes: integer, intervalMs: uint32, acceptance: uint16, diskScale: uint16 }),
 );
 
 /**
@@ -326,8 +326,8 @@ export function decodePeerFrame(frame: Uint8Array): PeerFrame | Handshake | Keep
 function readAnyLayout(frame: Uint8Array): PeerFrame | Handshake | Keepalive {
   const root = viewFramed(frame, layouts.peerPeerMessageLayout);
   if (MESSAGE_TAG.read(root) === KEEPALIVE.tag) {
-    const { receivedBytes, intervalMs, acceptance } = KEEPALIVE.read(root);
-    return keepaliveFromWire(receivedBytes, intervalMs, acceptance);
+    const { receivedBytes, intervalMs, acceptance, diskScale } = KEEPALIVE.read(root);
+    return keepaliveFromWire(receivedBytes, intervalMs, acceptance | diskScale << 16);
   }
   const message = readHandshake(root) ?? MESSAGES.read(root);
   if (message.type === "appendEntriesRequest") return checkAppendEntries(message);

@@ -20,7 +20,7 @@
  * keepalive
  *     40  receivedBytes
  *     48  intervalMs (32 bits)
- *     52  acceptance (16 bits), zero
+ *     52  acceptance (16 bits), diskScale (16 bits)
  * ```
  *
  * @module
@@ -92,6 +92,8 @@ export interface Keepalive {
   readonly intervalMs: number;
   /** Omitted for `open`. */
   readonly acceptance?: ConnectionAcceptance;
+  /** The disk space that the data directory can use, to within 0.1%. Omitted if it is unknown. */
+  readonly diskBytes?: number | undefined;
 }
 
 /** Only the index range of `message.entries` is used. */
@@ -295,7 +297,8 @@ export function encodeKeepalive(message: Keepalive): Uint8Array {
   putEnvelope(frame, 0, KEEPALIVE_BYTES, KEEPALIVE, 0);
   putInteger(frame, 40, message.receivedBytes);
   putUint32(frame, 48, message.intervalMs);
-  putUint32(frame, 52, ACCEPTANCES.indexOf(message.acceptance ?? "open"));
+  const diskScale = Math.floor(1024 * Math.log2(message.diskBytes ?? 1));
+  putUint32(frame, 52, ACCEPTANCES.indexOf(message.acceptance ?? "open") | diskScale << 16);
   sealFrame(frame);
   return frame;
 }
@@ -304,16 +307,17 @@ export function readKeepalive(frame: Uint8Array): Keepalive | null {
   if (frame.length !== KEEPALIVE_BYTES || !hasUnionMember(frame, KEEPALIVE)) return null;
   const receivedBytes = getUint64(frame, 40);
   if (receivedBytes > INTEGER_MAX) return null;
-  return keepaliveFromWire(receivedBytes, getUint32(frame, 48), getUint32(frame, 52) & 0xffff);
+  return keepaliveFromWire(receivedBytes, getUint32(frame, 48), getUint32(frame, 52));
 }
 
-/** Takes the values on the wire. */
+/** Takes the values on the wire. `codes` has `acceptance` and, in its upper half, `diskScale`. */
 export function keepaliveFromWire(
   receivedBytes: number,
   intervalMs: number,
-  code: number,
+  codes: number,
 ): Keepalive {
-  const message = { type: "signOfLife", receivedBytes, intervalMs } as const;
-  const acceptance = ACCEPTANCES[code] ?? "open";
+  const disk = codes >>> 16 > 0 && { diskBytes: 2 ** ((codes >>> 16) / 1024) };
+  const message = { type: "signOfLife", receivedBytes, intervalMs, ...disk } as const;
+  const acceptance = ACCEPTANCES[codes & 0xffff] ?? "open";
   return acceptance === "open" ? message : { ...message, acceptance };
 }

@@ -101,7 +101,8 @@ export class AcceptanceWatch {
   /** Null for a peer that is not connected. */
   #acceptanceOf(id: NodeId): ConnectionAcceptance | null {
     const { options, port, transport } = this.#deps;
-    return id === options.nodeId ? port.acceptance : transport.acceptanceOf(id);
+    const state = id === options.nodeId ? port : transport.stateOf(id);
+    return state && (state.acceptance ?? "open");
   }
 
   /** Polls, because a change of the wall clock can also invalidate a certificate. */

@@ -1,8 +1,13 @@
 /**
- * Reports the storage that a node uses, and its commit latency, for the live page.
+ * Measures a node's storage and commit latency for the live page, and the disks for the SQL store.
  *
  * @module
  */
+import { pause } from "../../../base/runtime/pause.ts";
+import { votingServers } from "../../../core/consensus/witness_quorum.ts";
+import type { DriverLoop } from "../../../core/driver/driver_loop.ts";
+import { SUBDIRECTORIES } from "../../../core/storage/directory/directory_steps.ts";
+import { MACHINE_DIRECTORY } from "../../../core/storage/directory/machine_directory.ts";
 import type { KeyValueStore } from "../../../stores/key_value/key_value_store.ts";
 import type { NodeUsage } from "../../../core/wire/messages/node_activity.ts";
 import type { Dependencies } from "../dependencies.ts";
@@ -10,9 +15,11 @@ import type { Dependencies } from "../dependencies.ts";
 /** The minimum time between two measurements of the free disk space. */
 const MEASURE_MS = 2_000;
 
-type Deps = Dependencies<"clock" | "directory" | "storage" | "driver">;
+type Deps = Dependencies<"runtime" | "clock" | "directory" | "storage" | "transport" | "driver">;
 
 export class UsageMeter {
+  /** The free space plus the node's files. The larger of two measurements, because files move. */
+  diskBytes: number | undefined;
   readonly #deps: Deps;
   readonly #store: KeyValueStore | null;
   #freeBytes: number | null = null;
@@ -43,6 +50,26 @@ export class UsageMeter {
         keys: store.keyCount,
       },
     };
+  }
+
+  /** A quorum's disks limit the database. As for the log, one full disk of three stops nothing. */
+  async watchDisks({ consensus, gate }: DriverLoop, signal: AbortSignal): Promise<void> {
+    const { clock, directory: { path }, runtime: { files }, transport } = this.#deps;
+    for (let last = 0; !signal.aborted; await pause(MEASURE_MS, { clock, signal })) {
+      await this.#measureFreeSpace();
+      let bytes = this.#freeBytes ?? Infinity;
+      for (const folder of [...SUBDIRECTORIES, `${MACHINE_DIRECTORY}/files`]) {
+        for (const name of await files.readDirectory(`${path}/${folder}`).catch(() => [])) {
+          bytes += await files.size(`${path}/${folder}/${name}`).catch(() => 0) ?? 0;
+        }
+      }
+      [this.diskBytes, last] = [Math.max(last, bytes), bytes];
+      const disks = votingServers(consensus.configuration)
+        .flatMap(({ id }) => id === consensus.nodeId ? this : transport.stateOf(id) ?? [])
+        .map(({ diskBytes = Infinity }) => diskBytes).sort((a, b) => b - a);
+      const quorum = disks.slice(0, Math.floor(consensus.configuration.voters.length / 2) + 1);
+      await gate.store.calls?.disksMeasured?.(this.diskBytes, Math.min(...quorum));
+    }
   }
 
   async #measureFreeSpace(): Promise<void> {

@@ -9,12 +9,12 @@
  * @module
  */
 import { assert } from "../../../base/assert.ts";
-import { RaftError } from "../../../base/errors.ts";
+import { RaftError, RefusedError } from "../../../base/errors.ts";
 import { sleep } from "../../../base/runtime/next_turn.ts";
 import { PART_PAGES_MAX, PartEncoder, type PartHeader } from "../pages/page_change.ts";
 import type { PageFiles } from "../pages/page_files.ts";
 import { wasApplied } from "../pages/page_machine.ts";
-import type { WalPosition } from "../protocol/sql_process.ts";
+import { framesBetween, type WalPosition } from "../protocol/sql_process.ts";
 import type { ServiceParts } from "./service_parts.ts";
 import { EMPTY_WAL, WalReader } from "./wal_reader.ts";
 
@@ -122,6 +122,9 @@ export class Committer {
   /** Proposes one part at a time, so that a large change does not delay heartbeats. */
   async #replicateWalUpTo(target: WalPosition): Promise<void> {
     assert(this.#proposedCommits === this.#committedPosition.commits, "two changes are in flight");
+    if (framesBetween(this.#committedPosition, target) > this.#parts.pagesMax().change) {
+      throw new RefusedError("The change would fill the disks", [], { lacks: "room" });
+    }
     const encoder = this.#encoder;
     const change = { version: this.#committedVersion, changeId: this.#parts.host.random.uint32() };
     let part = 0;

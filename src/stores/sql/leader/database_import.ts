@@ -11,7 +11,7 @@ import { PartEncoder } from "../pages/page_change.ts";
 import { wasApplied } from "../pages/page_machine.ts";
 import type { ImportChunk, SqlFailure } from "../protocol/sql_call.ts";
 import { IMPORT_CHUNK_BYTES, PAGE_BYTES } from "../protocol/sql_limits.ts";
-import { errorMessage, OUTCOME_UNKNOWN, unavailable } from "./service_advice.ts";
+import { DISK_FULL, errorMessage, OUTCOME_UNKNOWN, unavailable } from "./service_advice.ts";
 import type { ServiceParts } from "./service_parts.ts";
 
 const DENIED: SqlFailure = {
@@ -49,6 +49,7 @@ export class DatabaseImport {
     const pages = new Uint8Array(chunk.pages);
     if (firstPage === 1) {
       if (!chunk.replaces && hasSchema(files.read(1))) return NOT_EMPTY;
+      if (chunk.pageCount > Math.min(...Object.values(this.#parts.pagesMax()))) return DISK_FULL;
       setJournalMode(pages, "wal");
       this.#upload = { changeId, version: files.state.version, part: 0, nextPage: 1 };
     }

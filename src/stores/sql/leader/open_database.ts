@@ -102,6 +102,7 @@ export class OpenDatabase {
     });
     clock.clearTimer(timer);
     if (!pool.writer.hasReported) throw new Error("the SQLite process did not start");
+    machine.onOversized = () => this.#checkpointIfDue(this.scheduler.writtenPosition, 0);
   }
 
   #startFlush(flush: Promise<void>): void {
@@ -112,11 +113,11 @@ export class OpenDatabase {
     });
   }
 
-  #checkpointIfDue(position: WalPosition): void {
+  #checkpointIfDue(position: WalPosition, bytesMin: number = CHECKPOINT_BYTES): void {
     if (this.#flushInProgress !== null || this.isEnded) return;
-    const dueBytes = Math.min(CHECKPOINT_BYTES, this.#parts.limits.transactionBytes);
+    const dueBytes = Math.min(bytesMin, this.#parts.limits.transactionBytes);
     if (framesBetween(this.#lastCheckpointPosition, position) * PAGE_BYTES < dueBytes) return;
-    this.#startFlush(this.#checkpoint());
+    if (!this.#files.mustPreserve(position.frames)) this.#startFlush(this.#checkpoint());
   }
 
   /**

@@ -253,6 +253,7 @@ export class Scheduler {
       writes: mayWrite ? "allow" : caller.may === "read" ? "deny" : "ask",
       reads: allowedReads(job.call, worker),
       tasksAhead: isMovable && worker.hasReported ? worker.tasks.length : 0,
+      pagesMax: this.#parts.pagesMax().database,
       session: handover?.session ?? (pipeline.baton === null ? "" : encodeSession(baton.session)),
       storedSql: (handover ?? stream).storedSql,
       ...handover && { progress: handover.body },

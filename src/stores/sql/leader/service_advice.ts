@@ -63,7 +63,8 @@ export const KILLED: SqlFailure = {
 
 export const DISK_FULL: SqlFailure = {
   code: "SQLITE_FULL",
-  message: `The cluster has too little free disk space. ${ROLLED_BACK} Free some space, and retry.`,
+  message: `The change exceeds the free disk space or the size limit. ${ROLLED_BACK} ` +
+    "Change less at once, enlarge the disks, or raise --sql-max-size if it is set.",
 };
 
 export function unavailable(reason: string): SqlFailure {

@@ -16,6 +16,8 @@ export interface ServiceParts {
   readonly machine: PageMachine;
   readonly startProcess: StartSqlProcess;
   readonly limits: SqlLimits;
+  /** Returns the largest database and the largest single change that are allowed now. */
+  pagesMax(): { readonly database: number; readonly change: number };
 }
 
 /** A pipeline request from its arrival until its reply. */

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { isSameBytes, putUint32BigEndian } from "../../../base/bytes.ts";
+import { getUint32BigEndian, isSameBytes, putUint32BigEndian } from "../../../base/bytes.ts";
 import { PAGE_BYTES } from "../protocol/sql_limits.ts";
 
 /** The magic text, followed by the page size. */
@@ -11,6 +11,7 @@ const START = Uint8Array.of(...new TextEncoder().encode("SQLite format 3\0"), PA
 const JOURNAL_MODE_AT = 18;
 const PAYLOAD_FRACTIONS_AT = 21;
 const PAGE_COUNT_AT = 28;
+const FREE_PAGES_AT = 36;
 /** The root of the schema table follows the file header. */
 const SCHEMA_AT = 100;
 const EMPTY_LEAF = Uint8Array.of(0x0d, 0, 0, 0, 0);
@@ -32,6 +33,10 @@ export function isFirstPage(page: Uint8Array): boolean {
 
 export function hasSchema(firstPage: Uint8Array): boolean {
   return !isSameBytes(firstPage.subarray(SCHEMA_AT, SCHEMA_AT + EMPTY_LEAF.length), EMPTY_LEAF);
+}
+
+export function freePageCount(firstPage: Uint8Array): number {
+  return getUint32BigEndian(firstPage, FREE_PAGES_AT);
 }
 
 export function setJournalMode(firstPage: Uint8Array, mode: "wal" | "rollback"): void {

@@ -147,12 +147,8 @@ export class PageFiles {
   }
 
   /** Reads all pages in the background. Concurrent callers share one pass. */
-  async verify(): Promise<void> {
-    try {
-      await (this.#verifying ??= this.#verifyAllPages());
-    } finally {
-      this.#verifying = null;
-    }
+  verify(): Promise<void> {
+    return this.#verifying ??= this.#verifyAllPages().finally(() => this.#verifying = null);
   }
 
   async #verifyAllPages(): Promise<void> {
@@ -180,11 +176,7 @@ export class PageFiles {
     this.#assertions.throwIfFailed();
     this.#assertions.assert(!this.#isSaving, "two saves run at the same time");
     this.#isSaving = true;
-    try {
-      await this.#replaceRecord(mark);
-    } finally {
-      this.#isSaving = false;
-    }
+    await this.#replaceRecord(mark).finally(() => this.#isSaving = false);
   }
 
   async #replaceRecord(mark: Uint8Array): Promise<void> {
@@ -231,6 +223,11 @@ export class PageFiles {
     // Otherwise an idle node would keep a large journal, and no offline check would read the pages.
     const bytesMin = dirtyPages.size === 0 ? 0 : 4 * UNSYNCED_BYTES_MAX;
     if (state.dirtyPages.size * PAGE_BYTES > bytesMin) await this.context.save();
+  }
+
+  /** True if a flush would first copy more than `count` truncated pages for a running snapshot. */
+  mustPreserve(count: number): boolean {
+    return [...this.#snapshotStates].some((view) => view.pageCount > this.state.pageCount + count);
   }
 
   /** Writes consecutive pages into the database file. */

@@ -37,6 +37,8 @@ export function wasApplied(result: Uint8Array): boolean {
 export class PageMachine implements PersistentStateMachine {
   /** Each listener is called after a change has become visible. */
   readonly changeListeners: Set<(change: PartHeader) => void> = new Set();
+  /** Makes the leader's service run a checkpoint. */
+  onOversized: () => void = () => {};
   readonly #assertions = new PageAssertions();
   #files: PageFiles | null = null;
   #checksumSum = 0;
@@ -52,6 +54,11 @@ export class PageMachine implements PersistentStateMachine {
 
   get databaseBytes(): number {
     return (this.#files?.state.pageCount ?? 0) * PAGE_BYTES;
+  }
+
+  /** Includes the header and an incomplete change. The engine reserves this much disk space. */
+  get snapshotBytes(): number {
+    return this.databaseBytes + (1 + (this.#files?.state.stagedPages.size ?? 0)) * (PAGE_BYTES + 4);
   }
 
   async openFiles(context: PersistentContext): Promise<Uint8Array | null> {
@@ -160,6 +167,14 @@ export class PageMachine implements PersistentStateMachine {
     }
   }
 
+  /** Truncates the file if that frees 1 MiB. A reader or a snapshot can delay it, so repeat it. */
+  async shrinkFile(): Promise<void> {
+    const bytes = await this.#files?.context.files.size(this.#files.databasePath).catch(() => 0);
+    if ((bytes ?? 0) < this.databaseBytes + 1024 * 1024) return;
+    this.#flushIfDue(1);
+    this.onOversized();
+  }
+
   #interruptFileUsers(): void {
     for (const { interrupt } of this.#fileUsers) interrupt();
   }
@@ -204,13 +219,12 @@ export class PageMachine implements PersistentStateMachine {
   }
 
   /** On the leader, the SQL service holds the files and decides when to flush. */
-  #flushIfDue(): void {
+  #flushIfDue(pagesMin: number = FLUSH_PAGES): void {
     const files = this.#files;
-    if (files === null || this.#fileUsers.size > 0 || files.state.dirtyPages.size < FLUSH_PAGES) {
-      return;
-    }
+    if (!files || this.#fileUsers.size > 0 || files.state.dirtyPages.size < pagesMin) return;
     const { clock } = files.context;
     if (files.isClosed || clock.nowMs() < this.#nextFlushMs) return;
+    if (files.mustPreserve(files.state.dirtyPages.size)) return;
     // After a failure, such as a full disk, the pages stay in the journal.
     const postpone = (): void => void (this.#nextFlushMs = clock.nowMs() + FLUSH_RETRY_MS);
     void this.withFiles(() => files.flush().catch(postpone));

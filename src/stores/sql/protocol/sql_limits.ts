@@ -29,6 +29,8 @@ export interface SqlLimits {
   readonly idleTimeoutMs: number;
   /** The size of the pages that one transaction may change. Default: 1 GiB. */
   readonly transactionBytes: number;
+  /** Writes that would grow the database beyond this size fail. Default: no limit. */
+  readonly maxBytes?: number;
   /**
    * How many processes run reads outside transactions. A read waits only while all of them are
    * busy. Read-only transactions have as many processes of their own. Default: 4.
@@ -40,5 +42,6 @@ export const DEFAULT_SQL_LIMITS: Required<SqlLimits> = {
   statementTimeoutMs: 30_000,
   idleTimeoutMs: 10_000,
   transactionBytes: 1024 * MIB,
+  maxBytes: Infinity,
   readers: 4,
 };

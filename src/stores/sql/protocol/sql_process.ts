@@ -27,6 +27,8 @@ export interface RunTask {
    * skips this task, because its caller may have gone. A task with 0 is never skipped.
    */
   readonly tasksAhead: number;
+  /** A statement that would grow the database beyond this size fails with `SQLITE_FULL`. */
+  readonly pagesMax: number;
   /** The encoded `Session` of the request's baton. Empty for a null baton. */
   readonly session: string;
   /** `storedSql` of the stream's last report. */

@@ -45,6 +45,7 @@ export class Connection {
   readonly #internalStatements = new Map<string, NativeStatement>();
   readonly #statementCache = new Map<string, NativeStatement>();
   #cacheBytes = 0;
+  #pagesMax = 0;
   #isWritable = true;
   #hasWritten = false;
   /** True if the connection may have temporary objects or other hidden state. It is never reused. */
@@ -115,7 +116,8 @@ export class Connection {
   }
 
   /** Must be called before each statement of a client. */
-  beforeStatement({ sql, kind, pragma }: Statement, isWritable: boolean): void {
+  beforeStatement(statement: Statement, isWritable: boolean, pagesMax: number): void {
+    const { sql, kind, verb, pragma } = statement;
     const setsPragma = pragma?.changesConnection === true && STREAM_PRAGMAS.has(pragma.name);
     if (kind === "schema" || pragma?.writes || MAY_SEE_RESET_TABLE.test(sql)) {
       this.#mayHaveLocalState = true;
@@ -131,6 +133,11 @@ export class Connection {
     }
     this.#setWritable(isWritable);
     this.#hasWritten ||= isWritable;
+    // A deletion and its COMMIT may add 4 MiB, because a full-text index needs new pages for them.
+    const limit = pagesMax + (verb === "delete" || verb === "drop" ? 1024 : 0);
+    if (!isWritable || kind === "end" || limit === this.#pagesMax) return;
+    this.queryRows(`PRAGMA max_page_count = ${limit}`);
+    this.#pagesMax = limit;
   }
 
   /** Gives the connection the state of the stream that uses it next. */

@@ -7,8 +7,9 @@
 import { getUint32 } from "../../../base/bytes.ts";
 import { abort, openHeaderReader, sleep } from "../../../base/runtime/shared/script_host.ts";
 import type { Counters, Session } from "../protocol/baton.ts";
+import { PAGE_BYTES } from "../protocol/sql_limits.ts";
 import type { WalPosition } from "../protocol/sql_process.ts";
-import { HEAP_BYTES_MAX } from "./child_limits.ts";
+import { HEAP_BYTES_MAX, WAL_FILE_BYTES_MAX } from "./child_limits.ts";
 import { Connection } from "./connection.ts";
 
 const CHECKPOINT_WAIT_MS = 50;
@@ -63,9 +64,10 @@ export class Database {
   /** Returns false if the checkpoint is incomplete. */
   checkpoint(): boolean {
     try {
-      const [busy, frames, moved] = this.#keepOpenConnection.queryRow(
-        "PRAGMA wal_checkpoint(RESTART)",
-      );
+      // A restarted WAL keeps its size until the next write.
+      const isLarge = this.walPosition().frames * PAGE_BYTES > WAL_FILE_BYTES_MAX;
+      const pragma = `PRAGMA wal_checkpoint(${isLarge ? "TRUNCATE" : "RESTART"})`;
+      const [busy, frames, moved] = this.#keepOpenConnection.queryRow(pragma);
       return busy === 0n && frames === moved;
     } catch {
       return false;

@@ -60,6 +60,7 @@ export function encodeTask(task: SqlTask): Uint8Array {
   frame[6] = READS.indexOf(task.reads);
   frame[7] = task.tasksAhead;
   putUint32(frame, 16, progress?.length ?? 0);
+  putUint32(frame, 20, Math.min(task.pagesMax, 0xffffffff));
   return frame;
 }
 
@@ -70,6 +71,7 @@ export function decodeTask(frame: Uint8Array): SqlTask {
     writes: WRITES[frame[5]!]!,
     reads: READS[frame[6]!]!,
     tasksAhead: frame[7]!,
+    pagesMax: getUint32(frame, 20),
     stream: getUint64(frame, 8),
     session,
     storedSql,

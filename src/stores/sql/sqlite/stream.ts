@@ -87,6 +87,7 @@ export class Stream {
   #encoder!: ResultEncoder;
   #writePermission: RunTask["writes"] = "deny";
   #allowedReads: RunTask["reads"] = "all";
+  #pagesMax = 0;
   #hasEndedReadOnly = false;
   #hasSqliteRolledBack = false;
   #hasAskedForAutocommit = false;
@@ -121,6 +122,7 @@ export class Stream {
     if (this.#state === "idle") this.#guard.state = session.guard;
     this.#writePermission = task.writes;
     this.#allowedReads = task.reads;
+    this.#pagesMax = task.pagesMax;
     this.#hasSqliteRolledBack = this.#hasAskedForAutocommit = this.#hasEndedReadOnly = false;
     this.#progress = { results: [], steps: [], statements: 0, isInStep: false };
     if (task.progress !== undefined) {
@@ -459,7 +461,7 @@ export class Stream {
     const mayCommit = isWritable || this.#state === "writing";
     if (mayCommit) this.#walPosition ??= this.#database.walPosition();
     try {
-      connection.beforeStatement(statement, isWritable);
+      connection.beforeStatement(statement, isWritable, this.#pagesMax);
       if (isWritable) this.#carryAutoVacuum(connection, statement);
       return runStatement(connection, statement, { input, encoder });
     } catch (error) {

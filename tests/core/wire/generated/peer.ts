@@ -823,6 +823,8 @@ export class SignOfLife extends __S {
     setIntervalMs(value: number): void { __S.setUint32(8, value, this); }
     getAcceptance(): number { return __S.getUint16(12, this); }
     setAcceptance(value: number): void { __S.setUint16(12, value, this); }
+    getDiskScale(): number { return __S.getUint16(14, this); }
+    setDiskScale(value: number): void { __S.setUint16(14, value, this); }
     override toString(): string { return "SignOfLife_" + super.toString(); }
 }
 Hello._Recoveries = capnp.CompositeList(Recovery);

@@ -118,6 +118,18 @@ describe("the fast path agrees with the schema for", () => {
     assert.deepEqual(decodePeerFrame(frame), { type: "signOfLife", ...signOfLife });
   });
 
+  it("a keepalive with the acceptance and the disk space", () => {
+    const signOfLife = { receivedBytes: 2, intervalMs: 3 };
+    const state = { acceptance: "full", diskBytes: 2 ** 40 } as const;
+    const frame = encodePeerMessage({ type: "signOfLife", ...signOfLife, ...state });
+    assert.deepEqual(fieldsOf(viewFramed(frame, peer), peer.body), {
+      signOfLife: { ...signOfLife, acceptance: 1, diskScale: 40 * 1024 },
+    });
+    assert.deepEqual(decodePeerFrame(frame), { type: "signOfLife", ...signOfLife, ...state });
+    const unknown = encodePeerMessage({ type: "signOfLife", ...signOfLife, diskBytes: Infinity });
+    assert.deepEqual(decodePeerFrame(unknown), { type: "signOfLife", ...signOfLife });
+  });
+
   it("a plain put and a get", () => {
     const { kvCommandLayout: command, kvQueryLayout: query } = layouts;
     const put = encodePlainPut(key, value);

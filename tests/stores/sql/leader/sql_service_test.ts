@@ -269,6 +269,81 @@ describe("the SQL service", () => {
   });
 });
 
+describe("the SQL service's limits on space", () => {
+  const MIB = 1024 * 1024;
+  const LARGE = { transactionBytes: 1024 * MIB };
+  const noteCodes = ({ notes }: SqlMachine) => notes.map(({ code }) => code).join();
+
+  it("shrinks the leader's file after the readers and snapshots of the old pages have ended", async () => {
+    const { host, machine, run, list, restartSqlite } = await started(LARGE);
+    const pagesAfterCheck = async () => {
+      await host.run(machine.disksMeasured(Infinity, Infinity));
+      await host.advance(500);
+      return host.host.disk.content("data/database")!.length / 4096;
+    };
+    await run("INSERT 1 300; close");
+    await restartSqlite();
+    const reader = await run(READ_ONLY);
+    await run("INSERT 2 1; close");
+    assert.equal(await pagesAfterCheck(), 302);
+    assert.deepEqual((await run("SELECT; close", reader)).results![0]!.list, [1]);
+    assert.equal(await pagesAfterCheck(), 3);
+    await run("INSERT 3 300; close");
+    await restartSqlite();
+    const snapshot = machine.takeSnapshot();
+    snapshot.next();
+    await run("INSERT 4 1; close");
+    assert.equal(await pagesAfterCheck(), 302);
+    snapshot.return!();
+    assert.deepEqual([await pagesAfterCheck(), await list()], [3, [1, 2, 3, 4]]);
+  });
+
+  it("warns before the size limit, and then rejects only growth", async () => {
+    const { machine, run, list } = await started({ ...LARGE, maxBytes: 100 * 4096 });
+    const insert = async (pages: number) =>
+      [codesOf(await run(`INSERT ${pages} ${pages - 2}; close`)), noteCodes(machine)].join(" ");
+    assert.deepEqual(
+      [await insert(79), await insert(81), await insert(100), await insert(101), await insert(3)],
+      ["ok ", "ok store_nearly_full", "ok store_full", "SQLITE_FULL store_full", "ok "],
+    );
+    assert.deepEqual(await list(), [79, 81, 100, 3]);
+  });
+
+  it("accepts writes without growth if the disks are already too small", async () => {
+    const { host, machine, run } = await started(LARGE);
+    await run("INSERT 1 100; close");
+    await host.run(machine.disksMeasured(MIB, MIB));
+    assert.equal(noteCodes(machine), "store_full,disk_low");
+    assert.equal(codesOf(await run("INSERT 2 101; close")), "SQLITE_FULL");
+    assert.equal(codesOf(await run("INSERT 3 100; close")), "ok");
+  });
+
+  it("discards a change that the disks have no space to replicate", async () => {
+    const { host, machine, run, list } = await started(LARGE);
+    await run("INSERT 1 4200; close");
+    await host.run(machine.disksMeasured(MIB, MIB));
+    assert.equal(codesOf(await run("INSERT 2 4200; close")), "SQLITE_FULL");
+    await run("INSERT 3 1; close");
+    assert.deepEqual(await list(), [1, 3]);
+  });
+
+  it("rejects an import beyond the size limit before it proposes anything", async () => {
+    const { host, machine, service } = await started({ maxBytes: 100 * 4096 });
+    const upload = async (pageCount: number) => {
+      const chunk = {
+        importId: 7,
+        firstPage: 1,
+        pageCount,
+        replaces: true,
+        pages: emptyDatabase(),
+      };
+      const reply = await host.run(service.call(encodeImport(chunk), { name: "", may: "operate" }));
+      return [replyOf(reply).code, machine.files.state.stagedParts];
+    };
+    assert.deepEqual([await upload(101), await upload(100)], [["SQLITE_FULL", 0], [undefined, 1]]);
+  });
+});
+
 describe("the SQL service's streams", () => {
   it("continues a stream without a transaction on another leader, and after any idle time", async () => {
     const [first, second] = [await started(), await started()];

@@ -71,6 +71,24 @@ describe("PageMachine", () => {
     assert.deepEqual(joinBytes([first, ...rest(chunks)]), expected);
   });
 
+  it("shrinks its file only after a snapshot of the larger database has been read", async () => {
+    const { host, machine } = await opened();
+    const pagesAfterShrink = async () => {
+      await host.run(machine.shrinkFile());
+      await host.advance(1_000);
+      return host.host.disk.content("data/database")!.length / 4096;
+    };
+    write(machine, [2, 300], 1, { pageCount: 300 });
+    await host.run(flush(machine));
+    const expected = snapshotOf(machine);
+    const chunks = machine.takeSnapshot();
+    const first = chunks.next().value!;
+    write(machine, [2], 2, { pageCount: 2 });
+    assert.equal(await pagesAfterShrink(), 300);
+    assert.equal(crc32(joinBytes([first, ...rest(chunks)])), crc32(expected));
+    assert.equal(await pagesAfterShrink(), 2);
+  });
+
   it("rejects a snapshot that is truncated, too long or of another kind", async () => {
     const { host, machine } = await opened();
     const good = snapshotOf(machine);
@@ -158,6 +176,40 @@ describe("PageMachine", () => {
         assert.deepEqual(digestOf(machine), digests[host.mark]);
       }
       assert.ok(host.mark > 50);
+    });
+
+    it(`loses nothing in a crash while the file shrinks, with seed ${seed}`, async () => {
+      let { host, machine } = await opened(seed);
+      const prng = new Prng(seed);
+      const digests = [digestOf(machine)];
+      const filePages = () => host.host.disk.content("data/database")!.length / 4096;
+      const resize = (pageCount: number) => {
+        write(machine, [2, pageCount], ++host.mark % 256, { pageCount });
+        digests[host.mark] = digestOf(machine);
+      };
+      const outcomes = new Set<string>();
+      for (let round = 0; round < 18; round += 1) {
+        resize(270);
+        await host.run(flush(machine));
+        resize(5);
+        // Each round crashes one disk call later. The last rounds let the flush finish.
+        let callCount = 0;
+        host.host.disk.faults.onCall = () => (callCount += 1, "ok");
+        void machine.shrinkFile();
+        const { scheduler } = host.world;
+        await scheduler.run({ untilMs: scheduler.nowMs + 10_000, until: () => callCount > round });
+        if (prng.chance(0.3)) resize(9);
+        host.host.crash(prng.pick(["kill", "power_loss"]));
+        host.mark = (await host.open(machine = new PageMachine()))!;
+        assert.deepEqual(digestOf(machine), digests[host.mark]);
+        const { pageCount } = machine.files.state;
+        outcomes.add(`${pageCount} of ${filePages()}`);
+        await host.run(machine.shrinkFile().then(() => machine.withFiles(() => Promise.resolve())));
+        assert.equal(filePages(), pageCount);
+      }
+      for (const outcome of ["270 of 270", "5 of 270", "5 of 5"]) {
+        assert.ok(outcomes.has(outcome), `no crash left ${outcome} pages: ${[...outcomes]}`);
+      }
     });
   }
 });

@@ -43,6 +43,7 @@ interface Stream {
   guard: TransactionGuard;
   hasTemporaryObjects: boolean;
   transactionPages: number;
+  pagesMax: number;
   statements: string[];
   closesStream: boolean;
   results: Content[];
@@ -188,6 +189,7 @@ export class StandIn {
     streams.set(task.stream, stream);
     if (task.type === "run") {
       Object.assign(stream, readPipeline(task.body), { results: [], transactionPages: 0 });
+      stream.pagesMax = task.pagesMax;
       if (task.progress !== undefined) {
         stream.results = JSON.parse(new TextDecoder().decode(task.progress));
         stream.statements.splice(0, stream.results.length);
@@ -244,6 +246,7 @@ function newStream(): Stream {
     guard: new TransactionGuard("none"),
     hasTemporaryObjects: false,
     transactionPages: 0,
+    pagesMax: Infinity,
     statements: [],
     closesStream: false,
     results: [],
@@ -267,7 +270,8 @@ function reportOf(status: SqlReport["status"], { position }: Database, stream?: 
 }
 
 function execute(sql: string, stream: Stream, database: Database): void {
-  const fails = sql === "INSERT OR ROLLBACK";
+  const isFull = sql.startsWith("INSERT") && 2 + Number(sql.split(" ")[2]) > stream.pagesMax;
+  const fails = sql === "INSERT OR ROLLBACK" || isFull;
   if (fails) stream.guard.recordFailure("write", stream.state !== "idle");
   if (fails || sql === "ROLLBACK") stream.inserts = [];
   if (sql === "BEGIN") stream.state = "writing";
@@ -283,7 +287,7 @@ function execute(sql: string, stream: Stream, database: Database): void {
     ? database.commit(stream.inserts.splice(0))
     : Math.max(0, ...stream.inserts.map(([, extraPages = 0]) => extraPages));
   stream.transactionPages = Math.max(stream.transactionPages, pages);
-  const error = fails && { error: { code: "SQLITE_CONSTRAINT" } };
+  const error = fails && { error: { code: isFull ? "SQLITE_FULL" : "SQLITE_CONSTRAINT" } };
   stream.results.push({ ...stream.view ?? database.content(), ...error });
 }
 

@@ -62,7 +62,7 @@ export class Child {
     const body = new TextEncoder().encode(JSON.stringify({ requests }));
     const { session = "", storedSql = "" } = this.#lastReports.get(stream) ?? {};
     const task = { stream, writes, body, session, storedSql, tasksAhead: 0 };
-    return this.send({ type: "run", reads: "all", ...task, ...fields });
+    return this.send({ type: "run", reads: "all", pagesMax: Infinity, ...task, ...fields });
   }
 
   /** Runs requests, closes the stream, and compares the summary of each result. Default: no rows. */

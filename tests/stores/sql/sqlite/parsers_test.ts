@@ -202,6 +202,7 @@ describe("FrameReader", () => {
           writes: "ask",
           reads: "in_transaction",
           tasksAhead: 3,
+          pagesMax: 70_000,
           session: "0,1,0,0,0",
           storedSql: '[[1,"SELECT ž"]]',
           stream,

@@ -1,7 +1,9 @@
 import assert from "node:assert/strict";
+import { statSync } from "node:fs";
 import { describe, it } from "node:test";
 import { decodeSession } from "../../../../src/stores/sql/protocol/baton.ts";
 import { failureResponse } from "../../../../src/stores/sql/protocol/failure_response.ts";
+import { framesBetween } from "../../../../src/stores/sql/protocol/sql_process.ts";
 import { CLOSE, type Json, skip, summary, withChild } from "./child_kit.ts";
 
 const COUNTERS = "SELECT last_insert_rowid(), changes(), total_changes()";
@@ -13,6 +15,42 @@ function test(title: string, body: Parameters<typeof withChild>[0]): void {
 }
 
 describe("a stream in a SQLite process", () => {
+  test("cannot grow the database beyond its limit, but can delete and reuse pages", async (child) => {
+    const addRow = "INSERT INTO big VALUES (zeroblob(400000))";
+    await child.expect([
+      ["CREATE TABLE big (a)"],
+      ["CREATE VIRTUAL TABLE words USING fts5 (a)"],
+      [`WITH RECURSIVE n(i) AS (VALUES (1) UNION ALL SELECT i + 1 FROM n WHERE i < 2000)
+        INSERT INTO words SELECT 'word' || i FROM n`],
+      [addRow],
+      ["VACUUM"],
+    ]);
+    await child.expect([
+      [addRow, "SQLITE_FULL"],
+      ["PRAGMA max_page_count = 100000", "SQLITE_AUTH"],
+      // The index records a deletion in new pages, when the transaction commits.
+      ["BEGIN"],
+      ["DELETE FROM words WHERE rowid % 2"],
+      ["COMMIT"],
+      [addRow, "SQLITE_FULL"],
+      ["DELETE FROM big"],
+      [addRow],
+      ["DROP TABLE big"],
+      ["VACUUM"],
+      ["SELECT count(*) FROM words", "1000"],
+    ], { pagesMax: 99 });
+  });
+
+  test("leaves no large WAL after a checkpoint", async (child, { path }) => {
+    const addRow = ["INSERT INTO big VALUES (zeroblob(35000000))"] as const;
+    const { position } = await child.expect([["CREATE TABLE big (a)"], addRow, addRow]);
+    assert.equal((await child.send({ type: "checkpoint" })).status, "done");
+    assert.equal(statSync(`${path}-wal`).size, 0);
+    const next = await child.expect([["INSERT INTO t VALUES (1)"]]);
+    assert.equal(next.position.commits, position.commits + 1);
+    assert.equal(framesBetween(position, next.position), 2);
+  });
+
   test(
     "continues in another process with its pragmas, counters and stored SQL",
     async (child, { start }) => {

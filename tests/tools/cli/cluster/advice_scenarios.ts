@@ -35,9 +35,27 @@ export interface Scenario {
 /** Long enough for `raft health` to observe a state that ends with the next election. */
 const SLOW = "--election-timeout 5s";
 const COUNTER = "--state-machine counter.ts";
+const SQL = "--state-machine sql.ts";
+const MIB = 1024 * 1024;
 const SMALL_SEGMENTS = "--segment-bytes 64KiB";
 const BACKUP = "--cluster prod --backup backups --backup-every 10s";
 const AUTOPILOT = "--voters 3 --replace-after 4s";
+
+/** Such a disk can hold a SQL database of 6.1 MiB. */
+const SMALL_DISK_BYTES = 32 * MIB;
+
+async function formWithSmallDisks(world: AdviceWorld, ids: readonly number[]): Promise<void> {
+  for (const id of ids) world.host(id).disk.faults.capacityBytes = SMALL_DISK_BYTES;
+  await world.form(3, `${SQL} ${SMALL_SEGMENTS}`);
+  await world.pass(5_000);
+}
+
+/** Grows the database of a single node to 1 MiB. */
+async function fillDatabase(world: AdviceWorld, maxBytes: number): Promise<void> {
+  world.sqlMaxBytes = maxBytes;
+  await world.form(1, SQL);
+  assert.equal(await world.resizeDatabase(MIB), "ok");
+}
 
 /** `plan` schedules `ring`, which schedules itself for the date that `next` returns. */
 const withTimer = (next: (count: number) => number): never =>
@@ -762,6 +780,63 @@ export const scenarios: Readonly<Record<string, Scenario>> = {
       await world.run("snapshot trigger 1");
     },
     follow: (world, command) => world.exec(`${command} -t 20s`),
+  },
+  "the SQL database outgrows the disk of one follower": {
+    findings: ["disk_low"],
+    advice: "check_disk",
+    async cause(world) {
+      await formWithSmallDisks(world, [3]);
+      // The other two disks form a quorum, so the database may exceed the capacity of node 3.
+      assert.equal(await world.resizeDatabase(7 * MIB), "ok");
+    },
+    follow: (world) => void (world.host(3).disk.faults.capacityBytes = Infinity),
+  },
+  "the SQL database has filled the disks of both followers": {
+    findings: ["disk_low"],
+    advice: /delete data/,
+    async cause(world) {
+      await formWithSmallDisks(world, [2, 3]);
+      assert.equal(await world.resizeDatabase(7 * MIB), "SQLITE_FULL");
+      assert.equal(await world.resizeDatabase(5 * MIB), "ok");
+    },
+    async follow(world) {
+      assert.equal(await world.resizeDatabase(MIB), "ok");
+      await world.pass(5_000);
+      for (const id of [1, 2, 3]) {
+        const file = world.host(id).disk.content("data/machine_state/files/database");
+        assert.ok(file!.length <= MIB, `the file of node ${id} has ${file!.length} bytes`);
+      }
+    },
+  },
+  "the SQL database outgrows one of the two servers beside a witness": {
+    findings: ["disk_low"],
+    advice: "check_disk",
+    async cause(world) {
+      world.host(2).disk.faults.capacityBytes = SMALL_DISK_BYTES;
+      await world.formWithWitness(SQL);
+      assert.equal(await world.resizeDatabase(7 * MIB), "SQLITE_FULL");
+      assert.equal(await world.resizeDatabase(5 * MIB), "ok");
+    },
+    async follow(world) {
+      world.host(2).disk.faults.capacityBytes = Infinity;
+      await world.pass(8_000);
+      assert.equal(await world.resizeDatabase(7 * MIB), "ok");
+    },
+  },
+  "the SQL database is close to its size limit": {
+    findings: ["store_nearly_full"],
+    advice: /raise the limit/,
+    cause: (world) => fillDatabase(world, 1.125 * MIB),
+    follow(world) {
+      world.sqlMaxBytes = 2 * MIB;
+      world.up(1, `--id 1 ${SQL}`);
+    },
+  },
+  "the SQL database has reached its size limit": {
+    findings: ["store_full"],
+    advice: /delete data/,
+    cause: (world) => fillDatabase(world, MIB),
+    follow: async (world) => assert.equal(await world.resizeDatabase(MIB / 2), "ok"),
   },
   "an effect keeps failing": {
     findings: ["effect_failing"],

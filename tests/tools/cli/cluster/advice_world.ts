@@ -79,6 +79,8 @@ export class AdviceWorld extends LineWorld {
   /** The typed state machine on each host. The default is `typedMachine()`. */
   readonly definitions = new Map<number, ReturnType<typeof typedMachine>>();
   canStartProcesses = true;
+  /** The size limit of `sql.ts`. */
+  sqlMaxBytes = Infinity;
   readonly #machines = new Map<number, SimulatedMachine>();
   readonly #authority = new FakeHost();
   readonly #flags = new Map<number, string>();
@@ -158,7 +160,7 @@ export class AdviceWorld extends LineWorld {
     const standIn = new StandIn(running.machine.runtime!);
     const start: typeof standIn.start = (...args) =>
       this.canStartProcesses ? standIn.start(...args) : assert.fail("Too many processes");
-    const sql = new SqlMachine(start, DEFAULT_SQL_LIMITS);
+    const sql = new SqlMachine(start, { ...DEFAULT_SQL_LIMITS, maxBytes: this.sqlMaxBytes });
     host.modules.set("sql.ts", () => Promise.resolve({ default: sql }));
     const { network } = running.machine.runtime!;
     const { connect, listen } = network;
@@ -196,6 +198,12 @@ export class AdviceWorld extends LineWorld {
   /** Runs one statement of the stand-in for SQLite from a new machine. */
   async sql(statement: string): Promise<Reply> {
     return await this.result(this.call(pipelineOf([statement, "close"]))) as Reply;
+  }
+
+  /** Grows or shrinks the database of `sql.ts`. Resolves with the error code, or with "ok". */
+  async resizeDatabase(bytes: number): Promise<string> {
+    const reply = await this.sql(`INSERT 1 ${bytes / 4096 - 2}`);
+    return reply.code ?? reply.results![0]!.error?.code ?? "ok";
   }
 
   kill(...numbers: number[]): void {

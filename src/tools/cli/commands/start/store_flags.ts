@@ -40,6 +40,7 @@ export async function openSqlStore(values: Values): Promise<Partial<UserMachine>
     ...values.sqlTimeoutMs && { statementTimeoutMs: values.sqlTimeoutMs },
     ...values.sqlIdleTimeoutMs && { idleTimeoutMs: values.sqlIdleTimeoutMs },
     ...values.sqlTransactionBytes && { transactionBytes: values.sqlTransactionBytes },
+    ...values.sqlMaxBytes && { maxBytes: values.sqlMaxBytes },
     ...values.sqlReaders && { readers: values.sqlReaders },
   };
   return { stateMachine: sqlStore({ ...limits, extensions: values.sqlExtensions }) };
