@@ -567,37 +567,37 @@ export const metricCatalogue: readonly Metric[] = [
   }),
   gauge("raft_sql_database_bytes", {
     help: "Size of the SQL database",
-    alert: "it approaches a third of the disk",
+    alert: "it grows unexpectedly",
     value: ({ sql }) => sql?.databaseBytes ?? null,
   }),
   counter("raft_sql_statements_total", {
-    help: "SQL statements received as the leader; a script counts as one",
+    help: "SQL statements received",
     alert: "it stops increasing",
     value: ({ sql }) => sql?.statements ?? null,
   }),
   {
     type: "histogram",
     name: "raft_sql_request_duration_seconds",
-    help: "Time from the arrival of a SQL request on the leader to its response",
-    alert: "the 99th percentile is above 1 second",
+    help: "Latency of SQL requests",
+    alert: "often above 1",
     labels: [],
     read: ({ sql }) => sql ? [{ labels: {}, value: sql.durations.read() }] : [],
   },
   gauge("raft_sql_wait_seconds", {
-    help: "The longest current wait for the write lock or a reading process",
-    alert: "above 5: see `raft sql ps`",
+    help: "Longest current wait of a SQL request",
+    alert: "above 5",
     value: ({ sql }) => sql ? sql.longestWaitMs / 1000 : null,
   }),
   labeledMetric("counter", "raft_sql_errors_total", {
-    help: "Failed SQL requests, by error code",
-    alert: "it increases for a timeout",
+    help: "Failed SQL requests",
+    alert: "timeouts increase",
     labels: ["code"],
     read: ({ sql }) =>
       Object.entries(sql?.errors ?? {}).map(([code, value]) => ({ labels: { code }, value })),
   }),
   gauge("raft_sql_process_memory_bytes", {
-    help: "Resident memory of all SQLite processes; Linux only",
-    alert: "near the memory size of the machine",
+    help: "Memory of SQLite processes, on Linux",
+    alert: "it keeps growing",
     value: ({ sql }) => sql?.residentBytes ?? null,
   }),
   raftGauge("raft_sessions", {

@@ -15,10 +15,9 @@ import { alignColumns } from "../../format/style.ts";
 
 export const sqlPs = declareCommand({
   name: "sql ps",
-  summary: "List the running and waiting SQL requests, and the open transactions",
-  description: "Lists the holder of the write lock first, and then the oldest. A transaction " +
-    "shows its latest statement. Only operators may use this command.",
-  examples: { "raft sql ps": "find the transaction that blocks the others" },
+  summary: "List SQL requests and open transactions",
+  description: "Only operators may use it. A transaction shows its latest statement.",
+  examples: { "raft sql ps": "find a blocker" },
   async run(context) {
     const { items, total } = await callLeader<Listing>(context, { action: "list_sql" });
     const columns = ["ID", "CLIENT", "ADDRESS", "STATE", "LOCK", "AGE", "STATEMENT"];
@@ -35,11 +34,10 @@ export const sqlPs = declareCommand({
 export const sqlKill = declareCommand({
   name: "sql kill",
   isWrite: true,
-  summary: "Stop a SQL request, or roll back an open transaction",
-  description: "Exits with code 3 if the request has already finished, and with 7 if it may " +
-    "still commit. Only operators may use this command.",
-  examples: { "raft sql kill 5f3a9c21": "end the transaction with this id" },
-  arguments: settings({ id: text({ placeholder: "ID", summary: "An id from raft sql ps" }) }),
+  summary: "Stop a SQL request or transaction",
+  description: "Only operators may use it. Exit code 7 means that the request may still commit.",
+  examples: { "raft sql kill 5f3a9c21": "end a transaction" },
+  arguments: settings({ id: text({ placeholder: "ID", summary: "From raft sql ps" }) }),
   async run(context, { arguments: { id } }) {
     const isStopped = await callLeader<boolean>(context, { action: "kill_sql", id });
     if (isStopped) return { document: { id }, text: `killed ${id}` };
