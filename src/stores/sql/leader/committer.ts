@@ -4,13 +4,14 @@
  *
  * The committer works in rounds. A round merges all new transactions into one change, and proposes
  * it. If there are none, the round uses ReadIndex instead. Either step proves that no other leader
- * has changed the database, so the replies that were waiting before the round can leave.
+ * has changed the database before the round started. A reply therefore needs a round that started
+ * after its request arrived, and that round can overlap with the request's run in SQLite.
  *
  * @module
  */
 import { assert } from "../../../base/assert.ts";
 import { RaftError, RefusedError } from "../../../base/errors.ts";
-import { sleep } from "../../../base/runtime/next_turn.ts";
+import { nextTurn, sleep } from "../../../base/runtime/next_turn.ts";
 import { PART_PAGES_MAX, PartEncoder, type PartHeader } from "../pages/page_change.ts";
 import type { PageFiles } from "../pages/page_files.ts";
 import { wasApplied } from "../pages/page_machine.ts";
@@ -49,7 +50,11 @@ export class Committer {
   readonly #onFailure: (error: unknown) => void;
   readonly #wal: WalReader;
   readonly #encoder = new PartEncoder();
-  readonly #heldReplies: HeldReply[] = [];
+  readonly #heldReplies: { reply: HeldReply; position: WalPosition; round: number }[] = [];
+  /** Rounds are numbered from 1, and run one at a time. */
+  #startedRound = 0;
+  #finishedRound = 0;
+  #requestedRound = 0;
   #commitLoop: Promise<void> | null = null;
   /** Ends the wait for a ReadIndex. */
   #interruptReadIndex: (error: Error) => void = () => {};
@@ -63,15 +68,30 @@ export class Committer {
     this.#committedVersion = files.state.version;
   }
 
-  isCommitted({ commits }: WalPosition): boolean {
-    return commits <= this.#committedPosition.commits && !this.#isStopped;
+  get nextRound(): number {
+    return this.#startedRound + 1;
   }
 
-  /** `position` covers everything that the reply has seen. */
-  holdReply(position: WalPosition, reply: HeldReply): void {
+  /** True if a reply can leave at once. The arguments are those of `holdReply`. */
+  isConfirmed(position: WalPosition, round: number): boolean {
+    return !this.#isStopped && this.#covers(position, round);
+  }
+
+  /**
+   * `position` covers everything that the reply has seen. `round` is the value of `nextRound` at
+   * the arrival of the request.
+   */
+  holdReply(position: WalPosition, reply: HeldReply, round: number = this.nextRound): void {
     if (position.commits > this.latestPosition.commits) this.latestPosition = position;
-    this.#heldReplies.push(reply);
+    // After a stop, the WAL may be damaged, so no earlier round can confirm the reply.
+    this.#heldReplies.push({ reply, position, round: this.#isStopped ? Infinity : round });
     this.#commitLoop ??= this.#runCommitLoop();
+  }
+
+  /** Runs the round even if no reply waits for it yet. */
+  requestRound(round: number): void {
+    this.#requestedRound = Math.max(this.#requestedRound, round);
+    if (round > this.#finishedRound) this.#commitLoop ??= this.#runCommitLoop();
   }
 
   /** Proposes nothing more. A change that is already proposed can still release its replies. */
@@ -84,7 +104,7 @@ export class Committer {
   async close(): Promise<void> {
     assert(this.#isStopped, "the committer was closed before it was stopped");
     await this.#commitLoop;
-    for (const { commitsBefore, commitsAfter, settle } of this.#heldReplies.splice(0)) {
+    for (const { reply: { commitsBefore, commitsAfter, settle } } of this.#heldReplies.splice(0)) {
       if (commitsBefore === commitsAfter || commitsBefore >= this.#proposedCommits) {
         settle("discarded");
       } else settle(commitsAfter <= this.#committedPosition.commits ? "committed" : "unknown");
@@ -92,16 +112,25 @@ export class Committer {
     await this.#wal.close();
   }
 
+  #covers({ commits }: WalPosition, round: number): boolean {
+    return commits <= this.#committedPosition.commits && round <= this.#finishedRound;
+  }
+
   async #runCommitLoop(): Promise<void> {
-    // Let the other reports that have arrived join the first round.
-    await Promise.resolve();
+    const held = this.#heldReplies;
+    // Let the other reports or requests that have arrived join the first round.
+    await (held.length > 0 ? Promise.resolve() : nextTurn(this.#parts.host.clock));
     try {
-      while (this.#heldReplies.length > 0 && !this.#isStopped) {
-        const { length } = this.#heldReplies;
+      while ((held.length > 0 || this.#requestedRound > this.#finishedRound) && !this.#isStopped) {
+        this.#startedRound += 1;
         if (this.latestPosition.commits > this.#committedPosition.commits) {
           await this.#replicateWalUpTo(this.latestPosition);
         } else await this.#confirmLeadership();
-        for (const reply of this.#heldReplies.splice(0, length)) reply.settle("committed");
+        this.#finishedRound = this.#startedRound;
+        for (const one of held.splice(0)) {
+          if (this.#covers(one.position, one.round)) one.reply.settle("committed");
+          else held.push(one);
+        }
       }
     } catch (error) {
       this.#isStopped = true;

@@ -11,6 +11,7 @@
 import { assert } from "../../../base/assert.ts";
 import { Fifo } from "../../../base/collections/fifo.ts";
 import { encodeSession, isBound } from "../protocol/baton.ts";
+import { NO_ROWS } from "../protocol/failure_response.ts";
 import { firstHead } from "../protocol/pipeline.ts";
 import type { SqlFailure } from "../protocol/sql_call.ts";
 import { CALLS_PENDING_BYTES_MAX, PAGE_BYTES, STREAMS_MAX } from "../protocol/sql_limits.ts";
@@ -40,6 +41,9 @@ import { WriteLock } from "./write_lock.ts";
 
 /** A transaction does not keep a larger request in memory just to show its statement. */
 const KEPT_BODY_BYTES_MAX = 256 * 1024;
+const BEGIN_RESULTS = new TextEncoder().encode(
+  JSON.stringify([{ type: "ok", response: { type: "execute", result: NO_ROWS } }]),
+);
 
 interface SchedulerOwner {
   readonly databasePath: string;
@@ -86,10 +90,12 @@ export class Scheduler {
   add(call: PipelineCall): void {
     const stream = this.#findStream(call);
     if ("code" in stream) return call.reply(stream);
-    const job = { call, stream: call.stream = stream };
+    const { committer } = this.#owner;
+    const job = { call, stream: call.stream = stream, round: committer.nextRound };
     if (call.caller.signal?.aborted) return this.#reject(job, CALLER_GONE);
     const mayWrite = stream.worker === null ? probablyWrites(call) : stream === this.lock.holder;
     call.state = mayWrite ? "waiting_for_lock" : "waiting_for_reader";
+    if (!mayWrite && firstHead(call.pipeline) === "read") committer.requestRound(job.round);
     if (stream.worker !== null) this.#run(job, stream.worker, mayWrite);
     else (mayWrite ? this.#queues.writes : this.#queues.reads).add(job);
     this.dispatch();
@@ -226,7 +232,8 @@ export class Scheduler {
   }
 
   #startJobs(queue: Fifo<Job>, mayWrite: boolean, pick: (job: Job) => Worker | null): void {
-    for (let job = queue.first; job !== null; job = queue.first) {
+    while (queue.size > 0) {
+      const job = queue.first!;
       const { call, stream } = job;
       const worker = pick(job);
       if (worker === null) return;
@@ -365,7 +372,7 @@ export class Scheduler {
       // The commit must be reported. The stream's next request then reports the loss.
       this.drop(stream);
     }
-    const respond = (): void => {
+    const respond = (shown: SqlReport): void => {
       if (call.caller.signal?.aborted && isInTransaction(stream)) {
         if (!hasCommitted) return this.#reject(job, CALLER_GONE);
         this.drop(stream);
@@ -374,24 +381,31 @@ export class Scheduler {
       const body = call.body.length > KEPT_BODY_BYTES_MAX ? new Uint8Array(0) : call.body;
       stream.transaction = isInTransaction(stream) ? { id, caller, arrivedMs, body } : null;
       stream.lastReplyAtMs = clock.nowMs();
-      call.reply(this.streams.buildResponse(stream, report), report.error);
+      call.reply(this.streams.buildResponse(stream, shown), report.error);
     };
-    // The first reply of a write transaction has confirmed its view, and its last reply will again.
+    // The round of a write transaction's BEGIN confirms its view, and its last reply has its own.
     const isInside = isSameState && report.stream === "writing" && call.pipeline.isSingleStatement;
-    if (isInside && committer.isCommitted(position)) return respond();
+    if (!isInside) stream.round = job.round;
+    if (committer.isConfirmed(position, stream.round)) return respond(report);
+    const onlyBegins = call.pipeline.isSingleExecute && isBegin(firstHead(call.pipeline));
+    if (onlyBegins && report.stream === "writing" && !isSameState && !this.#isStopped) {
+      // This reply has no data, so the transaction's next reply waits in its place.
+      committer.requestRound(stream.round);
+      return respond({ ...report, body: BEGIN_RESULTS });
+    }
     this.#heldReplyBytes += report.body.length;
     committer.holdReply(position, {
       commitsBefore: before.commits,
       commitsAfter: position.commits,
       settle: (outcome) => {
         this.#heldReplyBytes -= report.body.length;
-        if (outcome === "committed") respond();
+        if (outcome === "committed") respond(report);
         else if (outcome === "unknown") call.reply(OUTCOME_UNKNOWN);
         else if (isTooLarge) call.reply(transactionTooLarge(limits));
         else if (hasCommitted && this.#writeFailure !== null) call.reply(this.#writeFailure);
         else call.restart();
       },
-    });
+    }, stream.round);
   }
 
   /** Keeps the stream if it has state that a baton cannot hold. Returns false at the limit. */

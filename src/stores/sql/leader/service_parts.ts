@@ -59,6 +59,8 @@ export interface Stream {
   lastReplyAtMs: number;
   /** True if the WAL has shown that the open transaction exceeds its size limit. */
   isTooLarge: boolean;
+  /** The committer's round that must finish before the stream's next reply with data. */
+  round: number;
   /** As of the last reply: the call that began the transaction, with the body of the latest call. */
   transaction: Origin | null;
 }
@@ -69,6 +71,8 @@ export type Origin = Pick<PipelineCall, "id" | "caller" | "arrivedMs" | "body">;
 export interface Job {
   readonly call: PipelineCall;
   readonly stream: Stream;
+  /** The committer's first round after the arrival of the call. */
+  readonly round: number;
   /** Set if a process has handed the call over before its first write. */
   handover?: SqlReport;
 }

@@ -32,6 +32,7 @@ export function newStream(caller: ServiceCaller): Stream {
     batonId: null,
     lastReplyAtMs: 0,
     isTooLarge: false,
+    round: 0,
     transaction: null,
   };
 }

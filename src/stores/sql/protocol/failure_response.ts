@@ -25,7 +25,12 @@ import { TransactionGuard } from "./transaction_guard.ts";
 
 /** Splitting more text of scripts would block the node for too long. */
 const SCRIPT_LENGTH_MAX = 1024 * 1024;
-const NO_ROWS = { cols: [], rows: [], "affected_row_count": 0, "last_insert_rowid": null };
+export const NO_ROWS: object = {
+  cols: [],
+  rows: [],
+  "affected_row_count": 0,
+  "last_insert_rowid": null,
+};
 /** With more results, the errors have only their code, so that the response stays small. */
 const EXPLAINED_RESULTS_MAX = 1_000;
 /** No valid pipeline has more requests. */

@@ -16,6 +16,8 @@ export interface Pipeline {
   readonly closesStream: boolean;
   /** True if the request runs at most one statement. */
   readonly isSingleStatement: boolean;
+  /** True if the pipeline consists of one `execute` request. */
+  readonly isSingleExecute: boolean;
   /** The text of each statement. It is empty if it is unknown, or may contain several statements. */
   readonly statements: readonly string[];
 }
@@ -73,7 +75,8 @@ export function readPipeline(call: Uint8Array): Pipeline | null {
   });
   const closesStream = requests.some((request) => request?.type as unknown === "close");
   const isSingleStatement = statements.length <= 1 && !hasScript;
-  return { baton, closesStream, isSingleStatement, statements };
+  const isSingleExecute = requests.length === 1 && requests[0]?.type as unknown === "execute";
+  return { baton, closesStream, isSingleStatement, isSingleExecute, statements };
 }
 
 function stepMightNotRun(step: Json): boolean {

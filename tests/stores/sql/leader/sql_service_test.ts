@@ -167,6 +167,57 @@ describe("the SQL service", () => {
     }
   });
 
+  it("confirms a read while it runs, but never with a round that started before it", async () => {
+    const { host, node, send } = await started();
+    const barriers: (() => void)[] = [];
+    node.readBarrier = () => new Promise((resolve) => barriers.push(resolve));
+    const answered: string[] = [];
+    void send("SELECT slow 100; close").then(() => answered.push("first"));
+    await host.advance(10);
+    assert.equal(barriers.length, 1);
+    void send("SELECT; close").then(() => answered.push("second"));
+    barriers[0]!();
+    await host.advance(500);
+    assert.deepEqual([answered, barriers.length], [["first"], 2]);
+    barriers[1]!();
+    await host.advance(10);
+    assert.deepEqual([answered, barriers.length], [["first", "second"], 2]);
+  });
+
+  it("replies to a BEGIN without a quorum, but not to the read after it", async () => {
+    const { host, node, send, run, promptly } = await started();
+    node.readBarrier = () =>
+      sleep(node.clock, 1_500).then(() => Promise.reject(new NoQuorumError("Partitioned")));
+    const open = await promptly(() => run("BEGIN"));
+    assert.deepEqual([codesOf(open), open.results![0]!.list], ["ok", undefined]);
+    assert.equal((await host.run(send("SELECT", open))).code, "STREAM_EXPIRED");
+  });
+
+  for (const isCommitted of [true, false]) {
+    const outcome = isCommitted ? "succeeds" : "fails";
+    it(`holds a transaction's first read until the previous commit ${outcome}`, async () => {
+      const { host, node, send, run, promptly } = await started();
+      const { propose } = node;
+      const first = await run("BEGIN; INSERT 1");
+      let [barriers, isReplicating] = [0, true];
+      node.readBarrier = () => sleep(node.clock, 1).then(() => void (barriers += 1));
+      node.propose = async (command) => {
+        await sleep(node.clock, 1_500);
+        isReplicating = false;
+        if (!isCommitted) throw new RefusedError("The log is full", [], { lacks: "room" });
+        return propose(command);
+      };
+      const queued = send("BEGIN");
+      const commit = send("COMMIT; close", first);
+      const read = await run("SELECT", await promptly(() => host.run(queued)));
+      assert.equal(isReplicating, false);
+      assert.deepEqual(
+        [codesOf(await host.run(commit)), read.code ?? read.results![0]!.list, barriers],
+        isCommitted ? ["ok", [1], 0] : ["SQLITE_FULL", "STREAM_EXPIRED", 0],
+      );
+    });
+  }
+
   it("checks the file when it opens the database", async () => {
     const { host, standIn } = await started();
     await host.advance(1_000);
