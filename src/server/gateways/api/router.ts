@@ -20,13 +20,7 @@ import { errorToProblem, invalidRequest, Problem, PROBLEM_TYPE } from "./problem
 import { percentDecode } from "./request_text.ts";
 import { JSON_MEDIA, jsonReply, type Reply, type Route, route } from "./route.ts";
 import { headers, parameters } from "./schemas.ts";
-import {
-  inChunks,
-  isSqlRequest,
-  sqlErrorResponse,
-  type SqlRoutes,
-  VERSION_PATHS,
-} from "./sql_requests.ts";
+import { isSqlRequest, sqlErrorResponse, type SqlRoutes, VERSION_PATHS } from "./sql_requests.ts";
 import { subscribeRoute } from "./subscribe_route.ts";
 import { readHeaders, readParameters } from "./validation.ts";
 import { watchRoutes } from "./watch_routes.ts";
@@ -41,6 +35,9 @@ export interface RouterContext {
   /** @throws {Problem} If the node does not serve this client. */
   readonly cluster: () => ClusterCalls;
 }
+
+/** With the headers, a chunk fits into the buffer that a connection reuses for its writes. */
+const CHUNK_BYTES = 60 * 1024;
 
 let document: Reply | null = null;
 
@@ -135,6 +132,12 @@ export async function handleRequest(
     if (isSql) return exchange.respond(problem.status, JSON_MEDIA, sqlErrorResponse(problem).body);
     exchange.respond(problem.status, PROBLEM_TYPE, `${problem.toJson()}\n`);
   }
+}
+
+function inChunks(body: string | Uint8Array): string | Uint8Array | Uint8Array[] {
+  if (typeof body === "string" || body.length <= CHUNK_BYTES) return body;
+  const length = Math.ceil(body.length / CHUNK_BYTES);
+  return Array.from({ length }, (_, at) => body.subarray(at * CHUNK_BYTES, (at + 1) * CHUNK_BYTES));
 }
 
 function findRoute(

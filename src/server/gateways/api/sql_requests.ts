@@ -5,7 +5,7 @@
  * @module
  */
 import { redactTokens } from "../../../base/without_tokens.ts";
-import type { HttpExchange, HttpResponse, ResponseBody } from "../http/calls.ts";
+import type { HttpExchange, HttpResponse } from "../http/calls.ts";
 import type { ClusterCalls } from "./cluster_calls.ts";
 import type { Problem } from "./problems.ts";
 
@@ -37,9 +37,6 @@ export const VERSION_PATHS: readonly string[] = ["/v2", "/v3"];
 /** libSQL clients read an error only if the content type has no parameters. */
 const JSON_TYPE = "application/json";
 
-/** With the headers, a chunk fits into the buffer that a connection reuses for its writes. */
-const CHUNK_BYTES = 60 * 1024;
-
 const SQL_PATH = /^\/v[23](?:-protobuf)?(?:\/pipeline|\/cursor)?$/;
 
 const CODES: Readonly<Record<number, string>> = {
@@ -63,12 +60,6 @@ export function isSqlRequest({ path }: HttpExchange, routes: SqlRoutes | null): 
 
 export function sqlResponse(status: number, body: string | Uint8Array): SqlResponse {
   return { status, contentType: JSON_TYPE, body };
-}
-
-export function inChunks(body: SqlResponse["body"]): ResponseBody {
-  if (typeof body === "string" || body.length <= CHUNK_BYTES) return body;
-  const length = Math.ceil(body.length / CHUNK_BYTES);
-  return Array.from({ length }, (_, at) => body.subarray(at * CHUNK_BYTES, (at + 1) * CHUNK_BYTES));
 }
 
 /** The Go driver shows only the field `error`. */
