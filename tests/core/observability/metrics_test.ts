@@ -121,6 +121,7 @@ describe("loadPrometheusMetrics", () => {
         }),
       ],
       ["deviates", nodeReadings({ raft: raftReadings({ deviates: true }) })],
+      ["sql_damaged", nodeReadings({ status: { noteCodes: ["sql_damaged"] } })],
       ["disk_full", nodeReadings({ raft: raftReadings({ isFull: true }) })],
       ["directory_gone", nodeReadings({ raft: raftReadings({ isDirectoryGone: true }) })],
       ["disk_stalled", nodeReadings({ raft: raftReadings({ isStalled: true }) })],
