@@ -59,7 +59,8 @@ export function noSqlStoreError(): InvalidRequestError {
   return new InvalidRequestError("Cannot run SQL: this cluster does not run the SQL store", {
     fix: [{
       program: "check the endpoints, or start a new cluster with sqlStore() as its stateMachine",
-      command: "check the address, or start a new cluster with raft start --store sql",
+      command: "use raft get for keys, or raft query for a custom state machine; otherwise check " +
+        "the address, or start a new cluster with raft start --store sql",
     }],
     reasonCode: "machine_kind_differs",
   });

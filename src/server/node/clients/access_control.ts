@@ -280,7 +280,7 @@ function deniedError(
   }
   if (may === "write" && role === "reader") {
     return new DeniedError(`Cannot write ${what}: the certificate belongs to ${who}`, {
-      fix: ["use a certificate with the role writer, or without a role"],
+      fix: ["use a certificate with the role writer"],
     });
   }
   if (rules.state === "exist" || rules.state === "unknown") {

@@ -51,6 +51,7 @@ import { denialAdviceFor } from "./denial_advice.ts";
 import { CommandFailure, ExitCode, exitCodeName } from "./exit_codes.ts";
 import { findFileFailure } from "./file_failure.ts";
 import { withRetryAdvice } from "./retry_advice.ts";
+import { otherStoreFix } from "./store_advice.ts";
 import { explainNoResponse } from "./unanswered.ts";
 
 export interface ErrorReport {
@@ -170,6 +171,9 @@ function notJoinedAdvice(report: RequestReport | null): readonly string[] | null
   ];
 }
 
+const STALE_SQL_ADVICE = "only the leader runs SQL; to copy possibly outdated data from one " +
+  "node: raft sql export FILE --consistency stale";
+
 function explainNoQuorum(error: Error, command: FailedCommand): ErrorReportFields {
   const { isWrite } = command;
   const report = requestReportOf(error);
@@ -197,6 +201,7 @@ function explainNoQuorum(error: Error, command: FailedCommand): ErrorReportField
           "1m, or see: raft status"
         : startVotersAdvice(report),
       ...(isWrite ? [] : ["to read possibly outdated data from one node, add --consistency stale"]),
+      ...(command.name === "sql" ? [STALE_SQL_ADVICE] : []),
     ],
     retryable: true,
   };
@@ -408,7 +413,7 @@ function describeUnexpected(error: Error): string {
 function buildErrorReport(
   error: Error,
   fields: ErrorReportFields,
-  { returnsProgramCode }: FailedCommand,
+  { name, returnsProgramCode }: FailedCommand,
 ): ErrorReport {
   const { why } = error as Error & Partial<Pick<ErrorReport, "why">>;
   const { reasonCode } = error as Error & CodedReason;
@@ -422,7 +427,7 @@ function buildErrorReport(
     retryable: false,
     ...(reasonCode && { reasonCode }),
     ...fields,
-    fix: fix.length > 0 ? fix.map(cliText) : fields.fix ?? [],
+    fix: otherStoreFix(error, name) ?? (fix.length > 0 ? fix.map(cliText) : fields.fix ?? []),
     code: exitCodeName(fields.exit),
     exit: returnsProgramCode === true && fields.exit < ExitCode.lost && !preservesExitCode
       ? ExitCode.ownFailure

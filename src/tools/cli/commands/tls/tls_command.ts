@@ -234,7 +234,8 @@ export const tlsClient = declareCommand({
     "client.key. NAME identifies the client in access rules and logs.\n\n" +
     "A reader can read, a writer can also write, and an operator can do everything. A client " +
     "without a role can do everything except change the access rules, as long as the cluster " +
-    "has no such rules.\n\n" +
+    "has no such rules. Only the key-value store has access rules, so a client without a role " +
+    "administers a cluster with SQL or a custom state machine.\n\n" +
     "--renew keeps the role and the key.",
   examples: {
     "raft tls client alice --role operator": "issue a certificate with full access, in tls/alice",
@@ -273,12 +274,13 @@ export const tlsToken = declareCommand({
   name: "tls token",
   summary: "Issue a bearer token for the HTTP API",
   description: "Prints a token that nodes with --api-tokens accept over HTTPS in place of a " +
-    "client certificate. NAME and the role have the same meaning as for raft tls client.\n\n" +
+    "client certificate. NAME and the role have the same meaning as for raft tls client. A " +
+    "token without a role administers a cluster with SQL or a custom state machine.\n\n" +
     "The token is signed with ca.key, and is valid only for one cluster name. It is not stored. " +
     "To revoke it, pass the token or its id to raft tls revoke.",
   examples: {
     "raft tls token ci --role writer": "issue a token that can read and write for 30 days",
-    "raft tls token web --valid 1h": "issue a token for the access rules of web, for one hour",
+    "raft tls token web --role reader --valid 1h": "issue a token that can read for one hour",
   },
   arguments: settings({ name: text({ placeholder: "NAME", summary: "The name of the client" }) }),
   options: settings({

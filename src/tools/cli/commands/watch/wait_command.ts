@@ -27,6 +27,7 @@ import { fetchMemberStatus } from "../../cluster/own_status.ts";
 import { pollTimeouts } from "../../cluster/probe_timeouts.ts";
 import { type CommandContext, type CommandResult, declareCommand } from "../../command.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
+import { otherStoreOf } from "../../errors/store_advice.ts";
 import { readOptions } from "../../key_value_requests.ts";
 import { KeyWaiter } from "./key_waiter.ts";
 
@@ -332,7 +333,7 @@ async function pollOnce(poll: () => Promise<PollResult>): Promise<PollResult> {
     return await poll();
   } catch (error) {
     if (error instanceof DeniedError) throw error;
-    const isTransient = error instanceof RaftError ||
+    const isTransient = (error instanceof RaftError && otherStoreOf(error) === null) ||
       (error instanceof CommandFailure && error.isRetryable);
     if (!isTransient) throw error;
     return { missing: error.message };

@@ -1,0 +1,28 @@
+/** Advice for a key command that was sent to a cluster with another store. */
+import { onlySqlError } from "../../../core/state_machine/state_machine_advice.ts";
+
+/** Each row has the commands, the advice for SQL, and any other advice for a state machine. */
+const ALTERNATIVES: readonly (readonly [RegExp, string, string?])[] = [
+  [/^incr/, "use raft sql, or a libSQL client", "use raft propose"],
+  [/^access/, "only keys have access rules; assign a role: raft tls client NAME --role ROLE"],
+  [/^(?:lock|once|elect|lease)/, "use a separate cluster that runs the key-value store"],
+  [/^import/, "load a database: raft sql import FILE", "use raft propose, or restore a backup"],
+  [/^quota/, "limit the size of the database: see raft help start", "limit the state in your code"],
+  [
+    /^(?:undelete|history)/,
+    "get an earlier copy of the database: raft sql export FILE --from BACKUPS",
+    "print an earlier typed state: raft export --from BACKUPS; or see raft help backup restore",
+  ],
+];
+
+/** The rejection of a state machine has no code, so only its message identifies it. */
+export function otherStoreOf({ message }: Error): "sql" | "custom" | null {
+  if (message.includes(onlySqlError().message)) return "sql";
+  return /\bnot (?:run )?the key-value store/.test(message) ? "custom" : null;
+}
+
+export function otherStoreFix(error: Error, command: string = ""): string[] | null {
+  const store = otherStoreOf(error);
+  const [, sql, custom = sql] = ALTERNATIVES.find(([names]) => names.test(command)) ?? [];
+  return store === null || sql === undefined ? null : [store === "sql" ? sql : custom!];
+}
