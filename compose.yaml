@@ -18,9 +18,12 @@ x-node: &node
     retries: 3
     start_period: 60s
 
-# Do not change RAFT_CLUSTER later: a node refuses a volume that was created under another name.
+# Do not change RAFT_CLUSTER or RAFT_STORE later: a node refuses a volume that was created with
+# other values.
 x-environment: &environment
   RAFT_CLUSTER: compose
+  # For a SQL cluster, set RAFT_STORE=sql in your shell or in the file .env.
+  RAFT_STORE: ${RAFT_STORE:-keys}
   # The nodes discover each other, and get their ids automatically. A node that has lost its volume
   # rejoins with a new id.
   RAFT_FIND: node1:7238,node2:7238,node3:7238

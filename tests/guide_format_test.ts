@@ -22,6 +22,17 @@ describe("parseGuide", () => {
     ]);
   });
 
+  it("repeats a scenario for its stores, each with its own steps", () => {
+    const page = `<!-- test: stores keys sql -->\n<!-- test: only sql -->\n${block("sh", "a")}` +
+      `${block("sh", "b")}<!-- test: scenario next -->\n${block("sh", "c")}`;
+    const found = parseGuide(page).map(({ name, store, steps }) => [name, store, steps.length]);
+    assert.deepEqual(found, [["", "keys", 1], ["next", "keys", 1], ["", "sql", 2]]);
+  });
+
+  it("rejects an unknown store", () => {
+    assert.throws(() => parseGuide(`<!-- test: only sqlite -->\n${block("sh", "a")}`));
+  });
+
   it("rejects a skip without a reason", () => {
     assert.throws(() => parseGuide(`<!-- test: skip -->\n${block("sh", "a")}`));
   });

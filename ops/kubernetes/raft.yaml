@@ -100,6 +100,14 @@ spec:
             # refuses a volume that was created under another name. The default is "raft".
             # - name: RAFT_CLUSTER
             #   value: shop-production
+            # For a SQL cluster, enable these three variables before the first start, and also apply
+            # sql_service.yaml.
+            # - name: RAFT_STORE
+            #   value: sql
+            # - name: RAFT_API
+            #   value: 0.0.0.0:8238
+            # - name: RAFT_API_ALLOW_HOST
+            #   value: raft-sql,raft-sql.$(NAMESPACE).svc
             # Discovery: the Service's name resolves to every pod that has an IP address.
             # With TLS, list all replicas instead: raft-1.$(DOMAIN):7238,raft-2.$(DOMAIN):7238,...
             - name: RAFT_FIND

@@ -8,7 +8,7 @@
 import assert from "node:assert/strict";
 import { readdirSync, readFileSync } from "node:fs";
 import { describe, it } from "node:test";
-import { shardOf } from "../kit/slice.ts";
+import { IS_FULL_RUN, shardOf } from "../kit/slice.ts";
 import { needsTool } from "../kit/tools.ts";
 import { TEST_TIMEOUT_MS } from "./kit/eventually.ts";
 import { needsNamespaces } from "./kit/guides/guide_machines.ts";
@@ -23,9 +23,11 @@ describe("The commands work as printed", () => {
   for (const path of shardOf(["README.md", ...guides])) {
     const scenarios = parseGuide(readFileSync(path, "utf8"));
     if (scenarios.length === 0) it(path, () => assert.fail("The guide has no commands to run"));
-    for (const scenario of scenarios) {
+    // The other stores would take too long for the extended tier.
+    for (const scenario of scenarios.filter(({ store }) => IS_FULL_RUN || store === "keys")) {
+      const variant = scenario.store === "keys" ? "" : ` [${scenario.store}]`;
       const options = { skip: missing || needsTool(...scenario.needs), timeout: TEST_TIMEOUT_MS };
-      it(`${path} ${scenario.name}`.trim(), options, () => runScenario(scenario));
+      it(`${path} ${scenario.name}`.trim() + variant, options, () => runScenario(scenario));
     }
   }
 });

@@ -4,6 +4,7 @@
  * @module
  */
 import { readFileSync } from "node:fs";
+import process from "node:process";
 
 export interface ComposeService {
   readonly environment: Readonly<Record<string, string>>;
@@ -23,9 +24,12 @@ function read(path: string): string {
   return readFileSync(new URL(`../../../${path}`, import.meta.url), "utf8");
 }
 
+/** Replaces each `${NAME:-DEFAULT}` from the environment, as Compose does. */
 export function readComposeFile(): ComposeFile {
   const { Bun } = globalThis as unknown as { Bun: { YAML: { parse(text: string): ComposeFile } } };
-  return Bun.YAML.parse(read("compose.yaml"));
+  const text = read("compose.yaml")
+    .replace(/\$\{(\w+):-(\w*)\}/g, (_, name, fallback) => process.env[name] || fallback);
+  return Bun.YAML.parse(text);
 }
 
 /** Returns the instructions of the last stage, which defines the image. */

@@ -40,7 +40,7 @@ export interface CommandOutcome {
   readonly output: string;
 }
 
-function environmentOf(world: string): Record<string, string | undefined> {
+function environmentOf(world: string, store: string): Record<string, string | undefined> {
   const inherited = Object.entries(cleanEnvironment()).filter(([name]) =>
     // The test machine may be busy, so the timeouts of the other end-to-end tests apply.
     name.startsWith("RAFT_") ? !isDraft && name.endsWith("_TIMEOUT") : !/_proxy$/i.test(name)
@@ -56,6 +56,7 @@ function environmentOf(world: string): Record<string, string | undefined> {
     RAFT_TIMEOUT: isDraft ? undefined : "100s",
     PATH: [...programs, process.env["PATH"]].join(":"),
     WORLD: world,
+    GUIDE_STORE: store,
     CHECKOUT,
     REPOSITORY: repository,
   };
@@ -69,13 +70,13 @@ export class GuideMachines {
   #commandCount = 0;
 
   /** Starts the machines with these names, in the empty folder `world`. */
-  constructor(world: string, names: readonly string[]) {
+  constructor(world: string, names: readonly string[], store: string = "keys") {
     this.#world = world;
     cpSync(join(HERE, "bin"), join(world, "bin"), { recursive: true });
     mkdirSync(join(world, "commands"));
     this.#network = new OwnProcess({
       command: ["unshare", ...NAMESPACES, "--kill-child", "bash", join(HERE, "network.sh")],
-      environment: environmentOf(world),
+      environment: environmentOf(world, store),
     });
     for (const name of names) this.#network.write(`add_machine ${name}\n`);
   }

@@ -17,15 +17,22 @@
  * | `skip REASON` | The next block is not run. |
  * | `run [MACHINE]$ COMMAND` | A command that the reader does not see, such as a simulated fault. |
  * | `scenario NAME` | The following steps are a separate test, on new machines. |
+ * | `stores STORE…` | The scenario runs once for each of `keys` (the default), `sql` and `typed`. |
+ * | `only STORE…` | The next block or `run` directive applies only to these stores. |
  * | `needs PROGRAM…` | The scenario is skipped without these programs. |
  * | `package` | The scenario's programs can import the installed npm package. |
  * | `install NAME@VERSION…` | They can also import these packages from the npm registry. |
+ *
+ * Hidden commands can use the scripts in `bin/`, such as `start_cluster` and `greeting`, which adapt
+ * to the store.
  *
  * @module
  */
 
 /** The machine on which a command runs if the page names no other. */
 export const WORKSTATION = "workstation";
+
+const STORES: readonly string[] = ["keys", "sql", "typed"];
 
 /** Runs a command in the shell of a machine. */
 export interface CommandStep {
@@ -47,6 +54,7 @@ export interface FileStep {
 /** A sequence of steps that starts on empty machines. */
 export interface Scenario {
   readonly name: string;
+  readonly store: string;
   readonly needs: string[];
   readonly installs: string[];
   usesPackage: boolean;
@@ -99,27 +107,42 @@ function stepsOfBlock(
     .map((machine) => ({ kind: "command", machine, command: text.trimEnd(), output: null }));
 }
 
-/** Returns the scenarios of a page that have at least one step. */
-export function parseGuide(page: string): Scenario[] {
+/** Returns the scenarios that the page declares for `store`. */
+function parseForStore(page: string, store: string): Scenario[] {
   const scenarios: Scenario[] = [];
+  const declared = new Map<Scenario, readonly string[]>();
   const begin = (name: string) =>
-    scenarios.push({ name, needs: [], installs: [], usesPackage: false, steps: [] });
+    scenarios.push({ name, store, needs: [], installs: [], usesPackage: false, steps: [] });
   begin("");
   let pending: Directive | null = null;
+  let only = STORES;
   for (const [, name, rest = "", indent = "", language = "", body = ""] of page.matchAll(ELEMENT)) {
     const scenario = scenarios.at(-1)!;
     const words = rest.split(/\s+/).filter((word) => word !== "");
+    const areStores = words.length > 0 && words.every((word) => STORES.includes(word));
+    const add = (steps: Scenario["steps"]): void => {
+      if (only.includes(store)) scenario.steps.push(...steps);
+      only = STORES;
+    };
     if (name === undefined) {
       const text = body.replace(new RegExp(`^${indent}`, "gm"), "");
-      scenario.steps.push(...stepsOfBlock({ language, text }, pending));
+      add(stepsOfBlock({ language, text }, pending));
       pending = null;
     } else if (["on", "file", "skip"].includes(name) && words.length > 0) pending = { name, words };
-    else if (name === "run") scenario.steps.push({ ...parseConsole(rest)[0]!, output: null });
+    else if (name === "run") add([{ ...parseConsole(rest)[0]!, output: null }]);
     else if (name === "scenario") begin(rest);
+    else if (name === "stores" && areStores) declared.set(scenario, words);
+    else if (name === "only" && areStores) only = words;
     else if (name === "needs") scenario.needs.push(...words);
     else if (name === "install") scenario.installs.push(...words);
     else if (name === "package") scenario.usesPackage = true;
     else throw new Error(`Unknown or incomplete test directive: ${name} ${rest}`);
   }
-  return scenarios.filter(({ steps }) => steps.length > 0);
+  return scenarios.filter((scenario) => (declared.get(scenario) ?? ["keys"]).includes(store));
+}
+
+/** Returns the scenarios of a page that have at least one step. */
+export function parseGuide(page: string): Scenario[] {
+  return STORES.flatMap((store) => parseForStore(page, store))
+    .filter(({ steps }) => steps.length > 0);
 }

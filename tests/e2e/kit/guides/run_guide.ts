@@ -19,6 +19,8 @@ import { type CommandStep, type Scenario, WORKSTATION } from "./guide_page.ts";
 
 /** Commands that report a state which takes time to settle. They are polled until they match. */
 const REPORTS_STATE = /^(?:(?:sudo )?raft (?:status|health|doctor|member ls|backup ls)\b|curl )/;
+const CLUSTER_SCRIPT = /\b(?:configure|start)_cluster\b/;
+const CLUSTER_MACHINES = ["node1", "node2", "node3"];
 const POLL_MS = 200;
 const DRAFT_POLL_LIMIT_MS = 5_000;
 
@@ -51,11 +53,12 @@ async function runCommand(machines: GuideMachines, step: CommandStep, exit: numb
   }
 }
 
-/** The machines that a scenario uses: in prompts, or by name in `ssh` and `scp` commands. */
+/** The machines that a scenario uses: in prompts, by name in commands, or in a cluster script. */
 function machinesOf({ steps }: Scenario): string[] {
   const named = steps.flatMap((step) => [
     step.machine,
     ...step.kind === "command" ? step.command.match(/\bnode\d\b/g) ?? [] : [],
+    ...step.kind === "command" && CLUSTER_SCRIPT.test(step.command) ? CLUSTER_MACHINES : [],
   ]);
   return [...new Set([WORKSTATION, ...named])];
 }
@@ -64,7 +67,7 @@ function machinesOf({ steps }: Scenario): string[] {
 export async function runScenario(scenario: Scenario): Promise<void> {
   const project = scenario.usesPackage ? await createProject() : null;
   const world = mkdtempSync(join(project?.path ?? tmpdir(), "guide-"));
-  const machines = new GuideMachines(world, machinesOf(scenario));
+  const machines = new GuideMachines(world, machinesOf(scenario), scenario.store);
   try {
     if (scenario.installs.length > 0) {
       // The machines have no internet access.
