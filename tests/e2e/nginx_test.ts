@@ -27,9 +27,9 @@ interface Sent {
 }
 
 /** `ports` has the API ports of the three nodes, and then the port of nginx. */
-function startNginx(folder: string, ports: readonly number[], page: string): OwnProcess {
-  const guide = readFileSync(new URL(`../../docs/guides/${page}`, import.meta.url), "utf8");
-  const site = /```nginx\n([^]*?)```/.exec(guide)![1]!
+function startNginx(folder: string, ports: readonly number[], path: string): OwnProcess {
+  const text = readFileSync(new URL(`../../${path}`, import.meta.url), "utf8");
+  const site = (path.endsWith(".md") ? /```nginx\n([^]*?)```/.exec(text)![1]! : text)
     .replace(/10\.0\.0\.(\d):8238/g, (_, id) => `127.0.0.1:${ports[Math.min(id - 1, 3)]}`);
   const paths = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"]
     .map((name) => `${name}_temp_path ${name};`).join(" ");
@@ -62,7 +62,7 @@ it("serves the HTTP API through nginx with the guide's configuration", {
       environment: { ...cleanEnvironment(), ...plainVariables },
     })
   );
-  const nginx = startNginx(folder, ports, "http-api.md");
+  const nginx = startNginx(folder, ports, "ops/nginx_api.conf");
 
   /** Unlike `fetch`, this neither normalizes the path nor decompresses the body. */
   async function open(line: string, { headers, body }: Sent = {}): Promise<IncomingMessage> {
@@ -157,7 +157,7 @@ it("serves SQL through nginx with the guide's configuration, and never resends a
   const ports = nodes.map((node) => Number(new URL(cluster.urlOf(node)).port));
   const [port] = await findFreePorts(1);
   const url = `http://127.0.0.1:${port}`;
-  const nginx = startNginx(folder, [...ports, port!], "sqlite.md");
+  const nginx = startNginx(folder, [...ports, port!], "docs/guides/sqlite.md");
   let lostCount = 0;
   /** Stands for a node that crashes after it has received a request. */
   const crashing = createServer(({ socket }) => {

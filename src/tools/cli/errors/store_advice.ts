@@ -10,7 +10,7 @@ const ALTERNATIVES: readonly (readonly [RegExp, string, string?])[] = [
   [/^quota/, "limit the size of the database: see raft help start", "limit the state in your code"],
   [
     /^(?:undelete|history)/,
-    "get an earlier copy of the database: raft sql export FILE --from BACKUPS",
+    "get an earlier copy of the database: raft sql export FILE --from BACKUPS --at TIME",
     "print an earlier typed state: raft export --from BACKUPS; or see raft help backup restore",
   ],
 ];
