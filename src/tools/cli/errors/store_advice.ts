@@ -7,7 +7,7 @@ const ALTERNATIVES: readonly (readonly [RegExp, string, string?])[] = [
   [/^access/, "only keys have access rules; assign a role: raft tls client NAME --role ROLE"],
   [/^(?:lock|once|elect|lease)/, "use a separate cluster that runs the key-value store"],
   [/^import/, "load a database: raft sql import FILE", "use raft propose, or restore a backup"],
-  [/^quota/, "limit the size of the database: see raft help start", "limit the state in your code"],
+  [/^quota/, "limit the database: raft start --sql-max-size SIZE", "limit the state in your code"],
   [
     /^(?:undelete|history)/,
     "get an earlier copy of the database: raft sql export FILE --from BACKUPS --at TIME",

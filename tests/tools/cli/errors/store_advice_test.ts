@@ -15,7 +15,7 @@ const CASES: readonly (readonly [string, RegExp, RegExp])[] = [
   ["get a", /raft sql/, /raft query/],
   ["incr a", /raft sql/, /raft propose/],
   ["wait key a", /raft sql/, /raft query/],
-  ["quota set 1GiB", /raft help start/, /your code/],
+  ["quota set 1GiB", /--sql-max-size/, /your code/],
   ["access allow web read a", /--role/, /--role/],
   ["undelete", /raft sql export .*--from/, /raft export --from/],
   ["lease grant 10s", /key-value store/, /key-value store/],
