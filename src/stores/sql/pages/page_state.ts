@@ -61,7 +61,6 @@ export function decodeHeader(bytes: Uint8Array): { header: StateHeader; stagedCo
   if (bytes.length < STATE_HEADER_BYTES || getUint32(bytes, 0) !== SQL_MAGIC) {
     throw new BadDataError("The snapshot does not contain a SQL database", [
       "use a snapshot or backup of a cluster that runs the SQL store",
-      "to export keys or typed state, with the command line: raft export",
     ]);
   }
   if (getUint32(bytes, 4) !== SQL_FORMAT) {

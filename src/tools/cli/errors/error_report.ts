@@ -171,8 +171,7 @@ function notJoinedAdvice(report: RequestReport | null): readonly string[] | null
   ];
 }
 
-const STALE_SQL_ADVICE = "only the leader runs SQL; to copy possibly outdated data from one " +
-  "node: raft sql export FILE --consistency stale";
+const STALE_SQL_ADVICE = "to copy possibly outdated data: raft sql export FILE --consistency stale";
 
 function explainNoQuorum(error: Error, command: FailedCommand): ErrorReportFields {
   const { isWrite } = command;

@@ -1,6 +1,7 @@
-/** Advice for a key command that was sent to a cluster with another store. */
+/** Advice for a command that was sent to a cluster with another store. */
 import { onlySqlError } from "../../../core/state_machine/state_machine_advice.ts";
 
+const EXPORT_FIX = "for keys or typed state, use raft export; otherwise check the source";
 /** Each row has the commands, the advice for SQL, and any other advice for a state machine. */
 const ALTERNATIVES: readonly (readonly [RegExp, string, string?])[] = [
   [/^incr/, "use raft sql, or a libSQL client", "use raft propose"],
@@ -22,6 +23,7 @@ export function otherStoreOf({ message }: Error): "sql" | "custom" | null {
 }
 
 export function otherStoreFix(error: Error, command: string = ""): string[] | null {
+  if (command === "sql export" && /not contain a SQL/.test(error.message)) return [EXPORT_FIX];
   const store = otherStoreOf(error);
   const [, sql, custom = sql] = ALTERNATIVES.find(([names]) => names.test(command)) ?? [];
   return store === null || sql === undefined ? null : [store === "sql" ? sql : custom!];
