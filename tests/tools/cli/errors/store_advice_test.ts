@@ -36,5 +36,6 @@ describe("the advice for a command of another store", () => {
     const world = new AdviceWorld();
     await world.form(1);
     assert.match(await fixOf(world, "sql VACUUM"), /raft get/);
+    assert.match(await fixOf(world, "sql export out.db"), /raft export/);
   });
 });
