@@ -19,7 +19,6 @@ export function openNative(
     enableDoubleQuotedStringLiterals: true,
   });
   if (allowExtension && native.enableLoadExtension === undefined) {
-    native.close();
     throw new Error("this runtime cannot keep SQL from loading further extensions");
   }
   for (const file of extensions) native.loadExtension(file);

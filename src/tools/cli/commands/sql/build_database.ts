@@ -4,9 +4,10 @@
  *
  * @module
  */
-import { prepareNative, type SqlValue } from "../../../../base/runtime/shared/node_sqlite.ts";
+import { type NativeDatabase, prepareNative } from "../../../../base/runtime/shared/node_sqlite.ts";
 import { unquote } from "../../../../stores/sql/protocol/tokenizer.ts";
 import { VALUE_BYTES_MAX } from "../../../../stores/sql/sqlite/child_limits.ts";
+import type { Connection } from "../../../../stores/sql/sqlite/connection.ts";
 import { dropTable } from "../../../../stores/sql/sqlite/drop_table.ts";
 import { openNative } from "../../../../stores/sql/sqlite/open_native.ts";
 import { classifyStatement } from "../../../../stores/sql/sqlite/statement.ts";
@@ -20,7 +21,7 @@ const FIND_SHADOW_TABLE = `SELECT 1 FROM pragma_table_list(?)
   WHERE type = 'shadow' OR name GLOB '*_vector_chunks[0-9][0-9]'`;
 
 /** A prepared statement ignores any text after its end, which the checks may not have seen. */
-type Query = (sql: string, args?: readonly SqlValue[]) => SqlValue[][];
+type Query = Connection["queryRows"];
 
 /** Rejects if the script fails, ends inside a transaction or creates no table. */
 export async function buildDatabase(
@@ -36,7 +37,7 @@ export async function buildDatabase(
     for await (const statements of readStatements(script, STATEMENT_LENGTH_MAX)) {
       for (const statement of statements) {
         try {
-          runStatement(query, statement, database.isTransaction);
+          runStatement(database, query, statement);
         } catch (cause) {
           if (recover(query, statement, cause as Error)) continue;
           throw new Error(`line ${statement.line}: ${(cause as Error).message}`, { cause });
@@ -50,19 +51,19 @@ export async function buildDatabase(
   }
 }
 
-function runStatement(query: Query, input: Statement, isInTransaction: boolean): unknown {
+function runStatement(database: NativeDatabase, query: Query, input: Statement): unknown {
   if (!isValidText(input)) throw new Error("the file is neither a SQLite database nor UTF-8 text");
   if (input.keyword.startsWith(".")) throw new Error("a script cannot have dot commands");
   // An insert cannot name a file, and may exceed the size limit of a client's statement.
-  if (input.keyword === "INSERT") return query(input.text);
+  if (input.keyword === "INSERT") return prepareNative(database, input.text).run();
   if (/^pragma\s+writable_schema\s*=\s*\w+$/i.test(input.text)) {
     // Unlike OFF, RESET also loads the virtual tables that the script has added to the schema.
     return query(input.text.replace(/\b(off|0|no|false)$/i, "RESET"));
   }
   const { sql, leadingTokens } = classifyStatement(input.text);
   if (!leadingTokens.startsWith("drop table ")) return query(sql);
-  const state = { isWritable: true, isInTransaction, hasSetForeignKeys: false };
-  return dropTable({ ...state, queryRows: query }, sql, () => query(sql));
+  const state = { isWritable: true, isInTransaction: database.isTransaction, queryRows: query };
+  return dropTable({ ...state, hasSetForeignKeys: false }, sql, () => query(sql));
 }
 
 /** Handles the errors that an intact dump can cause. Returns false for any other error. */
