@@ -3,12 +3,11 @@
  *
  * @module
  */
-import { NotFoundError } from "../../../base/errors.ts";
 import type { LeaderHost } from "../../../core/state_machine/leader_service.ts";
 import { forEachStatement, parsePipeline } from "../protocol/pipeline.ts";
 import { withoutLiterals } from "../protocol/tokenizer.ts";
 import type { Scheduler } from "./scheduler.ts";
-import { CALLER_GONE, KILLED, OUTCOME_UNKNOWN } from "./service_advice.ts";
+import { CALLER_GONE, KILLED, OUTCOME_UNKNOWN, requestEnded } from "./service_advice.ts";
 import type { Origin, PipelineCall } from "./service_parts.ts";
 
 const TEXT_LENGTH_MAX = 1_000;
@@ -41,8 +40,7 @@ export function list({ host, calls, scheduler }: Work): Listing {
 
 /** A killed call ends like one whose caller has gone. Resolves with false if it may still commit. */
 export function kill(id: unknown, { host, calls, scheduler }: Work): Promise<boolean> {
-  const fix = ["list the current requests: raft sql ps"];
-  const ended = new NotFoundError("The request has ended, and may have committed", { fix });
+  const ended = requestEnded();
   const matches = (origin: Origin | null): boolean => origin?.id.toString(16) === id;
   const call = [...calls].find((one) => matches(one.stream?.transaction ?? one));
   if (call === undefined) {

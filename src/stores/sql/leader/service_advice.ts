@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { NotFoundError } from "../../../base/errors.ts";
 import { formatDuration, formatSize } from "../../../core/config/units.ts";
 import type { SqlFailure } from "../protocol/sql_call.ts";
 import { SQL_REQUEST_BYTES_MAX, type SqlLimits, STREAMS_MAX } from "../protocol/sql_limits.ts";
@@ -103,4 +104,9 @@ export function transactionTooLarge({ transactionBytes }: SqlLimits): SqlFailure
 
 export function errorMessage(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
+}
+
+export function requestEnded(): NotFoundError {
+  const fix = ["list the current requests: raft sql ps"];
+  return new NotFoundError("The request has ended, and may have committed", { fix });
 }

@@ -79,7 +79,7 @@ export class ResultEncoder {
     this.reportedError ??= "STATEMENT_FAILED";
     try {
       const message = (error as Error).message.slice(0, MESSAGE_LENGTH_MAX)
-        .replace(/^database or disk is full$/, "$&. Delete data, or run raft health for advice")
+        .replace(/^database or disk is full$/, "$&. Delete data, or see the cluster's health")
         .replace(/^no such module: .*/, "$&. Start every node with its SQLite extension");
       return this.encodeJson({ message, code });
     } catch {
