@@ -6,7 +6,7 @@ import { assert } from "../../src/base/assert.ts";
 import type { Timer } from "../../src/core/consensus/input.ts";
 import type { Prng } from "../../src/tools/simulator/prng.ts";
 import type { NodeId } from "../../src/base/types.ts";
-import type { CoreCluster } from "../../src/tools/simulator/cores/cluster.ts";
+import type { ManualCluster } from "./core_manual_cluster.ts";
 import type { CoreNode } from "../../src/tools/simulator/cores/node.ts";
 
 export const ELECTION_TIMEOUT_TICKS = 20;
@@ -33,14 +33,14 @@ export class CoreClock {
   now = 0;
   /** Ticks per disk sync, by node. The default is 1. */
   readonly diskTicks = new Map<NodeId, number>();
-  readonly #cluster: CoreCluster;
+  readonly #cluster: ManualCluster;
   readonly #prng: Prng;
   readonly #deadlines = new Map<NodeId, Map<Timer, Deadline>>();
   /** How often each node's succession timer has fired since the node last had a leader. */
   readonly #turns = new Map<NodeId, number>();
 
   /** `prng` provides the election jitter. */
-  constructor(cluster: CoreCluster, prng: Prng) {
+  constructor(cluster: ManualCluster, prng: Prng) {
     this.#cluster = cluster;
     this.#prng = prng;
     for (const id of cluster.nodes.keys()) this.#deadlines.set(id, new Map());

@@ -1,8 +1,8 @@
-import { CoreCluster } from "../../src/tools/simulator/cores/cluster.ts";
+import { ManualCluster } from "./core_manual_cluster.ts";
 
 /** Creates a cluster of cores and elects node 1. */
-export function electedCluster(options: ConstructorParameters<typeof CoreCluster>[0]): CoreCluster {
-  const cluster = new CoreCluster(options);
+export function electedCluster(options: ConstructorParameters<typeof ManualCluster>[0]): ManualCluster {
+  const cluster = new ManualCluster(options);
   cluster.elect(1);
   return cluster;
 }

@@ -13,11 +13,8 @@ import {
   SPARE_FORMAT,
 } from "../../src/base/types.ts";
 import { CoreClock, ELECTION_TIMEOUT_TICKS } from "./core_clock.ts";
-import {
-  CoreCluster,
-  type InFlight,
-  memberChange,
-} from "../../src/tools/simulator/cores/cluster.ts";
+import { type InFlight, memberChange } from "../../src/tools/simulator/cores/cluster.ts";
+import { ManualCluster } from "./core_manual_cluster.ts";
 import { configurationOf } from "../../src/tools/simulator/cores/log.ts";
 import type { CoreNode } from "../../src/tools/simulator/cores/node.ts";
 import { witnessMembers, type WitnessReport, WitnessRun } from "./core_witness_run.ts";
@@ -108,7 +105,7 @@ const memberActions: readonly MemberAction[] = [
 const spareActions: readonly MemberAction[] = [...memberActions, "addSpare", "suspend"];
 
 class CoreRun {
-  readonly cluster: CoreCluster;
+  readonly cluster: ManualCluster;
   readonly #options: CoreRunOptions;
   readonly #prng: Prng;
   /** Nodes whose effects have not been performed yet. */
@@ -126,7 +123,7 @@ class CoreRun {
     this.#prng = new Prng(options.seed);
     this.#faultRate = this.#prng.pick([0.1, 0.4, 1, 2]);
     const voters = Array.from({ length: options.nodes }, (_, position) => position + 1);
-    this.cluster = new CoreCluster({
+    this.cluster = new ManualCluster({
       nodes: options.nodes + (options.members === true ? SPARE_NODES : 0),
       configuration: {
         ...configurationOf(voters),

@@ -4,7 +4,8 @@
  */
 import { allMembers, hasQuorum, memberOf } from "../../src/core/consensus/quorum.ts";
 import { votingServers } from "../../src/core/consensus/witness_quorum.ts";
-import { type CoreCluster, memberChange } from "../../src/tools/simulator/cores/cluster.ts";
+import { memberChange } from "../../src/tools/simulator/cores/cluster.ts";
+import type { ManualCluster } from "./core_manual_cluster.ts";
 import type { CoreNode } from "../../src/tools/simulator/cores/node.ts";
 import type { Prng } from "../../src/tools/simulator/prng.ts";
 import type { Configuration, InstanceId, MemberChange } from "../../src/base/types.ts";
@@ -13,14 +14,14 @@ import type { Configuration, InstanceId, MemberChange } from "../../src/base/typ
 export class WitnessOperator {
   /** How many nodes rejoined with a new data directory. */
   replacements = 0;
-  readonly #cluster: CoreCluster;
+  readonly #cluster: ManualCluster;
   readonly #prng: Prng;
   readonly #witness: CoreNode;
   /** The new data directory for each destroyed node that is not replaced yet. */
   readonly #successors = new Map<CoreNode, InstanceId>();
 
   /** The cluster must have a witness. */
-  constructor(cluster: CoreCluster, prng: Prng) {
+  constructor(cluster: ManualCluster, prng: Prng) {
     this.#cluster = cluster;
     this.#prng = prng;
     this.#witness = [...cluster.nodes.values()].find(({ isWitness }) => isWitness)!;

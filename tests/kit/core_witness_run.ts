@@ -6,7 +6,8 @@
 import { assert } from "../../src/base/assert.ts";
 import { allMembers, isVoter } from "../../src/core/consensus/quorum.ts";
 import { votingServers } from "../../src/core/consensus/witness_quorum.ts";
-import type { CoreCluster, CoreClusterOptions } from "../../src/tools/simulator/cores/cluster.ts";
+import type { CoreClusterOptions } from "../../src/tools/simulator/cores/cluster.ts";
+import type { ManualCluster } from "./core_manual_cluster.ts";
 import { configurationOf } from "../../src/tools/simulator/cores/log.ts";
 import { configurationWithWitness } from "./core_fixtures.ts";
 import type { CoreNode } from "../../src/tools/simulator/cores/node.ts";
@@ -64,7 +65,7 @@ export function witnessMembers({ nodes, members }: WitnessPlan, prng: Prng): Cor
 export class WitnessRun {
   /** Random actions in addition to those of the main run. */
   readonly actions: readonly (readonly [weight: number, action: () => void])[];
-  readonly #cluster: CoreCluster;
+  readonly #cluster: ManualCluster;
   readonly #options: WitnessRunOptions;
   readonly #prng: Prng;
   readonly #clock: CoreClock;
@@ -95,7 +96,7 @@ export class WitnessRun {
   #notifiedFull: unknown = null;
 
   /** The cluster must have been created from {@linkcode witnessMembers}. */
-  constructor(cluster: CoreCluster, options: WitnessRunOptions) {
+  constructor(cluster: ManualCluster, options: WitnessRunOptions) {
     const { prng } = options;
     this.#cluster = cluster;
     this.#options = options;

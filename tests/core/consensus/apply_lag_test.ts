@@ -2,47 +2,47 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { PROMOTION_WAIT_ELECTION_TIMEOUTS } from "../../../src/base/limits.ts";
-import type { CoreCluster } from "../../../src/tools/simulator/cores/cluster.ts";
+import type { ManualCluster } from "../../kit/core_manual_cluster.ts";
 import type { MemberAction, NodeId } from "../../../src/base/types.ts";
 import { electedCluster } from "../../kit/core_elected_cluster.ts";
 
 /** Creates three voters led by node 1, which knows that the given nodes are behind. */
-function clusterWith(behind: readonly NodeId[]): CoreCluster {
+function clusterWith(behind: readonly NodeId[]): ManualCluster {
   const cluster = electedCluster({ nodes: 3 });
   for (const id of behind) report(cluster, id, true);
   heartbeat(cluster);
   return cluster;
 }
 
-function report(cluster: CoreCluster, id: NodeId, isBehind: boolean): void {
+function report(cluster: ManualCluster, id: NodeId, isBehind: boolean): void {
   cluster.node(id).run({ type: "applyLag", isBehind });
   cluster.stabilize();
 }
 
-function heartbeat(cluster: CoreCluster, id: NodeId = 1): void {
+function heartbeat(cluster: ManualCluster, id: NodeId = 1): void {
   cluster.node(id).fire("heartbeat");
   cluster.stabilize();
 }
 
-function passElectionTimeout(cluster: CoreCluster, id: NodeId = 1): void {
+function passElectionTimeout(cluster: ManualCluster, id: NodeId = 1): void {
   heartbeat(cluster, id);
   cluster.node(id).fire("quorum");
   cluster.stabilize();
 }
 
-function transfer(cluster: CoreCluster, target: NodeId | null): void {
+function transfer(cluster: ManualCluster, target: NodeId | null): void {
   cluster.node(1).run({ type: "transferLeadership", target, source: "asked" });
   cluster.stabilize();
 }
 
-function change(cluster: CoreCluster, ...steps: (readonly [MemberAction, NodeId])[]): void {
+function change(cluster: ManualCluster, ...steps: (readonly [MemberAction, NodeId])[]): void {
   const changes = steps.map(([action, id]) => ({ action, id, address: "", instanceId: "" }));
   cluster.node(1).run({ type: "changeMembership", changes, force: false, source: "asked" });
   cluster.stabilize();
 }
 
 /** Creates a cluster in which learner 3 is behind and awaits promotion. */
-function waitingLearner(): CoreCluster {
+function waitingLearner(): ManualCluster {
   const cluster = clusterWith([3]);
   change(cluster, ["demote", 3]);
   change(cluster, ["promote", 3]);
@@ -51,11 +51,11 @@ function waitingLearner(): CoreCluster {
   return cluster;
 }
 
-function voters(cluster: CoreCluster): NodeId[] {
+function voters(cluster: ManualCluster): NodeId[] {
   return cluster.node(1).core.configuration.voters.map(({ id }) => id);
 }
 
-function leaders(cluster: CoreCluster): NodeId[] {
+function leaders(cluster: ManualCluster): NodeId[] {
   return [1, 2, 3].filter((id) => cluster.node(id).core.isLeader);
 }
 

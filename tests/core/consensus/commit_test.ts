@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { CoreCluster, proposalInput } from "../../../src/tools/simulator/cores/cluster.ts";
+import { proposalInput } from "../../../src/tools/simulator/cores/cluster.ts";
+import { ManualCluster } from "../../kit/core_manual_cluster.ts";
 import { configurationOf } from "../../../src/tools/simulator/cores/log.ts";
 import { acknowledgeAll, loneLeader, loneNode } from "../../kit/core_lone_node.ts";
 import { accepted, appendEntries } from "../../kit/core_messages.ts";
@@ -29,7 +30,7 @@ describe("commit", () => {
   it("Figure 8: an old-term entry on a majority can still be overwritten (bug: old-term commit)", () => {
     // (a), (b): S1 led term 2 and replicated entry 2 to S2. S5 led term 3 and has its own entry 2.
     const logs = { 1: [1, 2], 2: [1, 2], 3: [1], 4: [1], 5: [1, 3] };
-    const cluster = new CoreCluster({ nodes: 5, logs });
+    const cluster = new ManualCluster({ nodes: 5, logs });
     for (const id of [1, 2, 3, 4]) {
       cluster.node(id).receive(5, appendEntries({ term: 3 }));
       cluster.node(id).fire("leaderContact");

@@ -3,7 +3,8 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { Membership } from "../../../src/core/consensus/membership.ts";
 import type { NodeId } from "../../../src/base/types.ts";
-import { type CoreCluster, proposalInput } from "../../../src/tools/simulator/cores/cluster.ts";
+import { proposalInput } from "../../../src/tools/simulator/cores/cluster.ts";
+import type { ManualCluster } from "../../kit/core_manual_cluster.ts";
 import { configurationOf } from "../../../src/tools/simulator/cores/log.ts";
 import { acknowledgeAll, lead, loneLeader, loneNode, roleOf } from "../../kit/core_lone_node.ts";
 import { accepted, appendEntries, vote } from "../../kit/core_messages.ts";
@@ -22,7 +23,7 @@ function votersAt({ core: { configuration } }: CoreNode): NodeId[][] {
 }
 
 /** Creates a cluster with voters 1 to 3 and learners 4 and 5, led by node 1. */
-function oldCluster(): CoreCluster {
+function oldCluster(): ManualCluster {
   const configuration = configurationOf(OLD, { learners: [4, 5] });
   const cluster = electedCluster({ nodes: 5, configuration });
   cluster.heartbeat(1);
@@ -30,7 +31,7 @@ function oldCluster(): CoreCluster {
 }
 
 /** Makes node 1 append the joint configuration, without replicating it yet. */
-function beginChange(cluster: CoreCluster): void {
+function beginChange(cluster: ManualCluster): void {
   cluster.change(1, [
     { action: "promote", id: 4 },
     { action: "promote", id: 5 },

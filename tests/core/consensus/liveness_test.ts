@@ -3,19 +3,19 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { Prng } from "../../../src/tools/simulator/prng.ts";
 import { CoreClock, ELECTION_TIMEOUT_TICKS } from "../../kit/core_clock.ts";
-import { CoreCluster } from "../../../src/tools/simulator/cores/cluster.ts";
+import { ManualCluster } from "../../kit/core_manual_cluster.ts";
 import type { CoreNode } from "../../../src/tools/simulator/cores/node.ts";
 
 interface Timed {
-  readonly cluster: CoreCluster;
+  readonly cluster: ManualCluster;
   readonly clock: CoreClock;
 }
 
 function timed(
-  options: ConstructorParameters<typeof CoreCluster>[0],
+  options: ConstructorParameters<typeof ManualCluster>[0],
   seed: number | string = 1,
 ): Timed {
-  const cluster = new CoreCluster({ syncsAtOnce: false, fetchesAtOnce: false, ...options });
+  const cluster = new ManualCluster({ syncsAtOnce: false, fetchesAtOnce: false, ...options });
   return { cluster, clock: new CoreClock(cluster, new Prng(seed)) };
 }
 

@@ -3,13 +3,14 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { ChangeOutcome } from "../../../src/core/consensus/effects.ts";
 import type { Configuration, NodeId } from "../../../src/base/types.ts";
-import { CoreCluster, proposalInput } from "../../../src/tools/simulator/cores/cluster.ts";
+import { proposalInput } from "../../../src/tools/simulator/cores/cluster.ts";
+import { ManualCluster } from "../../kit/core_manual_cluster.ts";
 import { configurationOf } from "../../../src/tools/simulator/cores/log.ts";
 import { loneLeader } from "../../kit/core_lone_node.ts";
 import { electedCluster } from "../../kit/core_elected_cluster.ts";
 
 /** Voters 1 to `voters` of `nodes` nodes; node 1 leads and has committed its no-op. */
-function newCluster(voters: number, nodes: number): CoreCluster {
+function newCluster(voters: number, nodes: number): ManualCluster {
   const ids = Array.from({ length: voters }, (_, i) => i + 1);
   const cluster = electedCluster({ nodes, configuration: configurationOf(ids) });
   cluster.heartbeat(1);
@@ -24,7 +25,7 @@ function show({ voters, votersOld, learners }: Configuration): string {
   return `${list(voters)}${old}${learners.length === 0 ? "" : ` | ${list(learners)}`}`;
 }
 
-function seenBy(cluster: CoreCluster, id: NodeId): string {
+function seenBy(cluster: ManualCluster, id: NodeId): string {
   return show(cluster.node(id).core.configuration);
 }
 
@@ -34,7 +35,7 @@ function reasonOf(outcome: ChangeOutcome | undefined): string {
 }
 
 /** Runs a heartbeat and a quorum check on the leader, `times` times. */
-function checkQuorums(cluster: CoreCluster, id: NodeId, times = 2): void {
+function checkQuorums(cluster: ManualCluster, id: NodeId, times = 2): void {
   for (let time = 0; time < times; time += 1) {
     cluster.heartbeat(id);
     cluster.node(id).fire("quorum");
@@ -325,7 +326,7 @@ describe("membership change", () => {
   });
 
   it("a new leader defers a change that depends on an unresponsive voter, and refuses it only after that voter's response has timed out", () => {
-    const cluster = new CoreCluster({ nodes: 3, configuration: configurationOf([1, 2, 3]) });
+    const cluster = new ManualCluster({ nodes: 3, configuration: configurationOf([1, 2, 3]) });
     cluster.crash(3);
     cluster.elect(1);
     cluster.heartbeat(1);

@@ -2,7 +2,8 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { AppendEntriesRequest } from "../../../src/core/consensus/messages.ts";
 import { INFLIGHT_MESSAGES_MAX } from "../../../src/base/limits.ts";
-import { CoreCluster, proposalInput } from "../../../src/tools/simulator/cores/cluster.ts";
+import { proposalInput } from "../../../src/tools/simulator/cores/cluster.ts";
+import { ManualCluster } from "../../kit/core_manual_cluster.ts";
 import { acknowledgeAll, loneLeader, sentTo } from "../../kit/core_lone_node.ts";
 import { accepted, appendEntries, rejected } from "../../kit/core_messages.ts";
 import type { CoreNode } from "../../../src/tools/simulator/cores/node.ts";
@@ -32,7 +33,7 @@ function leaderOf2(options: Parameters<typeof loneLeader>[0] = {}): CoreNode {
 
 describe("replication", () => {
   it("a new leader sends its no-op to all followers immediately", () => {
-    const cluster = new CoreCluster({ nodes: 3, logs: { 1: [1, 1] } });
+    const cluster = new ManualCluster({ nodes: 3, logs: { 1: [1, 1] } });
     cluster.node(1).fire("election");
     cluster.deliver();
     cluster.deliver();
@@ -168,7 +169,7 @@ describe("replication", () => {
   it("a new leader catches up a lagging or empty follower in a few messages", () => {
     const terms = [1, 1, 1, ...Array(50).fill(2)];
     for (const own of [[], [1, 1], [1, 1, 1, 1, 1], terms.slice(0, 40)]) {
-      const cluster = new CoreCluster({ nodes: 3, logs: { 1: terms, 2: own, 3: terms } });
+      const cluster = new ManualCluster({ nodes: 3, logs: { 1: terms, 2: own, 3: terms } });
       cluster.isolate(2);
       cluster.elect(1);
       cluster.heal();
@@ -321,7 +322,7 @@ describe("replication", () => {
   });
 
   it("finds the end of a short log in one round trip (bug: slow backtracking)", () => {
-    const cluster = new CoreCluster({ nodes: 3, logs: { 1: Array(300).fill(1), 2: [1] } });
+    const cluster = new ManualCluster({ nodes: 3, logs: { 1: Array(300).fill(1), 2: [1] } });
     cluster.isolate(3);
     cluster.elect(1);
     assert.deepEqual(cluster.node(2).logTerms, cluster.node(1).logTerms);

@@ -2,11 +2,8 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { ChangeOutcome } from "../../../src/core/consensus/effects.ts";
-import {
-  type CoreCluster,
-  type InFlight,
-  memberChange,
-} from "../../../src/tools/simulator/cores/cluster.ts";
+import { type InFlight, memberChange } from "../../../src/tools/simulator/cores/cluster.ts";
+import type { ManualCluster } from "../../kit/core_manual_cluster.ts";
 import { configurationWithWitness } from "../../kit/core_fixtures.ts";
 import type { NodeId } from "../../../src/base/types.ts";
 import {
@@ -21,12 +18,12 @@ import {
 import { describeRefusal } from "../../../src/core/driver/requests/change_advice.ts";
 import { electedCluster } from "../../kit/core_elected_cluster.ts";
 
-function isActive(cluster: CoreCluster): boolean | undefined {
+function isActive(cluster: ManualCluster): boolean | undefined {
   return cluster.leader!.core.status().witness?.isCalled;
 }
 
 /** Delivers all messages except those to node `id`, which stay in flight. */
-function settleWithout(cluster: CoreCluster, id: NodeId): void {
+function settleWithout(cluster: ManualCluster, id: NodeId): void {
   const isOther = ({ to }: InFlight): boolean => to !== id;
   while (cluster.inFlight.some(isOther)) cluster.deliver(isOther);
 }
@@ -192,7 +189,7 @@ describe("stepChangeMembership with a witness", () => {
   /**
    * Three servers and witness 4. The removal of node 3 waits for node 2, which is a batch behind.
    */
-  function waiting(): CoreCluster {
+  function waiting(): ManualCluster {
     const cluster = idleWitness(3);
     const index = cluster.propose(1, "a");
     settleWithout(cluster, 2);
@@ -225,7 +222,7 @@ describe("stepChangeMembership with a witness", () => {
   });
 
   /** Like `waiting`, but the first wait has timed out and the change is requested again. */
-  function waitingAgain(): CoreCluster {
+  function waitingAgain(): ManualCluster {
     const cluster = waiting();
     cluster.node(1).fire("heartbeat");
     assert.equal(cluster.change(1, [{ action: "remove", id: 3 }], true), undefined);

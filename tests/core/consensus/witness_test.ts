@@ -1,7 +1,8 @@
 /** Tests what a witness stores, how it votes and what it does as leader. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import type { CoreCluster, InFlight } from "../../../src/tools/simulator/cores/cluster.ts";
+import type { InFlight } from "../../../src/tools/simulator/cores/cluster.ts";
+import type { ManualCluster } from "../../kit/core_manual_cluster.ts";
 import { configurationWithWitness, snapshotOf } from "../../kit/core_fixtures.ts";
 import type { CoreNode } from "../../../src/tools/simulator/cores/node.ts";
 import type { NodeId, Term } from "../../../src/base/types.ts";
@@ -24,7 +25,7 @@ function sendBase(witness: CoreNode, terms: readonly Term[]): void {
 }
 
 /** Starts an election at server `id` and delivers all messages except TimeoutNow. */
-function campaignWithoutTransfer(cluster: CoreCluster, id: NodeId): void {
+function campaignWithoutTransfer(cluster: ManualCluster, id: NodeId): void {
   for (const node of cluster.nodesUp) node.fire("leaderContact");
   cluster.node(id).fire("election");
   const isOther = ({ message }: InFlight): boolean => message.type !== "timeoutNow";
@@ -32,7 +33,7 @@ function campaignWithoutTransfer(cluster: CoreCluster, id: NodeId): void {
 }
 
 /** Witness 3 leads, because only it had "a" after node 1 was lost. Its TimeoutNow is in flight. */
-function leadingWitness(): CoreCluster {
+function leadingWitness(): ManualCluster {
   const cluster = activeWitness();
   cluster.destroy(1);
   cluster.restart(2);

@@ -152,9 +152,6 @@ export class WorldCluster extends CoreCluster {
     super.drop(which);
   }
 
-  /** Disables tracing, because `WorldRun` records everything that the page displays. */
-  override addTraceLine(): void {}
-
   override restart(id: NodeId): void {
     this.removed.delete(id);
     super.restart(id);

@@ -1,6 +1,6 @@
 /**
- * A test cluster of consensus cores and the network between them. Nothing happens automatically:
- * the test decides which messages are delivered or lost, when an fsync completes, and which timers
+ * A cluster of consensus cores and the network between them. Nothing happens automatically: the
+ * caller decides which messages are delivered or lost, when an fsync completes, and which timers
  * fire. checker.ts checks safety after every step.
  *
  * @module
@@ -14,7 +14,6 @@ import {
   type Configuration,
   EntryKind,
   type Index,
-  type InstanceId,
   type MemberChange,
   type NodeId,
   type Term,
@@ -24,10 +23,6 @@ import { configurationOf, entriesOfTerms, membersOf } from "./log.ts";
 import { CoreNode, type CoreNodeOptions, type CoreObserver } from "./node.ts";
 import type { ChangeRefusal } from "../../../core/consensus/change_refusal.ts";
 import { describeRefusal } from "../../../core/driver/requests/change_advice.ts";
-
-const STABILIZE_MESSAGES_MAX = 100_000;
-
-const TRACE_LINES_MAX = 400;
 
 export interface InFlight {
   readonly from: NodeId;
@@ -55,10 +50,6 @@ export class CoreCluster implements CoreObserver {
   inFlight: InFlight[] = [];
   /** The links that are cut, as "FROM>TO". A message sent on such a link is dropped immediately. */
   readonly cutLinks = new Set<string>();
-  #trace: (() => string)[] = [];
-  #readId = 0;
-  #proposalCount = 0;
-  #directoryCount = 0;
 
   constructor(options: CoreClusterOptions) {
     const ids = Array.from({ length: options.nodes }, (_, position) => position + 1);
@@ -98,27 +89,10 @@ export class CoreCluster implements CoreObserver {
     return leaders.sort((a, b) => b.core.term - a.core.term)[0] ?? null;
   }
 
-  /** Runs an election, and asserts that the node wins it. */
-  elect(id: NodeId): void {
-    for (const node of this.nodesUp) {
-      if (node.timers.has("leaderContact")) node.fire("leaderContact");
-      if (node.timers.has("promise")) node.fire("promise");
-    }
-    this.node(id).fire("election");
-    this.stabilize();
-    assert(this.node(id).core.isLeader, () => `node ${id} is not the leader`);
-  }
-
   /** Returns the node's last log index. */
   propose(id: NodeId, ...payloads: string[]): Index {
     this.node(id).run(proposalInput(payloads));
     return this.node(id).core.lastIndex;
-  }
-
-  /** Proposes one command with a unique payload, without performing the resulting effects. */
-  stepProposal(id: NodeId): void {
-    this.#proposalCount += 1;
-    this.node(id).step(proposalInput([`command ${this.#proposalCount}`]));
   }
 
   /** Returns the outcome of the membership change, or undefined if it is still in progress. */
@@ -133,34 +107,11 @@ export class CoreCluster implements CoreObserver {
     return node.changes.find((outcome) => outcome.source === source);
   }
 
-  /** Starts a linearizable read and returns its id. */
-  read(id: NodeId): number {
-    const readId = this.stepRead(id);
-    this.node(id).flushEffects();
-    return readId;
-  }
-
-  /** Like `read`, but does not perform the resulting effects. */
-  stepRead(id: NodeId): number {
-    this.#readId += 1;
-    this.checker.onReadIssued(this.node(id), this.#readId);
-    this.node(id).step({ type: "readIndex", readId: this.#readId });
-    return this.#readId;
-  }
-
-  readOutcome(id: NodeId, readId: number): ReadOutcome | undefined {
-    return this.node(id).reads.find((outcome) => outcome.readId === readId);
-  }
-
   /** Drops all messages between two nodes, in both directions, until {@linkcode heal} is called. */
   cut(a: NodeId, b: NodeId): void {
     this.cutLinks.add(`${a}>${b}`);
     this.cutLinks.add(`${b}>${a}`);
     this.drop((one) => this.cutLinks.has(`${one.from}>${one.to}`));
-  }
-
-  isolate(id: NodeId): void {
-    for (const other of this.nodes.keys()) if (other !== id) this.cut(id, other);
   }
 
   heal(): void {
@@ -176,14 +127,6 @@ export class CoreCluster implements CoreObserver {
     }
   }
 
-  /** Notifies the running nodes in `others` that the process of `peer` has exited. */
-  notifyPeerExited(peer: NodeId, others: readonly NodeId[]): void {
-    for (const id of others) {
-      const node = this.node(id);
-      if (id !== peer && node.isUp) node.run({ type: "peerGone", peer });
-    }
-  }
-
   drop(which: (one: InFlight) => boolean = () => true): void {
     this.inFlight = this.inFlight.filter((one) => !which(one));
   }
@@ -194,100 +137,23 @@ export class CoreCluster implements CoreObserver {
     return position < 0 ? undefined : this.inFlight.splice(position, 1)[0];
   }
 
-  deliver(which: (one: InFlight) => boolean = () => true): void {
-    const now = this.inFlight.filter(which);
-    this.inFlight = this.inFlight.filter((one) => !which(one));
-    for (const one of now) this.deliverOne(one);
-  }
-
   /** Delivers one message. The message is lost if the recipient is down. */
   deliverOne({ from, to, message }: InFlight): void {
     const node = this.node(to);
     if (node.isUp) node.receive(from, message);
   }
 
-  /**
-   * Completes disk operations and delivers messages until none are pending. Does not fire timers.
-   */
-  stabilize(): void {
-    let delivered = 0;
-    for (;;) {
-      for (const node of this.nodesUp) completePendingIo(node);
-      if (this.inFlight.length === 0) break;
-      delivered += this.inFlight.length;
-      assert(
-        delivered <= STABILIZE_MESSAGES_MAX,
-        "the cluster did not stabilize within the message limit",
-      );
-      this.deliver();
-    }
-  }
-
-  /** Fires the leader's heartbeat timer, and runs the cluster until it is idle. */
-  heartbeat(id: NodeId): void {
-    this.node(id).fire("heartbeat");
-    this.stabilize();
-  }
-
   crash(id: NodeId, options: Parameters<CoreNode["crash"]>[0] = {}): void {
-    this.addTraceLine(() => `${id} crashes ${JSON.stringify(options)}`);
     this.node(id).crash(options);
     this.checker.onCrashed(this.node(id));
   }
 
-  /** Stops a node permanently and destroys its disk. Its sent messages can still be delivered. */
-  destroy(id: NodeId): void {
-    if (this.node(id).isUp) this.crash(id);
-    this.addTraceLine(() => `${id} is destroyed`);
-    this.node(id).isDestroyed = true;
-  }
-
   restart(id: NodeId): void {
-    this.addTraceLine(() => `${id} restarts`);
     this.node(id).restart();
-  }
-
-  /**
-   * Returns true if the node is a member in the committed configuration, or in an uncommitted one
-   * in a log or a message. Its data must then not be lost.
-   */
-  isNeeded(node: CoreNode): boolean {
-    const { length: committed } = this.checker.committed;
-    return this.checker.isNodeNeeded(node) ||
-      this.inFlight.some(({ message }) =>
-        message.type === "appendEntriesRequest" &&
-        message.entries?.configurations.some(({ index, configuration }) =>
-            index > committed && memberOf(configuration, node.id) !== null
-          ) === true
-      );
-  }
-
-  newInstanceId(): InstanceId {
-    this.#directoryCount += 1;
-    return `${this.#directoryCount}`.padStart(32, "d");
-  }
-
-  /** Restarts a node with an empty data directory. */
-  startEmpty(id: NodeId, instanceId: InstanceId = this.newInstanceId()): void {
-    const node = this.node(id);
-    if (node.isUp) this.crash(id);
-    this.checker.startsEmpty(node, instanceId);
-    node.startEmpty(instanceId);
-    this.addTraceLine(() => `${id} starts with an empty disk as ${node.instanceId}`);
-  }
-
-  addTraceLine(line: () => string): void {
-    this.#trace.push(line);
-    if (this.#trace.length > 2 * TRACE_LINES_MAX) this.#trace = this.#trace.slice(TRACE_LINES_MAX);
-  }
-
-  trace(linesMax: number = TRACE_LINES_MAX): string {
-    return this.#trace.slice(-linesMax).map((line) => line()).join("\n");
   }
 
   sent(node: CoreNode, to: NodeId, message: Message): void {
     const from = node.id;
-    this.addTraceLine(() => `${from} sends to ${to}: ${describeMessage(message)}`);
     this.checker.sent(node, to, message);
     if (!this.cutLinks.has(`${from}>${to}`)) this.inFlight.push({ from, to, message });
   }
@@ -309,12 +175,6 @@ export class CoreCluster implements CoreObserver {
   }
 
   onStepped(node: CoreNode, input: Input): void {
-    const { isLeader, leaderId, term, lastIndex, commitIndex } = node.core;
-    this.addTraceLine(() => {
-      const role = isLeader ? "leads" : `follows ${leaderId}`;
-      const state = `${role} in ${term}, last ${lastIndex}, commit ${commitIndex}`;
-      return `${node.id} takes ${describeInput(input)}: ${state}`;
-    });
     this.checker.onStepped(node, input);
   }
 
@@ -336,35 +196,6 @@ export function memberChange(
 export function proposalInput(payloads: readonly string[]): Input {
   const { length: count } = payloads;
   return { type: "propose", kind: EntryKind.command, count, bytes: count, source: payloads };
-}
-
-/** Completes all of a node's pending disk reads, snapshot transfers and fsyncs. */
-function completePendingIo(node: CoreNode): void {
-  for (;;) {
-    if (node.fetches.length > 0) node.stepFetch();
-    else if (node.snapshotSends.length > 0) node.stepSnapshotSend();
-    else if (node.receptions.length > 0) node.stepSnapshotInstall();
-    else if (node.unsyncedBatchCount > 0) node.stepSync();
-    else return;
-    node.flushEffects();
-  }
-}
-
-function describeInput(input: Input): string {
-  if (input.type === "snapshotReceived") return `snapshot ${input.snapshot.lastIncludedIndex}`;
-  if (input.type !== "message") return JSON.stringify(input);
-  return `from ${input.from}: ${describeMessage(input.message)}`;
-}
-
-function describeMessage(message: Message): string {
-  const { type, ...fields } = message;
-  const parts = Object.entries(fields).map(([name, value]) => {
-    if (name === "snapshot") return "";
-    if (name !== "entries" || value === null) return `${name} ${value}`;
-    const slice = value as { firstIndex: Index; lastIndex: Index };
-    return `entries ${slice.firstIndex} to ${slice.lastIndex}`;
-  });
-  return `${type} ${parts.join(", ")}`;
 }
 
 /** Returns the error message that a real node would send. */

@@ -7,14 +7,12 @@ import type {
 import type { Input } from "../../../../src/core/consensus/input.ts";
 import type { AppendEntriesResponse, Message } from "../../../../src/core/consensus/messages.ts";
 import type { Index, NodeId } from "../../../../src/base/types.ts";
-import {
-  CoreCluster,
-  type CoreClusterOptions,
-} from "../../../../src/tools/simulator/cores/cluster.ts";
+import type { CoreClusterOptions } from "../../../../src/tools/simulator/cores/cluster.ts";
+import { ManualCluster } from "../../../kit/core_manual_cluster.ts";
 import type { CoreNode } from "../../../../src/tools/simulator/cores/node.ts";
 import { describeRefusal } from "../../../../src/core/driver/requests/change_advice.ts";
 
-export class ScenarioCluster extends CoreCluster {
+export class ScenarioCluster extends ManualCluster {
   readonly #lines: string[] = [];
   /** The last logged state of each node. */
   readonly #lastState = new Map<NodeId, string>();

@@ -1,12 +1,12 @@
 /** Each test violates one invariant, to prove that the checker detects it. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { CoreCluster } from "../../../../src/tools/simulator/cores/cluster.ts";
+import { ManualCluster } from "../../../kit/core_manual_cluster.ts";
 import { accepted, requestVote, vote } from "../../../kit/core_messages.ts";
 import { electedCluster } from "../../../kit/core_elected_cluster.ts";
 
 /** Node 1 leads term 1 and has committed three entries; node 3 lacks the last two. */
-function settled(): CoreCluster {
+function settled(): ManualCluster {
   const cluster = electedCluster({ nodes: 3 });
   cluster.isolate(3);
   cluster.propose(1, "a", "b");
@@ -87,7 +87,7 @@ describe("cores/checker", () => {
   });
 
   it("detects two leaders in one term", () => {
-    const cluster = new CoreCluster({ nodes: 3 });
+    const cluster = new ManualCluster({ nodes: 3 });
     cluster.isolate(3);
     cluster.elect(1);
     const node = cluster.node(3);
