@@ -451,15 +451,6 @@ export class EntryPages {
     return true;
   }
 
-  startsWith(id: EntryId, prefix: Uint8Array): boolean {
-    const { bytes, words } = this.#pageOf(id);
-    const word = wordOffsetInPage(id);
-    if (words[word + KEY_BYTES]! < prefix.length) return false;
-    const start = 4 * word + HEADER_BYTES;
-    for (let i = 0; i < prefix.length; i += 1) if (bytes[start + i] !== prefix[i]) return false;
-    return true;
-  }
-
   /** Applies `bigEndianWord` to the key at `offset`. */
   keyWord(id: EntryId, offset: number): number {
     const { bytes, words } = this.#pageOf(id);

@@ -71,10 +71,6 @@ export class WriteUnitCursor {
     this.#sequence = sequence;
   }
 
-  get sequence(): number {
-    return this.#sequence;
-  }
-
   /** Peeks without doing I/O. Returns the same unit until `advancePast` is called. */
   peek(): CursorStep {
     const segment = this.#segment;

@@ -18,7 +18,6 @@ export interface NodeCapture {
   readonly electionDeadline: Deadline | null;
   /** The role that the core reports, or null if the node is down. */
   readonly role: Role | null;
-  readonly leaderId: NodeId | null;
   /** The node's current configuration, or its last configuration if the node is down. */
   readonly configuration: Configuration;
   /** True if the node has started an election or a pre-vote since it last knew a leader. */
@@ -56,7 +55,6 @@ export function captureNode(
     },
     electionDeadline: isUp && isVoter ? cluster.electionDeadline(id) ?? null : null,
     role,
-    leaderId,
     configuration,
     hasCampaigned: isUp && leaderId === null && (campaigns || before?.hasCampaigned === true),
   };

@@ -7,7 +7,7 @@
 import type { CoreOutputRecord } from "../../../core/black_box/box_record.ts";
 import type { Timer } from "../../../core/consensus/input.ts";
 import { TIMELINE_RUNS_MAX } from "../../../base/limits.ts";
-import type { Index, NodeId } from "../../../base/types.ts";
+import type { NodeId } from "../../../base/types.ts";
 import type { IncidentHeader, IncidentRecord } from "../incident_file.ts";
 import { nodeRoleLabel } from "./liveness.ts";
 import type { AnalysisContext, Analyzer, NodeView } from "./context.ts";
@@ -45,7 +45,6 @@ class Host {
   lastTurnMs = 0;
   storesVote = false;
   willStoreVote = false;
-  durableIndex: Index = 0;
   /**
    * The start of the pending fsync. `isDiskStalled` is true if the node has declared its disk stalled.
    */
