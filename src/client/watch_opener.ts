@@ -3,8 +3,7 @@
  *
  * @module
  */
-import { InvalidRequestError } from "../base/errors.ts";
-import type { RaftError } from "../base/errors.ts";
+import { InvalidRequestError, type RaftError } from "../base/errors.ts";
 import type { Bytes } from "../base/types.ts";
 import type { ProcessHold } from "./pending/process_hold.ts";
 import type { Proposer, QueryOptions } from "./proposer.ts";

@@ -42,8 +42,8 @@ import type {
   Consistency,
   QueryFreshness,
   QueryOutcome,
+  WireEvent,
 } from "../../core/wire/messages/client_messages.ts";
-import type { WireEvent } from "../../core/wire/messages/client_messages.ts";
 import type { HealthVerdict } from "../../core/wire/messages/health_verdict.ts";
 import type { Hello, HelloReply } from "../../core/wire/messages/hello.ts";
 import { type NodeStatus, nodeStatusFromWire } from "../../core/wire/messages/node_status.ts";

@@ -5,6 +5,7 @@
  *
  * @module
  */
+import { orElse } from "../../base/or_else.ts";
 import { globalSettings } from "../../core/config/global_settings.ts";
 import { UsageError } from "../../core/config/usage_error.ts";
 import { RaftError } from "../../base/errors.ts";
@@ -568,11 +569,7 @@ class CollectedOutput implements OutputStream {
 }
 
 function parsePrinted(line: string): Json {
-  try {
-    return JSON.parse(line);
-  } catch {
-    return line;
-  }
+  return orElse(() => JSON.parse(line), line);
 }
 
 /** True for `raft start --store sql`. The start commands in its errors need that flag too. */

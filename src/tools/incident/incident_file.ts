@@ -15,6 +15,7 @@
  *
  * @module
  */
+import { orElse } from "../../base/or_else.ts";
 import { NO_INCIDENT_FIX } from "./incident_advice.ts";
 import type { BoxRecord, CoreOutputRecord } from "../../core/black_box/box_record.ts";
 import type { StoredRecord } from "../../core/black_box/packing.ts";
@@ -194,11 +195,7 @@ function parseHeader(line: string): IncidentHeader {
 }
 
 function parseJsonOrNull(line: string): unknown {
-  try {
-    return JSON.parse(line);
-  } catch {
-    return null;
-  }
+  return orElse(() => JSON.parse(line), null);
 }
 
 function isNumberArray(values: unknown): boolean {

@@ -1,4 +1,5 @@
 /** The releases of an application's state machine that are deployed to a simulated cluster. */
+import { orElse } from "../../base/or_else.ts";
 import { checkMethods, invalidArgument } from "../../base/checks.ts";
 import { InvalidRequestError } from "../../base/errors.ts";
 import type { VersionAwareMachine } from "../../core/state_machine/machine_snapshot.ts";
@@ -39,11 +40,7 @@ export class Release implements MachineVersions {
   rejectsCommand(command: Uint8Array): boolean {
     if (this.requiredVersion(command) > this.newest) return true;
     const args = this.#activeVersion.isVersioned ? [{ version: this.newest }] : [];
-    try {
-      return (this.inspector.refusal?.(command, ...args) ?? null) !== null;
-    } catch {
-      return true;
-    }
+    return orElse(() => (this.inspector.refusal?.(command, ...args) ?? null) !== null, true);
   }
 }
 

@@ -403,11 +403,7 @@ function checkDeadline(machine: StateMachine, command: Uint8Array): void {
 /** True if a leader would reject the command. */
 function isRefused(machine: MachineAsVersion, command: Uint8Array): boolean {
   if (machine.isTooEarly?.(command) === true) return true;
-  try {
-    return (machine.refusal?.(command) ?? null) !== null;
-  } catch {
-    return true;
-  }
+  return orElse(() => (machine.refusal?.(command) ?? null) !== null, true);
 }
 
 type ContractCheck = readonly [name: string, body: (world: ReplicaHarness) => void | Promise<void>];

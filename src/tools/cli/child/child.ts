@@ -4,16 +4,13 @@
  *
  * @module
  */
-import type { HostProcess, ProcessGroup, SignalName } from "../../../base/runtime/process.ts";
+import type {
+  GroupOptions,
+  HostProcess,
+  ProcessGroup,
+  SignalName,
+} from "../../../base/runtime/process.ts";
 import { FileError } from "../../../base/runtime/runtime.ts";
-
-export interface ChildOptions {
-  readonly command: readonly string[];
-  /** Variables to add to the inherited environment. A value of undefined removes the variable. */
-  readonly environment: Readonly<Record<string, string | undefined>>;
-  /** Bytes are followed by EOF. */
-  readonly input: "inherit" | Uint8Array;
-}
 
 const NOT_EXECUTABLE = 126;
 const NOT_FOUND = 127;
@@ -53,7 +50,7 @@ export function forwardSignals(
  * Starts a child process and forwards signals to it. As in a shell, `ended` resolves to 126 if the
  * command cannot be executed, and to 127 if it does not exist.
  */
-export function startChild(host: HostProcess, options: ChildOptions): ProcessGroup {
+export function startChild(host: HostProcess, options: GroupOptions): ProcessGroup {
   // Install the handlers first. Otherwise a signal could terminate this process and leave the child
   // running.
   const isAtTerminal = options.input === "inherit" && host.isAtTerminal;

@@ -2,6 +2,7 @@
  * `raft propose` and `raft query`, the commands for custom state machines. Requests and results are
  * opaque bytes.
  */
+import { orElse } from "../../../base/or_else.ts";
 import { data, settings, toggle } from "../../../core/config/settings.ts";
 import { UsageError } from "../../../core/config/usage_error.ts";
 import { ENTRY_BYTES_MAX } from "../../../base/limits.ts";
@@ -18,11 +19,7 @@ function resultFields(bytes: Uint8Array) {
 }
 
 function isKeyValueRefusal(response: Uint8Array): boolean {
-  try {
-    return decodeKvResult(response).type === "invalid";
-  } catch {
-    return false;
-  }
+  return orElse(() => decodeKvResult(response).type === "invalid", false);
 }
 
 /** Throws if the cluster runs the key-value store, whose raw result would be unreadable. */
