@@ -1,12 +1,18 @@
-/** Adds to `CoreCluster` the steps that tests drive it with, and a trace for failure reports. */
+/** Extends `CoreCluster` with steps for tests, the witness checks, and a trace for failures. */
 import { assert } from "../../src/base/assert.ts";
 import type { Index, InstanceId, NodeId } from "../../src/base/types.ts";
 import type { ReadOutcome } from "../../src/core/consensus/effects.ts";
 import type { Input } from "../../src/core/consensus/input.ts";
 import type { Message } from "../../src/core/consensus/messages.ts";
 import { memberOf } from "../../src/core/consensus/quorum.ts";
-import { CoreCluster, type InFlight, proposalInput } from "../../src/tools/simulator/cores/cluster.ts";
+import {
+  CoreCluster,
+  type CoreClusterOptions,
+  type InFlight,
+  proposalInput,
+} from "../../src/tools/simulator/cores/cluster.ts";
 import type { CoreNode } from "../../src/tools/simulator/cores/node.ts";
+import { WitnessChecker } from "./core_witness_checker.ts";
 
 const STABILIZE_MESSAGES_MAX = 100_000;
 
@@ -17,6 +23,10 @@ export class ManualCluster extends CoreCluster {
   #readId = 0;
   #proposalCount = 0;
   #directoryCount = 0;
+
+  constructor(options: CoreClusterOptions) {
+    super(options, (nodes, history) => new WitnessChecker(nodes, history));
+  }
 
   /** Runs an election, and asserts that the node wins it. */
   elect(id: NodeId): void {

@@ -13,7 +13,27 @@ import { allMembers, hasQuorum, memberOf } from "../../../core/consensus/quorum.
 import type { Configuration, Index, InstanceId, NodeId, Term } from "../../../base/types.ts";
 import type { CoreEntry } from "./log.ts";
 import type { CoreNode, CoreObserver } from "./node.ts";
-import { WitnessChecker } from "./witness_checker.ts";
+
+export interface CoreHistory {
+  /** `CoreChecker` keeps appending to this array. */
+  readonly committed: readonly CoreEntry[];
+  /** In effect before the first log entry. */
+  readonly initialConfiguration: Configuration | null;
+}
+
+/** Checks that `CoreChecker` runs in addition to its own. The tests add those for a witness. */
+export interface ExtraChecks {
+  onSent(node: CoreNode, to: NodeId, message: Message): void;
+  onReadServed(node: CoreNode): void;
+  onEntryCreated(node: CoreNode, index: Index): void;
+  onConfigurationAppended(configuration: Configuration, index: Index): void;
+  onEffectsPerformed(node: CoreNode, configuration: Configuration | null): void;
+}
+
+export type CreateChecks = (
+  nodes: ReadonlyMap<NodeId, CoreNode>,
+  history: CoreHistory,
+) => ExtraChecks;
 
 /**
  * A node's state before a step. A leader's commit in that step needs a quorum of `configuration`.
@@ -32,7 +52,7 @@ export class CoreChecker implements CoreObserver {
   readonly #commitTerms: Term[] = [];
   snapshotInstallCount = 0;
   readonly #nodes: ReadonlyMap<NodeId, CoreNode>;
-  readonly #witnessChecker: WitnessChecker;
+  readonly #extraChecks: ExtraChecks | undefined;
   readonly #leaders = new Map<Term, NodeId>();
   /** The terms that were already checked for Leader Completeness. */
   readonly #completenessCheckedTerms = new Set<Term>();
@@ -49,11 +69,12 @@ export class CoreChecker implements CoreObserver {
   /** `configuration` is in effect before the first log entry. */
   constructor(
     nodes: ReadonlyMap<NodeId, CoreNode>,
-    configuration: Configuration | null = null,
+    configuration: Configuration | null,
+    createChecks?: CreateChecks,
   ) {
     this.#nodes = nodes;
     this.#configuration = configuration;
-    this.#witnessChecker = new WitnessChecker(nodes, {
+    this.#extraChecks = createChecks?.(nodes, {
       committed: this.committed,
       initialConfiguration: configuration,
     });
@@ -123,7 +144,7 @@ export class CoreChecker implements CoreObserver {
     // A leader can commit an entry and send the witness a base at that entry in the same batch of
     // effects.
     if (message.type === "installSnapshotRequest") this.#checkCommit(node);
-    this.#witnessChecker.onSent(node, to, message);
+    this.#extraChecks?.onSent(node, to, message);
     // The term and the vote must be on stable storage "before responding to RPCs" (Raft paper,
     // Figure 2).
     const { storage } = node;
@@ -162,7 +183,7 @@ export class CoreChecker implements CoreObserver {
     const known = this.#entries.get(name);
     if (known === undefined) {
       this.#entries.set(name, { payload: entry.payload, termBefore });
-      this.#witnessChecker.onEntryCreated(node, index);
+      this.#extraChecks?.onEntryCreated(node, index);
       return;
     }
     assert(
@@ -209,7 +230,7 @@ export class CoreChecker implements CoreObserver {
     assert(committed !== undefined, () => `read ${name} ended twice, or was never requested`);
     this.#pendingReadIndexes.delete(name);
     if (outcome.readIndex === null) return;
-    this.#witnessChecker.onReadServed(node);
+    this.#extraChecks?.onReadServed(node);
     assert(
       outcome.readIndex >= committed,
       () =>
@@ -235,7 +256,7 @@ export class CoreChecker implements CoreObserver {
     if (hasCounted && configuration !== before.configuration) {
       // A deposed leader cannot know of commits in later terms, and its change will never commit.
       const index = this.#commitTerms.findLastIndex((commitTerm) => commitTerm <= term) + 1;
-      this.#witnessChecker.onConfigurationAppended(configuration, index);
+      this.#extraChecks?.onConfigurationAppended(configuration, index);
     }
     // "Election Safety: at most one leader can be elected in a given term."
     const known = this.#leaders.get(core.term) ?? node.id;
@@ -266,7 +287,7 @@ export class CoreChecker implements CoreObserver {
   onEffectsPerformed(node: CoreNode): void {
     if (node.core.isLeader) this.#checkLeaderCompleteness(node);
     this.#checkCommit(node);
-    this.#witnessChecker.onEffectsPerformed(node, this.#configuration);
+    this.#extraChecks?.onEffectsPerformed(node, this.#configuration);
     checkTimers(node);
   }
 

@@ -18,7 +18,7 @@ import {
   type NodeId,
   type Term,
 } from "../../../base/types.ts";
-import { CoreChecker } from "./checker.ts";
+import { CoreChecker, type CreateChecks } from "./checker.ts";
 import { configurationOf, entriesOfTerms, membersOf } from "./log.ts";
 import { CoreNode, type CoreNodeOptions, type CoreObserver } from "./node.ts";
 import type { ChangeRefusal } from "../../../core/consensus/change_refusal.ts";
@@ -51,10 +51,10 @@ export class CoreCluster implements CoreObserver {
   /** The links that are cut, as "FROM>TO". A message sent on such a link is dropped immediately. */
   readonly cutLinks = new Set<string>();
 
-  constructor(options: CoreClusterOptions) {
+  constructor(options: CoreClusterOptions, createChecks?: CreateChecks) {
     const ids = Array.from({ length: options.nodes }, (_, position) => position + 1);
     const configuration = options.configuration ?? configurationOf(ids);
-    this.checker = new CoreChecker(this.nodes, configuration);
+    this.checker = new CoreChecker(this.nodes, configuration, createChecks);
     for (const id of ids) {
       const terms = options.logs?.[id] ?? [];
       const node = new CoreNode({

@@ -7,29 +7,22 @@
  *
  * @module
  */
-import { assert } from "../../../base/assert.ts";
-import type { Message } from "../../../core/consensus/messages.ts";
-import { hasQuorum, memberOf } from "../../../core/consensus/quorum.ts";
-import { hasQuorumOfServers, votingServers } from "../../../core/consensus/witness_quorum.ts";
-import type { Configuration, Index, NodeId } from "../../../base/types.ts";
-import type { CoreEntry } from "./log.ts";
-import type { CoreNode, CoreSnapshotRequest } from "./node.ts";
-import { lastSnapshotIndex } from "./storage.ts";
+import { assert } from "../../src/base/assert.ts";
+import type { Message } from "../../src/core/consensus/messages.ts";
+import { hasQuorum, memberOf } from "../../src/core/consensus/quorum.ts";
+import { hasQuorumOfServers, votingServers } from "../../src/core/consensus/witness_quorum.ts";
+import type { Configuration, Index, NodeId } from "../../src/base/types.ts";
+import type { CoreHistory, ExtraChecks } from "../../src/tools/simulator/cores/checker.ts";
+import type { CoreNode, CoreSnapshotRequest } from "../../src/tools/simulator/cores/node.ts";
+import { lastSnapshotIndex } from "../../src/tools/simulator/cores/storage.ts";
 
-interface History {
-  /** `CoreChecker` keeps appending to this array. */
-  readonly committed: readonly CoreEntry[];
-  /** In effect before the first log entry. */
-  readonly initialConfiguration: Configuration | null;
-}
-
-export class WitnessChecker {
+export class WitnessChecker implements ExtraChecks {
   readonly #nodes: ReadonlyMap<NodeId, CoreNode>;
-  readonly #history: History;
+  readonly #history: CoreHistory;
   /** The cluster's commit index at the time of the last `#checkNothingLost` call. */
   #checkedIndex: Index = 0;
 
-  constructor(nodes: ReadonlyMap<NodeId, CoreNode>, history: History) {
+  constructor(nodes: ReadonlyMap<NodeId, CoreNode>, history: CoreHistory) {
     this.#nodes = nodes;
     this.#history = history;
   }
