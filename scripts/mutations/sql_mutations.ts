@@ -38,7 +38,7 @@ export const sqlMutations: readonly Mutation[] = [
     file: "src/stores/sql/leader/committer.ts",
     find: " && round <= this.#finishedRound;",
     replace: ";",
-    seedFactor: 4,
+    seedFactor: 8,
   },
   {
     name: "sql_begin_counts_as_confirmed",
