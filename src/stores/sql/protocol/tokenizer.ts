@@ -56,15 +56,19 @@ export function unquote(token: string): string {
   return token.slice(1, -1).replaceAll(quote! + quote, quote!);
 }
 
+const BEFORE_NAME = /(\.|\b((?<!distinct )from|join|into|update|table|as)) ?$/i;
+
 /** Replaces each literal with `?`, and removes the comments. It stops soon after `lengthMax`. */
 export function withoutLiterals(sql: string, lengthMax: number): string {
   const tokens = new Tokenizer(sql);
   let [text, end] = ["", 0];
   for (let token; text.length <= lengthMax && (token = tokens.next()); end = tokens.end) {
-    text += (tokens.start > end ? " " : "") + (/^['\d]/.test(token) ? "?" : token);
+    // SQLite reads "text" as a string if no column has that name, except where a name is required.
+    const mayBeString = token[0] === '"' && sql[tokens.end] !== "." && !BEFORE_NAME.test(text);
+    text += (tokens.start > end ? " " : "") + (mayBeString || /^['\d]/.test(token) ? "?" : token);
   }
   // A blob or a floating-point number consists of several tokens.
-  return text.replace(/\bx\?|\?\.\?/gi, "?").trim();
+  return text.replace(/\bx\?|\??\.\?|\?\.e\d+/gi, "?").trim();
 }
 
 export interface StatementSpan {

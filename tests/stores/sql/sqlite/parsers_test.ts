@@ -40,6 +40,15 @@ describe("the SQL parser", () => {
       ["SELECT 'it''s', x'AB', 0x1F, 1.5e3, -7 FROM \"t1\"", 'SELECT ?, ?, ?, ?, -? FROM "t1"'],
       ["/* ada's */ UPDATE t2\n  SET a=?1, b=:b -- 42", "UPDATE t2 SET a=?1, b=:b"],
       ["SELECT 'never ends", "SELECT ?"],
+      [
+        'UPDATE "t" SET a = "ada" WHERE "t"."b" IN ("bob")',
+        'UPDATE "t" SET a = ? WHERE "t"."b" IN (?)',
+      ],
+      ['INSERT INTO "t" VALUES ("ada", 1.e7, .5)', 'INSERT INTO "t" VALUES (?, ?, ?)'],
+      [
+        'SELECT a AS "b", has "ada" IS DISTINCT/**/FROM "bob"',
+        'SELECT a AS "b", has ? IS DISTINCT FROM ?',
+      ],
       [`SELECT '${"a".repeat(200)}', b`, "SELECT ?, b"],
     ] as const;
     for (const [sql, expected] of cases) assert.equal(withoutLiterals(sql, 100), expected);
