@@ -11,6 +11,7 @@ import { CALLER_GONE, KILLED, OUTCOME_UNKNOWN, requestEnded } from "./service_ad
 import type { Origin, PipelineCall } from "./service_parts.ts";
 
 const TEXT_LENGTH_MAX = 1_000;
+const SHOWN_SQL_MAX = { count: 64, length: 4_000 };
 const LISTED_MAX = 1_000;
 const KILL_WAIT_MS = 3_000;
 
@@ -27,12 +28,13 @@ export function list({ host, calls, scheduler }: Work): Listing {
   const writer = scheduler?.lock.holder ?? scheduler?.lock.worker?.tasks[0]?.job?.stream;
   const busy = Array.from(calls, (call) => ({ ...call, state: stateOf(call) }));
   const idle = [...scheduler?.streams.bound.values() ?? []].flatMap((stream) =>
-    stream.transaction && stream.batonId ? { ...stream.transaction, stream, state: "idle" } : []
+    stream.transaction && stream.batonId ? { ...stream.transaction, state: "idle" } : []
   );
-  const all = [...busy, ...idle].map(({ caller: { name, address = "" }, stream, ...one }) => {
+  const all = [...busy, ...idle].map((one) => {
+    const { caller: { name, address = "" }, stream } = one;
     const { id, arrivedMs } = stream?.transaction ?? one;
     const lock = stream === writer ? "write" : stream?.state === "reading" ? "read" : null;
-    const [ageMs, statement] = [Math.ceil(host.clock.nowMs() - arrivedMs), statementText(one.body)];
+    const [ageMs, statement] = [Math.ceil(host.clock.nowMs() - arrivedMs), statementText(one)];
     return { id: id.toString(16), client: name, address, state: one.state, lock, ageMs, statement };
   }).sort((a, b) => Number(b.lock === "write") - Number(a.lock === "write") || b.ageMs - a.ageMs);
   return { items: all.slice(0, LISTED_MAX), total: all.length };
@@ -62,9 +64,21 @@ export function kill(id: unknown, { host, calls, scheduler }: Work): Promise<boo
   });
 }
 
-function statementText(body: Uint8Array, format = (sql: string): string => sql): string {
+/** A client such as `@libsql/client` sends only an id when its transaction repeats a statement. */
+export function rememberStoredSql({ stream, pipeline }: PipelineCall): void {
+  if (!stream?.secret) return;
+  pipeline.storedTexts?.forEach((sql, id) => {
+    const shown = stream.shownSql ??= new Map();
+    shown.delete(id);
+    const fits = typeof sql === "string" && sql.length <= SHOWN_SQL_MAX.length;
+    if (fits && shown.size < SHOWN_SQL_MAX.count) shown.set(id, sql);
+  });
+}
+
+function statementText({ body, stream }: Origin, format = (sql: string): string => sql): string {
   let text = "";
-  forEachStatement(parsePipeline(body)?.requests ?? [], (sql) => {
+  forEachStatement(parsePipeline(body)?.requests ?? [], (ownSql, _, source) => {
+    const sql = ownSql || stream?.shownSql?.get(source?.sql_id);
     if (text.length <= TEXT_LENGTH_MAX) text += `${text && "; "}${format(sql || "(stored SQL)")}`;
   });
   return text.length > TEXT_LENGTH_MAX ? `${text.slice(0, TEXT_LENGTH_MAX)}…` : text;
@@ -77,6 +91,6 @@ export function logStatement(host: LeaderHost, origin: Origin, timeout?: string)
     client: origin.caller.name,
     address: origin.caller.address ?? "",
     durationMs: Math.round(host.clock.nowMs() - origin.arrivedMs),
-    statement: statementText(origin.body, (sql) => withoutLiterals(sql, TEXT_LENGTH_MAX)),
+    statement: statementText(origin, (sql) => withoutLiterals(sql, TEXT_LENGTH_MAX)),
   });
 }

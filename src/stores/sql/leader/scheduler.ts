@@ -379,7 +379,7 @@ export class Scheduler {
       }
       const { id, caller, arrivedMs } = hasCommitted ? call : stream.transaction ?? call;
       const body = call.body.length > KEPT_BODY_BYTES_MAX ? new Uint8Array(0) : call.body;
-      stream.transaction = isInTransaction(stream) ? { id, caller, arrivedMs, body } : null;
+      stream.transaction = isInTransaction(stream) ? { id, caller, arrivedMs, body, stream } : null;
       stream.lastReplyAtMs = clock.nowMs();
       call.reply(this.streams.buildResponse(stream, shown), report.error);
     };

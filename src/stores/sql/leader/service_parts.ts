@@ -52,6 +52,8 @@ export interface Stream {
   /** When the state last changed, or the stream last committed. */
   stateSinceMs: number;
   storedSql: string;
+  /** Stored SQL by its id, only for `raft sql ps` and the log. It can be incomplete. */
+  shownSql?: Map<unknown, string>;
   /** Empty unless the stream is bound. */
   secret: string;
   /** The id of the only valid baton. Null while a request is in progress. */
@@ -65,7 +67,7 @@ export interface Stream {
   transaction: Origin | null;
 }
 
-export type Origin = Pick<PipelineCall, "id" | "caller" | "arrivedMs" | "body">;
+export type Origin = Pick<PipelineCall, "id" | "caller" | "arrivedMs" | "body" | "stream">;
 
 /** A call that waits or runs, with its stream. */
 export interface Job {

@@ -21,7 +21,7 @@ import {
   CLEAR_ALARM,
   SQL_REQUEST_BYTES_MAX,
 } from "../protocol/sql_limits.ts";
-import { kill, list, logStatement, stateOf } from "./activity.ts";
+import { kill, list, logStatement, rememberStoredSql, stateOf } from "./activity.ts";
 import { DatabaseImport } from "./database_import.ts";
 import {
   BATON_INVALID,
@@ -98,6 +98,7 @@ export class SqlService implements LeaderService {
           assert(this.#calls.delete(call), "a SQL call received two replies");
           this.#pendingBytes -= body.length;
           this.#recordOutcome(call, reply instanceof Uint8Array ? error : reply.code);
+          rememberStoredSql(call);
           resolve(reply instanceof Uint8Array ? reply : encodeFailure(reply));
         },
         restart: () => {

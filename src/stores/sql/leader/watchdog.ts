@@ -96,7 +96,9 @@ export class Watchdog {
     if (runningMs > limits.statementTimeoutMs) {
       return scheduler.abortTask(worker, statementTimeout(limits));
     }
-    if (runningMs >= ABANDONED_RUN_MS && worker.tasks[0]!.job?.call.caller.signal?.aborted) {
+    const call = worker.tasks[0]?.job?.call;
+    if (runningMs >= ABANDONED_RUN_MS && call?.caller.signal?.aborted) {
+      call.ranMs += runningMs;
       return scheduler.abortTask(worker, CALLER_GONE);
     }
     if (!worker.hasReported) return;

@@ -20,6 +20,8 @@ export interface Pipeline {
   readonly isSingleExecute: boolean;
   /** The text of each statement. It is empty if it is unknown, or may contain several statements. */
   readonly statements: readonly string[];
+  /** The SQL that the request stores, by its id. The values have not been validated. */
+  readonly storedTexts: ReadonlyMap<unknown, unknown> | undefined;
 }
 
 export type Json = { readonly [key: string]: Json } | null | undefined;
@@ -40,7 +42,7 @@ export function parsePipeline(call: Uint8Array): { baton: string | null; request
 export function forEachStatement(
   requests: readonly Json[],
   visit: (sql: string, step: NonNullable<Json> | null, source: Json) => void,
-): void {
+): Pipeline["storedTexts"] {
   let stored: Map<unknown, unknown> | undefined;
   const textOf = (source: Json): string => {
     const sql = source?.sql ?? stored?.get(source?.sql_id);
@@ -58,6 +60,7 @@ export function forEachStatement(
       stored.set(request?.sql_id, stored.has(request?.sql_id) ? "" : request?.sql);
     }
   }
+  return stored;
 }
 
 /** Returns null if the call is not a JSON object with a list of requests. */
@@ -67,7 +70,7 @@ export function readPipeline(call: Uint8Array): Pipeline | null {
   const { baton, requests } = parsed;
   const statements: string[] = [];
   let hasScript = false;
-  forEachStatement(requests, (sql, step) => {
+  const storedTexts = forEachStatement(requests, (sql, step) => {
     hasScript ||= step === null;
     // A BEGIN that may be skipped or rejected proves nothing about the next statement.
     const isUnknown = step === null || (stepMightNotRun(step) && isBegin(classifyHead(sql)));
@@ -76,7 +79,7 @@ export function readPipeline(call: Uint8Array): Pipeline | null {
   const closesStream = requests.some((request) => request?.type as unknown === "close");
   const isSingleStatement = statements.length <= 1 && !hasScript;
   const isSingleExecute = requests.length === 1 && requests[0]?.type as unknown === "execute";
-  return { baton, closesStream, isSingleStatement, isSingleExecute, statements };
+  return { baton, closesStream, isSingleStatement, isSingleExecute, statements, storedTexts };
 }
 
 function stepMightNotRun(step: Json): boolean {

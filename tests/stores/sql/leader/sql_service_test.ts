@@ -708,6 +708,38 @@ describe("an operator of the SQL service", () => {
     ]);
   });
 
+  it("finds a slow statement in the log after its client has given up", async () => {
+    const { host, node, sendAndLeave } = await operated();
+    const { reply, leave } = sendAndLeave("SELECT forever; close");
+    await host.advance(2_000);
+    leave();
+    await host.run(reply);
+    assert.deepEqual(node.logged.map(({ event, statement }) => [event, statement]), [
+      ["sql_slow", "SELECT forever"],
+    ]);
+  });
+
+  it("sees the text of SQL that an earlier request of the transaction has stored", async () => {
+    const { host, node, service, run, ps } = await operated({ idleTimeoutMs: 2_000 });
+    let { baton } = await run("BEGIN");
+    const statementAfter = async (...requests: object[]) => {
+      const body = new TextEncoder().encode(JSON.stringify({ baton, requests }));
+      ({ baton } = replyOf(await host.run(service.call(body, WRITER))));
+      return (await ps())[0]!.statement;
+    };
+    const store = (sql: string) => ({ type: "store_sql", "sql_id": 1, sql });
+    const release = { type: "close_sql", "sql_id": 1 };
+    const execute = { type: "execute", stmt: { "sql_id": 1 } };
+    await statementAfter(store("INSERT 1"), execute);
+    assert.equal(await statementAfter(execute), "INSERT 1");
+    await statementAfter(release, store(`SELECT ${"long ".repeat(10_000)}`));
+    assert.equal(await statementAfter(execute), "(stored SQL)");
+    assert.equal(await statementAfter(release, store("INSERT 2"), execute), "INSERT 2");
+    assert.equal(await statementAfter(execute), "INSERT 2");
+    await host.advance(3_000);
+    assert.deepEqual(node.logged.map(({ statement }) => statement), ["INSERT ?"]);
+  });
+
   it("finds one audit line for each import, and for each denied one", async () => {
     const { host, node, service } = await operated();
     for (const [firstPage, may] of [[1, "write"], [1, "operate"], [2, "operate"]] as const) {

@@ -41,7 +41,7 @@ export const sqlKill = declareCommand({
   async run(context, { arguments: { id } }) {
     const isStopped = await callLeader<boolean>(context, { action: "kill_sql", id });
     if (isStopped) return { document: { id }, text: `killed ${id}` };
-    const message = `Request ${id} may commit: it is queued behind a write, or is being replicated`;
+    const message = `Request ${id} has not stopped, and may commit: it is queued or replicating`;
     throw new CommandFailure(message, { exit: ExitCode.unknownOutcome, applied: "unknown" });
   },
 });
