@@ -43,10 +43,10 @@ function toJsonValue(value: unknown): unknown {
 
 function formatField([name, value]: readonly [string, unknown]): string {
   const simple = toJsonValue(value);
-  if (typeof simple === "string") {
-    return `${name}=${/^[^\s"=]+$/.test(simple) ? simple : JSON.stringify(simple)}`;
-  }
-  return `${name}=${JSON.stringify(simple)}`;
+  if (typeof simple === "string" && /^[^\s"=\p{Cc}]+$/u.test(simple)) return `${name}=${simple}`;
+  // A field can quote a client, and terminals obey the control characters that JSON allows.
+  const escape = (control: string): string => `\\u00${control.charCodeAt(0).toString(16)}`;
+  return `${name}=${JSON.stringify(simple)}`.replace(/[\x7f-\x9f]/g, escape);
 }
 
 /** Formats a text line, for example `06:17:02.123 INFO  Connected to a peer  peer=2`. */

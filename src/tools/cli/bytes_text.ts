@@ -61,6 +61,11 @@ export function printable(bytes: Uint8Array): string {
   });
 }
 
+/** Like `printable`, but keeps line breaks and tabs. Use it for text that can quote stored data. */
+export function printableLines(text: string): string {
+  return text.replace(/[^\P{Cc}\n\t]/gu, (control) => printable(toBytes(control)));
+}
+
 /** Quotes bytes as a single shell argument that the user can copy and paste. */
 export function shellWord(bytes: Uint8Array): string {
   const text = toText(bytes);

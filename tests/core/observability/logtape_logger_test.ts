@@ -24,6 +24,12 @@ describe("createLogtapeLogger", () => {
     assert.match(lines[1] ?? "", /^[\d:.]{12} WARN {2}Slow\n$/);
   });
 
+  it("escapes the control characters in the fields of a text line", () => {
+    const { logger, lines } = recordingLogger({ level: "info", format: "text" });
+    logger.warn("Slow", { address: "\x1b[2J", statement: "SELECT \x9b2J" });
+    assert.ok(lines[0]!.endsWith('address="\\u001b[2J" statement="SELECT \\u009b2J"\n'), lines[0]);
+  });
+
   it("writes one JSON object per line", () => {
     const { logger, lines } = recordingLogger({ level: "debug", format: "json", isColored: true });
     logger.error("Braces {are} text", { reason: new Error("broken\nline"), peer: 3 });

@@ -44,7 +44,7 @@ import type { CodedReason } from "../../../base/reason_codes.ts";
 import { FileError, LockedError, NetworkError } from "../../../base/runtime/runtime.ts";
 import { redactTokens } from "../../../base/without_tokens.ts";
 import { formatRequestId } from "../../../core/state_machine/exactly_once/command_id.ts";
-import { printable, toBytes } from "../bytes_text.ts";
+import { printableLines } from "../bytes_text.ts";
 import { type JsonObject, NoSuchFieldError } from "../format/json.ts";
 import { displayWidth, type Style, wrapMessage } from "../format/style.ts";
 import { denialAdviceFor } from "./denial_advice.ts";
@@ -488,14 +488,9 @@ const CODE_COLUMN = 66;
 /** The column at which the text after `why:` and `fix:` starts. */
 const TEXT_COLUMN = 8;
 
-/** An error can quote stored data, whose control characters must not reach the terminal. */
-function escapeControls(text: string): string {
-  return text.replace(/[^\P{Cc}\n\t]/gu, (control) => printable(toBytes(control)));
-}
-
 function formatLabeledBlock(label: string, texts: readonly string[], { width }: Style): string {
   return texts
-    .flatMap((text) => escapeControls(text).split("\n"))
+    .flatMap((text) => printableLines(text).split("\n"))
     .map((line, position) => {
       const start = `  ${(position === 0 ? label : "").padEnd(TEXT_COLUMN - 2)}`;
       return `${start}${wrapMessage(line, { width, used: TEXT_COLUMN, indent: TEXT_COLUMN })}\n`;
@@ -508,7 +503,7 @@ export function formatErrorText(report: ErrorReport, style: Style): string {
   const label = "error:";
   const code = `[${report.code}, exit ${report.exit}]`;
   const { width } = style;
-  const text = escapeControls(report.message);
+  const text = printableLines(report.message);
   const message = wrapMessage(` ${text}`, { width, used: label.length, indent: 2 });
   const lines = `${label}${message}`.split("\n");
   const lastColumns = displayWidth(lines.at(-1)!);

@@ -5,6 +5,7 @@
  * @module
  */
 import type { OutputStream } from "../../../base/runtime/process.ts";
+import { printableLines } from "../bytes_text.ts";
 import type { CommandResult, Table } from "../command.ts";
 import { errorDocument, type ErrorReport, formatErrorText } from "../errors/error_report.ts";
 import { LINE_END } from "../terminal.ts";
@@ -92,9 +93,9 @@ export async function renderResult(
   if (result.isPrinted) return;
   const needsNewline = output.isTerminal || options.appendsNewline === true;
   if (options.field !== undefined) {
-    const value = readField(result.document, options.field);
+    const text = formatField(readField(result.document, options.field));
     const bytes = readFieldBytes(result.document, options.field);
-    if (bytes === null) await output.write(formatField(value));
+    if (bytes === null) await output.write(output.isTerminal ? printableLines(text) : text);
     else await writeRaw(output, bytes, needsNewline);
   } else if (options.format === "json") {
     await output.write(formatJson(result.document, output.isTerminal));

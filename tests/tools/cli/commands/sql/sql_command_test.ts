@@ -143,6 +143,11 @@ describe("raft sql", () => {
     for (const format of ["text", "table"]) {
       assert.ok(!(await bench.sql("ps", "-o", format)).includes("\x1b"), format);
     }
+    const terminal = newHost();
+    terminal.standardOutput.isTerminal = true;
+    const { output } = await bench.run(["sql", "ps", "--field", "items.0.statement"], terminal);
+    assert.equal(output, `${statement.replace("\x1b", "\\x1b")}\n`);
+    assert.equal(await bench.sql("ps", "--field", "items.0.statement"), `${statement}\n`);
     assert.deepEqual(JSON.parse(await bench.sql("kill", item.id, "--json")), { id: item.id });
     const { exit, errors } = await client;
     assert.deepEqual([exit, errors.includes("KILLED")], [ExitCode.refused, true]);
