@@ -70,7 +70,14 @@ export class AuditLog {
         if (call === null || READ_ACTIONS.includes(call.action)) return outcome;
         // One field holds the arguments, so that they cannot replace the other fields.
         const { action, ...target } = call;
-        return this.record(action, outcome, { target: JSON.stringify(target) });
+        const details = { target: JSON.stringify(target) };
+        outcome.then((bytes) => {
+          const reply = JSON.parse(new TextDecoder().decode(bytes));
+          // A SQL leader of 0.4 rejects the call in its reply. An unfinished kill returns false.
+          if (reply?.code === "BAD_REQUEST") return;
+          this.log(action, reply === false ? "unknown" : "done", details);
+        }).catch((error) => this.#logIfOutcomeUnknown(action, error, details));
+        return outcome;
       },
       changeMembership: (request) =>
         this.record("change_membership", leader.changeMembership(request), {

@@ -1,6 +1,10 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { KeyValueClient } from "../../../../src/client/key_value/key_value_client.ts";
+import { type LogFields, silentLogger } from "../../../../src/core/observability/logger.ts";
+import { encodeOperatorCall } from "../../../../src/core/wire/messages/operator_call.ts";
+import { AuditLog } from "../../../../src/server/node/clients/audit_log.ts";
+import type { LeaderRequests } from "../../../../src/server/node/clients/forwarder.ts";
 import { PORTS, TlsWorld } from "./tls_world.ts";
 
 /** Returns the audit lines since the last call, without port numbers. */
@@ -44,6 +48,26 @@ describe("the audit log", () => {
 
     await world.result(client.transferLeadership({ target: follower }));
     assert.deepEqual(takeLines(world), both("transfer_leadership"));
+  });
+
+  it("records a kill as done only if the leader has carried it out", async () => {
+    const outcomesAfter = async (reply: unknown) => {
+      const outcomes: unknown[] = [];
+      const logger = {
+        ...silentLogger,
+        info: (_: string, fields?: LogFields) => outcomes.push(fields!.outcome),
+      };
+      const call = () => Promise.resolve(new TextEncoder().encode(JSON.stringify(reply)));
+      await new AuditLog(logger, null, { caller: null, address: "alice:1" })
+        .watch({ call } as unknown as LeaderRequests)
+        .call(encodeOperatorCall({ action: "kill_sql", id: "1" }), null);
+      return outcomes;
+    };
+    assert.deepEqual(await outcomesAfter(true), ["done"]);
+    // The request may still commit.
+    assert.deepEqual(await outcomesAfter(false), ["unknown"]);
+    // This is the reply of a leader of release 0.4.0.
+    assert.deepEqual(await outcomesAfter({ code: "BAD_REQUEST", message: "Not a pipeline" }), []);
   });
 
   it("records administrative actions from every port", async () => {
