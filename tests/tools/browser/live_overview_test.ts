@@ -18,6 +18,14 @@ function withSql(view: LiveView): LiveView {
   return { ...view, members, changes: null };
 }
 
+function withoutKeys(view: LiveView): LiveView {
+  const members = view.members.map(({ activity, ...member }) => ({
+    ...member,
+    activity: { ...activity!, usage: { ...activity!.usage!, store: null } },
+  }));
+  return { ...view, members, changes: null };
+}
+
 describe("the key figures", () => {
   const valuesOf = (view: LiveView) => figuresOf(view).map(({ value, tone }) => [value, tone]);
 
@@ -71,15 +79,17 @@ const styleOf = (page: Page, selector: string, property: string): Promise<string
   page.evaluate(`getComputedStyle(document.querySelector("${selector}")).${property}`);
 
 describeInBrowser("the overview", (test) => {
-  test("has no tabs for keys with the SQL store", async (browser) => {
-    const cluster = new MockCluster();
-    const view = cluster.view.bind(cluster);
-    cluster.view = (...args) => withSql(view(...args));
-    const { page, close } = await open(browser, cluster);
-    const tabs = page.getByRole("navigation", { name: "Views" }).getByRole("link");
-    assert.deepEqual(await tabs.allTextContents(), ["Overview", "Raft"]);
-    await close();
-  });
+  for (const [name, change] of [["SQL", withSql], ["typed state", withoutKeys]] as const) {
+    test(`has no tabs for keys with ${name}`, async (browser) => {
+      const cluster = new MockCluster();
+      const view = cluster.view.bind(cluster);
+      cluster.view = (...args) => change(view(...args));
+      const { page, close } = await open(browser, cluster);
+      const tabs = page.getByRole("navigation", { name: "Views" }).getByRole("link");
+      assert.deepEqual(await tabs.allTextContents(), ["Overview", "Raft"]);
+      await close();
+    });
+  }
 
   for (const viewport of sliceOf(SCREENS, { oneIn: 2 })) {
     test(`shows the figures and a failed node at ${viewport.width} px`, async (browser) => {

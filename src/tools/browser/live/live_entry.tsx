@@ -40,7 +40,8 @@ function Page(): JSX.Element {
     : newest?.situation.headline ?? "Connecting to the cluster";
   useTabStatus(headline, isUnreachable ? "waiting" : newest?.situation.tone ?? "waiting");
   const current = VIEWS.has(route.view) ? route.view : "";
-  const hasNoKeys = newest?.view.members.some(({ status }) => status?.runsSql);
+  const hasNoKeys = newest?.view.members
+    .some(({ id, activity }) => id !== newest.view.witness?.id && activity?.usage?.store === null);
   const views = [...VIEWS].filter(([view]) => !hasNoKeys || view === "" || view === "raft");
   return (
     <>
