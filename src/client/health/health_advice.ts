@@ -161,7 +161,7 @@ export function actionsFor(code: NoteCode, id: NodeId): HealthAction[] {
         action("check_node", "check the database's integrity", 'raft sql "PRAGMA integrity_check"'),
         action(
           "check_backups",
-          "if it fails, export the data from before that period; its import discards later writes",
+          "if it fails, export and import the data from before that period; later writes are lost",
           "raft sql export FILE --from DESTINATION --at TIME",
         ),
         action("clear_alarm", "then clear the alarm", `raft sql clear-alarm ${id}`),

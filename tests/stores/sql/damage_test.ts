@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { STATE_VERIFY_INTERVAL_MS } from "../../../src/base/limits.ts";
+import { replaceFile } from "../../../src/core/storage/directory/replace_file.ts";
 import type { HealthVerdict } from "../../../src/core/wire/messages/health_verdict.ts";
 import { verifyPageFiles } from "../../../src/stores/sql/pages/verify_page_files.ts";
 import { AdviceWorld, SQL } from "../../tools/cli/cluster/advice_world.ts";
@@ -97,6 +98,37 @@ describe("the alarm for a damaged SQL database", () => {
     await world.execOn(1, "recover rejoin --data data --force");
     world.up(1);
     assert.deepEqual(await alarmedNodes(world), [1]);
+  });
+
+  it("is on disk before a former leader discards its damaged files", async () => {
+    const world = await started();
+    world.kill(1);
+    const { disk } = world.host(1);
+    disk.corrupt(FIRST_PAGE);
+    await world.execOn(1, "recover rejoin --data data --force");
+    let record: string | undefined;
+    disk.faults.onCall = ({ kind, path }) => {
+      if (kind === "remove" && path.endsWith("/complete")) {
+        record ??= new TextDecoder().decode(disk.content("data/sql_alarm")!);
+      }
+      return "ok";
+    };
+    world.up(1);
+    await world.until(() => record !== undefined, "the deletion");
+    assert.notEqual(JSON.parse(record!).from, "");
+  });
+
+  it("can be cleared in a directory that has belonged to a cluster with a longer log", async () => {
+    const world = await started();
+    world.kill(1);
+    const record = { from: "a", to: "b", clearedIndex: 1_000_000, clearedInCluster: "other" };
+    const bytes = new TextEncoder().encode(JSON.stringify(record));
+    const { files } = world.beside(1).boot();
+    await world.result(replaceFile(files, "data", { name: "sql_alarm", bytes }));
+    world.up(1);
+    assert.deepEqual(await alarmedNodes(world), [1]);
+    await world.exec("sql clear-alarm 1");
+    assert.deepEqual(await alarmedNodes(world), []);
   });
 
   it("is raised as soon as a leader with a damaged file steps down", async () => {

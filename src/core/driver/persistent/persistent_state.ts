@@ -130,8 +130,9 @@ export class PersistentState {
   /** Deletes the files, and opens the state machine in its initial state. */
   reset(): Promise<void> {
     return this.#enqueue(async () => {
-      // After the deletion, no check can find damage from which the node has served SQL.
+      // This is the last chance to find damage in files from which the node has served SQL.
       if (this.damageAlarm?.record.servedSince && this.#openFilesToken) await this.verify();
+      await this.damageAlarm?.lastWrite;
       // The files are deleted next, so a failure to close them loses nothing.
       await this.#closeFiles().catch(() => {});
       if (this.#isClosed) throw new ShutdownError("The state machine was closed");

@@ -15,14 +15,14 @@ export class DamageAlarm {
   /** On the monotonic clock. It is infinite while the node serves SQL. */
   servedUntilMs = -Infinity;
   /** `servedSince` is empty if the node has served no SQL since its last good check began. */
-  readonly record = { servedSince: "", from: "", to: "", clearedIndex: 0 };
+  readonly record = { servedSince: "", from: "", to: "", clearedIndex: 0, clearedInCluster: "" };
   lastWrite: Promise<void> = Promise.resolve();
 
   constructor(readonly directory: DataDirectory, readonly clock: Clock) {}
 
   get notes(): readonly Note[] {
     const { from, to } = this.record;
-    const message = "it has served SQL from a damaged file: writes between " +
+    const message = "it may have served SQL from a damaged file: writes between " +
       `${from} and ${to} may have corrupted the database on all nodes`;
     return from === "" ? [] : [{ code: "sql_damaged", message }];
   }
@@ -50,10 +50,14 @@ export class DamageAlarm {
     if (this.record.servedSince !== "") void this.#save({ servedSince: "", from, to });
   }
 
-  /** `id` has the low 32 bits of a node id. A replay of entry `index` clears no later alarm. */
+  /** `id` is the low 32 bits of a node id. A replay of entry `index` does not clear a later alarm. */
   clear(id: number, index: number): void {
-    if (id !== this.directory.identity.nodeId >>> 0 || index <= this.record.clearedIndex) return;
-    void this.#save({ from: "", to: "", clearedIndex: index });
+    const { nodeId, clusterId } = this.directory.identity;
+    // The file survives a restore, whose log can be shorter.
+    const isReplay = this.record.clearedInCluster === clusterId &&
+      index <= this.record.clearedIndex;
+    if (id !== nodeId >>> 0 || isReplay) return;
+    void this.#save({ from: "", to: "", clearedIndex: index, clearedInCluster: clusterId });
   }
 
   /** Never rejects, so that a node with a full disk still serves. The next call writes again. */
