@@ -13,19 +13,27 @@ import type { Connection } from "./connection.ts";
 import { SqlError } from "./sql_error.ts";
 import { Tokenizer, unquote } from "../protocol/tokenizer.ts";
 
-/** A comment, because a leader of release 0.4 runs the actions after `PRAGMA foreign_keys = ON`. */
+/** Requests the check. A pragma would make a leader of release 0.4 run the `ON DELETE` actions. */
 const CHECK_HINT = "/* unless a foreign key protects it */";
+
+const WITH_TARGET = `WITH target AS (
+  SELECT schema, name FROM pragma_table_list(?) WHERE schema = coalesce(lower(?), schema)
+  ORDER BY schema = 'main' LIMIT 1)`;
+
+/** The action of a self-reference would run these triggers, which can change other tables. */
+const DROP_TRIGGERS = `${WITH_TARGET} SELECT format('DROP TRIGGER %s."%w"', owner, item.name)
+  FROM target, (SELECT 'main' owner, * FROM main.sqlite_master
+    UNION ALL SELECT 'temp', * FROM temp.sqlite_master) item
+  WHERE type = 'trigger' AND tbl_name = target.name COLLATE NOCASE
+    AND owner IN (target.schema, 'temp') AND target.name COLLATE NOCASE IN (
+      SELECT "table" FROM pragma_foreign_key_list(target.name, target.schema))`;
 
 /**
  * Lists each foreign key: its table, whether it protects the dropped table, whether it has an
  * action, and a query for a row that uses the key. A self-reference that sets a column of the
  * dropped table can also start an `ON UPDATE` action.
  */
-const REFERENCES = `WITH target AS (
-    SELECT schema, name FROM pragma_table_list(?) WHERE schema = coalesce(lower(?), schema)
-    ORDER BY schema = 'main' LIMIT 1
-  )
-  SELECT child.name, link.on_delete IN ('NO ACTION', 'RESTRICT'),
+const REFERENCES = `${WITH_TARGET} SELECT child.name, link.on_delete IN ('NO ACTION', 'RESTRICT'),
     max(link.on_delete NOT IN ('NO ACTION', 'RESTRICT')
       OR link.on_update NOT IN ('NO ACTION', 'RESTRICT') AND link."to" COLLATE NOCASE IN (
         SELECT own."from" FROM pragma_foreign_key_list(target.name, target.schema) own
@@ -43,25 +51,47 @@ type DropConnection = Pick<
   "isWritable" | "isInTransaction" | "hasSetForeignKeys" | "queryRows"
 >;
 
-/** Makes a `DROP TABLE` fail if a foreign key protects the table. `sql` starts with its verb. */
-export function withDropCheck(sql: string): string {
-  return sql.replace(/^drop\b/i, `$& ${CHECK_HINT}`);
+function leadingNames(sql: string): string[] {
+  const tokenizer = new Tokenizer(sql);
+  return Array.from({ length: 8 }, () => tokenizer.next()).filter(Boolean).map(unquote);
+}
+
+/** Makes a `DROP TABLE` fail if a foreign key protects the table, unless `next` replaces it. */
+export function withDropCheck(sql: string, next: string = ""): string {
+  if (!/^drop\b/i.test(sql)) return sql;
+  const ending = ` rename to ${leadingNames(sql).at(-1)}`.toLowerCase();
+  const isRebuild = /^alter/i.test(next) &&
+    leadingNames(next).join(" ").toLowerCase().endsWith(ending);
+  return isRebuild ? sql : `DROP ${CHECK_HINT}${sql.slice("DROP".length)}`;
+}
+
+function dropWithoutTriggers<T>(connection: DropConnection, triggers: string[], drop: () => T): T {
+  if (triggers.length === 0) return drop();
+  try {
+    for (const sql of ["SAVEPOINT _raft_drop", ...triggers]) connection.queryRows(sql);
+    const result = drop();
+    connection.queryRows("RELEASE _raft_drop");
+    return result;
+  } catch (error) {
+    const undo = connection.isInTransaction ? ["ROLLBACK TO", "RELEASE"] : [];
+    for (const verb of undo) connection.queryRows(`${verb} _raft_drop`);
+    throw error;
+  }
 }
 
 /** @param drop Runs the statement `sql`. */
 export function dropTable<T>(connection: DropConnection, sql: string, drop: () => T): T {
   if (!connection.isWritable || !connection.queryRows("PRAGMA foreign_keys")[0]![0]) return drop();
-  const tokenizer = new Tokenizer(sql);
-  const tokens = Array.from({ length: 7 }, () => tokenizer.next()).filter((token) => token !== "");
-  const table = unquote(tokens.at(-1)!);
-  const schema = tokens.at(-2) === "." ? unquote(tokens.at(-3)!) : null;
+  const names = leadingNames(sql);
+  const [table, schema] = [names.at(-1)!, names.at(-2) === "." ? names.at(-3)! : null];
   const keepsForeignKeys = connection.isInTransaction || connection.hasSetForeignKeys;
   const isChecked = keepsForeignKeys || sql.includes(CHECK_HINT);
   const usedKeys = (isChecked ? connection.queryRows(REFERENCES, [table, schema]) : [])
     .filter(([, , , query]) => connection.queryRows(query as string).length > 0);
   if (keepsForeignKeys || usedKeys.some(([, protects]) => protects)) {
     const [child] = usedKeys.find(([, , hasAction]) => hasAction) ?? [];
-    if (child === undefined) return drop();
+    const triggers = connection.queryRows(DROP_TRIGGERS, [table, schema]).flat() as string[];
+    if (child === undefined) return dropWithoutTriggers(connection, triggers, drop);
     throw new SqlError(
       "SQLITE_CONSTRAINT",
       `Dropping "${table}" would delete or change rows of "${child}" through a foreign key. ` +

@@ -301,6 +301,31 @@ describe("startSqliteProcess", () => {
     ]);
   });
 
+  test("runs no trigger if DROP TABLE deletes rows through a self-reference", async (child) => {
+    const state = "SELECT count(*), (SELECT count(*) FROM sqlite_schema WHERE name = 'd') FROM t";
+    await child.expect([
+      ["CREATE TABLE p (a PRIMARY KEY, up REFERENCES P ON DELETE CASCADE)"],
+      ["CREATE TABLE guard (a REFERENCES p DEFERRABLE INITIALLY DEFERRED)"],
+      ["CREATE TRIGGER d AFTER DELETE ON P BEGIN DELETE FROM t; END"],
+      ["CREATE TEMP TRIGGER e AFTER DELETE ON p BEGIN DELETE FROM t; END"],
+      ["INSERT INTO p VALUES (1, NULL), (2, 1)"],
+      ["INSERT INTO t VALUES (1)"],
+      ["BEGIN"],
+      ["DROP TABLE p"],
+      [state, "1,0"],
+      ["ROLLBACK"],
+      // A refused drop keeps the triggers, and leaves no transaction open.
+      ["INSERT INTO guard VALUES (1)"],
+      ["PRAGMA foreign_keys = ON"],
+      ["DROP TABLE p", "SQLITE_CONSTRAINT"],
+      ["COMMIT", "SQLITE_ERROR"],
+      [state, "1,1"],
+      ["DELETE FROM guard"],
+      ["DROP TABLE p"],
+      [state, "1,0"],
+    ]);
+  });
+
   test("enables auto_vacuum in an empty database", async (child) => {
     await child.expect([["DROP TABLE t"], ["VACUUM"], ["PRAGMA auto_vacuum = INCREMENTAL"]]);
     await child.expect([["CREATE TABLE t (a)"], ["PRAGMA auto_vacuum", "2"]]);

@@ -61,6 +61,8 @@ function runStatement(database: NativeDatabase, query: Query, input: Statement):
     return query(input.text.replace(/\b(off|0|no|false)$/i, "RESET"));
   }
   const { sql, leadingTokens } = classifyStatement(input.text);
+  // On Deno, a query never returns if this function throws its own refusal.
+  if (/fts3_tokenizer\W*\(/i.test(sql)) throw new Error("a script cannot call fts3_tokenizer()");
   if (!leadingTokens.startsWith("drop table ")) return query(sql);
   const state = { isWritable: true, isInTransaction: database.isTransaction, queryRows: query };
   return dropTable({ ...state, hasSetForeignKeys: false }, sql, () => query(sql));

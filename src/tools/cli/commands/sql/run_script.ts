@@ -36,12 +36,13 @@ interface ScriptOptions {
 export async function runScript(context: CommandContext, options: ScriptOptions): Promise<void> {
   const { stream, input, callOptions, signal } = options;
   const progress: ScriptProgress = { line: 0, transactionLine: 0, committedLine: 0 };
-  const runBatch = async (batch: readonly Statement[]): Promise<void> => {
+  const runBatch = async (batch: readonly Statement[], next: string = ""): Promise<void> => {
     const { line, keyword } = batch[0]!;
     progress.line = line;
     const request = {
       ...callOptions(),
       signal,
+      next,
       closes: batch.at(-1)!.isLast,
       cannotCommit: batch.length > 1,
     };
@@ -70,7 +71,7 @@ export async function runScript(context: CommandContext, options: ScriptOptions)
         if (stream.isInTransaction && isSmallInsert(statements[start]!)) {
           while (end < statements.length && isSmallInsert(statements[end]!)) end += 1;
         }
-        await runBatch(statements.slice(start, end));
+        await runBatch(statements.slice(start, end), statements[end]?.text);
       }
       if (statements.at(-1)?.isLast) return;
       if (signal.aborted) throw stopped();

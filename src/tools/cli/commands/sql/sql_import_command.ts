@@ -1,5 +1,5 @@
 /**
- * `raft sql import`: uploads a SQLite file or the result of a script, which replaces the cluster's database.
+ * `raft sql import`: replaces the cluster's database with a SQLite file or the result of a script.
  *
  * @module
  */

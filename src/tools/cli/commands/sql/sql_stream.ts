@@ -114,17 +114,17 @@ export class SqlStream {
     return this.#streamLostError !== null;
   }
 
-  /** Runs statements in one request, up to the first error. Never rejects. */
+  /** Runs statements in one request, up to the first error. `next` follows them. Never rejects. */
   async run(
     statements: readonly string[],
-    { closes = false, ...options }: CallOptions & { readonly closes?: boolean } = {},
+    { closes = false, next, ...options }: CallOptions & { closes?: boolean; next?: string } = {},
   ): Promise<StatementsOutcome> {
     if (this.#streamLostError !== null) return { results: [], failure: this.#streamLostError };
     if (options.signal?.aborted) {
       return { results: [], failure: interruptedFailure("the statement was not run") };
     }
     const steps = statements.map((sql, step) => ({
-      stmt: { sql: withDropCheck(sql), want_rows: true },
+      stmt: { sql: withDropCheck(sql, next), want_rows: true },
       ...(step > 0 && { condition: { type: "ok", step: step - 1 } }),
     }));
     const requests = [{ type: "batch", batch: { steps } }, { type: "get_autocommit" }];

@@ -250,6 +250,17 @@ describe("raft sql", () => {
     assert.equal(await bench.sql("SELECT * FROM c, p"), "1|1|1\n");
   });
 
+  test("rebuilds a protected table if the next statement renames its replacement", async (bench) => {
+    await bench.sql(`CREATE TABLE p (a PRIMARY KEY); INSERT INTO p VALUES (1);
+      CREATE TABLE c (a REFERENCES p); INSERT INTO c VALUES (1);
+      CREATE TABLE n (a PRIMARY KEY); INSERT INTO n SELECT a FROM p`);
+    for (const next of ["ALTER TABLE n RENAME TO q", "ALTER TABLE n RENAME a TO p", "SELECT 'p'"]) {
+      assert.deepEqual(await bench.failure(`DROP TABLE p; ${next}`), [ExitCode.condition, 1], next);
+    }
+    await bench.sql('DROP TABLE IF EXISTS main.`P`; alter table main.n rename to "p"');
+    assert.equal(await bench.sql("SELECT * FROM c, p; PRAGMA foreign_key_check"), "1|1\n");
+  });
+
   test("refuses statements at the prompt after a disconnect has discarded the session's state", async (bench) => {
     const lost = "SELECT 'LOST';";
     for (
@@ -349,6 +360,7 @@ describe("raft sql import", () => {
       `EXPLAIN PRAGMA temp_store_directory = '${bench.folder}'`,
       `INSERT INTO u VALUES (load_extension('${other}'))`,
       "INSERT INTO u VALUES (fts3_tokenizer('simple'))",
+      "SELECT fts3_tokenizer('simple')",
       `.output ${other}`,
     ];
     for (const sql of failing) {
