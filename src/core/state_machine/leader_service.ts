@@ -82,8 +82,8 @@ export const START_SERVICE: unique symbol = Symbol.for("raft.startService");
 export interface ServedMachine {
   readonly databaseBytes?: number;
   readonly notes?: readonly Note[];
-  /** Periodically receives the disk space of this server and of a quorum. Must not reject. */
-  disksMeasured?(ownBytes: number, quorumBytes: number): Promise<void>;
+  /** Periodically receives disk sizes, and this server's free space. Must not reject. */
+  disksMeasured?(ownBytes: number, quorumBytes: number, freeBytes: number | null): Promise<void>;
   /** Called after a leader has applied all entries of earlier terms. */
   [START_SERVICE](host: LeaderHost): LeaderService;
 }

@@ -25,6 +25,7 @@ export class SqlMachine extends PageMachine implements ServedMachine {
   readonly limits: SqlLimits;
   /** The largest database that the disk of this server, and the disks of a quorum, can hold. */
   #capacity = { own: Infinity, quorum: Infinity };
+  #disk = { free: Infinity, largest: 0 };
 
   constructor(startProcess: StartSqlProcess, limits: SqlLimits) {
     super();
@@ -43,10 +44,16 @@ export class SqlMachine extends PageMachine implements ServedMachine {
     };
     const full = noteAt(0.99, Math.min(quorum, maxBytes), "store_full", "it cannot grow beyond");
     const near = full.length > 0 ? [] : noteAt(0.8, maxBytes, "store_nearly_full", "its limit is");
-    return [...full, ...near, ...noteAt(0.8, own, "disk_low", "this disk can hold a database of")];
+    const low = noteAt(0.8, own, "disk_low", "this disk can hold a database of");
+    // Other files can fill the disk while the database is small. Warn below 10%, or 1 GiB if less.
+    const isFilling = this.#disk.free < Math.min(this.#disk.largest / 10, 2 ** 30);
+    const message = `only ${formatSize(this.#disk.free)} of the disk is free`;
+    if (isFilling && low.length === 0) low.push({ code: "disk_low", message });
+    return [...full, ...near, ...low];
   }
 
-  disksMeasured(ownBytes: number, quorumBytes: number): Promise<void> {
+  disksMeasured(ownBytes: number, quorumBytes: number, free?: number | null): Promise<void> {
+    this.#disk = { free: free ?? Infinity, largest: Math.max(this.#disk.largest, ownBytes) };
     this.#capacity = { own: capacityOf(ownBytes), quorum: capacityOf(quorumBytes) };
     return this.shrinkFile();
   }

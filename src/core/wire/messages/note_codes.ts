@@ -15,7 +15,7 @@ export const NOTE_CODES = [
   "not_formed",
   /** The disk has no space for the log, so the node stores no entries. */
   "disk_full",
-  /** The SQL database is close to the largest size that the disk can hold. */
+  /** The SQL database has nearly outgrown the disk, or other files have nearly filled it. */
   "disk_low",
   /** A write to the log does not complete. */
   "disk_stalled",

@@ -18,7 +18,7 @@ const MEASURE_MS = 2_000;
 type Deps = Dependencies<"runtime" | "clock" | "directory" | "storage" | "transport" | "driver">;
 
 export class UsageMeter {
-  /** The free space plus the node's files. The larger of two measurements, because files move. */
+  /** The free space plus the node's files. One measurement can miss a file, so the last two count. */
   diskBytes: number | undefined;
   readonly #deps: Deps;
   readonly #store: KeyValueStore | null;
@@ -52,7 +52,7 @@ export class UsageMeter {
     };
   }
 
-  /** A quorum's disks limit the database. As for the log, one full disk of three stops nothing. */
+  /** The largest disks that form a quorum limit the database, so one small disk blocks no write. */
   async watchDisks({ consensus, gate }: DriverLoop, signal: AbortSignal): Promise<void> {
     const { clock, directory: { path }, runtime: { files }, transport } = this.#deps;
     for (let last = 0; !signal.aborted; await pause(MEASURE_MS, { clock, signal })) {
@@ -68,7 +68,7 @@ export class UsageMeter {
         .flatMap(({ id }) => id === consensus.nodeId ? this : transport.stateOf(id) ?? [])
         .map(({ diskBytes = Infinity }) => diskBytes).sort((a, b) => b - a);
       const quorum = disks.slice(0, Math.floor(consensus.configuration.voters.length / 2) + 1);
-      await gate.store.calls?.disksMeasured?.(this.diskBytes, Math.min(...quorum));
+      await gate.store.calls?.disksMeasured?.(this.diskBytes, Math.min(...quorum), this.#freeBytes);
     }
   }
 

@@ -369,6 +369,17 @@ describe("the SQL service's limits on space", () => {
     assert.equal(codesOf(await run("INSERT 3 100; close")), "ok");
   });
 
+  it("warns if other files fill the disk of a small database", async () => {
+    const { host, machine } = await started();
+    const codes = [];
+    // The node's own files have 200 MiB.
+    for (const free of [5_000, 600, 400, 600]) {
+      await host.run(machine.disksMeasured((free + 200) * MIB, Infinity, free * MIB));
+      codes.push(noteCodes(machine));
+    }
+    assert.deepEqual(codes, ["", "", "disk_low", ""]);
+  });
+
   it("discards a change that the disks have no space to replicate", async () => {
     const { host, machine, run, list } = await started(LARGE);
     await run("INSERT 1 4200; close");
