@@ -25,7 +25,7 @@ export function renewalCommand(holder: NodeId | string): string {
 
 export const MAKE_CERTIFICATES_FIX: Words = cliOnlyAdvice(
   "if you have no certificates yet, issue them on the machine that has ca.key",
-  "raft tls client NAME; for a node: raft tls issue ID --san HOST",
+  "raft tls client NAME --role ROLE; for a node: raft tls issue ID --san HOST",
 );
 
 export function certificateRenewalFix(holder: NodeId | string): string {

@@ -240,6 +240,12 @@ describe("the SQL store's routes", () => {
     assert.deepEqual(results[0].response.result.rows, [[{ type: "text", value: "kept" }]]);
   });
 
+  it("are named in the response to an unknown path", { skip }, async () => {
+    const { status, json } = await send("POST /v1/sql", { body: INSERT });
+    assert.equal(status, 404);
+    assert.match(String(json.fix), /\/v2\/pipeline/);
+  });
+
   it("are refused by a key-value node", { skip }, async () => {
     const node = await start({ api: API });
     await assertError(send(PIPELINE, { body: INSERT, node }), [501, "BAD_REQUEST"]);

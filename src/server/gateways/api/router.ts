@@ -96,7 +96,7 @@ export async function handleRequest(
       });
       return exchange.respond(reply.status, reply.contentType, inChunks(reply.body));
     }
-    const { found, key } = findRoute(exchange, responseHeaders);
+    const { found, key } = findRoute(exchange, responseHeaders, context.sqlRoutes !== null);
     if ((found.machine ?? context.machine) !== context.machine) {
       throw wrongStateMachineProblem(context.machine);
     }
@@ -143,12 +143,14 @@ function inChunks(body: string | Uint8Array): string | Uint8Array | Uint8Array[]
 function findRoute(
   { method, path }: Http1Exchange,
   responseHeaders: Record<string, string>,
+  hasSql: boolean,
 ): { readonly found: Route; readonly key: Uint8Array } {
   const keyAt = path.indexOf("/", "/v1/".length) + 1 || path.length;
   const routes = BY_PATH.get(path.slice(0, keyAt));
   if (routes === undefined) {
+    const usual = hasSql ? "SQL has the path /v2/pipeline" : "a key has the path /v1/kv/KEY";
     throw new Problem("not_found", `There is no route for the path ${path.slice(0, 100)}`, {
-      fix: ["a key has the path /v1/kv/KEY; see /v1/openapi.json for all routes"],
+      fix: [`${usual}; see /v1/openapi.json for the other routes`],
     });
   }
   const found = routes.find((one) => one.method === (method === "HEAD" ? "GET" : method));

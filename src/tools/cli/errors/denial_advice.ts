@@ -15,7 +15,7 @@ import { SystemClock } from "../../../base/runtime/system_clock.ts";
 const FIXES: readonly (readonly [code: ReasonCode, fix: readonly string[]])[] = [
   ["tls_required", [
     "connect with a client certificate: --tls-dir DIR or RAFT_TLS_DIR",
-    "if you have none, create one on the machine that has ca.key: raft tls client NAME",
+    "if you have none, create one on the machine that has ca.key: raft tls client NAME --role ROLE",
   ]],
   ["tls_unsupported", [
     "omit --tls-dir and unset RAFT_TLS_DIR, or start the nodes with certificates: see raft help " +
@@ -24,7 +24,7 @@ const FIXES: readonly (readonly [code: ReasonCode, fix: readonly string[]])[] = 
   ]],
   ["untrusted_authority", [
     "use a certificate from the cluster's certificate authority (CA); create it on the " +
-    "machine that has ca.key: raft tls client NAME",
+    "machine that has ca.key: raft tls client NAME --role ROLE",
     "each run of raft tls ca creates a different CA with the same name; check yours: raft tls " +
     "check DIR",
   ]],

@@ -49,7 +49,7 @@ function nextSteps(
     ...(isDefault ? [] : [`  export RAFT_ENDPOINTS=${endpoints}`]),
     ...(tlsFilesOf(globals) === undefined
       ? []
-      : ["  export RAFT_TLS_DIR=DIR    # create it with: raft tls client NAME"]),
+      : ["  export RAFT_TLS_DIR=DIR    # create it with: raft tls client NAME --role ROLE"]),
     ...(isWitness
       ? ["  raft health", "  raft doctor"]
       : store === "sql"
