@@ -2,9 +2,9 @@
  * A backup destination in a directory. The directory is never created automatically, because a
  * missing directory may mean that a disk is not mounted.
  *
- * A file system call cannot be cancelled. After a call times out, further calls fail immediately
- * until that call returns. A hung mount therefore blocks only one I/O thread, and the other threads
- * remain available for the Raft log.
+ * A file system call cannot be cancelled. Calls run one at a time. After a call times out, further
+ * calls fail immediately until it returns. A hung mount therefore blocks only one I/O thread, and
+ * the Raft log can still sync. Bun has only two such threads on a machine with two cores.
  *
  * @module
  */
@@ -30,6 +30,7 @@ export class FolderDestination implements Destination {
   readonly #runtime: Runtime;
   /** Resolves when the call that timed out finally returns. */
   #timedOutCall: Promise<void> | null = null;
+  #callQueue: Promise<unknown> = Promise.resolve();
 
   constructor(runtime: Runtime, path: string) {
     this.#runtime = runtime;
@@ -97,7 +98,7 @@ export class FolderDestination implements Destination {
     try {
       await this.#callWithTimeout(signal, async () => {
         if (name.includes("/")) {
-          // The sync fails if the destination is missing, which `makeDirectory` would create.
+          // Fail if the destination is missing, because `makeDirectory` would create it.
           await this.#runtime.files.syncDirectory(this.name);
           await this.#runtime.files.makeDirectory(this.#pathOf(name.split("/")[0]!));
         }
@@ -129,10 +130,13 @@ export class FolderDestination implements Destination {
     }
   }
 
-  async #callWithTimeout<Result>(
-    signal: AbortSignal | null,
-    call: () => Promise<Result>,
-  ): Promise<Result> {
+  #callWithTimeout<T>(signal: AbortSignal | null, call: () => Promise<T>): Promise<T> {
+    const result = this.#callQueue.then(() => this.#callNow(signal, call));
+    this.#callQueue = result.catch(() => {});
+    return result;
+  }
+
+  async #callNow<T>(signal: AbortSignal | null, call: () => Promise<T>): Promise<T> {
     if (signal !== null) throwIfAborted(signal);
     if (this.#timedOutCall !== null) throw this.#timeoutError();
     const { clock } = this.#runtime;
