@@ -6,9 +6,12 @@
 import { isSameBytes } from "../../base/bytes.ts";
 import { BadDataError, NotFoundError } from "../../base/errors.ts";
 import type { Index } from "../../base/types.ts";
+import { recordHeader } from "../../core/storage/log/record.ts";
 import { type Chunk, type Entry, listChunks, readChunk } from "./archive_chunk.ts";
 import type { Backup } from "./backup_names.ts";
 import type { DestinationIo } from "./destination.ts";
+import { readSnapshotHeader } from "./file_head.ts";
+import { isForeign } from "./foreign_backups.ts";
 
 interface Archive {
   readonly io: DestinationIo;
@@ -55,7 +58,7 @@ export function startingBackup(archive: Archive, index: Index): Backup {
   return backup!;
 }
 
-/** Stops before the first later entry, because a clock that was set back dates entries early. */
+/** Returns the index before the first entry with a later date, even if earlier dates follow. */
 export async function indexAt(archive: Archive, timeMs: number): Promise<Index> {
   const { io, backups, chunks } = archive;
   const later = chunks.find((chunk) => chunk.timeMs > timeMs);
@@ -63,14 +66,28 @@ export async function indexAt(archive: Archive, timeMs: number): Promise<Index> 
   const end = earlier.reduce((last, { index }) => Math.max(last, index), -1);
   if (timeMs === Infinity) return Math.max(end, backups.at(-1)!.index);
   if (later !== undefined) {
-    const entries = await readChunk(io, later);
-    if (typeof entries === "string") throw damageError(archive, later, entries);
-    const index = entries.find((entry) => entry.timeMs > timeMs)!.index - 1;
-    if (index >= later.firstIndex || index <= end) return index;
+    const read = await readChunk(io, later);
+    if (typeof read === "string") throw damageError(archive, later, read);
+    const index = read.entries.find((entry) => entry.timeMs > timeMs)!.index - 1;
+    if (index >= later.firstIndex || index <= end) return Math.max(index, end);
   } else if (end >= backups.at(-1)!.index) return end;
   // The entries after `end` are missing, so their dates are unknown.
   if (earlier.at(-1)?.timeMs === timeMs) return end;
   throw unreachableError(archive, end + 1);
+}
+
+/** Returns the date of the backup's last entry. Rejects if its chunk is from another cluster. */
+export async function checkStart({ io, chunks }: Archive, backup: Backup): Promise<number> {
+  const chunk = chunks.find(({ index }) => index >= backup.index);
+  const header = chunk && await readSnapshotHeader(io, backup);
+  const read = chunk && await readChunk(io, chunk);
+  if (!header || typeof read !== "object") return backup.timeMs;
+  const entry = read.entries.find(({ index }) => index === backup.index);
+  const differs = entry && recordHeader(entry.record, 0).timestampMs !== header.logTimeMs;
+  if (!differs && !isForeign(header, read.members)) return (entry ?? backup).timeMs;
+  throw new BadDataError(`${chunk!.file} is from another cluster than ${backup.file}`, [
+    "move that chunk's folder out of the destination, or export the backup without --at",
+  ]);
 }
 
 type CheckedChunk = { chunk: Chunk; entries: Entry[]; problem: string | null };
@@ -81,7 +98,7 @@ export async function* checkChunks({ io, chunks }: Archive): AsyncGenerator<Chec
   let furthest: (Chunk & { entries: Entry[] }) | undefined;
   for (const chunk of chunks) {
     const read = await readChunk(io, chunk);
-    const entries = typeof read === "string" ? [] : read;
+    const entries = typeof read === "string" ? [] : read.entries;
     let problem = typeof read === "string" ? read : null;
     if (furthest && chunk.firstIndex > furthest.index + 1 && !chunk.followsGap) {
       problem ??= "the chunk before it is missing";

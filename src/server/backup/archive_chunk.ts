@@ -8,8 +8,10 @@ import type { ClusterId, Index } from "../../base/types.ts";
 import { decodeChecksummed, encodeChecksummed } from "../../core/storage/checked_message.ts";
 import type { RecordBatch } from "../../core/storage/log/log.ts";
 import { recordEnd } from "../../core/storage/log/record.ts";
+import * as codec from "../../core/wire/messages/storage_codec.ts";
 import type { DestinationIo } from "./destination.ts";
 import { isUnreadable } from "./file_head.ts";
+import type { KnownMembers } from "./foreign_backups.ts";
 
 const MAGIC = "RAFTARCH";
 const CHUNK_FILE = /\/(\d{16})\.(\d{16})\.(\d{1,15})\.(\d{1,8})(\.gap)?\.chunk$/;
@@ -17,8 +19,9 @@ const CHUNK_FILE = /\/(\d{16})\.(\d{16})\.(\d{1,15})\.(\d{1,8})(\.gap)?\.chunk$/
 /** A log index, and a time at which its entry was already committed. */
 export type Point = { readonly index: Index; readonly timeMs: number };
 export type Entry = Point & { readonly record: Uint8Array };
+type Content = { readonly entries: Entry[]; readonly members: KnownMembers };
 
-/** As a point, a chunk has its last index and its latest date. */
+/** `index` is the last index in the chunk, and `timeMs` is the latest date in it. */
 export interface Chunk extends Point {
   readonly file: string;
   readonly firstIndex: Index;
@@ -27,9 +30,12 @@ export interface Chunk extends Point {
   readonly followsGap: boolean;
 }
 
-/** Sorts by the first index, and ignores unrelated files. */
-export async function listChunks(io: DestinationIo, clusterId: ClusterId): Promise<Chunk[]> {
-  const files = await io.listFolder(`archive.${clusterId}.changes/`);
+export const archiveFolder = (clusterId: ClusterId): string => `archive.${clusterId}.changes/`;
+const padded = (index: Index): string => String(index).padStart(16, "0");
+
+/** Sorts by the first index. May omit the chunks that start before the index `from`. */
+export async function listChunks(io: DestinationIo, id: ClusterId, from = 0): Promise<Chunk[]> {
+  const files = await io.listFolder(archiveFolder(id), archiveFolder(id) + padded(from));
   return files.filter((file) => CHUNK_FILE.test(file)).sort((a, b) => a < b ? -1 : 1).map(chunkOf);
 }
 
@@ -39,39 +45,42 @@ function chunkOf(file: string): Chunk {
   return { file, firstIndex, index, timeMs, bytes, followsGap: fields[4] !== undefined };
 }
 
-/** `dates` has one element for each entry of the batch. */
+/** `dates` has one element for each entry of the batch. The members identify the cluster. */
 export async function writeChunk(
   io: DestinationIo,
-  batch: RecordBatch & { clusterId: ClusterId; dates: number[]; followsGap: boolean },
+  batch: RecordBatch & KnownMembers & { id: ClusterId; dates: number[]; followsGap: boolean },
 ): Promise<Chunk> {
-  const { clusterId, firstIndex, lastIndex, dates, followsGap } = batch;
+  const { id, firstIndex, lastIndex, dates, followsGap, sinceIndex: generation } = batch;
   const table = new Uint8Array(8 * dates.length);
   dates.forEach((timeMs, at) => putUint64(table, 8 * at, timeMs));
-  const range = [firstIndex, lastIndex].map((index) => String(index).padStart(16, "0")).join(".");
-  const stem = `archive.${clusterId}.changes/${range}.${dates.reduce((a, b) => Math.max(a, b))}`;
-  const message = joinBytes([table, batch.bytes, new TextEncoder().encode(stem)]);
-  const content = encodeChecksummed({ magic: MAGIC, formatVersion: 1, generation: 0 }, message);
+  const range = `${padded(firstIndex)}.${padded(lastIndex)}`;
+  const stem = `${archiveFolder(id)}${range}.${dates.reduce((a, b) => Math.max(a, b))}`;
+  const members = codec.encodeConfiguration(batch.configuration);
+  const message = joinBytes([table, batch.bytes, members, new TextEncoder().encode(stem)]);
+  const content = encodeChecksummed({ magic: MAGIC, formatVersion: 1, generation }, message);
   const file = `${stem}.${content.length}${followsGap ? ".gap" : ""}.chunk`;
   await io.write(file, { totalBytes: content.length, chunks: [content] });
   return chunkOf(file);
 }
 
 /** Returns an error message if the chunk is damaged or unreadable. */
-export async function readChunk(io: DestinationIo, chunk: Chunk): Promise<Entry[] | string> {
+export async function readChunk(io: DestinationIo, chunk: Chunk): Promise<Content | string> {
   const { file, firstIndex, index: lastIndex, bytes } = chunk;
   const checked = await io.read(file, { offset: 0, bytes }).then(
     (content) => decodeChecksummed(MAGIC, content),
     (error) => isUnreadable(error) ? error.message : Promise.reject(error),
   );
   if (typeof checked === "string") return checked;
-  const { formatVersion, message } = checked;
+  const { formatVersion, generation: sinceIndex, message } = checked;
   if (formatVersion !== 1) return "a newer release has written it";
   const stem = file.slice(0, file.lastIndexOf(`.${bytes}.`));
   if (new TextDecoder().decode(message.subarray(-stem.length)) !== stem) return "it was renamed";
   let offset = 8 * (lastIndex + 1 - firstIndex);
-  return Array.from({ length: offset / 8 }, (_, at) => {
+  const entries = Array.from({ length: offset / 8 }, (_, at) => {
     const record = message.subarray(offset, recordEnd(message, offset));
     offset += record.length;
     return { index: firstIndex + at, timeMs: getUint64(message, 8 * at), record };
   });
+  const configuration = codec.decodeConfiguration(message.slice(offset, -stem.length));
+  return { entries, members: { configuration, sinceIndex } };
 }

@@ -15,28 +15,28 @@ import type { BackedUpNode } from "../node/options/node_wiring.ts";
 import { type Chunk, listChunks, type Point, readChunk, writeChunk } from "./archive_chunk.ts";
 import { errorWithFix } from "./backup_keeper.ts";
 import type { DestinationIo } from "./destination.ts";
-import { isMissing } from "./file_head.ts";
+import { isMissing, isUnreadable } from "./file_head.ts";
 
 const EVERY_MS = 5_000;
 const BEHIND_MS = 30_000;
-/** With more marks, as in an outage, the entries of one second share a mark. */
+/** Limits memory use in an outage: above this many marks, the entries of a second share one. */
 const EXACT_MARKS_MAX = 100_000;
 
 type ArchiverOptions = BackedUpNode & NonNullable<BackedUpNode["sql"]> & {
   readonly clock: Clock;
   readonly io: DestinationIo;
-  /** Rejects if another cluster with the same id uses the destination. */
-  readonly checkDestination: () => Promise<void>;
+  /** Returns the index of the latest backup. Rejects if the destination has a foreign backup. */
+  readonly checkDestination: () => Promise<Index>;
 };
 
 export class Archiver {
   /** The first index after the last gap. A replay needs a backup at or after it. */
   startIndex: Index = 0;
+  /** Undefined if the archive is empty or foreign, or if this leader has not listed it yet. */
+  lastChunk: Chunk | undefined;
   readonly #options: ArchiverOptions;
   /** The applied indexes with their dates. An entry has the date of the first mark that covers it. */
   #marks: Point[] = [];
-  /** Undefined if the archive is empty, or this leader has not listed it yet. */
-  #lastChunk: Chunk | undefined;
   /** When this node last had nothing to archive, by the monotonic clock. */
   #caughtUpMs = Infinity;
   #failure: string | null = null;
@@ -55,15 +55,15 @@ export class Archiver {
   async run(): Promise<void> {
     const { leads, logger, stopping: signal, clock, log, afterApplied, retainFrom } = this.#options;
     afterApplied.add(() => this.#mark());
-    retainFrom(() => leads() ? (this.#lastChunk?.index ?? 0) + 1 : Infinity);
+    retainFrom(() => leads() ? (this.lastChunk?.index ?? 0) + 1 : Infinity);
     this.#caughtUpMs = clock.nowMs();
     while (!signal.aborted) {
       const startMs = clock.nowMs();
-      const firstIndex = Math.max(log.firstIndex, this.#lastChunk?.index ?? 0);
+      const firstIndex = Math.max(log.firstIndex, this.lastChunk?.index ?? 0);
       this.#marks = this.#marks.filter(({ index }) => index >= firstIndex);
       try {
         if (leads()) await this.#archiveUpTo(this.#mark());
-        else this.#lastChunk = undefined;
+        else this.lastChunk = undefined;
         this.#caughtUpMs = startMs;
         this.#failure = null;
       } catch (error) {
@@ -71,7 +71,7 @@ export class Archiver {
         const fields = { event: "archive_failed", reason: errorWithFix(error) };
         if (this.#failure === null) logger.warn("Cannot archive the SQL changes", fields);
         this.#failure = fields.reason;
-        if (isMissing(error)) this.#lastChunk = undefined;
+        if (isMissing(error) || isUnreadable(error)) this.lastChunk = undefined;
       }
       const nextMs = startMs + (leads() ? EVERY_MS : BACKUP_TICK_MS);
       await pause(Math.max(0, nextMs - clock.nowMs()), { clock, signal });
@@ -91,23 +91,25 @@ export class Archiver {
   }
 
   async #archiveUpTo(lastIndex: Index): Promise<void> {
-    const { cluster: { clusterId }, leads, logger, log, io } = this.#options;
-    if (this.#lastChunk === undefined) await this.#findLastChunk();
-    else if (this.#lastChunk.index < lastIndex) {
+    const { cluster: { clusterId: id }, leads, logger, log, io } = this.#options;
+    if (this.lastChunk === undefined) await this.#findLastChunk();
+    else if (this.lastChunk.index < lastIndex) {
       // This fails if the archive was deleted, or if another file system is mounted in its place.
-      await io.read(this.#lastChunk.file, { offset: 0, bytes: 1 });
+      await io.read(this.lastChunk.file, { offset: 0, bytes: 1 });
     }
     while (leads()) {
-      const nextIndex = (this.#lastChunk?.index ?? 0) + 1;
+      const nextIndex = (this.lastChunk?.index ?? 0) + 1;
       const firstIndex = Math.max(nextIndex, log.firstIndex);
       if (firstIndex > lastIndex) return;
+      const members = this.#options.confirmedMembership();
+      if (members === null) throw new Error("This node is no longer a member of the cluster");
       const batch = await log.read({ firstIndex, lastIndex, bytesMax: BACKUP_READ_BYTES });
       const dates: number[] = [];
       for (const { index, timeMs } of this.#marks) {
         while (firstIndex + dates.length <= Math.min(index, batch.lastIndex)) dates.push(timeMs);
       }
       const followsGap = firstIndex > nextIndex;
-      this.#lastChunk = await writeChunk(io, { ...batch, clusterId, dates, followsGap });
+      this.lastChunk = await writeChunk(io, { ...batch, ...members, id, dates, followsGap });
       if (followsGap) this.startIndex = firstIndex;
       if (!followsGap || nextIndex === 1) continue;
       const reason = `entries ${nextIndex} to ${firstIndex - 1} are no longer in the log`;
@@ -117,20 +119,22 @@ export class Archiver {
 
   async #findLastChunk(): Promise<void> {
     const { cluster: { clusterId }, io, log, checkDestination } = this.#options;
-    await checkDestination();
-    const chunks = await listChunks(io, clusterId);
+    // The list of a whole archive can take 100 requests to S3, so start near the latest backup.
+    const backupIndex = await checkDestination();
+    const recent = await listChunks(io, clusterId, Math.max(0, backupIndex - 500));
+    const chunks = recent.length > 0 ? recent : await listChunks(io, clusterId);
     const last = chunks.at(-1);
-    const entries = last && last.index >= log.firstIndex ? await readChunk(io, last) : null;
-    if (Array.isArray(entries)) {
-      const { index, record } = entries.at(-1)!;
+    const read = last && last.index >= log.firstIndex && await readChunk(io, last);
+    if (typeof read === "object") {
+      const { index, record } = read.entries.at(-1)!;
       const range = { firstIndex: index, lastIndex: index, bytesMax: record.length };
       const isOwn = index <= log.lastIndex && isSameBytes((await log.read(range)).bytes, record);
       if (!isOwn) throw new Error(`${last!.file} is from another cluster: move its folder away`);
     }
     for (const chunk of chunks) {
-      const end = this.#lastChunk?.index ?? 0;
+      const end = this.lastChunk?.index ?? (chunk.followsGap ? 0 : chunk.firstIndex - 1);
       if (chunk.firstIndex > end + 1) this.startIndex = chunk.firstIndex;
-      if (chunk.index > end) this.#lastChunk = chunk;
+      if (chunk.index > end) this.lastChunk = chunk;
     }
   }
 }

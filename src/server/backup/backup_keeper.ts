@@ -48,8 +48,8 @@ export interface BackupKeeperOptions {
   /** Called once per attempt. */
   readonly source: () => Promise<BackupSource>;
   readonly onBackup?: (backup: TakenBackup) => void;
-  /** A backup is also due if none has reached the archive's `startIndex`. */
-  readonly archive?: { readonly startIndex: number } | undefined;
+  /** A backup is due if none has reached `startIndex`. Without `lastChunk`, no chunk is deleted. */
+  readonly archive?: { readonly startIndex: number; readonly lastChunk: unknown } | undefined;
   readonly archiveKeepMs?: number;
 }
 
@@ -279,7 +279,7 @@ export class BackupKeeper {
       clusterId,
       keep,
       everyMs,
-      archiveKeepMs: this.#options.archive && this.#options.archiveKeepMs,
+      archiveKeepMs: this.#options.archive?.lastChunk ? this.#options.archiveKeepMs : 0,
       nowMs: runtime.clock.wallMs(),
       onRetentionIgnored: (reason) =>
         logger.warn(RETENTION_IGNORED, { event: "backup_retention_ignored", reason }),

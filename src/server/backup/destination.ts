@@ -35,8 +35,8 @@ export interface ByteRange {
 export interface DestinationIo {
   /** Lists only complete files. */
   list(prefix: string): Promise<StoredFile[]>;
-  /** `folder` ends with a slash, and starts each returned name. A missing folder is empty. */
-  listFolder(folder: string): Promise<string[]>;
+  /** `folder` ends with a slash. A missing folder is empty. May omit the names before `after`. */
+  listFolder(folder: string, after: string): Promise<string[]>;
   listUnfinished(prefix: string): Promise<UnfinishedFile[]>;
   /** The file is durable when the promise resolves. The caller must choose a unique name. */
   write(name: string, content: FileContent): Promise<void>;

@@ -15,7 +15,7 @@ import type { ClusterId, Index } from "../../base/types.ts";
 import type { Note } from "../../core/wire/messages/note_codes.ts";
 import { emptyStartAdvice, foreignBackupAdvice, retiredAdvice } from "./backup_advice.ts";
 import { type BackupKeeperOptions, errorWithFix } from "./backup_keeper.ts";
-import { type Backup, clusterFilePrefix } from "./backup_names.ts";
+import { type Backup, clusterFilePrefix, latestVerifiedBackup } from "./backup_names.ts";
 import type { DestinationIo } from "./destination.ts";
 import { readHistories, readRecordedMembers, ScanCache } from "./destination_survey.ts";
 import { findForeignBackup, ForeignBackupError } from "./foreign_backups.ts";
@@ -135,14 +135,16 @@ export class DestinationWatch {
   /**
    * Writes this cluster's membership record if it is missing. Rejects if that fails while another
    * cluster uses the destination, because a backup without a record could supersede that cluster's
-   * backups. Also rejects if another cluster with the same id has written a backup.
+   * backups. Also rejects if another cluster with the same id has written a backup. Returns the
+   * index of this cluster's latest backup, or 0.
    */
-  async beforeBackup(): Promise<void> {
+  async beforeBackup(): Promise<Index> {
     await this.#enqueuePoll().catch((error) => {
       const isAlone = this.#histories.every((one) => one === this.#ownHistory || one.isRetired);
       if (!isAlone && !this.#ownHistory?.record) throw error;
     });
     if (this.#foreignBackup !== null) throw new ForeignBackupError(this.#foreignBackup);
+    return latestVerifiedBackup(this.#ownHistory?.backups ?? [])?.index ?? 0;
   }
 
   /**

@@ -71,7 +71,7 @@ export async function findForeignBackup(
   return null;
 }
 
-function isForeign(header: SnapshotMeta, known: KnownMembers): boolean {
+export function isForeign(header: SnapshotMeta, known: KnownMembers): boolean {
   const { configuration, sinceIndex, logTimeMs = Infinity } = known;
   if (header.lastIncludedIndex < sinceIndex && header.logTimeMs <= logTimeMs) return false;
   // A member that was added but has not started has an empty instance id, which is no match.

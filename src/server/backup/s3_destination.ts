@@ -59,9 +59,9 @@ class S3Io implements DestinationIo {
     this.#signal = signal;
   }
 
-  async list(prefix: string): Promise<StoredFile[]> {
+  async list(prefix: string, start: S3ListRequest["query"] = {}): Promise<StoredFile[]> {
     const items = await this.#listAllItems({
-      query: { "list-type": "2", prefix: this.#options.prefix + prefix, delimiter: "/" },
+      query: { "list-type": "2", prefix: this.#options.prefix + prefix, delimiter: "/", ...start },
       rootElement: "ListBucketResult",
       itemElement: "Contents",
       nextPageMarkers: { "continuation-token": "NextContinuationToken" },
@@ -72,8 +72,9 @@ class S3Io implements DestinationIo {
     }));
   }
 
-  async listFolder(folder: string): Promise<string[]> {
-    return (await this.list(folder)).map(({ name }) => name);
+  async listFolder(folder: string, after: string): Promise<string[]> {
+    const start = { "start-after": this.#options.prefix + after };
+    return (await this.list(folder, start)).map(({ name }) => name);
   }
 
   async listUnfinished(prefix: string): Promise<UnfinishedFile[]> {

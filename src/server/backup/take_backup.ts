@@ -18,7 +18,7 @@ import { Sha256 } from "../../base/runtime/sha256.ts";
 import { SnapshotScanner } from "../../core/storage/snapshots/snapshot_file.ts";
 import { SnapshotFault, type SnapshotMeta } from "../../core/storage/snapshots/snapshot_format.ts";
 import type { ClusterId, Index } from "../../base/types.ts";
-import { listChunks } from "./archive_chunk.ts";
+import { archiveFolder, listChunks } from "./archive_chunk.ts";
 import { shortRetentionAdvice } from "./backup_advice.ts";
 import { matchesName } from "./backup_file.ts";
 import {
@@ -316,8 +316,10 @@ export async function pruneBackups(io: DestinationIo, options: PruneOptions): Pr
   const starts = backups.filter((one) => one.isVerified && one.clusterId === clusterId)
     .filter((one) => !expired?.includes(one)).reverse();
   const oldest = backupsWithinPeriod(starts, { count: 1, unitMs: options.archiveKeepMs }).at(-1);
-  // The last chunk stays, because the leader continues from it.
-  for (const { index, file } of (await listChunks(io, clusterId)).slice(0, -1)) {
-    if (index < (oldest?.index ?? 0)) await io.remove(file);
-  }
+  const chunks = await listChunks(io, clusterId);
+  // The last chunk stays, because the leader continues from it. Later uploads may be in progress.
+  const lastFile = chunks.pop()?.file ?? "";
+  for (const { index, file } of chunks) if (index < (oldest?.index ?? 0)) await io.remove(file);
+  const uploads = await io.listUnfinished(archiveFolder(clusterId)).catch(() => []);
+  for (const { name, discard } of uploads) if (name < lastFile) await discard();
 }

@@ -1,8 +1,17 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { encodeEntry } from "../../../src/core/storage/log/record.ts";
+import { BACKUP_FOLDER_TIMEOUT_MS } from "../../../src/base/limits.ts";
+import { FileError } from "../../../src/base/runtime/runtime.ts";
 import { EntryKind } from "../../../src/base/types.ts";
-import { type Chunk, readChunk, writeChunk } from "../../../src/server/backup/archive_chunk.ts";
+import {
+  type Chunk,
+  type Entry,
+  readChunk,
+  writeChunk,
+} from "../../../src/server/backup/archive_chunk.ts";
+import { Archiver } from "../../../src/server/backup/archiver.ts";
+import { readSnapshotHeader } from "../../../src/server/backup/file_head.ts";
 import { FolderDestination } from "../../../src/server/backup/folder_destination.ts";
 import { ARCHIVED_MS, ArchiveWorld } from "./archive_world.ts";
 import { BackupWorld, IDS, SHARE } from "./backup_world.ts";
@@ -33,6 +42,36 @@ async function loseAllDisks(world: ArchiveWorld): Promise<void> {
   world.stopAll();
   world.flags = `--data data-${world.world.machines.length} --restore latest --new`;
   await world.upAll();
+}
+
+/** Moves the backups away but not the archive, and creates an empty cluster with the same id. */
+async function recreate(world: ArchiveWorld): Promise<void> {
+  world.stopAll();
+  const { clusterId } = world.backups[0]!;
+  for (const name of world.names.filter((one) => one.startsWith("shop."))) {
+    await world.result(world.io.remove(name));
+  }
+  world.flags += " --data other";
+  await world.upAll();
+  if (world.backups.length === 0) await world.nextBackup();
+  assert.equal(world.backups[0]!.clusterId, clusterId);
+}
+
+/** Writes a chunk with one entry, as a member of the cluster would. */
+async function addChunk(
+  world: ArchiveWorld,
+  { index, timeMs, record }: Entry,
+): Promise<Chunk> {
+  const backup = { ...world.backups[0]!, bytes: 4_096 };
+  const { clusterId, configuration } = (await world.result(readSnapshotHeader(world.io, backup)))!;
+  const batch = { firstIndex: index, lastIndex: index, bytes: record, dates: [timeMs] };
+  const members = { id: clusterId, configuration, sinceIndex: 0 };
+  return world.result(writeChunk(world.io, { ...batch, ...members, followsGap: false }));
+}
+
+function otherRecord(firstIndex: number): Uint8Array {
+  const header = { firstIndex, term: 9, timestampMs: 1 };
+  return encodeEntry(EntryKind.noop, new Uint8Array(), header).bytes;
 }
 
 const suggestions = (errors: string): number[] =>
@@ -79,6 +118,7 @@ describe("raft sql export --at", () => {
       assert.equal((await world.exportAt(at)).exit, 2, at);
     }
     await world.exec("sql export out.db --at latest", 2);
+    await world.exec(`sql export out.db --at latest --from ${SHARE}/${world.backups[0]!.file}`, 2);
   });
 
   const faults: Record<string, [number, (world: ArchiveWorld, chunk: Chunk) => unknown]> = {
@@ -93,11 +133,7 @@ describe("raft sql export --at", () => {
       );
     }],
     contradicted: [9, (world, { index, timeMs }) => {
-      const header = { firstIndex: index, term: 9, timestampMs: 1 };
-      const batch = encodeEntry(EntryKind.noop, new Uint8Array(), header);
-      const { clusterId } = world.backups[0]!;
-      const chunk = { ...batch, clusterId, dates: [timeMs + 1], followsGap: false };
-      return world.result(writeChunk(world.io, chunk));
+      return addChunk(world, { index, timeMs: timeMs + 1, record: otherRecord(index) });
     }],
   };
   for (const [name, [exit, cause]] of Object.entries(faults)) {
@@ -122,12 +158,10 @@ describe("raft sql export --at", () => {
 
   it("accepts the overlapping upload of a deposed leader", async () => {
     const { world, middle } = await stopped();
-    const [entry] = await world.result(readChunk(world.io, middle));
-    assert.ok(typeof entry === "object");
-    const batch = { firstIndex: entry.index, lastIndex: entry.index, bytes: entry.record };
-    const { clusterId } = world.backups[0]!;
-    const dates = [entry.timeMs + 7];
-    await world.result(writeChunk(world.io, { ...batch, clusterId, dates, followsGap: false }));
+    const read = await world.result(readChunk(world.io, middle));
+    assert.ok(typeof read === "object");
+    const entry = read.entries[0]!;
+    await addChunk(world, { ...entry, timeMs: entry.timeMs + 7 });
     assert.deepEqual((await world.exportAt("latest")).list, [1, 2, 3]);
     await world.exec(`backup verify ${SHARE}`);
   });
@@ -140,6 +174,56 @@ describe("raft sql export --at", () => {
     await world.exec(`backup run ${SHARE}`);
     assert.deepEqual((await world.exportAt(time!)).list, [1]);
     assert.deepEqual((await world.exportAt("latest")).list, [1, 2, 3]);
+  });
+
+  it("warns and names the other index if a clock was ahead for a while", async () => {
+    const world = await ArchiveWorld.started(1);
+    await archive(world, 1);
+    for (const [stepMs, number] of [[3_600_000, 2], [-3_600_000, 3]] as const) {
+      for (const id of IDS) world.machineOf(id).clock.stepWall(stepMs);
+      await archive(world, number);
+    }
+    const { time } = world;
+    await archive(world, 4);
+    const { list, errors } = await world.exportAt(time);
+    assert.deepEqual([list, suggestions(errors).length], [[1], 1]);
+    assert.deepEqual((await world.exportAt(suggestions(errors)[0]!)).list, [1, 2, 3]);
+  });
+
+  it("prints the date of the last change, also if a backup contains that change", async () => {
+    const world = await ArchiveWorld.started(1);
+    await archive(world, 1);
+    const { index, time } = await world.exportAt("latest");
+    await world.exec(`backup run ${SHARE}`);
+    const later = await world.exportAt("latest");
+    assert.deepEqual([later.index, later.time], [index, time]);
+  });
+
+  it("never replays the chunks of an earlier cluster with the same id", async () => {
+    const world = await ArchiveWorld.started(1, "--new");
+    await archive(world, 1, 2);
+    await recreate(world);
+    const { exit, list } = await world.exportAt("latest");
+    assert.deepEqual([exit, list], [9, undefined]);
+    await world.exec(`backup verify ${SHARE}`, 9);
+  });
+
+  it("never replays chunks that contradict the backup, as after a disk rollback", async () => {
+    const { world, middle } = await stopped();
+    const [{ index, timeMs }, [first]] = [world.backups[0]!, await world.chunks()];
+    assert.equal(first!.index, index);
+    await world.result(world.io.remove(first!.file));
+    await addChunk(world, { index, timeMs, record: otherRecord(index) });
+    assert.equal((await world.exportAt(middle.index)).exit, 9);
+  });
+
+  it("lists the backups for a user who may not read the archive", async () => {
+    const { world } = await stopped();
+    world.store.disk.faults.onCall = ({ path }) =>
+      path.includes("/archive.") ? new FileError("EACCES", path, "Permission denied") : "ok";
+    const { exit, output, errors } = await world.run(`backup ls ${SHARE} -o json`);
+    assert.deepEqual([exit, JSON.parse(output || "{}").backups?.length], [0, 1]);
+    assert.match(errors, /warning/);
   });
 
   it("separates the histories of restored clusters, although their indexes repeat", async () => {
@@ -254,29 +338,93 @@ describe("Archiver", () => {
   });
 
   it("does not continue the archive of an earlier cluster with the same id", async () => {
-    const world = await ArchiveWorld.started(1, "--new");
+    const world = await ArchiveWorld.started(1, "--new --backup-every 10s --archive-keep 1m");
     await archive(world, 1, 2, 3, 4);
-    world.stopAll();
-    const [{ clusterId }, before] = [world.backups[0]!, await world.chunks()];
-    for (const name of world.names.filter((one) => one.startsWith("shop."))) {
-      await world.result(world.io.remove(name));
-    }
-    world.flags = "--new --data other";
-    await world.upAll();
+    const before = await world.chunks();
+    await recreate(world);
     await archive(world, 5, 6, 7, 8, 9, 10);
-    assert.equal(world.backups[0]!.clusterId, clusterId);
+    await world.pass(60_000);
     assert.match(await world.exec("health -o json", 4), /archive_behind/);
-    assert.deepEqual((await world.chunks()).at(-1), before.at(-1));
+    assert.deepEqual(await world.chunks(), before, "retention has deleted a foreign chunk");
+  });
+
+  it("continues if the last chunk has become unreadable", async () => {
+    const world = await ArchiveWorld.started(1);
+    await archive(world, 1);
+    const { file, index } = (await world.chunks()).at(-1)!;
+    world.store.disk.faults.onCall = ({ kind, path }) =>
+      kind === "read" && path.endsWith(file) ? new FileError("EIO", path, "Bad sector") : "ok";
+    await archive(world, 2, 3);
+    assert.ok((await world.chunks()).at(-1)!.index > index);
+  });
+
+  it("lists only the recent chunks as a new leader, and finds a gap after the backup", async () => {
+    const world = await BackupWorld.create(1);
+    const ranges = Array.from({ length: 5_000 }, (_, at) => [at + 1, at + 1]);
+    const files = [...ranges, [5_010, 5_020]].map((range) => {
+      const indexes = range.map((index) => String(index).padStart(16, "0")).join(".");
+      return `archive.id.changes/${indexes}.1.1.chunk`;
+    });
+    let listed: string[] = [];
+    const listFolder = (_: string, after: string) =>
+      Promise.resolve(listed = files.filter((file) => file > after));
+    const stopping = new AbortController();
+    const options = {
+      clock: world.store.runtime!.clock,
+      stopping: stopping.signal,
+      cluster: { clusterId: "id" },
+      io: { listFolder },
+      log: { firstIndex: 5_021 },
+      afterApplied: new Set(),
+      appliedIndex: () => 5_020,
+      retainFrom: () => {},
+      leads: () => true,
+      checkDestination: () => Promise.resolve(4_900),
+    };
+    const archiver = new Archiver(options as unknown as ConstructorParameters<typeof Archiver>[0]);
+    const running = archiver.run();
+    await world.pass(100);
+    stopping.abort();
+    await world.result(running);
+    assert.ok(listed.length <= 1_000, `${listed.length} names need several requests to S3`);
+    assert.deepEqual([archiver.lastChunk?.index, archiver.startIndex], [5_020, 5_010]);
+  });
+
+  it("deletes the partial chunk of a killed leader", async () => {
+    const world = await ArchiveWorld.started(1, "--backup-every 10s");
+    await archive(world, 1);
+    const path = `${SHARE}/${(await world.chunks()).at(-1)!.file}.0123abcd.partial`;
+    await world.result(world.storeFiles.open(path, "create").then((file) => file.close()));
+    await archive(world, 2);
+    await world.nextBackup();
+    await world.pass(1_000);
+    assert.equal(world.store.disk.content(path), null);
+  });
+
+  it("blocks only one I/O thread if the destination hangs, so that the log can sync", async () => {
+    const world = await BackupWorld.create(1);
+    const calls: string[] = [];
+    const { files } = world.store.runtime!;
+    const readDirectory = (path: string) => new Promise<string[]>(() => calls.push(path));
+    const hung = Object.assign(Object.create(files), { readDirectory });
+    const runtime = Object.create(world.store.runtime!, { files: { value: hung } });
+    const destination = new FolderDestination(runtime, SHARE);
+    const list = () => destination.open(new AbortController().signal).list("");
+    const settled = Promise.allSettled([list(), list()]);
+    await world.pass(BACKUP_FOLDER_TIMEOUT_MS);
+    const results = await world.result(settled);
+    assert.deepEqual(results.map(({ status }) => status), ["rejected", "rejected"]);
+    assert.equal(calls.length, 1);
   });
 
   it("keeps the changes since the newest backup that is older than the period", async () => {
-    const world = await ArchiveWorld.started(1, "--backup-every 10s --archive-keep 30s");
+    const world = await ArchiveWorld.started(1, "--backup-every 10s --archive-keep 25s");
     await archive(world, 1, 2);
     const lostId = world.backups[0]!.clusterId;
     const lost = await world.chunks();
     await loseAllDisks(world);
     world.stopAll();
-    world.flags += " --backup-every 10s --archive-keep 30s";
+    world.flags += " --backup-every 10s --archive-keep 25s";
     await world.upAll();
     world.fail("remove");
     const times = await archive(world, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12);
@@ -287,7 +435,7 @@ describe("Archiver", () => {
     await world.nextBackup();
     await world.pass(1_000);
     const { backups } = world;
-    const oldest = backups.findLast(({ timeMs }) => timeMs <= backups.at(-1)!.timeMs - 30_000)!;
+    const oldest = backups.findLast(({ timeMs }) => timeMs <= backups.at(-1)!.timeMs - 25_000)!;
     const [first] = await world.chunks();
     assert.ok(first!.firstIndex <= oldest.index && oldest.index <= first!.index);
     assert.equal((await world.exportAt(times[1]!)).exit, 3);

@@ -83,6 +83,11 @@ describe("s3Destination", () => {
     assert.deepEqual([...await destination.read("y", { offset: 1, bytes: 9 })], [2, 3]);
   });
 
+  itWithStore("skips the start of a folder's listing", async ({ destination }) => {
+    for (const name of ["a/1", "a/3", "a/4", "a/5", "b"]) await destination.write(name, SMALL);
+    assert.deepEqual(await destination.listFolder("a/", "a/2"), ["a/3", "a/4", "a/5"]);
+  });
+
   itWithStore(
     "uploads a large file in parts, and retries a failed part",
     async ({ mock, destination }) => {

@@ -100,7 +100,8 @@ export class S3Mock {
     const from = Number(query.get("continuation-token"));
     const prefix = query.get("prefix")!;
     const isInFolder = (key: string) => query.has("delimiter") && key.includes("/", prefix.length);
-    const all = [...this.objects].filter(([key]) => key.startsWith(prefix) && !isInFolder(key));
+    const all = [...this.objects].filter(([key]) => key.startsWith(prefix) && !isInFolder(key))
+      .filter(([key]) => key > (query.get("start-after") ?? ""));
     const items = all.slice(from, from + this.pageItems).map(([key, { length }]) =>
       `<Contents><Key>${escaped(key)}</Key><Size>${length}</Size></Contents>`
     );

@@ -295,7 +295,10 @@ export const backupLs = declareCommand({
       stateOf(one),
       one.file,
     ]);
-    const archives = await openArchives(destination.open(context.signal), all).catch(explainOutage);
+    const archives = await openArchives(destination.open(context.signal), all).catch((error) => {
+      context.warn(`warning: cannot list the archived periods: ${errorWithFix(error)}`);
+      return [];
+    });
     const periods = archives.flatMap(periodsOf).filter(({ from, to }) => from !== to);
     const periodLines = periods.map(({ clusterId, from, to }) =>
       `\narchive of ${clusterId}: ${from.time} to ${to.time}, index ${from.index} to ${to.index}`

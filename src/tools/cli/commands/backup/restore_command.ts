@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { checkChunks, openArchives } from "../../../../server/backup/archive.ts";
+import { checkChunks, checkStart, openArchives } from "../../../../server/backup/archive.ts";
 import { notReplacedAdvice } from "../../../../server/backup/backup_advice.ts";
 import type { Backup } from "../../../../server/backup/backup_names.ts";
 import { chooseBackup, selectBackups } from "../../../../server/backup/choose_backup.ts";
@@ -161,6 +161,7 @@ export const backupVerify = declareCommand({
       }
       const starts = file === undefined ? backups : [];
       for (const archive of await openArchives(destination.open(signal), starts)) {
+        for (const backup of archive.backups) await checkStart(archive, backup);
         for await (const { chunk: backup, problem: message } of checkChunks(archive)) {
           chunks.push({ backup, problem: message ? { kind: "bad_chunk", message } : null });
         }

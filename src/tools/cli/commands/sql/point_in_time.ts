@@ -7,10 +7,11 @@ import { UsageError } from "../../../../core/config/usage_error.ts";
 import * as archives from "../../../../server/backup/archive.ts";
 import type { Entry, Point } from "../../../../server/backup/archive_chunk.ts";
 import { chooseBackup } from "../../../../server/backup/choose_backup.ts";
+import { isDirectory } from "../../../../server/backup/saved_file.ts";
 import { listBackups } from "../../../../server/backup/take_backup.ts";
 import type { CommandContext } from "../../command.ts";
 import type { SourceOptions } from "../backup/export_source.ts";
-import { openDestination } from "../backup/open_destination.ts";
+import { isBucket, openDestination } from "../backup/open_destination.ts";
 
 const ISO_TIME = /^(\d{4}-\d\d-\d\d)[T ]\d\d:\d\d(?::\d\d(?:\.\d+)?)?(?:Z|[+-]\d\d:?\d\d)$/;
 
@@ -30,9 +31,11 @@ export async function planReplay(
 ): Promise<{ file: string; start: Point; entries: AsyncIterable<Entry> } | null> {
   if (at === undefined) return null;
   const timeMs = /^\d+$/.test(at) ? null : parseTime(at);
-  if (from === undefined) throw new UsageError("Cannot use --at without backups in --from");
   const { signal, globals: { cluster: clusterName } } = context;
   const runtime = await context.runtime();
+  if (from === undefined || !(isBucket(from, values) || await isDirectory(runtime, from))) {
+    throw new UsageError("Cannot use --at unless --from is a backup directory or bucket");
+  }
   const destination = await openDestination(context, { pathOrUrl: from, values });
   const io = destination.open(signal);
   const chosen = await chooseBackup(destination, { runtime, signal, clusterName, file });
@@ -41,9 +44,12 @@ export async function planReplay(
   const archive = (await archives.openArchives(io, [chosen, ...own]))[0]!;
   const index = timeMs === null ? Number(at) : await archives.indexAt(archive, timeMs);
   const backup = archives.startingBackup(archive, index);
-  if (Number.isFinite(timeMs) && index === archive.chunks.at(-1)?.index) {
+  const lastDated = archive.chunks.findLast((chunk) => chunk.timeMs <= (timeMs ?? 0))?.index ?? 0;
+  if (lastDated > index) {
+    context.warn(`warning: a clock was wrong, so that time also matches --at ${lastDated}`);
+  } else if (Number.isFinite(timeMs) && index === archive.chunks.at(-1)?.index) {
     context.warn("warning: the archive ends before that time, and may lack the newest changes");
   }
-  const start = { index: backup.index, timeMs: Math.min(backup.timeMs, timeMs ?? Infinity) };
+  const start = { index: backup.index, timeMs: await archives.checkStart(archive, backup) };
   return { file: backup.file, start, entries: archives.readEntries(archive, start.index, index) };
 }
