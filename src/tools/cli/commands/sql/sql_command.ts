@@ -5,6 +5,7 @@
  */
 import { data, optional, settings, text } from "../../../../core/config/settings.ts";
 import { UsageError } from "../../../../core/config/usage_error.ts";
+import { printableLines } from "../../bytes_text.ts";
 import { declareCommand } from "../../command.ts";
 import { CommandFailure } from "../../errors/exit_codes.ts";
 import { onStopSignals, requireStandardInput, signalExitCode } from "../../terminal.ts";
@@ -91,7 +92,7 @@ export const sql = declareCommand({
       if (!signal.aborted || !(error instanceof CommandFailure) || error.applied !== "no") {
         throw error;
       }
-      for (const line of [error.message, ...error.why]) context.warn(line);
+      for (const line of [error.message, ...error.why]) context.warn(printableLines(line));
       return { document: {}, isPrinted: true, exit: signalExitCode(signal.reason) };
     } finally {
       release();

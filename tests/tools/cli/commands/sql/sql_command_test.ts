@@ -195,6 +195,15 @@ describe("raft sql", () => {
     assert.equal(await bench.sql("INSERT INTO t VALUES (2); SELECT * FROM t"), "1\n2\n");
   });
 
+  test("escapes an error that arrives just after Ctrl-C", async (bench) => {
+    const host = newHost();
+    const ran = bench.run(["sql", 'SELECT * FROM "missing\x1b[2J"'], host);
+    await bench.calls.next("missing");
+    host.signal("SIGINT");
+    const { exit, errors } = await ran;
+    assert.deepEqual([exit, errors.includes("\x1b")], [130, false]);
+  });
+
   test("rolls back after Ctrl-C while it waits for input", async (bench) => {
     const host = newHost();
     host.standardInput.chunks = async function* () {
