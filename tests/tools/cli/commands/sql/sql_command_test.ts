@@ -324,6 +324,14 @@ describe("raft sql import", () => {
     }
   });
 
+  test("lets a script write to a virtual table that its dump has created", async (bench) => {
+    const dump = new URL("../../../../testdata/sql_dumps/sqlite3_3_40.sql", import.meta.url);
+    const script = join(bench.folder, "script.sql");
+    fs.writeFileSync(script, `${fs.readFileSync(dump, "utf8")}INSERT INTO "f" VALUES('added')`);
+    await bench.sql("import", script, "--force");
+    assert.equal(await bench.sql("SELECT body FROM f('added')"), "added\n");
+  });
+
   test("loads a D1 dump from standard input, with a statement larger than a request", async (bench) => {
     const host = newHost();
     host.standardInput.chunks = async function* () {
