@@ -48,7 +48,10 @@ export async function planReplay(
   if (lastDated > index) {
     context.warn(`warning: a clock was wrong, so that time also matches --at ${lastDated}`);
   } else if (Number.isFinite(timeMs) && index === archive.chunks.at(-1)?.index) {
-    context.warn("warning: the archive ends before that time, and may lack the newest changes");
+    context.warn(
+      "warning: the archive ends before that time: either nothing was written since, or the " +
+        "newest changes are not archived yet",
+    );
   }
   const start = { index: backup.index, timeMs: await archives.checkStart(archive, backup) };
   return { file: backup.file, start, entries: archives.readEntries(archive, start.index, index) };
