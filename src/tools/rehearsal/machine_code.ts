@@ -62,6 +62,7 @@ export class MachineCode {
   readonly versions: MachineVersions;
   /** True if the code takes its date and randomness from the log. */
   readonly isTyped: boolean;
+  readonly isSqlStore: boolean;
   readonly #factory: ReplicaFactory;
   /** The initial snapshot. Null if it differs between new instances, or if taking it throws. */
   #initialSnapshot: SpooledBytes | null = null;
@@ -74,6 +75,7 @@ export class MachineCode {
     this.#currentReplica = first;
     this.versions = first.gate.activeVersion.versions;
     this.isTyped = first.gate.store.stamping !== null;
+    this.isSqlStore = first.gate.store.kind === "sql";
   }
 
   /**

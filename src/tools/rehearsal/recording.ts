@@ -5,6 +5,8 @@
  * @module
  */
 import { REHEARSAL_ENTRIES_MAX, REHEARSAL_LOG_BYTES_MAX } from "../../base/limits.ts";
+import { COMMAND_ID_BYTES } from "../../core/state_machine/exactly_once/command_gate.ts";
+import { hasSqlMagic } from "../../core/state_machine/sql_magic.ts";
 import type { ApplyContext } from "../../core/state_machine/state_machine.ts";
 import type { EntryHeader } from "../../core/storage/log/log.ts";
 import type { SnapshotMeta } from "../../core/storage/snapshots/snapshot_format.ts";
@@ -73,6 +75,12 @@ export class Recording {
   /** A rough estimate of the size of a snapshot taken during the replay. */
   get stateBytes(): number {
     return this.snapshot?.bytes.length || this.#totalBytes;
+  }
+
+  get hasOnlySqlPages(): boolean {
+    const payloads = this.steps.flatMap((step) => step.type === "command" ? [step.payload] : []);
+    return payloads.length > 0 &&
+      payloads.every((payload) => hasSqlMagic(payload.subarray(COMMAND_ID_BYTES)));
   }
 
   /** Copies the next entry. Returns false if the size limit is reached. */

@@ -137,6 +137,10 @@ async function runRehearsal(
     : await MachineCode.of("createOldMachine", { createMachine: createOldMachine, ...shared });
   const oldest = Math.max(code.versions.oldest, oldCode?.versions.oldest ?? 0);
   const recording = await loadRecording(runtime, options, { version: oldest, spool });
+  if (recording.hasOnlySqlPages && !code.isSqlStore) {
+    const fix = ["test a migration on a copy, with the command line: raft sql export"];
+    throw new InvalidRequestError("Cannot rehearse a state machine on a SQL cluster", { fix });
+  }
   const input = {
     recording,
     code,

@@ -3,7 +3,7 @@
 export const TLS_FIX = "use https:// and a client certificate, as in curl --cacert ca.crt --cert " +
   "client.crt --key client.key; see raft help tls client";
 
-export const NEW_TOKEN_FIX = "issue a new token: raft tls token NAME";
+export const NEW_TOKEN_FIX = "issue a new token: raft tls token NAME --role ROLE";
 
 export function clusterTokenFix(cluster: string): string {
   return `${NEW_TOKEN_FIX} --cluster ${cluster}`;
