@@ -318,6 +318,14 @@ describe("the state in a query", () => {
     });
   }
 
+  it("rejects a callback that is not a function, even for an empty array", () => {
+    const replica = new Replica();
+    replica.run((state) => void (state.list = []));
+    for (const name of ["filter", "flatMap", "forEach", "map"]) {
+      replica.read(({ list }) => assert.throws(() => list[name](undefined), TypeError));
+    }
+  });
+
   it("inherits no properties", () => {
     const inherited = (
       { record }: Loose,

@@ -163,7 +163,8 @@ class ArrayTraps extends ReadOnlyProxyTraps {
       default:
         if (!this.owner.isQuerying || !ARRAY_SCANS.has(key)) return Array.prototype[key as never];
         return function (this: unknown, visit: (...args: unknown[]) => unknown, self?: unknown) {
-          if (this !== view) return Array.prototype[key as "map"].call(this, visit, self);
+          const isScan = this === view && typeof visit === "function";
+          if (!isScan) return Array.prototype[key as "map"].call(this, visit, self);
           const copy = Array.from({ length: draft.length }, (_, at) => draft.get(at));
           return copy[key as "map"]((item, at) => visit.call(self, item, at, view));
         };
