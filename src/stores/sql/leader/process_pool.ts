@@ -19,7 +19,7 @@ import {
   STALL_MS,
   TASKS_PER_PROCESS_MAX,
 } from "../protocol/sql_process.ts";
-import type { ServiceParts, Task, Worker } from "./service_parts.ts";
+import type { PipelineCall, ServiceParts, Task, Worker } from "./service_parts.ts";
 
 /** No read is queued behind a task that has run for this long. */
 const BUSY_MS = 20;
@@ -50,13 +50,26 @@ export class ProcessPool {
     this.writer = this.#startWorker("writes");
   }
 
-  /** Returns a process that can run a read soon, or null if all are busy. */
-  pickReader(mustBeIdle: boolean): Worker | null {
+  /** Returns the oldest process that can run a read soon, or null if the read must wait. */
+  pickReader({ needsIdleProcess, arrivedMs }: PipelineCall): Worker | null {
     for (const worker of this.workers) {
-      if (worker.purpose !== "reads" || !this.hasRoom(worker)) continue;
-      if (mustBeIdle ? worker.tasks.length === 0 : this.runningMs(worker) < BUSY_MS) return worker;
+      if (worker.purpose !== "reads" || !worker.hasReported || !this.hasRoom(worker)) continue;
+      const isFree = needsIdleProcess
+        ? worker.tasks.length === 0
+        : this.runningMs(worker) < BUSY_MS;
+      if (isFree) return worker;
     }
-    return this.#addReader("reads");
+    // A busy process may only be waiting for the CPU, and starting another would make that worse.
+    // Processes therefore start one at a time, and only after a long delay.
+    const readers = this.#withPurpose("reads");
+    const isOverdue = this.#parts.host.clock.nowMs() - arrivedMs >= STALL_MS;
+    const needsMore = readers.every((one) => this.isStalled(one) || (isOverdue && one.hasReported));
+    return needsMore ? this.#addReader("reads") : null;
+  }
+
+  canAddReader(purpose: "reads" | "transactions"): boolean {
+    const { readers = DEFAULT_SQL_LIMITS.readers } = this.#parts.limits;
+    return this.#withPurpose(purpose).length < readers;
   }
 
   /** Spreads the read-only transactions, because stopping one ends all in its process. */
@@ -112,8 +125,7 @@ export class ProcessPool {
   }
 
   #addReader(purpose: "reads" | "transactions"): Worker | null {
-    const { readers = DEFAULT_SQL_LIMITS.readers } = this.#parts.limits;
-    return this.#withPurpose(purpose).length < readers ? this.#addWorker(purpose) : null;
+    return this.canAddReader(purpose) ? this.#addWorker(purpose) : null;
   }
 
   #addWorker(purpose: Worker["purpose"]): Worker {

@@ -114,7 +114,7 @@ export class Scheduler {
     this.#startJobs(skippedWrites, true, pickWriter);
     if (skippedWrites.size === 0) this.#startJobs(writes, true, pickWriter);
     if (this.#heldReplyBytes >= CALLS_PENDING_BYTES_MAX) return;
-    this.#startJobs(reads, false, ({ call }) => pool.pickReader(call.needsIdleProcess));
+    this.#startJobs(reads, false, ({ call }) => pool.pickReader(call));
     this.#startJobs(transactions, false, () => pool.pickForTransaction());
   }
 
@@ -142,6 +142,8 @@ export class Scheduler {
 
   /** A call that waits for a reading process may turn out to be a write, which must not wait. */
   probeWaitingReads(): void {
+    // Below the limit, the call soon gets a new reading process.
+    if (this.pool.canAddReader("reads")) return;
     const { reads, transactions } = this.#queues;
     for (const job of reads.toArray()) {
       const { call } = job;
@@ -383,13 +385,13 @@ export class Scheduler {
       stream.lastReplyAtMs = clock.nowMs();
       call.reply(this.streams.buildResponse(stream, shown), report.error);
     };
-    // The round of a write transaction's BEGIN confirms its view, and its last reply has its own.
+    // A single statement inside a write transaction needs no new round, because the COMMIT gets one.
     const isInside = isSameState && report.stream === "writing" && call.pipeline.isSingleStatement;
     if (!isInside) stream.round = job.round;
     if (committer.isConfirmed(position, stream.round)) return respond(report);
     const onlyBegins = call.pipeline.isSingleExecute && isBegin(firstHead(call.pipeline));
     if (onlyBegins && report.stream === "writing" && !isSameState && !this.#isStopped) {
-      // This reply has no data, so the transaction's next reply waits in its place.
+      // This reply has no data, so only the transaction's next reply must wait for the round.
       committer.requestRound(stream.round);
       return respond({ ...report, body: BEGIN_RESULTS });
     }

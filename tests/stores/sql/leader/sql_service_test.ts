@@ -496,6 +496,37 @@ describe("a slow read in the SQL service", () => {
     await host.run(read);
   });
 
+  it("starts no process for a short delay, or for a burst of short reads", async () => {
+    const { host, standIn, send } = await started();
+    const processCount = standIn.processes.size;
+    // The leader cannot distinguish this read from a process that waits for the CPU.
+    const delayed = send("SELECT slow 120; close");
+    await host.advance(30);
+    const behind = ["SELECT", "COMMIT; SELECT"].map((text) => send(`${text}; close`));
+    await host.run(Promise.all([delayed, ...behind]));
+    assert.equal(standIn.processes.size, processCount);
+    const burst = Array.from({ length: 70 }, () => send("SELECT; close"));
+    await host.run(Promise.all(burst));
+    assert.equal(standIn.processes.size, processCount);
+  });
+
+  it("starts only one process at a time for the reads behind it", async () => {
+    const { host, standIn, send } = await started();
+    const processCount = standIn.processes.size;
+    const reads = ["SELECT slow 300", ...Array(5).fill("SELECT")].map((text) =>
+      send(`${text}; close`)
+    );
+    while (standIn.processes.size === processCount) await host.advance(1);
+    assert.equal(standIn.processes.size, processCount + 1);
+    await host.run(Promise.all(reads));
+  });
+
+  it("delays a short read only briefly behind several endless reads", async () => {
+    const { send, list, promptly } = await started();
+    for (let count = 0; count < 3; count += 1) void send("SELECT forever; close");
+    await promptly(list);
+  });
+
   it("delays no request that writes after its read-only transaction in the same process", async () => {
     const { host, send, run, list, promptly } = await started({ readers: 1 });
     const [first, second] = [await run(READ_ONLY), await run(READ_ONLY)];
