@@ -284,7 +284,7 @@ export const CLIENT_SHARE = 0.75;
 export const WATCHES_BYTES_MAX = 256 * MIB;
 /** Reads that a node tracks for all live queries. A query beyond it runs after every change. */
 export const LIVE_READS_MAX = 1_000_000;
-/** The same limit for one query. Tracking a longer scan costs more than several runs of it. */
+/** Reads that a node tracks for one live query. Tracking more costs more than running it again. */
 export const LIVE_QUERY_READS_MAX = 100_000;
 /** One result of a live query. The rest of its frame is for the ids of the subscribers. */
 export const LIVE_RESULT_BYTES_MAX: number = 12 * MIB;

@@ -57,7 +57,7 @@ export class OpenTransactions {
   }
 }
 
-/** Saves the search in most responses. Each successful response starts with its baton. */
+/** Avoids a search in most responses, because each successful response starts with its baton. */
 function hasNullBaton(body: string | Uint8Array): boolean {
   return body['{"baton":'.length] === "n".charCodeAt(0);
 }

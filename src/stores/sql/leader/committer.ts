@@ -72,7 +72,7 @@ export class Committer {
     return this.#startedRound + 1;
   }
 
-  /** True if a reply can leave at once. The arguments are those of `holdReply`. */
+  /** True if a reply can be sent at once. The arguments are those of `holdReply`. */
   isConfirmed(position: WalPosition, round: number): boolean {
     return !this.#isStopped && this.#covers(position, round);
   }

@@ -81,7 +81,7 @@ export function decodeTask(frame: Uint8Array): SqlTask {
   return { ...task, progress: body.subarray(0, progressBytes), body: body.subarray(progressBytes) };
 }
 
-/** The frame of such a report has the whole response, so that the leader need not copy the results. */
+/** A final report contains the whole response, so that the leader need not copy the results. */
 function isFinal(status: SqlReport["status"], stream: SqlReport["stream"]): boolean {
   return status === "done" && stream === "closed";
 }

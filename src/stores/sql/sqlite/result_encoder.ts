@@ -21,7 +21,7 @@ const MESSAGE_LENGTH_MAX = 1_000;
 /** One call of `JSON.stringify` for many rows is several times faster than one for each value. */
 const BATCH_BYTES = 32 * 1024;
 const VALUE_BYTES_MIN = '{"type":"null"}'.length;
-/** A float that `JSON.stringify` cannot write. No text matches, because its quotes are escaped. */
+/** Finds -0 and the infinities, which were quoted. Text values have only escaped quotes. */
 const QUOTED_FLOAT = /("float","value":)"([^"]+)"/g;
 const DAMAGE_CODES = ["SQLITE_CORRUPT", "SQLITE_NOTADB", "SQLITE_IOERR"];
 

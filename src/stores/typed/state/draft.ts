@@ -24,7 +24,7 @@ export const SIZE: unique symbol = Symbol("size");
 /** All keys, and their order. */
 const KEYS = Symbol("keys");
 
-/** Returns false if the query now depends on the whole state. It must not be called again then. */
+/** Returns false if the query now depends on the whole state. Do not call it again after that. */
 export type PartListener = (container: Container, aspect: ContainerAspect, key: unknown) => unknown;
 export type ChangeListener = (aspect: ContainerAspect, key: unknown) => void;
 
@@ -49,7 +49,7 @@ export interface Draft {
 export interface DraftOwner {
   readonly hasNativeViews: boolean;
   readonly isStrict: boolean;
-  /** True while a query runs. No draft has changes then. */
+  /** True while a query runs. The drafts of a running query have no changes. */
   readonly isQuerying: boolean;
   /** Set only while the reads of a live query are tracked. */
   readonly onRead: PartListener | undefined;
