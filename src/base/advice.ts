@@ -50,6 +50,11 @@ export function cliOnlyAdvice(before: string, command: string): Words {
   };
 }
 
+export const SQL_REHEARSAL_FIX: Words = cliOnlyAdvice(
+  "test a migration on a copy",
+  "raft sql export",
+);
+
 export const START_ONCE =
   "if a development server reloads your module, start the node only once, on " +
   "first use, and store the promise on globalThis: see docs/reference/library.md in this package";

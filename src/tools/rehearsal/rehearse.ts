@@ -12,6 +12,7 @@ import {
   checkText,
   invalidArgument,
 } from "../../base/checks.ts";
+import { SQL_REHEARSAL_FIX } from "../../base/advice.ts";
 import { AbortedError, InvalidRequestError } from "../../base/errors.ts";
 import {
   HEARTBEAT_MS_DEFAULT,
@@ -138,7 +139,7 @@ async function runRehearsal(
   const oldest = Math.max(code.versions.oldest, oldCode?.versions.oldest ?? 0);
   const recording = await loadRecording(runtime, options, { version: oldest, spool });
   if (recording.hasOnlySqlPages && !code.isSqlStore) {
-    const fix = ["test a migration on a copy, with the command line: raft sql export"];
+    const fix = [SQL_REHEARSAL_FIX];
     throw new InvalidRequestError("Cannot rehearse a state machine on a SQL cluster", { fix });
   }
   const input = {
