@@ -226,6 +226,7 @@ const sentences: Record<Exclude<keyof typeof advice, InCommandsOnly>, readonly W
   rootsDirectoryNote: [advice.rootsDirectoryNote("d")],
   SHOW_CERTIFICATE_FIX: [advice.SHOW_CERTIFICATE_FIX],
   NODES_WITHOUT_TLS_FIX: [advice.NODES_WITHOUT_TLS_FIX],
+  SQL_REHEARSAL_FIX: [advice.SQL_REHEARSAL_FIX],
   START_ONCE: [advice.START_ONCE],
   SECOND_START_FIX: advice.SECOND_START_FIX,
   SEE_STATUS_FIX: [advice.SEE_STATUS_FIX],
