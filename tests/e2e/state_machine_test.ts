@@ -55,10 +55,11 @@ describe("raft start --state-machine", () => {
     assert.match((await raft("propose", transferOf(11))).stdout, /^\{"error":/);
     assertExit(await raft("propose", "everything"), 2);
     assert.match((await raft("put", "a", "1")).stderr, /not the key-value store: use raft propose/);
-    for (const args of [["get", "a"], ["quota", "set", "1GiB"]]) {
-      const refused = await raft(...args);
+    const alternatives = [["get a", /raft query/], ["quota set 1GiB", /in your code/]] as const;
+    for (const [line, advice] of alternatives) {
+      const refused = await raft(...line.split(" "));
       assertExit(refused, 10);
-      assert.match(refused.stderr, /raft query/);
+      assert.match(refused.stderr, advice);
     }
     assertExit(await raft("snapshot", "trigger"), 0);
     assert.equal((await raft("propose", transferOf(3))).stdout, "{}");
