@@ -156,6 +156,23 @@ describe("raft sql export --at", () => {
     });
   }
 
+  it("fails with --file if a later backup shows that the last chunks are missing", async () => {
+    const { world, times, middle } = await stopped();
+    await world.upAll();
+    await world.exec(`backup run ${SHARE}`);
+    world.stopAll();
+    for (const { index, file } of await world.chunks()) {
+      if (index > middle.index) await world.result(world.io.remove(file));
+    }
+    const first = `--file ${world.backups[0]!.file}`;
+    for (const at of ["latest", times[2]!]) {
+      const { exit, errors } = await world.exportAt(at, first);
+      assert.equal(exit, 3, at);
+      assert.equal(suggestions(errors)[0], middle.index);
+    }
+    assert.deepEqual((await world.exportAt(middle.index, first)).list, [1, 2]);
+  });
+
   it("accepts the overlapping upload of a deposed leader", async () => {
     const { world, middle } = await stopped();
     const read = await world.result(readChunk(world.io, middle));

@@ -39,11 +39,13 @@ export async function planReplay(
   const destination = await openDestination(context, { pathOrUrl: from, values });
   const io = destination.open(signal);
   const chosen = await chooseBackup(destination, { runtime, signal, clusterName, file });
-  const others = file === undefined ? await listBackups(io, chosen.clusterName) : [];
+  const others = (await listBackups(io, chosen.clusterName))
+    .filter((one) => file === undefined || one.index > chosen.index);
   const own = others.filter((one) => one.isVerified && one.clusterId === chosen.clusterId);
   const archive = (await archives.openArchives(io, [chosen, ...own]))[0]!;
   const index = timeMs === null ? Number(at) : await archives.indexAt(archive, timeMs);
-  const backup = archives.startingBackup(archive, index);
+  // With `--file`, a later backup only shows that the last chunks are missing.
+  const backup = archives.startingBackup(file ? { ...archive, backups: [chosen] } : archive, index);
   const lastDated = archive.chunks.findLast((chunk) => chunk.timeMs <= (timeMs ?? 0))?.index ?? 0;
   if (lastDated > index) {
     context.warn(`warning: a clock was wrong, so that time also matches --at ${lastDated}`);
