@@ -270,6 +270,18 @@ describe("raft sql", () => {
     assert.equal(await bench.sql("SELECT * FROM c, p; PRAGMA foreign_key_check"), "1|1\n");
   });
 
+  test("rebuilds a protected table from a file if a later chunk completes the rename", async (bench) => {
+    await bench.sql(`CREATE TABLE p (a PRIMARY KEY); INSERT INTO p VALUES (1);
+      CREATE TABLE c (a REFERENCES p); INSERT INTO c VALUES (1)`);
+    const file = join(bench.folder, "rebuild.sql");
+    const drop = "CREATE TABLE n (a PRIMARY KEY); INSERT INTO n SELECT a FROM p; DROP TABLE p;";
+    for (const ending of ["\n", `${" ".repeat(200_000)};`]) {
+      fs.writeFileSync(file, `${drop} ALTER TABLE n RENAME TO p${ending}`);
+      await bench.sql("--file", file);
+      assert.equal(await bench.sql("SELECT * FROM c, p"), "1|1\n");
+    }
+  });
+
   test("refuses statements at the prompt after a disconnect has discarded the session's state", async (bench) => {
     const lost = "SELECT 'LOST';";
     for (
