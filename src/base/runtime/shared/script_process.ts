@@ -30,6 +30,14 @@ export interface ScriptProcess {
 /** Other variables, such as `NODE_OPTIONS`, could make the child load the application's code. */
 const INHERITED = ["PATH", "HOME", "TZ", "LD_LIBRARY_PATH", "DENO_DIR"];
 const REASON_LENGTH_MAX = 1_000;
+/**
+ * `bun -e` compiles on the main thread, and the top JIT tier (FTL) pays off only for long loops.
+ * Bun exits on an unknown setting, so only the tested version receives these.
+ */
+const JIT_SETTINGS = {
+  "BUN_JSC_useConcurrentJIT": "1",
+  "BUN_JSC_thresholdForFTLOptimizeAfterWarmUp": "1000000",
+};
 
 const { process, Deno: deno } = globalThis as unknown as {
   readonly process: typeof import("node:process");
@@ -78,6 +86,7 @@ function spawnScript(script: string, options: ScriptOptions): ScriptProcess {
     cwd: paths.dirname(file),
     env: {
       ...Object.fromEntries(inherited),
+      ...process.versions["bun"]?.startsWith("1.5.") && JIT_SETTINGS,
       SCRIPT: script,
       SCRIPT_FILE: file,
       SCRIPT_ARGS: JSON.stringify(options.args),
