@@ -50,6 +50,11 @@ export class ProcessPool {
     this.writer = this.#startWorker("writes");
   }
 
+  get isIdle(): boolean {
+    for (const { tasks } of this.workers) if (tasks.length > 0) return false;
+    return true;
+  }
+
   /** Returns the oldest process that can run a read soon, or null if the read must wait. */
   pickReader({ needsIdleProcess, arrivedMs }: PipelineCall): Worker | null {
     for (const worker of this.workers) {
@@ -100,9 +105,9 @@ export class ProcessPool {
     worker.process.send(message);
   }
 
-  runningMs({ tasks, sinceMs, hasReported }: Worker): number {
-    if (tasks.length === 0) return 0;
-    return this.#parts.host.clock.nowMs() - sinceMs - (hasReported ? 0 : START_MS);
+  runningMs(worker: Worker, nowMs: number = this.#parts.host.clock.nowMs()): number {
+    if (worker.tasks.length === 0) return 0;
+    return nowMs - worker.sinceMs - (worker.hasReported ? 0 : START_MS);
   }
 
   isStalled(worker: Worker): boolean {
@@ -138,10 +143,11 @@ export class ProcessPool {
     const { host: { clock }, startProcess } = this.#parts;
     const process = startProcess(this.#databasePath, {
       reported: (report) => {
-        const ranMs = this.runningMs(worker);
+        const nowMs = clock.nowMs();
+        const ranMs = this.runningMs(worker, nowMs);
         const task = worker.tasks.shift();
         assert(task !== undefined, "a SQLite process sent a report without a task");
-        worker.sinceMs = clock.nowMs();
+        worker.sinceMs = nowMs;
         worker.hasReported = true;
         // A short queue keeps slow tasks from being sent and skipped many times.
         const tasksMax = report.status === "skipped" ? 1 : worker.tasksMax + 1;

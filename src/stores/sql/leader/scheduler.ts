@@ -95,7 +95,9 @@ export class Scheduler {
     if (call.caller.signal?.aborted) return this.#reject(job, CALLER_GONE);
     const mayWrite = stream.worker === null ? probablyWrites(call) : stream === this.lock.holder;
     call.state = mayWrite ? "waiting_for_lock" : "waiting_for_reader";
-    if (!mayWrite && firstHead(call.pipeline) === "read") committer.requestRound(job.round);
+    // Under load, an early round only adds CPU time, because the read can share a later one.
+    const startsAtOnce = !mayWrite && this.pool.isIdle;
+    if (startsAtOnce && firstHead(call.pipeline) === "read") committer.requestRound(job.round);
     if (stream.worker !== null) this.#run(job, stream.worker, mayWrite);
     else (mayWrite ? this.#queues.writes : this.#queues.reads).add(job);
     this.dispatch();
@@ -105,6 +107,7 @@ export class Scheduler {
   dispatch(): void {
     if (this.#isStopped) return;
     const { skippedWrites, writes, reads, transactions } = this.#queues;
+    if (skippedWrites.size + writes.size + reads.size + transactions.size === 0) return;
     const { pool, lock } = this;
     const pickWriter = ({ stream }: Job): Worker | null => {
       const worker = stream.worker ?? pool.writer;
@@ -265,7 +268,7 @@ export class Scheduler {
       pagesMax: this.#parts.pagesMax().database,
       session: handover?.session ?? (pipeline.baton === null ? "" : encodeSession(baton.session)),
       storedSql: (handover ?? stream).storedSql,
-      ...handover && { progress: handover.body },
+      progress: handover?.body,
     }, { job, mayWrite, isMovable });
     if (pipeline.closesStream && stream === this.lock.holder) this.lock.release(stream);
   }
@@ -283,9 +286,9 @@ export class Scheduler {
 
   #send(worker: Worker, message: SqlTask, fields: Partial<Task>): void {
     const knownCommits = this.writtenPosition.commits;
-    const task = { job: null, mayWrite: false, isMovable: false, knownCommits, ...fields };
-    if (task.mayWrite) this.lock.taskSent(worker);
-    this.pool.send(worker, task, message);
+    const { job = null, mayWrite = false, isMovable = false, finished } = fields;
+    if (mayWrite) this.lock.taskSent(worker);
+    this.pool.send(worker, { job, mayWrite, isMovable, knownCommits, finished }, message);
   }
 
   #onReport(worker: Worker, task: Task, report: SqlReport, ranMs: number): void {
@@ -361,7 +364,7 @@ export class Scheduler {
     const { position } = report;
     const hasCommitted = position.commits > before.commits;
     const isSameState = stream.state === report.stream && !hasCommitted;
-    if (!isSameState) stream.stateSinceMs = clock.nowMs();
+    if (!isSameState && report.stream !== "closed") stream.stateSinceMs = clock.nowMs();
     stream.state = report.stream;
     stream.storedSql = report.storedSql;
     stream.isTooLarge &&= report.stream === "writing" && !hasCommitted;
@@ -375,14 +378,14 @@ export class Scheduler {
       this.drop(stream);
     }
     const respond = (shown: SqlReport): void => {
-      if (call.caller.signal?.aborted && isInTransaction(stream)) {
+      if (isInTransaction(stream) && call.caller.signal?.aborted) {
         if (!hasCommitted) return this.#reject(job, CALLER_GONE);
         this.drop(stream);
       }
       const { id, caller, arrivedMs } = hasCommitted ? call : stream.transaction ?? call;
       const body = call.body.length > KEPT_BODY_BYTES_MAX ? new Uint8Array(0) : call.body;
       stream.transaction = isInTransaction(stream) ? { id, caller, arrivedMs, body, stream } : null;
-      stream.lastReplyAtMs = clock.nowMs();
+      if (stream.secret !== "") stream.lastReplyAtMs = clock.nowMs();
       call.reply(this.streams.buildResponse(stream, shown), report.error);
     };
     // A single statement inside a write transaction needs no new round, because the COMMIT gets one.

@@ -88,7 +88,7 @@ export interface Task {
   /** The commits that the WAL had when the task was sent. */
   readonly knownCommits: number;
   /** Set for a checkpoint. The argument is null if the process has exited. */
-  readonly finished?: (report: SqlReport | null) => void;
+  readonly finished: ((report: SqlReport | null) => void) | undefined;
 }
 
 /** A child process. `process_pool.ts` explains the purposes. */

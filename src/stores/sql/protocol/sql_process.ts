@@ -34,7 +34,7 @@ export interface RunTask {
   /** `storedSql` of the stream's last report. */
   readonly storedSql: string;
   /** The body of the report that handed the pipeline over. The pipeline continues from there. */
-  readonly progress?: Uint8Array;
+  readonly progress?: Uint8Array | undefined;
 }
 
 export type SqlTask =

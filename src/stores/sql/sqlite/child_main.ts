@@ -29,14 +29,15 @@ const CACHING_STREAMS_MAX = 16;
 const streams = new Map<number, Stream>();
 let opened: Database | undefined;
 
-/** How long each of the latest tasks took, oldest first. */
-const durationsMs: number[] = [];
+/** The total run time of all tasks, and its value before each of the latest tasks. */
+let busyMs = 0;
+const earlierBusyMs: number[] = [];
 let lastStatus: SqlReport["status"] = "done";
 
 /** After one task is skipped, the tasks behind it are skipped too, so that their order is kept. */
 function hasWaitedTooLong(tasksAhead: number): boolean {
   if (tasksAhead === 0) return false;
-  const waitedMs = durationsMs.slice(-tasksAhead).reduce((sum, one) => sum + one, 0);
+  const waitedMs = busyMs - (earlierBusyMs.at(-tasksAhead) ?? earlierBusyMs[0] ?? 0);
   return lastStatus === "skipped" || waitedMs >= STALL_MS;
 }
 
@@ -73,7 +74,8 @@ const reader = new FrameReader((frame) => {
   const report = encodeReport(outcome, opened.walPosition());
   writeOutput(report);
   lastStatus = outcome.status;
-  if (durationsMs.push(performance.now() - startMs) > TASKS_PER_PROCESS_MAX) durationsMs.shift();
+  if (earlierBusyMs.push(busyMs) > TASKS_PER_PROCESS_MAX) earlierBusyMs.shift();
+  busyMs += performance.now() - startMs;
   // Decoding and encoding make several copies.
   if (frame.length + report.length > MIB) trackGarbage(4 * (frame.length + report.length));
 });
