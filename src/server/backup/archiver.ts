@@ -40,6 +40,9 @@ export class Archiver {
   /** When this node last had nothing to archive, by the monotonic clock. */
   #caughtUpMs = Infinity;
   #failure: string | null = null;
+  #lastAttempt: Promise<void> = Promise.resolve();
+  /** Set on a stopping leader, which writes even after the handover: its successor may stop too. */
+  #membersAtStop: ReturnType<BackedUpNode["confirmedMembership"]> = null;
 
   constructor(options: ArchiverOptions) {
     this.#options = options;
@@ -53,28 +56,54 @@ export class Archiver {
 
   /** Runs until the node stops. Never rejects. */
   async run(): Promise<void> {
-    const { leads, logger, stopping: signal, clock, log, afterApplied, retainFrom } = this.#options;
+    const { leads, stopping: signal, clock, afterApplied, retainFrom } = this.#options;
     afterApplied.add(() => this.#mark());
-    retainFrom(() => leads() ? (this.lastChunk?.index ?? 0) + 1 : Infinity);
+    retainFrom(() => this.#isWriter ? (this.lastChunk?.index ?? 0) + 1 : Infinity);
     this.#caughtUpMs = clock.nowMs();
     while (!signal.aborted) {
       const startMs = clock.nowMs();
-      const firstIndex = Math.max(log.firstIndex, this.lastChunk?.index ?? 0);
-      this.#marks = this.#marks.filter(({ index }) => index >= firstIndex);
-      try {
-        if (leads()) await this.#archiveUpTo(this.#mark());
-        else this.lastChunk = undefined;
-        this.#caughtUpMs = startMs;
-        this.#failure = null;
-      } catch (error) {
-        if (signal.aborted) return;
-        const fields = { event: "archive_failed", reason: errorWithFix(error) };
-        if (this.#failure === null) logger.warn("Cannot archive the SQL changes", fields);
-        this.#failure = fields.reason;
-        if (isMissing(error) || isUnreadable(error)) this.lastChunk = undefined;
-      }
+      await this.#enqueueAttempt();
       const nextMs = startMs + (leads() ? EVERY_MS : BACKUP_TICK_MS);
       await pause(Math.max(0, nextMs - clock.nowMs()), { clock, signal });
+    }
+  }
+
+  /** Archives a stopping leader's last changes. Waits at most `waitMs` after `drained`. */
+  async flushAfter(drained: Promise<void>, waitMs: number): Promise<void> {
+    const { leads, confirmedMembership, clock } = this.#options;
+    if (leads()) this.#membersAtStop = confirmedMembership();
+    // Start now, because a slow client can use up the time limit of the stop.
+    void this.#enqueueAttempt();
+    await drained;
+    const done = new AbortController();
+    void this.#enqueueAttempt().then(() => done.abort());
+    await pause(waitMs, { clock, signal: done.signal });
+  }
+
+  get #isWriter(): boolean {
+    return this.#membersAtStop === null ? this.#options.leads() : !this.#options.stopping.aborted;
+  }
+
+  #enqueueAttempt(): Promise<void> {
+    return this.#lastAttempt = this.#lastAttempt.then(() => this.#attempt());
+  }
+
+  async #attempt(): Promise<void> {
+    const { logger, stopping: signal, clock, log } = this.#options;
+    const startMs = clock.nowMs();
+    const firstIndex = Math.max(log.firstIndex, this.lastChunk?.index ?? 0);
+    this.#marks = this.#marks.filter(({ index }) => index >= firstIndex);
+    try {
+      if (this.#isWriter) await this.#archiveUpTo(this.#mark());
+      else this.lastChunk = undefined;
+      this.#caughtUpMs = startMs;
+      this.#failure = null;
+    } catch (error) {
+      if (signal.aborted) return;
+      const fields = { event: "archive_failed", reason: errorWithFix(error) };
+      if (this.#failure === null) logger.warn("Cannot archive the SQL changes", fields);
+      this.#failure = fields.reason;
+      if (isMissing(error) || isUnreadable(error)) this.lastChunk = undefined;
     }
   }
 
@@ -91,17 +120,17 @@ export class Archiver {
   }
 
   async #archiveUpTo(lastIndex: Index): Promise<void> {
-    const { cluster: { clusterId: id }, leads, logger, log, io } = this.#options;
+    const { cluster: { clusterId: id }, logger, log, io } = this.#options;
     if (this.lastChunk === undefined) await this.#findLastChunk();
     else if (this.lastChunk.index < lastIndex) {
       // This fails if the archive was deleted, or if another file system is mounted in its place.
       await io.read(this.lastChunk.file, { offset: 0, bytes: 1 });
     }
-    while (leads()) {
+    while (this.#isWriter) {
       const nextIndex = (this.lastChunk?.index ?? 0) + 1;
       const firstIndex = Math.max(nextIndex, log.firstIndex);
       if (firstIndex > lastIndex) return;
-      const members = this.#options.confirmedMembership();
+      const members = this.#options.confirmedMembership() ?? this.#membersAtStop;
       if (members === null) throw new Error("This node is no longer a member of the cluster");
       const batch = await log.read({ firstIndex, lastIndex, bytesMax: BACKUP_READ_BYTES });
       const dates: number[] = [];

@@ -82,6 +82,7 @@ export class BackupSchedule {
       get forkRevision() {
         return watch.forkRevision;
       },
+      flushAfter: (drained, waitMs) => archive?.flushAfter(drained, waitMs) ?? drained,
       retire: () => retireCluster(destination.open(new AbortController().signal), node.cluster),
     };
   }

@@ -862,7 +862,9 @@ export class RaftNode implements ServedNode {
       client: this.outerClient() ?? this.#client,
       timeoutMs,
     }, this.#driver);
-    await Promise.race([this.#gracefulStop, expired, this.stopped]);
+    const archiveWaitMs = Math.min(1_000, timeoutMs / 2);
+    const flushed = this.#backups.schedule?.flushAfter(this.#gracefulStop, archiveWaitMs);
+    await Promise.race([flushed ?? this.#gracefulStop, expired, this.stopped]);
     ending.abort();
   }
 

@@ -257,6 +257,37 @@ describe("raft sql export --at", () => {
 });
 
 describe("Archiver", () => {
+  for (const order of ["together with", "after", "before"]) {
+    it(`archives the last change if the leader gets SIGTERM ${order} the others`, async () => {
+      const world = await ArchiveWorld.started(1);
+      await archive(world, 1);
+      const leader = await world.leaderId();
+      await world.insert(2);
+      if (order === "after") await world.terminate(...IDS.filter((id) => id !== leader));
+      await world.terminate(...order === "together with" ? IDS : [leader]);
+      world.stopAll();
+      assert.deepEqual((await world.exportAt("latest")).list, [1, 2]);
+      await world.exec(`backup verify ${SHARE}`);
+    });
+  }
+
+  for (const [timeout, limitMs] of [["1s", 500], ["1m", 2_500]] as const) {
+    it(`hands over and stops on SIGTERM with a hung destination and a limit of ${timeout}`, async () => {
+      const world = await ArchiveWorld.started(1, `--stop-timeout ${timeout}`);
+      await archive(world, 1);
+      const leader = await world.leaderId();
+      const line = world.nodeLines.get(leader)!;
+      world.store.disk.stall(100_000);
+      await world.insert(2);
+      const startMs = world.nowMs;
+      line.host.signal("SIGTERM");
+      await world.insert(3);
+      assert.ok(world.nowMs - startMs < 500, `the write took ${world.nowMs - startMs} ms`);
+      assert.equal((await world.outcome(line)).exit, 0);
+      assert.ok(world.nowMs - startMs < limitMs, `the stop took ${world.nowMs - startMs} ms`);
+    });
+  }
+
   it("writes nothing while the database does not change", async () => {
     const world = await ArchiveWorld.started(1);
     await archive(world, 1);

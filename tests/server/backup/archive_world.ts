@@ -47,6 +47,7 @@ export class ArchiveWorld extends BackupWorld {
   readonly io = new FolderDestination(this.store.runtime!, SHARE).open(
     new AbortController().signal,
   );
+  readonly nodeLines = new Map<number, RunningLine>();
   name = "shop";
   flags = "";
 
@@ -69,6 +70,7 @@ export class ArchiveWorld extends BackupWorld {
     const flags =
       `${PEERS} --cluster ${this.name} --state-machine sql.ts --backup ${SHARE} ${this.flags}`;
     const running = this.startNode(id, flags.trim());
+    this.nodeLines.set(id, running);
     const runtime = running.machine.runtime!;
     const { changes } = this;
     const machine = new class extends SqlMachine {
@@ -85,6 +87,13 @@ export class ArchiveWorld extends BackupWorld {
     running.host.files.set("sql.ts", "");
     running.host.modules.set("sql.ts", () => Promise.resolve({ default: machine }));
     return running;
+  }
+
+  /** Sends SIGTERM to these nodes together, and expects exit code 0. */
+  async terminate(...ids: number[]): Promise<void> {
+    const lines = ids.map((id) => this.nodeLines.get(id)!);
+    for (const { host } of lines) host.signal("SIGTERM");
+    for (const line of lines) assert.equal((await this.outcome(line)).exit, 0);
   }
 
   async leaderId(): Promise<number> {

@@ -182,6 +182,8 @@ export interface NodeBackups {
   readonly ancestorIds: readonly string[];
   /** The highest revision that the destination records for the other side of a fork, or 0. */
   readonly forkRevision: number;
+  /** Waits for `drained`, and then up to `waitMs` for the last SQL changes to be archived. */
+  flushAfter(drained: Promise<void>, waitMs: number): Promise<void>;
   /** Marks this cluster as retired at the backup destination. Deletes nothing. */
   retire(): Promise<void>;
 }

@@ -108,9 +108,8 @@ function stopWithinTimeout(
       context.host.exitNow(1);
     }, timeoutMs);
     const sqlOptions = { timeoutMs: Math.max(timeoutMs - CLOSE_FILES_MS, timeoutMs / 2) };
-    const stop = node.stop(
-      values.leaveOnStop ? { timeoutMs } : values.store === "sql" ? sqlOptions : {},
-    );
+    const runsSql = values.store === "sql" || node.status().runsSql;
+    const stop = node.stop(values.leaveOnStop ? { timeoutMs } : runsSql ? sqlOptions : {});
     return stop.finally(() => clock.clearTimer(timer));
   }).catch((error) => {
     const reason = error instanceof Error ? error.message : String(error);
