@@ -39,6 +39,12 @@ export async function listChunks(io: DestinationIo, id: ClusterId, from = 0): Pr
   return files.filter((file) => CHUNK_FILE.test(file)).sort((a, b) => a < b ? -1 : 1).map(chunkOf);
 }
 
+/** The list of a whole archive can take 100 requests to S3, so this starts near `index`. */
+export async function listRecent(io: DestinationIo, id: ClusterId, index: Index): Promise<Chunk[]> {
+  const recent = await listChunks(io, id, Math.max(0, index - 500));
+  return recent.length > 0 ? recent : await listChunks(io, id);
+}
+
 function chunkOf(file: string): Chunk {
   const fields = CHUNK_FILE.exec(file)!.slice(1);
   const [firstIndex = 0, index = 0, timeMs = 0, bytes = 0] = fields.map(Number);

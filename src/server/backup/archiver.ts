@@ -12,7 +12,7 @@ import type { Clock } from "../../base/runtime/runtime.ts";
 import type { Index } from "../../base/types.ts";
 import type { Note } from "../../core/wire/messages/note_codes.ts";
 import type { BackedUpNode } from "../node/options/node_wiring.ts";
-import { type Chunk, listChunks, type Point, readChunk, writeChunk } from "./archive_chunk.ts";
+import { type Chunk, listRecent, type Point, readChunk, writeChunk } from "./archive_chunk.ts";
 import { errorWithFix } from "./backup_keeper.ts";
 import type { DestinationIo } from "./destination.ts";
 import { isMissing, isUnreadable } from "./file_head.ts";
@@ -148,10 +148,7 @@ export class Archiver {
 
   async #findLastChunk(): Promise<void> {
     const { cluster: { clusterId }, io, log, checkDestination } = this.#options;
-    // The list of a whole archive can take 100 requests to S3, so start near the latest backup.
-    const backupIndex = await checkDestination();
-    const recent = await listChunks(io, clusterId, Math.max(0, backupIndex - 500));
-    const chunks = recent.length > 0 ? recent : await listChunks(io, clusterId);
+    const chunks = await listRecent(io, clusterId, await checkDestination());
     const last = chunks.at(-1);
     const read = last && last.index >= log.firstIndex && await readChunk(io, last);
     if (typeof read === "object") {

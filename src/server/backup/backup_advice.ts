@@ -68,6 +68,13 @@ export function unrestorableAdvice(url: string, reason: string): string {
     `mounted and readable, and write a new backup: raft backup run ${shellQuote(url)}`;
 }
 
+export function laterChangesAdvice(url: string, { file }: Backup): string {
+  return "the archive may have SQL changes that this backup lacks. To get them back, run this " +
+    "before clients write: " +
+    `raft sql export FILE --from ${shellQuote(url)} --at latest --file ${shellQuote(file)} ` +
+    "&& raft sql import FILE --force";
+}
+
 function retireCommands(url: string, clusterIds: readonly ClusterId[]): string {
   return clusterIds.map((id) => `raft backup retire ${shellQuote(url)} ${id}`).join(" && ");
 }

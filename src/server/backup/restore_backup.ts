@@ -22,6 +22,8 @@ import {
   readBackupInfo,
 } from "../../core/storage/snapshots/snapshot_file.ts";
 import type { Index } from "../../base/types.ts";
+import { listRecent } from "./archive_chunk.ts";
+import { laterChangesAdvice } from "./backup_advice.ts";
 import { matchesName, withBackupFile } from "./backup_file.ts";
 import {
   type Backup,
@@ -66,6 +68,22 @@ export async function restoreBackup(
   const mark = `${destination.name}/${backupFileName(backup, "verified")}`;
   const adviceIfDamaged = `to restore the previous backup instead, delete ${mark}`;
   await restoreFrom(context, { ...choice, isAutomatic: true, adviceIfDamaged });
+  if (choice.drillName !== undefined) return;
+  // The start does not wait for a hint.
+  void archiveHint(destination, backup, context.signal).then((fix) => {
+    if (fix) logger.warn("The archive was not restored", { event: "archive_not_restored", fix });
+  });
+}
+
+/** Returns advice if the archive is readable and continues after the backup. Never rejects. */
+export async function archiveHint(
+  from: Destination,
+  backup: Backup,
+  signal: AbortSignal,
+): Promise<string | null> {
+  const { clusterId, index } = backup;
+  const chunks = await listRecent(from.open(signal), clusterId, index).catch(() => []);
+  return chunks.some((one) => one.index > index) ? laterChangesAdvice(from.name, backup) : null;
 }
 
 /** Creates the data directory of a new single-node cluster with the state from the backup. */

@@ -256,6 +256,35 @@ describe("raft sql export --at", () => {
   });
 });
 
+describe("a restore", () => {
+  it("names the export command only if the archive continues after the backup", async () => {
+    const { world } = await stopped();
+    const restore = async (): Promise<string> => {
+      const { exit, errors } = await world.run(`backup restore ${SHARE} --data new --id 1`);
+      assert.equal(exit, 0, errors);
+      return errors;
+    };
+    assert.ok((await restore()).includes(`--at latest --file ${world.backups[0]!.file}`));
+    world.store.disk.faults.onCall = ({ path }) =>
+      path.includes("/archive.") ? new FileError("EACCES", path, "Permission denied") : "ok";
+    assert.doesNotMatch(await restore(), /--at latest/);
+    world.fail();
+    await world.upAll();
+    await world.exec(`backup run ${SHARE}`);
+    assert.doesNotMatch(await restore(), /--at latest/);
+  });
+
+  it("logs the archived changes that --restore latest leaves out", async () => {
+    const { world } = await stopped();
+    world.flags = "--data new --restore latest --log-level warn";
+    await world.upAll();
+    await world.terminate(...IDS);
+    let logs = "";
+    for (const line of world.nodeLines.values()) logs += (await world.outcome(line)).errors;
+    assert.match(logs, /archive_not_restored/);
+  });
+});
+
 describe("Archiver", () => {
   for (const order of ["together with", "after", "before"]) {
     it(`archives the last change if the leader gets SIGTERM ${order} the others`, async () => {

@@ -8,6 +8,7 @@ import { notReplacedAdvice } from "../../../../server/backup/backup_advice.ts";
 import type { Backup } from "../../../../server/backup/backup_names.ts";
 import { chooseBackup, selectBackups } from "../../../../server/backup/choose_backup.ts";
 import { restoreManually } from "../../../../server/backup/manual_restore.ts";
+import { archiveHint } from "../../../../server/backup/restore_backup.ts";
 import {
   type BackupProblem,
   verifyStoredBackup,
@@ -77,6 +78,7 @@ export const backupRestore = declareCommand({
     if (rivalIds.length > 0) {
       context.warn(`warning: ${notReplacedAdvice(destination.name, rivalIds)}`);
     }
+    const hint = await archiveHint(destination, backup, signal);
     const { clusterName } = backup;
     const result = await restoredResult(runtime.files, { ...restored, id, data, clusterName });
     const time = new Date(backup.timeMs).toISOString();
@@ -88,6 +90,7 @@ export const backupRestore = declareCommand({
         `before you start this node, stop all nodes of the old cluster${known} and move their ` +
         "data directories away; otherwise two clusters accept writes",
         ...result.notes,
+        ...hint ? [hint] : [],
       ],
     };
   },
