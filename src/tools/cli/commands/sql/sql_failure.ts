@@ -43,18 +43,21 @@ const STATEMENT_EXITS: readonly (readonly [RegExp, ExitCode])[] = [
 const RETRY_SAFELY = "repeat the change only if it is idempotent or inserts a unique key: it can " +
   "still commit after you have read the data";
 const IMPORT_INSTEAD = "to load a dump, run: raft sql import FILE";
+const ALLOW_DROP = "another table references these rows; to drop the table anyway, first run " +
+  "PRAGMA foreign_keys = OFF in the same script or session, outside a transaction";
 
 const FIXES: Readonly<Record<string, string[]>> = {
   DATABASE_NOT_EMPTY: ["save the current data with raft sql export FILE, then add --force"],
   OUTCOME_UNKNOWN: [RETRY_SAFELY],
 };
 
-export function sqlFailure({ code, message }: SqlError): CommandFailure {
+export function sqlFailure({ code, message }: SqlError, sql: string = ""): CommandFailure {
+  const dropFix = /^drop\b/i.test(sql) && message.startsWith("FOREIGN KEY") ? [ALLOW_DROP] : [];
   const exit = EXITS[code] ?? STATEMENT_EXITS.find(([codes]) => codes.test(code))?.[1];
   return new CommandFailure(`${code}: ${message}`, {
     exit: exit ?? ExitCode.usage,
     applied: exit === ExitCode.unknownOutcome ? "unknown" : "no",
-    fix: FIXES[code] ?? (message.includes("writable_schema") ? [IMPORT_INSTEAD] : []),
+    fix: FIXES[code] ?? (message.includes("writable_schema") ? [IMPORT_INSTEAD] : dropFix),
     isRetryable: exit === ExitCode.noQuorum,
   });
 }

@@ -143,7 +143,8 @@ export class SqlStream {
       }
       const { step_results: results, step_errors: errors } = batch.response.result;
       const error: SqlError | undefined = errors.find(Boolean);
-      return { results: results.filter(Boolean), failure: error ? sqlFailure(error) : null };
+      const failure = error ? sqlFailure(error, statements[errors.indexOf(error)]) : null;
+      return { results: results.filter(Boolean), failure };
     } catch (error) {
       this.#streamLostError = asFailure(error);
       return { results: [], failure: this.#streamLostError };

@@ -245,6 +245,17 @@ describe("raft sql", () => {
     assert.equal(await bench.sql("SELECT a FROM c"), "1\n");
   });
 
+  test("suggests the pragma only if a foreign key refuses a drop", async (bench) => {
+    await bench.sql(`CREATE TABLE p (a PRIMARY KEY); CREATE TABLE c (a REFERENCES p);
+      INSERT INTO p VALUES (1); INSERT INTO c VALUES (1)`);
+    for (const sql of ["DROP TABLE p", "BEGIN; DROP TABLE p", "DELETE FROM p"]) {
+      const { error } = JSON.parse((await bench.run(["sql", sql, "-o", "json"])).errors);
+      assert.equal(error.exit, ExitCode.condition);
+      assert.match(error.message, /SQLITE_CONSTRAINT\w*: FOREIGN KEY constraint failed$/);
+      assert.equal(/PRAGMA foreign_keys = OFF/.test(error.fix.join()), sql.includes("DROP"), sql);
+    }
+  });
+
   test("rebuilds a table without running the ON DELETE actions of its children", async (bench) => {
     await bench.sql(`CREATE TABLE p (a PRIMARY KEY); INSERT INTO p VALUES (1);
       CREATE TABLE c (a REFERENCES p ON DELETE CASCADE, b REFERENCES p ON DELETE SET NULL);
