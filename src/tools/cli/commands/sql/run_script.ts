@@ -62,7 +62,12 @@ export async function runScript(context: CommandContext, options: ScriptOptions)
     signal.addEventListener("abort", () => isWaitingForInput && reject(stopped()));
   });
   const runAll = async (): Promise<void> => {
-    for await (const statements of input) {
+    // A refused drop at the end of a chunk runs again, because a rename may follow and permit it.
+    let refused: { drop: Statement; error: unknown } | undefined;
+    for await (const chunk of input) {
+      if (chunk.length === 0 && !signal.aborted) continue;
+      const statements = refused ? [refused.drop, ...chunk] : chunk;
+      refused = undefined;
       isWaitingForInput = false;
       for (let end = 0; end < statements.length;) {
         const start = end++;
@@ -71,12 +76,18 @@ export async function runScript(context: CommandContext, options: ScriptOptions)
         if (stream.isInTransaction && isSmallInsert(statements[start]!)) {
           while (end < statements.length && isSmallInsert(statements[end]!)) end += 1;
         }
-        await runBatch(statements.slice(start, end), statements[end]?.text);
+        await runBatch(statements.slice(start, end), statements[end]?.text).catch((error) => {
+          const drop = statements[start]!;
+          const isRefused = drop.keyword === "DROP" && error.exit === ExitCode.condition;
+          if (!isRefused || drop.isLast || statements[end] || progress.transactionLine) throw error;
+          refused = { drop, error };
+        });
       }
       if (statements.at(-1)?.isLast) return;
       if (signal.aborted) throw stopped();
       isWaitingForInput = true;
     }
+    if (refused) throw refused.error;
   };
   try {
     await Promise.race([runAll(), interruptedWait]);

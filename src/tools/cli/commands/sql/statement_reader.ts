@@ -83,14 +83,13 @@ function checkLastComment(sql: string): void {
   );
 }
 
-/** Yields each chunk's statements. A `DROP` waits for an incomplete one, which may be a rename. */
+/** Yields the statements of each chunk without waiting for more input. */
 export async function* readStatements(
   chunks: AsyncIterable<Uint8Array>,
   lengthMax: number = SQL_REQUEST_BYTES_MAX,
 ): AsyncGenerator<Statement[], void> {
   const reader = new StatementReader();
   let held: Uint8Array = new Uint8Array();
-  let drop: Statement[] = [];
   for await (const chunk of chunks) {
     for (let at = 0; at < chunk.length; at += CHUNK_BYTES_MAX) {
       const bytes = joinBytes([held, chunk.subarray(at, at + CHUNK_BYTES_MAX)]);
@@ -98,12 +97,10 @@ export async function* readStatements(
       const start = bytes.findLastIndex((byte) => byte >> 6 !== 0b10);
       const end = start >= bytes.length - 3 && bytes[start]! >= 0x80 ? start : bytes.length;
       held = bytes.slice(end);
-      const ready = drop.concat(reader.push(escapeBytes(bytes.subarray(0, end)), { lengthMax }));
-      drop = reader.isInStatement && ready.at(-1)?.keyword === "DROP" ? ready.splice(-1) : [];
-      yield ready;
+      yield reader.push(escapeBytes(bytes.subarray(0, end)), { lengthMax });
     }
   }
-  yield drop.concat(reader.push(escapeBytes(held), { isEnd: true, lengthMax }));
+  yield reader.push(escapeBytes(held), { isEnd: true, lengthMax });
 }
 
 export function isQuit({ keyword }: Statement): boolean {

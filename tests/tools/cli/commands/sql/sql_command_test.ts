@@ -293,6 +293,26 @@ describe("raft sql", () => {
     }
   });
 
+  test("accepts or refuses a drop wherever the chunk after it ends", async (bench) => {
+    await bench.sql(`CREATE TABLE p (a PRIMARY KEY); INSERT INTO p VALUES (1);
+      CREATE TABLE c (a REFERENCES p); INSERT INTO c VALUES (1)`);
+    const file = join(bench.folder, "rebuild.sql");
+    const drop = "CREATE TABLE n (a PRIMARY KEY); INSERT INTO n SELECT a FROM p; DROP TABLE p;";
+    const rename = "\n/* ; */ ALTER TABLE n RENAME TO p;";
+    for (const inFirstChunk of [0, 2, 5, 10]) {
+      fs.writeFileSync(file, drop.padStart(65_536 - inFirstChunk) + rename);
+      await bench.sql("--file", file);
+    }
+    const host = newHost();
+    host.standardInput.bytes = new TextEncoder().encode(drop + rename);
+    assert.equal((await bench.run(["sql"], host)).exit, 0);
+    for (const next of ["", "DELETE FROM c;", ".quit\n"]) {
+      fs.writeFileSync(file, `${"DROP TABLE p;".padEnd(200_000)}\n${next}`);
+      assert.deepEqual(await bench.failure("--file", file), [ExitCode.condition, 1], next);
+    }
+    assert.equal(await bench.sql("SELECT * FROM c, p"), "1|1\n");
+  });
+
   test("refuses statements at the prompt after a disconnect has discarded the session's state", async (bench) => {
     const lost = "SELECT 'LOST';";
     for (
