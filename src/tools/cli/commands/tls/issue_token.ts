@@ -10,7 +10,7 @@ import { signToken } from "../../../../server/gateways/api/bearer_token.ts";
 import type { CommandContext, CommandResult } from "../../command.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 import { pemOfKey } from "./issue_certificate.ts";
-import { readValidAuthority } from "./issued_files.ts";
+import { NO_ROLE_NOTE, readValidAuthority } from "./issued_files.ts";
 
 interface TokenRequest extends Caller {
   /** The directory of the CA. */
@@ -57,6 +57,7 @@ export async function issueToken(
     notes: [
       `token for ${name} of cluster ${cluster}, valid until ${expires}`,
       `to revoke it: raft tls revoke ${id}`,
+      ...role === null ? [NO_ROLE_NOTE] : [],
     ],
   };
 }

@@ -14,6 +14,7 @@ import {
 } from "../../../../base/runtime/shared/private_key.ts";
 import { readPem } from "../../../../core/transport/pem_file.ts";
 import { REVOKED_FILE } from "../../../../core/transport/revocation_list.ts";
+import { roleOf } from "../../../../server/node/clients/caller.ts";
 import type { CommandResult } from "../../command.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 import { type Certificate, parseCertificates } from "./certificate.ts";
@@ -26,6 +27,9 @@ import {
   type Validity,
 } from "./issue_certificate.ts";
 import { mergedListText, readIfExists, readRevocations } from "./revocation_files.ts";
+
+export const NO_ROLE_NOTE = "warning: this credential has no role, so it administers a SQL or " +
+  "typed cluster; for an application, use --role reader or --role writer";
 
 /** Added to every node certificate, so that the node is reachable from its own host. */
 const LOCAL_HOSTS = ["localhost", "127.0.0.1", "::1"];
@@ -231,6 +235,7 @@ export async function writeCertificate(
   }
   const { id } = certificate;
   const notes = [`id for raft tls revoke: ${id}`];
+  if (kind === "client" && roleOf(certificate) === null) notes.push(NO_ROLE_NOTE);
   if (isRevoked) {
     notes.push(
       `the previous certificate is revoked, so a new key was created: copy ${kind}.key too`,

@@ -76,6 +76,18 @@ function itWithCa(name: string, body: (dir: TlsDir) => Promise<void>, options = 
 }
 
 describe("raft tls", () => {
+  itWithCa("suggests --role on stderr only for a credential without a role", async (dir) => {
+    for (const words of ["client plain", "client plain --renew", "token plain"]) {
+      const { output, errors } = await dir.make(`${words} --ca @tls`);
+      assert.match(errors, /--role/, words);
+      assert.doesNotMatch(output, /--role/, words);
+    }
+    const clients = ["client web --role writer", "client web --renew", "client reader"];
+    for (const words of [...clients, "token web --role writer", "token reader", "issue 1"]) {
+      assert.doesNotMatch((await dir.make(`${words} --ca @tls`)).errors, /--role/, words);
+    }
+  });
+
   itWithCa("issues certificates that pass strict openssl verification", async (dir) => {
     await dir.make("issue 1 --san 10.0.0.1,db1.example:7238,[::2] --ca @tls");
     await dir.make("client alice --role writer --ca @tls");
