@@ -124,8 +124,7 @@ export function readResult(bytes: Uint8Array, applied: "no" | "yes"): KvResult {
     return decodeKvResult(bytes);
   } catch (error) {
     if (!(error instanceof ProtocolError)) throw error;
-    const message =
-      `Cannot decode the response; the cluster may not run the key-value store: ${error.message}`;
+    const message = "The cluster does not run the key-value store: its response has another format";
     throw new InternalError(message, applied, { cause: error, fix: [OTHER_MACHINE_FIX] });
   }
 }

@@ -48,6 +48,17 @@ describe("the advice for a command of another store", () => {
     });
   }
 
+  it("reports the other store, and not the decoder's error", async () => {
+    const world = new AdviceWorld();
+    await world.form(1, TYPED);
+    for (const line of ["quota set 1GiB", "access allow web read a"]) {
+      const { exit, errors } = await world.outcome(world.start(line));
+      assert.equal(exit, 10, line);
+      assert.match(errors, /key-value store/);
+      assert.doesNotMatch(errors, /decode|bytes/);
+    }
+  });
+
   it("names the operator commands of the cluster's own store", async () => {
     const [sql, typed] = [new AdviceWorld(), new AdviceWorld()];
     await sql.form(1, SQL);
