@@ -91,6 +91,7 @@ function notAppliedText({ requestId }: FailedCommand): string {
 }
 
 function outcomeText(command: FailedCommand): string {
+  if (command.name === "sql") return "the request was not served, and changed nothing";
   return command.isWrite ? notAppliedText(command) : "the request could not be served";
 }
 
@@ -135,13 +136,19 @@ function isReachableButSlow(report: RequestReport | null): boolean {
     observations.some(({ isLeader }) => isLeader);
 }
 
+function staleReadAdvice({ isWrite, name = "" }: FailedCommand): string[] {
+  const needsLeader = isWrite || /^(?:sql (?!export)|work )/.test(name);
+  return needsLeader
+    ? []
+    : ["to read possibly outdated data from one node, add --consistency stale"];
+}
+
 /** The leader is running, so the advice is about connectivity. */
 function explainLeaderUnreachable(
   { id, address }: EndpointObservation,
   report: RequestReport,
   command: FailedCommand,
 ): ErrorReportFields {
-  const { isWrite } = command;
   return {
     exit: ExitCode.noQuorum,
     message: `the leader is unreachable from this client: ${outcomeText(command)}`,
@@ -151,7 +158,7 @@ function explainLeaderUnreachable(
       "because any of them can become leader",
       "if you use port forwarding, list an endpoint for every node: -e HOST:PORT,HOST:PORT,…",
       "or run the command on a machine that can reach all nodes",
-      ...(isWrite ? [] : ["to read possibly outdated data from one node, add --consistency stale"]),
+      ...staleReadAdvice(command),
     ],
     retryable: true,
   };
@@ -199,7 +206,7 @@ function explainNoQuorum(error: Error, command: FailedCommand): ErrorReportField
         ? "a node that has just started must replay its log first: wait longer with --timeout " +
           "1m, or see: raft status"
         : startVotersAdvice(report),
-      ...(isWrite ? [] : ["to read possibly outdated data from one node, add --consistency stale"]),
+      ...staleReadAdvice(command),
       ...(command.name === "sql" ? [STALE_SQL_ADVICE] : []),
     ],
     retryable: true,

@@ -250,6 +250,26 @@ describe("toErrorReport", () => {
     assert.match(known.fix[0] ?? "", /start node 2 or 3,/, "a learner does not count");
   });
 
+  for (const leaderId of [undefined, 2]) {
+    const [follower, ...others] = report.observations;
+    const observations = [{ ...follower!, ...(leaderId && { leaderId }) }, ...others];
+    const error = new NoQuorumError("x", { cause: new RequestReport({ ...report, observations }) });
+    const state = leaderId ? "an unreachable leader" : "no leader";
+
+    it(`does not call a SQL statement a write, with ${state}`, () => {
+      const { exit, applied, message } = toErrorReport(error, { isWrite: true, name: "sql" });
+      assert.deepEqual([exit, applied], [6, "no"]);
+      assert.doesNotMatch(message, /write/);
+    });
+
+    it(`suggests a stale read only for a SQL command that has one, with ${state}`, () => {
+      for (const name of ["sql ps", "sql clear-alarm", "sql export"]) {
+        const { fix } = toErrorReport(error, { isWrite: false, name });
+        assert.equal(fix.join().includes("--consistency"), name === "sql export", name);
+      }
+    });
+  }
+
   it("does not suggest starting nodes if only the client cannot reach the leader", () => {
     const [follower, ...others] = report.observations;
     const observations = [{ ...follower!, leaderId: 2 }, ...others];
