@@ -157,7 +157,8 @@ async function run(seed: number): Promise<void> {
 
   const seen: (readonly [index: number, state: string])[] = [];
   for (let round = 0; round < 3 || Object.values(program.counts).includes(0); round += 1) {
-    assert.ok(round < 20, `a case never occurred: ${JSON.stringify(program.counts)}`);
+    // With some seeds, fewer than one snapshot in 300 overlaps a command.
+    assert.ok(round < 200, `a case never occurred: ${JSON.stringify(program.counts)}`);
     const crashAt = results.size + prng.range(1, 30);
     const writing = Promise.all(Array.from({ length: 5 }, write));
     await world.until(() => results.size >= crashAt, "writes");
