@@ -69,8 +69,8 @@ export function unrestorableAdvice(url: string, reason: string): string {
 }
 
 export function laterChangesAdvice(url: string, { file }: Backup): string {
-  return "the archive may have SQL changes that this backup lacks. To get them back, run this " +
-    "before clients write: " +
+  return "the archive may have SQL changes that this backup lacks. These commands get them back, " +
+    "but erase every write made since the restore: " +
     `raft sql export FILE --from ${shellQuote(url)} --at latest --file ${shellQuote(file)} ` +
     "&& raft sql import FILE --force";
 }
