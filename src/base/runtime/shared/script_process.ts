@@ -32,7 +32,7 @@ const INHERITED = ["PATH", "HOME", "TZ", "LD_LIBRARY_PATH", "DENO_DIR"];
 const REASON_LENGTH_MAX = 1_000;
 /**
  * `bun -e` compiles on the main thread, and the top JIT tier (FTL) pays off only for long loops.
- * Bun exits on an unknown setting, so only the tested version receives these.
+ * Bun exits on an unknown setting, so only the tested minor version receives these.
  */
 const JIT_SETTINGS = {
   "BUN_JSC_useConcurrentJIT": "1",
