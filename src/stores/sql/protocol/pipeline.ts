@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { decodeBaton, IN_TRANSACTION, isBound } from "./baton.ts";
+import { decodeBaton, IN_TRANSACTION, isBound, STREAM_PRAGMAS } from "./baton.ts";
 import { isTooComplex } from "./json_shape.ts";
 import { classifyHead, isBegin, type StatementHead } from "./statement_head.ts";
 
@@ -97,11 +97,18 @@ export function hasBoundBaton(call: Uint8Array): boolean {
   return baton === null || isBound(baton);
 }
 
+/** Drivers send these pragmas when they connect, and some do not recover from an error there. */
+function isStreamPragma(sql: string): boolean {
+  const name = /^\s*pragma\s+(\w+)\s*(?:[=(;]|$)/i.exec(sql)?.[1]?.toLowerCase() ?? "";
+  // `auto_vacuum` also writes the header of the database.
+  return STREAM_PRAGMAS.has(name) && name !== "auto_vacuum";
+}
+
 /** False only if the call certainly commits no change. */
 export function mayCommit(call: Uint8Array): boolean {
   const pipeline = readPipeline(call);
   if (pipeline === null) return true;
-  const heads = pipeline.statements.map(classifyHead);
+  const heads = pipeline.statements.map((sql) => isStreamPragma(sql) ? "read" : classifyHead(sql));
   const wasOpen = pipeline.baton?.endsWith(IN_TRANSACTION) === true;
   const isHarmless = (head: StatementHead): boolean =>
     head === "read" || isBegin(head) || head.startsWith("rollback") ||

@@ -617,6 +617,12 @@ describe("mayCommit", () => {
       ["WITH a AS (SELECT 1) DELETE FROM t", null, true],
       ["COMMIT", "a.1.t", true],
       ["RELEASE a", "a.1.t", true],
+      ["PRAGMA foreign_keys = ON;; close", null, false],
+      ["pragma Recursive_Triggers(1); SELECT 1", "a.1", false],
+      ["PRAGMA foreign_keys = ON; DELETE FROM t", null, true],
+      ["PRAGMA foreign_keys.user_version = 1", null, true],
+      ["PRAGMA auto_vacuum = FULL", null, true],
+      ["PRAGMA user_version = 1", null, true],
     ] as const;
     for (const [text, baton, expected] of cases) {
       assert.equal(mayCommit(pipelineOf(text.split("; "), baton)), expected, text);
