@@ -150,7 +150,13 @@ export class ArchiveWorld extends BackupWorld {
     await this.result(machine.boot().files.makeDirectory("/tmp/raft-1"));
     machine.crash("kill");
     const line = `sql export out.db --from ${SHARE} --at ${at} -o json ${flags}`.trim();
+    // A replay can exceed the scheduler's microtask hops on Node and Deno. Without a pending event,
+    // virtual time would then jump to the timeout.
+    const { clock } = this.store.runtime!;
+    const tick = (): void => void (timer = clock.setTimer(tick, 100));
+    let timer = clock.setTimer(tick, 100);
     const { exit, output, errors } = await this.outcome(this.start(line, machine));
+    clock.clearTimer(timer);
     const file = machine.disk.content("out.db");
     assert.equal(file !== null, exit === 0, errors);
     if (file === null) return { exit, errors };
