@@ -81,11 +81,19 @@ async function loadNetwork(options = { exitsExplicitly: false }): Promise<Networ
 }
 
 /**
- * Returns undefined on Deno, which cannot drain microtasks. Draining makes simulations about a
- * third faster, and five times faster under the async hooks of Node's test runner.
+ * Returns undefined if the runtime cannot drain microtasks. Draining finishes promise chains of any
+ * length. It also makes simulations about a third faster, and five times faster under the async
+ * hooks of Node's test runner.
  */
 export async function detectMicrotaskDrain(): Promise<MicrotaskDrain | undefined> {
-  if ("Deno" in globalThis) return undefined;
+  if ("Deno" in globalThis) {
+    // This function is not part of Deno's public API, so another version may lack it.
+    const deno = Reflect.get(globalThis, "Deno");
+    const drain = Reflect.get(deno, Reflect.get(deno, "internal"))?.core?.runMicrotasks;
+    if (typeof drain !== "function") return undefined;
+    const { setImmediate } = await import("node:timers");
+    return { drain, enter: (callback) => void setImmediate(callback) };
+  }
   if ("Bun" in globalThis) {
     // Avoid `import`, because bundlers and other type checkers cannot resolve `bun:jsc`.
     const { default: process } = await import("node:process");

@@ -6,6 +6,7 @@ import {
   SimulatedWorld,
   type SimulatedWorldOptions,
 } from "../../../src/tools/simulator/world/simulated_runtime.ts";
+import { drain } from "../../kit/microtask_drain.ts";
 
 const NAMES = ["one", "two", "three"];
 
@@ -107,4 +108,16 @@ test("yielding to the real event loop does not change the trace", async () => {
     assert.equal(await runSeed(seed, { settle: realLoop }), hopped);
     assert.equal(await runSeed(seed, { settle: realLoop, quietHops: 0 }), hopped);
   }
+});
+
+test("a long promise chain finishes before the next event on every runtime", async () => {
+  const { scheduler } = new SimulatedWorld({ seed: 1, drain });
+  const order: string[] = [];
+  scheduler.schedule(async () => {
+    for (let step = 0; step < 5_000; step++) await undefined;
+    order.push("chain");
+  }, 1);
+  scheduler.schedule(() => order.push("next event"), 2);
+  await scheduler.run();
+  assert.deepEqual(order, ["chain", "next event"]);
 });
