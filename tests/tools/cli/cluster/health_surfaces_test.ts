@@ -11,7 +11,7 @@ import type { HealthVerdict } from "../../../../src/core/wire/messages/health_ve
 import type { LiveView } from "../../../../src/core/wire/messages/live_view.ts";
 import { note, type StateOptions, survey } from "../../../client/health/sample_states.ts";
 import { ManualClock } from "../../../kit/manual_clock.ts";
-import { nodeReadings } from "../../../core/observability/fake_readings.ts";
+import { nodeReadings, raftReadings } from "../../../core/observability/fake_readings.ts";
 import { assertAlerts, type Series } from "../../../core/observability/promtool.ts";
 import { needsTool } from "../../../kit/tools.ts";
 import { runLine } from "../run_line.ts";
@@ -139,7 +139,11 @@ async function liveViewOf(probes: readonly MemberStatus[]): Promise<LiveView> {
 }
 
 function pagesOf({ status }: MemberStatus): NodePages {
-  return new NodePages({ readings: () => nodeReadings({ status: status! }), usage: () => null });
+  // The default readings contain SQL timeouts and failed work, which have their own alerts.
+  const sql = { ...nodeReadings().sql!, errors: {} };
+  const raft = raftReadings({ work: { ...raftReadings().work!, failed: 0 } });
+  const readings = () => nodeReadings({ status: status!, raft, sql });
+  return new NodePages({ readings, usage: () => null });
 }
 
 /** What Prometheus records for a target whose metrics do not change. */
