@@ -74,11 +74,10 @@ async function run(seed: number): Promise<void> {
   for (let index = world.backups[0]!.index; index <= lastIndex; index += 1) {
     const { exit, errors, list } = await world.exportAt(index);
     if (exit !== 0) assert.ok(exit === 3 && isInGap(index), `index ${index}: ${errors}`);
-    else {assert.deepEqual(
-        list,
-        changes.findLast(([at]) => at <= index)?.[1].list ?? [],
-        `${index}`,
-      );}
+    else {
+      const expected = changes.findLast(([at]) => at <= index)?.[1].list ?? [];
+      assert.deepEqual(list, expected, `${index}`);
+    }
   }
   for (const [index, { timeMs }] of changes.filter(() => prng.chance(0.25))) {
     const before = await world.exportAt(new Date(Math.floor(timeMs) - 1).toISOString());

@@ -705,7 +705,7 @@ describe("an operator of the SQL service", () => {
     assert.deepEqual([replies.map(codesOf), await list()], [["KILLED", "KILLED", "ok"], [3]]);
   });
 
-  it("is told the truth about a kill that races with a commit", async () => {
+  it("gets no success from a kill if the transaction is already committing", async () => {
     const { host, node, send, run, list, ps, kill } = await operated();
     const { propose } = node;
     for (const [number, delayMs] of [[1, 500], [2, 4_000]] as const) {
