@@ -3,6 +3,7 @@
  *
  * @module
  */
+import type { ArrayQueue } from "../../../base/collections/array_queue.ts";
 import type { LeaderHost } from "../../../core/state_machine/leader_service.ts";
 import { forEachStatement, parsePipeline } from "../protocol/pipeline.ts";
 import { withoutLiterals } from "../protocol/tokenizer.ts";
@@ -17,7 +18,7 @@ const KILL_WAIT_MS = 3_000;
 
 type Item = Record<"id" | "client" | "address" | "state" | "statement", string>;
 export type Listing = { items: (Item & { lock: string | null; ageMs: number })[]; total: number };
-type Work = { host: LeaderHost; calls: Set<PipelineCall>; scheduler: Scheduler | undefined };
+type Work = { host: LeaderHost; calls: ArrayQueue<PipelineCall>; scheduler: Scheduler | undefined };
 
 export function stateOf(call: PipelineCall): string {
   return call.stream?.worker?.tasks[0]?.job?.call === call ? "running" : call.state;
@@ -26,7 +27,7 @@ export function stateOf(call: PipelineCall): string {
 /** The holder of the write lock is first, then the oldest. A call has the id of its transaction. */
 export function list({ host, calls, scheduler }: Work): Listing {
   const writer = scheduler?.lock.holder ?? scheduler?.lock.worker?.tasks[0]?.job?.stream;
-  const busy = Array.from(calls, (call) => ({ ...call, state: stateOf(call) }));
+  const busy = calls.toArray().map((call) => ({ ...call, state: stateOf(call) }));
   const idle = [...scheduler?.streams.bound.values() ?? []].flatMap((stream) =>
     stream.transaction && stream.batonId ? { ...stream.transaction, state: "idle" } : []
   );
@@ -44,7 +45,7 @@ export function list({ host, calls, scheduler }: Work): Listing {
 export function kill(id: unknown, { host, calls, scheduler }: Work): Promise<boolean> {
   const ended = requestEnded();
   const matches = (origin: Origin | null): boolean => origin?.id.toString(16) === id;
-  const call = [...calls].find((one) => matches(one.stream?.transaction ?? one));
+  const call = calls.toArray().find((one) => matches(one.stream?.transaction ?? one));
   if (call === undefined) {
     const streams = [...scheduler?.streams.bound.values() ?? []];
     const stream = streams.find(({ transaction }) => matches(transaction));

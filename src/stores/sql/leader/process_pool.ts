@@ -12,6 +12,7 @@
  * @module
  */
 import { assert } from "../../../base/assert.ts";
+import { ArrayQueue } from "../../../base/collections/array_queue.ts";
 import { DEFAULT_SQL_LIMITS } from "../protocol/sql_limits.ts";
 import {
   type SqlReport,
@@ -165,7 +166,7 @@ export class ProcessPool {
       process,
       tasks: [],
       tasksMax: TASKS_PER_PROCESS_MAX,
-      streams: new Set(),
+      streams: new ArrayQueue(),
       sinceMs: clock.nowMs(),
       hasReported: false,
       isKilled: false,

@@ -9,7 +9,7 @@
  * @module
  */
 import { assert } from "../../../base/assert.ts";
-import { Fifo } from "../../../base/collections/fifo.ts";
+import { ArrayQueue } from "../../../base/collections/array_queue.ts";
 import { encodeSession, isBound } from "../protocol/baton.ts";
 import { NO_ROWS } from "../protocol/failure_response.ts";
 import { firstHead } from "../protocol/pipeline.ts";
@@ -62,10 +62,10 @@ export class Scheduler {
   writtenPosition: WalPosition = EMPTY_WAL;
   readonly #queues = {
     /** These writes have had the lock before, so they go first. */
-    skippedWrites: new Fifo<Job>(),
-    writes: new Fifo<Job>(),
-    reads: new Fifo<Job>(),
-    transactions: new Fifo<Job>(),
+    skippedWrites: new ArrayQueue<Job>(),
+    writes: new ArrayQueue<Job>(),
+    reads: new ArrayQueue<Job>(),
+    transactions: new ArrayQueue<Job>(),
   };
   #wakePauser: () => void = () => {};
   /** The size of the results that wait in the committer. */
@@ -236,7 +236,7 @@ export class Scheduler {
     call.reply(failure);
   }
 
-  #startJobs(queue: Fifo<Job>, mayWrite: boolean, pick: (job: Job) => Worker | null): void {
+  #startJobs(queue: ArrayQueue<Job>, mayWrite: boolean, pick: (job: Job) => Worker | null): void {
     while (queue.size > 0) {
       const job = queue.first!;
       const { call, stream } = job;
@@ -327,7 +327,7 @@ export class Scheduler {
     { job, mayWrite, isMovable }: Task,
     report: SqlReport,
     { worker, ranMs }: { worker: Worker; ranMs: number },
-  ): Fifo<Job> {
+  ): ArrayQueue<Job> {
     const queues = this.#queues;
     const { status } = report;
     assert(isMovable || status === "blocked", "a stream that cannot move was {}", status);
@@ -441,7 +441,7 @@ export class Scheduler {
     if (this.mayBeWriting(worker)) this.#owner.restart();
     const { writes } = this.#queues;
     const suspended = writes.toArray().filter(({ stream }) => stream.worker === worker);
-    for (const stream of worker.streams) this.streams.remove(stream);
+    for (const stream of worker.streams.toArray()) this.streams.remove(stream);
     for (const job of suspended) writes.delete(job);
     for (const job of suspended) job.call.restart();
     for (const task of worker.tasks) this.#abandonTask(task, worker);

@@ -3,6 +3,7 @@
  *
  * @module
  */
+import type { ArrayQueue } from "../../../base/collections/array_queue.ts";
 import type { LeaderHost, ServiceCaller } from "../../../core/state_machine/leader_service.ts";
 import type { PageMachine } from "../pages/page_machine.ts";
 import type { Baton } from "../protocol/baton.ts";
@@ -99,7 +100,7 @@ export interface Worker {
   readonly tasks: Task[];
   /** How many tasks the process may have. It is lower for a while after a skipped task. */
   tasksMax: number;
-  readonly streams: Set<Stream>;
+  readonly streams: ArrayQueue<Stream>;
   /** When the first task started, or the process became idle. */
   sinceMs: number;
   hasReported: boolean;

@@ -4,6 +4,7 @@
  * @module
  */
 import { assert } from "../../../base/assert.ts";
+import { ArrayQueue } from "../../../base/collections/array_queue.ts";
 import { NoQuorumError } from "../../../base/errors.ts";
 import { pause } from "../../../base/runtime/pause.ts";
 import { formatDuration } from "../../../core/config/units.ts";
@@ -54,7 +55,7 @@ export class SqlService implements LeaderService {
   #database: OpenDatabase | null = null;
   #isDatabaseOpen = false;
   #failedOpens = 0;
-  readonly #calls = new Set<PipelineCall>();
+  readonly #calls = new ArrayQueue<PipelineCall>();
   #pendingBytes = 0;
   /** Starts at a random number, so that an id from an earlier leader matches no call. */
   #lastCallId: number;
@@ -132,7 +133,7 @@ export class SqlService implements LeaderService {
   }
 
   get longestWaitMs(): number {
-    const oldest = [...this.#calls].find((call) => stateOf(call).startsWith("waiting"));
+    const oldest = this.#calls.toArray().find((call) => stateOf(call).startsWith("waiting"));
     return oldest ? this.#parts.host.clock.nowMs() - oldest.arrivedMs : 0;
   }
 
@@ -153,7 +154,7 @@ export class SqlService implements LeaderService {
   }
 
   get #callsAwaitingOpen(): PipelineCall[] {
-    return [...this.#calls].filter(({ state }) => state === "starting");
+    return this.#calls.toArray().filter(({ state }) => state === "starting");
   }
 
   #recordOutcome(call: PipelineCall, error: string | undefined): void {
