@@ -1,4 +1,4 @@
-/** Opens the data directories and restores the backups that release 0.4.0 wrote. */
+/** Opens the data directories and restores the backups that releases 0.4.0 and 0.5.0 wrote. */
 import assert from "node:assert/strict";
 import { cpSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
@@ -10,7 +10,7 @@ import { temporaryFolder } from "../kit/temporary_folder.ts";
 import { skip } from "../stores/sql/sqlite/child_kit.ts";
 import { dumpKeys, dumpSql, parcelsWith, runSql } from "./stored_state.ts";
 
-const FIXTURES = fileURLToPath(new URL("../testdata/formats/release-0.4.0", import.meta.url));
+const FIXTURES = fileURLToPath(new URL("../testdata/formats", import.meta.url));
 
 function expectedOf(name: string) {
   return JSON.parse(readFileSync(join(FIXTURES, `${name}.json`), "utf8"));
@@ -47,11 +47,13 @@ async function withNode(
   }
 }
 
-describe("the stored data of release 0.4.0", () => {
+function testRelease(release: string): void {
+  const pathOf = (name: string) => `release-${release}/${name}`;
+
   for (const name of ["key_value", "key_value_backup"]) {
     it(`has all keys and leases in ${name}`, () =>
-      withNode(name, {}, async (raft) => {
-        assert.deepEqual(await dumpKeys(raft), expectedOf(name));
+      withNode(pathOf(name), {}, async (raft) => {
+        assert.deepEqual(await dumpKeys(raft), expectedOf(pathOf(name)));
       }));
   }
 
@@ -60,13 +62,13 @@ describe("the stored data of release 0.4.0", () => {
   for (const { name, holdFormat } of typedCases) {
     const source = holdFormat ? `${name} in its own format` : name;
     it(`has the state and timers in ${source}, and runs the pending effects with their ids`, () => {
-      const { state, hash, effects } = expectedOf(name);
+      const { state, hash, effects } = expectedOf(pathOf(name));
       // An outcome changes the state, so the effects wait until the state has been compared.
       let finishEffects: () => void;
       const compared = new Promise<void>((resolve) => finishEffects = resolve);
       const parcels = parcelsWith((_, effectId) => compared.then(() => effectId));
       const machine = parcels.create();
-      return withNode(name, { stateMachine: machine, holdFormat }, async (raft) => {
+      return withNode(pathOf(name), { stateMachine: machine, holdFormat }, async (raft) => {
         const client = parcels.client(raft);
         const finished = await client.receipts();
         const chunks = [...machine.canonicalState!()].map((one) => new TextDecoder().decode(one));
@@ -99,11 +101,15 @@ describe("the stored data of release 0.4.0", () => {
       `has the schema and all rows in ${source}, and accepts a write`,
       { skip },
       () =>
-        withNode(name, { ...options, stateMachine: sqlStore() }, async (raft) => {
-          assert.deepEqual(await dumpSql(raft), expectedOf(expected));
+        withNode(pathOf(name), { ...options, stateMachine: sqlStore() }, async (raft) => {
+          assert.deepEqual(await dumpSql(raft), expectedOf(pathOf(expected)));
           const insert = "INSERT INTO users (name) VALUES ('Max') RETURNING name";
           assert.deepEqual(await runSql(raft, [insert]), [["text:Max"]]);
         }),
     );
   }
-});
+}
+
+for (const release of ["0.4.0", "0.5.0"]) {
+  describe(`the stored data of release ${release}`, () => testRelease(release));
+}
