@@ -5,7 +5,8 @@
  * migration that rebuilds a table therefore turns foreign keys off. That has no effect inside a
  * transaction, or if the driver sends each statement on a new stream. So a drop runs with foreign
  * keys off if it is outside a transaction and its stream has not set the pragma. Any other drop
- * fails if it would run an action. `raft sql` also keeps foreign keys on if one protects the table.
+ * fails if it would run an action. Outside scripts, `raft sql` also keeps foreign keys on if one
+ * protects the table.
  *
  * @module
  */
@@ -56,13 +57,9 @@ function leadingNames(sql: string): string[] {
   return Array.from({ length: 8 }, () => tokenizer.next()).filter(Boolean).map(unquote);
 }
 
-/** Makes a `DROP TABLE` fail if a foreign key protects the table, unless `next` replaces it. */
-export function withDropCheck(sql: string, next: string = ""): string {
-  if (!/^drop\b/i.test(sql)) return sql;
-  const ending = ` rename to ${leadingNames(sql).at(-1)}`.toLowerCase();
-  const isRebuild = /^alter/i.test(next) &&
-    leadingNames(next).join(" ").toLowerCase().endsWith(ending);
-  return isRebuild ? sql : `DROP ${CHECK_HINT}${sql.slice("DROP".length)}`;
+/** Makes a `DROP TABLE` fail if a foreign key protects the table. */
+export function withDropCheck(sql: string): string {
+  return sql.replace(/^drop\b/i, `DROP ${CHECK_HINT}`);
 }
 
 function dropWithoutTriggers<T>(connection: DropConnection, triggers: string[], drop: () => T): T {

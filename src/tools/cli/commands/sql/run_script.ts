@@ -31,18 +31,19 @@ interface ScriptOptions {
   readonly callOptions: () => CallOptions;
   /** Aborted when the user interrupts the script. */
   readonly signal: AbortSignal;
+  readonly checksDrops: boolean;
 }
 
 export async function runScript(context: CommandContext, options: ScriptOptions): Promise<void> {
-  const { stream, input, callOptions, signal } = options;
+  const { stream, input, callOptions, signal, checksDrops } = options;
   const progress: ScriptProgress = { line: 0, transactionLine: 0, committedLine: 0 };
-  const runBatch = async (batch: readonly Statement[], next: string = ""): Promise<void> => {
+  const runBatch = async (batch: readonly Statement[]): Promise<void> => {
     const { line, keyword } = batch[0]!;
     progress.line = line;
     const request = {
       ...callOptions(),
       signal,
-      next,
+      checksDrops,
       closes: batch.at(-1)!.isLast,
       cannotCommit: batch.length > 1,
     };
@@ -62,12 +63,7 @@ export async function runScript(context: CommandContext, options: ScriptOptions)
     signal.addEventListener("abort", () => isWaitingForInput && reject(stopped()));
   });
   const runAll = async (): Promise<void> => {
-    // A refused drop at the end of a chunk runs again, because a rename may follow and permit it.
-    let refused: { drop: Statement; error: unknown } | undefined;
-    for await (const chunk of input) {
-      if (chunk.length === 0 && !signal.aborted) continue;
-      const statements = refused ? [refused.drop, ...chunk] : chunk;
-      refused = undefined;
+    for await (const statements of input) {
       isWaitingForInput = false;
       for (let end = 0; end < statements.length;) {
         const start = end++;
@@ -76,18 +72,12 @@ export async function runScript(context: CommandContext, options: ScriptOptions)
         if (stream.isInTransaction && isSmallInsert(statements[start]!)) {
           while (end < statements.length && isSmallInsert(statements[end]!)) end += 1;
         }
-        await runBatch(statements.slice(start, end), statements[end]?.text).catch((error) => {
-          const drop = statements[start]!;
-          const isRefused = drop.keyword === "DROP" && error.exit === ExitCode.condition;
-          if (!isRefused || drop.isLast || statements[end] || progress.transactionLine) throw error;
-          refused = { drop, error };
-        });
+        await runBatch(statements.slice(start, end));
       }
       if (statements.at(-1)?.isLast) return;
       if (signal.aborted) throw stopped();
       isWaitingForInput = true;
     }
-    if (refused) throw refused.error;
   };
   try {
     await Promise.race([runAll(), interruptedWait]);

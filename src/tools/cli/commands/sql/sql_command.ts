@@ -83,6 +83,8 @@ export const sql = declareCommand({
       await runScript(context, {
         input,
         signal,
+        // A script may drop a table to rebuild it.
+        checksDrops: Array.isArray(input) && input.flat().length === 1,
         stream: new SqlStream(send),
         callOptions: () => hasTimeout ? { timeoutMs: context.remainingMs() } : {},
       });

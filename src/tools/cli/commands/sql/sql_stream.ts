@@ -87,6 +87,12 @@ export async function connectSql(context: CommandContext): Promise<SendCall> {
   };
 }
 
+interface RunOptions extends CallOptions {
+  readonly closes?: boolean;
+  /** If true, a `DROP TABLE` fails if a foreign key protects the table. */
+  readonly checksDrops?: boolean;
+}
+
 interface StatementsOutcome {
   /** The results of the statements before the first error. */
   readonly results: readonly StatementResult[];
@@ -114,17 +120,17 @@ export class SqlStream {
     return this.#streamLostError !== null;
   }
 
-  /** Runs statements in one request, up to the first error. `next` follows them. Never rejects. */
+  /** Runs statements in one request, up to the first error. Never rejects. */
   async run(
     statements: readonly string[],
-    { closes = false, next, ...options }: CallOptions & { closes?: boolean; next?: string } = {},
+    { closes = false, checksDrops = true, ...options }: RunOptions = {},
   ): Promise<StatementsOutcome> {
     if (this.#streamLostError !== null) return { results: [], failure: this.#streamLostError };
     if (options.signal?.aborted) {
       return { results: [], failure: interruptedFailure("the statement was not run") };
     }
     const steps = statements.map((sql, step) => ({
-      stmt: { sql: withDropCheck(sql, next), want_rows: true },
+      stmt: { sql: checksDrops ? withDropCheck(sql) : sql, want_rows: true },
       ...(step > 0 && { condition: { type: "ok", step: step - 1 } }),
     }));
     const requests = [{ type: "batch", batch: { steps } }, { type: "get_autocommit" }];

@@ -234,10 +234,8 @@ describe("raft sql", () => {
   test("refuses to drop a table that a foreign key protects, unless foreign keys are off", async (bench) => {
     await bench.sql(`CREATE TABLE p (a PRIMARY KEY); CREATE TABLE c (a REFERENCES p);
       INSERT INTO p VALUES (1); INSERT INTO c VALUES (1)`);
-    const noEffect = ["", "PRAGMA foreign_keys;", "BEGIN; PRAGMA foreign_keys = OFF; COMMIT;"];
-    for (const before of noEffect) {
-      const failure = await bench.failure(`${before} /* old */ drop table p`);
-      assert.deepEqual(failure, [ExitCode.condition, 1], before);
+    for (const sql of ["/* old */ drop table p", "; DROP TABLE p; -- old"]) {
+      assert.deepEqual(await bench.failure(sql), [ExitCode.condition, 1], sql);
     }
     const typed = await bench.type("PRAGMA foreign_keys = ;", "DROP TABLE p;", "SELECT a FROM p;");
     assert.equal(typed.output, "1\n");
@@ -264,53 +262,27 @@ describe("raft sql", () => {
     const rebuild = `CREATE TABLE n (a PRIMARY KEY); INSERT INTO n SELECT a FROM p;
       DROP TABLE p; ALTER TABLE n RENAME TO p;`;
     assert.equal(await bench.sql(`${rebuild} ${rebuild} SELECT * FROM c, p`), "1|1|1\n");
-    for (const before of ["BEGIN", "PRAGMA foreign_keys = ON", "UPDATE guard SET a = 1"]) {
+    for (const before of ["BEGIN", "PRAGMA foreign_keys = ON"]) {
       assert.deepEqual(await bench.failure(`${before}; DROP TABLE p`), [ExitCode.condition, 1]);
     }
     assert.equal(await bench.sql("SELECT * FROM c, p"), "1|1|1\n");
   });
 
-  test("rebuilds a protected table if the next statement renames its replacement", async (bench) => {
-    await bench.sql(`CREATE TABLE p (a PRIMARY KEY); INSERT INTO p VALUES (1);
-      CREATE TABLE c (a REFERENCES p); INSERT INTO c VALUES (1);
-      CREATE TABLE n (a PRIMARY KEY); INSERT INTO n SELECT a FROM p`);
-    for (const next of ["ALTER TABLE n RENAME TO q", "ALTER TABLE n RENAME a TO p", "SELECT 'p'"]) {
-      assert.deepEqual(await bench.failure(`DROP TABLE p; ${next}`), [ExitCode.condition, 1], next);
+  test("lets a script drop a protected table, and keeps the rows that refer to it", async (bench) => {
+    const create = "CREATE TABLE p (a PRIMARY KEY); INSERT INTO p VALUES (1);";
+    await bench.sql(`${create} CREATE TABLE c (a REFERENCES p, b REFERENCES p ON DELETE CASCADE);
+      INSERT INTO c VALUES (1, 1)`);
+    await bench.sql(`DROP TABLE p; ${create}`);
+    await bench.sql("SELECT 1; DROP TABLE p");
+    const file = join(bench.folder, "drop.sql");
+    fs.writeFileSync(file, "DROP TABLE p");
+    for (const words of [["--file", file], ["-"], []]) {
+      await bench.sql(create);
+      const host = newHost();
+      host.standardInput.bytes = new TextEncoder().encode("DROP TABLE p");
+      assert.equal((await bench.run(["sql", ...words], host)).exit, 0, words.join(" "));
     }
-    await bench.sql('DROP TABLE IF EXISTS main.`P`; alter table main.n rename to "p"');
-    assert.equal(await bench.sql("SELECT * FROM c, p; PRAGMA foreign_key_check"), "1|1\n");
-  });
-
-  test("rebuilds a protected table from a file if a later chunk completes the rename", async (bench) => {
-    await bench.sql(`CREATE TABLE p (a PRIMARY KEY); INSERT INTO p VALUES (1);
-      CREATE TABLE c (a REFERENCES p); INSERT INTO c VALUES (1)`);
-    const file = join(bench.folder, "rebuild.sql");
-    const drop = "CREATE TABLE n (a PRIMARY KEY); INSERT INTO n SELECT a FROM p; DROP TABLE p;";
-    for (const ending of ["\n", `${" ".repeat(200_000)};`]) {
-      fs.writeFileSync(file, `${drop} ALTER TABLE n RENAME TO p${ending}`);
-      await bench.sql("--file", file);
-      assert.equal(await bench.sql("SELECT * FROM c, p"), "1|1\n");
-    }
-  });
-
-  test("accepts or refuses a drop wherever the chunk after it ends", async (bench) => {
-    await bench.sql(`CREATE TABLE p (a PRIMARY KEY); INSERT INTO p VALUES (1);
-      CREATE TABLE c (a REFERENCES p); INSERT INTO c VALUES (1)`);
-    const file = join(bench.folder, "rebuild.sql");
-    const drop = "CREATE TABLE n (a PRIMARY KEY); INSERT INTO n SELECT a FROM p; DROP TABLE p;";
-    const rename = "\n/* ; */ ALTER TABLE n RENAME TO p;";
-    for (const inFirstChunk of [0, 2, 5, 10]) {
-      fs.writeFileSync(file, drop.padStart(65_536 - inFirstChunk) + rename);
-      await bench.sql("--file", file);
-    }
-    const host = newHost();
-    host.standardInput.bytes = new TextEncoder().encode(drop + rename);
-    assert.equal((await bench.run(["sql"], host)).exit, 0);
-    for (const next of ["", "DELETE FROM c;", ".quit\n"]) {
-      fs.writeFileSync(file, `${"DROP TABLE p;".padEnd(200_000)}\n${next}`);
-      assert.deepEqual(await bench.failure("--file", file), [ExitCode.condition, 1], next);
-    }
-    assert.equal(await bench.sql("SELECT * FROM c, p"), "1|1\n");
+    assert.equal(await bench.sql(`${create} SELECT * FROM c`), "1|1\n");
   });
 
   test("refuses statements at the prompt after a disconnect has discarded the session's state", async (bench) => {
