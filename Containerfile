@@ -8,7 +8,7 @@ FROM docker.io/library/node:22-bookworm-slim AS build
 WORKDIR /source
 # The dependencies have their own layer, so that a change of the source does not install them again.
 COPY package.json package-lock.json .npmrc ./
-COPY scripts/after_install.mjs scripts/
+COPY scripts/build/after_install.mjs scripts/build/
 RUN npm ci
 COPY . .
 RUN npm run build

@@ -11,7 +11,8 @@ import { exitOnUncaughtErrors } from "./src/base/runtime/shared/uncaught_errors.
 import { exitIfRuntimeUnsupported } from "./src/base/runtime/shared/unsupported_runtime.ts";
 
 /**
- * Defined at build time (see scripts/build_constants.ts). Undefined if the CLI runs from source.
+ * Defined at build time (see scripts/build/build_constants.ts). Undefined if the CLI runs from
+ * source.
  */
 declare const RAFT_BUILD_VERSION: string | undefined;
 declare const RAFT_BUILD_COMMIT: string | undefined;

@@ -66,7 +66,7 @@ function install() {
 /** The source imports these bundles, which are not committed. */
 function bundle() {
   const options = { cwd: root, stdio: ["ignore", "ignore", 2] };
-  const { status } = spawnSync(bun, ["scripts/bundle.ts"], options);
+  const { status } = spawnSync(bun, ["scripts/build/bundle.ts"], options);
   if (status !== 0) {
     console.error("bootstrap: cannot bundle the web pages or the SQLite child program");
     process.exit(status ?? 1);

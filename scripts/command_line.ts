@@ -1,5 +1,5 @@
 /**
- * Command line parsing for the scripts in this folder. `--help` prints the script's opening
+ * Command line parsing for the scripts below this folder. `--help` prints the script's opening
  * comment. A usage error prints one line and exits with code 2.
  */
 import { readFileSync } from "node:fs";

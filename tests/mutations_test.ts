@@ -1,6 +1,6 @@
 /**
- * Checks that every mutation still applies to the source. scripts/mutate.ts runs them against the
- * simulator. One fast mutation also runs here, to test the tooling.
+ * Checks that every mutation still applies to the source. scripts/mutations/mutate.ts runs them
+ * against the simulator. One fast mutation also runs here, to test the tooling.
  */
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";

@@ -22,9 +22,9 @@ jobs:
           - name: fresh seeds
             run: .ci/install_tools && npm run test:all -- --round "$GITHUB_RUN_NUMBER"
           - name: mutations
-            run: npx bun scripts/mutate.ts --stop-at-first
+            run: npx bun scripts/mutations/mutate.ts --stop-at-first
           - name: health verdict
-            run: npx bun scripts/simulate.ts --health --seeds 2000
+            run: npx bun scripts/simulation/simulate.ts --health --seeds 2000
           - name: fuzzing
             run: npm run fuzz -- --for 30m --seed "$GITHUB_RUN_NUMBER"
     steps:

@@ -3,7 +3,7 @@ import { spawnSync } from "node:child_process";
 import { mkdirSync, renameSync, rmSync } from "node:fs";
 import { basename, join } from "node:path";
 import process from "node:process";
-import { buildConstants, currentCommit } from "../build_constants.ts";
+import { buildConstants, currentCommit } from "../build/build_constants.ts";
 
 /**
  * Bun's experimental ahead-of-time compiler starts faster than bytecode. However, it cannot build

@@ -12,7 +12,10 @@ export async function checkSchema(
 ): Promise<StageResult> {
   const found = await runCommand(["capnp", "--version"], { cwd, env });
   if (found.code !== 0) return oneSkipped("schema", "needs capnp");
-  const ended = await runCommand(["bun", "scripts/generate_schema.ts", "--check"], { cwd, env });
+  const ended = await runCommand(["bun", "scripts/schema/generate_schema.ts", "--check"], {
+    cwd,
+    env,
+  });
   return ended.code === 0 ? onePassed() : oneFailed(`${ended.output}\nschema: ${ended.ending}`);
 }
 

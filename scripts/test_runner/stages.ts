@@ -92,11 +92,11 @@ export const stages: readonly Stage[] = [
   ),
   commandStage(
     { name: "build", summary: "Compile dist/raft", tier: "quick" },
-    ["bun", "scripts/compile.ts"],
+    ["bun", "scripts/build/compile.ts"],
   ),
   commandStage(
     { name: "bundles", summary: "Print the sizes of the web pages", tier: "extended" },
-    ["bun", "scripts/bundle_pages.ts"],
+    ["bun", "scripts/build/bundle_pages.ts"],
   ),
   schemaStage,
   packageStage,
@@ -115,7 +115,7 @@ export const stages: readonly Stage[] = [
   sampleStage,
   commandStage(
     { name: "pages", summary: "npm run docs has no warning", tier: "extended" },
-    ["bun", "scripts/docs.ts"],
+    ["bun", "scripts/reference/docs.ts"],
   ),
   pureUnitStage("node"),
   pureUnitStage("deno"),

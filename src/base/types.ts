@@ -186,7 +186,7 @@ export const FORMAT_MIN: Format = 1;
 /**
  * The newest format that this build reads. When you add a format, update docs/internals/formats.md
  * and docs/guides/upgrades-and-restarts.md, and create its test fixture with
- * scripts/write_format_fixture.ts.
+ * scripts/simulation/write_format_fixture.ts.
  */
 export const FORMAT_MAX: Format = 12;
 

@@ -5,7 +5,7 @@ import { SEED as seed, valuesOf } from "../kit/slice.ts";
 import { runChaos } from "./kit/chaos.ts";
 import { TEST_TIMEOUT_MS } from "./kit/eventually.ts";
 
-/** The count for a full or a reduced test run. `scripts/chaos.ts` uses higher counts. */
+/** The count for a full or a reduced test run. `scripts/cluster/chaos.ts` uses higher counts. */
 const times = (whole: number, slice: number): number => valuesOf({ whole, slice }).numRuns;
 
 describe("chaos", () => {

@@ -79,7 +79,7 @@ async function killUnderBench(cluster: TestCluster): Promise<void> {
   await cluster.caughtUp();
 }
 
-/** Kills all nodes repeatedly, at times derived from a seed. See `scripts/kill_all.ts`. */
+/** Kills all nodes repeatedly, at times derived from a seed. See `scripts/cluster/kill_all.ts`. */
 async function killRepeatedly(): Promise<void> {
   const { numRuns: rounds, seed } = valuesOf({ whole: 8, slice: 1 });
   const report = await runKillAll({

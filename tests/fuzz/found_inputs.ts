@@ -1,6 +1,6 @@
 /**
- * Minimized regression inputs for the decoders. Add each input that scripts/fuzz.ts finds, with a
- * comment on what is wrong with it.
+ * Minimized regression inputs for the decoders. Add each input that scripts/simulation/fuzz.ts
+ * finds, with a comment on what is wrong with it.
  *
  * @module
  */

@@ -4,7 +4,7 @@
  *
  * A decoder must return or throw one of its declared errors. Its allocations must be proportional
  * to the input, and its result must survive a round trip. Time is not checked here: the test
- * timeout catches slow decoders, and scripts/fuzz.ts reports the slowest input.
+ * timeout catches slow decoders, and scripts/simulation/fuzz.ts reports the slowest input.
  *
  * @module
  */

@@ -1,5 +1,6 @@
 /**
- * Selects the seeds and cases of exhaustive tests, from variables that scripts/test.ts sets.
+ * Selects the seeds and cases of exhaustive tests, from variables that scripts/test_runner/test.ts
+ * sets.
  *
  * - With TEST_SLICE=N a test runs a sample of its cases. Each commit has another slice.
  * - Without it a test runs every case, as in `npm run test:all`. TEST_ROUND=N then selects the

@@ -5,7 +5,9 @@ import { describe, it } from "node:test";
 import { fileURLToPath } from "node:url";
 import { runtimeCommand } from "../kit/runtime_command.ts";
 
-const script = fileURLToPath(new URL("../../scripts/enumerate_crashes.ts", import.meta.url));
+const script = fileURLToPath(
+  new URL("../../scripts/simulation/enumerate_crashes.ts", import.meta.url),
+);
 
 function run(...words: string[]): { status: number | null; stdout: string; stderr: string } {
   const [program, ...first] = runtimeCommand(script);
@@ -15,7 +17,7 @@ function run(...words: string[]): { status: number | null; stdout: string; stder
 describe("a script's command line", () => {
   it("prints the script's header comment for --help", () => {
     const { status, stdout } = run("--help");
-    assert.match(stdout, /^Crashes at every call.*\n\nUsage: bun scripts\/enumerate_crashes/);
+    assert.match(stdout, /^Crashes at every call.*\n\nUsage: bun scripts\/simulation/);
     assert.doesNotMatch(stdout, /\*|import/);
     assert.equal(status, 0);
   });

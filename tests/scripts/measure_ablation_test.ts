@@ -3,12 +3,12 @@ import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { join } from "node:path";
 import { describe, it } from "node:test";
-import { variants } from "../../scripts/ablation/variants.ts";
+import { variants } from "../../scripts/bench/ablation/variants.ts";
 import { repositoryRoot, toolsPath } from "../../scripts/bench/repository.ts";
 
 describe("measure_ablation", () => {
   it("removes the named part in each variant and prints its figures", () => {
-    const script = join(repositoryRoot, "scripts", "measure_ablation.ts");
+    const script = join(repositoryRoot, "scripts", "bench", "measure_ablation.ts");
     const flags = ["--rounds", "1", "--puts", "1000", "--warm-up", "0"];
     // A variant exits with an error if its patch has no effect.
     const table = execFileSync(join(toolsPath, "bun"), [script, ...flags], {

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { describe, it } from "node:test";
 import { inline } from "../../scripts/reference/markdown.ts";
-import { REFERENCE_FOLDER, referencePages } from "../../scripts/reference_pages.ts";
+import { REFERENCE_FOLDER, referencePages } from "../../scripts/reference/reference_pages.ts";
 import { catalogue } from "../../src/tools/cli/catalogue.ts";
 import {
   checkConfigurationFile,

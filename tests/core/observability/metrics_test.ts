@@ -1,7 +1,7 @@
 /** The Prometheus metrics match the node's status, and docs/reference/metrics.md lists them all. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { readMetricsPage } from "../../../scripts/metrics_page.ts";
+import { readMetricsPage } from "../../../scripts/reference/metrics_page.ts";
 import { alarms, metricCatalogue } from "../../../src/core/observability/metric_catalogue.ts";
 import {
   DurationHistogram,

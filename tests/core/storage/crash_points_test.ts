@@ -1,7 +1,7 @@
 /**
  * Injects a crash at every disk call of each operation on a data directory, and at every call of
- * its recovery. See tests/kit/crash_points.ts for the invariants. `scripts/enumerate_crashes.ts`
- * tries more consecutive crashes.
+ * its recovery. See tests/kit/crash_points.ts for the invariants.
+ * `scripts/simulation/enumerate_crashes.ts` tries more consecutive crashes.
  */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";

@@ -13,7 +13,7 @@ import {
   chromium,
   type Page,
 } from "playwright-core";
-import { bundlePage, type PageName } from "../../../../scripts/pages/bundle_page.ts";
+import { bundlePage, type PageName } from "../../../../scripts/build/bundle_page.ts";
 import { WAIT_MAX_MS } from "../../../e2e/kit/eventually.ts";
 import { findChromium } from "../../../kit/tools.ts";
 

@@ -9,7 +9,7 @@ describe("runHealth", () => {
   for (const seed of seedsOf(HEALTH_SEEDS)) {
     it(`confirms that the health verdict is accurate in seed ${seed}`, async () => {
       const { result, lines } = await runHealth(seed, { drain });
-      const replay = `replay: bun scripts/simulate.ts ${result.replay?.join(" ")}`;
+      const replay = `replay: bun scripts/simulation/simulate.ts ${result.replay?.join(" ")}`;
       assert.ok(result.isOk, [replay, ...lines].join("\n"));
     });
   }
