@@ -364,7 +364,7 @@ struct StatusAnswer {
 
   noteCodes @37 :List(Text);
   # The code of each entry in `notes`, in the same order. The receiver treats an unknown code as
-  # "other".
+  # "other". Any further codes belong to the first entries in `warnings`.
 
   outgoingVoters @38 :List(Storage.MemberId);
   # The voters before the current membership change. Set during joint consensus, and until the final

@@ -9,6 +9,7 @@ import type {
   HealthAction,
   HealthFinding,
 } from "../../core/wire/messages/health_verdict.ts";
+import { INFO_NOTE_CODES } from "../../core/wire/messages/note_codes.ts";
 
 const CRITICAL: readonly FindingCode[] = [
   "no_response",
@@ -41,7 +42,19 @@ const INFO: readonly FindingCode[] = [
   "uninitialized_node",
   "other_cluster",
   "other_cluster_suspected",
+  ...INFO_NOTE_CODES,
 ];
+
+/** Warnings that must not stop a deployment, because the deployment may be their remedy. */
+const NON_BLOCKING: readonly FindingCode[] = [
+  "work_failed",
+  "work_paused",
+];
+
+/** True if `raft wait healthy` waits for the end of the finding. */
+export function blocksDeployment({ code, severity }: HealthFinding): boolean {
+  return severity !== "info" && !NON_BLOCKING.includes(code);
+}
 
 /** With these findings, both reads and writes fail. */
 export const OUTAGES: readonly FindingCode[] = [

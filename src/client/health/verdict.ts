@@ -9,7 +9,7 @@ import type { HealthFinding, HealthVerdict } from "../../core/wire/messages/heal
 import { nodeStatusFromWire, type WireStatus } from "../../core/wire/messages/node_status.ts";
 import { stuckEntries } from "../administration/cluster_alarms.ts";
 import { WAIT_FOR_LEADER } from "./health_advice.ts";
-import { action, canCommit, finding, OUTAGES } from "./finding.ts";
+import { action, blocksDeployment, canCommit, finding, OUTAGES } from "./finding.ts";
 import { memberFindings, unreadyFindings } from "./member_findings.ts";
 import { reportedFindings } from "./reported_findings.ts";
 import { type ClusterState, clusterStateOf } from "./cluster_state.ts";
@@ -40,7 +40,7 @@ export function assessCluster(state: ClusterState | null, readError?: string): H
   }
   const assessed = { ...state, canCommit: canCommit(blockers) };
   const findings = [...blockers, ...reportedFindings(assessed), ...memberFindings(assessed)];
-  if (findings.every(({ severity }) => severity === "info")) {
+  if (!findings.some(blocksDeployment)) {
     findings.push(...unreadyFindings(state));
   }
   findings.sort((a, b) => SEVERITIES.indexOf(a.severity) - SEVERITIES.indexOf(b.severity));

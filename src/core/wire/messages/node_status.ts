@@ -70,7 +70,7 @@ export interface NodeStatus {
   /** Human-readable notices, such as "waiting for node 2 to form the cluster". */
   readonly notes: readonly string[];
   /**
-   * The code of each note, in the order of `notes`. Warnings come last in `notes` and have no code.
+   * The code of each note, in the order of `notes`. Warnings come last, and may have no code.
    * Omitted if there are no codes, and by older versions.
    */
   readonly noteCodes?: readonly NoteCode[] | undefined;

@@ -79,6 +79,10 @@ export const NOTE_CODES = [
   "effect_set_aside",
   /** The handler of a timer or of an effect's outcome has thrown in the last five minutes. */
   "work_failed",
+  /** Work that failed earlier has been neither retried nor cancelled. */
+  "work_unresolved",
+  /** An operator has paused effects in the whole cluster. */
+  "work_paused",
   /** A migration threw in the leader's trial run, so the old state machine version stays active. */
   "migration_failed",
   /** The leader cannot open the SQL database. */
@@ -93,6 +97,14 @@ export const NOTE_CODES = [
 
 /** The machine-readable category of a note in a node's status. */
 export type NoteCode = typeof NOTE_CODES[number];
+
+/**
+ * The notes with the severity `info`. A status carries them in `warnings`, because an older client
+ * reports every unknown entry of `notes` as a problem. Their messages must include the remedy.
+ */
+export const INFO_NOTE_CODES: readonly NoteCode[] = [
+  "work_unresolved",
+];
 
 export interface Note {
   readonly code: NoteCode;

@@ -5,24 +5,40 @@
  */
 import { legacyNoteCode, NOTE_PREFIXES } from "./legacy_text.ts";
 import type { NodeStatus } from "./node_status.ts";
-import type { Note } from "./note_codes.ts";
+import { INFO_NOTE_CODES, type Note } from "./note_codes.ts";
 
 /** Notes with these codes have a prefix by which older clients recognize them. */
 const LABELED_CODES = ["other_cluster", "other_cluster_fix", "other_cluster_suspected"] as const;
 
-/**
- * Returns the notes of a status, without warnings. Derives the codes if an older node sent none.
- */
-export function notesOf(
-  { notes, noteCodes = [], warnings = [] }: Pick<NodeStatus, "notes" | "noteCodes" | "warnings">,
-): Note[] {
-  return notes.filter((message) => !warnings.includes(message))
-    .map((message, at) => ({ code: noteCodes[at] ?? legacyNoteCode(message), message }));
+type NoteFields = Pick<NodeStatus, "notes" | "noteCodes" | "warnings">;
+
+function isInfo({ code }: Note): boolean {
+  return INFO_NOTE_CODES.includes(code);
 }
 
-export function noteFields(notes: readonly Note[]): Pick<NodeStatus, "notes" | "noteCodes"> {
-  if (notes.length === 0) return { notes: [] };
-  return { notes: notes.map(({ message }) => message), noteCodes: notes.map(({ code }) => code) };
+/** Omits the warnings that have no known code. Derives the codes if an older node sent none. */
+export function notesOf({ notes, noteCodes = [], warnings = [] }: NoteFields): Note[] {
+  const problems = notes.filter((message) => !warnings.includes(message))
+    .map((message, at) => ({ code: noteCodes[at] ?? legacyNoteCode(message), message }));
+  const infos = warnings
+    .map((message, at): Note => ({ code: noteCodes[problems.length + at] ?? "other", message }));
+  return [...problems, ...infos.filter(isInfo)];
+}
+
+/** Returns the warnings that `notesOf` omits. */
+export function uncodedWarningsOf(status: NoteFields): string[] {
+  const coded = notesOf(status).map(({ message }) => message);
+  return (status.warnings ?? []).filter((message) => !coded.includes(message));
+}
+
+export function noteFields(notes: readonly Note[], uncoded: readonly string[] = []): NoteFields {
+  const [problems, infos] = [notes.filter((note) => !isInfo(note)), notes.filter(isInfo)];
+  const warnings = [...infos.map(({ message }) => message), ...uncoded];
+  return {
+    notes: problems.map(({ message }) => message),
+    ...(notes.length > 0 && { noteCodes: [...problems, ...infos].map(({ code }) => code) }),
+    ...(warnings.length > 0 && { warnings }),
+  };
 }
 
 export function prefixedNote(code: typeof LABELED_CODES[number], detail: string): Note {

@@ -67,7 +67,7 @@ export function nodeStatus(deps: Deps): RaftStatus {
   ];
   const status: RaftStatus = {
     ...commonFields(deps),
-    ...noteFields(allNotes),
+    ...noteFields(allNotes, warnings),
     role: hasJoined ? roleName(core) : "learner",
     term: core.term,
     leaderId: core.leaderId ?? 0,
@@ -97,7 +97,6 @@ export function nodeStatus(deps: Deps): RaftStatus {
       incomingVoters: core.configuration.voters.map(({ id }) => id),
     }),
     ...(witness && { witness }),
-    ...(warnings.length > 0 && { warnings }),
     drained: core.configuration.drained,
     ...(core.configuration.spares && { spares: core.configuration.spares }),
     members: members.map((member) => ({
@@ -112,7 +111,7 @@ export function nodeStatus(deps: Deps): RaftStatus {
   const alarms = witness === null ? [] : witnessFromStatuses([status])?.alarms ?? [];
   const own = alarms.filter(({ node }) => node === core.nodeId)
     .map(({ name, message }): Note => ({ code: name, message }));
-  if (own.length > 0) Object.assign(status, noteFields([...own, ...allNotes]));
+  if (own.length > 0) Object.assign(status, noteFields([...own, ...allNotes], warnings));
   return Object.assign(status, ...deps.sources.map(({ statusFields }) => statusFields));
 }
 

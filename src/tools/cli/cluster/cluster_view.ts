@@ -36,6 +36,7 @@ import {
   memberLag,
   type NodeStatus,
 } from "../../../core/wire/messages/node_status.ts";
+import { uncodedWarningsOf } from "../../../core/wire/messages/status_notes.ts";
 import { denialAdvice } from "../errors/denial_advice.ts";
 import { CommandFailure, ExitCode } from "../errors/exit_codes.ts";
 import { describeFailure, explainNoResponse } from "../errors/unanswered.ts";
@@ -232,7 +233,7 @@ function viewAlarms(
 /** Merges identical warnings from different nodes, and lists `OTHER_CODE_FIX` once, at the end. */
 function uniqueWarnings(statuses: readonly NodeStatus[]): string[] {
   const sorted = [...statuses].sort((a, b) => a.nodeId - b.nodeId);
-  const all = [...new Set(sorted.flatMap(({ warnings = [] }) => warnings))];
+  const all = [...new Set(sorted.flatMap(uncodedWarningsOf))];
   const merged = all.map((warning) => {
     const reporters = sorted.filter(({ warnings }) => warnings?.includes(warning));
     const warningText = withoutOtherCodeFix(warning);

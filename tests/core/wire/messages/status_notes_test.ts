@@ -10,6 +10,7 @@ import {
   noteFields,
   notesOf,
   prefixedNote,
+  uncodedWarningsOf,
 } from "../../../../src/core/wire/messages/status_notes.ts";
 import { clientMessages } from "../wire_samples.ts";
 
@@ -54,6 +55,16 @@ describe("notesOf", () => {
     ];
     const sent = { ...sample, ...noteFields(notes), warnings: ["c"] };
     assert.deepEqual([notesOf(sent), notesOf(nodeStatusFromWire(sent))], [notes, notes]);
+  });
+
+  it("finds an info note among the warnings, where older clients do not count it as a problem", () => {
+    const info: Note = { code: "work_unresolved", message: "a" };
+    const problem: Note = { code: "disk_full", message: "b" };
+    const sent = { ...sample, ...noteFields([info, problem], ["c"]) };
+    assert.deepEqual([sent.notes, sent.noteCodes![0]], [["b"], "disk_full"]);
+    for (const status of [sent, nodeStatusFromWire(sent)]) {
+      assert.deepEqual([notesOf(status), uncodedWarningsOf(status)], [[problem, info], ["c"]]);
+    }
   });
 
   it("classifies the notes of an older node by their text", () => {

@@ -1,6 +1,7 @@
 /** The `raft wait` commands, which poll the cluster or watch a key until a condition is true. */
 import { isSameBytes } from "../../../../base/bytes.ts";
 import type { Membership } from "../../../../client/administration/membership.ts";
+import { blocksDeployment } from "../../../../client/health/finding.ts";
 import { isSafeToStop } from "../../../../client/health/safe_to_stop.ts";
 import { verdictFields } from "../../../../client/health/verdict_text.ts";
 import type { KeyValueWatch } from "../../../../client/key_value/key_value_watch.ts";
@@ -55,7 +56,9 @@ export const waitHealthy = declareCommand({
   name: "wait healthy",
   isConfirmationOnly: true,
   summary: "Wait until the cluster is healthy",
-  description: "Uses the same checks as raft health. Exits with code 4 if --timeout expires first.",
+  description: "Uses the same checks as raft health. Warnings that a deployment may resolve, " +
+    "such as failed work or a pause from raft work pause, are printed but ignored. " +
+    "Exits with code 4 if --timeout expires first.",
   examples: {
     "raft wait healthy --timeout 1m": "wait up to a minute for a healthy cluster",
     "raft wait healthy --voters 3": "also require exactly three voters",
@@ -74,12 +77,16 @@ export const waitHealthy = declareCommand({
       poll: async () => {
         const check = await checkHealth(context, reserveReadTime(pollTimeouts(context)));
         const count = check.view?.voterCount ?? 0;
-        if (check.verdict.status !== "healthy") return { missing: verdictText(check) };
+        if (check.verdict.findings.some(blocksDeployment)) return { missing: verdictText(check) };
         if (wanted !== undefined && count !== wanted) {
           return { missing: `the cluster has ${counted(count, "voter")}, expected ${wanted}` };
         }
         const document = { ...verdictFields(check.verdict), voters: count };
-        return { result: { document, text: `healthy, ${counted(count, "voter")}` } };
+        const notes = context.isJson ? [] : check.verdict.findings
+          .filter(({ severity }) => severity !== "info").map(({ message }) =>
+            `ignored: ${message}`
+          );
+        return { result: { document, text: `healthy, ${counted(count, "voter")}`, notes } };
       },
     });
   },
