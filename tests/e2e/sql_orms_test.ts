@@ -13,7 +13,7 @@ import { DriverWriter } from "./kit/driver_writer.ts";
 import { TEST_TIMEOUT_MS } from "./kit/eventually.ts";
 import { OwnProcess } from "./kit/own_process.ts";
 import { assertExit, resultOf, runRaft } from "./kit/run_raft.ts";
-import { SqlCluster } from "./kit/sql_cluster.ts";
+import { HranaStream, SqlCluster } from "./kit/sql_cluster.ts";
 import { assertStopped, type TestNode } from "./kit/test_node.ts";
 
 const options = { timeout: TEST_TIMEOUT_MS };
@@ -125,6 +125,24 @@ describe("the SQL store", () => {
       throw error;
     } finally {
       await Promise.all([base.dispose(), restored.base.dispose()]);
+    }
+  });
+
+  it("keeps the connections of six drivers after a BEGIN has timed out", options, async () => {
+    const cluster = await SqlCluster.create({ nodeCount: 1 });
+    try {
+      await cluster.start(["--sql-timeout", "3s", "--sql-idle-timeout", "1m"]);
+      await DriverWriter.createTable(cluster);
+      const environment = { DATABASE_URL: cluster.urlOf(cluster.base.node(1)) };
+      const holder = new HranaStream(() => environment.DATABASE_URL);
+      await holder.execute("BEGIN IMMEDIATE");
+      const command = ["node", "failed_begin.mjs"];
+      const runs = DRIVERS.map((driver) => runRaft([driver], { command, folder, environment }));
+      for (const result of await Promise.all(runs)) assertExit(result, 0);
+      await holder.execute("COMMIT");
+      assert.deepEqual(await cluster.execute("SELECT * FROM parts"), []);
+    } finally {
+      await cluster.base.dispose();
     }
   });
 

@@ -1,6 +1,6 @@
 /**
- * Opens one connection with each driver. Each function returns another one, which inserts rows in
- * one transaction through the driver's usual API.
+ * Opens one connection with each driver. `insert` inserts rows in one transaction through the
+ * driver's usual API, and `query` runs a query outside a transaction.
  *
  * Every statement is prepared inside its transaction. Native libsql would run a statement that was
  * prepared earlier outside of the transaction.
@@ -21,7 +21,7 @@ export const connections = {
   async "@libsql/client"(url) {
     const { createClient } = await import("@libsql/client");
     const client = createClient({ url });
-    return async (rows) => {
+    const insert = async (rows) => {
       const transaction = await client.transaction("write");
       try {
         for (const row of rows) await transaction.execute({ sql: INSERT, args: valuesOf(row) });
@@ -30,22 +30,25 @@ export const connections = {
         transaction.close();
       }
     };
+    return { insert, query: (sql) => client.execute(sql) };
   },
 
   async "libsql"(url) {
     const { default: Database } = await import("libsql");
     const db = new Database(url);
-    return db.transaction((rows) => {
+    const insert = db.transaction((rows) => {
       for (const row of rows) db.prepare(INSERT).run(valuesOf(row));
     });
+    return { insert, query: (sql) => db.exec(sql) };
   },
 
   async "@tursodatabase/serverless"(url) {
     const { connect } = await import("@tursodatabase/serverless");
     const db = connect({ url });
-    return db.transaction(async (rows) => {
+    const insert = db.transaction(async (rows) => {
       for (const row of rows) await (await db.prepare(INSERT)).run(valuesOf(row));
     });
+    return { insert, query: (sql) => db.exec(sql) };
   },
 
   async "knex"(url) {
@@ -61,10 +64,11 @@ export const connections = {
     };
     const pool = { min: 1, max: 1, afterCreate };
     const knex = Knex({ client, connection: { filename: url }, pool, useNullAsDefault: true });
-    return (rows) =>
+    const insert = (rows) =>
       knex.transaction(async (transaction) => {
         for (const row of rows) await transaction("parts").insert(row);
       });
+    return { insert, query: (sql) => knex.raw(sql) };
   },
 
   async "typeorm"(url) {
@@ -78,19 +82,21 @@ export const connections = {
       statementCacheSize: 0,
       entities: [Part],
     }).initialize();
-    return (rows) =>
+    const insert = (rows) =>
       source.transaction(async (manager) => {
         for (const row of rows) await manager.insert(Part, row);
       });
+    return { insert, query: (sql) => source.query(sql) };
   },
 
   async "mikro-orm"(url) {
     const { EntitySchema, MikroORM } = await import("@mikro-orm/libsql");
     const Part = new EntitySchema({ name: "Part", tableName: "parts", properties: columns() });
     const orm = await MikroORM.init({ dbName: url, entities: [Part] });
-    return (rows) =>
+    const insert = (rows) =>
       orm.em.fork().transactional(async (manager) => {
         for (const row of rows) await manager.insert(Part, row);
       });
+    return { insert, query: (sql) => orm.em.fork().execute(sql) };
   },
 };

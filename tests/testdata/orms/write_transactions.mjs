@@ -30,10 +30,10 @@ function* rowsOf(number) {
   yield { driver, number, part: 3 };
 }
 
-const insertInTransaction = await connections[driver](DATABASE_URL);
+const { insert } = await connections[driver](DATABASE_URL);
 for (let number = 1, failures = 0; failures <= FAILURES_IN_A_ROW_MAX; number += 1) {
   try {
-    await insertInTransaction(rowsOf(number));
+    await insert(rowsOf(number));
     report(`committed ${number}`);
     failures = 0;
   } catch (error) {

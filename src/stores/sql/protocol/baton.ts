@@ -10,7 +10,12 @@
  *
  * @module
  */
-import { GUARD_STATES, type GuardState } from "./transaction_guard.ts";
+import {
+  BEGIN_FAILURES,
+  type BeginFailure,
+  GUARD_STATES,
+  type GuardState,
+} from "./transaction_guard.ts";
 
 /** Nodes of release 0.4 also read this suffix, to decide whether a lost request can have committed. */
 export const IN_TRANSACTION = ".t";
@@ -31,6 +36,7 @@ export interface Counters {
 export interface Session {
   /** The state that applies if the stream has no transaction, or has lost it. */
   readonly guard: GuardState;
+  readonly beginFailure: BeginFailure | null;
   /** True if the stream has temporary objects or stored SQL, which do not fit into a baton. */
   readonly hasLocalState: boolean;
   /** The `storedSqlBit` of each stored text that may begin a transaction, even if it is lost. */
@@ -49,6 +55,7 @@ export interface Baton {
 
 export const NEW_SESSION: Session = {
   guard: "none",
+  beginFailure: null,
   hasLocalState: false,
   storedBegins: 0,
   counters: { lastInsertRowid: 0n, changes: 0n, totalChanges: 0n },
@@ -60,6 +67,11 @@ export const NEW_BATON: Baton = { id: "0.0", session: NEW_SESSION, isInTransacti
 const BATON = /^(\w{1,64}\.\d{1,16})(?:\.(\d[^.]{0,600}))?(\.t)?$/;
 const SESSION =
   /^([0-3]),([01]),(-?\d{1,19}),(\d{1,19}),(\d{1,19})(?:,(\d{1,9}))?((?:,\w+=\d{1,10})*)$/;
+/**
+ * Release 0.5 rejects a session with unknown fields, and then forgets its guard. Newer fields are
+ * therefore written as values of `query_only`, of which that release uses only the last.
+ */
+const NEWER_FIELDS = /^,query_only=(\d),query_only=0(?=,|$)/;
 
 /** Several ids share a bit, so the guard can only err towards rejecting statements. */
 export function storedSqlBit(id: number): number {
@@ -90,10 +102,12 @@ export function decodeBaton(text: string | null): Baton | null {
 }
 
 export function encodeSession(session: Session): string {
-  const { guard, hasLocalState, storedBegins, counters, pragmas } = session;
+  const { guard, beginFailure, hasLocalState, storedBegins, counters, pragmas } = session;
   let text = `${GUARD_STATES.indexOf(guard)},${Number(hasLocalState)},` +
     `${counters.lastInsertRowid},${counters.changes},${counters.totalChanges}`;
   if (storedBegins !== 0) text += `,${storedBegins}`;
+  const failure = beginFailure === null ? 0 : BEGIN_FAILURES.indexOf(beginFailure) + 1;
+  if (failure !== 0) text += `,query_only=${failure},query_only=0`;
   for (const [name, value] of pragmas) text += `,${name}=${value}`;
   return text;
 }
@@ -105,7 +119,8 @@ export function decodeSession(text: string): Session | null {
   const numbers = match.slice(3, 6).map(BigInt) as [bigint, bigint, bigint];
   if (numbers.some((number) => BigInt.asIntN(64, number) !== number)) return null;
   const pragmas = new Map<string, number>();
-  for (const pragma of match[7]!.split(",").slice(1)) {
+  const [newerFields = "", failure = 0] = NEWER_FIELDS.exec(match[7]!) ?? [];
+  for (const pragma of match[7]!.slice(newerFields.length).split(",").slice(1)) {
     const [name, value] = pragma.split("=") as [string, string];
     if (!STREAM_PRAGMAS.has(name)) return null;
     pragmas.set(name, Number(value));
@@ -113,6 +128,7 @@ export function decodeSession(text: string): Session | null {
   const [lastInsertRowid, changes, totalChanges] = numbers;
   return {
     guard: GUARD_STATES[Number(match[1])]!,
+    beginFailure: BEGIN_FAILURES[Number(failure) - 1] ?? null,
     hasLocalState: match[2] === "1",
     storedBegins: Number(match[6] ?? 0) % 2 ** 29,
     counters: { lastInsertRowid, changes, totalChanges },

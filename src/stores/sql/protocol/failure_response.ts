@@ -19,9 +19,9 @@ import {
 } from "./baton.ts";
 import { firstHead, forEachStatement, type Json, parsePipeline, readPipeline } from "./pipeline.ts";
 import type { SqlFailure } from "./sql_call.ts";
-import { classifyHead, mayBegin, type StatementHead } from "./statement_head.ts";
+import { classifyHead, isValidBegin, mayBegin, type StatementHead } from "./statement_head.ts";
 import { findStatement } from "./tokenizer.ts";
-import { TransactionGuard } from "./transaction_guard.ts";
+import { BEGIN_FAILURES, TransactionGuard } from "./transaction_guard.ts";
 
 /** Splitting more text of scripts would block the node for too long. */
 const SCRIPT_LENGTH_MAX = 1024 * 1024;
@@ -36,6 +36,8 @@ const EXPLAINED_RESULTS_MAX = 1_000;
 /** No valid pipeline has more requests. */
 const RESULTS_MAX = 100_000;
 
+const ROLLBACK_DESCRIPTION = { params: [], cols: [], "is_explain": false, "is_readonly": true };
+
 const encoder = new TextEncoder();
 
 /** Returns null if the request is not a pipeline, or both opens and closes its stream. */
@@ -49,6 +51,8 @@ export function failureResponse(call: Uint8Array, failure: SqlFailure): Uint8Arr
   const { id, session } = baton ?? NEW_BATON;
   const wasInTransaction = pipeline.baton?.endsWith(IN_TRANSACTION) === true;
   const guard = new TransactionGuard(wasInTransaction ? "lost" : session.guard);
+  guard.beginFailure = session.beginFailure;
+  const wasBlocking = guard.isBlocking;
   const verdicts = new Set<string>();
   const storedBegins = requests.reduce((mask, request) => {
     const { type, sql, sql_id: sqlId } = (request ?? {}) as Record<string, unknown>;
@@ -58,14 +62,31 @@ export function failureResponse(call: Uint8Array, failure: SqlFailure): Uint8Arr
   for (const head of statementHeads(requests, storedBegins)) {
     const verdict = guard.admit(head);
     if (verdict === "run") guard.recordFailure(head, false);
+    if (verdict === "fail" && guard.beginFailure !== null) {
+      const original = guard.takeFailure();
+      if (failure.code !== "OUTCOME_UNKNOWN") failure = original;
+    }
     verdicts.add(verdict);
   }
   // A rollback needs no leader, because the client's next baton cannot continue the transaction.
   // After BATON_INVALID, another request may have received a baton that can.
   const { code } = failure;
   const isContested = code === "BATON_INVALID" && wasInTransaction;
-  const onlyRollsBack = verdicts.size === 1 && verdicts.has("succeed") && !isContested;
-  const responses = onlyRollsBack ? requests.map((one) => rollbackResponse(one, guard)) : [null];
+  const onlyRollsBack = wasBlocking && verdicts.size === 0
+    ? requests.some(describesRollback)
+    : verdicts.size === 1 && verdicts.has("succeed");
+  // A lone BEGIN commits nothing, so its outcome is never unknown.
+  const cause = code === "OUTCOME_UNKNOWN" ? "UNAVAILABLE" : code;
+  const beginFailure = BEGIN_FAILURES.find((one) => one === cause) ?? null;
+  const mayPostpone = !wasInTransaction && (beginFailure !== null || code === "STREAM_EXPIRED");
+  const beginAt = mayPostpone ? findLoneBegin(requests) : -1;
+  if (beginAt >= 0) {
+    guard.state = "lost";
+    guard.beginFailure = beginFailure;
+  }
+  const responses = beginAt >= 0 || (onlyRollsBack && !isContested)
+    ? requests.map((one, at) => localResponse(one, at < beginAt ? wasBlocking : guard.isBlocking))
+    : [null];
   const hasFailed = responses.includes(null);
   const results = requests.map((_, at) => {
     if (!hasFailed) return { type: "ok", response: responses[at] };
@@ -79,6 +100,7 @@ export function failureResponse(call: Uint8Array, failure: SqlFailure): Uint8Arr
   const nextSession = encodeSession({
     ...isSessionLost ? NEW_SESSION : session,
     guard: guard.state,
+    beginFailure: guard.beginFailure,
     storedBegins,
     hasLocalState: session.hasLocalState && !showsLoss,
   });
@@ -98,7 +120,9 @@ export function withoutBaton(call: Uint8Array, failure: SqlFailure): Uint8Array 
   const baton = pipeline?.baton ? decodeBaton(pipeline.baton) : null;
   if (baton === null || isBound(baton)) return null;
   const { session } = baton;
-  if (encodeSession({ ...session, guard: "none" }) !== encodeSession(NEW_SESSION)) return null;
+  if (
+    encodeSession({ ...session, guard: "none", beginFailure: null }) !== encodeSession(NEW_SESSION)
+  ) return null;
   if (new TransactionGuard(session.guard).admit(firstHead(pipeline!)) !== "run") return null;
   // Of two fields with the same name, the last one applies.
   const end = call.lastIndexOf("}".charCodeAt(0));
@@ -130,15 +154,34 @@ function statementHeads(requests: readonly Json[], storedBegins: number): Statem
   return heads;
 }
 
-/** Returns null if the request needs a leader. Each of its statements must be a rollback. */
-function rollbackResponse(request: Json, { isBlocking }: TransactionGuard): object | null {
+/** Returns the position of a valid `BEGIN` that is alone apart from autocommit probes, or -1. */
+function findLoneBegin(requests: readonly Json[]): number {
+  const [request, ...others] = requests.filter((one) => one?.type as unknown !== "get_autocommit");
+  if (others.length > 0 || localResponse(request, true) === null) return -1;
+  let isValid: boolean | undefined;
+  forEachStatement([request], (sql, _, source) => {
+    isValid ??= isValidBegin(sql) && !source?.args?.length && !source?.named_args?.length;
+  });
+  return isValid ? requests.indexOf(request) : -1;
+}
+
+/** Some drivers prepare their `ROLLBACK`, and do not send it if that fails. */
+function describesRollback(request: Json): boolean {
+  const { type, sql } = (request ?? {}) as Record<string, unknown>;
+  return type === "describe" && typeof sql === "string" && classifyHead(sql) === "rollback";
+}
+
+/** Returns null if the request needs a leader. Its statements must only begin or roll back. */
+function localResponse(request: Json, isInTransaction: boolean): object | null {
   const type: unknown = request?.type;
   if (type === "close" || type === "close_sql" || type === "sequence") return { type };
   if (type === "execute") return { type, result: NO_ROWS };
-  if (type === "get_autocommit") return { type, "is_autocommit": !isBlocking };
+  if (type === "get_autocommit") return { type, "is_autocommit": !isInTransaction };
+  if (describesRollback(request)) return { type, result: ROLLBACK_DESCRIPTION };
   const steps: unknown = request?.batch?.steps;
-  if (type !== "batch" || !Array.isArray(steps) || steps.length !== 1 || steps[0].condition) {
-    return null;
-  }
-  return { type, result: { "step_results": [NO_ROWS], "step_errors": [null] } };
+  if (type !== "batch" || !Array.isArray(steps) || steps[0]?.condition) return null;
+  const skipsProbe = isInTransaction && steps[1]?.condition?.type === "is_autocommit";
+  const results = skipsProbe ? [NO_ROWS, null] : [NO_ROWS];
+  if (steps.length !== results.length) return null;
+  return { type, result: { "step_results": results, "step_errors": results.map(() => null) } };
 }

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { Tokenizer } from "./tokenizer.ts";
+import { findStatement, Tokenizer } from "./tokenizer.ts";
 
 /** The first match applies. Only `begin_other` can be a `BEGIN` with a syntax error. */
 const CONTROL_PATTERNS = [
@@ -48,6 +48,13 @@ export function classifyHead(sql: string): StatementHead {
 /** False only if no statement of the script begins a transaction. */
 export function mayBegin(script: string): boolean {
   return /\b(?:begin|savepoint)\b/i.test(script);
+}
+
+/** True if the text is one `BEGIN` without a syntax error. The transaction may have a name. */
+export function isValidBegin(sql: string): boolean {
+  const head = classifyHead(sql.replace(/(\btransaction)\s+[a-z_]\w*[\s;]*$/i, "$1"));
+  if (!isBegin(head) || head === "begin_other") return false;
+  return findStatement(sql, findStatement(sql, 0)!.next) === null;
 }
 
 export function isBegin(head: StatementHead): boolean {

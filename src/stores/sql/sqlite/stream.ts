@@ -16,7 +16,7 @@ import {
   type WalPosition,
 } from "../protocol/sql_process.ts";
 import { classifyHead, mayBegin } from "../protocol/statement_head.ts";
-import { TRANSACTION_LOST, TransactionGuard } from "../protocol/transaction_guard.ts";
+import { TransactionGuard } from "../protocol/transaction_guard.ts";
 import { MIB, STORED_SQL_BYTES_MAX, STORED_SQL_MAX } from "./child_limits.ts";
 import type { Connection } from "./connection.ts";
 import type { Database } from "./database.ts";
@@ -120,6 +120,7 @@ export class Stream {
     }
     this.#storedBegins |= session.storedBegins;
     if (this.#state === "idle") this.#guard.state = session.guard;
+    this.#guard.beginFailure = session.beginFailure;
     this.#writePermission = task.writes;
     this.#allowedReads = task.reads;
     this.#pagesMax = task.pagesMax;
@@ -178,6 +179,7 @@ export class Stream {
     const addedPages = state === "writing" ? connection!.pageCount() - this.#pageCountAtBegin : 0;
     const session = state === "closed" ? "" : encodeSession({
       guard: this.#guard.state,
+      beginFailure: this.#guard.beginFailure,
       hasLocalState: this.#hasTemporaryObjects || hasStoredSql,
       storedBegins: this.#storedBegins,
       counters: this.#counters,
@@ -384,7 +386,7 @@ export class Stream {
     const verdict = this.#guard.admit(statement.head);
     if (verdict === "succeed") return EMPTY_RESULT;
     if (verdict === "fail") {
-      const { code, message } = TRANSACTION_LOST;
+      const { code, message } = this.#guard.takeFailure();
       throw new SqlError(code, `${code}: ${message}`);
     }
     const wasInTransaction = this.#state !== "idle";

@@ -28,6 +28,10 @@ function fail(
 }
 
 const script = (sql: string) => ({ type: "sequence", sql });
+const batch = (...steps: unknown[]) => ({ type: "batch", batch: { steps } });
+const ASK = { type: "get_autocommit" };
+const BEGIN = { stmt: { sql: "BEGIN" } };
+const PROBE = { stmt: { sql: "SELECT 1" }, condition: { type: "is_autocommit" } };
 const typesOf = ({ results }: Json): string => results.map(({ type }: Json) => type).join();
 
 describe("failureResponse", () => {
@@ -45,8 +49,8 @@ describe("failureResponse", () => {
     const padding = "SELECT 1;".repeat(10) + " ".repeat(1_100_000);
     const cases = [
       [IDLE, ["INSERT INTO t VALUES ('BEGIN')"], "none"],
-      [IDLE, ["/* c */ begin immediate;"], "begin_failed"],
-      [IDLE, ["; ;BEGIN"], "begin_failed"],
+      [IDLE, ["/* c */ begin immediate;", "SELECT 1"], "begin_failed"],
+      [IDLE, ["; ;BEGIN", "SELECT 1"], "begin_failed"],
       [IDLE, ["SAVEPOINT a"], "begin_failed"],
       [IDLE, [script("SELECT ';'; BEGIN; DELETE FROM t")], "begin_failed"],
       [IDLE, [script(`${padding}; BEGIN; DELETE FROM t`)], "begin_failed"],
@@ -68,6 +72,45 @@ describe("failureResponse", () => {
     }
   });
 
+  it("reports the failure of a lone BEGIN at the next statement", () => {
+    const texts = ["/* c */ begin immediate;", "BEGIN READONLY", "BEGIN TRANSACTION name"];
+    for (const begin of [...texts, script("BEGIN;"), batch(BEGIN), batch(BEGIN, PROBE)]) {
+      const { baton, results } = fail(IDLE, [ASK, begin, ASK], "QUEUE_TIMEOUT");
+      const states = results.map(({ response }: Json) => response.is_autocommit);
+      assert.deepEqual(states, [true, undefined, false]);
+      // Release 0.5 must be able to read the guard and the pragmas.
+      assert.match(baton, /^0\.0\.1,0,7,1,3(,query_only=\d+)+,query_only=0,foreign_keys=0$/);
+      const next = fail(baton, ["DELETE FROM t"]);
+      assert.equal(next.results[0].error.code, "QUEUE_TIMEOUT");
+      for (const lost of [baton, next.baton]) {
+        assert.equal(typesOf(fail(lost, [{ type: "describe", sql: "ROLLBACK" }, ASK])), "ok,ok");
+        const rollback = fail(lost, ["ROLLBACK"]);
+        assert.deepEqual([typesOf(rollback), rollback.baton], ["ok", IDLE]);
+      }
+    }
+    const { response } = fail(null, [batch(BEGIN, PROBE)]).results[0];
+    assert.deepEqual(response.result.step_results.map(Boolean), [true, false]);
+  });
+
+  it("fails a BEGIN at once if it is invalid, nested or not alone", () => {
+    const cases = [
+      ["BEGIN nonsense"],
+      ["SAVEPOINT a"],
+      [execute("BEGIN", { args: [{ type: "null" }] })],
+      ["BEGIN", "BEGIN"],
+      ["BEGIN", CLOSE],
+      [script(`BEGIN${";".repeat(20)} DELETE FROM t`)],
+      [batch(BEGIN, { stmt: PROBE.stmt })],
+      [batch(PROBE, BEGIN)],
+      [batch(null)],
+    ];
+    for (const list of cases) {
+      assert.doesNotMatch(typesOf(fail(IDLE, list)), /ok/, JSON.stringify(list));
+    }
+    assert.equal(typesOf(fail(IN_TRANSACTION, ["BEGIN"])), "error");
+    assert.equal(typesOf(fail("nonsense", ["BEGIN"], "BATON_INVALID")), "error");
+  });
+
   it("recognizes a BEGIN that an earlier request has tried to store", () => {
     const store = (id: number, sql: string) => ({ type: "store_sql", "sql_id": id, sql });
     const { baton } = fail(IDLE, [store(1, "DELETE FROM t"), store(-2, "BEGIN")]);
@@ -85,7 +128,7 @@ describe("failureResponse", () => {
       typesOf(fail(baton, ["ROLLBACK", { type: "get_autocommit" }]));
     assert.equal(rollBack(IN_TRANSACTION), "ok,ok");
     assert.equal(rollBack(fail(IN_TRANSACTION, ["COMMIT"]).baton), "ok,ok");
-    assert.equal(rollBack(fail(IDLE, ["BEGIN"]).baton), "error,error");
+    assert.equal(rollBack(fail(IDLE, ["BEGIN", "SELECT 1"]).baton), "error,error");
     assert.equal(typesOf(fail(IN_TRANSACTION, ["ROLLBACK", "SELECT 1"])), "error,error");
     assert.equal(typesOf(fail(IN_TRANSACTION, ["ROLLBACK"], "BATON_INVALID")), "error");
   });
@@ -101,6 +144,7 @@ describe("failureResponse", () => {
     const staysBound = (...args: Parameters<typeof fail>) =>
       isBound(decodeBaton(fail(...args).baton)!);
     assert.equal(staysBound("ab.5.0,1,0,0,0", ["SELECT 1"]), true);
+    assert.equal(staysBound("ab.5.0,1,0,0,0", ["BEGIN"], "STREAM_EXPIRED"), true);
     assert.equal(staysBound("ab.5.0,1,0,0,0.t", ["ROLLBACK"], "STREAM_EXPIRED"), true);
     assert.equal(staysBound("ab.5.0,1,0,0,0", ["SELECT 1"], "STREAM_EXPIRED"), false);
   });

@@ -1,7 +1,11 @@
 import assert from "node:assert/strict";
 import { statSync } from "node:fs";
 import { describe, it } from "node:test";
-import { decodeSession } from "../../../../src/stores/sql/protocol/baton.ts";
+import {
+  decodeSession,
+  encodeSession,
+  NEW_SESSION,
+} from "../../../../src/stores/sql/protocol/baton.ts";
 import { failureResponse } from "../../../../src/stores/sql/protocol/failure_response.ts";
 import { framesBetween } from "../../../../src/stores/sql/protocol/sql_process.ts";
 import { CLOSE, type Json, skip, summary, withChild } from "./child_kit.ts";
@@ -171,6 +175,15 @@ describe("a stream in a SQLite process", () => {
         [insert, LOST],
       ], { session, storedSql: "" });
     }
+  });
+
+  test("reports the failure of a BEGIN at the next statement", async (child) => {
+    const session = encodeSession({ ...NEW_SESSION, guard: "lost", beginFailure: "QUEUE_TIMEOUT" });
+    const insert = "INSERT INTO t VALUES (1)";
+    await child.run([{ type: "describe", sql: insert }], { session });
+    await child.expect([[insert, "QUEUE_TIMEOUT"], [insert, LOST], ["ROLLBACK"], [insert]]);
+    await child.expect([["COMMIT", "QUEUE_TIMEOUT"], ["SELECT a FROM t", "1"]], { session });
+    await child.expect([["BEGIN"], ROLLS_BACK, [insert, LOST]], { session });
   });
 
   test("leaves SQLite's rollback to a request that asks for the autocommit state", async (child) => {
