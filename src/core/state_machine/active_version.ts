@@ -21,6 +21,7 @@ import {
   type Versioned,
   type VersionedStateMachine,
 } from "./versioned_state_machine.ts";
+import { asMethod } from "./store_adapter.ts";
 
 export class ActiveVersion {
   readonly isVersioned: boolean;
@@ -113,7 +114,12 @@ export class ActiveVersion {
       this.#checkVersionSupported(`apply entry ${index}`, version);
     }
     for (let next = Math.max(this.#version, this.versions.oldest) + 1; next <= version; next += 1) {
-      this.#machine.upgrade?.({ index, term, logTimeMs, version: next });
+      asMethod(this.#machine.upgrade)?.call(this.#machine, {
+        index,
+        term,
+        logTimeMs,
+        version: next,
+      });
     }
     this.#version = version;
   }

@@ -5,11 +5,12 @@
  */
 import { InvalidRequestError, ShutdownError, StorageError } from "../../base/errors.ts";
 import type { StateMachine } from "./state_machine.ts";
+import { asMethod } from "./store_adapter.ts";
 
 type Lifecycle = Pick<StateMachine, "openState" | "closeState">;
 
 export function hasLifecycle(machine: Lifecycle): boolean {
-  return machine.openState !== undefined || machine.closeState !== undefined;
+  return typeof machine.openState === "function" || typeof machine.closeState === "function";
 }
 
 /**
@@ -20,7 +21,10 @@ export function hasLifecycle(machine: Lifecycle): boolean {
  */
 export function openMachine(machine: Lifecycle, dataPath: string): void {
   try {
-    callLifecycleMethod("openState", () => machine.openState?.({ dataPath }));
+    callLifecycleMethod(
+      "openState",
+      () => asMethod(machine.openState)?.call(machine, { dataPath }),
+    );
   } catch (error) {
     try {
       closeMachine(machine);
@@ -33,7 +37,7 @@ export function openMachine(machine: Lifecycle, dataPath: string): void {
 
 /** Calls `closeState`. Throws like {@linkcode openMachine}. */
 export function closeMachine(machine: Lifecycle): void {
-  callLifecycleMethod("closeState", () => machine.closeState?.());
+  callLifecycleMethod("closeState", () => asMethod(machine.closeState)?.call(machine));
 }
 
 function callLifecycleMethod(name: keyof Lifecycle, method: () => unknown): void {

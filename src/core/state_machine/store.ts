@@ -4,6 +4,8 @@
  *
  * @module
  */
+import { FORMAT_MIN } from "../../base/types.ts";
+import { digestOfBytes } from "./command_digest.ts";
 import type { MachineHandlers } from "./handler_limit.ts";
 import type { HookedStateMachine, WriteHistory } from "./hooked_state_machine.ts";
 import type { ServedMachine } from "./leader_service.ts";
@@ -20,6 +22,7 @@ type Hooks<Name extends keyof HookedStateMachine> = Required<Pick<HookedStateMac
 
 /** A part that a store lacks is null, or has the default behavior. */
 export interface Store {
+  /** Identifies the data, on disk and in handshakes. To decide anything else, ask for a part. */
   readonly kind: "keyValue" | "typed" | "sql" | "custom";
   /** Apply, query, snapshot and hash, with the other methods of the public interface. */
   readonly machine: VersionAwareMachine;
@@ -38,6 +41,10 @@ export interface Store {
   readonly capacity: Hooks<"shortage" | "grantsLease" | "hasLease">;
   /** Keeps the state across restarts. */
   readonly files: PersistentStateMachine | null;
+  /** The `KeyValueStore` that the store is or contains. The engine cannot import its type. */
+  readonly keys: VersionAwareMachine | null;
+  /** A file among `files` that can shrink, and that SQLite reads without the node's checksums. */
+  readonly database: { readonly databaseBytes: number } | null;
   /** The leader's service that turns calls into commands. */
   readonly calls: ServedMachine | null;
   /** The timers and effects that the leader runs. */
@@ -50,10 +57,50 @@ export interface Store {
   readonly access: MachineAccess | null;
 }
 
+export const DEFAULT_PARTS: Omit<Store, "kind" | "machine"> = {
+  slices: {
+    appliesInParts: false,
+    applyPart: () => null,
+    answersInParts: false,
+    beginQuery: () => null,
+  },
+  inPlace: null,
+  prefetch: null,
+  digests: { digestOf: digestOfBytes, lastDigest: undefined },
+  formats: {
+    useFormat: () => {},
+    formatOf: () => FORMAT_MIN,
+    formatOfQuery: () => FORMAT_MIN,
+    renumber: () => {},
+  },
+  snapshots: {
+    takeSnapshotInParts: () => null,
+    dropsState: false,
+    dropState: () => {},
+    snapshotBytes: undefined,
+  },
+  capacity: { shortage: () => null, grantsLease: () => false, hasLease: () => false },
+  files: null,
+  keys: null,
+  database: null,
+  calls: null,
+  agenda: null,
+  handlers: null,
+  stamping: null,
+  writeHistory: null,
+  watches: null,
+  access: null,
+};
+
 /**
- * The key under which a built-in store identifies itself, and provides the parts that have no
- * released name. Add new hooks here, because an application's own method can have any name.
+ * The key under which a built-in store supplies its parts. Give a new hook no name on the state
+ * machine, because an application's own method can have any name.
  */
 export const BUILT_IN: unique symbol = Symbol.for("raft.builtInStore");
 
-export type BuiltInParts = Pick<Store, "kind"> & Partial<Pick<Store, "prefetch" | "handlers">>;
+/** These parts also apply to a subclass or a wrapper of the store. */
+export interface BuiltInParts extends Partial<Store> {
+  readonly kind: Store["kind"];
+  /** The parts that apply only to `machine` itself. Other objects provide them as named hooks. */
+  readonly original?: (Pick<Store, "machine"> & Partial<Store>) | null;
+}

@@ -1,70 +1,123 @@
 /**
  * Converts an application's object to a `Store`. The engine looks up no hook by itself.
  *
- * Released hooks are found by name, also on a built-in store, because a subclass or a wrapper may
- * override them. A property is read at each use, because it may be a getter.
+ * A built-in store supplies its own parts. On any other object, including a subclass or a wrapper
+ * of a built-in store, the released hooks are found by name. The application may use such a name
+ * for its own purpose, so a member or a result of the wrong type or shape is ignored.
  *
  * @module
  */
-import { FORMAT_MIN } from "../../base/types.ts";
-import { digestOfBytes } from "./command_digest.ts";
+import { isBytes } from "../../base/checks.ts";
 import type { HookedStateMachine } from "./hooked_state_machine.ts";
-import { type ServedMachine, START_SERVICE } from "./leader_service.ts";
 import { completeAccess } from "./machine_access.ts";
 import type { MachineAgenda } from "./machine_agenda.ts";
 import type { MachineStamping } from "./machine_stamping.ts";
 import { isPersistent } from "./persistent_state_machine.ts";
-import { BUILT_IN, type BuiltInParts, type Store } from "./store.ts";
+import { BUILT_IN, type BuiltInParts, DEFAULT_PARTS, type Store } from "./store.ts";
+
+const METHOD_HOOKS = [
+  ...["applyAt", "applyPart", "beginQuery", "digestOf", "useFormat", "formatOf", "formatOfQuery"],
+  ...["renumber", "takeSnapshotInParts", "dropState", "shortage", "grantsLease", "hasLease"],
+  "openFiles",
+];
+const HOOKS = [...METHOD_HOOKS, "lastDigest", "snapshotBytes", "access", "watches"];
 
 export function toStore(machine: HookedStateMachine): Store {
-  const kind = storeKindOf(machine);
+  const { original: _, ...declared } = builtInParts(machine) ?? { kind: "custom" };
+  const store: Store = { ...DEFAULT_PARTS, ...declared, machine };
+  const parts = originalParts(machine) ?? partsByName(machine, store);
+  return Object.defineProperties(store, Object.getOwnPropertyDescriptors(parts));
+}
+
+/** Returns the names of the hooks that a custom state machine provides. */
+export function hookNamesOf({ kind, machine, access, watches }: Store): string[] {
+  if (kind !== "custom") return [];
+  const methods = METHOD_HOOKS.filter((name) => asMethod(Reflect.get(machine, name)));
+  return [...methods, ...access ? ["access"] : [], ...watches ? ["watches"] : []];
+}
+
+/** Returns undefined if an optional method is absent, or if its name holds another value. */
+export function asMethod<Method>(member: Method): Method | undefined {
+  return typeof member === "function" ? member : undefined;
+}
+
+function asNumber(value: unknown): number | undefined {
+  return typeof value === "number" ? value : undefined;
+}
+
+/** Returns null unless `machine` is a built-in store on which the application has set no hook. */
+function originalParts(machine: object): Partial<Store> | null {
+  const parts = builtInParts(machine)?.original;
+  if (!parts || parts.machine !== machine) return null;
+  const isReplaced = (name: string): boolean =>
+    Object.hasOwn(machine, name) && Reflect.get(machine, name) !== Reflect.get(parts, name);
+  return HOOKS.some(isReplaced) ? null : parts;
+}
+
+/** A property is read at each use, because it may be a getter. */
+function partsByName(
+  machine: HookedStateMachine,
+  { digests, formats, capacity, watches, access }: Store,
+): Partial<Store> {
   return {
-    prefetch: null,
-    handlers: null,
-    ...builtInParts(machine),
-    kind,
-    machine,
     slices: {
-      appliesInParts: machine.appliesInParts === true,
+      appliesInParts: machine.appliesInParts === true && typeof machine.applyPart === "function",
       applyPart: (bytes, start, end, context) => machine.applyPart!(bytes, start, end, context),
       get answersInParts() {
         return machine.answersInParts === true;
       },
-      beginQuery: (query, context) => machine.beginQuery?.(query, context) ?? null,
+      beginQuery: (query, context) => {
+        const work = asMethod(machine.beginQuery)?.call(machine, query, context) ?? null;
+        return isBytes(work) || asMethod(work?.next) ? work : null;
+      },
     },
     get inPlace() {
-      return machine.applyAt === undefined ? null : machine as Store["inPlace"];
+      return asMethod(machine.applyAt) ? machine as Store["inPlace"] : null;
     },
     digests: {
       digestOf: (command, kind) =>
-        machine.digestOf?.(command, kind) ?? digestOfBytes(command, kind),
+        asMethod(machine.digestOf)?.call(machine, command, kind) ?? digests.digestOf(command, kind),
       get lastDigest() {
-        return machine.lastDigest;
+        return asNumber(machine.lastDigest);
       },
     },
     formats: {
-      useFormat: (format) => machine.useFormat?.(format),
-      formatOf: (command) => machine.formatOf?.(command) ?? FORMAT_MIN,
-      formatOfQuery: (query) => machine.formatOfQuery?.(query) ?? FORMAT_MIN,
-      renumber: (index) => machine.renumber?.(index),
+      useFormat: (format) => {
+        formats.useFormat(format);
+        asMethod(machine.useFormat)?.call(machine, format);
+      },
+      formatOf: (command) =>
+        asNumber(askHook(machine, machine.formatOf, command)) ?? formats.formatOf(command),
+      formatOfQuery: (query) =>
+        asNumber(askHook(machine, machine.formatOfQuery, query)) ?? formats.formatOfQuery(query),
+      renumber: (index) => {
+        formats.renumber(index);
+        asMethod(machine.renumber)?.call(machine, index);
+      },
     },
     snapshots: {
-      takeSnapshotInParts: (memory) => machine.takeSnapshotInParts?.(memory) ?? null,
+      takeSnapshotInParts: (memory) => {
+        const parts = asMethod(machine.takeSnapshotInParts)?.call(machine, memory) ?? null;
+        return asMethod(parts?.main?.next) ? parts : null;
+      },
       get dropsState() {
-        return machine.dropsState === true;
+        return machine.dropsState === true && typeof machine.dropState === "function";
       },
       dropState: () => machine.dropState!(),
       get snapshotBytes() {
-        return machine.snapshotBytes;
+        return asNumber(machine.snapshotBytes);
       },
     },
     capacity: {
-      shortage: (command) => machine.shortage?.(command) ?? null,
-      grantsLease: (command) => Boolean(machine.grantsLease?.(command)),
-      hasLease: (id) => machine.hasLease?.(id) ?? false,
+      shortage: (command) => {
+        const error = askHook(machine, machine.shortage, command);
+        return error && Array.isArray(error.why) ? error : capacity.shortage(command);
+      },
+      grantsLease: (command) =>
+        Boolean(askHook(machine, machine.grantsLease, command) ?? capacity.grantsLease(command)),
+      hasLease: (id) => askHook(machine, machine.hasLease, id) ?? capacity.hasLease(id),
     },
     files: isPersistent(machine) ? machine : null,
-    calls: kind === "sql" ? machine as HookedStateMachine & ServedMachine : null,
     agenda: agendaOf(machine),
     get stamping() {
       return stampingOf(machine);
@@ -73,18 +126,34 @@ export function toStore(machine: HookedStateMachine): Store {
       return stampingOf(machine) && (machine.writeHistory ?? null);
     },
     get watches() {
-      return machine.watches ?? null;
+      const own = machine.watches;
+      return own && asMethod(own.open) && asMethod(own.follow) ? own : watches;
     },
     get access() {
-      return machine.access ? completeAccess(machine.access) : null;
+      // One method is proof enough, because ignoring a real hook would open access.
+      const own = machine.access;
+      return own && asMethod(own.judgeOf) ? completeAccess(own) : access;
     },
   };
 }
 
-/** The default state machine is the key-value store. The SQL store has a symbol of its own. */
+/** Calls a hook that changes no state. An unrelated method of its name may throw on the argument. */
+function askHook<Argument, Result>(
+  machine: object,
+  hook: ((argument: Argument) => Result) | undefined,
+  argument: Argument,
+): Result | undefined {
+  try {
+    const result = asMethod(hook)?.call(machine, argument);
+    return result instanceof Promise ? void result.catch(() => {}) : result;
+  } catch {
+    return undefined;
+  }
+}
+
+/** The default state machine is the key-value store. */
 export function storeKindOf(machine: object | undefined): Store["kind"] {
-  if (machine === undefined) return "keyValue";
-  return START_SERVICE in machine ? "sql" : builtInParts(machine)?.kind ?? "custom";
+  return machine === undefined ? "keyValue" : builtInParts(machine)?.kind ?? "custom";
 }
 
 /** Bypasses the `get` trap of a proxy, because an application's trap may accept only strings. */

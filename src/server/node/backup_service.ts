@@ -60,7 +60,7 @@ export class BackupService {
       onRetired: (clusterId, index) =>
         void this.#deps.history.addRetirement({ clusterId, nodeId: 0, index }),
       openSnapshot: () => requests.openSnapshot("linearizable"),
-      sql: gate.store.kind !== "sql" ? undefined : {
+      sql: gate.store.database === null ? undefined : {
         log: this.#deps.storage.log,
         appliedIndex: () => applyLoop.appliedIndex,
         afterApplied: this.#deps.afterApplied,

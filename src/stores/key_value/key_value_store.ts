@@ -122,11 +122,29 @@ export class KeyValueStore implements HookedStateMachine {
     // Defined outside the published type. A subclass may use the name `prepare` for its own purpose.
     Object.defineProperty(this.prototype, BUILT_IN, {
       get(): BuiltInParts {
-        const { prepare } = KeyValueStore.prototype;
         // A proxy of the store has no private fields.
-        return { kind: "keyValue", prefetch: #data in this ? prepare.bind(this) : null };
+        return #data in this ? this.#parts() : { kind: "keyValue", keys: this };
       },
     });
+  }
+
+  #parts(): BuiltInParts {
+    const { prototype } = KeyValueStore;
+    const isOriginal = Object.getPrototypeOf(this) === prototype &&
+      this.access instanceof KeyValueRules;
+    const original = {
+      machine: this,
+      slices: this,
+      inPlace: this,
+      digests: this,
+      formats: this,
+      snapshots: this,
+      capacity: this,
+      watches: this.watches,
+      access: this.access,
+    };
+    const prefetch = prototype.prepare.bind(this);
+    return { kind: "keyValue", keys: this, prefetch, original: isOriginal ? original : null };
   }
 
   /**

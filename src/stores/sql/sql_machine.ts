@@ -15,12 +15,25 @@ import { freePageCount } from "./pages/database_header.ts";
 import { PageMachine } from "./pages/page_machine.ts";
 import { PAGE_BYTES, type SqlLimits } from "./protocol/sql_limits.ts";
 import type { StartSqlProcess } from "./protocol/sql_process.ts";
+import { BUILT_IN, type BuiltInParts, DEFAULT_PARTS } from "../../core/state_machine/store.ts";
 
 /** docs/internals/sql.md explains how these two values divide the disk. */
 const DISK_PER_DATABASE = 3.5;
 const RESERVE_BYTES = 128 * 1024 * 1024;
 
+function partsOf(machine: SqlMachine): BuiltInParts {
+  const snapshots = {
+    ...DEFAULT_PARTS.snapshots,
+    get snapshotBytes() {
+      return machine.snapshotBytes;
+    },
+  };
+  const original = { machine, files: machine, snapshots };
+  return { kind: "sql", database: machine, calls: machine, original };
+}
+
 export class SqlMachine extends PageMachine implements ServedMachine {
+  [BUILT_IN]: BuiltInParts = partsOf(this);
   readonly #startProcess: StartSqlProcess;
   readonly limits: SqlLimits;
   /** The largest database that the disk of this server, and the disks of a quorum, can hold. */

@@ -57,7 +57,7 @@ import { idOf } from "./state/agenda.ts";
 import { StateStore } from "./state/state_store.ts";
 import { ValueHasher } from "./state/value_hash.ts";
 import { copyContainers } from "./state/values.ts";
-import { BUILT_IN, type BuiltInParts } from "../../core/state_machine/store.ts";
+import { BUILT_IN, type BuiltInParts, DEFAULT_PARTS } from "../../core/state_machine/store.ts";
 import { orElse } from "../../base/or_else.ts";
 import type { MachineHandlers } from "../../core/state_machine/handler_limit.ts";
 import { closeTransactions } from "./state/transaction.ts";
@@ -138,6 +138,20 @@ function contextMachineVersion(context: object | undefined): MachineVersion {
   return (context as Partial<VersionContext> | undefined)?.version ?? MACHINE_VERSION_MIN;
 }
 
+function originalPartsOf(machine: TypedMachine): NonNullable<BuiltInParts["original"]> {
+  return {
+    machine,
+    digests: { ...DEFAULT_PARTS.digests, digestOf: machine.digestOf.bind(machine) },
+    formats: { ...DEFAULT_PARTS.formats, useFormat: machine.useFormat.bind(machine) },
+    agenda: machine.agenda,
+    stamping: machine.stamping,
+    watches: machine.watches,
+    get writeHistory() {
+      return machine.writeHistory;
+    },
+  };
+}
+
 export class TypedMachine implements HookedStateMachine {
   readonly [BUILT_IN]: BuiltInParts;
   readonly machineVersions: MachineVersions | undefined;
@@ -158,7 +172,6 @@ export class TypedMachine implements HookedStateMachine {
   readonly #recent = { indexes: [] as Index[], hashes: [] as number[] };
 
   constructor(parts: MachineParts) {
-    this[BUILT_IN] = { kind: "typed", handlers: this.#createHandlerHooks(parts) };
     this.machineVersions = parts.versions;
     this.#definitionParts = parts;
     this.#operations = new OperationTable(parts.operations);
@@ -174,6 +187,8 @@ export class TypedMachine implements HookedStateMachine {
       stamped: contextPrototype(functions, CONTEXT_PROTOTYPE),
       unstamped: contextPrototype(functions, UNSTAMPED_CONTEXT_PROTOTYPE),
     };
+    const handlers = this.#createHandlerHooks(parts);
+    this[BUILT_IN] = { kind: "typed", handlers, original: originalPartsOf(this) };
   }
 
   get state(): unknown {

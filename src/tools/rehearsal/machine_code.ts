@@ -75,7 +75,7 @@ export class MachineCode {
     this.#currentReplica = first;
     this.versions = first.gate.activeVersion.versions;
     this.isTyped = first.gate.store.stamping !== null;
-    this.isSqlStore = first.gate.store.kind === "sql";
+    this.isSqlStore = first.gate.store.database !== null;
   }
 
   /**

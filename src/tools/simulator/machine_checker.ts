@@ -200,9 +200,9 @@ export class MachineChecker {
       },
     };
     const { refusal, nextDeadlineMs, stateHash, versionOf } = machine;
-    if (refusal !== undefined) watched.refusal = refusal.bind(machine);
-    if (nextDeadlineMs !== undefined) watched.nextDeadlineMs = nextDeadlineMs.bind(machine);
-    if (stateHash !== undefined) watched.stateHash = stateHash.bind(machine);
+    if (typeof refusal === "function") watched.refusal = refusal.bind(machine);
+    if (typeof nextDeadlineMs === "function") watched.nextDeadlineMs = nextDeadlineMs.bind(machine);
+    if (typeof stateHash === "function") watched.stateHash = stateHash.bind(machine);
     if (isPersistent(machine)) {
       Object.assign(watched, this.#wrapPersistenceMethods(instance, machine));
     }

@@ -5,6 +5,7 @@ import { CommandGate } from "../../../src/core/state_machine/exactly_once/comman
 import { toStore } from "../../../src/core/state_machine/store_adapter.ts";
 import { SqlMachine } from "../../../src/stores/sql/sql_machine.ts";
 import { DEFAULT_SQL_LIMITS } from "../../../src/stores/sql/protocol/sql_limits.ts";
+import { streamChunkCopies } from "../../../src/core/state_machine/machine_reuse.ts";
 
 const NOTHING = new Uint8Array(0);
 
@@ -85,6 +86,52 @@ describe("toStore", () => {
       for (const name of hooks) Reflect.get(store, part)[name]();
     }
     assert.deepEqual(called, names);
+  });
+
+  it("ignores members of the wrong type or shape", async () => {
+    const names = [
+      ...["applyAt", "applyPart", "appliesInParts", "beginQuery", "digestOf", "lastDigest"],
+      ...["useFormat", "formatOf", "formatOfQuery", "renumber", "takeSnapshotInParts", "dropState"],
+      ...["dropsState", "shortage", "grantsLease", "hasLease", "access", "watches", "stamping"],
+      ...["tick", "refusal", "nextDeadlineMs", "stateHash", "openState", "closeState"],
+    ];
+    for (const value of [0, 7, true, null, "text", [1], new Map(), { open: true }]) {
+      const fields = Object.fromEntries(names.map((name) => [name, value]));
+      const gate = new CommandGate({ ...plainMachine(), ...fields });
+      const [id, context] = [new Uint8Array(16), { index: 1, term: 1, logTimeMs: 1 }];
+      gate.useFormat(9);
+      gate.renumber(1);
+      gate.tick(context);
+      const { access, watches } = gate.store;
+      const results = [access, watches, gate.nextDeadlineMs(), gate.stateHash().machine];
+      const checks = [
+        gate.refusalReason(id, id),
+        gate.capacityError(id, id),
+        gate.grantKind(id, id),
+      ];
+      assert.deepEqual(new Set([...results, ...checks]), new Set([null]));
+      assert.equal(gate.applyEntry(id, context).type, "applied");
+      assert.deepEqual(gate.beginQuery(id, context), NOTHING);
+      await gate.restoreSnapshot(
+        streamChunkCopies({ [Symbol.iterator]: () => gate.takeSnapshot() }),
+      );
+    }
+  });
+
+  it("ignores an unrelated method's result or exception", () => {
+    for (const method of [() => "text", () => assert.fail(), () => Promise.reject(new Error())]) {
+      const { capacity, formats } = toStore(
+        { ...plainMachine(), shortage: method, formatOf: method } as never,
+      );
+      assert.deepEqual([capacity.shortage(NOTHING), formats.formatOf(NOTHING)], [null, 1]);
+    }
+  });
+
+  it("takes a built-in store's own parts, unless the application has set a hook on it", () => {
+    const keys = new KeyValueStore();
+    assert.equal(toStore(keys).capacity, keys);
+    const typed = Object.assign(defineStateMachine({}).create(), { access: keys.access });
+    assert.equal(toStore(typed).access, keys.access);
   });
 
   it("passes no symbol to the get trap of a proxy", () => {

@@ -17,6 +17,7 @@ import { createCallSender, deliverCall } from "../../../src/server/sql/send_call
 import { pause } from "../../../src/base/runtime/pause.ts";
 import type { Raft } from "../../../src/server/library/raft.ts";
 import { ClusterWorld } from "../node/cluster_world.ts";
+import { BUILT_IN } from "../../../src/core/state_machine/store.ts";
 
 const callOf = (sql: string, baton: string | null = null): Uint8Array =>
   toBytes(JSON.stringify({ baton, requests: [{ type: "execute", stmt: { sql } }] }));
@@ -28,35 +29,40 @@ const BEGIN = callOf("BEGIN");
 const COMMIT = callOf("COMMIT", `1${IN_TRANSACTION}`);
 const NOTHING = new Uint8Array(0);
 
+function withCalls<Machine extends object>(calls: Machine): Machine {
+  return { ...calls, [BUILT_IN]: { kind: "sql", calls } };
+}
+
 async function setUp(route: string = "directly") {
   const service = { delayMs: 0, count: 0, cancelledCount: 0, canCancel: true, isOpen: false };
-  const createMachine = () => ({
-    apply: () => NOTHING,
-    query: () => NOTHING,
-    takeSnapshot: () => [NOTHING].values(),
-    restoreSnapshot: () => Promise.resolve(),
-    [START_SERVICE]: (host: LeaderHost): LeaderService => ({
-      notes: [{ code: "sql_unavailable", message: "A note" }],
-      continues: hasBoundBaton,
-      close: () => Promise.resolve(),
-      get hasOpenTransaction() {
-        return service.isOpen;
-      },
-      call: async (request, caller) => {
-        service.count += 1;
-        const signal = service.canCancel ? caller.signal! : new AbortController().signal;
-        await pause(service.delayMs, { clock: host.clock, signal });
-        if (signal.aborted) {
-          service.cancelledCount += 1;
-          throw new OverloadedError("A sender would retry after this error");
-        }
-        await host.propose(toBytes("RSQL"));
-        if (isSameBytes(request, BEGIN)) service.isOpen = true;
-        if (isSameBytes(request, COMMIT)) service.isOpen = false;
-        return request;
-      },
-    }),
-  });
+  const createMachine = () =>
+    withCalls({
+      apply: () => NOTHING,
+      query: () => NOTHING,
+      takeSnapshot: () => [NOTHING].values(),
+      restoreSnapshot: () => Promise.resolve(),
+      [START_SERVICE]: (host: LeaderHost): LeaderService => ({
+        notes: [{ code: "sql_unavailable", message: "A note" }],
+        continues: hasBoundBaton,
+        close: () => Promise.resolve(),
+        get hasOpenTransaction() {
+          return service.isOpen;
+        },
+        call: async (request, caller) => {
+          service.count += 1;
+          const signal = service.canCancel ? caller.signal! : new AbortController().signal;
+          await pause(service.delayMs, { clock: host.clock, signal });
+          if (signal.aborted) {
+            service.cancelledCount += 1;
+            throw new OverloadedError("A sender would retry after this error");
+          }
+          await host.propose(toBytes("RSQL"));
+          if (isSameBytes(request, BEGIN)) service.isOpen = true;
+          if (isSameBytes(request, COMMIT)) service.isOpen = false;
+          return request;
+        },
+      }),
+    });
   const world = new ClusterWorld(1, { nodeCount: 3, createMachine });
   const { cluster } = world;
   await world.until(() => cluster.leader !== null, "a leader");

@@ -443,7 +443,7 @@ export class StateComparison {
   }
 
   #alarmFor(id: NodeId, index: Index, range = ""): RaisedAlarm {
-    const restart = this.#options.gate.store.kind === "typed" ? SAME_CODE_FIX : "";
+    const restart = this.#options.gate.store.handlers ? SAME_CODE_FIX : "";
     return {
       nodeId: id,
       index,

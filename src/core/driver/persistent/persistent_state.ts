@@ -23,6 +23,7 @@ import {
   type LogGrowth,
   type StateMark,
 } from "./state_mark.ts";
+import { asMethod } from "../../state_machine/store_adapter.ts";
 
 interface PersistentParts {
   readonly gate: CommandGate;
@@ -65,7 +66,7 @@ export class PersistentState {
     this.#parts = parts;
     const { directory } = parts.storage;
     this.#files = new MachineFiles(directory.files, directory.path);
-    if (parts.gate.store.kind === "sql") this.damageAlarm = new DamageAlarm(directory, parts.clock);
+    if (parts.gate.store.database) this.damageAlarm = new DamageAlarm(directory, parts.clock);
   }
 
   /** Null unless the current files are known to be corrupt. */
@@ -200,7 +201,7 @@ export class PersistentState {
   async verify(): Promise<void> {
     const opening = this.#openFilesToken;
     try {
-      await this.#machine.verifyFiles?.();
+      await asMethod(this.#machine.verifyFiles)?.call(this.#machine);
     } catch (error) {
       if (this.#openFilesToken === opening) this.reportDamage(error);
     }

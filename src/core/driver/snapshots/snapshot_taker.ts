@@ -288,7 +288,7 @@ export class SnapshotTaker {
     const isLong = index - this.#lastBaseline.index >= this.#everyEntries ||
       appliedBytes - this.#lastBaseline.appliedBytes >= this.#everyBytes;
     // After `VACUUM`, the old snapshot would otherwise occupy the space that the state has freed.
-    const hasShrunk = this.#options.gate.store.kind === "sql" &&
+    const hasShrunk = this.#options.gate.store.database !== null &&
       this.#lastBaseline.stateBytes > 2 * this.#nextSnapshotBytes + SNAPSHOT_BYTES_LARGE;
     const isDue = (isLong && this.#hasLogGrownEnough(appliedBytes)) || this.#isReplaySlow(applyMs);
     return (isDue || hasShrunk) && this.#options.clock.nowMs() >= this.#notBeforeMs;

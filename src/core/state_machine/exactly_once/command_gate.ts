@@ -73,7 +73,7 @@ import { encodeDeduplication, restoreDeduplication } from "./deduplication_snaps
 import { encodeSessions, restoreSessions } from "./session_snapshot.ts";
 import { type SessionLimits, SessionTable } from "./session_table.ts";
 import type { Store } from "../store.ts";
-import { toStore } from "../store_adapter.ts";
+import { asMethod, toStore } from "../store_adapter.ts";
 import { HandlerLimit } from "../handler_limit.ts";
 
 export { COMMAND_ID_BYTES };
@@ -403,7 +403,7 @@ export class CommandGate {
         return decodeSessionControl(command) === null ? `The command is ${UNKNOWN_CONTROL}` : null;
       }
     }
-    return this.#machine.refusal === undefined ? null : this.#machineRefusal(command);
+    return asMethod(this.#machine.refusal) ? this.#machineRefusal(command) : null;
   }
 
   /**
@@ -471,7 +471,7 @@ export class CommandGate {
   /** Returns the next log time at which a session or an item in the state machine expires. */
   nextDeadlineMs(): LogTimeMs | null {
     if (this.activeVersion.isTooOld) return null;
-    const ofMachine = this.#machine.nextDeadlineMs?.() ?? null;
+    const ofMachine = asMethod(this.#machine.nextDeadlineMs)?.call(this.#machine) ?? null;
     if (ofMachine !== null && !(ofMachine >= 0)) {
       const found = describeValue(ofMachine);
       throw new TypeError(
@@ -487,7 +487,7 @@ export class CommandGate {
   tick(context: ApplyContext): void {
     if (this.activeVersion.isVersioned) context = this.activeVersion.applyContext(context);
     this.#sessions.expire(context.logTimeMs);
-    this.#machine.tick?.(context);
+    asMethod(this.#machine.tick)?.call(this.#machine, context);
   }
 
   stateHash(): TablesAndMachineHash {
@@ -496,10 +496,8 @@ export class CommandGate {
       hash = hashInteger(hash, this.#deduplication.emptyResultsHash);
     }
     const tables = finishHash(hash) >>> 0;
-    return {
-      tables,
-      machine: this.#machine.stateHash?.(...this.activeVersion.versionArgs) ?? null,
-    };
+    if (!asMethod(this.#machine.stateHash)) return { tables, machine: null };
+    return { tables, machine: this.#machine.stateHash!(...this.activeVersion.versionArgs) ?? null };
   }
 
   /** @throws {InvalidRequestError} If the state machine throws or does not return bytes. */

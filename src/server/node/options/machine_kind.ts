@@ -22,7 +22,7 @@ export function kindOfMachine(machine: StateMachine | undefined): MachineKind {
   const declared = storeKindOf(machine);
   if (declared === "keyValue" || declared === "sql") return MachineKind[declared];
   // The kind is needed before `openState`, and no snapshot may be taken that early.
-  if (machine === undefined || machine.openState !== undefined) return MachineKind.custom;
+  if (machine === undefined || typeof machine.openState === "function") return MachineKind.custom;
   const kind = kinds.get(machine) ?? kindOfSnapshot(joinBytes(initialStateOf(machine) ?? []));
   kinds.set(machine, kind);
   return kind;

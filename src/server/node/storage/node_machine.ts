@@ -20,13 +20,14 @@ import { ReplayCheck } from "../../../core/driver/persistent/replay_check.ts";
 import { NOTHING_APPLIED } from "../../../core/driver/apply/apply_loop.ts";
 import type { AppliedPosition } from "../../../core/driver/inbox.ts";
 import { HANDLER_TIMEOUT_MS_DEFAULT } from "../../../base/limits.ts";
+import { hookNamesOf } from "../../../core/state_machine/store_adapter.ts";
 
 type Deps = Dependencies<"runtime" | "clock" | "logger" | "options" | "directory" | "storage">;
 
 /** The node must hold the lock on the data directory from `open` until `close` has finished. */
 export class NodeMachine {
   readonly stateMachine: StateMachine;
-  /** The state machine if it is the key-value store, otherwise null. */
+  /** Null if the state machine has no keys. */
   readonly store: KeyValueStore | null;
   readonly gate: CommandGate;
   /** Undefined unless the state machine keeps its files across restarts. */
@@ -46,13 +47,13 @@ export class NodeMachine {
     const machine = stateMachine ?? Object.assign(new KeyValueStore(), { dropsState: true });
     this.#deps = deps;
     this.stateMachine = machine;
-    this.store = machine instanceof KeyValueStore ? machine : null;
     const { handlerTimeoutMs: limitMs = HANDLER_TIMEOUT_MS_DEFAULT } = deps.options;
     this.gate = new CommandGate(machine, {
       limits: { ...DEDUPLICATION_LIMITS, idsMax },
       timeLimit: { clock: deps.clock, limitMs },
     });
-    const { files } = this.gate.store;
+    const { files, keys } = this.gate.store;
+    this.store = keys instanceof KeyValueStore ? keys : null;
     this.persistent = files ? new PersistentState(files, { ...deps, gate: this.gate }) : undefined;
     this.replayCheck = this.gate.store.stamping === null
       ? undefined
@@ -62,6 +63,10 @@ export class NodeMachine {
   async open(): Promise<void> {
     const { logger, runtime, storage } = this.#deps;
     const { gate, persistent, stateMachine } = this;
+    const hooks = hookNamesOf(gate.store).join(", ");
+    if (hooks !== "") {
+      logger.info("Using the state machine's hooks", { event: "hooks_found", hooks });
+    }
     const openState = hasLifecycle(stateMachine) ? () => this.#openState() : undefined;
     const open = persistent?.open.bind(persistent) ?? openState;
     this.release = await acquireMachine(gate.store, open);
@@ -71,7 +76,7 @@ export class NodeMachine {
 
   /** Gives the state machine an empty directory. */
   async #openState(): Promise<void> {
-    if (this.stateMachine.openState !== undefined) {
+    if (typeof this.stateMachine.openState === "function") {
       const path = await this.#deps.directory.resetMachineDirectory();
       this.#hasDirectory = true;
       openMachine(this.stateMachine, path);

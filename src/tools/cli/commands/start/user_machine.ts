@@ -134,6 +134,8 @@ export function explainMachineFailure(path: string, error: unknown): unknown {
  */
 function refuseKeyValueCommands(machine: StateMachine, path: string): void {
   if (machine instanceof KeyValueStore) return;
+  // The state machine may keep data of its own under this name.
+  if ((machine.refusal ?? null) !== null && typeof machine.refusal !== "function") return;
   const refusal = machine.refusal?.bind(machine);
   const reason = `this cluster runs the state machine ${path}, not the key-value store: use ` +
     "raft propose and raft query";
