@@ -166,8 +166,7 @@ const mutations: readonly Mutation[] = [
     replace: "",
     also: [{
       file: "src/server/node/raft_node.ts",
-      find:
-        "await this.#ownProcess.checkRecordedAddress({ hasResponded: this.#keptAddress !== null });",
+      find: "await ownProcess.checkRecordedAddress({ hasResponded: this.#keptAddress !== null });",
       replace: "",
     }],
   },

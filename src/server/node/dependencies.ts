@@ -1,6 +1,6 @@
 /**
- * The names and types of the dependencies that several parts of a node have. No object holds all of
- * them: each part declares the ones that it uses, and raft_node.ts passes them to its constructor.
+ * The names and types of the dependencies that several parts of a node have. Each part declares the
+ * ones that it uses, and node_parts.ts passes them to its constructor.
  *
  * @module
  */

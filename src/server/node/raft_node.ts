@@ -1,5 +1,5 @@
 /**
- * One run of a node: it opens the storage, creates and connects the parts, serves requests and
+ * One run of a node: it opens the storage, starts the parts (node_parts.ts), serves requests and
  * shuts down. Applications use the node through {@linkcode Raft}.
  *
  * @module
@@ -56,7 +56,6 @@ import type {
   StoredSnapshot,
 } from "../../core/storage/snapshots/snapshot_store.ts";
 import type { RaftStorage } from "../../core/storage/stores.ts";
-import { TcpTransport } from "../../core/transport/tcp_transport.ts";
 import type { InboundConnection } from "../../core/transport/transport.ts";
 import type {
   Consistency,
@@ -66,28 +65,13 @@ import type {
 import type { Caller, CallOptions, Hello, HelloReply } from "../../core/wire/messages/hello.ts";
 import type { NodeActivity, NodeUsage } from "../../core/wire/messages/node_activity.ts";
 import { awaitQuery } from "./awaited_requests.ts";
-import { BackupService } from "./backup_service.ts";
-import { AccessControl } from "./clients/access_control.ts";
 import type { AuditedClient, AuditLog } from "./clients/audit_log.ts";
-import { ClientService, type ServedNode } from "./clients/client_service.ts";
+import type { ServedNode } from "./clients/client_service.ts";
 import { createEmbeddedClient } from "./clients/embedded_client.ts";
-import { ActiveRules } from "./clients/active_rules.ts";
 import type { VersionedNode } from "./clients/versioned_client.ts";
-import { BootstrapGuard } from "./cluster/bootstrap_guard.ts";
-import { CodeWarnings } from "./cluster/code_warnings.ts";
-import { ForkWatch } from "./cluster/fork_watch.ts";
-import { IdentityWriter } from "./cluster/identity_writer.ts";
-import { Initialization } from "./cluster/initialization.ts";
 import { checkJoiner } from "./cluster/machine_versions.ts";
-import { Members } from "./cluster/members.ts";
-import { ConfiguredPeers } from "./cluster/configured_peers.ts";
-import { AddressUpdater } from "./cluster/address_updater.ts";
-import { PeerAddresses } from "./cluster/peer_addresses.ts";
 import { RemovedError } from "./cluster/removed_error.ts";
-import { mayRemoveItself, Replacement } from "./cluster/replacement.ts";
-import { retireNode } from "./cluster/retire_node.ts";
-import { RevisionFloor } from "./cluster/revision_floor.ts";
-import { SupersededCluster } from "./cluster/superseded_cluster.ts";
+import { mayRemoveItself } from "./cluster/replacement.ts";
 import { isHoldingUpgrade, warnIgnoredHolds } from "./cluster/upgrade_holds.ts";
 import { optionsFor, witnessHasNoState } from "./cluster/witness_node.ts";
 import { awaitCompleteState } from "./complete_state.ts";
@@ -96,25 +80,15 @@ import type { Dependencies } from "./dependencies.ts";
 import type { Gateway, GatewayOpeners, ServingNode } from "./gateway.ts";
 import { handOverAndDrain } from "./hand_over.ts";
 import { isOperatorCall } from "../../core/wire/messages/operator_call.ts";
-import { LeaderRunner } from "./leader_runner.ts";
+import type { LeaderRunner } from "./leader_runner.ts";
 import { checkNodeOptions } from "./options/check_options.ts";
 import { timingOf } from "./options/derived_options.ts";
 import type { NodeOptions } from "./options/node_options.ts";
-import { CloneAlarm } from "./peers/clone_alarm.ts";
-import { OwnProcess } from "./peers/own_process.ts";
-import { PeerProcesses } from "./peers/peer_processes.ts";
-import { PeerService } from "./peers/peer_service.ts";
 import { clientService, type Port } from "./port/port.ts";
-import { AcceptanceWatch } from "./status/acceptance_watch.ts";
-import { CatchUp } from "./status/catch_up.ts";
 import { MembershipEvents } from "./status/membership_events.ts";
 import type { NodeEmitter } from "./status/node_events.ts";
-import { QuotaWatch } from "./status/quota_watch.ts";
-import { nodeStatus, raftReadings, type StatusSource } from "./status/raft_status.ts";
-import { type Readiness, ReadinessWaiters } from "./status/readiness.ts";
-import { RecoveryHistory } from "./status/recovery_history.ts";
-import { UsageMeter } from "./status/usage_meter.ts";
-import { WitnessWatch } from "./status/witness_watch.ts";
+import { raftReadings } from "./status/raft_status.ts";
+import type { Readiness } from "./status/readiness.ts";
 import { watchDirectory } from "./storage/directory_watch.ts";
 import { openKeptRecording } from "./storage/kept_recording.ts";
 import { NodeMachine } from "./storage/node_machine.ts";
@@ -125,6 +99,7 @@ import { savePromiseLater } from "./storage/remembered_promises.ts";
 import { watchWitnessDisk } from "./storage/witness_disk_watch.ts";
 import { TaskScope } from "./task_scope.ts";
 import { WaitLimiter, type WaitOptions } from "./wait_limiter.ts";
+import { createParts, type NodeParts } from "./node_parts.ts";
 
 /** The reason why a node stopped. */
 export interface StopReason {
@@ -180,31 +155,8 @@ export class RaftNode implements ServedNode {
   readonly #signal: AbortSignal;
   readonly #applyListeners = new Set<() => void>();
   readonly #machine: NodeMachine;
-  readonly #transport: TcpTransport;
-  readonly #identityWriter: IdentityWriter;
-  readonly #peerAddresses: PeerAddresses;
-  readonly #members: Members;
-  readonly #init: Initialization;
-  readonly #addressUpdater: AddressUpdater;
-  readonly #replacement: Replacement;
-  readonly #codeWarnings: CodeWarnings;
-  readonly #ownProcess: OwnProcess;
-  readonly #peers: PeerService;
-  readonly #forkWatch: ForkWatch;
-  readonly #backups: BackupService;
-  readonly #accessRules: ActiveRules;
-  readonly #access: AccessControl;
-  readonly #clientService: ClientService;
-  readonly #readyWaiters: ReadinessWaiters;
-  readonly #usageMeter: UsageMeter;
-  readonly #catchUp: CatchUp;
-  readonly #acceptanceWatch: AcceptanceWatch;
-  readonly #witnessWatch: WitnessWatch;
-  readonly #history: RecoveryHistory;
-  readonly #configuredPeers: ConfiguredPeers;
-  /** Null unless the store has a service on the leader. */
-  readonly #leaderRunner: LeaderRunner | null;
-  /** The same runner if the service accepts calls, otherwise null. */
+  readonly #parts: NodeParts;
+  /** The leader's runner if its service accepts calls, otherwise null. */
   readonly #calls: LeaderRunner | null;
   /** Null until the node has bootstrapped, joined or resumed a cluster. */
   #driver: DriverLoop | null = null;
@@ -221,7 +173,6 @@ export class RaftNode implements ServedNode {
   #client: RaftClient | null = null;
   #resolveStopped: (reason: StopReason) => void = () => {};
 
-  /** Each part receives the earlier parts that it uses, and reaches later ones by callbacks. */
   private constructor(port: Port, options: NodeOptions, { storage, etcd, api }: Resources) {
     const runtime = this.runtime = port.runtime;
     const { clock } = runtime;
@@ -233,12 +184,8 @@ export class RaftNode implements ServedNode {
     this.limiter = new WaitLimiter(clock);
     const timers = this.#tasks = new TaskScope(clock);
     const signal = this.#signal = timers.newSignal();
-    const afterApplied = this.#applyListeners;
     const startedAtMs = clock.nowMs();
-    const uptimeMs = (): number => Math.floor(clock.nowMs() - startedAtMs);
     const driver = (): DriverLoop | null => this.#driver;
-    const ownAddress = (): Address => this.address;
-    const fail = (error: Error): void => void this.#tearDownOnce(error);
     this.nodeId = options.nodeId;
     this.#port = port;
     this.#etcd = etcd;
@@ -247,158 +194,29 @@ export class RaftNode implements ServedNode {
     this.etcdAddress = etcd?.address ?? null;
     this.apiAddress = api?.address ?? null;
 
-    // The state machine.
-    const { store, gate } = this.#machine = new NodeMachine(basics);
-    const versioned = { gate, limiter: this.limiter, clock, driver };
-    this.versioned = gate.activeVersion.isVersioned ? () => versioned : undefined;
-
-    // The membership.
-    const transport = this.#transport = new TcpTransport({
-      runtime,
-      nodeId: options.nodeId,
-      livenessMs: 3 * timing.electionTimeoutMs,
-      unreceivedBytesMax: options.unreceivedBytesMax,
-      ownState: () => ({ acceptance: port.acceptance, diskBytes: this.#usageMeter.diskBytes }),
-      countsOf: (peer) => this.#peers.countsOf(peer),
-      get handler(): PeerService {
-        return peers;
-      },
-    });
-    const { found: discovery } = options;
-    const network = { discovery, port, transport, ownAddress };
-    const identityWriter = this.#identityWriter = new IdentityWriter({ ...basics, fail });
-    const changed = (): void => this.#members.applyConfiguration();
-    const peerAddresses = new PeerAddresses({ clock, options, discovery, transport, changed });
-    this.#peerAddresses = peerAddresses;
-    const superseded = new SupersededCluster({ ...basics, discovery, driver });
-    const members = this.#members = new Members({
+    const machine = this.#machine = new NodeMachine(basics);
+    const versioned = { gate: machine.gate, limiter: this.limiter, clock, driver };
+    this.versioned = machine.gate.activeVersion.isVersioned ? () => versioned : undefined;
+    this.#parts = createParts({
       ...basics,
-      ...network,
-      driver,
-      fail,
-      identityWriter,
-      peerAddresses,
-      superseded,
-      onChanged: () => {
-        this.#readyWaiters.check();
-        // The transport marks a connection as established only after this callback returns.
-        clock.defer(() => this.#addressUpdater.updateNext());
-      },
-    });
-    const cluster = { ...basics, ...network, driver, members, peerAddresses };
-    const probing = () => ({ timers, signal: timers.newSignal(), fail });
-    const done = (): void => this.#startDriver();
-    const init = this.#init = new Initialization({ ...cluster, ...probing(), done });
-    const hasNeverHadData = (): boolean =>
-      store?.hasNeverHadKey === true ||
-      (this.#machine.startPosition.index === 0 &&
-        driver()?.applyLoop.hasAppliedToMachine === false);
-    this.#configuredPeers = new ConfiguredPeers({
-      ...cluster,
-      ...probing(),
-      afterApplied,
-      hasNeverHadData,
-    });
-    this.#addressUpdater = new AddressUpdater({ ...cluster, signal });
-    this.#replacement = new Replacement({ ...basics, discovery, transport, timers, driver });
-
-    // Forks and backups.
-    const blackBox = (): BlackBox | null => this.#blackBox;
-    const history = this.#history = new RecoveryHistory({ ...cluster, identityWriter, blackBox });
-    const forkRevision = (): Index => this.#backups.schedule?.forkRevision ?? 0;
-    const client = (): RaftClient => this.client;
-    const forks = this.#forkWatch = new ForkWatch({
-      ...basics,
-      signal,
-      driver,
-      ownAddress,
-      onSuccessor: (clusterId) => superseded.successorId = clusterId,
-      clustersAtDestination: () => this.#backups.schedule?.otherClusters ?? [],
-      floor: store &&
-        new RevisionFloor({ ...basics, driver, store, identityWriter, forkRevision, client }),
-    });
-    const backupDeps = { ...basics, signal, afterApplied, forks, history };
-    this.#backups = new BackupService({ ...backupDeps, requests: this });
-
-    // Client connections.
-    const machine = gate.store.access;
-    const rules = this.#accessRules = new ActiveRules({ ...cluster, identityWriter }, machine);
-    const access = this.#access = new AccessControl({
-      clock,
-      logger,
-      machine,
-      rules,
-      members: () => members.all,
-      hasTls: port.certificate !== null,
-      sessionOwner: (session) => gate.sessionOwner(session),
-    });
-    port.rankMaxOf = (certificate) => access.maxRankFor(certificate);
-    const record = (): Promise<void> => history.retireOwnCluster(forks.otherAddresses);
-    this.#clientService = new ClientService(runtime, {
-      node: this,
       port,
-      access,
-      retire: (request) =>
-        retireNode({ ...basics, fail, members, backups: this.#backups.schedule, record }, request),
-      warn: (event, text) => logger.warn(text, { event }),
-    });
-
-    // Peer connections.
-    const codeWarnings = this.#codeWarnings = new CodeWarnings({ ...basics, transport });
-    const alarm = new CloneAlarm({ clock, logger });
-    this.#ownProcess = new OwnProcess({ ...basics, ...probing(), port, driver, uptimeMs, alarm });
-    const peers: PeerService = this.#peers = new PeerService({
-      ...cluster,
-      init,
-      history,
-      codeWarnings,
-      ownProcess: this.#ownProcess,
-      processes: new PeerProcesses({ ...basics, ...probing(), transport, driver, alarm }),
-      bootstrapGuard: new BootstrapGuard({ ...basics, driver, ownAddress, members }),
+      machine,
+      driver,
+      timers,
+      signal,
+      requests: this,
+      discovery: options.found,
+      afterApplied: this.#applyListeners,
+      uptimeMs: () => Math.floor(clock.nowMs() - startedAtMs),
+      ownAddress: () => this.address,
       etcdUrl: () => this.#etcdUrlOf(this.nodeId),
-      onReply: (peer, reply) => {
-        this.#configuredPeers.memberReplied(peer, reply);
-        forks.onHandshake(reply);
-        // The transport marks the connection as established only after this callback returns.
-        if (port.certificate !== null) clock.defer(() => rules.notifyWitness());
-      },
-      onRulesNotice: (notice) => rules.onNotice(notice),
+      blackBox: () => this.#blackBox,
+      client: () => this.client,
+      fail: (error) => void this.#tearDownOnce(error),
+      onInitialized: () => this.#startDriver(),
     });
-    port.addService(peers);
-
-    // The work that a state machine does on the leader.
-    const service = gate.store.calls ?? gate.store.agenda;
-    this.#leaderRunner = service &&
-      new LeaderRunner({ ...basics, driver, fail, access }, gate.store);
-    this.#calls = gate.store.calls && this.#leaderRunner;
-
-    // The status.
-    this.#readyWaiters = new ReadinessWaiters((readiness) => {
-      if (readiness === "listening") return true;
-      return readiness === "joined" ? members.isMember : this.leader !== null;
-    });
-    this.#usageMeter = new UsageMeter({ ...basics, transport, driver }, store);
-    this.#catchUp = new CatchUp({ ...basics, driver, init });
-    this.#acceptanceWatch = new AcceptanceWatch({ ...basics, port, transport, timers, driver });
-    const status = this.status = (): RaftStatus =>
-      nodeStatus({ ...cluster, uptimeMs, init, sources, codeWarnings, witnessWatch });
-    const witnessWatch = new WitnessWatch({ ...basics, transport, timers, driver, status, peers });
-    this.#witnessWatch = witnessWatch;
-    // The status lists the notes in this order.
-    const sources: readonly StatusSource[] = [
-      forks,
-      alarm,
-      members,
-      this.#configuredPeers,
-      store === null ? {} : new QuotaWatch({ logger, afterApplied, driver }, store),
-      gate.store.calls ?? {},
-      this.#replacement,
-      this.#acceptanceWatch,
-      peers,
-      this.#backups,
-      this.#leaderRunner ?? {},
-      this.#machine.persistent?.damageAlarm ?? {},
-    ];
+    this.status = this.#parts.status;
+    this.#calls = machine.gate.store.calls && this.#parts.leaderRunner;
   }
 
   static async start(
@@ -435,14 +253,15 @@ export class RaftNode implements ServedNode {
     const { options, storage } = this.#deps;
     await this.#machine.open();
     const { persistent, startPosition } = this.#machine;
-    await this.#accessRules.load(startPosition.index);
-    await this.#codeWarnings.checkAtStart();
+    await this.#parts.accessRules.load(startPosition.index);
+    await this.#parts.codeWarnings.checkAtStart();
     this.#blackBox = await openBlackBox(this.#deps);
     const resumedIndex = persistent?.resumed?.meta.lastIncludedIndex;
     await options.observer?.opened({ ...nodeStart(storage), resumedIndex });
     await this.#port.listen((hello) => this.helloReply(hello));
-    this.#keptAddress = await this.#addressUpdater.addressToKeep();
-    await this.#ownProcess.checkRecordedAddress({ hasResponded: this.#keptAddress !== null });
+    this.#keptAddress = await this.#parts.addressUpdater.addressToKeep();
+    const { ownProcess } = this.#parts;
+    await ownProcess.checkRecordedAddress({ hasResponded: this.#keptAddress !== null });
     const nodeAddresses = { own: this.address, all: () => this.#nodeAddresses() };
     await Promise.all([this.#port, ...this.#gateways].map((one) => one.follow(nodeAddresses)));
     this.#serve();
@@ -454,7 +273,9 @@ export class RaftNode implements ServedNode {
     const { address, etcdAddress: etcd, apiAddress: api } = this;
     this.#port.certificate?.setAdvertised(address);
     const serve = ({ stream, hello, decoder, handOver }: InboundConnection): void =>
-      handOver(this.#clientService.accept({ stream, hello, bufferedBytes: decoder.takeRest() }));
+      handOver(
+        this.#parts.clientService.accept({ stream, hello, bufferedBytes: decoder.takeRest() }),
+      );
     this.#port.addService(clientService(serveClient ?? serve));
     const host: ServingNode = {
       ...this.#deps,
@@ -464,7 +285,7 @@ export class RaftNode implements ServedNode {
       etcdUrlOf: (member) => this.#etcdUrlOf(member),
       requests: this,
       store: this.#machine.store,
-      access: this.#access,
+      access: this.#parts.access,
     };
     this.#etcd?.serve(host);
     if (etcd !== null) logger.info("etcd v3 API listening", { event: "etcd_listening", etcd });
@@ -474,58 +295,62 @@ export class RaftNode implements ServedNode {
     for (const { name, message, fields } of earlierEvents) {
       logger.recordEvent(name, message, fields);
     }
-    this.#init.begin();
-    this.#history.report();
-    this.#configuredPeers.start();
+    this.#parts.init.begin();
+    this.#parts.history.report();
+    this.#parts.configuredPeers.start();
     void cleanQuarantine({ ...this.#deps, signal: this.#signal, driver: () => this.#driver });
-    void this.#addressUpdater.checkAdvertised();
+    void this.#parts.addressUpdater.checkAdvertised();
   }
 
   /** Returns the node addresses from the membership and from the start options. */
   #nodeAddresses(): Address[] {
     const { formation, otherAddresses = [] } = this.#deps.options;
-    const members = this.#members.all;
+    const members = this.#parts.members.all;
     const first = members.length === 0
-      ? [...this.#init.members, ...this.#deps.directory.identity.members]
+      ? [...this.#parts.init.members, ...this.#deps.directory.identity.members]
       : [];
     const known = [...members, ...first, ...otherAddresses];
-    const asked = formation.kind === "join" && !this.#members.isMember ? formation.endpoints : [];
+    const asked = formation.kind === "join" && !this.#parts.members.isMember
+      ? formation.endpoints
+      : [];
     return [...known.map(({ address }) => address), ...asked].filter((address) => address !== "");
   }
 
   /** Called after the node has bootstrapped, joined or resumed its cluster. */
   #startDriver(): void {
     const { clock, directory, logger, options, timing } = this.#deps;
-    const identityWriter = this.#identityWriter;
+    const identityWriter = this.#parts.identityWriter;
     let savedMark = directory.identity.deviatesSince;
     const driver: DriverLoop = this.#driver = createDriver({
       ...this.#deps,
       port: this.#port,
-      transport: this.#transport,
-      init: this.#init,
+      transport: this.#parts.transport,
+      init: this.#parts.init,
       machine: this.#machine,
       blackBox: this.#blackBox,
       callbacks: {
         roleChanged: () => {
-          this.#accessRules.roleChanged();
-          this.#leaderRunner?.update();
-          this.#addressUpdater.updateNext();
+          this.#parts.accessRules.roleChanged();
+          this.#parts.leaderRunner?.update();
+          this.#parts.addressUpdater.updateNext();
           this.#notifyApplication("leader");
         },
         membersChanged: () => {
-          this.#members.applyConfiguration();
-          this.#witnessWatch.scheduleCheck();
-          this.#accessRules.notifyWitness();
+          this.#parts.members.applyConfiguration();
+          this.#parts.witnessWatch.scheduleCheck();
+          this.#parts.accessRules.notifyWitness();
           membershipEvents.configurationChanged();
           this.emitter?.scheduleCheck("members");
           // The format or the state machine version may have been upgraded since the handshakes.
-          this.#transport.recheckHandshakes((id, reply) => this.#members.checkRelease(id, reply));
+          this.#parts.transport.recheckHandshakes((id, reply) =>
+            this.#parts.members.checkRelease(id, reply)
+          );
         },
-        appended: (batch) => this.#accessRules.appended(batch),
-        truncated: (lastIndexKept) => this.#accessRules.truncated(lastIndexKept),
+        appended: (batch) => this.#parts.accessRules.appended(batch),
+        truncated: (lastIndexKept) => this.#parts.accessRules.truncated(lastIndexKept),
         applied: () => {
-          this.#accessRules.applied();
-          this.#leaderRunner?.update();
+          this.#parts.accessRules.applied();
+          this.#parts.leaderRunner?.update();
           for (const listener of this.#applyListeners) listener();
           membershipEvents.logIfCommitted();
         },
@@ -543,41 +368,43 @@ export class RaftNode implements ServedNode {
             this.#machine.persistent?.requireRebuild();
           }
           // A node that has diverged starts to refuse requests only after this callback.
-          if (this.#leaderRunner !== null) clock.defer(() => this.#leaderRunner!.update());
+          if (this.#parts.leaderRunner !== null) {
+            clock.defer(() => this.#parts.leaderRunner!.update());
+          }
           this.emitter?.scheduleCheck("alarm");
         },
         failed: (error) => void this.#tearDownOnce(error),
       },
     });
     const membershipEvents = new MembershipEvents(driver.consensus, logger);
-    this.#members.applyConfiguration();
-    this.#witnessWatch.scheduleCheck();
-    this.#replacement.start(driver);
+    this.#parts.members.applyConfiguration();
+    this.#parts.witnessWatch.scheduleCheck();
+    this.#parts.replacement.start(driver);
     warnIgnoredHolds({ logger, options, afterApplied: this.#applyListeners }, driver);
-    this.#catchUp.start();
+    this.#parts.catchUp.start();
     driver.start();
-    this.#forkWatch.start();
-    this.#history.save();
-    this.#acceptanceWatch.start(driver);
-    if (this.#calls !== null) void this.#usageMeter.watchDisks(driver, this.#signal);
+    this.#parts.forkWatch.start();
+    this.#parts.history.save();
+    this.#parts.acceptanceWatch.start(driver);
+    if (this.#calls !== null) void this.#parts.usageMeter.watchDisks(driver, this.#signal);
     const { stopped } = this;
     savePromiseLater({ ...timing, clock, identity: directory.identity, identityWriter, stopped });
     watchDirectory({ clock, directory, stopped }, driver);
     const report = driver.witness?.setWriteFault.bind(driver.witness);
     if (report) watchWitnessDisk({ clock, directory, signal: this.#signal, report });
-    this.#peers.start(driver);
+    this.#parts.peers.start(driver);
     this.#notifyApplication("members");
-    this.#backups.start(driver);
+    this.#parts.backups.start(driver);
   }
 
   #notifyApplication(change: "leader" | "members"): void {
-    this.#readyWaiters.check();
+    this.#parts.readyWaiters.check();
     this.emitter?.scheduleCheck(change);
   }
 
   /** A wildcard listen host is replaced with the node's advertised host. */
   #etcdUrlOf(member: NodeId): string | null {
-    if (member !== this.nodeId) return this.#transport.peerReply(member)?.etcdUrl ?? null;
+    if (member !== this.nodeId) return this.#parts.transport.peerReply(member)?.etcdUrl ?? null;
     const listens = this.etcdAddress === null ? null : splitAtPort(this.etcdAddress);
     if (listens === null) return null;
     const scheme = this.#port.certificate === null ? "http" : "https";
@@ -626,7 +453,7 @@ export class RaftNode implements ServedNode {
   ready(readiness: Readiness, options: WaitOptions = {}): Promise<void> {
     const waiter = {};
     return this.limiter.runLimited(options, {
-      begin: () => this.#readyWaiters.wait(readiness, waiter),
+      begin: () => this.#parts.readyWaiters.wait(readiness, waiter),
       applied: "no",
       timeoutError: (timeoutMs) => {
         const why = this.status().notes.join("; ") || "no leader is known";
@@ -634,7 +461,7 @@ export class RaftNode implements ServedNode {
           `Not ready after ${timeoutMs} ms, waiting for "${readiness}": ${why}`,
         );
       },
-      end: () => this.#readyWaiters.forget(waiter),
+      end: () => this.#parts.readyWaiters.forget(waiter),
     });
   }
 
@@ -645,8 +472,9 @@ export class RaftNode implements ServedNode {
     sink: ProposalSink,
     correlationId: number,
   ): void {
-    if (this.#driver === null) sink.proposalFailed(correlationId, this.#init.notFormedError());
-    else if (this.#calls !== null) sink.proposalFailed(correlationId, onlySqlError());
+    if (this.#driver === null) {
+      sink.proposalFailed(correlationId, this.#parts.init.notFormedError());
+    } else if (this.#calls !== null) sink.proposalFailed(correlationId, onlySqlError());
     else this.#driver.propose({ commandId, command, sink, correlationId });
   }
 
@@ -656,7 +484,9 @@ export class RaftNode implements ServedNode {
     sink: QuerySink,
     correlationId: number,
   ): void {
-    if (this.#driver === null) return sink.queryFailed(correlationId, this.#init.notFormedError());
+    if (this.#driver === null) {
+      return sink.queryFailed(correlationId, this.#parts.init.notFormedError());
+    }
     if (this.#calls !== null && query !== READ_POINT) {
       return sink.queryFailed(correlationId, onlySqlError());
     }
@@ -670,15 +500,15 @@ export class RaftNode implements ServedNode {
     sink: WatchSink,
     correlationId: number,
   ): void {
-    if (this.#driver === null) sink.watchFailed(correlationId, this.#init.notFormedError());
+    if (this.#driver === null) sink.watchFailed(correlationId, this.#parts.init.notFormedError());
     else if (this.#calls !== null) sink.watchFailed(correlationId, onlySqlError());
     else this.#driver.watch(watch, freshness, sink, correlationId);
   }
 
   call(request: Uint8Array, caller: Caller | null, options?: CallOptions): Promise<Uint8Array> {
-    if (this.#driver === null) return Promise.reject(this.#init.notFormedError());
+    if (this.#driver === null) return Promise.reject(this.#parts.init.notFormedError());
     const { consensus, leaderContact } = this.#driver;
-    const runner = isOperatorCall(request) ? this.#leaderRunner : this.#calls;
+    const runner = isOperatorCall(request) ? this.#parts.leaderRunner : this.#calls;
     return runner?.call(request, caller, options) ??
       Promise.reject(consensus.isWitness ? leaderContact.notLeader() : noSqlStoreError());
   }
@@ -702,15 +532,18 @@ export class RaftNode implements ServedNode {
     const changes = checkMemberChanges(request.changes);
     const driver = this.#requireDriver();
     if (!request.force && driver.isLeader) {
-      this.#replacement.checkSpare(driver, changes);
-      this.#replacement.checkNewWitness(driver, changes);
-      await this.#addressUpdater.checkNewAddresses(changes);
+      this.#parts.replacement.checkSpare(driver, changes);
+      this.#parts.replacement.checkNewWitness(driver, changes);
+      await this.#parts.addressUpdater.checkNewAddresses(changes);
     }
     checkJoiner(this.#deps, driver, { ...request, changes });
-    const isAutomatic = request.isAutomatic === true || mayRemoveItself(this.#transport, changes);
+    const isAutomatic = request.isAutomatic === true ||
+      mayRemoveItself(this.#parts.transport, changes);
     const configurationIndex = await driver.changeMembership({ ...request, changes, isAutomatic });
     const joiner = changes.find(({ id }) => id === ANY_ID);
-    const given = this.#members.all.find(({ instanceId }) => instanceId === joiner?.instanceId);
+    const given = this.#parts.members.all.find(({ instanceId }) =>
+      instanceId === joiner?.instanceId
+    );
     return { configurationIndex, ...(given !== undefined && { givenId: given.id }) };
   }
 
@@ -755,11 +588,11 @@ export class RaftNode implements ServedNode {
   }
 
   auditLogOf(client: AuditedClient): AuditLog {
-    return this.#access.auditLogOf(client);
+    return this.#parts.access.auditLogOf(client);
   }
 
   mayReadEverything(certificate: PeerCertificate): boolean {
-    return this.#access.mayReadEverything(certificate);
+    return this.#parts.access.mayReadEverything(certificate);
   }
 
   /** Excludes process memory and CPU time, which `options.usage` provides. */
@@ -768,29 +601,30 @@ export class RaftNode implements ServedNode {
   }
 
   usage(): NodeUsage {
-    return this.#usageMeter.read();
+    return this.#parts.usageMeter.read();
   }
 
   readings(): NodeReadings {
     const { storage } = this.#deps;
-    const { schedule } = this.#backups;
+    const { schedule } = this.#parts.backups;
     const { gate, store } = this.#machine;
     return {
       status: this.status(),
       raft: this.#driver && raftReadings(this.#driver),
-      ...(this.#catchUp.lacksData && { lacksData: true }),
+      ...(this.#parts.catchUp.lacksData && { lacksData: true }),
       log: storage.log.usage ?? null,
       snapshotBytes: storage.snapshots.latest?.totalBytes ?? 0,
-      clientConnections: this.#clientService.connectionCount + (this.#etcd?.connectionCount ?? 0) +
+      clientConnections: this.#parts.clientService.connectionCount +
+        (this.#etcd?.connectionCount ?? 0) +
         (this.#api?.connectionCount ?? 0),
       limitRefusals: this.#port.limitReports.rejectionCounts,
       quota: store && store.quota,
-      deniedRequests: this.#access.deniedCount,
+      deniedRequests: this.#parts.access.deniedCount,
       keys: store && store.keyCount,
       leases: store && store.leaseCount,
       watches: gate.store.watches,
       sql: this.#calls?.readings,
-      peers: this.#peers.readings,
+      peers: this.#parts.peers.readings,
       etcdCalls: this.#etcd?.calls ?? [],
       certificate: this.#port.certificate?.readings ?? null,
       ...(schedule && { backups: schedule.readings }),
@@ -812,18 +646,18 @@ export class RaftNode implements ServedNode {
   }
 
   helloReply(hello: Hello): HelloReply {
-    this.#forkWatch.onHandshake(hello);
-    return this.#peers.reply(hello);
+    this.#parts.forkWatch.onHandshake(hello);
+    return this.#parts.peers.reply(hello);
   }
 
   /** With null, the target is the voter with the most up-to-date log. See `Raft`. */
   async transferLeadership(target: NodeId | null = null): Promise<TransferResult> {
     checkTransferTarget(target);
     const driver = this.#requireDriver();
-    const chosen = this.#acceptanceWatch.transferTarget(driver, target);
+    const chosen = this.#parts.acceptanceWatch.transferTarget(driver, target);
     const transfer = () => driver.transferLeadership(chosen);
     return await (this.#calls?.whilePaused(transfer) ??
-      this.#leaderRunner?.afterPreparing(transfer) ?? transfer());
+      this.#parts.leaderRunner?.afterPreparing(transfer) ?? transfer());
   }
 
   get holdsUpgrade(): boolean {
@@ -853,17 +687,17 @@ export class RaftNode implements ServedNode {
     this.#gracefulStop ??= handOverAndDrain({
       ...this.#deps,
       port: this.#port,
-      transport: this.#transport,
-      clients: this.#clientService,
+      transport: this.#parts.transport,
+      clients: this.#parts.clientService,
       gateways: this.#gateways,
-      acceptance: this.#acceptanceWatch,
+      acceptance: this.#parts.acceptanceWatch,
       calls: this.#calls,
-      leaderRunner: this.#leaderRunner,
+      leaderRunner: this.#parts.leaderRunner,
       client: this.outerClient() ?? this.#client,
       timeoutMs,
     }, this.#driver);
     const archiveWaitMs = Math.min(1_000, timeoutMs / 2);
-    const flushed = this.#backups.schedule?.flushAfter(this.#gracefulStop, archiveWaitMs);
+    const flushed = this.#parts.backups.schedule?.flushAfter(this.#gracefulStop, archiveWaitMs);
     await Promise.race([flushed ?? this.#gracefulStop, expired, this.stopped]);
     ending.abort();
   }
@@ -875,7 +709,7 @@ export class RaftNode implements ServedNode {
   }
 
   #requireDriver(): DriverLoop {
-    if (this.#driver === null) throw this.#init.notFormedError();
+    if (this.#driver === null) throw this.#parts.init.notFormedError();
     return this.#driver;
   }
 
@@ -894,21 +728,21 @@ export class RaftNode implements ServedNode {
       });
     }
     this.#tasks.close();
-    void this.#leaderRunner?.close();
+    void this.#parts.leaderRunner?.close();
     this.#driver?.stop(error);
     this.emitter?.scheduleCheck("leader");
     const { options, storage } = this.#deps;
     options.stopping?.();
-    this.#peers.stop();
+    this.#parts.peers.stop();
     for (const gateway of this.#gateways) gateway.stop();
-    this.#clientService.close();
+    this.#parts.clientService.close();
     // Release pending event subscriptions, because they would keep the process alive.
     this.#deps.logger.close();
     this.#client?.close(this.#stopReasonText);
-    this.#peerAddresses.close();
-    await this.#identityWriter.close();
-    this.#transport.close();
-    if (this.#driver === null) await this.#init.awaitWrites();
+    this.#parts.peerAddresses.close();
+    await this.#parts.identityWriter.close();
+    this.#parts.transport.close();
+    if (this.#driver === null) await this.#parts.init.awaitWrites();
     if (this.#blackBox !== null) await this.#blackBox.close(error);
     if (this.#calls !== null) await this.#calls.close();
     const machineFailure = await this.#machine.close();
@@ -916,7 +750,7 @@ export class RaftNode implements ServedNode {
     this.#machine.release();
     const reason = error ?? failure;
     this.#resolveStopped({ error: reason });
-    this.#readyWaiters.fail(reason ?? new ShutdownError("The node was stopped"));
+    this.#parts.readyWaiters.fail(reason ?? new ShutdownError("The node was stopped"));
   }
 }
 
