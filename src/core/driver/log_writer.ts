@@ -31,7 +31,13 @@ import type { LogShortage, RecordBatch } from "../storage/log/log.ts";
 import { encodeEntry } from "../storage/log/record.ts";
 import type { SnapshotMeta } from "../storage/snapshots/snapshot_format.ts";
 import { restartLogAfter } from "../storage/stores.ts";
-import { type Configuration, EntryKind, type NodeId, type Term } from "../../base/types.ts";
+import {
+  APPLICATION_FORMAT,
+  type Configuration,
+  EntryKind,
+  type NodeId,
+  type Term,
+} from "../../base/types.ts";
 import type { Note } from "../wire/messages/note_codes.ts";
 import { encodeConfiguration } from "../wire/messages/storage_codec.ts";
 import type { DriverOptions } from "./driver_options.ts";
@@ -244,7 +250,8 @@ export class LogWriter {
       return receivedBatch(received, append.firstIndex);
     }
     const timestampMs = logTime.now();
-    const header = { firstIndex: append.firstIndex, term: append.term, timestampMs };
+    const dateMs = this.#dateOf(append);
+    const header = { firstIndex: append.firstIndex, term: append.term, timestampMs, dateMs };
     logTime.onAppended(timestampMs);
     if (append.kind === EntryKind.noop || append.kind === EntryKind.tick) {
       return encodeEntry(append.kind, NO_PAYLOAD, header);
@@ -257,6 +264,17 @@ export class LogWriter {
     const batch = append.source as ProposalBatch;
     proposals.markLogged(batch, append.firstIndex);
     return encodeProposals(batch.proposals, header);
+  }
+
+  /** A witness appends no commands, so its clock must not affect the archive. */
+  #dateOf({ firstIndex }: Append): number {
+    const { clock, consensus: { isWitness, membership } } = this.#options;
+    // The core may have appended the format upgrade later in the same turn.
+    const { latest, committed } = membership;
+    const { configuration } = latest.index <= firstIndex ? latest : committed ?? latest;
+    if (isWitness || configuration.format < APPLICATION_FORMAT) return 0;
+    // Round up, so that a time never includes a write that was sent later in the same millisecond.
+    return Math.max(0, Math.floor(clock.wallMs())) + 1;
   }
 
   #onSyncCompleted(): void {

@@ -13,7 +13,7 @@ import type { DestinationIo } from "./destination.ts";
 import { readSnapshotHeader } from "./file_head.ts";
 import { isForeign } from "./foreign_backups.ts";
 
-interface Archive {
+export interface Archive {
   readonly io: DestinationIo;
   /** The backups from which a replay may start, sorted by index. */
   readonly backups: readonly Backup[];
@@ -56,24 +56,6 @@ export function startingBackup(archive: Archive, index: Index): Backup {
   const end = backup && periodsOf({ ...archive, backups: [backup] })[0]!.to.index;
   if (end === undefined || end < index) throw unreachableError(archive, index);
   return backup!;
-}
-
-/** Returns the index before the first entry with a later date, even if earlier dates follow. */
-export async function indexAt(archive: Archive, timeMs: number): Promise<Index> {
-  const { io, backups, chunks } = archive;
-  const later = chunks.find((chunk) => chunk.timeMs > timeMs);
-  const earlier = later === undefined ? chunks : chunks.slice(0, chunks.indexOf(later));
-  const end = earlier.reduce((last, { index }) => Math.max(last, index), -1);
-  if (timeMs === Infinity) return Math.max(end, backups.at(-1)!.index);
-  if (later !== undefined) {
-    const read = await readChunk(io, later);
-    if (typeof read === "string") throw damageError(archive, later, read);
-    const index = read.entries.find((entry) => entry.timeMs > timeMs)!.index - 1;
-    if (index >= later.firstIndex || index <= end) return Math.max(index, end);
-  } else if (end >= backups.at(-1)!.index) return end;
-  // The entries after `end` are missing, so their dates are unknown.
-  if (earlier.at(-1)?.timeMs === timeMs) return end;
-  throw unreachableError(archive, end + 1);
 }
 
 /** Returns the date of the backup's last entry. Rejects if its chunk is from another cluster. */
@@ -127,12 +109,16 @@ export async function* readEntries(all: Archive, start: Index, end: Index): Asyn
   if (last < end) throw unreachableError(all, last + 1);
 }
 
-function unreachableError(archive: Archive, index: Index): NotFoundError {
+export function unreachableError(archive: Archive, index: Index): NotFoundError {
   const fix = nearestPoints(archive, index);
   return new NotFoundError("That point is outside the archive, or a chunk is missing", { fix });
 }
 
-function damageError(archive: Archive, { file, firstIndex, index }: Chunk, problem: string): Error {
+export function damageError(
+  archive: Archive,
+  { file, firstIndex, index }: Chunk,
+  problem: string,
+): Error {
   const chunks = archive.chunks.filter((one) => one.index < firstIndex || one.firstIndex > index);
   const fix = nearestPoints({ ...archive, chunks }, firstIndex);
   return new BadDataError(`Cannot use the chunk ${file}: ${problem}`, fix);

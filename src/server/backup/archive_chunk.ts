@@ -7,16 +7,19 @@ import { getUint64, joinBytes, putUint64 } from "../../base/bytes.ts";
 import type { ClusterId, Index } from "../../base/types.ts";
 import { decodeChecksummed, encodeChecksummed } from "../../core/storage/checked_message.ts";
 import type { RecordBatch } from "../../core/storage/log/log.ts";
-import { recordEnd } from "../../core/storage/log/record.ts";
+import { recordDateMs, recordEnd } from "../../core/storage/log/record.ts";
 import * as codec from "../../core/wire/messages/storage_codec.ts";
 import type { DestinationIo } from "./destination.ts";
 import { isUnreadable } from "./file_head.ts";
 import type { KnownMembers } from "./foreign_backups.ts";
 
 const MAGIC = "RAFTARCH";
+/** Has the layout of version 1. It keeps older releases from replaying entries of format 12. */
+const DATED_VERSION = 2;
+export const NEWER_CHUNK = "a newer release has written it";
 const CHUNK_FILE = /\/(\d{16})\.(\d{16})\.(\d{1,15})\.(\d{1,8})(\.gap)?\.chunk$/;
 
-/** A log index, and a time at which its entry was already committed. */
+/** A log index, and the date of its entry. */
 export type Point = { readonly index: Index; readonly timeMs: number };
 export type Entry = Point & { readonly record: Uint8Array };
 type Content = { readonly entries: Entry[]; readonly members: KnownMembers };
@@ -63,10 +66,18 @@ export async function writeChunk(
   const stem = `${archiveFolder(id)}${range}.${dates.reduce((a, b) => Math.max(a, b))}`;
   const members = codec.encodeConfiguration(batch.configuration);
   const message = joinBytes([table, batch.bytes, members, new TextEncoder().encode(stem)]);
-  const content = encodeChecksummed({ magic: MAGIC, formatVersion: 1, generation }, message);
+  const formatVersion = hasDatedRecord(batch.bytes) ? DATED_VERSION : 1;
+  const content = encodeChecksummed({ magic: MAGIC, formatVersion, generation }, message);
   const file = `${stem}.${content.length}${followsGap ? ".gap" : ""}.chunk`;
   await io.write(file, { totalBytes: content.length, chunks: [content] });
   return chunkOf(file);
+}
+
+function hasDatedRecord(records: Uint8Array): boolean {
+  for (let offset = 0; offset < records.length; offset = recordEnd(records, offset)) {
+    if (recordDateMs(records, offset) > 0) return true;
+  }
+  return false;
 }
 
 /** Returns an error message if the chunk is damaged or unreadable. */
@@ -78,7 +89,7 @@ export async function readChunk(io: DestinationIo, chunk: Chunk): Promise<Conten
   );
   if (typeof checked === "string") return checked;
   const { formatVersion, generation: sinceIndex, message } = checked;
-  if (formatVersion !== 1) return "a newer release has written it";
+  if (formatVersion > DATED_VERSION) return NEWER_CHUNK;
   const stem = file.slice(0, file.lastIndexOf(`.${bytes}.`));
   if (new TextDecoder().decode(message.subarray(-stem.length)) !== stem) return "it was renamed";
   let offset = 8 * (lastIndex + 1 - firstIndex);

@@ -1,7 +1,9 @@
 /**
- * Copies committed log entries to the backup destination. Only the leader writes, but every server
- * dates the entries that it applies, so that it can continue after a failover. A deposed leader may
- * finish its upload, because committed entries are the same on every node.
+ * Copies committed log entries to the backup destination. Only the leader writes. A deposed leader
+ * may finish its upload, because committed entries are the same on every node.
+ *
+ * From format 12, the log has the dates. Below it, every server remembers when it applied each
+ * entry, so that it can continue after a failover.
  *
  * @module
  */
@@ -10,6 +12,8 @@ import { BACKUP_READ_BYTES, BACKUP_TICK_MS } from "../../base/limits.ts";
 import { pause } from "../../base/runtime/pause.ts";
 import type { Clock } from "../../base/runtime/runtime.ts";
 import type { Index } from "../../base/types.ts";
+import type { RecordBatch } from "../../core/storage/log/log.ts";
+import { recordDateMs, recordEnd } from "../../core/storage/log/record.ts";
 import type { Note } from "../../core/wire/messages/note_codes.ts";
 import type { BackedUpNode } from "../node/options/node_wiring.ts";
 import { type Chunk, listRecent, type Point, readChunk, writeChunk } from "./archive_chunk.ts";
@@ -132,18 +136,33 @@ export class Archiver {
       if (firstIndex > lastIndex) return;
       const members = this.#options.confirmedMembership() ?? this.#membersAtStop;
       if (members === null) throw new Error("This node is no longer a member of the cluster");
-      const batch = await log.read({ firstIndex, lastIndex, bytesMax: BACKUP_READ_BYTES });
-      const dates: number[] = [];
-      for (const { index, timeMs } of this.#marks) {
-        while (firstIndex + dates.length <= Math.min(index, batch.lastIndex)) dates.push(timeMs);
-      }
+      const read = await log.read({ firstIndex, lastIndex, bytesMax: BACKUP_READ_BYTES });
+      const batch = cutAtClockReset(read, this.#datesOf(read), this.lastChunk?.timeMs ?? 0);
       const followsGap = firstIndex > nextIndex;
-      this.lastChunk = await writeChunk(io, { ...batch, ...members, id, dates, followsGap });
+      this.lastChunk = await writeChunk(io, { ...batch, ...members, id, followsGap });
       if (followsGap) this.startIndex = firstIndex;
       if (!followsGap || nextIndex === 1) continue;
       const reason = `entries ${nextIndex} to ${firstIndex - 1} are no longer in the log`;
       logger.warn("The archive has a gap, so a backup follows", { event: "archive_gap", reason });
     }
+  }
+
+  #datesOf({ firstIndex, lastIndex, bytes }: RecordBatch): number[] {
+    const dates: number[] = [];
+    for (const { index, timeMs } of this.#marks) {
+      while (firstIndex + dates.length <= Math.min(index, lastIndex)) dates.push(timeMs);
+    }
+    let undated = 0;
+    let offset = 0;
+    for (let at = 0; at < dates.length; at += 1, offset = recordEnd(bytes, offset)) {
+      const dateMs = recordDateMs(bytes, offset);
+      if (dateMs === 0) continue;
+      // A mark can be late, but no entry was written after its successor.
+      for (; undated < at; undated += 1) dates[undated] = Math.min(dates[undated]!, dateMs);
+      dates[at] = dateMs;
+      undated = at + 1;
+    }
+    return dates;
   }
 
   async #findLastChunk(): Promise<void> {
@@ -163,4 +182,22 @@ export class Archiver {
       if (chunk.index > end) this.lastChunk = chunk;
     }
   }
+}
+
+/**
+ * An entry that is dated before its predecessor gets a chunk of its own. The names of the chunks
+ * then show every period that a clock has repeated.
+ */
+function cutAtClockReset(
+  batch: RecordBatch,
+  dates: number[],
+  previousMs: number,
+): RecordBatch & { dates: number[] } {
+  const reset = dates.findIndex((timeMs, at) => timeMs < (at === 0 ? previousMs : dates[at - 1]!));
+  if (reset === -1) return { ...batch, dates };
+  const { firstIndex, bytes } = batch;
+  const kept = dates.slice(0, Math.max(1, reset));
+  const end = kept.reduce((offset) => recordEnd(bytes, offset), 0);
+  const lastIndex = firstIndex + kept.length - 1;
+  return { firstIndex, lastIndex, bytes: bytes.subarray(0, end), dates: kept };
 }

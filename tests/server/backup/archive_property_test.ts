@@ -17,6 +17,8 @@ async function run(seed: number): Promise<void> {
   const log = mayHaveGaps ? "--trailing-entries 0 --segment-bytes 64KiB" : "--segment-bytes 1MiB";
   const world = await ArchiveWorld.started(seed, `--backup-every 40s --snapshot-every 3 ${log}`);
   const acknowledged: number[][] = [];
+  /** Times between two requests, with the last number that was acknowledged. */
+  const moments: { time: string; number: number }[] = [];
   /** The periods in which a fault may have kept entries from the archive. */
   const faults: { fromMs: number; toMs: number }[] = [];
   const nowMs = (): number => Date.parse(world.time);
@@ -37,7 +39,9 @@ async function run(seed: number): Promise<void> {
       ? await world.tryImport([number])
       : await world.tryInsert(number, pages);
     if (isDone) acknowledged.push([number]);
+    if (isDone) moments.push({ time: world.time, number });
     await world.pass(prng.range(100, 2_500));
+    if (isDone) moments.push({ time: new Date(nowMs() - 1).toISOString(), number });
     if (victim !== null) world.up(victim);
     if (!prng.chance(0.15)) continue;
     if (outage !== null) endOutage();
@@ -79,10 +83,10 @@ async function run(seed: number): Promise<void> {
       assert.deepEqual(list, expected, `${index}`);
     }
   }
-  for (const [index, { timeMs }] of changes.filter(() => prng.chance(0.25))) {
-    const before = await world.exportAt(new Date(Math.floor(timeMs) - 1).toISOString());
-    if (before.exit !== 0) assert.ok(before.exit === 3 && gaps.length > 0, before.errors);
-    else assert.ok(before.index! < index, `change ${index} is dated early`);
+  for (const { time, number } of moments.filter(() => prng.chance(0.2))) {
+    const exported = await world.exportAt(time);
+    if (exported.exit !== 0) assert.ok(exported.exit === 3 && gaps.length > 0, exported.errors);
+    else assert.equal(exported.list!.at(-1), number, time);
   }
   await world.exec(`backup verify ${SHARE}`);
 }

@@ -183,30 +183,6 @@ describe("raft sql export --at", () => {
     await world.exec(`backup verify ${SHARE}`);
   });
 
-  it("includes no later change after the clocks were set back", async () => {
-    const world = await ArchiveWorld.started(1);
-    const [time] = await archive(world, 1, 2);
-    for (const id of IDS) world.machineOf(id).clock.stepWall(-3_600_000);
-    await archive(world, 3);
-    await world.exec(`backup run ${SHARE}`);
-    assert.deepEqual((await world.exportAt(time!)).list, [1]);
-    assert.deepEqual((await world.exportAt("latest")).list, [1, 2, 3]);
-  });
-
-  it("warns and names the other index if a clock was ahead for a while", async () => {
-    const world = await ArchiveWorld.started(1);
-    await archive(world, 1);
-    for (const [stepMs, number] of [[3_600_000, 2], [-3_600_000, 3]] as const) {
-      for (const id of IDS) world.machineOf(id).clock.stepWall(stepMs);
-      await archive(world, number);
-    }
-    const { time } = world;
-    await archive(world, 4);
-    const { list, errors } = await world.exportAt(time);
-    assert.deepEqual([list, suggestions(errors).length], [[1], 1]);
-    assert.deepEqual((await world.exportAt(suggestions(errors)[0]!)).list, [1, 2, 3]);
-  });
-
   it("prints the date of the last change, also if a backup contains that change", async () => {
     const world = await ArchiveWorld.started(1);
     await archive(world, 1);

@@ -304,6 +304,7 @@ export function encodeProposals(
     index: header.firstIndex,
     term: header.term,
     timestampMs: header.timestampMs,
+    dateMs: header.dateMs ?? 0,
     kind: EntryKind.command,
     payloadBytes: 0,
   };

@@ -10,7 +10,8 @@
  *     16     8  term
  *     24     8  timestamp  log time in milliseconds
  *     32     1  kind       EntryKind
- *     33     7  zero
+ *     33     1  zero
+ *     34     6  date       the leader's wall clock in milliseconds since 1970, or 0
  *     40     n  payload
  *            p  zeros up to the next multiple of 8
  * ```
@@ -50,7 +51,7 @@ export function recordBytes(payloadBytes: number): number {
 export function sealRecord(
   bytes: Uint8Array,
   offset: number,
-  entry: EntryHeader & { readonly payloadBytes: number },
+  entry: EntryHeader & { readonly payloadBytes: number; readonly dateMs?: number },
 ): number {
   assert(
     entry.payloadBytes <= ENTRY_BYTES_MAX,
@@ -69,8 +70,9 @@ export function sealRecord(
   putUint64(bytes, offset + 8, entry.index);
   putUint64(bytes, offset + 16, entry.term);
   putUint64(bytes, offset + 24, entry.timestampMs);
-  putUint32(bytes, offset + 32, entry.kind);
-  putUint32(bytes, offset + 36, 0);
+  const dateMs = entry.dateMs ?? 0;
+  putUint32(bytes, offset + 32, (entry.kind | dateMs << 16) >>> 0);
+  putUint32(bytes, offset + 36, (dateMs / 0x10000) >>> 0);
   for (let i = offset + length; i < end; i += 1) bytes[i] = 0;
   putUint32(bytes, offset + 4, crc32(bytes.subarray(offset + 8, offset + length)));
   return end;
@@ -88,6 +90,11 @@ export function recordEnd(bytes: Uint8Array, offset: number): number {
 
 export function recordKind(bytes: Uint8Array, offset: number): EntryKind {
   return bytes[offset + 32] as EntryKind;
+}
+
+/** Returns 0 if the record has no date, as below format 12. */
+export function recordDateMs(bytes: Uint8Array, offset: number): number {
+  return getUint32(bytes, offset + 36) * 0x10000 + (getUint32(bytes, offset + 32) >>> 16);
 }
 
 /** Reads the header of the record at `offset`. The record must already be verified. */
@@ -176,11 +183,12 @@ export function verifyRecords(bytes: Uint8Array, firstIndex: Index): VerifiedRec
   return { firstIndex, lastIndex, termRuns, offsets, configurationOffsets };
 }
 
-/** All records of a batch share the term and the log time. */
+/** All records of a batch share the term, the log time and the date. */
 export interface BatchHeader {
   readonly firstIndex: Index;
   readonly term: Term;
   readonly timestampMs: LogTimeMs;
+  readonly dateMs?: number;
 }
 
 export function encodeEntry(
@@ -194,6 +202,7 @@ export function encodeEntry(
     index: header.firstIndex,
     term: header.term,
     timestampMs: header.timestampMs,
+    dateMs: header.dateMs ?? 0,
     kind,
     payloadBytes: payload.length,
   });

@@ -6,6 +6,7 @@
 import { UsageError } from "../../../../core/config/usage_error.ts";
 import * as archives from "../../../../server/backup/archive.ts";
 import type { Entry, Point } from "../../../../server/backup/archive_chunk.ts";
+import { indexAt } from "../../../../server/backup/archive_dates.ts";
 import { chooseBackup } from "../../../../server/backup/choose_backup.ts";
 import { isDirectory } from "../../../../server/backup/saved_file.ts";
 import { listBackups } from "../../../../server/backup/take_backup.ts";
@@ -43,13 +44,10 @@ export async function planReplay(
     .filter((one) => file === undefined || one.index > chosen.index);
   const own = others.filter((one) => one.isVerified && one.clusterId === chosen.clusterId);
   const archive = (await archives.openArchives(io, [chosen, ...own]))[0]!;
-  const index = timeMs === null ? Number(at) : await archives.indexAt(archive, timeMs);
+  const index = timeMs === null ? Number(at) : await indexAt(archive, timeMs);
   // With `--file`, a later backup only shows that the last chunks are missing.
   const backup = archives.startingBackup(file ? { ...archive, backups: [chosen] } : archive, index);
-  const lastDated = archive.chunks.findLast((chunk) => chunk.timeMs <= (timeMs ?? 0))?.index ?? 0;
-  if (lastDated > index) {
-    context.warn(`warning: a clock was wrong, so that time also matches --at ${lastDated}`);
-  } else if (Number.isFinite(timeMs) && index === archive.chunks.at(-1)?.index) {
+  if (Number.isFinite(timeMs) && index === archive.chunks.at(-1)?.index) {
     context.warn(
       "warning: the archive ends before that time: either nothing was written since, or the " +
         "newest changes are not archived yet",

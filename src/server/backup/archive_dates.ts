@@ -1,0 +1,140 @@
+/**
+ * Converts a time to a log index, within the archive of one cluster.
+ *
+ * A time matches at a _boundary_: an entry that is not later than the time, followed by one that
+ * is. Correct dates give each time one boundary. A clock that was set back gives it several.
+ *
+ * Log time reveals other wrong dates. The _offset_ of an entry is its date minus its log time. The
+ * offset is constant within a term, and can only grow between terms.
+ *
+ * @module
+ */
+import { BadDataError } from "../../base/errors.ts";
+import { EntryKind, type Index } from "../../base/types.ts";
+import type { EntryHeader } from "../../core/storage/log/log.ts";
+import { recordDateMs, recordHeader } from "../../core/storage/log/record.ts";
+import { type Archive, damageError, unreachableError } from "./archive.ts";
+import { type Chunk, type Point, readChunk } from "./archive_chunk.ts";
+
+/** Below format 12, a date includes the duration of the commit, so correct offsets also vary. */
+const TOLERANCE_MS = 500;
+
+interface DatedEntry extends Point, EntryHeader {
+  readonly offsetMs: number;
+  /** False if the archiver supplied the date. After a restart, such a date can be late. */
+  readonly isFromLog: boolean;
+}
+
+/** `skipped` means that the dates jump over the time. `gap` means that entries are missing. */
+type Verdict = "exact" | "skipped" | "gap";
+
+/** Returns the last index that was written by that time. Rejects if the dates leave it in doubt. */
+export async function indexAt(archive: Archive, timeMs: number): Promise<Index> {
+  if (timeMs === Infinity) return lastIndexOf([...archive.chunks, ...archive.backups]);
+  const boundaries = [...await findBoundaries(archive, timeMs)].sort(([a], [b]) => a - b);
+  // If a clock jumped over the time and later returned, the time still has one real boundary.
+  const possible = boundaries.filter(([, verdict]) => verdict !== "skipped");
+  if (possible.length === 1) {
+    const [index, verdict] = possible[0]!;
+    if (verdict === "gap") throw unreachableError(archive, index + 1);
+    return index;
+  }
+  const first = Math.max(boundaries[0]![0], archive.backups[0]!.index);
+  const last = Math.max(boundaries.at(-1)![0], first + 1);
+  throw new BadDataError(
+    `Cannot find ${new Date(timeMs).toISOString()} in the archive: the dates between index ` +
+      `${first} and index ${last} are wrong, because a clock jumped or a restart lost them`,
+    [`choose the point by its index: start with --at ${first} or --at ${last}, and check the data`],
+  );
+}
+
+function lastIndexOf(points: readonly Point[]): Index {
+  return points.reduce((last, { index }) => Math.max(last, index), -1);
+}
+
+/** Returns at least one boundary, by the index before it. Reads only the chunks around each. */
+async function findBoundaries(archive: Archive, timeMs: number): Promise<Map<Index, Verdict>> {
+  const { backups, chunks } = archive;
+  const boundaries = new Map<Index, Verdict>();
+  /** The furthest point so far that is not later than the time. */
+  let reached: Point = { index: -1, timeMs: -1 };
+  const addReached = (isComplete: boolean): void => {
+    boundaries.set(reached.index, isComplete || reached.timeMs === timeMs ? "exact" : "gap");
+  };
+  for (const chunk of chunks) {
+    if (chunk.index <= reached.index) continue;
+    if (chunk.timeMs <= timeMs) reached = chunk;
+    if (chunk === reached || boundaries.has(reached.index)) continue;
+    const entries = await readAround(archive, chunk);
+    for (const [at, entry] of entries.entries()) {
+      if (entry.index <= reached.index) continue;
+      if (entry.timeMs <= timeMs) reached = entry;
+      else if (entries[at - 1]?.index === reached.index) {
+        const isSkipped = skipsTime(chunks, entries.slice(0, at), entries.slice(at), timeMs);
+        boundaries.set(reached.index, isSkipped ? "skipped" : "exact");
+      } else if (!boundaries.has(reached.index)) addReached(entry.index === reached.index + 1);
+    }
+  }
+  if (!boundaries.has(reached.index)) addReached(reached.index >= backups.at(-1)!.index);
+  return boundaries;
+}
+
+/** Returns the entries of a chunk and of its intact neighbours, each with its earliest date. */
+async function readAround(archive: Archive, chunk: Chunk): Promise<DatedEntry[]> {
+  const entries = new Map<Index, DatedEntry>();
+  let problem = "";
+  for (const other of archive.chunks) {
+    if (other.index < chunk.firstIndex - 1 || other.firstIndex > chunk.index + 1) continue;
+    const read = await readChunk(archive.io, other);
+    if (typeof read === "string") {
+      if (other === chunk) problem = read;
+      continue;
+    }
+    for (const { index, timeMs, record } of read.entries) {
+      if (timeMs >= (entries.get(index)?.timeMs ?? Infinity)) continue;
+      const header = recordHeader(record, 0);
+      const offsetMs = timeMs - header.timestampMs;
+      entries.set(index, { ...header, timeMs, offsetMs, isFromLog: recordDateMs(record, 0) > 0 });
+    }
+  }
+  for (let index = chunk.firstIndex; index <= chunk.index; index += 1) {
+    if (!entries.has(index)) throw damageError(archive, chunk, problem);
+  }
+  return [...entries.values()].sort((a, b) => a.index - b.index);
+}
+
+/** True if the dates at the boundary between `before` and `after` are provably wrong. */
+function skipsTime(
+  chunks: readonly Chunk[],
+  before: readonly DatedEntry[],
+  after: readonly DatedEntry[],
+  timeMs: number,
+): boolean {
+  const [last, next] = [before.at(-1)!, after[0]!];
+  if (last.term === next.term) {
+    const references = next.isFromLog ? [last] : before.filter(({ term }) => term === next.term);
+    const expectedMs = next.timestampMs + lowestOffsetMs(references);
+    return next.timeMs > expectedMs + TOLERANCE_MS && timeMs >= expectedMs - TOLERANCE_MS;
+  }
+  // Log time does not count the time between terms, so only other dates can contradict these two.
+  // A date outside their interval belongs to another boundary, and is checked there.
+  const contradicts = (other: Point): boolean =>
+    other.index < next.index
+      ? other.timeMs > last.timeMs + TOLERANCE_MS && other.timeMs <= next.timeMs
+      : other.timeMs < next.timeMs - TOLERANCE_MS && other.timeMs >= last.timeMs;
+  return chunks.some(contradicts) || wasDatedAtReplay(after);
+}
+
+/** True if the first command was dated long after it was written, together with the first entry. */
+function wasDatedAtReplay(entries: readonly DatedEntry[]): boolean {
+  const first = entries[0]!;
+  const command = entries.find(({ kind }) => kind === EntryKind.command);
+  if (!command || command.isFromLog || command.timeMs > first.timeMs + TOLERANCE_MS) return false;
+  // A late no-op alone proves nothing, because a new leader may take long to commit it.
+  const suspect = command.timeMs === first.timeMs ? first : command;
+  return suspect.offsetMs > lowestOffsetMs(entries.slice(entries.indexOf(suspect))) + TOLERANCE_MS;
+}
+
+function lowestOffsetMs(entries: readonly DatedEntry[]): number {
+  return entries.reduce((lowest, { offsetMs }) => Math.min(lowest, offsetMs), Infinity);
+}
