@@ -16,6 +16,7 @@ import {
   type LockHolder,
 } from "../runtime.ts";
 import { readOwners } from "./directory_owners.ts";
+import { diskBytes } from "./disk_bytes.ts";
 import { acquireFileLock, findLockHolder, type KernelLock } from "./file_lock.ts";
 import { createFile, createFolders } from "./owned_folder.ts";
 import { fileError, systemErrorCode, withFileError } from "./system_error.ts";
@@ -133,12 +134,12 @@ export class SystemFileSystem implements FileSystem {
 
   /** Counts only the space that is available to unprivileged users. */
   async freeBytes(path: string): Promise<number | null> {
-    const { blocks, bavail, bsize } = await withFileError(
+    const found = await withFileError(
       { verb: "read the free space of", path },
       () => statfs(path),
     );
     // Some file systems without their own storage report zero for all values.
-    return blocks > 0 ? bavail * bsize : null;
+    return found.blocks > 0 ? diskBytes(found).freeBytes : null;
   }
 
   /** File systems that allocate inodes on demand report zero for both counts. */

@@ -6,14 +6,16 @@
 import process from "node:process";
 import { fs } from "../lazy_builtins.ts";
 import type { HostResources } from "../process.ts";
+import { diskBytes } from "./disk_bytes.ts";
 
 const MODE_BITS = 0o777;
 
 export const systemMachine: HostResources = {
   diskSpace: (path) =>
-    fs.promises.statfs(path).then(({ bavail, blocks, bsize, ffree, files }) => {
+    fs.promises.statfs(path).then((found) => {
+      const { ffree, files } = found;
       const inodes = files > 0 ? { inodes: { free: ffree, total: files } } : {};
-      return { freeBytes: bavail * bsize, totalBytes: blocks * bsize, ...inodes };
+      return { ...diskBytes(found), ...inodes };
     }, () => null),
 
   ownership: (path) =>
