@@ -26,8 +26,13 @@ export function stateOf(call: PipelineCall): string {
 
 /** The holder of the write lock is first, then the oldest. A call has the id of its transaction. */
 export function list({ host, calls, scheduler }: Work): Listing {
-  const writer = scheduler?.lock.holder ?? scheduler?.lock.worker?.tasks[0]?.job?.stream;
-  const busy = calls.toArray().map((call) => ({ ...call, state: stateOf(call) }));
+  // A stream already counts as the holder while its request waits behind a running write.
+  const running = scheduler?.lock.worker?.tasks[0];
+  const writer = running?.mayWrite && running.job?.stream || scheduler?.lock.holder || undefined;
+  const busy = calls.toArray().map((call) => {
+    const keptAlive = call.pipeline.statements.length === 0 && call.stream?.transaction;
+    return keptAlive ? { ...keptAlive, state: "idle" } : { ...call, state: stateOf(call) };
+  });
   const idle = [...scheduler?.streams.bound.values() ?? []].flatMap((stream) =>
     stream.transaction && stream.batonId ? { ...stream.transaction, state: "idle" } : []
   );
@@ -61,7 +66,8 @@ export function kill(id: unknown, { host, calls, scheduler }: Work): Promise<boo
       if (result instanceof Uint8Array) reject(ended);
       else resolve(result !== OUTCOME_UNKNOWN);
     };
-    host.clock.setTimer(() => resolve(false), KILL_WAIT_MS);
+    if (call.state === "starting") call.reply(CALLER_GONE);
+    else host.clock.setTimer(() => resolve(false), KILL_WAIT_MS);
   });
 }
 

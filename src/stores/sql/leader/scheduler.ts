@@ -23,7 +23,7 @@ import {
   type WalPosition,
 } from "../protocol/sql_process.ts";
 import { isBegin } from "../protocol/statement_head.ts";
-import type { Committer } from "./committer.ts";
+import type { Committer, HeldReply } from "./committer.ts";
 import { ProcessPool } from "./process_pool.ts";
 import {
   BATON_INVALID,
@@ -70,6 +70,10 @@ export class Scheduler {
   #wakePauser: () => void = () => {};
   /** The size of the results that wait in the committer. */
   #heldReplyBytes = 0;
+  /** The unreported writes whose calls have already failed. They must never be replicated. */
+  readonly #withdrawnTasks = new Set<Task>();
+  /** Each function passes a reply to the committer. The reply may have seen a withdrawn write. */
+  readonly #deferredReplies: (() => void)[] = [];
   #isStopped = false;
   /** The reason why the cluster has rejected the last change, if a retry would not help. */
   #writeFailure: SqlFailure | null = null;
@@ -128,6 +132,28 @@ export class Scheduler {
         const failure = failureOf(job.call);
         if (failure !== null && queue.delete(job)) this.#reject(job, failure);
       }
+    }
+  }
+
+  /** True if another call waits for the write lock that the stream holds. */
+  blocksWrite(stream: Stream): boolean {
+    const { skippedWrites, writes } = this.#queues;
+    return stream === this.lock.holder && skippedWrites.size + writes.size > 0;
+  }
+
+  /**
+   * Fails the writes that wait behind a slow task, if their callers have gone. The process normally
+   * skips them. If it was only paused and runs one, the WAL is discarded.
+   */
+  withdrawAbandonedWrites(worker: Worker): void {
+    // A read has seen an unreported commit, which could belong to any of the tasks.
+    if (this.#owner.committer.latestPosition.commits > this.writtenPosition.commits) return;
+    for (const task of worker.tasks.slice(1)) {
+      const { job, isMovable, mayWrite } = task;
+      if (!job?.call.caller.signal?.aborted || !mayWrite || !isMovable) continue;
+      task.job = null;
+      this.#withdrawnTasks.add(task);
+      this.#reject(job, CALLER_GONE);
     }
   }
 
@@ -207,6 +233,7 @@ export class Scheduler {
   async close(): Promise<void> {
     assert(this.#isStopped, "the scheduler was closed before it was stopped");
     await this.pool.close();
+    for (const hold of this.#deferredReplies.splice(0)) hold();
     try {
       await this.#owner.committer.close();
     } finally {
@@ -303,6 +330,10 @@ export class Scheduler {
       this.writtenPosition = position;
       this.lock.taskReported(worker);
     }
+    if (this.#withdrawnTasks.delete(task)) {
+      if (position.commits > before.commits) this.#owner.restart();
+      for (const hold of this.#deferredReplies.splice(0)) hold();
+    }
     if (job === null) task.finished?.(report);
     else {
       const { call, stream } = job;
@@ -383,9 +414,12 @@ export class Scheduler {
         this.drop(stream);
       }
       const { id, caller, arrivedMs } = hasCommitted ? call : stream.transaction ?? call;
-      const body = call.body.length > KEPT_BODY_BYTES_MAX ? new Uint8Array(0) : call.body;
+      const isKeepalive = call.pipeline.statements.length === 0;
+      const latest = isKeepalive ? stream.transaction ?? call : call;
+      const body = latest.body.length > KEPT_BODY_BYTES_MAX ? new Uint8Array(0) : latest.body;
       stream.transaction = isInTransaction(stream) ? { id, caller, arrivedMs, body, stream } : null;
       if (stream.secret !== "") stream.lastReplyAtMs = clock.nowMs();
+      if (!isKeepalive) stream.lastStatementAtMs = stream.lastReplyAtMs;
       call.reply(this.streams.buildResponse(stream, shown), report.error);
     };
     // A single statement inside a write transaction needs no new round, because the COMMIT gets one.
@@ -399,7 +433,7 @@ export class Scheduler {
       return respond({ ...report, body: BEGIN_RESULTS });
     }
     this.#heldReplyBytes += report.body.length;
-    committer.holdReply(position, {
+    this.#holdReply(position, {
       commitsBefore: before.commits,
       commitsAfter: position.commits,
       settle: (outcome) => {
@@ -411,6 +445,14 @@ export class Scheduler {
         else call.restart();
       },
     }, stream.round);
+  }
+
+  /** The committer replicates everything that a held reply has seen. */
+  #holdReply(position: WalPosition, reply: HeldReply, round: number): void {
+    const isUnreported = position.commits > this.writtenPosition.commits;
+    if (isUnreported && this.#withdrawnTasks.size > 0 && !this.#isStopped) {
+      this.#deferredReplies.push(() => this.#holdReply(position, reply, round));
+    } else this.#owner.committer.holdReply(position, reply, round);
   }
 
   /** Keeps the stream if it has state that a baton cannot hold. Returns false at the limit. */

@@ -60,11 +60,13 @@ export interface Stream {
   /** The id of the only valid baton. Null while a request is in progress. */
   batonId: string | null;
   lastReplyAtMs: number;
+  /** Like `lastReplyAtMs`, but a keepalive (a request without statements) does not count. */
+  lastStatementAtMs: number;
   /** True if the WAL has shown that the open transaction exceeds its size limit. */
   isTooLarge: boolean;
   /** The committer's round that must finish before the stream's next reply with data. */
   round: number;
-  /** As of the last reply: the call that began the transaction, with the body of the latest call. */
+  /** As of the last reply: the call that began the transaction, with the latest statements. */
   transaction: Origin | null;
 }
 

@@ -31,6 +31,7 @@ export function newStream(caller: ServiceCaller): Stream {
     secret: "",
     batonId: null,
     lastReplyAtMs: 0,
+    lastStatementAtMs: 0,
     isTooLarge: false,
     round: 0,
     transaction: null,

@@ -70,7 +70,8 @@ export class Watchdog {
     const { idleTimeoutMs, statementTimeoutMs } = this.#parts.limits;
     for (const stream of this.#scheduler.streams.bound.values()) {
       if (stream.batonId === null) continue;
-      const idleMs = nowMs - stream.lastReplyAtMs;
+      const blocksWrite = this.#scheduler.blocksWrite(stream);
+      const idleMs = nowMs - (blocksWrite ? stream.lastStatementAtMs : stream.lastReplyAtMs);
       const isTooOld = nowMs - stream.stateSinceMs > TRANSACTION_TIMEOUTS * statementTimeoutMs;
       const isExpired = isInTransaction(stream)
         ? idleMs > idleTimeoutMs || isTooOld
@@ -102,6 +103,7 @@ export class Watchdog {
       return scheduler.abortTask(worker, CALLER_GONE);
     }
     if (!worker.hasReported) return;
+    if (runningMs >= ABANDONED_RUN_MS) scheduler.withdrawAbandonedWrites(worker);
     if (!scheduler.pool.isStalled(worker) && nowMs - worker.sinceMs < PROCESS_IDLE_MS) return;
     scheduler.moveQueuedReads(worker);
     if (worker.streams.size === 0 && !scheduler.mayBeWriting(worker)) scheduler.pool.kill(worker);

@@ -30,7 +30,21 @@ async function started(limits: Partial<SqlLimits> = {}) {
   const host = new PageHost();
   const { clock, random } = host.runtime;
   const standIn = new StandIn(host.runtime);
-  const machine = new SqlMachine(standIn.start, { ...LIMITS, ...limits });
+  const faults = {
+    /** While set, the reports of the first writing process are collected instead of delivered. */
+    lateReports: null as (() => void)[] | null,
+  };
+  const start: typeof standIn.start = (path, { reported, exited }) => {
+    const isWriter = standIn.processes.size === 0;
+    return standIn.start(path, {
+      exited,
+      reported(report) {
+        if (isWriter && faults.lateReports) faults.lateReports.push(() => reported(report));
+        else reported(report);
+      },
+    });
+  };
+  const machine = new SqlMachine(start, { ...LIMITS, ...limits });
   await host.open(machine);
   const node = {
     clock,
@@ -78,6 +92,7 @@ async function started(limits: Partial<SqlLimits> = {}) {
   return {
     host,
     standIn,
+    faults,
     machine,
     node,
     service,
@@ -703,6 +718,53 @@ describe("an operator of the SQL service", () => {
     ]);
     const replies = await host.run(Promise.all(calls));
     assert.deepEqual([replies.map(codesOf), await list()], [["KILLED", "KILLED", "ok"], [3]]);
+  });
+
+  for (const text of ["INSERT 2; close", "INSERT 2", "BEGIN"]) {
+    it(`kills "${text}" while it waits behind a slow write, and spares that write`, async () => {
+      const { host, send, list, ps, kill } = await operated();
+      const calls = ["INSERT 1; SELECT slow 4500; close", text, "INSERT 3"].map((one) => send(one));
+      await host.advance(100);
+      const [running, waiting] = await ps();
+      assert.deepEqual([running!.state, running!.lock, waiting!.lock], ["running", "write", null]);
+      assert.equal(await host.run(kill(waiting!.id)), true);
+      const replies = await host.run(Promise.all(calls));
+      assert.deepEqual([replies.map(codesOf), await list()], [["ok,ok", "KILLED", "ok"], [1, 3]]);
+    });
+  }
+
+  for (const isSeen of [false, true]) {
+    const order = isSeen ? "before" : "after";
+    it(`learns the outcome of an unreported write that a read sees ${order} the kill`, async () => {
+      const { host, faults, send, list, ps, kill } = await operated();
+      const reports: (() => void)[] = faults.lateReports = [];
+      const calls = [send("INSERT 1; close"), send("INSERT 2; close")];
+      await host.advance(100);
+      if (isSeen) await list();
+      assert.equal(await host.run(kill((await ps())[1]!.id)), !isSeen);
+      const read = send("SELECT; close");
+      await host.advance(100);
+      faults.lateReports = null;
+      for (const deliver of reports) deliver();
+      const replies = await host.run(Promise.all(calls));
+      assert.deepEqual(replies.map(codesOf), ["ok", isSeen ? "ok" : "KILLED"]);
+      assert.equal((await host.run(read)).results![0]!.list.includes(2), isSeen);
+      assert.deepEqual(await list(), isSeen ? [1, 2] : [1]);
+    });
+  }
+
+  it("sees the last statement of a prompt, which keeps the lock only until a write waits", async () => {
+    const { host, service, run, list, ps, promptly } = await operated({ idleTimeoutMs: 2_000 });
+    let open = await run("BEGIN; INSERT 1");
+    const shown = async () => (await ps()).map(({ state, statement }) => `${state} ${statement}`);
+    for (let count = 0; count < 5; count += 1) {
+      await host.advance(1_000);
+      const keepalive = service.call(pipelineOf([], open.baton), WRITER);
+      assert.deepEqual(await shown(), ["idle BEGIN; INSERT 1"]);
+      open = replyOf(await host.run(keepalive));
+    }
+    await promptly(() => run("INSERT 2; close"));
+    assert.deepEqual([codesOf(await run("COMMIT", open)), await list()], ["STREAM_EXPIRED", [2]]);
   });
 
   it("gets no success from a kill if the transaction is already committing", async () => {

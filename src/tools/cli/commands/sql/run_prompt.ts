@@ -17,10 +17,12 @@ import {
   toExecutableSql,
 } from "./statement_reader.ts";
 
-/** The leader's idle timeout is too short for typing. Its limit on the total time still applies. */
+/** The leader's idle timeout is too short for typing. It still applies while a write waits. */
 const KEEPALIVE_MS = 1_000;
 
 const HELP = `end each statement with a semicolon; other commands: ${DOT_COMMANDS}, .reconnect`;
+const BLOCKS_WRITES = "a write transaction blocks all other writes until COMMIT or ROLLBACK; " +
+  "it is rolled back if it stays idle while a write waits";
 const RECONNECT = "the connection was lost, so its transaction, pragmas and temporary tables " +
   "were discarded: type .reconnect to continue without them";
 
@@ -43,7 +45,11 @@ class Session {
     if (keyword === ".help") return warn(HELP);
     if (keyword === ".reconnect") return await this.#reconnect();
     if (stream.isLost && (stream.isInTransaction || this.#hasSettings)) {
-      throw new UsageError("The statement was not run", { fix: [RECONNECT] });
+      const { failure } = await stream.run([]);
+      throw new UsageError("The statement was not run", {
+        why: [failure!.message],
+        fix: [RECONNECT],
+      });
     }
     const wasInTransaction = stream.isInTransaction;
     this.#hasSettings ||= keyword === "PRAGMA" || (keyword === "CREATE" && /\bTEMP/i.test(text));
@@ -53,7 +59,7 @@ class Session {
       if (this.#hasSettings) warn(RECONNECT);
       else await this.#reconnect();
     } else if (stream.isInTransaction && !wasInTransaction) {
-      info("a write transaction blocks all other writes until COMMIT or ROLLBACK");
+      info(BLOCKS_WRITES);
     } else if (failure !== null && wasInTransaction && !stream.isInTransaction) {
       warn("the transaction was rolled back");
     }
