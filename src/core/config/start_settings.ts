@@ -287,10 +287,14 @@ const configurableSettings = configurable({
   })),
   archiveKeepMs: duration({
     flag: "archive-keep",
-    summary: "With --backup and the SQL store: how long to keep the archive of changes for " +
-      "point-in-time recovery. 0s turns the archive off",
+    summary: "With --backup, and the SQL store or --archive-keys: how long to keep the archive " +
+      "of changes for point-in-time recovery. 0s turns the archive off",
     min: 0,
     defaultText: formatDuration(ARCHIVE_KEEP_MS_DEFAULT),
+  }),
+  archiveKeys: toggle({
+    summary: "With --backup: archive the changes of a key-value cluster every 5 seconds, so that " +
+      "a restore includes the writes after the last backup",
   }),
   ...storeSettings,
   restore: optional(choice(["latest"], {

@@ -28,6 +28,7 @@ export const startTopics: Readonly<Record<string, readonly SettingKey[]>> = {
     "backupEveryMs",
     "backupKeep",
     "archiveKeepMs",
+    "archiveKeys",
     "restore",
     "restoreAfterMs",
     "restoreFrom",

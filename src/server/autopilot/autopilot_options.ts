@@ -36,7 +36,7 @@ export interface ConfiguredIdStart extends Pick<NodeOptions, "nodeId" | "formati
 export interface BackupOptions
   extends
     Omit<BackupFacts, "listing" | "newBackupAgeMs">,
-    Pick<ScheduleOptions, "destination" | "everyMs" | "keep" | "archiveKeepMs"> {}
+    Pick<ScheduleOptions, "destination" | "everyMs" | "keep" | "archiveKeepMs" | "archiveKeys"> {}
 
 /** Why the autopilot has not started a node. */
 export interface WaitDetails {

@@ -11,7 +11,7 @@ import { isSameBytes } from "../../base/bytes.ts";
 import { BACKUP_READ_BYTES, BACKUP_TICK_MS } from "../../base/limits.ts";
 import { pause } from "../../base/runtime/pause.ts";
 import type { Clock } from "../../base/runtime/runtime.ts";
-import type { Index } from "../../base/types.ts";
+import { APPLICATION_FORMAT, type Index } from "../../base/types.ts";
 import type { RecordBatch } from "../../core/storage/log/log.ts";
 import { recordDateMs, recordEnd } from "../../core/storage/log/record.ts";
 import type { Note } from "../../core/wire/messages/note_codes.ts";
@@ -26,7 +26,7 @@ const BEHIND_MS = 30_000;
 /** Limits memory use in an outage: above this many marks, the entries of a second share one. */
 const EXACT_MARKS_MAX = 100_000;
 
-type ArchiverOptions = BackedUpNode & NonNullable<BackedUpNode["sql"]> & {
+type ArchiverOptions = BackedUpNode & NonNullable<BackedUpNode["changes"]> & {
   readonly clock: Clock;
   readonly io: DestinationIo;
   /** Returns the index of the latest backup. Rejects if the destination has a foreign backup. */
@@ -55,13 +55,15 @@ export class Archiver {
   get notes(): Note[] {
     if (this.#options.clock.nowMs() - this.#caughtUpMs < BEHIND_MS) return [];
     const reason = this.#failure ?? "the backup destination is too slow";
-    return [{ code: "archive_behind", message: `recent SQL changes are not archived: ${reason}` }];
+    return [{ code: "archive_behind", message: `recent changes are not archived: ${reason}` }];
   }
 
   /** Runs until the node stops. Never rejects. */
   async run(): Promise<void> {
     const { leads, stopping: signal, clock, afterApplied, retainFrom } = this.#options;
-    afterApplied.add(() => this.#mark());
+    afterApplied.add(() => {
+      if (this.#options.format() < APPLICATION_FORMAT) this.#mark();
+    });
     retainFrom(() => this.#isWriter ? (this.lastChunk?.index ?? 0) + 1 : Infinity);
     this.#caughtUpMs = clock.nowMs();
     while (!signal.aborted) {
@@ -105,7 +107,7 @@ export class Archiver {
     } catch (error) {
       if (signal.aborted) return;
       const fields = { event: "archive_failed", reason: errorWithFix(error) };
-      if (this.#failure === null) logger.warn("Cannot archive the SQL changes", fields);
+      if (this.#failure === null) logger.warn("Cannot archive the changes", fields);
       this.#failure = fields.reason;
       if (isMissing(error) || isUnreadable(error)) this.lastChunk = undefined;
     }

@@ -28,6 +28,8 @@ export interface ScheduleOptions
   readonly keep: RetentionPolicy | null;
   /** Without it, or with 0, nothing is archived. */
   readonly archiveKeepMs?: number;
+  /** Without it, only the SQL store has an archive. */
+  readonly archiveKeys?: boolean;
 }
 
 export class BackupSchedule {
@@ -41,7 +43,7 @@ export class BackupSchedule {
 
   /** Starts the backup tasks, which run until the node stops. */
   start(node: BackedUpNode): NodeBackups {
-    const { runtime: { clock }, destination, everyMs, archiveKeepMs } = this.#options;
+    const { runtime: { clock }, destination, everyMs, archiveKeepMs, archiveKeys } = this.#options;
     const watch = new DestinationWatch(node, {
       ...this.#options,
       onNoBackup: () => keeper.forgetLastBackup(),
@@ -52,7 +54,9 @@ export class BackupSchedule {
     };
     const io = destination.open(node.stopping);
     const deps = { ...node, clock, io, checkDestination: () => watch.beforeBackup() };
-    const archive = node.sql && archiveKeepMs ? new Archiver({ ...deps, ...node.sql }) : undefined;
+    const { changes } = node;
+    const isArchived = changes && archiveKeepMs && (changes.hasDatabase || archiveKeys);
+    const archive = isArchived ? new Archiver({ ...deps, ...changes }) : undefined;
     const keeper: BackupKeeper = new BackupKeeper({
       ...this.#options,
       archive,

@@ -23,10 +23,12 @@ import { knownOptions } from "../../client/known_options.ts";
 import { isWildcard } from "../../core/config/address.ts";
 import { parseRetention } from "../../core/config/retention_policy.ts";
 import { UsageError } from "../../core/config/usage_error.ts";
+import { storeKindOf } from "../../core/state_machine/store_adapter.ts";
 import { isFilePath, parseEntries } from "../autopilot/discovery.ts";
 import { checkWitnessOptions } from "../node/cluster/witness_node.ts";
 import { OPENERS, resolveListen } from "../node/options/check_options.ts";
 import { timingOf } from "../node/options/derived_options.ts";
+import { extendsStore } from "../node/options/machine_kind.ts";
 import type { NodeOptions, StartOptions } from "../node/options/node_options.ts";
 import { checkBooleanOption } from "./check_lifecycle.ts";
 import type {
@@ -55,6 +57,7 @@ const BACKUP = knownOptions("backup", {
     "everyMs",
     "keep",
     "archiveKeepMs",
+    "archiveKeys",
     "restore",
     "allowNew",
     "restoreAfterMs",
@@ -173,6 +176,7 @@ function checkBackup(backup: BackupOptions, node: NodeOptions): void {
   checkNumber("backup.everyMs", everyMs, { min: BACKUP_EVERY_MS_MIN, isInteger: true });
   checkNumber("backup.restoreAfterMs", restoreAfterMs, { min: 0 });
   checkNumber("backup.archiveKeepMs", backup.archiveKeepMs ?? 0, { min: 0 });
+  checkBooleanOption("backup.archiveKeys", backup.archiveKeys);
   checkBooleanOption("backup.allowNew", allowNew);
   if (restore !== undefined && restore !== "latest") {
     throw invalidArgument(
@@ -190,6 +194,23 @@ function checkBackup(backup: BackupOptions, node: NodeOptions): void {
   throw cannotUseError(
     "backup without clusterName: after the loss of all disks, only that name identifies the backups",
     "set clusterName; for an existing cluster, use the name in raft.status().clusterName",
+  );
+}
+
+export function checkArchiveKeys(
+  { backup, cli }: SupervisedOptions,
+  machine: NodeOptions["stateMachine"],
+): void {
+  if (!backup?.archiveKeys) return;
+  const kind = storeKindOf(machine);
+  if (kind === "sql" || (kind === "keyValue" && !extendsStore(machine))) return;
+  const [option, interval] = cli === undefined
+    ? ["backup.archiveKeys", "backup.everyMs"]
+    : ["--archive-keys", "--backup-every"];
+  throw cannotUseError(
+    `${option} with a typed or custom state machine: a restore would run the current code on ` +
+      "old commands, and could not check the result",
+    `omit ${option}; to lose fewer writes in a restore, shorten ${interval}`,
   );
 }
 

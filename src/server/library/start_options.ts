@@ -76,8 +76,13 @@ export interface BackupOptions extends BackupLocation {
    * week for 4 weeks. Default: keep all.
    */
   readonly keep?: string | undefined;
-  /** How long to keep archived SQL changes, in milliseconds. 0 archives none. Default: 7 days. */
+  /** How long to keep archived changes, in milliseconds. 0 archives none. Default: 7 days. */
   readonly archiveKeepMs?: number | undefined;
+  /**
+   * Makes a key-value cluster archive its changes between backups, as a SQL cluster does. The
+   * archive also retains deleted values. Other state machines refuse this option. Default: false.
+   */
+  readonly archiveKeys?: boolean | undefined;
   /**
    * With `"latest"`, empty nodes that find no running cluster restore the latest backup. Writes
    * after that backup are lost. Default: no automatic restore.

@@ -30,6 +30,7 @@ import type { RaftNode } from "../node/raft_node.ts";
 import type { HttpPages } from "../pages/http_pages.ts";
 import { createMachine } from "./check_lifecycle.ts";
 import {
+  checkArchiveKeys,
   checkSupervisedOptions,
   discoverySource,
   ownAddressOf,
@@ -72,6 +73,7 @@ export async function supervise(
     options.stateMachine,
   );
   checkNodeOptions({ ...base, ...unused });
+  checkArchiveKeys(options, unused.stateMachine);
   const absoluteNames = new Set<string>();
   const runtime = withAbsoluteDnsNames(options.runtime, absoluteNames);
   const known = await readMembership(runtime, base.dataPath).catch(() => null);
@@ -180,6 +182,7 @@ async function resolveBackupOptions(
     everyMs: backup.everyMs ?? BACKUP_EVERY_MS_DEFAULT,
     keep: backup.keep === undefined ? null : parseRetention(backup.keep),
     archiveKeepMs: backup.archiveKeepMs ?? ARCHIVE_KEEP_MS_DEFAULT,
+    archiveKeys: backup.archiveKeys === true,
     restoreLatest: backup.restore !== undefined || backup.restoreFrom !== undefined,
     // A drill that starts empty would hide that the backups are missing.
     allowNew: backup.allowNew === true && backup.restoreFrom === undefined,

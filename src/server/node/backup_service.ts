@@ -60,7 +60,9 @@ export class BackupService {
       onRetired: (clusterId, index) =>
         void this.#deps.history.addRetirement({ clusterId, nodeId: 0, index }),
       openSnapshot: () => requests.openSnapshot("linearizable"),
-      sql: gate.store.database === null ? undefined : {
+      changes: {
+        hasDatabase: gate.store.database !== null,
+        format: () => gate.format,
         log: this.#deps.storage.log,
         appliedIndex: () => applyLoop.appliedIndex,
         afterApplied: this.#deps.afterApplied,

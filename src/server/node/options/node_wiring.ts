@@ -156,8 +156,11 @@ export interface BackedUpNode {
   readonly onRetired?: (clusterId: string, index: number) => void;
   /** Opens a snapshot that contains every write that was acknowledged before the call. */
   readonly openSnapshot: () => Promise<SnapshotReader>;
-  /** The source of the archive. Only a node with the SQL store has it. */
-  readonly sql?: undefined | {
+  /** The source of the archive. */
+  readonly changes?: {
+    readonly hasDatabase: boolean;
+    /** The format at the applied index. */
+    readonly format: () => number;
     readonly log: Pick<Log, "firstIndex" | "lastIndex" | "read">;
     readonly appliedIndex: () => number;
     readonly afterApplied: { add(listener: () => void): void };
@@ -182,7 +185,7 @@ export interface NodeBackups {
   readonly ancestorIds: readonly string[];
   /** The highest revision that the destination records for the other side of a fork, or 0. */
   readonly forkRevision: number;
-  /** Waits for `drained`, and then up to `waitMs` for the last SQL changes to be archived. */
+  /** Waits for `drained`, and then up to `waitMs` for the last changes to be archived. */
   flushAfter(drained: Promise<void>, waitMs: number): Promise<void>;
   /** Marks this cluster as retired at the backup destination. Deletes nothing. */
   retire(): Promise<void>;

@@ -37,6 +37,8 @@ export function checkBackupFlags(values: Values): void {
     ? "--backup-keep"
     : values.archiveKeepMs !== ARCHIVE_KEEP_MS_DEFAULT
     ? "--archive-keep"
+    : values.archiveKeys
+    ? "--archive-keys"
     : backupEveryMs !== BACKUP_EVERY_MS_DEFAULT && "--backup-every";
   if (flag === false) return;
   throw new UsageError(`Cannot use ${flag} without --backup`, {
@@ -54,6 +56,7 @@ export async function backupOptionsOf(
     everyMs: values.backupEveryMs,
     keep: values.backupKeep && formatRetention(values.backupKeep),
     archiveKeepMs: values.archiveKeepMs,
+    archiveKeys: values.archiveKeys,
     restore: values.restore,
     allowNew: values.new,
     restoreAfterMs: values.restoreAfterMs,

@@ -1,0 +1,83 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { openArchives } from "../../../src/server/backup/archive.ts";
+import { indexAt } from "../../../src/server/backup/archive_dates.ts";
+import { checkArchiveKeys } from "../../../src/server/library/check_supervised.ts";
+import { KeyValueStore } from "../../../src/stores/key_value/key_value_store.ts";
+import { defineStateMachine } from "../../../src/stores/typed/define_state_machine.ts";
+import { nodeAddress } from "../../tools/cli/node_lines.ts";
+import { ARCHIVED_MS, ArchiveWorld } from "./archive_world.ts";
+import { BackupWorld, SHARE } from "./backup_world.ts";
+
+const BACKUP = `--cluster shop --backup ${SHARE}`;
+
+describe("--archive-keys", () => {
+  it("dates the writes that only a witness with a wrong clock has kept", async () => {
+    const world = new ArchiveWorld(1);
+    await world.result(world.storeFiles.makeDirectory(SHARE));
+    const flags = `${BACKUP} --archive-keys`;
+    world.startNode(1, `--bootstrap ${flags}`);
+    await world.nextBackup();
+    world.startNode(2, `--join ${nodeAddress(1)} ${flags}`);
+    await world.exec("wait healthy --voters 2 --timeout 25s");
+    world.startNode(3, `--join ${nodeAddress(1)} --witness --cluster shop`);
+    await world.exec("wait healthy --voters 3 --timeout 25s");
+    world.machineOf(3).clock.stepWall(-3_600_000);
+    world.stopNode(2);
+    world.fail("write");
+    const writes = [];
+    for (const key of ["a", "b"]) {
+      const { revision } = await world.document(`put ${key} 1 --timeout 25s`);
+      writes.push({ revision, timeMs: Date.parse(world.time) });
+      await world.pass(2_000);
+    }
+    world.stopNode(1);
+    world.fail();
+    world.startNode(2, flags);
+    await world.exec("put c 1 --timeout 25s");
+    await world.pass(ARCHIVED_MS);
+    const [archive] = await world.result(openArchives(world.io, world.backups));
+    for (const { revision, timeMs } of writes) {
+      assert.equal(await world.result(indexAt(archive!, timeMs)), revision);
+    }
+    await world.exec(`backup verify ${SHARE}`);
+  });
+
+  it("needs --backup", async () => {
+    await new BackupWorld(1).exec("start --id 1 --bootstrap --archive-keys", 2);
+  });
+
+  it("is accepted by a SQL cluster", async () => {
+    const world = await ArchiveWorld.started(1, "--archive-keys");
+    await world.pass(ARCHIVED_MS);
+    assert.notDeepEqual(await world.chunks(), []);
+  });
+
+  it("is refused by a typed state machine, which accepts --archive-keep", async () => {
+    const world = await BackupWorld.create(1);
+    const start = (flag: string) => {
+      const line = world.startNode(1, `--bootstrap ${BACKUP} --state-machine m.ts ${flag}`);
+      line.host.files.set("m.ts", "");
+      line.host.modules.set("m.ts", () => Promise.resolve({ default: defineStateMachine({}) }));
+      return line;
+    };
+    const { exit, errors } = await world.outcome(start("--archive-keys"));
+    assert.equal(exit, 2);
+    assert.match(errors, /--archive-keys/);
+    start("--archive-keep 1d");
+    await world.nextBackup();
+    await world.pass(ARCHIVED_MS);
+    assert.deepEqual(world.names.filter((name) => name.startsWith("archive")), []);
+  });
+
+  it("is refused by a subclass of the store that applies commands itself", () => {
+    class Extended extends KeyValueStore {
+      override apply(): never {
+        assert.fail("unused");
+      }
+    }
+    const options = { backup: { destination: SHARE, archiveKeys: true } };
+    checkArchiveKeys(options, new KeyValueStore());
+    assert.throws(() => checkArchiveKeys(options, new Extended()), /backup\.archiveKeys/);
+  });
+});
