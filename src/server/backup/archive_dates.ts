@@ -25,22 +25,29 @@ interface DatedEntry extends Point, EntryHeader {
   readonly isFromLog: boolean;
 }
 
-/** `skipped` means that the dates jump over the time. `gap` means that entries are missing. */
-type Verdict = "exact" | "skipped" | "gap";
+interface Boundary {
+  /** The last index before the boundary. */
+  readonly index: Index;
+  /** True if the entries after `index` are missing. */
+  readonly isGap: boolean;
+  /** If the dates jump over the time: the indexes on both sides of the wrong dates. */
+  readonly sides: readonly Index[];
+}
 
 /** Returns the last index that was written by that time. Rejects if the dates leave it in doubt. */
 export async function indexAt(archive: Archive, timeMs: number): Promise<Index> {
   if (timeMs === Infinity) return lastIndexOf([...archive.chunks, ...archive.backups]);
-  const boundaries = [...await findBoundaries(archive, timeMs)].sort(([a], [b]) => a - b);
+  const boundaries = await findBoundaries(archive, timeMs);
   // If a clock jumped over the time and later returned, the time still has one real boundary.
-  const possible = boundaries.filter(([, verdict]) => verdict !== "skipped");
+  const possible = boundaries.filter(({ sides }) => sides.length === 0);
   if (possible.length === 1) {
-    const [index, verdict] = possible[0]!;
-    if (verdict === "gap") throw unreachableError(archive, index + 1);
+    const { index, isGap } = possible[0]!;
+    if (isGap) throw unreachableError(archive, index + 1);
     return index;
   }
-  const first = Math.max(boundaries[0]![0], archive.backups[0]!.index);
-  const last = Math.max(boundaries.at(-1)![0], first + 1);
+  const indexes = boundaries.flatMap(({ index, sides }) => [index, ...sides]);
+  const first = Math.max(Math.min(...indexes), archive.backups[0]!.index);
+  const last = Math.max(first, ...indexes);
   throw new BadDataError(
     `Cannot find ${new Date(timeMs).toISOString()} in the archive: the dates between index ` +
       `${first} and index ${last} are wrong, because a clock jumped or a restart lost them`,
@@ -52,14 +59,15 @@ function lastIndexOf(points: readonly Point[]): Index {
   return points.reduce((last, { index }) => Math.max(last, index), -1);
 }
 
-/** Returns at least one boundary, by the index before it. Reads only the chunks around each. */
-async function findBoundaries(archive: Archive, timeMs: number): Promise<Map<Index, Verdict>> {
+/** Returns at least one boundary. Reads only the chunks around each. */
+async function findBoundaries(archive: Archive, timeMs: number): Promise<Boundary[]> {
   const { backups, chunks } = archive;
-  const boundaries = new Map<Index, Verdict>();
+  const boundaries = new Map<Index, Boundary>();
   /** The furthest point so far that is not later than the time. */
-  let reached: Point = { index: -1, timeMs: -1 };
-  const addReached = (isComplete: boolean): void => {
-    boundaries.set(reached.index, isComplete || reached.timeMs === timeMs ? "exact" : "gap");
+  let reached: Point = { index: -1, timeMs: -Infinity };
+  const addReached = (isComplete: boolean, sides: Index[] = []): void => {
+    const isGap = !isComplete && reached.timeMs < timeMs;
+    boundaries.set(reached.index, { index: reached.index, isGap, sides });
   };
   for (const chunk of chunks) {
     if (chunk.index <= reached.index) continue;
@@ -70,13 +78,12 @@ async function findBoundaries(archive: Archive, timeMs: number): Promise<Map<Ind
       if (entry.index <= reached.index) continue;
       if (entry.timeMs <= timeMs) reached = entry;
       else if (entries[at - 1]?.index === reached.index) {
-        const isSkipped = skipsTime(chunks, entries.slice(0, at), entries.slice(at), timeMs);
-        boundaries.set(reached.index, isSkipped ? "skipped" : "exact");
+        addReached(true, wrongDates(chunks, entries.slice(0, at), entries.slice(at), timeMs));
       } else if (!boundaries.has(reached.index)) addReached(entry.index === reached.index + 1);
     }
   }
   if (!boundaries.has(reached.index)) addReached(reached.index >= backups.at(-1)!.index);
-  return boundaries;
+  return [...boundaries.values()];
 }
 
 /** Returns the entries of a chunk and of its intact neighbours, each with its earliest date. */
@@ -103,26 +110,39 @@ async function readAround(archive: Archive, chunk: Chunk): Promise<DatedEntry[]>
   return [...entries.values()].sort((a, b) => a.index - b.index);
 }
 
-/** True if the dates at the boundary between `before` and `after` are provably wrong. */
-function skipsTime(
+/** Returns the indexes on both sides of the dates at a boundary if those are wrong, or else none. */
+function wrongDates(
   chunks: readonly Chunk[],
   before: readonly DatedEntry[],
   after: readonly DatedEntry[],
   timeMs: number,
-): boolean {
+): Index[] {
   const [last, next] = [before.at(-1)!, after[0]!];
-  if (last.term === next.term) {
-    const references = next.isFromLog ? [last] : before.filter(({ term }) => term === next.term);
-    const expectedMs = next.timestampMs + lowestOffsetMs(references);
-    return next.timeMs > expectedMs + TOLERANCE_MS && timeMs >= expectedMs - TOLERANCE_MS;
-  }
-  // Log time does not count the time between terms, so only other dates can contradict these two.
-  // A date outside their interval belongs to another boundary, and is checked there.
-  const contradicts = (other: Point): boolean =>
-    other.index < next.index
-      ? other.timeMs > last.timeMs + TOLERANCE_MS && other.timeMs <= next.timeMs
-      : other.timeMs < next.timeMs - TOLERANCE_MS && other.timeMs >= last.timeMs;
-  return chunks.some(contradicts) || wasDatedAtReplay(after);
+  // With correct dates, no other entry is dated between these two.
+  const between = chunks.filter((one) => last.timeMs <= one.timeMs && one.timeMs <= next.timeMs);
+  const earlier = between.filter((one) =>
+    one.index < last.index && one.timeMs > last.timeMs + TOLERANCE_MS
+  );
+  const later = between.filter((one) =>
+    one.index > next.index && one.timeMs < next.timeMs - TOLERANCE_MS
+  );
+  // Log time does not count the time between terms, so it cannot reveal a jump there.
+  const isWrong = last.term === next.term
+    ? jumpsOver(before, next, timeMs)
+    : earlier.length > 0 || later.length > 0 || wasDatedAtReplay(after);
+  if (!isWrong) return [];
+  const replayed = after.findLast((one) =>
+    !one.isFromLog && one.timeMs <= next.timeMs + TOLERANCE_MS
+  );
+  return [(earlier.at(-1) ?? last).index, (later[0] ?? replayed ?? next).index];
+}
+
+/** True if the date of `next` is too late for its log time, and the time is in the excess. */
+function jumpsOver(before: readonly DatedEntry[], next: DatedEntry, timeMs: number): boolean {
+  const sameTerm = before.filter(({ term }) => term === next.term);
+  // If a restart has lost the date, it may also have lost that of the previous entry.
+  const expectedMs = next.timestampMs + lowestOffsetMs(sameTerm.slice(next.isFromLog ? -1 : 0));
+  return next.timeMs > expectedMs + TOLERANCE_MS && timeMs >= expectedMs - TOLERANCE_MS;
 }
 
 /** True if the first command was dated long after it was written, together with the first entry. */

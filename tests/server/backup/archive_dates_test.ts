@@ -78,15 +78,15 @@ const scenarios: Record<string, Scenario> = {
   },
   "a clock that is ahead for a while": {
     chunks: [START, [[3, 1, 20, 920]], [[4, 1, 30, 30]], [[5, 1, 40, 40]]],
-    expected: [[15, 2], [25, [2, 3]], [35, 4], [45, 5]],
+    expected: [[15, 2], [25, [2, 4]], [35, 4], [45, 5]],
   },
   "a leader whose clock is ahead": {
     chunks: [START, [[3, 2, 10, 915], [4, 2, 15, 920]], [[5, 3, 15, 30]], [[6, 3, 25, 40]]],
-    expected: [[5, 1], [25, [2, 3]], [35, 5]],
+    expected: [[5, 1], [25, [2, 5]], [35, 5]],
   },
   "a leader whose clock is behind": {
     chunks: [START, [[3, 2, 10, -885]], [[4, 2, 15, -880]], [[5, 3, 15, 30], [6, 3, 25, 40]]],
-    expected: [[5, 1], [17, [4, 5]], [35, 5]],
+    expected: [[5, 1], [17, [2, 5]], [35, 5]],
   },
   "a damaged chunk that another one replaces": {
     chunks: [START, [[3, 1, 20, 20]], [[3, 1, 20, 20], [4, 1, 30, 30]]],
@@ -101,12 +101,12 @@ const scenarios: Record<string, Scenario> = {
   "old chunks whose dates a restart has lost": {
     isBelowFormat12: true,
     chunks: [START, [[3, 1, 20, 60], [4, 1, 30, 60.3], [5, 2, 30, 60.3], [6, 2, 40, 70.3]]],
-    expected: [[15, 2], [25, [2, 3]], [60.1, [3, 4]], [65, 5]],
+    expected: [[15, 2], [25, [2, 5]], [60.1, [3, 5]], [65, 5]],
   },
   "old chunks that have lost the dates of a whole term": {
     isBelowFormat12: true,
     chunks: [START, [[3, 2, 10, 60], [4, 2, 15, 60], [5, 3, 15, 60]]],
-    expected: [[5, 1], [40, [2, 3]], [61, 5]],
+    expected: [[5, 1], [40, [2, 5]], [61, 5]],
   },
   "old chunks that overlap with different dates": {
     isBelowFormat12: true,
