@@ -5,6 +5,7 @@
  * this folder.
  *
  * Usage: node scripts/bootstrap.mjs SCRIPT [ARGUMENT…]
+ *   or:  node scripts/bootstrap.mjs deno [ARGUMENT…]    runs the pinned Deno instead
  *
  * This file is plain JavaScript because it runs first in a fresh clone, and Node 20 cannot run
  * TypeScript.
@@ -20,6 +21,7 @@ const modules = join(root, "node_modules");
 const tools = join(modules, ".bin");
 const windows = process.platform === "win32";
 const bun = join(tools, windows ? "bun.exe" : "bun");
+const deno = join(tools, windows ? "deno.exe" : "deno");
 
 function packagesIn(lock) {
   return existsSync(lock) ? JSON.parse(readFileSync(lock, "utf8")).packages : {};
@@ -73,9 +75,9 @@ function bundle() {
   }
 }
 
-/** Runs the script and exits with its exit code, or with 128 plus its signal number. */
-function run(script, scriptArguments) {
-  const child = spawn(bun, [join(root, script), ...scriptArguments], {
+/** Runs the program and exits with its exit code, or with 128 plus its signal number. */
+function run(program, programArguments) {
+  const child = spawn(program, programArguments, {
     cwd: root,
     stdio: "inherit",
     env: { ...process.env, PATH: `${tools}${delimiter}${process.env.PATH ?? ""}` },
@@ -87,7 +89,7 @@ function run(script, scriptArguments) {
     });
   }
   child.on("error", (error) => {
-    console.error(`bootstrap: cannot run ${bun}: ${error.message}`);
+    console.error(`bootstrap: cannot run ${program}: ${error.message}`);
     process.exitCode = 1;
   });
   child.on("close", (code, signal) => {
@@ -96,11 +98,14 @@ function run(script, scriptArguments) {
 }
 
 const [script, ...scriptArguments] = process.argv.slice(2);
-if (script === undefined || !existsSync(join(root, script))) {
+if (script === "deno") {
+  if (!isInstalled()) install();
+  run(deno, scriptArguments);
+} else if (script === undefined || !existsSync(join(root, script))) {
   console.error(`bootstrap: no such script: ${script ?? "(none given)"}`);
   process.exitCode = 2;
 } else {
   if (!isInstalled()) install();
   bundle();
-  run(script, scriptArguments);
+  run(bun, [join(root, script), ...scriptArguments]);
 }

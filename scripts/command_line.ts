@@ -49,6 +49,15 @@ export function readOptions<const T extends Options>(scriptUrl: string, options:
   return readOrRefuse(() => parseArgs({ options }).values);
 }
 
+/** Like {@linkcode readOptions}, for a script that also has positional arguments. */
+export function readOptionsAndArgs<const T extends Options>(
+  scriptUrl: string,
+  options: T,
+): { readonly values: Values<T>; readonly positionals: readonly string[] } {
+  handleHelp(scriptUrl);
+  return readOrRefuse(() => parseArgs({ options, allowPositionals: true }));
+}
+
 /** Returns the positional arguments of a script that has no options. */
 export function readArgs(scriptUrl: string): readonly string[] {
   handleHelp(scriptUrl);

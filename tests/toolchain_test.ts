@@ -2,7 +2,6 @@
  * Checks that Deno, Bun and Node load the same libraries and run `node:test` files unchanged. All
  * other tests rely on this.
  */
-import { getLogger } from "@logtape/logtape";
 import * as capnp from "capnp-ts";
 import { Command } from "commander";
 import assert from "node:assert/strict";
@@ -67,8 +66,4 @@ test("commander parses an option with a value", () => {
   const program = new Command().exitOverride().option("--id <n>", "node id");
   program.parse(["--id", "7"], { from: "user" });
   assert.deepEqual(program.opts(), { id: "7" });
-});
-
-test("logtape provides a logger without configuration", () => {
-  getLogger(["raft", "test"]).info("Not configured, so nothing is printed");
 });

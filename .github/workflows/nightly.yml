@@ -18,23 +18,22 @@ jobs:
       matrix:
         include:
           - name: test:all
-            run: .ci/install_tools && npm run test:all
+            run: .ci/install_tools && npm run test:all -- --strict-skips
           - name: fresh seeds
-            run: .ci/install_tools && npm run test:all -- --round "$GITHUB_RUN_NUMBER"
+            run: .ci/install_tools && npm run test:all -- --strict-skips --round "$GITHUB_RUN_NUMBER"
           - name: mutations
             run: npx bun scripts/mutations/mutate.ts --stop-at-first
           - name: health verdict
             run: npx bun scripts/simulation/simulate.ts --health --seeds 2000
+          - name: advisories
+            run: npm audit --include=dev
           - name: fuzzing
             run: npm run fuzz -- --for 30m --seed "$GITHUB_RUN_NUMBER"
     steps:
       - uses: actions/checkout@v4
         with:
           fetch-depth: 0
-      - uses: actions/setup-node@v4
-        with:
-          node-version: 20
-          cache: npm
+      - uses: ./.github/actions/prepare
       - run: npm ci
       - run: ${{ matrix.run }}
         env:

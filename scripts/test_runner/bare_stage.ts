@@ -14,7 +14,8 @@ import { checkSchema } from "./schema_stage.ts";
 import { mergeResults, type Stage, type StageContext, type StageResult } from "./stage.ts";
 import { importsOfTests, readBelow } from "./test_imports.ts";
 
-const TOOLS = "busybox|capnp|chromium|google-chrome|openssl|shellcheck|strace|zsh";
+const TOOLS =
+  "busybox|capnp|chromium|docker-compose|google-chrome|openssl|promtool|shellcheck|strace|zsh";
 
 /** Matches by prefix, so `chromium-browser` is hidden too. */
 const hidden = new RegExp(`^(?:${TOOLS})`);

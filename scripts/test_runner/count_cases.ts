@@ -34,7 +34,7 @@ export function countCases(reported: readonly TestCase[], output: string): Stage
   const cases = leafCases(reported);
   const skips: Skip[] = cases
     .filter((testCase) => testCase.outcome === "skipped")
-    .map(({ path, reason }) => ({ name: path.join(separator), reason: reason ?? "" }));
+    .map(({ file, path, reason }) => ({ file, name: path.join(separator), reason: reason ?? "" }));
   return {
     passed: cases.filter((testCase) => testCase.outcome === "passed").length,
     failed: cases.filter((testCase) => testCase.outcome === "failed").length,

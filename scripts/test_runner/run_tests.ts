@@ -6,7 +6,13 @@ import { parseJunit } from "./junit_report.ts";
 import { FILE_MARK, parseNodeReport } from "./node_report.ts";
 import { type CommandResult, runCommand } from "./run_command.ts";
 import { variablesOf } from "./slice.ts";
-import type { Stage, StageContext, StageResult, TestCase } from "./stage.ts";
+import {
+  mergeResults,
+  type Stage,
+  type StageContext,
+  type StageResult,
+  type TestCase,
+} from "./stage.ts";
 
 /** The runtimes that every test file must pass on. */
 export const runtimes = ["bun", "deno", "node"] as const;
@@ -91,7 +97,8 @@ function findSkipReasons(output: string): Map<string, string> {
   const missing = new Map<string, Set<string>>();
   let file = "";
   for (const line of output.split("\n")) {
-    if (/^\S+_test\.\w+:$/.test(line)) file = line.slice(0, -1);
+    // On GitHub, Bun starts a log group with the heading of each file.
+    file = /^(?:::group::)?(\S+_test\.\w+):$/.exec(line)?.[1] ?? file;
     const tools = /^needs (\S.*)/.exec(line)?.[1]?.split(" and ") ?? [];
     for (const tool of tools) missing.set(file, (missing.get(file) ?? new Set()).add(tool));
   }
@@ -122,7 +129,10 @@ function findCrashes(run: TestRun, ended: CommandResult, cases: readonly TestCas
  * Runs test files on one runtime. A file without a reported test, and a runner that fails without
  * a failed test, count as failures.
  */
-export async function runTests(context: StageContext, run: TestRun): Promise<StageResult> {
+export async function runTests(context: StageContext, planned: TestRun): Promise<StageResult> {
+  const files = planned.files.filter((file) => context.chosenFiles?.includes(file) ?? true);
+  if (files.length === 0 && context.chosenFiles !== undefined) return mergeResults([]);
+  const run = { ...planned, files };
   const report = join(context.scratch, `${run.name}.report`);
   const ended = await runCommand(testCommand(run, report), {
     cwd: context.root,
@@ -139,7 +149,9 @@ export async function runTests(context: StageContext, run: TestRun): Promise<Sta
     if (one.outcome === "skipped" && run.runtime === "deno") one.reason = "";
     if (one.outcome === "skipped") one.reason ||= reasons.get(one.file) ?? "";
   }
-  return countCases([...cases, ...findCrashes(run, ended, cases)], output);
+  const result = countCases([...cases, ...findCrashes(run, ended, cases)], output);
+  context.onTestsEnd?.(run, result);
+  return result;
 }
 
 /** A stage that runs its test files in one process. */

@@ -25,6 +25,8 @@ export interface TestCase {
 
 /** A test or a whole stage that did not run. */
 export interface Skip {
+  /** Absent if a whole stage was skipped. */
+  file?: string;
   name: string;
   reason: string;
 }
@@ -45,6 +47,10 @@ export interface StageContext {
   /** A folder for reports that is removed at the end. */
   scratch: string;
   coverage: Coverage;
+  /** If present, the stages run only these test files. */
+  chosenFiles?: readonly string[] | undefined;
+  /** Called after each test process, which can be long before its stage ends. */
+  onTestsEnd?: (run: { name: string; files: readonly string[] }, result: StageResult) => void;
   /** The results of the stages that have ended so far, by name. */
   results: ReadonlyMap<string, StageResult>;
 }

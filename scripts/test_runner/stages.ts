@@ -8,6 +8,7 @@ import { bareStage } from "./bare_stage.ts";
 import { BUN_SETTINGS } from "./bun_settings.ts";
 import { endToEndStage, packageStage, smokeStage } from "./end_to_end_stage.ts";
 import { findFiles } from "./find_files.ts";
+import { node24Stage } from "./node24_stage.ts";
 import { runCommand } from "./run_command.ts";
 import { testStage } from "./run_tests.ts";
 import { schemaStage } from "./schema_stage.ts";
@@ -106,10 +107,11 @@ export const stages: readonly Stage[] = [
   // not disturb them.
   slowUnitStage,
   simulatorStage("bun"),
-  // The next three stages are long and often idle, so the remaining stages run beside them.
+  // The next four stages are long and often idle, so the remaining stages run beside them.
   browserStage,
   runtimeUnitStage("node"),
   runtimeUnitStage("deno"),
+  node24Stage,
   simulatorStage("node"),
   simulatorStage("deno"),
   sampleStage,
@@ -117,9 +119,10 @@ export const stages: readonly Stage[] = [
     { name: "pages", summary: "npm run docs has no warning", tier: "extended" },
     ["bun", "scripts/reference/docs.ts"],
   ),
+  // In a round this stage is long and mostly waits, so the pure tests run beside it.
+  bareStage,
   pureUnitStage("node"),
   pureUnitStage("deno"),
-  bareStage,
   commandStage(
     { name: "check_deno", summary: "Every file type-checks for Deno", tier: "all" },
     ["deno", "check"],

@@ -16,7 +16,7 @@ const PASSED_TEST_LINES = /^\(pass\) .*\n/gm;
  * Lists the failed tests with the start of each message. The list is printed both before the output
  * and at the end of the run, because logs can be truncated at either end.
  */
-function describeFailures(stage: string, { cases = [] }: StageResult): string[] {
+export function describeFailures(stage: string, { cases = [] }: StageResult): string[] {
   return cases.filter(({ outcome }) => outcome === "failed").map(({ file, path, reason = "" }) => {
     const name = `failed ${stage}: ${file}: ${path.join(" > ")}`;
     return reason === "" ? name : `${name}: ${reason.trim().slice(0, failureLengthMax)}`;
@@ -50,6 +50,17 @@ export function describeStage(stage: Stage, result: StageResult, seconds: number
     result.output.replace(PASSED_TEST_LINES, "").trimEnd(),
     `--- end of ${stage.name}`,
   ].join("\n");
+}
+
+/** For each failed stage, the arguments of the test runner that repeat only its failed files. */
+export function rerunArguments(results: ReadonlyMap<string, StageResult>): string[] {
+  return [...results].filter(([, { failed }]) => failed > 0).map(([stage, result]) => {
+    const files = (result.cases ?? [])
+      .filter(({ outcome, file }) => outcome === "failed" && /_test\.\w+$/.test(file))
+      .map(({ file }) => file);
+    // A failure without a test file, such as a crash, needs the whole stage.
+    return ["--only", stage, ...files.length === result.failed ? new Set(files) : []].join(" ");
+  });
 }
 
 /** The distinct lines with this label that the stages printed, such as `size: …`. */

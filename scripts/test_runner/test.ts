@@ -1,7 +1,8 @@
 /**
- * Runs one tier of the test suite.
+ * Runs one tier of the test suite, or some test files.
  *
  *     npm test                       the quick tier
+ *     npm test -- PATH…              these files or folders, on Bun or in the stages of --only
  *     npm test -- --tier extended    the other stages that CI runs
  *     npm run test:all               both tiers, with every exhaustive test in full
  *
@@ -9,34 +10,38 @@
  * --only A,B      Run only these stages, from any tier, and the stages that they need.
  * --slice N       Repeat the seeds of an earlier run. By default each commit has its own slice.
  * --round N       With test:all: use other seeds. The default is round 0.
+ * --strict-skips  Fail on each skip that allowed_skips.ts does not list, as CI does.
  * --verbose       List every skipped test, and what the exhaustive tests counted.
  *
  * The last line is always "N passed, N failed". The exit code is 0 only if nothing failed.
  */
 import { mkdtempSync, rmSync } from "node:fs";
 import { availableParallelism, tmpdir } from "node:os";
-import { dirname, join } from "node:path";
+import { dirname, join, resolve } from "node:path";
 import process from "node:process";
 import { fileURLToPath } from "node:url";
-import { readOptionalNumber, readOptions, refuse } from "../command_line.ts";
+import { readOptionalNumber, readOptionsAndArgs, refuse } from "../command_line.ts";
+import { withStrictSkips } from "./allowed_skips.ts";
+import { findTestsAt, stageOfFile, withoutUnusedPackage } from "./chosen_files.ts";
 import { killRunningCommands } from "./run_command.ts";
 import { runStages } from "./scheduler.ts";
 import { type Coverage, sliceOfCommit } from "./slice.ts";
-import { type Stage, type Tier, tiers } from "./stage.ts";
-import { stages } from "./stages.ts";
-import { describeStage, describeTotals } from "./summary.ts";
+import { oneFailed, type Stage, type StageContext, type Tier, tiers } from "./stage.ts";
+import { stages as allStages } from "./stages.ts";
+import { describeFailures, describeStage, describeTotals, rerunArguments } from "./summary.ts";
 
 const root = dirname(dirname(dirname(fileURLToPath(import.meta.url))));
 
 /** The end-to-end tests start many processes, so two jobs are the minimum even on one core. */
 const JOBS = Math.min(Math.max(availableParallelism(), 2), 8);
 
-const values = readOptions(import.meta.url, {
+const { values, positionals } = readOptionsAndArgs(import.meta.url, {
   tier: { type: "string", default: "quick" },
   list: { type: "boolean", default: false },
   only: { type: "string", multiple: true, default: [] },
   slice: { type: "string" },
   round: { type: "string" },
+  "strict-skips": { type: "boolean", default: false },
   verbose: { type: "boolean", default: false },
 });
 
@@ -56,8 +61,22 @@ function readCoverage(tier: Tier): Coverage {
   return { kind: "slice", number: slice ?? sliceOfCommit(root) };
 }
 
+function readChosenFiles(): string[] | undefined {
+  if (positionals.length === 0) return undefined;
+  return positionals.flatMap((path) => {
+    // npm starts scripts in the root, and passes the user's folder in INIT_CWD.
+    return [process.env["INIT_CWD"] ?? ".", root]
+      .map((folder) => findTestsAt(root, resolve(folder, path)))
+      .find((files) => files.length > 0) ??
+      refuse(`No tests at "${path}": expected a *_test.ts file or a folder in tests/`);
+  });
+}
+
 /** The named stages and the stages that they need, in starting order. */
 function selectStages(names: readonly string[]): Stage[] {
+  const stages = chosenFiles
+    ? withoutUnusedPackage(allStages, { root, files: chosenFiles })
+    : allStages;
   const wanted = new Set(names);
   // A set also iterates over the elements that are added during the iteration.
   for (const name of wanted) {
@@ -72,7 +91,10 @@ async function run(selected: readonly Stage[], tier: Tier, coverage: Coverage): 
   const command = tier === "all"
     ? "npm run test:all --"
     : `npm test --${tier === "quick" ? "" : ` --tier ${tier}`}`;
-  const repeat = `To repeat this run: ${command} --${coverage.kind} ${coverage.number}`;
+  const strict = values["strict-skips"] ? " --strict-skips" : "";
+  const sameSeeds = `${command}${strict} --${coverage.kind} ${coverage.number}`;
+  const selection = [...values.only.map((list) => `--only ${list}`), ...positionals];
+  const repeat = ["To repeat this run:", sameSeeds, ...selection].join(" ");
   console.log(repeat);
   const scratch = mkdtempSync(join(tmpdir(), "raft-test-"));
   const cleanUp = (): void => rmSync(scratch, { recursive: true, force: true });
@@ -83,12 +105,24 @@ async function run(selected: readonly Stage[], tier: Tier, coverage: Coverage): 
       process.exit(1);
     });
   }
+  const notRun = new Set(chosenFiles);
+  const onTestsEnd: StageContext["onTestsEnd"] = ({ name, files }, result) => {
+    for (const file of files) notRun.delete(file);
+    for (const line of describeFailures(name, result)) console.log(line);
+  };
   const results = await runStages(selected, {
-    context: { root, scratch, coverage },
+    context: { root, scratch, coverage, chosenFiles, onTestsEnd },
     jobs: JOBS,
     onEnd: (stage, result, seconds) => console.log(describeStage(stage, result, seconds)),
   });
   cleanUp();
+  for (const words of rerunArguments(results)) console.log(`To rerun: ${sameSeeds} ${words}`);
+  // A folder may also contain files for other stages, but some file must run.
+  if (chosenFiles?.every((file) => notRun.has(file))) {
+    results.set("files", oneFailed("The selected stages ran none of the given files"));
+  } else if (notRun.size > 0) {
+    console.log(`The selected stages did not run: ${[...notRun].join(" ")}`);
+  }
   const hasFailed = [...results.values()].some(({ failed }) => failed > 0);
   if (hasFailed) console.log(repeat);
   console.log(describeTotals(results, { isVerbose: values.verbose }));
@@ -98,10 +132,12 @@ async function run(selected: readonly Stage[], tier: Tier, coverage: Coverage): 
 const tier = readTier();
 const coverage = readCoverage(tier);
 const named = values.only.flatMap((list) => list.split(","));
-const ofTier = stages.filter((stage) => tier === "all" || stage.tier === tier);
-const selected = selectStages(named.length > 0 ? named : ofTier.map(({ name }) => name));
+const chosenFiles = readChosenFiles();
+const ofTier = allStages.filter((stage) => tier === "all" || stage.tier === tier);
+const byDefault = chosenFiles?.map(stageOfFile) ?? ofTier.map(({ name }) => name);
+const selected = selectStages(named.length > 0 ? named : byDefault);
 if (values.list) {
   for (const { name, summary } of selected) console.log(`${name.padEnd(16)} ${summary}`);
 } else {
-  await run(selected, tier, coverage);
+  await run(values["strict-skips"] ? selected.map(withStrictSkips) : selected, tier, coverage);
 }

@@ -5,16 +5,13 @@
  * @module
  */
 import { BUN_SETTINGS } from "./bun_settings.ts";
+import { stageOfFile } from "./chosen_files.ts";
 import { findFiles } from "./find_files.ts";
 import { runTests, type RuntimeName, testStage } from "./run_tests.ts";
 import { findRuntimeTests, sampleRuntimeTests } from "./runtime_tests.ts";
 import { SLOW_TESTS } from "./slow_tests.ts";
 import type { Part, Stage, StageContext } from "./stage.ts";
 import { readBelow } from "./test_imports.ts";
-
-/** Test files that have stages of their own. */
-const testsOfOtherStages =
-  /^tests\/(?:e2e\/|tools\/(?:browser\/|simulator_(?:sample_)?test)|tidy_test)/;
 
 /** Tests of the command line. It runs as the binary or on Node, but not on Deno. */
 const testsOfCommandLine = /^tests\/tools\/cli\//;
@@ -23,11 +20,14 @@ const testsOfCommandLine = /^tests\/tools\/cli\//;
 const testsOfRepository =
   /^tests\/(?:scripts\/|(?:core\/purity|mutations|public_api)_test|tools\/cli\/loading_test)/;
 
-const CONTRACT_TESTS = ["tests/toolchain_test.ts", "tests/base/runtime/real_runtime_test.ts"];
+export const CONTRACT_TESTS: readonly string[] = [
+  "tests/toolchain_test.ts",
+  "tests/base/runtime/real_runtime_test.ts",
+];
 
 function findUnitTests(root: string): string[] {
   return findFiles(root, "tests")
-    .filter((file) => file.endsWith("_test.ts") && !testsOfOtherStages.test(file));
+    .filter((file) => file.endsWith("_test.ts") && stageOfFile(file).startsWith("unit"));
 }
 
 /** Deals the files out to `count` processes. Each process pays for loading and compiling again. */
@@ -97,7 +97,7 @@ export function contractStage(runtime: RuntimeName): Stage {
 }
 
 /** The unit test files that a runtime other than Bun can run, apart from the contract. */
-function findPortableTests(root: string, runtime: "node" | "deno"): string[] {
+export function findPortableTests(root: string, runtime: "node" | "deno"): string[] {
   return findUnitTests(root)
     .filter((file) => !CONTRACT_TESTS.includes(file) && !testsOfRepository.test(file))
     .filter((file) => runtime === "node" || !testsOfCommandLine.test(file));
@@ -108,8 +108,9 @@ export function runtimeUnitStage(runtime: "node" | "deno"): Stage {
   return testStage(
     { name: `unit_${runtime}`, summary, tier: "extended", isOftenIdle: true },
     runtime,
-    ({ root, coverage }) => {
+    ({ root, coverage, chosenFiles }) => {
       const files = findRuntimeTests(findPortableTests(root, runtime), readBelow(root));
+      if (chosenFiles !== undefined) return [...files];
       return sampleRuntimeTests([...files], { runtime, coverage });
     },
   );

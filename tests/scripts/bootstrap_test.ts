@@ -51,6 +51,14 @@ describe("bootstrap", () => {
     assert.equal(installs({ bun: wanted.bun, "bun-here": own }), false);
   });
 
+  it("passes arguments to the pinned Deno, and returns its exit code", () => {
+    writeFileSync(join(programs, "deno"), '#!/bin/sh\necho "$@"\nexit 3\n', { mode: 0o755 });
+    writeLock("node_modules/.package-lock.json", { bun: wanted.bun, "bun-here": own });
+    const words = [join(root, "scripts/bootstrap.mjs"), "deno", "fmt", "--check"];
+    const { status, stdout } = spawnSync("node", words, { encoding: "utf8" });
+    assert.deepEqual([status, stdout], [3, "fmt --check\n"]);
+  });
+
   it("installs if a package is missing, outdated or for another platform", () => {
     assert.equal(installs(), true);
     assert.equal(installs({ "bun-here": own }), true);

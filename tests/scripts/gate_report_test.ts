@@ -14,7 +14,7 @@ import {
   onePassed,
   type StageResult,
 } from "../../scripts/test_runner/stage.ts";
-import { describeTotals } from "../../scripts/test_runner/summary.ts";
+import { describeTotals, rerunArguments } from "../../scripts/test_runner/summary.ts";
 
 const root = fileURLToPath(new URL("../..", import.meta.url));
 
@@ -52,6 +52,12 @@ describe("test result counting", () => {
       assert.match(totals, /^failed unit: empty_test\.mjs: none of its tests was reported/m);
       assert.match(totals, /^skipped 1 test: missing capnp$/m);
       assert.match(totals, /^1 passed, 2 failed/m);
+      assert.equal(result.skips[0]?.file, "skip_test.mjs");
+      const crashed = mergeResults([result, oneFailed("crash")]);
+      assert.deepEqual(
+        rerunArguments(new Map([["a", result], ["b", crashed], ["c", onePassed()]])),
+        ["--only a bad_test.mjs empty_test.mjs", "--only b"],
+      );
     });
 
     it(`fails a file that throws after registering a test: ${runtime}`, async () => {
