@@ -99,6 +99,8 @@ function findSkipReasons(output: string): Map<string, string> {
   for (const line of output.split("\n")) {
     // On GitHub, Bun starts a log group with the heading of each file.
     file = /^(?:::group::)?(\S+_test\.\w+):$/.exec(line)?.[1] ?? file;
+    // Deno runs the body of a `describe` only after all files have loaded.
+    if (line.startsWith(FILE_MARK)) file = line.slice(FILE_MARK.length).split(" ")[0]!;
     const tools = /^needs (\S.*)/.exec(line)?.[1]?.split(" and ") ?? [];
     for (const tool of tools) missing.set(file, (missing.get(file) ?? new Set()).add(tool));
   }

@@ -60,6 +60,15 @@ describe("test result counting", () => {
       );
     });
 
+    it(`finds a skip reason that a suite prints, if another file follows: ${runtime}`, async () => {
+      const { skips } = await runFiles(runtime, {
+        "a_test.mjs": 'describe("a", () => { console.error("needs root");' +
+          'it("does", { skip: true }, () => {}); });',
+        "b_test.mjs": 'it("b", () => {});',
+      });
+      assert.deepEqual(skips, [{ file: "a_test.mjs", name: "a > does", reason: "needs root" }]);
+    });
+
     it(`fails a file that throws after registering a test: ${runtime}`, async () => {
       const { failed } = await runFiles(runtime, {
         "late_test.mjs": 'describe("a", () => { it("does", () => {}); }); throw Error("why");',
