@@ -31,6 +31,8 @@ export interface RunContext {
   readonly runtimeClock: Pick<Clock, "defer" | "wallMs">;
   /** Measures the duration of each step. */
   readonly clock: Pick<Clock, "nowMs">;
+  /** Returns the CPU time of the process. */
+  readonly cpuMs: () => number;
   /** Called with the number of steps just applied. If it throws, the rehearsal is aborted. */
   readonly onStepsApplied: (count: number) => void;
 }
@@ -88,6 +90,11 @@ export interface RunFailure {
 const SLICE_STEPS = 4096;
 const SLICE_MS = 50;
 
+/** Reading the CPU time costs more than a fast step, so a run reads it at most this often. */
+const CPU_READING_MS = 1;
+/** The largest slowdown that counts as load on the host. A step can also wait by itself. */
+const LOAD_FACTOR_MAX = 10;
+
 /**
  * The number of steps applied between starting a snapshot and reading its chunks. The snapshot must
  * not include their effects.
@@ -105,6 +112,8 @@ export class MachineRun {
   /** The checksum of each step's result. */
   readonly resultChecksums: Uint32Array;
   readonly stepDurationsMs: Float32Array;
+  /** Like `stepDurationsMs`, without the time in which other processes may have had the CPU. */
+  readonly stepCostsMs: Float32Array;
   /** By position. No state is captured while the code does not support the active version. */
   readonly states = new Map<number, ObservedState>();
   readonly savedStates = new Map<number, SavedState>();
@@ -130,6 +139,7 @@ export class MachineRun {
     this.globals = new FakeGlobals(plan.clockMode);
     this.resultChecksums = new Uint32Array(plan.steps.length);
     this.stepDurationsMs = new Float32Array(plan.steps.length);
+    this.stepCostsMs = new Float32Array(plan.steps.length);
   }
 
   /** Executes a run up to its last stop, or until the state machine throws. */
@@ -223,10 +233,11 @@ export class MachineRun {
 
   /** Applies one batch of steps, without going past `stop`. */
   #applyBatch(replica: Replica, stop: number): void {
-    const { clock } = this.#context;
+    const { clock, cpuMs } = this.#context;
     const end = Math.min(stop, this.position + SLICE_STEPS);
     const { agenda } = replica.gate.store;
     let beforeMs = clock.nowMs();
+    let reading = { atMs: beforeMs, cpuMs: cpuMs() };
     for (const endMs = beforeMs + SLICE_MS; this.position < end && beforeMs < endMs;) {
       const step = this.plan.steps[this.position]!;
       if (this.plan.checksRefusal && this.firstRejection === null && step.type === "command") {
@@ -237,13 +248,16 @@ export class MachineRun {
         step.label = agenda.describe(step.payload.subarray(COMMAND_ID_BYTES));
         beforeMs = clock.nowMs();
       }
+      if (beforeMs - reading.atMs >= CPU_READING_MS) reading = { atMs: beforeMs, cpuMs: cpuMs() };
       const result = this.#apply(replica, step);
       this.#recordResult(result);
       const isInternal = step.type === "command" && step.label && typeof result !== "string";
       const error = isInternal ? agenda?.errorInResult(result) : null;
       if (error) this.handlerErrors.set(this.position, error);
       const afterMs = clock.nowMs();
-      this.stepDurationsMs[this.position] = afterMs - beforeMs;
+      const ms = this.stepDurationsMs[this.position] = afterMs - beforeMs;
+      const usedMs = ms < CPU_READING_MS ? ms : Math.min(ms, cpuMs() - reading.cpuMs);
+      this.stepCostsMs[this.position] = Math.max(usedMs, ms / LOAD_FACTOR_MAX);
       beforeMs = afterMs;
       this.position += 1;
     }
@@ -254,7 +268,7 @@ export class MachineRun {
     const [id, command] = [payload.subarray(0, COMMAND_ID_BYTES), payload.slice(COMMAND_ID_BYTES)];
     const needed = gate.requiredVersion(id, command);
     const reason = needed > gate.activeVersion.version
-      ? `versionOf reports that it needs version ${needed}`
+      ? `it needs version ${needed}`
       : gate.store.stamping !== null && loggedStampOf(step) !== null
       ? restampCommand(step, gate.store.stamping, { version: gate.activeVersion.version })
         .refusal ?? null

@@ -23,7 +23,7 @@ import { evenPositions, Findings, type FindingTemplate } from "./findings.ts";
 import type { MachineCode } from "./machine_code.ts";
 import { MachineRun, type RunContext, type RunPlan } from "./machine_run.ts";
 import type { Recording } from "./recording.ts";
-import type { RehearsalReport, RehearsedVersion } from "./rehearsal_report.ts";
+import type { RehearsalCheck, RehearsalReport, RehearsedVersion } from "./rehearsal_report.ts";
 import { formatResult } from "./format_bytes.ts";
 import { checkSpeed } from "./speed_check.ts";
 import { stepsWithUpgrade } from "./upgraded_steps.ts";
@@ -61,6 +61,23 @@ const ROUND_TRIP: FindingTemplate = {
     "the whole state. If equal states can produce different bytes, implement " +
     "canonicalState or stateHash to compare them",
 };
+const TYPED_SNAPSHOT_FIX =
+  "keep all data in the state, because a snapshot omits other variables, " +
+  "and change the shape of the state only in the migration of a new version";
+
+/** A typed state machine has none of the methods that the other advice names. */
+function typedFixes(later: MachineVersion): Partial<Record<RehearsalCheck, string>> {
+  return {
+    throws: "keep every deployed command and its schema, and let each migration accept this state",
+    "same_rules": "replicas would diverge: restore the deployed handlers and initial state, and " +
+      `make the change below .version(${later})`,
+    deterministic: "replicas would diverge: use only the state, the input and the context",
+    "old_snapshot": TYPED_SNAPSHOT_FIX,
+    "way_back": TYPED_SNAPSHOT_FIX,
+    "round_trip": TYPED_SNAPSHOT_FIX,
+  };
+}
+
 const OLD_THROWS_FIX =
   "this change is safe only if no node has applied this entry; the alarm of a stuck node shows " +
   "whether another node has applied it";
@@ -120,7 +137,7 @@ export class Rehearsal {
     const { runs, passed } = await spool.withCleanup(() => this.#checkRepeatable(run));
     if (isSame && passed) await this.#checkSnapshotCompatibility(old, run);
     const baselineMs = old &&
-      ((at: number): number => at < old.position ? old.stepDurationsMs[at]! : NaN);
+      ((at: number): number => at < old.position ? old.stepCostsMs[at]! : NaN);
     checkSpeed(findings, { runs, baselineMs, heartbeatMs });
     const sum = ({ stepDurationsMs }: MachineRun): number =>
       stepDurationsMs.reduce((all, ms) => all + ms, 0);
@@ -130,6 +147,12 @@ export class Rehearsal {
 
   get #timerErrorsMax(): number {
     return this.#knownTimerErrors.size + TIMER_FAULTS_MAX;
+  }
+
+  /** Returns the template with the advice for this kind of state machine. */
+  #advised(template: FindingTemplate): FindingTemplate {
+    if (!this.#input.code.isTyped) return template;
+    return { ...template, fix: typedFixes(this.version + 1)[template.check] ?? template.fix };
   }
 
   #runPlan(plan: Pick<RunPlan, "code" | "steps"> & Partial<RunPlan>): Promise<MachineRun> {
@@ -188,7 +211,7 @@ export class Rehearsal {
     }
     if (run.failure === null) return true;
     const isReading = run.failure.phase === "start" && this.#context.snapshot !== null;
-    const fault = findings.exceptionFinding(run, isReading ? OLD_SNAPSHOT : THROWS);
+    const fault = findings.exceptionFinding(run, this.#advised(isReading ? OLD_SNAPSHOT : THROWS));
     const { oldest, newest } = run.plan.code.versions;
     if (fault.version >= oldest && fault.version <= newest) {
       findings.fail(fault);
@@ -221,9 +244,9 @@ export class Rehearsal {
       check: "same_rules",
       codeLabel: "The new code",
       fix,
-      restoreFailureTemplate: ROLLBACK,
+      restoreFailureTemplate: this.#advised(ROLLBACK),
     } as const;
-    const isEqual = await findings.compare([old, run], template);
+    const isEqual = await findings.compare([old, run], this.#advised(template));
     // The entries after the exception were not compared, so do not list the check as performed.
     if (isEqual && run.failure !== null) findings.performedChecks.delete("same_rules");
     if (old.failure !== null && run.position > old.position) {
@@ -259,7 +282,9 @@ export class Rehearsal {
     );
     for (const clockMode of hasReadClock ? ["later", "earlier"] as const : ["later"] as const) {
       runs.push(await this.#runPlan({ code, steps, from, stopPositions, clockMode }));
-      if (!await findings.compare([run, runs.at(-1)!], template)) return { runs, passed: false };
+      if (!await findings.compare([run, runs.at(-1)!], this.#advised(template))) {
+        return { runs, passed: false };
+      }
     }
     if (read.length > 0) {
       const message = `The new code reads ${read.join(" and ")}, but this did not affect the ` +
@@ -275,7 +300,7 @@ export class Rehearsal {
     const isUpgraded = steps !== this.#input.recording.steps;
     const at = isUpgraded ? stopPositions.slice(1) : run.plan.stopPositions;
     runs.push(await this.#runPlan({ code, steps, from, restarts: { at, code } }));
-    const passed = await findings.compare([run, runs.at(-1)!], ROUND_TRIP);
+    const passed = await findings.compare([run, runs.at(-1)!], this.#advised(ROUND_TRIP));
     return { runs, passed: passed && run.failure === null };
   }
 
@@ -297,7 +322,7 @@ export class Rehearsal {
         const remaining = stopPositions.filter((one) => one >= stop);
         const plan = { code: from.plan.code, steps, stopPositions: remaining, restarts };
         const compare = async () =>
-          await findings.compare([to, await this.#runPlan(plan)], template);
+          await findings.compare([to, await this.#runPlan(plan)], this.#advised(template));
         if (!await this.#context.spool.withCleanup(compare)) break;
       }
     }
@@ -327,7 +352,7 @@ export class Rehearsal {
         return await this.#checkRepeatable(run);
       });
       const baselineMs = (at: number): number =>
-        at === position ? NaN : present.stepDurationsMs[at - 1]!;
+        at === position ? NaN : present.stepCostsMs[at - 1]!;
       checkSpeed(findings, { runs, baselineMs, heartbeatMs });
       if (findings.faults.length > count) return;
     }

@@ -21,6 +21,7 @@ import {
 } from "../../base/limits.ts";
 import { detectRuntime } from "../../base/runtime/detect.ts";
 import type { Clock, Runtime } from "../../base/runtime/runtime.ts";
+import { processCpuMs } from "../../base/runtime/shared/process_usage.ts";
 import { systemTemporaryFiles } from "../../base/runtime/shared/system_temporary_files.ts";
 import type { MachineVersion } from "../../base/types.ts";
 import { TemporaryMachines } from "../../core/state_machine/temporary_machines.ts";
@@ -69,7 +70,7 @@ export interface RehearsalOptions {
   readonly signal?: AbortSignal | undefined;
   /**
    * The clock that measures how long each entry takes. With a clock that never advances, no entry
-   * is reported as slow. Default: the clock of the runtime.
+   * is reported as slow. Default: the clock of the runtime, and the CPU time of the process.
    */
   readonly clock?: Pick<Clock, "nowMs">;
   /** The runtime for file and network access. Default: the runtime of this process. */
@@ -156,6 +157,7 @@ async function runRehearsal(
     spool,
     runtimeClock: runtime.clock,
     clock: options.clock ?? runtime.clock,
+    cpuMs: () => options.clock?.nowMs() ?? processCpuMs(),
     onStepsApplied: (count) => {
       if (signal?.aborted === true) throw new AbortedError(signal, "no");
       if (count === 0) return;

@@ -3,22 +3,25 @@
  *
  * - No entry may take as long as the heartbeat interval, because a node is blocked while it applies
  *   an entry.
- * - Neither a single entry nor all entries together may take much longer than with the old code.
+ * - Neither several single entries nor all entries together may take much longer than with the old code.
  *
  * Each step is measured by its fastest run, to filter out garbage collection and pauses of the
- * host.
+ * host. Load on the host slows every run, so a fault depends on `stepCostsMs`, not on the duration.
  *
  * @module
  */
 import type { Findings } from "./findings.ts";
 import type { MachineRun } from "./machine_run.ts";
+import type { RehearsalFinding } from "./rehearsal_report.ts";
 
 const FAULT_FACTOR = 10;
 const WARNING_FACTOR = 2;
+/** Fewer slower entries are only a warning, because the first run of a handler also compiles it. */
+const SLOWER_ENTRIES_MIN = 3;
 
 const FIX = "do less work per entry: a node is blocked while it applies an entry";
 
-/** `baselineMs` returns the baseline duration of a step in milliseconds, or NaN if unknown. */
+/** `baselineMs` returns the baseline cost of a step in milliseconds, or NaN if unknown. */
 interface TimedRuns {
   readonly runs: readonly MachineRun[];
   readonly baselineMs: ((position: number) => number) | null;
@@ -29,10 +32,14 @@ export function checkSpeed(findings: Findings, { runs, baselineMs, heartbeatMs }
   const { plan: { steps, from }, position: end } = runs[0]!;
   const sum = { ms: 0, beforeMs: 0 };
   let isFound = false;
+  let slowerCount = 0;
+  let warning: RehearsalFinding | undefined;
   for (let position = from?.position ?? 0; position < end; position += 1) {
-    let ms = Infinity;
+    let [ms, elapsedMs] = [Infinity, Infinity];
     for (const run of runs) {
-      if (position < run.position) ms = Math.min(ms, run.stepDurationsMs[position]!);
+      if (position >= run.position) continue;
+      ms = Math.min(ms, run.stepCostsMs[position]!);
+      elapsedMs = Math.min(elapsedMs, run.stepDurationsMs[position]!);
     }
     const beforeMs = baselineMs?.(position) ?? NaN;
     if (steps[position]!.type !== "raise") {
@@ -40,8 +47,8 @@ export function checkSpeed(findings: Findings, { runs, baselineMs, heartbeatMs }
       sum.beforeMs += beforeMs;
     }
     const isSlower = ms >= heartbeatMs / FAULT_FACTOR && ms >= FAULT_FACTOR * beforeMs;
-    if (isFound || (ms < heartbeatMs && !isSlower)) continue;
-    const message = ms >= heartbeatMs
+    if (isFound || (elapsedMs < heartbeatMs && !isSlower)) continue;
+    const message = elapsedMs >= heartbeatMs
       ? `The new code takes longer than the heartbeat interval (${heartbeatMs} ms) to apply one ` +
         "entry"
       : `The new code takes more than ${FAULT_FACTOR} times as long as the old code for one entry`;
@@ -50,12 +57,16 @@ export function checkSpeed(findings: Findings, { runs, baselineMs, heartbeatMs }
       check: "speed",
       message,
       ...where,
-      ...formatDurations(ms, beforeMs),
+      ...formatDurations(elapsedMs, beforeMs),
     } as const;
-    isFound = !(ms < WARNING_FACTOR * beforeMs);
+    if (isSlower) slowerCount += 1;
+    const isBlocking = ms >= heartbeatMs;
+    isFound = isBlocking ? !(ms < WARNING_FACTOR * beforeMs) : slowerCount >= SLOWER_ENTRIES_MIN;
+    const excuse = isBlocking ? "so does the old code" : "this may be timing noise on this host";
     if (isFound) findings.fail({ ...finding, fix: FIX });
-    else findings.warn({ ...finding, message: `${message}, but so does the old code` });
+    else warning ??= { ...finding, message: `${message}, but ${excuse}` };
   }
+  if (!isFound && warning !== undefined) findings.warn(warning);
   if (steps.some(({ type }) => type !== "configuration")) findings.performedChecks.add("speed");
   const factor = sum.ms / sum.beforeMs;
   if (isFound || !(factor >= WARNING_FACTOR) || sum.ms - sum.beforeMs < heartbeatMs) return;

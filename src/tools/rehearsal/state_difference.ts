@@ -55,6 +55,7 @@ export async function stateDifference(
       : { valueName, ...formatResultPair(expected, found), harmlessReason: null };
   const hasHashes = one.hash !== null && one.hash.version === other.hash?.version;
   const hasCanonical = one.canonical !== null && other.canonical !== null;
+  const { isTyped } = options.code;
   const seen = [
     ...options.queries.map(plainRequest).map((query, at) =>
       differs(`result for the query ${formatResult(query)}`, [
@@ -62,8 +63,15 @@ export async function stateDifference(
         other.queryResults[at]!,
       ])
     ),
-    hasCanonical ? bytesDifference("canonicalState", [one.canonical!, other.canonical!]) : null,
-    hasHashes ? differs("stateHash", [`${one.hash?.value}`, `${other.hash?.value}`]) : null,
+    hasCanonical
+      ? bytesDifference(isTyped ? "state" : "canonicalState", [one.canonical!, other.canonical!])
+      : null,
+    hasHashes
+      ? differs(isTyped ? "history of writes" : "stateHash", [
+        `${one.hash?.value}`,
+        `${other.hash?.value}`,
+      ])
+      : null,
     differs("nextDeadlineMs", [`${one.deadlineMs}`, `${other.deadlineMs}`]),
   ].find((difference) => difference !== null);
   if (seen !== undefined || hasCanonical) return seen ?? null;

@@ -126,6 +126,7 @@ describe("rehearse with a definition", () => {
     const { faults } = await world.rehearse({ createMachine, createOldMachine: second });
     const found = faults.map(({ check, command }) => [check, command]);
     assert.deepEqual(found, [["same_rules", JSON.stringify({ order })]]);
+    assert.match(faults[0]!.fix!, /\.version\(3\)/);
   });
 
   it("supplies a time and a seed when it replays old-format entries with the next version", async () => {

@@ -9,7 +9,7 @@ import { rehearse } from "../../../src/tools/testing/mod.ts";
 import { ScriptedCluster } from "../../client/scripted_node.ts";
 import { FileMachines } from "../../core/state_machine/file_machine.ts";
 import { release } from "../../server/node/release_world.ts";
-import { encode, PLANTED, type Release, shop } from "./shop.ts";
+import { clock, encode, PLANTED, type Release, shop } from "./shop.ts";
 import { CLUSTER, ShopWorld } from "./shop_world.ts";
 
 let traded: Promise<ShopWorld> | undefined;
@@ -26,6 +26,18 @@ function tradedShop(): Promise<ShopWorld> {
 
 const of = (next: Release) => ({ createMachine: () => shop(next) });
 
+const slowAt = (indexes: readonly number[], durationMs: number) => ({
+  createMachine() {
+    const machine = shop();
+    const apply = machine.apply.bind(machine);
+    machine.apply = (command, context) => {
+      if (indexes.includes(context.index)) clock.ms += durationMs;
+      return apply(command, context);
+    };
+    return machine;
+  },
+});
+
 describe("rehearse", () => {
   for (const [name, { check, isOwn, faulty, fixed }] of Object.entries(PLANTED)) {
     it(`detects ${name}, and passes the fixed release`, async () => {
@@ -39,6 +51,25 @@ describe("rehearse", () => {
       assert.deepEqual((await world.rehearse(of(fixed))).faults, []);
     });
   }
+
+  it("only warns about an entry that is slow while the process does not run", async () => {
+    const world = await ShopWorld.opened();
+    await world.trade(10);
+    const { clock: own } = world.runtime;
+    const nowMs = own.nowMs.bind(own);
+    own.nowMs = () => nowMs() + clock.ms;
+    const options = { heartbeatMs: 1_000, clock: undefined as never };
+    const { faults, warnings } = await world.rehearse({ ...slowAt([5], 3_000), ...options });
+    assert.deepEqual([faults, warnings.map(({ check }) => check)], [[], ["speed"]]);
+    assert.equal((await world.rehearse({ ...slowAt([5], 20_000), ...options })).ok, false);
+  });
+
+  it("fails for entries that are slower than before only if there are several", async () => {
+    const world = await tradedShop();
+    const { faults, warnings } = await world.rehearse(slowAt([150], 20));
+    assert.deepEqual([faults, warnings.map(({ check }) => check)], [[], ["speed"]]);
+    assert.equal((await world.rehearse(slowAt([150, 151, 152], 20))).ok, false);
+  });
 
   it("reports the first command whose result differs, and both results", async () => {
     const world = await tradedShop();

@@ -6,7 +6,11 @@
 import process from "node:process";
 import type { ProcessUsage } from "../process.ts";
 
-export function processUsage(): ProcessUsage {
+export function processCpuMs(): number {
   const { user, system } = process.cpuUsage();
-  return { residentBytes: process.memoryUsage().rss, cpuSeconds: (user + system) / 1e6 };
+  return (user + system) / 1_000;
+}
+
+export function processUsage(): ProcessUsage {
+  return { residentBytes: process.memoryUsage().rss, cpuSeconds: processCpuMs() / 1_000 };
 }
