@@ -209,6 +209,12 @@ export const OTHER_CODE_FIX =
   "if the rules have changed, go back and make the change a new version of machineVersions; if " +
   'not, machineVersions = { oldest: 1, newest: 1 } says so; "raft rehearse" tells which it is';
 
+/** Replaces {@linkcode OTHER_CODE_FIX} for a typed state machine. Clients match it too. */
+export const TYPED_CODE_FIX =
+  "if a handler, a schema or the initial state has changed, restore it and make the change below " +
+  ".version(2); otherwise pass { versions: { oldest: 1, newest: 1 } } to defineStateMachine; " +
+  '"raft rehearse" shows whether the behavior differs';
+
 /** Rejects a plaintext connection. Released clients match this text: do not reword it. */
 export const TLS_ONLY = "this node takes encrypted connections only: give a certificate " +
   "(--tls-dir, option tls)";

@@ -176,6 +176,7 @@ const sentences: Record<Exclude<keyof typeof advice, InCommandsOnly>, readonly W
     advice.stuckAdvice({ passed: passed!, unknown: unknown! })
   ),
   stuckMessage: [advice.stuckMessage([1, 2], { reason: "Why", passed: [], unknown: [] })],
+  TYPED_CODE_FIX: [advice.TYPED_CODE_FIX],
   OTHER_CODE_FIX: [advice.OTHER_CODE_FIX],
   endNeedFix: [advice.endNeedFix([1, 2])],
   FORMER_CLUSTER_FIX: [advice.FORMER_CLUSTER_FIX],

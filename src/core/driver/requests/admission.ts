@@ -110,7 +110,7 @@ export class AdmissionControl {
     if (needed <= version) return null;
     if (needed > versions.newest) {
       return new InvalidRequestError(
-        `The command needs version ${needed} of the state machine, but machineVersions supports ` +
+        `The command needs version ${needed} of the state machine, but its code supports ` +
           `at most version ${versions.newest}`,
       );
     }

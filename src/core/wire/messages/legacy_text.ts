@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { OTHER_CODE_FIX } from "../../../base/advice.ts";
+import { OTHER_CODE_FIX, TYPED_CODE_FIX } from "../../../base/advice.ts";
 import type { RefusalCode } from "../../../base/reason_codes.ts";
 import type { NoteCode } from "./note_codes.ts";
 
@@ -33,13 +33,19 @@ export function isNewerCommand({ message }: { readonly message: string }): boole
   return message === NEWER_COMMAND;
 }
 
+const CODE_FIXES: readonly string[] = [OTHER_CODE_FIX, TYPED_CODE_FIX];
+
+export function otherCodeFixOf(warning: string): string | undefined {
+  return CODE_FIXES.find((fix) => warning.endsWith(`; ${fix}`));
+}
+
 export function withoutOtherCodeFix(warning: string): string {
-  const ending = `; ${OTHER_CODE_FIX}`;
-  return warning.endsWith(ending) ? warning.slice(0, -ending.length) : warning;
+  const fix = otherCodeFixOf(warning);
+  return fix === undefined ? warning : warning.slice(0, -`; ${fix}`.length);
 }
 
 export function isOtherCodeFix(line: string): boolean {
-  return line === OTHER_CODE_FIX;
+  return CODE_FIXES.includes(line);
 }
 
 /** The text for an unreachable member that blocks an upgrade. Older clients compare it exactly. */

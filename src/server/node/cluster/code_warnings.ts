@@ -6,7 +6,7 @@
  *
  * @module
  */
-import { OTHER_CODE_FIX } from "../../../base/advice.ts";
+import { OTHER_CODE_FIX, TYPED_CODE_FIX } from "../../../base/advice.ts";
 import { formatNodeIds } from "../../../base/counted.ts";
 import { CODE_NAME_LENGTH_MAX, CODE_RUNS_KEPT } from "../../../base/limits.ts";
 import { crc32 } from "../../../base/runtime/checksum.ts";
@@ -22,7 +22,7 @@ import {
 } from "../../../core/wire/messages/hello.ts";
 import type { NodeOptions } from "../options/node_options.ts";
 import type { Dependencies } from "../dependencies.ts";
-import { storeKindOf } from "../../../core/state_machine/store_adapter.ts";
+import { stampingOf, storeKindOf } from "../../../core/state_machine/store_adapter.ts";
 
 /** Returns the fingerprint of custom state machine code, if the options give one. */
 export function codeOf({ stateMachine, code, version, witness }: NodeOptions): Code | undefined {
@@ -73,7 +73,7 @@ export class CodeWarnings {
       ...this.#oldCodeWarnings(),
       ...codes.map((code) => this.#peerWarning(idsOf(code).sort((a, b) => a - b), code)),
     ];
-    return warnings.length === 0 ? [] : [`${warnings.join("; ")}; ${OTHER_CODE_FIX}`];
+    return warnings.length === 0 ? [] : [`${warnings.join("; ")}; ${this.#fix}`];
   }
 
   /**
@@ -127,6 +127,10 @@ export class CodeWarnings {
     if (!isLogged) this.#warn(this.#peerWarning([peer], code));
   }
 
+  get #fix(): string {
+    return stampingOf(this.#deps.options.stateMachine!) ? TYPED_CODE_FIX : OTHER_CODE_FIX;
+  }
+
   get #snapshotIndex(): Index {
     return this.#deps.storage.snapshots.latest?.meta.lastIncludedIndex ?? 0;
   }
@@ -148,7 +152,7 @@ export class CodeWarnings {
   }
 
   #warn(reason: string): void {
-    const fields = { event: "other_code", reason, fix: OTHER_CODE_FIX };
+    const fields = { event: "other_code", reason, fix: this.#fix };
     this.#deps.logger.warn("State machine code changed, but it declares no versions", fields);
   }
 }

@@ -6,9 +6,8 @@
  */
 import { assessCluster } from "../../../client/health/verdict.ts";
 import type { FindingCode } from "../../../core/wire/messages/health_verdict.ts";
-import { OTHER_CODE_FIX } from "../../../base/advice.ts";
 import { stuckMessage } from "../../../core/state_machine/state_machine_advice.ts";
-import { withoutOtherCodeFix } from "../../../core/wire/messages/legacy_text.ts";
+import { otherCodeFixOf, withoutOtherCodeFix } from "../../../core/wire/messages/legacy_text.ts";
 import type { MemberStatus } from "../../../client/administration/probe_members.ts";
 import {
   divergenceAlarms,
@@ -230,7 +229,7 @@ function viewAlarms(
   return { alarms, alarmMessages, stuck, witness };
 }
 
-/** Merges identical warnings from different nodes, and lists `OTHER_CODE_FIX` once, at the end. */
+/** Merges identical warnings from different nodes, and lists their advice once, at the end. */
 function uniqueWarnings(statuses: readonly NodeStatus[]): string[] {
   const sorted = [...statuses].sort((a, b) => a.nodeId - b.nodeId);
   const all = [...new Set(sorted.flatMap(uncodedWarningsOf))];
@@ -239,8 +238,7 @@ function uniqueWarnings(statuses: readonly NodeStatus[]): string[] {
     const warningText = withoutOtherCodeFix(warning);
     return `${formatNodeIds(reporters.map(({ nodeId }) => nodeId))}: ${warningText}`;
   });
-  const hasFix = all.some((warning) => withoutOtherCodeFix(warning) !== warning);
-  return hasFix ? [...merged, OTHER_CODE_FIX] : merged;
+  return [...merged, ...new Set(all.flatMap((warning) => otherCodeFixOf(warning) ?? []))];
 }
 
 export function isStuck({ stuck }: Pick<ClusterView, "stuck">, id: NodeId): boolean {
