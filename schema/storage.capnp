@@ -143,7 +143,7 @@ struct Identity {
 
 struct Recovery {
   # An operation that can lose acknowledged writes: a recovery, a restore, or the retirement of one
-  # side of a split brain. It is used only for events and incident reports.
+  # side of a split brain. It is used for events, health and incident reports.
 
   event @0 :RecoveryEvent;
 
@@ -164,6 +164,12 @@ struct Recovery {
 
   isAutomatic @6 :Bool;
   # True for a restore without an operator.
+
+  lostFromMs @7 :UInt64;
+  # The start of the period whose archived writes an automatic restore could not apply, or 0.
+
+  lostToMs @8 :UInt64;
+  # The end of that period, or 0. Both are Unix times in milliseconds.
 }
 
 enum RecoveryEvent {

@@ -10,7 +10,13 @@ import type { ClusterId, Index, NodeId } from "./types.ts";
 /** A position is the stored value. */
 export const RECOVERY_EVENTS = ["recovered", "restored", "retired"] as const;
 
-export interface RecoveryRecord {
+/** The period, in Unix time, whose archived writes an automatic restore could not apply. */
+export interface LostPeriod {
+  readonly lostFromMs?: number | undefined;
+  readonly lostToMs?: number | undefined;
+}
+
+export interface RecoveryRecord extends LostPeriod {
   readonly event: typeof RECOVERY_EVENTS[number];
   /** The new cluster, or the retired cluster. */
   readonly clusterId: ClusterId;

@@ -1,5 +1,5 @@
 /**
- * Reads the archive of a cluster: finds the reachable periods, and the entries that lead to a point.
+ * Reads the archive of a cluster: finds the reachable periods, and checks the chunks.
  *
  * @module
  */
@@ -68,7 +68,7 @@ export async function checkStart({ io, chunks }: Archive, backup: Backup): Promi
   const differs = entry && recordHeader(entry.record, 0).timestampMs !== header.logTimeMs;
   if (!differs && !isForeign(header, read.members)) return (entry ?? backup).timeMs;
   throw new BadDataError(`${chunk!.file} is from another cluster than ${backup.file}`, [
-    "move that chunk's folder out of the destination, or export the backup without --at",
+    "move that chunk's folder out of the destination, or use the backup without --at",
   ]);
 }
 
@@ -94,21 +94,6 @@ export async function* checkChunks({ io, chunks }: Archive): AsyncGenerator<Chec
   }
 }
 
-/** Yields each entry after the index `start` up to `end`, once and in order. */
-export async function* readEntries(all: Archive, start: Index, end: Index): AsyncGenerator<Entry> {
-  const chunks = all.chunks.filter((one) => start < one.index && one.firstIndex <= end);
-  let last = start;
-  for await (const { chunk, entries, problem } of checkChunks({ ...all, chunks })) {
-    if (problem !== null && start < end) throw damageError(all, chunk, problem);
-    for (const entry of entries) {
-      if (entry.index !== last + 1 || last === end) continue;
-      last += 1;
-      yield entry;
-    }
-  }
-  if (last < end) throw unreachableError(all, last + 1);
-}
-
 export function unreachableError(archive: Archive, index: Index): NotFoundError {
   const fix = nearestPoints(archive, index);
   return new NotFoundError("That point is outside the archive, or a chunk is missing", { fix });
@@ -124,11 +109,11 @@ export function damageError(
   return new BadDataError(`Cannot use the chunk ${file}: ${problem}`, fix);
 }
 
-function nearestPoints(archive: Archive, index: Index): string[] {
+export function nearestPoints(archive: Archive, index: Index): string[] {
   const periods = periodsOf(archive);
   const before = periods.findLast(({ from }) => from.index < index)?.to;
   const after = periods.find(({ from }) => from.index >= index)?.from;
   return [before, after].filter((point) => point !== undefined)
-    .map((point) => `export the nearest reachable point, ${point.time}, with --at ${point.index}`)
+    .map((point) => `choose the nearest reachable point, ${point.time}, with --at ${point.index}`)
     .concat("or choose another backup or an earlier cluster with --file; see raft backup ls");
 }

@@ -4,6 +4,7 @@
  * @module
  */
 import { getUint64, joinBytes, putUint64 } from "../../base/bytes.ts";
+import { BadDataError } from "../../base/errors.ts";
 import type { ClusterId, Index } from "../../base/types.ts";
 import { decodeChecksummed, encodeChecksummed } from "../../core/storage/checked_message.ts";
 import type { RecordBatch } from "../../core/storage/log/log.ts";
@@ -16,7 +17,6 @@ import type { KnownMembers } from "./foreign_backups.ts";
 const MAGIC = "RAFTARCH";
 /** Has the layout of version 1. It keeps older releases from replaying entries of format 12. */
 const DATED_VERSION = 2;
-export const NEWER_CHUNK = "a newer release has written it";
 const CHUNK_FILE = /\/(\d{16})\.(\d{16})\.(\d{1,15})\.(\d{1,8})(\.gap)?\.chunk$/;
 
 /** A log index, and the date of its entry. */
@@ -80,16 +80,33 @@ function hasDatedRecord(records: Uint8Array): boolean {
   return false;
 }
 
-/** Returns an error message if the chunk is damaged or unreadable. */
-export async function readChunk(io: DestinationIo, chunk: Chunk): Promise<Content | string> {
+/** The chunk may be intact, so a restore must not treat it as a hole. */
+class UnreadChunkError extends BadDataError {
+  constructor(file: string, readonly problem: string, fix: string) {
+    super(`Cannot read the chunk ${file}: ${problem}`, [fix]);
+  }
+}
+
+/** Returns an error message if the chunk is damaged, unreadable or from a newer release. */
+export function readChunk(io: DestinationIo, chunk: Chunk): Promise<Content | string> {
+  return readChunkOrFail(io, chunk)
+    .catch((error) => error instanceof UnreadChunkError ? error.problem : Promise.reject(error));
+}
+
+/** Returns an error message only if the chunk is damaged. */
+export async function readChunkOrFail(io: DestinationIo, chunk: Chunk): Promise<Content | string> {
   const { file, firstIndex, index: lastIndex, bytes } = chunk;
-  const checked = await io.read(file, { offset: 0, bytes }).then(
-    (content) => decodeChecksummed(MAGIC, content),
-    (error) => isUnreadable(error) ? error.message : Promise.reject(error),
-  );
+  const content = await io.read(file, { offset: 0, bytes }).catch((error) => {
+    const fix = "make the file readable; if it is lost, choose an earlier point with --at in " +
+      "raft backup restore or raft sql export";
+    throw isUnreadable(error) ? new UnreadChunkError(file, error.message, fix) : error;
+  });
+  const checked = decodeChecksummed(MAGIC, content);
   if (typeof checked === "string") return checked;
   const { formatVersion, generation: sinceIndex, message } = checked;
-  if (formatVersion > DATED_VERSION) return NEWER_CHUNK;
+  if (formatVersion > DATED_VERSION) {
+    throw new UnreadChunkError(file, "a newer release has written it", "use that release");
+  }
   const stem = file.slice(0, file.lastIndexOf(`.${bytes}.`));
   if (new TextDecoder().decode(message.subarray(-stem.length)) !== stem) return "it was renamed";
   let offset = 8 * (lastIndex + 1 - firstIndex);

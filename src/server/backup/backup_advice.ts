@@ -6,6 +6,8 @@
 import { shellQuote } from "../../base/advice.ts";
 import { formatDuration } from "../../core/config/units.ts";
 import type { ClusterId } from "../../base/types.ts";
+import type { LostPeriod } from "../../base/recovery_record.ts";
+import type { Point } from "./archive_chunk.ts";
 import type { Backup } from "./backup_names.ts";
 
 export function shortRetentionAdvice(spanMs: number, everyMs: number): string {
@@ -68,11 +70,18 @@ export function unrestorableAdvice(url: string, reason: string): string {
     `mounted and readable, and write a new backup: raft backup run ${shellQuote(url)}`;
 }
 
-export function laterChangesAdvice(url: string, { file }: Backup): string {
-  return "the archive may have SQL changes that this backup lacks. These commands get them back, " +
-    "but erase every write made since the restore: " +
-    `raft sql export FILE --from ${shellQuote(url)} --at latest --file ${shellQuote(file)} ` +
-    "&& raft sql import FILE --force";
+export function laterChangesAdvice(url: string, { file }: Backup, end: Point): string {
+  return `the archive continues to index ${end.index} at ${new Date(end.timeMs).toISOString()}, ` +
+    "and those changes were not restored. To include them, restore into an empty directory: " +
+    `raft backup restore ${shellQuote(url)} --at latest --file ${
+      shellQuote(file)
+    } --data DIR --id N`;
+}
+
+export function lostPeriodText({ lostFromMs = 0, lostToMs = 0 }: LostPeriod): string {
+  const [from, to] = [lostFromMs, lostToMs].map((timeMs) => new Date(timeMs).toISOString());
+  return `the restore has lost the writes between ${from} and ${to}, because no unbroken archive ` +
+    "connects them to a backup";
 }
 
 function retireCommands(url: string, clusterIds: readonly ClusterId[]): string {

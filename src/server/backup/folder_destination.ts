@@ -70,7 +70,8 @@ export class FolderDestination implements Destination {
       return names.map((name) => folder + name).filter((name) => name.startsWith(prefix));
     } catch (cause) {
       if (!isMissing(cause)) throw cause;
-      if (folder !== "") return [];
+      // The folder is absent only if the destination itself still exists.
+      if (folder !== "") return await this.#listFileNames("", signal).then(() => []);
       throw new NotFoundError(
         `Cannot use "${this.name}" for backups: the directory does not exist`,
         { fix: ["check that its disk is mounted, or create the directory with mkdir -p"], cause },

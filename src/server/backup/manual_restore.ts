@@ -1,5 +1,5 @@
 /**
- * Restores a backup that an operator has chosen, which may be older than the latest backup.
+ * Restores the backup or the point in the archive that an operator has chosen.
  *
  * The restore does not write to the destination, so a trial restore has no effect on later
  * restores. The restored node records its lineage and its first revision at the destination when it
@@ -10,22 +10,33 @@
 import { shellQuote } from "../../base/advice.ts";
 import { StorageError } from "../../base/errors.ts";
 import { INDEX_LEAP } from "../../base/limits.ts";
-import type { RestoredDirectory } from "../../core/storage/repair/restore_directory.ts";
 import type { Address, ClusterId, Index, MachineKind, NodeId } from "../../base/types.ts";
+import { listRecent } from "./archive_chunk.ts";
+import { planAutomatic } from "./automatic_plan.ts";
+import { laterChangesAdvice } from "./backup_advice.ts";
 import { withBackupFile } from "./backup_file.ts";
-import type { Backup } from "./backup_names.ts";
+import { type Backup, latestVerifiedBackup } from "./backup_names.ts";
 import { readHistories, readRecordedMembers, ScanCache } from "./destination_survey.ts";
 import { isMissing, isUnreadable } from "./file_head.ts";
 import { type History, resolveHistories, rivalsOfRestore } from "./histories.ts";
 import { readSnapshotContents, type SnapshotContents } from "./read_contents.ts";
-import { type RestoreChoice, type RestoreContext, restoreFrom } from "./restore_backup.ts";
+import { planReplay, type ReplayRequest, type Target } from "./replay_plan.ts";
+import {
+  type RestoreChoice,
+  type RestoreContext,
+  type RestoredPoint,
+  restoreFrom,
+} from "./restore_backup.ts";
 
-interface ManualRestoreOptions extends Pick<RestoreChoice, "above" | "onProgress"> {
-  readonly backup: Backup;
+interface ManualRestoreOptions
+  extends Pick<RestoreChoice, "above" | "onProgress">, Omit<ReplayRequest, "target"> {
+  /** Without it, exactly `backup` is restored. */
+  readonly target: Target | undefined;
   readonly nodeId: NodeId;
 }
 
-export interface ManualRestore extends RestoredDirectory {
+export interface ManualRestore extends RestoredPoint {
+  readonly backup: Backup;
   readonly machineKind: MachineKind | undefined;
   /** The last known member addresses of the old clusters, which may still be running. */
   readonly oldAddresses: readonly Address[];
@@ -38,8 +49,10 @@ export async function restoreManually(
   context: RestoreContext,
   options: ManualRestoreOptions,
 ): Promise<ManualRestore> {
-  const { backup, above = 0 } = options;
+  const { target, warn, above = 0 } = options;
   const io = context.destination.open(context.signal);
+  const replay = target && await planReplay(io, { ...options, target });
+  const { backup } = replay ?? options;
   const cache = new ScanCache();
   const histories = await readHistories(io, backup.clusterName, cache);
   const { currentIds } = resolveHistories(histories);
@@ -52,12 +65,19 @@ export async function restoreManually(
   const contents = await readBackupContents(context, backup);
   const restored = await restoreFrom(context, {
     ...options,
+    backup,
+    replay,
     isAutomatic: false,
     above: Math.max(above, await highestStoredRevision(context, histories) + INDEX_LEAP / 2),
     adviceIfDamaged:
       `find an intact backup with raft backup verify ${shellQuote(context.destination.name)}, ` +
       "and choose it with --file NAME",
   });
+  const own = histories.find(({ clusterId }) => clusterId === backup.clusterId);
+  const latest = latestVerifiedBackup(own?.backups ?? []) ?? backup;
+  await warnAboutArchive(context, { latest, index: restored.index, warn }).catch((error) =>
+    warn(`cannot check whether the archive has later changes: ${error.message}`)
+  );
   const start = {
     clusterId: restored.clusterId,
     sinceMs: context.runtime.clock.wallMs(),
@@ -65,10 +85,28 @@ export async function restoreManually(
   };
   return {
     ...restored,
+    backup,
     machineKind: contents?.machineKind,
     oldAddresses: [...oldAddresses].filter((address) => address !== ""),
     rivalIds: rivalsOfRestore(start, histories),
   };
+}
+
+/** Reports what the destination has, and the restore up to `index` does not reflect. */
+async function warnAboutArchive(
+  { destination, signal }: RestoreContext,
+  { latest, index, warn }: Pick<ReplayRequest, "warn"> & { latest: Backup; index: Index },
+): Promise<void> {
+  const io = destination.open(signal);
+  const end = (await listRecent(io, latest.clusterId, latest.index)).at(-1);
+  if (end && end.index > index) warn(laterChangesAdvice(destination.name, latest, end));
+  const automatic = await planAutomatic(io, latest);
+  if (automatic.isCut && automatic.index < index) {
+    warn(`this restore includes changes that an earlier one undid with --at ${automatic.index}`);
+  }
+  for (const { file } of automatic.orphans) {
+    warn(`the writes up to ${file} cannot be restored, because their cluster has no backup`);
+  }
 }
 
 /**

@@ -50,6 +50,11 @@ export interface ClusterLineage {
   readonly supersedes: readonly WritePosition[];
   /** The clusters whose backups take precedence, until an operator retires them. */
   readonly yieldsTo: readonly ClusterId[];
+  /**
+   * After a manual restore: the last index that was kept of the old cluster. The other fields show
+   * how far that cluster had written when this cluster started.
+   */
+  readonly cut?: (WritePosition & { readonly index: Index; readonly endIndex: Index }) | undefined;
 }
 
 /** The JSON content of a `.members` file. */

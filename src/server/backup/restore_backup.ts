@@ -1,5 +1,5 @@
 /**
- * Restores a backup from its destination, either at startup or for a CLI command.
+ * Restores a backup and the archived entries after it, either at startup or for a CLI command.
  *
  * A restored cluster must not reuse revisions, so it starts above every revision that is recorded
  * at the destination. This includes the first revisions of earlier restored clusters, because those
@@ -21,9 +21,11 @@ import {
   DamagedSnapshotError,
   readBackupInfo,
 } from "../../core/storage/snapshots/snapshot_file.ts";
-import type { Index } from "../../base/types.ts";
-import { listRecent } from "./archive_chunk.ts";
-import { laterChangesAdvice } from "./backup_advice.ts";
+import { type Index, MachineKind } from "../../base/types.ts";
+import type { Entry } from "./archive_chunk.ts";
+import { chunksOf, readEntries, type Replay } from "./archive_entries.ts";
+import { type AutomaticPlan, planAutomatic } from "./automatic_plan.ts";
+import { lostPeriodText } from "./backup_advice.ts";
 import { matchesName, withBackupFile } from "./backup_file.ts";
 import {
   type Backup,
@@ -33,7 +35,14 @@ import {
   restoreMarkerName,
 } from "./backup_names.ts";
 import type { Destination, DestinationIo } from "./destination.ts";
+import { readHistories } from "./destination_survey.ts";
+import { isMissing } from "./file_head.ts";
 import { issuedRevisions } from "./issued_revisions.ts";
+import { readSnapshotContents } from "./read_contents.ts";
+
+/** The original cluster of a drill may delete files that the plan needs. */
+const PLANS_MAX = 5;
+const PROGRESS_EVERY_MS = 5_000;
 
 export interface RestoreContext {
   readonly runtime: Runtime;
@@ -43,73 +52,147 @@ export interface RestoreContext {
   readonly signal: AbortSignal;
 }
 
-export interface RestoreChoice extends Pick<RestoreOptions, "nodeId" | "above" | "onProgress"> {
+export interface RestoreChoice extends Pick<RestoreOptions, "nodeId" | "above"> {
   /** Restores the backup as a drill with this cluster name. */
   readonly drillName?: string;
   readonly backup: Backup;
+  readonly replay?: (Replay & Partial<AutomaticPlan>) | undefined;
+  /** If this returns, the restore stops before the hole. By default, a hole fails the restore. */
+  readonly onHole?: (error: Error) => void;
   readonly isAutomatic: boolean;
   readonly adviceIfDamaged: string;
+  /** Each byte counts twice, because it is first verified and then copied. */
+  readonly onProgress?: (bytes: number, totalBytes: number) => void;
 }
 
+export interface RestoredPoint extends RestoredDirectory, Pick<RestoreOptions, "lost"> {
+  /** The date of the last restored entry, or of the backup if no entry follows it. */
+  readonly reachedMs: number;
+}
+
+/** Restores as much as the destination allows, without an operator. */
 export async function restoreBackup(
   context: RestoreContext & { readonly logger: Logger },
   choice: Pick<RestoreChoice, "backup" | "nodeId" | "drillName">,
 ): Promise<void> {
-  const { backup } = choice;
-  const { destination, logger } = context;
-  const file = `${destination.name}/${backup.file}`;
-  const time = new Date(backup.timeMs).toISOString();
-  logger.info("Restoring the latest backup", {
-    event: "restoring",
-    file,
-    time,
-    size: formatSize(backup.bytes),
-  });
-  const mark = `${destination.name}/${backupFileName(backup, "verified")}`;
-  const adviceIfDamaged = `to restore the previous backup instead, delete ${mark}`;
-  await restoreFrom(context, { ...choice, isAutomatic: true, adviceIfDamaged });
-  if (choice.drillName !== undefined) return;
-  // The start does not wait for a hint.
-  void archiveHint(destination, backup, context.signal).then((fix) => {
-    if (fix) logger.warn("The archive was not restored", { event: "archive_not_restored", fix });
-  });
+  const { destination, logger, signal, runtime: { clock } } = context;
+  let loggedMs = clock.nowMs();
+  const onProgress = (bytes: number, totalBytes: number): void => {
+    if (clock.nowMs() - loggedMs < PROGRESS_EVERY_MS) return;
+    loggedMs = clock.nowMs();
+    const percent = Math.floor(100 * bytes / totalBytes);
+    logger.info("Still restoring", { event: "restore_progress", percent });
+  };
+  let hole: { error: Error; file: string } | undefined;
+  for (let plans = 1;; plans += 1) {
+    const replay = await planAutomatic(destination.open(signal), choice.backup);
+    const { backup } = replay;
+    logger.info(`Restoring the ${replay.isCut ? "point of a manual restore" : "latest backup"}`, {
+      event: "restoring",
+      file: `${destination.name}/${backup.file}`,
+      time: new Date(backup.timeMs).toISOString(),
+      size: formatSize(backup.bytes),
+    });
+    // Retention or a faulty transfer can look like a hole, so a second plan must confirm it.
+    const onHole = (error: Error): void => {
+      const isConfirmed = hole?.file === backup.file && hole.error.message === error.message;
+      hole = { error, file: backup.file };
+      if (!isConfirmed) throw error;
+    };
+    const mark = `${destination.name}/${backupFileName(backup, "verified")}`;
+    const adviceIfDamaged = `to restore the previous backup instead, delete ${mark}`;
+    const options = { backup, replay, onHole, onProgress, adviceIfDamaged, isAutomatic: true };
+    try {
+      const { index, reachedMs, lost } = await restoreFrom(context, { ...choice, ...options });
+      const time = new Date(reachedMs).toISOString();
+      logger.info("Restored the data up to this point", { event: "restore_point", index, time });
+      if (lost === undefined) return;
+      const cause = hole?.error.message ?? "a restored cluster was lost before its first backup";
+      const fields = { event: "archive_not_restored", reason: lostPeriodText(lost), cause };
+      return logger.error("A part of the archive was not restored", fields);
+    } catch (error) {
+      const isStale = error === hole?.error || isMissing(error) ||
+        isMissing((error as Error).cause) || await isDeleted(destination.open(signal), backup);
+      if (!isStale || plans === PLANS_MAX) throw error;
+    }
+  }
 }
 
-/** Returns advice if the archive is readable and continues after the backup. Never rejects. */
-export async function archiveHint(
-  from: Destination,
-  backup: Backup,
-  signal: AbortSignal,
-): Promise<string | null> {
-  const { clusterId, index } = backup;
-  const chunks = await listRecent(from.open(signal), clusterId, index).catch(() => []);
-  return chunks.some((one) => one.index > index) ? laterChangesAdvice(from.name, backup) : null;
+function isDeleted(io: DestinationIo, { file }: Backup): Promise<boolean> {
+  return io.read(file, { offset: 0, bytes: 1 }).then(() => false, isMissing);
 }
 
-/** Creates the data directory of a new single-node cluster with the state from the backup. */
+/** Creates the data directory of a new single-node cluster. It verifies all data first. */
 export async function restoreFrom(
   context: RestoreContext,
-  { backup, adviceIfDamaged, drillName, above = 0, ...options }: RestoreChoice,
-): Promise<RestoredDirectory> {
+  choice: RestoreChoice,
+): Promise<RestoredPoint> {
+  const { backup, replay, drillName, above = 0, onHole, onProgress, ...options } = choice;
   const { destination, dataPath, segmentBytes = SEGMENT_BYTES_DEFAULT } = context;
   const { clusterName } = backup;
   const io = destination.open(context.signal);
-  const files = await io.list(clusterFilePrefix(clusterName));
-  const { file, runtime, rethrowWithAdvice } = await openBackup({ ...context, io }, {
-    backup,
-    adviceIfDamaged,
-  });
-  return await restoreDirectory(runtime, {
+  const highestRevision = await highestRecordedRevision(io, clusterName);
+  const { file, runtime, rethrowWithAdvice } = await openBackup({ ...context, io }, choice);
+  const chunks = replay === undefined ? [] : chunksOf(replay);
+  const totalBytes = 2 * chunks.reduce((sum, { bytes }) => sum + bytes, backup.bytes);
+  const done = { entries: 0, verify: 0, copy: 0 };
+  const report = (step: keyof typeof done, bytes: number): void => {
+    done[step] = bytes;
+    onProgress?.(done.entries + done.verify + done.copy, totalBytes);
+  };
+  let { index, timeMs: reachedMs } = backup;
+  async function* read(...range: Parameters<typeof readEntries>): AsyncGenerator<Entry> {
+    for await (const entry of readEntries(...range)) {
+      report("entries", done.entries + entry.record.length);
+      reachedMs = entry.timeMs;
+      yield entry;
+    }
+  }
+  const lostChunks = [...replay?.orphans ?? []];
+  let later: RestoreOptions["later"];
+  if (replay !== undefined) {
+    const stopAtHole = onHole && ((error: Error, lastIndex: Index): void => {
+      onHole(error);
+      // The entries that two chunks disagree on have already been read.
+      if (lastIndex < index) {
+        reachedMs = (chunks.findLast((one) => one.index <= lastIndex) ?? backup).timeMs;
+      }
+      index = lastIndex;
+      lostChunks.push(chunks.at(-1) ?? replay.archive.chunks[0]!);
+    });
+    for await (const entry of read(replay, stopAtHole)) index = entry.index;
+    if (index > backup.index) {
+      // The first start holds the log, two snapshots, and the database if there is one.
+      const contents = await readSnapshotContents(runtime, file, backup.bytes);
+      const copies = contents?.machineKind === MachineKind.sql ? 3 : 2;
+      const neededBytes = done.entries + copies * backup.bytes;
+      later = { entries: read({ ...replay, index }), neededBytes };
+    }
+  }
+  const lostToMs = Math.max(reachedMs, ...lostChunks.map(({ timeMs }) => timeMs));
+  const lost = lostChunks.length === 0 ? undefined : { lostFromMs: reachedMs, lostToMs };
+  const restored = await restoreDirectory(runtime, {
     ...options,
     file,
+    later,
+    lost,
     path: dataPath,
     clusterName: drillName ?? clusterName,
     isDrill: drillName !== undefined,
     segmentBytes,
     // Leave a large gap, because the old cluster may have accepted writes after its last backup.
-    above: Math.max(above, highestRevisionOf(files) + INDEX_LEAP / 2),
+    above: Math.max(above, highestRevision + INDEX_LEAP / 2),
     revisionFloorOf: (kept) => issuedRevisions(runtime, kept),
+    onProgress: (step, { bytes }) => report(step, bytes),
   }).catch(rethrowWithAdvice);
+  return { ...restored, reachedMs, lost };
+}
+
+/** A membership record shows if the revisions were raised after the restored point. */
+async function highestRecordedRevision(io: DestinationIo, clusterName: string): Promise<Index> {
+  const recorded = (await readHistories(io, clusterName))
+    .map(({ record }) => (record?.index ?? 0) + (record?.revisionOffset ?? 0));
+  return Math.max(highestRevisionOf(await io.list(clusterFilePrefix(clusterName))), ...recorded);
 }
 
 interface OpenedBackup {

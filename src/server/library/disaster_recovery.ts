@@ -38,13 +38,13 @@ export async function verifyBackups(options: VerifyBackupsOptions): Promise<Veri
 /**
  * Verifies a backup and creates a data directory from it. A node that starts on that directory is
  * the only member of a new cluster, which has the name of the old cluster. The other nodes join it
- * with empty directories.
+ * with empty directories. After a disaster, pass `at: "latest"` to include the archived changes.
  *
  * **Warning:** Stop all nodes of the old cluster before you start the restored node. Otherwise two
  * clusters accept writes.
  *
- * @throws {NotFoundError} If no backup matches.
- * @throws {BadDataError} If the backup is damaged.
+ * @throws {NotFoundError} If no backup matches, or the archive does not reach `at`.
+ * @throws {BadDataError} If the backup or a needed part of the archive is damaged.
  * @throws {RefusedError} If the data directory is not empty, or the latest backup is ambiguous.
  * @example
  * ```ts

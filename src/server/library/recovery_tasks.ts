@@ -29,6 +29,7 @@ import { type BackupSelection, chooseBackup, selectBackups } from "../backup/cho
 import type { Destination } from "../backup/destination.ts";
 import { issuedRevisions } from "../backup/issued_revisions.ts";
 import { restoreManually } from "../backup/manual_restore.ts";
+import { parseTarget, TARGET_FORMS } from "../backup/replay_plan.ts";
 import { verifyStoredBackup } from "../backup/verify_stored_backup.ts";
 import { checkBooleanOption } from "./check_lifecycle.ts";
 import type {
@@ -45,7 +46,7 @@ import type {
 const CHOICE = ["destination", "s3", "clusterName", "file", "signal", "runtime"];
 const DIRECTORY = ["dataPath", "nodeId", "above"];
 const VERIFY = knownOptions("verifyBackups", { names: [...CHOICE, "latest"] });
-const RESTORE = knownOptions("restoreBackup", { names: [...CHOICE, ...DIRECTORY] });
+const RESTORE = knownOptions("restoreBackup", { names: [...CHOICE, ...DIRECTORY, "at"] });
 const PLAN = knownOptions("planRecovery", { names: ["runtime"] });
 const RECOVER = knownOptions("recoverDirectory", { names: [...DIRECTORY, "confirm", "runtime"] });
 
@@ -102,11 +103,24 @@ export async function restore(options: RestoreBackupOptions): Promise<RestoredCl
   checkDirectoryOptions(options);
   const { dataPath, nodeId, above = 0 } = options;
   const choice = await openBackupSelection(options);
-  const backup = await chooseBackup(choice.destination, choice);
-  const restored = await restoreManually({ ...choice, dataPath }, { backup, nodeId, above });
-  const { file, timeMs, clusterName } = backup;
-  const { clusterId, revision, oldAddresses, rivalIds } = restored;
-  return { file, timeMs, clusterName, clusterId, revision, oldAddresses, rivalIds };
+  const { at } = options;
+  const text = String(at instanceof Date ? at.toJSON() : at);
+  const target = at === undefined ? undefined : parseTarget(text, choice.runtime.clock.wallMs());
+  if (target === null) throw invalidArgument("at", at, TARGET_FORMS);
+  const warnings: string[] = [];
+  const restored = await restoreManually({ ...choice, dataPath }, {
+    backup: await chooseBackup(choice.destination, choice),
+    isNamed: choice.file !== undefined,
+    target,
+    nodeId,
+    above,
+    warn: (message) => warnings.push(message),
+  });
+  for (const message of warnings) console.warn(`raft: restoreBackup: ${message}`);
+  const { file, timeMs, clusterName } = restored.backup;
+  const { clusterId, revision, oldAddresses, rivalIds, index, reachedMs } = restored;
+  const point = { file, timeMs, index, reachedMs };
+  return { ...point, clusterName, clusterId, revision, oldAddresses, rivalIds, warnings };
 }
 
 export async function plan(

@@ -44,6 +44,11 @@ export interface VerifiedBackup {
 
 /** The options of {@linkcode restoreBackup}. By default, it restores the latest backup. */
 export interface RestoreBackupOptions extends BackupChoice {
+  /**
+   * Also restores the archived changes up to this point: `"latest"`, a date, an ISO 8601 time with
+   * a zone, an age such as `"10m"`, or a log index. Default: only the backup.
+   */
+  readonly at?: string | Date | Index | undefined;
   /** The data directory to create. It must be empty or not exist. */
   readonly dataPath: string;
   /** The id of the node that will use the directory. */
@@ -58,6 +63,12 @@ export interface RestoredCluster {
   readonly file: string;
   /** When the backup was taken, in milliseconds since 1970. */
   readonly timeMs: number;
+  /** The last log index of the old cluster that was restored. */
+  readonly index: Index;
+  /** The date of the last archived entry that was restored, or else `timeMs`. */
+  readonly reachedMs: number;
+  /** The warnings that were also printed, for example that the archive has later changes. */
+  readonly warnings: readonly string[];
   /** The name of the new cluster, which is also the name of the old cluster. */
   readonly clusterName: string;
   /** The id of the new cluster. */

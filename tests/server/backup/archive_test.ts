@@ -226,14 +226,14 @@ describe("raft sql export --at", () => {
     await archive(world, 7, 8);
     assert.doesNotMatch(await world.exec("events -o json"), /archive_gap/);
     assert.notEqual(world.backups.at(-1)!.clusterId, lost!.clusterId);
-    assert.deepEqual((await world.exportAt("latest")).list, [7, 8]);
+    assert.deepEqual((await world.exportAt("latest")).list, [1, 2, 3, 7, 8]);
     assert.deepEqual((await world.exportAt("latest", `--file ${lost!.file}`)).list, [1, 2, 3]);
     assert.equal((await world.document(`backup ls ${SHARE}`)).periods.length, 2);
   });
 });
 
 describe("a restore", () => {
-  it("names the export command only if the archive continues after the backup", async () => {
+  it("names --at latest only if the archive continues after the backup", async () => {
     const { world } = await stopped();
     const restore = async (): Promise<string> => {
       const { exit, errors } = await world.run(`backup restore ${SHARE} --data new --id 1`);
@@ -248,16 +248,6 @@ describe("a restore", () => {
     await world.upAll();
     await world.exec(`backup run ${SHARE}`);
     assert.doesNotMatch(await restore(), /--at latest/);
-  });
-
-  it("logs the archived changes that --restore latest leaves out", async () => {
-    const { world } = await stopped();
-    world.flags = "--data new --restore latest --log-level warn";
-    await world.upAll();
-    await world.terminate(...IDS);
-    let logs = "";
-    for (const line of world.nodeLines.values()) logs += (await world.outcome(line)).errors;
-    assert.match(logs, /archive_not_restored/);
   });
 });
 

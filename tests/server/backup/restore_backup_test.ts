@@ -23,7 +23,8 @@ describe("restoreBackup", () => {
       logger: silentLogger,
       signal: new AbortController().signal,
     };
-    for (const offset of [40, backup.bytes - 100]) {
+    const { length } = world.store.disk.content(`${SHARE}/${backup.file}`)!;
+    for (const offset of [40, length - 100]) {
       const flip = { path: `${SHARE}/${backup.file}`, offset, mask: 1 };
       world.store.disk.corrupt(flip);
       const error = await rejectionOf(

@@ -4,7 +4,8 @@
  * The new cluster gets a new id, so that no member of the old cluster can take part in it. Its log
  * starts at an index that the old cluster cannot have used (`indexAfterRestore`). The state machine
  * jumps to the new revision when the node first starts (restore_state.ts). The node's address is
- * left empty, and the node sets it after becoming leader.
+ * left empty, and the node sets it after becoming leader. With archived entries, the snapshot keeps
+ * its index, and the log continues from it until that first start (restored_log.ts).
  *
  * # Crash safety
  *
@@ -24,9 +25,11 @@ import { assert } from "../../../base/assert.ts";
 import { toDrillId } from "../../../base/drill_id.ts";
 import { RefusedError } from "../../../base/errors.ts";
 import { SEGMENT_BYTES_DEFAULT } from "../../../base/limits.ts";
+import type { LostPeriod } from "../../../base/recovery_record.ts";
 import { type FileSystem, randomHexId, type Runtime } from "../../../base/runtime/runtime.ts";
 import {
   type ClusterId,
+  type Configuration,
   configurationOf,
   FORMAT_MAX,
   type Index,
@@ -34,6 +37,7 @@ import {
   type NodeId,
   withMachineVersion,
 } from "../../../base/types.ts";
+import { formatSize } from "../../config/units.ts";
 import {
   createMarkerFile,
   CREATING_MARK,
@@ -51,12 +55,14 @@ import {
 import { writeIdentity } from "../directory/identity_file.ts";
 import { refuseWitnessSnapshot } from "../directory/witness_files.ts";
 import { createLog } from "../log/log_recovery.ts";
+import { SegmentedLog } from "../log/segmented_log.ts";
 import { type BackupProgress, verifyBackup } from "../snapshots/snapshot_file.ts";
 import type { SnapshotMeta } from "../snapshots/snapshot_format.ts";
 import type { StoredSnapshot } from "../snapshots/snapshot_store.ts";
 import { copySnapshot, publishSnapshot } from "../snapshots/snapshot_writer.ts";
 import { checkFormatVersion } from "../storage_errors.ts";
 import { syncFile } from "../sync_file.ts";
+import { appendLaterEntries, type LaterEntries } from "./restored_log.ts";
 
 export interface RestoreOptions {
   /** The path of the snapshot file. */
@@ -76,12 +82,17 @@ export interface RestoreOptions {
   readonly above?: Index;
   /** Computes another such bound from the snapshot, whose revisions can exceed the log indexes. */
   readonly revisionFloorOf?: (kept: KeptState) => Promise<Index>;
+  /** The entries after the snapshot, and the disk space that the restore and its replay need. */
+  readonly later?: { readonly entries: LaterEntries; readonly neededBytes: number } | undefined;
+  readonly lost?: LostPeriod | undefined;
   readonly segmentBytes?: number;
   readonly onProgress?: (step: "verify" | "copy", progress: BackupProgress) => void;
 }
 
 export interface RestoredDirectory {
   readonly from: SnapshotMeta;
+  /** The last index that was kept of the old cluster. */
+  readonly index: Index;
   /** The first revision and the first log index of the new cluster. */
   readonly revision: Index;
   readonly totalBytes: number;
@@ -123,6 +134,7 @@ export async function restoreDirectory(
   return await withLock(files, path, async () => {
     await checkEmpty(files, path);
     await syncAncestors(files, path);
+    if (options.later !== undefined) await checkSpace(files, path, options.later.neededBytes);
     return await buildRestoredDirectory(runtime, options, { ...verified, revision });
   });
 }
@@ -144,19 +156,32 @@ async function buildRestoredDirectory(
   const clusterId = isDrill ? toDrillId(randomHexId(random)) : randomHexId(random);
   const instanceId = randomHexId(random);
   const members = [{ id: nodeId, address: "", instanceId }];
-  // The term must not be lower than the snapshot's term.
-  await makeHardState(runtime, path, { currentTerm: from.lastIncludedTerm, votedFor: 0 });
-  await createLog(runtime, { path, segmentBytes, firstIndex: revision });
-  const { format } = from.configuration;
-  const version = machineVersionOf(from.configuration);
+  const aloneAt = (before: Configuration): Configuration =>
+    withMachineVersion(configurationOf(members, before.format), machineVersionOf(before));
+  const { later } = options;
   const meta = {
     ...from,
     snapshotId: randomHexId(random),
     clusterId,
-    lastIncludedIndex: revision - 1,
-    configurationIndex: revision - 1,
-    configuration: withMachineVersion(configurationOf(members, format), version),
+    ...(later === undefined &&
+      { lastIncludedIndex: revision - 1, configurationIndex: revision - 1 }),
+    configuration: aloneAt(from.configuration),
   };
+  await createLog(runtime, { path, segmentBytes, firstIndex: meta.lastIncludedIndex + 1 });
+  let { lastIncludedIndex: index, lastIncludedTerm: term, configuration: { format } } = from;
+  if (later !== undefined) {
+    const log = await SegmentedLog.open(runtime, { path, segmentBytes, create: false });
+    try {
+      ({ term, format } = await appendLaterEntries(log, later.entries, { from, aloneAt }));
+      index = log.lastIndex - 1;
+      const floor = await options.revisionFloorOf?.({ snapshotFile: options.file, log }) ?? 0;
+      revision = indexAfterRestore(index, Math.max(options.above ?? 0, floor));
+    } finally {
+      await log.close();
+    }
+  }
+  // The term must not be lower than that of the snapshot or the last entry.
+  await makeHardState(runtime, path, { currentTerm: term, votedFor: 0 });
   await copySnapshot(runtime, {
     from: options.file,
     path,
@@ -179,7 +204,8 @@ async function buildRestoredDirectory(
       clusterId,
       formerClusterId: from.clusterId,
       nodeId,
-      index: from.lastIncludedIndex,
+      index,
+      ...options.lost,
       timeMs: Math.floor(runtime.clock.wallMs()),
       isAutomatic: options.isAutomatic === true,
     }],
@@ -188,7 +214,19 @@ async function buildRestoredDirectory(
     ...(options.isAutomatic === true && !isDrill && { automaticOriginId: from.clusterId }),
   });
   await removeMarkerFile(files, path, RESTORING_MARK);
-  return { from, revision, totalBytes, clusterId };
+  return { from, index, revision, totalBytes, clusterId };
+}
+
+async function checkSpace(files: FileSystem, path: string, neededBytes: number): Promise<void> {
+  // Delete the files of an interrupted restore, so that they do not count.
+  if (await files.size(`${path}/${RESTORING_MARK}`) !== null) await makeSubdirectories(files, path);
+  const freeBytes = await files.freeBytes(path) ?? Infinity;
+  if (freeBytes >= neededBytes) return;
+  throw new RefusedError(
+    `Cannot restore into "${path}": its disk has too little free space`,
+    [`the replay needs at least ${formatSize(neededBytes)}, and ${formatSize(freeBytes)} are free`],
+    { fix: ["use a larger disk, or restore an earlier point with raft backup restore --at"] },
+  );
 }
 
 async function markAsManual(files: FileSystem, path: string): Promise<void> {

@@ -8,6 +8,7 @@ import {
   integer,
   list,
   omittable,
+  optional,
 } from "../format/struct_codec.ts";
 
 export const RECOVERIES: FieldEncoding<readonly RecoveryRecord[] | undefined> = omittable(
@@ -19,5 +20,7 @@ export const RECOVERIES: FieldEncoding<readonly RecoveryRecord[] | undefined> = 
     index: integer,
     timeMs: integer,
     isAutomatic: bool,
+    lostFromMs: optional(integer, 0),
+    lostToMs: optional(integer, 0),
   }),
 );

@@ -116,7 +116,7 @@ export class Identity extends __S {
     override toString(): string { return "Identity_" + super.toString(); }
 }
 export class Recovery extends __S {
-    static override readonly _capnp = { displayName: "Recovery", id: "b0dac550ac4384b0", size: new __O(32, 2) };
+    static override readonly _capnp = { displayName: "Recovery", id: "b0dac550ac4384b0", size: new __O(48, 2) };
     getEvent(): RecoveryEvent { return __S.getUint16(0, this); }
     setEvent(value: RecoveryEvent): void { __S.setUint16(0, value, this); }
     adoptClusterId(value: capnp.Orphan<capnp.Data>): void { __S.adopt(value, __S.getPointer(0, this)); }
@@ -139,6 +139,10 @@ export class Recovery extends __S {
     setTimeMs(value: bigint): void { __S.setUint64(24, value, this); }
     getIsAutomatic(): boolean { return __S.getBit(16, this); }
     setIsAutomatic(value: boolean): void { __S.setBit(16, value, this); }
+    getLostFromMs(): bigint { return __S.getUint64(32, this); }
+    setLostFromMs(value: bigint): void { __S.setUint64(32, value, this); }
+    getLostToMs(): bigint { return __S.getUint64(40, this); }
+    setLostToMs(value: bigint): void { __S.setUint64(40, value, this); }
     override toString(): string { return "Recovery_" + super.toString(); }
 }
 export enum RecoveryEvent {

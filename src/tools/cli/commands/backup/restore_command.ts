@@ -8,7 +8,6 @@ import { notReplacedAdvice } from "../../../../server/backup/backup_advice.ts";
 import type { Backup } from "../../../../server/backup/backup_names.ts";
 import { chooseBackup, selectBackups } from "../../../../server/backup/choose_backup.ts";
 import { restoreManually } from "../../../../server/backup/manual_restore.ts";
-import { archiveHint } from "../../../../server/backup/restore_backup.ts";
 import {
   type BackupProblem,
   verifyStoredBackup,
@@ -22,6 +21,7 @@ import { type CommandResult, declareCommand } from "../../command.ts";
 import { ExitCode } from "../../errors/exit_codes.ts";
 import { withProgress } from "../../output/progress_bar.ts";
 import { aboveSetting, restoredResult } from "../snapshot/restored_result.ts";
+import { atSetting, parseAt } from "./at_setting.ts";
 import { destArgument, explainOutage } from "./backup_arguments.ts";
 import { openDestination } from "./open_destination.ts";
 
@@ -32,12 +32,16 @@ export const backupRestore = declareCommand({
   description: "Verifies the latest backup, or the one named by --file, and creates a data " +
     "directory with its state. The new cluster keeps the name of the old one and gets a new " +
     "cluster id. If the destination has backups of several names, choose one with --cluster. " +
-    "The command only reads the destination.\n\nStop all nodes of the old cluster first, and " +
+    "The command only reads the destination.\n\nWith --at, it also restores the archived " +
+    "changes up to that point, and the node applies them at its first start. Without --at, it " +
+    "restores exactly one backup.\n\nStop all nodes of the old cluster first, and " +
     "move their data directories away. Start the restored node before the others, which then " +
     "join it with empty directories.\n\nThe data directory must be empty or not exist. If the " +
     "command is interrupted, run it again.",
   examples: {
-    "raft backup restore /mnt/backups --data new/1 --id 1": "restore the latest backup",
+    "raft backup restore /mnt/backups --at latest --data new/1 --id 1":
+      "restore the latest backup and all archived changes",
+    "raft backup restore /mnt/backups --at 10m --data new/1 --id 1": "go back ten minutes",
     "raft backup restore /mnt/backups --file NAME --data new/1 --id 1":
       "restore an older backup; raft backup ls shows the names",
   },
@@ -49,48 +53,54 @@ export const backupRestore = declareCommand({
       summary: "The backup to restore",
       defaultNote: "the latest",
     })),
+    at: atSetting,
     data: text({ placeholder: "DIR", summary: "The data directory to create" }),
     id: integer({ placeholder: "N", summary: "The id of the node", min: 1 }),
     above: aboveSetting,
     ...storeSettings,
   }),
   async run(context, { arguments: { destination: pathOrUrl }, options: values }) {
-    const { file, data, id, above = 0 } = values;
+    const { file, at, data, id, above = 0 } = values;
     const { signal, globals: { cluster } } = context;
     const runtime = await context.runtime();
+    const target = at === undefined ? undefined : parseAt(at, runtime);
+    const warnings: string[] = [];
     const destination = await openDestination(context, { pathOrUrl, values });
-    const backup = await chooseBackup(destination, { runtime, signal, clusterName: cluster, file })
+    const chosen = await chooseBackup(destination, { runtime, signal, clusterName: cluster, file })
       .catch(explainOutage);
     const restored = await withProgress(
       context,
       "restoring",
       (progress) =>
         restoreManually({ runtime, destination, signal, dataPath: data }, {
-          backup,
+          backup: chosen,
+          isNamed: file !== undefined,
+          target,
+          warn: (message) => warnings.push(message),
           nodeId: id,
           above,
-          // Each byte is read twice: first to verify the backup, then to copy it.
-          onProgress: (step, { bytes, totalBytes }) =>
-            progress(step === "verify" ? bytes : totalBytes + bytes, 2 * totalBytes),
+          onProgress: progress,
         }),
     ).catch(explainOutage);
-    const { oldAddresses, rivalIds } = restored;
-    if (rivalIds.length > 0) {
-      context.warn(`warning: ${notReplacedAdvice(destination.name, rivalIds)}`);
-    }
-    const hint = await archiveHint(destination, backup, signal);
+    const { backup, index, oldAddresses, rivalIds } = restored;
+    if (rivalIds.length > 0) warnings.push(notReplacedAdvice(destination.name, rivalIds));
+    for (const message of warnings) context.warn(`warning: ${message}`);
     const { clusterName } = backup;
     const result = await restoredResult(runtime.files, { ...restored, id, data, clusterName });
     const time = new Date(backup.timeMs).toISOString();
+    const reached = new Date(restored.reachedMs).toISOString();
     const known = oldAddresses.length === 0 ? "" : ` (last known: ${oldAddresses.join(", ")})`;
     return {
-      document: { ...result.document, place: destination.name, file: backup.file, time },
-      text: [`restored the backup of ${time}: ${destination.name}/${backup.file}`, ...result.text],
+      document: { ...result.document, place: destination.name, file: backup.file, time, reached },
+      text: [
+        `restored the backup of ${time}: ${destination.name}/${backup.file}`,
+        ...index > backup.index ? [`restored the archive up to index ${index} at ${reached}`] : [],
+        ...result.text,
+      ],
       notes: [
         `before you start this node, stop all nodes of the old cluster${known} and move their ` +
         "data directories away; otherwise two clusters accept writes",
         ...result.notes,
-        ...hint ? [hint] : [],
       ],
     };
   },

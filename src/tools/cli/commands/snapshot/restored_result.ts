@@ -33,8 +33,9 @@ export async function restoredResult(
   files: FileSystem,
   node: RestoredNode,
 ): Promise<{ document: JsonObject; text: string[]; notes: string[] }> {
-  const { id, data, clusterName, from, revision, totalBytes, clusterId } = node;
-  const { lastIncludedIndex: index, lastIncludedTerm: term } = from;
+  const { id, data, clusterName, from, index, revision, totalBytes, clusterId } = node;
+  const { lastIncludedTerm: term } = from;
+  const inTerm = index === from.lastIncludedIndex ? `, term ${term}` : "";
   const needs = machineVersionText(from.configuration);
   const flag =
     (needs !== "" || node.machineKind === MachineKind.custom ? " --state-machine FILE" : "") +
@@ -56,7 +57,7 @@ export async function restoredResult(
     },
     text: [
       `restored node ${id} of the new cluster ${clusterName} ${clusterId} in ${data}: ` +
-      `${formatSize(totalBytes)} up to index ${index}, term ${term}; its newest revision is ` +
+      `${formatSize(totalBytes)} up to index ${index}${inTerm}; its newest revision is ` +
       `${revision}${needs}`,
       `next: raft start --id ${id} --data ${shellPath(data)}${name} --listen HOST:PORT${flag}`,
       "then, on other machines, with empty directories: " +

@@ -5,7 +5,7 @@
  */
 import { RefusedError } from "../../../../base/errors.ts";
 import type { Runtime } from "../../../../base/runtime/runtime.ts";
-import { optional, settings, text, toggle } from "../../../../core/config/settings.ts";
+import { settings, text, toggle } from "../../../../core/config/settings.ts";
 import { formatSize } from "../../../../core/config/units.ts";
 import { ByteSource } from "../../../../core/state_machine/byte_source.ts";
 import { DEDUPLICATION_LIMITS } from "../../../../core/state_machine/exactly_once/deduplication.ts";
@@ -18,9 +18,10 @@ import { snapshotToDatabase } from "../../../../stores/sql/pages/page_snapshot.t
 import { declareCommand } from "../../command.ts";
 import { openTarget, type SaveTarget } from "../../output/save_target.ts";
 import { interruptible } from "../../terminal.ts";
+import { atSetting } from "../backup/at_setting.ts";
 import { explainOutage } from "../backup/backup_arguments.ts";
 import { readExportSource, sourceSettings } from "../backup/export_source.ts";
-import { planReplay } from "./point_in_time.ts";
+import { planExport } from "./point_in_time.ts";
 
 type Bytes = AsyncIterable<Uint8Array>;
 type Replay = (snapshot: Bytes) => Bytes;
@@ -71,17 +72,14 @@ export const sqlExport = declareCommand({
   }),
   options: settings({
     ...sourceSettings,
-    at: optional(text({
-      placeholder: "TIME|INDEX|latest",
-      summary: "Go back to this ISO 8601 time with a zone, or to this log index",
-    })),
+    at: atSetting,
     overwrite: toggle({ summary: "Replace the file if it exists" }),
   }),
   async run(context, { arguments: { named }, options }) {
     const runtime = await context.runtime();
     await refuseJournals(runtime, named);
     const { overwrite } = options;
-    const plan = await planReplay(context, options).catch(explainOutage);
+    const plan = await planExport(context, options).catch(explainOutage);
     const source = { ...options, file: plan?.file ?? options.file };
     let reached = plan?.start;
     const { file, target } = await openTarget(context, { dataKind: "database", named, overwrite });

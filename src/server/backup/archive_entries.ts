@@ -1,0 +1,86 @@
+/**
+ * Reads the archived entries that follow a backup, up to the first hole. A hole is an entry that no
+ * intact chunk of the cluster has, or on which two chunks disagree. A failed read is never a hole.
+ *
+ * @module
+ */
+import { isSameBytes } from "../../base/bytes.ts";
+import { BadDataError } from "../../base/errors.ts";
+import { EntryKind, type Index } from "../../base/types.ts";
+import { recordHeader, recordPayload } from "../../core/storage/log/record.ts";
+import { decodeConfiguration } from "../../core/wire/messages/storage_codec.ts";
+import { type Archive, damageError, unreachableError } from "./archive.ts";
+import { type Chunk, type Entry, readChunkOrFail } from "./archive_chunk.ts";
+import type { Backup } from "./backup_names.ts";
+import { readSnapshotHeader } from "./file_head.ts";
+import { isForeign } from "./foreign_backups.ts";
+
+/** A backup, and the entries after it up to `index`. */
+export interface Replay {
+  readonly archive: Archive;
+  readonly backup: Backup;
+  readonly index: Index;
+}
+
+/** Includes the chunk with the backup's last entry, which is compared with the backup. */
+export function chunksOf({ archive, backup, index }: Replay): Chunk[] {
+  if (index === backup.index) return [];
+  return archive.chunks.filter((one) => backup.index <= one.index && one.firstIndex <= index);
+}
+
+function failAtHole(error: Error): never {
+  throw error;
+}
+
+/**
+ * Yields each entry once and in order, with at most two chunks in memory. `onHole` receives the
+ * last index before the hole. If two chunks disagree, later entries may already have been yielded.
+ */
+export async function* readEntries(
+  replay: Replay,
+  onHole: (error: Error, lastIndex: Index) => void = failAtHole,
+): AsyncGenerator<Entry, void> {
+  const { archive, backup, index: end } = replay;
+  if (end === backup.index) return;
+  const header = await readSnapshotHeader(archive.io, backup);
+  if (header === null) throw new BadDataError(`Cannot read the header of ${backup.file}`, []);
+  const position = { ...header };
+  // The chunks are sorted, so the one that reaches furthest contains every overlap.
+  let furthest: (Chunk & { entries: Entry[] }) | undefined;
+  let damaged: { chunk: Chunk; problem: string } | undefined;
+  for (const chunk of chunksOf(replay)) {
+    if (chunk.firstIndex > position.lastIncludedIndex + 1) break;
+    const read = await readChunkOrFail(archive.io, chunk);
+    if (typeof read === "string" || isForeign(position, read.members)) {
+      const problem = typeof read === "string" ? read : "it is from another cluster";
+      if (chunk.index > (damaged?.chunk.index ?? 0)) damaged = { chunk, problem };
+      continue;
+    }
+    for (const entry of read.entries.filter(({ index }) => backup.index <= index && index <= end)) {
+      const { index, term, kind, timestampMs } = recordHeader(entry.record, 0);
+      const isNew = index > position.lastIncludedIndex;
+      const other = furthest?.entries[index - furthest.firstIndex]?.record;
+      const contradicts = (other !== undefined && !isSameBytes(other, entry.record)) ||
+        (index === backup.index && timestampMs !== header.logTimeMs) ||
+        (isNew && term < position.lastIncludedTerm);
+      if (contradicts) {
+        const error = damageError(archive, chunk, `it contradicts ${(furthest ?? backup).file}`);
+        return onHole(error, Math.max(backup.index, index - 1));
+      }
+      if (!isNew) continue;
+      position.lastIncludedIndex = index;
+      position.lastIncludedTerm = term;
+      if (kind === EntryKind.configuration) {
+        position.configuration = decodeConfiguration(recordPayload(entry.record, 0).slice());
+      }
+      yield entry;
+    }
+    if (chunk.index > (furthest?.index ?? 0)) furthest = { ...chunk, entries: read.entries };
+  }
+  const last = position.lastIncludedIndex;
+  if (last === end) return;
+  const error = damaged !== undefined && damaged.chunk.index > last
+    ? damageError(archive, damaged.chunk, damaged.problem)
+    : unreachableError(archive, last + 1);
+  onHole(error, last);
+}

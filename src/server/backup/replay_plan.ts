@@ -1,0 +1,160 @@
+/**
+ * Chooses the cluster, the backup and the last entry for the `--at` of a restore or an export. One
+ * replay never combines the files of two cluster ids.
+ *
+ * @module
+ */
+import { NotFoundError, RefusedError } from "../../base/errors.ts";
+import type { Index } from "../../base/types.ts";
+import { parseDuration } from "../../core/config/units.ts";
+import { type Archive, nearestPoints, openArchives, startingBackup } from "./archive.ts";
+import { listRecent, type Point } from "./archive_chunk.ts";
+import { indexAt } from "./archive_dates.ts";
+import type { Replay } from "./archive_entries.ts";
+import { type Backup, latestVerifiedBackup } from "./backup_names.ts";
+import type { DestinationIo } from "./destination.ts";
+import { readHistories } from "./destination_survey.ts";
+import { ancestorsOf, type History } from "./histories.ts";
+
+/** An infinite time is the end of the archive. */
+export type Target = { readonly index: Index } | { readonly timeMs: number };
+
+export interface ReplayRequest {
+  readonly target: Target;
+  /** The latest backup, or the one that the user has named. */
+  readonly backup: Backup;
+  /** If true, the replay must start at `backup`. */
+  readonly isNamed: boolean;
+  readonly warn: (message: string) => void;
+}
+
+export const TARGET_FORMS = "a time with a zone, an age such as 10m, an index, or latest";
+const ISO_TIME = /^(\d{4}-\d\d-\d\d)[T ]\d\d:\d\d(?::\d\d(?:\.\d+)?)?(?:Z|[+-]\d\d:?\d\d)$/;
+
+/** Returns null if the text is invalid. */
+export function parseTarget(text: string, nowMs: number): Target | null {
+  if (text === "latest") return { timeMs: Infinity };
+  if (/^\d+$/.test(text)) return { index: Number(text) };
+  const [day, timeMs] = [ISO_TIME.exec(text)?.[1], Date.parse(text)];
+  // `Date` would turn February 30 into a day in March.
+  if (day && timeMs >= 0 && new Date(day).toISOString().startsWith(day)) return { timeMs };
+  try {
+    return { timeMs: nowMs - parseDuration(text) };
+  } catch {
+    return null;
+  }
+}
+
+/** Fixes the last index, although the cluster may still be writing. */
+export async function planReplay(io: DestinationIo, request: ReplayRequest): Promise<Replay> {
+  const { target, backup: chosen, isNamed, warn } = request;
+  const all = await readHistories(io, chosen.clusterName);
+  const own = all.find(({ clusterId }) => clusterId === chosen.clusterId);
+  if (own === undefined) throw new NotFoundError(`The backup ${chosen.file} has been deleted`);
+  const timeline = isNamed ? [own] : timelineOf(own, all);
+  const usable = timeline.flatMap(({ backups }) => backups).filter(({ file, index, isVerified }) =>
+    file === chosen.file || (isVerified && (!isNamed || index > chosen.index))
+  );
+  const matches = "index" in target
+    ? await clustersWithIndex(io, timeline, target.index)
+    : await clustersAtTime(io, timeline, target.timeMs);
+  const ids = matches.map(({ clusterId }) => clusterId);
+  const fix = ["name a backup of the intended cluster with --file NAME; see raft backup ls"];
+  if (ids.length > 1) {
+    const why = [`it matches the clusters ${ids.join(" and ")}`];
+    throw new RefusedError("That point is ambiguous", why, { fix });
+  }
+  const [archive] = await openArchives(io, usable.filter(({ clusterId }) => clusterId === ids[0]));
+  if (archive === undefined) {
+    const message = `That point belongs to cluster ${ids[0]}, which has no verified backup`;
+    const before = "index" in target ? [] : lastBackupAdvice(usable, target.timeMs);
+    throw new NotFoundError(message, { fix: [...before, ...fix] });
+  }
+  const index = "index" in target ? target.index : await findIndex(archive, target.timeMs, usable);
+  // With a named backup, a later backup only shows that the last chunks are missing.
+  const backup = startingBackup(isNamed ? { ...archive, backups: [chosen] } : archive, index);
+  if ("timeMs" in target && target.timeMs < Infinity && index === archive.chunks.at(-1)?.index) {
+    warn(
+      "the archive ends before that time: either nothing was written since, or the newest " +
+        "changes are not archived yet",
+    );
+  }
+  return { archive, backup, index };
+}
+
+/** Returns the highest index and the latest time in a cluster's backups and recent chunks. */
+export async function endOf(io: DestinationIo, { clusterId, backups }: History): Promise<Point> {
+  const chunks = await listRecent(io, clusterId, latestVerifiedBackup(backups)?.index ?? 0);
+  return [...backups, ...chunks].reduce<Point>((end, { index, timeMs }) => (
+    { index: Math.max(end.index, index), timeMs: Math.max(end.timeMs, timeMs) }
+  ), { index: 0, timeMs: 0 });
+}
+
+function startMsOf({ record, backups }: History): number {
+  return Math.min(record?.lineage.sinceMs ?? Infinity, backups[0]?.timeMs ?? Infinity);
+}
+
+/**
+ * Returns the clusters that have held the data, oldest first, and ending with `own`. Besides its
+ * ancestors, these are their descendants that a restore of an older backup has abandoned.
+ */
+function timelineOf(own: History, all: readonly History[]): History[] {
+  const ancestors = ancestorsOf(own.clusterId, all);
+  const isAbandoned = (one: History): boolean =>
+    !one.isRetired && startMsOf(one) < startMsOf(own) &&
+    ancestorsOf(one.clusterId, all).some((id) => ancestors.includes(id));
+  const earlier = all.filter((one) => ancestors.includes(one.clusterId) || isAbandoned(one));
+  return [...earlier.sort((a, b) => startMsOf(a) - startMsOf(b)), own];
+}
+
+/** Returns the cluster that started last before the time, and those that ran beside it. */
+async function clustersAtTime(
+  io: DestinationIo,
+  timeline: readonly History[],
+  timeMs: number,
+): Promise<History[]> {
+  const started = timeline.filter((one) => startMsOf(one) <= timeMs);
+  const last = started.pop() ?? timeline[0]!;
+  const matches = [last];
+  if (last === timeline.at(-1)) return matches;
+  const isAncestor = ancestorsOf(timeline.at(-1)!.clusterId, timeline).includes(last.clusterId);
+  // An abandoned cluster may have been a trial restore, while the original was idle at that time.
+  const sinceMs = isAncestor ? timeMs : startMsOf(last);
+  for (const other of started.filter(({ isRetired }) => !isRetired)) {
+    if ((await endOf(io, other)).timeMs > sinceMs) matches.push(other);
+  }
+  return matches;
+}
+
+/** If no cluster has the index, returns the nearest one, whose archive then gives the advice. */
+async function clustersWithIndex(
+  io: DestinationIo,
+  timeline: readonly History[],
+  index: Index,
+): Promise<History[]> {
+  const started = timeline.filter(({ backups }) => backups.some((one) => one.index <= index));
+  const nearest = started.at(-1) ?? timeline[0]!;
+  if (nearest === timeline.at(-1)) return [nearest];
+  const matches = [];
+  for (const one of started) if ((await endOf(io, one)).index >= index) matches.push(one);
+  return matches.length > 0 ? matches : [nearest];
+}
+
+/** If the archive lacks the time, the dates of the backups show which points are nearest. */
+function findIndex(archive: Archive, timeMs: number, backups: readonly Backup[]): Promise<Index> {
+  return indexAt(archive, timeMs).catch((error) => {
+    if (!(error instanceof NotFoundError)) throw error;
+    const before = archive.backups.findLast((one) => one.timeMs <= timeMs);
+    const nearest = nearestPoints(archive, (before?.index ?? -1) + 1);
+    throw new NotFoundError(error.message, {
+      fix: [...lastBackupAdvice(backups, timeMs), ...nearest],
+    });
+  });
+}
+
+function lastBackupAdvice(backups: readonly Backup[], timeMs: number): string[] {
+  const last = backups.findLast((one) => one.timeMs <= timeMs);
+  if (last === undefined) return [];
+  const time = new Date(last.timeMs).toISOString();
+  return [`for the last backup before that time, ${time}, replace --at with --file ${last.file}`];
+}

@@ -1,0 +1,238 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { FileError } from "../../../src/base/runtime/runtime.ts";
+import { configurationOf } from "../../../src/base/types.ts";
+import { silentLogger } from "../../../src/core/observability/logger.ts";
+import { encodeChecksummed } from "../../../src/core/storage/checked_message.ts";
+import { readIdentity } from "../../../src/core/storage/directory/identity_file.ts";
+import { type Chunk, readChunk, writeChunk } from "../../../src/server/backup/archive_chunk.ts";
+import type { DestinationIo } from "../../../src/server/backup/destination.ts";
+import { restoreBackup } from "../../../src/server/backup/restore_backup.ts";
+import { ARCHIVED_MS, ArchiveWorld } from "./archive_world.ts";
+import { IDS, SHARE } from "./backup_world.ts";
+
+/** Inserts each number into a chunk of its own. Returns the time after each insert. */
+async function archive(world: ArchiveWorld, ...numbers: number[]): Promise<string[]> {
+  const times = [];
+  for (const number of numbers) {
+    await world.insert(number);
+    times.push(world.time);
+    await world.pass(ARCHIVED_MS);
+  }
+  return times;
+}
+
+/** Returns a stopped cluster with three changes, and the chunk of the second one. */
+async function stopped(flags = "") {
+  const world = await ArchiveWorld.started(1, flags);
+  await world.pass(ARCHIVED_MS);
+  const times = await archive(world, 1, 2, 3);
+  world.stopAll();
+  return { world, times, middle: (await world.chunks()).at(-2)! };
+}
+
+async function loseAllDisks(world: ArchiveWorld, flags = "--restore latest"): Promise<void> {
+  world.stopAll();
+  world.flags = `--data data-${world.world.machines.length} ${flags}`;
+  await world.upAll();
+}
+
+/** Writes 9 to the running cluster, and returns its list. */
+async function listAfterWrite(world: ArchiveWorld): Promise<number[]> {
+  world.changes.clear();
+  await world.insert(9);
+  return [...world.changes.values()].at(-1)!.list;
+}
+
+/** Restores into a directory of node 1. */
+function restore(world: ArchiveWorld, flags: string, data = "manual") {
+  const line = `backup restore ${SHARE} --data ${data} --id 1 -o json ${flags}`.trim();
+  return world.outcome(world.start(line, world.machineOf(1))).finally(() => world.stopAll());
+}
+
+async function startRestored(world: ArchiveWorld, data = "manual"): Promise<void> {
+  world.flags = `--data ${data}`;
+  world.up(1);
+  await world.leaderId();
+}
+
+/** Runs an automatic restore without a node, and returns its record. */
+async function restoreWith(world: ArchiveWorld, io: Partial<DestinationIo> = {}) {
+  const runtime = world.store.runtime!;
+  const destination = { name: SHARE, open: () => ({ ...world.io, ...io }) };
+  const { signal } = new AbortController();
+  const context = { runtime, destination, signal, dataPath: "/restored", logger: silentLogger };
+  await world.result(restoreBackup(context, { backup: world.backups[0]!, nodeId: 1 }));
+  return (await world.result(readIdentity(runtime, "/restored"))).recoveries![0]!;
+}
+
+/** Writes the chunk's only entry again, under another name. */
+async function copyChunk(world: ArchiveWorld, chunk: Chunk, changes = {}): Promise<void> {
+  const read = await world.result(readChunk(world.io, chunk));
+  assert.ok(typeof read === "object");
+  const { index, timeMs, record: bytes } = read.entries[0]!;
+  const batch = { firstIndex: index, lastIndex: index, bytes, dates: [timeMs + 1] };
+  const writer = { ...read.members, id: world.backups[0]!.clusterId, followsGap: false };
+  await world.result(writeChunk(world.io, { ...batch, ...writer, ...changes }));
+}
+
+const holes = {
+  missing: (world: ArchiveWorld, { file }: Chunk) => world.result(world.io.remove(file)),
+  damaged: (world: ArchiveWorld, { file }: Chunk) =>
+    world.store.disk.corrupt({ path: `${SHARE}/${file}`, offset: 100, mask: 1 }),
+  async foreign(world: ArchiveWorld, chunk: Chunk) {
+    const configuration = configurationOf([{ id: 1, address: "", instanceId: "ab".repeat(16) }], 1);
+    await copyChunk(world, chunk, { configuration, sinceIndex: 0 });
+    await world.result(world.io.remove(chunk.file));
+  },
+};
+
+function denyAccess(world: ArchiveWorld, name: string): void {
+  world.store.disk.faults.onCall = ({ path }) =>
+    path.includes(name) ? new FileError("EACCES", path, "Permission denied") : "ok";
+}
+
+describe("an automatic restore", () => {
+  it("applies the archive twice in a row, whatever the node's archive settings are", async () => {
+    const { world } = await stopped();
+    await loseAllDisks(world);
+    await archive(world, 4);
+    await loseAllDisks(world, "--restore latest --archive-keep 0s");
+    assert.deepEqual(await listAfterWrite(world), [1, 2, 3, 4, 9]);
+    await world.exec("health");
+  });
+
+  it("applies an archive in which the format is upgraded", async () => {
+    const { world } = await stopped("--hold-format");
+    world.flags = "";
+    await world.upAll();
+    await archive(world, 4, 5);
+    await loseAllDisks(world);
+    assert.deepEqual(await listAfterWrite(world), [1, 2, 3, 4, 5, 9]);
+  });
+
+  for (const [name, cause] of Object.entries(holes)) {
+    it(`stops before a ${name} chunk, where --at latest fails`, async () => {
+      const { world, middle } = await stopped();
+      const [before, , after] = (await world.chunks()).slice(-3);
+      await cause(world, middle);
+      const { index, lostFromMs, lostToMs } = await restoreWith(world);
+      assert.deepEqual([index, lostFromMs, lostToMs], [
+        before!.index,
+        before!.timeMs,
+        after!.timeMs,
+      ]);
+      const { exit, errors } = await restore(world, "--at latest");
+      assert.equal(exit, name === "missing" ? 3 : 9);
+      assert.ok(errors.includes(`--at ${index}`), errors);
+      assert.equal(world.machineOf(1).disk.content("manual/restoring"), null);
+    });
+  }
+
+  it("uses an intact chunk that replaces a damaged one", async () => {
+    const { world, middle } = await stopped();
+    await copyChunk(world, middle);
+    holes.damaged(world, middle);
+    const { index, lostToMs } = await restoreWith(world);
+    assert.deepEqual([index, lostToMs], [middle.index + 1, undefined]);
+  });
+
+  it("fails if it cannot list or read the archive, or if a newer release wrote it", async () => {
+    const { world, middle } = await stopped();
+    denyAccess(world, "/archive.");
+    await assert.rejects(restoreWith(world), { code: "EACCES" });
+    denyAccess(world, middle.file);
+    await assert.rejects(restoreWith(world), { code: "bad_data" });
+    world.fail();
+    const header = { magic: "RAFTARCH", formatVersion: 99, generation: 0 };
+    const newer = Promise.resolve(encodeChecksummed(header, new Uint8Array(8)));
+    const read: DestinationIo["read"] = (file, range) =>
+      file === middle.file ? newer : world.io.read(file, range);
+    await assert.rejects(restoreWith(world, { read }), { code: "bad_data" });
+  });
+
+  for (const moment of ["listFolder", "read"] as const) {
+    it(`plans again if retention deletes a chunk before its ${moment} call`, async () => {
+      const { world, middle } = await stopped();
+      await world.upAll();
+      await world.exec(`backup run ${SHARE}`);
+      world.stopAll();
+      const newer = world.backups[1]!;
+      let isPruned = false;
+      const { index, lostToMs } = await restoreWith(world, {
+        list: async (prefix) =>
+          (await world.io.list(prefix)).filter(({ name }) => isPruned || name !== newer.file),
+        async [moment](name: string, argument: never) {
+          isPruned ||= name.startsWith("archive.");
+          if (isPruned) await world.io.remove(middle.file);
+          return await world.io[moment](name, argument);
+        },
+      });
+      assert.deepEqual([index, lostToMs], [newer.index, undefined]);
+    });
+  }
+});
+
+describe("raft backup restore", () => {
+  it("restores exactly one backup without --at", async () => {
+    const { world } = await stopped();
+    assert.match((await restore(world, "")).errors, /warning.*--at latest/);
+    await startRestored(world);
+    assert.deepEqual(await listAfterWrite(world), [9]);
+  });
+
+  it("goes back by an age, and prints the point reached", async () => {
+    const { world, middle } = await stopped();
+    const { output, errors } = await restore(world, "--at 9s");
+    const { index, reached } = JSON.parse(output);
+    assert.deepEqual([index, Date.parse(reached)], [middle.index, middle.timeMs]);
+    assert.match(errors, /warning.*--at latest/);
+    await startRestored(world);
+    assert.deepEqual(await listAfterWrite(world), [1, 2, 9]);
+  });
+});
+
+describe("--at", () => {
+  it("reaches the times and indexes of an ancestor, and of an abandoned cluster", async () => {
+    const { world, times, middle } = await stopped();
+    await loseAllDisks(world);
+    await world.pass(ARCHIVED_MS);
+    const [abandoned] = await archive(world, 4, 5);
+    world.stopAll();
+    await restore(world, `--at ${times[0]}`);
+    await startRestored(world);
+    await archive(world, 6);
+    const points = [times[1]!, middle.index, abandoned!, "latest"];
+    const lists = [];
+    for (const at of points) lists.push((await world.exportAt(at)).list);
+    assert.deepEqual(lists, [[1, 2], [1, 2], [1, 2, 3, 4], [1, 6]]);
+  });
+
+  it("requires --file for a time at which a trial restore may have run", async () => {
+    const { world } = await stopped();
+    const first = world.backups[0]!;
+    await restore(world, "");
+    await startRestored(world);
+    await archive(world, 7);
+    world.stopAll();
+    world.flags = "";
+    for (const id of IDS) world.up(id);
+    await world.leaderId();
+    const [time] = await archive(world, 4, 5);
+    world.stopAll();
+    await restore(world, `--at latest --file ${first.file}`, "second");
+    await startRestored(world, "second");
+    await archive(world, 6);
+    assert.equal((await world.exportAt(time!)).exit, 10);
+    assert.deepEqual((await world.exportAt(time!, `--file ${first.file}`)).list, [1, 2, 3, 4]);
+    assert.deepEqual((await world.exportAt("latest")).list, [1, 2, 3, 4, 5, 6]);
+  });
+
+  it("names the last backup before a time that the archive no longer has", async () => {
+    const world = await ArchiveWorld.started(1, "--backup-every 5s --archive-keep 10s");
+    const times = await archive(world, 1, 2, 3, 4, 5, 6, 7);
+    const { file } = world.backups.findLast(({ timeMs }) => timeMs <= Date.parse(times[2]!))!;
+    const { exit, errors } = await world.exportAt(times[2]!);
+    assert.deepEqual([exit, /--file (\S+snapshot)/.exec(errors)?.[1]], [3, file]);
+  });
+});
