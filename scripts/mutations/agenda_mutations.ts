@@ -38,4 +38,20 @@ export const agendaMutations: readonly Mutation[] = [
     replace: "",
     simulator: "billing",
   },
+  {
+    name: "pause_lost_in_snapshot",
+    fault: "A snapshot omits the pause of effects.",
+    file: "src/stores/typed/state/agenda.ts",
+    find: "const { isAll, names } = this.#pause;",
+    replace: "const { isAll, names } = NO_PAUSE;",
+    simulator: "billing",
+  },
+  {
+    name: "pause_ignored_after_mark",
+    fault: "An effect starts although it was paused while its mark was in flight.",
+    file: "src/stores/typed/leader/effect_runner.ts",
+    find: "if (this.#isPaused(job.queue.name)) {",
+    replace: "if (false) {",
+    simulator: "billing",
+  },
 ];

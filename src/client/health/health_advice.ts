@@ -194,6 +194,8 @@ export function actionsFor(code: NoteCode, id: NodeId): HealthAction[] {
       return [
         action("check_node", "look for a timer that runs too often or too long", "raft work ls"),
       ];
+    case "work_paused":
+      return [action("check_node", "when the effects may run again", "raft work resume")];
     case "effects_paused":
       return [
         action(

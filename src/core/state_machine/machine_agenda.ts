@@ -5,7 +5,7 @@
  *
  * @module
  */
-import type { LogTimeMs, MachineVersion } from "../../base/types.ts";
+import type { Format, LogTimeMs, MachineVersion } from "../../base/types.ts";
 import type { Note } from "../wire/messages/note_codes.ts";
 
 /** The error code of an attempt that has no usable definition. It never ends the retries. */
@@ -66,9 +66,17 @@ export interface WorkItem {
   readonly error: string | null;
 }
 
-/** Selects the item with an id, or all items with a name. */
+/** The effects that an operator has paused in the whole cluster. */
+export interface EffectPause {
+  readonly isAll: boolean;
+  /** The paused effects or, with `isAll`, the exceptions. */
+  readonly names: readonly string[];
+}
+
+/** Selects the item with an id, or all items with a name. A pause without a name covers all effects. */
 export interface SteerRequest {
-  readonly action: "retry" | "cancel";
+  /** `pause` and `resume` need format 12. */
+  readonly action: "retry" | "cancel" | "pause" | "resume";
   /** A repeat of one of the last 100 requests changes nothing, and gets the first result. */
   readonly requestId: string;
   readonly id?: string | undefined;
@@ -95,7 +103,13 @@ export interface DateReset {
 /** The hooks that came with data format 11. The leader may propose their commands only in it. */
 export interface AgendaWork {
   readonly isEnabled: boolean;
+  /** The newest format that the state machine can apply. Absent in a bundled copy of release 0.5.0. */
+  readonly formatMax?: Format;
   readonly counts: { readonly timers: number; readonly effects: number; readonly failed: number };
+  /** The failed items that the full list has dropped. Undefined before format 12. */
+  readonly droppedCount?: number | undefined;
+  /** Each change creates a new object. Undefined before format 12. */
+  readonly pause?: EffectPause | undefined;
   /** The date of the request of the longest pending effect, or Infinity. */
   readonly firstEffectAtMs: number;
   /** Its result is a `DateReset`. */

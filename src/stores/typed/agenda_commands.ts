@@ -17,6 +17,8 @@
  * reset the date         { "then": "resetDate" }
  * ```
  *
+ * From format 12, a `SteerRequest` can also pause and resume effects.
+ *
  * @module
  */
 import { counted } from "../../base/counted.ts";
@@ -228,7 +230,7 @@ export class AgendaCommands implements MachineAgenda {
       ? { ...item, id, failures }
       : { ...item, failures, marks: 0, outcome: decodeRequest(entry).text };
     const work = { item: kept, failedAtMs, error: error.slice(0, ERROR_LENGTH_MAX) };
-    return { failed: new Map([[id, work]]) };
+    return { failed: new Map([[id, work]]), countsDropped: this.work.droppedCount !== undefined };
   }
 
   /** Selects the newest usable definition that accepts the stored input. */

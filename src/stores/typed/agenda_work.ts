@@ -1,14 +1,15 @@
 /**
- * Lists the timers and effects, and applies the internal commands of format 11, which run no
- * handler. agenda_commands.ts has their syntax.
+ * Lists the timers and effects, and applies the internal commands that run no handler.
+ * agenda_commands.ts has their syntax.
  *
  * @module
  */
 import { CLOCK_SKEW_MS_MAX, EFFECT_MARKS_MAX } from "../../base/limits.ts";
-import { AGENDA_FORMAT } from "../../base/types.ts";
+import { AGENDA_FORMAT, APPLICATION_FORMAT, type Format, FORMAT_MAX } from "../../base/types.ts";
 import type {
   AgendaWork,
   DateReset,
+  EffectPause,
   SteerRequest,
   SteerResult,
   WorkItem,
@@ -25,6 +26,7 @@ import {
   idOf,
   type Timer,
 } from "./state/agenda.ts";
+import { withPaused } from "./state/effect_pause.ts";
 
 /** The share by which log time, which follows monotonic clocks, may run faster than the date. */
 const DRIFT_MAX = 0.001;
@@ -49,6 +51,7 @@ function toWorkItem(item: Timer | Effect, state: WorkItem["state"], work?: Faile
 }
 
 export class WorkCommands implements AgendaWork {
+  readonly formatMax: Format = FORMAT_MAX;
   readonly resetDateCommand: Uint8Array = encodeRequest(INTERNAL, RESET_DATE);
   readonly #agenda: Agenda;
   readonly #stamps: CommandStamps;
@@ -66,6 +69,14 @@ export class WorkCommands implements AgendaWork {
   get counts(): AgendaWork["counts"] {
     const { timers, effects, failed } = this.#agenda;
     return { timers: timers.size, effects: effects.size, failed: failed.size };
+  }
+
+  get droppedCount(): number | undefined {
+    return this.#stamps.format >= APPLICATION_FORMAT ? this.#agenda.droppedCount : undefined;
+  }
+
+  get pause(): EffectPause | undefined {
+    return this.#stamps.format >= APPLICATION_FORMAT ? this.#agenda.pause : undefined;
   }
 
   get firstEffectAtMs(): number {
@@ -120,6 +131,12 @@ export class WorkCommands implements AgendaWork {
     const { action, requestId, id, name, isFailedOnly } = request;
     const earlier = agenda.steered.get(requestId);
     if (earlier !== undefined) return earlier;
+    if (action === "pause" || action === "resume") {
+      const result = { changed: 1, skipped: 0 };
+      agenda.setPause(withPaused(agenda.pause, action === "pause", name), writes);
+      agenda.recordSteered(requestId, result);
+      return result;
+    }
     const isSelected = (item: Timer | Effect): boolean =>
       id === undefined ? item.name === name : idOf(item) === id;
     const failed = [...agenda.failed.values()].map(({ item }) => item).filter(isSelected);
@@ -131,6 +148,7 @@ export class WorkCommands implements AgendaWork {
       timers: new Map(),
       effects: new Map(),
       failed: new Map(),
+      countsDropped: false,
     };
     if (action === "cancel") {
       for (const item of failed) changes.failed.set(idOf(item), null);

@@ -59,7 +59,8 @@ const SECTIONS: Readonly<Record<string, Readonly<Record<string, CommandFile>>>> 
   },
   "ANY STATE MACHINE": {
     "propose, query": () => import("./commands/machine_command.ts"),
-    "work ls, work retry, work cancel": () => import("./commands/work_command.ts"),
+    "work ls, work retry, work cancel, work pause, work resume": () =>
+      import("./commands/work_command.ts"),
     "date reset": () => import("./commands/date_command.ts"),
     "rehearse": () => import("./commands/rehearse/rehearse_command.ts"),
   },

@@ -19,7 +19,7 @@ describe("timers, effects and live queries in the simulator", () => {
   }
 });
 
-describe("retries, cancellations and a restore in the simulator", () => {
+describe("retries, cancellations, pauses and a restore in the simulator", () => {
   for (const seed of seedsOf(AGENDA_SEEDS)) {
     it(`repeat no timer or charge with seed ${seed}`, async () => void await runBilling(seed));
   }

@@ -4,7 +4,7 @@ import { describe, it } from "node:test";
 import { z } from "zod";
 import { defineStateMachine, type TimerOptions } from "../../../mod.ts";
 import { FAILED_WORK_BYTES_MAX, FAILED_WORK_MAX } from "../../../src/base/limits.ts";
-import { AGENDA_FORMAT, TYPED_FORMAT } from "../../../src/base/types.ts";
+import { AGENDA_FORMAT, APPLICATION_FORMAT, TYPED_FORMAT } from "../../../src/base/types.ts";
 import type {
   DateReset,
   SteerRequest,
@@ -354,5 +354,21 @@ describe("a reset of the date", () => {
     replica.stamp(replica.work.resetDateCommand);
     assert.ok("reason" in replica.stamp(replica.work.resetDateCommand, { isAgreed: false }));
     assert.equal(replica.run(shop.encode.now()), START_MS);
+  });
+});
+
+describe("format 12", () => {
+  it("counts the failed work that is dropped after the upgrade", async () => {
+    const replica = new Replica();
+    replica.run(shop.encode.break(true));
+    const fail = (count: number): void => {
+      for (let at = 0; at < count; at += 1) replica.plan({ charges: ["x".repeat(2 ** 21)] });
+      replica.fire(count);
+    };
+    fail(FAILED_WORK_BYTES_MAX / 2 ** 21);
+    replica.machine.useFormat(APPLICATION_FORMAT);
+    fail(2);
+    replica.steer("cancel", { name: "ring" });
+    assert.equal((await replica.restored(APPLICATION_FORMAT)).work.droppedCount, 2);
   });
 });

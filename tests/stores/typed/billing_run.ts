@@ -1,6 +1,6 @@
 /**
- * Simulates a billing service whose renewals sometimes throw. An operator retries and cancels work
- * while leaders fail. The cluster is then restored from a backup that has pending timers.
+ * Simulates a billing service whose renewals sometimes throw. An operator retries, cancels and
+ * pauses work while leaders fail. The cluster is then restored from a backup with pending timers.
  */
 import assert from "node:assert/strict";
 import { z } from "zod";
@@ -12,6 +12,7 @@ import {
   encodeOperatorCall,
   type OperatorCall,
 } from "../../../src/core/wire/messages/operator_call.ts";
+import { isPaused } from "../../../src/stores/typed/state/effect_pause.ts";
 import { Prng } from "../../../src/tools/simulator/prng.ts";
 import { BackupWorld, IDS, PEERS, SHARE } from "../../server/backup/backup_world.ts";
 import { nodeAddress } from "../../tools/cli/node_lines.ts";
@@ -25,11 +26,13 @@ class BillingRun {
   /** The id with which the payment provider has received each invoice. */
   readonly charges = new Map<string, string>();
   readonly violations: string[] = [];
-  readonly totals = { retried: 0, cancelled: 0, repeatedCharges: 0 };
+  readonly totals = { retried: 0, cancelled: 0, repeatedCharges: 0, heldCharges: 0 };
   readonly #prng: Prng;
   readonly #world: BackupWorld;
   readonly #lists = new Map<number, () => WorkItem[]>();
   #isRestored = false;
+  /** True from the acknowledgement of a pause until the operator sends the request to resume. */
+  #isPaused = false;
 
   readonly #billing = defineStateMachine({ isRepaired: false, renewed: new Set<string>() })
     .effect("charge", z.string(), (invoice, { id }) => this.#charge(invoice, id))
@@ -72,6 +75,7 @@ class BillingRun {
     for (let round = 0; round < ROUNDS; round += 1) {
       if (round === backupRound) await world.document(`backup run ${SHARE} -t 25s`);
       await this.#steerDuringFailover(round);
+      if (round === backupRound) await this.#pauseDuringFailovers();
     }
     await this.#finish(1);
     const reruns = [...this.firings.values()].reduce((sum, { size }) => sum + size - 1, 0);
@@ -91,13 +95,21 @@ class BillingRun {
 
   #start(id: number, flags: string): void {
     const machine = this.#billing.create();
-    this.#lists.set(id, () => [...agendaOf(machine)!.work!.list()]);
+    const agenda = agendaOf(machine)!;
+    const runEffect = agenda.runEffect.bind(agenda);
+    agenda.runEffect = (...args) => {
+      const isHeld = isPaused(agenda.work!.pause!, "charge");
+      if (isHeld) this.violations.push(`node ${id} started a charge after it had applied a pause`);
+      return runEffect(...args);
+    };
+    this.#lists.set(id, () => [...agenda.work!.list()]);
     const { host } = this.#world.startNode(id, `${flags} --state-machine billing.ts`);
     host.files.contents.set("billing.ts", new Uint8Array());
     host.modules.set("billing.ts", () => Promise.resolve({ default: machine }));
   }
 
   #charge(invoice: string, id: string): void {
+    if (this.#isPaused) this.violations.push(`${invoice} was charged during a pause`);
     const earlier = this.charges.get(invoice);
     if ((earlier ?? id) !== id) this.violations.push(`${invoice} was charged with two ids`);
     if (earlier !== undefined && this.#isRestored) this.totals.repeatedCharges += 1;
@@ -130,6 +142,41 @@ class BillingRun {
     this.totals.cancelled += result.changed;
     const { id: next } = await world.document("wait leader -t 25s");
     assert.ok(!this.#lists.get(next)!().some(({ id }) => id === Object(call).id), "not cancelled");
+  }
+
+  /** Each resume is followed at once by a pause, which races with the marks of a new leader. */
+  async #pauseDuringFailovers(): Promise<void> {
+    const [world, prng] = [this.#world, this.#prng];
+    const target = prng.chance(0.5) ? { name: "charge" } : {};
+    for (let round = 0; round < 2; round += 1) {
+      const { id: leader } = await world.document("wait leader -t 25s");
+      const call = { action: "pause_work", requestId: `${round}`, ...target };
+      const resume = { ...call, action: "resume_work" };
+      this.#isPaused = false;
+      const resumed = this.#send(resume, [nodeAddress(leader)]).catch(() => {});
+      await world.pass(prng.pick([0, 1, 2]));
+      const paused = this.#send(call, [nodeAddress(leader)]).catch(() => {});
+      await world.pass(prng.pick([1, 5, 20, 200]));
+      world.machineOf(leader).crash(prng.pick(["kill", "power_loss"] as const));
+      this.#start(leader, PEERS);
+      await world.result(Promise.all([resumed, paused]));
+      await world.pass(3_000);
+      await this.#steer({ ...call, requestId: `again ${round}` });
+      this.#isPaused = true;
+      await this.#steer({ action: "retry_work", requestId: `paused ${round}`, name: "renew" });
+      const { id: next } = await world.document("wait leader -t 25s");
+      if (prng.chance(0.5)) await world.document(`snapshot trigger ${next}`);
+      await world.pass(1_000);
+      const held = this.#lists.get(next)!().filter(({ kind }) => kind === "effect");
+      this.totals.heldCharges += held.length;
+      for (const id of prng.chance(0.3) ? IDS : [next]) {
+        world.machineOf(id).crash("kill");
+        this.#start(id, PEERS);
+      }
+      await world.pass(3_000);
+    }
+    this.#isPaused = false;
+    await this.#steer({ action: "resume_work", requestId: "last" });
   }
 
   /** Repairs the handler, retries the failed timers, and waits until no work is left. */

@@ -8,7 +8,13 @@ import {
   HEARTBEAT_MS_DEFAULT,
   MACHINE_VERSION_MAX,
 } from "../../../base/limits.ts";
-import { type Format, FORMAT_MAX, MACHINE_VERSION_MIN, TYPED_FORMAT } from "../../../base/types.ts";
+import {
+  AGENDA_FORMAT,
+  type Format,
+  FORMAT_MAX,
+  MACHINE_VERSION_MIN,
+  TYPED_FORMAT,
+} from "../../../base/types.ts";
 import { agendaOf } from "../../../core/state_machine/store_adapter.ts";
 import { declaredVersions } from "../../../core/state_machine/versioned_state_machine.ts";
 import type { Hello, MachineFields } from "../../../core/wire/messages/hello.ts";
@@ -23,14 +29,16 @@ export interface RaftTiming {
 }
 
 /**
- * A typed state machine from a bundled copy of release 0.4.0 would apply the entries of a newer
+ * A typed state machine from a bundled copy of an older release would apply the entries of a newer
  * format by the old rules. Its node therefore supports only the formats of that release.
  */
 export function formatMaxOf(
   { formatMax, stateMachine }: Pick<NodeOptions, "formatMax" | "stateMachine">,
 ): Format {
   const agenda = stateMachine && agendaOf(stateMachine);
-  return formatMax ?? (agenda && agenda.work === undefined ? TYPED_FORMAT : FORMAT_MAX);
+  if (!agenda) return formatMax ?? FORMAT_MAX;
+  const supported = agenda.work === undefined ? TYPED_FORMAT : agenda.work.formatMax;
+  return formatMax ?? Math.min(supported ?? AGENDA_FORMAT, FORMAT_MAX);
 }
 
 /** Returns the formats, state machine and holds that a node declares in its handshake. */

@@ -8,6 +8,7 @@ import type { LeaderHost, LeaderService } from "../../../core/state_machine/lead
 import type { MachineAgenda } from "../../../core/state_machine/machine_agenda.ts";
 import type { Note } from "../../../core/wire/messages/note_codes.ts";
 import { type OperatorActions, serveOperator } from "../../../core/wire/messages/operator_call.ts";
+import { describePause } from "../state/effect_pause.ts";
 import type { AgendaHost } from "./agenda_host.ts";
 import { EffectRunner } from "./effect_runner.ts";
 import { TimerRunner } from "./timer_runner.ts";
@@ -15,18 +16,37 @@ import { WorkControl } from "./work_control.ts";
 import { listWork } from "./work_list.ts";
 
 const DATE_CHECK_MS = 1_000;
-/** How long health reports a failed handler. */
+/** How long health warns about a failed handler. */
 const FAILURE_REPORT_MS = 300_000;
 
-/** The note omits the errors, because they may contain secrets, and health needs no credential. */
+/** The notes omit the errors, because they may contain secrets, and health needs no credential. */
 function failureNotes({ agenda, logTimeMs }: AgendaHost): Note[] {
-  const dateMs = agenda.work?.counts.failed ? agenda.dateAt(logTimeMs())! : null;
-  const recent = dateMs ? agenda.work!.failedBetween(dateMs - FAILURE_REPORT_MS, dateMs) : [];
-  if (recent.length === 0) return [];
-  const names = [...new Set(recent.map(({ name }) => `"${name}"`))].join(", ");
-  const message = `${counted(recent.length, "handler")} of timers or outcomes failed in the last ` +
-    `5 minutes (${names}). Failed work is not retried automatically`;
-  return [{ code: "work_failed", message }];
+  const { work } = agenda;
+  if (!work?.counts.failed) return [];
+  const dateMs = agenda.dateAt(logTimeMs())!;
+  const recent = work.failedBetween(dateMs - FAILURE_REPORT_MS, dateMs);
+  const notes: Note[] = [];
+  if (recent.length > 0) {
+    const message = `${counted(recent.length, "handler")} of timers or outcomes failed in the ` +
+      `last 5 minutes (${namesOf(recent)}). Failed work is not retried automatically`;
+    notes.push({ code: "work_failed", message });
+  }
+  if (recent.length < work.counts.failed) {
+    const all = work.failedBetween(-Infinity, Infinity);
+    const message = `the list of failed work has ${counted(all.length, "item")} ` +
+      `(${namesOf(all)}) to retry or cancel: raft work ls --state failed`;
+    notes.push({ code: "work_unresolved", message });
+  }
+  return notes;
+}
+
+function namesOf(items: readonly { readonly name: string }[]): string {
+  return [...new Set(items.map(({ name }) => name))].map((name) => `"${name}"`).join(", ");
+}
+
+function pauseNotes({ work }: MachineAgenda): Note[] {
+  const text = work?.pause && describePause(work.pause);
+  return text ? [{ code: "work_paused", message: `${text} in the whole cluster` }] : [];
 }
 
 export function startAgendaService(leader: LeaderHost, agenda: MachineAgenda): LeaderService {
@@ -44,20 +64,26 @@ export function startAgendaService(leader: LeaderHost, agenda: MachineAgenda): L
     effectFailed: (message, reason) => leader.warn(message, "effect_failed", { reason }),
   };
   const [timers, effects] = [new TimerRunner(host), new EffectRunner(host)];
-  const work = new WorkControl(leader, agenda.work, effects);
+  const work = new WorkControl(leader, agenda, effects);
   const actions: OperatorActions = {
     "list_work": (call) => listWork(leader, work, call),
     "retry_work": (call) => work.steer("retry", call),
     "cancel_work": (call) => work.steer("cancel", call),
+    "pause_work": (call) => work.setPause("pause", call),
+    "resume_work": (call) => work.setPause("resume", call),
     "reset_date": () => work.resetDate(),
   };
   return {
     get notes() {
-      return [...agenda.notes, ...failureNotes(host), ...timers.notes, ...effects.notes];
+      const replicated = [...agenda.notes, ...failureNotes(host), ...pauseNotes(agenda)];
+      return [...replicated, ...timers.notes, ...effects.notes];
     },
     call: (request, caller) => serveOperator(actions, request, caller),
     beforeTransfer: () => effects.clearMarks(),
-    update: () => timers.update(),
+    update: () => {
+      timers.update();
+      effects.update();
+    },
     close: async () => {
       timers.close();
       effects.close();

@@ -19,10 +19,12 @@ import type { TimerHandle } from "../../../base/runtime/runtime.ts";
 import type { Note } from "../../../core/wire/messages/note_codes.ts";
 import {
   EFFECT_BLOCKED,
+  type EffectPause,
   type EffectPolicy,
   type PendingEffect,
   type WorkItem,
 } from "../../../core/state_machine/machine_agenda.ts";
+import { isPaused, NO_PAUSE } from "../state/effect_pause.ts";
 import { type AgendaHost, PROPOSAL_RETRY_MS } from "./agenda_host.ts";
 
 /** Health reports an effect after this many failures in a row. */
@@ -52,6 +54,7 @@ class EffectQueue {
   readonly readyJobs: Fifo<EffectJob> = new Fifo();
   /** The jobs that have failed at least `FAILURES_REPORTED` times. */
   readonly failingJobs: Set<EffectJob> = new Set();
+  jobCount = 0;
   runningCount = 0;
   /** The failed attempts of all jobs since the last success. */
   failureCount = 0;
@@ -75,6 +78,7 @@ export class EffectRunner {
   /** The jobs for which this leader has proposed a mark that it has not cleared. */
   readonly #marked = new Set<EffectJob>();
   readonly #timers = new Set<TimerHandle>();
+  #lastSeenPause: EffectPause | undefined;
   #isStartDue = false;
   #isClosed = false;
 
@@ -102,6 +106,8 @@ export class EffectRunner {
     return [...this.#queues.values()].flatMap(({ name, failingJobs, failureCount, failedAtMs }) => {
       const isRecent = failureCount >= FAILURES_REPORTED && nowMs - failedAtMs < REPORT_MS;
       if (failingJobs.size === 0 && !isRecent) return [];
+      // A paused effect cannot recover, so its note would block the deployment of the correction.
+      if (this.#isPaused(name)) return [];
       const detail = failingJobs.size === 0
         ? `its last ${failureCount} attempts failed`
         : `${counted(failingJobs.size, "request")} failed at least ${FAILURES_REPORTED} times`;
@@ -116,6 +122,13 @@ export class EffectRunner {
     const { isRunning, failureCount, error = null } = job;
     const attempts = failureCount + Number(isRunning) || item.attempts;
     return { ...item, state: isRunning ? "running" : item.state, attempts, error };
+  }
+
+  /** Call this after entries were applied. */
+  update(): void {
+    const pause = this.#host.agenda.work?.pause;
+    if (pause !== this.#lastSeenPause) this.#startSoon();
+    this.#lastSeenPause = pause;
   }
 
   /** Call this before a planned change of leader, for which no running effect is to blame. */
@@ -150,6 +163,7 @@ export class EffectRunner {
       isRunning: false,
     };
     this.#jobs.set(id, job);
+    queue.jobCount += 1;
     if (marks >= EFFECT_MARKS_MAX) this.#setAside.add(job);
     else if (marks > 0) this.#suspects.push(job);
     else queue.readyJobs.add(job);
@@ -170,8 +184,12 @@ export class EffectRunner {
     this.#stopWaiting(job);
     // The function may ignore its signal, and must not hold up other effects until its timeout.
     this.#removeSuspect(job);
-    job.queue.readyJobs.delete(job);
-    job.queue.failingJobs.delete(job);
+    const { queue } = job;
+    queue.readyJobs.delete(job);
+    queue.failingJobs.delete(job);
+    queue.jobCount -= 1;
+    const otherFailures = Math.max(0, queue.failureCount - job.failureCount);
+    queue.failureCount = queue.jobCount === 0 ? 0 : otherFailures;
     queueMicrotask(() => job.attempt?.abort());
     this.#startSoon();
   }
@@ -205,9 +223,13 @@ export class EffectRunner {
     this.#isStartDue = true;
     this.#host.deferDetached(() => {
       this.#isStartDue = false;
-      const suspect = this.#suspects.find(({ queue }) => this.#policyOf(queue) !== null);
+      const suspect = this.#suspects.find(({ isRunning }) => isRunning) ??
+        this.#suspects.find(({ queue }) => this.#policyOf(queue) !== null);
+      const runsAlone = suspect?.marks === EFFECT_MARKS_MAX - 1;
+      // Other effects may have started while the suspect was paused.
+      if (runsAlone && [...this.#jobs.values()].some(({ isRunning }) => isRunning)) return;
       if (suspect?.isRunning === false) this.#tryStart(suspect, this.#policyOf(suspect.queue));
-      if (suspect?.marks === EFFECT_MARKS_MAX - 1) return;
+      if (runsAlone) return;
       for (const queue of this.#queues.values()) {
         const policy = this.#policyOf(queue);
         while (queue.readyJobs.size > 0 && this.#tryStart(queue.readyJobs.first!, policy));
@@ -219,7 +241,12 @@ export class EffectRunner {
   #policyOf({ name, hasOutcomes }: EffectQueue): EffectPolicy | null {
     const { agenda, isDrill, pausesEffects } = this.#host;
     const policy = agenda.effectPolicy(name, this.#host.version());
-    return !hasOutcomes && (pausesEffects || (isDrill && !policy?.runsInDrill)) ? null : policy;
+    const isHeld = pausesEffects || this.#isPaused(name) || (isDrill && !policy?.runsInDrill);
+    return isHeld && !hasOutcomes ? null : policy;
+  }
+
+  #isPaused(name: string): boolean {
+    return isPaused(this.#host.agenda.work?.pause ?? NO_PAUSE, name);
   }
 
   #tryStart(job: EffectJob, policy: EffectPolicy | null): boolean {
@@ -228,23 +255,30 @@ export class EffectRunner {
     queue.readyJobs.delete(job);
     queue.runningCount += 1;
     job.isRunning = true;
-    void this.#runJob(job, policy).then(() => {
+    void this.#runJob(job, policy).then((result) => {
       queue.runningCount -= 1;
       job.isRunning = false;
-      job.marks = null;
       this.#marked.delete(job);
-      this.#removeSuspect(job);
+      if (result !== "paused") {
+        job.marks = null;
+        this.#removeSuspect(job);
+      } else if (job.marks === 0 && this.#isWanted(job)) queue.readyJobs.add(job);
       this.#startSoon();
     });
     return true;
   }
 
   /** A job counts as running until its outcome is applied. That bounds the repeats after a crash. */
-  async #runJob(job: EffectJob, policy: EffectPolicy): Promise<void> {
+  async #runJob(job: EffectJob, policy: EffectPolicy): Promise<"paused" | void> {
     if (job.marks !== null && this.#host.agenda.work?.isEnabled) {
       this.#marked.add(job);
       await this.#proposeMarks(job, job.marks + 1);
       if (!this.#isWanted(job)) return;
+      // A pause may have been applied while the mark was in flight.
+      if (this.#isPaused(job.queue.name)) {
+        await this.#proposeMarks(job, job.marks);
+        return "paused";
+      }
     }
     let outcome: Uint8Array;
     try {
@@ -262,7 +296,9 @@ export class EffectRunner {
     }
     job.queue.failingJobs.delete(job);
     await this.#propose(job, outcome);
-    if (this.#isWanted(job)) this.#jobs.delete(job.id);
+    if (!this.#isWanted(job)) return;
+    this.#jobs.delete(job.id);
+    job.queue.jobCount -= 1;
   }
 
   #proposeMarks(job: EffectJob, marks: number): Promise<void> {

@@ -1,14 +1,17 @@
 /**
- * What an operator can do on the leader: list, retry and cancel work, and reset the date.
+ * What an operator can do on the leader: list, retry, cancel and pause work, and reset the date.
  *
  * @module
  */
 import { InvalidRequestError, NotFoundError, RefusedError } from "../../../base/errors.ts";
-import { AGENDA_FORMAT } from "../../../base/types.ts";
+import { MACHINE_VERSION_MAX } from "../../../base/limits.ts";
+import { AGENDA_FORMAT, APPLICATION_FORMAT } from "../../../base/types.ts";
 import type { LeaderHost } from "../../../core/state_machine/leader_service.ts";
 import type {
   AgendaWork,
   DateReset,
+  EffectPause,
+  MachineAgenda,
   SteerRequest,
   SteerResult,
   WorkItem,
@@ -20,14 +23,20 @@ import type { EffectRunner } from "./effect_runner.ts";
 
 const REQUEST_ID_LENGTH_MAX = 128;
 
+export interface PauseReply {
+  readonly pause: EffectPause;
+  /** True if the leader's own settings pause its effects. No request lifts that pause. */
+  readonly isLeaderPaused: boolean;
+}
+
 export class WorkControl {
   readonly #leader: LeaderHost;
-  readonly #optionalWork: AgendaWork | undefined;
+  readonly #agenda: MachineAgenda;
   readonly #effects: EffectRunner;
 
-  constructor(leader: LeaderHost, work: AgendaWork | undefined, effects: EffectRunner) {
+  constructor(leader: LeaderHost, agenda: MachineAgenda, effects: EffectRunner) {
     this.#leader = leader;
-    this.#optionalWork = work;
+    this.#agenda = agenda;
     this.#effects = effects;
   }
 
@@ -37,21 +46,12 @@ export class WorkControl {
   }
 
   /** `call` has the other fields of a `SteerRequest`. */
-  async steer(action: SteerRequest["action"], call: OperatorCall): Promise<SteerResult> {
-    const { requestId, id, name } = call;
-    const hasOneTarget = (id === undefined) !== (name === undefined);
-    const hasRequestId = typeof requestId === "string" && requestId.length <= REQUEST_ID_LENGTH_MAX;
-    if (!hasOneTarget || typeof (id ?? name) !== "string" || !hasRequestId) {
-      throw new InvalidRequestError(
-        `Cannot ${action} work: expected a request id, and either an id or a name`,
-      );
+  async steer(action: "retry" | "cancel", call: OperatorCall): Promise<SteerResult> {
+    const { id, name } = call;
+    if ((id === undefined) === (name === undefined) || typeof (id ?? name) !== "string") {
+      throw new InvalidRequestError(`Cannot ${action} work: expected either an id or a name`);
     }
-    // A request id that is reused for other work must not get the earlier result.
-    const key = JSON.stringify([requestId, action, id, name, call.isFailedOnly]);
-    const command = this.work.steerCommand(
-      { ...call, action, requestId: new SeededRandom(key).uuid() } as SteerRequest,
-    );
-    const result = await this.#propose(command) as SteerResult;
+    const result = await this.#proposeOnce(action, call);
     if (result.changed + result.skipped > 0) return result;
     const target = `${id === undefined ? "name" : "id"} ${JSON.stringify(id ?? name)}`;
     throw new NotFoundError(`Cannot find work to ${action} with the ${target}`, {
@@ -59,15 +59,56 @@ export class WorkControl {
     });
   }
 
+  async setPause(action: "pause" | "resume", call: OperatorCall): Promise<PauseReply> {
+    const { id, name } = call;
+    if (id !== undefined || (name !== undefined && typeof name !== "string")) {
+      throw new InvalidRequestError(`Cannot ${action} effects: expected a name, or no target`);
+    }
+    const { pause } = this.work;
+    if (pause === undefined) {
+      throw new RefusedError(`This request needs data format ${APPLICATION_FORMAT}`, [], {
+        fix: [
+          "upgrade every node and the library of the state machine, and let no node hold the format",
+          "until then, pause effects by restarting every node with --pause-effects",
+        ],
+      });
+    }
+    // A misspelled name would let the operator believe that the effect has stopped.
+    const isKnown = name === undefined || pause.names.includes(name) ||
+      this.#agenda.hasEffect(name, MACHINE_VERSION_MAX);
+    if (!isKnown) {
+      throw new NotFoundError(`Cannot ${action} ${JSON.stringify(name)}: no effect has that name`, {
+        fix: [`check the name, or omit it to ${action} all effects; timers cannot be paused`],
+      });
+    }
+    await this.#proposeOnce(action, call);
+    return { pause: this.work.pause!, isLeaderPaused: this.#leader.pausesEffects };
+  }
+
   async resetDate(): Promise<DateReset> {
     return await this.#propose(this.work.resetDateCommand) as DateReset;
   }
 
   get work(): AgendaWork {
-    if (this.#optionalWork !== undefined) return this.#optionalWork;
+    if (this.#agenda.work !== undefined) return this.#agenda.work;
     throw new RefusedError("The state machine was built with release 0.4.0 of the library", [], {
       fix: ["build the state machine with the same release as the node"],
     });
+  }
+
+  async #proposeOnce(action: SteerRequest["action"], call: OperatorCall): Promise<SteerResult> {
+    const { requestId, id, name } = call;
+    if (typeof requestId !== "string" || requestId.length > REQUEST_ID_LENGTH_MAX) {
+      throw new InvalidRequestError(
+        `Cannot ${action} work: expected a request id of at most ${REQUEST_ID_LENGTH_MAX} characters`,
+      );
+    }
+    // A request id that is reused for other work must not get the earlier result.
+    const key = JSON.stringify([requestId, action, id, name, call.isFailedOnly]);
+    const command = this.work.steerCommand(
+      { ...call, action, requestId: new SeededRandom(key).uuid() } as SteerRequest,
+    );
+    return await this.#propose(command) as SteerResult;
   }
 
   async #propose(command: Uint8Array): Promise<unknown> {

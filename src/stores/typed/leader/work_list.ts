@@ -6,7 +6,7 @@
 import { WORK_PAGE_ITEMS_MAX } from "../../../base/limits.ts";
 import { nextTurn } from "../../../base/runtime/next_turn.ts";
 import type { LeaderHost } from "../../../core/state_machine/leader_service.ts";
-import type { WorkItem } from "../../../core/state_machine/machine_agenda.ts";
+import type { EffectPause, WorkItem } from "../../../core/state_machine/machine_agenda.ts";
 import type { OperatorCall } from "../../../core/wire/messages/operator_call.ts";
 import type { WorkControl } from "./work_control.ts";
 
@@ -22,6 +22,9 @@ export interface WorkPage {
   readonly total: number;
   /** False if the data format is too old for failed work, retries and cancellations. */
   readonly isEnabled: boolean;
+  /** These two fields are absent before format 12. */
+  readonly droppedCount?: number | undefined;
+  readonly pause?: EffectPause | undefined;
 }
 
 export async function listWork(
@@ -34,7 +37,8 @@ export async function listWork(
   const limit = Math.min(Number(call.limit ?? 0), WORK_PAGE_ITEMS_MAX);
   const lengthMax = id === undefined ? TEXT_LENGTH_MAX : PAGE_LENGTH_MAX;
   await leader.readBarrier();
-  const { isEnabled, counts } = control.work;
+  const { isEnabled, counts, droppedCount, pause } = control.work;
+  const summary = { isEnabled, droppedCount, pause };
   const count = counts.failed + counts.effects + counts.timers;
   const items: WorkPage["items"][number][] = [];
   let [examined, total, pageLength] = [0, 0, 0];
@@ -52,7 +56,7 @@ export async function listWork(
       ];
       items.push({ ...item, key, input, isTruncated: key !== item.key || input !== item.input });
       pageLength += JSON.stringify(items.at(-1)).length;
-    } else if ((id ?? name ?? state) === undefined) return { items, total: count, isEnabled };
+    } else if ((id ?? name ?? state) === undefined) return { items, total: count, ...summary };
   }
-  return { items, total, isEnabled };
+  return { items, total, ...summary };
 }

@@ -7,8 +7,13 @@
 import { assert } from "../../../base/assert.ts";
 import { DeadlineQueue, type QueuedDeadline } from "../../../base/collections/deadline_queue.ts";
 import { FAILED_WORK_BYTES_MAX, FAILED_WORK_MAX } from "../../../base/limits.ts";
-import type { PendingEffect, SteerResult } from "../../../core/state_machine/machine_agenda.ts";
+import type {
+  EffectPause,
+  PendingEffect,
+  SteerResult,
+} from "../../../core/state_machine/machine_agenda.ts";
 import { SeededRandom } from "../seeded_random.ts";
+import { NO_PAUSE } from "./effect_pause.ts";
 import { foreignSnapshotError } from "./state_snapshot.ts";
 import { hashPrimitive } from "./value_hash.ts";
 
@@ -55,13 +60,16 @@ export interface AgendaChanges {
   timers?: Map<string, Timer | null>;
   effects?: Map<string, Effect | null>;
   failed?: Map<string, FailedWork | null>;
+  /** True if the entries that `failed` displaces are counted. This starts with format 12. */
+  countsDropped?: boolean;
 }
 
 /**
  * A snapshot stores records of five fields. The record of a timer or an effect starts with text.
- * The records of format 11 start with one of these tags. All but `steered` describe the next item.
+ * The other records start with one of these tags. The first three describe the next item. Tags 1 to
+ * 4 need format 11, and the others need format 12.
  */
-const TAG = { timer: 1, effect: 2, failed: 3, steered: 4 } as const;
+const TAG = { timer: 1, effect: 2, failed: 3, steered: 4, dropped: 5, pause: 6 } as const;
 const FIELD_COUNT = 5;
 
 /** The number of an operator's requests whose repeats are recognized. It is part of format 11. */
@@ -119,6 +127,9 @@ export class Agenda {
    * then must not run, because it may misread the state.
    */
   reshapedIn = 0;
+  /** The failed items that the full list has dropped since the upgrade to format 12. */
+  droppedCount = 0;
+  #pause = NO_PAUSE;
   readonly #blockedTimers = new Set<Timer>();
   readonly #timers = new Map<string, QueuedTimer>();
   readonly #effects = new Map<string, Effect>();
@@ -146,6 +157,10 @@ export class Agenda {
     return this.#steered;
   }
 
+  get pause(): EffectPause {
+    return this.#pause;
+  }
+
   get firstTimer(): Timer | undefined {
     const timer = this.#timerQueue.first();
     return timer && this.#blockedTimers.has(timer) ? undefined : timer;
@@ -167,11 +182,12 @@ export class Agenda {
   }
 
   /** Applies the changes, and adds them to the hash of all writes. */
-  commit({ timers, effects, failed }: AgendaChanges, writes: { hash: number } | null): void {
+  commit(changes: AgendaChanges, writes: { hash: number } | null): void {
+    const { timers, effects, failed, countsDropped } = changes;
     if (timers === undefined && effects === undefined && failed === undefined) return;
     timers?.forEach((timer, key) => this.#setTimer(key, timer));
     effects?.forEach((effect, id) => this.#setEffect(id, effect));
-    failed?.forEach((work, id) => this.#setFailed(id, work));
+    failed?.forEach((work, id) => this.#setFailed(id, work, countsDropped));
     if (writes === null) return;
     for (const [id, change] of [...timers ?? [], ...effects ?? [], ...failed ?? []]) {
       const fields = change === null ? [id] : toFields("item" in change ? change.item : change);
@@ -183,6 +199,14 @@ export class Agenda {
   setMarks(effect: Effect, marks: number, writes: { hash: number } | null): void {
     this.#effects.set(effect.id, { ...effect, marks });
     if (writes !== null) writes.hash = hashPrimitive(hashPrimitive(writes.hash, effect.id), marks);
+  }
+
+  setPause(pause: EffectPause, writes: { hash: number } | null): void {
+    this.#pause = pause;
+    if (writes === null) return;
+    for (const field of [pause.isAll, ...pause.names]) {
+      writes.hash = hashPrimitive(writes.hash, field);
+    }
   }
 
   recordSteered(requestId: string, result: SteerResult): void {
@@ -202,13 +226,20 @@ export class Agenda {
     for (const [requestId, { changed, skipped }] of this.#steered) {
       fields.push(TAG.steered, requestId, changed, skipped, null);
     }
+    if (this.droppedCount > 0) fields.push(TAG.dropped, this.droppedCount, null, null, null);
+    const { isAll, names } = this.#pause;
+    // A record without a name stands for `isAll`.
+    for (const name of isAll ? [null, ...names] : names) {
+      fields.push(TAG.pause, name, null, null, null);
+    }
     return fields;
   }
 
   restore(fields: readonly unknown[]): void {
     const all = [this.#timers, this.#blockedTimers, this.#effects, this.#failed, this.#steered];
     for (const collection of all) collection.clear();
-    this.#failedBytes = 0;
+    this.#failedBytes = this.droppedCount = 0;
+    const pause = this.#pause = { isAll: false as boolean, names: [] as string[] };
     this.#timerQueue = newTimerQueue();
     let extras: object | null = null;
     let failure: Omit<FailedWork, "item"> | null = null;
@@ -224,6 +255,9 @@ export class Agenda {
       } else if (first === TAG.effect) extras = { marks: a, failures: b, outcome: c ?? undefined };
       else if (first === TAG.failed) failure = { failedAtMs: a!, error: b! };
       else if (first === TAG.steered) this.#steered.set(a!, { changed: b!, skipped: c! });
+      else if (first === TAG.dropped) this.droppedCount = a!;
+      else if (first === TAG.pause && a === null) pause.isAll = true;
+      else if (first === TAG.pause) pause.names.push(a!);
       else {
         const hasTexts = [first, a, b].every((field) => typeof field === "string");
         const hasNumbers = Number.isFinite(c) && (typeof d === "string" || Number.isFinite(d));
@@ -240,7 +274,7 @@ export class Agenda {
   }
 
   /** Drops the oldest entries beyond the limits, but never the new one. */
-  #setFailed(id: string, work: FailedWork | null): void {
+  #setFailed(id: string, work: FailedWork | null, countsDropped = false): void {
     const replaced = this.#failed.get(id);
     if (replaced !== undefined) this.#failedBytes -= byteCountOf(replaced);
     this.#failed.delete(id);
@@ -250,6 +284,7 @@ export class Agenda {
       this.#failed.size >= FAILED_WORK_MAX || this.#failedBytes > FAILED_WORK_BYTES_MAX;
     while (this.#failed.size > 0 && isFull()) {
       this.#setFailed(this.#failed.keys().next().value!, null);
+      if (countsDropped) this.droppedCount += 1;
     }
     this.#failed.set(id, work);
   }

@@ -19,9 +19,10 @@ import { CommandFailure, ExitCode } from "../errors/exit_codes.ts";
 
 function unsupportedError({ action }: OperatorCall): UsageError {
   const needed = action.endsWith("_sql") ? "SQL store" : "state machine from defineStateMachine";
+  const release = action === "pause_work" || action === "resume_work" ? "0.6.0" : "0.5.0";
   const others = "for SQL, use raft sql ps; for typed state, use raft work ls";
   return new UsageError("Cannot use this command with this cluster", {
-    why: [`its leader runs no ${needed}, or a release before 0.5.0`],
+    why: [`its leader runs no ${needed}, or a release before ${release}`],
     fix: ["check --endpoints, and the versions in raft status", others],
   });
 }

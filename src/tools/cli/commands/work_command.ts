@@ -1,5 +1,5 @@
 /**
- * `raft work ls`, `retry` and `cancel`: the timers and effects of a typed state machine.
+ * The `raft work` commands, for the timers and effects of a typed state machine.
  *
  * @module
  */
@@ -15,9 +15,11 @@ import {
   toggle,
 } from "../../../core/config/settings.ts";
 import { UsageError } from "../../../core/config/usage_error.ts";
-import type { SteerResult } from "../../../core/state_machine/machine_agenda.ts";
+import type { EffectPause, SteerResult } from "../../../core/state_machine/machine_agenda.ts";
 import { LIST_WORK } from "../../../core/wire/messages/operator_call.ts";
+import type { PauseReply } from "../../../stores/typed/leader/work_control.ts";
 import type { WorkPage } from "../../../stores/typed/leader/work_list.ts";
+import { describePause, NO_PAUSE } from "../../../stores/typed/state/effect_pause.ts";
 import { printable, toBytes } from "../bytes_text.ts";
 import { callLeader } from "../cluster/operator_call.ts";
 import { type Command, type CommandContext, declareCommand, type Examples } from "../command.ts";
@@ -35,6 +37,21 @@ const nameOption = optional(text({
   placeholder: "NAME",
   summary: "Select all timers of this command, or all requests of this effect",
 }));
+
+const requestIdOption = optional(text({
+  placeholder: "ID",
+  summary: "Repeat a request whose outcome is unknown, without applying it twice",
+}));
+
+interface CommandHelp {
+  readonly summary: string;
+  readonly description: string;
+  readonly examples: Examples;
+}
+
+function pauseFields({ isAll, names }: EffectPause): Record<string, boolean | readonly string[]> {
+  return { all: isAll, names: isAll ? [] : names, except: isAll ? names : [] };
+}
 
 /** Stored text comes from the application's users, so it must not control the terminal. */
 function shown(value: string | number | null, lengthMax = Infinity): string {
@@ -93,7 +110,8 @@ export const workLs = declareCommand({
   }),
   async run(context, { arguments: { id }, options }) {
     const call = { action: LIST_WORK, id, ...options };
-    const { items, total, isEnabled } = await callLeader<WorkPage>(context, call);
+    const page = await callLeader<WorkPage>(context, call);
+    const { items, total, isEnabled, droppedCount: dropped = null, pause = NO_PAUSE } = page;
     if (id !== undefined && total === 0) {
       throw new CommandFailure(`Cannot find work with the id "${shown(id)}"`, {
         exit: ExitCode.notFound,
@@ -103,13 +121,24 @@ export const workLs = declareCommand({
     const next = options.skip + items.length;
     const rows = items.map(rowOf);
     const lines = id === undefined ? [COLUMNS, ...rows] : items.flatMap(detailsOf);
+    const pauseText = describePause(pause);
+    const droppedText = `the list of failed work has dropped ${counted(dropped ?? 0, "item")} ` +
+      "so far, because it was full; dropped work cannot be retried";
     return {
-      document: { items: items.map((item) => ({ ...item })), total, more: next < total },
+      document: {
+        items: items.map((item) => ({ ...item })),
+        total,
+        more: next < total,
+        dropped,
+        paused: pauseFields(pause),
+      },
       text: items.length === 0 ? "" : alignColumns(lines),
       table: { columns: COLUMNS, rows },
       notes: [
         ...total === 0 ? ["found no timers or effects"] : [],
         ...next < total ? [`${total - next} more: continue with --skip ${next}`] : [],
+        ...dropped ? [droppedText] : [],
+        ...pauseText === null ? [] : [`${pauseText} until you run raft work resume`],
         ...isEnabled ? [] : ["the cluster keeps no failed work until its data format is upgraded"],
       ],
     };
@@ -128,10 +157,7 @@ async function refuseBulkCancel(context: CommandContext, name: string): Promise<
   });
 }
 
-function steerCommand(
-  action: "retry" | "cancel",
-  help: { readonly summary: string; readonly description: string; readonly examples: Examples },
-): Command {
+function steerCommand(action: "retry" | "cancel", help: CommandHelp): Command {
   return declareCommand({
     name: `work ${action}`,
     isWrite: true,
@@ -141,10 +167,7 @@ function steerCommand(
     options: settings({
       name: nameOption,
       failed: toggle({ summary: "Select only failed work" }),
-      requestId: optional(text({
-        placeholder: "ID",
-        summary: "Repeat a request whose outcome is unknown, without applying it twice",
-      })),
+      requestId: requestIdOption,
     }),
     async run(context, { arguments: { id }, options: { name, failed, requestId } }) {
       if ((id === undefined) === (name === undefined)) {
@@ -194,4 +217,49 @@ export const workCancel = steerCommand("cancel", {
   examples: {
     "raft work cancel --name renew --failed": "discard the failed timers of the command renew",
   },
+});
+
+const LEADER_PAUSED = "the leader starts no effects until it is restarted without " +
+  "--pause-effects and --accept-replay";
+
+function pauseCommand(action: "pause" | "resume", help: CommandHelp): Command {
+  return declareCommand({
+    name: `work ${action}`,
+    isWrite: true,
+    isConfirmationOnly: true,
+    ...help,
+    options: settings({
+      name: optional(text({ placeholder: "NAME", summary: "Select only this effect" })),
+      requestId: requestIdOption,
+    }),
+    async run(context, { options: { name, requestId } }) {
+      requestId ??= randomHexId((await context.runtime()).random);
+      const call = { action: `${action}_work`, name, requestId };
+      const { pause, isLeaderPaused } = await callLeader<PauseReply>(context, call);
+      return {
+        document: { paused: pauseFields(pause), isLeaderPaused },
+        text: describePause(pause) ?? "the cluster has no pause",
+        notes: isLeaderPaused ? [LEADER_PAUSED] : [],
+      };
+    },
+  });
+}
+
+export const workPause = pauseCommand("pause", {
+  summary: "Stop starting effects in the whole cluster",
+  description: "Running attempts finish, and commands and timers continue. Paused effects stay " +
+    "pending and use no attempts. The pause survives failovers and restarts, and raft health " +
+    "reports it.\n\nOnly operators may use this command, and the nodes log it with the event audit.",
+  examples: {
+    "raft work pause": "pause all effects",
+    "raft work pause --name charge": "pause one effect",
+  },
+});
+
+export const workResume = pauseCommand("resume", {
+  summary: "Start paused effects again",
+  description: "Without --name, ends every pause from raft work pause. With --name, other " +
+    "effects stay paused. It never lifts --pause-effects or --accept-replay.\n\nOnly operators " +
+    "may use this command, and the nodes log it with the event audit.",
+  examples: { "raft work resume": "resume all effects" },
 });

@@ -107,6 +107,17 @@ describe("an operator's call", () => {
     assert.equal(JSON.parse(String(line.target)).name, "fail");
   });
 
+  it("pauses effects only for an operator and from format 12, and is audited", async () => {
+    const call = { action: "pause_work", requestId: "a" };
+    const [world, older] = [await open(), await open({ formatMax: AGENDA_FORMAT })];
+    const refused = send(older, older.clientAt(older.leader, "alice", "operator"), call);
+    await assert.rejects(refused, { code: "refused" });
+    const denied = send(world, world.clientAt(world.leader, "bob", "writer"), call);
+    await assert.rejects(denied, { code: "denied" });
+    await send(world, world.clientAt(world.leader, "alice", "operator"), call);
+    assert.deepEqual(auditOf(world), [`${world.leader}: pause_work done by alice`]);
+  });
+
   it("lists pending work in an older format, and refuses to change it", async () => {
     const world = await open({ formatMax: AGENDA_FORMAT - 1 });
     const client = world.clientAt(world.leader, "alice", "operator");

@@ -243,11 +243,76 @@ describe("raft work", () => {
   });
 });
 
-describe("raft start --pause-effects", () => {
-  const findingsOf = async (world: WorkWorld): Promise<string[]> =>
-    JSON.parse((await world.run("health --json")).output).findings
-      .map(({ code, nodes }: Record<string, string>) => `${code} ${nodes}`);
+async function findingsOf(world: WorkWorld): Promise<string[]> {
+  return JSON.parse((await world.run("health --json")).output).findings
+    .map(({ code, nodes }: Record<string, string>) => `${code} ${nodes}`);
+}
 
+describe("the health of work", () => {
+  it("shows a failure until it is handled, and never blocks raft wait healthy", async () => {
+    const world = await WorkWorld.open();
+    await world.send("plan", [["ada"], 0]);
+    assert.deepEqual(await findingsOf(world), ["work_failed 1"]);
+    assert.match(await world.exec("wait healthy"), /"renew"/);
+    await world.pass(300_000);
+    assert.deepEqual(await findingsOf(world), ["work_unresolved 1"]);
+    assert.match(await world.exec("health", 0), /"renew"/);
+    await world.exec("work cancel --name renew --failed");
+    assert.deepEqual(await findingsOf(world), []);
+  });
+
+  it("stops reporting a failing effect that is paused or cancelled", async () => {
+    const world = await WorkWorld.open();
+    for (let count = 0; count < 4; count += 1) await world.send("send", "down");
+    await world.exec("work pause");
+    assert.deepEqual(await findingsOf(world), ["work_paused 1"]);
+    await world.exec("work resume");
+    await world.exec(`work cancel ${await world.idOf("--name mail")}`);
+    assert.deepEqual(await findingsOf(world), ["effect_failing 1"]);
+    await world.exec("work cancel --name mail --yes");
+    assert.deepEqual(await findingsOf(world), []);
+  });
+});
+
+describe("raft work pause", () => {
+  it("holds effects across a snapshot and a restart, while timers continue", async () => {
+    const world = await WorkWorld.open();
+    await world.send("repair");
+    await world.exec("work pause --name mail");
+    await world.send("send", "sent");
+    await world.exec("snapshot trigger");
+    world.up(1, `--id 1 ${TYPED}`);
+    assert.match(await world.exec("wait healthy"), /"mail"/);
+    await world.send("plan", [["ada"], 0]);
+    assert.deepEqual([await world.done(), await world.list()], [["ada"], [
+      "effect sent pending 0",
+    ]]);
+    await world.exec("work resume");
+    assert.deepEqual([await world.done(), await findingsOf(world)], [["ada", "sent"], []]);
+  });
+
+  it("lets a running attempt continue, and holds a retry until that effect is resumed", async () => {
+    const world = await WorkWorld.open();
+    for (const to of ["slow", "down"]) await world.send("send", to);
+    await world.exec("work pause");
+    await world.exec("work retry --name mail");
+    assert.deepEqual(await world.list(), ["effect slow running 1", "effect down pending 1"]);
+    const { paused } = await world.document("work resume --name mail");
+    assert.deepEqual(paused, { all: true, names: [], except: ["mail"] });
+    await world.pass(500);
+    assert.deepEqual(world.calls, ["slow", "down", "down"]);
+  });
+
+  it("rejects a name that is no effect, and outlasts the repeat of an earlier resume", async () => {
+    const world = await WorkWorld.open();
+    for (const name of ["mial", "renew"]) await world.exec(`work pause --name ${name}`, 3);
+    await world.exec("work resume --request-id a");
+    await world.exec("work pause");
+    assert.equal((await world.document("work resume --request-id a")).paused.all, true);
+  });
+});
+
+describe("raft start --pause-effects", () => {
   it("holds the effects of a leader, shows on a follower, and is not stored", async () => {
     const world = await WorkWorld.open(3);
     world.up(2, `--id 2 ${TYPED} --pause-effects`);
@@ -256,6 +321,7 @@ describe("raft start --pause-effects", () => {
     await world.exec("transfer 2");
     await world.send("repair");
     await world.send("send", "sent");
+    assert.equal((await world.document("work resume")).isLeaderPaused, true);
     await world.send("plan", [["ada"], 0]);
     assert.deepEqual([await world.done(), world.calls], [["ada"], []]);
     assert.deepEqual(await world.list(), ["effect sent pending 0"]);

@@ -1,0 +1,27 @@
+/**
+ * The rules of an operator's pause of effects. The last request that covers an effect decides.
+ *
+ * @module
+ */
+import type { EffectPause } from "../../../core/state_machine/machine_agenda.ts";
+
+export const NO_PAUSE: EffectPause = { isAll: false, names: [] };
+
+export function isPaused({ isAll, names }: EffectPause, name: string): boolean {
+  return isAll !== names.includes(name);
+}
+
+/** Pauses or resumes one effect, or all effects if there is no name. */
+export function withPaused(pause: EffectPause, pauses: boolean, name?: string): EffectPause {
+  if (name === undefined) return { isAll: pauses, names: [] };
+  const others = pause.names.filter((other) => other !== name);
+  return { isAll: pause.isAll, names: pauses === pause.isAll ? others : [...others, name] };
+}
+
+/** Returns null if no effect is paused. */
+export function describePause({ isAll, names }: EffectPause): string | null {
+  if (names.length === 0) return isAll ? "all effects are paused" : null;
+  const list = names.map((name) => JSON.stringify(name)).join(", ");
+  if (isAll) return `all effects except ${list} are paused`;
+  return names.length === 1 ? `the effect ${list} is paused` : `the effects ${list} are paused`;
+}
