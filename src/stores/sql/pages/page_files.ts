@@ -182,6 +182,7 @@ export class PageFiles {
   async #replaceRecord(mark: Uint8Array): Promise<void> {
     const { files, dataPath } = this.context;
     const state = copyState(this.state);
+    this.journal.compact();
     this.journal.write(state.dirtyPages.values());
     this.journal.write(state.stagedPages.values());
     // Until the record is replaced, a crash can return to any of these states.
@@ -223,6 +224,13 @@ export class PageFiles {
     // Otherwise an idle node would keep a large journal, and no offline check would read the pages.
     const bytesMin = dirtyPages.size === 0 ? 0 : 4 * UNSYNCED_BYTES_MAX;
     if (state.dirtyPages.size * PAGE_BYTES > bytesMin) await this.context.save();
+  }
+
+  /** True if saves would shrink the journal, as after a discarded change or a snapshot. */
+  get isJournalOversized(): boolean {
+    const counts = [this.state, ...this.#snapshotStates]
+      .map(({ dirtyPages, stagedPages }) => dirtyPages.size + stagedPages.size);
+    return !this.#isClosed && this.journal.isLargerThanNeeded(counts.reduce((a, b) => a + b));
   }
 
   /** True if a flush would first copy more than `count` truncated pages for a running snapshot. */

@@ -11,6 +11,7 @@ import type { PageAssertions } from "./page_assertions.ts";
 const MEMORY_PAGES_MAX = 1024;
 /** The file keeps this many slots, because overwriting is faster than growing. */
 const SLOTS_KEPT = 8192;
+const MOVED_PAGES_MAX = 2048;
 
 export interface JournalPage {
   readonly checksum: number;
@@ -33,6 +34,10 @@ export class PageJournal {
     this.file = file;
     this.#assertions = assertions;
     this.#slotCount = Math.floor(fileBytes / PAGE_BYTES);
+  }
+
+  isLargerThanNeeded(pagesInUse: number): boolean {
+    return this.#slotCount > SLOTS_KEPT + pagesInUse;
   }
 
   /** Takes ownership of `bytes`. Never fails, because a committed entry must be applied. */
@@ -84,6 +89,21 @@ export class PageJournal {
       page.content = slot;
       this.#pagesInFile.add(page);
       this.#pagesInMemory.delete(page);
+    }
+  }
+
+  /**
+   * Copies pages from the end of the file into free slots, so that the file can shrink. Their old
+   * slots stay intact for the last saved record, until the next `keepOnly`.
+   */
+  compact(): void {
+    if (!this.isLargerThanNeeded(this.#pagesInFile.size)) return;
+    const pages = [...this.#pagesInFile].filter(({ content }) =>
+      Number(content) >= this.#pagesInFile.size
+    );
+    for (const page of pages.slice(0, Math.min(MOVED_PAGES_MAX, this.#freeSlots.length))) {
+      this.file.write([this.read(page)], this.#freeSlots.at(-1)! * PAGE_BYTES);
+      page.content = this.#freeSlots.pop()!;
     }
   }
 

@@ -167,8 +167,9 @@ export class PageMachine implements PersistentStateMachine {
     }
   }
 
-  /** Truncates the file if that frees 1 MiB. A reader or a snapshot can delay it, so repeat it. */
+  /** Truncates oversized files. A reader or a snapshot can delay it, so repeat it. */
   async shrinkFile(): Promise<void> {
+    if (this.#files?.isJournalOversized) this.#files.context.save().catch(() => {});
     const bytes = await this.#files?.context.files.size(this.#files.databasePath).catch(() => 0);
     if ((bytes ?? 0) < this.databaseBytes + 1024 * 1024) return;
     this.#flushIfDue(1);

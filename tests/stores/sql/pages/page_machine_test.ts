@@ -89,6 +89,30 @@ describe("PageMachine", () => {
     assert.equal(await pagesAfterShrink(), 2);
   });
 
+  it("frees the journal after a discarded change, and keeps each save readable", async () => {
+    const { host, machine } = await opened();
+    const slotCount = async () => (await host.run(host.runtime.files.size("data/journal")))! / 4096;
+    for (let part = 0; part < 33; part += 1) {
+      write(machine, Array.from({ length: 256 }, (_, at) => 2 + 256 * part + at), 0, { part });
+    }
+    await host.run(host.save());
+    write(machine, [2, 3], 7, { pageCount: 3 });
+    await host.run(host.save());
+    const expected = digestOf(machine);
+    const savedDigest = async () => {
+      const reopened = new PageMachine();
+      await host.run(reopened.openFiles(machine.files.context));
+      return digestOf(reopened);
+    };
+    assert.ok(await slotCount() > 8192);
+    // This is the state after a crash in the middle of the next save.
+    machine.files.journal.compact();
+    assert.deepEqual(await savedDigest(), expected);
+    await host.run(machine.shrinkFile());
+    await host.advance(1_000);
+    assert.deepEqual([await slotCount(), await savedDigest()], [8192, expected]);
+  });
+
   it("rejects a snapshot that is truncated, too long or of another kind", async () => {
     const { host, machine } = await opened();
     const good = snapshotOf(machine);
