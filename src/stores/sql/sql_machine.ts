@@ -17,9 +17,13 @@ import { PAGE_BYTES, type SqlLimits } from "./protocol/sql_limits.ts";
 import type { StartSqlProcess } from "./protocol/sql_process.ts";
 import { BUILT_IN, type BuiltInParts, DEFAULT_PARTS } from "../../core/state_machine/store.ts";
 
-/** docs/internals/sql.md explains how these two values divide the disk. */
-const DISK_PER_DATABASE = 3.5;
+/** docs/internals/sql.md explains how these values divide the disk. */
+const ADVISED_DISK_PER_DATABASE = 3.5;
+const DATABASE_COPIES = 3;
+const CHANGE_COPIES = 4;
 const RESERVE_BYTES = 128 * 1024 * 1024;
+/** `DROP TABLE` writes the free list and the pointer map, which need less than this share. */
+const DROP_SHARE = 1 / 256;
 
 function partsOf(machine: SqlMachine): BuiltInParts {
   const snapshots = {
@@ -36,8 +40,8 @@ export class SqlMachine extends PageMachine implements ServedMachine {
   [BUILT_IN]: BuiltInParts = partsOf(this);
   readonly #startProcess: StartSqlProcess;
   readonly limits: SqlLimits;
-  /** The largest database that the disk of this server, and the disks of a quorum, can hold. */
-  #capacity = { own: Infinity, quorum: Infinity };
+  /** The disk of this server, and the smallest disk that a quorum needs. */
+  #diskBytes = { own: Infinity, quorum: Infinity };
   #disk = { free: Infinity, largest: 0 };
 
   constructor(startProcess: StartSqlProcess, limits: SqlLimits) {
@@ -47,17 +51,21 @@ export class SqlMachine extends PageMachine implements ServedMachine {
   }
 
   get notes(): Note[] {
-    const [{ own, quorum }, { maxBytes = Infinity }] = [this.#capacity, this.limits];
+    const [{ own, quorum }, { maxBytes = Infinity }] = [this.#diskBytes, this.limits];
     const usedBytes = this.#usedBytes();
-    const noteAt = (share: number, bytes: number, code: Note["code"], limit: string): Note[] => {
-      if (usedBytes < share * bytes) return [];
+    const noteAt = (from: number, bytes: number, code: Note["code"], limit: string): Note[] => {
+      if (usedBytes < from) return [];
       const use = `the database has ${formatSize(usedBytes)}, and ${limit} ${formatSize(bytes)}`;
       const fix = bytes === maxBytes ? "raise the limit" : "enlarge the disk";
       return [{ code, message: `${use}; delete data, or ${fix}` }];
     };
-    const full = noteAt(0.99, Math.min(quorum, maxBytes), "store_full", "it cannot grow beyond");
-    const near = full.length > 0 ? [] : noteAt(0.8, maxBytes, "store_nearly_full", "its limit is");
-    const low = noteAt(0.8, own, "disk_low", "this disk can hold a database of");
+    const bytesMax = Math.min(capacityOf(quorum), maxBytes);
+    const full = noteAt(0.99 * bytesMax, bytesMax, "store_full", "it cannot grow beyond");
+    const near = full.length > 0
+      ? []
+      : noteAt(0.8 * maxBytes, maxBytes, "store_nearly_full", "its limit is");
+    const lowBytes = 0.8 * advisedSizeOf(own);
+    const low = noteAt(lowBytes, capacityOf(own), "disk_low", "this disk can hold a database of");
     // Other files can fill the disk while the database is small. Warn below 10%, or 1 GiB if less.
     const isFilling = this.#disk.free < Math.min(this.#disk.largest / 10, 2 ** 30);
     const message = `only ${formatSize(this.#disk.free)} of the disk is free`;
@@ -67,17 +75,20 @@ export class SqlMachine extends PageMachine implements ServedMachine {
 
   disksMeasured(ownBytes: number, quorumBytes: number, free?: number | null): Promise<void> {
     this.#disk = { free: free ?? Infinity, largest: Math.max(this.#disk.largest, ownBytes) };
-    this.#capacity = { own: capacityOf(ownBytes), quorum: capacityOf(quorumBytes) };
+    this.#diskBytes = { own: ownBytes, quorum: quorumBytes };
     return this.shrinkFile();
   }
 
   [START_SERVICE](host: LeaderHost): SqlService {
     const [startProcess, { limits }] = [this.#startProcess, this];
     const pagesMax = (): { database: number; change: number } => {
-      const [{ quorum }, { pageCount }] = [this.#capacity, this.files.state];
-      const limit = Math.floor(Math.min(quorum, limits.maxBytes ?? Infinity) / PAGE_BYTES);
-      const sparePages = Math.max(0, DISK_PER_DATABASE * quorum / PAGE_BYTES - 3 * pageCount);
-      return { database: Math.max(limit, pageCount), change: 4096 + sparePages / 4 };
+      const [{ quorum }, { pageCount }] = [this.#diskBytes, this.files.state];
+      const bytesMax = Math.min(capacityOf(quorum), limits.maxBytes ?? Infinity);
+      const sparePages = withoutReserve(quorum) / PAGE_BYTES - DATABASE_COPIES * pageCount;
+      return {
+        database: Math.max(Math.floor(bytesMax / PAGE_BYTES), pageCount),
+        change: 4096 + Math.max(sparePages / CHANGE_COPIES, DROP_SHARE * pageCount),
+      };
     };
     return new SqlService({ host, machine: this, startProcess, limits, pagesMax });
   }
@@ -92,6 +103,15 @@ export class SqlMachine extends PageMachine implements ServedMachine {
   }
 }
 
+function withoutReserve(diskBytes: number): number {
+  return Math.max(diskBytes - RESERVE_BYTES, diskBytes * 2 / 3);
+}
+
+function advisedSizeOf(diskBytes: number): number {
+  return withoutReserve(diskBytes) / ADVISED_DISK_PER_DATABASE;
+}
+
 function capacityOf(diskBytes: number): number {
-  return Math.floor(Math.max(diskBytes - RESERVE_BYTES, diskBytes * 2 / 3) / DISK_PER_DATABASE);
+  const bytes = (diskBytes - RESERVE_BYTES) / DATABASE_COPIES;
+  return Math.floor(Math.max(bytes, advisedSizeOf(diskBytes)));
 }

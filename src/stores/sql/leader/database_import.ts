@@ -1,13 +1,21 @@
 /**
  * Replaces the database with an uploaded file. Each chunk becomes one part of a change, so the file
- * becomes visible at once. Any other change in the meantime makes the import void.
+ * becomes visible at once. Any other change in the meantime makes the import void. A part has only
+ * the pages that differ.
  *
  * @module
  */
-import { RaftError } from "../../../base/errors.ts";
+import { isSameBytes } from "../../../base/bytes.ts";
+import { RaftError, RefusedError } from "../../../base/errors.ts";
+import { sleep } from "../../../base/runtime/next_turn.ts";
 import type { ServiceCaller } from "../../../core/state_machine/leader_service.ts";
-import { hasSchema, isFirstPage, setJournalMode } from "../pages/database_header.ts";
-import { PartEncoder } from "../pages/page_change.ts";
+import {
+  hasSchema,
+  isFirstPage,
+  setJournalMode,
+  withoutFreePages,
+} from "../pages/database_header.ts";
+import { PartEncoder, type PartHeader } from "../pages/page_change.ts";
 import { wasApplied } from "../pages/page_machine.ts";
 import type { ImportChunk, SqlFailure } from "../protocol/sql_call.ts";
 import { IMPORT_CHUNK_BYTES, PAGE_BYTES } from "../protocol/sql_limits.ts";
@@ -31,44 +39,107 @@ const INTERRUPTED: SqlFailure = {
   message: "Nothing was imported, because another client wrote to the database or the leader " +
     "changed. Stop the other writers, and retry.",
 };
+const NO_SPACE: SqlFailure = {
+  code: "SQLITE_FULL",
+  message: "Nothing was imported, because the disks cannot hold both the current data and the " +
+    "pages that differ. Enlarge the disks to seven times the size of the data plus 128 MiB, or " +
+    "import into an empty database.",
+};
+
+/** The log rejects entries while a snapshot frees space for it. */
+const SPACE_RETRY_MS = 250;
+
+interface Upload {
+  readonly changeId: number;
+  readonly version: number;
+  part: number;
+  nextPage: number;
+  /** How many more pages may differ from those of the database. */
+  pagesLeft: number;
+}
 
 export class DatabaseImport {
   readonly #parts: ServiceParts;
-  #upload: { changeId: number; version: number; part: number; nextPage: number } | null = null;
+  readonly #restartSqlite: () => void;
+  #upload: Upload | null = null;
 
-  constructor(parts: ServiceParts) {
+  constructor(parts: ServiceParts, restartSqlite: () => void) {
     this.#parts = parts;
+    this.#restartSqlite = restartSqlite;
   }
 
   /** Resolves with true after the last chunk. */
   async addChunk(chunk: ImportChunk, caller: ServiceCaller): Promise<boolean | SqlFailure> {
     if (caller.may !== "operate") return DENIED;
     if (!isValidChunk(chunk)) return MALFORMED;
-    const { host, machine: { files } } = this.#parts;
     const { importId: changeId, firstPage } = chunk;
     const pages = new Uint8Array(chunk.pages);
     if (firstPage === 1) {
-      if (!chunk.replaces && hasSchema(files.read(1))) return NOT_EMPTY;
-      if (chunk.pageCount > Math.min(...Object.values(this.#parts.pagesMax()))) return DISK_FULL;
+      const refusal = await this.#begin(chunk);
+      if (refusal !== null) return refusal;
       setJournalMode(pages, "wal");
-      this.#upload = { changeId, version: files.state.version, part: 0, nextPage: 1 };
     }
+    const { files } = this.#parts.machine;
     const upload = this.#upload;
     if (upload?.changeId !== changeId || upload.nextPage !== firstPage) return INTERRUPTED;
     const encoder = new PartEncoder();
     for (let at = 0; at < pages.length; at += PAGE_BYTES) {
       const number = upload.nextPage++;
-      encoder.add(number, files.read(number), pages.subarray(at, at + PAGE_BYTES));
+      const [before, after] = [files.read(number), pages.subarray(at, at + PAGE_BYTES)];
+      // A flush saves the new size only if a page has changed. An added page always needs space.
+      const isRequired = number === 1 || number > files.state.pageCount;
+      if (isRequired || !isSameBytes(before, after)) encoder.add(number, before, after);
     }
+    upload.pagesLeft -= encoder.pagesAdded;
     const isLast = upload.nextPage > chunk.pageCount;
-    const command = encoder.finish({ ...upload, pageCount: isLast ? chunk.pageCount : 0 });
+    const header = { ...upload, pageCount: isLast ? chunk.pageCount : 0 };
     upload.part += 1;
-    try {
-      return wasApplied(await host.propose(command)) ? isLast : INTERRUPTED;
-    } catch (error) {
-      host.stopIfAssertion(error);
-      const isRejected = error instanceof RaftError && error.applied === "no";
-      return isLast && !isRejected ? OUTCOME_UNKNOWN : unavailable(errorMessage(error));
+    const failure = upload.pagesLeft < 0 ? NO_SPACE : await this.#propose(encoder, header);
+    if (failure !== null && files.state.stagedId === changeId) {
+      // The first part of another change discards the staged pages on every server.
+      const other = { ...upload, changeId: ~changeId >>> 0, part: 0, pageCount: 0 };
+      await this.#propose(new PartEncoder(), other);
+    }
+    return failure ?? isLast;
+  }
+
+  async #begin({ importId, pageCount, replaces }: ImportChunk): Promise<SqlFailure | null> {
+    const { files } = this.#parts.machine;
+    const { database, change } = this.#parts.pagesMax();
+    const firstPage = files.read(1);
+    const isEmpty = !hasSchema(firstPage);
+    if (!replaces && !isEmpty) return NOT_EMPTY;
+    if (pageCount > database) return DISK_FULL;
+    if (!isEmpty && pageCount - files.state.pageCount > change) return NO_SPACE;
+    const header = { changeId: importId, version: files.state.version, part: 0 };
+    if (isEmpty && pageCount > change && files.state.pageCount > 1) {
+      // The import needs the space that the pages of dropped tables still occupy.
+      const encoder = new PartEncoder();
+      encoder.add(1, firstPage, withoutFreePages(firstPage));
+      const failure = await this.#propose(encoder, { ...header, pageCount: 1 });
+      if (failure !== null) return failure === OUTCOME_UNKNOWN ? INTERRUPTED : failure;
+      header.version += 1;
+    }
+    this.#upload = { ...header, nextPage: 1, pagesLeft: isEmpty ? Infinity : change };
+    return null;
+  }
+
+  async #propose(encoder: PartEncoder, header: PartHeader): Promise<SqlFailure | null> {
+    const { host, host: { clock }, limits } = this.#parts;
+    const [command, isLast] = [encoder.finish(header), header.pageCount > 0];
+    const endMs = clock.nowMs() + limits.statementTimeoutMs;
+    for (;; await sleep(clock, SPACE_RETRY_MS)) {
+      try {
+        if (!wasApplied(await host.propose(command))) return INTERRUPTED;
+        if (isLast) this.#restartSqlite();
+        return null;
+      } catch (error) {
+        host.stopIfAssertion(error);
+        const lacksSpace = error instanceof RefusedError && error.lacks === "room";
+        if (lacksSpace && clock.nowMs() < endMs) continue;
+        const isRejected = error instanceof RaftError && error.applied === "no";
+        return isLast && !isRejected ? OUTCOME_UNKNOWN : unavailable(errorMessage(error));
+      }
     }
   }
 }

@@ -64,7 +64,7 @@ export class SqlService implements LeaderService {
   constructor(parts: ServiceParts) {
     this.#parts = parts;
     this.#lastCallId = parts.host.random.uint32();
-    this.#import = new DatabaseImport(parts);
+    this.#import = new DatabaseImport(parts, () => this.#database?.end());
     this.#serviceLoop = this.#runServiceLoop();
   }
 
@@ -191,7 +191,6 @@ export class SqlService implements LeaderService {
       this.#parts.host.stopIfAssertion(error);
       return unavailable(errorMessage(error));
     });
-    if (result === true) this.#database?.end();
     if (result === true) this.#parts.host.audit(caller, "import_sql", "done");
     if (result === OUTCOME_UNKNOWN) this.#parts.host.audit(caller, "import_sql", "unknown");
     if (caller.may !== "operate") this.#parts.host.audit(caller, "import_sql", "denied");

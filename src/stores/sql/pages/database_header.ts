@@ -11,6 +11,7 @@ const START = Uint8Array.of(...new TextEncoder().encode("SQLite format 3\0"), PA
 const JOURNAL_MODE_AT = 18;
 const PAYLOAD_FRACTIONS_AT = 21;
 const PAGE_COUNT_AT = 28;
+const FREE_LIST_AT = 32;
 const FREE_PAGES_AT = 36;
 /** The root of the schema table follows the file header. */
 const SCHEMA_AT = 100;
@@ -37,6 +38,13 @@ export function hasSchema(firstPage: Uint8Array): boolean {
 
 export function freePageCount(firstPage: Uint8Array): number {
   return getUint32BigEndian(firstPage, FREE_PAGES_AT);
+}
+
+/** Returns the only page that a database without a schema needs. Its settings are kept. */
+export function withoutFreePages(firstPage: Uint8Array): Uint8Array {
+  const page = firstPage.slice().fill(0, FREE_LIST_AT, FREE_PAGES_AT + 4);
+  putUint32BigEndian(page, PAGE_COUNT_AT, 1);
+  return page;
 }
 
 export function setJournalMode(firstPage: Uint8Array, mode: "wal" | "rollback"): void {

@@ -13,6 +13,7 @@ import {
   type OperatorCall,
 } from "../../../../src/core/wire/messages/operator_call.ts";
 import type { Listing } from "../../../../src/stores/sql/leader/activity.ts";
+import { DatabaseImport } from "../../../../src/stores/sql/leader/database_import.ts";
 import { emptyDatabase } from "../../../../src/stores/sql/pages/database_header.ts";
 import { failureResponse } from "../../../../src/stores/sql/protocol/failure_response.ts";
 import { mayCommit } from "../../../../src/stores/sql/protocol/pipeline.ts";
@@ -402,6 +403,71 @@ describe("the SQL service's limits on space", () => {
     assert.equal(codesOf(await run("INSERT 2 4200; close")), "SQLITE_FULL");
     await run("INSERT 3 1; close");
     assert.deepEqual(await list(), [1, 3]);
+  });
+
+  it("lets the database grow to a third of the disk without its reserve", async () => {
+    const { host, machine, run } = await started();
+    const [{ state }, codes] = [machine.files, [] as string[]];
+    await host.run(machine.disksMeasured(600 * MIB, 600 * MIB));
+    for (const size of [107, 108, 155, 157]) {
+      state.pageCount = size * MIB / 4096;
+      codes.push(noteCodes(machine));
+    }
+    state.pageCount = 1;
+    assert.deepEqual(codes, ["", "disk_low", "disk_low", "store_full,disk_low"]);
+    assert.equal(codesOf(await run(`INSERT 1 ${158 * MIB / 4096}; close`)), "SQLITE_FULL");
+  });
+
+  /** The database may have 10 pages, and a change 3. Each number fills one page after the first. */
+  async function importing() {
+    const { host, node, machine, standIn, service } = await started();
+    await host.run(service.close());
+    const pagesMax = () => ({ database: 10, change: 3 });
+    const parts = { host: node, machine, startProcess: standIn.start, limits: LIMITS, pagesMax };
+    const target = new DatabaseImport(parts, () => {});
+    const upload = async (fills: number[], { tables = 1 } = {}) => {
+      const rest = fills.map((fill) => new Uint8Array(4096).fill(fill));
+      const file = [emptyDatabase().fill(tables, 104, 105), ...rest];
+      const common = { importId: 7, pageCount: file.length, replaces: true };
+      for (const [at, pages] of file.entries()) {
+        const chunk = { ...common, firstPage: at + 1, pages };
+        const result = await host.run(target.addChunk(chunk, { name: "", may: "operate" }));
+        if (typeof result === "object") return result.code;
+      }
+      return "ok";
+    };
+    const { files } = machine;
+    const content = () =>
+      Array.from({ length: files.state.pageCount - 1 }, (_, at) => files.read(at + 2)[0]);
+    return { node, machine, upload, content };
+  }
+
+  it("counts only the pages of an import that differ, and discards a refused import", async () => {
+    const { machine, upload, content } = await importing();
+    assert.equal(await upload([1, 2, 3, 4, 5]), "ok");
+    assert.equal(await upload([1, 9, 3, 4, 5, 0]), "ok");
+    assert.equal(await upload([7, 7, 7, 4, 5]), "SQLITE_FULL");
+    assert.deepEqual([content(), machine.files.state.stagedPages.size], [[1, 9, 3, 4, 5, 0], 0]);
+    assert.deepEqual([await upload([1, 9]), content()], ["ok", [1, 9]]);
+  });
+
+  it("frees the pages of dropped tables before a large import", async () => {
+    const { machine, upload, content } = await importing();
+    await upload([1, 2, 3, 4], { tables: 0 });
+    const sizes: number[] = [];
+    machine.changeListeners.add(({ pageCount }) => sizes.push(pageCount));
+    assert.deepEqual([await upload([1, 6, 7, 8]), content(), sizes], ["ok", [1, 6, 7, 8], [1, 5]]);
+  });
+
+  it("continues an import if the log is full only briefly", async () => {
+    const { node, upload } = await importing();
+    const { propose, clock } = node;
+    const full = new RefusedError("Full", [], { lacks: "room" });
+    for (const [fullMs, expected] of [[1_000, "ok"], [60_000, "UNAVAILABLE"]] as const) {
+      const endMs = clock.nowMs() + fullMs;
+      node.propose = (command) => clock.nowMs() < endMs ? Promise.reject(full) : propose(command);
+      assert.equal(await upload([1]), expected);
+    }
   });
 
   it("rejects an import beyond the size limit before it proposes anything", async () => {
