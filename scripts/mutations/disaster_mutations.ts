@@ -8,10 +8,51 @@ import type { Mutation } from "./mutation.ts";
 const FORKS = "src/server/node/cluster/fork_watch.ts";
 const REPLACEMENT = "src/server/node/cluster/replacement_plan.ts";
 
+const ENTRIES = "src/server/backup/archive_entries.ts";
 const FOLLOWER = "src/server/autopilot/restore_follower.ts";
 const STARTUP = "src/server/startup/decide_startup.ts";
 
 const mutations: readonly Mutation[] = [
+  {
+    name: "restore_skips_last_chunk",
+    fault: "an automatic restore leaves out the last chunk of the archive",
+    file: "src/server/backup/automatic_plan.ts",
+    find: "indexAt(archive, Infinity)",
+    replace: "indexAt({ ...archive, chunks: archive.chunks.slice(0, -1) }, Infinity)",
+  },
+  {
+    name: "restore_skips_hole",
+    fault: "a restore fills a missing or damaged chunk with no-ops, and applies the later chunks",
+    file: ENTRIES,
+    seedFactor: 2,
+    find: "if (chunk.firstIndex > position.lastIncludedIndex + 1) break;",
+    replace: `while (chunk.firstIndex > position.lastIncludedIndex + 1) {
+      const index = position.lastIncludedIndex += 1;
+      const noop = { firstIndex: index, term: position.lastIncludedTerm, timestampMs: logTimeMs };
+      const record = encodeEntry(EntryKind.noop, new Uint8Array(), noop).bytes;
+      yield { index, timeMs: chunk.timeMs, record };
+    }`,
+    also: [
+      {
+        file: ENTRIES,
+        find: "import { recordHeader,",
+        replace: "let logTimeMs = 0;\nimport { encodeEntry, recordHeader,",
+      },
+      {
+        file: ENTRIES,
+        find: "if (!isNew) continue;",
+        replace: "logTimeMs = timestampMs;\nif (!isNew) continue;",
+      },
+    ],
+  },
+  {
+    name: "restore_reuses_revisions",
+    fault: "a second restore of the same backup issues the revisions of the first one again",
+    file: "src/server/backup/restore_backup.ts",
+    seedFactor: 2,
+    find: "highestRevision + INDEX_LEAP / 2",
+    replace: "0",
+  },
   {
     name: "recorded_members_not_probed",
     fault: "an empty node probes only its configured addresses before it restores",

@@ -48,7 +48,7 @@ export async function listRecent(io: DestinationIo, id: ClusterId, index: Index)
   return recent.length > 0 ? recent : await listChunks(io, id);
 }
 
-function chunkOf(file: string): Chunk {
+export function chunkOf(file: string): Chunk {
   const fields = CHUNK_FILE.exec(file)!.slice(1);
   const [firstIndex = 0, index = 0, timeMs = 0, bytes = 0] = fields.map(Number);
   return { file, firstIndex, index, timeMs, bytes, followsGap: fields[4] !== undefined };

@@ -43,6 +43,17 @@ describe("--archive-keys", () => {
     await world.exec(`backup verify ${SHARE}`);
   });
 
+  it("lets --restore latest bring back the writes after the backup", async () => {
+    const world = await BackupWorld.create(1);
+    await world.startAll(`${BACKUP} --archive-keys`);
+    if (world.backups.length === 0) await world.nextBackup();
+    await world.exec("put a archived");
+    await world.pass(ARCHIVED_MS);
+    world.stopAll();
+    await world.startAll(`${BACKUP} --data new --restore latest`);
+    assert.match(await world.exec("get a"), /archived/);
+  });
+
   it("needs --backup", async () => {
     await new BackupWorld(1).exec("start --id 1 --bootstrap --archive-keys", 2);
   });

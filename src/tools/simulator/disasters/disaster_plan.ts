@@ -31,6 +31,7 @@ export interface DisasterPlan {
   readonly roles: readonly Role[];
   readonly hasRetention: boolean;
   readonly hasFaults: boolean;
+  readonly hasArchive?: boolean;
 }
 
 export function drawDisasterPlan(seed: number): DisasterPlan {
@@ -45,7 +46,9 @@ export function drawDisasterPlan(seed: number): DisasterPlan {
     ? "--restore latest --new"
     : prng.pick(["--restore latest", "neither flag", null] as const);
   const hasRetention = prng.chance(0.3);
-  return { formation, restore, voters, roles, hasRetention, hasFaults: prng.chance(0.5) };
+  const hasFaults = prng.chance(0.5);
+  const hasArchive = restore?.startsWith("--restore") === true && prng.chance(0.3);
+  return { formation, restore, voters, roles, hasRetention, hasFaults, hasArchive };
 }
 
 /** True if the nodes are started with `--find`. */
@@ -85,6 +88,7 @@ export function startCommandFor(
   const backups = {
     everyMs: BACKUP_EVERY_MS,
     keep: plan.hasRetention ? [{ count: 15, unitMs: 1_000 }] : null,
+    ...(plan.hasArchive && { archiveKeys: true, archiveKeepMs: 15_000 }),
     restoreLatest: mayCreate && restore !== "neither flag",
     allowNew: mayCreate && restore === "--restore latest --new",
     restoreAfterMs: RESTORE_AFTER_MS,

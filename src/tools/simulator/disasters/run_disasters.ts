@@ -1,11 +1,12 @@
 /**
  * Runs one seed of the disaster simulation. It installs a cluster with randomly chosen flags and
- * injects one to three disasters, optionally combined with ordinary faults.
+ * injects one to four disasters, optionally combined with ordinary faults.
  *
  * @module
  */
 import { FleetFaults } from "../fleet/fleet_faults.ts";
 import { type SimulationHooks, SimulationStopped } from "../simulation_report.ts";
+import { ArchiveLosses } from "./archive_losses.ts";
 import { type ClusterHistory, DisasterFleet } from "./disaster_fleet.ts";
 import { drawDisasterPlan, REPLACE_AFTER_MS, startCommandFor } from "./disaster_plan.ts";
 import { DisasterRules } from "./disaster_rules.ts";
@@ -14,6 +15,12 @@ import { type DisasterContext, DisasterSite, NAME_LATE_MS_MAX } from "./site.ts"
 import { type FleetOutcome, fleetOutcome } from "../fleet/fleet_outcome.ts";
 
 const FINAL_CHANCE = 0.5;
+
+const archiveLosses: Disaster = {
+  name: "archive_restored",
+  appliesTo: ({ hasArchive }) => hasArchive === true,
+  inject: (site) => new ArchiveLosses(site).run(),
+};
 
 /** Returns null if the simulation was stopped early. */
 export async function runDisasters(
@@ -54,6 +61,9 @@ async function runScenario(context: DisasterContext): Promise<void> {
   const site = new DisasterSite(context);
   const fitting = disasters.filter(({ appliesTo }) => appliesTo(plan));
   let history: ClusterHistory | null = await site.bootstrapCluster();
+  if (archiveLosses.appliesTo(plan)) {
+    history = await runDisaster(site, { history, choices: [archiveLosses] });
+  }
   for (let left = prng.range(1, 2); left > 0 && history !== null; left -= 1) {
     history = await runDisaster(site, { history, choices: fitting });
   }

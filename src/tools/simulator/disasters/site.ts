@@ -116,7 +116,7 @@ export class DisasterSite {
   /** Checks that the cluster has every key that it acknowledged or was required to restore. */
   async verifyKeys(history: ClusterHistory): Promise<void> {
     for (const key of history.expectedKeys.keys()) {
-      if ((await this.#sendToLeader(history, (client) => client.get(key))).found) continue;
+      if ((await this.sendToLeader(history, (client) => client.get(key))).found) continue;
       throw new PropertyViolation("No write lost", `${history.name} does not have ${key}`);
     }
   }
@@ -128,7 +128,7 @@ export class DisasterSite {
   async writeKey(history: ClusterHistory): Promise<Index> {
     const { fleet, plan, rules } = this.context;
     const key = `key-${Math.round(fleet.nowMs)}`;
-    const { revision } = await this.#sendToLeader(history, (client) => client.put(key, "value"));
+    const { revision } = await this.sendToLeader(history, (client) => client.put(key, "value"));
     history.expectedKeys.set(key, revision);
     if (plan.restore !== null && fleet.leaderOf(history)?.backupMount?.state === "mounted") {
       await fleet.waitUntil(() => rules.isBackedUp(history), "a backup is written");
@@ -163,7 +163,7 @@ export class DisasterSite {
   }
 
   /** Sends a request to the leader, and retries after an expected error. */
-  async #sendToLeader<T>(
+  async sendToLeader<T>(
     history: ClusterHistory,
     request: (client: KeyValueClient) => Promise<T>,
   ): Promise<T> {

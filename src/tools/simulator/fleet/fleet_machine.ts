@@ -65,6 +65,8 @@ export interface FleetCommand {
   readonly backups?: {
     readonly everyMs: number;
     readonly keep: RetentionPolicy | null;
+    readonly archiveKeys?: boolean;
+    readonly archiveKeepMs?: number;
     readonly restoreLatest: boolean;
     readonly allowNew: boolean;
     readonly restoreAfterMs: number;

@@ -1,0 +1,123 @@
+/**
+ * Destroys all disks of a cluster with an archive, several times and at random points, while a
+ * client writes. Some losses interrupt the restore from the previous loss.
+ *
+ * The restored cluster must have exactly the writes that intact chunks connect to the last verified
+ * backup. Revisions, which are also the fencing tokens, must never decrease.
+ *
+ * @module
+ */
+import { KeyValueClient } from "../../../client/key_value/key_value_client.ts";
+import type { Index } from "../../../base/types.ts";
+import { archiveFolder, type Chunk, chunkOf } from "../../../server/backup/archive_chunk.ts";
+import { type Backup, backupsInListing } from "../../../server/backup/backup_names.ts";
+import { PropertyViolation } from "../checkers/raft_properties.ts";
+import { isExpectedError } from "../expected_error.ts";
+import { FLEET_DATA_PATH, type FleetMachine } from "../fleet/fleet_machine.ts";
+import type { ClusterHistory } from "./disaster_fleet.ts";
+import { BACKUP_EVERY_MS } from "./disaster_plan.ts";
+import type { DisasterSite } from "./site.ts";
+
+/** Long enough for several chunks between two backups. */
+const RARE_BACKUPS_MS = 30_000;
+
+export class ArchiveLosses {
+  readonly #site: DisasterSite;
+  /** The acknowledged writes. Without a fork, a revision is also a log index. */
+  readonly #writes: { key: string; revision: Index; isLost: boolean }[] = [];
+  readonly #damagedFiles = new Set<string>();
+  #isOver = false;
+
+  constructor(site: DisasterSite) {
+    this.#site = site;
+  }
+
+  async run(): Promise<ClusterHistory> {
+    const { fleet, faults, plan, prng } = this.#site.context;
+    this.#keepWriting();
+    let previousMs = BACKUP_EVERY_MS;
+    for (const everyMs of [RARE_BACKUPS_MS, BACKUP_EVERY_MS]) {
+      faults.isCalm = !plan.hasFaults;
+      await fleet.runFor(prng.range(0, previousMs));
+      previousMs = everyMs;
+      await this.#loseAllDisks(everyMs);
+      while (prng.chance(0.4)) {
+        await fleet.waitUntil(() => fleet.machines.some(hasData), "a restore begins", {
+          everyMs: 5,
+        });
+        await fleet.runFor(prng.range(0, prng.pick([20, 300, 3_000])));
+        await this.#loseAllDisks(everyMs);
+      }
+      await this.#verify(await this.#site.awaitFullCluster());
+    }
+    this.#isOver = true;
+    return await this.#site.awaitFullCluster();
+  }
+
+  #keepWriting(): void {
+    if (this.#isOver) return;
+    const { fleet, prng } = this.#site.context;
+    fleet.world.scheduler.schedule(() => this.#keepWriting(), prng.range(1, 1_500));
+    const [history] = this.#site.liveClusters;
+    if (history === undefined) return;
+    const key = `archived-${fleet.nowMs}`;
+    const highest = Math.max(0, ...this.#writes.map(({ revision }) => revision));
+    new KeyValueClient(fleet.leaderOf(history)!.node!.client).put(key, "").then(({ revision }) => {
+      this.#writes.push({ key, revision, isLost: false });
+      if (revision > highest) return;
+      fleet.onError(new PropertyViolation("Token after restore", `${revision} follows ${highest}`));
+    }, (error) => isExpectedError(error) || fleet.onError(error));
+  }
+
+  /** `everyMs` is the backup interval of the next cluster. */
+  async #loseAllDisks(everyMs: number): Promise<void> {
+    const site = this.#site;
+    const { prng } = site.context;
+    for (const machine of site.wipe(site.machines)) {
+      const { command, command: { backups } } = machine;
+      if (backups !== undefined) machine.command = { ...command, backups: { ...backups, everyMs } };
+    }
+    const listing = [...site.store.files].map(([name, { length }]) => ({ name, bytes: length }));
+    const backup = backupsInListing(listing).filter(({ isVerified }) => isVerified)
+      .reduce((a, b) => a.index > b.index ? a : b);
+    const chunks = this.#intactChunksAfter(backup);
+    if (chunks.length > 0 && prng.chance(0.3)) this.#damage(prng.pick(chunks));
+    let end = backup.index;
+    for (const { firstIndex, index } of this.#intactChunksAfter(backup)) {
+      if (firstIndex <= end + 1) end = Math.max(end, index);
+    }
+    for (const write of this.#writes) write.isLost ||= write.revision > end;
+    await site.start(site.machines);
+  }
+
+  #intactChunksAfter({ clusterId, index }: Backup): Chunk[] {
+    return [...this.#site.store.files.keys()]
+      .filter((file) => file.startsWith(archiveFolder(clusterId)) && !this.#damagedFiles.has(file))
+      .map(chunkOf).filter((chunk) => chunk.index > index)
+      .sort((a, b) => a.firstIndex - b.firstIndex);
+  }
+
+  #damage({ file, bytes }: Chunk): void {
+    const { store: { files }, context: { fleet, prng } } = this.#site;
+    fleet.timeline.add(`${file} is damaged or deleted`);
+    this.#damagedFiles.add(file);
+    if (prng.chance(0.5)) files.delete(file);
+    else files.get(file)![prng.range(0, bytes - 1)]! ^= 1;
+  }
+
+  async #verify(history: ClusterHistory): Promise<void> {
+    const writes = [...this.#writes];
+    const results = await this.#site.sendToLeader(
+      history,
+      (client) => Promise.all(writes.map(({ key }) => client.get(key))),
+    );
+    const wrong = writes.find(({ isLost }, at) => results[at]!.found === isLost);
+    if (wrong === undefined) return;
+    const fault = `${wrong.isLost ? "has the unreachable" : "lacks the archived"} revision`;
+    throw new PropertyViolation("Archive restored", `${history.name} ${fault} ${wrong.revision}`);
+  }
+}
+
+function hasData({ machine: { disk }, storedIdentity }: FleetMachine): boolean {
+  return disk.content(`${FLEET_DATA_PATH}/restoring`) !== null || storedIdentity?.born === true;
+}
