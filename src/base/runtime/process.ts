@@ -145,16 +145,6 @@ export interface LineEditor {
   close(): void;
 }
 
-export interface LinePipe {
-  /** A Node.js stream of the lines passed to `write`. */
-  readonly readable: unknown;
-  /** A writable stream that discards all data. */
-  readonly sink: unknown;
-  /** The write is deferred, so that a reader that is about to start does not miss the line. */
-  write(line: string): void;
-  close(): void;
-}
-
 export interface AppendFile {
   /** Synchronous, so that the text survives a crash of this process. */
   append(text: string): void;
@@ -298,7 +288,6 @@ export interface HostProcess {
   /** Suspends this process until it receives SIGCONT. */
   suspend(): void;
   openLineEditor(options: LineEditorOptions): Promise<LineEditor>;
-  openLinePipe(): Promise<LinePipe>;
 }
 
 export interface HttpRequestOptions {

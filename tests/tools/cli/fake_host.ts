@@ -10,7 +10,6 @@ import type {
   InputStream,
   LineEditor,
   LineEditorOptions,
-  LinePipe,
   ModuleChecksum,
   OutputStream,
   ProcessGroup,
@@ -233,10 +232,6 @@ export class FakeHost implements HostProcess {
   suspend(): void {}
 
   openLineEditor(_options: LineEditorOptions): Promise<LineEditor> {
-    throw new Error("There is no terminal in a unit test");
-  }
-
-  openLinePipe(): Promise<LinePipe> {
     throw new Error("There is no terminal in a unit test");
   }
 }

@@ -7,9 +7,7 @@ import { homedir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
 import * as readline from "node:readline";
-import { PassThrough } from "node:stream";
-import { setImmediate } from "node:timers";
-import type { LineEditor, LineEditorOptions, LinePipe } from "../process.ts";
+import type { LineEditor, LineEditorOptions } from "../process.ts";
 import { HISTORY_LINES_MAX, HistoryFile } from "./history_file.ts";
 import { inputStream } from "./input_stream.ts";
 
@@ -72,21 +70,6 @@ export function openSystemLineEditor(options: LineEditorOptions): LineEditor {
         // The terminal has been disconnected, so its mode cannot be restored.
         end();
       }
-    },
-  };
-}
-
-export function openSystemLinePipe(): LinePipe {
-  const readable = new PassThrough();
-  const sink = new PassThrough();
-  sink.resume();
-  return {
-    readable,
-    sink,
-    write: (line) => void setImmediate(() => readable.write(`${line}\n`)),
-    close: () => {
-      readable.end();
-      sink.end();
     },
   };
 }

@@ -20,7 +20,6 @@ import type {
   InputStream,
   LineEditor,
   LineEditorOptions,
-  LinePipe,
   ModuleChecksum,
   OutputStream,
   ProcessGroup,
@@ -160,10 +159,6 @@ export class SystemProcess implements HostProcess {
 
   async openLineEditor(options: LineEditorOptions): Promise<LineEditor> {
     return (await import("./line_editor.ts")).openSystemLineEditor(options);
-  }
-
-  async openLinePipe(): Promise<LinePipe> {
-    return (await import("./line_editor.ts")).openSystemLinePipe();
   }
 }
 

@@ -1,15 +1,9 @@
 /**
  * Interactive mode of `raft shell`, used on a terminal.
  *
- * The `cliffy` library runs the commands one at a time. Its tokenizer supports neither `/` nor
- * quotes, so this module parses each line itself, and passes only a ticket number for the line to
- * `cliffy`. The library reads and writes pipes, because the line editor owns the terminal.
- *
  * @module
  */
-import { CLI } from "cliffy";
 import { toText } from "../../../../base/runtime/escaped_text.ts";
-import type { LinePipe } from "../../../../base/runtime/process.ts";
 import type { CommandContext } from "../../command.ts";
 import { completeLine, type FindKeys } from "../../line/completion.ts";
 import { isExit, splitCommandLine } from "./run_batch.ts";
@@ -52,11 +46,11 @@ export async function runInteractive(
   const { host, catalogue, style } = context;
   const findKeys = keyFinder(context);
   let running: AbortController | null = null;
-  const loop = openCommandLoop(await host.openLinePipe(), async (words) => {
+  const run = async (words: readonly string[]): Promise<void> => {
     running = new AbortController();
     await context.runLine(words, { print: true, signal: running.signal });
     running = null;
-  });
+  };
   greeting.forEach(context.info);
   let leave = (): void => {};
   const left = new Promise<void>((resolve) => void (leave = resolve));
@@ -76,7 +70,7 @@ export async function runInteractive(
     try {
       const words = splitCommandLine(line);
       if (isExit(words)) return true;
-      if (words.length > 0) await loop.run(words);
+      if (words.length > 0) await run(words);
     } catch (error) {
       context.info(`error: ${error instanceof Error ? error.message : String(error)}`);
     }
@@ -114,55 +108,4 @@ export async function runInteractive(
   editor.prompt();
   await left;
   release();
-  loop.close();
-}
-
-/** The only command that is registered with `cliffy`. Its argument is a ticket number. */
-const COMMAND = "run";
-
-export interface CommandLoop {
-  /** Queues a command line. Resolves after the command has finished. */
-  run(words: readonly string[]): Promise<void>;
-  close(): void;
-}
-
-interface QueuedCommand {
-  readonly words: readonly string[];
-  readonly done: () => void;
-}
-
-type CliOptions = NonNullable<ConstructorParameters<typeof CLI>[0]>;
-
-/** Starts a `cliffy` loop on `pipe`. `execute` runs one command line, and must not reject. */
-export function openCommandLoop(
-  pipe: LinePipe,
-  execute: (words: readonly string[]) => Promise<void>,
-): CommandLoop {
-  const tickets = new Map<number, QueuedCommand>();
-  let lastTicket = 0;
-  const streams = { input: pipe.readable, output: pipe.sink, quietBlank: true } as CliOptions;
-  const loop = new CLI(streams).setDelimiter("").addCommand(COMMAND, {
-    description: "Runs the words of a line",
-    parameters: [{ label: "ticket", type: "number" }],
-    action: async ({ ticket }) => {
-      const line = tickets.get(ticket);
-      if (line === undefined) return;
-      tickets.delete(ticket);
-      await execute(line.words);
-      line.done();
-    },
-  });
-  loop.show();
-  return {
-    run: (words) =>
-      new Promise((resolve) => {
-        lastTicket += 1;
-        tickets.set(lastTicket, { words, done: resolve });
-        pipe.write(`${COMMAND} ${lastTicket}`);
-      }),
-    close: () => {
-      loop.hide();
-      pipe.close();
-    },
-  };
 }
