@@ -98,6 +98,10 @@ export const nodeSettings = configurable({
     summary: "During an upgrade of your own state machine: keep its current version active, so " +
       "that you can roll back",
   }),
+  dev: toggle({
+    summary: "Run a single development server, whose state survives edits to the state machine. " +
+      "It needs a data directory of its own",
+  }),
   pauseEffects: toggle({
     summary: "Start no effects of a typed state machine on this node. Use it for a copy of " +
       "production data. The effects stay pending, and the pause is not stored",

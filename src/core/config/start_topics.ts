@@ -60,6 +60,7 @@ export const startTopics: Readonly<Record<string, readonly SettingKey[]>> = {
   "etcd API": ["etcd", "etcdWatchProgressMs", "etcdMaxRequestBytes"],
   "State machine and upgrades": [
     "stateMachine",
+    "dev",
     "handlerTimeoutMs",
     "pauseEffects",
     "acceptReplay",

@@ -244,6 +244,7 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
       this.snapshotTaker.stop();
       void this.witness.pollFreeSpace().then(() => this.logWriter.reportSpace());
     }
+    this.snapshotTaker.withholdLogStart();
     if (this.logWriter.isFull) this.#onDiskSpaceChanged();
     this.wake();
   }

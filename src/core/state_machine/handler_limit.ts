@@ -15,6 +15,7 @@ import { HANDLER_BLOCKED_MS, MACHINE_SLICE_MS, PAUSED_CPU_MS_MAX } from "../../b
 import type { Clock } from "../../base/runtime/runtime.ts";
 import type { Index, MachineVersion } from "../../base/types.ts";
 import { digestOfBytes } from "./command_digest.ts";
+import type { MachineEdits } from "./machine_edits.ts";
 import type { StateMachine } from "./state_machine.ts";
 import { REQUEST_TIME_LIMIT_FIX } from "./state_machine_advice.ts";
 
@@ -22,6 +23,8 @@ import { REQUEST_TIME_LIMIT_FIX } from "./state_machine_advice.ts";
 export interface MachineHandlers {
   /** True if a version upgrade runs the application's code. */
   readonly hasMigrations: boolean;
+  /** Absent if the state machine comes from a bundled copy of an older release. */
+  readonly edits?: MachineEdits;
   /** Returns another state machine with the same code and the initial state. */
   createInitial(): StateMachine;
   /** Does the work of the `finally` blocks that an interruption has skipped. */

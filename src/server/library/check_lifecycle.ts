@@ -32,6 +32,13 @@ export function checkLifecycle(options: AnyOptions): void {
   }
   checkBooleanOption("leaveOnStop", leaveOnStop);
   checkBooleanOption("selfRepair", selfRepair);
+  checkBooleanOption("dev", options.dev);
+  if (options.dev === true && firstAutopilotOption(options) !== undefined) {
+    throw new InvalidRequestError(
+      "Cannot use discovery, self-repair or scheduled backups on a development server",
+      { fix: ["omit these settings in development mode"] },
+    );
+  }
   checkOptions({ signal });
   if (onWait !== undefined) checkMethods("the options", options, ["onWait"]);
   // `backups` is an internal hook, so the check for unknown names does not report this typo.

@@ -33,6 +33,7 @@ import { PeerProcesses } from "./peers/peer_processes.ts";
 import { PeerService } from "./peers/peer_service.ts";
 import { AcceptanceWatch } from "./status/acceptance_watch.ts";
 import { CatchUp } from "./status/catch_up.ts";
+import { watchMissingFields } from "./status/missing_fields.ts";
 import { QuotaWatch } from "./status/quota_watch.ts";
 import { nodeStatus, type StatusSource } from "./status/raft_status.ts";
 import { ReadinessWaiters } from "./status/readiness.ts";
@@ -242,6 +243,7 @@ function createStatusParts(deps: Deps & Omit<NodeParts, keyof StatusParts>): Sta
     deps.peers,
     deps.backups,
     deps.leaderRunner ?? {},
+    watchMissingFields(deps, gate.store.handlers?.edits),
     persistent?.damageAlarm ?? {},
   ];
   const status = (): RaftStatus => nodeStatus({ ...deps, sources, witnessWatch });

@@ -69,6 +69,7 @@ import type { AuditedClient, AuditLog } from "./clients/audit_log.ts";
 import type { ServedNode } from "./clients/client_service.ts";
 import { createEmbeddedClient } from "./clients/embedded_client.ts";
 import type { VersionedNode } from "./clients/versioned_client.ts";
+import { needsJoinerSnapshot } from "./cluster/joiner_snapshot.ts";
 import { checkJoiner } from "./cluster/machine_versions.ts";
 import { RemovedError } from "./cluster/removed_error.ts";
 import { mayRemoveItself } from "./cluster/replacement.ts";
@@ -77,6 +78,7 @@ import { optionsFor, witnessHasNoState } from "./cluster/witness_node.ts";
 import { awaitCompleteState } from "./complete_state.ts";
 import { createDriver } from "./create_driver.ts";
 import type { Dependencies } from "./dependencies.ts";
+import { refuseNewMembers, takeLastSnapshot } from "./development_mode.ts";
 import type { Gateway, GatewayOpeners, ServingNode } from "./gateway.ts";
 import { handOverAndDrain } from "./hand_over.ts";
 import { isOperatorCall } from "../../core/wire/messages/operator_call.ts";
@@ -166,6 +168,8 @@ export class RaftNode implements ServedNode {
   #blackBox: BlackBox | null = null;
   /** The graceful phase of a stop. Null until it begins. */
   #gracefulStop: Promise<void> | null = null;
+  /** Null until a development server begins its last snapshot. */
+  #lastSnapshot: Promise<void> | null = null;
   #shutdown: Promise<void> | null = null;
   #isStopAnnounced = false;
   /** The reason for the shutdown, for the errors of the embedded client. */
@@ -530,6 +534,7 @@ export class RaftNode implements ServedNode {
   ): Promise<MembershipOutcome> {
     checkObject("the request", request, "an object with changes");
     const changes = checkMemberChanges(request.changes);
+    if (this.#deps.options.dev === true) refuseNewMembers(changes);
     const driver = this.#requireDriver();
     if (!request.force && driver.isLeader) {
       this.#parts.replacement.checkSpare(driver, changes);
@@ -537,6 +542,8 @@ export class RaftNode implements ServedNode {
       await this.#parts.addressUpdater.checkNewAddresses(changes);
     }
     checkJoiner(this.#deps, driver, { ...request, changes });
+    // A cluster whose leader cannot take a snapshot may need the new server for its repair.
+    if (needsJoinerSnapshot(driver, changes)) await driver.snapshotTaker.trigger().catch(() => {});
     const isAutomatic = request.isAutomatic === true ||
       mayRemoveItself(this.#parts.transport, changes);
     const configurationIndex = await driver.changeMembership({ ...request, changes, isAutomatic });
@@ -677,6 +684,9 @@ export class RaftNode implements ServedNode {
     // Record the event first, while subscribers are still connected.
     this.announceStop();
     if (handOver && this.#shutdown === null) await this.#drainWithin(timeoutMs);
+    if (this.#deps.options.dev === true && this.#driver !== null && this.#shutdown === null) {
+      await (this.#lastSnapshot ??= takeLastSnapshot(this.runtime.clock, this.#driver));
+    }
     await this.#tearDownOnce(null);
   }
 

@@ -7,6 +7,7 @@ import { assert, AssertionError } from "../../base/assert.ts";
 import type { RaftError } from "../../base/errors.ts";
 import {
   AGENDA_FORMAT,
+  APPLICATION_FORMAT,
   type Format,
   type Index,
   MACHINE_VERSION_MIN,
@@ -56,7 +57,8 @@ import { decodeState, encodeState, encodeStateInChunks } from "./state/state_sna
 import { idOf } from "./state/agenda.ts";
 import { StateStore } from "./state/state_store.ts";
 import { ValueHasher } from "./state/value_hash.ts";
-import { copyContainers } from "./state/values.ts";
+import { type FieldsMeta, NewFields } from "./state/new_fields.ts";
+import { type Container, copyContainers } from "./state/values.ts";
 import { BUILT_IN, type BuiltInParts, DEFAULT_PARTS } from "../../core/state_machine/store.ts";
 import { orElse } from "../../base/or_else.ts";
 import type { MachineHandlers } from "../../core/state_machine/handler_limit.ts";
@@ -92,7 +94,7 @@ interface WriteHashState {
 }
 
 /** The replicated data that a snapshot stores next to the application's state. */
-interface SnapshotMeta {
+interface SnapshotMeta extends FieldsMeta {
   readonly date: DatePoint | null;
   readonly writes: WriteHashState | null;
   readonly reshapedIn?: MachineVersion;
@@ -163,6 +165,7 @@ export class TypedMachine implements HookedStateMachine {
   readonly #definitionParts: MachineParts;
   readonly #operations: OperationTable;
   readonly #store: StateStore;
+  readonly #newFields: NewFields;
   #writeHashState: WriteHashState | null = null;
   /** False if the state is known to be the initial state. */
   #mayDifferFromInitial = false;
@@ -172,13 +175,14 @@ export class TypedMachine implements HookedStateMachine {
   readonly #recent = { indexes: [] as Index[], hashes: [] as number[] };
 
   constructor(parts: MachineParts) {
+    this.#store = new StateStore(parts.initialState);
+    this.#newFields = new NewFields(this.#store.root);
     this.machineVersions = parts.versions;
     this.#definitionParts = parts;
     this.#operations = new OperationTable(parts.operations);
     this.stamping = new CommandStamps(this.#operations);
     // Without a stamp, a migration that schedules a timer would leave every node stuck.
     this.stamping.needsUpgradeStamp = parts.migrations.size > 0;
-    this.#store = new StateStore(parts.initialState);
     this.watches = new LiveQueries(this.#store, this.#runLiveQuery.bind(this));
     this.agenda = new AgendaCommands(this.#store.agenda, this.#operations, this.stamping);
     this.#agendaRequests = new AgendaRequests(this.#store.agenda, this.#operations);
@@ -287,6 +291,7 @@ export class TypedMachine implements HookedStateMachine {
       checkSynchronous("The upgrade function", result);
       return result;
     });
+    if (migrate ?? this.#definitionParts.upgrade) this.#newFields.missing = [];
     if (migrate !== undefined && isReshaped) this.#store.agenda.reshapedIn = version;
     this.#store.agenda.unblockTimers();
     this.#rememberHash(context.index);
@@ -311,9 +316,10 @@ export class TypedMachine implements HookedStateMachine {
   *takeSnapshot(): Generator<Uint8Array, void> {
     const [date, writes] = [this.stamping.lastAppliedDate, this.#ensureWriteHashState()];
     const { reshapedIn } = this.#store.agenda;
+    const fields = this.stamping.format >= APPLICATION_FORMAT && this.#newFields.meta;
     const meta: SnapshotMeta | undefined = (date ?? writes) === null
       ? undefined
-      : { date, writes: writes && { ...writes }, ...reshapedIn > 0 && { reshapedIn } };
+      : { date, writes: writes && { ...writes }, ...reshapedIn > 0 && { reshapedIn }, ...fields };
     yield* this.#store.takeSnapshot(meta, { isStreamed: this.#hasTypedFormat });
   }
 
@@ -324,8 +330,13 @@ export class TypedMachine implements HookedStateMachine {
     if (fields.length > 0) yield* encodeStateInChunks({ agenda: fields });
   }
 
-  async restoreSnapshot(chunks: AsyncIterable<Uint8Array>): Promise<void> {
+  async restoreSnapshot(
+    chunks: AsyncIterable<Uint8Array>,
+    context?: VersionContext,
+  ): Promise<void> {
     const meta = await this.#store.restore(chunks) as SnapshotMeta | undefined;
+    const initial = this.#initialStateAt(contextMachineVersion(context));
+    this.#newFields.onRestored(this.#store.root, initial, meta);
     this.stamping.restore(meta?.date ?? null);
     this.#store.agenda.reshapedIn = meta?.reshapedIn ?? 0;
     this.#writeHashState = meta?.writes ?? null;
@@ -335,9 +346,32 @@ export class TypedMachine implements HookedStateMachine {
     this.watches.invalidateAll();
   }
 
+  /**
+   * A migration may remove fields. Only a development server runs the migrations on a copy of the
+   * initial state, to find the fields that remain. Returns null if the fields are unknown.
+   */
+  #initialStateAt(active: MachineVersion): Container | null {
+    const { initialState, migrations, upgrade, versions } = this.#definitionParts;
+    const first = (versions?.oldest ?? MACHINE_VERSION_MIN) + 1;
+    const steps = Array.from({ length: active + 1 - first }, (_, at) => first + at)
+      .filter((version) => migrations.has(version) || upgrade !== undefined);
+    if (steps.length === 0) return decodeState(initialState);
+    if (!this.#newFields.fillsNewFields) return null;
+    return orElse(() => {
+      const copy = new TypedMachine(this.#definitionParts);
+      for (const version of steps) copy.upgrade({ index: 0, term: 0, logTimeMs: 0, version });
+      return copy.state as Container;
+    }, null);
+  }
+
   #createHandlerHooks(parts: MachineParts): MachineHandlers {
     return {
       hasMigrations: parts.migrations.size > 0 || parts.upgrade !== undefined,
+      edits: {
+        fields: this.#newFields,
+        unblockTimers: () => this.#store.agenda.unblockTimers(),
+        rememberHash: (index) => this.#rememberHash(index),
+      },
       createInitial: () => new TypedMachine(parts),
       resetAfterInterruption: () => {
         closeTransactions();

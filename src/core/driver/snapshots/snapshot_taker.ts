@@ -228,6 +228,21 @@ export class SnapshotTaker {
     return this.#waitForNextSnapshot();
   }
 
+  /** Takes a snapshot even if no entry has been applied since the last one. */
+  takeAnother(): Promise<StoredSnapshot> {
+    return this.#isStopped ? Promise.reject(stoppingError()) : this.#waitForNextSnapshot();
+  }
+
+  /**
+   * Makes a follower with an empty log receive the snapshot of a typed state machine, if one exists.
+   * The handlers may have been edited since they applied the entries that the snapshot covers.
+   */
+  withholdLogStart(): void {
+    const { gate, snapshots } = this.#options;
+    if (gate.store.kind !== "typed" || snapshots.latest === null || this.#isStopped) return;
+    this.#driver.push({ type: "compacted", index: 1 });
+  }
+
   /**
    * Takes a snapshot to replace a corrupt or unreadable one, even if nothing has been applied
    * since.
@@ -505,6 +520,7 @@ export class SnapshotTaker {
     const { totalBytes: bytes } = snapshot;
     logger.info("Took a snapshot", { event: "snapshot", index, bytes, durationMs });
     await this.#compactLog(index, past);
+    this.withholdLogStart();
     const unsent = lastUnsentIndex(meta);
     if (unsent > 0 && !this.#isStopped) this.#driver.push({ type: "compacted", index: unsent });
     return snapshot;

@@ -11,6 +11,7 @@
  *   black_box      the flight recorder; not needed to run (black_box/pages.ts)
  *   tls_settings   only if the node last ran with TLS (tls_settings_file.ts)
  *   write_hash     only for a typed state machine; not needed to run (write_hash_file.ts)
+ *   development    marks the directory of a development server (development_mode.ts)
  *   lock.*         identifies the process that is using the directory
  *   newcomer       only until the cluster has assigned a node id (bootstrap_file.ts)
  *   creating       only while the directory is being created

@@ -85,6 +85,8 @@ export const NOTE_CODES = [
   "work_paused",
   /** A migration threw in the leader's trial run, so the old state machine version stays active. */
   "migration_failed",
+  /** A snapshot lacked a top-level field of the initial state, and no migration has run since. */
+  "field_missing",
   /** The leader cannot open the SQL database. */
   "sql_unavailable",
   /** A SQL request has waited long for the write lock, or for a reading process. */
@@ -103,6 +105,7 @@ export type NoteCode = typeof NOTE_CODES[number];
  * reports every unknown entry of `notes` as a problem. Their messages must include the remedy.
  */
 export const INFO_NOTE_CODES: readonly NoteCode[] = [
+  "field_missing",
   "work_unresolved",
 ];
 

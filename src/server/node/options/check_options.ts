@@ -106,6 +106,7 @@ const OTHERS: Readonly<Record<Exclude<keyof NodeOptions, NumberOption>, true>> =
   holdFormat: true,
   holdVersion: true,
   pauseEffects: true,
+  dev: true,
   savesBlackBox: true,
   openLog: true,
   openHardState: true,

@@ -222,6 +222,14 @@ export interface NodeOptions extends NodeSettings, ConnectionBounds, NodeWiring 
    */
   readonly acceptReplay?: number | undefined;
   /**
+   * Runs a development server, whose state survives edits to the state machine. Default: false.
+   *
+   * `stop()` takes a snapshot, so edited handlers apply only to later commands. New top-level fields
+   * of a typed state machine get their initial values. The node admits no other member. It needs a
+   * data directory of its own, which then starts only with this option.
+   */
+  readonly dev?: boolean | undefined;
+  /**
    * The time limit for each command, query or schema of a typed state machine, in milliseconds.
    * Migrations have no limit. 0 disables it. Default: 30,000.
    *

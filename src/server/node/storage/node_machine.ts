@@ -70,6 +70,8 @@ export class NodeMachine {
     const openState = hasLifecycle(stateMachine) ? () => this.#openState() : undefined;
     const open = persistent?.open.bind(persistent) ?? openState;
     this.release = await acquireMachine(gate.store, open);
+    const edits = gate.store.handlers?.edits;
+    if (edits !== undefined) edits.fields.fillsNewFields = this.#deps.options.dev === true;
     this.startPosition = await restoreState(runtime, storage, { gate, persistent, logger });
     await this.replayCheck?.open(this.startPosition.index);
   }

@@ -39,6 +39,7 @@ import { deriveClusterId } from "../../startup/cluster_id.ts";
 import { removedError } from "../cluster/removed_error.ts";
 import { startupAction } from "../cluster/startup_action.ts";
 import { checkWitnessOptions, optionsFor } from "../cluster/witness_node.ts";
+import { markDevelopmentDirectory, refuseDevelopmentDirectory } from "../development_mode.ts";
 import { checkNotClone } from "../peers/clone_mark.ts";
 import { formatMaxOf, timingOf, tlsFlagsOf } from "../options/derived_options.ts";
 import type { NodeOptions } from "../options/node_options.ts";
@@ -49,6 +50,7 @@ export async function openStorage(runtime: Runtime, options: NodeOptions): Promi
   const { segmentBytes } = options;
   if (options.witness === true) checkWitnessOptions(options);
   const segments = segmentBytes === undefined ? {} : { segmentBytes };
+  if (options.dev === true) await markDevelopmentDirectory(runtime.files, options);
   const directory = await openDataDirectory(runtime, {
     path: options.dataPath,
     nodeId: options.nodeId,
@@ -62,6 +64,7 @@ export async function openStorage(runtime: Runtime, options: NodeOptions): Promi
     checkFormatVersion(directory.path, directory.identity.formatVersion, formatMaxOf(options));
     const tlsFlags = tlsFlagsOf(options);
     if (tlsFlags.length === 0) await checkPlaintextAllowed(runtime.files, directory.path);
+    if (options.dev !== true) await refuseDevelopmentDirectory(runtime.files, directory.path);
     await checkNotClone(runtime.files, directory);
     const { witness = false } = optionsFor(directory, options);
     const isKindChecked = witness || checkRecordedKind(directory, options);

@@ -133,12 +133,14 @@ describe("a typed state machine whose replay differs from its first run", () => 
   });
 
   it("takes no snapshot of the wrong state", async () => {
-    const world = await storedOnce(1);
+    const world = new TypedWorld();
+    await world.form(1, TYPED);
+    world.up(2, `--id 2 ${TYPED} ${JOIN} --learner`);
+    await world.pass(DETECTION_MS);
+    await world.command("store");
     // The node replays this many entries in several batches.
     const client = world.typedClient();
     await world.result(Promise.all(Array.from({ length: 5_000 }, () => client.count())));
-    await world.pass(DETECTION_MS);
-    world.up(2, `--id 2 ${TYPED} ${JOIN} --learner`);
     await world.pass(DETECTION_MS);
     world.definitions.set(1, EDITED);
     world.up(1, `--id 1 ${TYPED} --snapshot-every 1`);

@@ -716,6 +716,21 @@ export const scenarios: Readonly<Record<string, Scenario>> = {
     },
     follow: (world) => world.up(3, `--id 3 ${TYPED} --handler-timeout 1m`),
   },
+  "a release has added a field without a migration": {
+    findings: ["field_missing"],
+    advice: /"added".+\.version\(/,
+    async cause(world) {
+      await world.form(1, TYPED);
+      await world.exec("snapshot trigger");
+      world.definitions.set(1, typedMachine(undefined, { added: 0 }));
+      world.up(1);
+    },
+    follow(world) {
+      const next = world.definitions.get(1)!.version(2, (state) => ({ ...state, added: 0 }));
+      world.definitions.set(1, next as never);
+      world.up(1);
+    },
+  },
   "a release has deleted the command of a pending timer": {
     findings: ["timer_blocked"],
     advice: "check_node",

@@ -67,7 +67,7 @@ const LISTEN_FIND = "0.0.0.0:7238";
 /** One late heartbeat must not start an election. */
 const HEARTBEATS_IN_ELECTION_TIMEOUT_MIN = 3;
 
-function formationFromFlags({ bootstrap, peers, join, learner }: StartValues): Formation {
+function formationFromFlags({ bootstrap, dev, peers, join, learner }: StartValues): Formation {
   const given = [
     ...(bootstrap ? ["--bootstrap"] : []),
     ...(peers === undefined ? [] : ["--peers"]),
@@ -89,7 +89,7 @@ function formationFromFlags({ bootstrap, peers, join, learner }: StartValues): F
   }
   if (join !== undefined) return { kind: "join", endpoints: join, learner };
   if (peers !== undefined) return { kind: "peers", peers };
-  return bootstrap ? { kind: "bootstrap" } : { kind: "existing" };
+  return bootstrap || dev ? { kind: "bootstrap" } : { kind: "existing" };
 }
 
 function checkWitness(values: StartValues, known: OwnMembership | null): void {

@@ -1,0 +1,15 @@
+/** Advice for the refusals of development mode. */
+import type { Words } from "../../base/advice.ts";
+
+export const NO_MEMBERS_FIX: readonly Words[] = [
+  "for a cluster, start all nodes on new data directories, without development mode",
+];
+
+export const OWN_DIRECTORY_FIX: readonly Words[] = [
+  { program: "set dataPath to a new directory", command: "use a new directory: --data DIR" },
+];
+
+export const DEVELOPMENT_DATA_FIX: readonly Words[] = [{
+  program: "set dev: true, or set dataPath to a new directory",
+  command: "add --dev, or use a new directory: --data DIR",
+}];

@@ -1,0 +1,77 @@
+/**
+ * The rules of a development server (`dev: true`). Its last snapshot covers all of its commands, so
+ * edited code never replays them. That is safe only without other members, which would stop at
+ * other entries. A marker file therefore keeps its data apart from that of real clusters.
+ *
+ * @module
+ */
+import { InvalidRequestError, RefusedError } from "../../base/errors.ts";
+import { STOP_TIMEOUT_MS } from "../../base/limits.ts";
+import { sleep } from "../../base/runtime/next_turn.ts";
+import type { Clock, FileSystem } from "../../base/runtime/runtime.ts";
+import type { MemberChange } from "../../base/types.ts";
+import type { DriverLoop } from "../../core/driver/driver_loop.ts";
+import { createMarkerFile, unexpectedNames } from "../../core/storage/directory/directory_steps.ts";
+import { DEVELOPMENT_DATA_FIX, NO_MEMBERS_FIX, OWN_DIRECTORY_FIX } from "./development_advice.ts";
+import type { NodeOptions } from "./options/node_options.ts";
+
+const MARK = "development";
+const APPLIED_CHECK_MS = 5;
+
+export async function isDevelopmentDirectory(files: FileSystem, path: string): Promise<boolean> {
+  return await files.size(`${path}/${MARK}`) !== null;
+}
+
+/** Call this before the directory is opened, so that a crash cannot leave it unmarked. */
+export async function markDevelopmentDirectory(
+  files: FileSystem,
+  { dataPath, formation, witness }: NodeOptions,
+): Promise<void> {
+  const hasPeers = formation.kind === "peers" && formation.peers.length > 1;
+  if (hasPeers || formation.kind === "join" || witness === true) {
+    throw new InvalidRequestError("Cannot run a development server together with other nodes", {
+      fix: NO_MEMBERS_FIX,
+    });
+  }
+  await files.makeDirectory(dataPath);
+  if (await isDevelopmentDirectory(files, dataPath)) return;
+  if (unexpectedNames(await files.readDirectory(dataPath)).length > 0) {
+    throw new RefusedError(
+      `Cannot use "${dataPath}" for a development server`,
+      ["the directory is not empty, and no development server created it"],
+      { fix: OWN_DIRECTORY_FIX },
+    );
+  }
+  await createMarkerFile(files, dataPath, MARK);
+}
+
+export async function refuseDevelopmentDirectory(files: FileSystem, path: string): Promise<void> {
+  if (!await isDevelopmentDirectory(files, path)) return;
+  throw new RefusedError(
+    `Cannot use "${path}" outside development mode`,
+    ["a development server created it, so its log may hold commands for several edits of the code"],
+    { fix: DEVELOPMENT_DATA_FIX },
+  );
+}
+
+export function refuseNewMembers(changes: readonly MemberChange[]): void {
+  if (changes.every(({ action }) => action === "setAddress")) return;
+  throw new RefusedError("Cannot change the members of a development server", [], {
+    fix: NO_MEMBERS_FIX,
+  });
+}
+
+/** Never rejects. Without this snapshot, the replay check applies at the next start. */
+export async function takeLastSnapshot(clock: Clock, driver: DriverLoop): Promise<void> {
+  const { consensus, gate, proposals, snapshotTaker } = driver;
+  // From now on, the driver also rejects the commands of timers and effects.
+  void driver.drain();
+  const endMs = clock.nowMs() + STOP_TIMEOUT_MS;
+  while (!proposals.isEmpty || driver.readableIndex < consensus.lastIndex) {
+    if (clock.nowMs() >= endMs) return;
+    await sleep(clock, APPLIED_CHECK_MS);
+  }
+  gate.store.handlers?.edits?.unblockTimers();
+  // The snapshot taker logs its failures.
+  await snapshotTaker.takeAnother().catch(() => {});
+}
