@@ -1,18 +1,21 @@
 /**
  * Measures the archive of SQL changes.
  *
- * Usage: bun scripts/bench/measure_archive.ts [--binary dist/raft] [--parts inserts,export,s3]
+ * Usage: bun scripts/bench/measure_archive.ts [--binary dist/raft] [--parts inserts,export,restore,s3]
  *   [--rounds 3] [--seconds 10] [--backup MIB] [--changes MIB]
  *
  * "inserts" alternates three nodes with and without the archive. Both take backups. It needs wrk.
  * "export" fills one node, takes a backup, rewrites rows, and runs raft sql export --at latest.
+ * "restore" starts an empty node with --restore latest on such an archive, until it runs a query.
  * "s3" counts the requests of three nodes to a mock while a client writes, for twice --seconds.
  */
 import assert from "node:assert/strict";
+import { spawn } from "node:child_process";
 import { mkdtempSync, readdirSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import process from "node:process";
+import { createInterface } from "node:readline";
 import { elapse, eventually } from "../../tests/e2e/kit/eventually.ts";
 import { documentOf, resultOf, runRaft, startRaft } from "../../tests/e2e/kit/run_raft.ts";
 import { SqlCluster } from "../../tests/e2e/kit/sql_cluster.ts";
@@ -27,7 +30,7 @@ import { readOptions, readWholeNumber, refuse } from "../command_line.ts";
 
 const values = readOptions(import.meta.url, {
   "binary": { type: "string", default: "dist/raft" },
-  "parts": { type: "string", default: "inserts,export,s3" },
+  "parts": { type: "string", default: "inserts,export,restore,s3" },
   "rounds": { type: "string", default: "3" },
   "seconds": { type: "string", default: "10" },
   "backup": { type: "string", default: "64" },
@@ -85,7 +88,10 @@ async function writeBackupAndChanges(cluster: SqlCluster, backups: string): Prom
   return (await cluster.client.status()).commitIndex;
 }
 
-async function measureExport(): Promise<void> {
+/** `sizes` has the MiB of the backup and of the changes after it. */
+async function prepareArchive(): Promise<
+  { backups: string; lastIndex: number; sizes: number[]; address: string }
+> {
   const backups = mkdtempSync(join(folder, "backups-"));
   const flags = ["--backup", backups, "--backup-every", "3650d"];
   const cluster = await SqlCluster.create({ nodeCount: 1, flags }, command);
@@ -103,14 +109,49 @@ async function measureExport(): Promise<void> {
   const archive = join(backups, `archive.${backup.clusterId}.changes`);
   const changedBytes = readdirSync(archive).filter((name) => parseInt(name) > backup.index)
     .reduce((sum, name) => sum + statSync(join(archive, name)).size, 0);
+  printRow("", "backup MiB", "changes MiB", "seconds", "peak RSS MiB");
+  const { address } = cluster.base.node(1);
+  return { backups, lastIndex, address, sizes: [backup.bytes / MIB, changedBytes / MIB] };
+}
+
+async function measureExport(): Promise<void> {
+  const { backups, lastIndex, sizes } = await prepareArchive();
   const line = ["sql", "export", join(folder, "export.db"), "--from", backups, "--at", "latest"];
   const child = startRaft([...line, "-o", "json"], { command });
   let peak = 0;
   const timer = setInterval(() => peak = memoryMebibytes(child.pid).most || peak, 20);
   const result = await resultOf(child, line).finally(() => clearInterval(timer));
   assert.equal(documentOf(result).index, lastIndex);
-  printRow("", "backup MiB", "changes MiB", "seconds", "peak RSS MiB");
-  printRow("export", backup.bytes / MIB, changedBytes / MIB, result.elapsedMs / 1000, peak);
+  printRow("export", ...sizes, result.elapsedMs / 1000, peak);
+}
+
+async function measureRestore(): Promise<void> {
+  const { backups, sizes, address } = await prepareArchive();
+  const { backups: [{ cluster }] } = documentOf(
+    await runRaft(["backup", "ls", backups, "-o", "json"], { command }),
+  );
+  const line = [
+    ...["start", "--id", "1", "--bootstrap", "--store", "sql", "--cluster", cluster],
+    ...["--listen", address, "--data", join(folder, "restored"), "--backup", backups],
+    ...["--restore", "latest", "--restore-after", "0s"],
+  ];
+  const startMs = performance.now();
+  const child = spawn(command[0]!, line, { stdio: ["ignore", "ignore", "pipe"] });
+  process.on("exit", () => child.kill("SIGKILL"));
+  for await (const logged of createInterface({ input: child.stderr })) {
+    if (/restor|replay|error/i.test(logged)) console.log(logged);
+    if (logged.includes("Became leader")) break;
+  }
+  child.stderr.resume();
+  const query = async (sql: string) =>
+    documentOf(await runRaft(["sql", sql, "-e", address, "-t", "5m", "-o", "json"], { command }));
+  await query("SELECT 1");
+  const elapsedMs = performance.now() - startMs;
+  printRow("restore", ...sizes, elapsedMs / 1000, memoryMebibytes(child.pid!).most);
+  const { rows } = await query("SELECT count(*) FROM blobs WHERE data != zeroblob(4050)");
+  child.kill("SIGKILL");
+  const changed = Math.min(readWholeNumber(values, "backup"), readWholeNumber(values, "changes"));
+  assert.deepEqual(rows, [[changed * ROWS_PER_MIB]]);
 }
 
 async function measureRequests(): Promise<void> {
@@ -151,6 +192,7 @@ async function measureRequests(): Promise<void> {
 const parts: Record<string, () => Promise<void>> = {
   inserts: measureInserts,
   export: measureExport,
+  restore: measureRestore,
   s3: measureRequests,
 };
 process.env["TMPDIR"] = folder;

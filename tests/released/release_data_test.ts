@@ -1,12 +1,13 @@
 /** Opens the data directories and restores the backups that releases 0.4.0 and 0.5.0 wrote. */
 import assert from "node:assert/strict";
-import { cpSync, readFileSync, rmSync } from "node:fs";
+import { cpSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { describe, it } from "node:test";
 import { fileURLToPath } from "node:url";
-import { Raft, restoreBackup } from "raft";
+import { Raft, restoreBackup, type RestoreBackupOptions } from "raft";
 import { sqlStore } from "raft/sql";
 import { temporaryFolder } from "../kit/temporary_folder.ts";
+import { S3Mock } from "../server/backup/s3_mock.ts";
 import { skip } from "../stores/sql/sqlite/child_kit.ts";
 import { dumpKeys, dumpSql, parcelsWith, runSql } from "./stored_state.ts";
 
@@ -19,7 +20,8 @@ function expectedOf(name: string) {
 /** Starts a node from a fixture. `without` names a folder to delete from the data directory. */
 async function withNode(
   name: string,
-  { without, ...options }: {
+  { without, restore, ...options }: {
+    restore?: Partial<RestoreBackupOptions>;
     stateMachine?: ReturnType<typeof sqlStore>;
     holdFormat?: boolean;
     without?: string;
@@ -29,7 +31,7 @@ async function withNode(
   using folder = temporaryFolder();
   const node = { nodeId: 1, dataPath: folder.path };
   const fixture = join(FIXTURES, name);
-  if (name.endsWith("_backup")) await restoreBackup({ ...node, destination: fixture });
+  if (name.endsWith("_backup")) await restoreBackup({ ...node, destination: fixture, ...restore });
   else cpSync(fixture, folder.path, { recursive: true });
   if (without !== undefined) rmSync(join(folder.path, without), { recursive: true });
   const raft = await Raft.start({
@@ -113,3 +115,34 @@ function testRelease(release: string): void {
 for (const release of ["0.4.0", "0.5.0"]) {
   describe(`the stored data of release ${release}`, () => testRelease(release));
 }
+
+describe("the archive of release 0.5.0", () => {
+  const name = "release-0.5.0/sql_backup";
+  const points: { time: string; contents: unknown }[] = expectedOf("release-0.5.0/sql_archive");
+  const expectRestored = (restore: Partial<RestoreBackupOptions>, contents: unknown) =>
+    withNode(name, { restore, stateMachine: sqlStore() }, async (raft) => {
+      assert.deepEqual(await dumpSql(raft), contents);
+    });
+
+  it("restores each time from a directory", { skip }, async () => {
+    for (const { time, contents } of points) await expectRestored({ at: new Date(time) }, contents);
+  });
+
+  it("restores its end from S3", { skip }, async () => {
+    const mock = new S3Mock();
+    for (const file of readdirSync(join(FIXTURES, name), { recursive: true, encoding: "utf8" })) {
+      if (file.endsWith(".changes")) continue;
+      mock.objects.set(`raft/${file}`, readFileSync(join(FIXTURES, name, file)));
+    }
+    const credentials = { accessKeyId: "test", secretAccessKey: "test" };
+    const s3 = { endpoint: await mock.start(), region: "test", credentials };
+    const restore = { destination: "s3://bucket/raft", s3, at: "latest" };
+    await expectRestored(restore, points.at(-1)!.contents).finally(() => mock.close());
+  });
+
+  it("rejects an invalid point", async () => {
+    for (const at of ["yesterday", "", -1, 1.5, new Date(NaN)]) {
+      await assert.rejects(expectRestored({ at }, null), { code: "invalid_request" });
+    }
+  });
+});
