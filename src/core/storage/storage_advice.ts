@@ -48,8 +48,9 @@ export const DAMAGED_IDENTITY_FIX: readonly Words[] = [
   ),
   cliOnlyAdvice(
     "only if no other data directory is left, restore a backup (later writes are lost)",
-    "raft snapshot restore FILE --data NEW_DIR --id ID",
+    "raft backup restore DIR|URL --at latest --data NEW_DIR --id ID",
   ),
+  cliOnlyAdvice("or restore a snapshot file", "raft snapshot restore FILE --data NEW_DIR --id ID"),
 ];
 
 export const NO_DIRECTORY_FIX = "use the directory that was passed to raft start with --data";
@@ -93,7 +94,8 @@ export function restoreInterrupted(path: string): Interruption {
     "snapshot restore",
     `FILE --data ${path} --id N`,
   );
-  const fromBackups = `raft backup restore DIR|URL [--file NAME] --data ${path} --id N`;
+  const fromBackups =
+    `raft backup restore DIR|URL [--at latest] [--file NAME] --data ${path} --id N`;
   return [message, [...fix, cliOnlyAdvice("or, for a backup destination", fromBackups)]];
 }
 

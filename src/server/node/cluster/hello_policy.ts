@@ -89,6 +89,9 @@ export interface HelloVerdict {
   readonly configurationIndex: Index;
 }
 
+/** A client stays bound to its first cluster, because its locks and revisions belong to that. */
+const RESTART_FIX = "restart this application, or create a new RaftClient";
+
 const ACCEPTED: HelloVerdict = { refusal: "none", reason: "", configurationIndex: 0 };
 
 export function checkHello(hello: Hello, policy: HelloPolicy): HelloVerdict {
@@ -114,7 +117,10 @@ export function checkHello(hello: Hello, policy: HelloPolicy): HelloVerdict {
       "wrongCluster",
       `Node ${policy.nodeId} belongs to cluster "${policy.clusterName}" ` +
         `(${policy.clusterId}), but the connecting side expects "${hello.clusterName}" ` +
-        `(${hello.clusterId}): check the addresses`,
+        `(${hello.clusterId}): check the addresses` +
+        (hello.role === "client"
+          ? `; if the cluster was restored or recovered, ${RESTART_FIX}`
+          : ""),
     );
   }
   if (hello.targetNodeId !== 0 && hello.targetNodeId !== policy.nodeId) {
@@ -130,8 +136,8 @@ function refuseFormerCluster(hello: Hello, policy: HelloPolicy): HelloVerdict {
   return refuse(
     "formerCluster",
     `Cluster ${hello.clusterId} was replaced by cluster ${policy.clusterId}, which was ` +
-      `recovered or restored from the data on node ${policy.nodeId}; data on the old cluster's ` +
-      "other nodes is obsolete",
+      `recovered or restored from the data on node ${policy.nodeId}; ` +
+      (hello.role === "client" ? RESTART_FIX : "data on the old cluster's other nodes is obsolete"),
   );
 }
 

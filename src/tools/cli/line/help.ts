@@ -225,8 +225,8 @@ const recoverSteps: Rows = [
   [
     "2 backup",
     "Restore a backup only if no data directory survives. This creates a new cluster with a " +
-    "new cluster id, and loses all writes made after the backup. From a file: raft snapshot " +
-    "restore FILE. From a backup directory or S3: raft backup restore DIR|URL",
+    "new cluster id, and loses the writes in no backup or archive. From a file: raft snapshot " +
+    "restore FILE. From a backup directory or S3: raft backup restore DIR|URL --at latest",
   ],
   [
     "3 stop",

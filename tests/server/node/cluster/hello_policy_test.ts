@@ -105,7 +105,13 @@ const refused: readonly {
     name: "a client of another cluster",
     hello: { ...client, clusterId: OTHER_CLUSTER },
     refusal: "wrongCluster",
-    reason: /check the addresses/,
+    reason: /check the addresses.*restart/,
+  },
+  {
+    name: "a client of the cluster that this cluster replaced",
+    hello: { ...client, clusterId: FORMER_CLUSTER },
+    refusal: "formerCluster",
+    reason: /restart/,
   },
   {
     name: "a peer that expects another node",
