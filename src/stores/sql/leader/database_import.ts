@@ -48,6 +48,8 @@ const NO_SPACE: SqlFailure = {
 
 /** The log rejects entries while a snapshot frees space for it. */
 const SPACE_RETRY_MS = 250;
+/** A failed snapshot is repeated after a minute. */
+const SPACE_WAIT_MS = 90_000;
 
 interface Upload {
   readonly changeId: number;
@@ -94,7 +96,9 @@ export class DatabaseImport {
     const isLast = upload.nextPage > chunk.pageCount;
     const header = { ...upload, pageCount: isLast ? chunk.pageCount : 0 };
     upload.part += 1;
-    const failure = upload.pagesLeft < 0 ? NO_SPACE : await this.#propose(encoder, header);
+    const failure = upload.pagesLeft < 0
+      ? NO_SPACE
+      : await this.#propose(encoder, header, caller.signal);
     if (failure !== null && files.state.stagedId === changeId) {
       // The first part of another change discards the staged pages on every server.
       const other = { ...upload, changeId: ~changeId >>> 0, part: 0, pageCount: 0 };
@@ -124,10 +128,15 @@ export class DatabaseImport {
     return null;
   }
 
-  async #propose(encoder: PartEncoder, header: PartHeader): Promise<SqlFailure | null> {
-    const { host, host: { clock }, limits } = this.#parts;
+  async #propose(
+    encoder: PartEncoder,
+    header: PartHeader,
+    signal?: AbortSignal,
+  ): Promise<SqlFailure | null> {
+    const { host, host: { clock }, machine: { files } } = this.#parts;
     const [command, isLast] = [encoder.finish(header), header.pageCount > 0];
-    const endMs = clock.nowMs() + limits.statementTimeoutMs;
+    // Before the import has used any space, a full log has another cause.
+    const endMs = clock.nowMs() + (files.state.stagedPages.size > 0 ? SPACE_WAIT_MS : 0);
     for (;; await sleep(clock, SPACE_RETRY_MS)) {
       try {
         if (!wasApplied(await host.propose(command))) return INTERRUPTED;
@@ -136,7 +145,7 @@ export class DatabaseImport {
       } catch (error) {
         host.stopIfAssertion(error);
         const lacksSpace = error instanceof RefusedError && error.lacks === "room";
-        if (lacksSpace && clock.nowMs() < endMs) continue;
+        if (lacksSpace && clock.nowMs() < endMs && !signal?.aborted) continue;
         const isRejected = error instanceof RaftError && error.applied === "no";
         return isLast && !isRejected ? OUTCOME_UNKNOWN : unavailable(errorMessage(error));
       }

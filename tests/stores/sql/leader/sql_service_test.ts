@@ -460,13 +460,14 @@ describe("the SQL service's limits on space", () => {
   });
 
   it("continues an import if the log is full only briefly", async () => {
-    const { node, upload } = await importing();
+    const { node, machine, upload } = await importing();
     const { propose, clock } = node;
     const full = new RefusedError("Full", [], { lacks: "room" });
-    for (const [fullMs, expected] of [[1_000, "ok"], [60_000, "UNAVAILABLE"]] as const) {
+    for (const [fullMs, expected] of [[65_000, "ok"], [100_000, "UNAVAILABLE"]] as const) {
       const endMs = clock.nowMs() + fullMs;
-      node.propose = (command) => clock.nowMs() < endMs ? Promise.reject(full) : propose(command);
-      assert.equal(await upload([1]), expected);
+      const isFull = () => machine.files.state.stagedParts > 0 && clock.nowMs() < endMs;
+      node.propose = (command) => isFull() ? Promise.reject(full) : propose(command);
+      assert.deepEqual([await upload([1]), machine.files.state.stagedPages.size], [expected, 0]);
     }
   });
 
