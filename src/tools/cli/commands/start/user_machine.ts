@@ -110,8 +110,8 @@ export function explainMachineFailure(path: string, error: unknown): unknown {
     return new CommandFailure(`the state machine ${path} failed: ${error.message}`, {
       exit: ExitCode.failed,
       fix: [
-        "on a single development server, you can apply an edit only to later commands: start the " +
-        'previous code, run "raft snapshot trigger", stop the server, and start the edited code',
+        "during development, use raft dev FILE or raft start --dev: after a clean stop, edits then " +
+        "apply only to later commands",
       ],
       cause: error,
     });
@@ -216,7 +216,10 @@ export async function openMachine(
 const lastMachines = new WeakMap<object, StateMachine>();
 
 /** Imports and creates the state machine in `path`, and computes the checksum of its code. */
-export async function loadUserMachine(context: CommandContext, path: string): Promise<UserMachine> {
+export async function loadUserMachine(
+  context: Pick<CommandContext, "host" | "program">,
+  path: string,
+): Promise<UserMachine> {
   const { host, program } = context;
   // Read the file first, so that an unreadable file gives a file error and not an import error.
   await host.files.read(path);
