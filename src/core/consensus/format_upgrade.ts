@@ -15,7 +15,13 @@
  *
  * @module
  */
-import { type Format, FORMAT_MIN, type Member } from "../../base/types.ts";
+import {
+  APPLICATION_FORMAT,
+  type Format,
+  FORMAT_MIN,
+  type Member,
+  TYPED_FORMAT,
+} from "../../base/types.ts";
 import type { UpgradeWait } from "./change_refusal.ts";
 import type { Capabilities } from "./input.ts";
 import { allMembers } from "./quorum.ts";
@@ -35,12 +41,19 @@ export function nextFormat(state: ConsensusState): Format | null {
     if (removalIndex === null) continue;
     format = Math.min(format, state.peerCapabilities.get(id)?.formatMax ?? format);
   }
-  return format > configuration.format ? format : null;
+  return format >= lowestNextFormat(state) ? format : null;
+}
+
+/** Skips format 11 if possible, because it fails typed commands that work in formats 10 and 12. */
+function lowestNextFormat({ membership, capabilities }: ConsensusState): Format {
+  const { format } = membership.latest.configuration;
+  const skips = format === TYPED_FORMAT && capabilities.formatMax >= APPLICATION_FORMAT;
+  return skips ? APPLICATION_FORMAT : format + 1;
 }
 
 export function formatWaits(state: ConsensusState): UpgradeWait[] {
   const { configuration } = state.membership.latest;
-  const next = configuration.format + 1;
+  const next = lowestNextFormat(state);
   if (state.role !== "leader" || state.capabilities.formatMax < next) return [];
   return allMembers(configuration).flatMap((member): UpgradeWait[] => {
     const { id } = member;

@@ -19,6 +19,8 @@ import type { MachineEdits } from "./machine_edits.ts";
 import type { StateMachine } from "./state_machine.ts";
 import { REQUEST_TIME_LIMIT_FIX } from "./state_machine_advice.ts";
 
+export type WarningSink = (message: string, fields: Readonly<Record<string, string>>) => void;
+
 /** The hooks of a store that runs the application's handlers. */
 export interface MachineHandlers {
   /** True if a version upgrade runs the application's code. */
@@ -27,6 +29,8 @@ export interface MachineHandlers {
   readonly edits?: MachineEdits;
   /** Returns another state machine with the same code and the initial state. */
   createInitial(): StateMachine;
+  /** Null selects the console. Absent in a bundled copy of release 0.5.0. */
+  logTo?(warn: WarningSink | null): void;
   /** Does the work of the `finally` blocks that an interruption has skipped. */
   resetAfterInterruption(): void;
   /** True if the command was made for a later version. Only then does `neededVersion` run a schema. */

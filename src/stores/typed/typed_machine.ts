@@ -32,6 +32,7 @@ import { AgendaRequests, type Origin, type RunningHandler } from "./agenda_reque
 import { splitAnnotation, withoutAnnotation } from "./annotations.ts";
 import { CommandStamps, type DatePoint } from "./command_stamps.ts";
 import type { PartListener } from "./state/draft.ts";
+import { type HandlerIdentity, HandlerLog } from "./handler_log.ts";
 import { LiveQueries, type QueryObserver } from "./live_queries.ts";
 import {
   CONTEXT_PROTOTYPE,
@@ -58,7 +59,7 @@ import { idOf } from "./state/agenda.ts";
 import { StateStore } from "./state/state_store.ts";
 import { ValueHasher } from "./state/value_hash.ts";
 import { type FieldsMeta, NewFields } from "./state/new_fields.ts";
-import { type Container, copyContainers } from "./state/values.ts";
+import { type Container, copyContainers, type LostProperty } from "./state/values.ts";
 import { BUILT_IN, type BuiltInParts, DEFAULT_PARTS } from "../../core/state_machine/store.ts";
 import { orElse } from "../../base/or_else.ts";
 import type { MachineHandlers } from "../../core/state_machine/handler_limit.ts";
@@ -77,6 +78,7 @@ export interface MachineParts {
 
 /** The conditions under which a handler runs. */
 interface HandlerRun {
+  readonly identity: HandlerIdentity;
   readonly mode: "query" | "command" | "migration";
   readonly version: MachineVersion;
   /** The version for which the handler was written. */
@@ -165,6 +167,7 @@ export class TypedMachine implements HookedStateMachine {
   readonly #definitionParts: MachineParts;
   readonly #operations: OperationTable;
   readonly #store: StateStore;
+  readonly #log: HandlerLog;
   readonly #newFields: NewFields;
   #writeHashState: WriteHashState | null = null;
   /** False if the state is known to be the initial state. */
@@ -174,7 +177,8 @@ export class TypedMachine implements HookedStateMachine {
   /** The last entries that may have changed the write hash, and the hash after each. */
   readonly #recent = { indexes: [] as Index[], hashes: [] as number[] };
 
-  constructor(parts: MachineParts) {
+  constructor(parts: MachineParts, log: HandlerLog = new HandlerLog()) {
+    this.#log = log;
     this.#store = new StateStore(parts.initialState);
     this.#newFields = new NewFields(this.#store.root);
     this.machineVersions = parts.versions;
@@ -280,6 +284,7 @@ export class TypedMachine implements HookedStateMachine {
     this.watches.invalidateAll();
     const migrate = this.#definitionParts.migrations.get(version);
     const run: HandlerRun = {
+      identity: { name: `upgrade to version ${version}`, handler: migrate },
       mode: migrate ? "migration" : "command",
       version,
       since: version - 1,
@@ -372,7 +377,8 @@ export class TypedMachine implements HookedStateMachine {
         unblockTimers: () => this.#store.agenda.unblockTimers(),
         rememberHash: (index) => this.#rememberHash(index),
       },
-      createInitial: () => new TypedMachine(parts),
+      createInitial: () => new TypedMachine(parts, this.#log),
+      logTo: (warn) => this.#log.warn = warn,
       resetAfterInterruption: () => {
         closeTransactions();
         leaveLoggedGlobals();
@@ -497,7 +503,7 @@ export class TypedMachine implements HookedStateMachine {
 
   /** Returns the handler's result, or that of `StateStore.migrate` for a migration. */
   #runInTransaction<Result>(
-    { mode, version, since, values, onRead, origin }: HandlerRun,
+    { identity, mode, version, since, values, onRead, origin }: HandlerRun,
     handler: (state: unknown) => Result,
   ): Result {
     const isReadOnly = mode === "query";
@@ -505,7 +511,17 @@ export class TypedMachine implements HookedStateMachine {
     const writes = isReadOnly ? null : this.#ensureWriteHashState();
     this.#mayDifferFromInitial ||= !isReadOnly;
     const isStrict = this.stamping.format >= AGENDA_FORMAT;
-    const options = { isReadOnly, hasNativeViews: this.#hasTypedFormat, isStrict, writes, onRead };
+    let lost: LostProperty | undefined;
+    const onLostProperty = this.stamping.format < APPLICATION_FORMAT
+      ? undefined
+      : (locate: () => LostProperty): void => {
+        if (lost !== undefined || this.#log.hasWarned(identity)) return;
+        lost = locate();
+        // The root of a migration's transaction is an object that holds the state.
+        if (mode === "migration") lost.path.splice(1, 1);
+      };
+    const hasNativeViews = this.#hasTypedFormat;
+    const options = { isReadOnly, hasNativeViews, isStrict, onLostProperty, writes, onRead };
     // Reading the date here would make every live query depend on the clock.
     const requests: RunningHandler = {
       version,
@@ -524,6 +540,7 @@ export class TypedMachine implements HookedStateMachine {
     } finally {
       this.#agendaRequests.runningHandler = null;
       refillRandomPools();
+      if (lost !== undefined) this.#log.lostProperty(identity, lost);
     }
   }
 
@@ -539,6 +556,7 @@ export class TypedMachine implements HookedStateMachine {
     let failure: Uint8Array | undefined;
     const mode = kind === "query" ? kind : "command";
     const run: HandlerRun = {
+      identity: operation,
       mode,
       version: contextMachineVersion(context),
       since,

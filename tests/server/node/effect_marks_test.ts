@@ -190,3 +190,14 @@ describe("a state machine without the hooks of format 11", () => {
     assert.ok((await shop.document("status")).format >= AGENDA_FORMAT);
   });
 });
+
+describe("a state machine without the hooks of format 12", () => {
+  it("keeps the cluster in format 11", async () => {
+    const shop = await Shop.open("", (definition) => () => {
+      const machine = (definition as Shop["definition"]).create();
+      delete Object(machine).agenda.work.formatMax;
+      return machine;
+    });
+    assert.equal((await shop.document("status")).format, AGENDA_FORMAT);
+  });
+});

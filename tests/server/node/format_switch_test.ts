@@ -75,6 +75,15 @@ describe("the data format version of a cluster", () => {
     assert.deepEqual(waits(world), []);
   });
 
+  it("goes from 10 to the newest format without a stop at 11", async () => {
+    const world = await formed("skip", {}, { formatMax: 10 }, {});
+    if (world.leader!.id === 2) await world.result(world.leader!.raft!.transferLeadership(1));
+    await restart(world, 2, { formatMax: 11 });
+    assert.deepEqual([formatsOf(world), waits(world).map(([id]) => id)], [[10, 10, 10], [2]]);
+    await restart(world, 2);
+    assert.deepEqual(formatsOf(world), [FORMAT_MAX, FORMAT_MAX, FORMAT_MAX]);
+  });
+
   it("is not upgraded while a member is unreachable or a learner is too old", async () => {
     const world = await formed("away", {}, OLDER, OLDER);
     await restart(world, 2);

@@ -6,7 +6,7 @@ import { Readable, Writable } from "node:stream";
 import { describe, it } from "node:test";
 import { inspect, isDeepStrictEqual, types } from "node:util";
 import { z } from "zod";
-import { AGENDA_FORMAT, TYPED_FORMAT } from "../../../src/base/types.ts";
+import { AGENDA_FORMAT, APPLICATION_FORMAT, TYPED_FORMAT } from "../../../src/base/types.ts";
 import { defineStateMachine } from "../../../src/stores/typed/define_state_machine.ts";
 import { decodeResponse, HandlerError } from "../../../src/stores/typed/messages.ts";
 import { remainingKeys } from "../../../src/stores/typed/state/remaining_keys.ts";
@@ -408,6 +408,20 @@ describe("an operation that the state cannot reproduce", () => {
       assert.ok(replica.snapshot().length > 0);
     });
   }
+
+  it("stores special properties in format 12 as in format 10", (t) => {
+    t.mock.method(console, "warn", () => {});
+    for (const name of ["getter", "symbol key", "hidden property", "property of an array"]) {
+      const [expected, found] = [TYPED_FORMAT, APPLICATION_FORMAT].map((format) => {
+        const replica = new Replica(format);
+        replica.run(operations[`a stored ${name}`]!);
+        return replica.snapshot();
+      });
+      assert.deepEqual(found, expected, name);
+    }
+    const changing = operations["a stored getter that changes the state"]!;
+    thrownBy(() => new Replica(APPLICATION_FORMAT).run(changing), HandlerError);
+  });
 
   it("keeps its old result in an entry of format 10", () => {
     const replica = new Replica(TYPED_FORMAT);

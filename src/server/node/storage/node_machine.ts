@@ -70,6 +70,7 @@ export class NodeMachine {
     const openState = hasLifecycle(stateMachine) ? () => this.#openState() : undefined;
     const open = persistent?.open.bind(persistent) ?? openState;
     this.release = await acquireMachine(gate.store, open);
+    gate.store.handlers?.logTo?.(this.#deps.options.logger ? logger.warn.bind(logger) : null);
     const edits = gate.store.handlers?.edits;
     if (edits !== undefined) edits.fields.fillsNewFields = this.#deps.options.dev === true;
     this.startPosition = await restoreState(runtime, storage, { gate, persistent, logger });

@@ -21,12 +21,13 @@ import {
   ARRAY_GAP_PROBLEM,
   checkedKindOf,
   checkKey,
-  checkProperties,
   type Container,
   type ContainerKind,
   createContainer,
   entriesOf,
+  findLostProperty,
   kindOf,
+  type LostProperty,
   putEntry,
   UnsupportedValueError,
   type ValuePath,
@@ -39,6 +40,11 @@ export interface TransactionOptions {
   readonly hasNativeViews: boolean;
   /** True if a change that the state would lose is an error. False for entries before format 11. */
   readonly isStrict: boolean;
+  /**
+   * If set, a property that a copy loses is reported, and is no error. This starts with format 12.
+   * `locate` searches the whole state, and works only during the call.
+   */
+  readonly onLostProperty?: ((locate: () => LostProperty) => void) | undefined;
   /** The hash of all earlier writes. A commit adds its changes to it. */
   readonly writes: { hash: number } | null;
   /** Receives each part of the state that the handler reads. */
@@ -61,6 +67,8 @@ interface CopyContext {
   /** The copy of each container, so that two references to one object still share an object. */
   readonly copies: Map<unknown, Container>;
   readonly isStrict: boolean;
+  /** If set, it receives the first property that the copy loses, and the copy continues. */
+  readonly lost?: LostProperty[] | undefined;
 }
 
 /**
@@ -74,7 +82,11 @@ export function copyValue(value: unknown, path: ValuePath, context: CopyContext)
   const kind = checkedKindOf(value, path);
   if (kind === "primitive") return value;
   if (kind === "date") return new Date((value as Date).getTime());
-  if (isStrict) checkProperties(value as Container, kind, path);
+  const lost = isStrict && findLostProperty(value as Container, kind, path);
+  if (lost && context.lost) context.lost[0] ??= lost;
+  else if (lost) {
+    throw new UnsupportedValueError(lost.path, `${lost.problem}, which cannot be stored`);
+  }
   const copy = createContainer(kind);
   copies.set(value, copy);
   let missingCount = 0;
@@ -180,17 +192,20 @@ class Transaction implements DraftOwner {
     if (this.#changedDrafts.size === 0) return;
     let context: CopyContext | undefined;
     const validated = [...this.#changedDrafts].map((draft) => {
+      const fromRoot = (path: ValuePath): ValuePath =>
+        findContainerPath(target.root, draft.stored).concat(path.slice(1));
       try {
         const written = draft.writtenEntries.map(([key, value]) => {
           checkKey(key, [""]);
           if (typeof value !== "object" && kindOf(value) !== null) return [key, value] as const;
           return [key, copyValue(value, ["", key], context ??= this.#createCopyContext())] as const;
         });
+        const lost = context?.lost?.pop();
+        if (lost) this.#options.onLostProperty!(() => ({ ...lost, path: fromRoot(lost.path) }));
         return { draft, written };
       } catch (error) {
         if (!(error instanceof UnsupportedValueError)) throw error;
-        const path = [...findContainerPath(target.root, draft.stored), ...error.path.slice(1)];
-        throw new UnsupportedValueError(path, error.problem);
+        throw new UnsupportedValueError(fromRoot(error.path), error.problem);
       }
     });
     const { writes } = this.#options;
@@ -214,7 +229,7 @@ class Transaction implements DraftOwner {
   #createCopyContext(): CopyContext {
     const copies = new Map<unknown, Container>();
     this.#views.forEach((view, stored) => copies.set(view, stored));
-    return { copies, isStrict: this.isStrict };
+    return { copies, isStrict: this.isStrict, lost: this.#options.onLostProperty && [] };
   }
 
   /** A strict view is an ordinary Date, because comparisons check the prototype. */

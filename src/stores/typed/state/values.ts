@@ -104,27 +104,35 @@ export function checkKey(key: unknown, path: ValuePath): void {
   throw new UnsupportedValueError(path, "has a key that is not a primitive value: use an id");
 }
 
-/** Rejects the properties that a copy of a container would lose. It calls no getter. */
-export function checkProperties(container: Container, kind: ContainerKind, path: ValuePath): void {
-  const reject = (key: unknown, problem: string): never => {
-    throw new UnsupportedValueError([...path, key], `${problem}, which cannot be stored`);
-  };
+export type LostProperty = Pick<UnsupportedValueError, "path" | "problem">;
+
+/** Returns a property that a copy of the container would lose, or null. It calls no getter. */
+export function findLostProperty(
+  container: Container,
+  kind: ContainerKind,
+  path: ValuePath,
+): LostProperty | null {
+  const lost = (key: unknown, problem: string): LostProperty => ({ path: [...path, key], problem });
   if (kind !== "object") {
     // Indexes are listed first. The result of `match` is accepted for its elements.
     const last = Object.keys(container).at(-1);
-    if (last === undefined || kind === "array" && /^(?:\d+|groups|indices)$/.test(last)) return;
-    return reject(last, "is a property of an array, Map or Set");
+    if (last === undefined) return null;
+    if (kind === "array" && /^(?:\d+|groups|indices)$/.test(last)) return null;
+    return lost(last, "is a property of an array, Map or Set");
   }
   for (const key of Object.getOwnPropertyNames(container)) {
     const { enumerable, writable } = Object.getOwnPropertyDescriptor(container, key)!;
     // Libraries mark objects with hidden symbols, or names such as zod's `~standard`. They are not data.
     if (!enumerable && /^(?:~|__|\$\$)/.test(key)) continue;
-    if (writable === undefined) reject(key, "is a getter or setter");
-    if (!enumerable) reject(key, "is a non-enumerable property");
+    if (writable === undefined) return lost(key, "is a getter or setter");
+    if (!enumerable) return lost(key, "is a non-enumerable property");
   }
   for (const key of Object.getOwnPropertySymbols(container)) {
-    if (Object.prototype.propertyIsEnumerable.call(container, key)) reject(key, "has a symbol key");
+    if (Object.prototype.propertyIsEnumerable.call(container, key)) {
+      return lost(key, "has a symbol key");
+    }
   }
+  return null;
 }
 
 export function createContainer(kind: ContainerKind): Container {
