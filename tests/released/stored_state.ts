@@ -88,6 +88,22 @@ export const renewals = defineStateMachine({ ids: [] as string[] })
   })
   .query("count", ({ ids }) => ids.length);
 
+/**
+ * The snapshot of v12/agenda has a pause with an exception, and dropped work. Its log has a getter,
+ * a TypeError in a timer, and a change of the pause.
+ */
+export const invoices = defineStateMachine({ lines: [] as object[] })
+  .effect("charge", z.null(), () => {})
+  .effect("mail", z.null(), () => {})
+  .command("fail", z.string(), () => {
+    throw new TypeError("The timer fails");
+  })
+  .command("order", z.int(), ({ lines }, length, { schedule }) => {
+    lines.push(Object.defineProperty({}, "total", { get: () => 10, enumerable: true }));
+    schedule.fail("x".repeat(length), { at: 0 });
+  })
+  .query("count", ({ lines }) => lines.length);
+
 /** The state machine behind release-0.4.0/typed. `notify` is the function of its effect. */
 // deno-lint-ignore explicit-module-boundary-types -- The builder infers the type.
 export const parcelsWith = (notify: (parcel: string, effectId: string) => Promise<string>) =>

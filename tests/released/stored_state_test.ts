@@ -3,9 +3,17 @@ import assert from "node:assert/strict";
 import { cpSync, readFileSync } from "node:fs";
 import { it } from "node:test";
 import { fileURLToPath } from "node:url";
-import { KeyValueClient, Raft } from "raft";
+import { KeyValueClient, Raft, silentLogger } from "raft";
 import { temporaryFolder } from "../kit/temporary_folder.ts";
-import { chosenId, orders, reminders, renewals, tickets, WRITES } from "./stored_state.ts";
+import {
+  chosenId,
+  invoices,
+  orders,
+  reminders,
+  renewals,
+  tickets,
+  WRITES,
+} from "./stored_state.ts";
 
 async function withNode(name: string, options: object, body: (raft: Raft) => Promise<void>) {
   using folder = temporaryFolder();
@@ -78,6 +86,19 @@ it("restores and replays the ids, marks and failed work of format 11", () => {
     assert.equal(await renewals.client(raft).count(), 4);
     const state = [...machine.canonicalState!()].map((one) => new TextDecoder().decode(one));
     const path = new URL("../testdata/formats/v11/agenda.json", import.meta.url);
+    assert.deepEqual(
+      [state.join(""), machine.stateHash!()],
+      JSON.parse(readFileSync(path, "utf8")),
+    );
+  });
+});
+
+it("restores and replays the getters, pauses and dropped work of format 12", () => {
+  const machine = invoices.create();
+  return withNode("v12/agenda", { stateMachine: machine, logger: silentLogger }, async (raft) => {
+    assert.equal(await invoices.client(raft).count(), 3);
+    const state = [...machine.canonicalState!()].map((one) => new TextDecoder().decode(one));
+    const path = new URL("../testdata/formats/v12/agenda.json", import.meta.url);
     assert.deepEqual(
       [state.join(""), machine.stateHash!()],
       JSON.parse(readFileSync(path, "utf8")),

@@ -12,6 +12,12 @@ import type { WarningSink } from "../../core/state_machine/handler_limit.ts";
 import type { Operation } from "./operations.ts";
 import { formatPath, type LostProperty } from "./state/values.ts";
 
+/** The messages of these errors come from the JavaScript engine, and differ between runtimes. */
+export const ENGINE_ERRORS: readonly string[] = [
+  ...["TypeError", "RangeError", "ReferenceError", "SyntaxError", "URIError"],
+  ...["DataCloneError", "InvalidCharacterError"],
+];
+
 export type HandlerIdentity = Pick<Operation, "name"> & { readonly handler: unknown };
 
 /** Identifies handlers by name and source text, because a rehearsal loads a module many times. */
@@ -24,6 +30,20 @@ function keyOf({ name, handler }: HandlerIdentity): string {
 export class HandlerLog {
   /** Null selects the console. An exception of the logger must not change a result. */
   warn: WarningSink | null = null;
+
+  reportIfEngineError({ kind, name }: Operation, thrown: unknown): void {
+    orElse(() => {
+      const error = thrown as Error;
+      if (!ENGINE_ERRORS.includes(error.name)) return;
+      const message = `The handler of the ${kind} "${name}" threw a ${error.name}`;
+      if (this.warn === null) return console.error(`${message}:`, thrown);
+      this.warn(message, {
+        event: "handler_threw",
+        reason: error.message,
+        stack: error.stack ?? "",
+      });
+    }, undefined);
+  }
 
   hasWarned(identity: HandlerIdentity): boolean {
     return warnedHandlers.has(keyOf(identity));

@@ -32,7 +32,7 @@ import { AgendaRequests, type Origin, type RunningHandler } from "./agenda_reque
 import { splitAnnotation, withoutAnnotation } from "./annotations.ts";
 import { CommandStamps, type DatePoint } from "./command_stamps.ts";
 import type { PartListener } from "./state/draft.ts";
-import { type HandlerIdentity, HandlerLog } from "./handler_log.ts";
+import { ENGINE_ERRORS, type HandlerIdentity, HandlerLog } from "./handler_log.ts";
 import { LiveQueries, type QueryObserver } from "./live_queries.ts";
 import {
   CONTEXT_PROTOTYPE,
@@ -111,19 +111,13 @@ const RECENT_HASHES_MIN = 16_384;
 const RETRY_TOO_LATE = "The schema rejected the retry of this command, and the result of the " +
   "earlier attempt has left the deduplication cache";
 
-/** The messages of these errors come from the JavaScript engine, and differ between runtimes. */
-const ENGINE_ERRORS = [
-  ...["TypeError", "RangeError", "ReferenceError", "SyntaxError", "URIError"],
-  ...["DataCloneError", "InvalidCharacterError"],
-];
-
 /** Returns the response for an error of a handler. It must be the same on every replica. */
-function encodeFailure({ kind, name }: Operation, thrown: unknown): Uint8Array {
+function encodeFailure({ kind, name }: Operation, thrown: unknown, format: Format): Uint8Array {
   const error: { name?: unknown; message?: unknown; code?: unknown } = Object(thrown);
   if (ENGINE_ERRORS.includes(error.name as string)) {
     const message = `The handler of the ${kind} "${name}" threw a ${error.name}`;
-    console.error(`${message}:`, thrown);
-    return encodeError(`${message}; the node's standard error has the details`, null);
+    const place = format >= APPLICATION_FORMAT ? "log" : "standard error";
+    return encodeError(`${message}; the node's ${place} has the details`, null);
   }
   const message = typeof thrown === "string" ? thrown : error.message;
   return encodeError(
@@ -572,15 +566,16 @@ export class TypedMachine implements HookedStateMachine {
           return encodeResult(dropsResult ? undefined : result);
         } catch (thrown) {
           // The thrown value may be part of the state, which is readable only in the transaction.
-          failure = encodeFailure(operation, thrown);
+          failure = encodeFailure(operation, thrown, this.stamping.format);
           throw thrown;
         }
       });
     } catch (thrown) {
+      this.#log.reportIfEngineError(operation, thrown);
       if (failure !== undefined) return failure;
       // An `AssertionError` that the application throws is an ordinary error of its handler.
       if (this.#store.isValidated && thrown instanceof AssertionError) throw thrown;
-      return encodeFailure(operation, thrown);
+      return encodeFailure(operation, thrown, this.stamping.format);
     }
   }
 }

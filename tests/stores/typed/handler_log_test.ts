@@ -2,6 +2,8 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { defineStateMachine } from "../../../mod.ts";
 import { testStateMachine } from "../../../src/tools/testing/test_state_machine.ts";
+import { toStore } from "../../../src/core/state_machine/store_adapter.ts";
+import { ShopWorld } from "../../tools/rehearsal/shop_world.ts";
 
 describe("a stored getter", () => {
   it("is read once, and each handler warns once with the path", async (t) => {
@@ -22,5 +24,22 @@ describe("a stored getter", () => {
     const next = await test.deploy(shop.version(2, (state) => ({ ...state, fee: line() })));
     assert.deepEqual(next.state, { lines: [{ total: 1 }, { total: 2 }], fee: { total: 3 } });
     assert.deepEqual(paths, ["state.lines[0].total", "state.fee.total"]);
+  });
+});
+
+describe("a TypeError in a handler", () => {
+  it("reaches the logger, but not the result, even if the logger throws", async () => {
+    const bug = new TypeError("Text of the engine");
+    const shop = defineStateMachine({}).command("order", () => assert.fail(bug));
+    const logged: unknown[] = [];
+    const machine = shop();
+    const world = await ShopWorld.opened({}, machine);
+    toStore(machine).handlers!.logTo!((_, { reason, stack }) => {
+      logged.push(reason, stack);
+      throw new Error("The logger fails");
+    });
+    const error = await world.result(shop.client(world.node(1).raft!).order().catch((e) => e));
+    assert.deepEqual([error.code, error.message.includes(bug.message)], ["handler_failed", false]);
+    assert.deepEqual(logged, [bug.message, bug.stack]);
   });
 });
