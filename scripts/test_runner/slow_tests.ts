@@ -51,6 +51,7 @@ export const SLOW_TESTS: readonly string[] = [
   "tests/server/node/witness_test.ts",
   "tests/server/sql/hrana_routes_test.ts",
   "tests/server/sql/send_call_test.ts",
+  "tests/stores/sql/comparison/compare_with_sqlite_test.ts",
   "tests/stores/sql/damage_test.ts",
   "tests/stores/sql/simulation/simulate_sql_test.ts",
   "tests/stores/sql/sqlite/child_main_test.ts",

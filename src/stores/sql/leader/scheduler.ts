@@ -77,12 +77,15 @@ export class Scheduler {
   #isStopped = false;
   /** The reason why the cluster has rejected the last change, if a retry would not help. */
   #writeFailure: SqlFailure | null = null;
+  #statisticsVersion = 0;
+  readonly #firstDataVersion: number;
   readonly #parts: ServiceParts;
   readonly #owner: SchedulerOwner;
 
   constructor(parts: ServiceParts, owner: SchedulerOwner) {
     this.#parts = parts;
     this.#owner = owner;
+    this.#firstDataVersion = parts.host.random.uint32();
     this.streams = new Streams(parts.host.random);
     this.pool = new ProcessPool(parts, owner.databasePath, {
       started: (worker) => this.#send(worker, { type: "drop", stream: 0 }, {}),
@@ -293,6 +296,8 @@ export class Scheduler {
       reads: allowedReads(job.call, worker),
       tasksAhead: isMovable && worker.hasReported ? worker.tasks.length : 0,
       pagesMax: this.#parts.pagesMax().database,
+      statisticsVersion: this.#statisticsVersion,
+      firstDataVersion: this.#firstDataVersion,
       session: handover?.session ?? (pipeline.baton === null ? "" : encodeSession(baton.session)),
       storedSql: (handover ?? stream).storedSql,
       progress: handover?.body,
@@ -324,6 +329,7 @@ export class Scheduler {
     // SQLite has rebuilt the WAL's index after a crash, so the position no longer counts commits.
     const isRebuilt = position.commits === 0 && position.frames > 0;
     if (isRebuilt || position.commits < task.knownCommits) this.#owner.restart();
+    if (report.hasAnalyzed) this.#statisticsVersion += 1;
     if (report.suspectsDamage) void this.#parts.machine.checkFiles();
     const before = mayWrite ? this.writtenPosition : position;
     if (mayWrite) {

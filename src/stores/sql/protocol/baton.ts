@@ -42,6 +42,8 @@ export interface Session {
   /** The `storedSqlBit` of each stored text that may begin a transaction, even if it is lost. */
   readonly storedBegins: number;
   readonly counters: Counters;
+  /** 0 until the stream reads `data_version`. Then it grows with each of the stream's own commits. */
+  readonly dataVersionOffset: number;
   /** Only the pragmas that the client has set. */
   readonly pragmas: ReadonlyMap<string, number>;
 }
@@ -59,6 +61,7 @@ export const NEW_SESSION: Session = {
   hasLocalState: false,
   storedBegins: 0,
   counters: { lastInsertRowid: 0n, changes: 0n, totalChanges: 0n },
+  dataVersionOffset: 0,
   pragmas: new Map(),
 };
 /** The equivalent of a null baton. Its id matches no stream. */
@@ -71,7 +74,7 @@ const SESSION =
  * Release 0.5 rejects a session with unknown fields, and then forgets its guard. Newer fields are
  * therefore written as values of `query_only`, of which that release uses only the last.
  */
-const NEWER_FIELDS = /^,query_only=(\d),query_only=0(?=,|$)/;
+const NEWER_FIELDS = /^,query_only=(\d),query_only=(\d{1,9}),query_only=0(?=,|$)/;
 
 /** Several ids share a bit, so the guard can only err towards rejecting statements. */
 export function storedSqlBit(id: number): number {
@@ -107,7 +110,9 @@ export function encodeSession(session: Session): string {
     `${counters.lastInsertRowid},${counters.changes},${counters.totalChanges}`;
   if (storedBegins !== 0) text += `,${storedBegins}`;
   const failure = beginFailure === null ? 0 : BEGIN_FAILURES.indexOf(beginFailure) + 1;
-  if (failure !== 0) text += `,query_only=${failure},query_only=0`;
+  if (failure !== 0 || session.dataVersionOffset !== 0) {
+    text += `,query_only=${failure},query_only=${session.dataVersionOffset % 1e9},query_only=0`;
+  }
   for (const [name, value] of pragmas) text += `,${name}=${value}`;
   return text;
 }
@@ -119,7 +124,7 @@ export function decodeSession(text: string): Session | null {
   const numbers = match.slice(3, 6).map(BigInt) as [bigint, bigint, bigint];
   if (numbers.some((number) => BigInt.asIntN(64, number) !== number)) return null;
   const pragmas = new Map<string, number>();
-  const [newerFields = "", failure = 0] = NEWER_FIELDS.exec(match[7]!) ?? [];
+  const [newerFields = "", failure = 0, offset = 0] = NEWER_FIELDS.exec(match[7]!) ?? [];
   for (const pragma of match[7]!.slice(newerFields.length).split(",").slice(1)) {
     const [name, value] = pragma.split("=") as [string, string];
     if (!STREAM_PRAGMAS.has(name)) return null;
@@ -132,6 +137,7 @@ export function decodeSession(text: string): Session | null {
     hasLocalState: match[2] === "1",
     storedBegins: Number(match[6] ?? 0) % 2 ** 29,
     counters: { lastInsertRowid, changes, totalChanges },
+    dataVersionOffset: Number(offset),
     pragmas,
   };
 }

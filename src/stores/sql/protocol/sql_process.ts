@@ -29,6 +29,10 @@ export interface RunTask {
   readonly tasksAhead: number;
   /** A statement that would grow the database beyond this size fails with `SQLITE_FULL`. */
   readonly pagesMax: number;
+  /** The number of reports with `hasAnalyzed`. */
+  readonly statisticsVersion: number;
+  /** `PRAGMA data_version` before the WAL's first commit. It is random, so a restart changes it. */
+  readonly firstDataVersion: number;
   /** The encoded `Session` of the request's baton. Empty for a null baton. */
   readonly session: string;
   /** `storedSql` of the stream's last report. */
@@ -82,6 +86,8 @@ export interface SqlReport {
   readonly transactionPages: number;
   /** True if SQLite has failed with an error that can mean a damaged file. */
   readonly suspectsDamage: boolean;
+  /** True if a transaction has ended that may have changed the query planner's statistics. */
+  readonly hasAnalyzed?: boolean;
   /** Set if a statement has failed. `DENIED` is a write of a client that may only read. */
   readonly error?: "STATEMENT_FAILED" | "DENIED" | undefined;
   /** Read after the task has ended, so it covers everything that the task has seen. */

@@ -16,18 +16,12 @@ import {
   scriptArgs,
   trackGarbage,
 } from "../../../base/runtime/shared/script_host.ts";
-import { type Counters, NEW_SESSION, type Session, STREAM_PRAGMAS } from "../protocol/baton.ts";
+import { type Counters, type Session, STREAM_PRAGMAS } from "../protocol/baton.ts";
 import { MIB, VALUE_BYTES_MAX, WAL_FILE_BYTES_MAX } from "./child_limits.ts";
 import { openNative } from "./open_native.ts";
 import { CACHED_LENGTH_MAX, type Statement } from "./statement.ts";
+import { StreamCounters } from "./stream_counters.ts";
 
-/** Only an insert can set `last_insert_rowid()` and `changes()`. This table keeps its last row. */
-const RESET_TABLE = "temp._raft_reset";
-const SET_COUNTERS = `REPLACE INTO ${RESET_TABLE} (rowid, one) VALUES (?, 1)`;
-const SET_COUNTERS_REPEATEDLY = `WITH RECURSIVE n(i) AS (VALUES (?) UNION ALL
-  SELECT i - 1 FROM n WHERE i > 1) REPLACE INTO ${RESET_TABLE} (rowid, one) SELECT ?, 1 FROM n`;
-/** Each restored change costs one insert. */
-const RESTORED_CHANGES_MAX = 1_000n;
 /** A rollback can bring the reset table back, and SQLite never drops its own tables. */
 const FIND_TEMPORARY_OBJECT = `SELECT 1 FROM temp.sqlite_master
   WHERE tbl_name NOT IN ('_raft_reset', 'sqlite_sequence') LIMIT 1`;
@@ -47,20 +41,13 @@ export class Connection {
   #cacheBytes = 0;
   #pagesMax = 0;
   #isWritable = true;
-  #hasWritten = false;
   /** True if the connection may have temporary objects or other hidden state. It is never reused. */
   #mayHaveLocalState = false;
-  #hasResetTable = false;
   /** The default value of each pragma that the current stream has set. */
   readonly #pragmaDefaults = new Map<string, number>();
   /** False if the connection only ever reads. */
   readonly isForWrites: boolean;
-  /** The counters of the current stream when it received the connection. */
-  #restoredCounters = NEW_SESSION.counters;
-  /** The stream's `changes()`, while SQLite's own differs. Statements are rewritten to return it. */
-  changesOverride: bigint | null = null;
-  /** The stream's `total_changes()` minus SQLite's, which cannot be set. */
-  totalChangesOffset = 0n;
+  readonly counters: StreamCounters;
 
   constructor(path: string, isForWrites: boolean) {
     this.isForWrites = isForWrites;
@@ -68,6 +55,7 @@ export class Connection {
     abortIfOrphaned();
     this.#nativeDatabase = openNative(path, scriptArgs);
     abortIfOrphaned();
+    this.counters = new StreamCounters(this, this.#nativeDatabase);
   }
 
   configure(): void {
@@ -76,11 +64,7 @@ export class Connection {
       PRAGMA synchronous = OFF; PRAGMA journal_size_limit = ${WAL_FILE_BYTES_MAX};
       PRAGMA foreign_keys = ON`);
     if (native.limits !== undefined) native.limits.length = VALUE_BYTES_MAX;
-    if (!this.isForWrites) {
-      native.function("last_insert_rowid", () => this.#restoredCounters.lastInsertRowid);
-      native.function("changes", () => this.#restoredCounters.changes);
-      native.function("total_changes", () => this.#restoredCounters.totalChanges);
-    }
+    this.#setWritable(this.isForWrites);
     this.#refreshSchema();
   }
 
@@ -96,7 +80,7 @@ export class Connection {
   hasTemporaryObjects(): boolean {
     if (!this.#mayHaveLocalState) return false;
     try {
-      return this.queryRow(FIND_TEMPORARY_OBJECT).length > 0;
+      return this.keepingPragmas(() => this.queryRow(FIND_TEMPORARY_OBJECT)).length > 0;
     } catch {
       return true;
     }
@@ -121,29 +105,24 @@ export class Connection {
     const setsPragma = pragma?.changesConnection === true && STREAM_PRAGMAS.has(pragma.name);
     if (kind === "schema" || pragma?.writes || MAY_SEE_RESET_TABLE.test(sql)) {
       this.#mayHaveLocalState = true;
-      if (this.#hasResetTable) {
-        this.#setWritable(true);
-        this.#nativeDatabase.exec(`DROP TABLE ${RESET_TABLE}`);
-        this.#hasResetTable = false;
-      }
+      this.counters.hideResetTable();
     }
     // SQLite ignores this pragma inside a transaction.
     if (setsPragma && !(pragma.name === "foreign_keys" && this.isInTransaction)) {
       this.#trackPragma(pragma.name);
     }
     this.#setWritable(isWritable);
-    this.#hasWritten ||= isWritable;
     // A deletion and its COMMIT may add 4 MiB, because a full-text index needs new pages for them.
     const limit = pagesMax + (verb === "delete" || verb === "drop" ? 1024 : 0);
     if (!isWritable || kind === "end" || limit === this.#pagesMax) return;
-    this.queryRows(`PRAGMA max_page_count = ${limit}`);
+    this.keepingPragmas(() => this.queryRows(`PRAGMA max_page_count = ${limit}`));
     this.#pagesMax = limit;
   }
 
   /** Gives the connection the state of the stream that uses it next. */
   restore(counters: Counters, pragmas: Session["pragmas"]): void {
-    this.#restoredCounters = counters;
-    if (this.isForWrites) this.#restoreCounters(counters);
+    if (this.isForWrites) this.#setWritable(true);
+    this.counters.restore(counters);
     for (const name of pragmas.keys()) this.#trackPragma(name);
     for (const [name, defaultValue] of this.#pragmaDefaults) {
       const value = pragmas.get(name) ?? defaultValue;
@@ -159,39 +138,24 @@ export class Connection {
   /** Updates the stream's `pragmas`, and returns its counters. */
   save(pragmas: Map<string, number>): Counters {
     for (const name of this.#pragmaDefaults.keys()) pragmas.set(name, this.#readPragma(name));
-    if (!this.isForWrites) return this.#restoredCounters;
-    const actual = this.#actualCounters();
-    return {
-      lastInsertRowid: actual.lastInsertRowid,
-      changes: this.changesOverride ?? actual.changes,
-      totalChanges: BigInt.asUintN(63, actual.totalChanges + this.totalChangesOffset),
-    };
+    return this.counters.read();
   }
 
-  /** A statement that writes can both read and change the counters, so it needs the real values. */
-  #restoreCounters({ lastInsertRowid, changes, totalChanges }: Counters): void {
-    let actual = NEW_SESSION.counters;
-    if (this.#hasWritten || lastInsertRowid !== 0n || changes !== 0n) {
-      this.#hasWritten = true;
-      this.#setWritable(true);
-      if (!this.#hasResetTable) {
-        this.#nativeDatabase.exec(`CREATE TABLE ${RESET_TABLE} (one UNIQUE)`);
-      }
-      this.#hasResetTable = true;
-      if (changes > 1n && changes <= RESTORED_CHANGES_MAX) {
-        this.queryRow(SET_COUNTERS_REPEATEDLY, changes, lastInsertRowid);
-      } else this.queryRow(SET_COUNTERS, lastInsertRowid);
-      if (changes === 0n) this.queryRow(`DELETE FROM ${RESET_TABLE} WHERE 0`);
-      actual = this.#actualCounters();
+  /** Outside a transaction, each statement of the store that reads would reset `defer_foreign_keys`. */
+  keepingPragmas<Result>(work: () => Result, isWritable: boolean = this.#isWritable): Result {
+    const [wasWritable, defers] = [this.#isWritable, this.defersNextTransaction];
+    this.#setWritable(isWritable);
+    try {
+      return work();
+    } finally {
+      this.#setWritable(wasWritable);
+      if (defers) this.#nativeDatabase.exec("PRAGMA defer_foreign_keys = ON");
     }
-    this.changesOverride = changes === actual.changes ? null : changes;
-    this.totalChangesOffset = totalChanges - actual.totalChanges;
   }
 
-  #actualCounters(): Counters {
-    const row = this.queryRow("SELECT last_insert_rowid(), changes(), total_changes()");
-    const [lastInsertRowid, changes, totalChanges] = row as [bigint, bigint, bigint];
-    return { lastInsertRowid, changes, totalChanges };
+  get defersNextTransaction(): boolean {
+    const name = "defer_foreign_keys";
+    return this.#pragmaDefaults.has(name) && !this.isInTransaction && this.#readPragma(name) === 1;
   }
 
   #trackPragma(name: string): void {
@@ -206,10 +170,9 @@ export class Connection {
   }
 
   #setWritable(isWritable: boolean): void {
+    if (isWritable === this.#isWritable) return;
     assert(this.isForWrites || !isWritable, "a connection for reads was made writable");
-    if (isWritable !== this.#isWritable) {
-      this.#nativeDatabase.exec(`PRAGMA query_only = ${!isWritable}`);
-    }
+    this.#nativeDatabase.exec(`PRAGMA query_only = ${!isWritable}`);
     this.#isWritable = isWritable;
   }
 
@@ -231,7 +194,7 @@ export class Connection {
 
   /** SQLite prepares with its cached schema, which another connection may have made outdated. */
   #refreshSchema(): void {
-    this.queryRow("SELECT 1 FROM main.sqlite_master LIMIT 0");
+    this.keepingPragmas(() => this.queryRow("SELECT 1 FROM main.sqlite_master LIMIT 0"));
   }
 
   /**

@@ -27,6 +27,9 @@ export class Database {
   /** There are two pools, because changing `query_only` invalidates all prepared statements. */
   readonly #readConnections: Connection[] = [];
   readonly #writeConnections: Connection[] = [];
+  /** SQLite reads the statistics with the schema, and ANALYZE does not make it read them again. */
+  #withCurrentStatistics = new WeakSet<Connection>();
+  #statisticsVersion = 0;
 
   constructor(path: string) {
     this.#path = path;
@@ -40,11 +43,22 @@ export class Database {
     this.#readWalIndexHeaders = openHeaderReader(`${path}-shm`);
   }
 
+  /** Retires all connections if the statistics have changed. */
+  useStatistics(version: number): void {
+    if (version === this.#statisticsVersion) return;
+    this.#statisticsVersion = version;
+    this.#withCurrentStatistics = new WeakSet();
+    for (const pool of [this.#readConnections, this.#writeConnections]) {
+      for (const connection of pool.splice(0)) connection.close();
+    }
+  }
+
   acquire(isForWrites: boolean, counters: Counters, pragmas: Session["pragmas"]): Connection {
     const pooled = (isForWrites ? this.#writeConnections : this.#readConnections).pop();
     const connection = pooled ?? new Connection(this.#path, isForWrites);
     try {
       if (pooled === undefined) connection.configure();
+      this.#withCurrentStatistics.add(connection);
       connection.restore(counters, pragmas);
       return connection;
     } catch (error) {
@@ -55,7 +69,7 @@ export class Database {
 
   /** Rolls back an open transaction. */
   release(connection: Connection): void {
-    const isReusable = connection.reset();
+    const isReusable = connection.reset() && this.#withCurrentStatistics.has(connection);
     const pool = connection.isForWrites ? this.#writeConnections : this.#readConnections;
     if (isReusable && pool.length < POOLED_MAX) pool.push(connection);
     else connection.close();

@@ -10,7 +10,7 @@ import { responseStart } from "../protocol/sql_call.ts";
 import type { RunTask, SqlReport, SqlTask, WalPosition } from "../protocol/sql_process.ts";
 import type { Outcome } from "./stream.ts";
 
-const HEADER_BYTES = 32;
+const HEADER_BYTES = 40;
 const TYPES = ["run", "resume", "drop", "checkpoint"] as const;
 const WRITES = ["allow", "ask", "deny"] as const;
 const READS = ["all", "outside_transaction", "in_transaction"] as const;
@@ -61,6 +61,8 @@ export function encodeTask(task: SqlTask): Uint8Array {
   frame[7] = task.tasksAhead;
   putUint32(frame, 16, progress?.length ?? 0);
   putUint32(frame, 20, Math.min(task.pagesMax, 0xffffffff));
+  putUint32(frame, 32, task.statisticsVersion);
+  putUint32(frame, 36, task.firstDataVersion);
   return frame;
 }
 
@@ -72,6 +74,8 @@ export function decodeTask(frame: Uint8Array): SqlTask {
     reads: READS[frame[6]!]!,
     tasksAhead: frame[7]!,
     pagesMax: getUint32(frame, 20),
+    statisticsVersion: getUint32(frame, 32),
+    firstDataVersion: getUint32(frame, 36),
     stream: getUint64(frame, 8),
     session,
     storedSql,
@@ -106,6 +110,7 @@ export function encodeReport(report: Outcome, position: WalPosition): Uint8Array
   putUint32(frame, 12, position.frames);
   putUint32(frame, 16, position.salt);
   putUint32(frame, 20, report.transactionPages);
+  frame[32] = Number(report.hasAnalyzed === true);
   return frame;
 }
 
@@ -117,6 +122,7 @@ export function decodeReport(frame: Uint8Array): SqlReport {
     status,
     stream,
     suspectsDamage: frame[6] === 1,
+    hasAnalyzed: frame[32] === 1,
     error: ERRORS[frame[7]!],
     position: {
       commits: getUint32(frame, 8),

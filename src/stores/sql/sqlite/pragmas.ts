@@ -27,6 +27,9 @@ const READ_ONLY = wordSet("hard_heap_limit max_page_count schema_version writabl
 const ALLOWED = [REPORTS, STREAM_PRAGMAS, STORED_SETTINGS, MAINTENANCE, IGNORED];
 /** Only the store runs checkpoints. This is SQLite's result for an empty WAL. */
 const NO_CHECKPOINT = "SELECT 0 AS busy, 0 AS log, 0 AS checkpointed";
+const DEFAULT_OPTIMIZE_MASK = 0xfffe;
+/** By default, SQLite checks only the tables that the connection has read. A stream uses several. */
+const OPTIMIZE_ALL_TABLES = 0x10000;
 
 export interface Pragma {
   readonly name: string;
@@ -60,6 +63,9 @@ export function checkPragma(tokens: readonly string[]): Pragma {
   if (name === "writable_schema" && /^(0|off|no|false|reset)$/i.test(value ?? "")) value = null;
   if (!ALLOWED.some((names) => names.has(name)) && !(value === null && READ_ONLY.has(name))) {
     throw refusal(`PRAGMA ${name}`, "it is unknown, or unsafe in a replicated database");
+  }
+  if (name === "optimize") {
+    value = `${Number(value ?? DEFAULT_OPTIMIZE_MASK) | OPTIMIZE_ALL_TABLES}`;
   }
   // A quoted number would be the name of a table, as in `integrity_check('10')`.
   const isNumber = /^[-+]?\d+$/.test(rest.join(""));

@@ -13,9 +13,9 @@ import type { Connection } from "./connection.ts";
 import { dropTable } from "./drop_table.ts";
 import type { Arguments } from "./requests.ts";
 import type { ResultEncoder } from "./result_encoder.ts";
+import { originalColumnName } from "./rewrite_statement.ts";
 import { SqlError } from "./sql_error.ts";
 import type { Statement } from "./statement.ts";
-import { Tokenizer, unquote } from "../protocol/tokenizer.ts";
 import { canWrap, unwrapRows, wrapQuery } from "./wrapped_query.ts";
 
 const NO_ROWS = '"cols":[],"rows":[]';
@@ -32,7 +32,7 @@ export function runStatement(
   statement: Statement,
   { input, encoder }: { readonly input: Arguments; readonly encoder: ResultEncoder },
 ): string {
-  statement = rewriteCounters(statement, connection);
+  const { counters } = connection;
   const { kind, verb } = statement;
   const { iterateHidesErrors, truncatesText } = sqliteQuirks();
   const args = bindArguments(statement, input);
@@ -46,16 +46,19 @@ export function runStatement(
     // The columns are read last, because SQLite notices a new schema when the statement runs.
     return `"cols":${encoder.encodeJson(columns())},"rows":${rows}`;
   };
-  if (kind === "query" && (iterateHidesErrors || truncatesText) && canWrap(statement.sql)) {
-    // The transaction gives both statements the same schema.
-    return resultJson(withSavepoint(connection, () => {
+  const needsWrapping = kind === "query" && (iterateHidesErrors || truncatesText);
+  if (needsWrapping && canWrap(statement.sql) && !connection.defersNextTransaction) {
+    const read = (): string => {
       const columns = connection.withPrepared(statement, describeColumns, { isFresh: true });
       return connection.withPrepared(
         { ...statement, sql: wrapQuery(statement.sql, columns.length) },
-        (wrapped) => tableOf(unwrapRows(wrapped, args), () => columns),
+        (wrapped) =>
+          counters.track(statement, () => tableOf(unwrapRows(wrapped, args), () => columns)),
         { boundBytes },
       );
-    }));
+    };
+    // A transaction gives both statements the same schema.
+    return resultJson(connection.isInTransaction ? read() : withSavepoint(connection, read));
   }
   const readTable = (prepared: NativeStatement): string => {
     if (iterateHidesErrors && kind === "query" && input.wantsRows) {
@@ -74,17 +77,12 @@ export function runStatement(
     return resultJson(table, changes, hasRowid ? rowid : null);
   };
   const run = (prepared: NativeStatement): string => {
-    if (kind === "change" && connection.isWritable) connection.changesOverride = null;
-    if (kind === "change" && statement.hasReturning) {
-      // SQLite makes all changes before it returns a row, and stopping early would commit them.
-      const table = withSavepoint(connection, () => readTable(prepared));
-      return changeResult(table, connection.queryRow("SELECT changes(), last_insert_rowid()"));
-    }
     if (kind === "change") {
       const { changes, lastInsertRowid } = prepared.run(...args);
       return changeResult(NO_ROWS, [changes, lastInsertRowid]);
     }
-    if (!statement.writes && kind !== "begin" && kind !== "end") {
+    const mayHaveRows = !statement.writes || statement.pragma?.name === "optimize";
+    if (mayHaveRows && kind !== "begin" && kind !== "end") {
       return resultJson(readTable(prepared));
     }
     // `run` would stop at the first of the empty rows that `PRAGMA incremental_vacuum` returns.
@@ -92,7 +90,19 @@ export function runStatement(
     if (statement.pragma?.name === "auto_vacuum") applyAutoVacuum(connection);
     return EMPTY_RESULT;
   };
-  const execute = (): string => connection.withPrepared(statement, run, { boundBytes });
+  const runCounted = (prepared: NativeStatement): string => {
+    if (kind !== "change" || !statement.hasReturning) {
+      return counters.track(statement, () => run(prepared));
+    }
+    // SQLite makes all changes before it returns a row, and stopping early would commit them.
+    const table = withSavepoint(
+      connection,
+      () => counters.track(statement, () => readTable(prepared)),
+    );
+    const { changes, lastInsertRowid } = counters.read();
+    return changeResult(table, [changes, lastInsertRowid]);
+  };
+  const execute = (): string => connection.withPrepared(statement, runCounted, { boundBytes });
   if (statement.leadingTokens.startsWith("drop table ")) {
     return dropTable(connection, statement.sql, execute);
   }
@@ -124,7 +134,8 @@ export function describeStatement(connection: Connection, statement: Statement):
 /** Runs a statement in a savepoint, and undoes it if its result cannot be encoded. */
 function withSavepoint(connection: Connection, read: () => string): string {
   const isOutermost = !connection.isInTransaction;
-  connection.queryRow("SAVEPOINT _raft_statement");
+  const { counters } = connection;
+  counters.runUncounted("SAVEPOINT _raft_statement");
   try {
     return read();
   } catch (error) {
@@ -133,45 +144,21 @@ function withSavepoint(connection: Connection, read: () => string): string {
     if (isOwn && connection.isInTransaction) connection.queryRow("ROLLBACK TO _raft_statement");
     throw error;
   } finally {
+    let changes = 0n;
     try {
-      if (connection.isInTransaction) connection.queryRow("RELEASE _raft_statement");
+      ({ changes } = counters.read());
+      if (connection.isInTransaction) counters.runUncounted("RELEASE _raft_statement");
     } finally {
       // A deferred foreign key fails the commit, and leaves the transaction open.
-      if (isOutermost && connection.isInTransaction) connection.queryRow("ROLLBACK");
+      if (isOutermost && connection.isInTransaction) {
+        connection.queryRow("ROLLBACK");
+        counters.correctTo({ changes: 0n, totalChanges: counters.read().totalChanges - changes });
+      }
     }
   }
 }
-
-/** Makes SQLite's counter functions return the values of the stream, not those of the connection. */
-function rewriteCounters(statement: Statement, connection: Connection): Statement {
-  const { sql, kind } = statement;
-  if (kind !== "query" && kind !== "change") return statement;
-  if (!connection.isForWrites || !/changes/i.test(sql)) return statement;
-  const { totalChangesOffset, changesOverride } = connection;
-  const corrections = new Map([["total_changes", `+${totalChangesOffset}`]]);
-  if (changesOverride !== null) corrections.set("changes", `*0+${changesOverride}`);
-  const tokens = new Tokenizer(sql);
-  let [result, copied] = ["", 0];
-  for (let token = tokens.next(); token !== ""; token = tokens.next()) {
-    const { start } = tokens;
-    const correction = corrections.get(unquote(token).toLowerCase());
-    if (correction === undefined) continue;
-    const { end } = tokens;
-    if (tokens.next() !== "(" || tokens.next() !== ")") {
-      tokens.end = end;
-      continue;
-    }
-    const call = sql.slice(start, tokens.end);
-    result += `${sql.slice(copied, start)}(/*raft*/${call}/*raft*/${correction})`;
-    copied = tokens.end;
-  }
-  return { ...statement, sql: result + sql.slice(copied) };
-}
-
-/** The text that `rewriteCounters` adds, which must not appear in column names. */
-const ADDED_TEXT = /\(\/\*raft\*\/|\/\*raft\*\/[-+*\d]+\)/g;
 
 function describeColumns(prepared: NativeStatement): object[] {
   return prepared.columns()
-    .map(({ name, type }) => ({ name: name.replace(ADDED_TEXT, ""), decltype: type }));
+    .map(({ name, type }) => ({ name: originalColumnName(name), decltype: type }));
 }

@@ -29,6 +29,7 @@ import {
   type StreamRequest,
 } from "./requests.ts";
 import { ResultEncoder } from "./result_encoder.ts";
+import { rewriteStatement } from "./rewrite_statement.ts";
 import { describeStatement, EMPTY_RESULT, runStatement } from "./run_statement.ts";
 import { SqlError, sqlErrorCode } from "./sql_error.ts";
 import { classifyStatement, parseStatement, splitStatements, type Statement } from "./statement.ts";
@@ -80,6 +81,11 @@ export class Stream {
   #storedBegins = 0;
   /** The database's size at the start of the open write transaction. */
   #pageCountAtBegin = 0;
+  /** The WAL's commits before the first statement of the open read-only transaction. */
+  #commitsAtSnapshot: number | null = null;
+  #dataVersionOffset = 0;
+  /** True if the open transaction may have changed the query planner's statistics. */
+  #isAnalyzing = false;
 
   // The following fields belong to the current pipeline.
   #pipelineInProgress: Work | null = null;
@@ -88,6 +94,8 @@ export class Stream {
   #writePermission: RunTask["writes"] = "deny";
   #allowedReads: RunTask["reads"] = "all";
   #pagesMax = 0;
+  #firstDataVersion = 0;
+  #hasAnalyzed = false;
   #hasEndedReadOnly = false;
   #hasSqliteRolledBack = false;
   #hasAskedForAutocommit = false;
@@ -124,6 +132,10 @@ export class Stream {
     this.#writePermission = task.writes;
     this.#allowedReads = task.reads;
     this.#pagesMax = task.pagesMax;
+    this.#firstDataVersion = task.firstDataVersion;
+    this.#dataVersionOffset = session.dataVersionOffset;
+    this.#database.useStatistics(task.statisticsVersion);
+    this.#hasAnalyzed = false;
     this.#hasSqliteRolledBack = this.#hasAskedForAutocommit = this.#hasEndedReadOnly = false;
     this.#progress = { results: [], steps: [], statements: 0, isInStep: false };
     if (task.progress !== undefined) {
@@ -183,6 +195,7 @@ export class Stream {
       hasLocalState: this.#hasTemporaryObjects || hasStoredSql,
       storedBegins: this.#storedBegins,
       counters: this.#counters,
+      dataVersionOffset: this.#dataVersionOffset,
       pragmas: this.#pragmas,
     });
     return {
@@ -192,6 +205,7 @@ export class Stream {
       storedSql: isDetached && hasStoredSql ? JSON.stringify([...this.#storedSql]) : "",
       transactionPages: Math.max(this.#largestCommitPages, addedPages || 0),
       suspectsDamage: this.#encoder.suspectsDamage,
+      hasAnalyzed: this.#hasAnalyzed,
       error: this.#encoder.reportedError,
       text,
     };
@@ -199,12 +213,15 @@ export class Stream {
 
   /** A connection for reads never writes, so it has nothing that its replacement would lack. */
   #acquireConnection(isWritable: boolean): Connection {
-    if (isWritable && this.#connection?.isForWrites === false) {
+    // An untrusted view cannot call the counter functions of a connection for reads.
+    const isUntrusted = this.#state === "idle" && this.#pragmas.get("trusted_schema") === 0;
+    const isForWrites = isWritable || isUntrusted;
+    if (isForWrites && this.#connection?.isForWrites === false) {
       assert(this.#state === "idle", "a {} stream changes its connection", this.#state);
       this.#counters = this.#connection.save(this.#pragmas);
       this.#releaseConnection();
     }
-    return this.#connection ??= this.#database.acquire(isWritable, this.#counters, this.#pragmas);
+    return this.#connection ??= this.#database.acquire(isForWrites, this.#counters, this.#pragmas);
   }
 
   #releaseConnection(): void {
@@ -395,7 +412,8 @@ export class Stream {
     } catch (error) {
       if (this.#state === "idle") {
         this.#guard.recordFailure(statement.head, wasInTransaction);
-        this.#hasSqliteRolledBack = wasInTransaction;
+        // SQLite may keep a transaction after SQLITE_FULL, so a client may try to continue it.
+        this.#hasSqliteRolledBack = wasInTransaction && sqlErrorCode(error) !== "SQLITE_FULL";
       }
       throw error;
     }
@@ -406,7 +424,10 @@ export class Stream {
     // The real `query_only` belongs to the store.
     if (pragma?.name === "query_only") {
       const isOn = /^(on|yes|true|[1-9]\d*)$/i.test(pragma.value ?? "");
-      if (pragma.value !== null) this.#pragmas.set(pragma.name, Number(isOn));
+      if (pragma.value !== null) {
+        this.#pragmas.set(pragma.name, Number(isOn));
+        return EMPTY_RESULT;
+      }
       statement = parseStatement(`SELECT ${Number(this.#isQueryOnly)} AS query_only`);
     }
     let mayWrite = this.#writePermission !== "deny" && this.#state !== "reading" &&
@@ -462,17 +483,28 @@ export class Stream {
     const { freeBytes } = encoder;
     const mayCommit = isWritable || this.#state === "writing";
     if (mayCommit) this.#walPosition ??= this.#database.walPosition();
+    if (this.#state === "reading") this.#commitsAtSnapshot ??= this.#database.walPosition().commits;
+    this.#isAnalyzing ||= isWritable && mayAnalyze(statement);
     try {
       connection.beforeStatement(statement, isWritable, this.#pagesMax);
       if (isWritable) this.#carryAutoVacuum(connection, statement);
-      return runStatement(connection, statement, { input, encoder });
+      const rewritten = rewriteStatement(statement, connection, () => this.#readDataVersion());
+      return runStatement(connection, rewritten, { input, encoder });
     } catch (error) {
       encoder.freeBytes = freeBytes;
+      // SQLite rolls back either the statement or the transaction, depending on the schema.
+      if (sqlErrorCode(error) === "SQLITE_FULL" && connection.isInTransaction) {
+        connection.queryRow("ROLLBACK");
+      }
       throw error;
     } finally {
+      if (statement.pragma?.name === "trusted_schema") connection.save(this.#pragmas);
       if (!connection.isInTransaction) {
         this.#hasEndedReadOnly ||= this.#state === "reading";
         this.#state = "idle";
+        this.#commitsAtSnapshot = null;
+        this.#hasAnalyzed ||= this.#isAnalyzing;
+        this.#isAnalyzing = false;
         if (mayCommit) this.#measureCommit();
       } else if (this.#state === "idle") {
         this.#state = isWritable ? "writing" : "reading";
@@ -492,12 +524,27 @@ export class Stream {
     }
   }
 
+  /** Counts the commits of other streams. It is never newer than the data that the stream reads. */
+  #readDataVersion(): number {
+    this.#dataVersionOffset ||= 1;
+    const commits = this.#commitsAtSnapshot ?? this.#database.walPosition().commits;
+    return (this.#firstDataVersion + commits - this.#dataVersionOffset) & 0x7fffffff;
+  }
+
   #measureCommit(): void {
     const position = this.#database.walPosition();
     const pages = framesBetween(this.#walPosition!, position);
     this.#largestCommitPages = Math.max(this.#largestCommitPages, pages);
+    if (this.#dataVersionOffset > 0) {
+      this.#dataVersionOffset += position.commits - this.#walPosition!.commits;
+    }
     this.#walPosition = position;
   }
+}
+
+function mayAnalyze({ sql, kind, verb, pragma }: Statement): boolean {
+  if (kind === "query") return /pragma_optimize/i.test(sql);
+  return verb === "analyze" || pragma?.name === "optimize";
 }
 
 function isVacuum({ kind, verb }: Statement): boolean {

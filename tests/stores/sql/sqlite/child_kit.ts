@@ -62,7 +62,8 @@ export class Child {
     const body = new TextEncoder().encode(JSON.stringify({ requests }));
     const { session = "", storedSql = "" } = this.#lastReports.get(stream) ?? {};
     const task = { stream, writes, body, session, storedSql, tasksAhead: 0 };
-    return this.send({ type: "run", reads: "all", pagesMax: Infinity, ...task, ...fields });
+    const defaults = { pagesMax: Infinity, statisticsVersion: 0, firstDataVersion: 0 };
+    return this.send({ type: "run", reads: "all", ...defaults, ...task, ...fields });
   }
 
   /** Runs requests, closes the stream, and compares the summary of each result. Default: no rows. */

@@ -212,6 +212,8 @@ describe("FrameReader", () => {
           reads: "in_transaction",
           tasksAhead: 3,
           pagesMax: 70_000,
+          statisticsVersion: 5,
+          firstDataVersion: 4e9,
           session: "0,1,0,0,0",
           storedSql: '[[1,"SELECT ž"]]',
           stream,

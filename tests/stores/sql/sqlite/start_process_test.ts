@@ -137,12 +137,12 @@ describe("startSqliteProcess", () => {
     const writes = ["DELETE FROM t RETURNING a", "DROP TABLE t", "PRAGMA user_version = 1", hidden];
     const failures = writes.map((sql) => [sql, "SQLITE_READONLY"] as const);
     await child.expect(
-      [["PRAGMA query_only = 0", "0"], ["VACUUM", "SQLITE_READONLY"], ...failures],
+      [["PRAGMA query_only = 0"], ["VACUUM", "SQLITE_READONLY"], ...failures],
       { writes: "deny" },
     );
     await child.expect([["BEGIN IMMEDIATE"], ...failures, ["COMMIT"]], { writes: "deny" });
     await child.expect([["BEGIN TRANSACTION READONLY"], ...failures, ["COMMIT"]]);
-    await child.expect([["PRAGMA query_only = ON", "1"], ...failures]);
+    await child.expect([["PRAGMA query_only = ON"], ["PRAGMA query_only", "1"], ...failures]);
     await child.expect([
       ["WITH replace(a) AS (SELECT 'insert') SELECT replace(a, 'i', '') FROM replace", "nsert"],
       ["PRAGMA foreign_keys = OFF"],

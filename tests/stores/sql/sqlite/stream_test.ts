@@ -45,6 +45,29 @@ describe("a stream in a SQLite process", () => {
     ], { pagesMax: 99 });
   });
 
+  test("loses the whole transaction after SQLITE_FULL", async (child) => {
+    await child.expect([
+      ["CREATE TABLE big (a NOT NULL)"],
+      ["BEGIN"],
+      ["INSERT INTO t VALUES (1), (2)"],
+      ["INSERT INTO big SELECT zeroblob(400000) FROM t", "SQLITE_FULL"],
+      [{ type: "get_autocommit" }],
+      ["INSERT INTO t VALUES (3)", LOST],
+      ["COMMIT", LOST],
+      ["SELECT count(*) FROM t", "0"],
+    ], { pagesMax: 99 });
+  });
+
+  test("keeps its data_version during a read-only transaction", async (child) => {
+    const read = async (...before: string[]) =>
+      summary((await child.run([...before, "PRAGMA data_version"])).results.at(-1));
+    const first = await read("BEGIN READONLY");
+    await child.expect([["INSERT INTO t VALUES (1)"]], { stream: 1 });
+    assert.equal(summary((await child.run(["SELECT count(*) FROM t"])).results[0]), "0");
+    assert.equal(await read(), first);
+    assert.notEqual(await read("COMMIT"), first);
+  });
+
   test("leaves no large WAL after a checkpoint", async (child, { path }) => {
     const addRow = ["INSERT INTO big VALUES (zeroblob(35000000))"] as const;
     const { position } = await child.expect([["CREATE TABLE big (a)"], addRow, addRow]);
@@ -125,7 +148,7 @@ describe("a stream in a SQLite process", () => {
     assert.equal(summary((await child.run(["SELECT * FROM counters"])).results[0]), "7,3,3");
     await child.expect([["DELETE FROM t WHERE a = 5"], ["SELECT * FROM u", "7,3"]]);
     await child.expect([["SELECT * FROM counters", "0,0,0"]]);
-    // A forged count must not cause work.
+    // A large count must not cause work, unless a trigger, a view or a default reads it.
     await child.expect([["INSERT INTO t VALUES (changes())"], [
       "SELECT max(a) FROM t",
       "9000000000000",

@@ -1,0 +1,71 @@
+/**
+ * Rewrites a statement, so that it reads the values of its stream and not those of its connection.
+ *
+ * @module
+ */
+import { Tokenizer, unquote } from "../protocol/tokenizer.ts";
+import type { Connection } from "./connection.ts";
+import type { Statement } from "./statement.ts";
+
+const ADDED_TEXT =
+  /\(_raft_\w+\(|\/\*raft\*\/\)\)|\(\/\*raft\*\/.*? FROM |\/\*raft\*\/ \)(?:pragma_data_version )?/g;
+const CREATE_TABLE_AS = /^create (temp |temporary )?table [^(]* as\b/;
+
+export function originalColumnName(name: string): string {
+  return name.replace(ADDED_TEXT, "");
+}
+
+export function rewriteStatement(
+  statement: Statement,
+  connection: Connection,
+  dataVersion: () => number,
+): Statement {
+  const { sql, kind, pragma, leadingTokens } = statement;
+  if (!/changes|data_version/i.test(sql)) return statement;
+  const rewrite = (text: string): string => rewriteText(text, connection.isForWrites, dataVersion);
+  if (pragma?.name === "data_version") {
+    return { ...statement, sql: rewrite("SELECT * FROM pragma_data_version") };
+  }
+  if (kind === "query" || kind === "change") return { ...statement, sql: rewrite(sql) };
+  if (!CREATE_TABLE_AS.test(leadingTokens)) return statement;
+  const tokens = new Tokenizer(sql);
+  while (!/^(as|)$/i.test(tokens.next()));
+  const [head, query] = [sql.slice(0, tokens.end), sql.slice(tokens.end)];
+  const rewritten = rewrite(query);
+  if (rewritten === query) return statement;
+  // The new table must have the column names of the original text.
+  const names = connection.withPrepared(
+    { sql: `SELECT * FROM (${query})`, kind },
+    (prepared) => prepared.columns().map(({ name }) => `"${name.replaceAll('"', '""')}"`),
+    { isFresh: true },
+  );
+  const select = `WITH _raft_rows (${names}) AS (${rewritten}) SELECT * FROM _raft_rows`;
+  return { ...statement, sql: `${head} ${select}` };
+}
+
+function rewriteText(sql: string, correctsCounters: boolean, dataVersion: () => number): string {
+  const tokens = new Tokenizer(sql);
+  let [result, copied, previous] = ["", 0, ""];
+  for (let token = tokens.next(); token !== ""; previous = token, token = tokens.next()) {
+    const name = unquote(token).toLowerCase();
+    const isCounter = correctsCounters && (name === "changes" || name === "total_changes");
+    const isVersion = name === "pragma_data_version" && /^(from|join|,)$/i.test(previous) &&
+      token[0] !== "'";
+    if (!isCounter && !isVersion) continue;
+    const { start, end } = tokens;
+    const next = tokens.next();
+    const isCall = next === "(" && tokens.next() === ")";
+    if (!isCall) tokens.end = end;
+    if (!isCall && (isCounter || next === "(" || next === ".")) continue;
+    const text = sql.slice(start, tokens.end);
+    result += sql.slice(copied, start);
+    copied = tokens.end;
+    if (isCounter) result += `(_raft_${name}(${text}/*raft*/))`;
+    else {
+      // Reading the original table starts the transaction's snapshot, as it does in SQLite.
+      result += `(/*raft*/SELECT ${dataVersion()} AS data_version FROM ${text}/*raft*/ )`;
+      if (/pragma_data_version\W?\./i.test(sql)) result += `${name} `;
+    }
+  }
+  return result + sql.slice(copied);
+}
