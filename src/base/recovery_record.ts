@@ -50,6 +50,12 @@ export function latestRecoveries(records: readonly RecoveryRecord[]): RecoveryRe
   return [...best.values()].sort((a, b) => a.timeMs - b.timeMs).slice(-RECOVERIES_KEPT);
 }
 
+export function lostPeriodText({ lostFromMs = 0, lostToMs = 0 }: LostPeriod): string {
+  const [from, to] = [lostFromMs, lostToMs].map((timeMs) => new Date(timeMs).toISOString());
+  return `the restore has lost the writes between ${from} and ${to}, because no unbroken archive ` +
+    "connects them to a backup";
+}
+
 /** Describes the operation and its effect on the data. `when` follows the operation's name. */
 export function recoveryText(
   record: Pick<RecoveryRecord, "event" | "nodeId" | "index" | "isAutomatic">,

@@ -49,6 +49,8 @@ const INFO: readonly FindingCode[] = [
 const NON_BLOCKING: readonly FindingCode[] = [
   "work_failed",
   "work_paused",
+  // No wait can bring the lost writes back.
+  "restore_incomplete",
 ];
 
 /** True if `raft wait healthy` waits for the end of the finding. */

@@ -45,6 +45,7 @@ import type {
 } from "./autopilot_options.ts";
 import { DiscoveryLoop } from "./discovery_loop.ts";
 import { RestoreFollower } from "./restore_follower.ts";
+import { announceRestore } from "./restore_notice.ts";
 import { selfRepair } from "./self_repair.ts";
 import { WaitReporter } from "./wait_reporter.ts";
 
@@ -237,8 +238,23 @@ class Autopilot {
     overrides: NodeOverrides,
     started: Parameters<AutopilotOptions["runNode"]>[1],
   ): Promise<void> {
+    const { runtime, dataPath, backups } = this.#options;
+    // The node reports a missing or damaged identity file when it starts.
+    const identity = backups && await readIdentity(runtime, dataPath).catch(() => null);
+    const beforeListen = identity?.renumberTo && await announceRestore(this.#options, identity);
+    try {
+      if (identity) await this.#prepareBackups(identity, backups);
+      await this.#runWithSchedule({ ...overrides, ...(beforeListen && { beforeListen }) }, started);
+    } finally {
+      if (beforeListen) await beforeListen();
+    }
+  }
+
+  async #runWithSchedule(
+    overrides: NodeOverrides,
+    started: Parameters<AutopilotOptions["runNode"]>[1],
+  ): Promise<void> {
     const { runtime, backups, onWaiting, runNode, signal } = this.#options;
-    if (backups !== undefined) await this.#prepareBackups(backups);
     if (signal.aborted) return;
     const schedule = backups && backups.restoreFrom === undefined &&
       new BackupSchedule({
@@ -258,11 +274,8 @@ class Autopilot {
     }
   }
 
-  async #prepareBackups(backups: BackupOptions): Promise<void> {
-    const { runtime, dataPath, namesOptions } = this.#options;
-    // The node reports a missing or damaged identity file when it starts.
-    const identity = await readIdentity(runtime, dataPath).catch(() => null);
-    if (identity === null) return;
+  async #prepareBackups(identity: Identity, backups: BackupOptions): Promise<void> {
+    const { dataPath, namesOptions } = this.#options;
     const isDrill = isDrillId(identity.clusterId);
     // Otherwise the setting would silently stop the backups of a real cluster.
     if (backups.restoreFrom !== undefined && identity.born && !isDrill) {

@@ -18,7 +18,14 @@ import type { Discovery } from "./discovery.ts";
 export type NodeOverrides = Partial<
   Pick<
     NodeOptions,
-    "nodeId" | "formation" | "advertise" | "knownAs" | "found" | "earlierEvents" | "backups"
+    | "nodeId"
+    | "formation"
+    | "advertise"
+    | "knownAs"
+    | "found"
+    | "earlierEvents"
+    | "beforeListen"
+    | "backups"
   >
 >;
 

@@ -5,6 +5,7 @@
  *
  * @module
  */
+import { listChunks } from "../backup/archive_chunk.ts";
 import type { Backup } from "../backup/backup_names.ts";
 import { ScanCache, scanDestination } from "../backup/destination_survey.ts";
 import { ADDRESS_CHECK_TIMEOUT_MS, DISCOVERY_MS } from "../../base/limits.ts";
@@ -27,7 +28,7 @@ export class StartupListing {
   #lastListing: ListingResult;
   /** The earliest time for the next listing. Infinity while a listing is in progress. */
   #nextListingAtMs = -Infinity;
-  /** The backups in the last successful listing. */
+  /** The backups and the newest chunks in the last successful listing. */
   #knownBackupFiles: ReadonlySet<string> | null = null;
   #newBackupAtMs: number | null = null;
 
@@ -66,19 +67,16 @@ export class StartupListing {
     await pause(ADDRESS_CHECK_TIMEOUT_MS, { clock, signal: done.signal });
   }
 
-  /** Backups with another cluster name are no sign that this node's cluster is running. */
-  #noteNewBackups(backups: readonly Backup[]): void {
-    const { runtime, clusterName, logger } = this.#options;
+  #noteNewFiles(backups: readonly Pick<Backup, "file" | "clusterId">[]): void {
+    const { runtime, logger } = this.#options;
     const before = this.#knownBackupFiles;
     this.#knownBackupFiles = new Set(backups.map(({ file }) => file));
-    const added = backups.findLast((one) =>
-      one.clusterName === clusterName && before?.has(one.file) === false
-    );
+    const added = backups.findLast((one) => before?.has(one.file) === false);
     if (added === undefined) return;
     this.#newBackupAtMs = runtime.clock.nowMs();
     logger.info(
-      "A running cluster has written a new backup, so the delay before an automatic restore " +
-        "starts again",
+      "A running cluster has written to the backup destination, so the delay before an " +
+        "automatic restore starts again",
       {
         event: "restore_wait_reset",
         clusterId: added.clusterId,
@@ -95,7 +93,17 @@ export class StartupListing {
       clusterName: this.#backups.restoreFrom ?? clusterName,
       cache: this.#cache,
     });
-    this.#noteNewBackups(backups);
+    // The files of a drill's original are no sign that this node's cluster is running.
+    if (this.#backups.restoreFrom === undefined) {
+      const chunks = [];
+      for (const { clusterId } of clusters.filter(({ isCurrent }) => isCurrent)) {
+        const from = backups.findLast((one) => one.clusterId === clusterId)?.index;
+        // An unreadable archive fails a restore later, but must not prevent a join.
+        const last = (await listChunks(visit, clusterId, from).catch(() => [])).at(-1);
+        if (last !== undefined) chunks.push({ clusterId, file: last.file });
+      }
+      this.#noteNewFiles([...backups, ...chunks]);
+    }
     return this.#buildListingResult({
       kind: "listed",
       latest: latest.kind,

@@ -18,6 +18,9 @@ import { AdminClient, type ProbeOutcome } from "./admin_client.ts";
 /** How long peer connections from an existing cluster can delay a bootstrap. See `noteInboundHello`. */
 const MEMBER_DIAL_MS = 15_000;
 
+/** A restoring node reopens its port twice, and its claim must outlast these moments. */
+const CLAIM_GRACE_MS = 3_000;
+
 interface ProbeTargets {
   readonly configured: readonly Address[];
   readonly recorded: readonly Address[];
@@ -42,6 +45,7 @@ export class StartupProbes {
   #configuredAddresses: readonly Address[] = [];
   #firstMemberDialMs: number | null = null;
   #inconclusiveSinceMs = new Map<Address, number>();
+  readonly #restoreClaims = new Map<Address, { result: ProbeResult; atMs: number }>();
 
   constructor(options: AutopilotOptions) {
     // Use the configured node id, because the certificate may be valid only for that id.
@@ -123,7 +127,7 @@ export class StartupProbes {
     this.#inconclusiveSinceMs = new Map();
     const probes = outcomes.map((outcome): Probe => {
       const { address } = outcome;
-      const result = classifyProbeOutcome(outcome, prober);
+      const result = this.#keepClaim(address, classifyProbeOutcome(outcome, prober));
       const source = sourceOf(address, result);
       if (result.kind === "empty" && source === "configured") {
         for (const member of result.state.founders) this.#noteInbound(member.address);
@@ -139,6 +143,19 @@ export class StartupProbes {
   close(): void {
     this.admin.close();
     this.#announcingClient.close();
+  }
+
+  #keepClaim(address: Address, result: ProbeResult): ProbeResult {
+    const atMs = this.#clock.nowMs();
+    const claim = this.#restoreClaims.get(address);
+    if (result.kind === "unreachable" && claim && atMs - claim.atMs < CLAIM_GRACE_MS) {
+      return claim.result;
+    }
+    const isClaim = result.kind === "empty" && result.nodeId !== ANY_ID &&
+      result.state.restores && result.state.isWritten;
+    if (isClaim) this.#restoreClaims.set(address, { result, atMs });
+    else this.#restoreClaims.delete(address);
+    return result;
   }
 
   #recentInboundAddresses(): Address[] {

@@ -6,7 +6,7 @@
 import { shellQuote } from "../../base/advice.ts";
 import { formatDuration } from "../../core/config/units.ts";
 import type { ClusterId } from "../../base/types.ts";
-import type { LostPeriod } from "../../base/recovery_record.ts";
+import { type LostPeriod, lostPeriodText } from "../../base/recovery_record.ts";
 import type { Point } from "./archive_chunk.ts";
 import type { Backup } from "./backup_names.ts";
 
@@ -78,10 +78,9 @@ export function laterChangesAdvice(url: string, { file }: Backup, end: Point): s
     } --data DIR --id N`;
 }
 
-export function lostPeriodText({ lostFromMs = 0, lostToMs = 0 }: LostPeriod): string {
-  const [from, to] = [lostFromMs, lostToMs].map((timeMs) => new Date(timeMs).toISOString());
-  return `the restore has lost the writes between ${from} and ${to}, because no unbroken archive ` +
-    "connects them to a backup";
+export function lostPeriodAdvice(url: string, clusterId: ClusterId, lost: LostPeriod): string {
+  return `${lostPeriodText(lost)}. After you have handled the loss, run: ` +
+    `raft backup clear-alarm ${shellQuote(url)} ${clusterId}`;
 }
 
 function retireCommands(url: string, clusterIds: readonly ClusterId[]): string {

@@ -47,6 +47,8 @@ export interface BackupKeeperOptions {
   readonly isWriter: () => boolean;
   /** Called once per attempt. */
   readonly source: () => Promise<BackupSource>;
+  /** True on the node that has restored or recovered the cluster. */
+  readonly isRestorer?: boolean;
   readonly onBackup?: (backup: TakenBackup) => void;
   /** A backup is due if none has reached `startIndex`. Without `lastChunk`, no chunk is deleted. */
   readonly archive?: { readonly startIndex: number; readonly lastChunk: unknown } | undefined;
@@ -66,6 +68,9 @@ const FAILING_GRACE_MS = 60_000;
 
 /** A new leader waits a quarter of the interval for its predecessor's backup, up to this limit. */
 const TAKEOVER_MS_MAX = 60_000;
+
+/** No write of a restored cluster can be restored before its first backup, so that is urgent. */
+const FIRST_BACKUP_TICK_MS = 20;
 
 const RETENTION_IGNORED = "The retention rule is ignored";
 
@@ -120,6 +125,8 @@ export class BackupKeeper {
   }
 
   get #tickMs(): number {
+    const isUrgent = this.#options.isRestorer && this.#lastBackup === null && !this.#isLate;
+    if (isUrgent) return FIRST_BACKUP_TICK_MS;
     return Math.min(BACKUP_TICK_MS, this.#options.everyMs / 10);
   }
 

@@ -183,6 +183,7 @@ async function loadClusterHistories(
       recordFiles,
       record,
       isRetired: retired.includes(clusterId),
+      isCleared: files.some(({ name }) => name.endsWith(`.${clusterId}.cleared`)),
     });
   }
   return histories;

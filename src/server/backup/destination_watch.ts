@@ -13,7 +13,12 @@ import type { BackedUpNode, ClusterAtDestination } from "../node/options/node_wi
 import { pause } from "../../base/runtime/pause.ts";
 import type { ClusterId, Index } from "../../base/types.ts";
 import type { Note } from "../../core/wire/messages/note_codes.ts";
-import { emptyStartAdvice, foreignBackupAdvice, retiredAdvice } from "./backup_advice.ts";
+import {
+  emptyStartAdvice,
+  foreignBackupAdvice,
+  lostPeriodAdvice,
+  retiredAdvice,
+} from "./backup_advice.ts";
 import { type BackupKeeperOptions, errorWithFix } from "./backup_keeper.ts";
 import { type Backup, clusterFilePrefix, latestVerifiedBackup } from "./backup_names.ts";
 import type { DestinationIo } from "./destination.ts";
@@ -36,6 +41,7 @@ import {
   recordFileName,
   retiredMarkerName,
 } from "./membership_record.ts";
+import { endOf } from "./replay_plan.ts";
 import { RestoreCheck, type RestoreCheckOptions } from "./restore_check.ts";
 import { DeniedError } from "../../base/errors.ts";
 
@@ -96,6 +102,18 @@ export class DestinationWatch {
     return [{ code: "backup_conflict", message: `ALARM: ${this.#conflict}` }];
   }
 
+  /** A later restore does not end the finding about an earlier one. */
+  get lossNotes(): Note[] {
+    const ownId = this.#node.cluster.clusterId;
+    return [ownId, ...this.ancestorIds].flatMap((id): Note[] => {
+      const history = this.#histories.find(({ clusterId }) => clusterId === id);
+      const lost = history?.record?.lineage.lost ?? (id === ownId ? this.#node.restore : undefined);
+      if (!lost?.lostToMs || history?.isCleared) return [];
+      const message = lostPeriodAdvice(this.#options.destination.name, id, lost);
+      return [{ code: "restore_incomplete", message }];
+    });
+  }
+
   get ancestorIds(): ClusterId[] {
     return ancestorsOf(this.#node.cluster.clusterId, this.#histories);
   }
@@ -123,7 +141,8 @@ export class DestinationWatch {
       const before: number | null = ledIndex;
       ledIndex = leads() ? membership().index : null;
       // Clear a finding soon after it is fixed.
-      if (this.#restoreCheck.note !== null) nextMs = Math.min(nextMs, polledMs + BUSY_POLL_MS);
+      const hasFinding = this.#restoreCheck.note !== null || this.lossNotes.length > 0;
+      if (hasFinding) nextMs = Math.min(nextMs, polledMs + BUSY_POLL_MS);
       if (clock.nowMs() < nextMs && (ledIndex === null || ledIndex === before)) continue;
       await this.#enqueuePoll().catch(() => {});
       const isBusy = this.#isFailing || this.otherClusters.some(({ isWriting }) => isWriting);
@@ -272,7 +291,7 @@ export class DestinationWatch {
     // a follower.
     const lacksSource = formerClusterIds.length > 0 && !stored?.lineage.sources.length;
     const lineage = stored === null || lacksSource
-      ? this.#firstLineage()
+      ? { ...this.#firstLineage(), ...await this.#restoredPoint() }
       : nextLineage(own!, stored.lineage, this.#histories);
     if (stored !== null) this.#lineage = lineage;
     if (!leads() && !lacksSource) return;
@@ -289,6 +308,17 @@ export class DestinationWatch {
     const sinceMs = known?.sinceMs ?? Math.floor(this.#options.runtime.clock.wallMs());
     const origin = this.#inferClusterOrigin(sources.length > 0);
     return firstLineage({ clusterId, origin, sinceMs, sources }, this.#histories);
+  }
+
+  async #restoredPoint(): Promise<Pick<ClusterLineage, "cut" | "lost">> {
+    const { restore } = this.#node;
+    if (restore === undefined) return {};
+    const { formerClusterId, index, isAutomatic, lostFromMs, lostToMs } = restore;
+    if (isAutomatic) return lostToMs ? { lost: { lostFromMs, lostToMs } } : {};
+    const old = this.#histories.find(({ clusterId }) => clusterId === formerClusterId);
+    // An unreadable archive must not delay the first backup, which makes the cut unnecessary.
+    const end = old && await endOf(this.#io, old).catch(() => undefined);
+    return { cut: end && { ...lastWritePosition(old), index, endIndex: end.index } };
   }
 
   #inferClusterOrigin(hasSources: boolean): ClusterLineage["origin"] {
@@ -324,7 +354,7 @@ export class DestinationWatch {
     const { backups = [], isRetired = false, recordFiles: outdated = [] } = own ?? {};
     this.#histories = [
       ...this.#histories.filter((one) => one !== own),
-      { clusterId, backups, isRetired, record, recordFiles: [{ ...name, file }] },
+      { ...own, clusterId, backups, isRetired, record, recordFiles: [{ ...name, file }] },
     ];
     // The credentials may lack delete permission, and an outdated record is harmless.
     try {

@@ -82,7 +82,7 @@ export class FolderDestination implements Destination {
   async #list(prefix: string, signal: AbortSignal): Promise<StoredFile[]> {
     const found: StoredFile[] = [];
     for (const name of await this.#listFileNames(prefix, signal)) {
-      if (!/\.(?:snapshot|verified|restored|members|retired)$/.test(name)) continue;
+      if (!/\.(?:snapshot|verified|restored|members|retired|cleared)$/.test(name)) continue;
       const bytes = await this.#callWithTimeout(
         signal,
         () => this.#runtime.files.size(this.#pathOf(name)),

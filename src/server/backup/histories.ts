@@ -30,6 +30,8 @@ export interface History {
   /** The newest membership record, or null if it is missing or damaged. */
   readonly record: MembershipRecord | null;
   readonly isRetired: boolean;
+  /** True if an operator has accepted the lost period in the lineage. */
+  readonly isCleared?: boolean;
 }
 
 export type LatestBackup =

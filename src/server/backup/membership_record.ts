@@ -6,6 +6,7 @@
  * NAME.SEQUENCE.CLUSTER_ID.TOKEN.members        the members and the lineage, as JSON
  * NAME.SEQUENCE.CLUSTER_ID.TOKEN.held.members   the same, if another cluster takes precedence
  * NAME.CLUSTER_ID.retired                       an operator has retired the cluster
+ * NAME.CLUSTER_ID.cleared                       an operator has accepted the restore's lost period
  * ```
  *
  * SEQUENCE is one more than the highest sequence number at the destination for the cluster name.
@@ -14,6 +15,7 @@
  *
  * @module
  */
+import type { LostPeriod } from "../../base/recovery_record.ts";
 import { Sha256 } from "../../base/runtime/sha256.ts";
 import type { Address, ClusterId, Index, NodeId } from "../../base/types.ts";
 import { clusterFilePrefix } from "./backup_names.ts";
@@ -55,6 +57,7 @@ export interface ClusterLineage {
    * how far that cluster had written when this cluster started.
    */
   readonly cut?: (WritePosition & { readonly index: Index; readonly endIndex: Index }) | undefined;
+  readonly lost?: LostPeriod | undefined;
 }
 
 /** The JSON content of a `.members` file. */
@@ -73,6 +76,8 @@ export interface RecordName {
   readonly token: string;
   readonly isHeld: boolean;
 }
+
+type NamedCluster = { readonly clusterName: string; readonly clusterId: ClusterId };
 
 const RECORD_FILE = /^[\w=-]*\.(\d{6,15})\.([0-9a-f]{32})\.([0-9a-f]{8})(\.held)?\.members$/;
 const RETIRED_FILE = /^[\w=-]*\.([0-9a-f]{32})\.retired$/;
@@ -99,14 +104,20 @@ export function retiredMarkerName(clusterName: string, clusterId: ClusterId): st
 /**
  * Makes `--restore latest` ignore the cluster's backups. This is idempotent and deletes no files.
  */
-export async function retireCluster(
-  io: DestinationIo,
-  { clusterName, clusterId }: { readonly clusterName: string; readonly clusterId: ClusterId },
-): Promise<void> {
-  const file = retiredMarkerName(clusterName, clusterId);
+export function retireCluster(io: DestinationIo, cluster: NamedCluster): Promise<void> {
+  const file = retiredMarkerName(cluster.clusterName, cluster.clusterId);
+  return writeMarker(io, file, "This cluster is retired: its backups are never the latest.");
+}
+
+/** Ends the health finding about the writes that the cluster's restore has lost. */
+export function clearLostPeriod(io: DestinationIo, cluster: NamedCluster): Promise<void> {
+  const file = `${clusterFilePrefix(cluster.clusterName)}${cluster.clusterId}.cleared`;
+  return writeMarker(io, file, "The finding about this cluster's incomplete restore is cleared.");
+}
+
+async function writeMarker(io: DestinationIo, file: string, meaning: string): Promise<void> {
   if ((await io.list(file)).some(({ name }) => name === file)) return;
-  const text = "This cluster is retired: its backups are never the latest. " +
-    "Delete this file to undo that.\n";
+  const text = `${meaning} Delete this file to undo that.\n`;
   const bytes = new TextEncoder().encode(text);
   await io.write(file, { totalBytes: bytes.length, chunks: [bytes] });
 }

@@ -62,6 +62,7 @@ export class BackupSchedule {
       archive,
       logger: node.logger,
       isWriter: node.leads,
+      isRestorer: node.formerClusterIds.length > 0,
       source: () => Promise.resolve({ ...node.cluster, openSnapshot }),
     });
     this.#tasksFinished = Promise.all([keeper.run(node.stopping), watch.run(), archive?.run()]);
@@ -70,7 +71,11 @@ export class BackupSchedule {
       get notes() {
         // The keeper's note on a late backup has the more specific reason.
         const late = [...keeper.notes, ...archive?.notes ?? []];
-        return [...watch.notes.filter(({ code }) => code !== late[0]?.code), ...late];
+        return [
+          ...watch.notes.filter(({ code }) => code !== late[0]?.code),
+          ...late,
+          ...watch.lossNotes,
+        ];
       },
       get readings() {
         const codes = this.notes.map(({ code }) => code);

@@ -11,6 +11,7 @@ import { formatSize } from "../../core/config/units.ts";
 import { BadDataError } from "../../base/errors.ts";
 import { INDEX_LEAP, SEGMENT_BYTES_DEFAULT } from "../../base/limits.ts";
 import type { Logger } from "../../core/observability/logger.ts";
+import { lostPeriodText } from "../../base/recovery_record.ts";
 import type { Runtime } from "../../base/runtime/runtime.ts";
 import {
   type RestoredDirectory,
@@ -25,7 +26,6 @@ import { type Index, MachineKind } from "../../base/types.ts";
 import type { Entry } from "./archive_chunk.ts";
 import { chunksOf, readEntries, type Replay } from "./archive_entries.ts";
 import { type AutomaticPlan, planAutomatic } from "./automatic_plan.ts";
-import { lostPeriodText } from "./backup_advice.ts";
 import { matchesName, withBackupFile } from "./backup_file.ts";
 import {
   type Backup,
@@ -104,8 +104,8 @@ export async function restoreBackup(
     const options = { backup, replay, onHole, onProgress, adviceIfDamaged, isAutomatic: true };
     try {
       const { index, reachedMs, lost } = await restoreFrom(context, { ...choice, ...options });
-      const time = new Date(reachedMs).toISOString();
-      logger.info("Restored the data up to this point", { event: "restore_point", index, time });
+      const reached = new Date(reachedMs).toISOString();
+      logger.info("Restored the data up to this point", { event: "restore_point", index, reached });
       if (lost === undefined) return;
       const cause = hole?.error.message ?? "a restored cluster was lost before its first backup";
       const fields = { event: "archive_not_restored", reason: lostPeriodText(lost), cause };

@@ -8,6 +8,7 @@ import type { Runtime } from "../../base/runtime/runtime.ts";
 import type { ClusterId } from "../../base/types.ts";
 import type { Note } from "../../core/wire/messages/note_codes.ts";
 import type { BackedUpNode } from "../node/options/node_wiring.ts";
+import { listChunks } from "./archive_chunk.ts";
 import { competitorsAdvice, unrestorableAdvice } from "./backup_advice.ts";
 import { errorWithFix } from "./backup_keeper.ts";
 import type { Backup } from "./backup_names.ts";
@@ -19,6 +20,9 @@ import { openBackup } from "./restore_backup.ts";
 
 /** A single failed listing may be a network glitch. */
 const FAILED_LISTINGS_MIN = 2;
+
+/** Limits the requests of one check. An archive usually grows by two chunks between two checks. */
+const CHUNKS_PER_CHECK = 4;
 
 export interface RestoreCheckOptions {
   /** True if `--restore latest` was given. */
@@ -39,6 +43,8 @@ export class RestoreCheck {
   readonly #io: DestinationIo;
   /** The name and size of the backup that was last opened successfully. */
   #lastOpenedBackupKey = "";
+  /** The next check continues after this chunk. */
+  #lastOpenedChunk = "";
   #failedListings = 0;
   #isChecking = false;
   /** True after the destination has shown that a leader of this cluster writes to it. */
@@ -87,6 +93,7 @@ export class RestoreCheck {
         return this.#conflictNote(currentIds);
       }
       await this.#checkBackupOpens(latest.backup);
+      if (this.#options.restoreLatest) await this.#checkChunksOpen(latest.backup);
       return null;
     }
     // While backups are being enabled node by node, the leader may have no destination yet.
@@ -101,6 +108,19 @@ export class RestoreCheck {
     if (key === this.#lastOpenedBackupKey || !this.#options.restoreLatest) return;
     await openBackup({ ...this.#options, io: this.#io }, { backup, adviceIfDamaged: null });
     this.#lastOpenedBackupKey = key;
+  }
+
+  /** Opens the chunks in rotation, and stays at one that fails. Damage does not fail a restore. */
+  async #checkChunksOpen({ clusterId, index }: Backup): Promise<void> {
+    const chunks = (await listChunks(this.#io, clusterId, index)).filter((one) =>
+      one.index > index
+    );
+    const next = Math.max(0, chunks.findIndex(({ file }) => file > this.#lastOpenedChunk));
+    const rotated = [...chunks.slice(next), ...chunks.slice(0, next)];
+    for (const { file } of rotated.slice(0, CHUNKS_PER_CHECK)) {
+      await this.#io.read(file, { offset: 0, bytes: 1 });
+      this.#lastOpenedChunk = file;
+    }
   }
 
   /** Also applies without `--restore latest`, because a manual restore makes the same choice. */

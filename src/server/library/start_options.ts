@@ -84,8 +84,8 @@ export interface BackupOptions extends BackupLocation {
    */
   readonly archiveKeys?: boolean | undefined;
   /**
-   * With `"latest"`, empty nodes that find no running cluster restore the latest backup. Writes
-   * after that backup are lost. Default: no automatic restore.
+   * With `"latest"`, empty nodes that find no running cluster restore the latest backup and its
+   * archive. Later writes are lost. Default: no automatic restore.
    */
   readonly restore?: "latest" | undefined;
   /**

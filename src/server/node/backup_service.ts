@@ -5,6 +5,7 @@
  * @module
  */
 import { isDrillId } from "../../base/drill_id.ts";
+import { lostPeriodText, type RecoveryRecord } from "../../base/recovery_record.ts";
 import { allMembers } from "../../core/consensus/quorum.ts";
 import type { RaftStatus, Requests } from "../../core/driver/requests/requests.ts";
 import type { Note } from "../../core/wire/messages/note_codes.ts";
@@ -44,6 +45,7 @@ export class BackupService {
       stopping: signal,
       leads: () => requests.leader?.id === options.nodeId,
       formerClusterIds: identity.formerClusterIds,
+      restore: this.#restore,
       membership: () => {
         const { index, configuration } = consensus.membership.latest;
         const members = allMembers(configuration)
@@ -73,7 +75,16 @@ export class BackupService {
   }
 
   get notes(): readonly Note[] {
-    return this.schedule?.notes ?? [];
+    if (this.schedule !== null) return this.schedule.notes;
+    // A drill has no schedule, and reports its loss for as long as it exists.
+    const restore = this.#restore;
+    if (!restore?.lostToMs || !isDrillId(restore.clusterId)) return [];
+    return [{ code: "restore_incomplete", message: lostPeriodText(restore) }];
+  }
+
+  get #restore(): RecoveryRecord | undefined {
+    const { history, directory: { identity: { clusterId } } } = this.#deps;
+    return history.records.find((one) => one.event === "restored" && one.clusterId === clusterId);
   }
 
   get statusFields(): Partial<RaftStatus> {

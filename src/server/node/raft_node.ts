@@ -262,6 +262,7 @@ export class RaftNode implements ServedNode {
     this.#blackBox = await openBlackBox(this.#deps);
     const resumedIndex = persistent?.resumed?.meta.lastIncludedIndex;
     await options.observer?.opened({ ...nodeStart(storage), resumedIndex });
+    if (options.beforeListen !== undefined) await options.beforeListen();
     await this.#port.listen((hello) => this.helloReply(hello));
     this.#keptAddress = await this.#parts.addressUpdater.addressToKeep();
     const { ownProcess } = this.#parts;

@@ -20,6 +20,7 @@
  * @module
  */
 import { assert } from "../../../base/assert.ts";
+import { BadDataError, errorText, StorageError } from "../../../base/errors.ts";
 import { memberOf } from "../../consensus/quorum.ts";
 import { TAIL_CACHE_BYTES_MAX } from "../../../base/limits.ts";
 import type { Logger } from "../../observability/logger.ts";
@@ -36,6 +37,8 @@ import { Proposals } from "../requests/proposals.ts";
 import { TailCache } from "../tail_cache.ts";
 import { ApplyLoop, NOTHING_APPLIED } from "./apply_loop.ts";
 import type { MarkSource, PersistentState } from "../persistent/persistent_state.ts";
+
+const PROGRESS_EVERY_MS = 5_000;
 
 interface RestoreParts {
   readonly gate: CommandGate;
@@ -68,10 +71,25 @@ export async function restoreState(
   let position = await restoreLatestSnapshot(storage, parts);
   if (renumberTo === 0) return position;
   if (isSafeToRenumber(storage)) {
-    position = await renumberLog(runtime, storage, { ...parts, position });
+    const hasArchive = directory.identity.recoveries?.at(-1)?.event === "restored" &&
+      storage.log.lastIndex > position.index;
+    position = await renumberLog(runtime, storage, { ...parts, position })
+      .catch((error) => Promise.reject(hasArchive ? archiveReplayError(error) : error));
   }
   await directory.saveIdentity({ ...directory.identity, renumberTo: 0 });
   return position;
+}
+
+function archiveReplayError(cause: Error): Error {
+  const message = `Cannot apply the restored archive: ${cause.message}`;
+  const fix = [
+    ...errorText(cause).fix,
+    "if the disk is full, free space and start again; otherwise restore an earlier point into an " +
+    "empty directory: raft backup restore DIR|URL --at INDEX --data DIR --id N",
+  ];
+  return cause instanceof BadDataError
+    ? new BadDataError(message, fix, { cause })
+    : new StorageError(message, { fix, cause });
 }
 
 /**
@@ -137,10 +155,17 @@ async function renumberLog(
   options: RestoreParts & { readonly position: AppliedPosition },
 ): Promise<AppliedPosition> {
   const { log, snapshots, directory: { identity } } = storage;
+  const { lastIndex } = log;
+  let loggedMs = runtime.clock.nowMs();
+  const onApplied = (index: Index): void => {
+    if (runtime.clock.nowMs() - loggedMs < PROGRESS_EVERY_MS) return;
+    loggedMs = runtime.clock.nowMs();
+    options.logger.info("Still applying the log", { event: "replay_progress", index, lastIndex });
+  };
   // This node is the only voter, so all its entries count as committed.
   const { index: from, term, logTimeMs, configuration } = await replayLog(
     { ...options, clock: runtime.clock, log },
-    { position: options.position, lastIndex: log.lastIndex },
+    { position: options.position, lastIndex, onApplied },
   );
   const index = identity.renumberTo;
   assert(index > from, () => `cannot renumber entry ${from} to ${index}, which is not higher`);
@@ -170,12 +195,13 @@ interface Replay {
   readonly position: AppliedPosition;
   readonly lastIndex: Index;
   readonly signal?: AbortSignal;
+  readonly onApplied?: (index: Index) => void;
 }
 
 /** Applies the entries up to `lastIndex` outside the driver. They must be committed. */
 export async function replayLog(
   { clock, log, gate, persistent }: Pick<DriverOptions, "clock" | "log" | "gate" | "persistent">,
-  { position, lastIndex, signal }: Replay,
+  { position, lastIndex, signal, onApplied }: Replay,
 ): Promise<AppliedPosition> {
   signal?.throwIfAborted();
   if (position.index >= lastIndex) return position;
@@ -185,7 +211,8 @@ export async function replayLog(
       const listener = {
         onHashDue: () => {},
         onTickApplied: () => {},
-        applied: (reached: AppliedPosition) => reached.index === lastIndex && resolve(reached),
+        applied: (reached: AppliedPosition) =>
+          reached.index === lastIndex ? resolve(reached) : onApplied?.(reached.index),
         onRestored: () => {},
         onApplyFailed: reject,
         fail: reject,

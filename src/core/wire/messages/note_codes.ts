@@ -57,6 +57,8 @@ export const NOTE_CODES = [
   "backup_conflict",
   /** The leader has not been able to archive the recent changes of the SQL database. */
   "archive_behind",
+  /** An automatic restore could not apply all archived writes. */
+  "restore_incomplete",
   /** The disk of the witness rejects writes, or has too little free space. */
   "witness_disk",
   /** The witness has used at least half of its capacity for log entries. */

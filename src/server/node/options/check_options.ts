@@ -118,6 +118,7 @@ const OTHERS: Readonly<Record<Exclude<keyof NodeOptions, NumberOption>, true>> =
   found: true,
   isLeaving: true,
   earlierEvents: true,
+  beforeListen: true,
   backups: true,
   serveClient: true,
   tracer: true,

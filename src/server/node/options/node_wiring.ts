@@ -97,6 +97,12 @@ export interface NodeWiring {
     readonly fields: LogFields;
   }[];
   /**
+   * Frees the node's port, after the node has loaded its state.
+   *
+   * @ignore
+   */
+  readonly beforeListen?: () => Promise<void>;
+  /**
    * Starts the backup schedule. Called after the node has started its Raft core, and never on a
    * witness.
    *
@@ -140,6 +146,14 @@ export interface BackedUpNode {
    * the restore or recovery has these ids.
    */
   readonly formerClusterIds: readonly string[];
+  /** The restore that created this cluster, if this node knew of it at its start. */
+  readonly restore?: undefined | {
+    readonly formerClusterId: string;
+    readonly index: number;
+    readonly isAutomatic: boolean;
+    readonly lostFromMs?: number | undefined;
+    readonly lostToMs?: number | undefined;
+  };
   /** Returns the members and the index of the latest configuration in the log. */
   readonly membership: () => {
     readonly index: number;

@@ -614,6 +614,23 @@ export const scenarios: Readonly<Record<string, Scenario>> = {
       world.breakWrites(1, null);
     },
   },
+  "a restore stopped before a damaged chunk": {
+    findings: ["restore_incomplete"],
+    advice: /raft (backup clear-alarm \S+ \w+)/,
+    async cause(world) {
+      const flags = "--cluster prod --backup backups --state-machine sql.ts";
+      await world.makeDirectory(1, "backups");
+      await world.form(1, flags);
+      await world.pass(6_000);
+      await world.sql("INSERT 1");
+      await world.pass(6_000);
+      const { disk } = world.host(1);
+      const folder = `backups/${disk.list("backups").find((name) => name.endsWith(".changes"))}`;
+      disk.corrupt({ path: `${folder}/${disk.list(folder).at(-1)}`, offset: 100, mask: 1 });
+      world.up(1, `--id 1 --bootstrap --data new --restore latest ${flags}`);
+    },
+    follow: (world, command) => world.execOn(1, command),
+  },
   "a new cluster uses the backup destination of an earlier one": {
     findings: ["backup_conflict"],
     advice: /raft (backup retire \S+ \w+)/,

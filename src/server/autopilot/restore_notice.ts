@@ -1,0 +1,43 @@
+/**
+ * Responds on the port of a restored node while it applies its log, which it does before it
+ * listens. Otherwise the empty nodes would restore a second cluster after `--restore-after`.
+ *
+ * @module
+ */
+import { refuseHello } from "../../core/wire/messages/hello.ts";
+import type { Identity } from "../../core/wire/messages/storage_codec.ts";
+import { silentLogger } from "../../core/observability/logger.ts";
+import { Port } from "../node/port/port.ts";
+import { emptyBootstrapState } from "../startup/startup_facts.ts";
+import type { AutopilotOptions } from "./autopilot_options.ts";
+
+/**
+ * Repeats the claim of listed_creator.ts. It names no cluster id, so another node can still restore
+ * if this one is lost. Returns an idempotent function that frees the port.
+ */
+export async function announceRestore(
+  options: AutopilotOptions,
+  { nodeId, instanceId, clusterName }: Identity,
+): Promise<() => Promise<void>> {
+  const address = options.named?.address ?? "";
+  const reply = {
+    ...refuseHello("notReady", `Node ${nodeId} is still loading its restored data`),
+    ...options.program,
+    clusterName,
+    nodeId,
+    address,
+    instanceId,
+    newcomer: { ...emptyBootstrapState(instanceId), restores: true, isWritten: true },
+  };
+  const port = new Port(options.runtime, { ...options, nodeId, logger: silentLogger });
+  try {
+    await port.certificate?.open();
+    await port.listen(() => reply);
+  } catch (error) {
+    await port.close();
+    throw error;
+  }
+  if (address !== "") port.advertise(address);
+  let closed: Promise<void> | undefined;
+  return () => closed ??= port.close();
+}
