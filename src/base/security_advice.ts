@@ -90,3 +90,10 @@ export function grantAccessFix(
       `raft access allow ${name} ${may} PREFIX`,
   };
 }
+
+export function grantSqlFix(name: string): Words {
+  return {
+    program: `ask an operator to use setAccess to grant KeyValueClient.SQL_PREFIX to "${name}"`,
+    command: `ask an operator to grant read or write access: raft access allow ${name} write --sql`,
+  };
+}

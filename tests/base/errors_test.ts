@@ -137,6 +137,7 @@ const holders = ["b:1", "c:1"].flatMap((address) =>
 /** All advice that a library error can contain. The type forces new advice to be listed here. */
 const sentences: Record<Exclude<keyof typeof advice, InCommandsOnly>, readonly Words[]> = {
   grantAccessFix: [advice.grantAccessFix({ name: "ann", may: "read" })],
+  grantSqlFix: [advice.grantSqlFix("web")],
   raiseLimitFix: [advice.raiseLimitFix("leasesPerClient")],
   BAD_SNAPSHOT_FIX: [advice.BAD_SNAPSHOT_FIX],
   CUSTOM_MACHINE_FIX: [advice.CUSTOM_MACHINE_FIX],

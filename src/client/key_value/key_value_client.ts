@@ -79,6 +79,7 @@ import {
   type TransactionResult,
   type TransactionStep,
 } from "./transaction.ts";
+import { SQL_RULE_PREFIX } from "./sql_rule.ts";
 
 /** Grants a client access to the keys that start with a prefix. */
 export interface AccessRule {
@@ -86,7 +87,7 @@ export interface AccessRule {
   readonly name: string;
   /** The permission to grant. `write` includes `read`. */
   readonly may: "read" | "write";
-  /** The key prefix. An empty prefix matches every key. */
+  /** The key prefix. An empty prefix matches every key, and also grants SQL. */
   readonly prefix: BytesOrText;
 }
 
@@ -220,6 +221,9 @@ export interface ListOptions extends ReadOptions {
  * ```
  */
 export class KeyValueClient {
+  /** As the `prefix` of an {@linkcode AccessRule}, grants access to the SQL database, and to no key. */
+  static readonly SQL_PREFIX: string = SQL_RULE_PREFIX;
+
   readonly #client: ZeroCopyProposer;
 
   /**

@@ -91,4 +91,6 @@ export interface MachineAuthorizer {
   writeAnything(): Missing | null;
   /** Checks a request for a snapshot, which contains all data. */
   readEverything(): Missing | null;
+  /** Returns what the rules grant on the SQL database, whatever the role. Default: nothing. */
+  sqlGrant?(): "read" | "write" | null;
 }

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { isSameBytes } from "../../base/bytes.ts";
+import { getUint32 } from "../../base/bytes.ts";
 import type { ByteSource } from "./byte_source.ts";
 
 /** The SQL store's snapshots and commands start with these bytes. */
@@ -14,6 +14,6 @@ export async function isSqlSnapshot(source: ByteSource): Promise<boolean> {
   return hasSqlMagic(await source.peek(SQL_MAGIC.length));
 }
 
-export function hasSqlMagic(bytes: Uint8Array): boolean {
-  return isSameBytes(bytes.subarray(0, SQL_MAGIC.length), SQL_MAGIC);
+export function hasSqlMagic(bytes: Uint8Array, start = 0, end: number = bytes.length): boolean {
+  return end - start >= SQL_MAGIC.length && getUint32(bytes, start) === getUint32(SQL_MAGIC, 0);
 }

@@ -52,7 +52,6 @@ const PAUSED_NOTE: Note = {
   message: "effects are paused: they stay pending while this node is the leader",
 };
 
-const PERMISSIONS = { reader: "read", writer: "write", operator: "operate" } as const;
 const ROLES = { read: "reader", write: "writer", operate: "operator" } as const;
 
 type Deps =
@@ -95,11 +94,11 @@ export class LeaderRunner {
     return { ...this.#counters, databaseBytes, longestWaitMs, residentBytes };
   }
 
-  /** The node must be running. As for all requests, a client without a role is not restricted. */
+  /** The node must be running. */
   async call(
     request: Uint8Array,
     caller: Caller | null,
-    { signal, address }: CallOptions = {},
+    { signal, address, isUnrestricted }: CallOptions = {},
   ): Promise<Uint8Array> {
     for (let heldMs = 0; !this.#admitsRequest(request); heldMs += CHECK_MS) {
       const driver = this.#deps.driver()!;
@@ -114,9 +113,10 @@ export class LeaderRunner {
       await sleep(this.#deps.clock, CHECK_MS);
     }
     if (signal?.aborted) throw new AbortedError(signal, "no");
+    const client = { caller, address: address ?? "" };
+    const may = isUnrestricted ? "operate" : this.#deps.access.authorizeCall(client);
     this.#startedCount += 1;
     try {
-      const may = PERMISSIONS[caller?.role ?? "operator"];
       const name = caller?.name ?? "";
       return await this.#activeService!.service.call!(request, { name, may, address, signal });
     } catch (error) {

@@ -51,6 +51,8 @@ import {
   singleKeyRange,
 } from "../../client/key_value/key_range.ts";
 import type { KeyValueData } from "./key_value_data.ts";
+import { grantsSql, isSqlRule } from "../../client/key_value/sql_rule.ts";
+import { hasSqlMagic } from "../../core/state_machine/sql_magic.ts";
 
 const plainPut: PlainPut = { keyStart: 0, keyEnd: 0, valueStart: 0, valueEnd: 0 };
 const plainGet: PlainGet = { keyStart: 0, keyEnd: 0 };
@@ -78,9 +80,9 @@ export class KeyValueRules implements MachineAccess {
     return this.#data().settings.access;
   }
 
-  /** A plain put has no data section. See `tagOfKvCommand`. */
+  /** A plain put has no data section. See `tagOfKvCommand`. The log can also have page changes. */
   isPlain(bytes: Uint8Array, start: number): boolean {
-    return bytes[start + 4] === 0 && bytes[start + 5] === 0;
+    return (bytes[start + 4] === 0 && bytes[start + 5] === 0) || hasSqlMagic(bytes, start);
   }
 
   administrativeCommand(bytes: Uint8Array): AdministrativeCommand | null {
@@ -159,6 +161,15 @@ class KeyValueAuthorizer implements MachineAuthorizer {
 
   readEverything(): Missing | null {
     return this.#checkKeyRange("read", EVERYTHING);
+  }
+
+  sqlGrant(): "read" | "write" | null {
+    const caller = this.#caller;
+    const grants = this.#activeRules().rules.filter((rule) =>
+      caller !== null && appliesTo(caller, rule) && grantsSql(rule)
+    );
+    if (grants.length === 0) return null;
+    return grants.some(({ may }) => may === "write") ? "write" : "read";
   }
 
   #checkCommand(command: KvCommand): Missing | null {
@@ -307,8 +318,13 @@ class KeyValueAuthorizer implements MachineAuthorizer {
   }
 }
 
+/** Returns the rules that grant keys to the caller. */
 export function rulesFor(caller: Caller, rules: readonly KvAccessRule[]): KvAccessRule[] {
-  return rules.filter(({ name }) => name === "*" || name === caller.name);
+  return rules.filter((rule) => appliesTo(caller, rule) && !isSqlRule(rule));
+}
+
+function appliesTo(caller: Caller, { name }: KvAccessRule): boolean {
+  return name === "*" || name === caller.name;
 }
 
 /** True if every key in the range starts with `prefix`. */

@@ -171,7 +171,12 @@ export interface Caller {
 }
 
 /** The address of the client of a call, and the signal of its departure. */
-export type CallOptions = { address?: string | undefined; signal?: AbortSignal | undefined };
+export type CallOptions = {
+  address?: string | undefined;
+  signal?: AbortSignal | undefined;
+  /** True for an operator, and for the application that embeds the node. It is never sent. */
+  isUnrestricted?: boolean | undefined;
+};
 
 export interface Hello extends MachineFields, CloneFields {
   readonly protocolMin: number;

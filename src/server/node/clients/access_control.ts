@@ -13,12 +13,14 @@
 import type { Authorizer } from "../../../core/driver/requests/requests.ts";
 import {
   grantAccessFix,
+  grantSqlFix,
   NODES_WITHOUT_TLS_FIX,
   SHOW_CERTIFICATE_FIX,
 } from "../../../base/security_advice.ts";
 import {
   DeniedError,
   NoQuorumError,
+  OverloadedError,
   type RaftError,
   SessionExpiredError,
 } from "../../../base/errors.ts";
@@ -41,6 +43,7 @@ import type { Rank } from "../port/connection_rank.ts";
 import {
   type AccessFacts,
   decideAccess,
+  decideCall,
   type RequestKind,
   type RulesState,
 } from "./access_decision.ts";
@@ -55,7 +58,12 @@ const RETRIED: readonly RequestKind[] = [
   "changeMembership",
   "transferLeadership",
   "openSnapshot",
+  "call",
 ];
+
+const RULES_UNKNOWN = "Cannot check the permission: this node does not know the access rules";
+
+const DATABASE = "the SQL database";
 
 const OPERATOR_FIX = "use a certificate with the role operator";
 
@@ -121,6 +129,20 @@ export class AccessControl {
       deny: (missing) => this.deny(client, missing),
       isOwnJoin: (change) => isOwnJoinRequest(certificate, change, this.#options.members()),
     });
+  }
+
+  /**
+   * Returns the most that a call may do. Whichever node runs the call must use this method just
+   * before, with the original caller.
+   *
+   * @throws {DeniedError} If the rules grant no SQL to the client.
+   * @throws {OverloadedError} If this node does not know the rules. The client then retries.
+   */
+  authorizeCall(client: AuditedClient): Missing["may"] {
+    const may = decideCall(new CallerFacts(client.caller, this.#options));
+    if (may === "unknown") throw new OverloadedError(RULES_UNKNOWN);
+    if (may === "nothing") throw this.deny(client, { may: "read", what: DATABASE });
+    return may;
   }
 
   auditLogOf(client: AuditedClient): AuditLog {
@@ -222,9 +244,9 @@ export class ClientAuthorizer implements Authorizer {
     // A denial is final, but a node that knows the rules may allow the request.
     const mayRetry = facts.rules === "unknown" && RETRIED.includes(kind) &&
       decideAccess(kind, { role: facts.role, rules: "none", machine: null }, bytes) === null;
-    return mayRetry
-      ? new NoQuorumError("Cannot check the permission: this node does not know the access rules")
-      : this.#hooks.deny(missing);
+    if (!mayRetry) return this.#hooks.deny(missing);
+    // The node that runs a call checks it again, so this node can forward it.
+    return kind === "call" ? null : new NoQuorumError(RULES_UNKNOWN);
   }
 
   commandError(id: Uint8Array, command: Uint8Array): RaftError | null {
@@ -288,6 +310,6 @@ function deniedError(
     return new DeniedError(message, { fix: [`use another server, or ${OPERATOR_FIX}`] });
   }
   return new DeniedError(`Cannot ${may} ${what}: no access rule allows this for ${who}`, {
-    fix: [grantAccessFix({ name, may })],
+    fix: [what === DATABASE ? grantSqlFix(name) : grantAccessFix({ name, may })],
   });
 }

@@ -41,6 +41,16 @@ export interface AccessFacts {
 const READ: Missing = { may: "read", what: "any data" };
 const WRITE: Missing = { may: "write", what: "anything" };
 
+/** Returns the most that a client's call may do, or "unknown" if only another node can decide. */
+export function decideCall(
+  { role, rules, machine }: AccessFacts,
+): Missing["may"] | "nothing" | "unknown" {
+  if (role === "operator" || (role === null && rules === "none")) return "operate";
+  if (rules === "exist" || rules === "unknown") return "unknown";
+  const granted = rules === "none" ? "write" : machine?.sqlGrant?.() ?? "nothing";
+  return granted === "write" && role === "reader" ? "read" : granted;
+}
+
 /** Returns the missing permission, or null. `bytes` is the command, query, watch or result. */
 export function decideAccess(
   kind: RequestKind,
@@ -61,7 +71,7 @@ export function decideAccess(
     case "cancelWatch":
       return null;
     case "call":
-      // Only the leader's service can tell what an SQL call does. It receives the caller's role.
+      // This node may only forward the call. The node that runs it uses `decideCall`.
       return isOperatorCall(bytes) ? { may: "operate", what: "timers, effects or SQL" } : null;
     case "changeMembership":
     case "retire":

@@ -34,6 +34,8 @@ export class ActiveRules {
   readonly #rulesInLog: LoggedRules | null;
   readonly #isTlsWitness: boolean;
   #hasJoined = false;
+  /** True if the last complete state had rules. */
+  #hadRules = false;
   /** On a witness: whether rules exist, or undefined if that is unknown. */
   #hasRules: boolean | undefined;
   /** On a witness: the term of the last notice since the start. */
@@ -53,6 +55,7 @@ export class ActiveRules {
       return this.#hasRules === undefined ? "unknown" : this.#hasRules ? "exist" : "none";
     }
     if (this.#machine === null) return "none";
+    if (this.#isRebuilding && (this.#rulesInLog !== null || this.#hadRules)) return "unknown";
     if (this.#rulesInLog !== null && !this.#hasCompleteHistory) return "unknown";
     // A custom state machine has rules that only its own authorizer can read.
     if (this.#machine.hasRules && this.#machine.rules.rules.length === 0) return "known";
@@ -67,6 +70,7 @@ export class ActiveRules {
 
   /** Call this before the node serves clients. */
   async load(appliedIndex: Index): Promise<void> {
+    this.#hadRules = this.#machine?.hasRules === true;
     await this.#rulesInLog?.load(this.#deps.storage.log, appliedIndex);
   }
 
@@ -79,6 +83,7 @@ export class ActiveRules {
   }
 
   applied(): void {
+    if (!this.#isRebuilding) this.#hadRules = this.#machine?.hasRules === true;
     if (this.#rulesInLog === null || this.#rulesInLog.isEmpty) return;
     if (this.#rulesInLog.retainRange(this.#deps.driver()!.appliedIndex + 1, Infinity)) {
       this.#onRulesChanged();
@@ -120,6 +125,12 @@ export class ActiveRules {
     this.#hasJoined ||= !this.#deps.members.isJoinPending;
     // The log starts later while a snapshot from the leader is not restored yet.
     return this.#hasJoined && driver.appliedIndex + 1 >= storage.log.firstIndex;
+  }
+
+  /** A store with files returns to its initial state, without rules, while it replaces them. */
+  get #isRebuilding(): boolean {
+    const driver = this.#deps.driver();
+    return driver?.isRestoring === true && driver.gate.store.files !== null;
   }
 
   #onRulesChanged(): void {

@@ -548,7 +548,8 @@ export class ClientServiceConnection
     const address = isFromNode || !caller ? origin ?? stream.remoteAddress : stream.remoteAddress;
     const calls = this.#calls ??= new PendingCalls(clock, this, isForwarder);
     const signal = calls.add(correlationId);
-    this.#toLeader.call(request, caller, { address, signal }).then((reply) => {
+    const isUnrestricted = this.judge === null;
+    this.#toLeader.call(request, caller, { address, signal, isUnrestricted }).then((reply) => {
       calls.delete(correlationId);
       this.#sendReply(correlationId, reply);
     }, (error) => {

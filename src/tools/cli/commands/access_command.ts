@@ -1,5 +1,5 @@
 /**
- * The `raft access` commands, which manage the access rules for keys.
+ * The `raft access` commands, which manage the access rules for keys and SQL.
  *
  * @module
  */
@@ -12,6 +12,10 @@ import { keyFieldsAs, printable, toBytes } from "../bytes_text.ts";
 import { type CommandContext, type CommandResult, declareCommand } from "../command.ts";
 import { CommandFailure, ExitCode } from "../errors/exit_codes.ts";
 import { readOptions } from "../key_value_requests.ts";
+import { isSqlRule, SQL_RULE_PREFIX } from "../../../client/key_value/sql_rule.ts";
+import { UsageError } from "../../../core/config/usage_error.ts";
+import { askYesNo } from "../terminal.ts";
+import { fetchMembership } from "../cluster/member_change.ts";
 
 const NAME = {
   placeholder: "NAME",
@@ -24,7 +28,9 @@ const NO_RULES_NOTE =
   "there are no access rules: each client can do everything that its certificate's role allows";
 
 function accessRulesResult({ rules, revision }: KvAccessResult): CommandResult {
-  const rows = rules.map(({ name, may, prefix }) => [name, may, printable(prefix) || '""']);
+  const rows = rules.map((
+    { name, may, prefix },
+  ) => [name, may, isSqlRule({ prefix }) ? "--sql" : printable(prefix) || '""']);
   const widest = Math.max(0, ...rows.map(([name]) => name!.length));
   const lines = rows.map(([name, may, prefix]) => `${name!.padEnd(widest)}  ${may}  ${prefix}\n`);
   return {
@@ -33,6 +39,7 @@ function accessRulesResult({ rules, revision }: KvAccessResult): CommandResult {
         name,
         may,
         ...keyFieldsAs("prefix", prefix),
+        ...isSqlRule({ prefix }) && { sql: true },
       })),
       revision,
     },
@@ -59,22 +66,49 @@ function wildcardWarnings(name: string, prefix: string): string[] {
   return warnings;
 }
 
+function prefixOf(word: string | undefined, isSql: boolean): Uint8Array | null {
+  if (word === undefined) return isSql ? toBytes(SQL_RULE_PREFIX) : null;
+  if (!isSql) return toBytes(word);
+  throw new UsageError("Cannot use a prefix together with --sql", {
+    fix: ["run the command once for the prefix, and once with --sql"],
+  });
+}
+
+async function confirmFirstRule(context: CommandContext): Promise<void> {
+  const { host, globals, isInShell } = context;
+  if (globals.yes) return;
+  const { keyValue } = await context.cluster();
+  if ((await keyValue.access({ timeoutMs: context.remainingMs() })).rules.length > 0) return;
+  const effect = "first rule cuts off every SQL client that has no grant and is not an operator";
+  const canAsk = host.standardInput.isTerminal && host.standardError.isTerminal && !isInShell;
+  if (canAsk && await askYesNo(host, `The ${effect}. Add it?`)) return;
+  throw new CommandFailure("the access rule was not added", {
+    exit: ExitCode.refused,
+    why: [`the ${effect}`],
+    fix: [
+      "to keep SQL open to all certificates, first run: raft access allow '*' write --sql --yes",
+      "to add this rule without confirmation, add --yes",
+    ],
+  });
+}
+
 /** Retries if another client changed the rules between the read and the write. */
 async function updateAccessRules(
   context: CommandContext,
   edit: (rules: readonly KvAccessRule[]) => readonly KvAccessRule[],
 ): Promise<{ readonly before: KvAccessResult; readonly after: KvAccessResult }> {
   const { keyValue } = await context.cluster();
+  // Use a fresh timeout, because a prompt may have used up the first one.
+  const { timeoutMs } = context.globals;
   for (;;) {
-    const before = await keyValue.access({ timeoutMs: context.remainingMs() });
+    const before = await keyValue.access({ timeoutMs });
     const { revision } = before;
     try {
       const rules = edit(before.rules);
-      const timeoutMs = context.remainingMs();
       return { before, after: await keyValue.setAccess({ rules, revision }, { timeoutMs }) };
     } catch (error) {
       if (!(error instanceof RefusedError)) throw error;
-      const now = await keyValue.access({ timeoutMs: context.remainingMs() });
+      const now = await keyValue.access({ timeoutMs });
       if (now.revision === revision) throw error;
     }
   }
@@ -82,7 +116,7 @@ async function updateAccessRules(
 
 export const accessList = declareCommand({
   name: "access ls",
-  summary: "List the access rules for keys",
+  summary: "List the access rules for keys and SQL",
   description: "Without rules, every client has full access, unless its certificate has the " +
     "reader or writer role. With rules, clients can do only what a rule allows. Operators " +
     "always have full access.",
@@ -100,22 +134,38 @@ export const accessAllow = declareCommand({
   name: "access allow",
   isConfirmationOnly: true,
   isWrite: true,
-  summary: "Allow a client to read or write keys with a prefix",
+  summary: "Allow a client to read or write keys with a prefix, or SQL",
   description: "Requires an operator certificate. Rules do not restrict operators. The first " +
     "rule turns access control on: after that, other clients can do only what a rule allows. " +
-    "Write access includes read access. A single rule must cover all the keys of a request.",
+    "Write access includes read access. A single rule must cover all the keys of a request. " +
+    "On a SQL cluster, only --sql and the empty prefix grant SQL. The first rule there needs " +
+    "confirmation or --yes, because it cuts off the other SQL clients.",
   examples: {
     "raft access allow web write web/": "let client web write keys under web/",
     "raft access allow report read ''": "let client report read every key",
     "raft access allow '*' read public/": "let every client read keys under public/",
+    "raft access allow web write --sql": "let client web read and change all tables",
   },
   arguments: settings({
     name: text(NAME),
     may: choice(["read", "write"], { summary: "The permission to grant" }),
-    prefix: data({ placeholder: "PREFIX", summary: "The key prefix; '' for every key" }),
+    prefix: optional(data({ placeholder: "PREFIX", summary: "The key prefix; '' for all data" })),
   }),
-  async run(context, { arguments: { name, may, prefix: word } }) {
-    const prefix = toBytes(word);
+  options: settings({ sql: toggle({ summary: "Grant the SQL database instead of keys" }) }),
+  async run(context, { arguments: { name, may, prefix: word }, options: { sql } }) {
+    const prefix = prefixOf(word, sql);
+    if (prefix === null) {
+      throw new UsageError("Missing PREFIX or --sql", {
+        fix: ["give a key prefix, '' for all data, or --sql for the SQL database"],
+      });
+    }
+    const { runsSql } = await fetchMembership(context);
+    if (sql && !runsSql) {
+      throw new UsageError("Cannot use --sql: this cluster does not run the SQL store", {
+        fix: ["give a key prefix instead, or check the address"],
+      });
+    }
+    if (runsSql) await confirmFirstRule(context);
     const { before, after } = await updateAccessRules(context, (rules) => [
       ...rules.filter((rule) => rule.name !== name || !isSameBytes(rule.prefix, prefix)),
       { name, may, prefix },
@@ -146,9 +196,12 @@ export const accessForbid = declareCommand({
       data({ placeholder: "PREFIX", summary: "Remove only the rule for this prefix" }),
     ),
   }),
-  options: settings({ force: toggle({ summary: "Allow removing the last rule" }) }),
-  async run(context, { arguments: { name, prefix: word }, options: { force } }) {
-    const prefix = word === undefined ? null : toBytes(word);
+  options: settings({
+    force: toggle({ summary: "Allow removing the last rule" }),
+    sql: toggle({ summary: "Remove only the rule for the SQL database" }),
+  }),
+  async run(context, { arguments: { name, prefix: word }, options: { force, sql } }) {
+    const prefix = prefixOf(word, sql);
     const { after } = await updateAccessRules(context, (rules) => {
       const left = rules.filter((rule) =>
         rule.name !== name || (prefix !== null && !isSameBytes(rule.prefix, prefix))

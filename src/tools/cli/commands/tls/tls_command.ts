@@ -234,8 +234,8 @@ export const tlsClient = declareCommand({
     "client.key. NAME identifies the client in access rules and logs.\n\n" +
     "A reader can read, a writer can also write, and an operator can do everything. A client " +
     "without a role can do everything except change the access rules, as long as the cluster " +
-    "has no such rules. Only the key-value store has access rules, so a client without a role " +
-    "administers a cluster with SQL or a custom state machine.\n\n" +
+    "has no such rules. Only keys and SQL have access rules, so a client without a role " +
+    "administers a cluster with a custom state machine.\n\n" +
     "--renew keeps the role and the key.",
   examples: {
     "raft tls client alice --role operator": "issue a certificate with full access, in tls/alice",
@@ -275,7 +275,7 @@ export const tlsToken = declareCommand({
   summary: "Issue a bearer token for the HTTP API",
   description: "Prints a token that nodes with --api-tokens accept over HTTPS in place of a " +
     "client certificate. NAME and the role have the same meaning as for raft tls client. A " +
-    "token without a role administers a cluster with SQL or a custom state machine.\n\n" +
+    "token without a role administers a cluster with a custom state machine.\n\n" +
     "The token is signed with ca.key, and is valid only for one cluster name. It is not stored. " +
     "To revoke it, pass the token or its id to raft tls revoke.",
   examples: {
