@@ -216,7 +216,7 @@ const sentences: Record<Exclude<keyof typeof advice, InCommandsOnly>, readonly W
   ),
   noSqlStoreError: errorText(advice.noSqlStoreError()).fix,
   olderClusterError: errorText(advice.olderClusterError("a:1")).fix,
-  onlySqlError: errorText(advice.onlySqlError()).fix,
+  pageChangeError: errorText(advice.pageChangeError()).fix,
   otherNodeFix: advice.otherNodeFix(3),
   OTHER_MACHINE_FIX: [advice.OTHER_MACHINE_FIX],
   hostNameFix: [advice.hostNameFix("n1")],

@@ -1,7 +1,7 @@
 /**
  * The interface between a leader and the service that a store runs on it: the timers and effects of
  * a typed state machine, or the SQL service. A request that runs in the service before it becomes a
- * command is a _call_. If a store has calls, only its service proposes commands. They bypass the
+ * command is a _call_. Only the SQL service proposes page changes. They bypass the
  * deduplication cache, so they must be idempotent.
  *
  * @module

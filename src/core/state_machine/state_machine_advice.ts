@@ -76,11 +76,14 @@ export function olderClusterError(address: string): DeniedError {
   );
 }
 
-export function onlySqlError(): InvalidRequestError {
-  return new InvalidRequestError("This cluster runs the SQL store, which accepts only SQL", {
-    fix: [{ program: "use a libSQL client", command: "use raft sql, or a libSQL client" }],
-    reasonCode: "machine_kind_differs",
-  });
+export function pageChangeError(): InvalidRequestError {
+  return new InvalidRequestError(
+    "Cannot propose a change of database pages: only SQL statements may change them",
+    {
+      fix: [{ program: "use a libSQL client", command: "use raft sql, or a libSQL client" }],
+      reasonCode: "machine_kind_differs",
+    },
+  );
 }
 
 /** Advice for a release that is too old for the active version. */

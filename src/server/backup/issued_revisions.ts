@@ -33,6 +33,7 @@ export async function issuedRevisions(
     runtime,
     snapshotFile,
     await runtime.files.size(snapshotFile) ?? 0,
+    { readsPages: true },
   );
   const saved = contents?.keyValue?.revision ?? 0;
   if (log === null) return saved + INDEX_LEAP / 2;

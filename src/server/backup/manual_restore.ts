@@ -120,7 +120,7 @@ async function highestStoredRevision(
   let highest = 0;
   for (const { backups } of histories) {
     for (const backup of backups.toSorted((a, b) => b.index - a.index)) {
-      const contents = await readBackupContents(context, backup);
+      const contents = await readBackupContents(context, backup, { readsPages: true });
       if (contents === null) continue;
       highest = Math.max(highest, contents.keyValue?.revision ?? 0);
       break;
@@ -133,11 +133,12 @@ async function highestStoredRevision(
 export async function readBackupContents(
   { runtime, destination, signal }: RestoreContext,
   backup: Backup,
+  options: { readonly readsPages?: boolean } = {},
 ): Promise<SnapshotContents | null> {
   const path = `${destination.name}/${backup.file}`;
   const reading = withBackupFile(runtime, { io: destination.open(signal), backup, path });
   try {
-    return await readSnapshotContents(reading, path, backup.bytes);
+    return await readSnapshotContents(reading, path, backup.bytes, options);
   } catch (error) {
     const cause = error instanceof StorageError ? error.cause : error;
     if (isMissing(cause) || isUnreadable(cause)) return null;

@@ -17,30 +17,36 @@ import {
 } from "../../stores/key_value/key_value_snapshot.ts";
 import { isSqlSnapshot } from "../../core/state_machine/sql_magic.ts";
 import { readSnapshotState } from "../../core/storage/snapshots/snapshot_file.ts";
+import { skipPages } from "../../stores/sql/pages/page_snapshot.ts";
 
 export interface SnapshotContents {
   readonly sessions: number;
   readonly answers: number;
   readonly machineKind: MachineKind;
-  /** Null unless the snapshot belongs to the key-value store. */
+  /** Null if the snapshot has no keys, or if they were not read. */
   readonly keyValue: KeyValueSummary | null;
 }
 
-/** Returns null if the start of the file is corrupt. */
+/**
+ * Returns null if the bytes that it reads are corrupt. The keys of a SQL cluster follow its whole
+ * database, so they are read only with `readsPages`.
+ */
 export async function readSnapshotContents(
   runtime: Runtime,
   path: string,
   totalBytes: number,
+  { readsPages = false }: { readonly readsPages?: boolean } = {},
 ): Promise<SnapshotContents | null> {
   const file = await runtime.files.open(path, "read");
   const source = new ByteSource(readSnapshotState(file, totalBytes));
   try {
     const sessions = (await restoreSessions(source, SESSION_LIMITS)).count;
     const answers = (await restoreDeduplication(source, DEDUPLICATION_LIMITS)).count;
-    const otherKind = await isSqlSnapshot(source) ? MachineKind.sql : MachineKind.custom;
-    const keyValue = await readKeyValueSummary(source).catch(nullIfBad);
-    const machineKind = keyValue === null ? otherKind : MachineKind.keyValue;
-    return { sessions, answers, machineKind, keyValue };
+    const isSql = await isSqlSnapshot(source);
+    const mayHaveKeys = !isSql || (readsPages && await skipPages(source));
+    const keyValue = mayHaveKeys ? await readKeyValueSummary(source).catch(nullIfBad) : null;
+    const otherKind = keyValue === null ? MachineKind.custom : MachineKind.keyValue;
+    return { sessions, answers, machineKind: isSql ? MachineKind.sql : otherKind, keyValue };
   } catch (error) {
     return nullIfBad(error);
   } finally {

@@ -50,7 +50,7 @@ import {
   makeRequestId,
   REQUEST_ID_RANDOM_BYTES,
 } from "../../core/state_machine/exactly_once/command_id.ts";
-import { noSqlStoreError, onlySqlError } from "../../core/state_machine/state_machine_advice.ts";
+import { noSqlStoreError, pageChangeError } from "../../core/state_machine/state_machine_advice.ts";
 import type {
   SnapshotReader,
   StoredSnapshot,
@@ -102,6 +102,7 @@ import { watchWitnessDisk } from "./storage/witness_disk_watch.ts";
 import { TaskScope } from "./task_scope.ts";
 import { WaitLimiter, type WaitOptions } from "./wait_limiter.ts";
 import { createParts, type NodeParts } from "./node_parts.ts";
+import { hasSqlMagic } from "../../core/state_machine/sql_magic.ts";
 
 /** The reason why a node stopped. */
 export interface StopReason {
@@ -479,8 +480,9 @@ export class RaftNode implements ServedNode {
   ): void {
     if (this.#driver === null) {
       sink.proposalFailed(correlationId, this.#parts.init.notFormedError());
-    } else if (this.#calls !== null) sink.proposalFailed(correlationId, onlySqlError());
-    else this.#driver.propose({ commandId, command, sink, correlationId });
+    } else if (this.#machine.gate.store.database !== null && hasSqlMagic(command)) {
+      sink.proposalFailed(correlationId, pageChangeError());
+    } else this.#driver.propose({ commandId, command, sink, correlationId });
   }
 
   queryTo(
@@ -491,9 +493,6 @@ export class RaftNode implements ServedNode {
   ): void {
     if (this.#driver === null) {
       return sink.queryFailed(correlationId, this.#parts.init.notFormedError());
-    }
-    if (this.#calls !== null && query !== READ_POINT) {
-      return sink.queryFailed(correlationId, onlySqlError());
     }
     const arrivedAtMs = this.#deps.clock.nowMs();
     this.#driver.query({ query, sink, correlationId, arrivedAtMs }, freshness);
@@ -506,7 +505,6 @@ export class RaftNode implements ServedNode {
     correlationId: number,
   ): void {
     if (this.#driver === null) sink.watchFailed(correlationId, this.#parts.init.notFormedError());
-    else if (this.#calls !== null) sink.watchFailed(correlationId, onlySqlError());
     else this.#driver.watch(watch, freshness, sink, correlationId);
   }
 

@@ -154,7 +154,9 @@ export class BrowserPages {
     const isServed = view?.members.some(({ id, status }) => status && id !== view.witness?.id);
     if (isServed && client !== null) {
       const runsSql = view?.members.some(({ status }) => status?.runsSql);
-      const machine = runsSql ? "the SQL store" : "a custom state machine";
+      const machine = runsSql
+        ? "the SQL store in a data format before 12"
+        : "a custom state machine";
       return { code: "no_store", message: `This cluster runs ${machine}, so it has no keys` };
     }
     const reason = view === null ? this.#options.waitReason?.() ?? STARTING : "no server responds";

@@ -14,8 +14,8 @@ import { SQL_ROUTES } from "../gateways/api/sql_requests.ts";
 import { serveHrana } from "./hrana_routes.ts";
 import { DEFAULT_SQL_LIMITS, type SqlLimits } from "../../stores/sql/protocol/sql_limits.ts";
 import type { StartSqlProcess } from "../../stores/sql/protocol/sql_process.ts";
-import { SqlMachine } from "../../stores/sql/sql_machine.ts";
 import { requireSqlite, startSqliteProcess } from "../../stores/sql/sqlite/start_process.ts";
+import { SqlWithKeys } from "./sql_with_keys.ts";
 
 const RANGES = {
   statementTimeoutMs: { min: 1, max: SQL_TIMEOUT_MS_MAX },
@@ -28,6 +28,7 @@ const RANGES = {
 /**
  * Creates the SQL store for one node. Pass it as `stateMachine` to `Raft.start`. The `api` option
  * then serves libSQL clients. With `discovery` or `selfRepair`, pass `() => sqlStore()`.
+ * The cluster also has a small key-value store, for locks, jobs and watches.
  *
  * @param options The limits that differ from their defaults, and in `extensions` the paths of the
  * SQLite extensions to load. Use the same extensions on every node.
@@ -50,5 +51,5 @@ export function sqlStore(
   const files = requireSqlite(extensions);
   const start: StartSqlProcess = (path, listener) => startSqliteProcess(path, listener, files);
   const all = { ...DEFAULT_SQL_LIMITS, ...Object.fromEntries(given) };
-  return Object.assign(new SqlMachine(start, all), { [SQL_ROUTES]: serveHrana });
+  return Object.assign(new SqlWithKeys(start, all), { [SQL_ROUTES]: serveHrana });
 }

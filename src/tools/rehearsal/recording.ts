@@ -77,10 +77,9 @@ export class Recording {
     return this.snapshot?.bytes.length || this.#totalBytes;
   }
 
-  get hasOnlySqlPages(): boolean {
+  get hasSqlPages(): boolean {
     const payloads = this.steps.flatMap((step) => step.type === "command" ? [step.payload] : []);
-    return payloads.length > 0 &&
-      payloads.every((payload) => hasSqlMagic(payload.subarray(COMMAND_ID_BYTES)));
+    return payloads.some((payload) => hasSqlMagic(payload, COMMAND_ID_BYTES));
   }
 
   /** Copies the next entry. Returns false if the size limit is reached. */

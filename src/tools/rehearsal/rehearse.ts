@@ -139,7 +139,7 @@ async function runRehearsal(
     : await MachineCode.of("createOldMachine", { createMachine: createOldMachine, ...shared });
   const oldest = Math.max(code.versions.oldest, oldCode?.versions.oldest ?? 0);
   const recording = await loadRecording(runtime, options, { version: oldest, spool });
-  if (recording.hasOnlySqlPages && !code.isSqlStore) {
+  if (recording.hasSqlPages && !code.isSqlStore) {
     const fix = [SQL_REHEARSAL_FIX];
     throw new InvalidRequestError("Cannot rehearse a state machine on a SQL cluster", { fix });
   }

@@ -14,11 +14,11 @@ import {
   IMPORT_CHUNK_BYTES,
   PAGE_BYTES,
 } from "../../../src/stores/sql/protocol/sql_limits.ts";
-import { SqlMachine } from "../../../src/stores/sql/sql_machine.ts";
 import { pipelineOf, replyOf, StandIn } from "../../stores/sql/simulation/stand_in.ts";
 import type { RunningLine } from "../../tools/cli/line_world.ts";
 import { nodeAddress } from "../../tools/cli/node_lines.ts";
 import { BackupWorld, IDS, PEERS, SHARE } from "./backup_world.ts";
+import { SqlWithKeys } from "../../../src/server/sql/sql_with_keys.ts";
 
 /** Longer than the interval of the archive. */
 export const ARCHIVED_MS = 6_000;
@@ -73,7 +73,7 @@ export class ArchiveWorld extends BackupWorld {
     this.nodeLines.set(id, running);
     const runtime = running.machine.runtime!;
     const { changes } = this;
-    const machine = new class extends SqlMachine {
+    const machine = new class extends SqlWithKeys {
       override apply(command: Uint8Array, context: ApplyContext): Uint8Array {
         const { version } = this.files.state;
         const result = super.apply(command, context);

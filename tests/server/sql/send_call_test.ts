@@ -30,7 +30,7 @@ const COMMIT = callOf("COMMIT", `1${IN_TRANSACTION}`);
 const NOTHING = new Uint8Array(0);
 
 function withCalls<Machine extends object>(calls: Machine): Machine {
-  return { ...calls, [BUILT_IN]: { kind: "sql", calls } };
+  return { ...calls, [BUILT_IN]: { kind: "sql", calls, database: calls } };
 }
 
 async function setUp(route: string = "directly") {
@@ -260,13 +260,12 @@ describe("a node with a leader service", () => {
     assert.equal(await world.result(send(WRITE)), "UNAVAILABLE");
   });
 
-  it("refuses commands and queries, caches no result, and includes the service's notes in its status", async () => {
+  it("refuses page changes, caches no result, and includes the service's notes in its status", async () => {
     const { world, leader, client } = await setUp();
     const { raft } = leader.running!;
     const refusal = { reasonCode: "machine_kind_differs", applied: "no" };
     for (const target of [client, raft]) {
       await assert.rejects(world.result(target.propose(toBytes("RSQL"))), refusal);
-      await assert.rejects(world.result(target.query(NOTHING)), refusal);
     }
     assert.ok(raft.status().noteCodes?.includes("sql_unavailable"));
     assert.equal(raft.readings().raft?.rememberedAnswers, 0);

@@ -175,7 +175,9 @@ export class ApplyLoop {
     this.#lookahead = new Prefetcher(options.gate);
     this.#appliedBytes = options.appliedPosition.appliedBytes;
     this.#applyMs = options.appliedPosition.applyMs;
-    this.#clockCheckMask = options.gate.store.slices.appliesInParts ? CLOCK_STRIDE_ENTRIES - 1 : 0;
+    // A page change is applied at once, and can have a megabyte.
+    const { slices, database } = options.gate.store;
+    this.#clockCheckMask = slices.appliesInParts && !database ? CLOCK_STRIDE_ENTRIES - 1 : 0;
     this.#replayedIndex = options.log.lastIndex;
     this.#setPosition(options.appliedPosition);
     this.#appliableIndex = this.#appliedIndex;

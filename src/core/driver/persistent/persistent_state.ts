@@ -24,6 +24,7 @@ import {
   type StateMark,
 } from "./state_mark.ts";
 import { asMethod } from "../../state_machine/store_adapter.ts";
+import { nextTurn } from "../../../base/runtime/next_turn.ts";
 
 interface PersistentParts {
   readonly gate: CommandGate;
@@ -149,10 +150,21 @@ export class PersistentState {
 
   /** See `PersistentContext.save`. The caller may ignore the result. */
   save(): Promise<void> {
+    return suppressUnhandledRejection(this.#queueSave().catch((error) => this.#retrySave(error)));
+  }
+
+  /** No mark exists in the middle of a long command. Retries for as long as that command advances. */
+  async #retrySave(error: unknown): Promise<void> {
+    const { clock, gate } = this.#parts;
+    const progress = gate.partialProgress;
+    if (progress !== null) await nextTurn(clock);
+    if (gate.partialProgress === progress) throw error;
+    await this.save();
+  }
+
+  #queueSave(): Promise<void> {
     // Do not queue this request, because `openFiles` or `closeFiles` may be waiting for it.
-    if (this.#isClosed || this.#markPosition === null) {
-      return suppressUnhandledRejection(Promise.reject(noMarkError()));
-    }
+    if (this.#isClosed || this.#markPosition === null) return Promise.reject(noMarkError());
     return this.#nextSave ??= this.#enqueue(() => {
       this.#nextSave = null;
       return this.#save();

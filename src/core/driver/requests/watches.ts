@@ -134,7 +134,7 @@ function unsupportedError(
 type WatchesOptions = Pick<DriverOptions, "clock" | "electionTimeoutMs"> & {
   readonly gate:
     & Pick<CommandGate, "activeVersion" | "store">
-    & Partial<Pick<CommandGate, "handlerLimit">>;
+    & Partial<Pick<CommandGate, "handlerLimit" | "areKeysOff">>;
 };
 
 interface WatchesParts {
@@ -230,7 +230,8 @@ export class Watches {
       queryAnswered: () => {
         reads.watchCount -= 1;
         if (!isOpen()) return;
-        if (!this.#options.gate.store.watches!.isOn) return fail(this.#parts.formatTooOldError());
+        const { areKeysOff, store } = this.#options.gate;
+        if (areKeysOff || !store.watches!.isOn) return fail(this.#parts.formatTooOldError());
         const denied = sink.judge?.watchError(request) ?? null;
         if (denied !== null) return fail(denied);
         try {

@@ -22,6 +22,7 @@ import {
 } from "../../../base/errors.ts";
 import { SESSION_TIMEOUT_MS_MAX, SESSION_TIMEOUT_MS_MIN } from "../../../base/limits.ts";
 import {
+  APPLICATION_FORMAT,
   type Configuration,
   type Format,
   FORMAT_MAX,
@@ -68,6 +69,7 @@ import {
   type DeduplicationLimits,
   type DeduplicationVerdict,
   type DigestedResult,
+  limitsBesideSql,
 } from "./deduplication.ts";
 import { encodeDeduplication, restoreDeduplication } from "./deduplication_snapshot.ts";
 import { encodeSessions, restoreSessions } from "./session_snapshot.ts";
@@ -75,6 +77,7 @@ import { type SessionLimits, SessionTable } from "./session_table.ts";
 import type { Store } from "../store.ts";
 import { asMethod, toStore } from "../store_adapter.ts";
 import { HandlerLimit } from "../handler_limit.ts";
+import { hasSqlMagic } from "../sql_magic.ts";
 
 export { COMMAND_ID_BYTES };
 
@@ -204,9 +207,10 @@ export class CommandGate {
   readonly #frameMemory = new SnapshotFrameMemory();
   #format: Format = FORMAT_MIN;
   readonly #appliesInParts: boolean;
-  readonly #skipsDeduplication: boolean;
+  readonly #hasPages: boolean;
   /** True while a long command is partially applied (see `applyPart`). */
   #isPartiallyApplied = false;
+  #partCount = 0;
   /** Null if the state machine is never closed or interrupted. */
   #unfinishedCalls: UnfinishedCalls | null;
   /** Reused for every command, to avoid allocations. */
@@ -227,8 +231,10 @@ export class CommandGate {
       : null;
     this.activeVersion = new ActiveVersion(machine);
     this.#appliesInParts = store.slices.appliesInParts;
-    this.#skipsDeduplication = store.calls !== null;
-    this.#deduplication = new Deduplication(options.limits);
+    this.#hasPages = store.database !== null;
+    this.#deduplication = new Deduplication(
+      this.#hasPages ? limitsBesideSql(options.limits) : options.limits,
+    );
     this.#sessions = new SessionTable(options.sessionLimits);
   }
 
@@ -238,6 +244,21 @@ export class CommandGate {
    */
   get format(): Format {
     return this.#format;
+  }
+
+  /** True if the store has keys beside SQL, but the format does not allow them yet. */
+  get areKeysOff(): boolean {
+    return this.#hasPages && this.#format < APPLICATION_FORMAT;
+  }
+
+  /** Changes with each part of a long command. Null unless one is partially applied. */
+  get partialProgress(): number | null {
+    return this.#isPartiallyApplied ? this.#partCount : null;
+  }
+
+  #countPart(): null {
+    this.#partCount += 1;
+    return null;
   }
 
   /** Takes effect with the next entry. */
@@ -313,7 +334,8 @@ export class CommandGate {
     if (isSessionCommand(bytes, start)) {
       return this.#applySessionCommand(bytes.subarray(start, end), context);
     }
-    const admission = this.#isPartiallyApplied || this.#skipsDeduplication
+    const isPageChange = this.#hasPages && hasSqlMagic(bytes, start + COMMAND_ID_BYTES, end);
+    const admission = this.#isPartiallyApplied || isPageChange
       ? "new"
       : this.#deduplication.classifyCommand(bytes, context.logTimeMs, start);
     if (admission === "new") {
@@ -325,8 +347,8 @@ export class CommandGate {
         ? this.#applyToMachine(bytes.subarray(from, end), context)
         : store.inPlace.applyAt(bytes, from, end, context);
       this.#isPartiallyApplied = result === null;
-      if (result === null) return null;
-      if (this.#skipsDeduplication) return { type: "applied", result };
+      if (result === null) return this.#countPart();
+      if (isPageChange) return { type: "applied", result };
       const kind = this.#format < FULL_HASH_FORMAT ? "legacy" : digestKindOf(bytes, start);
       const digest = this.#format < DIGEST_FORMAT
         ? 0
@@ -594,6 +616,7 @@ export class CommandGate {
 
   /** Returns to the start of the log. The state machine must have its initial state. */
   clear(): void {
+    this.#isPartiallyApplied = false;
     this.activeVersion.reset();
     this.useFormat(FORMAT_MIN);
     this.#sessions = new SessionTable(this.#sessions.limits);
@@ -689,7 +712,7 @@ export class CommandGate {
       ? this.store.slices.applyPart(command, 0, command.length, context)
       : this.#applyToMachine(command, context);
     this.#isPartiallyApplied = result === null;
-    if (result === null) return null;
+    if (result === null) return this.#countPart();
     const digest = this.#format < FULL_HASH_FORMAT
       ? 0
       : this.#lastDigest("quick") ?? this.#commandDigest(command, "quick");

@@ -72,6 +72,17 @@ export const DEDUPLICATION_LIMITS: DeduplicationLimits = {
   windowMs: REQUEST_WINDOW_MS,
 };
 
+/** The SQL store rewrites the cache at every save, so it has a smaller one. */
+export function limitsBesideSql(
+  limits: DeduplicationLimits = DEDUPLICATION_LIMITS,
+): DeduplicationLimits {
+  return {
+    ...limits,
+    idsMax: Math.min(limits.idsMax, 32_768),
+    totalResultBytesMax: 4 * 1024 * 1024,
+  };
+}
+
 export type DeduplicationVerdict = "new" | "duplicate" | "expired" | "invalid";
 
 /** The result of a command, and the log position at which it was applied. */

@@ -97,7 +97,8 @@ export async function handleRequest(
       return exchange.respond(reply.status, reply.contentType, inChunks(reply.body));
     }
     const { found, key } = findRoute(exchange, responseHeaders, context.sqlRoutes !== null);
-    if ((found.machine ?? context.machine) !== context.machine) {
+    const served = context.machine === "sql" ? "keyValue" : context.machine;
+    if ((found.machine ?? served) !== served) {
       throw wrongStateMachineProblem(context.machine);
     }
     if (found.body !== undefined) checkBodyIsPlain(exchange);

@@ -49,7 +49,7 @@ export class RevisionFloor {
 
   /** Applies only after the fork has ended. */
   get notes(): Note[] {
-    if (this.#revision >= this.#targetFloor) return [];
+    if (this.#revision >= this.#targetFloor || this.#deps.driver()?.gate.areKeysOff) return [];
     const message = "a fork has ended, but this cluster still issues lower fencing tokens than " +
       "the other side did. It raises its revision as soon as it can commit a write" +
       (this.#failure && `; the last attempt failed: ${this.#failure}`);
@@ -66,7 +66,8 @@ export class RevisionFloor {
   async raise(): Promise<void> {
     const above = this.#targetFloor;
     if (this.#revision >= above) return this.#setFloor(0);
-    if (this.#isRaising || !this.#deps.driver()?.leaderContact.leader) return;
+    const driver = this.#deps.driver();
+    if (this.#isRaising || !driver?.leaderContact.leader || driver.gate.areKeysOff) return;
     this.#isRaising = true;
     try {
       // This node may lag. A needless raise would discard the cluster's history.

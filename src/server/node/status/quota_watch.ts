@@ -13,7 +13,7 @@ import type { KeyValueStore } from "../../../stores/key_value/key_value_store.ts
 import type { Note } from "../../../core/wire/messages/note_codes.ts";
 import type { Dependencies } from "../dependencies.ts";
 
-const STATES = ["", "The store is nearly full", "The store is full, and rejects writes"] as const;
+const STATES = ["", "is nearly full", "is full, and rejects writes"] as const;
 
 type Deps = Dependencies<"logger" | "afterApplied" | "driver">;
 
@@ -32,8 +32,13 @@ export class QuotaWatch {
   get notes(): Note[] {
     const { fullness, usedBytes, quotaBytes } = this.#store.quota;
     if (fullness === 0) return [];
-    const message = quotaNote(STATES[fullness], describeQuotaUsage(usedBytes, quotaBytes));
+    const message = quotaNote(this.#describe(fullness), describeQuotaUsage(usedBytes, quotaBytes));
     return [{ code: fullness === 1 ? "store_nearly_full" : "store_full", message }];
+  }
+
+  #describe(fullness: Fullness): string {
+    const hasDatabase = this.#deps.driver()?.gate.store.database;
+    return `The ${hasDatabase ? "key-value store" : "store"} ${STATES[fullness]}`;
   }
 
   readonly #check = (): void => {
@@ -45,7 +50,7 @@ export class QuotaWatch {
     if (!this.#deps.driver()?.consensus.isLeader) return;
     const { logger } = this.#deps;
     const fields = { event: "quota", reason: describeQuotaUsage(usedBytes, quotaBytes) };
-    if (fullness > before) logger.warn(STATES[fullness], fields);
+    if (fullness > before) logger.warn(this.#describe(fullness), fields);
     else logger.info("Store usage has dropped relative to its quota", fields);
   };
 }

@@ -36,7 +36,7 @@ export class UsageMeter {
     const { clock, directory: { identity }, storage: { log, snapshots } } = this.#deps;
     const driver = this.#deps.driver();
     if (clock.nowMs() >= this.#nextMeasurementAtMs) void this.#measureFreeSpace();
-    const store = identity.isWitness === true ? null : this.#store;
+    const store = identity.isWitness === true || driver?.gate.areKeysOff ? null : this.#store;
     const timed = driver?.timedCommits;
     return {
       dataBytes: (log.usage?.bytes ?? 0) + (snapshots.latest?.totalBytes ?? 0),

@@ -5,7 +5,7 @@
  */
 import { InvalidRequestError } from "../../../base/errors.ts";
 import { APPEND_BYTES_MAX, KIND_SAMPLE_COMMANDS } from "../../../base/limits.ts";
-import { EntryKind, MachineKind } from "../../../base/types.ts";
+import { APPLICATION_FORMAT, EntryKind, MachineKind } from "../../../base/types.ts";
 import { ByteSource } from "../../../core/state_machine/byte_source.ts";
 import {
   COMMAND_ID_BYTES,
@@ -36,6 +36,7 @@ import {
   kindOfCommands,
 } from "../../startup/decide_kind.ts";
 import type { NodeOptions } from "../options/node_options.ts";
+import { decodeConfiguration } from "../../../core/wire/messages/storage_codec.ts";
 
 /** Call this before the log is opened. Returns false if {@linkcode checkDataKind} must decide. */
 export function checkRecordedKind(directory: DataDirectory, options: NodeOptions): boolean {
@@ -91,14 +92,21 @@ async function readSnapshotKind(
 async function readLogKind(log: Log): Promise<DataKind> {
   const { lastIndex } = log;
   const kinds: MachineKind[] = [];
+  // From format 12, any number of commands for keys can precede and outnumber the page changes.
+  let mayShareLog = log.recovery.configurations.some(({ payload }) =>
+    decodeConfiguration(payload).format >= APPLICATION_FORMAT
+  );
   for (let index = log.firstIndex; index <= lastIndex;) {
     const { bytes } = await log.read({ firstIndex: index, lastIndex, bytesMax: APPEND_BYTES_MAX });
     for (let offset = 0; offset < bytes.length; offset = recordEnd(bytes, offset), index += 1) {
       if (recordKind(bytes, offset) !== EntryKind.command) continue;
       const payload = recordPayload(bytes, offset);
       if (isSessionControl(payload.subarray(0, COMMAND_ID_BYTES))) continue;
-      kinds.push(kindOfCommand(payload.subarray(COMMAND_ID_BYTES)));
-      if (kinds.length === KIND_SAMPLE_COMMANDS) return kindOfCommands(kinds);
+      const kind = kindOfCommand(payload.subarray(COMMAND_ID_BYTES));
+      mayShareLog &&= kind !== MachineKind.custom;
+      if (mayShareLog && kind === MachineKind.sql) return kind;
+      if (kinds.length < KIND_SAMPLE_COMMANDS) kinds.push(kind);
+      else if (!mayShareLog) return kindOfCommands(kinds);
     }
   }
   return kindOfCommands(kinds);

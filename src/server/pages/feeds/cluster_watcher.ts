@@ -273,7 +273,8 @@ export class ClusterWatcher {
    */
   get #hasKeyValueStore(): boolean {
     const server = this.#newestServerStatus;
-    return server?.version.includes("+") === false && server.activity?.usage?.store !== null;
+    const isBuiltIn = server?.runsSql === true || server?.version.includes("+") === false;
+    return isBuiltIn && server.activity?.usage?.store !== null;
   }
 
   #buildView(nowMs: number): LiveView {

@@ -99,7 +99,7 @@ export class PageMachine implements PersistentStateMachine {
     return decodePartHeader(command) === null ? "This cluster accepts only SQL" : null;
   }
 
-  query(): never {
+  query(_query: Uint8Array): Uint8Array {
     throw new InvalidRequestError("This cluster accepts only SQL");
   }
 

@@ -1,5 +1,5 @@
 /**
- * Applies log records to a snapshot, outside a cluster.
+ * Applies log records to the pages of a snapshot, outside a cluster. It skips the commands for keys.
  *
  * @module
  */
@@ -8,6 +8,7 @@ import { EntryKind } from "../../../base/types.ts";
 import { COMMAND_ID_BYTES } from "../../../core/state_machine/exactly_once/command_id.ts";
 import { recordHeader, recordPayload } from "../../../core/storage/log/record.ts";
 import { PageMachine } from "./page_machine.ts";
+import { hasSqlMagic } from "../../../core/state_machine/sql_magic.ts";
 
 /** Limits the size of the journal, and of its index in memory. */
 const FLUSH_PAGES = 16_384;
@@ -19,7 +20,11 @@ const FLUSH_PAGES = 16_384;
 export async function* replayOnSnapshot<Entry extends { readonly record: Uint8Array }>(
   snapshot: AsyncIterable<Uint8Array>,
   entries: AsyncIterable<Entry>,
-  options: Pick<Runtime, "files" | "clock"> & { dataPath: string; onChange(entry: Entry): void },
+  options: Pick<Runtime, "files" | "clock"> & {
+    dataPath: string;
+    onChange(entry: Entry): void;
+    onKeyCommand?(): void;
+  },
 ): AsyncGenerator<Uint8Array, void> {
   const machine = new PageMachine();
   const save = (): Promise<void> => machine.saveState(new Uint8Array());
@@ -32,7 +37,8 @@ export async function* replayOnSnapshot<Entry extends { readonly record: Uint8Ar
         if (kind !== EntryKind.command) continue;
         const { version } = files.state;
         const command = recordPayload(entry.record, 0).subarray(COMMAND_ID_BYTES);
-        machine.apply(command, { index, term, logTimeMs });
+        if (hasSqlMagic(command)) machine.apply(command, { index, term, logTimeMs });
+        else options.onKeyCommand?.();
         if (files.state.version > version) options.onChange(entry);
         if (files.state.dirtyPages.size >= FLUSH_PAGES) await files.flush();
       }

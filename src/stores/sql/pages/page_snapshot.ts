@@ -31,6 +31,23 @@ export function* snapshotChunks(files: PageFiles): Generator<Uint8Array, void> {
   }
 }
 
+/** Yields the page machine's part of a snapshot. `source` is then at the keys, or at its end. */
+export async function* pagesOfSnapshot(source: ByteSource): AsyncGenerator<Uint8Array, void> {
+  const head = await source.read(STATE_HEADER_BYTES);
+  const { header, stagedCount } = decodeHeader(head);
+  yield head;
+  yield* readPages(source, header.pageCount);
+  for (let count = 0; count < stagedCount; count += 1) {
+    yield await readExactly(source, 4 + PAGE_BYTES);
+  }
+}
+
+/** Returns true if keys follow the pages. */
+export async function skipPages(source: ByteSource): Promise<boolean> {
+  for await (const _ of pagesOfSnapshot(source));
+  return !await source.isAtEnd();
+}
+
 /** The files must be new. */
 export async function restorePageFiles(
   files: PageFiles,

@@ -72,6 +72,10 @@ function storeSizeFigure(view: LiveView): KeyFigure {
   const { usedBytes, quotaBytes, keys } = store;
   const value = formatSize(usedBytes);
   const count = `${keys.toLocaleString("en")} ${plural(keys, "key")}`;
+  const { databaseBytes } = usages[0]!;
+  if (databaseBytes) {
+    return { title, tone, value: formatSize(databaseBytes), detail: `SQL database, ${count}` };
+  }
   if (quotaBytes === 0) return { title, tone, value, detail: `No quota, ${count}` };
   const share = usedBytes / quotaBytes;
   const detail = `${Math.floor(100 * share)}% of ${formatSize(quotaBytes)}, ${count}`;

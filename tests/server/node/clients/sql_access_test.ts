@@ -10,9 +10,9 @@ import {
 import { emptyDatabase } from "../../../../src/stores/sql/pages/database_header.ts";
 import { encodeImport } from "../../../../src/stores/sql/protocol/sql_call.ts";
 import { DEFAULT_SQL_LIMITS } from "../../../../src/stores/sql/protocol/sql_limits.ts";
-import { SqlMachine } from "../../../../src/stores/sql/sql_machine.ts";
 import { pipelineOf, StandIn } from "../../../stores/sql/simulation/stand_in.ts";
 import { TlsWorld, WITNESS } from "./tls_world.ts";
+import { SqlWithKeys } from "../../../../src/server/sql/sql_with_keys.ts";
 
 const LIST = encodeOperatorCall({ action: "list_sql" });
 const killOf = (id: OperatorCall[string]) => encodeOperatorCall({ action: "kill_sql", id });
@@ -21,7 +21,7 @@ async function open() {
   const world = await TlsWorld.open((id, runtime) => {
     if (id === WITNESS) return {};
     const { start } = new StandIn(runtime);
-    return { stateMachine: new SqlMachine(start, DEFAULT_SQL_LIMITS), etcd: undefined };
+    return { stateMachine: new SqlWithKeys(start, DEFAULT_SQL_LIMITS), etcd: undefined };
   });
   world.logged.length = 0;
   const start = (client: RaftClient, request: Uint8Array) => client[sendCall](request, {});

@@ -15,7 +15,6 @@ import {
 } from "../../../../src/core/wire/messages/operator_call.ts";
 import { SQL_ROUTES } from "../../../../src/server/gateways/api/sql_requests.ts";
 import { serveHrana } from "../../../../src/server/sql/hrana_routes.ts";
-import { SqlMachine } from "../../../../src/stores/sql/sql_machine.ts";
 import {
   pauseRandomly,
   type SimulationSubject,
@@ -37,6 +36,7 @@ import { Departures } from "./departures.ts";
 import { ListChecker } from "./list_checker.ts";
 import { StandIn } from "./stand_in.ts";
 import { Transports } from "./transports.ts";
+import { SqlWithKeys } from "../../../../src/server/sql/sql_with_keys.ts";
 
 /**
  * With these faults, the leader must notice at once that a caller has gone. The only exception is a
@@ -48,6 +48,8 @@ interface Variant {
   readonly pagesMax: number;
   /** True if the run has only `PROMPT_KINDS`, and checks the deadlines of `Departures`. */
   readonly isPrompt: boolean;
+  /** Returns the class of the state machine for one start of a node. */
+  readonly classOf?: (id: number) => typeof SqlWithKeys;
 }
 
 export function simulateSql(seed: number): ReturnType<typeof simulate> {
@@ -63,8 +65,8 @@ export function simulateSql(seed: number): ReturnType<typeof simulate> {
   return simulate({ ...options, ...faults }, { drain, subject });
 }
 
-function sqlSubject(
-  { pagesMax, isPrompt }: Variant,
+export function sqlSubject(
+  { pagesMax, isPrompt, classOf = () => SqlWithKeys }: Variant,
   found: (error: unknown) => void,
 ): SimulationSubject {
   const transactionBytes = 3 * pagesMax * 4096;
@@ -100,7 +102,7 @@ function sqlSubject(
         sleep(runtime.clock, delayMs).then(() => host.propose(command)).catch(() => {});
         return Promise.reject(new LeadershipLostError("The proposal is delayed"));
       };
-      return new class extends SqlMachine {
+      return new class extends classOf(id) {
         readonly [SQL_ROUTES] = serveHrana;
         override [START_SERVICE](host: LeaderHost) {
           const service = super[START_SERVICE]({ ...host, propose: delayed(host) });
@@ -150,9 +152,9 @@ class ListClients implements Workload {
     readonly transports: Transports,
     readonly sizes: { readonly pagesMax: number; readonly slowMs: number },
   ) {
-    this.#prober = spawnWorker("prober", options);
+    this.#prober = spawnWorker("sql-prober", options);
     for (let number = 1; number <= options.clientCount; number += 1) {
-      this.#work(spawnWorker(`client-${number}`, options), number > 1).catch(options.found);
+      this.#work(spawnWorker(`sql-client-${number}`, options), number > 1).catch(options.found);
     }
   }
 

@@ -211,6 +211,10 @@ export class StandIn {
       }
       if (task.type === "run") {
         const isWrite = /^(BEGIN$|INSERT|CREATE)/.test(sql);
+        if (isWrite && task.writes === "deny") {
+          stream.results.push({ ...database.content(), error: { code: "SQLITE_READONLY" } });
+          continue;
+        }
         if (isWrite && task.writes !== "allow") {
           if (hasEndedReadOnly && stream.state === "idle" && !stream.hasTemporaryObjects) {
             stream.state = "detached";

@@ -4,7 +4,6 @@ import { z } from "zod";
 import { readTlsFacts } from "../../../../src/base/runtime/shared/tls_facts.ts";
 import { FileError, NetworkError, type TlsOptions } from "../../../../src/base/runtime/runtime.ts";
 import { DEFAULT_SQL_LIMITS } from "../../../../src/stores/sql/protocol/sql_limits.ts";
-import { SqlMachine } from "../../../../src/stores/sql/sql_machine.ts";
 import { pipelineOf, type Reply, StandIn } from "../../../stores/sql/simulation/stand_in.ts";
 import { KeyValueStore } from "../../../../src/stores/key_value/key_value_store.ts";
 import type { StateMachine } from "../../../../src/core/state_machine/state_machine.ts";
@@ -24,6 +23,7 @@ import { FakeHost } from "../fake_host.ts";
 import { runLine } from "../run_line.ts";
 import { LineWorld, type RunningLine, textOf } from "../line_world.ts";
 import { nodeAddress } from "../node_lines.ts";
+import { SqlWithKeys } from "../../../../src/server/sql/sql_with_keys.ts";
 
 await Promise.all([loadSupervisor(), loadLeave()]);
 
@@ -160,7 +160,7 @@ export class AdviceWorld extends LineWorld {
     const standIn = new StandIn(running.machine.runtime!);
     const start: typeof standIn.start = (...args) =>
       this.canStartProcesses ? standIn.start(...args) : assert.fail("Too many processes");
-    const sql = new SqlMachine(start, { ...DEFAULT_SQL_LIMITS, maxBytes: this.sqlMaxBytes });
+    const sql = new SqlWithKeys(start, { ...DEFAULT_SQL_LIMITS, maxBytes: this.sqlMaxBytes });
     host.modules.set("sql.ts", () => Promise.resolve({ default: sql }));
     const { network } = running.machine.runtime!;
     const { connect, listen } = network;

@@ -3,11 +3,11 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { setImmediate } from "node:timers/promises";
 import { InvalidRequestError } from "../../../../src/base/errors.ts";
-import { SqlMachine } from "../../../../src/stores/sql/sql_machine.ts";
 import { DEFAULT_SQL_LIMITS } from "../../../../src/stores/sql/protocol/sql_limits.ts";
 import { rehearse } from "../../../../src/tools/testing/mod.ts";
 import type { StateMachine } from "../../../../src/core/state_machine/state_machine.ts";
 import { AdviceWorld, TYPED } from "../cluster/advice_world.ts";
+import { SqlWithKeys } from "../../../../src/server/sql/sql_with_keys.ts";
 
 const SQL = "--state-machine sql.ts";
 
@@ -26,27 +26,23 @@ function ignoringMachine(): StateMachine {
   };
 }
 
-/** Each row has a command, and its advice for SQL and for typed state. */
-const CASES: readonly (readonly [string, RegExp, RegExp])[] = [
-  ["get a", /raft sql/, /raft query/],
-  ["incr a", /raft sql/, /raft propose/],
-  ["wait key a", /raft sql/, /raft query/],
-  ["quota set 1GiB", /--sql-max-size/, /your code/],
-  ["access allow web read a", /--role/, /--role/],
-  ["undelete", /raft sql export .*--from/, /raft export --from/],
-  ["lease grant 10s", /key-value store/, /key-value store/],
+/** Each row has a command, and its advice for typed state. */
+const CASES: readonly (readonly [string, RegExp])[] = [
+  ["get a", /raft query/],
+  ["incr a", /raft propose/],
+  ["wait key a", /raft query/],
+  ["quota set 1GiB", /your code/],
+  ["access allow web read a", /--role/],
+  ["undelete", /raft export --from/],
+  ["lease grant 10s", /key-value store/],
 ];
 
 describe("the advice for a command of another store", () => {
-  for (const flags of [SQL, TYPED]) {
-    it(`names an alternative in a cluster with ${flags}`, async () => {
-      const world = new AdviceWorld();
-      await world.form(1, flags);
-      for (const [line, sql, typed] of CASES) {
-        assert.match(await fixOf(world, line), flags === SQL ? sql : typed, line);
-      }
-    });
-  }
+  it("names an alternative in a typed cluster", async () => {
+    const world = new AdviceWorld();
+    await world.form(1, TYPED);
+    for (const [line, fix] of CASES) assert.match(await fixOf(world, line), fix, line);
+  });
 
   it("reports the other store, and not the decoder's error", async () => {
     const world = new AdviceWorld();
@@ -81,7 +77,7 @@ describe("the advice for a command of another store", () => {
       return await report;
     };
     await assert.rejects(run(ignoringMachine), InvalidRequestError);
-    const report = await run(() => new SqlMachine(() => assert.fail(), DEFAULT_SQL_LIMITS));
+    const report = await run(() => new SqlWithKeys(() => assert.fail(), DEFAULT_SQL_LIMITS));
     assert.ok(report.ok && report.commands > 0, JSON.stringify(report.faults));
   });
 

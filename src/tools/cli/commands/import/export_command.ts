@@ -24,6 +24,7 @@ import { BROKEN_PIPE_EXIT } from "../../errors/exit_codes.ts";
 import { readExportSource, sourceSettings } from "../backup/export_source.ts";
 import { escapeControls, type JsonObject } from "../../format/json.ts";
 import { interruptible } from "../../terminal.ts";
+import { skipPages } from "../../../../stores/sql/pages/page_snapshot.ts";
 
 /** Returns the number of printed keys, or null if the output pipe closed early. */
 async function printExportedKeys(
@@ -55,7 +56,11 @@ async function readState(
 ): Promise<{ readonly keys: number | null } | { readonly root: Container }> {
   const etcdIds = await skipTables(source);
   const kind = kindOfSnapshot(await source.peek(SNAPSHOT_FRAME_BYTES_MAX));
-  if (kind === MachineKind.keyValue) {
+  const hasBoth = kind === MachineKind.sql && await skipPages(source);
+  if (hasBoth) {
+    context.warn("the export does not contain the SQL database; save it with raft sql export FILE");
+  }
+  if (hasBoth || kind === MachineKind.keyValue) {
     const batches = exportKeyValues(source, etcdIds);
     return { keys: await printExportedKeys(context, batches, toBytes(prefix ?? "")) };
   }

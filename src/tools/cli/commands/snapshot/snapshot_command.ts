@@ -20,7 +20,7 @@ import { restoreDirectory } from "../../../../core/storage/repair/restore_direct
 import { readBackupInfo, verifyBackup } from "../../../../core/storage/snapshots/snapshot_file.ts";
 import { SnapshotFault } from "../../../../core/storage/snapshots/snapshot_format.ts";
 import { NewerFormatError } from "../../../../core/storage/storage_errors.ts";
-import { type Configuration, machineVersionOf } from "../../../../base/types.ts";
+import { type Configuration, MachineKind, machineVersionOf } from "../../../../base/types.ts";
 import { issuedRevisions } from "../../../../server/backup/issued_revisions.ts";
 import { verifySnapshot } from "../../../../server/backup/verified_state.ts";
 import { type CommandContext, type CommandResult, declareCommand } from "../../command.ts";
@@ -232,7 +232,10 @@ function contentsText(contents: SnapshotContents | null): string {
   const state = keyValue === null
     ? `the state of ${describeKind(contents.machineKind)}`
     : `${counted(keyValue.keys, "key")}, ${counted(keyValue.leases, "lease")}`;
-  return `${state}, ${counted(sessions, "session")}, ${counted(answers, "cached result")}`;
+  const database = keyValue && contents.machineKind === MachineKind.sql ? "a SQL database, " : "";
+  return `${database}${state}, ${counted(sessions, "session")}, ${
+    counted(answers, "cached result")
+  }`;
 }
 
 const snapshotArgument = settings({
@@ -255,7 +258,12 @@ export const snapshotInspect = declareCommand({
     const runtime = await context.runtime();
     const { snapshot, contents } = await readSnapshotFile(context, file, async (path) => {
       const snapshot = await readBackupInfo(runtime, path);
-      return { snapshot, contents: await readSnapshotContents(runtime, path, snapshot.totalBytes) };
+      return {
+        snapshot,
+        contents: await readSnapshotContents(runtime, path, snapshot.totalBytes, {
+          readsPages: true,
+        }),
+      };
     });
     const { meta, totalBytes } = snapshot;
     const members = configurationText(meta.configuration);

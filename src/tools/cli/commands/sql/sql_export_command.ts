@@ -14,7 +14,7 @@ import { restoreSessions } from "../../../../core/state_machine/exactly_once/ses
 import { SESSION_LIMITS } from "../../../../core/state_machine/exactly_once/session_table.ts";
 import type { Entry } from "../../../../server/backup/archive_chunk.ts";
 import { replayOnSnapshot } from "../../../../stores/sql/pages/page_replay.ts";
-import { snapshotToDatabase } from "../../../../stores/sql/pages/page_snapshot.ts";
+import { pagesOfSnapshot, snapshotToDatabase } from "../../../../stores/sql/pages/page_snapshot.ts";
 import { declareCommand } from "../../command.ts";
 import { openTarget, type SaveTarget } from "../../output/save_target.ts";
 import { interruptible } from "../../terminal.ts";
@@ -22,21 +22,34 @@ import { atSetting } from "../backup/at_setting.ts";
 import { explainOutage } from "../backup/backup_arguments.ts";
 import { readExportSource, sourceSettings } from "../backup/export_source.ts";
 import { planExport } from "./point_in_time.ts";
+import { readKeyValueSummary } from "../../../../stores/key_value/key_value_snapshot.ts";
 
 type Bytes = AsyncIterable<Uint8Array>;
-type Replay = (snapshot: Bytes) => Bytes;
+
+interface ExportSteps {
+  readonly replay: (pages: Bytes) => Bytes;
+  /** Called if the snapshot has keys. */
+  readonly onKeys: () => void;
+}
+
+const KEYS_NOTE = "the file does not contain the cluster's keys; print them with raft export";
 
 /** Returns the size of the database. */
-async function writeDatabase(state: Bytes, target: SaveTarget, replay: Replay): Promise<number> {
+async function writeDatabase(
+  state: Bytes,
+  target: SaveTarget,
+  { replay, onKeys }: ExportSteps,
+): Promise<number> {
   const source = new ByteSource(state);
   let bytes = 0;
   try {
     await restoreSessions(source, SESSION_LIMITS);
     await restoreDeduplication(source, DEDUPLICATION_LIMITS);
-    for await (const chunk of snapshotToDatabase(replay(source))) {
+    for await (const chunk of snapshotToDatabase(replay(pagesOfSnapshot(source)))) {
       await target.write(chunk);
       bytes += chunk.length;
     }
+    if (!await source.isAtEnd() && (await readKeyValueSummary(source)).keys > 0) onKeys();
     await source.drain();
   } finally {
     await source.close();
@@ -84,10 +97,19 @@ export const sqlExport = declareCommand({
     let reached = plan?.start;
     const { file, target } = await openTarget(context, { dataKind: "database", named, overwrite });
     const onChange = (entry: Entry): void => void (reached = entry);
-    const replayOptions = { files: runtime.files, clock: runtime.clock, dataPath: "", onChange };
+    let omitsKeys = false;
+    const onKeys = (): void => void (omitsKeys = true);
+    const replayOptions = {
+      files: runtime.files,
+      clock: runtime.clock,
+      dataPath: "",
+      onChange,
+      onKeyCommand: onKeys,
+    };
     const replay = (snapshot: Bytes): Bytes =>
       plan === null ? snapshot : replayOnSnapshot(snapshot, plan.entries, replayOptions);
-    const write = (state: Bytes): Promise<number> => writeDatabase(state, target, replay);
+    const write = (state: Bytes): Promise<number> =>
+      writeDatabase(state, target, { replay, onKeys });
     let interrupt!: () => void;
     const interrupted = new Promise<never>((_, reject) => interrupt = reject);
     const exported = await interruptible(context, async () => {
@@ -107,6 +129,7 @@ export const sqlExport = declareCommand({
     const time = reached && { time: new Date(reached.timeMs).toISOString() };
     const point = time ? `index ${index} at ${time.time}` : `index ${index}`;
     const line = `exported ${formatSize(bytes)} as of ${point}, from ${from}`;
+    if (omitsKeys) context.warn(KEYS_NOTE);
     if (file === "-") context.info(line);
     return {
       document: { file, bytes, index, from, ...time },

@@ -26,9 +26,12 @@ export function checkStoreFlags(values: Values): void {
     );
   }
   if (values.etcd !== undefined) {
-    throw new UsageError("Cannot use --etcd with --store sql: the SQL store has no keys", {
-      fix: ["omit --etcd; to serve libSQL clients, use --api HOST:PORT"],
-    });
+    throw new UsageError(
+      "Cannot use --etcd with --store sql: etcd's API needs a key-value cluster",
+      {
+        fix: ["omit --etcd; to serve libSQL clients, use --api HOST:PORT"],
+      },
+    );
   }
 }
 

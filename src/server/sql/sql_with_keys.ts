@@ -1,0 +1,209 @@
+/**
+ * The state of a SQL cluster: the database and a small key-value store, in one log.
+ *
+ * A command that starts with `RSQL` changes pages. Every other command, and every query, watch and
+ * tick, goes to the keys. Both halves have one applied index, so each save and each snapshot takes
+ * them at the same instant. Before format 12, the keys stay in their initial state, and are not
+ * part of any save, snapshot or hash.
+ *
+ * @module
+ */
+import { getUint32, isSameBytes, joinBytes, putUint32 } from "../../base/bytes.ts";
+import { APPLICATION_FORMAT, FORMAT_MIN, type LogTimeMs } from "../../base/types.ts";
+import { formatSize } from "../../core/config/units.ts";
+import { ByteSource } from "../../core/state_machine/byte_source.ts";
+import { finishHash, hashInteger } from "../../core/state_machine/content_hash.ts";
+import { streamChunkCopies } from "../../core/state_machine/machine_reuse.ts";
+import type { PersistentContext } from "../../core/state_machine/persistent_state_machine.ts";
+import { hasSqlMagic } from "../../core/state_machine/sql_magic.ts";
+import type {
+  ApplyContext,
+  QueryContext,
+  StateHash,
+} from "../../core/state_machine/state_machine.ts";
+import { BUILT_IN, type BuiltInParts, type Store } from "../../core/state_machine/store.ts";
+import { tryDecode } from "../../core/wire/messages/kv_codec.ts";
+import { decodeKvCommand } from "../../core/wire/messages/kv_request_decoder.ts";
+import { KeyValueStore } from "../../stores/key_value/key_value_store.ts";
+import { pagesOfSnapshot } from "../../stores/sql/pages/page_snapshot.ts";
+import type { SqlLimits } from "../../stores/sql/protocol/sql_limits.ts";
+import type { StartSqlProcess } from "../../stores/sql/protocol/sql_process.ts";
+import { SqlMachine } from "../../stores/sql/sql_machine.ts";
+
+/** Every save rewrites all keys, so they must stay small. The defaults are part of format 12. */
+const QUOTA_BYTES_DEFAULT = 8 * 1024 * 1024;
+const QUOTA_BYTES_MAX = 32 * 1024 * 1024;
+const HISTORY_BOUNDS = { changesMax: 100_000, bytesMax: 4 * 1024 * 1024 };
+
+/** Version 1 is the hash of the pages alone. */
+const HASH_VERSION = 2;
+
+/** A save with keys has these bytes, the length of the node's mark, that mark, and the keys. */
+const SAVE_MAGIC = new TextEncoder().encode("RAFTKEYS");
+const SAVE_HEADER_BYTES = SAVE_MAGIC.length + 4;
+
+export class SqlWithKeys extends SqlMachine {
+  /** Never replaced, because watches and access control hold it. */
+  readonly #keys: KeyValueStore;
+  readonly #initialKeys: Uint8Array;
+  /** The snapshot of the keys, or null if they may have changed since it was taken. */
+  #encodedKeys: Uint8Array | null = null;
+  #areKeysOn = false;
+
+  constructor(
+    startProcess: StartSqlProcess,
+    limits: SqlLimits,
+    keys: KeyValueStore = new KeyValueStore(),
+  ) {
+    super(startProcess, limits);
+    this.#keys = keys;
+    // The keys receive no later call. After a restart, it could change them on this node only.
+    keys.useFormat(APPLICATION_FORMAT);
+    keys.settings.quotaBytes = QUOTA_BYTES_DEFAULT;
+    keys.history.keep(HISTORY_BOUNDS);
+    this.#initialKeys = this.#encodeKeys();
+    this[BUILT_IN] = this.#withKeyParts(this[BUILT_IN]);
+  }
+
+  override get snapshotBytes(): number {
+    const { quota, history } = this.#keys;
+    return super.snapshotBytes + quota.usedBytes + history.bytes;
+  }
+
+  override apply(command: Uint8Array, context: ApplyContext): Uint8Array {
+    if (hasSqlMagic(command)) return super.apply(command, context);
+    return this.#keysToChange().apply(command, context);
+  }
+
+  /** The node refuses page changes from clients before it calls this method. */
+  override refusal(command: Uint8Array): string | null {
+    if (hasSqlMagic(command)) return super.refusal(command);
+    return this.#keys.refusal(command) ?? keyCommandFault(command);
+  }
+
+  override query(query: Uint8Array, context?: QueryContext): Uint8Array {
+    return this.#keys.query(query, context);
+  }
+
+  nextDeadlineMs(): LogTimeMs | null {
+    return this.#keys.nextDeadlineMs();
+  }
+
+  tick(context: ApplyContext): void {
+    if (this.#areKeysOn) this.#keysToChange().tick(context);
+  }
+
+  override stateHash(): StateHash {
+    const pages = super.stateHash();
+    if (!this.#areKeysOn) return pages;
+    const hash = hashInteger(pages.value | 0, this.#keys.stateHash().value);
+    return { version: HASH_VERSION, value: finishHash(hash) >>> 0 };
+  }
+
+  override *takeSnapshot(): Generator<Uint8Array, void> {
+    const keys = this.#areKeysOn ? this.#keys.takeSnapshot() : null;
+    try {
+      yield* iterableOf(super.takeSnapshot());
+      if (keys !== null) yield* iterableOf(keys);
+    } finally {
+      keys?.return?.();
+    }
+  }
+
+  /** The format does not tell whether a snapshot has keys, because a recovery relabels it. */
+  override async restoreSnapshot(chunks: AsyncIterable<Uint8Array>): Promise<void> {
+    const source = new ByteSource(chunks);
+    await super.restoreSnapshot(pagesOfSnapshot(source));
+    await this.#restoreKeys(await source.isAtEnd() ? null : source);
+  }
+
+  override saveState(mark: Uint8Array): Promise<void> {
+    if (!this.#areKeysOn) return super.saveState(mark);
+    const saved = joinBytes([SAVE_MAGIC, new Uint8Array(4), mark, this.#encodeKeys()]);
+    putUint32(saved, SAVE_MAGIC.length, mark.length);
+    return super.saveState(saved);
+  }
+
+  override async openFiles(context: PersistentContext): Promise<Uint8Array | null> {
+    const saved = await super.openFiles(context);
+    if (saved === null || !isSameBytes(saved.subarray(0, SAVE_MAGIC.length), SAVE_MAGIC)) {
+      await this.#restoreKeys(null);
+      return saved;
+    }
+    const markEnd = SAVE_HEADER_BYTES + getUint32(saved, SAVE_MAGIC.length);
+    await this.#restoreKeys(streamChunkCopies([saved.subarray(markEnd)]));
+    return saved.slice(SAVE_HEADER_BYTES, markEnd);
+  }
+
+  /** With null, resets the keys. */
+  async #restoreKeys(chunks: AsyncIterable<Uint8Array> | null): Promise<void> {
+    await this.#keys.restoreSnapshot(chunks ?? streamChunkCopies([this.#initialKeys]));
+    this.#encodedKeys = null;
+  }
+
+  #encodeKeys(): Uint8Array {
+    return this.#encodedKeys ??= joinBytes([...iterableOf(this.#keys.takeSnapshot())]);
+  }
+
+  #keysToChange(): KeyValueStore {
+    this.#encodedKeys = null;
+    return this.#keys;
+  }
+
+  #withKeyParts(sql: BuiltInParts): BuiltInParts {
+    const keys = this.#keys;
+    return {
+      ...sql,
+      original: { ...sql.original!, slices: this.#createSlices() },
+      keys,
+      watches: keys.watches,
+      access: keys.access,
+      digests: keys,
+      formats: {
+        useFormat: (format) => void (this.#areKeysOn = format >= APPLICATION_FORMAT),
+        formatOf: (command) => hasSqlMagic(command) ? FORMAT_MIN : APPLICATION_FORMAT,
+        formatOfQuery: () => APPLICATION_FORMAT,
+        renumber: (index) => {
+          if (this.#areKeysOn) this.#keysToChange().renumber(index);
+        },
+      },
+      capacity: {
+        shortage: (command) => hasSqlMagic(command) ? null : keys.shortage(command),
+        grantsLease: (command) => !hasSqlMagic(command) && keys.grantsLease(command),
+        hasLease: (id) => keys.hasLease(id),
+      },
+    };
+  }
+
+  /** If the application has replaced `apply` or `query`, its method must see every request. */
+  #createSlices(): Store["slices"] {
+    const { apply, query } = SqlWithKeys.prototype;
+    return {
+      appliesInParts: true,
+      applyPart: (bytes, start, end, context) =>
+        hasSqlMagic(bytes, start, end) || this.apply !== apply
+          ? this.apply(bytes.slice(start, end), { ...context })
+          : this.#keysToChange().applyPart(bytes, start, end, context),
+      answersInParts: true,
+      beginQuery: (bytes, context) =>
+        this.query === query ? this.#keys.beginQuery(bytes, context) : null,
+    };
+  }
+}
+
+function iterableOf(chunks: Iterator<Uint8Array, void>): Iterable<Uint8Array> {
+  return { [Symbol.iterator]: () => chunks };
+}
+
+function keyCommandFault(bytes: Uint8Array): string | null {
+  const command = tryDecode(() => decodeKvCommand(bytes.slice()));
+  if (command === null) return "This cluster runs the SQL store: send SQL, or a command for keys";
+  const tooLarge = (what: string, bytesMax: number): string =>
+    `On a SQL cluster, the ${what} of the keys can be at most ${formatSize(bytesMax)}, because ` +
+    "every save rewrites them: keep larger data in a table";
+  if (command.type === "setQuota" && (command.quotaBytes || Infinity) > QUOTA_BYTES_MAX) {
+    return tooLarge("quota", QUOTA_BYTES_MAX);
+  }
+  const isTooLong = command.type === "keepHistory" && command.bytesMax > HISTORY_BOUNDS.bytesMax;
+  return isTooLong ? tooLarge("history", HISTORY_BOUNDS.bytesMax) : null;
+}
