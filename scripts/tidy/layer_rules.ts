@@ -94,7 +94,7 @@ const packageHomes: readonly { name: string; home: string }[] = [
   { name: "zod", home: "src/client/key_value/transaction_" },
   { name: "zod", home: "src/core/config/settings.ts" },
   { name: "commander", home: "src/tools/cli/line/parser.ts" },
-  { name: "cliffy", home: "src/tools/cli/" },
+  { name: "cliffy", home: "src/tools/cli/commands/dev/dev_prompt.ts" },
   { name: "cli-progress", home: "src/tools/cli/output/progress_bar.ts" },
   { name: "capnp-ts", home: "src/core/wire/messages/kv_request_decoder.ts" },
   { name: "@peculiar/x509", home: "src/tools/cli/commands/tls/x509_library.ts" },

@@ -115,6 +115,8 @@ export interface HelperProcess {
   readonly pipe: HelperPipe;
   /** Never rejects. */
   readonly ended: Promise<void>;
+  /** Sends SIGKILL. Does nothing if the helper has exited. */
+  kill(): void;
 }
 
 export interface LineCompletion {

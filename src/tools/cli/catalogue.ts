@@ -19,7 +19,7 @@ import type { Catalogue, Command } from "./command.ts";
 
 /** By default, the help overview lists only these commands. */
 const COMMON: ReadonlySet<string> = new Set([
-  ...["start", "demo", "shell", "get", "put", "del", "undelete", "ls", "txn", "watch"],
+  ...["start", "dev", "demo", "shell", "get", "put", "del", "undelete", "ls", "txn", "watch"],
   ...["export", "import", "sql", "lock", "once", "elect", "wait healthy", "status", "health"],
   ...["member ls", "member add", "member remove", "backup run", "backup restore", "doctor"],
   ...["tls ca", "tls issue", "tls client", "access allow"],
@@ -31,6 +31,7 @@ type CommandFile = () => Promise<Readonly<Record<string, Command>>>;
 const SECTIONS: Readonly<Record<string, Readonly<Record<string, CommandFile>>>> = {
   "GETTING STARTED": {
     "start": () => import("./commands/start/start_command.ts"),
+    "dev": () => import("./commands/dev/dev_command.ts"),
     "demo": () => import("./commands/demo/demo_command.ts"),
     "shell": () => import("./commands/shell/shell_command.ts"),
     "learn": () => import("./commands/learn_command.ts"),

@@ -5,7 +5,7 @@
  */
 import type { HostProcess } from "../../base/runtime/process.ts";
 import { catalogue } from "./catalogue.ts";
-import { SUPERVISOR_FLAG } from "./child/supervisor_messages.ts";
+import { DEV_NODE_FLAG, SUPERVISOR_FLAG } from "./child/supervisor_messages.ts";
 import type { ProgramVersion } from "./command.ts";
 import { LineSession } from "./line_session.ts";
 
@@ -17,6 +17,10 @@ export async function main(host: HostProcess, program: ProgramVersion): Promise<
   if (host.arguments[0] === SUPERVISOR_FLAG) {
     const { runSupervisor } = await import("./child/supervisor.ts");
     return await runSupervisor(host);
+  }
+  if (host.arguments[0] === DEV_NODE_FLAG) {
+    const { runDevNode } = await import("./commands/dev/dev_node.ts");
+    return await runDevNode({ host, program });
   }
   const session = new LineSession({
     host,

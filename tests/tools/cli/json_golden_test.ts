@@ -40,6 +40,7 @@ const UNCOVERED = [
   "sql kill",
   "sql ps",
   "demo",
+  "dev",
   "sql",
 ];
 

@@ -137,7 +137,7 @@ class VirtualHost extends FakeHost {
       process.onCrash(() => this.#runtime.process.schedule(resolve, 0))
     );
     void runSupervisor(host, clock);
-    return { pipe: pair.first, ended };
+    return { pipe: pair.first, ended, kill: () => machine.crash("kill") };
   }
 }
 

@@ -44,6 +44,7 @@ export function startSystemHelper(
       chunks: () => readChunks(inbound),
       close: () => [inbound, outbound].forEach((stream) => stream.destroy()),
     },
+    kill: () => void child.kill("SIGKILL"),
     ended: new Promise((resolve) => {
       child.once("error", () => resolve());
       child.once("exit", () => resolve());

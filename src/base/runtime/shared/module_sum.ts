@@ -20,7 +20,7 @@ const LOCAL_NAMES = ["__dirname", "__filename", "process.env.NODE_ENV", "process
 /** Matches the license comments that the bundler preserves. */
 const KEPT_COMMENTS = /\/\*![^]*?\*\/|\/\/!.*\n/g;
 
-const RELATIVE_IMPORTS = /\b(?:from|import|require)\s*\(?\s*["'](\.\.?\/[^"'\n]+)["']/g;
+export const RELATIVE_IMPORTS = /\b(?:from|import|require)\s*\(?\s*["'](\.\.?\/[^"'\n]+)["']/g;
 
 /**
  * On Bun, the checksum covers the bundled code without comments, types or whitespace, and may

@@ -10,6 +10,9 @@ import { splitLines } from "../terminal.ts";
 /** The hidden argument that starts the CLI as a supervisor process. */
 export const SUPERVISOR_FLAG = "--partner";
 
+/** The first argument of the process that runs the node of `raft dev`. */
+export const DEV_NODE_FLAG = "--dev-node";
+
 /** Sent to the supervisor. The deadline is on the {@linkcode HostProcess.uptimeMs} clock. */
 export interface LeaseMessage {
   readonly type: "lease";

@@ -1,0 +1,120 @@
+/** `raft dev`: runs a development server, and reloads it when its code changes. */
+import { integer, optional, settings, text, toggle } from "../../../../core/config/settings.ts";
+import { type Cluster, connectCluster } from "../../cluster_client.ts";
+import { type CommandContext, declareCommand } from "../../command.ts";
+import { onStopSignals } from "../../terminal.ts";
+import { openDemoPage, pageLines } from "../demo/demo_page.ts";
+import { openDevPrompt } from "./dev_prompt.ts";
+import type { DevSettings } from "./node_process.ts";
+import { notRunningError, Reloader } from "./reloader.ts";
+
+const CLEAR_LINE = "\r\x1b[K";
+
+interface DevPage {
+  readonly client: Cluster;
+  close(): Promise<void>;
+}
+
+/** Serves the web page from this process, so that it stays available during a reload. */
+async function openPage(
+  context: CommandContext,
+  { dataPath, listen }: DevSettings,
+): Promise<DevPage> {
+  const { globals, host, info } = context;
+  const runtime = await context.runtime();
+  // The global endpoints and certificates may belong to another cluster.
+  const client = await connectCluster({ runtime, endpoints: [listen] });
+  const page = await openDemoPage(runtime, { client, firstNode: listen });
+  [`The data is in ${dataPath}`, ...pageLines(page, host)].forEach(info);
+  if (globals.endpoints.join() !== listen) {
+    info(`For other raft commands: export RAFT_ENDPOINTS=${listen}`);
+  }
+  if (context.isJson) await context.emitJson({ address: listen, data: dataPath, page: page.link });
+  return { client, close: () => page.close().finally(() => client.close()) };
+}
+
+async function serve(context: CommandContext, dev: DevSettings, reset: boolean): Promise<void> {
+  const { host, style } = context;
+  const runtime = await context.runtime();
+  const hasPrompt = host.standardInput.isTerminal && host.standardOutput.isTerminal &&
+    !context.isJson;
+  const stopping = new AbortController();
+  const [{ signal }, stop] = [stopping, () => stopping.abort()];
+  const info = (line: string): void => context.info(hasPrompt ? CLEAR_LINE + line : line);
+  let page = null as DevPage | null;
+  // A client never switches to another cluster.
+  const onNewCluster = async (): Promise<void> => {
+    await page?.close();
+    page = await openPage({ ...context, info }, dev);
+  };
+  const reloader = new Reloader({
+    host,
+    info,
+    style,
+    signal,
+    runtime,
+    settings: dev,
+    onNewCluster,
+  });
+  const undo: (() => unknown)[] = [
+    onStopSignals(context, stop, () => void reloader.kill()),
+    host.onSignal("SIGHUP", stop),
+    () => page?.close(),
+    () => reloader.close(),
+  ];
+  try {
+    await reloader.reload({ reset });
+    if (!hasPrompt) return await reloader.watch(() => {});
+    info('Type "help" for the commands.');
+    const cluster = () => page ? Promise.resolve(page.client) : Promise.reject(notRunningError());
+    const prompt = openDevPrompt({ ...context, cluster }, reloader, stop);
+    undo.push(prompt.close);
+    await reloader.watch(prompt.show);
+  } finally {
+    for (const step of undo.reverse()) await step();
+    // An open standard input would otherwise keep the process alive.
+    host.exitAfterFlush();
+  }
+}
+
+export const dev = declareCommand({
+  name: "dev",
+  summary: "Run your state machine, and reload it after each edit",
+  description: "Runs one node on the loopback interface, with its web page. When FILE or one of " +
+    "its local imports changes, the node restarts with the new code and keeps its state. Edited " +
+    "handlers apply only to later commands, and new top-level fields get their initial values. " +
+    "If the new code does not load, the previous code keeps serving.\n\nOn a terminal, a prompt " +
+    "accepts the commands state, work, reload, reset and help.",
+  examples: {
+    "raft dev inventory.ts": "then use raft propose and raft query in another terminal",
+    "raft dev inventory.ts --reset": "start with the initial state",
+  },
+  canRunInShell: false,
+  hasNoFields: true,
+  arguments: settings({
+    file: text({ placeholder: "FILE", summary: "The module that exports the state machine" }),
+  }),
+  options: settings({
+    data: optional(text({
+      placeholder: "DIR",
+      summary: "The data directory (default .raft-dev/FILE, in the folder of FILE)",
+    })),
+    port: integer({
+      placeholder: "P",
+      summary: "The node's port. The web page uses the next one",
+      min: 1,
+      max: 65_534,
+      defaultText: "7238",
+    }),
+    reset: toggle({ summary: "Delete the state of earlier runs" }),
+    pauseEffects: toggle({ summary: "Start no effects. They stay pending" }),
+  }),
+  async run(context, { arguments: { file }, options: { data, port, reset, pauseEffects } }) {
+    // A wrong path is an error, and not a reason to wait for a change.
+    await context.host.files.read(file);
+    const dataPath = data ?? file.replace(/[^/\\]+$/, ".raft-dev/$&");
+    const [listen, { isColored }] = [`127.0.0.1:${port}`, context.style];
+    await serve(context, { file, dataPath, listen, pauseEffects, isColored }, reset);
+    return { document: { stopped: true }, isPrinted: true };
+  },
+});

@@ -1,0 +1,120 @@
+/**
+ * The child process of `raft dev`. It loads the code once, and starts and stops its node on request
+ * (node_process.ts).
+ *
+ * @module
+ */
+import { detectRuntime } from "../../../../base/runtime/detect.ts";
+import { sleep } from "../../../../base/runtime/next_turn.ts";
+import { loadedFiles } from "../../../../base/runtime/shared/source_files.ts";
+import { UsageError } from "../../../../core/config/usage_error.ts";
+import { ReplayError } from "../../../../core/driver/persistent/replay_check.ts";
+import { createLogtapeLogger } from "../../../../core/observability/logtape_logger.ts";
+import { Raft } from "../../../../server/library/raft.ts";
+import type { CommandContext } from "../../command.ts";
+import { toErrorReport } from "../../errors/error_report.ts";
+import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
+import { readLines } from "../../terminal.ts";
+import { loadUserMachine, type UserMachine } from "../start/user_machine.ts";
+import type { DevReply, DevRequest, DevSettings } from "./node_process.ts";
+
+const REPLAY_CHECK_MS = 10;
+
+type Context = Pick<CommandContext, "host" | "program">;
+
+function explainReplay(error: unknown): unknown {
+  if (!(error instanceof ReplayError)) return error;
+  return new CommandFailure("the edited code changes the results of earlier commands", {
+    exit: ExitCode.failed,
+    why: ["the node did not stop cleanly, so it must replay the commands since its last snapshot"],
+    fix: [
+      "undo the edit, and make it again while raft dev is serving",
+      "or delete the state: raft dev FILE --reset",
+    ],
+  });
+}
+
+class DevNode {
+  readonly #context: Context;
+  readonly #settings: DevSettings;
+  #machine: UserMachine | null = null;
+  #raft: Raft | null = null;
+
+  constructor(context: Context) {
+    this.#context = context;
+    this.#settings = JSON.parse(context.host.arguments[1]!);
+  }
+
+  async load(): Promise<DevReply> {
+    const { file } = this.#settings;
+    const ownFiles = new Set(loadedFiles(file));
+    this.#machine = await loadUserMachine(this.#context, file);
+    return { files: loadedFiles(file).filter((path) => !ownFiles.has(path)) };
+  }
+
+  /** Resolves after the node has replayed its log. */
+  async start(): Promise<void> {
+    const { host } = this.#context;
+    const { dataPath, listen, pauseEffects, isColored } = this.#settings;
+    const runtime = await detectRuntime();
+    const write = (line: string): void => void host.standardError.write(line).catch(() => {});
+    const raft = this.#raft = await Raft.start({
+      ...this.#machine!,
+      runtime,
+      dev: true,
+      nodeId: 1,
+      formation: { kind: "bootstrap" },
+      dataPath,
+      listen,
+      pauseEffects,
+      usage: () => host.usage(),
+      logger: createLogtapeLogger({ level: "warn", format: "text", isColored, write }),
+    });
+    await raft.ready("leader");
+    for (const { lastIndex } = raft.status(); raft.status().appliedIndex < lastIndex;) {
+      await sleep(runtime.clock, REPLAY_CHECK_MS);
+      // This rejects if the replay has failed.
+      await raft.ready("leader");
+    }
+    void raft.stopped.then(({ error }) => error !== null && host.exitNow(ExitCode.failed));
+  }
+
+  async stop(): Promise<void> {
+    await this.#raft?.stop();
+  }
+
+  state({ field }: DevRequest): void {
+    const { state } = this.#machine!.stateMachine as { readonly state?: Record<string, unknown> };
+    if (state === undefined) {
+      throw new UsageError("Cannot show the state of a custom state machine: use raft query");
+    }
+    if (field !== undefined && !Object.hasOwn(state, field)) {
+      throw new UsageError(`The state has no field "${field}"`, {
+        why: [`its fields are: ${Object.keys(state).join(", ")}`],
+      });
+    }
+    const options = { depth: Infinity, colors: this.#settings.isColored };
+    console.dir(structuredClone(field === undefined ? state : state[field]), options);
+  }
+}
+
+/** Stops the node cleanly after a signal, and if the parent has died. */
+export async function runDevNode(context: Context): Promise<void> {
+  const { host } = context;
+  const pipe = host.parentPipe();
+  const node = new DevNode(context);
+  const exit = (): Promise<void> => node.stop().finally(() => host.exitNow(ExitCode.ok));
+  for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) host.onSignal(signal, exit);
+  host.onExit(() => pipe.write("\n"));
+  for await (const line of readLines(pipe.chunks())) {
+    const request: DevRequest = JSON.parse(line);
+    let reply: DevReply;
+    try {
+      reply = await node[request.action](request) ?? {};
+    } catch (error) {
+      reply = { error: toErrorReport(explainReplay(error), { isWrite: false, name: "dev" }) };
+    }
+    pipe.write(`${JSON.stringify(reply)}\n`);
+  }
+  await exit();
+}

@@ -1,0 +1,163 @@
+/**
+ * Keeps the node of `raft dev` on the newest code that works. The old node stops only after the new
+ * code has loaded, and starts again if the new node cannot.
+ *
+ * @module
+ */
+import { RefusedError } from "../../../../base/errors.ts";
+import { pause } from "../../../../base/runtime/pause.ts";
+import type { Runtime } from "../../../../base/runtime/runtime.ts";
+import { SourceFiles } from "../../../../base/runtime/shared/source_files.ts";
+import { UsageError } from "../../../../core/config/usage_error.ts";
+import { takeLock } from "../../../../core/storage/directory/directory_steps.ts";
+import { isDevelopmentDirectory } from "../../../../server/node/development_mode.ts";
+import type { CommandContext } from "../../command.ts";
+import { formatErrorText, toErrorReport } from "../../errors/error_report.ts";
+import { type DevSettings, NodeProcess } from "./node_process.ts";
+
+const POLL_MS = 100;
+/** An editor may save a file in several steps. */
+const SETTLE_MS = 30;
+
+interface ReloaderOptions extends Pick<CommandContext, "host" | "info" | "signal" | "style"> {
+  readonly runtime: Runtime;
+  readonly settings: DevSettings;
+  /** Called after the first start, and after each reset. */
+  readonly onNewCluster: () => Promise<void>;
+}
+
+export function notRunningError(): UsageError {
+  return new UsageError("The node is not running", { fix: ["correct the code, or type reload"] });
+}
+
+export class Reloader {
+  readonly #options: ReloaderOptions;
+  #sources = new SourceFiles([]);
+  #loadedFiles: readonly string[] = [];
+  #serving: NodeProcess | null = null;
+  #loading: NodeProcess | null = null;
+  #hasStarted = false;
+  #queue: Promise<unknown> = Promise.resolve();
+
+  constructor(options: ReloaderOptions) {
+    this.#options = options;
+    options.signal.addEventListener("abort", () => this.#cancelLoad());
+  }
+
+  /** Reloads after each change, until the signal is aborted. */
+  async watch(onReported: () => void): Promise<void> {
+    const { info, runtime: { clock }, signal } = this.#options;
+    for (; !signal.aborted; await pause(POLL_MS, { clock, signal })) {
+      if (this.#serving?.hasEnded) {
+        this.#serving = null;
+        info("The node has stopped. It starts again after the next change.");
+        onReported();
+      }
+      if (!this.#sources.hasChanged) continue;
+      this.#sources = new SourceFiles([]);
+      this.#cancelLoad();
+      await pause(SETTLE_MS, { clock, signal });
+      void this.reload({ reset: false }).catch((error) => this.report(error)).then(onReported);
+    }
+  }
+
+  /** Reports code that does not load. Rejects if the node does not start. */
+  reload({ reset }: { readonly reset: boolean }): Promise<void> {
+    return this.#enqueue(async () => {
+      const { host, info, settings: { file, listen }, signal } = this.#options;
+      const startMs = host.nowMs();
+      const next = signal.aborted ? null : await this.#load();
+      if (next === null) return;
+      const previous = this.#serving;
+      try {
+        await this.#stopNode();
+        if (reset) await this.#deleteData();
+        await next.request({ action: "start" });
+      } catch (error) {
+        await next.kill();
+        await previous?.request({ action: "start" }).then(() => {
+          info("The previous code keeps serving.");
+        }, () => previous.kill());
+        throw error;
+      }
+      this.#serving = next;
+      await previous?.kill();
+      const tookMs = Math.round(host.nowMs() - startMs);
+      const done = previous ? `Reloaded ${file} in ${tookMs} ms` : `Serving ${file} at ${listen}`;
+      info(reset ? `${done}, with the initial state` : done);
+      if (reset || !this.#hasStarted) await this.#options.onNewCluster();
+      this.#hasStarted = true;
+    });
+  }
+
+  showState(field: string | undefined): Promise<void> {
+    return this.#enqueue(async () => {
+      if (this.#serving === null) throw notRunningError();
+      await this.#serving.request({ action: "state", field });
+    });
+  }
+
+  async report(error: unknown): Promise<void> {
+    const { host, style } = this.#options;
+    const report = toErrorReport(error, { isWrite: false, name: "dev" });
+    await host.standardError.write(formatErrorText(report, style));
+  }
+
+  close(): Promise<void> {
+    return this.#enqueue(() => this.#stopNode().then(() => this.kill()));
+  }
+
+  /** Ends the node without a snapshot. */
+  async kill(): Promise<void> {
+    await this.#serving?.kill();
+  }
+
+  async #load(): Promise<NodeProcess | null> {
+    const { host, info, runtime, settings } = this.#options;
+    // Read the versions first, so that a change during the load causes another reload.
+    const sources = this.#sources = new SourceFiles([settings.file, ...this.#loadedFiles]);
+    const next = this.#loading = new NodeProcess(host, runtime.clock, settings);
+    try {
+      this.#loadedFiles = (await next.request({ action: "load" })).files!;
+      sources.add(this.#loadedFiles);
+      return this.#loading;
+    } catch (error) {
+      await next.kill();
+      if (this.#loading === null) return null;
+      await this.report(error);
+      info(this.#serving ? "The previous code keeps serving." : "Waiting for a change.");
+      return null;
+    } finally {
+      this.#loading = null;
+    }
+  }
+
+  /** Outdated code may never finish loading. */
+  #cancelLoad(): void {
+    void this.#loading?.kill();
+    this.#loading = null;
+  }
+
+  async #stopNode(): Promise<void> {
+    // If the process has crashed, the next node checks its replay.
+    await this.#serving?.request({ action: "stop" }).catch(() => {});
+  }
+
+  /** Leaves the directory of another kind of node alone. The start then refuses it. */
+  async #deleteData(): Promise<void> {
+    const { host, runtime: { files }, settings: { dataPath, file } } = this.#options;
+    if (!await isDevelopmentDirectory(files, dataPath)) return;
+    if (host.files.absolutePath(file).startsWith(`${host.files.absolutePath(dataPath)}/`)) {
+      throw new RefusedError(`Cannot delete "${dataPath}"`, [`it contains ${file}`]);
+    }
+    // This fails if another process uses the directory.
+    await (await takeLock(files, dataPath)).release();
+    host.files.removeDirectory(dataPath);
+  }
+
+  #enqueue(work: () => Promise<void>): Promise<void> {
+    const done = this.#queue.then(work);
+    this.#queue = done.catch(() => {});
+    return done;
+  }
+}
