@@ -98,6 +98,20 @@ describe("raft start --state-machine", () => {
     assert.match(log, /replayed at every start: change apply/);
   });
 
+  it("logs a TypeError of a typed handler, and gives typed advice after its removal", async () => {
+    const head = 'import { defineStateMachine } from "raft"; export default defineStateMachine({})';
+    writeFileSync(bench.path("typed.ts"), `${head}.command("renew", (state) => state.plan.cents);`);
+    const node = await start("typed.ts");
+    await raft("propose", '{"renew":null}');
+    await node.kill();
+    assert.match(bench.log("node"), /WARN.*typed\.ts:1/);
+    writeFileSync(bench.path("typed.ts"), head);
+    const args = ["--id", "1", "--listen", address, "--state-machine", "typed.ts"];
+    await bench.start("edited", ["--data", "data", ...args]).ended;
+    assert.match(bench.log("edited"), /\.version\(2\).*restore a command/s);
+    assert.doesNotMatch(bench.log("edited"), /apply\(\)|refusal|machineVersions/);
+  });
+
   it("reports syntax errors and missing packages, methods or files", async () => {
     const args = ["start", "--id", "1", "--bootstrap", "--listen", address, "--state-machine"];
     const refuse = async (text: string): Promise<string> => {

@@ -1,4 +1,5 @@
 /** Converts the flags of `raft start` to the options of `Raft.start`. */
+import { stampingOf } from "../../../../core/state_machine/store_adapter.ts";
 import type { Runtime } from "../../../../base/runtime/runtime.ts";
 import { ANY_ID, type NodeId } from "../../../../base/types.ts";
 import { parseAddress } from "../../../../core/config/address.ts";
@@ -46,6 +47,8 @@ export interface PlannedStart {
   latestPlan: NodePlan | null;
   /** Null without `--trace`, and before the first start. The caller must close it. */
   trace: TraceWriter | null;
+  /** True if the state machine comes from `defineStateMachine`. */
+  isTyped?: boolean;
 }
 
 /** True if the flags need the autopilot, which may delay or repeat the start of the node. */
@@ -74,10 +77,12 @@ export async function planStart(context: CommandContext, run: NodeRun): Promise<
     const tracing = planned.trace && { tracer: planned.trace.tracer };
     return { ...plan, listen: parseAddress(plan.listen), ...tracing };
   };
-  const loadMachine = () =>
-    values.store === "sql"
-      ? openSqlStore(values)
-      : openMachine(context, { dataPath, path: values.stateMachine });
+  const loadMachine = async () => {
+    if (values.store === "sql") return await openSqlStore(values);
+    const loaded = await openMachine(context, { dataPath, path: values.stateMachine });
+    planned.isTyped = stampingOf(loaded.stateMachine ?? {}) !== null;
+    return loaded;
+  };
   const common = commonOptions(context, run);
   if (!needsAutopilot(values)) {
     const plan = await beforeNode({});

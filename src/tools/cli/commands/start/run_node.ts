@@ -192,7 +192,7 @@ async function runUntilStopped(context: CommandContext, run: StartedRun): Promis
     if (error !== null) throw error;
   } catch (error) {
     await node.stop({ handOver: false });
-    throw explainMachineFailure(values.stateMachine, error);
+    throw explainMachineFailure(values.stateMachine, error, run.planned.isTyped === true);
   } finally {
     releaseReload();
   }

@@ -100,11 +100,15 @@ async function makeMachine(path: string, exported: unknown): Promise<StateMachin
   return machine as StateMachine;
 }
 
+const TYPED_FAILURE_FIX = "the entry stays in the log and is replayed at every start: restore a " +
+  "command or schema that you have removed or changed, or correct the handler or migration that " +
+  "the error names, then restart the node";
+
 /**
  * Adds the stack location and advice to an exception from a custom state machine. Such an exception
  * repeats on every start, because the command stays in the log.
  */
-export function explainMachineFailure(path: string, error: unknown): unknown {
+export function explainMachineFailure(path: string, error: unknown, isTyped: boolean): unknown {
   if (!(error instanceof StateMachineError) || path === BUILT_IN) return error;
   if (error instanceof ReplayError) {
     return new CommandFailure(`the state machine ${path} failed: ${error.message}`, {
@@ -119,7 +123,7 @@ export function explainMachineFailure(path: string, error: unknown): unknown {
   return new CommandFailure(`the state machine ${path} failed: ${error.message}`, {
     exit: ExitCode.failed,
     why: topStackFrames(error.cause),
-    fix: [
+    fix: isTyped ? [TYPED_FAILURE_FIX] : [
       "the entry stays in the log and is replayed at every start: change apply() so that it " +
       "returns a result for this command instead of throwing, then restart the node",
       "to reject such commands before they enter the log, implement refusal(command)",
