@@ -140,7 +140,7 @@ export const alarms: readonly Alarm[] = [
     isRaised: ({ certificate }) => certificate?.isDue ?? false,
   }),
   alarm("backup_late", {
-    help: "the backup destination has no recent verified backup, or lacks recent SQL changes",
+    help: "the backup destination has no recent verified backup, or lacks recent changes",
     isRaised: ({ backups }) => backups?.isLate ?? false,
   }),
   alarm("backup_conflict", {

@@ -3,12 +3,17 @@
  *
  * @module
  */
-import { shellQuote } from "../../base/advice.ts";
+import { shellQuote, type Words } from "../../base/advice.ts";
 import { formatDuration } from "../../core/config/units.ts";
 import type { ClusterId } from "../../base/types.ts";
 import { type LostPeriod, lostPeriodText } from "../../base/recovery_record.ts";
 import type { Point } from "./archive_chunk.ts";
 import type { Backup } from "./backup_names.ts";
+
+export const NO_ARCHIVE_FIX: Words = {
+  program: "omit backup.archiveKeys; to lose fewer writes in a restore, shorten backup.everyMs",
+  command: "omit --archive-keys; to lose fewer writes in a restore, shorten --backup-every",
+};
 
 export function shortRetentionAdvice(spanMs: number, everyMs: number): string {
   return `no backup is deleted, because the longest retention span (${formatDuration(spanMs)}) ` +

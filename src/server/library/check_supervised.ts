@@ -25,6 +25,7 @@ import { parseRetention } from "../../core/config/retention_policy.ts";
 import { UsageError } from "../../core/config/usage_error.ts";
 import { storeKindOf } from "../../core/state_machine/store_adapter.ts";
 import { isFilePath, parseEntries } from "../autopilot/discovery.ts";
+import { NO_ARCHIVE_FIX } from "../backup/backup_advice.ts";
 import { checkWitnessOptions } from "../node/cluster/witness_node.ts";
 import { OPENERS, resolveListen } from "../node/options/check_options.ts";
 import { timingOf } from "../node/options/derived_options.ts";
@@ -198,19 +199,16 @@ function checkBackup(backup: BackupOptions, node: NodeOptions): void {
 }
 
 export function checkArchiveKeys(
-  { backup, cli }: SupervisedOptions,
+  { backup }: SupervisedOptions,
   machine: NodeOptions["stateMachine"],
 ): void {
   if (!backup?.archiveKeys) return;
   const kind = storeKindOf(machine);
   if (kind === "sql" || (kind === "keyValue" && !extendsStore(machine))) return;
-  const [option, interval] = cli === undefined
-    ? ["backup.archiveKeys", "backup.everyMs"]
-    : ["--archive-keys", "--backup-every"];
-  throw cannotUseError(
-    `${option} with a typed or custom state machine: a restore would run the current code on ` +
-      "old commands, and could not check the result",
-    `omit ${option}; to lose fewer writes in a restore, shorten ${interval}`,
+  throw new InvalidRequestError(
+    "Cannot archive the changes of a typed or custom state machine: a restore would run the " +
+      "current code on old commands, and could not check the result",
+    { fix: [NO_ARCHIVE_FIX] },
   );
 }
 

@@ -89,6 +89,6 @@ describe("--archive-keys", () => {
     }
     const options = { backup: { destination: SHARE, archiveKeys: true } };
     checkArchiveKeys(options, new KeyValueStore());
-    assert.throws(() => checkArchiveKeys(options, new Extended()), /backup\.archiveKeys/);
+    assert.throws(() => checkArchiveKeys(options, new Extended()), { code: "invalid_request" });
   });
 });

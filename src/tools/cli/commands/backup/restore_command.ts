@@ -137,7 +137,7 @@ export const backupVerify = declareCommand({
   isConfirmationOnly: true,
   summary: "Check every byte of the backups in a directory or S3",
   description: "Reads each backup, and checks it against its own checksums, its name and its " +
-    ".verified file. Without --file, it also checks the archived SQL changes after these " +
+    ".verified file. Without --file, it also checks the archived changes after these " +
     "backups. The command changes nothing and needs no running cluster.\n\nIt exits with " +
     "code 9 if a file is damaged, unreadable or missing, and with code 3 if there is no backup.",
   examples: {
