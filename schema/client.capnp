@@ -400,6 +400,16 @@ struct StatusAnswer {
 
   runsSql @48 :Bool;
   # True if the node runs the SQL store. False on a witness.
+
+  sqlExtensions @49 :SqlExtensions;
+  # Null if the node does not run the SQL store, or is older than release 0.6.0.
+}
+
+struct SqlExtensions {
+  # The SQLite extensions that a node loads.
+
+  names @0 :List(Text);
+  # Their file names, without directories.
 }
 
 struct RevocationStatus {

@@ -49,6 +49,7 @@ const INFO: readonly FindingCode[] = [
 const NON_BLOCKING: readonly FindingCode[] = [
   "work_failed",
   "work_paused",
+  "sql_extensions_differ",
   // No wait can bring the lost writes back.
   "restore_incomplete",
 ];

@@ -12,6 +12,11 @@ import { action, asAlternatives } from "./finding.ts";
 
 export const SAME_MACHINE_FIX = "start all nodes with the same --state-machine";
 
+export const LOAD_SAME_EXTENSIONS: HealthAction = action(
+  "check_node",
+  "start all servers with the same --sql-extensions",
+);
+
 export const WAIT_FOR_LEADER: HealthAction = action(
   "wait",
   "wait for the election; if this persists, check the network between the voters",
@@ -154,6 +159,13 @@ export function actionsFor(code: NoteCode, id: NodeId): HealthAction[] {
       ];
     case "sql_unavailable":
       return [action("check_node", `check the log, the disk space and the memory of node ${id}`)];
+    case "sql_readers_failing":
+      return [
+        action(
+          "check_node",
+          `look for the cause in the log of node ${id} (event sql_process_ended)`,
+        ),
+      ];
     case "sql_waiting":
       return [action("check_node", "find the blocking request, and kill it", "raft sql ps")];
     case "sql_damaged":

@@ -14,7 +14,12 @@ import { divergenceAlarms, stuckEntries } from "../administration/cluster_alarms
 import { witnessFromStatuses, type WitnessView } from "../administration/witness_view.ts";
 import { isEmptyNode } from "../pending/probe_failure.ts";
 import { finding } from "./finding.ts";
-import { actionsFor, SAME_MACHINE_FIX, saveOwnDataAction } from "./health_advice.ts";
+import {
+  actionsFor,
+  LOAD_SAME_EXTENSIONS,
+  SAME_MACHINE_FIX,
+  saveOwnDataAction,
+} from "./health_advice.ts";
 import type { AssessedState, ClusterState } from "./cluster_state.ts";
 import { canCommitWithout } from "./tolerance.ts";
 
@@ -40,6 +45,7 @@ export function reportedFindings(state: AssessedState): HealthFinding[] {
     ),
     ...leaderReportedFindings(state),
     ...stateMachineMismatchFindings(state),
+    ...extensionFindings(state),
   ].map((one) => dropInfeasibleAdvice(one, state));
 }
 
@@ -128,6 +134,22 @@ function leaderReportedFindings({ leader, members, statuses }: ClusterState): He
     ...relayed("disk_full", leader.withoutSpace ?? [], "it has no space for more log entries"),
     ...relayed("apply_behind", behind, "its state machine is behind in applying the log"),
   ];
+}
+
+function extensionFindings({ statuses }: ClusterState): HealthFinding[] {
+  // The suffix depends on the platform, and SQLite adds it if it is missing.
+  const stemOf = (name: string): string => name.replace(/\.(so|dylib|dll)$/, "");
+  const all = new Set(statuses.flatMap(({ sqlExtensions }) => sqlExtensions?.names ?? []));
+  return statuses.flatMap(({ nodeId, sqlExtensions }) => {
+    if (sqlExtensions === undefined) return [];
+    const own = sqlExtensions.names.map(stemOf);
+    const missing = [...all].filter((name) => !own.includes(stemOf(name)));
+    if (missing.length === 0) return [];
+    const message = `node ${nodeId} lacks SQLite extensions that other servers load ` +
+      `(${missing.join(", ")}): statements that need them fail on this node`;
+    const actions = [LOAD_SAME_EXTENSIONS];
+    return finding("sql_extensions_differ", message, { nodes: [nodeId], actions });
+  });
 }
 
 /** Parses a node's version string: `PROGRAM`, or `PROGRAM+MACHINE` for a custom state machine. */

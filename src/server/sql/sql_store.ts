@@ -9,6 +9,7 @@ import {
   SQL_TIMEOUT_MS_MAX,
   SQL_TRANSACTION_BYTES_MIN,
 } from "../../base/limits.ts";
+import { paths } from "../../base/runtime/lazy_builtins.ts";
 import type { StateMachine } from "../../core/state_machine/state_machine.ts";
 import { SQL_ROUTES } from "../gateways/api/sql_requests.ts";
 import { serveHrana } from "./hrana_routes.ts";
@@ -51,5 +52,6 @@ export function sqlStore(
   const files = requireSqlite(extensions);
   const start: StartSqlProcess = (path, listener) => startSqliteProcess(path, listener, files);
   const all = { ...DEFAULT_SQL_LIMITS, ...Object.fromEntries(given) };
-  return Object.assign(new SqlWithKeys(start, all), { [SQL_ROUTES]: serveHrana });
+  const extensionNames = files.map((file) => paths.basename(file));
+  return Object.assign(new SqlWithKeys(start, all), { extensionNames, [SQL_ROUTES]: serveHrana });
 }

@@ -9,6 +9,7 @@ import {
   type ServedMachine,
   START_SERVICE,
 } from "../../core/state_machine/leader_service.ts";
+import type { NodeStatus } from "../../core/wire/messages/node_status.ts";
 import type { Note } from "../../core/wire/messages/note_codes.ts";
 import { SqlService } from "./leader/sql_service.ts";
 import { freePageCount } from "./pages/database_header.ts";
@@ -40,6 +41,8 @@ export class SqlMachine extends PageMachine implements ServedMachine {
   [BUILT_IN]: BuiltInParts = partsOf(this);
   readonly #startProcess: StartSqlProcess;
   readonly limits: SqlLimits;
+  /** The file names of the extensions that the SQLite processes load. */
+  extensionNames: readonly string[] = [];
   /** The disk of this server, and the smallest disk that a quorum needs. */
   #diskBytes = { own: Infinity, quorum: Infinity };
   #disk = { free: Infinity, largest: 0 };
@@ -48,6 +51,10 @@ export class SqlMachine extends PageMachine implements ServedMachine {
     super();
     this.#startProcess = startProcess;
     this.limits = limits;
+  }
+
+  get statusFields(): Pick<NodeStatus, "sqlExtensions"> {
+    return { sqlExtensions: { names: this.extensionNames } };
   }
 
   get notes(): Note[] {

@@ -264,3 +264,14 @@ describe("the health verdict", () => {
     assert.match(verdictOf(probes).reasons[0]!, /format 4/);
   });
 });
+
+it("compares SQLite extensions without their order or suffix, and ignores older nodes", () => {
+  const lacking = (...lists: string[][]) => {
+    const fields = Object.fromEntries(
+      lists.map((names, at) => [at + 1, { sqlExtensions: { names } }]),
+    );
+    return verdictOf(survey({ fields })).findings.map(({ code, nodes }) => `${code} ${nodes}`);
+  };
+  assert.deepEqual(lacking(["a.so", "b.so"], ["b", "a.dylib"]), []);
+  assert.deepEqual(lacking(["a.so"], [], ["a.so"]), ["sql_extensions_differ 2"]);
+});

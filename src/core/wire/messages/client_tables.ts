@@ -312,6 +312,8 @@ const BACKUP = structCodec<BackupStatus>(layouts.clientBackupStatusLayout, {
   ageMs: flagged("hasAge", duration, 0),
 });
 
+const SQL_EXTENSIONS = structCodec(layouts.clientSqlExtensionsLayout, { names: texts });
+
 const REVOCATIONS = structCodec(layouts.clientRevocationStatusLayout, {
   count: uint32,
   digest: text,
@@ -386,6 +388,7 @@ const STATUS_RESPONSE = structCodec<Body<StatusResponse>>(layouts.clientStatusAn
   withoutSpace: unlessEmpty(memberIds),
   revocations: optionalStruct(REVOCATIONS),
   runsSql: optional(bool, false),
+  sqlExtensions: optionalStruct(SQL_EXTENSIONS),
   targetVoters: optional(integer, 0),
   formerClusterIds: unlessEmpty(ids),
   revisionOffset: optional(integer, 0),

@@ -28,6 +28,7 @@ export const DERIVED_CODES = [
   "link_down",
   "client_denied",
   "state_machine_mismatch",
+  "sql_extensions_differ",
   "state_divergence",
   "stuck",
   "witness_unreachable",

@@ -112,6 +112,8 @@ export interface NodeStatus {
   readonly revocations?: { readonly count: number; readonly digest: string } | undefined;
   /** True if the node runs the SQL store. Omitted otherwise, and on a witness. */
   readonly runsSql?: boolean | undefined;
+  /** The file names of the SQLite extensions. Omitted without the SQL store, and before 0.6.0. */
+  readonly sqlExtensions?: { readonly names: readonly string[] } | undefined;
   /** The state of scheduled backups. Omitted if the node does not write scheduled backups. */
   readonly backup?: BackupStatus | undefined;
   /** The learners that will become voters after they have caught up. */

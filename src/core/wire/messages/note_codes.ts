@@ -91,6 +91,8 @@ export const NOTE_CODES = [
   "field_missing",
   /** The leader cannot open the SQL database. */
   "sql_unavailable",
+  /** The leader cannot start a SQLite process for reads. */
+  "sql_readers_failing",
   /** A SQL request has waited long for the write lock, or for a reading process. */
   "sql_waiting",
   /** The node has found damage in a database file from which it had served SQL. */

@@ -26,8 +26,11 @@ import type { PipelineCall, ServiceParts, Task, Worker } from "./service_parts.t
 const BUSY_MS = 20;
 /** The first task also waits for the process to start. */
 const START_MS = 1_000;
+const START_RETRY_MS = 5_000;
 /** Beyond this number, a stream that cannot leave its process shares it with other requests. */
 const PRIVATE_PROCESSES_MAX = 8;
+
+type ReaderPurpose = "reads" | "transactions";
 
 interface PoolListener {
   /** Must send a task that has no effect. Its report shows that the process is ready. */
@@ -39,6 +42,9 @@ interface PoolListener {
 export class ProcessPool {
   readonly workers: Set<Worker> = new Set();
   writer: Worker;
+  /** Set from the failed start of a reading process until another process has started. */
+  #failedPurpose: ReaderPurpose | null = null;
+  #nextStartMs = 0;
   readonly #parts: ServiceParts;
   readonly #databasePath: string;
   readonly #listener: PoolListener;
@@ -49,6 +55,10 @@ export class ProcessPool {
     this.#databasePath = databasePath;
     this.#listener = listener;
     this.writer = this.#startWorker("writes");
+  }
+
+  get hasFailedStart(): boolean {
+    return this.#failedPurpose !== null;
   }
 
   get isIdle(): boolean {
@@ -73,9 +83,16 @@ export class ProcessPool {
     return needsMore ? this.#addReader("reads") : null;
   }
 
-  canAddReader(purpose: "reads" | "transactions"): boolean {
+  canAddReader(purpose: ReaderPurpose): boolean {
     const { readers = DEFAULT_SQL_LIMITS.readers } = this.#parts.limits;
     return this.#withPurpose(purpose).length < readers;
+  }
+
+  /** Lets `hasFailedStart` end even if no client needs another process. */
+  retryFailedStart(nowMs: number): void {
+    if (this.#failedPurpose === null || nowMs < this.#nextStartMs) return;
+    this.#nextStartMs = nowMs + START_RETRY_MS;
+    this.#addReader(this.#failedPurpose);
   }
 
   /** Spreads the read-only transactions, because stopping one ends all in its process. */
@@ -130,17 +147,17 @@ export class ProcessPool {
     return [...this.workers].filter((worker) => worker.purpose === purpose && !worker.isKilled);
   }
 
-  #addReader(purpose: "reads" | "transactions"): Worker | null {
+  #addReader(purpose: ReaderPurpose): Worker | null {
     return this.canAddReader(purpose) ? this.#addWorker(purpose) : null;
   }
 
-  #addWorker(purpose: Worker["purpose"]): Worker {
+  #addWorker(purpose: ReaderPurpose | "writes"): Worker {
     const worker = this.#startWorker(purpose);
     this.#listener.started(worker);
     return worker;
   }
 
-  #startWorker(purpose: Worker["purpose"]): Worker {
+  #startWorker(purpose: ReaderPurpose | "writes"): Worker {
     const { host: { clock }, startProcess } = this.#parts;
     const process = startProcess(this.#databasePath, {
       reported: (report) => {
@@ -149,6 +166,7 @@ export class ProcessPool {
         const task = worker.tasks.shift();
         assert(task !== undefined, "a SQLite process sent a report without a task");
         worker.sinceMs = nowMs;
+        if (!worker.hasReported) this.#failedPurpose = null;
         worker.hasReported = true;
         // A short queue keeps slow tasks from being sent and skipped many times.
         const tasksMax = report.status === "skipped" ? 1 : worker.tasksMax + 1;
@@ -157,6 +175,7 @@ export class ProcessPool {
       },
       exited: (reason) => {
         this.workers.delete(worker);
+        if (!worker.hasReported && purpose !== "writes") this.#failedPurpose = purpose;
         this.#listener.exited(worker, reason);
         if (this.workers.size === 0) this.#onPoolEmpty();
       },

@@ -44,6 +44,11 @@ const OPEN_ATTEMPTS = 3;
 const SLOW_MS = 1_000;
 const LONG_WAIT_MS = 5_000;
 
+const READERS_FAILING: Note = {
+  code: "sql_readers_failing",
+  message: "a SQLite process for reads cannot start, so reads can fail",
+};
+
 const IMPORTED = new TextEncoder().encode('{"baton":null,"base_url":null,"results":[]}');
 
 export class SqlService implements LeaderService {
@@ -129,7 +134,12 @@ export class SqlService implements LeaderService {
     const ms = this.longestWaitMs;
     const message = `a SQL request has waited ${formatDuration(ms)} for the write lock or a reader`;
     const isLong = ms >= Math.min(LONG_WAIT_MS, this.#parts.limits.statementTimeoutMs);
-    return isLong ? [...this.#openNotes, { code: "sql_waiting", message }] : this.#openNotes;
+    const notes = [...this.#openNotes];
+    if (isLong) notes.push({ code: "sql_waiting", message });
+    if (this.#database?.isEnded === false && this.#database.scheduler.pool.hasFailedStart) {
+      notes.push(READERS_FAILING);
+    }
+    return notes;
   }
 
   get longestWaitMs(): number {

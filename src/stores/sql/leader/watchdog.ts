@@ -61,6 +61,7 @@ export class Watchdog {
     this.#expireStreams(nowMs);
     this.#expireWaiters(nowMs);
     for (const worker of this.#scheduler.pool.workers) this.#checkProcess(worker, nowMs);
+    this.#scheduler.pool.retryFailedStart(nowMs);
     this.#scheduler.dispatch();
     this.#scheduler.probeWaitingReads();
     if (!this.#isCheckingDisk) void this.#checkDisk();

@@ -761,7 +761,7 @@ export class QueryAnswer extends __S {
     override toString(): string { return "QueryAnswer_" + super.toString(); }
 }
 export class StatusAnswer extends __S {
-    static override readonly _capnp = { displayName: "StatusAnswer", id: "aebd912bf7719cae", size: new __O(136, 29) };
+    static override readonly _capnp = { displayName: "StatusAnswer", id: "aebd912bf7719cae", size: new __O(136, 30) };
     static _Members: capnp.ListCtor<StatusMember>;
     static _Promotions: capnp.ListCtor<MemberId>;
     static _Alarms: capnp.ListCtor<Alarm>;
@@ -973,7 +973,23 @@ export class StatusAnswer extends __S {
     setEmptyMembers(value: capnp.List<MemberId>): void { __S.copyFrom(value, __S.getPointer(28, this)); }
     getRunsSql(): boolean { return __S.getBit(81, this); }
     setRunsSql(value: boolean): void { __S.setBit(81, value, this); }
+    adoptSqlExtensions(value: capnp.Orphan<SqlExtensions>): void { __S.adopt(value, __S.getPointer(29, this)); }
+    disownSqlExtensions(): capnp.Orphan<SqlExtensions> { return __S.disown(this.getSqlExtensions()); }
+    getSqlExtensions(): SqlExtensions { return __S.getStruct(29, SqlExtensions, this); }
+    hasSqlExtensions(): boolean { return !__S.isNull(__S.getPointer(29, this)); }
+    initSqlExtensions(): SqlExtensions { return __S.initStructAt(29, SqlExtensions, this); }
+    setSqlExtensions(value: SqlExtensions): void { __S.copyFrom(value, __S.getPointer(29, this)); }
     override toString(): string { return "StatusAnswer_" + super.toString(); }
+}
+export class SqlExtensions extends __S {
+    static override readonly _capnp = { displayName: "SqlExtensions", id: "96330d17fabfb315", size: new __O(0, 1) };
+    adoptNames(value: capnp.Orphan<capnp.List<string>>): void { __S.adopt(value, __S.getPointer(0, this)); }
+    disownNames(): capnp.Orphan<capnp.List<string>> { return __S.disown(this.getNames()); }
+    getNames(): capnp.List<string> { return __S.getList(0, capnp.TextList, this); }
+    hasNames(): boolean { return !__S.isNull(__S.getPointer(0, this)); }
+    initNames(length: number): capnp.List<string> { return __S.initList(0, capnp.TextList, length, this); }
+    setNames(value: capnp.List<string>): void { __S.copyFrom(value, __S.getPointer(0, this)); }
+    override toString(): string { return "SqlExtensions_" + super.toString(); }
 }
 export class RevocationStatus extends __S {
     static override readonly _capnp = { displayName: "RevocationStatus", id: "81671e9a2d306802", size: new __O(8, 1) };

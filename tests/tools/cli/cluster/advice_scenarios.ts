@@ -779,6 +779,30 @@ export const scenarios: Readonly<Record<string, Scenario>> = {
     },
     follow: (world) => void (world.canStartProcesses = true),
   },
+  "the leader cannot start a reading process": {
+    findings: ["sql_readers_failing"],
+    advice: "check_node",
+    async cause(world) {
+      await world.form(1, "--state-machine sql.ts");
+      await world.result(world.call(pipelineOf(["INSERT 1", "close"])));
+      world.killsNewProcesses = true;
+      await world.result(world.call(pipelineOf(["SELECT", "close"])));
+    },
+    follow: (world) => void (world.killsNewProcesses = false),
+  },
+  "one server lacks a SQLite extension": {
+    findings: ["sql_extensions_differ"],
+    advice: "check_node",
+    async cause(world) {
+      for (const id of [1, 2]) world.sqlExtensions.set(id, ["vec0.so"]);
+      await world.form(3, "--state-machine sql.ts");
+      await world.exec("wait healthy");
+    },
+    follow(world) {
+      world.sqlExtensions.set(3, ["vec0.so"]);
+      world.up(3);
+    },
+  },
   "a transaction keeps the write lock": {
     findings: ["sql_waiting"],
     advice: "check_node",

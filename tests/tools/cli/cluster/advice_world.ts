@@ -79,6 +79,8 @@ export class AdviceWorld extends LineWorld {
   /** The typed state machine on each host. The default is `typedMachine()`. */
   readonly definitions = new Map<number, ReturnType<typeof typedMachine>>();
   canStartProcesses = true;
+  killsNewProcesses = false;
+  readonly sqlExtensions = new Map<number, string[]>();
   /** The size limit of `sql.ts`. */
   sqlMaxBytes = Infinity;
   readonly #machines = new Map<number, SimulatedMachine>();
@@ -158,9 +160,14 @@ export class AdviceWorld extends LineWorld {
     host.modules.set("typed.ts", () => Promise.resolve({ default: definition }));
     host.files.set("sql.ts", "");
     const standIn = new StandIn(running.machine.runtime!);
-    const start: typeof standIn.start = (...args) =>
-      this.canStartProcesses ? standIn.start(...args) : assert.fail("Too many processes");
+    const start: typeof standIn.start = (...args) => {
+      assert.ok(this.canStartProcesses, "Too many processes");
+      const process = standIn.start(...args);
+      if (this.killsNewProcesses) process.kill();
+      return process;
+    };
     const sql = new SqlWithKeys(start, { ...DEFAULT_SQL_LIMITS, maxBytes: this.sqlMaxBytes });
+    sql.extensionNames = this.sqlExtensions.get(number) ?? [];
     host.modules.set("sql.ts", () => Promise.resolve({ default: sql }));
     const { network } = running.machine.runtime!;
     const { connect, listen } = network;
