@@ -928,6 +928,26 @@ export const scenarios: Readonly<Record<string, Scenario>> = {
       await world.result(world.operate({ action: "cancel_work", name: "ring" }));
     },
   },
+  "nobody has handled a failed timer": {
+    findings: ["work_unresolved"],
+    advice: /raft (work ls --state failed)/,
+    async cause(world) {
+      await scenarios["the handler of a timer throws"]!.cause(world);
+      await world.pass(300_000);
+    },
+    async follow(world, command) {
+      await world.exec(`work cancel ${(await world.document(command)).items[0].id}`);
+    },
+  },
+  "an operator has paused the effects": {
+    findings: ["work_paused"],
+    advice: "check_node",
+    async cause(world) {
+      await world.form(1, TYPED);
+      await world.exec("work pause");
+    },
+    follow: async (world, command) => void await world.exec(command),
+  },
   "a timer works through a long backlog": {
     findings: ["timer_overdue"],
     advice: "check_node",

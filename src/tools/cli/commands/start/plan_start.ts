@@ -47,7 +47,7 @@ export interface PlannedStart {
   latestPlan: NodePlan | null;
   /** Null without `--trace`, and before the first start. The caller must close it. */
   trace: TraceWriter | null;
-  /** True if the state machine comes from `defineStateMachine`. */
+  /** True if the state machine comes from `defineStateMachine`, and has no `apply` of its own. */
   isTyped?: boolean;
 }
 
@@ -80,7 +80,8 @@ export async function planStart(context: CommandContext, run: NodeRun): Promise<
   const loadMachine = async () => {
     if (values.store === "sql") return await openSqlStore(values);
     const loaded = await openMachine(context, { dataPath, path: values.stateMachine });
-    planned.isTyped = stampingOf(loaded.stateMachine ?? {}) !== null;
+    const machine = loaded.stateMachine ?? {};
+    planned.isTyped = stampingOf(machine) !== null && !Object.hasOwn(machine, "apply");
     return loaded;
   };
   const common = commonOptions(context, run);
