@@ -303,7 +303,7 @@ const configurableSettings = configurable({
   ...storeSettings,
   restore: optional(choice(["latest"], {
     summary: "With --backup, on the first start: restore a new cluster from the latest backup " +
-      "with the same cluster name",
+      "with the same cluster name, and apply the archived changes after it",
   })),
   restoreAfterMs: duration({
     flag: "restore-after",

@@ -53,6 +53,12 @@ export const DAMAGED_IDENTITY_FIX: readonly Words[] = [
   cliOnlyAdvice("or restore a snapshot file", "raft snapshot restore FILE --data NEW_DIR --id ID"),
 ];
 
+export const EARLIER_POINT_FIX: Words = {
+  program: "or restore an earlier point into an empty directory, with restoreBackup({ at })",
+  command:
+    "or restore an earlier point: raft backup restore DIR|URL --at INDEX --data NEW_DIR --id ID",
+};
+
 export const NO_DIRECTORY_FIX = "use the directory that was passed to raft start with --data";
 
 /** Advice for a data directory whose node has no id yet. */

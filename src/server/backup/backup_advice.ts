@@ -7,7 +7,6 @@ import { shellQuote, type Words } from "../../base/advice.ts";
 import { formatDuration } from "../../core/config/units.ts";
 import type { ClusterId } from "../../base/types.ts";
 import { type LostPeriod, lostPeriodText } from "../../base/recovery_record.ts";
-import type { Point } from "./archive_chunk.ts";
 import type { Backup } from "./backup_names.ts";
 
 export const NO_ARCHIVE_FIX: Words = {
@@ -75,7 +74,11 @@ export function unrestorableAdvice(url: string, reason: string): string {
     `mounted and readable, and write a new backup: raft backup run ${shellQuote(url)}`;
 }
 
-export function laterChangesAdvice(url: string, { file }: Backup, end: Point): string {
+export function laterChangesAdvice(
+  url: string,
+  { file }: Backup,
+  end: Pick<Backup, "index" | "timeMs">,
+): string {
   return `the archive continues to index ${end.index} at ${new Date(end.timeMs).toISOString()}, ` +
     "and those changes were not restored. To include them, restore into an empty directory: " +
     `raft backup restore ${shellQuote(url)} --at latest --file ${

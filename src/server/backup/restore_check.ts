@@ -112,9 +112,9 @@ export class RestoreCheck {
 
   /** Opens the chunks in rotation, and stays at one that fails. Damage does not fail a restore. */
   async #checkChunksOpen({ clusterId, index }: Backup): Promise<void> {
-    const chunks = (await listChunks(this.#io, clusterId, index)).filter((one) =>
-      one.index > index
-    );
+    const listed = await listChunks(this.#io, clusterId, index);
+    if (!listed.some((one) => one.index > index)) return;
+    const chunks = listed.filter((one) => one.index >= index);
     const next = Math.max(0, chunks.findIndex(({ file }) => file > this.#lastOpenedChunk));
     const rotated = [...chunks.slice(next), ...chunks.slice(0, next)];
     for (const { file } of rotated.slice(0, CHUNKS_PER_CHECK)) {

@@ -88,7 +88,8 @@ const SECTIONS: Readonly<Record<string, Readonly<Record<string, CommandFile>>>> 
     "snapshot save, snapshot restore, snapshot inspect, snapshot verify": () =>
       import("./commands/snapshot/snapshot_command.ts"),
     "snapshot trigger": () => import("./commands/snapshot/snapshot_trigger_command.ts"),
-    "backup run, backup ls, backup retire": () => import("./commands/backup/backup_command.ts"),
+    "backup run, backup ls, backup retire, backup clear-alarm": () =>
+      import("./commands/backup/backup_command.ts"),
     "backup restore, backup verify": () => import("./commands/backup/restore_command.ts"),
     "recover plan, recover apply, recover rejoin": () => import("./commands/recover_command.ts"),
     "recover retire": () => import("./commands/retire_command.ts"),

@@ -173,7 +173,141 @@ describe("an automatic restore", () => {
   }
 });
 
+describe("the finding restore_incomplete", () => {
+  it("outlasts the restoring node and another restore, until it is cleared", async () => {
+    const { world, middle } = await stopped();
+    holes.damaged(world, middle);
+    await loseAllDisks(world);
+    await archive(world, 4);
+    const { clusterId } = world.backups.at(-1)!;
+    world.stopNode(1);
+    assert.match((await world.run("health -o json")).output, /restore_incomplete/);
+    await loseAllDisks(world);
+    assert.match(await world.exec("health -o json", 4), /restore_incomplete/);
+    assert.deepEqual(await listAfterWrite(world), [1, 4, 9]);
+    await world.exec(`backup clear-alarm ${SHARE} ${clusterId}`);
+    await world.pass(3_000);
+    await world.exec("health");
+  });
+
+  it("appears in a drill, which writes nothing to the destination", async () => {
+    const { world, middle } = await stopped();
+    holes.damaged(world, middle);
+    const { names } = world;
+    world.name = "drill";
+    await loseAllDisks(world, "--restore-from shop");
+    assert.match(await world.exec("health -o json", 4), /restore_incomplete/);
+    assert.deepEqual([await listAfterWrite(world), world.names], [[1, 9], names]);
+  });
+});
+
+describe("a manually restored cluster without a backup", () => {
+  /** Goes back to the first change, before the latest backup. No further backup succeeds. */
+  async function rolledBack(): Promise<ArchiveWorld> {
+    const { world, times } = await stopped();
+    await world.upAll();
+    await world.exec(`backup run ${SHARE}`);
+    world.stopAll();
+    await restore(world, `--at ${times[0]}`);
+    denyAccess(world, ".snapshot.");
+    await startRestored(world);
+    await world.pass(ARCHIVED_MS);
+    return world;
+  }
+
+  it("keeps its cut through two losses, and its own writes are reported as lost", async () => {
+    const world = await rolledBack();
+    await archive(world, 7);
+    await loseAllDisks(world);
+    world.stopAll();
+    world.fail();
+    await loseAllDisks(world);
+    assert.deepEqual(await listAfterWrite(world), [1, 9]);
+    assert.match(await world.exec("health -o json", 4), /restore_incomplete/);
+  });
+
+  it("does not cut off an original that has written since", async () => {
+    const world = await rolledBack();
+    world.stopAll();
+    // Only the original's chunks show that it is running.
+    denyAccess(world, ".members.");
+    world.flags = "";
+    for (const id of IDS) world.up(id);
+    await world.leaderId();
+    await archive(world, 4);
+    world.stopAll();
+    world.fail();
+    await loseAllDisks(world);
+    assert.deepEqual(await listAfterWrite(world), [1, 2, 3, 4, 9]);
+    await world.exec("health");
+  });
+});
+
+describe("the nodes with --restore latest", () => {
+  it("wait for a replay that outlasts --restore-after", async () => {
+    const { world } = await stopped();
+    const { disk } = world.machineOf(1);
+    let hasStalled = false;
+    disk.faults.onCall = ({ path }) => {
+      if (hasStalled || !path.includes("machine_state")) return "ok";
+      hasStalled = true;
+      disk.stall(15_000);
+      return "ok";
+    };
+    await loseAllDisks(world, "--restore latest --restore-after 1s");
+    assert.ok(hasStalled);
+    assert.equal(world.names.filter((name) => name.endsWith(".restored")).length, 1);
+  });
+
+  it("wait while new chunks appear", async () => {
+    const { world } = await stopped();
+    const last = (await world.chunks()).at(-1)!;
+    const hasRestored = () => world.names.some((name) => name.endsWith(".restored"));
+    world.flags = "--data new --restore latest --restore-after 10s";
+    world.up(1);
+    for (let count = 1; count <= 4; count += 1) {
+      await copyChunk(world, last, { dates: [last.timeMs + count] });
+      await world.pass(5_000);
+    }
+    assert.ok(!hasRestored());
+    await world.pass(10_000);
+    assert.ok(hasRestored());
+  });
+
+  it("report an unreadable chunk before a restore needs it", async () => {
+    const { world, middle } = await stopped("--restore latest --new");
+    await world.upAll();
+    denyAccess(world, middle.file);
+    await world.pass(25_000);
+    assert.match(await world.exec("health -o json", 4), /backup_late/);
+    world.fail();
+    await world.pass(3_000);
+    await world.exec("health");
+  });
+});
+
 describe("raft backup restore", () => {
+  it("checks the space first, and a failed first start names --at and can be repeated", async () => {
+    const { world } = await stopped();
+    const { disk } = world.machineOf(1);
+    disk.faults.capacityBytes = disk.usedBytes + 1_000;
+    assert.equal((await restore(world, "--at latest")).exit, 10);
+    disk.faults.capacityBytes = Infinity;
+    await restore(world, "--at latest");
+    disk.faults.onCall = ({ kind, path }) =>
+      kind === "write" && path.includes("snapshots/")
+        ? new FileError("ENOSPC", path, "Full")
+        : "ok";
+    world.flags = "--data manual";
+    assert.match((await world.outcome(world.up(1))).errors, /--at INDEX/);
+    disk.faults.onCall = () => "ok";
+    world.stopAll();
+    await startRestored(world);
+    await world.pass(500);
+    assert.equal(world.backups.length, 2, "the first backup is taken at once");
+    assert.deepEqual(await listAfterWrite(world), [1, 2, 3, 9]);
+  });
+
   it("restores exactly one backup without --at", async () => {
     const { world } = await stopped();
     assert.match((await restore(world, "")).errors, /warning.*--at latest/);
@@ -206,6 +340,10 @@ describe("--at", () => {
     const lists = [];
     for (const at of points) lists.push((await world.exportAt(at)).list);
     assert.deepEqual(lists, [[1, 2], [1, 2], [1, 2, 3, 4], [1, 6]]);
+    const { clusterId } = world.backups[0]!;
+    const bytes = (await world.chunks(clusterId)).reduce((sum, one) => sum + one.bytes, 0);
+    const { archives } = await world.document(`backup ls ${SHARE}`);
+    assert.deepEqual([archives.length, archives[0]], [3, { clusterId, bytes }]);
   });
 
   it("requires --file for a time at which a trial restore may have run", async () => {

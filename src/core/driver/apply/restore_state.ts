@@ -27,6 +27,7 @@ import type { Logger } from "../../observability/logger.ts";
 import { randomHexId, type Runtime } from "../../../base/runtime/runtime.ts";
 import type { CommandGate } from "../../state_machine/exactly_once/command_gate.ts";
 import type { SnapshotMeta } from "../../storage/snapshots/snapshot_format.ts";
+import { EARLIER_POINT_FIX } from "../../storage/storage_advice.ts";
 import { discardStaleLog, type RaftStorage, restartLog } from "../../storage/stores.ts";
 import { decodeConfiguration } from "../../wire/messages/storage_codec.ts";
 import type { Index } from "../../../base/types.ts";
@@ -84,8 +85,8 @@ function archiveReplayError(cause: Error): Error {
   const message = `Cannot apply the restored archive: ${cause.message}`;
   const fix = [
     ...errorText(cause).fix,
-    "if the disk is full, free space and start again; otherwise restore an earlier point into an " +
-    "empty directory: raft backup restore DIR|URL --at INDEX --data DIR --id N",
+    "if the disk is full, free space and start again",
+    EARLIER_POINT_FIX,
   ];
   return cause instanceof BadDataError
     ? new BadDataError(message, fix, { cause })

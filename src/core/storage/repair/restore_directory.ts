@@ -60,6 +60,7 @@ import { type BackupProgress, verifyBackup } from "../snapshots/snapshot_file.ts
 import type { SnapshotMeta } from "../snapshots/snapshot_format.ts";
 import type { StoredSnapshot } from "../snapshots/snapshot_store.ts";
 import { copySnapshot, publishSnapshot } from "../snapshots/snapshot_writer.ts";
+import { EARLIER_POINT_FIX } from "../storage_advice.ts";
 import { checkFormatVersion } from "../storage_errors.ts";
 import { syncFile } from "../sync_file.ts";
 import { appendLaterEntries, type LaterEntries } from "./restored_log.ts";
@@ -123,7 +124,10 @@ export async function restoreDirectory(
   const verified = await verifyBackup(runtime, file, (progress) => onProgress("verify", progress));
   refuseWitnessSnapshot(file, verified.meta);
   checkFormatVersion(file, verified.meta.configuration.format, FORMAT_MAX);
-  const given = await options.revisionFloorOf?.({ snapshotFile: file, log: null }) ?? 0;
+  // This may read the whole snapshot. With later entries, it runs after the log is written.
+  const given = options.later
+    ? 0
+    : await options.revisionFloorOf?.({ snapshotFile: file, log: null }) ?? 0;
   const revision = indexAfterRestore(
     verified.meta.lastIncludedIndex,
     Math.max(options.above ?? 0, given),
@@ -225,7 +229,7 @@ async function checkSpace(files: FileSystem, path: string, neededBytes: number):
   throw new RefusedError(
     `Cannot restore into "${path}": its disk has too little free space`,
     [`the replay needs at least ${formatSize(neededBytes)}, and ${formatSize(freeBytes)} are free`],
-    { fix: ["use a larger disk, or restore an earlier point with raft backup restore --at"] },
+    { fix: ["use a larger disk", EARLIER_POINT_FIX] },
   );
 }
 

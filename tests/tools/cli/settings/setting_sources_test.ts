@@ -192,6 +192,7 @@ const START_LINES = [
 
 const BACKUP_WORDS: Readonly<Record<string, readonly string[]>> = {
   "backup retire": ["0".repeat(32), "--yes"],
+  "backup clear-alarm": ["0".repeat(32)],
   "backup restore": ["--data=/absent/data", "--id=1"],
 };
 

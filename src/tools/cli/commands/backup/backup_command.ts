@@ -1,10 +1,11 @@
 /**
- * The commands `raft backup run`, `raft backup ls` and `raft backup retire`.
+ * The commands `raft backup run`, `ls`, `retire` and `clear-alarm`.
  *
  * @module
  */
 import { shellQuote } from "../../../../base/advice.ts";
 import { openArchives, periodsOf } from "../../../../server/backup/archive.ts";
+import { listChunks } from "../../../../server/backup/archive_chunk.ts";
 import { ambiguityAdvice } from "../../../../server/backup/backup_advice.ts";
 import { BackupKeeper, errorWithFix } from "../../../../server/backup/backup_keeper.ts";
 import {
@@ -14,10 +15,14 @@ import {
   parseBackupName,
   parseClusterName,
 } from "../../../../server/backup/backup_names.ts";
-import type { Destination } from "../../../../server/backup/destination.ts";
+import type { Destination, DestinationIo } from "../../../../server/backup/destination.ts";
 import { readHistories } from "../../../../server/backup/destination_survey.ts";
 import { outrankingHistories, resolveHistories } from "../../../../server/backup/histories.ts";
-import { parseRecordName, retireCluster } from "../../../../server/backup/membership_record.ts";
+import {
+  clearLostPeriod,
+  parseRecordName,
+  retireCluster,
+} from "../../../../server/backup/membership_record.ts";
 import {
   type BackupSource,
   listBackups,
@@ -252,6 +257,19 @@ async function findLatestBackups(
   return { latest: files, labels };
 }
 
+/** Includes the chunks that no backup connects to, because they also use space. */
+async function archiveSizes(
+  io: DestinationIo,
+  clusterIds: readonly string[],
+): Promise<{ clusterId: string; bytes: number }[]> {
+  const sizes = [];
+  for (const clusterId of new Set(clusterIds)) {
+    const bytes = (await listChunks(io, clusterId)).reduce((sum, one) => sum + one.bytes, 0);
+    if (bytes > 0) sizes.push({ clusterId, bytes });
+  }
+  return sizes;
+}
+
 export const backupLs = declareCommand({
   name: "backup ls",
   summary: "List the backups and archived periods in a directory or S3",
@@ -268,9 +286,10 @@ export const backupLs = declareCommand({
     const destination = await openDestination(context, { pathOrUrl, values });
     const { cluster } = context.globals;
     const prefix = cluster === undefined ? "" : clusterFilePrefix(cluster);
-    const all = backupsInListing(
-      await destination.open(context.signal).list(prefix).catch(explainOutage),
-    );
+    const files = await destination.open(context.signal).list(prefix).catch(explainOutage);
+    const all = backupsInListing(files);
+    const records = files.flatMap(({ name }) => parseRecordName(name) ?? []);
+    const clusterIds = [...all, ...records].map(({ clusterId }) => clusterId);
     const ofEach = [...new Set(all.map(({ clusterName }) => clusterName))]
       .sort((a, b) => a < b ? -1 : 1)
       .map((name) => all.filter(({ clusterName }) => clusterName === name));
@@ -295,14 +314,22 @@ export const backupLs = declareCommand({
       stateOf(one),
       one.file,
     ]);
-    const archives = await openArchives(destination.open(context.signal), all).catch((error) => {
-      context.warn(`warning: cannot list the archived periods: ${errorWithFix(error)}`);
-      return [];
-    });
+    const io = destination.open(context.signal);
+    const [archives, sizes] = await Promise.all([
+      openArchives(io, all),
+      archiveSizes(io, clusterIds),
+    ])
+      .catch((error) => {
+        context.warn(`warning: cannot list the archived periods: ${errorWithFix(error)}`);
+        return [[], []] as [never[], never[]];
+      });
     const periods = archives.flatMap(periodsOf).filter(({ from, to }) => from !== to);
-    const periodLines = periods.map(({ clusterId, from, to }) =>
-      `\narchive of ${clusterId}: ${from.time} to ${to.time}, index ${from.index} to ${to.index}`
-    );
+    const periodLines = sizes.flatMap(({ clusterId, bytes }) => {
+      const ranges = periods.filter((one) => one.clusterId === clusterId)
+        .map(({ from, to }) => `${from.time} to ${to.time}, index ${from.index} to ${to.index}`);
+      const last = `${ranges.pop() ?? "no reachable period"}; total size ${formatSize(bytes)}`;
+      return [...ranges, last].map((range) => `\narchive of ${clusterId}: ${range}`);
+    });
     const whose = cluster === undefined ? "" : ` of cluster "${cluster}"`;
     return {
       document: {
@@ -313,6 +340,7 @@ export const backupLs = declareCommand({
           ...(labels.has(one.clusterId) && { history: labels.get(one.clusterId)! }),
         })),
         periods,
+        archives: sizes,
       },
       text: rows.length === 0
         ? `no backups${whose} at ${destination.name}`
@@ -322,6 +350,29 @@ export const backupLs = declareCommand({
     };
   },
 });
+
+async function nameOfCluster(
+  context: CommandContext,
+  destination: Destination,
+  clusterId: string,
+): Promise<string> {
+  const visit = destination.open(context.signal);
+  const { cluster } = context.globals;
+  const files = await visit.list(cluster === undefined ? "" : clusterFilePrefix(cluster))
+    .catch(explainOutage);
+  const found = files.find(({ name }) =>
+    (parseBackupName(name) ?? parseRecordName(name))?.clusterId === clusterId
+  );
+  if (found === undefined) {
+    throw new NotFoundError(
+      `${destination.name} has no files of a cluster with id "${clusterId}"`,
+      {
+        fix: [`the file names contain the ids: raft backup ls ${shellQuote(destination.name)}`],
+      },
+    );
+  }
+  return parseClusterName(found.name);
+}
 
 export const backupRetire = declareCommand({
   name: "backup retire",
@@ -346,26 +397,40 @@ export const backupRetire = declareCommand({
   async run(context, { arguments: { destination: pathOrUrl, clusterId }, options: values }) {
     const destination = await openDestination(context, { pathOrUrl, values });
     const visit = destination.open(context.signal);
-    const { cluster } = context.globals;
-    const files = await visit.list(cluster === undefined ? "" : clusterFilePrefix(cluster))
-      .catch(explainOutage);
-    const found = files.find(({ name }) =>
-      (parseBackupName(name) ?? parseRecordName(name))?.clusterId === clusterId
-    );
-    if (found === undefined) {
-      throw new NotFoundError(
-        `${destination.name} has no files of a cluster with id "${clusterId}"`,
-        {
-          fix: [`the file names contain the ids: raft backup ls ${shellQuote(destination.name)}`],
-        },
-      );
-    }
-    const clusterName = parseClusterName(found.name);
+    const clusterName = await nameOfCluster(context, destination, clusterId);
     await retireCluster(visit, { clusterName, clusterId }).catch(explainOutage);
     return {
       document: { place: destination.name, cluster: clusterName, clusterId, retired: true },
       text: `retired cluster ${clusterId} at ${destination.name}: --restore latest now skips its ` +
         "backups, which were not deleted",
+    };
+  },
+});
+
+export const backupClearAlarm = declareCommand({
+  name: "backup clear-alarm",
+  isConfirmationOnly: true,
+  summary: "Clear the health finding about writes that a restore has lost",
+  description: "An automatic restore stops before a hole in the archive, and raft health then " +
+    "reports restore_incomplete. This command records at the destination that you accept the " +
+    "loss. The nodes read that record within seconds.",
+  examples: {
+    "raft backup clear-alarm /mnt/backups 5f0c1d7e9a3b4c6d8e2f1a0b9c8d7e6f":
+      "clear the finding; raft health prints this command with the id",
+  },
+  arguments: settings({
+    ...destArgument.shape,
+    clusterId: text({ placeholder: "CLUSTER_ID", summary: "The id of the restored cluster" }),
+  }),
+  options: settings(storeSettings),
+  async run(context, { arguments: { destination: pathOrUrl, clusterId }, options: values }) {
+    const destination = await openDestination(context, { pathOrUrl, values });
+    const clusterName = await nameOfCluster(context, destination, clusterId);
+    await clearLostPeriod(destination.open(context.signal), { clusterName, clusterId })
+      .catch(explainOutage);
+    return {
+      document: { place: destination.name, cluster: clusterName, clusterId, cleared: true },
+      text: `cleared the finding restore_incomplete of cluster ${clusterId}`,
     };
   },
 });
