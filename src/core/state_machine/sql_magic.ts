@@ -8,10 +8,22 @@ import type { ByteSource } from "./byte_source.ts";
 
 /** The SQL store's snapshots and commands start with these bytes. */
 const SQL_MAGIC = new TextEncoder().encode("RSQL");
+const PAGE_BYTES = 4096;
 
 /** `source` must be at the state machine's own bytes, and stays there. */
 export async function isSqlSnapshot(source: ByteSource): Promise<boolean> {
   return hasSqlMagic(await source.peek(SQL_MAGIC.length));
+}
+
+/** Returns true if keys follow the pages. docs/internals/formats.md has the snapshot's layout. */
+export async function skipPages(source: ByteSource): Promise<boolean> {
+  const header = await source.read(32);
+  const [pageCount, stagedCount] = [getUint32(header, 16), getUint32(header, 28)];
+  let left = pageCount * PAGE_BYTES + stagedCount * (4 + PAGE_BYTES);
+  while (left > 0 && !await source.isAtEnd()) {
+    left -= (await source.read(Math.min(left, 16 * PAGE_BYTES))).length;
+  }
+  return !await source.isAtEnd();
 }
 
 export function hasSqlMagic(bytes: Uint8Array, start = 0, end: number = bytes.length): boolean {

@@ -15,9 +15,8 @@ import {
   type KeyValueSummary,
   readKeyValueSummary,
 } from "../../stores/key_value/key_value_snapshot.ts";
-import { isSqlSnapshot } from "../../core/state_machine/sql_magic.ts";
+import { isSqlSnapshot, skipPages } from "../../core/state_machine/sql_magic.ts";
 import { readSnapshotState } from "../../core/storage/snapshots/snapshot_file.ts";
-import { skipPages } from "../../stores/sql/pages/page_snapshot.ts";
 
 export interface SnapshotContents {
   readonly sessions: number;

@@ -10,6 +10,10 @@ import { SqlWithKeys } from "../../../src/server/sql/sql_with_keys.ts";
 import { PageMachine } from "../../../src/stores/sql/pages/page_machine.ts";
 import { DEFAULT_SQL_LIMITS } from "../../../src/stores/sql/protocol/sql_limits.ts";
 import { ENTRY, PageHost } from "../../stores/sql/pages/page_host.ts";
+import { skipPages } from "../../../src/core/state_machine/sql_magic.ts";
+import { ByteSource } from "../../../src/core/state_machine/byte_source.ts";
+import { PartEncoder } from "../../../src/stores/sql/pages/page_change.ts";
+import { readKeyValueSummary } from "../../../src/stores/key_value/key_value_snapshot.ts";
 
 const GRANT = encodeKvCommand({ type: "leaseGrant", ttlMs: 5_000 });
 const INCREMENT = encodeKvCommand({ type: "increment", key: Uint8Array.of(97), amount: 7 });
@@ -50,6 +54,20 @@ describe("the stored form of keys beside SQL", () => {
     const hash = { version: 2, value: 1064197011 };
     const snapshot = fixture("v12.snapshot");
     assert.deepEqual(await written(node), { snapshot, record: fixture("v12.record"), hash });
+    await restored.host.run(restored.machine.restoreSnapshot(streamChunkCopies([snapshot])));
+    assert.deepEqual(restored.machine.stateHash(), hash);
+  });
+
+  it("has the keys behind the pages of an incomplete change", async () => {
+    const [node, restored] = [await open(12), await open(12)];
+    const part = new PartEncoder();
+    part.add(2, new Uint8Array(4096), new Uint8Array(4096).fill(7));
+    node.machine.apply(part.finish({ version: 0, changeId: 1, part: 0, pageCount: 0 }), ENTRY);
+    node.machine.apply(INCREMENT, { ...ENTRY, index: 2 });
+    const { snapshot, hash } = await written(node);
+    const source = new ByteSource(streamChunkCopies([snapshot]));
+    assert.ok(await skipPages(source));
+    assert.deepEqual(await readKeyValueSummary(source), { revision: 2, keys: 1, leases: 0 });
     await restored.host.run(restored.machine.restoreSnapshot(streamChunkCopies([snapshot])));
     assert.deepEqual(restored.machine.stateHash(), hash);
   });

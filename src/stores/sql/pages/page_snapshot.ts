@@ -42,12 +42,6 @@ export async function* pagesOfSnapshot(source: ByteSource): AsyncGenerator<Uint8
   }
 }
 
-/** Returns true if keys follow the pages. */
-export async function skipPages(source: ByteSource): Promise<boolean> {
-  for await (const _ of pagesOfSnapshot(source));
-  return !await source.isAtEnd();
-}
-
 /** The files must be new. */
 export async function restorePageFiles(
   files: PageFiles,

@@ -67,6 +67,7 @@ describe("the advice for a command of another store", () => {
     const world = new AdviceWorld();
     await world.form(1, SQL);
     await world.resizeDatabase(64 * 1024);
+    await world.exec("put a 1");
     world.kill(1);
     const run = async (createMachine: () => StateMachine) => {
       const report = rehearse({ createMachine, dataPath: "data", runtime: world.beside(1).boot() });

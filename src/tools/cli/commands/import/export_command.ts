@@ -24,7 +24,7 @@ import { BROKEN_PIPE_EXIT } from "../../errors/exit_codes.ts";
 import { readExportSource, sourceSettings } from "../backup/export_source.ts";
 import { escapeControls, type JsonObject } from "../../format/json.ts";
 import { interruptible } from "../../terminal.ts";
-import { skipPages } from "../../../../stores/sql/pages/page_snapshot.ts";
+import { skipPages } from "../../../../core/state_machine/sql_magic.ts";
 
 /** Returns the number of printed keys, or null if the output pipe closed early. */
 async function printExportedKeys(

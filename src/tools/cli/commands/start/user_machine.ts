@@ -8,7 +8,6 @@ import { UsageError } from "../../../../core/config/usage_error.ts";
 import { StateMachineError, topStackFrames } from "../../../../base/errors.ts";
 import { CODE_NAME_LENGTH_MAX } from "../../../../base/limits.ts";
 import { ReplayError } from "../../../../core/driver/persistent/replay_check.ts";
-import { KeyValueStore } from "../../../../stores/key_value/key_value_store.ts";
 import { inheritInitialState } from "../../../../core/state_machine/machine_reuse.ts";
 import type { StateMachine } from "../../../../core/state_machine/state_machine.ts";
 import type { Code } from "../../../../base/types.ts";
@@ -16,6 +15,7 @@ import type { CommandContext } from "../../command.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 import { isKeyValueCommand } from "../../../../server/node/options/machine_kind.ts";
 import { readIdentity } from "../../../../core/storage/directory/identity_file.ts";
+import { builtInParts } from "../../../../core/state_machine/store_adapter.ts";
 
 /** The value of `--state-machine` that selects the built-in key-value store. */
 export const BUILT_IN = "kv";
@@ -137,7 +137,7 @@ export function explainMachineFailure(path: string, error: unknown, isTyped: boo
  * `raft put` could make the state machine throw on every node, and again after every restart.
  */
 function refuseKeyValueCommands(machine: StateMachine, path: string): void {
-  if (machine instanceof KeyValueStore) return;
+  if (builtInParts(machine)?.keys) return;
   // The state machine may keep data of its own under this name.
   if ((machine.refusal ?? null) !== null && typeof machine.refusal !== "function") return;
   const refusal = machine.refusal?.bind(machine);
