@@ -47,7 +47,7 @@ class Session {
   }
 
   get words(): string[] {
-    return ["dev", "billing.mjs", "--port", String(this.port)];
+    return ["dev", "billing.mjs", "--port", String(this.port), "--color", "never"];
   }
 
   get output(): string {
@@ -198,7 +198,11 @@ describe("raft dev", () => {
         await dev.start();
         await dev.nextState([1], 2);
         await dev.stop();
-        await dev.start(raftCommand, [...words, "--reset"]);
+        // The reset waits for code that loads.
+        dev.write("fee.mjs", "export const fee = ;");
+        dev.child = startRaft([...words, "--reset"], { folder });
+        await dev.expect(/Waiting/, () => {});
+        await dev.edit("fee.mjs", [";", "2;"], /Serving/);
         assert.deepEqual(await dev.call("query", "state"), { invoices: [] });
         await dev.stop();
       }),

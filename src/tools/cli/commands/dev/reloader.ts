@@ -37,6 +37,8 @@ export class Reloader {
   #serving: NodeProcess | null = null;
   #loading: NodeProcess | null = null;
   #hasStarted = false;
+  /** A reset before the first start waits for code that loads. */
+  #isResetPending = false;
   #queue: Promise<unknown> = Promise.resolve();
 
   constructor(options: ReloaderOptions) {
@@ -65,6 +67,8 @@ export class Reloader {
   reload({ reset }: { readonly reset: boolean }): Promise<void> {
     return this.#enqueue(async () => {
       const { host, info, settings: { file, listen }, signal } = this.#options;
+      reset ||= this.#isResetPending && !this.#hasStarted;
+      this.#isResetPending = reset;
       const startMs = host.nowMs();
       const next = signal.aborted ? null : await this.#load();
       if (next === null) return;
