@@ -76,6 +76,8 @@ struct PeerMessage {
     # Since protocol version 11.
     wallClock @17 :WallClock;
     # Since protocol version 12.
+    leaderRecord @18 :LeaderRecord;
+    # Sent only in a cluster with format 12 or later.
   }
 }
 
@@ -615,6 +617,27 @@ struct Stuck {
   recordedHash @3 :UInt64;
   # If the sender's replay differs from its first run: the write hash that it had after the entry in
   # that run, plus 1. Otherwise 0.
+}
+
+struct LeaderRecord {
+  # The write hashes that the sender had while it was the leader. The two voting servers of a typed
+  # state machine send this after a reconnect, and in response to StateHash and Stuck.
+
+  origin @0 :UInt32;
+  # See StateHash.origin.
+
+  ranges @1 :List(LedRange);
+  # In the order of the log.
+}
+
+struct LedRange {
+  # The first and the last entry that the sender applied as the leader of one term, and its write
+  # hash after each. Never add fields to this struct, because it is a list element.
+
+  firstIndex @0 :UInt64;
+  lastIndex @1 :UInt64;
+  firstHash @2 :UInt32;
+  lastHash @3 :UInt32;
 }
 
 struct RulesNotice {

@@ -34,6 +34,7 @@ import type { NodeActivity } from "../wire/messages/node_activity.ts";
 import { ActivityRecorder } from "./activity.ts";
 import { ApplyLag } from "./apply/apply_lag.ts";
 import { type ApplyListener, ApplyLoop } from "./apply/apply_loop.ts";
+import { LeaderRecords } from "./apply/leader_records.ts";
 import { snapshotPosition } from "./apply/restore_state.ts";
 import { StateComparison } from "./apply/state_comparison.ts";
 import { rebuildingError, StateKeeper } from "./state_keeper.ts";
@@ -93,6 +94,8 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
   readonly reads: Reads;
   readonly stateComparison: StateComparison;
   readonly stuckNodes: StuckNodes;
+  /** Null unless the state machine is typed. */
+  readonly leaderRecords: LeaderRecords | null;
   readonly lease: LeaderLease;
   readonly leaderContact: LeaderContact;
   readonly leaderRequests: LeaderRequests;
@@ -161,6 +164,7 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
     this.reads = new Reads(options, this, { formatTooOldError: formatError, setApplyPaused });
     this.stateComparison = new StateComparison(options, this, this.reads);
     this.stuckNodes = new StuckNodes(options, this);
+    this.leaderRecords = options.replayCheck ? new LeaderRecords(options, this) : null;
     this.lease = new LeaderLease(clock);
     this.leaderContact = new LeaderContact(options, this);
     this.leaderRequests = new LeaderRequests(this, this.leaderContact);
@@ -254,7 +258,8 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
     if (replayCheck === undefined) return;
     const { applyLoop, snapshotTaker, stateComparison } = this;
     replayCheck.source = () =>
-      applyLoop.isReadable && !stateComparison.mayHaveDiverged ? applyLoop.position : null;
+      applyLoop.isReadable && !stateComparison.forbidsRecord ? applyLoop.position : null;
+    this.leaderRecords!.update();
     if (replayCheck.dueIndex === 0) return;
     // A snapshot of a wrong replay would replace the log entries, and make that state permanent.
     snapshotTaker.postponeUntil(new Promise((resolve) => replayCheck.onFinished = resolve));
@@ -578,6 +583,8 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
   }
 
   applied(position: AppliedPosition): void {
+    this.leaderRecords?.update();
+    if (this.stuckNodes.isStuck) return;
     const { cache, tickTimer, reads, watches, snapshotTaker, stateComparison } = this;
     cache.evictUpTo(Math.min(position.index, this.compactableIndex));
     tickTimer.reschedule();
@@ -610,6 +617,7 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
     this.#options.node.applied();
     this.#checkDrained();
     this.push({ type: "snapshotRestored", index: this.#installedSnapshotIndex });
+    this.leaderRecords?.update();
   }
 
   /**
@@ -624,9 +632,23 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
     this.stuckNodes.markSelfStuck(error);
   }
 
+  /** Reverses `onApplyFailed` after a replay check has failed because of a wrong record. */
+  resumeAfterReplay(): void {
+    if (this.#stopped) return;
+    const replayCheck = this.#options.replayCheck!;
+    void replayCheck.erase();
+    replayCheck.skip();
+    this.admission.stuckError = null;
+    this.reads.refuseQueries(null);
+    this.snapshotTaker.acceptRequests();
+    this.tickTimer.reopen();
+    this.stuckNodes.clearSelfStuck();
+    this.applyLoop.resume();
+  }
+
   onPaused(): void {
     const { logger, node, observer, replayCheck } = this.#options;
-    if (!this.stateComparison.mayHaveDiverged) replayCheck?.beforeRebuild(this.applyLoop.position);
+    if (!this.stateComparison.forbidsRecord) replayCheck?.beforeRebuild(this.applyLoop.position);
     const fields = { event: "state_rebuilding", index: this.appliedIndex + 1 };
     logger.warn("A pause of the process interrupted a command: rebuilding the state", fields);
     this.applyLoop.rebuild(async () => {
@@ -720,6 +742,7 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
     );
     logWriter.resetToSnapshot(meta);
     if (this.witness !== null) return;
+    this.#options.replayCheck?.ledRanges.splice(0);
     if (this.stuckNodes.isStuck) {
       // Do not touch a stuck state machine. The node restores the snapshot at its next start.
       return this.push({ type: "snapshotRestored", index: meta.lastIncludedIndex });

@@ -121,6 +121,13 @@ export function replayDiffersReason(first: Index, last: Index, names: readonly s
     "pauses effects";
 }
 
+export function leaderDiffersReason(index: Index, leaderId: NodeId): string {
+  return `this node's code produces another state than node ${leaderId} had as the leader. A ` +
+    "handler has changed, or is not deterministic. Start the code that the leader ran, and make " +
+    "the change in a new version. To accept this node's state instead, start it with " +
+    `--accept-replay ${index} (acceptReplay in a program), which also pauses effects`;
+}
+
 export const TIME_LIMIT_ADVICE: string =
   "If no node has applied it, deploy a handler that throws for this input. Otherwise raise " +
   "handlerTimeoutMs, or with the command line: --handler-timeout";

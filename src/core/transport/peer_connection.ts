@@ -183,7 +183,8 @@ export class PeerConnection {
     // Messages that expect no response must not start the liveness timeout.
     const isNotice = message.type === "appendEntriesRequest"
       ? message.isNotice
-      : message.type === "rulesNotice" || message.type === "wallClock";
+      : message.type === "rulesNotice" || message.type === "wallClock" ||
+        message.type === "leaderRecord";
     if (message.type !== "stateHash" && message.type !== "stuck" && !isNotice) {
       this.#expectsReply = true;
     }

@@ -278,6 +278,21 @@ export class ApplyLoop {
     this.#stopCollecting();
   }
 
+  /** Stops as if an entry had failed, because the state is known to be wrong. */
+  halt(error: StateMachineError): void {
+    if (this.#stopped) return;
+    this.#stopped = this.#isPartiallyApplied = true;
+    this.#listener.onApplyFailed(error);
+  }
+
+  /** Continues after a failed replay check, which stops the loop between two entries. */
+  resume(): void {
+    this.#stopped = this.#isPartiallyApplied = false;
+    this.#checkState(this.#appliedIndex);
+    this.#listener.applied(this.position);
+    this.#run();
+  }
+
   get position(): AppliedPosition {
     return {
       index: this.#appliedIndex,

@@ -13,7 +13,8 @@
  * stop every node in turn.
  *
  * A typed state machine hashes the history of its writes (`WriteHistory`). Nodes whose histories
- * have different origins raise an alarm, but never stop each other.
+ * have different origins raise an alarm, but never stop each other. Between two voting servers,
+ * leader_records.ts decides.
  *
  * An alarm stays until an operator replaces an affected node or reinitializes its data directory
  * (`raft recover rejoin`). A diverged node records the divergence in its data directory, and
@@ -59,6 +60,7 @@ import type { DriverView, Inbox } from "../inbox.ts";
 import type { Reads } from "../requests/reads.ts";
 import { formatNodeIds } from "../../../base/counted.ts";
 import { CommandRanges } from "./command_ranges.ts";
+import { otherServerOf } from "./leader_records.ts";
 
 /** The version of the algorithm that hashes the deduplication tables (command_gate.ts). */
 const TABLES_VERSION = 1;
@@ -143,6 +145,12 @@ export class StateComparison {
   /** True if this node has diverged, or if no majority shows which state is correct. */
   get mayHaveDiverged(): boolean {
     return this.#alarms.has(this.#nodeId) || this.#alarms.has(UNDECIDED);
+  }
+
+  /** True if the state may be wrong, unless the records of two servers must decide that. */
+  get forbidsRecord(): boolean {
+    return this.#alarms.has(this.#nodeId) ||
+      (this.#alarms.has(UNDECIDED) && otherServerOf(this.#options.consensus) === null);
   }
 
   /** The index at which this node's divergence was detected, or 0. */
@@ -485,7 +493,7 @@ export class StateComparison {
 
   #addAlarm(alarm: RaisedAlarm): void {
     this.#alarms.set(alarm.nodeId, alarm);
-    if (this.mayHaveDiverged) void this.#options.replayCheck?.erase();
+    if (this.forbidsRecord) void this.#options.replayCheck?.erase();
     const { nodeId, index, message } = alarm;
     const fields = { event: "alarm", node: nodeId, index, reason: message };
     this.#options.logger.error("State divergence detected between nodes", fields);

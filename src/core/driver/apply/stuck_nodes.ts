@@ -117,6 +117,14 @@ export class StuckNodes {
     node.alarmRaised?.();
   }
 
+  /** The peers notice the change when this node's last message expires. */
+  clearSelfStuck(): void {
+    this.close();
+    this.#ownFailure = null;
+    this.#recordedHash = undefined;
+    this.#options.node.alarmRaised?.();
+  }
+
   receive(from: NodeId, { index, reason, passedBy }: StuckMessage): void {
     if (!this.#nonWitnessIds.includes(from)) return;
     if (this.#currentApplyFailure(from)?.index !== index) this.#options.node.alarmRaised?.();

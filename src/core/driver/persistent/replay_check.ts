@@ -15,14 +15,18 @@
 import { StateMachineError } from "../../../base/errors.ts";
 import { WRITE_HASH_RECORD_MS } from "../../../base/limits.ts";
 import type { Clock, TimerHandle } from "../../../base/runtime/runtime.ts";
-import { AGENDA_FORMAT, type Index } from "../../../base/types.ts";
+import { AGENDA_FORMAT, type Index, type NodeId } from "../../../base/types.ts";
 import type { Logger } from "../../observability/logger.ts";
 import type { CommandGate } from "../../state_machine/exactly_once/command_gate.ts";
-import { replayDiffersReason } from "../../state_machine/state_machine_advice.ts";
+import {
+  leaderDiffersReason,
+  replayDiffersReason,
+} from "../../state_machine/state_machine_advice.ts";
 import { WriteHashFile, type WriteHashRecord } from "../../storage/directory/write_hash_file.ts";
 import type { RaftStorage } from "../../storage/stores.ts";
+import type { LedRange } from "../../wire/messages/peer_codec.ts";
 
-type Position = Omit<WriteHashRecord, "hash">;
+type Position = Pick<WriteHashRecord, "index" | "term" | "logTimeMs">;
 
 interface ReplayCheckOptions {
   readonly clock: Clock;
@@ -41,6 +45,10 @@ export class ReplayError extends StateMachineError {
 export class ReplayCheck {
   /** The index at which the apply loop must call `verify`, or 0 if no check is pending. */
   dueIndex: Index = 0;
+  /** True while the apply loop is stopped at `dueIndex`, because `verify` has thrown. */
+  hasFailed = false;
+  /** Stored with each record (leader_records.ts). Emptied if the node abandons that history. */
+  ledRanges: LedRange[] = [];
   /** Returns the applied position, or null if the state must not be recorded now. */
   source: () => Position | null = () => null;
   /** Called when a pending check ends, unless it has failed. */
@@ -64,13 +72,18 @@ export class ReplayCheck {
     return this.#options.gate.format >= AGENDA_FORMAT;
   }
 
+  get isAccepting(): boolean {
+    return this.#options.acceptedIndex !== undefined;
+  }
+
   /** Reads the record. `startIndex` is the index of the snapshot that the node has restored. */
   async open(startIndex: Index): Promise<void> {
     const { directory, log } = this.#options.storage;
     this.#startIndex = startIndex;
     await this.#enqueue(async () => void (this.#record = await this.#file.read()));
     if (this.#record === null) return;
-    const { index } = this.#record;
+    const { index, led = [] } = this.#record;
+    this.ledRanges = [...led];
     // The node may have crashed before it erased the record, or a repair may have cut the log.
     if (directory.identity.deviatesSince > 0 || index > log.lastIndex) await this.erase();
     else if (index > startIndex) this.dueIndex = index;
@@ -80,7 +93,7 @@ export class ReplayCheck {
   beforeRebuild({ index, term, logTimeMs }: Position): void {
     const hash = this.#options.gate.store.writeHistory?.hashAt(index);
     if (hash === undefined || this.dueIndex > 0) return;
-    const record = this.#record = { index, term, logTimeMs, hash };
+    const record = this.#record = { index, term, logTimeMs, hash, ...this.#ledField };
     this.#startIndex = this.#options.storage.snapshots.latest?.meta.lastIncludedIndex ?? 0;
     this.dueIndex = index;
     void this.#enqueue(() => this.#file.write(record));
@@ -94,13 +107,16 @@ export class ReplayCheck {
   verify({ index, term, logTimeMs }: Position): void {
     const { acceptedIndex, gate, logger } = this.#options;
     const record = this.#record!;
-    const isSameEntry = term === record.term && logTimeMs === record.logTimeMs;
+    const { leaderId } = record;
+    const isSameEntry = leaderId !== undefined ||
+      (term === record.term && logTimeMs === record.logTimeMs);
+    if (!isSameEntry) this.ledRanges = [];
     if (isSameEntry && gate.stateHash().machine?.value !== record.hash) {
       if (index !== acceptedIndex) {
-        const names = gate.store.writeHistory?.commandsAfter(this.#startIndex) ?? [];
-        const reason = replayDiffersReason(this.#startIndex + 1, index, names);
-        throw Object.assign(new ReplayError(index, reason), { recordedHash: record.hash });
+        this.hasFailed = true;
+        throw this.#errorFor(record);
       }
+      this.ledRanges = [];
       logger.warn("Accepted a replay that differs from the first run", {
         event: "replay_accepted",
         index,
@@ -109,10 +125,20 @@ export class ReplayCheck {
     this.skip();
   }
 
+  /** Replaces the record with a leader's. Returns the error with which this node is now stuck. */
+  adopt(leaderId: NodeId, { lastIndex: index, lastHash: hash }: LedRange): ReplayError {
+    const record = { index, term: 0, logTimeMs: 0, hash, leaderId };
+    this.dueIndex = index;
+    this.ledRanges = [];
+    void this.#enqueue(() => this.#file.write(record));
+    return this.#errorFor(record);
+  }
+
   /** Ends a pending check, for example because a snapshot from the leader replaces the replay. */
   skip(): void {
     if (this.dueIndex === 0) return;
     this.dueIndex = 0;
+    this.hasFailed = false;
     this.onFinished();
   }
 
@@ -128,6 +154,7 @@ export class ReplayCheck {
 
   /** Call this if the state may be wrong. Corrected code must not be compared with that state. */
   erase(): Promise<void> {
+    this.ledRanges = [];
     return this.#enqueue(() => this.#file.erase());
   }
 
@@ -143,11 +170,24 @@ export class ReplayCheck {
     return this.#fileWork;
   }
 
+  #errorFor({ index, hash, leaderId }: WriteHashRecord): ReplayError {
+    const names = this.#options.gate.store.writeHistory?.commandsAfter(this.#startIndex) ?? [];
+    const reason = leaderId === undefined
+      ? replayDiffersReason(this.#startIndex + 1, index, names)
+      : leaderDiffersReason(index, leaderId);
+    return Object.assign(new ReplayError(index, reason), { recordedHash: hash });
+  }
+
+  get #ledField(): Pick<WriteHashRecord, "led"> {
+    return this.ledRanges.length === 0 ? {} : { led: [...this.ledRanges] };
+  }
+
   #recordState(): void {
     const position = this.dueIndex === 0 && this.isEnabled ? this.source() : null;
     if (position === null) return;
     const { index, term, logTimeMs } = position;
-    const record = { index, term, logTimeMs, hash: this.#options.gate.stateHash().machine!.value };
+    const hash = this.#options.gate.stateHash().machine!.value;
+    const record = { index, term, logTimeMs, hash, ...this.#ledField };
     this.#isWriting = true;
     void this.#enqueue(() => this.#file.write(record).finally(() => this.#isWriting = false));
   }

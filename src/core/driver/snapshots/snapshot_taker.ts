@@ -287,10 +287,14 @@ export class SnapshotTaker {
     for (const { reject } of this.#waiters.splice(0)) reject(stoppingError());
   }
 
-  /** Rejects current and future requests, because the state is permanently inconsistent. */
+  /** Rejects current and future requests, because the node is stuck. */
   refuseRequests(error: Error): void {
     this.#stuckError = error;
     for (const { reject } of this.#waiters.splice(0)) reject(error);
+  }
+
+  acceptRequests(): void {
+    this.#stuckError = null;
   }
 
   /** The newest snapshot, if any, must be at this position. */

@@ -9,7 +9,14 @@
  * @module
  */
 import { type File, FileError } from "../../../base/runtime/runtime.ts";
-import { AGENDA_FORMAT, type Index, type LogTimeMs, type Term } from "../../../base/types.ts";
+import {
+  AGENDA_FORMAT,
+  type Index,
+  type LogTimeMs,
+  type NodeId,
+  type Term,
+} from "../../../base/types.ts";
+import type { LedRange } from "../../wire/messages/peer_codec.ts";
 import { decodeChecksummed, encodeChecksummed } from "../checked_message.ts";
 import { syncFile } from "../sync_file.ts";
 import type { DataDirectory } from "./data_directory.ts";
@@ -23,6 +30,10 @@ export interface WriteHashRecord {
   readonly term: Term;
   readonly logTimeMs: LogTimeMs;
   readonly hash: number;
+  /** From format 12: this node's last terms as the leader. */
+  readonly led?: readonly LedRange[];
+  /** From format 12: the leader from which the hash was taken. The term and log time are then 0. */
+  readonly leaderId?: NodeId;
 }
 
 type Directory = Pick<DataDirectory, "files" | "path" | "identity">;

@@ -28,6 +28,7 @@ import {
   group,
   id,
   integer,
+  list,
   named,
   optional,
   struct,
@@ -93,6 +94,23 @@ export interface StuckMessage {
   readonly recordedHash: number | undefined;
 }
 
+/** The entries that a node applied as the leader of one term, with its write hash after each end. */
+export interface LedRange {
+  readonly firstIndex: Index;
+  readonly lastIndex: Index;
+  readonly firstHash: number;
+  readonly lastHash: number;
+}
+
+/** See driver/apply/leader_records.ts. */
+export interface LeaderRecordMessage {
+  readonly type: "leaderRecord";
+  readonly term: Term;
+  /** See `WriteHistory.origin`. */
+  readonly origin: number;
+  readonly ranges: readonly LedRange[];
+}
+
 /** The leader reports to the witness whether the cluster has access rules. */
 export interface RulesNotice {
   readonly type: "rulesNotice";
@@ -109,7 +127,12 @@ export interface WallClockMessage {
 }
 
 /** A message that the consensus core does not see. The sender does not wait for a response. */
-export type DriverMessage = StateHashMessage | StuckMessage | RulesNotice | WallClockMessage;
+export type DriverMessage =
+  | StateHashMessage
+  | StuckMessage
+  | LeaderRecordMessage
+  | RulesNotice
+  | WallClockMessage;
 
 /** A Raft RPC from the consensus core, or a message from the driver. */
 export type PeerPayload = Message | DriverMessage;
@@ -269,6 +292,10 @@ const MESSAGES = unionCodec<PeerFrame, { term: number }>(layouts.peerPeerMessage
     passedBy: integer,
     recordedHash: trailing(integer),
   }, ({ recordedHash }) => recordedHash === undefined ? SHORT_STUCK : layouts.peerStuckLayout),
+  leaderRecord: struct({
+    origin: uint32,
+    ranges: list({ firstIndex: integer, lastIndex: integer, firstHash: uint32, lastHash: uint32 }),
+  }),
   rulesNotice: struct({ hasRules: bool }),
   wallClock: struct({ wallMs: integer, isResponse: bool }),
 }, { term: integer });

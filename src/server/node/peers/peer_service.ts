@@ -207,13 +207,16 @@ export class PeerService implements PortService, TransportHandler {
   message(from: NodeId, frame: PeerFrame): void {
     const driver = this.#deps.driver();
     if (frame.type === "stateHash") {
+      driver?.leaderRecords?.sendTo(from, frame.index);
       driver?.stuckNodes.onPeerApplied(from, frame.index);
       return driver?.stateComparison.receive(from, frame);
     }
     if (frame.type === "stuck") {
+      driver?.leaderRecords?.sendTo(from, frame.index);
       driver?.stuckNodes.receive(from, frame);
       return driver?.stateComparison.receiveStuck(from, frame);
     }
+    if (frame.type === "leaderRecord") return driver?.leaderRecords?.receive(from, frame);
     if (frame.type === "wallClock") return driver?.clusterClock.receive(from, frame);
     if (frame.type === "rulesNotice") return this.#deps.onRulesNotice(frame);
     const message = verifiedMessage(frame);
@@ -243,6 +246,7 @@ export class PeerService implements PortService, TransportHandler {
     // Messages sent before this connection were dropped. Make the core resend them now.
     driver?.push({ type: "connectionLost", peer });
     driver?.push({ type: "peerReached", peer, formatWord: reply });
+    driver?.leaderRecords?.connected(peer);
     driver?.stateComparison.connected(peer);
   }
 

@@ -6,6 +6,7 @@ import { NoQuorumError } from "../../../../src/base/errors.ts";
 import { STATE_HASH_INTERVAL_MS } from "../../../../src/base/limits.ts";
 import { decodeChecksummed } from "../../../../src/core/storage/checked_message.ts";
 import { readIdentity } from "../../../../src/core/storage/directory/identity_file.ts";
+import { DEPLOYMENTS, runWitnessEdit } from "../../../stores/typed/witness_edit_run.ts";
 import { JOIN, TYPED, typedMachine } from "../../../tools/cli/cluster/advice_world.ts";
 import { nodeAddress } from "../../../tools/cli/node_lines.ts";
 import { DETECTION_MS, IDS, RECORD, TypedWorld } from "./typed_world.ts";
@@ -333,5 +334,50 @@ describe("a diverged node of a typed state machine", () => {
     await world.deploy(3, typedMachine());
     await world.assertDiverged([3]);
     assert.match((await world.divergences())[0]!.message, /raft recover rejoin/);
+  });
+});
+
+describe("two voting servers of a typed state machine", () => {
+  for (const deployment of DEPLOYMENTS) {
+    it(`keep acknowledged state in the deployment "${deployment}"`, () =>
+      runWitnessEdit(1, deployment));
+  }
+
+  async function withEditedLeader(): Promise<TypedWorld> {
+    const world = new TypedWorld();
+    world.definitions.set(2, EDITED);
+    await world.form(2, TYPED);
+    await world.command("count");
+    await world.exec("transfer 2");
+    await world.command("store");
+    return world;
+  }
+
+  it("keep the results of an edited leader, and store its record", async () => {
+    const world = await withEditedLeader();
+    assert.deepEqual(await world.valuesAt(2), [2]);
+    assert.deepEqual((await world.findings("stuck"))[0]!.nodes, [1]);
+    const recordOf = (id: number) => new TextDecoder().decode(world.host(id).disk.content(RECORD)!);
+    assert.match(recordOf(1), /"term":0,"logTimeMs":0,"hash":\d+,"leaderId":2}/);
+    assert.match(
+      recordOf(2),
+      /"led":\[{"firstIndex":\d+,"lastIndex":\d+,"firstHash":\d+,"lastHash"/,
+    );
+    await world.deploy(1, EDITED);
+    await world.exec("wait healthy -t 20s");
+  });
+
+  it("let the operator accept another state, one server at a time", async () => {
+    const world = await withEditedLeader();
+    await world.deployAll(typedMachine(), [1, 2]);
+    for (const id of [1, 2]) {
+      const { message } = (await world.findings("stuck")).find(({ nodes }) => nodes.includes(id))!;
+      world.up(id, `--id ${id} ${TYPED} ${/--accept-replay \d+/.exec(message)![0]}`);
+      await world.pass(4 * DETECTION_MS);
+      assert.deepEqual(await world.valuesAt(id), [1]);
+    }
+    for (const id of [1, 2]) world.up(id, `--id ${id} ${TYPED}`);
+    await world.command("count");
+    await world.exec("wait healthy -t 20s");
   });
 });

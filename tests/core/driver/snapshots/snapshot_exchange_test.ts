@@ -164,7 +164,8 @@ function transportOf(sent: (message: Message) => void): Transport {
     send: (_, message) => {
       if (
         message.type !== "stateHash" && message.type !== "stuck" &&
-        message.type !== "rulesNotice" && message.type !== "wallClock"
+        message.type !== "rulesNotice" && message.type !== "wallClock" &&
+        message.type !== "leaderRecord"
       ) sent(message);
     },
     flush: () => {},

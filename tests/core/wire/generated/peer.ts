@@ -19,7 +19,8 @@ export enum PeerMessage_Which {
     SIGN_OF_LIFE = 12,
     STUCK = 13,
     RULES_NOTICE = 14,
-    WALL_CLOCK = 15
+    WALL_CLOCK = 15,
+    LEADER_RECORD = 16
 }
 export class PeerMessage extends __S {
     static readonly HELLO = PeerMessage_Which.HELLO;
@@ -38,6 +39,7 @@ export class PeerMessage extends __S {
     static readonly STUCK = PeerMessage_Which.STUCK;
     static readonly RULES_NOTICE = PeerMessage_Which.RULES_NOTICE;
     static readonly WALL_CLOCK = PeerMessage_Which.WALL_CLOCK;
+    static readonly LEADER_RECORD = PeerMessage_Which.LEADER_RECORD;
     static override readonly _capnp = { displayName: "PeerMessage", id: "cdae66700fefea60", size: new __O(16, 1) };
     getChecksum(): number { return __S.getUint32(0, this); }
     setChecksum(value: number): void { __S.setUint32(0, value, this); }
@@ -328,6 +330,25 @@ export class PeerMessage extends __S {
     isWallClock(): boolean { return __S.getUint16(4, this) === 15; }
     setWallClock(value: WallClock): void {
         __S.setUint16(4, 15, this);
+        __S.copyFrom(value, __S.getPointer(0, this));
+    }
+    adoptLeaderRecord(value: capnp.Orphan<LeaderRecord>): void {
+        __S.setUint16(4, 16, this);
+        __S.adopt(value, __S.getPointer(0, this));
+    }
+    disownLeaderRecord(): capnp.Orphan<LeaderRecord> { return __S.disown(this.getLeaderRecord()); }
+    getLeaderRecord(): LeaderRecord {
+        __S.testWhich("leaderRecord", __S.getUint16(4, this), 16, this);
+        return __S.getStruct(0, LeaderRecord, this);
+    }
+    hasLeaderRecord(): boolean { return !__S.isNull(__S.getPointer(0, this)); }
+    initLeaderRecord(): LeaderRecord {
+        __S.setUint16(4, 16, this);
+        return __S.initStructAt(0, LeaderRecord, this);
+    }
+    isLeaderRecord(): boolean { return __S.getUint16(4, this) === 16; }
+    setLeaderRecord(value: LeaderRecord): void {
+        __S.setUint16(4, 16, this);
         __S.copyFrom(value, __S.getPointer(0, this));
     }
     override toString(): string { return "PeerMessage_" + super.toString(); }
@@ -801,6 +822,31 @@ export class Stuck extends __S {
     setRecordedHash(value: bigint): void { __S.setUint64(16, value, this); }
     override toString(): string { return "Stuck_" + super.toString(); }
 }
+export class LeaderRecord extends __S {
+    static override readonly _capnp = { displayName: "LeaderRecord", id: "90f622ee29d700f9", size: new __O(8, 1) };
+    static _Ranges: capnp.ListCtor<LedRange>;
+    getOrigin(): number { return __S.getUint32(0, this); }
+    setOrigin(value: number): void { __S.setUint32(0, value, this); }
+    adoptRanges(value: capnp.Orphan<capnp.List<LedRange>>): void { __S.adopt(value, __S.getPointer(0, this)); }
+    disownRanges(): capnp.Orphan<capnp.List<LedRange>> { return __S.disown(this.getRanges()); }
+    getRanges(): capnp.List<LedRange> { return __S.getList(0, LeaderRecord._Ranges, this); }
+    hasRanges(): boolean { return !__S.isNull(__S.getPointer(0, this)); }
+    initRanges(length: number): capnp.List<LedRange> { return __S.initList(0, LeaderRecord._Ranges, length, this); }
+    setRanges(value: capnp.List<LedRange>): void { __S.copyFrom(value, __S.getPointer(0, this)); }
+    override toString(): string { return "LeaderRecord_" + super.toString(); }
+}
+export class LedRange extends __S {
+    static override readonly _capnp = { displayName: "LedRange", id: "9aecb6cbfbcfe948", size: new __O(24, 0) };
+    getFirstIndex(): bigint { return __S.getUint64(0, this); }
+    setFirstIndex(value: bigint): void { __S.setUint64(0, value, this); }
+    getLastIndex(): bigint { return __S.getUint64(8, this); }
+    setLastIndex(value: bigint): void { __S.setUint64(8, value, this); }
+    getFirstHash(): number { return __S.getUint32(16, this); }
+    setFirstHash(value: number): void { __S.setUint32(16, value, this); }
+    getLastHash(): number { return __S.getUint32(20, this); }
+    setLastHash(value: number): void { __S.setUint32(20, value, this); }
+    override toString(): string { return "LedRange_" + super.toString(); }
+}
 export class RulesNotice extends __S {
     static override readonly _capnp = { displayName: "RulesNotice", id: "8d4b79072ddc60fd", size: new __O(8, 0) };
     getHasRules(): boolean { return __S.getBit(0, this); }
@@ -828,3 +874,4 @@ export class SignOfLife extends __S {
     override toString(): string { return "SignOfLife_" + super.toString(); }
 }
 Hello._Recoveries = capnp.CompositeList(Recovery);
+LeaderRecord._Ranges = capnp.CompositeList(LedRange);

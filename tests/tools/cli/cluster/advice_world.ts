@@ -87,8 +87,8 @@ export class AdviceWorld extends LineWorld {
   readonly #authority = new FakeHost();
   readonly #flags = new Map<number, string>();
 
-  constructor() {
-    super(1, { nodeCount: 0 });
+  constructor(seed = 1) {
+    super(seed, { nodeCount: 0 });
     this.endpoints = [nodeAddress(1)];
   }
 
