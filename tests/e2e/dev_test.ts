@@ -217,7 +217,7 @@ describe("raft dev", () => {
       );
       await dev.call("propose", "renew");
       const replies = {
-        "help": /reload.+\n.*reset/,
+        "help": /reload[^]+reset/,
         "state": /invoices: \[/,
         "state none": /exit 2/,
         "work": /renew/,
