@@ -177,6 +177,8 @@ const sentences: Record<Exclude<keyof typeof advice, InCommandsOnly>, readonly W
     advice.stuckAdvice({ passed: passed!, unknown: unknown! })
   ),
   stuckMessage: [advice.stuckMessage([1, 2], { reason: "Why", passed: [], unknown: [] })],
+  FAILED_WORK_ADVICE: [advice.FAILED_WORK_ADVICE],
+  PAUSE_FORMAT_FIX: advice.PAUSE_FORMAT_FIX,
   TYPED_CODE_FIX: [advice.TYPED_CODE_FIX],
   OTHER_CODE_FIX: [advice.OTHER_CODE_FIX],
   endNeedFix: [advice.endNeedFix([1, 2])],

@@ -140,6 +140,17 @@ export const REQUEST_TIME_LIMIT_FIX: readonly Words[] = [
   },
 ];
 
+export const FAILED_WORK_ADVICE =
+  "to retry or cancel work, first list it, with the command line: raft work ls --state failed";
+
+export const PAUSE_FORMAT_FIX: readonly Words[] = [
+  "upgrade every node and the library of the state machine, and let no node hold the format",
+  {
+    program: "until then, pause effects by restarting every node with pauseEffects",
+    command: "until then, pause effects by restarting every node with --pause-effects",
+  },
+];
+
 export interface PastEntry {
   /** The members that have applied the entry. */
   readonly passed: readonly NodeId[];

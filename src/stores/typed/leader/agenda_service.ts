@@ -6,6 +6,7 @@
 import { counted } from "../../../base/counted.ts";
 import type { LeaderHost, LeaderService } from "../../../core/state_machine/leader_service.ts";
 import type { MachineAgenda } from "../../../core/state_machine/machine_agenda.ts";
+import { FAILED_WORK_ADVICE } from "../../../core/state_machine/state_machine_advice.ts";
 import type { Note } from "../../../core/wire/messages/note_codes.ts";
 import { type OperatorActions, serveOperator } from "../../../core/wire/messages/operator_call.ts";
 import { describePause } from "../state/effect_pause.ts";
@@ -34,7 +35,7 @@ function failureNotes({ agenda, logTimeMs }: AgendaHost): Note[] {
   if (recent.length < work.counts.failed) {
     const all = work.failedBetween(-Infinity, Infinity);
     const message = `the list of failed work has ${counted(all.length, "item")} ` +
-      `(${namesOf(all)}) to retry or cancel: raft work ls --state failed`;
+      `(${namesOf(all)}); ${FAILED_WORK_ADVICE}`;
     notes.push({ code: "work_unresolved", message });
   }
   return notes;

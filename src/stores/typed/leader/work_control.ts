@@ -16,6 +16,7 @@ import type {
   SteerResult,
   WorkItem,
 } from "../../../core/state_machine/machine_agenda.ts";
+import { PAUSE_FORMAT_FIX } from "../../../core/state_machine/state_machine_advice.ts";
 import type { OperatorCall } from "../../../core/wire/messages/operator_call.ts";
 import { decodeResponse } from "../messages.ts";
 import { SeededRandom } from "../seeded_random.ts";
@@ -67,10 +68,7 @@ export class WorkControl {
     const { pause } = this.work;
     if (pause === undefined) {
       throw new RefusedError(`This request needs data format ${APPLICATION_FORMAT}`, [], {
-        fix: [
-          "upgrade every node and the library of the state machine, and let no node hold the format",
-          "until then, pause effects by restarting every node with --pause-effects",
-        ],
+        fix: PAUSE_FORMAT_FIX,
       });
     }
     // A misspelled name would let the operator believe that the effect has stopped.
