@@ -37,7 +37,6 @@ import {
   type NodeId,
   withMachineVersion,
 } from "../../../base/types.ts";
-import { formatSize } from "../../config/units.ts";
 import {
   createMarkerFile,
   CREATING_MARK,
@@ -226,9 +225,10 @@ async function checkSpace(files: FileSystem, path: string, neededBytes: number):
   if (await files.size(`${path}/${RESTORING_MARK}`) !== null) await makeSubdirectories(files, path);
   const freeBytes = await files.freeBytes(path) ?? Infinity;
   if (freeBytes >= neededBytes) return;
+  const missingMebibytes = Math.ceil((neededBytes - freeBytes) / 2 ** 20);
   throw new RefusedError(
     `Cannot restore into "${path}": its disk has too little free space`,
-    [`the replay needs at least ${formatSize(neededBytes)}, and ${formatSize(freeBytes)} are free`],
+    [`the archived changes and the copies of the backup need at least ${missingMebibytes}MiB more`],
     { fix: ["use a larger disk", EARLIER_POINT_FIX] },
   );
 }
