@@ -107,6 +107,7 @@ type InCommandsOnly =
   | "RECOVERING_FIX"
   | "REJOIN_SPACE_FIX"
   | "REPAIR_FIX"
+  | "leaderDiffersReason"
   | "replayDiffersReason"
   | "SAME_CODE_FIX"
   | "REJOIN_UNNEEDED_FIX"

@@ -6,7 +6,6 @@
 import { CLI } from "cliffy";
 import type { CommandContext } from "../../command.ts";
 import { resolveSettings } from "../../settings/resolve_settings.ts";
-import { workLs } from "../work_command.ts";
 import type { Reloader } from "./reloader.ts";
 
 /**
@@ -29,6 +28,7 @@ export interface DevPrompt {
 }
 
 async function listWork(context: CommandContext, id: string | undefined): Promise<void> {
+  const workLs = await context.catalogue.find(({ name }) => name === "work ls")!.load();
   const endMs = context.host.nowMs() + context.globals.timeoutMs;
   const remainingMs = (): number => Math.max(0, endMs - context.host.nowMs());
   const options = resolveSettings(workLs.options, { flags: {}, environment: {}, file: null });
