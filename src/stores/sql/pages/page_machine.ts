@@ -23,7 +23,7 @@ import type { JournalPage } from "./page_journal.ts";
 import { restorePageFiles, snapshotChunks } from "./page_snapshot.ts";
 
 /** A new leader must flush its changed pages before it serves, so their number stays small. */
-const FLUSH_PAGES = 1024;
+export const FLUSH_PAGES = 1024;
 const FLUSH_RETRY_MS = 1_000;
 
 const APPLIED = Uint8Array.of(1);
@@ -37,7 +37,9 @@ export function wasApplied(result: Uint8Array): boolean {
 export class PageMachine implements PersistentStateMachine {
   /** Each listener is called after a change has become visible. */
   readonly changeListeners: Set<(change: PartHeader) => void> = new Set();
-  /** Makes the leader's service run a checkpoint. */
+  /** While set, it collects the numbers of the pages that change. */
+  changedPages: Set<number> | null = null;
+  /** Makes the service that holds the files flush them. */
   onOversized: () => void = () => {};
   readonly #assertions = new PageAssertions();
   #files: PageFiles | null = null;
@@ -206,6 +208,7 @@ export class PageMachine implements PersistentStateMachine {
 
   #setPage(number: number, page: JournalPage | null): void {
     const { state: { dirtyPages, checksums }, journal } = this.files;
+    this.changedPages?.add(number);
     const old = dirtyPages.get(number);
     if (old !== undefined) journal.markReplaced(old);
     if (page === null) dirtyPages.delete(number);
@@ -219,7 +222,7 @@ export class PageMachine implements PersistentStateMachine {
     this.#checksumSum = this.files.state.checksums.reduce((sum, one) => (sum + one) >>> 0, 0);
   }
 
-  /** On the leader, the SQL service holds the files and decides when to flush. */
+  /** While SQLite runs, its service holds the files and decides when to flush. */
   #flushIfDue(pagesMin: number = FLUSH_PAGES): void {
     const files = this.#files;
     if (!files || this.#fileUsers.size > 0 || files.state.dirtyPages.size < pagesMin) return;
