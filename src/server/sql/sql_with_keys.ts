@@ -162,7 +162,8 @@ export class SqlWithKeys extends SqlMachine {
       formats: {
         useFormat: (format) => void (this.#areKeysOn = format >= APPLICATION_FORMAT),
         formatOf: (command) => hasSqlMagic(command) ? FORMAT_MIN : APPLICATION_FORMAT,
-        formatOfQuery: () => APPLICATION_FORMAT,
+        // A health check sends an empty query, and would take the refusal for a lost quorum.
+        formatOfQuery: (query) => query.length === 0 ? FORMAT_MIN : APPLICATION_FORMAT,
         renumber: (index) => {
           if (this.#areKeysOn) this.#keysToChange().renumber(index);
         },
