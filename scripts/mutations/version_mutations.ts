@@ -74,7 +74,7 @@ const mutations: readonly Mutation[] = [
     name: "stuck_node_serves",
     fault: "a node serves reads from a partial state after its state machine has thrown",
     file: "src/core/driver/apply/apply_loop.ts",
-    find: "    this.#listener.onApplyFailed(",
+    find: "    this.#listener.onApplyFailed(\n",
     replace:
       "    this.#isPartiallyApplied = false;\n    if (index === 0) this.#listener.onApplyFailed(",
   },
