@@ -171,6 +171,24 @@ async function audit(stream: HranaStream): Promise<void> {
   count("audits");
 }
 
+/** Reads outside a transaction, so that the receiving node runs the statement itself. */
+async function readLocally(stream: HranaStream): Promise<void> {
+  const least = newest;
+  const [row] = await stream.execute(
+    `SELECT position, id, (SELECT sum(balance) FROM accounts),
+       (SELECT count(*) FROM receipts WHERE slot = ${randomInt(200)} AND content != ${CONTENT})
+     FROM transfers ORDER BY 1 DESC LIMIT 1`,
+    { closes: randomInt(2) === 0 },
+  );
+  const position = Number(row?.[0] ?? 0);
+  check(position >= least, `Stale local read: position ${position}, expected at least ${least}`);
+  if (row === undefined) return;
+  seen.add(`${position}|${row[1]}`);
+  check(Number(row[2]) === ACCOUNTS * BALANCE && row[3] === "0", `Torn local read: ${row}`);
+  newest = Math.max(newest, position);
+  count("reads outside transactions");
+}
+
 /** Runs transactions on one stream, until one of them fails or is left open. */
 async function useStream(work: typeof audit, stream: HranaStream): Promise<void> {
   try {
@@ -265,6 +283,9 @@ async function injectFaults(): Promise<void> {
     const node = pick([leader, pick(nodes)]);
     log(`${name} (node ${node.id}, leader ${leader.id}) after ${acknowledged.size} commits`);
     count(`fault: ${name}`);
+    for (const follower of cluster.base.others(leader)) {
+      if (childrenOf(follower.process.pid).length > 0) count("followers with readers at a fault");
+    }
     await faults[name]!(node);
     await awaitCommits(name);
   }
@@ -341,6 +362,7 @@ await cluster.execute(`INSERT INTO accounts VALUES ${accounts.join()}`);
 const clients = [
   ...Array.from({ length: writers }, (_, i) => runClient(transfer, nodes[i % nodes.length]!)),
   ...nodes.map((node) => runClient(audit, node)),
+  ...nodes.map((node) => runClient(readLocally, node)),
 ];
 try {
   if (values.older !== undefined) await upgrade();

@@ -8,7 +8,8 @@ import type { CorePlanOverrides } from "../../tests/kit/core_plan.ts";
 
 /**
  * "cores" runs bare consensus cores and delivers their messages in any order. "decoders" runs the
- * fuzzer in tests/fuzz. The others run complete nodes on simulated machines.
+ * fuzzer in tests/fuzz. "followerReads" runs real SQLite processes.
+ * The others run complete nodes on simulated machines.
  */
 export type Simulator =
   | "clusters"
@@ -20,6 +21,7 @@ export type Simulator =
   | "disasters"
   | "health"
   | "sql"
+  | "followerReads"
   | "billing"
   | "cores"
   | "decoders";

@@ -75,6 +75,8 @@ const runs: Record<Simulator, () => Promise<(seed: number) => Promise<void>>> = 
     const { simulateSql } = await import("../../tests/stores/sql/simulation/simulate_sql.ts");
     return async (seed) => void await simulateSql(seed);
   },
+  followerReads: async () =>
+    (await import("../../tests/stores/sql/follower/compare_follower.ts")).compareFollower,
   billing: async () => {
     const { runBilling } = await import("../../tests/stores/typed/billing_run.ts");
     return async (seed) => void await runBilling(seed);

@@ -55,7 +55,7 @@ import { securedRuntime } from "./connections/secured_runtime.ts";
 import { explicitCommandId } from "./idempotency_key.ts";
 import { OPTIONS, warnAboutTlsOptions } from "./known_options.ts";
 import type { Leader } from "./operations/leader_operation.ts";
-import { CallOperation } from "./operations/call_operation.ts";
+import { CallOperation, type CallRoute } from "./operations/call_operation.ts";
 import {
   EventsOperation,
   StatusOperation,
@@ -471,8 +471,15 @@ export class RaftClient {
    *
    * @ignore
    */
-  [sendCall](request: Uint8Array, options: RequestOptions): Promise<Uint8Array> {
-    return runOperation(this.#callContext(options), (within) => new CallOperation(within, request));
+  [sendCall](
+    request: Uint8Array,
+    options: RequestOptions,
+    route: CallRoute = {},
+  ): Promise<Uint8Array> {
+    return runOperation(
+      this.#callContext(options),
+      (within) => new CallOperation(within, request, route),
+    );
   }
 
   /**

@@ -7,6 +7,7 @@ import { httpTargets } from "./http_targets.ts";
 import { incidentTargets } from "./incident_targets.ts";
 import { machineTargets } from "./machine_targets.ts";
 import { nodeTargets } from "./node_targets.ts";
+import { sqlTargets } from "./sql_targets.ts";
 import { storageTargets } from "./storage_targets.ts";
 import { textTargets } from "./text_targets.ts";
 import { wireTargets } from "./wire_targets.ts";
@@ -16,6 +17,7 @@ export const targets: readonly Target[] = [
   ...wireTargets,
   ...machineTargets,
   ...storageTargets,
+  ...sqlTargets,
   ...textTargets,
   ...certificateTargets,
   ...nodeTargets,

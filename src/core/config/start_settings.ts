@@ -363,6 +363,10 @@ const configurableSettings = configurable({
     max: SQL_READERS_MAX,
     defaultNote: "4",
   })),
+  sqlFollowerReads: optional(choice(["on", "off"], {
+    summary: "With --store sql: run reads on this node while it is a follower; off forwards them",
+    defaultNote: "on",
+  })),
   sqlExtensions: optional(nameList({
     placeholder: "FILE,…",
     summary: "With --store sql: load these SQLite extensions. Use the same ones on every node",

@@ -54,6 +54,7 @@ export const startTopics: Readonly<Record<string, readonly SettingKey[]>> = {
     "sqlTransactionBytes",
     "sqlMaxBytes",
     "sqlReaders",
+    "sqlFollowerReads",
     "sqlExtensions",
   ],
   "HTTP API": ["api", "apiAllowHost", "apiTokens"],

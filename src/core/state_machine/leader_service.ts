@@ -6,8 +6,10 @@
  *
  * @module
  */
+import type { RaftError } from "../../base/errors.ts";
 import type { Clock, Random } from "../../base/runtime/runtime.ts";
 import type { LogTimeMs, MachineVersion } from "../../base/types.ts";
+import type { QueryFreshness } from "../wire/messages/client_messages.ts";
 import type { Note } from "../wire/messages/note_codes.ts";
 
 /** The node, for one term in which it is the leader. */
@@ -53,6 +55,8 @@ export interface ServiceCaller {
    * Several calls can share one signal, so remove a listener when its call has settled.
    */
   readonly signal?: AbortSignal | undefined;
+  /** Set for a stale read. `too_old` means that the node's state exceeds its maximum age. */
+  readonly staleRead?: "allowed" | "too_old" | undefined;
 }
 
 export interface LeaderService {
@@ -76,6 +80,36 @@ export interface LeaderService {
   close(): Promise<void>;
 }
 
+/** The node while it is not the leader. Its `propose` and `readBarrier` always reject. */
+export interface FollowerHost extends LeaderHost {
+  /** False if the node leads, stops, or cannot rely on its state. */
+  mayServe(): boolean;
+  hasLeader(): boolean;
+  /** False if the leader may run release 0.4, which cannot continue a stream of another node. */
+  leaderAcceptsBatons(): boolean;
+  /** Calls `done` with null when the applied state is recent enough, possibly at once. */
+  confirmRead(freshness: QueryFreshness, done: (error: RaftError | null) => void): void;
+}
+
+export interface LocalRead {
+  /** Its `may` is `read`. */
+  readonly caller: ServiceCaller;
+  readonly freshness: QueryFreshness;
+  /** Throws a `DeniedError`, or another error if the node does not know the access rules. */
+  authorize(): void;
+}
+
+/** Runs the calls that need no leader. */
+export interface FollowerService
+  extends Pick<LeaderService, "notes" | "longestWaitMs" | "residentBytes"> {
+  /** Returns or resolves with null if the leader must run the call. The call then had no effect. */
+  read(request: Uint8Array, options: LocalRead): Promise<Uint8Array | null> | null;
+  /** Serves an operator's call about the reads on this node. */
+  operate(request: Uint8Array, caller: ServiceCaller): Promise<Uint8Array>;
+  /** Ends the running reads, and releases the state machine's files. */
+  interrupt(): void;
+}
+
 /** A symbol, so that no method of an application's state machine is mistaken for the hook. */
 export const START_SERVICE: unique symbol = Symbol.for("raft.startService");
 
@@ -86,4 +120,5 @@ export interface ServedMachine {
   disksMeasured?(ownBytes: number, quorumBytes: number, freeBytes: number | null): Promise<void>;
   /** Called after a leader has applied all entries of earlier terms. */
   [START_SERVICE](host: LeaderHost): LeaderService;
+  createFollowerService?(host: FollowerHost): FollowerService;
 }

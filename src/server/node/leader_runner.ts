@@ -1,5 +1,6 @@
 /**
- * Runs a store's `LeaderService` while this node is the leader, and passes calls to it.
+ * Runs a store's `LeaderService` while this node is the leader, and passes calls to it. On other
+ * servers, it passes calls to the store's `FollowerService`.
  *
  * @module
  */
@@ -11,6 +12,8 @@ import type { ProposalSink, QuerySink } from "../../core/driver/requests/request
 import { DurationHistogram, type SqlReadings } from "../../core/observability/node_readings.ts";
 import { RequestIds } from "../../core/state_machine/exactly_once/command_id.ts";
 import {
+  type FollowerHost,
+  type FollowerService,
   type LeaderHost,
   type LeaderService,
   START_SERVICE,
@@ -18,6 +21,9 @@ import {
 import type { Store } from "../../core/state_machine/store.ts";
 import type { Caller, CallOptions } from "../../core/wire/messages/hello.ts";
 import type { Note } from "../../core/wire/messages/note_codes.ts";
+import { decodeOperatorCall } from "../../core/wire/messages/operator_call.ts";
+import { decodeStaleCall } from "../../core/wire/messages/stale_call.ts";
+import { createFollowerHost } from "./follower_host.ts";
 import type { AccessControl } from "./clients/access_control.ts";
 import type { Dependencies } from "./dependencies.ts";
 import type { DriverLoop } from "../../core/driver/driver_loop.ts";
@@ -63,6 +69,7 @@ export class LeaderRunner {
   readonly #store: Store;
   readonly #requestIds: RequestIds;
   #activeService: { readonly term: Term; readonly service: LeaderService } | null = null;
+  #follower: { readonly host: FollowerHost; readonly service: FollowerService } | null = null;
   /** Two services must never use the state machine's files at the same time. */
   #closing: Promise<void> | null = null;
   readonly #counters = { statements: 0, errors: {}, durations: new DurationHistogram() };
@@ -84,22 +91,51 @@ export class LeaderRunner {
   }
 
   get notes(): readonly Note[] {
-    const notes = this.#activeService?.service.notes ?? [];
+    const notes = (this.#activeService ?? this.#follower)?.service.notes ?? [];
     return this.#store.agenda && this.#pausesEffects ? [PAUSED_NOTE, ...notes] : notes;
   }
 
   get readings(): SqlReadings {
-    const { longestWaitMs = 0, residentBytes = 0 } = this.#activeService?.service ?? {};
+    const { longestWaitMs = 0, residentBytes = 0 } =
+      (this.#activeService ?? this.#follower)?.service ?? {};
     const databaseBytes = this.#store.calls?.databaseBytes ?? 0;
     return { ...this.#counters, databaseBytes, longestWaitMs, residentBytes };
+  }
+
+  /** See `Requests.callLocally`. The node must be running. */
+  callLocally(
+    request: Uint8Array,
+    caller: Caller | null,
+    options: CallOptions = {},
+  ): Promise<Uint8Array | null> | null {
+    if (this.#deps.driver()!.isLeader) return null;
+    const { signal, address } = options;
+    const stale = decodeStaleCall(request);
+    const staleRead = stale ? "allowed" : undefined;
+    return this.#followerService()?.read(stale?.request ?? request, {
+      caller: { name: caller?.name ?? "", may: "read", address, signal, staleRead },
+      freshness: stale ? { consistency: "stale", maxAgeMs: stale.maxAgeMs } : LINEARIZABLE,
+      authorize: () => this.#authorize(caller, options),
+    }) ?? null;
   }
 
   /** The node must be running. */
   async call(
     request: Uint8Array,
     caller: Caller | null,
-    { signal, address, isUnrestricted }: CallOptions = {},
+    options: CallOptions = {},
   ): Promise<Uint8Array> {
+    const { signal, address } = options;
+    const name = caller?.name ?? "";
+    const follower = decodeOperatorCall(request)?.isLocal === true && this.#followerService();
+    if (follower) {
+      return await follower.operate(request, { name, may: this.#authorize(caller, options) });
+    }
+    const local = this.callLocally(request, caller, options);
+    const reply = local && await local;
+    if (reply !== null) return reply;
+    const stale = decodeStaleCall(request);
+    if (stale !== null) request = stale.request;
     for (let heldMs = 0; !this.#admitsRequest(request); heldMs += CHECK_MS) {
       const driver = this.#deps.driver()!;
       if (this.#isClosed) throw new ShutdownError("The node is stopping");
@@ -113,12 +149,14 @@ export class LeaderRunner {
       await sleep(this.#deps.clock, CHECK_MS);
     }
     if (signal?.aborted) throw new AbortedError(signal, "no");
-    const client = { caller, address: address ?? "" };
-    const may = isUnrestricted ? "operate" : this.#deps.access.authorizeCall(client);
+    const granted = this.#authorize(caller, options);
+    const may = stale ? "read" : granted;
+    const isTooOld = stale?.maxAgeMs && this.#deps.driver()!.stateAgeMs > stale.maxAgeMs;
+    const staleRead = isTooOld ? "too_old" : stale ? "allowed" : undefined;
     this.#startedCount += 1;
     try {
-      const name = caller?.name ?? "";
-      return await this.#activeService!.service.call!(request, { name, may, address, signal });
+      const { service } = this.#activeService!;
+      return await service.call!(request, { name, may, address, signal, staleRead });
     } catch (error) {
       this.#stopIfAssertion(error);
       throw error;
@@ -163,6 +201,7 @@ export class LeaderRunner {
 
   /** Call this after entries were applied, and after the role or an alarm has changed. */
   update(): void {
+    if (this.#follower?.host.mayServe() === false) this.#follower.service.interrupt();
     const term = this.#readyLeaderTerm;
     const active = this.#activeService;
     if (active !== null && active.term !== term) {
@@ -194,6 +233,27 @@ export class LeaderRunner {
   get #pausesEffects(): boolean {
     const { pauseEffects, acceptReplay } = this.#deps.options;
     return pauseEffects === true || acceptReplay !== undefined;
+  }
+
+  #authorize(
+    caller: Caller | null,
+    { address = "", isUnrestricted }: CallOptions,
+  ): keyof typeof ROLES {
+    return isUnrestricted ? "operate" : this.#deps.access.authorizeCall({ caller, address });
+  }
+
+  #followerService(): FollowerService | null {
+    const [{ calls }, driver] = [this.#store, this.#deps.driver()!];
+    if (this.#follower === null && calls?.createFollowerService && !driver.consensus.isWitness) {
+      // No node is the leader in term 0.
+      const host = createFollowerHost(
+        this.#createLeaderHost(driver, 0),
+        driver,
+        () => this.#isClosed,
+      );
+      this.#follower = { host, service: calls.createFollowerService(host) };
+    }
+    return this.#follower?.service ?? null;
   }
 
   #admitsRequest(request: Uint8Array): boolean {

@@ -516,6 +516,14 @@ export class RaftNode implements ServedNode {
       Promise.reject(consensus.isWitness ? leaderContact.notLeader() : noSqlStoreError());
   }
 
+  callLocally(
+    request: Uint8Array,
+    caller: Caller | null,
+    options?: CallOptions,
+  ): Promise<Uint8Array | null> | null {
+    return this.#driver && this.#calls && this.#calls.callLocally(request, caller, options);
+  }
+
   /** Cancels all watches of `sink` if `correlationId` is null. */
   cancelWatch(sink: WatchSink, correlationId: number | null): void {
     this.#driver?.watches.cancel(sink, correlationId);

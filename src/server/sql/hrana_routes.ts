@@ -5,6 +5,7 @@
  * @module
  */
 import { isOperatorCall } from "../../core/wire/messages/operator_call.ts";
+import { decodeStaleCall } from "../../core/wire/messages/stale_call.ts";
 import { invalidRequest, Problem } from "../gateways/api/problems.ts";
 import {
   sqlErrorBody,
@@ -18,26 +19,39 @@ import { IN_TRANSACTION } from "../../stores/sql/protocol/baton.ts";
 import { failureResponse, withoutBaton } from "../../stores/sql/protocol/failure_response.ts";
 import { decodeFailure, decodeImport, FAILURE_STATUS } from "../../stores/sql/protocol/sql_call.ts";
 import { type CallSender, deliverCall } from "./send_call.ts";
+import { withStaleReads } from "./stale_reads.ts";
 
-/** @throws {Problem} If there is no such route, or the body is not valid for it. */
+/** Some drivers append their path to the final slash of the URL. */
+const STALE_PREFIX = /^\/stale\/+/;
+
+/**
+ * @param staleMaxAgeMs If set, the request is a stale read on any path.
+ * @throws {Problem} If there is no such route, or the body is not valid for it.
+ */
 export async function serveHrana(
   { method, path, body, signal }: SqlRequest,
   sender: CallSender,
+  staleMaxAgeMs?: number,
 ): Promise<SqlResponse> {
-  const isCursor = path === "/v3/cursor";
-  if (method !== "POST" || !(isCursor || path === "/v2/pipeline" || path === "/v3/pipeline")) {
+  const route = path.replace(STALE_PREFIX, "/");
+  const isStale = route !== path || staleMaxAgeMs !== undefined;
+  if (isStale) sender = withStaleReads(sender, staleMaxAgeMs ?? 0);
+  const isCursor = route === "/v3/cursor";
+  if (method !== "POST" || !(isCursor || route === "/v2/pipeline" || route === "/v3/pipeline")) {
     const isRead = method === "GET" || method === "HEAD";
-    if (isRead && VERSION_PATHS.includes(path)) return sqlResponse(200, "{}");
+    if (isRead && VERSION_PATHS.includes(route)) return sqlResponse(200, "{}");
     throw new Problem("not_found", `There is no route for ${method} ${path.slice(0, 100)}`, {
       fix: [
         "POST JSON to /v2/pipeline, /v3/pipeline or /v3/cursor",
         "WebSocket and protobuf are not supported, so give a libSQL client an http:// or " +
-        "https:// URL without a path",
+        "https:// URL without a path, or with the path /stale/ for stale reads",
       ],
     });
   }
   const call = isCursor ? cursorToPipeline(body) : body;
-  if (call === null || decodeImport(call) !== null || isOperatorCall(call)) {
+  if (
+    call === null || decodeImport(call) !== null || isOperatorCall(call) || decodeStaleCall(call)
+  ) {
     throw invalidRequest("The body is not a JSON object", "send a Hrana request as JSON");
   }
   let reply = await deliverCall(sender, call, signal);

@@ -7,6 +7,7 @@ import { RaftError } from "../../base/errors.ts";
 import { type RequestOptions, sendCall } from "../../client/proposer.ts";
 import type { RaftClient } from "../../client/raft_client.ts";
 import type { Raft } from "../library/raft.ts";
+import { readForFollower } from "../../stores/sql/protocol/follower_pipeline.ts";
 import { hasBoundBaton, mayCommit } from "../../stores/sql/protocol/pipeline.ts";
 import { encodeFailure, type SqlFailure } from "../../stores/sql/protocol/sql_call.ts";
 import { SQL_REQUEST_BYTES_MAX } from "../../stores/sql/protocol/sql_limits.ts";
@@ -14,7 +15,13 @@ import { SQL_REQUEST_BYTES_MAX } from "../../stores/sql/protocol/sql_limits.ts";
 /** How often a read is sent if its replies are lost. */
 const ATTEMPTS_MAX = 4;
 
-const NO_LEADER_CODES: readonly string[] = ["no_quorum", "overloaded", "shutdown", "unreachable"];
+const NO_LEADER_CODES: readonly string[] = [
+  "no_quorum",
+  "overloaded",
+  "shutdown",
+  "unreachable",
+  "too_stale",
+];
 
 const CANCELLED: SqlFailure = {
   code: "UNAVAILABLE",
@@ -33,7 +40,10 @@ export function createCallSender(
   options: Pick<RequestOptions, "timeoutMs">,
 ): CallSender {
   const client = sendCall in target ? target : target.client;
-  return { call: (request, signal) => client[sendCall](request, { ...options, signal }) };
+  const isRead = (request: Uint8Array): boolean => readForFollower(request, false) !== null;
+  return {
+    call: (request, signal) => client[sendCall](request, { ...options, signal }, { isRead }),
+  };
 }
 
 /**

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { invalidArgument } from "../../base/checks.ts";
+import { checkFreshness, checkObject, invalidArgument } from "../../base/checks.ts";
 import type { Bytes } from "../../base/types.ts";
 import { clusterClient, sendCall } from "../../client/proposer.ts";
 import type { RaftClient } from "../../client/raft_client.ts";
@@ -16,17 +16,28 @@ import { createCallSender } from "./send_call.ts";
 /**
  * Returns a `fetch` function for a libSQL client, as in
  * `createClient({ url: "http://raft", fetch: sqlFetch(raft) })`. It ignores the host in the URL, and
- * sends each request to the cluster's leader with the permissions of `target`. Aborting a request
- * rejects it at once, and the leader cancels it unless its commit has begun.
+ * sends each request with the permissions of `target`. A node in this process runs reads itself, and
+ * sends the rest to the leader. Aborting a request rejects it at once, and cancels it unless its
+ * commit has begun.
  *
  * @param target A node in this process, or a client of the cluster.
+ * @param options With `consistency: "stale"`, reads need no quorum and may miss recent commits, and
+ * writes fail. `maxAgeMs` then limits the age of the data; the default, 0, allows any age.
  * @returns The function for the client's `fetch` option.
  */
 export function sqlFetch(
   target: Raft | RaftClient,
+  options: { readonly consistency?: "linearizable" | "stale"; readonly maxAgeMs?: number } = {},
 ): (input: Request | URL | string, init?: RequestInit) => Promise<Response> {
   if (![sendCall, clusterClient].some((key) => key in Object(target))) {
     throw invalidArgument("the target", target, "a Raft or a RaftClient");
+  }
+  checkObject("the options", options);
+  checkFreshness(options);
+  const { consistency, maxAgeMs = 0, ...others } = options;
+  const [unknown] = Object.keys(others);
+  if (unknown !== undefined) {
+    throw invalidArgument("the option", unknown, "consistency or maxAgeMs");
   }
   return async (input, init) => {
     // Some libSQL clients use their own `Request` class, which the global one cannot copy.
@@ -40,6 +51,7 @@ export function sqlFetch(
     const served = serveHrana(
       { method, path: new URL(url).pathname, body: bytes, signal },
       createCallSender(target, {}),
+      consistency === "stale" ? maxAgeMs : undefined,
     ).catch((error) => sqlErrorResponse(errorToProblem(error)));
     const { status, contentType, body } = await unlessAborted(served, signal);
     return new Response(body as string | Bytes, {

@@ -47,7 +47,8 @@ export function sqlStore(
     if (!names.includes(name)) {
       throw invalidArgument("the limit", name, `one of ${names.join(", ")}`);
     }
-    checkNumber(name, value, RANGES[name as keyof SqlLimits]);
+    if (name !== "followerReads") checkNumber(name, value, RANGES[name as keyof typeof RANGES]);
+    else if (typeof value !== "boolean") throw invalidArgument(name, value, "true or false");
   }
   const files = requireSqlite(extensions);
   const start: StartSqlProcess = (path, listener) => startSqliteProcess(path, listener, files);

@@ -5,12 +5,14 @@
  */
 import { formatSize } from "../../core/config/units.ts";
 import {
+  type FollowerHost,
   type LeaderHost,
   type ServedMachine,
   START_SERVICE,
 } from "../../core/state_machine/leader_service.ts";
 import type { NodeStatus } from "../../core/wire/messages/node_status.ts";
 import type { Note } from "../../core/wire/messages/note_codes.ts";
+import { FollowerReads } from "./follower/follower_reads.ts";
 import { SqlService } from "./leader/sql_service.ts";
 import { freePageCount } from "./pages/database_header.ts";
 import { PageMachine } from "./pages/page_machine.ts";
@@ -98,6 +100,12 @@ export class SqlMachine extends PageMachine implements ServedMachine {
       };
     };
     return new SqlService({ host, machine: this, startProcess, limits, pagesMax });
+  }
+
+  createFollowerService(host: FollowerHost): FollowerReads {
+    const [startProcess, { limits }] = [this.#startProcess, this];
+    const pagesMax = (): { database: number; change: number } => ({ database: 0, change: 0 });
+    return new FollowerReads({ host, machine: this, startProcess, limits, pagesMax });
   }
 
   /** Later writes reuse the free pages. Returns 0 while the database cannot be read. */

@@ -223,6 +223,12 @@ export interface Requests {
    * the service to cancel the call, which still settles with its true outcome.
    */
   call(request: Uint8Array, caller: Caller | null, options?: CallOptions): Promise<Uint8Array>;
+  /** Runs a read on a follower. Returns or resolves with null if the leader must run the call. */
+  callLocally?(
+    request: Uint8Array,
+    caller: Caller | null,
+    options?: CallOptions,
+  ): Promise<Uint8Array | null> | null;
   /** Changes the membership atomically. Resolves after the change is committed. */
   changeMembership(
     request: MembershipRequest,

@@ -32,12 +32,12 @@ export type SqlRoutes = (
 export const SQL_ROUTES: unique symbol = Symbol.for("raft.sqlRoutes");
 
 /** Clients request these paths to find the protocol version. They send no token with them. */
-export const VERSION_PATHS: readonly string[] = ["/v2", "/v3"];
+export const VERSION_PATHS: readonly string[] = ["/v2", "/v3", "/stale/v2", "/stale/v3"];
 
 /** libSQL clients read an error only if the content type has no parameters. */
 const JSON_TYPE = "application/json";
 
-const SQL_PATH = /^\/v[23](?:-protobuf)?(?:\/pipeline|\/cursor)?$/;
+const SQL_PATH = /^(?:\/stale)?\/v[23](?:-protobuf)?(?:\/pipeline|\/cursor)?$/;
 
 const CODES: Readonly<Record<number, string>> = {
   401: "DENIED",

@@ -118,9 +118,14 @@ class Forwarder implements LeaderRequests {
 
   async call(request: Uint8Array, _: Caller | null, options?: CallOptions): Promise<Uint8Array> {
     const { signal, address: origin } = options ?? {};
+    const { node } = this.#options;
+    // Without a leader, `node.call` makes this attempt.
+    const local = node.leader && node.callLocally?.(request, this.#caller, options);
+    const reply = local && await local;
+    if (reply) return reply;
     if (signal?.aborted) throw new AbortedError(signal, "no");
     const link = this.#linkToLeader();
-    if (link === null) return await this.#options.node.call(request, this.#caller, options);
+    if (link === null) return await node.call(request, this.#caller, options);
     const message = { type: "call" as const, correlationId: 0, request, origin };
     const cancel = (): void => link.connection.cancelCall(message);
     signal?.addEventListener("abort", cancel);

@@ -1,10 +1,14 @@
 /**
- * Shows the pending calls and the open transactions to an operator, and kills them.
+ * Shows the pending calls and the open transactions to an operator, kills them, and records
+ * their outcomes.
  *
  * @module
  */
 import type { ArrayQueue } from "../../../base/collections/array_queue.ts";
 import type { LeaderHost } from "../../../core/state_machine/leader_service.ts";
+import { formatDuration } from "../../../core/config/units.ts";
+import type { Note } from "../../../core/wire/messages/note_codes.ts";
+import type { SqlLimits } from "../protocol/sql_limits.ts";
 import { forEachStatement, parsePipeline } from "../protocol/pipeline.ts";
 import { withoutLiterals } from "../protocol/tokenizer.ts";
 import type { Scheduler } from "./scheduler.ts";
@@ -15,13 +19,25 @@ const TEXT_LENGTH_MAX = 1_000;
 const SHOWN_SQL_MAX = { count: 64, length: 4_000 };
 const LISTED_MAX = 1_000;
 const KILL_WAIT_MS = 3_000;
+const SLOW_MS = 1_000;
+const LONG_WAIT_MS = 5_000;
 
 type Item = Record<"id" | "client" | "address" | "state" | "statement", string>;
 export type Listing = { items: (Item & { lock: string | null; ageMs: number })[]; total: number };
 type Work = { host: LeaderHost; calls: ArrayQueue<PipelineCall>; scheduler: Scheduler | undefined };
 
-export function stateOf(call: PipelineCall): string {
+function stateOf(call: PipelineCall): string {
   return call.stream?.worker?.tasks[0]?.job?.call === call ? "running" : call.state;
+}
+
+export function longestWaitOf(calls: Work["calls"], { clock }: LeaderHost): number {
+  const oldest = calls.toArray().find((call) => stateOf(call).startsWith("waiting"));
+  return oldest ? clock.nowMs() - oldest.arrivedMs : 0;
+}
+
+export function waitingNotes(ms: number, { statementTimeoutMs }: SqlLimits): Note[] {
+  const message = `a SQL request has waited ${formatDuration(ms)} for the write lock or a reader`;
+  return ms >= Math.min(LONG_WAIT_MS, statementTimeoutMs) ? [{ code: "sql_waiting", message }] : [];
 }
 
 /** The holder of the write lock is first, then the oldest. A call has the id of its transaction. */
@@ -89,6 +105,33 @@ function statementText({ body, stream }: Origin, format = (sql: string): string 
     if (text.length <= TEXT_LENGTH_MAX) text += `${text && "; "}${format(sql || "(stored SQL)")}`;
   });
   return text.length > TEXT_LENGTH_MAX ? `${text.slice(0, TEXT_LENGTH_MAX)}…` : text;
+}
+
+/** Counts the finished calls, and logs those that were slow or denied. */
+export class OutcomeLog {
+  readonly #host: LeaderHost;
+  #nextQueueLogMs = 0;
+
+  constructor(host: LeaderHost) {
+    this.#host = host;
+  }
+
+  record(call: PipelineCall, error: string | undefined): void {
+    const host = this.#host;
+    const { counters } = host;
+    const nowMs = host.clock.nowMs();
+    counters.statements += call.pipeline.statements.length;
+    counters.durations.add(nowMs - call.arrivedMs);
+    if (error !== undefined) counters.errors[error] = (counters.errors[error] ?? 0) + 1;
+    if (error === "DENIED" && !call.caller.staleRead) {
+      host.audit(call.caller, "write_sql", "denied");
+    }
+    // Thousands of waiting calls can time out at once, so one per second is logged.
+    const logsQueue = error === "QUEUE_TIMEOUT" && nowMs >= this.#nextQueueLogMs;
+    if (logsQueue) this.#nextQueueLogMs = nowMs + 1_000;
+    if (logsQueue || error === "STATEMENT_TIMEOUT") logStatement(host, call, error);
+    else if (call.ranMs >= SLOW_MS) logStatement(host, call);
+  }
 }
 
 /** The journal must not record these events, because every client can read it. */

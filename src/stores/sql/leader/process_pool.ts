@@ -61,6 +61,10 @@ export class ProcessPool {
     return this.#failedPurpose !== null;
   }
 
+  get residentBytes(): number {
+    return [...this.workers].reduce((sum, one) => sum + (one.process.residentBytes?.() ?? 0), 0);
+  }
+
   get isIdle(): boolean {
     for (const { tasks } of this.workers) if (tasks.length > 0) return false;
     return true;

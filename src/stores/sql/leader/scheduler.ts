@@ -45,9 +45,15 @@ const BEGIN_RESULTS = new TextEncoder().encode(
   JSON.stringify([{ type: "ok", response: { type: "execute", result: NO_ROWS } }]),
 );
 
+/** Decides when a reply may be sent. */
+export type ReplyGate = Pick<
+  Committer,
+  "latestPosition" | "nextRound" | "isConfirmed" | "holdReply" | "requestRound" | "close"
+>;
+
 interface SchedulerOwner {
   readonly databasePath: string;
-  readonly committer: Committer;
+  readonly committer: ReplyGate;
   /** Called after each task that had the write lock. */
   afterWriteTask(position: WalPosition): void;
   /** Discards the WAL, and restarts all processes. It must call `stop`. */
@@ -98,7 +104,9 @@ export class Scheduler {
     const stream = this.#findStream(call);
     if ("code" in stream) return call.reply(stream);
     const { committer } = this.#owner;
-    const job = { call, stream: call.stream = stream, round: committer.nextRound };
+    // A stale read needs no new round. It still waits for the commits that it has seen.
+    const round = call.caller.staleRead === "allowed" ? 0 : committer.nextRound;
+    const job = { call, stream: call.stream = stream, round };
     if (call.caller.signal?.aborted) return this.#reject(job, CALLER_GONE);
     const mayWrite = stream.worker === null ? probablyWrites(call) : stream === this.lock.holder;
     call.state = mayWrite ? "waiting_for_lock" : "waiting_for_reader";
@@ -190,6 +198,11 @@ export class Scheduler {
   async pauseWrites(): Promise<void> {
     if (this.#isStopped) return;
     await new Promise<void>((resolve) => this.lock.pause(this.#wakePauser = resolve));
+  }
+
+  /** Makes later tasks use new connections, which read the schema and the statistics again. */
+  replaceConnections(): void {
+    this.#statisticsVersion += 1;
   }
 
   resumeWrites(): void {
@@ -329,7 +342,7 @@ export class Scheduler {
     // SQLite has rebuilt the WAL's index after a crash, so the position no longer counts commits.
     const isRebuilt = position.commits === 0 && position.frames > 0;
     if (isRebuilt || position.commits < task.knownCommits) this.#owner.restart();
-    if (report.hasAnalyzed) this.#statisticsVersion += 1;
+    if (report.hasAnalyzed) this.replaceConnections();
     if (report.suspectsDamage) void this.#parts.machine.checkFiles();
     const before = mayWrite ? this.writtenPosition : position;
     if (mayWrite) {

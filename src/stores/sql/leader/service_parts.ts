@@ -31,7 +31,7 @@ export interface PipelineCall {
   readonly arrivedMs: number;
   stream: Stream | null;
   /** A call that a process is running keeps the state of its last wait. */
-  state: "starting" | "waiting_for_lock" | "waiting_for_reader" | "replicating";
+  state: "starting" | "waiting_for_lock" | "waiting_for_reader" | "replicating" | "ended";
   ranMs: number;
   /** True after the call was taken from behind a slow statement. It then needs an idle process. */
   needsIdleProcess: boolean;

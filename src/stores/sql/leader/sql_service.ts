@@ -7,7 +7,6 @@ import { assert } from "../../../base/assert.ts";
 import { ArrayQueue } from "../../../base/collections/array_queue.ts";
 import { NoQuorumError } from "../../../base/errors.ts";
 import { pause } from "../../../base/runtime/pause.ts";
-import { formatDuration } from "../../../core/config/units.ts";
 import type { LeaderService, ServiceCaller } from "../../../core/state_machine/leader_service.ts";
 import type { Note } from "../../../core/wire/messages/note_codes.ts";
 import { isOperatorCall, serveOperator } from "../../../core/wire/messages/operator_call.ts";
@@ -22,7 +21,14 @@ import {
   CLEAR_ALARM,
   SQL_REQUEST_BYTES_MAX,
 } from "../protocol/sql_limits.ts";
-import { kill, list, logStatement, rememberStoredSql, stateOf } from "./activity.ts";
+import {
+  kill,
+  list,
+  longestWaitOf,
+  OutcomeLog,
+  rememberStoredSql,
+  waitingNotes,
+} from "./activity.ts";
 import { DatabaseImport } from "./database_import.ts";
 import {
   BATON_INVALID,
@@ -41,8 +47,6 @@ import type { PipelineCall, ServiceParts } from "./service_parts.ts";
 const REOPEN_MS = 200;
 /** After this many failed attempts to open the database, the waiting calls fail. */
 const OPEN_ATTEMPTS = 3;
-const SLOW_MS = 1_000;
-const LONG_WAIT_MS = 5_000;
 
 const READERS_FAILING: Note = {
   code: "sql_readers_failing",
@@ -64,10 +68,11 @@ export class SqlService implements LeaderService {
   #pendingBytes = 0;
   /** Starts at a random number, so that an id from an earlier leader matches no call. */
   #lastCallId: number;
-  #nextQueueLogMs = 0;
+  readonly #outcomes: OutcomeLog;
 
   constructor(parts: ServiceParts) {
     this.#parts = parts;
+    this.#outcomes = new OutcomeLog(parts.host);
     this.#lastCallId = parts.host.random.uint32();
     this.#import = new DatabaseImport(parts, () => this.#database?.end());
     this.#serviceLoop = this.#runServiceLoop();
@@ -103,7 +108,7 @@ export class SqlService implements LeaderService {
         reply: (reply, error) => {
           assert(this.#calls.delete(call), "a SQL call received two replies");
           this.#pendingBytes -= body.length;
-          this.#recordOutcome(call, reply instanceof Uint8Array ? error : reply.code);
+          this.#outcomes.record(call, reply instanceof Uint8Array ? error : reply.code);
           rememberStoredSql(call);
           resolve(reply instanceof Uint8Array ? reply : encodeFailure(reply));
         },
@@ -131,11 +136,7 @@ export class SqlService implements LeaderService {
   }
 
   get notes(): readonly Note[] {
-    const ms = this.longestWaitMs;
-    const message = `a SQL request has waited ${formatDuration(ms)} for the write lock or a reader`;
-    const isLong = ms >= Math.min(LONG_WAIT_MS, this.#parts.limits.statementTimeoutMs);
-    const notes = [...this.#openNotes];
-    if (isLong) notes.push({ code: "sql_waiting", message });
+    const notes = [...this.#openNotes, ...waitingNotes(this.longestWaitMs, this.#parts.limits)];
     if (this.#database?.isEnded === false && this.#database.scheduler.pool.hasFailedStart) {
       notes.push(READERS_FAILING);
     }
@@ -143,13 +144,11 @@ export class SqlService implements LeaderService {
   }
 
   get longestWaitMs(): number {
-    const oldest = this.#calls.toArray().find((call) => stateOf(call).startsWith("waiting"));
-    return oldest ? this.#parts.host.clock.nowMs() - oldest.arrivedMs : 0;
+    return longestWaitOf(this.#calls, this.#parts.host);
   }
 
   get residentBytes(): number {
-    const workers = [...this.#database?.scheduler.pool.workers ?? []];
-    return workers.reduce((sum, worker) => sum + (worker.process.residentBytes?.() ?? 0), 0);
+    return this.#database?.scheduler.pool.residentBytes ?? 0;
   }
 
   close(): Promise<void> {
@@ -165,20 +164,6 @@ export class SqlService implements LeaderService {
 
   get #callsAwaitingOpen(): PipelineCall[] {
     return this.#calls.toArray().filter(({ state }) => state === "starting");
-  }
-
-  #recordOutcome(call: PipelineCall, error: string | undefined): void {
-    const { host, host: { counters } } = this.#parts;
-    const nowMs = host.clock.nowMs();
-    counters.statements += call.pipeline.statements.length;
-    counters.durations.add(nowMs - call.arrivedMs);
-    if (error !== undefined) counters.errors[error] = (counters.errors[error] ?? 0) + 1;
-    if (error === "DENIED") host.audit(call.caller, "write_sql", "denied");
-    // Thousands of waiting calls can time out at once, so one per second is logged.
-    const logsQueue = error === "QUEUE_TIMEOUT" && nowMs >= this.#nextQueueLogMs;
-    if (logsQueue) this.#nextQueueLogMs = nowMs + 1_000;
-    if (logsQueue || error === "STATEMENT_TIMEOUT") logStatement(host, call, error);
-    else if (call.ranMs >= SLOW_MS) logStatement(host, call);
   }
 
   get #actions(): Parameters<typeof serveOperator>[0] {

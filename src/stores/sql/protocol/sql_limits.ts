@@ -18,7 +18,7 @@ export const STREAM_IDLE_MS = 300_000;
 export const CALLS_PENDING_MAX = 10_000;
 export const CALLS_PENDING_BYTES_MAX: number = 64 * MIB;
 
-/** The adjustable limits of the SQL store. The values of the current leader apply. */
+/** The adjustable limits of the SQL store. Those of the node that runs a request apply. */
 export interface SqlLimits {
   /**
    * How long one request may run. A request may wait for its turn for twice as long, and a
@@ -36,6 +36,8 @@ export interface SqlLimits {
    * busy. Read-only transactions have as many processes of their own. Default: 4.
    */
   readonly readers?: number;
+  /** If false, this node forwards all reads to the leader, including stale ones. Default: true. */
+  readonly followerReads?: boolean;
 }
 
 export const DEFAULT_SQL_LIMITS: Required<SqlLimits> = {
@@ -44,4 +46,5 @@ export const DEFAULT_SQL_LIMITS: Required<SqlLimits> = {
   transactionBytes: 1024 * MIB,
   maxBytes: Infinity,
   readers: 4,
+  followerReads: true,
 };

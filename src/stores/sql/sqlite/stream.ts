@@ -468,8 +468,10 @@ export class Stream {
 
   #readOnlyError(): SqlError {
     let why = this.#isQueryOnly ? "PRAGMA query_only is on" : "the transaction is read-only";
-    if (this.#writePermission === "deny") why = "this client has only read access";
-    if (this.#writePermission === "deny") this.#encoder.reportedError = "DENIED";
+    if (this.#writePermission === "deny") {
+      why = "this client has only read access, or has requested stale reads";
+      this.#encoder.reportedError = "DENIED";
+    }
     return new SqlError("SQLITE_READONLY", `Cannot write, because ${why}`);
   }
 

@@ -178,7 +178,9 @@ function notJoinedAdvice(report: RequestReport | null): readonly string[] | null
   ];
 }
 
-const STALE_SQL_ADVICE = "to copy possibly outdated data: raft sql export FILE --consistency stale";
+const STALE_SQL_ADVICE =
+  "to read or copy possibly outdated data: raft sql SQL --consistency stale, or " +
+  "raft sql export FILE --consistency stale";
 
 function explainNoQuorum(error: Error, command: FailedCommand): ErrorReportFields {
   const { isWrite } = command;

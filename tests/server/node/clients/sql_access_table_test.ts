@@ -106,6 +106,8 @@ function sendAll(
       attempts.push([`${line} ${sql}`, need, http(line, textOf(pipelineOf([sql, "close"])))]);
     }
   }
+  const staleRead = textOf(pipelineOf(["SELECT", "close"]));
+  attempts.push(["stale read", "readSql", http("POST /stale/v2/pipeline", staleRead)]);
   for (const route of Object.values(routes(leases))) {
     if (route && route[0] !== "nothing") {
       attempts.push([route[1], route[0], http(route[1], route[2])]);

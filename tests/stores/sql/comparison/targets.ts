@@ -39,6 +39,7 @@ export function onProcesses(children: Child[]): Target {
   };
 }
 
+/** Sends every request through the follower. */
 export async function withCluster(
   folder: string,
   test: (target: Target) => Promise<void>,
@@ -71,7 +72,7 @@ export async function withCluster(
         return async (list) => {
           const requests = list.map((item) => typeof item === "string" ? execute(item) : item);
           const init = { method: "POST", body: JSON.stringify({ baton, requests }) };
-          const response = await sqlFetch(nodes[0]!)("http://raft/v3/pipeline", init);
+          const response = await sqlFetch(nodes[1 - leader]!)("http://raft/v3/pipeline", init);
           const reply: Json = await response.json();
           baton = reply.baton;
           return reply.results;

@@ -6,9 +6,14 @@
  * `SELECT`, `SELECT forever`, `SELECT slow MS`, `INSERT NUMBER [PAGES [BYTES]]`, `BEGIN`,
  * `BEGIN TRANSACTION READONLY`, `COMMIT`, `ROLLBACK`, `CREATE TEMP`. `INSERT OR ROLLBACK` fails and
  * ends its transaction. An insert changes the first BYTES of each page, to make the log grow. The
- * stand-in uses the real `TransactionGuard`.
+ * stand-in uses the real `TransactionGuard`. On a follower, it reads the WAL that the node writes.
  */
-import { getUint32, putUint32, putUint32BigEndian } from "../../../../src/base/bytes.ts";
+import {
+  getUint32,
+  getUint32BigEndian,
+  putUint32,
+  putUint32BigEndian,
+} from "../../../../src/base/bytes.ts";
 import { sleep } from "../../../../src/base/runtime/next_turn.ts";
 import { type File, FileError, type Runtime } from "../../../../src/base/runtime/runtime.ts";
 import {
@@ -55,6 +60,8 @@ interface Stream {
 /** The state that the processes share, as SQLite's do in the `-shm` file. */
 class Database {
   position = { commits: 0, frames: 0, salt: 0 };
+  /** Set on a follower. */
+  walIndex: File | null = null;
   readonly readers = new Set<Stream>();
   readonly #pages = new Map<number, Uint8Array>();
 
@@ -64,6 +71,22 @@ class Database {
     const bytes = this.#pages.get(number)?.slice() ?? new Uint8Array(PAGE_BYTES);
     if (!this.#pages.has(number)) this.file.readNow!(bytes, (number - 1) * PAGE_BYTES);
     return bytes;
+  }
+
+  /** Takes the pages that a follower has published. */
+  readWalIndex(): void {
+    const words = new Uint32Array(4096);
+    if (!this.walIndex?.readNow?.(new Uint8Array(words.buffer), 0)) return;
+    const [, , commits = 0, , frames = 0, pageCount = 0] = words;
+    this.position = { commits, frames, salt: 0 };
+    this.pageCount = pageCount;
+    this.#pages.clear();
+    for (const number of [1, 2, 3, pageCount]) {
+      const frame = words.subarray(34, 34 + frames).lastIndexOf(number);
+      if (frame < 0) continue;
+      this.#pages.set(number, new Uint8Array(PAGE_BYTES));
+      this.wal.readNow!(this.#pages.get(number)!, 32 + frame * (24 + PAGE_BYTES) + 24);
+    }
   }
 
   content(): Content {
@@ -132,6 +155,7 @@ export class StandIn {
     const perform = async (task: SqlTask, sentMs: number) => {
       if (!isAlive()) return;
       const database = await (this.#database ??= this.#open(path));
+      database.readWalIndex();
       isLate = task.type === "run" && task.tasksAhead > 0 &&
         (isLate || clock.nowMs() - sentMs >= STALL_MS);
       const report = isLate
@@ -203,6 +227,14 @@ export class StandIn {
     for (; stream.statements.length > 0; stream.statements.shift()) {
       const sql = stream.statements[0]!;
       if (!isAlive()) return null;
+      if (sql === "BEGIN IMMEDIATE" && task.type === "run" && task.pagesMax === 0) {
+        database.walIndex = await this.runtime.files.open(`${database.file.path}-shm`, "create");
+        return { ...report("done"), stream: "writing" };
+      }
+      if (sql === "PRAGMA user_version") {
+        const body = new TextEncoder().encode(`"${getUint32BigEndian(database.page(1), 60)}"`);
+        return { ...report("done"), body };
+      }
       const verdict = stream.guard.admit(classifyHead(sql));
       if (verdict !== "run") {
         const error = verdict === "fail" && { error: { code: TRANSACTION_LOST.code } };

@@ -34,6 +34,8 @@ export const sql = declareCommand({
     "Piped text output has one line per row, with | between the values and no header. -o json " +
     "prints one line per statement, with the fields columns, rows and changes. Each row is an " +
     "array. Integers beyond 2^53 - 1 are strings, and a blob is an object with a base64 value.\n\n" +
+    "With --consistency stale, reads need no quorum and may miss recent commits. The first " +
+    "write or transaction goes to the leader, and so do all statements after it.\n\n" +
     "The default timeout limits only the time to find the leader. If you set --timeout, it " +
     "limits the whole script, or each statement at the prompt.",
   examples: {
@@ -66,7 +68,7 @@ export const sql = declareCommand({
     }
     const hasTimeout = context.resolvedGlobals
       .some(({ field, source }) => field.key === "timeoutMs" && source !== "default");
-    const send = await connectSql(context);
+    const send = await connectSql(context, context.globals.consistency.level === "stale");
     if (source === "-" && host.standardInput.isTerminal) {
       await runPrompt(context, { send, callOptions: hasTimeout ? { timeoutMs } : {} });
       return { document: {}, isPrinted: true };

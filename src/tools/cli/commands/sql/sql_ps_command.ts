@@ -1,31 +1,41 @@
 /**
- * An operator's calls to the leader's SQL service: `raft sql ps`, `kill` and `clear-alarm`.
+ * An operator's calls to the SQL services: `raft sql ps`, `kill` and `clear-alarm`.
  *
  * @module
  */
 import { integer, settings, text } from "../../../../core/config/settings.ts";
 import { formatDuration } from "../../../../core/config/units.ts";
-import type { Listing } from "../../../../stores/sql/leader/activity.ts";
 import { printable, toBytes } from "../../bytes_text.ts";
 import { requireMember } from "../../cluster/member_change.ts";
 import { callLeader } from "../../cluster/operator_call.ts";
 import { declareCommand } from "../../command.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 import { alignColumns } from "../../format/style.ts";
+import { killRequest, listRequests } from "./cluster_requests.ts";
 
 export const sqlPs = declareCommand({
   name: "sql ps",
   summary: "List SQL requests and open transactions",
-  description: "Only operators may use it. A transaction shows its latest statement.",
+  description: "Only operators may use it. It includes the reads that followers run. A " +
+    "transaction shows its latest statement.",
   examples: { "raft sql ps": "find a blocker" },
   async run(context) {
-    const { items, total } = await callLeader<Listing>(context, { action: "list_sql" });
-    const columns = ["ID", "CLIENT", "ADDRESS", "STATE", "LOCK", "AGE", "STATEMENT"];
-    const rows = items.map(({ id, client, address, state, lock, ageMs, statement }) =>
-      [id, client, address, state, lock, formatDuration(ageMs), statement.replace(/\s+/g, " ")]
+    const { items, total, notes } = await listRequests(context);
+    const columns = ["ID", "CLIENT", "ADDRESS", "STATE", "LOCK", "AGE", "NODE", "STATEMENT"];
+    const rows = items.map(({ id, client, address, state, lock, ageMs, node, statement }) =>
+      [
+        id,
+        client,
+        address,
+        state,
+        lock,
+        formatDuration(ageMs),
+        `${node}`,
+        statement.replace(/\s+/g, " "),
+      ]
         .map((cell) => printable(toBytes(cell || "-")))
     );
-    const notes = total > rows.length ? [`${total - rows.length} more are not shown`] : [];
+    if (total > rows.length) notes.push(`${total - rows.length} more are not shown`);
     const text = alignColumns([columns, ...rows]);
     return { document: { items, total }, text, table: { columns, rows }, notes };
   },
@@ -39,7 +49,7 @@ export const sqlKill = declareCommand({
   examples: { "raft sql kill 5f3a9c21": "end a transaction" },
   arguments: settings({ id: text({ placeholder: "ID", summary: "From raft sql ps" }) }),
   async run(context, { arguments: { id } }) {
-    const isStopped = await callLeader<boolean>(context, { action: "kill_sql", id });
+    const isStopped = await killRequest(context, id);
     if (isStopped) return { document: { id }, text: `killed ${id}` };
     const message = `Request ${id} has not stopped, and may commit: it is queued or replicating`;
     throw new CommandFailure(message, { exit: ExitCode.unknownOutcome, applied: "unknown" });

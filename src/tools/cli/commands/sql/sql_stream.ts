@@ -1,5 +1,5 @@
 /**
- * The client side of one Hrana stream, which is one SQLite connection on the leader.
+ * The client side of one Hrana stream, which is one SQLite connection.
  *
  * @module
  */
@@ -8,6 +8,7 @@ import { mayCommit } from "../../../../stores/sql/protocol/pipeline.ts";
 import { decodeFailure } from "../../../../stores/sql/protocol/sql_call.ts";
 import { withDropCheck } from "../../../../stores/sql/sqlite/drop_table.ts";
 import { createCallSender, deliverCall } from "../../../../server/sql/send_call.ts";
+import { onlyReads, withStaleReads } from "../../../../server/sql/stale_reads.ts";
 import { toBytes } from "../../bytes_text.ts";
 import type { CommandContext } from "../../command.ts";
 import type { CommandFailure } from "../../errors/exit_codes.ts";
@@ -33,14 +34,23 @@ export interface CallOptions {
 /** Returns the reply. Rejects with a `CommandFailure` if the whole call has failed. */
 export type SendCall = (call: Uint8Array, options?: CallOptions) => Promise<Uint8Array>;
 
-/** Fails with the usual diagnosis if the cluster is unreachable or has no leader. */
-export async function connectSql(context: CommandContext): Promise<SendCall> {
+/**
+ * Fails with the usual diagnosis if the cluster is unreachable, or has no leader and `isStale` is
+ * false. Reads are stale only until the leader may have run a call, so that they see its changes.
+ */
+export async function connectSql(
+  context: CommandContext,
+  isStale: boolean = false,
+): Promise<SendCall> {
   const cluster = await context.cluster();
-  await cluster.leader({ timeoutMs: context.remainingMs(), signal: context.signal });
+  const limits = { timeoutMs: context.remainingMs(), signal: context.signal };
+  await (isStale ? cluster.status(limits) : cluster.leader(limits));
   context.stopWaitingNotice();
   const { clock } = await context.runtime();
-  const sender = createCallSender(cluster, { timeoutMs: context.globals.timeoutMs });
+  const toLeader = createCallSender(cluster, { timeoutMs: context.globals.timeoutMs });
+  const toAnyNode = withStaleReads(toLeader, context.globals.consistency.maxAgeMs);
   return async (call, { timeoutMs, signal, cannotCommit = false } = {}) => {
+    const sender = isStale && onlyReads(call) ? toAnyNode : toLeader;
     const stop = new AbortController();
     const timers: TimerHandle[] = [];
     let giveUp = (): void => {};
@@ -65,6 +75,7 @@ export async function connectSql(context: CommandContext): Promise<SendCall> {
             "have been committed",
         }
         : decodeFailure(reply);
+      if (sender === toLeader && failure?.code !== "UNAVAILABLE") isStale = false;
       if (failure === null) return reply!;
     } catch (error) {
       throw asFailure(error);

@@ -45,6 +45,7 @@ export async function openSqlStore(values: Values): Promise<Partial<UserMachine>
     ...values.sqlTransactionBytes && { transactionBytes: values.sqlTransactionBytes },
     ...values.sqlMaxBytes && { maxBytes: values.sqlMaxBytes },
     ...values.sqlReaders && { readers: values.sqlReaders },
+    followerReads: values.sqlFollowerReads !== "off",
   };
   return { stateMachine: sqlStore({ ...limits, extensions: values.sqlExtensions }) };
 }

@@ -138,7 +138,7 @@ describe("raft sql", () => {
     const client = bench.run(["sql", statement]);
     await arrived;
     const { items: [item], total } = JSON.parse(await bench.sql("ps", "--json"));
-    const fields = ["id", "client", "address", "state", "lock", "ageMs", "statement"];
+    const fields = ["id", "client", "address", "state", "lock", "ageMs", "statement", "node"];
     assert.deepEqual([Object.keys(item), item.statement, total], [fields, statement, 1]);
     for (const format of ["text", "table"]) {
       assert.ok(!(await bench.sql("ps", "-o", format)).includes("\x1b"), format);

@@ -1,0 +1,25 @@
+/**
+ * A call that may read an outdated state, and must not write. It is one marker byte, the maximum
+ * age, and the request. A release before 0.6 rejects it, because it is not JSON.
+ *
+ * @module
+ */
+import { getUint32, joinBytes, putUint32 } from "../../../base/bytes.ts";
+
+const MARKER = 2;
+const HEADER_BYTES = 5;
+
+/** A `maxAgeMs` of 0 allows any age. */
+export function encodeStaleCall(request: Uint8Array, maxAgeMs: number): Uint8Array {
+  const call = joinBytes([Uint8Array.of(MARKER, 0, 0, 0, 0), request]);
+  putUint32(call, 1, Math.min(Math.ceil(maxAgeMs), 0xffffffff));
+  return call;
+}
+
+/** Returns null for any other call. */
+export function decodeStaleCall(
+  call: Uint8Array,
+): { request: Uint8Array; maxAgeMs: number } | null {
+  if (call[0] !== MARKER || call.length < HEADER_BYTES) return null;
+  return { request: call.subarray(HEADER_BYTES), maxAgeMs: getUint32(call, 1) };
+}

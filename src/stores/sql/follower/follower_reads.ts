@@ -1,0 +1,280 @@
+/**
+ * The SQL service of a server that is not the leader. It runs the reads that it can answer safely,
+ * and declines every other call, which then goes to the leader. The first read starts SQLite.
+ *
+ * @module
+ */
+import { ArrayQueue } from "../../../base/collections/array_queue.ts";
+import { DeniedError, type RaftError, StaleReadError } from "../../../base/errors.ts";
+import { sleep } from "../../../base/runtime/next_turn.ts";
+import type { TimerHandle } from "../../../base/runtime/runtime.ts";
+import type {
+  FollowerHost,
+  FollowerService,
+  LocalRead,
+  ServiceCaller,
+} from "../../../core/state_machine/leader_service.ts";
+import type { Note } from "../../../core/wire/messages/note_codes.ts";
+import { serveOperator } from "../../../core/wire/messages/operator_call.ts";
+import { kill, list, longestWaitOf, OutcomeLog, waitingNotes } from "../leader/activity.ts";
+import { CALLER_GONE, errorMessage } from "../leader/service_advice.ts";
+import type { PipelineCall, ServiceParts } from "../leader/service_parts.ts";
+import type { PageFiles } from "../pages/page_files.ts";
+import { readForFollower } from "../protocol/follower_pipeline.ts";
+import { encodeFailure, type SqlFailure } from "../protocol/sql_call.ts";
+import { CALLS_PENDING_BYTES_MAX, CALLS_PENDING_MAX } from "../protocol/sql_limits.ts";
+import { FollowerDatabase } from "./follower_database.ts";
+
+const CHECK_MS = 10;
+/** How long reads wait for ReadIndex, for the database to open, and for space in the WAL. */
+const WAIT_MS = { confirmation: 500, open: 1_000, blocked: 50 };
+/** A stale read waits longer, because there may be no leader. */
+const STALE_WAIT_MS = 3_000;
+const RETRY_OPEN_MS = 2_000;
+/** The database closes after one or two such periods without a read. */
+const IDLE_MS = 300_000;
+/** If the database opens again within this time, its file is not checked again. */
+const RECHECK_MS = 60_000;
+/** The errors that another server may not have. */
+const LOCAL_ERROR =
+  /(no such|unknown) (module|function|collation|tokenizer)|"SQLITE_(CORRUPT|NOTADB|IOERR|FULL|BUSY)"/;
+/** No client sees this failure. */
+const DECLINED: SqlFailure = { code: "UNAVAILABLE", message: "The leader must run the request" };
+
+export class FollowerReads implements FollowerService {
+  readonly #parts: ServiceParts & { readonly host: FollowerHost };
+  readonly #outcomes: OutcomeLog;
+  readonly #calls = new ArrayQueue<PipelineCall>();
+  readonly #unconfirmed = new ArrayQueue<PipelineCall>();
+  /** The confirmed calls that wait for the database. */
+  readonly #held = new ArrayQueue<PipelineCall>();
+  #pendingBytes = 0;
+  #lastCallId: number;
+  #database: FollowerDatabase | null = null;
+  #openedAtMs = 0;
+  #retryOpenAtMs = -Infinity;
+  #lastUse: { readonly files: PageFiles; endedAtMs: number } | null = null;
+  #lastWarning = "";
+  #timer: TimerHandle | null = null;
+
+  constructor(parts: ServiceParts & { readonly host: FollowerHost }) {
+    this.#parts = parts;
+    this.#outcomes = new OutcomeLog(parts.host);
+    this.#lastCallId = parts.host.random.uint32();
+  }
+
+  get notes(): readonly Note[] {
+    return waitingNotes(this.longestWaitMs, this.#parts.limits);
+  }
+
+  get longestWaitMs(): number {
+    return longestWaitOf(this.#calls, this.#parts.host);
+  }
+
+  get residentBytes(): number {
+    return this.#database?.scheduler?.pool.residentBytes ?? 0;
+  }
+
+  operate(body: Uint8Array, caller: ServiceCaller): Promise<Uint8Array> {
+    const work = { ...this.#parts, calls: this.#calls, scheduler: this.#database?.scheduler };
+    return serveOperator(
+      { "list_sql": () => list(work), "kill_sql": ({ id }) => kill(id, work) },
+      body,
+      caller,
+    );
+  }
+
+  read(body: Uint8Array, options: LocalRead): Promise<Uint8Array | null> | null {
+    const { host } = this.#parts;
+    const { caller, freshness } = options;
+    const [arrivedMs, isStale] = [host.clock.nowMs(), caller.staleRead !== undefined];
+    const parsed = this.#admits(body, isStale, arrivedMs) ? readForFollower(body, isStale) : null;
+    if (parsed === null) return null;
+    if (!isStale && !parsed.pipeline.closesStream && !host.leaderAcceptsBatons()) return null;
+    return new Promise((resolve, reject) => {
+      const call: PipelineCall = {
+        id: ++this.#lastCallId,
+        body,
+        pipeline: parsed.pipeline,
+        baton: parsed.baton,
+        caller,
+        arrivedMs,
+        stream: null,
+        state: "starting",
+        ranMs: 0,
+        needsIdleProcess: false,
+        probe: "done",
+        reply: (reply, error) => resolve(this.#finish(call, reply, error)),
+        restart: () => call.reply(call.caller.signal?.aborted ? CALLER_GONE : DECLINED),
+      };
+      this.#calls.add(call);
+      this.#pendingBytes += body.length;
+      this.#unconfirmed.add(call);
+      this.#timer ??= host.clock.setTimer(() => this.#checkWaitingCalls(), CHECK_MS);
+      host.confirmRead(freshness, (error) => {
+        this.#unconfirmed.delete(call);
+        if (call.state !== "starting") return;
+        const refusal = this.#refusalOf(error, options);
+        const isTooStale = refusal instanceof StaleReadError && !host.hasLeader();
+        if (isTooStale || refusal instanceof DeniedError) reject(refusal);
+        if (refusal === null) this.#start(call);
+        else call.restart();
+      });
+    });
+  }
+
+  interrupt(): void {
+    this.#database?.end();
+  }
+
+  #admits(body: Uint8Array, isStale: boolean, nowMs: number): boolean {
+    const { host, limits } = this.#parts;
+    if (limits.followerReads === false || nowMs < this.#retryOpenAtMs) return false;
+    const isFull = this.#calls.size >= CALLS_PENDING_MAX ||
+      this.#pendingBytes + body.length > CALLS_PENDING_BYTES_MAX;
+    const lags = nowMs - (this.#unconfirmed.first?.arrivedMs ?? nowMs) > WAIT_MS.confirmation;
+    return !isFull && host.mayServe() && (isStale || (!lags && host.hasLeader()));
+  }
+
+  /** The rules are checked after ReadIndex, so that they are as recent as the data. */
+  #refusalOf(error: RaftError | null, { freshness, authorize }: LocalRead): unknown {
+    const { host, machine } = this.#parts;
+    if (!host.mayServe()) return DECLINED;
+    try {
+      // After a restart without a quorum, the state is committed, but its age is unknown.
+      const isBestAvailable = error instanceof StaleReadError && freshness.maxAgeMs === 0 &&
+        !host.hasLeader() && machine.files.state.version > 0;
+      if (error !== null && !isBestAvailable) return error;
+      authorize();
+      return null;
+    } catch (thrown) {
+      host.stopIfAssertion(thrown);
+      return thrown;
+    }
+  }
+
+  #start(call: PipelineCall): void {
+    if (this.#database?.isEnded !== false) {
+      // These calls were confirmed for files that may have been replaced since.
+      for (const held of this.#held.toArray()) held.restart();
+      void this.#runDatabase(this.#parts.machine.files);
+    }
+    this.#held.add(call);
+    this.#submitHeldCalls();
+  }
+
+  #submitHeldCalls(): void {
+    if (this.#held.size === 0 || !this.#database!.publish()) return;
+    while (this.#held.size > 0) {
+      const call = this.#held.first!;
+      this.#held.delete(call);
+      this.#database!.scheduler!.add(call);
+    }
+  }
+
+  #checkWaitingCalls(): void {
+    const { clock } = this.#parts.host;
+    const nowMs = clock.nowMs();
+    const expire = (call: PipelineCall, isLate: boolean): void => {
+      const { caller: { signal, staleRead }, arrivedMs, state } = call;
+      const hasExpired = staleRead ? nowMs - arrivedMs > STALE_WAIT_MS : isLate;
+      if (state === "starting" && (hasExpired || signal?.aborted)) call.restart();
+    };
+    this.#submitHeldCalls();
+    for (const call of this.#unconfirmed.toArray()) {
+      expire(call, nowMs - call.arrivedMs > WAIT_MS.confirmation);
+    }
+    for (const call of this.#held.toArray()) {
+      const { isEnded, blockedSinceMs } = this.#database!;
+      if (isEnded) call.restart();
+      else if (blockedSinceMs === null) expire(call, nowMs - this.#openedAtMs > WAIT_MS.open);
+      else expire(call, nowMs - blockedSinceMs > WAIT_MS.blocked);
+    }
+    const hasWaiters = this.#unconfirmed.size + this.#held.size > 0;
+    this.#timer = hasWaiters ? clock.setTimer(() => this.#checkWaitingCalls(), CHECK_MS) : null;
+  }
+
+  /** Returns null if the leader must run the call. */
+  #finish(call: PipelineCall, reply: Uint8Array | SqlFailure, error?: string): Uint8Array | null {
+    if (call.state === "starting") this.#held.delete(call);
+    call.state = "ended";
+    this.#calls.delete(call);
+    this.#pendingBytes -= call.body.length;
+    const isResponse = reply instanceof Uint8Array;
+    const isFinal = isResponse
+      ? this.#isFinalResponse(call, reply, error)
+      : reply.code !== "UNAVAILABLE" && reply.code !== "SQLITE_FULL";
+    if (!isFinal) return call.caller.signal?.aborted ? encodeFailure(CALLER_GONE) : null;
+    this.#outcomes.record(call, isResponse ? error : reply.code);
+    return isResponse ? reply : encodeFailure(reply);
+  }
+
+  #isFinalResponse(
+    { caller, stream }: PipelineCall,
+    response: Uint8Array,
+    error?: string,
+  ): boolean {
+    const { host } = this.#parts;
+    // A new database has no scheduler until all processes of the previous one have ended.
+    const { isEnded, scheduler } = this.#database!;
+    if (isEnded || scheduler === undefined) return false;
+    if (stream!.secret !== "") {
+      // The client's next request may arrive at another node, so only the leader keeps streams.
+      scheduler.drop(stream!);
+      return false;
+    }
+    if (error === undefined) return host.mayServe();
+    // A statement can fail only here, because it writes, or needs what this server lacks.
+    if (!caller.staleRead || !host.mayServe()) return false;
+    return !host.hasLeader() || !LOCAL_ERROR.test(new TextDecoder().decode(response));
+  }
+
+  async #runDatabase(files: PageFiles): Promise<void> {
+    const { host, host: { clock }, machine } = this.#parts;
+    const database = this.#database = new FollowerDatabase(this.#parts, files);
+    this.#openedAtMs = clock.nowMs();
+    let idleTimer!: TimerHandle;
+    const endIfIdle = (lastCallId: number | null): void => {
+      const currentId = this.#lastCallId;
+      idleTimer = clock.setTimer(() => endIfIdle(currentId), IDLE_MS);
+      if (currentId === lastCallId && this.#calls.size === 0) database.end();
+    };
+    endIfIdle(null);
+    try {
+      await this.#checkFile(files, database);
+      if (database.isEnded || files.isClosed) return;
+      this.#lastUse = { files, endedAtMs: Infinity };
+      await machine.withFiles(async () => {
+        if (!database.isEnded && !files.isClosed) await database.run();
+      }, () => database.end());
+    } catch (error) {
+      host.stopIfAssertion(error);
+      if (files.isClosed || !host.mayServe()) return;
+      this.#retryOpenAtMs = clock.nowMs() + RETRY_OPEN_MS;
+      const message = `Cannot run SQL reads on this node, so it forwards them: ${
+        errorMessage(error)
+      }`;
+      if (message !== this.#lastWarning) host.warn(message, "sql_reads_forwarded");
+      this.#lastWarning = message;
+    } finally {
+      database.end();
+      clock.clearTimer(idleTimer);
+      if (this.#lastUse?.endedAtMs === Infinity) this.#lastUse.endedAtMs = clock.nowMs();
+    }
+  }
+
+  /** SQLite reads the file without our checksums. Only a stale read cannot wait for a long check. */
+  async #checkFile(files: PageFiles, database: FollowerDatabase): Promise<void> {
+    const { host, host: { clock }, machine } = this.#parts;
+    const last = this.#lastUse;
+    if (last?.files === files && clock.nowMs() - last.endedAtMs < RECHECK_MS) return;
+    let isChecked = false;
+    void machine.checkFiles().then(() => isChecked = true);
+    const isUrgent = ({ caller, arrivedMs }: PipelineCall): boolean =>
+      caller.staleRead !== undefined && clock.nowMs() - arrivedMs > WAIT_MS.open;
+    while (!isChecked && !database.isEnded && !this.#held.toArray().some(isUrgent)) {
+      await sleep(clock, CHECK_MS);
+    }
+    if (!host.mayServe()) database.end();
+  }
+}

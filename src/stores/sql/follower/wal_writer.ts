@@ -1,0 +1,106 @@
+/**
+ * Shows committed pages to SQLite, by writing a WAL and its index (the `-shm` file) in the format of
+ * https://sqlite.org/walformat.html. Another process must hold SQLite's write lock, so that no
+ * reader rebuilds the index.
+ *
+ * Frames have no headers. Readers ignore them, and without them SQLite can never recover the WAL.
+ *
+ * @module
+ */
+import { assert } from "../../../base/assert.ts";
+import { isSameBytes, joinBytes } from "../../../base/bytes.ts";
+import type { File } from "../../../base/runtime/runtime.ts";
+import { FRAME_BYTES } from "../leader/wal_reader.ts";
+import { PAGE_BYTES } from "../protocol/sql_limits.ts";
+
+/** Only the first block of the index is used, which limits the WAL to 16 MiB. */
+const FRAMES_MAX = 4062;
+const WAL_HEADER_BYTES = 32;
+const FRAME_HEADER = new Uint8Array(FRAME_BYTES - PAGE_BYTES);
+
+const INDEX_VERSION = 3007000;
+const INDEX_BYTES = 32768;
+/** The index starts with two copies of its header. The bytes after them belong to the readers. */
+const HEADER_BYTES = 48;
+const PAGE_NUMBERS_AT = 136;
+const HASH_TABLE_AT = 16384;
+const HASH_FACTOR = 383;
+const IS_INITIALIZED = 1;
+
+export class WalWriter {
+  /** A reader discards its cached pages when this number changes. */
+  commits = 0;
+  #frames = 0;
+  readonly #walFile: File;
+  readonly #indexFile: File;
+  readonly #index = new Uint8Array(INDEX_BYTES);
+  readonly #words = new Uint32Array(this.#index.buffer);
+  readonly #hashTable = new Uint16Array(this.#index.buffer, HASH_TABLE_AT);
+  readonly #headersInFile = new Uint8Array(2 * HEADER_BYTES);
+
+  constructor(walFile: File, indexFile: File) {
+    this.#walFile = walFile;
+    this.#indexFile = indexFile;
+  }
+
+  get freeFrames(): number {
+    return FRAMES_MAX - this.#frames;
+  }
+
+  /** Makes the next commit replace all frames. No read may run until then. */
+  restart(): void {
+    this.#frames = 0;
+    this.#index.fill(0, PAGE_NUMBERS_AT);
+  }
+
+  /** Running reads keep their snapshot. After an error, the writer must not be used again. */
+  commit(numbers: Iterable<number>, read: (number: number) => Uint8Array, pageCount: number): void {
+    const position = WAL_HEADER_BYTES + this.#frames * FRAME_BYTES;
+    const parts: Uint8Array[] = [];
+    for (const number of numbers) {
+      if (number > pageCount) continue;
+      parts.push(FRAME_HEADER, read(number));
+      this.#addToIndex(number);
+    }
+    this.#walFile.write([joinBytes(parts)], position);
+    this.#indexFile.write([this.#index.subarray(PAGE_NUMBERS_AT)], PAGE_NUMBERS_AT);
+    if (this.commits > 0) this.#requireOwnHeaders();
+    this.commits += 1;
+    this.#writeHeaders(pageCount);
+  }
+
+  #addToIndex(number: number): void {
+    assert(this.freeFrames > 0, "page {} is added to a full WAL", number);
+    const table = this.#hashTable;
+    this.#words[PAGE_NUMBERS_AT / 4 + this.#frames] = number;
+    this.#frames += 1;
+    let slot = number * HASH_FACTOR % table.length;
+    while (table[slot] !== 0) slot = (slot + 1) % table.length;
+    table[slot] = this.#frames;
+  }
+
+  /** A reader can rebuild the index before this node notices that the lock's holder has died. */
+  #requireOwnHeaders(): void {
+    this.#indexFile.readNow!(this.#headersInFile, 0);
+    if (isSameBytes(this.#headersInFile, this.#index.subarray(0, 2 * HEADER_BYTES))) return;
+    throw new Error("SQLite has rebuilt the index of its write-ahead log");
+  }
+
+  #writeHeaders(pageCount: number): void {
+    const words = this.#words;
+    const flags = IS_INITIALIZED | PAGE_BYTES << 16;
+    words.set([INDEX_VERSION, 0, this.commits, flags, this.#frames, pageCount]);
+    const checksumAt = HEADER_BYTES / 4 - 2;
+    let [first, second] = [0, 0];
+    for (let at = 0; at < checksumAt; at += 2) {
+      first = (first + words[at]! + second) >>> 0;
+      second = (second + words[at + 1]! + first) >>> 0;
+    }
+    words.set([first, second], checksumAt);
+    this.#index.copyWithin(HEADER_BYTES, 0, HEADER_BYTES);
+    const header = [this.#index.subarray(0, HEADER_BYTES)];
+    // A reader reads the copies in the opposite order, and retries if they differ.
+    this.#indexFile.write(header, HEADER_BYTES);
+    this.#indexFile.write(header, 0);
+  }
+}

@@ -1,0 +1,43 @@
+/** Fuzz targets for the input of a follower's SQL reads. */
+import { decodeStaleCall, encodeStaleCall } from "../../src/core/wire/messages/stale_call.ts";
+import { findSchemaPages } from "../../src/stores/sql/follower/schema_pages.ts";
+import { readForFollower } from "../../src/stores/sql/protocol/follower_pipeline.ts";
+import { PAGE_BYTES } from "../../src/stores/sql/protocol/sql_limits.ts";
+import { pipelineOf } from "../stores/sql/simulation/stand_in.ts";
+import type { Target } from "./fuzzer.ts";
+
+/** The input has only the start of each page, so that most mutations hit a field. */
+const START_BYTES = 128;
+
+function schemaSample(): Uint8Array {
+  const bytes = new Uint8Array(2 * START_BYTES);
+  const interior = [5, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 2];
+  const leaf = [13, 0, 0, 0, 1, 0, 0, 0, 0, 10];
+  const names = new TextEncoder().encode("tablesqlite_stat1sqlite_stat1");
+  bytes.set(interior, 100);
+  bytes.set([...leaf, 35, 1, 5, 23, 37, 37, 1, ...names, 3], START_BYTES);
+  return bytes;
+}
+
+export const sqlTargets: readonly Target[] = [
+  {
+    name: "stale-call",
+    samples: () => [encodeStaleCall(pipelineOf(["WITH a AS (VALUES (1)) SELECT 1", "close"]), 500)],
+    read: (input) => {
+      const request = decodeStaleCall(input)?.request ?? input;
+      return [true, false].map((isStale) => readForFollower(request, isStale) !== null);
+    },
+    refusals: [],
+  },
+  {
+    name: "sql-schema-pages",
+    samples: () => [schemaSample()],
+    read: (input) =>
+      findSchemaPages((number) => {
+        const page = new Uint8Array(PAGE_BYTES);
+        page.set(input.subarray((number - 1) * START_BYTES, number * START_BYTES));
+        return page;
+      }).size,
+    refusals: [],
+  },
+];
