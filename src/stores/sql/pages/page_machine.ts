@@ -5,6 +5,7 @@
  * @module
  */
 import { InvalidRequestError } from "../../../base/errors.ts";
+import { SPACE_RESERVE_BYTES } from "../../../base/limits.ts";
 import type {
   PersistentContext,
   PersistentStateMachine,
@@ -60,7 +61,11 @@ export class PageMachine implements PersistentStateMachine {
 
   /** Includes the header and an incomplete change. The engine reserves this much disk space. */
   get snapshotBytes(): number {
-    return this.databaseBytes + (1 + (this.#files?.state.stagedPages.size ?? 0)) * (PAGE_BYTES + 4);
+    const stagedBytes = (1 + (this.#files?.state.stagedPages.size ?? 0)) * (PAGE_BYTES + 4);
+    // A large import keeps growing the journal and the snapshot until the log has used its
+    // preallocated space. Without a margin, no snapshot would fit, and the log would stay full.
+    const growthBytes = Math.floor(Math.max(0, stagedBytes - this.databaseBytes) / 3);
+    return this.databaseBytes + stagedBytes + Math.min(growthBytes, SPACE_RESERVE_BYTES);
   }
 
   async openFiles(context: PersistentContext): Promise<Uint8Array | null> {

@@ -89,6 +89,15 @@ describe("PageMachine", () => {
     assert.equal(await pagesAfterShrink(), 2);
   });
 
+  it("reserves a margin for the next snapshot only while a large import is incomplete", async () => {
+    const { machine } = await opened();
+    const share = () => (machine.snapshotBytes / snapshotOf(machine).length).toFixed(1);
+    write(machine, Array.from({ length: 200 }, (_, at) => 2 + at), 1, {});
+    assert.equal(share(), "1.3");
+    write(machine, [], 1, { part: 1, pageCount: 201 });
+    assert.equal(share(), "1.0");
+  });
+
   it("frees the journal after a discarded change, and keeps each save readable", async () => {
     const { host, machine } = await opened();
     const slotCount = async () => (await host.run(host.runtime.files.size("data/journal")))! / 4096;
