@@ -96,9 +96,8 @@ export class DatabaseImport {
     const isLast = upload.nextPage > chunk.pageCount;
     const header = { ...upload, pageCount: isLast ? chunk.pageCount : 0 };
     upload.part += 1;
-    const failure = upload.pagesLeft < 0
-      ? NO_SPACE
-      : await this.#propose(encoder, header, caller.signal);
+    const fits = upload.pagesLeft >= 0 && await this.#waitForSpace(chunk, caller);
+    const failure = !fits ? NO_SPACE : await this.#propose(encoder, header, caller.signal);
     if (failure !== null && files.state.stagedId === changeId) {
       // The first part of another change discards the staged pages on every server.
       const other = { ...upload, changeId: ~changeId >>> 0, part: 0, pageCount: 0 };
@@ -126,6 +125,18 @@ export class DatabaseImport {
     }
     this.#upload = { ...header, nextPage: 1, pagesLeft: isEmpty ? Infinity : change };
     return null;
+  }
+
+  /** The database file grows only after the last part, so the import must leave space for that. */
+  async #waitForSpace({ pageCount }: ImportChunk, { signal }: ServiceCaller): Promise<boolean> {
+    const { state, context: { clock, files, dataPath } } = this.#parts.machine.files;
+    const growthBytes = (pageCount - state.pageCount) * PAGE_BYTES;
+    const endMs = clock.nowMs() + SPACE_WAIT_MS;
+    while ((await files.freeBytes(dataPath).catch(() => null) ?? Infinity) < growthBytes) {
+      if (clock.nowMs() >= endMs || signal?.aborted) return false;
+      await sleep(clock, SPACE_RETRY_MS);
+    }
+    return true;
   }
 
   async #propose(

@@ -459,6 +459,13 @@ describe("the SQL service's limits on space", () => {
     assert.deepEqual([await upload([1, 6, 7, 8]), content(), sizes], ["ok", [1, 6, 7, 8], [1, 5]]);
   });
 
+  it("discards an import that leaves no space for the database file to grow", async () => {
+    const { machine: { files: { context, state } }, upload } = await importing();
+    context.files.freeBytes = () => Promise.resolve((4 - state.stagedPages.size) * 4096);
+    assert.deepEqual([await upload([1, 2, 3]), state.stagedPages.size], ["SQLITE_FULL", 0]);
+    assert.equal(await upload([1, 2]), "ok");
+  });
+
   it("continues an import if the log is full only briefly", async () => {
     const { node, machine, upload } = await importing();
     const { propose, clock } = node;
