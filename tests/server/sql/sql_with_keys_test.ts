@@ -99,6 +99,8 @@ describe("the keys of a SQL cluster", () => {
       for (const id of [2, 3]) world.up(id, `--id ${id} ${JOIN} ${SQL}`);
       await world.ready(3);
       assert.ok((await world.document("put b 1")).revision > lost);
+      // The new cluster's indexes start above the revision that is stored behind the pages.
+      assert.ok((await world.result(clientOf(world).members())).commitIndex > lost);
       world.kill(1);
       await assertData(world, "2");
     });

@@ -18,8 +18,8 @@ import { encodeImport } from "../../../../src/stores/sql/protocol/sql_call.ts";
 import { DEFAULT_SQL_LIMITS } from "../../../../src/stores/sql/protocol/sql_limits.ts";
 import { sliceOf } from "../../../kit/slice.ts";
 import { pipelineOf, StandIn } from "../../../stores/sql/simulation/stand_in.ts";
-import { COMMANDS, NATIVE, type Need, queries, routes } from "./access_requests.ts";
-import { PORTS, TlsWorld, WITNESS } from "./tls_world.ts";
+import { COMMANDS, NATIVE, type Need, PAGES, queries, routes } from "./access_requests.ts";
+import { PAGE_TOKEN, PORTS, TlsWorld, WITNESS } from "./tls_world.ts";
 
 type Permission = Need | "readSql" | "writeSql";
 type Attempt = readonly [name: string, need: Permission, response: Promise<string>];
@@ -128,6 +128,16 @@ function sendAll(
   for (const [type, [need, fields]] of Object.entries(queries(leases))) {
     const query = encodeKvQuery({ ...fields, type } as KvQuery);
     attempts.push([type, need, send({ type: "query", query, consistency: "stale", maxAgeMs: 0 })]);
+  }
+  for (const [target, need] of Object.entries(PAGES)) {
+    // The overview also needs a role that may see events.
+    if (need !== "read") continue;
+    const token = name === "anonymous" && { header: `raft-token: ${PAGE_TOKEN}` };
+    attempts.push([
+      target,
+      need,
+      world.http(runtime, id, { port: PORTS.pages, line: `GET ${target}`, ...token }),
+    ]);
   }
   return attempts;
 }
