@@ -30,6 +30,7 @@ export const SLOW_TESTS: readonly string[] = [
   "tests/server/autopilot/restore_follower_test.ts",
   "tests/server/autopilot/upgrade_holds_test.ts",
   "tests/server/backup/archive_property_test.ts",
+  "tests/server/backup/archive_restore_test.ts",
   "tests/server/backup/archive_test.ts",
   "tests/server/backup/foreign_backups_test.ts",
   "tests/server/backup/manual_restore_test.ts",
