@@ -6,18 +6,32 @@
 import { orElse } from "../../base/or_else.ts";
 import { encodeStaleCall } from "../../core/wire/messages/stale_call.ts";
 import { readPipeline } from "../../stores/sql/protocol/pipeline.ts";
-import { decodeFailure } from "../../stores/sql/protocol/sql_call.ts";
+import {
+  decodeFailure,
+  encodeFailure,
+  type SqlFailure,
+} from "../../stores/sql/protocol/sql_call.ts";
 import { parseStatement } from "../../stores/sql/sqlite/statement.ts";
 import type { CallSender } from "./send_call.ts";
+
+/** The reply of a leader before release 0.6, which has no stale reads. */
+const UNSUPPORTED = "The body is not a Hrana pipeline";
+const ONLY_QUERIES: SqlFailure = {
+  code: "DENIED",
+  message:
+    "A stale request cannot write, and a stale transaction needs a leader of release 0.6 or " +
+    "later. Use a URL without /stale/, or the default consistency.",
+};
 
 /** The node that runs a request refuses its writes. A `maxAgeMs` of 0 allows any age. */
 export function withStaleReads(sender: CallSender, maxAgeMs: number): CallSender {
   return {
     async call(request, signal): Promise<Uint8Array> {
       const reply = await sender.call(encodeStaleCall(request, maxAgeMs), signal);
-      // A leader before release 0.6 has no stale reads, and would not refuse a write.
-      const isUnsupported = decodeFailure(reply)?.code === "BAD_REQUEST" && onlyReads(request);
-      return isUnsupported ? await sender.call(request, signal) : reply;
+      const isRejected = decodeFailure(reply)?.message.startsWith(UNSUPPORTED);
+      if (!isRejected || readPipeline(request) === null) return reply;
+      // That leader would not refuse a write.
+      return onlyReads(request) ? await sender.call(request, signal) : encodeFailure(ONLY_QUERIES);
     },
   };
 }

@@ -2,10 +2,13 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { STATE_VERIFY_INTERVAL_MS } from "../../../src/base/limits.ts";
+import { sendCall } from "../../../src/client/proposer.ts";
+import { RaftClient } from "../../../src/client/raft_client.ts";
 import { replaceFile } from "../../../src/core/storage/directory/replace_file.ts";
 import type { HealthVerdict } from "../../../src/core/wire/messages/health_verdict.ts";
 import { verifyPageFiles } from "../../../src/stores/sql/pages/verify_page_files.ts";
 import { AdviceWorld, SQL } from "../../tools/cli/cluster/advice_world.ts";
+import { pipelineOf, replyOf } from "./simulation/stand_in.ts";
 
 const FILES = "data/machine_state/files";
 /** The stand-in for SQLite never writes page 1. */
@@ -160,6 +163,34 @@ describe("the alarm for a damaged SQL database", () => {
     await world.rename(1, "data/sql_alarm", "removed");
     world.host(1).disk.corrupt(FIRST_PAGE);
     world.up(1);
+    assert.deepEqual(await alarmedNodes(world), [1]);
+  });
+});
+
+describe("a follower with a damaged page", () => {
+  async function readAtFirstNode(world: AdviceWorld): Promise<number[]> {
+    const { endpoints } = world;
+    const runtime = world.world.addMachine("reader").boot();
+    const client = new RaftClient(runtime, { endpoints, nearest: endpoints[0]! });
+    await world.result(client.statusOfAll());
+    const reply = client[sendCall](pipelineOf(["SELECT", "close"]), {}, { isRead: () => true });
+    return replyOf(await world.result(reply)).results![0]!.list;
+  }
+
+  it("finds the damage before its first read, and raises no alarm", async () => {
+    const world = await started();
+    for (const id of [2, 1, 2]) await world.exec(`transfer ${id}`).then(() => world.pass(1_000));
+    world.host(1).disk.corrupt({ ...FIRST_PAGE, offset: 4096 + 8, mask: 64 });
+    assert.deepEqual(await readAtFirstNode(world), [1]);
+    assert.deepEqual(await alarmedNodes(world), []);
+  });
+
+  it("raises the alarm if it has served a read", async () => {
+    const world = await started();
+    await world.exec("transfer 2").then(() => world.pass(1_000));
+    assert.deepEqual(await readAtFirstNode(world), [1]);
+    world.host(1).disk.corrupt(FIRST_PAGE);
+    await world.run("snapshot trigger 1");
     assert.deepEqual(await alarmedNodes(world), [1]);
   });
 });

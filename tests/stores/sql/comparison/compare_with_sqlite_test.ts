@@ -27,11 +27,17 @@ describe("a stream", () => {
   );
 
   it("matches a SQLite connection on a cluster whose leader changes", options, async () => {
-    await withCluster(join(folder, "seeds"), async (target) => {
+    const followerReplies = await withCluster(join(folder, "seeds"), async (target) => {
       for (const seed of seedsOf({ whole: 10, slice: 2 })) {
         await compareWithSqlite(seed, target, join(folder, "cluster.db"));
       }
+      // A follower forwards reads while its processes start.
+      const send = target.openStream();
+      for (let count = 0; count < 100; count += 1) {
+        assert.equal(summary((await send([`SELECT ${count}`]))[0]), `${count}`);
+      }
     });
+    assert.ok(followerReplies > 0, "the embedded follower has run no read");
   });
 
   it(

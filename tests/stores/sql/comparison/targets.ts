@@ -3,6 +3,7 @@ import { join } from "node:path";
 import { Raft } from "../../../../mod.ts";
 import { sqlFetch } from "../../../../src/server/sql/sql_fetch.ts";
 import { sqlStore } from "../../../../src/server/sql/sql_store.ts";
+import type { SqlMachine } from "../../../../src/stores/sql/sql_machine.ts";
 import { eventually } from "../../../e2e/kit/eventually.ts";
 import { type Child, execute, type Json } from "../sqlite/child_kit.ts";
 
@@ -39,14 +40,24 @@ export function onProcesses(children: Child[]): Target {
   };
 }
 
-/** Sends every request through the follower. */
+function observedStore(onFollowerReply: () => void): SqlMachine {
+  const store = sqlStore() as SqlMachine;
+  const create = store.createFollowerService.bind(store);
+  const durations = { add: onFollowerReply };
+  store.createFollowerService = (host) =>
+    create({ ...host, counters: { ...host.counters, durations } });
+  return store;
+}
+
+/** Sends every request through the follower. Resolves with the number that a follower has run. */
 export async function withCluster(
   folder: string,
   test: (target: Target) => Promise<void>,
-): Promise<void> {
+): Promise<number> {
   const wait = { timeoutMs: 60_000 };
   const nodes: Raft[] = [];
   let leader = 0;
+  let followerReplies = 0;
   try {
     for (const nodeId of [1, 2]) {
       const node = await Raft.start({
@@ -58,7 +69,7 @@ export async function withCluster(
           : { kind: "join", endpoints: [nodes[0]!.address], learner: false },
         segmentBytes: 1024 * 1024,
         electionTimeoutMs: 20_000,
-        stateMachine: sqlStore(),
+        stateMachine: observedStore(() => followerReplies += 1),
       });
       nodes.push(node);
       await node.ready("leader", wait);
@@ -83,6 +94,7 @@ export async function withCluster(
         leader = 1 - leader;
       },
     });
+    return followerReplies;
   } finally {
     await Promise.all(nodes.map((node) => node.stop()));
   }
