@@ -26,6 +26,7 @@ const CRITICAL: readonly FindingCode[] = [
   "disk_stalled",
   "data_directory_lost",
   "store_full",
+  "keys_full",
   "sql_unavailable",
   "sql_damaged",
   "witness_disk",

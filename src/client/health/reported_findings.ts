@@ -23,7 +23,12 @@ import {
 import type { AssessedState, ClusterState } from "./cluster_state.ts";
 import { canCommitWithout } from "./tolerance.ts";
 
-const STATE_NOTES: readonly FindingCode[] = ["store_full", "store_nearly_full", "date_ahead"];
+const STATE_NOTES: readonly FindingCode[] = [
+  "store_full",
+  "keys_full",
+  "store_nearly_full",
+  "date_ahead",
+];
 
 /** A problem appears once even if several nodes report it. */
 export function reportedFindings(state: AssessedState): HealthFinding[] {

@@ -48,6 +48,8 @@ describe("the keys of a SQL cluster", () => {
     await world.result(new KeyValueClient(clientOf(world)).setQuota(1));
     await world.exec("put b 1", 10);
     assert.equal(await world.resizeDatabase(256 * 1024), "ok");
+    const { canWrite, findings } = JSON.parse((await world.run("health -o json")).output);
+    assert.deepEqual([canWrite, findings[0].code], [true, "keys_full"]);
   });
 
   it("work while SQLite cannot start", async () => {

@@ -29,6 +29,8 @@ export const NOTE_CODES = [
   "store_nearly_full",
   /** The store is at its quota or size limit, and rejects writes that add data. */
   "store_full",
+  /** The keys of a SQL cluster are at their quota. SQL writes still work. */
+  "keys_full",
   /** The certificate of the node or of its CA expires soon, has expired, or was rejected. */
   "certificate",
   /** The node has reached its connection limit, and accepts only nodes and operators. */

@@ -33,12 +33,16 @@ export class QuotaWatch {
     const { fullness, usedBytes, quotaBytes } = this.#store.quota;
     if (fullness === 0) return [];
     const message = quotaNote(this.#describe(fullness), describeQuotaUsage(usedBytes, quotaBytes));
-    return [{ code: fullness === 1 ? "store_nearly_full" : "store_full", message }];
+    if (fullness === 1) return [{ code: "store_nearly_full", message }];
+    return [{ code: this.#hasDatabase ? "keys_full" : "store_full", message }];
+  }
+
+  get #hasDatabase(): boolean {
+    return Boolean(this.#deps.driver()?.gate.store.database);
   }
 
   #describe(fullness: Fullness): string {
-    const hasDatabase = this.#deps.driver()?.gate.store.database;
-    return `The ${hasDatabase ? "key-value store" : "store"} ${STATES[fullness]}`;
+    return `The ${this.#hasDatabase ? "key-value store" : "store"} ${STATES[fullness]}`;
   }
 
   readonly #check = (): void => {

@@ -57,7 +57,9 @@ function faultToleranceFigure(view: LiveView): KeyFigure {
 
 function storeSizeFigure(view: LiveView): KeyFigure {
   const title = "Store size";
-  const tone = severityTone(findHealthFinding(view, ["store_full", "store_nearly_full"]));
+  const tone = severityTone(
+    findHealthFinding(view, ["store_full", "keys_full", "store_nearly_full"]),
+  );
   // Prefer the leader, because a follower can be far behind.
   const usages = [leaderOf(view), ...view.members].flatMap((member) =>
     member?.id === view.witness?.id ? [] : member?.activity?.usage ?? []

@@ -13,7 +13,7 @@ function leader() {
   const logged: string[] = [];
   const log = (text: string) => void logged.push(text);
   const afterApplied = new Set<() => void>();
-  const driver = () => ({ consensus: { isLeader: true } });
+  const driver = () => ({ gate: { store: { database: null } }, consensus: { isLeader: true } });
   const store = new KeyValueStore();
   store.useFormat(4);
   const node = { afterApplied, driver, logger: { warn: log, info: log } };

@@ -888,6 +888,16 @@ export const scenarios: Readonly<Record<string, Scenario>> = {
       world.up(1, `--id 1 ${SQL}`);
     },
   },
+  "the keys of a SQL cluster are full": {
+    findings: ["keys_full"],
+    advice: /raft (quota set SIZE)/,
+    async cause(world) {
+      await world.form(1, SQL);
+      await world.exec("quota set 64KiB");
+      await world.fill(2);
+    },
+    follow: (world, command) => world.exec(command.replace("SIZE", "1MiB")),
+  },
   "the SQL database has reached its size limit": {
     findings: ["store_full"],
     advice: /delete data/,
