@@ -9,6 +9,7 @@
  */
 import { isBytes } from "../../base/checks.ts";
 import type { HookedStateMachine } from "./hooked_state_machine.ts";
+import { START_SERVICE } from "./leader_service.ts";
 import { completeAccess } from "./machine_access.ts";
 import type { MachineAgenda } from "./machine_agenda.ts";
 import type { MachineStamping } from "./machine_stamping.ts";
@@ -158,8 +159,14 @@ export function storeKindOf(machine: object | undefined): Store["kind"] {
 
 /** Bypasses the `get` trap of a proxy, because an application's trap may accept only strings. */
 export function builtInParts(machine: object): BuiltInParts | undefined {
+  // A wrapper of the SQL store must already forward symbols.
+  if (START_SERVICE in machine) return Reflect.get(machine, BUILT_IN);
   return Object.getOwnPropertyDescriptor(machine, BUILT_IN)?.value ??
     Reflect.get(Object.getPrototypeOf(machine) ?? {}, BUILT_IN, machine);
+}
+
+export function hasDatabase(machine: object | undefined): boolean {
+  return Boolean(machine && builtInParts(machine)?.database);
 }
 
 export function stampingOf(machine: object): MachineStamping | null {

@@ -79,7 +79,7 @@ import { KeyValueTable, NO_ENTRY } from "./key_value_table.ts";
 import { KeyValueWatches } from "./key_value_watches.ts";
 import { transactionFault } from "./transaction_fault.ts";
 import { isRestoreGap } from "./undone_revisions.ts";
-import { BUILT_IN, type BuiltInParts } from "../../core/state_machine/store.ts";
+import { BUILT_IN, type BuiltInParts, DEFAULT_PARTS } from "../../core/state_machine/store.ts";
 
 // Results are replicated state, so the message omits details that could differ between builds.
 const UNKNOWN_COMMAND: KvResult = invalidResult("The command cannot be decoded");
@@ -131,7 +131,8 @@ export class KeyValueStore implements HookedStateMachine {
   #parts(): BuiltInParts {
     const { prototype } = KeyValueStore;
     const isOriginal = Object.getPrototypeOf(this) === prototype &&
-      this.access instanceof KeyValueRules;
+      this.access === this.#ownHooks.access && this.watches === this.#ownHooks.watches &&
+      this.shortage === prototype.shortage;
     const original = {
       machine: this,
       slices: this,
@@ -144,7 +145,19 @@ export class KeyValueStore implements HookedStateMachine {
       access: this.access,
     };
     const prefetch = prototype.prepare.bind(this);
-    return { kind: "keyValue", keys: this, prefetch, original: isOriginal ? original : null };
+    if (isOriginal) return { kind: "keyValue", keys: this, prefetch, original };
+    // A subclass may hide a hook with an unrelated field. The store's own hook then applies.
+    const shortage = (command: Uint8Array): RefusedError | null =>
+      typeof this.shortage === "function" ? null : prototype.shortage.call(this, command);
+    const capacity = { ...DEFAULT_PARTS.capacity, shortage };
+    const { access } = this.#ownHooks;
+    const watches = (this.watches ?? null) === null ? null : this.#ownHooks.watches;
+    return { kind: "keyValue", keys: this, prefetch, capacity, access, watches };
+  }
+
+  #reportRulesChanged(): void {
+    const isHook = typeof this.access?.judgeOf === "function";
+    (isHook ? this : this.#ownHooks).access.rulesChanged();
   }
 
   /**
@@ -162,6 +175,7 @@ export class KeyValueStore implements HookedStateMachine {
    * @ignore
    */
   readonly access: MachineAccess = new KeyValueRules(() => this.#data);
+  readonly #ownHooks = { access: this.access, watches: this.watches };
   /**
    * Converts between native and etcd lease ids.
    *
@@ -368,7 +382,7 @@ export class KeyValueStore implements HookedStateMachine {
     }
     this.#lastDigest = digestOfCommand(command, this.#digestKind);
     const result = applyKeyValueCommand(this.#data, command, this.#revision);
-    if (command.type === "setAccess") this.access.rulesChanged();
+    if (command.type === "setAccess") this.#reportRulesChanged();
     if (command.type === "setQuota") this.quotaChanged();
     if (command.type === "raiseRevision") {
       this.#revision = Math.max(this.#revision, this.history.lastRevision);
@@ -691,7 +705,7 @@ export class KeyValueStore implements HookedStateMachine {
     this.#revision = revision;
     this.#remainingWork = null;
     this.#isStateDropped = false;
-    this.access.rulesChanged();
+    this.#reportRulesChanged();
     this.quotaChanged();
   }
 }

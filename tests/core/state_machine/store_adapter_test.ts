@@ -6,6 +6,7 @@ import { toStore } from "../../../src/core/state_machine/store_adapter.ts";
 import { SqlMachine } from "../../../src/stores/sql/sql_machine.ts";
 import { DEFAULT_SQL_LIMITS } from "../../../src/stores/sql/protocol/sql_limits.ts";
 import { streamChunkCopies } from "../../../src/core/state_machine/machine_reuse.ts";
+import { encodeKvCommand } from "../../../src/core/wire/messages/kv_codec.ts";
 
 const NOTHING = new Uint8Array(0);
 
@@ -132,6 +133,27 @@ describe("toStore", () => {
     assert.equal(toStore(keys).capacity, keys);
     const typed = Object.assign(defineStateMachine({}).create(), { access: keys.access });
     assert.equal(toStore(typed).access, keys.access);
+  });
+
+  it("keeps the rules, watches and quota of a subclass whose fields hide them", async () => {
+    const fields = { access: new Map(), watches: 0, shortage: 0 };
+    const machine: KeyValueStore = Object.assign(new class extends KeyValueStore {}(), fields);
+    const { access, watches, capacity } = toStore(machine);
+    const rules = [{ name: "app", may: "read", prefix: NOTHING }] as const;
+    const grant = encodeKvCommand({ type: "leaseGrant", ttlMs: 1_000 });
+    machine.useFormat(11);
+    [
+      encodeKvCommand({ type: "setAccess", revision: 0, rules }),
+      grant,
+      encodeKvCommand({ type: "setQuota", quotaBytes: 1 }),
+    ].forEach((command, at) => machine.apply(command, { index: at + 1, term: 1, logTimeMs: 1 }));
+    await machine.restoreSnapshot(
+      streamChunkCopies({ [Symbol.iterator]: () => machine.takeSnapshot() }),
+    );
+    assert.deepEqual(
+      [access?.hasRules, watches?.isOn, capacity.shortage(grant)?.code],
+      [true, true, "refused"],
+    );
   });
 
   it("passes no symbol to the get trap of a proxy", () => {
