@@ -23,7 +23,7 @@ import { knownOptions } from "../../client/known_options.ts";
 import { isWildcard } from "../../core/config/address.ts";
 import { parseRetention } from "../../core/config/retention_policy.ts";
 import { UsageError } from "../../core/config/usage_error.ts";
-import { storeKindOf } from "../../core/state_machine/store_adapter.ts";
+import { builtInParts } from "../../core/state_machine/store_adapter.ts";
 import { isFilePath, parseEntries } from "../autopilot/discovery.ts";
 import { NO_ARCHIVE_FIX } from "../backup/backup_advice.ts";
 import { checkWitnessOptions } from "../node/cluster/witness_node.ts";
@@ -203,8 +203,7 @@ export function checkArchiveKeys(
   machine: NodeOptions["stateMachine"],
 ): void {
   if (!backup?.archiveKeys) return;
-  const kind = storeKindOf(machine);
-  if (kind === "sql" || (kind === "keyValue" && !extendsStore(machine))) return;
+  if (machine === undefined || (builtInParts(machine)?.keys && !extendsStore(machine))) return;
   throw new InvalidRequestError(
     "Cannot archive the changes of a typed or custom state machine: a restore would run the " +
       "current code on old commands, and could not check the result",

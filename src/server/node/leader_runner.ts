@@ -11,12 +11,11 @@ import { LINEARIZABLE, READ_POINT } from "../../core/driver/requests/reads.ts";
 import type { ProposalSink, QuerySink } from "../../core/driver/requests/requests.ts";
 import { DurationHistogram, type SqlReadings } from "../../core/observability/node_readings.ts";
 import { RequestIds } from "../../core/state_machine/exactly_once/command_id.ts";
-import {
-  type FollowerHost,
-  type FollowerService,
-  type LeaderHost,
-  type LeaderService,
-  START_SERVICE,
+import type {
+  FollowerHost,
+  FollowerService,
+  LeaderHost,
+  LeaderService,
 } from "../../core/state_machine/leader_service.ts";
 import type { Store } from "../../core/state_machine/store.ts";
 import type { Caller, CallOptions } from "../../core/wire/messages/hello.ts";
@@ -29,7 +28,6 @@ import type { Dependencies } from "./dependencies.ts";
 import type { DriverLoop } from "../../core/driver/driver_loop.ts";
 import { sleep } from "../../base/runtime/next_turn.ts";
 import { isDrillId } from "../../base/drill_id.ts";
-import { startAgendaService } from "../../stores/typed/leader/agenda_service.ts";
 
 const CHECK_MS = 10;
 /** How long a call waits here for the service, which is quicker than the client's retry. */
@@ -62,7 +60,7 @@ const ROLES = { read: "reader", write: "writer", operate: "operator" } as const;
 
 type Deps =
   & Dependencies<"runtime" | "clock" | "logger" | "options" | "directory" | "driver" | "fail">
-  & { readonly access: AccessControl };
+  & { readonly access: AccessControl; readonly startService: (host: LeaderHost) => LeaderService };
 
 export class LeaderRunner {
   readonly #deps: Deps;
@@ -82,7 +80,6 @@ export class LeaderRunner {
   #wake: () => void = () => {};
   #isClosed = false;
 
-  /** The store must have calls or an agenda. */
   constructor(deps: Deps, store: Store) {
     this.#deps = deps;
     this.#store = store;
@@ -211,10 +208,8 @@ export class LeaderRunner {
         this.update();
       }).catch((error) => this.#deps.fail(error));
     } else if (active === null && term !== null && this.#closing === null) {
-      const { calls, agenda } = this.#store;
       const host = this.#createLeaderHost(this.#deps.driver()!, term);
-      const service = calls?.[START_SERVICE](host) ?? startAgendaService(host, agenda!);
-      this.#activeService = { term, service };
+      this.#activeService = { term, service: this.#deps.startService(host) };
     }
     this.#activeService?.service.update?.();
   }

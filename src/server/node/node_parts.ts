@@ -26,6 +26,8 @@ import { retireNode } from "./cluster/retire_node.ts";
 import { RevisionFloor } from "./cluster/revision_floor.ts";
 import { SupersededCluster } from "./cluster/superseded_cluster.ts";
 import type { Dependencies } from "./dependencies.ts";
+import { type LeaderHost, START_SERVICE } from "../../core/state_machine/leader_service.ts";
+import { startAgendaService } from "../../stores/typed/leader/agenda_service.ts";
 import { LeaderRunner } from "./leader_runner.ts";
 import { CloneAlarm } from "./peers/clone_alarm.ts";
 import { OwnProcess } from "./peers/own_process.ts";
@@ -166,6 +168,7 @@ function createClientParts(deps: Deps & MemberParts & RecoveryParts): ClientPart
     rules: accessRules,
     members: () => deps.members.all,
     hasTls: port.certificate !== null,
+    hasDatabase: store.database !== null,
     sessionOwner: (session) => gate.sessionOwner(session),
   });
   port.rankMaxOf = (certificate) => access.maxRankFor(certificate);
@@ -177,8 +180,11 @@ function createClientParts(deps: Deps & MemberParts & RecoveryParts): ClientPart
     retire: (request) => retireNode({ ...deps, backups: deps.backups.schedule, record }, request),
     warn: (event, text) => logger.warn(text, { event }),
   });
-  const leaderRunner = (store.calls ?? store.agenda) &&
-    new LeaderRunner({ ...deps, access }, store);
+  const { calls, agenda } = store;
+  // The node supplies the agenda's service, because a bundled older release has none to offer.
+  const startService = calls?.[START_SERVICE].bind(calls) ??
+    (agenda && ((host: LeaderHost) => startAgendaService(host, agenda)));
+  const leaderRunner = startService && new LeaderRunner({ ...deps, access, startService }, store);
   return { accessRules, access, clientService, leaderRunner };
 }
 

@@ -66,6 +66,7 @@ const RULES_UNKNOWN = "Cannot check the permission: this node does not know the 
 const DATABASE = "the SQL database";
 
 const OPERATOR_FIX = "use a certificate with the role operator";
+const RULES_UNKNOWN_FIX = `retry after the node has caught up, or ${OPERATOR_FIX}`;
 
 const NO_SESSION = "This client has no such session: it has expired, or another client opened it";
 
@@ -82,6 +83,8 @@ interface AccessControlOptions {
   readonly rules: Pick<ActiveRules, "state" | "access">;
   /** True if clients can present certificates. */
   readonly hasTls: boolean;
+  /** Most SQL clusters have no rules, so unknown rules are a temporary error for any request. */
+  readonly hasDatabase?: boolean;
   /** Returns the hash of the owner's name, or null if the session does not exist. */
   readonly sessionOwner: (session: Index) => number | null;
   readonly members: () => readonly { readonly id: NodeId; readonly address: Address }[];
@@ -241,12 +244,13 @@ export class ClientAuthorizer implements Authorizer {
     const facts = this.#facts;
     const missing = decideAccess(kind, facts, bytes);
     if (missing === null) return null;
+    const isRetried = this.#options.hasDatabase ? kind !== "replay" : RETRIED.includes(kind);
     // A denial is final, but a node that knows the rules may allow the request.
-    const mayRetry = facts.rules === "unknown" && RETRIED.includes(kind) &&
+    const mayRetry = facts.rules === "unknown" && isRetried &&
       decideAccess(kind, { role: facts.role, rules: "none", machine: null }, bytes) === null;
     if (!mayRetry) return this.#hooks.deny(missing);
     // The node that runs a call checks it again, so this node can forward it.
-    return kind === "call" ? null : new NoQuorumError(RULES_UNKNOWN);
+    return kind === "call" ? null : new NoQuorumError(RULES_UNKNOWN, { fix: [RULES_UNKNOWN_FIX] });
   }
 
   commandError(id: Uint8Array, command: Uint8Array): RaftError | null {

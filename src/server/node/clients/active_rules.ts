@@ -36,6 +36,8 @@ export class ActiveRules {
   #hasJoined = false;
   /** True if the last complete state had rules. */
   #hadRules = false;
+  /** True if the last notice to the witness only assumed that rules exist. */
+  #isNoticeProvisional = false;
   /** On a witness: whether rules exist, or undefined if that is unknown. */
   #hasRules: boolean | undefined;
   /** On a witness: the term of the last notice since the start. */
@@ -84,6 +86,7 @@ export class ActiveRules {
 
   applied(): void {
     if (!this.#isRebuilding) this.#hadRules = this.#machine?.hasRules === true;
+    if (this.#isNoticeProvisional && !this.#isRebuilding) this.notifyWitness();
     if (this.#rulesInLog === null || this.#rulesInLog.isEmpty) return;
     if (this.#rulesInLog.retainRange(this.#deps.driver()!.appliedIndex + 1, Infinity)) {
       this.#onRulesChanged();
@@ -102,6 +105,7 @@ export class ActiveRules {
   notifyWitness(): void {
     const { port, transport } = this.#deps;
     const driver = this.#deps.driver();
+    this.#isNoticeProvisional = this.#isRebuilding;
     if (port.certificate === null || driver?.consensus.isLeader !== true) return;
     const { configuration: { witness }, nodeId, term } = driver.consensus;
     if (!witness || witness === nodeId) return;

@@ -22,11 +22,11 @@ import {
 } from "../../../core/wire/messages/hello.ts";
 import type { NodeOptions } from "../options/node_options.ts";
 import type { Dependencies } from "../dependencies.ts";
-import { stampingOf, storeKindOf } from "../../../core/state_machine/store_adapter.ts";
+import { hasDatabase, stampingOf } from "../../../core/state_machine/store_adapter.ts";
 
 /** Returns the fingerprint of custom state machine code, if the options give one. */
 export function codeOf({ stateMachine, code, version, witness }: NodeOptions): Code | undefined {
-  if (witness === true || storeKindOf(stateMachine) === "sql") return undefined;
+  if (witness === true || hasDatabase(stateMachine)) return undefined;
   if (stateMachine === undefined || stateMachine.constructor === KeyValueStore) return undefined;
   return code ?? versionFingerprint(version);
 }

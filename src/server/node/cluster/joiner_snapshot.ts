@@ -15,7 +15,7 @@ const JOINS: readonly MemberAction[] = ["add", "addLearner", "addSpare", "rejoin
 
 export function needsJoinerSnapshot(driver: DriverLoop, changes: readonly MemberChange[]): boolean {
   const { applyLoop, consensus, gate, isLeader } = driver;
-  if (!isLeader || gate.store.kind !== "typed" || !applyLoop.hasAppliedToMachine) return false;
+  if (!isLeader || gate.store.handlers === null || !applyLoop.hasAppliedToMachine) return false;
   const known = allMembers(consensus.configuration).map(({ instanceId }) => instanceId);
   return changes.some(({ action, instanceId }) =>
     JOINS.includes(action) && (instanceId === "" || !known.includes(instanceId))

@@ -20,7 +20,7 @@ import { UNKNOWN_WITNESS, type WitnessWatch } from "./witness_watch.ts";
 import { describeUpgradeWait } from "../../../core/driver/requests/upgrade_advice.ts";
 import type { Dependencies } from "../dependencies.ts";
 import type { DriverLoop } from "../../../core/driver/driver_loop.ts";
-import { storeKindOf } from "../../../core/state_machine/store_adapter.ts";
+import { hasDatabase } from "../../../core/state_machine/store_adapter.ts";
 
 /** A part of the node that contributes to its status. */
 export interface StatusSource {
@@ -171,7 +171,7 @@ function commonFields(deps: Deps) {
   const code = codeOf(options);
   const program = { version: options.version ?? "", ...(code !== undefined && { code }) };
   const list = port.certificate && { revocations: port.certificate.revocations };
-  const store = storeKindOf(options.stateMachine) === "sql" && { runsSql: true };
+  const store = hasDatabase(options.stateMachine) && { runsSql: true };
   return { nodeId, clusterId, clusterName, ...program, ...list, ...store, uptimeMs, wallTimeMs };
 }
 

@@ -53,12 +53,18 @@ const UNAVAILABLE =
   /^$|^(not_leader|no_quorum|overloaded)$|^HTTP\S+ 5|wrong_state_machine|no_store/;
 const textOf = (bytes: Uint8Array) => new TextDecoder().decode(bytes);
 
-function open(machines = new Map<number, SqlWithKeys>()): Promise<TlsWorld> {
+function open(
+  machines = new Map<number, SqlWithKeys>(),
+  wrap = (machine: SqlWithKeys) => machine,
+): Promise<TlsWorld> {
   return TlsWorld.open((id, runtime) => {
     if (id === WITNESS) return {};
     const machine = new SqlWithKeys(new StandIn(runtime).start, DEFAULT_SQL_LIMITS);
     machines.set(id, machine);
-    return { stateMachine: Object.assign(machine, { [SQL_ROUTES]: serveHrana }), etcd: undefined };
+    return {
+      stateMachine: wrap(Object.assign(machine, { [SQL_ROUTES]: serveHrana })),
+      etcd: undefined,
+    };
   });
 }
 
@@ -228,10 +234,62 @@ describe("access to a SQL cluster", () => {
     const request = { ...NATIVE.retire[1], type: "retire" } as const;
     assert.equal(
       await world.result(world.send(world.client("app"), world.follower, request)),
-      "denied",
+      "no_quorum",
     );
     const reply = world.clientAt(world.follower, "app")[sendCall](pipelineOf(["SELECT"]), {});
     assert.match(textOf(await world.result(reply)), /"list"/);
+  });
+
+  it("is not denied for good by a joining node, unless the role forbids the request", async () => {
+    const world = await open();
+    await world.startJoining();
+    const send = (type: keyof typeof NATIVE, role: Role | null) => {
+      const request = { correlationId: 0, ...NATIVE[type][1], type } as OutgoingRequest;
+      return world.result(world.send(world.client(`app-${role}`, role), 4, request));
+    };
+    for (const type of ["triggerSnapshot", "retire", "openSnapshot", "openRecording"] as const) {
+      assert.equal(await send(type, null), "no_quorum", type);
+    }
+    assert.equal(await send("retire", "writer"), "denied");
+  });
+
+  it("opens again on the witness after the leader has rebuilt its state", async () => {
+    const machines = new Map<number, SqlWithKeys>();
+    const world = await open(machines);
+    const machine = machines.get(world.leader)!;
+    world.kill(world.follower);
+    await world.pass(3_000);
+    const openFiles = machine.openFiles.bind(machine);
+    let resume!: () => void;
+    const resumed = new Promise<void>((resolve) => resume = resolve);
+    machine.openFiles = (context) => resumed.then(() => openFiles(context));
+    machine.files.context.reportDamage(new Error("Simulated damage"));
+    world.kill(WITNESS);
+    await world.start(WITNESS);
+    await world.pass(3_000);
+    resume();
+    await world.pass(3_000);
+    const request = { type: "triggerSnapshot", correlationId: 0 } as const;
+    assert.notEqual(
+      await world.result(world.send(world.client("app"), WITNESS, request)),
+      "denied",
+    );
+  });
+
+  it("follows the rules if the application wraps the store", async () => {
+    const world = await open(undefined, (machine) =>
+      new Proxy({} as SqlWithKeys, {
+        has: (_, key) => key in machine,
+        get: (_, key) => {
+          const member = Reflect.get(machine, key);
+          return typeof member === "function" ? member.bind(machine) : member;
+        },
+      }));
+    await world.setRules({ name: "app", may: "write", prefix: "app/" });
+    const client = world.clientAt(world.follower, "app");
+    await world.result(new KeyValueClient(client).put("app/a", "1"));
+    const reply = client[sendCall](pipelineOf(["SELECT"]), {});
+    await assert.rejects(world.result(reply), { code: "denied" });
   });
 
   it("runs only an operator's call on a node that does not know the rules", () => {
