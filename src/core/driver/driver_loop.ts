@@ -247,8 +247,7 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
     if (this.witness !== null) {
       this.snapshotTaker.stop();
       void this.witness.pollFreeSpace().then(() => this.logWriter.reportSpace());
-    }
-    this.snapshotTaker.withholdLogStart();
+    } else if (this.appliedIndex > 0) this.snapshotTaker.withholdLogStart();
     if (this.logWriter.isFull) this.#onDiskSpaceChanged();
     this.wake();
   }
@@ -583,6 +582,7 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
   }
 
   applied(position: AppliedPosition): void {
+    if (this.applyLoop.hasAppliedToMachine) this.snapshotTaker.withholdLogStart();
     this.leaderRecords?.update();
     if (this.stuckNodes.isStuck) return;
     const { cache, tickTimer, reads, watches, snapshotTaker, stateComparison } = this;
@@ -627,6 +627,7 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
     // The files may be the cause, and corrected code may need to apply earlier entries again.
     this.#options.persistent?.requireRebuild();
     if (allMembers(this.#options.consensus.configuration).length === 1) return this.fail(error);
+    this.snapshotTaker.withholdLogStart();
     this.tickTimer.close();
     this.proposals.failLogged(this.appliedIndex, `The command is in the log: ${error.message}`);
     this.stuckNodes.markSelfStuck(error);
@@ -775,7 +776,10 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
   }
 
   #send(send: Send): void {
-    if (send.type === "snapshot") return this.snapshotSender.send(send);
+    if (send.type === "snapshot") {
+      const learner = this.consensus.configuration.learners.find(({ id }) => id === send.to);
+      return this.snapshotSender.send(send, this.snapshotTaker.awaitsSnapshot(learner));
+    }
     if (send.type === "base") {
       return sendWitnessBase(send, { ...this.#options, logTime: this.logTime });
     }

@@ -69,7 +69,6 @@ import type { AuditedClient, AuditLog } from "./clients/audit_log.ts";
 import type { ServedNode } from "./clients/client_service.ts";
 import { createEmbeddedClient } from "./clients/embedded_client.ts";
 import type { VersionedNode } from "./clients/versioned_client.ts";
-import { needsJoinerSnapshot } from "./cluster/joiner_snapshot.ts";
 import { checkJoiner } from "./cluster/machine_versions.ts";
 import { RemovedError } from "./cluster/removed_error.ts";
 import { mayRemoveItself } from "./cluster/replacement.ts";
@@ -549,8 +548,6 @@ export class RaftNode implements ServedNode {
       await this.#parts.addressUpdater.checkNewAddresses(changes);
     }
     checkJoiner(this.#deps, driver, { ...request, changes });
-    // A cluster whose leader cannot take a snapshot may need the new server for its repair.
-    if (needsJoinerSnapshot(driver, changes)) await driver.snapshotTaker.trigger().catch(() => {});
     const isAutomatic = request.isAutomatic === true ||
       mayRemoveItself(this.#parts.transport, changes);
     const configurationIndex = await driver.changeMembership({ ...request, changes, isAutomatic });

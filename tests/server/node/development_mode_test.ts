@@ -134,6 +134,38 @@ describe("outside development mode", () => {
     assert.deepEqual(await world.findings("field_missing"), []);
   });
 
+  /** The leader cannot take a snapshot, and the next two servers join with edited code. */
+  async function withWaitingJoiners(count: number): Promise<DevelopmentWorld> {
+    const world = new DevelopmentWorld();
+    await world.form(count, TYPED);
+    await world.command("store");
+    const { files } = world.host(1).runtime!;
+    const { open } = files;
+    files.open = (path, mode) => open(path.replace("/snapshots/", "/missing/"), mode);
+    for (const id of [count + 1, count + 2]) {
+      world.definitions.set(id, EDITED);
+      world.up(id, `--id ${id} ${TYPED} ${JOIN}`);
+    }
+    await world.pass(2 * DETECTION_MS);
+    files.open = open;
+    assert.ok(await world.valuesAt(count + 1) instanceof Error);
+    return world;
+  }
+
+  it("joiners wait until the leader can take a snapshot", async () => {
+    const world = await withWaitingJoiners(1);
+    await world.pass(60_000);
+    await world.ready(3);
+    for (const id of IDS) assert.deepEqual(await world.valuesAt(id), [1]);
+  });
+
+  it("joiners also start from a snapshot after a change of leader", async () => {
+    const world = await withWaitingJoiners(2);
+    await world.exec("transfer 2");
+    await world.ready(4);
+    for (const id of [3, 4]) assert.deepEqual(await world.valuesAt(id), [1]);
+  });
+
   for (const leader of ["edited", "previous"]) {
     it(`joiners with edited code keep the state of a leader with the ${leader} code`, async () => {
       const world = new DevelopmentWorld();

@@ -79,10 +79,11 @@ export class SnapshotSender {
     this.#faults = faults;
   }
 
-  send(effect: SendSnapshot): void {
+  /** If `mustWait` is true, the attempt ends at once. The core retries at the next heartbeat. */
+  send(effect: SendSnapshot, mustWait = false): void {
     const { transport, snapshots } = this.#options;
     const { latest } = snapshots;
-    if (latest === null || !transport.isConnected(effect.to)) {
+    if (mustWait || latest === null || !transport.isConnected(effect.to)) {
       return this.#reportAttemptEnded(effect);
     }
     const transfer = this.#resumableTransfer(effect.to) ?? this.#openTransfer(effect.to, latest);

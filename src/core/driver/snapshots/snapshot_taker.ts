@@ -43,7 +43,8 @@ import type {
   StateChunks,
   StoredSnapshot,
 } from "../../storage/snapshots/snapshot_store.ts";
-import type { Index } from "../../../base/types.ts";
+import type { Configuration, Index, Member } from "../../../base/types.ts";
+import { memberOf } from "../../consensus/quorum.ts";
 import type { LogGrowth } from "../persistent/state_mark.ts";
 import type { DriverOptions } from "../driver_options.ts";
 import type { AppliedPosition, DriverView, Inbox } from "../inbox.ts";
@@ -116,6 +117,7 @@ export class SnapshotTaker {
   #lastSnapshotCostMs = 0;
   #isTaking = false;
   #isStopped = false;
+  #withholdsLogStart = false;
   /** Set after the node has become stuck. */
   #stuckError: Error | null = null;
   #unusableSnapshot: StoredSnapshot | null = null;
@@ -234,13 +236,29 @@ export class SnapshotTaker {
   }
 
   /**
-   * Makes a follower with an empty log receive the snapshot of a typed state machine, if one exists.
-   * The handlers may have been edited since they applied the entries that the snapshot covers.
+   * Makes a follower with an empty log start from a snapshot of a typed state machine. It has no
+   * record with which to check a replay, so two such servers with edited code could outvote this one.
    */
   withholdLogStart(): void {
-    const { gate, snapshots } = this.#options;
-    if (gate.store.kind !== "typed" || snapshots.latest === null || this.#isStopped) return;
+    if (this.#withholdsLogStart || this.#options.gate.store.kind !== "typed") return;
+    this.#withholdsLogStart = true;
     this.#driver.push({ type: "compacted", index: 1 });
+  }
+
+  /**
+   * True if a follower must wait for the next snapshot, which this call may start. A typed learner
+   * needs a snapshot from after it joined, so that it replays no earlier command.
+   */
+  awaitsSnapshot(learner: Member | undefined): boolean {
+    const { clock, gate, snapshots: { latest } } = this.#options;
+    const isListedIn = (state?: { readonly configuration: Configuration } | null): boolean =>
+      !!state &&
+      (!learner || memberOf(state.configuration, learner.id)?.instanceId === learner.instanceId);
+    if (gate.store.kind !== "typed" || isListedIn(latest?.meta)) return false;
+    const canBegin = !this.#isTaking && !this.#isStopped && this.#driver.readableIndex >= 0 &&
+      clock.nowMs() >= this.#notBeforeMs;
+    if (canBegin && isListedIn(this.#appliedPosition.configuration)) this.#beginSnapshot();
+    return true;
   }
 
   /**
@@ -524,7 +542,7 @@ export class SnapshotTaker {
     const { totalBytes: bytes } = snapshot;
     logger.info("Took a snapshot", { event: "snapshot", index, bytes, durationMs });
     await this.#compactLog(index, past);
-    this.withholdLogStart();
+    if (!this.#isStopped) this.withholdLogStart();
     const unsent = lastUnsentIndex(meta);
     if (unsent > 0 && !this.#isStopped) this.#driver.push({ type: "compacted", index: unsent });
     return snapshot;

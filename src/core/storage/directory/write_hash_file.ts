@@ -21,6 +21,8 @@ import { decodeChecksummed, encodeChecksummed } from "../checked_message.ts";
 import { syncFile } from "../sync_file.ts";
 import type { DataDirectory } from "./data_directory.ts";
 
+export const WRITE_HASH_FILE = "write_hash";
+
 const MAGIC = "wrothash";
 const SLOT_BYTES = 4096;
 
@@ -96,7 +98,7 @@ export class WriteHashFile {
 
   async #use(mode: "read" | "write", action: (file: File) => Promise<unknown>): Promise<void> {
     const { files, path } = this.#directory;
-    const file = await files.open(`${path}/write_hash`, mode);
+    const file = await files.open(`${path}/${WRITE_HASH_FILE}`, mode);
     await action(file).finally(() => file.close());
   }
 }

@@ -9,7 +9,8 @@
  * # Data that is copied back
  *
  * The repair copies the newest snapshot that passes full verification, and the entries after it up
- * to the first corruption. It copies nothing if the node's state had diverged.
+ * to the first corruption. It copies nothing if the node's state had diverged. It also copies
+ * no typed state, because the new instance could not check its replay against edited code.
  *
  * The new instance counts towards no quorum until the cluster has bound the node id to it. So the
  * copied data has to be correct, but not complete:
@@ -80,6 +81,7 @@ import { type SnapshotMeta, snapshotPath } from "../snapshots/snapshot_format.ts
 import { copySnapshot, publishSnapshot } from "../snapshots/snapshot_writer.ts";
 import { openIfExists } from "../sync_file.ts";
 import { copyTlsFlags } from "../directory/tls_settings_file.ts";
+import { WRITE_HASH_FILE } from "../directory/write_hash_file.ts";
 
 export interface RejoinOptions {
   readonly path: string;
@@ -131,7 +133,7 @@ export async function rejoinDirectory(
       return buildRejoinOutcome(path, identity, null);
     }
     if (!isMarked && objection !== null) throw objection;
-    if (!isMarked) await checkSpace(runtime, options);
+    if (!isMarked && !names.includes(WRITE_HASH_FILE)) await checkSpace(runtime, options);
     if (!isCommitted) identity = await replaceInstance(runtime, identity, options);
     const kept = await rebuildStorage(runtime, identity, options);
     await removeMarkerFile(files, path, REJOINING_MARK);
@@ -262,7 +264,8 @@ async function rebuildStorage(
   await makeSubdirectories(files, path);
   const folder = quarantineName(replacedInstanceId(identity));
   const from = `${path}/${folder}`;
-  const exists = (await files.readDirectory(path)).includes(folder);
+  const names = await files.readDirectory(path);
+  const exists = names.includes(folder);
   const before = exists ? await readIdentity(runtime, from) : null;
   const hardState = (exists ? await intactHardState(runtime, from) : null) ??
     { currentTerm: 0, votedFor: 0 };
@@ -272,6 +275,8 @@ async function rebuildStorage(
     ? `"${folder}" no longer exists`
     : before.deviatesSince > 0
     ? "its state diverged from the other nodes"
+    : names.includes(WRITE_HASH_FILE)
+    ? "a typed state machine starts from a snapshot of the leader"
     : null;
   if (before === null || reason !== null) {
     await createLog(runtime, { path, segmentBytes, firstIndex: 1 });

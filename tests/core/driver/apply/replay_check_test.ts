@@ -265,7 +265,7 @@ describe("the record of the write hash checks nothing", () => {
     await world.deploy(3, EDITED);
     await world.pass(5_000);
     assert.deepEqual(await world.findings("stuck"), []);
-    await world.assertDiverged([3]);
+    assert.deepEqual(await world.valuesAt(3), [1]);
   });
 
   it("after an alarm without a majority", async () => {
