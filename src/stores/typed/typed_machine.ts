@@ -56,6 +56,7 @@ import {
 import { INTERNAL, type Operation, OperationTable, type ValidatedCall } from "./operations.ts";
 import { decodeState, encodeState, encodeStateInChunks } from "./state/state_snapshot.ts";
 import { idOf } from "./state/agenda.ts";
+import { PastHashes } from "./state/past_hashes.ts";
 import { StateStore } from "./state/state_store.ts";
 import { ValueHasher } from "./state/value_hash.ts";
 import { type FieldsMeta, NewFields } from "./state/new_fields.ts";
@@ -104,9 +105,6 @@ interface SnapshotMeta extends FieldsMeta {
 
 /** Nodes treat version 0 like the missing hash of an older release. */
 const NO_HASH: StateHash = { version: 0, value: 0 };
-
-/** At least this many past hashes are kept. A peer's record is from its last second. */
-const RECENT_HASHES_MIN = 16_384;
 
 const RETRY_TOO_LATE = "The schema rejected the retry of this command, and the result of the " +
   "earlier attempt has left the deduplication cache";
@@ -168,8 +166,7 @@ export class TypedMachine implements HookedStateMachine {
   #mayDifferFromInitial = false;
   /** The index at which each command last ran, for the report of a divergence. */
   readonly #lastIndexByCommand = new Map<string, Index>();
-  /** The last entries that may have changed the write hash, and the hash after each. */
-  readonly #recent = { indexes: [] as Index[], hashes: [] as number[] };
+  #pastHashes = new PastHashes();
 
   constructor(parts: MachineParts, log: HandlerLog = new HandlerLog()) {
     this.#log = log;
@@ -248,7 +245,7 @@ export class TypedMachine implements HookedStateMachine {
     const result = isInternal
       ? this.#applyInternal(command, call.value, context, values!)
       : this.#runHandler(call, context, values);
-    this.#rememberHash(context.index);
+    this.#rememberHash(context.index, context.term);
     return result;
   }
 
@@ -293,7 +290,7 @@ export class TypedMachine implements HookedStateMachine {
     if (migrate ?? this.#definitionParts.upgrade) this.#newFields.missing = [];
     if (migrate !== undefined && isReshaped) this.#store.agenda.reshapedIn = version;
     this.#store.agenda.unblockTimers();
-    this.#rememberHash(context.index);
+    this.#rememberHash(context.index, context.term);
   }
 
   stateHash(): StateHash {
@@ -307,8 +304,7 @@ export class TypedMachine implements HookedStateMachine {
       origin: writes.origin,
       commandsAfter: (index) =>
         [...this.#lastIndexByCommand].filter(([, last]) => last > index).map(([name]) => name),
-      hashAt: (index) =>
-        this.#recent.hashes[this.#recent.indexes.findLastIndex((at) => at <= index)],
+      hashAt: (index) => this.#pastHashes.at(index),
     };
   }
 
@@ -341,7 +337,7 @@ export class TypedMachine implements HookedStateMachine {
     this.#writeHashState = meta?.writes ?? null;
     this.#mayDifferFromInitial = true;
     this.#lastIndexByCommand.clear();
-    this.#recent.indexes.length = this.#recent.hashes.length = 0;
+    this.#pastHashes = new PastHashes();
     this.watches.invalidateAll();
   }
 
@@ -392,12 +388,9 @@ export class TypedMachine implements HookedStateMachine {
     };
   }
 
-  #rememberHash(index: Index): void {
+  #rememberHash(index: Index, term = 0): void {
     if (this.stamping.format < AGENDA_FORMAT) return;
-    const { indexes, hashes } = this.#recent;
-    hashes.push(this.#ensureWriteHashState()!.hash >>> 0);
-    if (indexes.push(index) < 2 * RECENT_HASHES_MIN) return;
-    for (const list of [indexes, hashes]) list.splice(0, RECENT_HASHES_MIN);
+    this.#pastHashes.add(index, term, this.#ensureWriteHashState()!.hash >>> 0);
   }
 
   get #hasTypedFormat(): boolean {

@@ -1,5 +1,8 @@
+import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { TypedWorld } from "../../core/driver/apply/typed_world.ts";
 import { REPLAY_SEEDS, seedsOf } from "../../kit/slice.ts";
+import { JOIN, TYPED, typedMachine } from "../../tools/cli/cluster/advice_world.ts";
 import { runReplay } from "./replay_run.ts";
 import { DEPLOYMENTS, runWitnessEdit } from "./witness_edit_run.ts";
 
@@ -10,4 +13,25 @@ describe("restarts of a typed state machine in the simulator", () => {
     it(`keep acknowledged state with a witness with seed ${seed}`, () =>
       runWitnessEdit(seed, deployment));
   }
+
+  it("keep acknowledged state after many commands on a lone edited server", async () => {
+    const world = new TypedWorld();
+    const flags = `${TYPED} --handler-timeout 0s`;
+    await world.form(2, flags);
+    world.up(3, `--id 3 --witness ${JOIN}`);
+    await world.ready(3);
+    world.kill(2);
+    await world.command("store");
+    world.kill(1);
+    await world.deployAll(typedMachine(() => 2), [2]);
+    const client = world.typedClient();
+    for (let round = 0; round < 34; round += 1) {
+      await world.result(Promise.all(Array.from({ length: 1_000 }, () => client.count())));
+    }
+    await world.deployAll(typedMachine(), [1]);
+    assert.deepEqual(await world.valuesAt(1), [1]);
+    assert.ok(await world.valuesAt(2) instanceof Error);
+    await world.deployAll(typedMachine(), [2]);
+    assert.deepEqual(await world.valuesAt(2), [1]);
+  });
 });
