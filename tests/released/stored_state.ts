@@ -104,6 +104,21 @@ export const invoices = defineStateMachine({ lines: [] as object[] })
   })
   .query("count", ({ lines }) => lines.length);
 
+/**
+ * The state machine behind v12/edits, which was written with a fee of 1 and the field `added`.
+ *
+ * - `missing`: the snapshot reports `added`, which a command has since set. The log has a charge.
+ * - `development`: a command has deleted `added`.
+ * - `adopted`: the identity and the record of a second server, which ran another fee.
+ */
+// deno-lint-ignore explicit-module-boundary-types -- The builder infers the type.
+export const feesWith = (fee: number, fields: { added?: number; later?: number }) =>
+  defineStateMachine({ total: 0, ...fields })
+    .command("charge", (state) => state.total += fee)
+    .command("set", (state) => state.added = 1)
+    .command("unset", (state) => delete state.added)
+    .query("all", (state) => state);
+
 /** The state machine behind release-0.4.0/typed. `notify` is the function of its effect. */
 // deno-lint-ignore explicit-module-boundary-types -- The builder infers the type.
 export const parcelsWith = (notify: (parcel: string, effectId: string) => Promise<string>) =>

@@ -4,9 +4,13 @@ import { cpSync, readFileSync } from "node:fs";
 import { it } from "node:test";
 import { fileURLToPath } from "node:url";
 import { KeyValueClient, Raft, silentLogger } from "raft";
+import { detectRuntime } from "../../src/base/runtime/detect.ts";
+import { readIdentity } from "../../src/core/storage/directory/identity_file.ts";
+import { WriteHashFile } from "../../src/core/storage/directory/write_hash_file.ts";
 import { temporaryFolder } from "../kit/temporary_folder.ts";
 import {
   chosenId,
+  feesWith,
   invoices,
   orders,
   reminders,
@@ -104,6 +108,37 @@ it("restores and replays the getters, pauses and dropped work of format 12", () 
       JSON.parse(readFileSync(path, "utf8")),
     );
   });
+});
+
+it("reports the missing field of a snapshot of format 12", () => {
+  const fees = feesWith(1, { added: 0 });
+  return withNode("v12/edits/missing", { stateMachine: fees }, async (raft) => {
+    assert.deepEqual(await fees.client(raft).all(), { total: 2, added: 1 });
+    assert.deepEqual(raft.status().noteCodes, ["field_missing"]);
+  });
+});
+
+it("fills only the new fields in a development directory of format 12", async () => {
+  const [name, fees] = ["v12/edits/development", feesWith(5, { added: 0, later: 3 })];
+  await assert.rejects(withNode(name, { stateMachine: fees }, async () => {}), { code: "refused" });
+  await withNode(name, { stateMachine: fees, dev: true }, async (raft) => {
+    assert.deepEqual(await fees.client(raft).all(), { total: 1, later: 3 });
+  });
+});
+
+it("reads the led ranges and an adopted record of format 12", async () => {
+  const runtime = await detectRuntime();
+  const read = async (name: string) => {
+    const path = fileURLToPath(new URL(`../testdata/formats/v12/edits/${name}`, import.meta.url));
+    const identity = await readIdentity(runtime, path);
+    return (await new WriteHashFile({ files: runtime.files, path, identity }).read())!;
+  };
+  assert.deepEqual((await read("missing")).led, [
+    { firstIndex: 2, lastIndex: 3, firstHash: 3608753678, lastHash: 1767429756 },
+    { firstIndex: 4, lastIndex: 6, firstHash: 1767429756, lastHash: 1675028352 },
+  ]);
+  const { index, hash, leaderId } = await read("adopted");
+  assert.deepEqual([index, hash, leaderId], [6, 676669154, 1]);
 });
 
 it("postpones a migration until the cluster's data format supports timers", async () => {
