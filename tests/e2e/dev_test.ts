@@ -146,7 +146,7 @@ describe("raft dev", () => {
               11,
             ],
             // This code loads, but its node cannot start on data of version 2.
-            ["billing.mjs", ".version", "//.version", 11, KEPT],
+            ["billing.mjs", ".version", "//.version", 11, /keeps serving[^]+--reset/],
           ];
         for (const [file, from, to, amount, pattern] of edits) {
           await dev.edit(file, [from, to], pattern);

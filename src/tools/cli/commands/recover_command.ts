@@ -417,7 +417,8 @@ export const recoverRejoin = declareCommand({
     "node with a new disk. Nothing is deleted: the old log, votes and snapshots move to a " +
     "subdirectory that raft recover plan and raft log verify can read. Verified data is copied " +
     "back, unless you pass --keep-nothing: the newest intact snapshot, and the log after it up " +
-    "to the first damaged record.\n\nWhen the node starts, it asks the leader to let it " +
+    "to the first damaged record. Typed state always comes from the leader." +
+    "\n\nWhen the node starts, it asks the leader to let it " +
     "rejoin. The cluster removes the node's vote, sends the missing data, and restores the " +
     "vote once the node has caught up. Until then, the other voters must be a majority " +
     "without this node.\n\nThe command has two requirements. First, the directory must be " +

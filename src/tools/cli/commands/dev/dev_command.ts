@@ -107,14 +107,13 @@ export const dev = declareCommand({
       defaultText: "7238",
     }),
     reset: toggle({ summary: "Delete the state of earlier runs" }),
-    pauseEffects: toggle({ summary: "Start no effects. They stay pending" }),
   }),
-  async run(context, { arguments: { file }, options: { data, port, reset, pauseEffects } }) {
+  async run(context, { arguments: { file }, options: { data, port, reset } }) {
     // A wrong path is an error, and not a reason to wait for a change.
     await context.host.files.read(file);
     const dataPath = data ?? file.replace(/[^/\\]+$/, ".raft-dev/$&");
     const [listen, { isColored }] = [`127.0.0.1:${port}`, context.style];
-    await serve(context, { file, dataPath, listen, pauseEffects, isColored }, reset);
+    await serve(context, { file, dataPath, listen, isColored }, reset);
     return { document: { stopped: true }, isPrinted: true };
   },
 });

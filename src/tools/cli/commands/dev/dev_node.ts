@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { hasReasonCode } from "../../../../base/reason_codes.ts";
 import { detectRuntime } from "../../../../base/runtime/detect.ts";
 import { sleep } from "../../../../base/runtime/next_turn.ts";
 import { loadedFiles } from "../../../../base/runtime/shared/source_files.ts";
@@ -19,18 +20,20 @@ import { loadUserMachine, type UserMachine } from "../start/user_machine.ts";
 import type { DevReply, DevRequest, DevSettings } from "./node_process.ts";
 
 const REPLAY_CHECK_MS = 10;
+const RESET_FIX = "or delete the state: raft dev FILE --reset";
 
 type Context = Pick<CommandContext, "host" | "program">;
 
-function explainReplay(error: unknown): unknown {
+function withDevAdvice(error: unknown): unknown {
+  if (hasReasonCode(error, "machine_version_missing")) {
+    const fix = ["restore that version in the code", RESET_FIX];
+    return new CommandFailure((error as Error).message, { exit: ExitCode.badData, fix });
+  }
   if (!(error instanceof ReplayError)) return error;
   return new CommandFailure("the edited code changes the results of earlier commands", {
     exit: ExitCode.failed,
     why: ["the node did not stop cleanly, so it must replay the commands since its last snapshot"],
-    fix: [
-      "undo the edit, and make it again while raft dev is serving",
-      "or delete the state: raft dev FILE --reset",
-    ],
+    fix: ["undo the edit, and make it again while raft dev is serving", RESET_FIX],
   });
 }
 
@@ -55,7 +58,7 @@ class DevNode {
   /** Resolves after the node has replayed its log. */
   async start(): Promise<void> {
     const { host } = this.#context;
-    const { dataPath, listen, pauseEffects, isColored } = this.#settings;
+    const { dataPath, listen, isColored } = this.#settings;
     const runtime = await detectRuntime();
     const write = (line: string): void => void host.standardError.write(line).catch(() => {});
     const raft = this.#raft = await Raft.start({
@@ -66,7 +69,6 @@ class DevNode {
       formation: { kind: "bootstrap" },
       dataPath,
       listen,
-      pauseEffects,
       usage: () => host.usage(),
       logger: createLogtapeLogger({ level: "warn", format: "text", isColored, write }),
     });
@@ -112,7 +114,7 @@ export async function runDevNode(context: Context): Promise<void> {
     try {
       reply = await node[request.action](request) ?? {};
     } catch (error) {
-      reply = { error: toErrorReport(explainReplay(error), { isWrite: false, name: "dev" }) };
+      reply = { error: toErrorReport(withDevAdvice(error), { isWrite: false, name: "dev" }) };
     }
     pipe.write(`${JSON.stringify(reply)}\n`);
   }

@@ -21,7 +21,6 @@ export interface DevSettings {
   readonly file: string;
   readonly dataPath: string;
   readonly listen: string;
-  readonly pauseEffects: boolean;
   readonly isColored: boolean;
 }
 
