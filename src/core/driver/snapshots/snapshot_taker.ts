@@ -240,7 +240,7 @@ export class SnapshotTaker {
    * record with which to check a replay, so two such servers with edited code could outvote this one.
    */
   withholdLogStart(): void {
-    if (this.#withholdsLogStart || this.#options.gate.store.kind !== "typed") return;
+    if (this.#withholdsLogStart || this.#options.gate.store.stamping === null) return;
     this.#withholdsLogStart = true;
     this.#driver.push({ type: "compacted", index: 1 });
   }
@@ -254,7 +254,7 @@ export class SnapshotTaker {
     const isListedIn = (state?: { readonly configuration: Configuration } | null): boolean =>
       !!state &&
       (!learner || memberOf(state.configuration, learner.id)?.instanceId === learner.instanceId);
-    if (gate.store.kind !== "typed" || isListedIn(latest?.meta)) return false;
+    if (gate.store.stamping === null || isListedIn(latest?.meta)) return false;
     const canBegin = !this.#isTaking && !this.#isStopped && this.#driver.readableIndex >= 0 &&
       clock.nowMs() >= this.#notBeforeMs;
     if (canBegin && isListedIn(this.#appliedPosition.configuration)) this.#beginSnapshot();
