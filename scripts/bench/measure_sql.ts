@@ -3,23 +3,36 @@
  *
  * Usage: bun scripts/bench/measure_sql.ts [--binary dist/raft] [--older BINARY]
  *   [--systems raft,dqlite,postgres] [--loads insert,read,rows,interactive,batch]
- *   [--rounds 3] [--seconds 3] [--in-flight 64]
+ *   [--warm-up 10] [--rounds 5] [--seconds 3] [--in-flight 64]
+ *   or:  bun scripts/bench/measure_sql.ts [--binary dist/raft] [--older BINARY] --puts
  *   or:  bun scripts/bench/measure_sql.ts [--binary dist/raft] --data MIB | --transaction MIB
  *
- * The systems alternate, with a new cluster in each round. Each load has a warm-up of one second.
- * --older adds another binary of this project as a system. "rows" reads 1,000 rows of four columns.
- * "interactive" is a transaction of five statements in seven round trips, and "batch" is the same
- * in one (for dqlite, also in seven). dqlite allows one writer, so its writes use one connection.
- * PostgreSQL's failover includes no failure detection. Only this project confirms its leadership
- * with a quorum before a read.
+ * All systems start once and keep running. For each load, every system is warmed up, and then the
+ * systems alternate. Each pair of a system and a load takes warm-up + rounds × seconds.
  *
- * The first table has the rates. The others have the CPU time per transaction: of all three nodes,
- * and then of the leader's main process, of its child processes, and of the two followers together.
+ * --older adds another binary of this project as a system. The system "locks" is this project while
+ * a client holds ten locks. --puts measures puts on key-value clusters, with the same schedule.
+ *
+ * Loads:
+ *   insert, read    one row
+ *   rows            reads 1,000 rows of four columns
+ *   interactive     a transaction of five statements in seven round trips
+ *   batch           the same in one round trip (for dqlite, in seven)
+ *   follower-read   "read", sent to a follower; only for this project
+ *   follower-mixed  the same, but every 50th request is an update
+ *
+ * dqlite allows one writer, so its writes use one connection. PostgreSQL's failover includes no
+ * failure detection. Only this project confirms its leadership with a quorum before a read.
+ *
+ * Each table has the rate, and the CPU time per transaction: of all three nodes, of the leader with
+ * its child processes, of those children alone, and of both followers. It also shows the first
+ * seconds of the warm-up. Only the first load starts on new processes.
  *
  * --data and --transaction measure the snapshots, restarts and memory of the SQL store, after
  * writing that much data in small transactions or in one.
  *
- * The comparison needs the Debian packages wrk, gcc, libdqlite-dev and postgresql.
+ * The comparison needs the Debian packages wrk, gcc, libdqlite-dev and postgresql. It uses the
+ * PostgreSQL of the first pg_config in PATH.
  */
 import assert from "node:assert/strict";
 import { chmodSync, mkdtempSync, rmSync } from "node:fs";
@@ -27,20 +40,21 @@ import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import process from "node:process";
 import { exitOnSignal } from "./exit_on_signal.ts";
-import { type Figures, mediansOf } from "./figures.ts";
 import { describeMachine } from "./machine.ts";
 import { printRow } from "./print_row.ts";
-import { childProcessorSeconds, processorSeconds } from "./processes.ts";
+import { comparePuts } from "./sql/key_puts.ts";
 import { measureLargeData } from "./sql/large_data.ts";
 import {
   KEYS,
   retry,
+  type SqlLoad,
   type SqlSystem,
   startDqlite,
   startOwn,
   startPostgres,
   startSqlCluster,
 } from "./sql/sql_systems.ts";
+import { compareWarm, type Contender } from "./sql/warm_rounds.ts";
 import { readOptionalNumber, readOptions, readWholeNumber, refuse } from "../command_line.ts";
 
 const values = readOptions(import.meta.url, {
@@ -48,14 +62,20 @@ const values = readOptions(import.meta.url, {
   "older": { type: "string" },
   "systems": { type: "string", default: "raft,dqlite,postgres" },
   "loads": { type: "string", default: "insert,read,rows,interactive,batch" },
-  "rounds": { type: "string", default: "3" },
+  "puts": { type: "boolean", default: false },
+  "warm-up": { type: "string", default: "10" },
+  "rounds": { type: "string", default: "5" },
   "seconds": { type: "string", default: "3" },
   "in-flight": { type: "string", default: "64" },
   "data": { type: "string" },
   "transaction": { type: "string" },
 });
 const binary = resolve(values.binary);
-const seconds = readWholeNumber(values, "seconds");
+const schedule = {
+  warmUpSeconds: readWholeNumber(values, "warm-up"),
+  seconds: readWholeNumber(values, "seconds"),
+  rounds: readWholeNumber(values, "rounds"),
+};
 const inFlight = readWholeNumber(values, "in-flight");
 
 function choose<T>(option: "systems" | "loads", choices: Record<string, T>): [string, T][] {
@@ -69,31 +89,34 @@ const INSERT = `INSERT INTO events (account, body) VALUES (:key, '${"x".repeat(1
 const READ = "SELECT balance FROM accounts WHERE id = :key";
 const ROWS = "SELECT id, name, price, stock FROM products";
 const UPDATE = "UPDATE accounts SET balance = balance + 1 WHERE id = :key";
+const RESTOCK = "UPDATE products SET stock = (stock + 1) % 97 WHERE id = :key % 1000 + 1";
 const TRANSACTION = ["BEGIN", READ, UPDATE, INSERT, UPDATE, INSERT, "COMMIT"];
 
-const loads = choose<{ statements: string[]; isBatch?: boolean }>("loads", {
+type Workload = Omit<SqlLoad, "seconds" | "inFlight">;
+
+const loads = choose<Workload>("loads", {
   insert: { statements: [INSERT] },
   read: { statements: [READ] },
   rows: { statements: [ROWS] },
   interactive: { statements: TRANSACTION },
   batch: { statements: TRANSACTION, isBatch: true },
+  "follower-read": { statements: [READ], isAtFollower: true },
+  "follower-mixed": { statements: [READ], isAtFollower: true, occasionalWrite: RESTOCK },
 });
 const systems = choose<typeof startDqlite>("systems", {
   raft: () => startOwn(binary),
+  locks: () => startOwn(binary, [], { lockCount: 10 }),
   dqlite: startDqlite,
   postgres: startPostgres,
 });
 const { older } = values;
-if (older !== undefined) systems.splice(1, 0, ["older", () => startOwn(resolve(older))]);
+if (older !== undefined) systems.push(["older", () => startOwn(resolve(older))]);
 
-const CPU_PARTS = ["all nodes", "leader", "leader's children", "followers"];
-
-/** Returns the CPU seconds so far, for each of `CPU_PARTS`. */
-function cpuSecondsOf([leader, ...followers]: readonly number[]): number[] {
-  const [own, children] = [processorSeconds(leader!)!, childProcessorSeconds(leader!)];
-  let others = 0;
-  for (const pid of followers) others += processorSeconds(pid)! + childProcessorSeconds(pid);
-  return [own + children + others, own, children, others];
+interface Running {
+  readonly name: string;
+  readonly system: SqlSystem;
+  /** The acknowledged writes of all loads. */
+  readonly expected: { inserts: number; updates: number };
 }
 
 async function createTables({ execute, serial }: SqlSystem): Promise<void> {
@@ -112,57 +135,44 @@ async function createTables({ execute, serial }: SqlSystem): Promise<void> {
   );
 }
 
-async function measure(system: SqlSystem): Promise<Figures> {
+function contenderOf({ name, system, expected }: Running, load: Workload): Contender {
+  const run = async (seconds: number): Promise<number[]> => {
+    const result = await system.load({ ...load, inFlight, seconds });
+    expected.inserts += result[0]! * load.statements.filter((sql) => sql === INSERT).length;
+    expected.updates += result[0]! * load.statements.filter((sql) => sql === UPDATE).length;
+    return result;
+  };
+  return { name, pids: system.pids, run };
+}
+
+async function measureFailover({ name, system, expected }: Running): Promise<void> {
   const { execute } = system;
-  await createTables(system);
-  const figures: Record<string, number> = {};
-  const expected = { inserts: 0, updates: 0 };
-  for (const [name, load] of loads) {
-    for (const duration of [1, seconds]) {
-      const pids = await system.pids();
-      const before = cpuSecondsOf(pids);
-      const [count, elapsed] = await system.load({ ...load, inFlight, seconds: duration });
-      cpuSecondsOf(pids).forEach((after, at) => {
-        figures[`${name}, ${CPU_PARTS[at]}`] = 1e6 * (after - before[at]!) / count!;
-      });
-      expected.inserts += count! * load.statements.filter((sql) => sql === INSERT).length;
-      expected.updates += count! * load.statements.filter((sql) => sql === UPDATE).length;
-      figures[name] = count! / elapsed!;
-    }
-  }
   const startMs = performance.now();
   await system.killLeader();
   await retry("a write", () => execute("INSERT INTO events (account) VALUES (0)"));
-  figures["failover"] = performance.now() - startMs;
+  printRow(name, performance.now() - startMs);
   const inserts = await execute("SELECT count(body) FROM events");
   const updates = await execute("SELECT sum(balance) FROM accounts");
   assert.deepEqual({ inserts, updates }, expected, "The new leader is missing a commit");
-  return figures;
 }
 
 async function compare(folder: string): Promise<void> {
-  const results = new Map(systems.map(([name]) => [name, [] as Figures[]]));
-  const names = loads.map(([name]) => name);
-  const printRates = (title: string, figures: Figures): void =>
-    printRow(title, ...[...names, "failover"].map((name) => figures[name]!));
-  printRow("transactions/s", ...names, "failover ms");
-  for (let round = 1; round <= readWholeNumber(values, "rounds"); round += 1) {
+  const all: Running[] = [];
+  try {
     for (const [name, start] of systems) {
       const system = await start(mkdtempSync(join(folder, name)));
-      const figures = await measure(system).finally(system.stop);
-      printRates(`${name}, round ${round}`, figures);
-      results.get(name)!.push(figures);
+      all.push({ name, system, expected: { inserts: 0, updates: 0 } });
+      await createTables(system);
     }
-    systems.push(systems.shift()!);
-  }
-  for (const [name, all] of results) printRates(`${name}, median`, mediansOf(all));
-  for (const part of CPU_PARTS) {
+    for (const [name, load] of loads) {
+      const able = all.filter(({ system }) => !load.isAtFollower || system.servesAtFollowers);
+      await compareWarm(name, able.map((running) => contenderOf(running, load)), schedule);
+    }
     console.log();
-    printRow(`CPU µs/transaction, ${part}`, ...names);
-    for (const [name, all] of results) {
-      const medians = mediansOf(all);
-      printRow(`${name}, median`, ...names.map((load) => medians[`${load}, ${part}`]!));
-    }
+    printRow("one failover", "ms");
+    for (const running of all) await measureFailover(running);
+  } finally {
+    await Promise.all(all.map(({ system }) => system.stop()));
   }
 }
 
@@ -174,7 +184,10 @@ exitOnSignal();
 process.on("exit", () => rmSync(folder, { recursive: true, force: true, maxRetries: 3 }));
 console.log(JSON.stringify(describeMachine()));
 const mebibytes = readOptionalNumber(values, "transaction") ?? readOptionalNumber(values, "data");
-if (mebibytes === undefined) await compare(folder);
+if (values.puts) {
+  const binaries = { raft: binary, ...(older === undefined ? {} : { older: resolve(older) }) };
+  await comparePuts(binaries, { ...schedule, inFlight });
+} else if (mebibytes === undefined) await compare(folder);
 else {
   const cluster = await startSqlCluster(binary);
   const isOneTransaction = values.transaction !== undefined;

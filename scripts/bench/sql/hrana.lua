@@ -1,5 +1,6 @@
 -- A wrk script that repeats a transaction over Hrana, and prints "COUNT SECONDS".
--- Arguments: SECONDS KEYS REQUESTS..., with the JSON list of Hrana requests for each round trip.
+-- Arguments: SECONDS KEYS WRITE REQUESTS..., with a JSON list of Hrana requests for each round trip.
+-- WRITE is empty, or a list that replaces every 50th transaction.
 local ffi = require("ffi")
 ffi.cdef("int clock_gettime(int, long *);")
 local time = ffi.new("long[2]")
@@ -8,14 +9,15 @@ local function now()
   return tonumber(time[0]) + tonumber(time[1]) / 1e9
 end
 
-local seconds, keys, steps, start, head
+local seconds, keys, write, steps, start, head
 -- Only one write transaction is open at a time, and any connection can continue it.
 local baton, step, key = nil, 1, nil
 -- wrk calls request() once without sending the result.
 local started, finished = -1, 0
 
 function init(args)
-  seconds, keys, steps, start = tonumber(args[1]), tonumber(args[2]), { unpack(args, 3) }, now()
+  seconds, keys, steps, start = tonumber(args[1]), tonumber(args[2]), { unpack(args, 4) }, now()
+  write = args[3]
   head = "POST /v2/pipeline HTTP/1.1\r\nHost: " .. wrk.headers["Host"] ..
     "\r\nContent-Type: application/json\r\nContent-Length: "
 end
@@ -39,6 +41,7 @@ function request()
     os.exit(0)
   end
   started = started + 1
+  if write ~= "" and started % 50 == 0 then return post("null", write, math.random(keys)) end
   return post("null", steps[1], math.random(keys))
 end
 

@@ -8,6 +8,7 @@ import { chmodSync, mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import process from "node:process";
 import { fileURLToPath } from "node:url";
+import { acquireLock } from "../../../mod.ts";
 import { eventually } from "../../../tests/e2e/kit/eventually.ts";
 import { findFreePorts } from "../../../tests/e2e/kit/free_ports.ts";
 import { OwnProcess } from "../../../tests/e2e/kit/own_process.ts";
@@ -21,6 +22,10 @@ export interface SqlLoad {
   readonly statements: readonly string[];
   /** Sends all statements in one round trip, if the protocol can. */
   readonly isBatch?: boolean;
+  /** Sends the requests to a follower. Needs `servesAtFollowers`. */
+  readonly isAtFollower?: boolean;
+  /** A statement that replaces every 50th transaction. Only this project supports it. */
+  readonly occasionalWrite?: string;
   readonly seconds: number;
   readonly inFlight: number;
 }
@@ -28,6 +33,8 @@ export interface SqlLoad {
 export interface SqlSystem {
   /** The column type of a generated primary key. */
   readonly serial: string;
+  /** True if a follower accepts every request, with the same guarantees as the leader. */
+  readonly servesAtFollowers?: boolean;
   /** Runs one statement. Returns the value of a query that selects one integer. */
   execute(sql: string): Promise<number>;
   /** Returns the number of completed transactions, and the duration in seconds. */
@@ -60,11 +67,12 @@ export async function startSqlCluster(
     binary,
   ]);
   await cluster.start();
+  await cluster.leader();
   return cluster;
 }
 
 /** Returns the JSON of the Hrana requests for each round trip. */
-function roundTripsOf({ statements, isBatch }: SqlLoad): string[] {
+function roundTripsOf({ statements, isBatch }: Pick<SqlLoad, "statements" | "isBatch">): string[] {
   const steps = statements.map((sql) => ({
     stmt: {
       sql: sql.replace(":key", "?"),
@@ -78,16 +86,30 @@ function roundTripsOf({ statements, isBatch }: SqlLoad): string[] {
   return trips.map((requests) => JSON.stringify(requests));
 }
 
-export async function startOwn(binary: string, flags: readonly string[] = []): Promise<SqlSystem> {
+export async function startOwn(
+  binary: string,
+  flags: readonly string[] = [],
+  { lockCount = 0 }: { readonly lockCount?: number } = {},
+): Promise<SqlSystem> {
   const cluster = await startSqlCluster(binary, flags);
+  const { store } = await cluster.base.client();
+  const locks = await Promise.all(
+    Array.from({ length: lockCount }, (_, i) => acquireLock(store, `locks/${i}`)),
+  );
   return {
+    servesAtFollowers: true,
     serial: "INTEGER",
     execute: async (sql) => Number((await cluster.execute(sql))[0]?.[0]),
     load: async (load) => {
-      const url = cluster.urlOf(await cluster.leader());
+      const url = cluster.urlOf(await (load.isAtFollower ? cluster.follower() : cluster.leader()));
       const flags = ["-t1", `-c${load.inFlight}`, `-d${load.seconds + 60}`];
       const script = ["-s", sourcePath("hrana.lua"), url, "--", load.seconds, KEYS];
-      return lastNumbers(await run("wrk", ...flags, ...script, ...roundTripsOf(load)));
+      const write = load.occasionalWrite
+        ? roundTripsOf({ statements: [load.occasionalWrite] })
+        : [""];
+      const report = await run("wrk", ...flags, ...script, ...write, ...roundTripsOf(load));
+      for (const { lost } of locks) lost.throwIfAborted();
+      return lastNumbers(report);
     },
     pids: async () => {
       const leader = await cluster.leader();
