@@ -103,10 +103,9 @@ export class Connection {
   beforeStatement(statement: Statement, isWritable: boolean, pagesMax: number): void {
     const { sql, kind, verb, pragma } = statement;
     const setsPragma = pragma?.changesConnection === true && STREAM_PRAGMAS.has(pragma.name);
-    if (kind === "schema" || pragma?.writes || MAY_SEE_RESET_TABLE.test(sql)) {
-      this.#mayHaveLocalState = true;
-      this.counters.hideResetTable();
-    }
+    const maySeeResetTable = MAY_SEE_RESET_TABLE.test(sql);
+    if (kind === "schema" || pragma?.writes || maySeeResetTable) this.#mayHaveLocalState = true;
+    if (maySeeResetTable) this.counters.hideResetTable();
     // SQLite ignores this pragma inside a transaction.
     if (setsPragma && !(pragma.name === "foreign_keys" && this.isInTransaction)) {
       this.#trackPragma(pragma.name);

@@ -8,8 +8,12 @@ import type { Connection } from "./connection.ts";
 import type { Statement } from "./statement.ts";
 
 const ADDED_TEXT =
-  /\(_raft_\w+\(|\/\*raft\*\/\)\)|\(\/\*raft\*\/.*? FROM |\/\*raft\*\/ \)(?:pragma_data_version )?/g;
-const CREATE_TABLE_AS = /^create (temp |temporary )?table [^(]* as\b/;
+  /\(_raft_\w+\(|\/\*raft\*\/\)\)|\(\/\*raft\*\/.*? FROM |\/\*raft\*\/ \)(?:pragma_\w+ )?/g;
+const CREATE_TABLE_AS = /^create (temp |temporary )?table ((?! \( ).)* as\b/s;
+const PRAGMA_TABLE = /^pragma_(data_version|query_only)$/;
+
+/** Returns the stream's value of a pragma that the store emulates. */
+type ReadPragma = (name: string) => number;
 
 export function originalColumnName(name: string): string {
   return name.replace(ADDED_TEXT, "");
@@ -18,11 +22,11 @@ export function originalColumnName(name: string): string {
 export function rewriteStatement(
   statement: Statement,
   connection: Connection,
-  dataVersion: () => number,
+  readPragma: ReadPragma,
 ): Statement {
   const { sql, kind, pragma, leadingTokens } = statement;
-  if (!/changes|data_version/i.test(sql)) return statement;
-  const rewrite = (text: string): string => rewriteText(text, connection.isForWrites, dataVersion);
+  if (!/changes|data_version|query_only/i.test(sql)) return statement;
+  const rewrite = (text: string): string => rewriteText(text, connection.isForWrites, readPragma);
   if (pragma?.name === "data_version") {
     return { ...statement, sql: rewrite("SELECT * FROM pragma_data_version") };
   }
@@ -43,15 +47,15 @@ export function rewriteStatement(
   return { ...statement, sql: `${head} ${select}` };
 }
 
-function rewriteText(sql: string, correctsCounters: boolean, dataVersion: () => number): string {
+function rewriteText(sql: string, correctsCounters: boolean, readPragma: ReadPragma): string {
   const tokens = new Tokenizer(sql);
   let [result, copied, previous] = ["", 0, ""];
   for (let token = tokens.next(); token !== ""; previous = token, token = tokens.next()) {
     const name = unquote(token).toLowerCase();
     const isCounter = correctsCounters && (name === "changes" || name === "total_changes");
-    const isVersion = name === "pragma_data_version" && /^(from|join|,)$/i.test(previous) &&
+    const isPragma = PRAGMA_TABLE.test(name) && /^(from|join|,)$/i.test(previous) &&
       token[0] !== "'";
-    if (!isCounter && !isVersion) continue;
+    if (!isCounter && !isPragma) continue;
     const { start, end } = tokens;
     const next = tokens.next();
     const isCall = next === "(" && tokens.next() === ")";
@@ -62,9 +66,10 @@ function rewriteText(sql: string, correctsCounters: boolean, dataVersion: () => 
     copied = tokens.end;
     if (isCounter) result += `(_raft_${name}(${text}/*raft*/))`;
     else {
+      const pragma = name.slice("pragma_".length);
       // Reading the original table starts the transaction's snapshot, as it does in SQLite.
-      result += `(/*raft*/SELECT ${dataVersion()} AS data_version FROM ${text}/*raft*/ )`;
-      if (/pragma_data_version\W?\./i.test(sql)) result += `${name} `;
+      result += `(/*raft*/SELECT ${readPragma(pragma)} AS ${pragma} FROM ${text}/*raft*/ )`;
+      if (new RegExp(`${name}\\W?\\.`, "i").test(sql)) result += `${name} `;
     }
   }
   return result + sql.slice(copied);

@@ -490,7 +490,11 @@ export class Stream {
     try {
       connection.beforeStatement(statement, isWritable, this.#pagesMax);
       if (isWritable) this.#carryAutoVacuum(connection, statement);
-      const rewritten = rewriteStatement(statement, connection, () => this.#readDataVersion());
+      const rewritten = rewriteStatement(
+        statement,
+        connection,
+        (name) => name === "query_only" ? Number(this.#isQueryOnly) : this.#readDataVersion(),
+      );
       return runStatement(connection, rewritten, { input, encoder });
     } catch (error) {
       encoder.freeBytes = freeBytes;

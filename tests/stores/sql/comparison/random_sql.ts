@@ -79,7 +79,7 @@ export function randomQuery(prng: Prng): string {
     "PRAGMA foreign_key_check",
     "EXPLAIN QUERY PLAN INSERT INTO bulk VALUES (0, 0)",
     "PRAGMA defer_foreign_keys",
-    "PRAGMA user_version",
+    prng.pick(["PRAGMA user_version", "SELECT * FROM pragma_query_only"]),
     "PRAGMA data_version",
     prng.pick([
       "SELECT (SELECT * FROM pragma_data_version())",
