@@ -32,7 +32,7 @@ const DELAY_MS_MAX = 1_000;
 const DELAYED_PAGES_MAX = 4 * FLUSH_PAGES;
 const POLL_MS = 2;
 const USER_VERSION_AT = 60;
-const NOT_STARTED = "a SQLite process did not start";
+export const NOT_STARTED = "a SQLite process did not start";
 
 /** A follower's readers see only committed pages, so no reply has to wait. */
 const OPEN_GATE: ReplyGate = {

@@ -23,7 +23,7 @@ import type { PageFiles } from "../pages/page_files.ts";
 import { readForFollower } from "../protocol/follower_pipeline.ts";
 import { encodeFailure, type SqlFailure } from "../protocol/sql_call.ts";
 import { CALLS_PENDING_BYTES_MAX, CALLS_PENDING_MAX } from "../protocol/sql_limits.ts";
-import { FollowerDatabase } from "./follower_database.ts";
+import { FollowerDatabase, NOT_STARTED } from "./follower_database.ts";
 
 const CHECK_MS = 10;
 /** How long reads wait for ReadIndex, for the database to open, and for space in the WAL. */
@@ -31,6 +31,8 @@ const WAIT_MS = { confirmation: 500, open: 1_000, blocked: 50 };
 /** A stale read waits longer, because there may be no leader. */
 const STALE_WAIT_MS = 3_000;
 const RETRY_OPEN_MS = 2_000;
+/** Only a read tries to start SQLite again, so the report of a failed start must expire. */
+const FAILED_START_SHOWN_MS = 60_000;
 /** The database closes after one or two such periods without a read. */
 const IDLE_MS = 300_000;
 /** If the database opens again within this time, its file is not checked again. */
@@ -53,6 +55,7 @@ export class FollowerReads implements FollowerService {
   #database: FollowerDatabase | null = null;
   #openedAtMs = 0;
   #retryOpenAtMs = -Infinity;
+  #failedStartAtMs = -Infinity;
   #lastUse: { readonly files: PageFiles; endedAtMs: number } | null = null;
   #lastWarning = "";
   #timer: TimerHandle | null = null;
@@ -64,7 +67,11 @@ export class FollowerReads implements FollowerService {
   }
 
   get notes(): readonly Note[] {
-    return waitingNotes(this.longestWaitMs, this.#parts.limits);
+    const { host: { clock }, limits } = this.#parts;
+    const notes = waitingNotes(this.longestWaitMs, limits);
+    if (clock.nowMs() - this.#failedStartAtMs > FAILED_START_SHOWN_MS) return notes;
+    const message = `${NOT_STARTED}, so this node forwards its reads`;
+    return [...notes, { code: "sql_readers_failing", message }];
   }
 
   get longestWaitMs(): number {
@@ -205,6 +212,7 @@ export class FollowerReads implements FollowerService {
       ? this.#isFinalResponse(call, reply, error)
       : reply.code !== "UNAVAILABLE" && reply.code !== "SQLITE_FULL";
     if (!isFinal) return call.caller.signal?.aborted ? encodeFailure(CALLER_GONE) : null;
+    if (isResponse) this.#failedStartAtMs = -Infinity;
     this.#outcomes.record(call, isResponse ? error : reply.code);
     return isResponse ? reply : encodeFailure(reply);
   }
@@ -251,6 +259,7 @@ export class FollowerReads implements FollowerService {
       host.stopIfAssertion(error);
       if (files.isClosed || !host.mayServe()) return;
       this.#retryOpenAtMs = clock.nowMs() + RETRY_OPEN_MS;
+      if (errorMessage(error) === NOT_STARTED) this.#failedStartAtMs = clock.nowMs();
       const message = `Cannot run SQL reads on this node, so it forwards them: ${
         errorMessage(error)
       }`;

@@ -105,6 +105,21 @@ describe("a follower", () => {
     });
   });
 
+  it("reports that SQLite cannot start, until it has answered a read", options, () => {
+    let extensions = ["missing_extension"];
+    const start: StartSqlProcess = (path, listener) =>
+      startSqliteProcess(path, listener, extensions);
+    return new LoneFollower(start).use(async (follower) => {
+      assert.equal(await follower.read("SELECT 1"), null);
+      const look = () => follower.warnings.includes("sql_reads_forwarded") || null;
+      await eventually({ what: "a warning", look });
+      assert.deepEqual(follower.service.notes.map(({ code }) => code), ["sql_readers_failing"]);
+      extensions = [];
+      await follower.answer("SELECT 1");
+      assert.deepEqual(follower.service.notes, []);
+    });
+  });
+
   it("tries only queries on streams that no leader keeps", () => {
     const cases: [boolean, string[], string?][] = [
       [true, ["SELECT 1", "/* */ WITH a AS (VALUES (1)) SELECT * FROM a"]],
