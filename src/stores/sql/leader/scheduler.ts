@@ -153,17 +153,17 @@ export class Scheduler {
   }
 
   /**
-   * Fails the writes that wait behind a slow task, if their callers have gone. The process normally
-   * skips them. If it was only paused and runs one, the WAL is discarded.
+   * Fails the calls that wait behind a slow task, if their callers have gone. The process normally
+   * skips those with the write lock. If it was only paused and runs one, the WAL is discarded.
    */
   withdrawAbandonedWrites(worker: Worker): void {
     // A read has seen an unreported commit, which could belong to any of the tasks.
-    if (this.#owner.committer.latestPosition.commits > this.writtenPosition.commits) return;
+    const isSeen = this.#owner.committer.latestPosition.commits > this.writtenPosition.commits;
     for (const task of worker.tasks.slice(1)) {
       const { job, isMovable, mayWrite } = task;
-      if (!job?.call.caller.signal?.aborted || !mayWrite || !isMovable) continue;
+      if (!job?.call.caller.signal?.aborted || (mayWrite && (isSeen || !isMovable))) continue;
       task.job = null;
-      this.#withdrawnTasks.add(task);
+      if (mayWrite) this.#withdrawnTasks.add(task);
       this.#reject(job, CALLER_GONE);
     }
   }

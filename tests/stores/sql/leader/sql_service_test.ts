@@ -807,6 +807,18 @@ describe("an operator of the SQL service", () => {
     });
   }
 
+  it("kills a waiting write of a stream that cannot leave the process for writes", async () => {
+    const { host, send, run, list, ps, kill } = await operated();
+    // The first eight such streams get their own process.
+    for (let count = 0; count < 8; count += 1) await run("CREATE TEMP");
+    const bound = await run("CREATE TEMP");
+    const calls = [send("INSERT 1; SELECT slow 4500; close"), send("INSERT 2", bound)];
+    await host.advance(100);
+    assert.equal(await host.run(kill((await ps())[1]!.id)), true);
+    const replies = await host.run(Promise.all(calls));
+    assert.deepEqual([replies.map(codesOf), await list()], [["ok,ok", "KILLED"], [1]]);
+  });
+
   for (const isSeen of [false, true]) {
     const order = isSeen ? "before" : "after";
     it(`learns the outcome of an unreported write that a read sees ${order} the kill`, async () => {
