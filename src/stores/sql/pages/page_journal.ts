@@ -9,8 +9,6 @@ import { PAGE_BYTES } from "../protocol/sql_limits.ts";
 import type { PageAssertions } from "./page_assertions.ts";
 
 const MEMORY_PAGES_MAX = 1024;
-/** The file keeps this many slots, because overwriting is faster than growing. */
-const SLOTS_KEPT = 8192;
 const MOVED_PAGES_MAX = 2048;
 
 export interface JournalPage {
@@ -20,6 +18,8 @@ export interface JournalPage {
 }
 
 export class PageJournal {
+  /** The file keeps this many slots, because overwriting is faster than growing. Tests lower it. */
+  slotsKept = 8192;
   readonly file: File;
   readonly #pagesInMemory = new Set<JournalPage>();
   readonly #assertions: PageAssertions;
@@ -37,7 +37,7 @@ export class PageJournal {
   }
 
   isLargerThanNeeded(pagesInUse: number): boolean {
-    return this.#slotCount > SLOTS_KEPT + pagesInUse;
+    return this.#slotCount > this.slotsKept + pagesInUse;
   }
 
   /** Takes ownership of `bytes`. Never fails, because a committed entry must be applied. */
@@ -118,7 +118,7 @@ export class PageJournal {
       isUsed[page.content] = 1;
     }
     this.#pagesInFile = kept;
-    this.#slotCount = Math.min(isUsed.length, Math.max(SLOTS_KEPT, isUsed.lastIndexOf(1) + 1));
+    this.#slotCount = Math.min(isUsed.length, Math.max(this.slotsKept, isUsed.lastIndexOf(1) + 1));
     this.#freeSlots = [];
     for (let slot = this.#slotCount - 1; slot >= 0; slot -= 1) {
       if (isUsed[slot] === 0) this.#freeSlots.push(slot);

@@ -197,6 +197,8 @@ describe("PageMachine", () => {
       const digests = [digestOf(machine)];
       await host.run(host.save());
       for (let step = 0; step < 300; step += 1) {
+        // With few slots, most saves compact the journal.
+        machine.files.journal.slotsKept = step < 200 ? 0 : 100;
         const part = prng.chance(0.7) ? machine.files.state.stagedParts : 0;
         const pageCount = prng.chance(0.3) ? 0 : prng.range(5, 12);
         write(machine, [prng.range(1, 5), prng.range(6, 12)], step % 256, { part, pageCount });

@@ -104,6 +104,11 @@ export function sqlSubject(
       };
       return new class extends classOf(id) {
         readonly [SQL_ROUTES] = serveHrana;
+        override saveState(mark: Uint8Array) {
+          // Otherwise only a journal of more than 32 MiB would be compacted.
+          if (id % 2 === 1) this.files.journal.slotsKept = 4;
+          return super.saveState(mark);
+        }
         override [START_SERVICE](host: LeaderHost) {
           const service = super[START_SERVICE]({ ...host, propose: delayed(host) });
           const operate = (call: OperatorCall) =>
