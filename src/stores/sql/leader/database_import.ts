@@ -45,6 +45,11 @@ const NO_SPACE: SqlFailure = {
     "pages that differ. Enlarge the disks to seven times the size of the data plus 128 MiB, or " +
     "import into an empty database.",
 };
+const CANNOT_GROW: SqlFailure = {
+  code: "SQLITE_FULL",
+  message: "Nothing was imported, because the leader's disk has too little free space for the " +
+    "database file to grow. Free space or enlarge the disk, and retry.",
+};
 
 /** The log rejects entries while a snapshot frees space for it. */
 const SPACE_RETRY_MS = 250;
@@ -96,8 +101,8 @@ export class DatabaseImport {
     const isLast = upload.nextPage > chunk.pageCount;
     const header = { ...upload, pageCount: isLast ? chunk.pageCount : 0 };
     upload.part += 1;
-    const fits = upload.pagesLeft >= 0 && await this.#waitForSpace(chunk, caller);
-    const failure = !fits ? NO_SPACE : await this.#propose(encoder, header, caller.signal);
+    const shortage = upload.pagesLeft < 0 ? NO_SPACE : await this.#waitForSpace(chunk, caller);
+    const failure = shortage ?? await this.#propose(encoder, header, caller.signal);
     if (failure !== null && files.state.stagedId === changeId) {
       // The first part of another change discards the staged pages on every server.
       const other = { ...upload, changeId: ~changeId >>> 0, part: 0, pageCount: 0 };
@@ -128,15 +133,18 @@ export class DatabaseImport {
   }
 
   /** The database file grows only after the last part, so the import must leave space for that. */
-  async #waitForSpace({ pageCount }: ImportChunk, { signal }: ServiceCaller): Promise<boolean> {
+  async #waitForSpace(
+    { pageCount }: ImportChunk,
+    { signal }: ServiceCaller,
+  ): Promise<SqlFailure | null> {
     const { state, context: { clock, files, dataPath } } = this.#parts.machine.files;
     const growthBytes = (pageCount - state.pageCount) * PAGE_BYTES;
     const endMs = clock.nowMs() + SPACE_WAIT_MS;
     while ((await files.freeBytes(dataPath).catch(() => null) ?? Infinity) < growthBytes) {
-      if (clock.nowMs() >= endMs || signal?.aborted) return false;
+      if (clock.nowMs() >= endMs || signal?.aborted) return CANNOT_GROW;
       await sleep(clock, SPACE_RETRY_MS);
     }
-    return true;
+    return null;
   }
 
   async #propose(

@@ -25,7 +25,13 @@ import {
 } from "../../../client/health/cluster_state.ts";
 import { formatNodeIds } from "../../../base/counted.ts";
 import { DeniedError } from "../../../base/errors.ts";
-import { type Address, FORMAT_MIN, type NodeId } from "../../../base/types.ts";
+import {
+  type Address,
+  APPLICATION_FORMAT,
+  FORMAT_MIN,
+  type NodeId,
+  TYPED_FORMAT,
+} from "../../../base/types.ts";
 import {
   type Alarm,
   alarmFromWire,
@@ -265,9 +271,10 @@ export function voteLabel(
 
 export function pendingChanges(view: ClusterView): string[] {
   const { joint, transferTarget, format, formatWaits, drained } = view;
+  const next = format === TYPED_FORMAT ? APPLICATION_FORMAT : format + 1;
   return [
     ...formatWaits.map(({ id, reason }) =>
-      `the upgrade to data format ${format + 1} is waiting for node ${id}: ${reason}`
+      `the upgrade to data format ${next} is waiting for node ${id}: ${reason}`
     ),
     ...drained.map(drainedText),
     ...(joint ? ["a change of the voters is in progress"] : []),
