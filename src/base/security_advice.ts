@@ -91,6 +91,14 @@ export function grantAccessFix(
   };
 }
 
+export function grantAllDataFix(name: string): Words {
+  const why = "exports and backups need read access to both tables and keys: ask an operator to";
+  return {
+    program: `${why} use setAccess to let "${name}" read the empty prefix`,
+    command: `${why} run raft access allow ${name} read ''`,
+  };
+}
+
 export function grantSqlFix(name: string): Words {
   return {
     program: `ask an operator to use setAccess to grant KeyValueClient.SQL_PREFIX to "${name}"`,

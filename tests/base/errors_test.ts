@@ -139,6 +139,7 @@ const holders = ["b:1", "c:1"].flatMap((address) =>
 const sentences: Record<Exclude<keyof typeof advice, InCommandsOnly>, readonly Words[]> = {
   grantAccessFix: [advice.grantAccessFix({ name: "ann", may: "read" })],
   grantSqlFix: [advice.grantSqlFix("web")],
+  grantAllDataFix: [advice.grantSqlFix("web")],
   raiseLimitFix: [advice.raiseLimitFix("leasesPerClient")],
   BAD_SNAPSHOT_FIX: [advice.BAD_SNAPSHOT_FIX],
   CUSTOM_MACHINE_FIX: [advice.CUSTOM_MACHINE_FIX],

@@ -13,6 +13,7 @@
 import type { Authorizer } from "../../../core/driver/requests/requests.ts";
 import {
   grantAccessFix,
+  grantAllDataFix,
   grantSqlFix,
   NODES_WITHOUT_TLS_FIX,
   SHOW_CERTIFICATE_FIX,
@@ -64,6 +65,7 @@ const RETRIED: readonly RequestKind[] = [
 const RULES_UNKNOWN = "Cannot check the permission: this node does not know the access rules";
 
 const DATABASE = "the SQL database";
+const ALL_DATA = "a snapshot of the tables and keys";
 
 const OPERATOR_FIX = "use a certificate with the role operator";
 const RULES_UNKNOWN_FIX = `retry after the node has caught up, or ${OPERATOR_FIX}`;
@@ -248,7 +250,8 @@ export class ClientAuthorizer implements Authorizer {
     // A denial is final, but a node that knows the rules may allow the request.
     const mayRetry = facts.rules === "unknown" && isRetried &&
       decideAccess(kind, { role: facts.role, rules: "none", machine: null }, bytes) === null;
-    if (!mayRetry) return this.#hooks.deny(missing);
+    const what = this.#options.hasDatabase && kind === "openSnapshot" ? ALL_DATA : missing.what;
+    if (!mayRetry) return this.#hooks.deny({ ...missing, what });
     // The node that runs a call checks it again, so this node can forward it.
     return kind === "call" ? null : new NoQuorumError(RULES_UNKNOWN, { fix: [RULES_UNKNOWN_FIX] });
   }
@@ -313,7 +316,8 @@ function deniedError(
     const message = `Cannot ${may} ${what} as ${who}: this node has no copy of the access rules`;
     return new DeniedError(message, { fix: [`use another server, or ${OPERATOR_FIX}`] });
   }
+  const keysFix = what === ALL_DATA ? grantAllDataFix(name) : grantAccessFix({ name, may });
   return new DeniedError(`Cannot ${may} ${what}: no access rule allows this for ${who}`, {
-    fix: [what === DATABASE ? grantSqlFix(name) : grantAccessFix({ name, may })],
+    fix: [what === DATABASE ? grantSqlFix(name) : keysFix],
   });
 }

@@ -191,6 +191,10 @@ describe("access to a SQL cluster", () => {
     const store = new KeyValueClient(world.clientAt(world.leader, "app"));
     await assert.rejects(world.result(store.put(SQL_PREFIX, "1")), { code: "denied" });
     await assert.rejects(world.result(store.get(SQL_PREFIX)), { code: "denied" });
+    await assert.rejects(
+      world.result(world.clientAt(world.leader, "app").openSnapshot()),
+      ({ fix }: { fix: string[] }) => /empty prefix|read ''/.test(fix.join()),
+    );
     const body = JSON.stringify({ baton: null, batch: { steps: [{ stmt: { sql: "SELECT" } }] } });
     const cursor = { port: PORTS.api, line: "POST /v3/cursor", body };
     for (const id of [1, 2]) {
@@ -244,7 +248,7 @@ describe("access to a SQL cluster", () => {
     const world = await open();
     await world.startJoining();
     const send = (type: keyof typeof NATIVE, role: Role | null) => {
-      const request = { correlationId: 0, ...NATIVE[type][1], type } as OutgoingRequest;
+      const request = { ...NATIVE[type][1], type } as OutgoingRequest;
       return world.result(world.send(world.client(`app-${role}`, role), 4, request));
     };
     for (const type of ["triggerSnapshot", "retire", "openSnapshot", "openRecording"] as const) {
