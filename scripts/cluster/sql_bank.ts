@@ -8,6 +8,9 @@
  * With --older, the cluster starts with that binary, and is upgraded node by node before the faults
  * begin. In each mixed cluster, every node becomes the leader once and is killed.
  *
+ * Lock holders and watchers run beside the bank during the faults. No two holders may overlap, and
+ * no watcher may miss a change.
+ *
  * Each client waits for --pause between its transactions. Exits with code 0 if all checks pass.
  * Prints the folder with the logs and the exported databases. Needs sqlite3, and root to mount a
  * small disk for each node.
@@ -25,6 +28,7 @@ import { assertStopped, type TestNode } from "../../tests/e2e/kit/test_node.ts";
 import { exitOnSignal } from "../bench/exit_on_signal.ts";
 import { childrenOf } from "../bench/processes.ts";
 import { readDuration, readOptions, readWholeNumber } from "../command_line.ts";
+import { BankLocks } from "./bank_locks.ts";
 
 const ACCOUNTS = 100;
 const BALANCE = 1000;
@@ -272,7 +276,7 @@ async function awaitCommits(name: string): Promise<void> {
   await eventually({ what: `commits after "${name}"`, withinMs: RECOVERY_MS, look });
 }
 
-async function injectFaults(): Promise<void> {
+async function injectFaults(locks: BankLocks): Promise<void> {
   const endMs = performance.now() + durationMs;
   let remaining: string[] = [];
   while (performance.now() < endMs) {
@@ -287,7 +291,7 @@ async function injectFaults(): Promise<void> {
       if (childrenOf(follower.process.pid).length > 0) count("followers with readers at a fault");
     }
     await faults[name]!(node);
-    await awaitCommits(name);
+    await Promise.all([awaitCommits(name), locks.awaitProgress(name)]);
   }
 }
 
@@ -366,7 +370,10 @@ const clients = [
 ];
 try {
   if (values.older !== undefined) await upgrade();
-  await injectFaults();
+  const locks = new BankLocks(cluster.base, { count, check });
+  await locks.start();
+  await injectFaults(locks);
+  await locks.finish();
 } catch (error) {
   check(false, String(error));
 }
