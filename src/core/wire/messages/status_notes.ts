@@ -3,7 +3,6 @@
  *
  * @module
  */
-import { AGENDA_FORMAT, type Format, TYPED_FORMAT } from "../../../base/types.ts";
 import { legacyNoteCode, NOTE_PREFIXES } from "./legacy_text.ts";
 import type { NodeStatus } from "./node_status.ts";
 import { INFO_NOTE_CODES, type Note } from "./note_codes.ts";
@@ -40,17 +39,6 @@ export function noteFields(notes: readonly Note[], uncoded: readonly string[] = 
     ...(notes.length > 0 && { noteCodes: [...problems, ...infos].map(({ code }) => code) }),
     ...(warnings.length > 0 && { warnings }),
   };
-}
-
-/**
- * The health report of releases 0.4.0 and 0.5.0 omits warnings. Their clients therefore get an info
- * note under a code that they know with that severity. `formatMax` identifies the client's release.
- */
-export function withNotesFor<Status extends NoteFields>(formatMax: Format, status: Status): Status {
-  if (formatMax !== TYPED_FORMAT && formatMax !== AGENDA_FORMAT) return status;
-  const notes = notesOf(status)
-    .map((note): Note => isInfo(note) ? { ...note, code: "other_cluster_suspected" } : note);
-  return { ...status, ...noteFields(notes), warnings: uncodedWarningsOf(status) };
 }
 
 export function prefixedNote(code: typeof LABELED_CODES[number], detail: string): Note {

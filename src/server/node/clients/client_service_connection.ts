@@ -96,7 +96,6 @@ import {
 } from "../../../core/wire/messages/client_messages.ts";
 import type { NodeActivity } from "../../../core/wire/messages/node_activity.ts";
 import { queryNotice } from "../../../core/wire/messages/query_notice.ts";
-import { withNotesFor } from "../../../core/wire/messages/status_notes.ts";
 import { describeReceiveFailure } from "../../../core/wire/receive_failure.ts";
 import type { BufferHolder } from "../port/memory_limit.ts";
 import type { ClientAuthorizer } from "./access_control.ts";
@@ -648,7 +647,7 @@ export class ClientServiceConnection
 
   /** Adds a note that concerns only this client's host. */
   #status(): RaftStatus {
-    const status = withNotesFor(this.#options.capabilities.formatMax, this.#node.status());
+    const status = this.#node.status();
     const note = this.#options.port.addressLimitOf?.(this.#stream) ?? null;
     if (note === null) return status;
     const { notes, noteCodes = [] } = status;

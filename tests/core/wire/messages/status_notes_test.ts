@@ -11,7 +11,6 @@ import {
   notesOf,
   prefixedNote,
   uncodedWarningsOf,
-  withNotesFor,
 } from "../../../../src/core/wire/messages/status_notes.ts";
 import { clientMessages } from "../wire_samples.ts";
 
@@ -66,13 +65,6 @@ describe("notesOf", () => {
     for (const status of [sent, nodeStatusFromWire(sent)]) {
       assert.deepEqual([notesOf(status), uncodedWarningsOf(status)], [[problem, info], ["c"]]);
     }
-  });
-
-  it("gives releases 0.4.0 and 0.5.0 an info note under a code that they know", () => {
-    const status = noteFields([{ code: "work_unresolved", message: "a" }], ["b"]);
-    const known = { notes: ["a"], noteCodes: ["other_cluster_suspected"], warnings: ["b"] };
-    const sent = [9, 10, 11, 12].map((formatMax) => withNotesFor(formatMax, status));
-    assert.deepEqual(sent, [status, known, known, status]);
   });
 
   it("classifies the notes of an older node by their text", () => {
