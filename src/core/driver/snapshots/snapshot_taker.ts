@@ -123,6 +123,8 @@ export class SnapshotTaker {
   #unusableSnapshot: StoredSnapshot | null = null;
   /** The value of `appliedBytes` at the last check of free disk space. */
   #appliedBytesAtSpaceCheck = 0;
+  /** The largest size of a database since the last snapshot began, even if that has failed. */
+  #peakStateBytes = 0;
   #isReclaiming = false;
   #notBeforeMs = -Infinity;
   #spaceRecheckTimer: TimerHandle | null = null;
@@ -180,6 +182,9 @@ export class SnapshotTaker {
   /** Starts a snapshot if one is due. Called between two batches of applied entries. */
   applied(position: AppliedPosition, awaitsReplay = false): void {
     this.#appliedPosition = position;
+    if (this.#options.gate.store.database !== null) {
+      this.#peakStateBytes = Math.max(this.#peakStateBytes, this.#nextSnapshotBytes);
+    }
     this.#beginForWaiters();
     if (this.#isTaking || this.#isStopped || this.#driver.isRestoring) return;
     const isPostponed = awaitsReplay &&
@@ -201,6 +206,7 @@ export class SnapshotTaker {
   onRestored(position: AppliedPosition): void {
     const { persistent, snapshots: { latest } } = this.#options;
     this.#appliedPosition = position;
+    this.#peakStateBytes = 0;
     // A rebuilt state is ahead of the snapshot, so the interval continues.
     const aheadCount = position.index - (latest?.meta.lastIncludedIndex ?? 0);
     if (aheadCount === 0 || (aheadCount < 0 && persistent === undefined)) {
@@ -324,11 +330,16 @@ export class SnapshotTaker {
   #isDue({ index, appliedBytes, applyMs }: AppliedPosition): boolean {
     const isLong = index - this.#lastBaseline.index >= this.#everyEntries ||
       appliedBytes - this.#lastBaseline.appliedBytes >= this.#everyBytes;
-    // After `VACUUM`, the old snapshot would otherwise occupy the space that the state has freed.
-    const hasShrunk = this.#options.gate.store.database !== null &&
-      this.#lastBaseline.stateBytes > 2 * this.#nextSnapshotBytes + SNAPSHOT_BYTES_LARGE;
+    if (this.#hasShrunkFrom(this.#peakStateBytes)) return true;
+    const hasShrunk = this.#hasShrunkFrom(this.#lastBaseline.stateBytes);
     const isDue = (isLong && this.#hasLogGrownEnough(appliedBytes)) || this.#isReplaySlow(applyMs);
     return (isDue || hasShrunk) && this.#options.clock.nowMs() >= this.#notBeforeMs;
+  }
+
+  /** After `VACUUM` or a refused import, the old snapshot and the log still occupy the freed space. */
+  #hasShrunkFrom(bytes: number): boolean {
+    return this.#options.gate.store.database !== null &&
+      bytes > 2 * this.#nextSnapshotBytes + SNAPSHOT_BYTES_LARGE;
   }
 
   #isReplaySlow(applyMs: number): boolean {
@@ -377,10 +388,10 @@ export class SnapshotTaker {
     }
     if (!this.#isSpaceLow(freeBytes)) return;
     if (this.#wouldFreeSpace(freeBytes)) this.#beginSnapshot();
-    else if (log.shortage?.isDisk === true) this.#recheckLater();
+    else if (log.shortage?.isDisk === true || this.#counts.lastFailed) this.#recheckLater();
   }
 
-  /** On a full disk no entries are applied, so nothing else would trigger another check. */
+  /** On a full disk or during a paused import, no applied entry would trigger another check. */
   #recheckLater(): void {
     this.#spaceRecheckTimer ??= this.#options.clock.setTimer(() => {
       this.#spaceRecheckTimer = null;
@@ -402,6 +413,7 @@ export class SnapshotTaker {
     const { clock, log, snapshots: store } = this.#options;
     const latestBytes = store.latest?.totalBytes ?? 0;
     const { index, appliedBytes } = this.#appliedPosition;
+    if (this.#hasShrunkFrom(this.#peakStateBytes)) return true;
     if (index <= this.#lastBaseline.index || clock.nowMs() < this.#notBeforeMs) return false;
     if (log.shortage?.isDisk === true) {
       // The log already rejects writes, so an attempt cannot make things worse. Retry early only if
@@ -508,7 +520,7 @@ export class SnapshotTaker {
   async #takeSnapshot(): Promise<StoredSnapshot> {
     const { clock, gate, random, snapshots: store, logger } = this.#options;
     const { index, appliedBytes, applyMs } = this.#appliedPosition;
-    const stateBytes = this.#nextSnapshotBytes;
+    const stateBytes = this.#peakStateBytes = this.#nextSnapshotBytes;
     const since = this.#lastBaseline;
     const begun = this.#lastBaseline = { index, appliedBytes, applyMs, stateBytes };
     const startMs = clock.nowMs();

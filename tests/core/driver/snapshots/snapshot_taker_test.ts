@@ -70,6 +70,7 @@ class TakerWorld {
     shortage?: LogShortage;
   };
   readonly machine = new CounterMachine();
+  readonly gate = new CommandGate(this.machine);
   readonly taker: SnapshotTaker;
   readonly driver = new FakeDriver();
   readonly errors: string[] = [];
@@ -84,7 +85,7 @@ class TakerWorld {
       clock: this.clock,
       random: { uint32: () => this.chance, fill: (target) => target.fill(9) },
       log: this.log,
-      gate: new CommandGate(this.machine),
+      gate: this.gate,
       snapshots: this.store as unknown as SnapshotStore,
       clusterId: CLUSTER_ID,
       logger: { ...silentLogger, error: (message) => void this.errors.push(message) },
@@ -456,5 +457,40 @@ describe("SnapshotTaker", () => {
     await world.snapshotAt(20);
     assert.equal(world.driver.failures.length, 1);
     assert.deepEqual(world.compacted, []);
+  });
+});
+
+describe("a database whose snapshot has failed for lack of space", () => {
+  const BYTES = 100 * 2 ** 20;
+
+  async function failed() {
+    const world = new TakerWorld({ snapshotBytes: BYTES });
+    const snapshots = { ...world.gate.store.snapshots, snapshotBytes: BYTES };
+    Object.assign(world.gate.store, { database: {}, snapshots });
+    const apply = (index: Index) =>
+      world.taker.applied({ ...positionAt(index), appliedBytes: BYTES });
+    world.store.free = BYTES;
+    apply(10);
+    world.store.complete(new StorageError("Full"));
+    await world.clock.settle();
+    return { world, snapshots, apply };
+  }
+
+  it("gets the next snapshot as soon as it has shrunk, but only one early attempt", async () => {
+    const { world: { store, clock }, snapshots, apply } = await failed();
+    apply(11);
+    snapshots.snapshotBytes = 4096;
+    apply(12);
+    store.complete(new StorageError("Full"));
+    await clock.settle();
+    apply(13);
+    assert.deepEqual(store.begun.map((meta) => meta.lastIncludedIndex), [10, 12]);
+  });
+
+  it("gets another attempt even if no entry follows", async () => {
+    const { world: { store, clock } } = await failed();
+    await clock.pass(61_000);
+    await clock.settle();
+    assert.equal(store.begun.length, 2);
   });
 });
