@@ -6,8 +6,7 @@
  */
 import { InvalidRequestError } from "../../base/errors.ts";
 import { describeKind, otherKindFix } from "../../core/state_machine/state_machine_advice.ts";
-import { readBackupContents } from "../backup/manual_restore.ts";
-import { restoreBackup } from "../backup/restore_backup.ts";
+import { readBackupContents, restoreBackup } from "../backup/restore_backup.ts";
 import type { ClusterFormation } from "../node/options/node_options.ts";
 import { deriveClusterId, discoveredClusterId } from "../startup/cluster_id.ts";
 import {

@@ -52,10 +52,12 @@ async function findCut(
   old: History,
   successors: readonly History[],
 ): Promise<Index> {
-  const cut = successors.map(({ record }) => record?.lineage.cut)
-    .findLast((one) => one?.clusterId === old.clusterId);
+  const { cut, sinceMs = 0 } = successors.map(({ record }) => record?.lineage)
+    .findLast((one) => one?.cut?.clusterId === old.clusterId) ?? {};
   if (cut === undefined || lastWritePosition(old).backupNumber > cut.backupNumber) return Infinity;
-  return (await endOf(io, old)).index > cut.endIndex ? Infinity : cut.index;
+  const end = await endOf(io, old);
+  const hasWritten = cut.endIndex === undefined ? end.timeMs > sinceMs : end.index > cut.endIndex;
+  return hasWritten ? Infinity : cut.index;
 }
 
 async function mayHaveWrites(io: DestinationIo, chunks: readonly Chunk[]): Promise<boolean> {

@@ -60,6 +60,8 @@ const EVIDENCE_MS = BACKUP_POLL_MS + 3 * BUSY_POLL_MS;
 export interface WatchOptions extends RestoreCheckOptions, Pick<BackupKeeperOptions, "everyMs"> {
   /** True if `--new` was given. */
   readonly allowNew: boolean;
+  /** Without it, only the SQL store has an archive. */
+  readonly archiveKeys?: boolean;
 }
 
 export class DestinationWatch {
@@ -290,9 +292,12 @@ export class DestinationWatch {
     // Only the node that ran the restore knows the source cluster, so it writes the record even as
     // a follower.
     const lacksSource = formerClusterIds.length > 0 && !stored?.lineage.sources.length;
-    const lineage = stored === null || lacksSource
+    let lineage = stored === null || lacksSource
       ? { ...this.#firstLineage(), ...await this.#restoredPoint() }
       : nextLineage(own!, stored.lineage, this.#histories);
+    if (this.#options.archiveKeys || (stored?.lineage ?? this.#lineage)?.archivesKeys) {
+      lineage = { ...lineage, archivesKeys: true };
+    }
     if (stored !== null) this.#lineage = lineage;
     if (!leads() && !lacksSource) return;
     const record = { ...membership(), lineage };
@@ -310,15 +315,16 @@ export class DestinationWatch {
     return firstLineage({ clusterId, origin, sinceMs, sources }, this.#histories);
   }
 
-  async #restoredPoint(): Promise<Pick<ClusterLineage, "cut" | "lost">> {
+  async #restoredPoint(): Promise<Pick<ClusterLineage, "createdMs" | "cut" | "lost">> {
     const { restore } = this.#node;
     if (restore === undefined) return {};
-    const { formerClusterId, index, isAutomatic, lostFromMs, lostToMs } = restore;
-    if (isAutomatic) return lostToMs ? { lost: { lostFromMs, lostToMs } } : {};
+    const { formerClusterId, index, timeMs: createdMs, lostFromMs, lostToMs } = restore;
+    if (lostToMs) return { createdMs, lost: { lostFromMs, lostToMs } };
     const old = this.#histories.find(({ clusterId }) => clusterId === formerClusterId);
+    if (!old || restore.isAutomatic || restore.event !== "restored") return { createdMs };
     // An unreadable archive must not delay the first backup, which makes the cut unnecessary.
-    const end = old && await endOf(this.#io, old).catch(() => undefined);
-    return { cut: end && { ...lastWritePosition(old), index, endIndex: end.index } };
+    const end = await endOf(this.#io, old).then((end) => ({ endIndex: end.index }), () => ({}));
+    return { createdMs, cut: { ...lastWritePosition(old), index, ...end } };
   }
 
   #inferClusterOrigin(hasSources: boolean): ClusterLineage["origin"] {

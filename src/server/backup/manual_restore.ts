@@ -8,24 +8,22 @@
  * @module
  */
 import { shellQuote } from "../../base/advice.ts";
-import { StorageError } from "../../base/errors.ts";
 import { INDEX_LEAP } from "../../base/limits.ts";
 import type { Address, ClusterId, Index, MachineKind, NodeId } from "../../base/types.ts";
 import { listRecent } from "./archive_chunk.ts";
 import { planAutomatic } from "./automatic_plan.ts";
 import { laterChangesAdvice } from "./backup_advice.ts";
-import { withBackupFile } from "./backup_file.ts";
 import { type Backup, latestVerifiedBackup } from "./backup_names.ts";
 import { readHistories, readRecordedMembers, ScanCache } from "./destination_survey.ts";
-import { isMissing, isUnreadable } from "./file_head.ts";
 import { type History, resolveHistories, rivalsOfRestore } from "./histories.ts";
-import { readSnapshotContents, type SnapshotContents } from "./read_contents.ts";
 import { planReplay, type ReplayRequest, type Target } from "./replay_plan.ts";
 import {
+  readBackupContents,
   type RestoreChoice,
   type RestoreContext,
   type RestoredPoint,
   restoreFrom,
+  rethrowIfArchived,
 } from "./restore_backup.ts";
 
 interface ManualRestoreOptions
@@ -51,7 +49,10 @@ export async function restoreManually(
 ): Promise<ManualRestore> {
   const { target, warn, above = 0 } = options;
   const io = context.destination.open(context.signal);
-  const replay = target && await planReplay(io, { ...options, target });
+  const replay = target && await planReplay(io, { ...options, target }).catch((error) => {
+    if (options.isNamed || "index" in target || target.timeMs < Infinity) throw error;
+    return rethrowIfArchived(context, options.backup, error);
+  });
   const { backup } = replay ?? options;
   const cache = new ScanCache();
   const histories = await readHistories(io, backup.clusterName, cache);
@@ -127,21 +128,4 @@ async function highestStoredRevision(
     }
   }
   return highest;
-}
-
-/** Returns null if the backup is damaged, unreadable or deleted. */
-export async function readBackupContents(
-  { runtime, destination, signal }: RestoreContext,
-  backup: Backup,
-  options: { readonly readsPages?: boolean } = {},
-): Promise<SnapshotContents | null> {
-  const path = `${destination.name}/${backup.file}`;
-  const reading = withBackupFile(runtime, { io: destination.open(signal), backup, path });
-  try {
-    return await readSnapshotContents(reading, path, backup.bytes, options);
-  } catch (error) {
-    const cause = error instanceof StorageError ? error.cause : error;
-    if (isMissing(cause) || isUnreadable(cause)) return null;
-    throw error;
-  }
 }

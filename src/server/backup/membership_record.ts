@@ -54,10 +54,15 @@ export interface ClusterLineage {
   readonly yieldsTo: readonly ClusterId[];
   /**
    * After a manual restore: the last index that was kept of the old cluster. The other fields show
-   * how far that cluster had written when this cluster started.
+   * how far that cluster had written when this cluster started. `endIndex` is missing if its
+   * archive could not be listed.
    */
-  readonly cut?: (WritePosition & { readonly index: Index; readonly endIndex: Index }) | undefined;
+  readonly cut?: (WritePosition & { readonly index: Index; readonly endIndex?: Index }) | undefined;
   readonly lost?: LostPeriod | undefined;
+  /** The time of the restore or recovery, which can be long before the first record. */
+  readonly createdMs?: number;
+  /** True if any leader has run with `--archive-keys`. */
+  readonly archivesKeys?: boolean;
 }
 
 /** The JSON content of a `.members` file. */

@@ -20,7 +20,7 @@ import type { OpenedSnapshot } from "./take_backup.ts";
 const CLEANUP_MS = 1_000;
 
 export interface ScheduleOptions
-  extends Pick<WatchOptions, "restoreLatest" | "allowNew" | "refusesRestore"> {
+  extends Pick<WatchOptions, "restoreLatest" | "allowNew" | "archiveKeys" | "refusesRestore"> {
   readonly runtime: Runtime;
   readonly destination: Destination;
   readonly everyMs: number;
@@ -28,8 +28,6 @@ export interface ScheduleOptions
   readonly keep: RetentionPolicy | null;
   /** Without it, or with 0, nothing is archived. */
   readonly archiveKeepMs?: number;
-  /** Without it, only the SQL store has an archive. */
-  readonly archiveKeys?: boolean;
 }
 
 export class BackupSchedule {

@@ -117,6 +117,10 @@ async function clustersAtTime(
   const last = started.pop() ?? timeline[0]!;
   const matches = [last];
   if (last === timeline.at(-1)) return matches;
+  // The next cluster may have accepted writes before it could reach the destination.
+  const next = timeline[timeline.indexOf(last) + 1]!;
+  const mayHaveRun = (next.record?.lineage.createdMs ?? Infinity) <= timeMs;
+  if (mayHaveRun && (await endOf(io, last)).timeMs < timeMs) return [next];
   const isAncestor = ancestorsOf(timeline.at(-1)!.clusterId, timeline).includes(last.clusterId);
   // An abandoned cluster may have been a trial restore, while the original was idle at that time.
   const sinceMs = isAncestor ? timeMs : startMsOf(last);

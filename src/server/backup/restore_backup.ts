@@ -8,7 +8,7 @@
  * @module
  */
 import { formatSize } from "../../core/config/units.ts";
-import { BadDataError } from "../../base/errors.ts";
+import { BadDataError, DeniedError, StorageError } from "../../base/errors.ts";
 import { INDEX_LEAP, SEGMENT_BYTES_DEFAULT } from "../../base/limits.ts";
 import type { Logger } from "../../core/observability/logger.ts";
 import { lostPeriodText } from "../../base/recovery_record.ts";
@@ -36,9 +36,9 @@ import {
 } from "./backup_names.ts";
 import type { Destination, DestinationIo } from "./destination.ts";
 import { readHistories } from "./destination_survey.ts";
-import { isMissing } from "./file_head.ts";
+import { isMissing, isUnreadable } from "./file_head.ts";
 import { issuedRevisions } from "./issued_revisions.ts";
-import { readSnapshotContents } from "./read_contents.ts";
+import { readSnapshotContents, type SnapshotContents } from "./read_contents.ts";
 
 /** The original cluster of a drill may delete files that the plan needs. */
 const PLANS_MAX = 5;
@@ -85,9 +85,10 @@ export async function restoreBackup(
   };
   let hole: { error: Error; file: string } | undefined;
   for (let plans = 1;; plans += 1) {
-    const replay = await planAutomatic(destination.open(signal), choice.backup);
-    const { backup } = replay;
-    logger.info(`Restoring the ${replay.isCut ? "point of a manual restore" : "latest backup"}`, {
+    const replay = await planAutomatic(destination.open(signal), choice.backup)
+      .catch((error) => rethrowIfArchived(context, choice.backup, error));
+    const { backup } = replay ?? choice;
+    logger.info(`Restoring the ${replay?.isCut ? "point of a manual restore" : "latest backup"}`, {
       event: "restoring",
       file: `${destination.name}/${backup.file}`,
       time: new Date(backup.timeMs).toISOString(),
@@ -116,6 +117,21 @@ export async function restoreBackup(
       if (!isStale || plans === PLANS_MAX) throw error;
     }
   }
+}
+
+/** The credentials of a cluster that has never had an archive need not allow listing one. */
+export async function rethrowIfArchived(
+  context: RestoreContext,
+  backup: Backup,
+  error: unknown,
+): Promise<undefined> {
+  if (!(error instanceof DeniedError)) throw error;
+  const kind = (await readBackupContents(context, backup))?.machineKind;
+  if (kind === undefined || kind === MachineKind.sql) throw error;
+  const own = (await readHistories(context.destination.open(context.signal), backup.clusterName))
+    .find(({ clusterId }) => clusterId === backup.clusterId);
+  // An unreadable record may have the mark.
+  if (own?.record ? own.record.lineage.archivesKeys : own?.recordFiles.length !== 0) throw error;
 }
 
 function isDeleted(io: DestinationIo, { file }: Backup): Promise<boolean> {
@@ -193,6 +209,23 @@ async function highestRecordedRevision(io: DestinationIo, clusterName: string): 
   const recorded = (await readHistories(io, clusterName))
     .map(({ record }) => (record?.index ?? 0) + (record?.revisionOffset ?? 0));
   return Math.max(highestRevisionOf(await io.list(clusterFilePrefix(clusterName))), ...recorded);
+}
+
+/** Returns null if the backup is damaged, unreadable or deleted. */
+export async function readBackupContents(
+  { runtime, destination, signal }: RestoreContext,
+  backup: Backup,
+  options: { readonly readsPages?: boolean } = {},
+): Promise<SnapshotContents | null> {
+  const path = `${destination.name}/${backup.file}`;
+  const reading = withBackupFile(runtime, { io: destination.open(signal), backup, path });
+  try {
+    return await readSnapshotContents(reading, path, backup.bytes, options);
+  } catch (error) {
+    const cause = error instanceof StorageError ? error.cause : error;
+    if (isMissing(cause) || isUnreadable(cause)) return null;
+    throw error;
+  }
 }
 
 interface OpenedBackup {

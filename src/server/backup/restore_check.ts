@@ -93,7 +93,8 @@ export class RestoreCheck {
         return this.#conflictNote(currentIds);
       }
       await this.#checkBackupOpens(latest.backup);
-      if (this.#options.restoreLatest) await this.#checkChunksOpen(latest.backup);
+      const isArchived = this.#node.changes?.hasDatabase || own?.record?.lineage.archivesKeys;
+      if (this.#options.restoreLatest && isArchived) await this.#checkChunksOpen(latest.backup);
       return null;
     }
     // While backups are being enabled node by node, the leader may have no destination yet.

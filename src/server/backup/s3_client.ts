@@ -115,6 +115,10 @@ export class S3Client {
     if (status < 300 && !hasFailed) return response;
     const [code = "", detail = ""] = ["Code", "Message"]
       .map((name) => xmlText(responseText(response), name));
+    // Only an empty object lacks a range that starts at 0.
+    if (code === "InvalidRange" && range?.offset === 0) {
+      return { ...response, body: new Uint8Array() };
+    }
     const summary = withoutSecrets(
       `${status} ${code}${detail && `: ${detail}`}`.trim(),
       credentials,

@@ -84,7 +84,7 @@ export class BackupService {
 
   get #restore(): RecoveryRecord | undefined {
     const { history, directory: { identity: { clusterId } } } = this.#deps;
-    return history.records.find((one) => one.event === "restored" && one.clusterId === clusterId);
+    return history.records.find((one) => one.event !== "retired" && one.clusterId === clusterId);
   }
 
   get statusFields(): Partial<RaftStatus> {

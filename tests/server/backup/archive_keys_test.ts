@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { DeniedError } from "../../../src/base/errors.ts";
 import { openArchives } from "../../../src/server/backup/archive.ts";
 import { indexAt } from "../../../src/server/backup/archive_dates.ts";
 import { checkArchiveKeys } from "../../../src/server/library/check_supervised.ts";
@@ -7,9 +8,52 @@ import { KeyValueStore } from "../../../src/stores/key_value/key_value_store.ts"
 import { defineStateMachine } from "../../../src/stores/typed/define_state_machine.ts";
 import { nodeAddress } from "../../tools/cli/node_lines.ts";
 import { ARCHIVED_MS, ArchiveWorld } from "./archive_world.ts";
-import { BackupWorld, SHARE } from "./backup_world.ts";
+import { BackupWorld, IDS, PEERS, SHARE } from "./backup_world.ts";
 
 const BACKUP = `--cluster shop --backup ${SHARE}`;
+
+describe("a key cluster that may not list archives", () => {
+  const RESTORE = `${BACKUP} --restore latest --new`;
+
+  /** Fails as S3 does, whether or not the folder exists. */
+  function denyArchives({ store }: BackupWorld): void {
+    store.disk.faults.onCall = ({ path }) =>
+      path.includes("/archive.") ? new DeniedError("Permission denied") as never : "ok";
+  }
+
+  it("is healthy and can be restored if it never had one", async () => {
+    const world = await BackupWorld.create(1);
+    denyArchives(world);
+    await world.startAll(RESTORE);
+    await world.exec("put a saved");
+    await world.exec(`backup run ${SHARE}`);
+    await world.pass(12_000);
+    await world.exec("health");
+    world.stopAll();
+    await world.exec(`backup restore ${SHARE} --at latest --data manual --id 1`);
+    await world.startAll(`${RESTORE} --data new`);
+    assert.match(await world.exec("get a"), /saved/);
+  });
+
+  it("is not restored if an earlier leader had --archive-keys", async () => {
+    const world = await BackupWorld.create(1);
+    for (const flags of [RESTORE, `${RESTORE} --archive-keys`, RESTORE]) {
+      world.stopAll();
+      await world.startAll(flags);
+      await world.pass(ARCHIVED_MS);
+    }
+    denyArchives(world);
+    await world.pass(12_000);
+    assert.match(await world.exec("health -o json", 4), /backup_late/);
+    world.stopAll();
+    const manual = await world.run(`backup restore ${SHARE} --at latest --data manual --id 1`);
+    const [first] = IDS.map((id) => world.startNode(id, `${PEERS} ${RESTORE} --data new`));
+    for (const { exit, errors } of [manual, await world.outcome(first!)]) {
+      assert.notEqual(exit, 0);
+      assert.match(errors, /Permission denied/);
+    }
+  });
+});
 
 describe("--archive-keys", () => {
   it("dates the writes that only a witness with a wrong clock has kept", async () => {

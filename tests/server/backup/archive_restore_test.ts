@@ -87,9 +87,11 @@ const holes = {
   },
 };
 
-function denyAccess(world: ArchiveWorld, name: string): void {
+function denyAccess(world: ArchiveWorld, name: string | RegExp): void {
   world.store.disk.faults.onCall = ({ path }) =>
-    path.includes(name) ? new FileError("EACCES", path, "Permission denied") : "ok";
+    (typeof name === "string" ? path.includes(name) : name.test(path))
+      ? new FileError("EACCES", path, "Permission denied")
+      : "ok";
 }
 
 describe("an automatic restore", () => {
@@ -100,6 +102,33 @@ describe("an automatic restore", () => {
     await loseAllDisks(world, "--restore latest --archive-keep 0s");
     assert.deepEqual(await listAfterWrite(world), [1, 2, 3, 4, 9]);
     await world.exec("health");
+  });
+
+  it("keeps rows and keys, and raises revisions, if all nodes crash during it", async () => {
+    const world = await ArchiveWorld.started(1);
+    let highest = 0;
+    for (const calls of [10, 40, 70]) {
+      const { revision } = await world.document(`put k ${calls}`);
+      assert.ok(revision > highest);
+      highest = revision;
+      await archive(world, calls);
+      world.stopAll();
+      world.flags = `--data data-${calls} --restore latest`;
+      let left = calls;
+      world.machineOf(1).disk.faults.onCall = ({ path }) => {
+        if (/\/(log|snapshots|machine_state)/.test(path)) left -= 1;
+        return "ok";
+      };
+      for (const id of IDS) world.up(id);
+      for (let steps = 0; left > 0; steps += 1) {
+        assert.ok(steps < 1_000, "node 1 does not restore");
+        await world.pass(5);
+      }
+      world.stopAll();
+      await world.upAll();
+      assert.equal((await world.exec("get k")).trim(), String(calls));
+    }
+    assert.deepEqual(await listAfterWrite(world), [10, 40, 70, 9]);
   });
 
   it("applies an archive in which the format is upgraded", async () => {
@@ -185,6 +214,7 @@ describe("the finding restore_incomplete", () => {
     await loseAllDisks(world);
     assert.match(await world.exec("health -o json", 4), /restore_incomplete/);
     assert.deepEqual(await listAfterWrite(world), [1, 4, 9]);
+    await world.exec(`backup clear-alarm ${SHARE} ${world.backups[0]!.clusterId}`, 3);
     await world.exec(`backup clear-alarm ${SHARE} ${clusterId}`);
     await world.pass(3_000);
     await world.exec("health");
@@ -203,13 +233,13 @@ describe("the finding restore_incomplete", () => {
 
 describe("a manually restored cluster without a backup", () => {
   /** Goes back to the first change, before the latest backup. No further backup succeeds. */
-  async function rolledBack(): Promise<ArchiveWorld> {
+  async function rolledBack(denied = /\.snapshot\./): Promise<ArchiveWorld> {
     const { world, times } = await stopped();
     await world.upAll();
     await world.exec(`backup run ${SHARE}`);
     world.stopAll();
     await restore(world, `--at ${times[0]}`);
-    denyAccess(world, ".snapshot.");
+    denyAccess(world, denied);
     await startRestored(world);
     await world.pass(ARCHIVED_MS);
     return world;
@@ -226,21 +256,31 @@ describe("a manually restored cluster without a backup", () => {
     assert.match(await world.exec("health -o json", 4), /restore_incomplete/);
   });
 
-  it("does not cut off an original that has written since", async () => {
-    const world = await rolledBack();
-    world.stopAll();
-    // Only the original's chunks show that it is running.
-    denyAccess(world, ".members.");
-    world.flags = "";
-    for (const id of IDS) world.up(id);
-    await world.leaderId();
-    await archive(world, 4);
+  it("keeps its cut if it could not list the old archive", async () => {
+    const world = await rolledBack(/\.snapshot\.|archive\./);
     world.stopAll();
     world.fail();
     await loseAllDisks(world);
-    assert.deepEqual(await listAfterWrite(world), [1, 2, 3, 4, 9]);
-    await world.exec("health");
+    assert.deepEqual(await listAfterWrite(world), [1, 9]);
   });
+
+  for (const denied of [/\.snapshot\./, /\.snapshot\.|archive\./]) {
+    it(`does not cut off an original that has written since, if ${denied} failed`, async () => {
+      const world = await rolledBack(denied);
+      world.stopAll();
+      // Only the original's chunks show that it is running.
+      denyAccess(world, ".members.");
+      world.flags = "";
+      for (const id of IDS) world.up(id);
+      await world.leaderId();
+      await archive(world, 4);
+      world.stopAll();
+      world.fail();
+      await loseAllDisks(world);
+      assert.deepEqual(await listAfterWrite(world), [1, 2, 3, 4, 9]);
+      await world.exec("health");
+    });
+  }
 });
 
 describe("the nodes with --restore latest", () => {
@@ -345,6 +385,30 @@ describe("--at", () => {
     const { archives } = await world.document(`backup ls ${SHARE}`);
     assert.deepEqual([archives.length, archives[0]], [3, { clusterId, bytes }]);
   });
+
+  for (const origin of ["restored", "recovered"]) {
+    it(`refuses a time at which a ${origin} cluster could not reach the destination`, async () => {
+      const { world, times } = await stopped();
+      const data = origin === "restored" ? "manual" : "raft-data/1";
+      if (origin === "restored") await restore(world, "--at latest");
+      else {
+        const line = world.start(
+          `recover apply --data ${data} --id 1 --confirm shop`,
+          world.machineOf(1),
+        );
+        assert.equal((await world.outcome(line)).exit, 0);
+      }
+      world.stopAll();
+      denyAccess(world, SHARE);
+      await startRestored(world, data);
+      const [time] = await archive(world, 4, 5);
+      world.fail();
+      await world.nextBackup();
+      await archive(world, 6);
+      assert.equal((await world.exportAt(time!)).exit, 3);
+      assert.deepEqual((await world.exportAt(times[2]!)).list, [1, 2, 3]);
+    });
+  }
 
   it("requires --file for a time at which a trial restore may have run", async () => {
     const { world } = await stopped();

@@ -83,6 +83,13 @@ describe("s3Destination", () => {
     assert.deepEqual([...await destination.read("y", { offset: 1, bytes: 9 })], [2, 3]);
   });
 
+  itWithStore("reads an empty object as a directory does", async ({ mock, destination }) => {
+    mock.fault = () => [416, failure("InvalidRange"), { "content-range": "bytes */0" }];
+    assert.equal((await destination.read("a", { offset: 0, bytes: 9 })).length, 0);
+    mock.fault = () => [416, "from a proxy"];
+    await assert.rejects(destination.read("a", { offset: 0, bytes: 9 }), { code: "refused" });
+  });
+
   itWithStore("skips the start of a folder's listing", async ({ destination }) => {
     for (const name of ["a/1", "a/3", "a/4", "a/5", "b"]) await destination.write(name, SMALL);
     assert.deepEqual(await destination.listFolder("a/", "a/2"), ["a/3", "a/4", "a/5"]);

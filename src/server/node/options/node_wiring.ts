@@ -146,8 +146,10 @@ export interface BackedUpNode {
    * the restore or recovery has these ids.
    */
   readonly formerClusterIds: readonly string[];
-  /** The restore that created this cluster, if this node knew of it at its start. */
+  /** The restore or recovery that created this cluster, if this node knew of it at its start. */
   readonly restore?: undefined | {
+    readonly event: string;
+    readonly timeMs: number;
     readonly formerClusterId: string;
     readonly index: number;
     readonly isAutomatic: boolean;

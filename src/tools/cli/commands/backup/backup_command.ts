@@ -4,7 +4,7 @@
  * @module
  */
 import { shellQuote } from "../../../../base/advice.ts";
-import { openArchives, periodsOf } from "../../../../server/backup/archive.ts";
+import { periodsOf } from "../../../../server/backup/archive.ts";
 import { listChunks } from "../../../../server/backup/archive_chunk.ts";
 import { ambiguityAdvice } from "../../../../server/backup/backup_advice.ts";
 import { BackupKeeper, errorWithFix } from "../../../../server/backup/backup_keeper.ts";
@@ -15,7 +15,7 @@ import {
   parseBackupName,
   parseClusterName,
 } from "../../../../server/backup/backup_names.ts";
-import type { Destination, DestinationIo } from "../../../../server/backup/destination.ts";
+import type { Destination } from "../../../../server/backup/destination.ts";
 import { readHistories } from "../../../../server/backup/destination_survey.ts";
 import { outrankingHistories, resolveHistories } from "../../../../server/backup/histories.ts";
 import {
@@ -257,19 +257,6 @@ async function findLatestBackups(
   return { latest: files, labels };
 }
 
-/** Includes the chunks that no backup connects to, because they also use space. */
-async function archiveSizes(
-  io: DestinationIo,
-  clusterIds: readonly string[],
-): Promise<{ clusterId: string; bytes: number }[]> {
-  const sizes = [];
-  for (const clusterId of new Set(clusterIds)) {
-    const bytes = (await listChunks(io, clusterId)).reduce((sum, one) => sum + one.bytes, 0);
-    if (bytes > 0) sizes.push({ clusterId, bytes });
-  }
-  return sizes;
-}
-
 export const backupLs = declareCommand({
   name: "backup ls",
   summary: "List the backups and archived periods in a directory or S3",
@@ -315,14 +302,17 @@ export const backupLs = declareCommand({
       one.file,
     ]);
     const io = destination.open(context.signal);
-    const [archives, sizes] = await Promise.all([
-      openArchives(io, all),
-      archiveSizes(io, clusterIds),
-    ])
-      .catch((error) => {
-        context.warn(`warning: cannot list the archived periods: ${errorWithFix(error)}`);
-        return [[], []] as [never[], never[]];
-      });
+    const archives = await Promise.all([...new Set(clusterIds)].map(async (clusterId) => {
+      const backups = all.filter((one) => one.clusterId === clusterId)
+        .sort((a, b) => a.index - b.index);
+      return { io, clusterId, backups, chunks: await listChunks(io, clusterId) };
+    })).catch((error) => {
+      context.warn(`warning: cannot list the archived periods: ${errorWithFix(error)}`);
+      return [];
+    });
+    const sizes = archives.map(({ clusterId, chunks }) => (
+      { clusterId, bytes: chunks.reduce((sum, { bytes }) => sum + bytes, 0) }
+    )).filter(({ bytes }) => bytes > 0);
     const periods = archives.flatMap(periodsOf).filter(({ from, to }) => from !== to);
     const periodLines = sizes.flatMap(({ clusterId, bytes }) => {
       const ranges = periods.filter((one) => one.clusterId === clusterId)
@@ -426,8 +416,15 @@ export const backupClearAlarm = declareCommand({
   async run(context, { arguments: { destination: pathOrUrl, clusterId }, options: values }) {
     const destination = await openDestination(context, { pathOrUrl, values });
     const clusterName = await nameOfCluster(context, destination, clusterId);
-    await clearLostPeriod(destination.open(context.signal), { clusterName, clusterId })
-      .catch(explainOutage);
+    const io = destination.open(context.signal);
+    const histories = await readHistories(io, clusterName).catch(explainOutage);
+    const record = histories.find((one) => one.clusterId === clusterId)?.record;
+    if (record && !record.lineage.lost) {
+      throw new NotFoundError(`Cluster ${clusterId} has no finding restore_incomplete`, {
+        fix: ["raft health prints this command with the id of the restored cluster"],
+      });
+    }
+    await clearLostPeriod(io, { clusterName, clusterId }).catch(explainOutage);
     return {
       document: { place: destination.name, cluster: clusterName, clusterId, cleared: true },
       text: `cleared the finding restore_incomplete of cluster ${clusterId}`,
