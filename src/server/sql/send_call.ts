@@ -30,6 +30,8 @@ const CANCELLED: SqlFailure = {
 
 /** Waits for a leader that accepts the call, and resolves with its reply. */
 export interface CallSender {
+  /** True if no call can commit, whatever its statements are. */
+  readonly isReadOnly?: boolean;
   /** `signal` asks the leader to cancel the call, which still settles with its true outcome. */
   call(request: Uint8Array, signal?: AbortSignal): Promise<Uint8Array>;
 }
@@ -68,7 +70,7 @@ export async function deliverCall(
     } catch (error) {
       if (!(error instanceof RaftError)) throw error;
       if (error.applied !== "no") {
-        const failure = lostReplyFailure(call, error);
+        const failure = lostReplyFailure(sender, call, error);
         if (failure !== null) return encodeFailure(failure);
         if (attempt < ATTEMPTS_MAX) continue;
       } else if (signal?.aborted) return encodeFailure(CANCELLED);
@@ -81,9 +83,13 @@ export async function deliverCall(
 }
 
 /** Returns null if the call can safely be sent again. */
-function lostReplyFailure(call: Uint8Array, error: RaftError): SqlFailure | null {
+function lostReplyFailure(
+  sender: CallSender,
+  call: Uint8Array,
+  error: RaftError,
+): SqlFailure | null {
   const lost = `The leader's response was lost (${error.message})`;
-  if (mayCommit(call)) {
+  if (!sender.isReadOnly && mayCommit(call)) {
     const message = `${lost}. The request may have been committed, or may still commit: retry it ` +
       "only if a unique key keeps it from being applied twice";
     return { code: "OUTCOME_UNKNOWN", message };

@@ -26,6 +26,7 @@ const ONLY_QUERIES: SqlFailure = {
 /** The node that runs a request refuses its writes. A `maxAgeMs` of 0 allows any age. */
 export function withStaleReads(sender: CallSender, maxAgeMs: number): CallSender {
   return {
+    isReadOnly: true,
     async call(request, signal): Promise<Uint8Array> {
       const reply = await sender.call(encodeStaleCall(request, maxAgeMs), signal);
       const isRejected = decodeFailure(reply)?.message.startsWith(UNSUPPORTED);
