@@ -12,13 +12,15 @@ import type { FollowerHost, LeaderHost } from "../../core/state_machine/leader_s
 export function createFollowerHost(
   host: LeaderHost,
   driver: DriverLoop,
-  isClosed: () => boolean,
+  { isClosed, electionTimeoutMs }: { isClosed: () => boolean; electionTimeoutMs: number },
 ): FollowerHost {
   return {
     ...host,
     mayServe: () =>
       !isClosed() && !driver.isLeader && !driver.isRestoring && driver.reads.refusalError === null,
-    hasLeader: () => driver.consensus.leaderId !== null,
+    // A learner starts no election, so it keeps the id of a dead leader.
+    hasLeader: () =>
+      driver.consensus.leaderId !== null && driver.leaderContact.ageMs < electionTimeoutMs,
     leaderAcceptsBatons: () => driver.consensus.configuration.format >= AGENDA_FORMAT,
     confirmRead: (freshness, done) => {
       const sink: QuerySink = {

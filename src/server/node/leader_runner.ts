@@ -59,7 +59,9 @@ const PAUSED_NOTE: Note = {
 const ROLES = { read: "reader", write: "writer", operate: "operator" } as const;
 
 type Deps =
-  & Dependencies<"runtime" | "clock" | "logger" | "options" | "directory" | "driver" | "fail">
+  & Dependencies<
+    "runtime" | "clock" | "logger" | "options" | "directory" | "driver" | "fail" | "timing"
+  >
   & { readonly access: AccessControl; readonly startService: (host: LeaderHost) => LeaderService };
 
 export class LeaderRunner {
@@ -241,11 +243,10 @@ export class LeaderRunner {
     const [{ calls }, driver] = [this.#store, this.#deps.driver()!];
     if (this.#follower === null && calls?.createFollowerService && !driver.consensus.isWitness) {
       // No node is the leader in term 0.
-      const host = createFollowerHost(
-        this.#createLeaderHost(driver, 0),
-        driver,
-        () => this.#isClosed,
-      );
+      const host = createFollowerHost(this.#createLeaderHost(driver, 0), driver, {
+        isClosed: () => this.#isClosed,
+        electionTimeoutMs: this.#deps.timing.electionTimeoutMs,
+      });
       this.#follower = { host, service: calls.createFollowerService(host) };
     }
     return this.#follower?.service ?? null;
