@@ -37,9 +37,9 @@ const FAILED_START_SHOWN_MS = 60_000;
 const IDLE_MS = 300_000;
 /** If the database opens again within this time, its file is not checked again. */
 const RECHECK_MS = 60_000;
-/** The errors that another server may not have. */
+/** The errors that another server may not have. A table can be a function of an extension. */
 const LOCAL_ERROR =
-  /(no such|unknown) (module|function|collation|tokenizer)|"SQLITE_(CORRUPT|NOTADB|IOERR|FULL|BUSY)"/;
+  /(no such|unknown) (module|function|table|collation|tokenizer)|"SQLITE_(CORRUPT|NOTADB|IOERR|FULL|BUSY)"/;
 /** No client sees this failure. */
 const DECLINED: SqlFailure = { code: "UNAVAILABLE", message: "The leader must run the request" };
 

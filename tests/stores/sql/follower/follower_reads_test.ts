@@ -76,10 +76,11 @@ describe("a follower", () => {
     options,
     () =>
       new LoneFollower(undefined, { hasLeader: () => true }).use(async (follower) => {
-        assert.equal(await follower.answer("SELECT * FROM missing"), "SQLITE_ERROR");
+        assert.equal(await follower.answer("SELECT missing"), "SQLITE_ERROR");
         assert.equal(await follower.read("SELECT 1", false), "1");
         for (const isStale of [true, false]) {
           assert.equal(await follower.read("SELECT vec_version()", isStale), null);
+          assert.equal(await follower.read("SELECT * FROM vec_each('[1]')", isStale), null);
         }
       }),
   );
