@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { statSync } from "node:fs";
+import { statSync, writeFileSync } from "node:fs";
 import { describe, it } from "node:test";
 import "../../../kit/current_sqlite.ts";
 import { readForFollower } from "../../../../src/stores/sql/protocol/follower_pipeline.ts";
@@ -42,6 +42,25 @@ describe("a follower", () => {
             assert.match(await follower.answer(plan), index);
           }
         }
+      }),
+  );
+
+  it(
+    "reads its saved state after a crash has torn its files",
+    options,
+    () =>
+      new LoneFollower().use(async (follower) => {
+        const { machine, machine: { files: { context, databasePath } } } = follower;
+        follower.commit(`CREATE TABLE t AS ${numbers(50)} SELECT 1 AS n, zeroblob(3000) FROM n`);
+        await context.save();
+        follower.commit("UPDATE t SET n = 2");
+        await machine.closeFiles();
+        for (const suffix of ["", "-wal", "-shm"]) {
+          writeFileSync(databasePath + suffix, new Uint8Array(500_000).fill(7));
+        }
+        await machine.openFiles(context);
+        assert.equal(await follower.answer("SELECT sum(n) FROM t"), "50");
+        assert.equal(await follower.answer("PRAGMA integrity_check"), "ok");
       }),
   );
 
