@@ -124,6 +124,10 @@ export class DatabaseImport {
       // The import needs the space that the pages of dropped tables still occupy.
       const encoder = new PartEncoder();
       encoder.add(1, firstPage, withoutFreePages(firstPage));
+      // A running snapshot would need a copy of each truncated page.
+      const { clock } = files.context;
+      const endMs = clock.nowMs() + SPACE_WAIT_MS;
+      while (files.hasRunningSnapshot && clock.nowMs() < endMs) await sleep(clock, SPACE_RETRY_MS);
       const failure = await this.#propose(encoder, { ...header, pageCount: 1 });
       if (failure !== null) return failure === OUTCOME_UNKNOWN ? INTERRUPTED : failure;
       header.version += 1;
@@ -137,14 +141,19 @@ export class DatabaseImport {
     { pageCount }: ImportChunk,
     { signal }: ServiceCaller,
   ): Promise<SqlFailure | null> {
-    const { state, context: { clock, files, dataPath } } = this.#parts.machine.files;
+    const { machine } = this.#parts;
+    const { state, context: { clock, files, dataPath } } = machine.files;
     const growthBytes = (pageCount - state.pageCount) * PAGE_BYTES;
     const endMs = clock.nowMs() + SPACE_WAIT_MS;
-    while ((await files.freeBytes(dataPath).catch(() => null) ?? Infinity) < growthBytes) {
-      if (clock.nowMs() >= endMs || signal?.aborted) return CANNOT_GROW;
-      await sleep(clock, SPACE_RETRY_MS);
+    for (;; await sleep(clock, SPACE_RETRY_MS)) {
+      const freeBytes = await files.freeBytes(dataPath).catch(() => null) ?? Infinity;
+      const failure = freeBytes < growthBytes ? CANNOT_GROW : null;
+      // An import that outruns a snapshot fills the log, and the leader then resigns.
+      const awaitsSnapshot = machine.files.hasRunningSnapshot &&
+        freeBytes < growthBytes + 2 * machine.snapshotBytes;
+      if (failure === null && !awaitsSnapshot) return null;
+      if (clock.nowMs() >= endMs || signal?.aborted) return failure;
     }
-    return null;
   }
 
   async #propose(

@@ -92,6 +92,10 @@ export class PageFiles {
     return `${this.context.dataPath}/${DATABASE}`;
   }
 
+  get hasRunningSnapshot(): boolean {
+    return this.#snapshotStates.size > 0;
+  }
+
   get isClosed(): boolean {
     return this.#isClosed;
   }

@@ -454,8 +454,13 @@ describe("the SQL service's limits on space", () => {
   it("frees the pages of dropped tables before a large import", async () => {
     const { machine, upload, content } = await importing();
     await upload([1, 2, 3, 4], { tables: 0 });
-    const sizes: number[] = [];
-    machine.changeListeners.add(({ pageCount }) => sizes.push(pageCount));
+    const { files } = machine;
+    const [view, sizes] = [files.openView(), [] as number[]];
+    files.context.clock.setTimer(() => files.closeView(view), 5_000);
+    // The truncation must wait for that snapshot.
+    machine.changeListeners.add(({ pageCount }) =>
+      files.hasRunningSnapshot || sizes.push(pageCount)
+    );
     assert.deepEqual([await upload([1, 6, 7, 8]), content(), sizes], ["ok", [1, 6, 7, 8], [1, 5]]);
   });
 
@@ -464,6 +469,14 @@ describe("the SQL service's limits on space", () => {
     context.files.freeBytes = () => Promise.resolve((4 - state.stagedPages.size) * 4096);
     assert.deepEqual([await upload([1, 2, 3]), state.stagedPages.size], ["SQLITE_FULL", 0]);
     assert.equal(await upload([1, 2]), "ok");
+  });
+
+  it("pauses an import during a snapshot if space is low", async () => {
+    const { node: { clock }, machine: { files }, upload } = await importing();
+    files.context.files.freeBytes = () => Promise.resolve(4096);
+    const view = files.openView();
+    clock.setTimer(() => files.closeView(view), 5_000);
+    assert.deepEqual([await upload([1]), files.hasRunningSnapshot], ["ok", false]);
   });
 
   it("continues an import if the log is full only briefly", async () => {
