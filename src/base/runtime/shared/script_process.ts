@@ -31,13 +31,10 @@ export interface ScriptProcess {
 const INHERITED = ["PATH", "HOME", "TZ", "LD_LIBRARY_PATH", "DENO_DIR"];
 const REASON_LENGTH_MAX = 1_000;
 /**
- * `bun -e` compiles on the main thread, and the top JIT tier (FTL) pays off only for long loops.
- * Bun exits on an unknown setting, so only the tested minor version receives these.
+ * By default, `bun -e` compiles on the main thread. Bun exits on an unknown setting, so only the
+ * tested minor version receives this one.
  */
-const JIT_SETTINGS = {
-  "BUN_JSC_useConcurrentJIT": "1",
-  "BUN_JSC_thresholdForFTLOptimizeAfterWarmUp": "1000000",
-};
+const JIT_SETTINGS = { "BUN_JSC_useConcurrentJIT": "1" };
 
 const { process, Deno: deno } = globalThis as unknown as {
   readonly process: typeof import("node:process");

@@ -71,7 +71,7 @@ const reader = new FrameReader((frame) => {
   const startMs = performance.now();
   opened ??= new Database(scriptFile);
   const outcome = runTask(decodeTask(frame), opened);
-  const report = encodeReport(outcome, opened.walPosition());
+  const report = encodeReport(outcome, outcome.position ?? opened.walPosition());
   writeOutput(report);
   lastStatus = outcome.status;
   if (earlierBusyMs.push(busyMs) > TASKS_PER_PROCESS_MAX) earlierBusyMs.shift();

@@ -34,8 +34,12 @@ import { describeStatement, EMPTY_RESULT, runStatement } from "./run_statement.t
 import { SqlError, sqlErrorCode } from "./sql_error.ts";
 import { classifyStatement, parseStatement, splitStatements, type Statement } from "./statement.ts";
 
-/** A report without its position, and with its body as text. */
-export type Outcome = Omit<SqlReport, "position" | "body"> & { readonly text: string };
+/** A report with its body as text. */
+export interface Outcome extends Omit<SqlReport, "position" | "body"> {
+  readonly text: string;
+  /** Set if the task has read the position after its last statement, and with the write lock. */
+  readonly position?: WalPosition | null;
+}
 
 export const EMPTY_OUTCOME: Outcome = {
   status: "done",
@@ -100,6 +104,8 @@ export class Stream {
   #hasSqliteRolledBack = false;
   #hasAskedForAutocommit = false;
   #walPosition: WalPosition | null = null;
+  /** True if no statement has run since `#walPosition` was read. */
+  #isWalPositionCurrent = false;
   #largestCommitPages = 0;
 
   constructor(database: Database) {
@@ -208,6 +214,7 @@ export class Stream {
       hasAnalyzed: this.#hasAnalyzed,
       error: this.#encoder.reportedError,
       text,
+      position: this.#isWalPositionCurrent ? this.#walPosition : null,
     };
   }
 
@@ -252,7 +259,8 @@ export class Stream {
       this.#progress.steps = [];
       this.#progress.statements = 0;
     }
-    return `[${results.join()}]`;
+    // Unlike `join`, concatenation does not copy a large result.
+    return `${results.reduce((list, json, at) => list + (at === 0 ? "" : ",") + json, "[")}]`;
   }
 
   /** Returns the fields of the response after its type. */
@@ -484,6 +492,7 @@ export class Stream {
     const encoder = this.#encoder;
     const { freeBytes } = encoder;
     const mayCommit = isWritable || this.#state === "writing";
+    this.#isWalPositionCurrent = false;
     if (mayCommit) this.#walPosition ??= this.#database.walPosition();
     if (this.#state === "reading") this.#commitsAtSnapshot ??= this.#database.walPosition().commits;
     this.#isAnalyzing ||= isWritable && mayAnalyze(statement);
@@ -545,6 +554,7 @@ export class Stream {
       this.#dataVersionOffset += position.commits - this.#walPosition!.commits;
     }
     this.#walPosition = position;
+    this.#isWalPositionCurrent = true;
   }
 }
 
