@@ -31,6 +31,7 @@ export class ResultEncoder {
   /** True after an error that can mean a damaged file. */
   suspectsDamage = false;
   reportedError: "STATEMENT_FAILED" | "DENIED" | undefined;
+  #hasQuotedFloat = false;
 
   constructor(requests: readonly StreamRequest[]) {
     for (const request of requests) {
@@ -42,21 +43,15 @@ export class ResultEncoder {
     }
   }
 
-  /** Stops reading soon after the first row that does not fit. */
+  /** Stops reading soon after the first row that does not fit. Overwrites the values in the rows. */
   encodeRows(rows: Iterable<SqlValue[]>): string {
     let json = "";
-    const batch: object[][] = [];
+    const batch: unknown[][] = [];
     /** A lower bound of the batch's size as JSON. */
     let batchBytes = 0;
-    const toValue = (value: SqlValue): object => {
-      const hasLength = typeof value === "string" || value instanceof Uint8Array;
-      batchBytes += VALUE_BYTES_MIN + (hasLength ? value.length : 0);
-      // Check before encoding, which copies the value.
-      this.#requireFreeBytes(batchBytes);
-      return toHranaValue(value);
-    };
     for (const row of rows) {
-      batch.push(row.map(toValue));
+      batchBytes = this.#convertRow(row, batchBytes);
+      batch.push(row);
       if (batchBytes < BATCH_BYTES) continue;
       json += this.#encodeBatch(batch.splice(0), json === "");
       batchBytes = 0;
@@ -88,9 +83,25 @@ export class ResultEncoder {
     }
   }
 
+  /** Replaces each value with its Hrana form, and returns the new lower bound of the batch's size. */
+  #convertRow(row: unknown[], batchBytes: number): number {
+    for (let column = 0; column < row.length; column += 1) {
+      const value = row[column] as SqlValue;
+      batchBytes += VALUE_BYTES_MIN;
+      if (typeof value === "number") {
+        this.#hasQuotedFloat ||= Object.is(value, -0) || !Number.isFinite(value);
+      } else if (typeof value !== "bigint" && value !== null) batchBytes += value.length;
+      // Check before encoding, which copies the value.
+      this.#requireFreeBytes(batchBytes);
+      row[column] = toHranaValue(value);
+    }
+    return batchBytes;
+  }
+
   /** Returns the rows without the brackets around them. */
-  #encodeBatch(rows: readonly object[][], isFirst: boolean): string {
-    const json = JSON.stringify(rows).replace(QUOTED_FLOAT, "$1$2");
+  #encodeBatch(rows: readonly unknown[][], isFirst: boolean): string {
+    let json = JSON.stringify(rows);
+    if (this.#hasQuotedFloat) json = json.replace(QUOTED_FLOAT, "$1$2");
     this.#consumeFreeBytes(utf8Length(json) - 1);
     return (isFirst ? "" : ",") + json.slice(1, -1);
   }
