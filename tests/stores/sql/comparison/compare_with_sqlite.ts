@@ -128,7 +128,7 @@ function addComparable(pair: Pair, sql: string, hasFullText: boolean): void {
     if (!hasFullText || !pair.local.isTransaction) return;
     for (const verb of ["SAVEPOINT", "RELEASE"]) pair.add(`${verb} flush`);
   };
-  if (/RETURNING|sqlite_temp/.test(sql)) flush();
+  if (/RETURNING|sqlite_temp|query_only =/.test(sql)) flush();
   pair.add(sql);
   if (!hasFullText || !pair.local.isTransaction || !sql.includes("RETURNING")) return;
   pair.add("SELECT changes(), last_insert_rowid()");
