@@ -128,6 +128,7 @@ function addComparable(pair: Pair, sql: string, hasFullText: boolean): void {
     if (!hasFullText || !pair.local.isTransaction) return;
     for (const verb of ["SAVEPOINT", "RELEASE"]) pair.add(`${verb} flush`);
   };
+  // Exempt: the guard accepts ROLLBACK after a COMMIT that cannot flush under `query_only`.
   if (/RETURNING|sqlite_temp|query_only =/.test(sql)) flush();
   pair.add(sql);
   if (!hasFullText || !pair.local.isTransaction || !sql.includes("RETURNING")) return;
