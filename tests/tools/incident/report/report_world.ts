@@ -13,6 +13,8 @@ import { BLACK_BOX_FILE } from "../../../../src/core/storage/directory/data_dire
 import { encodeKvCommand } from "../../../../src/core/wire/messages/kv_codec.ts";
 import { ClusterWorld } from "../../../server/node/cluster_world.ts";
 
+const SEEDS_MAX = 100;
+
 function put(key: string, bytes: number): Uint8Array {
   return encodeKvCommand({
     type: "put",
@@ -38,7 +40,7 @@ export class ReportWorld extends ClusterWorld {
   first!: SimulatedNode;
   other!: SimulatedNode;
 
-  /** Starts a cluster that has elected a leader and served writes for at least a second. */
+  /** Starts a cluster that has elected node 1 and served writes for at least a second. */
   static async open({ nodeCount = 3, witness = false }: Size = {}): Promise<ReportWorld> {
     const options = {
       nodeCount,
@@ -46,12 +48,17 @@ export class ReportWorld extends ClusterWorld {
       segmentBytes: 65_536,
       blackBoxBytes: BLACK_BOX_BYTES_DEFAULT,
     };
-    const world = new ReportWorld(1, options);
-    await world.propose(put("first", 1));
-    world.first = world.cluster.leader!;
-    world.other = world.cluster.nodes.find((node) => node !== world.first)!;
-    await world.write(witness ? 3_000 : 1_000);
-    return world;
+    // Any change to a node's startup can change the winner of a seed's first election.
+    for (let seed = 1; seed <= SEEDS_MAX; seed += 1) {
+      const world = new ReportWorld(seed, options);
+      await world.propose(put("first", 1));
+      world.first = world.cluster.leader!;
+      if (world.first.id !== 1) continue;
+      world.other = world.cluster.nodes.find((node) => node !== world.first)!;
+      await world.write(witness ? 3_000 : 1_000);
+      return world;
+    }
+    throw new Error(`Node 1 lost the first election in each of ${SEEDS_MAX} seeds`);
   }
 
   /**
