@@ -184,10 +184,10 @@ test("checkMessage rejects text that is not NUL-terminated or not UTF-8", () => 
 test("checkMessage rejects out-of-range union tags, enum values and integers", () => {
   const peer = (tag: number) =>
     refusal(segment(struct(0, 2, 1), [0, tag], [1, 0], [0, 0]), peerPeerMessageLayout);
-  assert.equal(peer(15), "accepted");
+  assert.equal(peer(16), "accepted");
   assert.match(
-    peer(16),
-    /"union" of "PeerMessage": its union tag is 16: expected a value below 16/,
+    peer(17),
+    /"union" of "PeerMessage": its union tag is 17: expected a value below 17/,
   );
   const role = segment(struct(0, 2, 1), [0, 0], [0, 0], struct(0, 2, 0), [0, 0], [0, 3]);
   assert.match(refusal(role, peerPeerMessageLayout), /"role" of "Hello": its value is 3/);

@@ -210,7 +210,10 @@ describe("HTTP API port", () => {
       idle.start({ data: () => {}, closed: () => {} });
       const post = (body: string) => send(api.address, "POST /v2/pipeline", { body });
       const begin = { type: "execute", stmt: { sql: "BEGIN" } };
-      const open = await post(JSON.stringify({ requests: [begin] }));
+      const select = { type: "execute", stmt: { sql: "SELECT 1" } };
+      const open = await post(JSON.stringify({ requests: [begin, select] }));
+      const lone = await post(JSON.stringify({ requests: [begin] }));
+      const next = await post(JSON.stringify({ baton: lone.json.baton, requests: [select] }));
       const closed = await post(JSON.stringify({ requests: [begin, { type: "close" }] }));
       const malformed = await post("{");
       idle.destroy();
@@ -218,6 +221,10 @@ describe("HTTP API port", () => {
       await port.close();
       assert.deepEqual([open.status, open.json.results[0].error.code], [200, code]);
       assert.equal(decodeBaton(open.json.baton)!.session.guard, "begin_failed");
+      // The failure of a lone BEGIN is reported at the next statement.
+      assert.deepEqual([lone.status, lone.json.results[0].type], [200, "ok"]);
+      assert.deepEqual([next.status, next.json.results[0].error.code], [200, code]);
+      assert.equal(decodeBaton(next.json.baton)!.session.guard, "lost");
       for (const { status, json } of [closed, malformed]) {
         assert.deepEqual([status >= 400, json.code], [true, code]);
       }

@@ -6,7 +6,7 @@ import { ByteSource } from "../../../../../src/core/state_machine/byte_source.ts
 import { readTypedState, stateToJson } from "../../../../../src/stores/typed/export_state.ts";
 import { decodeState, encodeState } from "../../../../../src/stores/typed/state/state_snapshot.ts";
 import type { Container } from "../../../../../src/stores/typed/state/values.ts";
-import { AdviceWorld, TYPED, typedMachine } from "../../cluster/advice_world.ts";
+import { AdviceWorld, SQL, TYPED, typedMachine } from "../../cluster/advice_world.ts";
 import { textOf } from "../../line_world.ts";
 
 const encoder = new TextEncoder();
@@ -72,9 +72,12 @@ describe("raft export of typed state", () => {
     textOf(await world.outcome(running), 141);
   });
 
-  for (
-    const [file, command] of [["sql.ts", /raft sql export/], ["counter.ts", /raft query/]] as const
-  ) {
+  // A SQL cluster has no keys to export below format 12.
+  const others = [["sql.ts --hold-format", /raft sql export/], [
+    "counter.ts",
+    /raft query/,
+  ]] as const;
+  for (const [file, command] of others) {
     it(`names another command for ${file}, and does not report bad data`, async () => {
       const world = new AdviceWorld();
       await world.form(1, `--state-machine ${file}`);
@@ -86,6 +89,17 @@ describe("raft export of typed state", () => {
       }
     });
   }
+
+  it("names raft sql export if a SQL cluster has no keys yet", async () => {
+    const world = new AdviceWorld();
+    await world.form(1, SQL);
+    await world.execOn(1, "snapshot save saved");
+    for (const line of ["export", "export --snapshot saved"]) {
+      const { exit, output, errors } = await world.outcome(world.start(line, world.beside(1)));
+      assert.deepEqual([exit, output], [0, ""]);
+      assert.match(errors, /raft sql export/);
+    }
+  });
 });
 
 describe("the JSON of typed state", () => {
