@@ -23,6 +23,8 @@ export interface Blockage {
   lostCount: number;
   /** The longest delay among the messages that arrived. */
   longestDelayMs: number;
+  /** The send time of the first timely message that was seen in the opposite direction. */
+  firstReverseMs?: number;
   /** True if messages in the opposite direction were delivered during the blockage. */
   isReverseWorking: boolean;
   /** True if a later message arrived without delay, which proves that the blockage ended. */

@@ -180,7 +180,10 @@ export class Links implements Analyzer {
     blockage.messageCount += 1;
     if (fate === "lost") blockage.lostCount += 1;
     else blockage.longestDelayMs = Math.max(blockage.longestDelayMs, fate);
-    blockage.isReverseWorking ||= reverseTimelySendMs > blockage.fromMs + context.heartbeatMs;
+    // The two directions of a partition neither fail nor recover at exactly the same time.
+    if (reverseTimelySendMs <= blockage.fromMs + context.heartbeatMs) return;
+    blockage.firstReverseMs ??= reverseTimelySendMs;
+    blockage.isReverseWorking ||= sentMs > blockage.firstReverseMs + context.heartbeatMs;
   }
 
   #endBlockage(link: Link): void {
