@@ -197,7 +197,9 @@ export class FollowerReads implements FollowerService {
       else if (blockedSinceMs === null) expire(call, nowMs - this.#openedAtMs > WAIT_MS.open);
       else expire(call, nowMs - blockedSinceMs > WAIT_MS.blocked);
     }
-    const hasWaiters = this.#unconfirmed.size + this.#held.size > 0;
+    // A declined call stays in `#unconfirmed` as evidence of lag, but needs no timer.
+    const hasWaiters = this.#held.size > 0 ||
+      this.#unconfirmed.toArray().some(({ state }) => state === "starting");
     this.#timer = hasWaiters ? clock.setTimer(() => this.#checkWaitingCalls(), CHECK_MS) : null;
   }
 
