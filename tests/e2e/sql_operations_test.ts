@@ -135,16 +135,18 @@ async function withWitness(site: Site): Promise<void> {
   await site.run("wait healthy --voters 3");
   using client = new RaftClient({ endpoints, timeoutMs: WAIT_MAX_MS });
   await site.sql(client, "CREATE TABLE t (a)");
+  await site.run("put a old");
   const { id } = await client.leader();
   await site.running[id - 1]!.kill();
   assert.equal(await site.sql(client, COUNT), 0);
   await site.sql(client, INSERT);
+  await site.run("put a b");
   assert.match(await site.run("status"), /raft start --id \d .*--store sql/);
-  // Only the witness can now supply the insert.
+  // Only the witness can now supply the insert and the key.
   await site.running[2 - id]!.kill();
   site.start(id - 1, `--id ${id} ${peers}`);
   assert.equal(await site.sql(client, COUNT), 1);
-  await site.run("put a b", 2);
+  assert.equal((await site.run("get a")).trim(), "b");
 }
 
 async function withKeys(site: Site): Promise<void> {
