@@ -8,6 +8,7 @@ import { readFileSync } from "node:fs";
 import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
 import process from "node:process";
 import { text } from "node:stream/consumers";
+import { setTimeout } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
 import { createClient } from "@libsql/client";
@@ -20,6 +21,7 @@ import { scheduleReports } from "./report_job.ts";
 import { messages, reports } from "./schema.ts";
 
 const BODY_BYTES_MAX = 1_024;
+const STOP_TIMEOUT_MS = 3_000;
 const CHANGED_KEY = "guestbook/changed";
 const page = readFileSync(new URL("page.html", import.meta.url));
 const { values: options } = parseArgs({
@@ -54,15 +56,18 @@ await raft.ready();
 const db = drizzle(createClient({ url: "http://raft", fetch: sqlFetch(raft) }));
 const keys = new KeyValueClient(raft);
 
-// Without the lock, instances that start together would all try to apply the same migration.
-const lock = await acquireLock(keys, "locks/migrations");
-try {
-  await migrate(db, {
-    migrationsFolder: fileURLToPath(new URL("migrations", import.meta.url)),
-  });
-} finally {
-  await lock.release();
+/** Without the lock, instances that start together would all try to apply the same migration. */
+async function migrateUnderLock(): Promise<void> {
+  const lock = await acquireLock(keys, "locks/migrations");
+  try {
+    await migrate(db, { migrationsFolder: fileURLToPath(new URL("migrations", import.meta.url)) });
+  } finally {
+    await lock.release();
+  }
 }
+
+// A change of leader can interrupt the migration. A second attempt skips the steps that committed.
+await migrateUnderLock().catch(migrateUnderLock);
 
 /**
  * Wakes the watches on all instances. No transaction covers both tables and keys, so a crash can
@@ -151,7 +156,7 @@ for (const signal of ["SIGINT", "SIGTERM"]) {
 }
 void raft.stopped.then(() => stopping.abort());
 const periodMs = Number(options.period) * 1000;
-await scheduleReports({
+const reporting = scheduleReports({
   db,
   keys,
   instance,
@@ -160,6 +165,9 @@ await scheduleReports({
   signal: stopping.signal,
 });
 
+await once(stopping.signal, "abort");
+// A running job cannot finish if the other instances have stopped, so the wait has a limit.
+await Promise.race([reporting, setTimeout(STOP_TIMEOUT_MS, null, { ref: false })]);
 server.close();
 server.closeAllConnections();
 await raft.stop();
