@@ -139,6 +139,15 @@ class Script {
         const plain = suffix === ".incident" ? gunzipSync(bytes) : bytes;
         return shapeOf(parseLines(new TextDecoder().decode(plain)));
       }
+      case "remove": {
+        const [folder = "", suffix = ""] = words;
+        for (const name of world.store.disk.list(folder)) {
+          if (name.endsWith(suffix)) {
+            await world.result(world.storeFiles.remove(`${folder}/${name}`));
+          }
+        }
+        return [];
+      }
       default:
         assert.fail(`Unknown step: ${line}`);
     }
