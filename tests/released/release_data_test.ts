@@ -24,6 +24,7 @@ async function withNode(
     restore?: Partial<RestoreBackupOptions>;
     stateMachine?: ReturnType<typeof sqlStore>;
     holdFormat?: boolean;
+    pauseEffects?: boolean;
     without?: string;
   },
   body: (raft: Raft) => Promise<void>,
@@ -59,12 +60,27 @@ function testRelease(release: string): void {
       }));
   }
 
+  for (const name of ["typed", "typed_backup"]) {
+    it(`has the same agenda and hash in ${name}`, () => {
+      const { state, hash } = expectedOf(pathOf(name));
+      const parcels = parcelsWith(() => assert.fail("the effects are paused"));
+      const machine = parcels.create();
+      // Without the pause, a new leader would mark the pending effects, which changes both.
+      const options = { stateMachine: machine, holdFormat: true, pauseEffects: true };
+      return withNode(pathOf(name), options, async (raft) => {
+        await parcels.client(raft).receipts();
+        const chunks = [...machine.canonicalState!()].map((one) => new TextDecoder().decode(one));
+        assert.deepEqual([chunks.join(""), machine.stateHash!()], [state, hash]);
+      });
+    });
+  }
+
   const typedCases = ["typed", "typed_backup"]
     .flatMap((name) => [{ name, holdFormat: true }, { name, holdFormat: false }]);
   for (const { name, holdFormat } of typedCases) {
     const source = holdFormat ? `${name} in its own format` : name;
     it(`has the state and timers in ${source}, and runs the pending effects with their ids`, () => {
-      const { state, hash, effects } = expectedOf(pathOf(name));
+      const { state, effects } = expectedOf(pathOf(name));
       // An outcome changes the state, so the effects wait until the state has been compared.
       let finishEffects: () => void;
       const compared = new Promise<void>((resolve) => finishEffects = resolve);
@@ -74,10 +90,9 @@ function testRelease(release: string): void {
         const client = parcels.client(raft);
         const finished = await client.receipts();
         const chunks = [...machine.canonicalState!()].map((one) => new TextDecoder().decode(one));
-        // After the upgrade of the format, the leader marks the pending effects in the agenda.
+        // From format 11 on, the leader marks the pending effects in the agenda.
         const withoutAgenda = (text: string) => text.split('{"state":{"agenda":')[0];
         assert.equal(withoutAgenda(chunks.join("")), withoutAgenda(state));
-        if (holdFormat) assert.deepEqual([chunks.join(""), machine.stateHash!()], [state, hash]);
 
         finishEffects();
         const all = new Map([...finished, ...Object.entries(effects)]);
