@@ -107,7 +107,10 @@ describe("the SQL store", () => {
       await cluster.lead(first);
       await cluster.execute("CREATE TABLE other (a)");
       for (const sql of [search, "DROP TABLE items"]) {
-        await assert.rejects(cluster.execute(sql), /no such module: vec0.* extension/);
+        // A follower has the extension, so it would answer the search itself.
+        const stream = new HranaStream(() => cluster.urlOf(first));
+        const result = stream.execute(sql, { closes: true });
+        await assert.rejects(result, /no such module: vec0.* extension/);
       }
       await cluster.execute("VACUUM");
       assertExit(await base.run(["snapshot", "save", snapshot]), 0);

@@ -157,7 +157,8 @@ describe("the archive of release 0.5.0", () => {
 
   it("rejects an invalid point", async () => {
     for (const at of ["yesterday", "", -1, 1.5, new Date(NaN)]) {
-      await assert.rejects(expectRestored({ at }, null), { code: "invalid_request" });
+      const started = withNode(name, { restore: { at } }, () => assert.fail("the node started"));
+      await assert.rejects(started, { code: "invalid_request" });
     }
   });
 });
