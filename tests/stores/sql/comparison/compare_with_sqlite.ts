@@ -1,6 +1,6 @@
 /**
  * Runs random statements on two streams and on two local SQLite connections, and compares every
- * result. docs/guides/sqlite.md lists each exempt difference under "Differences from SQLite".
+ * result. docs/reference/sql.md lists each exempt difference under "Differences from SQLite".
  */
 import assert from "node:assert/strict";
 import { prepareNative } from "../../../../src/base/runtime/shared/node_sqlite.ts";
