@@ -1,5 +1,5 @@
 /**
- * Raft for Node, Deno and Bun: a replicated log and state machine.
+ * Raft for Node, Deno and Bun: a replicated database for SQL, keys, locks and typed state.
  *
  * Most applications need only these names:
  *

@@ -33,10 +33,9 @@ Recommends: procps
 Installed-Size: ${kibibytes}
 Section: database
 Priority: optional
-Description: replicated, strongly consistent key-value store
- A node of a Raft cluster and its client in one program: keys and values, locks,
- elections and watches that survive the loss of machines. Nodes can answer the
- clients of etcd as well.
+Description: replicated database for SQL, keys, locks and typed state
+ One program is both a node of a Raft cluster and its client. The data stays
+ available when a machine fails. Nodes can also serve libSQL and etcd clients.
 `;
 }
 

@@ -167,7 +167,7 @@ async function overviewPage(
   const catalogue = all.filter(({ isAdvanced }) => showsAll || isAdvanced !== true);
   const parts = [
     style.bold("raft"),
-    wrapText(": a replicated, strongly consistent log and key-value store\n", {
+    wrapText(": a replicated database for SQL, keys, locks and typed state\n", {
       width: style.width,
       used: "raft".length,
       indent: 2,

@@ -79,7 +79,7 @@ export async function manPage(catalogue: Catalogue, version: string): Promise<st
   }));
   return [
     `.TH RAFT 1 "" "raft ${escapeTroff(version)}" "User Commands"\n`,
-    ".SH NAME\nraft \\- a replicated, strongly consistent log and key\\-value store\n",
+    ".SH NAME\nraft \\- a replicated database for SQL, keys, locks and typed state\n",
     ".SH SYNOPSIS\n.B raft\n.I COMMAND\n[\\fIARGUMENT\\fR...] [\\fIFLAG\\fR...]\n",
     ".SH DESCRIPTION\nThe raft program runs a node or acts as a client. It writes results to ",
     "standard output, and all other messages to standard error.\n",
