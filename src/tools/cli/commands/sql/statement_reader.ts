@@ -3,17 +3,13 @@
  *
  * @module
  */
-import { joinBytes } from "../../../../base/bytes.ts";
-import { escapeBytes } from "../../../../base/runtime/escaped_text.ts";
 import { UsageError } from "../../../../core/config/usage_error.ts";
 import { SQL_REQUEST_BYTES_MAX } from "../../../../stores/sql/protocol/sql_limits.ts";
-import { findStatement, unquote } from "../../../../stores/sql/protocol/tokenizer.ts";
+import { findStatement, Tokenizer, unquote } from "../../../../stores/sql/protocol/tokenizer.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
+import { decodeText } from "./decode_text.ts";
 
 export const DOT_COMMANDS = ".tables [PATTERN], .schema [PATTERN], .quit";
-
-/** Limits the number of statements in one chunk, and thus the size of a batch. */
-const CHUNK_BYTES_MAX = 64 * 1024;
 
 export interface Statement {
   readonly text: string;
@@ -26,6 +22,8 @@ export interface Statement {
 
 export class StatementReader {
   #unparsedText = "";
+  /** The end of an unfinished statement, from which the search for its semicolon continues. */
+  #tail = "";
   #lineNumber = 1;
   #isInStatement = false;
 
@@ -44,7 +42,7 @@ export class StatementReader {
       });
     }
     this.#unparsedText += chunk;
-    if (this.#isInStatement && !isEnd && !chunk.includes(";")) return [];
+    if (this.#isInStatement && !isEnd && !this.#findsSemicolon(chunk)) return [];
     if (isEnd) checkLastComment(this.#unparsedText);
     const statements: Statement[] = [];
     for (let span; (span = findStatement(this.#unparsedText, 0)) !== null;) {
@@ -59,7 +57,25 @@ export class StatementReader {
       const isLast = isEnd && findStatement(this.#unparsedText, 0) === null;
       statements.push({ text, keyword: dotCommand ? word : word.toUpperCase(), line, isLast });
     }
+    this.#tail = this.#unparsedText;
     return statements;
+  }
+
+  /** Scans only new text, so that a long statement takes linear time. */
+  #findsSemicolon(chunk: string): boolean {
+    this.#tail += chunk;
+    if (!chunk.includes(";")) return false;
+    const tokens = new Tokenizer(this.#tail);
+    let [last, start] = ["", 0];
+    for (let token; (token = tokens.next()) !== ""; last = token, start = tokens.start) {
+      if (token === ";") return true;
+    }
+    // The next chunk may continue the last token. The content of a string is not needed for that.
+    const shortened = /^['"]/.test(last)
+      ? last[0]!.repeat(1 + last.split(last[0]!).length % 2)
+      : last;
+    this.#tail = shortened + this.#tail.slice(start + last.length);
+    return false;
   }
 
   #consumeText(length: number): string {
@@ -89,18 +105,8 @@ export async function* readStatements(
   lengthMax: number = SQL_REQUEST_BYTES_MAX,
 ): AsyncGenerator<Statement[], void> {
   const reader = new StatementReader();
-  let held: Uint8Array = new Uint8Array();
-  for await (const chunk of chunks) {
-    for (let at = 0; at < chunk.length; at += CHUNK_BYTES_MAX) {
-      const bytes = joinBytes([held, chunk.subarray(at, at + CHUNK_BYTES_MAX)]);
-      // Hold back the last UTF-8 sequence, because the next chunk may continue it.
-      const start = bytes.findLastIndex((byte) => byte >> 6 !== 0b10);
-      const end = start >= bytes.length - 3 && bytes[start]! >= 0x80 ? start : bytes.length;
-      held = bytes.slice(end);
-      yield reader.push(escapeBytes(bytes.subarray(0, end)), { lengthMax });
-    }
-  }
-  yield reader.push(escapeBytes(held), { isEnd: true, lengthMax });
+  for await (const text of decodeText(chunks)) yield reader.push(text, { lengthMax });
+  yield reader.push("", { isEnd: true, lengthMax });
 }
 
 export function isQuit({ keyword }: Statement): boolean {
@@ -115,7 +121,7 @@ export function isValidText({ text }: Statement): boolean {
 export function toExecutableSql(statement: Statement): string {
   const { text, keyword } = statement;
   if (!isValidText(statement)) {
-    throw new UsageError("The input is not UTF-8 text", {
+    throw new UsageError("The input is not UTF-8 or UTF-16 text", {
       fix: ["save the script in UTF-8", "to load a database file: raft sql import FILE"],
     });
   }

@@ -34,9 +34,31 @@ describe("readStatements", () => {
     }
   });
 
+  it("reads UTF-16 in both byte orders, with or without a byte order mark", async () => {
+    for (const mark of ["", "\ufeff"]) {
+      const bytes = Buffer.from(`${mark}SELECT 'é😀';`, "utf16le");
+      for (const input of [bytes, Buffer.from(bytes).swap16()]) {
+        assert.deepEqual((await read(input, 1)).map(toExecutableSql), ["SELECT 'é😀'"]);
+      }
+    }
+  });
+
+  it("returns a statement as soon as its semicolon arrives", () => {
+    const sql = `SELECT ';'';', ";'" /* ;' */, [;'] -- ;'\n, ';' - 1;`;
+    for (let size = 1; size <= sql.length; size += 1) {
+      const reader = new StatementReader();
+      const chunks = sql.match(new RegExp(`.{1,${size}}`, "gs"))!;
+      assert.equal(chunks.flatMap((chunk) => reader.push(chunk)).length, 1);
+    }
+  });
+
   it("rejects other encodings instead of replacing their bytes", async () => {
-    for (const encoding of ["latin1", "utf16le"] as const) {
-      const [statement] = await read(Buffer.from("SELECT 'é';", encoding), 3);
+    const utf16 = (text: string) => Buffer.from(text, "utf16le");
+    const truncated = utf16("SELECT 12").subarray(0, -1);
+    for (
+      const bytes of [Buffer.from("SELECT 'é';", "latin1"), utf16("SELECT '\ud83d'"), truncated]
+    ) {
+      const [statement] = await read(bytes, 3);
       assert.throws(() => toExecutableSql(statement!), { name: "UsageError" });
     }
   });
