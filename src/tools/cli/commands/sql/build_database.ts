@@ -15,6 +15,7 @@ import { isValidText, readStatements, type Statement } from "./statement_reader.
 
 /** A blob doubles its size in hex. */
 const STATEMENT_LENGTH_MAX = 2 * VALUE_BYTES_MAX;
+const NEW_TABLE = /^create\s+table\s+(?!if\s)("[^"]*"|[^\s(]+)/i;
 const FIND_TABLE = "SELECT 1 FROM sqlite_schema WHERE type = 'table' AND name NOT GLOB 'sqlite_*'";
 /** sqlite-vec does not declare all of its storage. */
 const FIND_SHADOW_TABLE = `SELECT 1 FROM pragma_table_list(?)
@@ -23,21 +24,27 @@ const FIND_SHADOW_TABLE = `SELECT 1 FROM pragma_table_list(?)
 /** A prepared statement ignores any text after its end, which the checks may not have seen. */
 type Query = Connection["queryRows"];
 
-/** Rejects if the script fails, ends inside a transaction or creates no table. */
+/**
+ * Rejects if the script fails, ends inside a transaction or creates no table. Returns the names of
+ * the tables that the script creates without `IF NOT EXISTS`.
+ */
 export async function buildDatabase(
   script: AsyncIterable<Uint8Array>,
   { path, extensions }: { readonly path: string; readonly extensions: readonly string[] },
-): Promise<void> {
+): Promise<string[]> {
   // A dump writes the schema and the storage of virtual tables directly, and has rows in any order.
   const options = { defensive: false, enableForeignKeyConstraints: false };
   const database = openNative(path, extensions, options);
   const query: Query = (sql, args = []) => prepareNative(database, sql).all(...args);
+  const newTables: string[] = [];
   try {
     database.exec("PRAGMA journal_mode = MEMORY; PRAGMA synchronous = OFF");
     for await (const statements of readStatements(script, STATEMENT_LENGTH_MAX)) {
       for (const statement of statements) {
         try {
           runStatement(database, query, statement);
+          const name = NEW_TABLE.exec(statement.text)?.[1];
+          if (name !== undefined) newTables.push(unquote(name));
         } catch (cause) {
           if (recover(query, statement, cause as Error)) continue;
           throw new Error(`line ${statement.line}: ${(cause as Error).message}`, { cause });
@@ -46,16 +53,21 @@ export async function buildDatabase(
     }
     if (database.isTransaction) throw new Error("the script ends inside a transaction");
     if (query(FIND_TABLE).length === 0) throw new Error("the script creates no table");
+    return newTables;
   } finally {
     database.close();
   }
 }
 
 function runStatement(database: NativeDatabase, query: Query, input: Statement): unknown {
-  if (!isValidText(input)) throw new Error("the file is neither a SQLite database nor UTF-8 text");
+  if (!isValidText(input)) {
+    throw new Error("the file is neither a SQLite database nor UTF-8 or UTF-16 text");
+  }
+  // The output of `.recover` starts with this command. The setting is already off.
+  if (/^\.dbconfig\s+defensive\s+off\s*$/.test(input.text)) return;
   if (input.keyword.startsWith(".")) throw new Error("a script cannot have dot commands");
   // An insert cannot name a file, and may exceed the size limit of a client's statement.
-  if (input.keyword === "INSERT") return prepareNative(database, input.text).run();
+  if (/^(INSERT|REPLACE)$/.test(input.keyword)) return prepareNative(database, input.text).run();
   if (/^pragma\s+writable_schema\s*=\s*\w+$/i.test(input.text)) {
     // Unlike OFF, RESET also loads the virtual tables that the script has added to the schema.
     return query(input.text.replace(/\b(off|0|no|false)$/i, "RESET"));

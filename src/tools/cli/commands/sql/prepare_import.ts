@@ -4,22 +4,23 @@
  *
  * @module
  */
-import { BadDataError, RefusedError } from "../../../../base/errors.ts";
-import { fileVersions } from "../../../../base/runtime/shared/file_versions.ts";
+import { BadDataError } from "../../../../base/errors.ts";
 import { prepareNative } from "../../../../base/runtime/shared/node_sqlite.ts";
 import { PAGE_BYTES } from "../../../../stores/sql/protocol/sql_limits.ts";
 import { openNative } from "../../../../stores/sql/sqlite/open_native.ts";
 import { sqlErrorCode } from "../../../../stores/sql/sqlite/sql_error.ts";
 import type { CommandContext } from "../../command.ts";
 import { copyTo } from "../../temporary_copy.ts";
-import { requireStandardInput } from "../../terminal.ts";
 import { buildDatabase } from "./build_database.ts";
+import { readUnchanged } from "./read_unchanged.ts";
 
 /** A WAL has committed transactions. A rollback journal undoes an interrupted one. */
 const SUFFIXES = ["", "-wal", "-journal"];
 
 const NO_SPACE_FIX = ["set TMPDIR to a directory with free space for twice the size of the file"];
+export const RUN_SCRIPT_FIX = "to add to the existing data, run the script: raft sql --file FILE";
 const SCRIPT_FIX = [
+  "if the file is CSV, add --table NAME",
   "correct the script, or import the database file instead",
   "if the file is compressed, encrypted or in another encoding, convert it first",
 ];
@@ -27,6 +28,10 @@ const DATABASE_FIX = [
   "if the file is damaged, use a backup, or salvage its rows: sqlite3 FILE .recover",
   "if its schema uses custom functions or collations, remove them from the schema first",
 ];
+
+function scriptFix({ message }: Error): readonly string[] {
+  return /no such table|creates no table/.test(message) ? [RUN_SCRIPT_FIX] : SCRIPT_FIX;
+}
 
 function importError(file: string, error: Error, advice: readonly string[]): BadDataError {
   const isFull = sqlErrorCode(error.cause ?? error) === "SQLITE_FULL";
@@ -41,38 +46,29 @@ async function isDatabase({ host }: CommandContext, path: string): Promise<boole
   return false;
 }
 
-async function copyDatabase(context: CommandContext, file: string, copy: string): Promise<void> {
-  const { host } = context;
-  const runtime = await context.runtime();
-  if (file === "-" || await host.files.isStream(file)) {
-    const chunks = file === "-"
-      ? requireStandardInput(host, ["pass a file name"])
-      : host.files.chunks(file);
-    await copyTo(runtime, copy, chunks);
-    return;
-  }
-  const before = await fileVersions(file, SUFFIXES);
-  for (const { path, suffix } of before) {
-    await copyTo(runtime, copy + suffix, host.files.chunks(path));
-  }
-  if (JSON.stringify(await fileVersions(file, SUFFIXES)) === JSON.stringify(before)) return;
-  throw new RefusedError(`"${file}" changed while it was read: nothing was imported`, [], {
-    fix: ["stop the programs that write to it, and try again"],
-  });
+interface PreparedImport {
+  readonly path: string;
+  readonly pageCount: number;
+  /** The result of `buildDatabase`, or null if the input is not a script. */
+  readonly newTables: readonly string[] | null;
 }
 
-/** Returns the path of the result, which is in `directory`, and its number of pages. */
+/** Creates the result in `directory`. */
 export async function prepareImport(
   context: CommandContext,
   { file, directory, extensions }: { file: string; directory: string; extensions: string[] },
-): Promise<{ readonly path: string; readonly pageCount: number }> {
-  const { files } = await context.runtime();
+): Promise<PreparedImport> {
+  const runtime = await context.runtime();
+  const { files } = runtime;
   const [input, converted] = [`${directory}/input`, `${directory}/converted`];
-  await copyDatabase(context, file, input);
+  await readUnchanged(context, { file, suffixes: SUFFIXES }, async (chunks, suffix) => {
+    await copyTo(runtime, input + suffix, chunks);
+  });
   const copy = await isDatabase(context, input) ? input : `${directory}/built`;
+  let newTables: string[] | null = null;
   if (copy !== input) {
-    await buildDatabase(context.host.files.chunks(input), { path: copy, extensions })
-      .catch((error) => Promise.reject(importError(file, error, SCRIPT_FIX)));
+    newTables = await buildDatabase(context.host.files.chunks(input), { path: copy, extensions })
+      .catch((error) => Promise.reject(importError(file, error, scriptFix(error))));
   }
   const database = openNative(copy, extensions);
   const pragma = (text: string) => prepareNative(database, `PRAGMA ${text}`).all()[0]?.[0];
@@ -87,11 +83,11 @@ export async function prepareImport(
     if (verdict !== "ok") {
       throw new Error(`the integrity check failed: ${verdict.split("\n").at(-1)}`);
     }
-    if (pageBytes === PAGE_BYTES) return { path: copy, pageCount };
+    if (pageBytes === PAGE_BYTES) return { path: copy, pageCount, newTables };
     pragma(`page_size = ${PAGE_BYTES}`);
     // Unlike a plain VACUUM, VACUUM INTO keeps the rowids of all tables.
     prepareNative(database, "VACUUM INTO ?").run(converted);
-    return { path: converted, pageCount: (await files.size(converted))! / PAGE_BYTES };
+    return { path: converted, pageCount: (await files.size(converted))! / PAGE_BYTES, newTables };
   } catch (error) {
     throw importError(file, error as Error, copy === input ? DATABASE_FIX : SCRIPT_FIX);
   } finally {

@@ -1,26 +1,91 @@
 /**
- * `raft sql import`: replaces the cluster's database with a SQLite file or the result of a script.
+ * `raft sql import`: replaces the cluster's database with a SQLite file or the result of a script,
+ * or adds the rows of a CSV file to a table.
  *
  * @module
  */
-import { nameList, optional, settings, text, toggle } from "../../../../core/config/settings.ts";
+import { counted } from "../../../../base/counted.ts";
+import { orElse } from "../../../../base/or_else.ts";
+import {
+  integer,
+  nameList,
+  optional,
+  settings,
+  text,
+  toggle,
+} from "../../../../core/config/settings.ts";
 import { formatSize } from "../../../../core/config/units.ts";
+import { UsageError } from "../../../../core/config/usage_error.ts";
 import { ByteSource } from "../../../../core/state_machine/byte_source.ts";
 import { encodeImport } from "../../../../stores/sql/protocol/sql_call.ts";
 import { IMPORT_CHUNK_BYTES, PAGE_BYTES } from "../../../../stores/sql/protocol/sql_limits.ts";
 import { requireSqlite } from "../../../../stores/sql/sqlite/start_process.ts";
-import { declareCommand } from "../../command.ts";
+import { type CommandContext, type CommandResult, declareCommand } from "../../command.ts";
+import { CommandFailure } from "../../errors/exit_codes.ts";
 import { withProgress } from "../../output/progress_bar.ts";
 import { withTemporaryDirectory } from "../../temporary_copy.ts";
-import { prepareImport } from "./prepare_import.ts";
-import { connectSql } from "./sql_stream.ts";
+import { onStopSignals, signalExitCode } from "../../terminal.ts";
+import type { CsvSource } from "./check_csv.ts";
+import { importCsv } from "./import_csv.ts";
+import { prepareImport, RUN_SCRIPT_FIX } from "./prepare_import.ts";
+import { connectSql, type SendCall, SqlStream } from "./sql_stream.ts";
+
+async function addRows(
+  context: CommandContext,
+  options: Omit<CsvSource, "signal"> & { readonly table: string },
+): Promise<CommandResult> {
+  const { file, table, encoding } = options;
+  const delimiter = options.delimiter?.replace(/^(tab|\\t)$/, "\t");
+  if (delimiter !== undefined && !/^[\t !#-~]$/.test(delimiter)) {
+    throw new UsageError(
+      "Invalid --delimiter: expected tab, or one ASCII character except a quote",
+    );
+  }
+  if (orElse(() => new TextDecoder(encoding), null) === null) {
+    throw new UsageError(`Unknown encoding "${encoding}"`, { fix: ["save the file in UTF-8"] });
+  }
+  const stream = new SqlStream(await connectSql(context));
+  const stop = new AbortController();
+  const { signal } = stop;
+  const release = onStopSignals(context, (name) => stop.abort(name));
+  try {
+    const { rows, created } = await importCsv(context, { ...options, delimiter, stream, signal });
+    if (signal.aborted) context.warn("the import was committed before it could be stopped");
+    const text = `imported ${counted(rows, "row")} from ${file} into ${table}`;
+    return { document: { file, table, rows, created }, text };
+  } catch (error) {
+    if (!signal.aborted || (error as CommandFailure).applied !== "no") throw error;
+    context.warn("Interrupted: nothing was imported");
+    return { document: {}, isPrinted: true, exit: signalExitCode(signal.reason) };
+  } finally {
+    await stream.close();
+    release();
+  }
+}
+
+/** A script gets the advice `--force` only if it creates a table that the cluster already has. */
+async function withScriptAdvice(
+  failure: CommandFailure,
+  send: SendCall,
+  newTables: readonly string[] | null,
+): Promise<never> {
+  if (newTables === null || !failure.message.startsWith("DATABASE_NOT_EMPTY")) throw failure;
+  const sql = "SELECT 1 FROM sqlite_schema, json_each(?) WHERE name = value COLLATE NOCASE";
+  const args = [{ type: "text", value: JSON.stringify(newTables) }];
+  const { results } = await new SqlStream(send).run([{ sql, args }], { closes: true });
+  if (results[0]?.rows.length) throw failure;
+  throw new CommandFailure(failure.message, { ...failure, fix: [RUN_SCRIPT_FIX] });
+}
 
 export const sqlImport = declareCommand({
   name: "sql import",
   isConfirmationOnly: true,
   isWrite: true,
-  summary: "Load a SQLite file or a SQL dump into the cluster",
-  description: "The file replaces the cluster's database atomically. If that database has " +
+  summary: "Load a CSV file, a SQLite file or a SQL dump into the cluster",
+  description: "With --table, FILE is CSV with a header. The command checks the whole file, " +
+    "creates the table if needed, and adds the rows in one transaction. An unquoted empty field " +
+    "is NULL.\n\n" +
+    "Without --table, the file replaces the cluster's database atomically. If that database has " +
     "tables, the command needs --force.\n\n" +
     "A SQL script runs in a new file in TMPDIR, and cannot open other files. If it fails, ends " +
     "inside a transaction or creates no table, nothing is loaded.\n\n" +
@@ -29,23 +94,47 @@ export const sqlImport = declareCommand({
     "4096 bytes. Rowids are kept. FILE itself is never modified.\n\n" +
     "--timeout limits only the time to find the leader.",
   examples: {
+    "raft sql import users.csv --table users": "add rows to one table",
     "raft sql import app.db": "load a file into a new cluster",
     "raft sql import app.db --force": "replace all existing tables and their data",
   },
   canRunInShell: false,
   arguments: settings({
-    file: text({ placeholder: "FILE", summary: "A database or a SQL script; - is standard input" }),
+    file: text({ placeholder: "FILE", summary: "The file to load; - is standard input" }),
   }),
   options: settings({
+    table: optional(
+      text({ placeholder: "NAME", summary: "Add the rows of a CSV file to this table" }),
+    ),
+    delimiter: optional(text({ placeholder: "CHAR", summary: "The CSV delimiter, or tab" })),
+    encoding: optional(text({ placeholder: "NAME", summary: "The CSV encoding, if not Unicode" })),
+    columns: optional(text({ placeholder: "NAME,…", summary: "Names for CSV without a header" })),
+    skip: optional(
+      integer({ placeholder: "LINES", min: 0, summary: "Ignore the first CSV lines" }),
+    ),
+    keepEmptyRows: toggle({ summary: "Load empty CSV rows as NULL values" }),
     force: toggle({ summary: "Replace a database that has tables" }),
     sqlExtensions: optional(nameList({ placeholder: "FILE,…", summary: "Extensions to load" })),
   }),
-  async run(context, { arguments: { file }, options: { force: replaces, sqlExtensions = [] } }) {
+  async run(context, { arguments: { file }, options }) {
+    const { force: replaces, sqlExtensions = [], table, ...csv } = options;
+    if (table !== undefined && replaces) {
+      throw new UsageError("Cannot use --force with --table: a CSV import only adds rows", {
+        fix: ["omit --force; to replace the table's rows, delete them first"],
+      });
+    }
+    if (table !== undefined) {
+      return await addRows(context, { ...csv, file, table, columns: csv.columns?.split(",") });
+    }
+    if (Object.values(csv).some(Boolean)) {
+      throw new UsageError("The options for CSV need a table", { fix: ["add --table NAME"] });
+    }
     const extensions = requireSqlite(sqlExtensions);
     const send = await connectSql(context);
     const importId = (await context.runtime()).random.uint32();
     return await withTemporaryDirectory(context, "raft-import-", async (directory) => {
-      const { path, pageCount } = await prepareImport(context, { file, directory, extensions });
+      const prepared = await prepareImport(context, { file, directory, extensions });
+      const { path, pageCount, newTables } = prepared;
       const bytes = pageCount * PAGE_BYTES;
       const source = new ByteSource(context.host.files.chunks(path));
       await withProgress(context, "importing", async (progress) => {
@@ -53,7 +142,8 @@ export const sqlImport = declareCommand({
           const pages = await source.read(Math.min(IMPORT_CHUNK_BYTES, bytes - offset));
           const firstPage = 1 + offset / PAGE_BYTES;
           const call = encodeImport({ importId, firstPage, pageCount, replaces, pages });
-          await send(call, { cannotCommit: offset + pages.length < bytes });
+          await send(call, { cannotCommit: offset + pages.length < bytes })
+            .catch((failure) => withScriptAdvice(failure, send, newTables));
           progress(offset + pages.length, bytes);
         }
       }).finally(() => source.close());

@@ -104,6 +104,12 @@ interface RunOptions extends CallOptions {
   readonly checksDrops?: boolean;
 }
 
+export interface BoundStatement {
+  readonly sql: string;
+  /** Hrana values. */
+  readonly args?: readonly object[];
+}
+
 interface StatementsOutcome {
   /** The results of the statements before the first error. */
   readonly results: readonly StatementResult[];
@@ -133,15 +139,16 @@ export class SqlStream {
 
   /** Runs statements in one request, up to the first error. Never rejects. */
   async run(
-    statements: readonly string[],
+    statements: readonly (string | BoundStatement)[],
     { closes = false, checksDrops = true, ...options }: RunOptions = {},
   ): Promise<StatementsOutcome> {
     if (this.#streamLostError !== null) return { results: [], failure: this.#streamLostError };
     if (options.signal?.aborted) {
       return { results: [], failure: interruptedFailure("the statement was not run") };
     }
-    const steps = statements.map((sql, step) => ({
-      stmt: { sql: checksDrops ? withDropCheck(sql) : sql, want_rows: true },
+    const bound = statements.map((sql): BoundStatement => typeof sql === "string" ? { sql } : sql);
+    const steps = bound.map(({ sql, args }, step) => ({
+      stmt: { sql: checksDrops ? withDropCheck(sql) : sql, args, want_rows: true },
       ...(step > 0 && { condition: { type: "ok", step: step - 1 } }),
     }));
     const requests = [{ type: "batch", batch: { steps } }, { type: "get_autocommit" }];
@@ -160,7 +167,7 @@ export class SqlStream {
       }
       const { step_results: results, step_errors: errors } = batch.response.result;
       const error: SqlError | undefined = errors.find(Boolean);
-      const failure = error ? sqlFailure(error, statements[errors.indexOf(error)]) : null;
+      const failure = error ? sqlFailure(error, bound[errors.indexOf(error)]!.sql) : null;
       return { results: results.filter(Boolean), failure };
     } catch (error) {
       this.#streamLostError = asFailure(error);

@@ -1,0 +1,191 @@
+/**
+ * Reads the header and the rows of a CSV file. It rejects a file that has several interpretations.
+ *
+ * @module
+ */
+import type { Options } from "csv-parse";
+import { counted } from "../../../../base/counted.ts";
+import { BadDataError } from "../../../../base/errors.ts";
+
+const DELIMITERS = [",", ";", "\t"];
+/** The delimiter is chosen after this much text has arrived. */
+const HEAD_LENGTH = 256 * 1024;
+const ROW_BYTES_MAX = 8 * 1024 * 1024;
+const PARSER_ERRORS: Readonly<Record<string, string>> = {
+  CSV_QUOTE_NOT_CLOSED: "A quoted field has no closing quote",
+  CSV_INVALID_CLOSING_QUOTE: "A quoted field has text after its closing quote",
+  INVALID_OPENING_QUOTE: "An unquoted field contains a quote",
+  CSV_MAX_RECORD_SIZE: "The row exceeds 8MiB, or a closing quote is missing",
+};
+const QUOTE_FIX = 'quote each field that contains a delimiter or a quote, as in "5"" disk, red"';
+const DELIMITER_FIX = "to choose the delimiter, add --delimiter";
+export const HEADER_FIX: readonly string[] = [
+  "if there are lines above the header, add --skip LINES",
+  "if the file has no header, add --columns NAME,…; to replace its header, also add --skip 1",
+];
+
+export interface CsvOptions {
+  readonly delimiter?: string | undefined;
+  /** The names of the columns of a file without a header. */
+  readonly columns?: readonly string[] | undefined;
+  readonly skip?: number | undefined;
+  readonly keepEmptyRows?: boolean;
+}
+
+/** An unquoted empty field is null. */
+export interface CsvRow {
+  readonly line: number;
+  readonly fields: readonly (string | null)[];
+}
+
+interface ParsedRecord {
+  readonly record: string[];
+  readonly raw: string;
+}
+
+export function csvError(line: number, cause: string, fix: readonly string[]): BadDataError {
+  return new BadDataError(`line ${line}: ${cause}`, fix);
+}
+
+/** SQLite ignores the case of only ASCII letters. */
+export function foldName(name: string): string {
+  return name.replace(/[A-Z]/g, (letter) => letter.toLowerCase());
+}
+
+/** The parser's option `cast` also reports quotes, but it allocates several objects per field. */
+function withNulls({ record, raw }: ParsedRecord): CsvRow["fields"] {
+  let at = 0;
+  return record.map((field) => {
+    const isQuoted = raw[at] === '"';
+    at += field.length + 1 + (isQuoted ? field.split('"').length + 1 : 0);
+    return field === "" && !isQuoted ? null : field;
+  });
+}
+
+export class CsvReader {
+  /** A column with an empty name has no values. */
+  names: readonly string[] = [];
+  headerLine = 1;
+  delimiters: string[] = DELIMITERS;
+  /** The first warning of each kind. */
+  readonly warnings: Map<string, string> = new Map();
+  readonly #options: CsvOptions;
+  /** The first line of the next row. The parser would count a quoted CRLF as two lines. */
+  #line = 1;
+
+  constructor(options: CsvOptions) {
+    this.#options = options;
+    if (options.columns) this.#setNames(options.columns, 1);
+  }
+
+  async read(texts: AsyncGenerator<string, void>, onRow: (row: CsvRow) => void): Promise<void> {
+    let head = "";
+    for (let next; head.length < HEAD_LENGTH && !(next = await texts.next()).done;) {
+      head += next.value;
+    }
+    head = this.#readPreamble(head);
+    const { Parser } = await import("csv-parse");
+    const parser = new Parser({
+      delimiter: this.delimiters,
+      record_delimiter: ["\r\n", "\n", "\r"],
+      relax_column_count: true,
+      max_record_size: ROW_BYTES_MAX,
+      raw: true,
+      on_record: (record: unknown) => void this.#readRecord(record as ParsedRecord, onRow),
+    } as Options);
+    // The callbacks below receive each error.
+    parser.on("error", () => {});
+    const parse = async (text: string | null): Promise<void> => {
+      const error = await new Promise<unknown>((resolve) => {
+        // The parser would replace a lone surrogate with a valid character.
+        if (text !== null) parser.write(text.replace(/\p{Surrogate}/gu, "\0"), resolve);
+        else parser.end(resolve as () => void);
+      });
+      if (!error) return;
+      const cause = PARSER_ERRORS[(error as { code: string }).code];
+      throw cause ? csvError(this.#line, cause, [QUOTE_FIX, DELIMITER_FIX]) : error;
+    };
+    await parse(head);
+    for await (const text of texts) await parse(text);
+    await parse(null);
+    if (this.names.length === 0) throw csvError(1, "The file has no header and no rows", []);
+  }
+
+  warn(kind: string, line: number, text: string): void {
+    if (!this.warnings.has(kind)) this.warnings.set(kind, `line ${line}: ${text}`);
+  }
+
+  /** Chooses the delimiter, and returns the text from the first row on. */
+  #readPreamble(head: string): string {
+    let { delimiter, skip = 0, columns } = this.#options;
+    head = head.replace(/^\ufeff+/, "");
+    for (let match; (match = /^([^\r\n]*)(\r\n?|\n)/.exec(head)); this.#line += 1) {
+      // Excel reads the delimiter from such a line.
+      const declared = /^"?sep=([^"])"?$/i.exec(match[1]!)?.[1];
+      delimiter ??= declared;
+      if (this.#line > skip && !declared && (columns || /[^\s,;]/.test(match[1]!))) break;
+      head = head.slice(match[0].length);
+    }
+    if (this.#line <= skip) {
+      throw csvError(this.#line, `Cannot skip ${counted(skip, "line")}`, ["use a lower --skip"]);
+    }
+    const first = /[^\r\n]+/.exec(head.replace(/"[^"]*"/g, "_"))?.[0] ?? "";
+    this.#requireText(first);
+    const found = delimiter ? [delimiter] : DELIMITERS.filter((mark) => first.includes(mark));
+    if (found.length > 1 || (found.length === 0 && first.includes("|"))) {
+      const marks = found.map((mark) => JSON.stringify(mark)).join(" or ") || '"|"';
+      const fix = [DELIMITER_FIX, ...HEADER_FIX];
+      throw csvError(this.#line, `The delimiter is ambiguous: it may be ${marks}`, fix);
+    }
+    // A first line without a delimiter may be a title, so any delimiter below it is an error.
+    if (found.length === 1) this.delimiters = found;
+    return head;
+  }
+
+  #requireText(text: string): void {
+    if (text.isWellFormed() && !text.includes("\0")) return;
+    throw csvError(this.#line, "The text has a NUL character or an unexpected encoding", [
+      "save the file as CSV in UTF-8, or name its encoding, as in --encoding windows-1252",
+    ]);
+  }
+
+  #setNames(fields: readonly string[], line: number): void {
+    this.headerLine = line;
+    this.names = fields.map((field) => field.trim());
+    const seen = new Set<string>();
+    for (const name of this.names.filter(Boolean).map(foldName)) {
+      if (seen.has(name)) throw csvError(line, `Two columns have the name "${name}"`, HEADER_FIX);
+      seen.add(name);
+    }
+    if (seen.size === 0) throw csvError(line, "The header has no names", HEADER_FIX);
+    if (fields.some((field) => field !== field.trim())) {
+      this.warn("spaces", line, "spaces were removed around the names, but not around the values");
+    }
+  }
+
+  #readRecord(parsed: ParsedRecord, onRow: (row: CsvRow) => void): void {
+    const { record, raw } = parsed;
+    const [line, names] = [this.#line, this.names];
+    this.#requireText(raw);
+    this.#line += raw.match(/\r\n?|\n/g)?.length ?? 0;
+    if (names.length === 0) return this.#setNames(record, line);
+    const fields = record.includes("") ? withNulls(parsed) : record;
+    if (fields.length !== names.length) {
+      if (record.join("").trim() === "") return;
+      const cause = `The row has ${counted(fields.length, "field")}, expected ${names.length}`;
+      throw csvError(line, cause, [QUOTE_FIX, DELIMITER_FIX, HEADER_FIX[0]!]);
+    }
+    if (!this.#options.keepEmptyRows && fields.every((field) => field === null)) {
+      return this.warn("empty", line, "skipped empty rows; --keep-empty-rows loads them as NULL");
+    }
+    const unnamed = names.findIndex((name, at) => name === "" && fields[at]);
+    if (unnamed >= 0) {
+      throw csvError(line, `Column ${unnamed + 1} has a value, but no name`, HEADER_FIX);
+    }
+    if (!this.#options.columns && names.every((name, at) => name === record[at]!.trim())) {
+      const fix = ["remove the line; if it is data, add --skip 1 --columns NAME,…"];
+      throw csvError(line, "The row repeats the header", fix);
+    }
+    onRow({ line, fields });
+  }
+}
