@@ -19,6 +19,18 @@ export interface CrossTarget {
 }
 
 /**
+ * `--trim` removes Bun's own command line, which is over a third of the binary. It keeps all modules,
+ * globals and locales. RAFT_BUILD_UNTRIMMED=1 disables it, for comparisons.
+ *
+ * The macOS binary is not trimmed. A running node there starts SQLite's processes from the file that
+ * an upgrade or a rollback has installed, and release 0.5.0 supports only `BUN_BE_BUN` for that.
+ */
+function trimFlags(platform: string): string[] {
+  if (platform.includes("darwin") || process.env["RAFT_BUILD_UNTRIMMED"] === "1") return [];
+  return ["--trim", "--define=RAFT_BUILD_TRIMMED=true"];
+}
+
+/**
  * Builds in a temporary folder and then renames, so that a running executable is unaffected and
  * `file` is never incomplete. The output does not depend on the location of the sources.
  *
@@ -36,6 +48,7 @@ export function compileBinary(root: string, file: string, foreign?: CrossTarget)
     .map(([name, value]) => `--define=${name}=${value}`);
   const command = [
     ...["build", "cli.ts", ...BINARY_FLAGS],
+    ...trimFlags(foreign?.name ?? process.platform),
     // Each command loads only its own code, which cuts the start time by a quarter.
     "--splitting",
     // Raise the JIT thresholds tenfold. A long-running process restores them with

@@ -115,13 +115,13 @@ export function applyEngineSettings(): void {
 }
 
 /**
- * A node or a benchmark restores the thresholds immediately, because a function that first runs
+ * A long-running process restores the thresholds immediately, because a function that first runs
  * with raised thresholds would keep them.
  */
-export function restoreJitThresholds(): void {
+export function restoreJitThresholds(isLongRunning: boolean = isLongRunningCommand()): void {
   if (!isCompiledBinary()) return;
   const { Bun } = globalThis as unknown as { Bun: BunJit };
   const restore = (): void => Bun.unsafe.setJITPolicy(1);
-  if (isLongRunningCommand()) restore();
+  if (isLongRunning) restore();
   else setTimeout(restore, JIT_DELAY_MS).unref();
 }

@@ -41,6 +41,9 @@ const { process, Deno: deno } = globalThis as unknown as {
   readonly Deno?: { readonly build: { readonly standalone?: boolean } };
 };
 
+/** cli.ts sets this in our trimmed binary, which supports neither `-e` nor `BUN_BE_BUN`. */
+const ownArgument: string | undefined = Reflect.get(globalThis, Symbol.for("raft.scriptArgument"));
+
 /** An executable built with Deno or Node can only run its application, and needs this program. */
 function externalRuntime(): "deno" | "node" | null {
   if ("Bun" in globalThis) return null;
@@ -59,7 +62,8 @@ function evalCommand(): [program: string, ...args: string[]] {
   const program = externalRuntime() ?? process.execPath;
   if ("Bun" in globalThis) {
     // /proc/self/exe still works after an upgrade has replaced the binary.
-    return [process.platform === "linux" ? "/proc/self/exe" : program, "--expose-gc", "-e"];
+    const self = process.platform === "linux" ? "/proc/self/exe" : program;
+    return ownArgument ? [self, ownArgument] : [self, "--expose-gc", "-e"];
   }
   if (deno !== undefined) return [program, "eval", "--no-config", "--v8-flags=--expose-gc"];
   return [program, "--no-warnings", "--expose-gc", "-e"];
@@ -90,7 +94,7 @@ function spawnScript(script: string, options: ScriptOptions): ScriptProcess {
       SCRIPT_PARENT: String(process.pid),
       TMPDIR: paths.dirname(file),
       // These make a compiled executable act as the plain runtime.
-      BUN_BE_BUN: "1",
+      ...ownArgument ? { BUN_OPTIONS: "--expose-gc" } : { BUN_BE_BUN: "1" },
       ELECTRON_RUN_AS_NODE: "1",
       DENO_NO_UPDATE_CHECK: "1",
     },
