@@ -1,6 +1,6 @@
 /**
- * The commands of the README and of every guide work as printed. `kit/guides/guide_page.ts`
- * describes the format.
+ * The commands of the README, the guides and the changelog work as printed.
+ * `kit/guides/guide_page.ts` describes the format.
  *
  * To see what the commands of one guide print:
  * `GUIDE_DRAFT=1 bun test ./tests/e2e/guides_test.ts -t witness.md`
@@ -20,7 +20,7 @@ const guides = readdirSync("docs/guides").sort((a, b) => a < b ? -1 : 1)
 const missing = needsNamespaces();
 
 describe("The commands work as printed", () => {
-  for (const path of shardOf(["README.md", ...guides])) {
+  for (const path of shardOf(["README.md", ...guides, "CHANGELOG.md"])) {
     const scenarios = parseGuide(readFileSync(path, "utf8"));
     if (scenarios.length === 0) it(path, () => assert.fail("The guide has no commands to run"));
     // The other stores would take too long for the extended tier.
