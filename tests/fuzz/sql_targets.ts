@@ -1,8 +1,11 @@
-/** Fuzz targets for the input of a follower's SQL reads. */
+/** Fuzz targets for the input of a follower's SQL reads, and for CSV files. */
+import { BadDataError } from "../../src/base/errors.ts";
 import { decodeStaleCall, encodeStaleCall } from "../../src/core/wire/messages/stale_call.ts";
 import { findSchemaPages } from "../../src/stores/sql/follower/schema_pages.ts";
 import { readForFollower } from "../../src/stores/sql/protocol/follower_pipeline.ts";
 import { PAGE_BYTES } from "../../src/stores/sql/protocol/sql_limits.ts";
+import { CsvReader } from "../../src/tools/cli/commands/sql/csv_reader.ts";
+import { decodeText } from "../../src/tools/cli/commands/sql/decode_text.ts";
 import { pipelineOf } from "../stores/sql/simulation/stand_in.ts";
 import type { Target } from "./fuzzer.ts";
 
@@ -20,6 +23,19 @@ function schemaSample(): Uint8Array {
 }
 
 export const sqlTargets: readonly Target[] = [
+  {
+    name: "sql-csv",
+    samples: () => [new TextEncoder().encode(`\ufeffa,b\r\n1,"é ""x""\n"\n\n,x'00'\n`)],
+    words: ["sep=;\n", '"', ";", "\t", "\r"],
+    read: (input) => {
+      async function* chunks(): AsyncIterable<Uint8Array> {
+        yield input;
+      }
+      return new CsvReader({}).read(decodeText(chunks()), () => {});
+    },
+    refusals: [BadDataError],
+    share: 0.2,
+  },
   {
     name: "stale-call",
     samples: () => [encodeStaleCall(pipelineOf(["WITH a AS (VALUES (1)) SELECT 1", "close"]), 500)],

@@ -9,13 +9,15 @@ import type { CommandContext } from "../../command.ts";
 import { withProgress } from "../../output/progress_bar.ts";
 import { splitLines } from "../../terminal.ts";
 import { type CsvOptions, CsvReader, type CsvRow } from "./csv_reader.ts";
-import { NUMERIC_TYPES, printsBack } from "./csv_values.ts";
+import { fieldText, INFERRED_TYPES, printsBack, resemblesNumber } from "./csv_values.ts";
 import { decodeText } from "./decode_text.ts";
 import { readUnchanged } from "./read_unchanged.ts";
 
 /** One batch becomes one `INSERT`. These values keep it within the limits of a request. */
 const BATCH_FIELDS = 4_000;
 const BATCH_LENGTH = 512 * 1024;
+/** These first rows decide whether the user probably expects a numeric column. */
+const SAMPLE_ROWS = 20;
 
 export interface CsvSource extends CsvOptions {
   readonly file: string;
@@ -27,6 +29,8 @@ export interface CheckedCsv {
   readonly reader: CsvReader;
   /** The column types for a new table. */
   readonly types: readonly string[];
+  /** Explains each of these types that is TEXT although its column has numbers. */
+  readonly typeWarnings: readonly string[];
   readonly rowCount: number;
   readonly batches: AsyncIterable<CsvRow[]>;
 }
@@ -40,6 +44,8 @@ export async function checkCsv(
   const reader = new CsvReader(source);
   const copy = await files.open(copyPath, "create");
   const candidates: (readonly string[])[] = [];
+  const hasNumbers: boolean[] = [];
+  const textReasons: string[] = [];
   const batch: CsvRow[] = [];
   let [rowCount, batchLength, position] = [0, 0, 0];
   const saveBatch = (): void => {
@@ -51,8 +57,15 @@ export async function checkCsv(
   const addRow = (row: CsvRow): void => {
     row.fields.forEach((field, at) => {
       if (!field) return;
-      batchLength += field.length;
-      candidates[at] = (candidates[at] ?? NUMERIC_TYPES).filter((type) => printsBack(field, type));
+      const text = fieldText(field);
+      batchLength += text.length;
+      if (rowCount < SAMPLE_ROWS) hasNumbers[at] ||= resemblesNumber(text);
+      if (candidates[at]?.length === 0) return;
+      candidates[at] = (candidates[at] ?? INFERRED_TYPES).filter((type) => printsBack(field, type));
+      // A leading zero marks an identifier, such as a postal code.
+      if (candidates[at].length > 0 || /^0\d+$/.test(text)) return;
+      textReasons[at] = `line ${row.line}: the column "${reader.names[at]}" is TEXT, to keep ` +
+        `"${text.slice(0, 40)}" unchanged`;
     });
     rowCount += 1;
     batch.push(row);
@@ -76,7 +89,9 @@ export async function checkCsv(
     if (batch.length > 0) saveBatch();
   }).finally(() => copy.close());
   const types = reader.names.map((_, at) => candidates[at]?.[0] ?? "TEXT");
-  return { reader, types, rowCount, batches: readBatches(context.host.files.chunks(copyPath)) };
+  const typeWarnings = textReasons.filter((_, at) => hasNumbers[at]);
+  const batches = readBatches(context.host.files.chunks(copyPath));
+  return { reader, types, typeWarnings, rowCount, batches };
 }
 
 async function* readBatches(chunks: AsyncIterable<Uint8Array>): AsyncIterable<CsvRow[]> {

@@ -32,10 +32,12 @@ export interface CsvOptions {
   readonly keepEmptyRows?: boolean;
 }
 
-/** An unquoted empty field is null. */
+/** An unquoted empty field is null. An unquoted `x'00ff'` is the form in which blobs are printed. */
+export type CsvField = string | null | { readonly blob: string };
+
 export interface CsvRow {
   readonly line: number;
-  readonly fields: readonly (string | null)[];
+  readonly fields: readonly CsvField[];
 }
 
 interface ParsedRecord {
@@ -53,12 +55,14 @@ export function foldName(name: string): string {
 }
 
 /** The parser's option `cast` also reports quotes, but it allocates several objects per field. */
-function withNulls({ record, raw }: ParsedRecord): CsvRow["fields"] {
+function toFields({ record, raw }: ParsedRecord): CsvField[] {
   let at = 0;
   return record.map((field) => {
     const isQuoted = raw[at] === '"';
     at += field.length + 1 + (isQuoted ? field.split('"').length + 1 : 0);
-    return field === "" && !isQuoted ? null : field;
+    if (isQuoted) return field;
+    if (field === "") return null;
+    return field.length % 2 === 1 && /^x'[\da-f]*'$/.test(field) ? { blob: field } : field;
   });
 }
 
@@ -72,6 +76,8 @@ export class CsvReader {
   readonly #options: CsvOptions;
   /** The first line of the next row. The parser would count a quoted CRLF as two lines. */
   #line = 1;
+  /** Suggests that the file quotes every field, and thus cannot express NULL. */
+  #hasQuotedHeader = false;
 
   constructor(options: CsvOptions) {
     this.#options = options;
@@ -168,8 +174,11 @@ export class CsvReader {
     const [line, names] = [this.#line, this.names];
     this.#requireText(raw);
     this.#line += raw.match(/\r\n?|\n/g)?.length ?? 0;
-    if (names.length === 0) return this.#setNames(record, line);
-    const fields = record.includes("") ? withNulls(parsed) : record;
+    if (names.length === 0) {
+      this.#hasQuotedHeader = raw.startsWith('"');
+      return this.#setNames(record, line);
+    }
+    const fields = toFields(parsed);
     if (fields.length !== names.length) {
       if (record.join("").trim() === "") return;
       const cause = `The row has ${counted(fields.length, "field")}, expected ${names.length}`;
@@ -185,6 +194,9 @@ export class CsvReader {
     if (!this.#options.columns && names.every((name, at) => name === record[at]!.trim())) {
       const fix = ["remove the line; if it is data, add --skip 1 --columns NAME,…"];
       throw csvError(line, "The row repeats the header", fix);
+    }
+    if (this.#hasQuotedHeader && fields.includes("")) {
+      this.warn("quoted", line, "quoted empty fields were stored as empty strings, not as NULL");
     }
     onRow({ line, fields });
   }

@@ -11,7 +11,7 @@ import { withProgress } from "../../output/progress_bar.ts";
 import { onStopSignals } from "../../terminal.ts";
 import { checkCsv, type CheckedCsv, type CsvSource } from "./check_csv.ts";
 import { csvError, type CsvRow, foldName, HEADER_FIX } from "./csv_reader.ts";
-import { type Convert, converterFor, NUMBER } from "./csv_values.ts";
+import { type Convert, converterFor, fieldText, NUMBER } from "./csv_values.ts";
 import { asFailure, interruptedFailure } from "./sql_failure.ts";
 import type { StatementResult } from "./sql_result.ts";
 import type { BoundStatement, SqlStream } from "./sql_stream.ts";
@@ -92,7 +92,7 @@ class TableLoader {
 
   async load(context: CommandContext): Promise<Imported> {
     const { stream, table, signal } = this.#options;
-    const { rowCount, batches, reader } = this.#csv;
+    const { rowCount, batches, reader, typeWarnings } = this.#csv;
     const created = await this.#matchColumns();
     const columns = this.#columns.map(({ name, type }) => `${name} ${type}`).join(", ");
     const definition = `${quoteName(table)} (${columns})`;
@@ -122,7 +122,8 @@ class TableLoader {
       throw new CommandFailure(failure.message, { ...failure, fix: [...failure.fix, LIMIT_FIX] });
     }
     if (created) context.info(printableLines(`created the table ${definition}`));
-    for (const warning of reader.warnings.values()) context.warn(printableLines(warning));
+    const warnings = [...created ? typeWarnings : [], ...reader.warnings.values()];
+    for (const warning of warnings) context.warn(printableLines(warning));
     if (rows < sent) context.warn(`a trigger or ON CONFLICT ignored ${sent - rows} of the rows`);
     return { rows, created };
   }
@@ -176,9 +177,9 @@ class TableLoader {
   #toInsert(rows: readonly CsvRow[]): BoundStatement {
     const args = rows.flatMap(({ line, fields }) =>
       this.#columns.map(({ at, name, convert }) => {
-        const text = fields[at] ?? null;
-        return text === null ? { type: "null" } : convert(text, (problem) => {
-          const warning = `"${text.slice(0, 40)}" in the column ${name} ${problem}`;
+        const field = fields[at] ?? null;
+        return field === null ? { type: "null" } : convert(field, (problem) => {
+          const warning = `"${fieldText(field).slice(0, 40)}" in the column ${name} ${problem}`;
           this.#csv.reader.warn(name + problem, line, `${warning} (first occurrence)`);
         });
       })

@@ -1,0 +1,53 @@
+/** Reading CSV files in the forms that spreadsheets save. */
+import assert from "node:assert/strict";
+import { Buffer } from "node:buffer";
+import { describe, it } from "node:test";
+import {
+  type CsvOptions,
+  CsvReader,
+} from "../../../../../src/tools/cli/commands/sql/csv_reader.ts";
+import { decodeText } from "../../../../../src/tools/cli/commands/sql/decode_text.ts";
+
+async function read(input: string | Uint8Array, options: CsvOptions & { encoding?: string } = {}) {
+  async function* chunks() {
+    for (const byte of Buffer.from(input)) yield Uint8Array.of(byte);
+  }
+  const reader = new CsvReader(options);
+  const rows: unknown[] = [];
+  await reader.read(decodeText(chunks(), options.encoding), ({ fields }) => rows.push(fields));
+  return [reader.names, ...rows];
+}
+
+describe("CsvReader", () => {
+  it("reads the same rows with every delimiter, line ending and Unicode encoding", async () => {
+    const expected = [["a", "b", "c"], ['é"😀,;\r\n', null, ""], ["", { blob: "x'00'" }, "x'00'"]];
+    for (const delimiter of ",;\t") {
+      for (const ending of ["\n", "\r\n", "\r"]) {
+        const text = ["\ufeff", "a|b|c", '"é""😀,;\r\n"||""', "", "||", `""|x'00'|"x'00'"`]
+          .join(ending).replaceAll("|", delimiter);
+        const utf16 = Buffer.from(text, "utf16le");
+        for (const input of [text, utf16, Buffer.from(utf16).swap16()]) {
+          assert.deepEqual(await read(input), expected);
+        }
+      }
+    }
+  });
+
+  it("names the line of a bad or ambiguous row", async () => {
+    const start = 'a,b\r\n1,"x\r\ny"\r\n\r\n';
+    for (const row of ["1", "1,2,3", '1,"2\n3,4', '1,2"', '"1"2,3', "a,b", "1,é", "1,\0"]) {
+      await assert.rejects(read(Buffer.from(start + row, "latin1")), { message: /^line 5:/ }, row);
+    }
+    for (const text of ["\na;b,c\n1;2,3", "\na|b", "\na,A", "Title\na;b", "Title,\na,b"]) {
+      await assert.rejects(read(text), { message: /^line 2:/ }, text);
+    }
+  });
+
+  it("follows the options that resolve an ambiguity", async () => {
+    assert.deepEqual(await read("a;b,c", { delimiter: ";" }), [["a", "b,c"]]);
+    assert.deepEqual(await read("sep=;\na;b,c"), [["a", "b,c"]]);
+    assert.deepEqual(await read('"x\n1', { skip: 1, columns: ["a"] }), [["a"], ["1"]]);
+    assert.deepEqual(await read("a\n\n1\n", { keepEmptyRows: true }), [["a"], [null], ["1"]]);
+    assert.deepEqual(await read(Uint8Array.of(0x80, 0xe9), { encoding: "windows-1252" }), [["€é"]]);
+  });
+});
