@@ -15,6 +15,8 @@ RUN npm run build
 
 FROM ${BASE}
 COPY --from=build /source/dist/raft /usr/bin/raft
+COPY --from=build /source/LICENSE /usr/share/doc/raft/LICENSE
+COPY --from=build /source/dist/LICENSES.txt /usr/share/doc/raft/LICENSES.txt
 # 65534 is the unprivileged user "nobody". A new volume inherits the owner of its mount point.
 RUN install --directory --owner=65534 --group=65534 --mode=0750 /var/lib/raft
 USER 65534:65534

@@ -8,6 +8,7 @@ import { build } from "esbuild";
 import { createHash } from "node:crypto";
 import { dirname } from "node:path";
 import { fileURLToPath } from "node:url";
+import { licenseNotices } from "./license_notices.ts";
 
 const root = dirname(dirname(dirname(fileURLToPath(import.meta.url))));
 
@@ -24,12 +25,18 @@ const titles = { ...pages, samples: "Raft: drawings" } as const;
 export type PageName = keyof typeof titles;
 
 export async function bundlePage(name: PageName): Promise<string> {
+  return (await buildPage(name)).html;
+}
+
+/** Also returns the paths of the files that the page was built from. */
+export async function buildPage(name: PageName): Promise<{ html: string; inputs: string[] }> {
   const tree = name === "samples" ? "tests" : "src";
-  const { outputFiles } = await build({
+  const { outputFiles, metafile } = await build({
     absWorkingDir: root,
     entryPoints: [`${tree}/tools/browser/${name}/${name}_entry.tsx`],
     outdir: "out",
     write: false,
+    metafile: true,
     bundle: true,
     minify: true,
     // A comment in the bundle would contain the path of the build folder.
@@ -54,7 +61,8 @@ export async function bundlePage(name: PageName): Promise<string> {
     `script-src '${digestOf(script)}'`,
     `style-src '${digestOf(style)}'`,
   ].join("; ");
-  return [
+  const inputs = Object.keys(metafile.inputs);
+  const html = [
     "<!doctype html>",
     `<html lang="en">`,
     "<head>",
@@ -64,6 +72,7 @@ export async function bundlePage(name: PageName): Promise<string> {
     `<link rel="icon" href="data:,">`,
     `<title>${titles[name]}</title>`,
     `<style>${style}</style>`,
+    `<!--\n${licenseNotices(root, inputs)}-->`,
     "</head>",
     "<body>",
     "<noscript>This page needs JavaScript, which is disabled in this browser.</noscript>",
@@ -72,6 +81,7 @@ export async function bundlePage(name: PageName): Promise<string> {
     "</html>",
     "",
   ].join("\n");
+  return { html, inputs };
 }
 
 function digestOf(text: string): string {

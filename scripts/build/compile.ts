@@ -1,5 +1,5 @@
 /**
- * Compiles cli.ts to dist/raft, one self-contained executable.
+ * Compiles cli.ts to dist/raft, one self-contained executable. Also writes dist/LICENSES.txt.
  *
  * Usage: npm run build [-- --force]
  *
@@ -13,7 +13,7 @@ import { fileURLToPath } from "node:url";
 import { currentCommit } from "./build_constants.ts";
 import { readOptions } from "../command_line.ts";
 import { findFiles } from "../test_runner/find_files.ts";
-import { compileBinary } from "../release/compile_binary.ts";
+import { compileBinary, noticesFileOf } from "../release/compile_binary.ts";
 
 const root = dirname(dirname(dirname(fileURLToPath(import.meta.url))));
 const binary = join(root, "dist", "raft");
@@ -27,11 +27,12 @@ const otherSources = [
   "mod.ts",
   "package.json",
   "package-lock.json",
+  "scripts/build/license_notices.ts",
   "scripts/release/compile_binary.ts",
 ];
 
 function isUpToDate(commit: string): boolean {
-  if (!existsSync(binary) || !existsSync(stamp)) return false;
+  if (![binary, noticesFileOf(binary), stamp].every(existsSync)) return false;
   if (readFileSync(stamp, "utf8") !== commit) return false;
   const builtMs = statSync(binary).mtimeMs;
   const sources = [...otherSources, ...findFiles(root, "src")]

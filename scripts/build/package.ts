@@ -21,13 +21,14 @@
  */
 import { build, type BuildOptions, type Plugin, transform } from "esbuild";
 import { spawnSync } from "node:child_process";
-import { mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { mkdirSync, readdirSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { isBuiltin } from "node:module";
 import { dirname, join, relative } from "node:path";
 import { fileURLToPath } from "node:url";
 import { rollup } from "rollup";
 import { dts } from "rollup-plugin-dts";
 import { buildConstants, currentCommit } from "./build_constants.ts";
+import { licenseNotices } from "./license_notices.ts";
 import { readOptions } from "../command_line.ts";
 
 const root = dirname(dirname(dirname(fileURLToPath(import.meta.url))));
@@ -214,20 +215,6 @@ async function buildDeclarations(): Promise<void> {
   rmSync(folder, { recursive: true });
 }
 
-/** Writes the licences of the bundled dependencies. */
-function writeLicenses(files: readonly string[]): void {
-  const folders = files.flatMap((file) => /^.*node_modules\/(?:@[^/]+\/)?[^/]+/.exec(file) ?? []);
-  const texts = [...new Set(folders)].map((folder) => {
-    const { name, version, license } = JSON.parse(
-      readFileSync(join(root, folder, "package.json"), "utf8"),
-    );
-    const file = readdirSync(join(root, folder)).find((entry) => /^licen[cs]e/i.test(entry));
-    const text = file === undefined ? "" : `\n${readFileSync(join(root, folder, file), "utf8")}`;
-    return `${name} ${version}: ${license}\n${text}`;
-  });
-  writeFileSync(join(target, "LICENSES.txt"), texts.join(`\n${"-".repeat(80)}\n\n`));
-}
-
 /** Prints the size of the built files, and of a minified bundle that uses only `RaftClient`. */
 async function printSizes(): Promise<void> {
   const builtBytes = readdirSync(target, { recursive: true, encoding: "utf8" })
@@ -251,6 +238,6 @@ async function printSizes(): Promise<void> {
 
 readOptions(import.meta.url, {});
 rmSync(target, { recursive: true, force: true });
-writeLicenses(await buildScripts());
+writeFileSync(join(target, "LICENSES.txt"), licenseNotices(root, await buildScripts()));
 await buildDeclarations();
 await printSizes();

@@ -31,7 +31,7 @@ export function makeArchive(release: Release, target: Target): void {
   copyFileSync(binary, join(folder, program));
   chmodSync(join(folder, program), 0o755);
   writeFileSync(join(folder, "LICENSE"), readFileSync(join(release.root, "LICENSE")));
-  writeFileSync(join(folder, "LICENSES.txt"), release.licenses());
+  writeFileSync(join(folder, "LICENSES.txt"), release.licenses(target));
   if (target.startsWith("windows")) {
     zipFiles(release, folder, ["LICENSE", "LICENSES.txt", program]);
   } else {

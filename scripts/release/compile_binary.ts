@@ -1,9 +1,10 @@
 /** Compiles the CLI to a standalone executable. */
 import { spawnSync } from "node:child_process";
-import { mkdirSync, renameSync, rmSync } from "node:fs";
-import { basename, join } from "node:path";
+import { mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { basename, dirname, join } from "node:path";
 import process from "node:process";
 import { buildConstants, currentCommit } from "../build/build_constants.ts";
+import { licenseNotices, NOTICE_SEPARATOR } from "../build/license_notices.ts";
 
 /**
  * Bun's experimental ahead-of-time compiler starts faster than bytecode. However, it cannot build
@@ -30,6 +31,22 @@ function trimFlags(platform: string): string[] {
   return ["--trim", "--define=RAFT_BUILD_TRIMMED=true"];
 }
 
+/** The file in which `compileBinary` lists the licenses of everything in the executable. */
+export function noticesFileOf(binary: string): string {
+  return join(dirname(binary), "LICENSES.txt");
+}
+
+function binaryNotices(root: string, metafile: string): string {
+  const { version } = JSON.parse(readFileSync(join(root, "node_modules/bun/package.json"), "utf8"));
+  const { inputs } = JSON.parse(readFileSync(metafile, "utf8"));
+  const runtime = `Bun ${version}: MIT
+
+Bun statically links other libraries, including JavaScriptCore (LGPL-2). This page has their
+licenses, their sources and the steps to relink Bun: https://bun.com/docs/project/license
+`;
+  return runtime + NOTICE_SEPARATOR + licenseNotices(root, Object.keys(inputs));
+}
+
 /**
  * Builds in a temporary folder and then renames, so that a running executable is unaffected and
  * `file` is never incomplete. The output does not depend on the location of the sources.
@@ -44,6 +61,7 @@ export function compileBinary(root: string, file: string, foreign?: CrossTarget)
   const folder = `${file}.${process.pid}`;
   mkdirSync(folder, { recursive: true });
   const fresh = join(folder, basename(file));
+  const metafile = join(folder, "metafile.json");
   const defines = Object.entries(buildConstants(root, currentCommit(root)))
     .map(([name, value]) => `--define=${name}=${value}`);
   const command = [
@@ -65,10 +83,16 @@ export function compileBinary(root: string, file: string, foreign?: CrossTarget)
     ...(foreign
       ? [`--target=${foreign.name}`, `--compile-executable-path=${foreign.runtime}`]
       : []),
+    `--metafile=${metafile}`,
     `--outfile=${fresh}`,
   ];
-  const bun = spawnSync("bun", command, { cwd: root, stdio: ["ignore", 2, 2] });
-  if (bun.status === 0) renameSync(fresh, file);
-  rmSync(folder, { recursive: true, force: true });
-  return bun.status === 0;
+  try {
+    const bun = spawnSync("bun", command, { cwd: root, stdio: ["ignore", 2, 2] });
+    if (bun.status !== 0) return false;
+    writeFileSync(noticesFileOf(file), binaryNotices(root, metafile));
+    renameSync(fresh, file);
+    return true;
+  } finally {
+    rmSync(folder, { recursive: true, force: true });
+  }
 }

@@ -39,7 +39,7 @@ Description: replicated database for SQL, keys, locks and typed state
 `;
 }
 
-/** The files of a package by path, except the executable. */
+/** The files of a package by path, except the executable and its license notices. */
 function filesOf(release: Release, maintainer: string): Record<string, string | Uint8Array> {
   const read = (path: string): string => readFileSync(join(release.root, path), "utf8");
   // The output is the same on every platform, so use the binary that the build host can run.
@@ -58,7 +58,6 @@ function filesOf(release: Release, maintainer: string): Record<string, string | 
     "usr/share/lintian/overrides/raft": read("scripts/release/debian/lintian-overrides"),
     "usr/share/doc/raft/copyright": `${read("LICENSE")}\n` +
       "LICENSES.txt beside this file has the licenses of the bundled dependencies.\n",
-    "usr/share/doc/raft/LICENSES.txt": release.licenses(),
     "usr/share/doc/raft/changelog":
       `raft (${debianVersion(release)}) unstable; urgency=medium\n\n` +
       `  * CHANGELOG.md lists the changes.\n\n -- ${maintainer}  ${date}\n`,
@@ -81,6 +80,7 @@ function makePackage(release: Release, target: keyof typeof architectures & Targ
     writeFileSync(join(folder, path), text);
   };
   for (const [path, text] of Object.entries(filesOf(release, maintainer))) write(path, text);
+  write("usr/share/doc/raft/LICENSES.txt", release.licenses(target));
   const zipped = ["man/man1/raft.1", "doc/raft/changelog"];
   release.run(["gzip", "-9n", ...zipped.map((path) => join(folder, "usr/share", path))]);
   // The file can hold tokens and S3 credentials. postinst assigns it to the group `raft`.

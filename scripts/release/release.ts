@@ -1,7 +1,7 @@
 /** The shared state of a release build. */
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { compileBinary } from "./compile_binary.ts";
+import { compileBinary, noticesFileOf } from "./compile_binary.ts";
 import { fetchRuntime } from "./fetch_runtime.ts";
 import { packFolder } from "./pack_folder.ts";
 import { runTool } from "./run_tool.ts";
@@ -84,13 +84,7 @@ export class Release {
   }
 
   /** The licences of everything that is bundled in an executable. */
-  licenses(): string {
-    const { version } = JSON.parse(
-      readFileSync(join(this.root, "node_modules/bun/package.json"), "utf8"),
-    );
-    const file = "package/dist/package/LICENSES.txt";
-    return `Bun ${version}: MIT; it links others, among them JavaScriptCore (LGPL-2)\n\n` +
-      `See https://bun.com/docs/project/license\n\n${"-".repeat(80)}\n\n` +
-      this.run(["tar", "-xzOf", this.npmPackage(), file]);
+  licenses(target: Target): string {
+    return readFileSync(noticesFileOf(this.binary(target)), "utf8");
   }
 }

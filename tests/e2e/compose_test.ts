@@ -14,6 +14,10 @@ describe("the container files", () => {
     assert.deepEqual(fromSource, fromRelease);
   });
 
+  it("put the license notices into the image", () => {
+    assert.ok(imageInstructions("Containerfile").some((line) => /^COPY .*LICENSES/.test(line)));
+  });
+
   it("publish ports only on loopback", () => {
     const ports = Object.values(readComposeFile().services).flatMap(({ ports }) => ports);
     for (const port of ports) assert.match(port, /^127\.0\.0\.1:\d+:\d+$/);

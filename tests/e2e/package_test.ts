@@ -222,6 +222,13 @@ describe("the npm package", () => {
     assert.ok(printed.startsWith(`raft ${version} (`), printed);
   });
 
+  it("has the notices of the packages in its library, its command and its pages", () => {
+    const file = join(project.installedIn, "node_modules/raft/dist/package/LICENSES.txt");
+    const notices = readFileSync(file, "utf8");
+    const hasNotice = (name: string): boolean => new RegExp(`^${name} \\d`, "m").test(notices);
+    assert.deepEqual(["zod", "commander", "preact"].filter((name) => !hasNotice(name)), []);
+  });
+
   it("contains every file that its pages link to", () => {
     const installed = join(project.installedIn, "node_modules/raft");
     const pages = readdirSync(installed, { recursive: true, encoding: "utf8" })
