@@ -1,0 +1,91 @@
+/** The binary lacks Bun's command line. State machines and SQLite's processes must not need it. */
+import assert from "node:assert/strict";
+import { copyFileSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import process from "node:process";
+import { after, describe, it } from "node:test";
+import { fileURLToPath } from "node:url";
+import { TEST_TIMEOUT_MS } from "./kit/eventually.ts";
+import { findFreePorts } from "./kit/free_ports.ts";
+import { assertExit, runRaft } from "./kit/run_raft.ts";
+import { Workbench } from "./kit/workbench.ts";
+
+const pathOf = (path: string): string => fileURLToPath(new URL(`../../${path}`, import.meta.url));
+const binary = pathOf("dist/raft");
+const options = { skip: process.platform !== "linux" && "needs Linux", timeout: TEST_TIMEOUT_MS };
+
+const FEATURES_PROGRAM = `
+import { writeFileSync } from "node:fs";
+import { describeRuntime } from ${JSON.stringify(pathOf("tests/e2e/runtime_features.mjs"))};
+writeFileSync("features.json", JSON.stringify(await describeRuntime()));
+process.exit(0);`;
+
+/** Replaces its own executable, as an upgrade does, and then prints the output of a script. */
+const SCRIPT_PROGRAM = `
+import { rmSync, writeFileSync } from "node:fs";
+import { startScript } from ${JSON.stringify(pathOf("src/base/runtime/shared/script_process.ts"))};
+rmSync("program");
+writeFileSync("program", "another release");
+await new Promise((onExit) => {
+  const onData = (chunk) => writeFileSync(1, chunk);
+  const script = "console.log(typeof gc, process.env.BUN_BE_BUN)";
+  startScript(script, { name: "script", file: "file", args: [], onData, onExit });
+});
+process.exit(0);`;
+
+describe("the trimmed binary", () => {
+  const bench = new Workbench();
+  after(() => bench.dispose());
+
+  async function run(program: string, ...args: string[]): Promise<string> {
+    const result = await runRaft(args, { command: [program], folder: bench.folder });
+    assertExit(result, 0);
+    return result.stdout;
+  }
+
+  async function loadAsMachine(program: string, source: string): Promise<string> {
+    writeFileSync(bench.path("machine.ts"), source);
+    const address = `127.0.0.1:${(await findFreePorts(1))[0]}`;
+    const flags = ["--id", "1", "--data", "data", "--listen", address, "--bootstrap"];
+    return await run(program, "start", ...flags, "--state-machine", "machine.ts");
+  }
+
+  function takeFeatures(): Record<string, unknown> {
+    const features = JSON.parse(readFileSync(bench.path("features.json"), "utf8"));
+    rmSync(bench.path("features.json"));
+    return features;
+  }
+
+  it("has at most 115 MiB", options, () => {
+    const mebibytes = statSync(binary).size / 2 ** 20;
+    assert.ok(mebibytes <= 115, `${mebibytes} MiB`);
+  });
+
+  it("comes with the notices of its runtime, its packages and its pages", () => {
+    const notices = readFileSync(pathOf("dist/LICENSES.txt"), "utf8");
+    const hasNotice = (name: string): boolean => new RegExp(`^${name} \\d`, "m").test(notices);
+    assert.deepEqual(["Bun", "zod", "debug", "preact"].filter((name) => !hasNotice(name)), []);
+  });
+
+  it("gives a state machine the modules, globals and locales of plain Bun", options, async () => {
+    await loadAsMachine(binary, FEATURES_PROGRAM);
+    const actual = takeFeatures();
+    await run(process.execPath, "machine.ts");
+    const expected = takeFeatures();
+    assert.ok("module fs" in expected && "global Intl" in expected);
+    for (const name of Object.keys({ ...expected, ...actual })) {
+      assert.deepEqual({ [name]: actual[name] }, { [name]: expected[name] });
+    }
+  });
+
+  it("starts a script process after its file was replaced", options, async () => {
+    copyFileSync(binary, bench.path("program"));
+    const printed = await loadAsMachine(bench.path("program"), SCRIPT_PROGRAM);
+    assert.equal(printed, "function undefined\n");
+  });
+
+  it("does not change how a user's compiled program starts a script process", options, async () => {
+    writeFileSync(bench.path("own.ts"), SCRIPT_PROGRAM);
+    await run(process.execPath, "build", "own.ts", "--compile", "--outfile=program");
+    assert.equal(await run(bench.path("program")), "function 1\n");
+  });
+});
