@@ -10,6 +10,7 @@ import { Worker } from "node:worker_threads";
 
 const { process } = globalThis;
 const parent = Number(process.env["SCRIPT_PARENT"]);
+const [input, output] = JSON.parse(process.env["SCRIPT_PIPES"] ?? "[0, 1]") as [number, number];
 export const scriptFile: string = process.env["SCRIPT_FILE"]!;
 export const scriptArgs: readonly string[] = JSON.parse(process.env["SCRIPT_ARGS"] ?? "[]");
 
@@ -81,7 +82,7 @@ export function serveInput(receive: (chunk: Uint8Array) => void): void {
   const serve = (): void => {
     for (let reads = 0; reads < READS_PER_TURN; reads += 1) {
       Atomics.store(flags, 0, 0);
-      const count = retrySystemCall(() => fs.readSync(0, buffer, 0, buffer.length, null));
+      const count = retrySystemCall(() => fs.readSync(input, buffer, 0, buffer.length, null));
       if (count === 0) abort("The parent process has closed the pipe");
       Atomics.store(flags, 0, 1);
       Atomics.notify(flags, 0);
@@ -94,7 +95,7 @@ export function serveInput(receive: (chunk: Uint8Array) => void): void {
 
 export function writeOutput(bytes: Uint8Array): void {
   for (let at = 0; at < bytes.length;) {
-    at += retrySystemCall(() => fs.writeSync(1, bytes, at, bytes.length - at));
+    at += retrySystemCall(() => fs.writeSync(output, bytes, at, bytes.length - at));
   }
 }
 

@@ -14,6 +14,7 @@ export interface ScriptOptions {
   /** The file that the script works on. Its folder is the working and the temporary directory. */
   readonly file: string;
   readonly args: readonly string[];
+  /** The caller may keep the chunk. */
   onData(chunk: Uint8Array): void;
   /** Called once, after the last chunk. */
   onExit(reason: string): void;
@@ -40,6 +41,13 @@ const { process, Deno: deno } = globalThis as unknown as {
   readonly process: typeof import("node:process");
   readonly Deno?: { readonly build: { readonly standalone?: boolean } };
 };
+
+const isTestedBun = process.versions["bun"]?.startsWith("1.5.") === true;
+/**
+ * Bun serves further descriptors as sockets, which need half the CPU time of stdin and stdout. Each
+ * direction has its own socket, because unread input would cause a reset that discards output.
+ */
+const [INPUT, OUTPUT] = isTestedBun && process.platform === "linux" ? [3, 4] : [0, 1];
 
 /** cli.ts sets this in our trimmed binary, which supports neither `-e` nor `BUN_BE_BUN`. */
 const ownArgument: string | undefined = Reflect.get(globalThis, Symbol.for("raft.scriptArgument"));
@@ -85,12 +93,14 @@ function spawnScript(script: string, options: ScriptOptions): ScriptProcess {
   const inherited = INHERITED.map((name) => [name, process.env[name]]).filter(([, value]) => value);
   const child = childProcess.spawn(program, [...args, "eval(process.env.SCRIPT)", options.name], {
     cwd: paths.dirname(file),
+    stdio: INPUT === 0 ? "pipe" : ["ignore", "ignore", "pipe", "pipe", "pipe"],
     env: {
       ...Object.fromEntries(inherited),
-      ...process.versions["bun"]?.startsWith("1.5.") && JIT_SETTINGS,
+      ...isTestedBun && JIT_SETTINGS,
       SCRIPT: script,
       SCRIPT_FILE: file,
       SCRIPT_ARGS: JSON.stringify(options.args),
+      SCRIPT_PIPES: JSON.stringify([INPUT, OUTPUT]),
       SCRIPT_PARENT: String(process.pid),
       TMPDIR: paths.dirname(file),
       // These make a compiled executable act as the plain runtime.
@@ -107,13 +117,20 @@ function spawnScript(script: string, options: ScriptOptions): ScriptProcess {
     options.onExit(reason);
   };
   child.on("error", (error) => child.pid === undefined && exit(error.message));
-  child.on("close", (code, signal) => exit(errors.trim() || (signal ?? `Exit code ${code}`)));
   // The streams are missing if the process could not be started.
-  for (const stream of [child.stdin, child.stdout, child.stderr]) stream?.on("error", () => {});
-  child.stdout?.on("data", (chunk) => options.onData(plainBytes(chunk)));
+  const input = child.stdio?.[INPUT] as typeof child.stdin;
+  const output = child.stdio?.[OUTPUT] as typeof child.stdout;
+  child.on("close", (code, signal) => {
+    const report = (): void => exit(errors.trim() || (signal ?? `Exit code ${code}`));
+    // This event waits only for the standard streams.
+    if (output !== child.stdout && output?.destroyed === false) output.on("close", report);
+    else report();
+  });
+  for (const stream of [input, output, child.stderr]) stream?.on("error", () => {});
+  output?.on("data", (chunk) => options.onData(plainBytes(chunk)));
   child.stderr?.on("data", (chunk) => errors = (errors + chunk).slice(0, REASON_LENGTH_MAX));
   const queue: Uint8Array[] = [];
-  const flush = (): void => void child.stdin?.write(joinBytes(queue.splice(0)));
+  const flush = (): void => void input?.write(joinBytes(queue.splice(0)));
   return {
     write(bytes): void {
       if (!hasExited && queue.push(bytes) === 1) setImmediate(flush);

@@ -147,14 +147,21 @@ export class FrameReader {
     this.#onFrame = receive;
   }
 
-  push(chunk: Uint8Array): void {
+  /** @param isReused False if the caller never overwrites the chunk, which saves a copy. */
+  push(chunk: Uint8Array, isReused: boolean = true): void {
+    // Join only the incomplete frame, so that the frames after it are not copied.
+    const missingBytes = this.#missingBytes;
+    if (missingBytes > 0 && missingBytes < chunk.length) {
+      this.push(chunk.subarray(0, missingBytes), isReused);
+      return this.push(chunk.subarray(missingBytes), isReused);
+    }
     this.#missingBytes -= chunk.length;
-    if (this.#missingBytes > 0) return void this.#parts.push(chunk.slice());
+    if (this.#missingBytes > 0) return void this.#parts.push(isReused ? chunk.slice() : chunk);
     const bytes = this.#parts.length === 0 ? chunk : joinBytes([...this.#parts.splice(0), chunk]);
     for (let at = 0; at < bytes.length;) {
       const end = at + (bytes.length - at < 4 ? 4 : getUint32(bytes, at));
       this.#missingBytes = end - bytes.length;
-      if (this.#missingBytes > 0) this.#parts.push(bytes.slice(at));
+      if (this.#missingBytes > 0) this.#parts.push(isReused ? bytes.slice(at) : bytes.subarray(at));
       else this.#onFrame(bytes.subarray(at, end));
       at = end;
     }

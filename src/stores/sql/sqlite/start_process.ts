@@ -52,7 +52,7 @@ export function startSqliteProcess(
     name: "raft-sqlite",
     file: databasePath,
     args: extensions,
-    onData: (chunk) => reader.push(chunk),
+    onData: (chunk) => reader.push(chunk, false),
     onExit: (reason) => listener.exited(reason),
   });
   return { ...child, send: (task) => child.write(encodeTask(task)) };

@@ -223,6 +223,10 @@ describe("FrameReader", () => {
         const found: unknown[] = [];
         const reader = new FrameReader((frame) => found.push(decodeTask(frame.slice())));
         for (let at = 0; at < bytes.length; at += size) {
+          reader.push(bytes.subarray(at, at + size), false);
+        }
+        assert.deepEqual(found.splice(0), tasks);
+        for (let at = 0; at < bytes.length; at += size) {
           reader.push(bytes.subarray(at, at + size));
           bytes.fill(255, at, at + size);
         }
