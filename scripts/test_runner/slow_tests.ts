@@ -12,6 +12,7 @@ export const SLOW_TESTS: readonly string[] = [
   "tests/stores/typed/agenda_tools_test.ts",
   "tests/stores/typed/plain_javascript_test.ts",
   "tests/stores/typed/agenda_work_test.ts",
+  "tests/stores/typed/replay_simulation_test.ts",
   "tests/server/node/effect_marks_test.ts",
   "tests/stores/typed/state_store_test.ts",
   "tests/stores/typed/time_limit_test.ts",

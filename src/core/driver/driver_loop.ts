@@ -17,7 +17,7 @@ import { assert } from "../../base/assert.ts";
 import type { Effects, ProposalRefusal, Send, SoftState } from "../consensus/effects.ts";
 import type { Input } from "../consensus/input.ts";
 import type { Message } from "../consensus/messages.ts";
-import { allMembers } from "../consensus/quorum.ts";
+import { allMembers, isVoter } from "../consensus/quorum.ts";
 import {
   OverloadedError,
   RaftError,
@@ -34,7 +34,7 @@ import type { NodeActivity } from "../wire/messages/node_activity.ts";
 import { ActivityRecorder } from "./activity.ts";
 import { ApplyLag } from "./apply/apply_lag.ts";
 import { type ApplyListener, ApplyLoop } from "./apply/apply_loop.ts";
-import { LeaderRecords } from "./apply/leader_records.ts";
+import { LeaderRecords, otherServerOf } from "./apply/leader_records.ts";
 import { snapshotPosition } from "./apply/restore_state.ts";
 import { StateComparison } from "./apply/state_comparison.ts";
 import { rebuildingError, StateKeeper } from "./state_keeper.ts";
@@ -210,7 +210,11 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
   }
 
   get compactableIndex(): Index {
-    return this.#options.consensus.compactableIndex;
+    const { consensus, leaderRecords, stuckNodes } = this;
+    const other = leaderRecords && otherServerOf(consensus);
+    if (other === null) return consensus.compactableIndex;
+    // An unreachable server may have the only correct typed state, which a snapshot would replace.
+    return Math.min(consensus.compactableIndex, stuckNodes.knownAppliedIndex(other));
   }
 
   get appliedIndex(): Index {
@@ -586,7 +590,7 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
     this.leaderRecords?.update();
     if (this.stuckNodes.isStuck) return;
     const { cache, tickTimer, reads, watches, snapshotTaker, stateComparison } = this;
-    cache.evictUpTo(Math.min(position.index, this.compactableIndex));
+    cache.evictUpTo(Math.min(position.index, this.consensus.compactableIndex));
     tickTimer.reschedule();
     if (reads.hasQueries) reads.applied();
     if (watches.hasReaders) watches.applied();
@@ -785,8 +789,14 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
     }
     this.#assertHardStateDurable(send.message);
     this.#options.observer?.said?.(send.message, send.to);
-    if (send.type === "entries") this.entrySender.send(send);
+    if (send.type === "entries") this.entrySender.send(send, this.#mustDelay(send));
     else this.#options.transport.send(send.to, send.message, []);
+  }
+
+  /** A voter never waits, because the leader may need it to commit and apply its log. */
+  #mustDelay({ to, message }: Send & { readonly type: "entries" }): boolean {
+    return message.prevLogIndex === 0 && this.snapshotTaker.mayWithholdLogStart &&
+      !isVoter(this.consensus.configuration, to);
   }
 
   /**

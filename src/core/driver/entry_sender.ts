@@ -27,9 +27,11 @@ export class EntrySender {
     this.#tailCache = cache;
   }
 
-  send(effect: SendEntries): void {
+  /** If `mustWait` is true, nothing is sent. The core retries at the next heartbeat. */
+  send(effect: SendEntries, mustWait = false): void {
     const { log, transport, appendBytesMax = APPEND_BYTES_MAX } = this.#options;
     const firstIndex = effect.message.prevLogIndex + 1;
+    if (mustWait) return this.#reportSent(effect, firstIndex - 1, 0);
     if (!transport.isConnected(effect.to)) {
       // The transport would drop the message. The core is notified when the peer reconnects.
       this.#reportSent(effect, firstIndex - 1, 0);

@@ -23,7 +23,7 @@ export interface DriverView {
   readonly isLeader: boolean;
   readonly term: Term;
   readonly commitIndex: Index;
-  /** Compaction up to this index removes no entries that a healthy follower still needs. */
+  /** Compaction up to this index removes no entries that a healthy follower or a typed pair needs. */
   readonly compactableIndex: Index;
   /** Both are 0 if the state machine is still empty. */
   readonly appliedIndex: Index;

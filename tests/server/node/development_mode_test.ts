@@ -140,7 +140,7 @@ describe("outside development mode", () => {
     await world.form(count, TYPED);
     await world.command("store");
     const { files } = world.host(1).runtime!;
-    const { open } = files;
+    const open = files.open.bind(files);
     files.open = (path, mode) => open(path.replace("/snapshots/", "/missing/"), mode);
     for (const id of [count + 1, count + 2]) {
       world.definitions.set(id, EDITED);
@@ -164,6 +164,16 @@ describe("outside development mode", () => {
     await world.exec("transfer 2");
     await world.ready(4);
     for (const id of [3, 4]) assert.deepEqual(await world.valuesAt(id), [1]);
+  });
+
+  it("joiners wait until a restarted leader has replayed its log", async () => {
+    const world = await withWaitingJoiners(2);
+    // The joiners respond to the new leader before the slow disks let it commit.
+    const slow = { minMs: 100, typicalMs: 100, tailChance: 0, tailMs: 0 };
+    for (const id of [1, 2]) world.host(id).disk.faults.syncLatency = slow;
+    await world.deployAll(typedMachine(), [1, 2]);
+    await world.pass(4 * DETECTION_MS);
+    for (const id of [1, 2, 3, 4]) assert.deepEqual(await world.valuesAt(id), [1]);
   });
 
   for (const leader of ["edited", "previous"]) {

@@ -14,6 +14,43 @@ describe("restarts of a typed state machine in the simulator", () => {
       runWitnessEdit(seed, deployment));
   }
 
+  /** Node 2 runs edited code alone, and takes a snapshot in each round. Then node 1 returns. */
+  async function afterLoneSnapshots(rounds: number): Promise<TypedWorld> {
+    const world = new TypedWorld();
+    const log = "--snapshot-every 300 --trailing-entries 0 --segment-bytes 64KiB";
+    await world.form(2, `${TYPED} --handler-timeout 0s ${log}`);
+    world.up(3, `--id 3 --witness ${JOIN}`);
+    await world.ready(3);
+    world.kill(2);
+    await world.command("store");
+    world.kill(1);
+    await world.deployAll(typedMachine(() => 2), [2]);
+    const client = world.typedClient();
+    for (let round = 0; round < rounds; round += 1) {
+      await world.result(Promise.all(Array.from({ length: 300 }, () => client.count())));
+      await world.pass(500);
+    }
+    await world.deployAll(typedMachine(), [1]);
+    return world;
+  }
+
+  it("keep acknowledged state after snapshots on a lone edited server", async () => {
+    const world = await afterLoneSnapshots(8);
+    assert.deepEqual(await world.valuesAt(1), [1]);
+    assert.ok(await world.valuesAt(2) instanceof Error);
+    world.kill(2);
+    await world.execOn(2, "recover rejoin --force --yes --data data");
+    await world.deployAll(typedMachine(), [2]);
+    await world.exec("wait healthy -t 20s");
+    for (const id of [1, 2]) assert.deepEqual(await world.valuesAt(id), [1]);
+  });
+
+  it("retain the log for an unreachable server only for ten snapshots", async () => {
+    const world = await afterLoneSnapshots(16);
+    assert.deepEqual(await world.valuesAt(1), [2]);
+    assert.equal((await world.findings("stuck")).length, 1);
+  });
+
   it("keep acknowledged state after many commands on a lone edited server", async () => {
     const world = new TypedWorld();
     const flags = `${TYPED} --handler-timeout 0s`;

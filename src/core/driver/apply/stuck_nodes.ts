@@ -196,7 +196,7 @@ export class StuckNodes {
       observer?.alarmed?.(alarm, "stuck");
     }
     const target = consensus.configuration.voters.find(({ id }) =>
-      able.includes(id) && this.#knownAppliedIndex(id) >= own.index
+      able.includes(id) && this.knownAppliedIndex(id) >= own.index
     );
     if (target === undefined || !this.#driver.isLeader || this.#isTransferring) return;
     this.#isTransferring = true;
@@ -225,14 +225,14 @@ export class StuckNodes {
    */
   #nodesPastEntry(nodeId: NodeId, index: Index): NodeId[] {
     const seen = this.#nonWitnessIds.filter((id) =>
-      id !== nodeId && this.#knownAppliedIndex(id) >= index
+      id !== nodeId && this.knownAppliedIndex(id) >= index
     );
     return seen.length === 0 && this.#relayedHighestApplied.index >= index
       ? [this.#relayedHighestApplied.id]
       : seen;
   }
 
-  #knownAppliedIndex(id: NodeId): Index {
+  knownAppliedIndex(id: NodeId): Index {
     const isOwn = id === this.#options.consensus.nodeId;
     return isOwn ? this.#driver.appliedIndex : this.#peerAppliedIndexes.get(id) ?? 0;
   }

@@ -251,6 +251,13 @@ export class SnapshotTaker {
     this.#driver.push({ type: "compacted", index: 1 });
   }
 
+  /** A new typed leader knows whether its log has commands only after it has applied that log. */
+  get mayWithholdLogStart(): boolean {
+    return this.#withholdsLogStart ||
+      (this.#options.gate.store.stamping !== null &&
+        this.#appliedPosition.term < this.#driver.term);
+  }
+
   /**
    * True if a follower must wait for the next snapshot, which this call may start. A typed learner
    * needs a snapshot from after it joined, so that it replays no earlier command.
