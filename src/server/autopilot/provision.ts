@@ -143,7 +143,7 @@ async function restore(
   options: AutopilotOptions,
   { backup, nodeId }: StartupOutcome & { readonly action: "restore"; readonly nodeId: NodeId },
 ): Promise<void> {
-  const { destination, restoreFrom } = options.backups!;
+  const { destination, restoreFrom, archiveKeepMs } = options.backups!;
   const drill = restoreFrom !== undefined && { drillName: options.clusterName };
   const own = options.program.machineKind;
   const needed = (await readBackupContents({ ...options, destination }, backup))?.machineKind;
@@ -155,7 +155,8 @@ async function restore(
       { fix: [otherKindFix(needed!, own)], reasonCode: "machine_kind_differs" },
     );
   }
-  await restoreBackup({ ...options, destination }, { backup, nodeId, ...drill });
+  const isArchiveOff = archiveKeepMs === 0;
+  await restoreBackup({ ...options, destination, isArchiveOff }, { backup, nodeId, ...drill });
 }
 
 async function initializeDataDirectory(

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { AbortedError } from "../../base/errors.ts";
+import { AbortedError, DeniedError } from "../../base/errors.ts";
 
 export interface StoredFile {
   readonly name: string;
@@ -50,6 +50,29 @@ export interface Destination {
   /** The path or URL to show in messages. It never contains credentials. */
   readonly name: string;
   open(signal: AbortSignal): DestinationIo;
+}
+
+/** The credentials are valid, but their policy forbids the request. */
+export class PolicyDeniedError extends DeniedError {}
+
+/** Treats a folder as empty if the policy forbids listing it. All other failures still reject. */
+export function withoutDeniedFolders(
+  io: DestinationIo,
+  onDenied?: (error: Error) => void,
+): DestinationIo {
+  return {
+    list: (prefix) => io.list(prefix),
+    listFolder: (folder, after) =>
+      io.listFolder(folder, after).catch((error) => {
+        if (!(error instanceof PolicyDeniedError)) throw error;
+        onDenied?.(error);
+        return [];
+      }),
+    listUnfinished: (prefix) => io.listUnfinished(prefix),
+    write: (name, content) => io.write(name, content),
+    read: (name, range) => io.read(name, range),
+    remove: (name) => io.remove(name),
+  };
 }
 
 export function throwIfAborted(signal: AbortSignal): void {

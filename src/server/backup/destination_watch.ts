@@ -286,7 +286,7 @@ export class DestinationWatch {
   }
 
   async #updateRecord(): Promise<void> {
-    const { leads, membership, formerClusterIds } = this.#node;
+    const { leads, membership, formerClusterIds, restore } = this.#node;
     const own = this.#ownHistory;
     const stored = own?.record ?? null;
     // Only the node that ran the restore knows the source cluster, so it writes the record even as
@@ -295,6 +295,8 @@ export class DestinationWatch {
     let lineage = stored === null || lacksSource
       ? { ...this.#firstLineage(), ...await this.#restoredPoint() }
       : nextLineage(own!, stored.lineage, this.#histories);
+    // This also completes a record that release 0.5.0 has written.
+    if (restore !== undefined) lineage = { ...lineage, createdMs: restore.timeMs };
     if (this.#options.archiveKeys || (stored?.lineage ?? this.#lineage)?.archivesKeys) {
       lineage = { ...lineage, archivesKeys: true };
     }
@@ -315,16 +317,16 @@ export class DestinationWatch {
     return firstLineage({ clusterId, origin, sinceMs, sources }, this.#histories);
   }
 
-  async #restoredPoint(): Promise<Pick<ClusterLineage, "createdMs" | "cut" | "lost">> {
+  async #restoredPoint(): Promise<Pick<ClusterLineage, "cut" | "lost">> {
     const { restore } = this.#node;
     if (restore === undefined) return {};
-    const { formerClusterId, index, timeMs: createdMs, lostFromMs, lostToMs } = restore;
-    if (lostToMs) return { createdMs, lost: { lostFromMs, lostToMs } };
+    const { formerClusterId, index, lostFromMs, lostToMs } = restore;
+    if (lostToMs) return { lost: { lostFromMs, lostToMs } };
     const old = this.#histories.find(({ clusterId }) => clusterId === formerClusterId);
-    if (!old || restore.isAutomatic || restore.event !== "restored") return { createdMs };
+    if (!old || restore.isAutomatic || restore.event !== "restored") return {};
     // An unreadable archive must not delay the first backup, which makes the cut unnecessary.
     const end = await endOf(this.#io, old).then((end) => ({ endIndex: end.index }), () => ({}));
-    return { createdMs, cut: { ...lastWritePosition(old), index, ...end } };
+    return { cut: { ...lastWritePosition(old), index, ...end } };
   }
 
   #inferClusterOrigin(hasSources: boolean): ClusterLineage["origin"] {

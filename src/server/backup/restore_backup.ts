@@ -34,7 +34,7 @@ import {
   highestRevisionOf,
   restoreMarkerName,
 } from "./backup_names.ts";
-import type { Destination, DestinationIo } from "./destination.ts";
+import { type Destination, type DestinationIo, withoutDeniedFolders } from "./destination.ts";
 import { readHistories } from "./destination_survey.ts";
 import { isMissing, isUnreadable } from "./file_head.ts";
 import { issuedRevisions } from "./issued_revisions.ts";
@@ -72,7 +72,7 @@ export interface RestoredPoint extends RestoredDirectory, Pick<RestoreOptions, "
 
 /** Restores as much as the destination allows, without an operator. */
 export async function restoreBackup(
-  context: RestoreContext & { readonly logger: Logger },
+  context: RestoreContext & { readonly logger: Logger; readonly isArchiveOff?: boolean },
   choice: Pick<RestoreChoice, "backup" | "nodeId" | "drillName">,
 ): Promise<void> {
   const { destination, logger, signal, runtime: { clock } } = context;
@@ -83,9 +83,16 @@ export async function restoreBackup(
     const percent = Math.floor(100 * bytes / totalBytes);
     logger.info("Still restoring", { event: "restore_progress", percent });
   };
+  const warnOfSkip = ({ message: reason }: Error): void =>
+    logger.warn("Restoring without the archive, because it is switched off and access is denied", {
+      event: "archive_skipped",
+      reason,
+    });
+  const opened = destination.open(signal);
+  const io = context.isArchiveOff ? withoutDeniedFolders(opened, warnOfSkip) : opened;
   let hole: { error: Error; file: string } | undefined;
   for (let plans = 1;; plans += 1) {
-    const replay = await planAutomatic(destination.open(signal), choice.backup)
+    const replay = await planAutomatic(io, choice.backup)
       .catch((error) => rethrowIfArchived(context, choice.backup, error));
     const { backup } = replay ?? choice;
     logger.info(`Restoring the ${replay?.isCut ? "point of a manual restore" : "latest backup"}`, {
@@ -113,7 +120,7 @@ export async function restoreBackup(
       return logger.error("A part of the archive was not restored", fields);
     } catch (error) {
       const isStale = error === hole?.error || isMissing(error) ||
-        isMissing((error as Error).cause) || await isDeleted(destination.open(signal), backup);
+        isMissing((error as Error).cause) || await isDeleted(io, backup);
       if (!isStale || plans === PLANS_MAX) throw error;
     }
   }

@@ -12,7 +12,7 @@ import { listChunks } from "./archive_chunk.ts";
 import { competitorsAdvice, unrestorableAdvice } from "./backup_advice.ts";
 import { errorWithFix } from "./backup_keeper.ts";
 import type { Backup } from "./backup_names.ts";
-import type { Destination, DestinationIo } from "./destination.ts";
+import { type Destination, type DestinationIo, withoutDeniedFolders } from "./destination.ts";
 import { type ScanCache, verifyUnmarkedBackups } from "./destination_survey.ts";
 import { isMissing } from "./file_head.ts";
 import { type History, type LatestBackup, resolveHistories } from "./histories.ts";
@@ -29,6 +29,8 @@ export interface RestoreCheckOptions {
   readonly restoreLatest: boolean;
   /** Returns true if the startup decision would refuse to restore, given this latest backup. */
   readonly refusesRestore: (latest: LatestBackup["kind"]) => boolean;
+  /** Without it, or with 0, nothing is archived. */
+  readonly archiveKeepMs?: number;
   readonly runtime: Runtime;
   readonly destination: Destination;
   /** Called if the destination has no usable backup. */
@@ -53,7 +55,8 @@ export class RestoreCheck {
   constructor(node: BackedUpNode, options: RestoreCheckOptions) {
     this.#node = node;
     this.#options = options;
-    this.#io = options.destination.open(node.stopping);
+    const io = options.destination.open(node.stopping);
+    this.#io = options.archiveKeepMs === 0 ? withoutDeniedFolders(io) : io;
   }
 
   listingFailed(error: unknown): void {

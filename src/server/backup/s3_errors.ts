@@ -9,6 +9,7 @@ import { DeniedError, NotFoundError, type RaftError, RefusedError } from "../../
 import { S3_PART_BYTES } from "../../base/limits.ts";
 import type { EnvironmentProxy } from "../../base/runtime/fetch_behavior.ts";
 import { NetworkError } from "../../base/runtime/runtime.ts";
+import { PolicyDeniedError } from "./destination.ts";
 
 export interface FailedRequest {
   readonly host: string;
@@ -62,6 +63,7 @@ export function rejectionError(rejection: S3Rejection, request: FailedRequest): 
   if (status === 401 || status === 403 || code === "RequestTimeTooSkewed") {
     const fix = "check the credentials and --s3-region; the credentials need list, get, put and " +
       "delete permissions";
+    if (code === "AccessDenied") return new PolicyDeniedError(message, withFallback(fix));
     return new DeniedError(message, withFallback(fix));
   }
   return status === 404

@@ -2,12 +2,14 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { FileError } from "../../../src/base/runtime/runtime.ts";
 import { configurationOf } from "../../../src/base/types.ts";
-import { silentLogger } from "../../../src/core/observability/logger.ts";
+import { type Logger, silentLogger } from "../../../src/core/observability/logger.ts";
 import { encodeChecksummed } from "../../../src/core/storage/checked_message.ts";
 import { readIdentity } from "../../../src/core/storage/directory/identity_file.ts";
 import { type Chunk, readChunk, writeChunk } from "../../../src/server/backup/archive_chunk.ts";
 import type { DestinationIo } from "../../../src/server/backup/destination.ts";
+import { decodeRecord, encodeRecord } from "../../../src/server/backup/membership_record.ts";
 import { restoreBackup } from "../../../src/server/backup/restore_backup.ts";
+import { rejectionError } from "../../../src/server/backup/s3_errors.ts";
 import { ARCHIVED_MS, ArchiveWorld } from "./archive_world.ts";
 import { IDS, SHARE } from "./backup_world.ts";
 
@@ -57,12 +59,14 @@ async function startRestored(world: ArchiveWorld, data = "manual"): Promise<void
 }
 
 /** Runs an automatic restore without a node, and returns its record. */
-async function restoreWith(world: ArchiveWorld, io: Partial<DestinationIo> = {}) {
+async function restoreWith(world: ArchiveWorld, io: Partial<DestinationIo> = {}, options = {}) {
   const runtime = world.store.runtime!;
   const destination = { name: SHARE, open: () => ({ ...world.io, ...io }) };
   const { signal } = new AbortController();
   const context = { runtime, destination, signal, dataPath: "/restored", logger: silentLogger };
-  await world.result(restoreBackup(context, { backup: world.backups[0]!, nodeId: 1 }));
+  await world.result(
+    restoreBackup({ ...context, ...options }, { backup: world.backups[0]!, nodeId: 1 }),
+  );
   return (await world.result(readIdentity(runtime, "/restored"))).recoveries![0]!;
 }
 
@@ -74,6 +78,17 @@ async function copyChunk(world: ArchiveWorld, chunk: Chunk, changes = {}): Promi
   const batch = { firstIndex: index, lastIndex: index, bytes, dates: [timeMs + 1] };
   const writer = { ...read.members, id: world.backups[0]!.clusterId, followsGap: false };
   await world.result(writeChunk(world.io, { ...batch, ...writer, ...changes }));
+}
+
+/** Release 0.5.0 writes its membership records without `createdMs`. */
+async function removeCreationTimes(world: ArchiveWorld): Promise<void> {
+  const { disk } = world.store;
+  for (const name of disk.list(SHARE).filter((name) => name.endsWith(".members"))) {
+    const record = decodeRecord(disk.content(`${SHARE}/${name}`)!)!;
+    const { createdMs: _, ...lineage } = record.lineage;
+    const bytes = encodeRecord({ ...record, lineage });
+    await world.result(world.io.write(name, { totalBytes: bytes.length, chunks: [bytes] }));
+  }
 }
 
 const holes = {
@@ -198,6 +213,55 @@ describe("an automatic restore", () => {
         },
       });
       assert.deepEqual([index, lostToMs], [newer.index, undefined]);
+    });
+  }
+});
+
+describe("a SQL cluster whose S3 credentials do not cover the archive", () => {
+  const OFF = "--restore latest --archive-keep 0s";
+
+  function reject({ store }: ArchiveWorld, paths: RegExp, code = "AccessDenied"): void {
+    const request = { host: "s3", proxy: null, bodyBytes: 0 };
+    const error = rejectionError({ status: 403, code, summary: code }, request);
+    store.disk.faults.onCall = ({ path }) => paths.test(path) ? error as never : "ok";
+  }
+
+  it("is restored and healthy if the archive is off", async () => {
+    const world = await ArchiveWorld.started(1, `${OFF} --new`);
+    reject(world, /archive\./);
+    await world.insert(1);
+    await world.exec(`backup run ${SHARE}`);
+    await loseAllDisks(world, OFF);
+    assert.deepEqual(await listAfterWrite(world), [1, 9]);
+    await world.pass(12_000);
+    await world.exec("health");
+  });
+
+  it("logs a warning if its restore skips the archive", async () => {
+    const { world } = await stopped();
+    reject(world, /archive\./);
+    const events: unknown[] = [];
+    const logger: Logger = {
+      ...silentLogger,
+      warn: (_, fields) => void events.push(fields?.["event"]),
+    };
+    const { index } = await restoreWith(world, {}, { logger, isArchiveOff: true });
+    assert.deepEqual([index, events], [world.backups[0]!.index, ["archive_skipped"]]);
+  });
+
+  const failures = [
+    ["the archive is on", "--restore latest", /archive\./, "AccessDenied"],
+    ["the token has expired", OFF, /archive\./, "ExpiredToken"],
+    ["a listed chunk is unreadable", OFF, /\.changes\/\d/, "AccessDenied"],
+  ] as const;
+  for (const [condition, flags, paths, code] of failures) {
+    it(`is not restored if ${condition}`, async () => {
+      const { world } = await stopped();
+      reject(world, paths, code);
+      world.flags = `--data new ${flags}`;
+      const { exit, errors } = await world.outcome(IDS.map((id) => world.up(id))[0]!);
+      assert.notEqual(exit, 0);
+      assert.ok(errors.includes(code), errors);
     });
   }
 });
@@ -407,6 +471,12 @@ describe("--at", () => {
       await archive(world, 6);
       assert.equal((await world.exportAt(time!)).exit, 3);
       assert.deepEqual((await world.exportAt(times[2]!)).list, [1, 2, 3]);
+
+      world.stopAll();
+      await removeCreationTimes(world);
+      await startRestored(world, data);
+      await world.pass(2 * ARCHIVED_MS);
+      assert.equal((await world.exportAt(time!)).exit, 3);
     });
   }
 
