@@ -176,8 +176,9 @@ describe("raft dev", () => {
           look: () => existsSync(join(dev.folder, "loops")) || null,
         });
         await dev.edit("later.ts", ["for (;;);", ""]);
-        await dev.edit("billing.mjs", ["=> state)", "=> void setTimeout(process.exit, 200, 1))"]);
-        await dev.expect(/has stopped/, () => void dev.call("query", "state"));
+        await dev.edit("billing.mjs", ["=> state)", "=> process.pid)"]);
+        const pid = await dev.call("query", "state");
+        await dev.expect(/has stopped/, () => process.kill(pid, "SIGKILL"));
         await dev.expect(/Serving/, () => dev.write("billing.mjs", BILLING));
         await dev.stop();
       }),

@@ -938,7 +938,7 @@ export const scenarios: Readonly<Record<string, Scenario>> = {
       await world.result(world.operate({ action: "cancel_work", name: "ring" }));
     },
   },
-  "nobody has handled a failed timer": {
+  "a failed timer was neither retried nor cancelled": {
     findings: ["work_unresolved"],
     advice: /raft (work ls --state failed)/,
     async cause(world) {
