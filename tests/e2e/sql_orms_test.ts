@@ -10,7 +10,7 @@ import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import { fileURLToPath } from "node:url";
 import { DriverWriter } from "./kit/driver_writer.ts";
-import { TEST_TIMEOUT_MS } from "./kit/eventually.ts";
+import { eventually, TEST_TIMEOUT_MS } from "./kit/eventually.ts";
 import { OwnProcess } from "./kit/own_process.ts";
 import { assertExit, resultOf, runRaft } from "./kit/run_raft.ts";
 import { HranaStream, SqlCluster } from "./kit/sql_cluster.ts";
@@ -128,6 +128,26 @@ describe("the SQL store", () => {
       throw error;
     } finally {
       await Promise.all([base.dispose(), restored.base.dispose()]);
+    }
+  });
+
+  it("lets a driver read through /stale/ without a quorum", options, async () => {
+    const cluster = await SqlCluster.create();
+    const { base } = cluster;
+    try {
+      await cluster.start();
+      await cluster.execute("CREATE TABLE notes AS SELECT 'kept' AS body");
+      const survivor = await cluster.follower();
+      const url = `${cluster.urlOf(survivor)}/stale`;
+      const look = () =>
+        new HranaStream(() => url).execute("SELECT * FROM notes").catch(() => null);
+      await eventually({ what: "the follower to apply the change", look });
+      await Promise.all(base.others(survivor).map((node) => node.kill()));
+      const environment = { DATABASE_URL: `${url}/` };
+      const command = ["node", "stale_read.mjs"];
+      assertExit(await runRaft([], { command, folder, environment }), 0);
+    } finally {
+      await base.dispose();
     }
   });
 
