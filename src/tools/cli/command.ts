@@ -133,6 +133,8 @@ export interface CommandContext {
   show(line: string): void;
   /** Prints one JSON document on its own line, for streamed results. */
   emitJson(document: JsonObject): Promise<void>;
+  /** Prints a part of a streamed result unchanged, and waits for a slow reader. */
+  write(text: string): Promise<void>;
   /** Prints one of several results. The command must then return `isPrinted: true`. */
   print(result: CommandResult): Promise<void>;
   /** Streams a result with many items. The command must then return `isPrinted: true`. */

@@ -470,6 +470,7 @@ export class LineSession {
         const renderer = { ...this.#renderer(globals.color), output: outputStream };
         return renderResult(renderer, result, line.output);
       },
+      write: (text) => outputStream.write(text),
       emitJson: (document: JsonObject) => outputStream.write(formatJson(document, false)),
       runLine: (words, { flags, ...given }) => {
         // Each nested command line has its own notice.

@@ -54,7 +54,7 @@ export function readFieldBytes(document: JsonObject, path: string): Uint8Array |
   return fromBase64(value);
 }
 
-function splitFieldPath(path: string): string[] {
+export function splitFieldPath(path: string): string[] {
   return path.replaceAll(/\[(\d+)\]/g, ".$1").split(".").filter((part) => part !== "");
 }
 

@@ -7,15 +7,13 @@ import { UsageError } from "../../../../core/config/usage_error.ts";
 import { counted } from "../../../../base/counted.ts";
 import type { CommandContext } from "../../command.ts";
 import { formatErrorText, toErrorReport } from "../../errors/error_report.ts";
-import { printResult } from "./sql_result.ts";
+import { CommandFailure } from "../../errors/exit_codes.ts";
+import { completeSql } from "./complete_sql.ts";
+import { DOT_COMMANDS, expandReads, positionOf } from "./dot_commands.ts";
+import type { Display } from "./print_rows.ts";
+import { runBatch, splitBatches } from "./run_batch.ts";
 import { type CallOptions, type SendCall, SqlStream } from "./sql_stream.ts";
-import {
-  DOT_COMMANDS,
-  isQuit,
-  type Statement,
-  StatementReader,
-  toExecutableSql,
-} from "./statement_reader.ts";
+import { isQuit, type Statement, StatementReader } from "./statement_reader.ts";
 
 /** The leader's idle timeout is too short for typing. It still applies while a write waits. */
 const KEEPALIVE_MS = 1_000;
@@ -26,20 +24,32 @@ const BLOCKS_WRITES = "a write transaction blocks all other writes until COMMIT 
 const RECONNECT = "the connection was lost, so its transaction, pragmas and temporary tables " +
   "were discarded: type .reconnect to continue without them";
 
+interface PromptOptions {
+  readonly send: SendCall;
+  readonly display: Display;
+  readonly callOptions: CallOptions;
+}
+
 class Session {
   readonly #context: CommandContext;
   readonly #send: SendCall;
+  readonly #display: Display;
   #hasSettings = false;
   stream: SqlStream;
 
-  constructor(context: CommandContext, send: SendCall) {
+  constructor(context: CommandContext, send: SendCall, display: Display) {
     this.#context = context;
     this.#send = send;
+    this.#display = display;
     this.stream = new SqlStream(send);
   }
 
-  async run(statement: Statement, options: CallOptions): Promise<void> {
-    const { keyword, text } = statement;
+  async run(
+    batch: readonly Statement[],
+    options: CallOptions & { signal: AbortSignal },
+  ): Promise<void> {
+    const { keyword, text, file } = batch[0]!;
+    const isTyped = file === undefined;
     const { stream } = this;
     const { info, warn } = this.#context;
     if (keyword === ".help") return warn(HELP);
@@ -53,25 +63,37 @@ class Session {
     }
     const wasInTransaction = stream.isInTransaction;
     this.#hasSettings ||= keyword === "PRAGMA" || (keyword === "CREATE" && /\bTEMP/i.test(text));
-    const { results: [result], failure } = await stream.run([toExecutableSql(statement)], options);
+    const { finished, failure, changes, print } = await runBatch(this.#context, batch, {
+      stream,
+      display: this.#display,
+      request: { ...options, checksDrops: isTyped },
+    });
     if (stream.isLost) {
       this.#hasSettings ||= wasInTransaction || keyword === "BEGIN" || keyword === "SAVEPOINT";
       if (this.#hasSettings) warn(RECONNECT);
       else await this.#reconnect();
     } else if (stream.isInTransaction && !wasInTransaction) {
-      info(BLOCKS_WRITES);
+      if (isTyped) info(BLOCKS_WRITES);
     } else if (failure !== null && wasInTransaction && !stream.isInTransaction) {
       warn("the transaction was rolled back");
     }
-    if (result === undefined) throw failure;
-    if (options.signal?.aborted) {
+    if (failure !== null) {
+      if (isTyped) throw failure;
+      const outcome = stream.isInTransaction && !stream.isLost
+        ? "the transaction is still open: type ROLLBACK; to undo it"
+        : "its earlier commits remain";
+      const why = [...failure.why, `the rest of the file was not run, and ${outcome}`];
+      const message = `${positionOf(batch[finished])}: ${failure.message}`;
+      throw new CommandFailure(message, { ...failure, why });
+    }
+    if (options.signal.aborted) {
       const outcome = stream.isInTransaction
         ? "the transaction is open"
         : "any changes are committed";
       warn(`the statement finished before it could be stopped, and ${outcome}`);
     }
-    await printResult(this.#context, result, { isListing: keyword.startsWith(".") });
-    if (result.affected_row_count > 0) info(`${counted(result.affected_row_count, "row")} changed`);
+    await print();
+    if (isTyped && changes > 0) info(`${counted(changes, "row")} changed`);
   }
 
   async #reconnect(): Promise<void> {
@@ -83,11 +105,11 @@ class Session {
 
 export async function runPrompt(
   context: CommandContext,
-  { send, callOptions }: { readonly send: SendCall; readonly callOptions: CallOptions },
+  { send, display, callOptions }: PromptOptions,
 ): Promise<void> {
   const { host, style } = context;
   const { clock } = await context.runtime();
-  const session = new Session(context, send);
+  const session = new Session(context, send, display);
   const lines: string[] = [];
   let reader = new StatementReader();
   let running: AbortController | null = null;
@@ -99,7 +121,7 @@ export async function runPrompt(
     lines.length = 0;
     reader = new StatementReader();
   };
-  context.info(`raft sql: ${HELP}`);
+  context.info("raft sql: end each statement with a semicolon; type .help for other commands");
   const editor = await host.openLineEditor({
     get prompt() {
       const name = reader.isInStatement ? "..." : "sql";
@@ -107,7 +129,7 @@ export async function runPrompt(
     },
     historyName: ".raft_sql_history",
     exitHint: "press Ctrl-D or type .quit to quit",
-    complete: (replacedText) => Promise.resolve({ candidates: [], replacedText }),
+    complete: (line) => completeSql(send, line),
     onLine: (line) => {
       lines.push(line);
       wake();
@@ -137,9 +159,11 @@ export async function runPrompt(
   reading: for (let line = await nextLine(); line !== undefined; line = await nextLine()) {
     running = new AbortController();
     try {
-      for (const statement of reader.push(`${line}\n`)) {
-        if (isQuit(statement)) break reading;
-        await session.run(statement, { ...callOptions, signal: running.signal });
+      for await (const statements of expandReads(context, [reader.push(`${line}\n`)])) {
+        for (const batch of splitBatches(statements, () => session.stream.isInTransaction)) {
+          if (isQuit(batch[0]!)) break reading;
+          await session.run(batch, { ...callOptions, signal: running.signal });
+        }
       }
     } catch (error) {
       await host.standardError.write(formatErrorText(toErrorReport(error), style));

@@ -5,27 +5,18 @@
  */
 import type { CommandContext } from "../../command.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
+import { expandReads, positionOf } from "./dot_commands.ts";
+import type { Display } from "./print_rows.ts";
+import { runBatch, splitBatches } from "./run_batch.ts";
 import { asFailure, interruptedFailure } from "./sql_failure.ts";
-import { printResult } from "./sql_result.ts";
 import type { CallOptions, SqlStream } from "./sql_stream.ts";
-import { isQuit, isValidText, type Statement, toExecutableSql } from "./statement_reader.ts";
+import { isQuit, type Statement } from "./statement_reader.ts";
 
-/** Larger statements are sent alone, so that a batch stays below the size limit of a request. */
-const BATCHED_LENGTH_MAX = 64 * 1024;
-const READS = /^(SELECT|VALUES|EXPLAIN|PRAGMA|ROLLBACK|\..*)$/;
-
-/**
- * True for the inserts that make up most of a dump. Other statements are sent alone, because the
- * limits on time and result size apply to a whole request.
- */
-function isSmallInsert(statement: Statement): boolean {
-  const { keyword, text } = statement;
-  return keyword === "INSERT" && text.length <= BATCHED_LENGTH_MAX && isValidText(statement) &&
-    !/\b(SELECT|RETURNING)\b/i.test(text.replace(/'[^']*'/g, ""));
-}
+const READS = /^(SELECT|VALUES|EXPLAIN|PRAGMA|ROLLBACK|\.(?!import).*)$/;
 
 interface ScriptOptions {
   readonly stream: SqlStream;
+  readonly display: Display;
   /** Each item has the statements that one chunk of the input has completed. */
   readonly input: AsyncIterable<readonly Statement[]> | Iterable<readonly Statement[]>;
   readonly callOptions: () => CallOptions;
@@ -35,26 +26,28 @@ interface ScriptOptions {
 }
 
 export async function runScript(context: CommandContext, options: ScriptOptions): Promise<void> {
-  const { stream, input, callOptions, signal, checksDrops } = options;
-  const progress: ScriptProgress = { line: 0, transactionLine: 0, committedLine: 0 };
-  const runBatch = async (batch: readonly Statement[]): Promise<void> => {
-    const { line, keyword } = batch[0]!;
+  const { stream, display, input, callOptions, signal, checksDrops } = options;
+  const progress: ScriptProgress = { line: "", transactionLine: "", committedLine: "" };
+  const runNext = async (batch: readonly Statement[]): Promise<void> => {
+    const line = positionOf(batch[0]);
     progress.line = line;
     const request = {
       ...callOptions(),
       signal,
       checksDrops,
       closes: batch.at(-1)!.isLast,
-      cannotCommit: batch.length > 1,
     };
-    const { results, failure } = await stream.run(batch.map(toExecutableSql), request);
+    const { finished, failure, print } = await runBatch(context, batch, {
+      stream,
+      display,
+      request,
+    });
     if (failure === null) {
-      progress.transactionLine = stream.isInTransaction ? progress.transactionLine || line : 0;
-      if (!stream.isInTransaction && !READS.test(keyword)) progress.committedLine = line;
+      progress.transactionLine = stream.isInTransaction ? progress.transactionLine || line : "";
+      if (!stream.isInTransaction && !READS.test(batch[0]!.keyword)) progress.committedLine = line;
     }
-    const isListing = keyword.startsWith(".");
-    for (const result of results) await printResult(context, result, { isListing });
-    progress.line = batch[results.length]?.line ?? 0;
+    await print();
+    progress.line = positionOf(batch[finished]);
     if (failure !== null) throw failure;
   };
   let isWaitingForInput = true;
@@ -63,16 +56,11 @@ export async function runScript(context: CommandContext, options: ScriptOptions)
     signal.addEventListener("abort", () => isWaitingForInput && reject(stopped()));
   });
   const runAll = async (): Promise<void> => {
-    for await (const statements of input) {
+    for await (const statements of expandReads(context, input)) {
       isWaitingForInput = false;
-      for (let end = 0; end < statements.length;) {
-        const start = end++;
-        if (isQuit(statements[start]!)) return;
-        // Outside a transaction, a lost response would not show which inserts were committed.
-        if (stream.isInTransaction && isSmallInsert(statements[start]!)) {
-          while (end < statements.length && isSmallInsert(statements[end]!)) end += 1;
-        }
-        await runBatch(statements.slice(start, end));
+      for (const batch of splitBatches(statements, () => stream.isInTransaction)) {
+        if (isQuit(batch[0]!)) return;
+        await runNext(batch);
       }
       if (statements.at(-1)?.isLast) return;
       if (signal.aborted) throw stopped();
@@ -93,25 +81,25 @@ export async function runScript(context: CommandContext, options: ScriptOptions)
   }
 }
 
-/** Line numbers. 0 means none. */
+/** Results of `positionOf`. An empty string means none. */
 interface ScriptProgress {
-  line: number;
-  transactionLine: number;
-  committedLine: number;
+  line: string;
+  transactionLine: string;
+  committedLine: string;
 }
 
 function withScriptPosition(failure: CommandFailure, progress: ScriptProgress): CommandFailure {
   const { line, transactionLine, committedLine } = progress;
   const why = [...failure.why];
-  if (transactionLine > 0 && failure.applied !== "unknown") {
-    why.push(`the transaction that began on line ${transactionLine} was rolled back`);
+  if (transactionLine !== "" && failure.applied !== "unknown") {
+    why.push(`the transaction that began on ${transactionLine} was rolled back`);
   }
-  if (committedLine > 0) why.push(`earlier changes, up to line ${committedLine}, are committed`);
-  return new CommandFailure(line > 0 ? `line ${line}: ${failure.message}` : failure.message, {
+  if (committedLine !== "") why.push(`earlier changes, up to ${committedLine}, are committed`);
+  return new CommandFailure(line !== "" ? `${line}: ${failure.message}` : failure.message, {
     ...failure,
     why,
     // Callers repeat the whole command after a retryable exit code, which would repeat the changes.
-    ...(committedLine > 0 && failure.isRetryable && {
+    ...(committedLine !== "" && failure.isRetryable && {
       exit: ExitCode.unknownOutcome,
       applied: "unknown",
       isRetryable: false,

@@ -3,17 +3,20 @@
  *
  * @module
  */
-import { data, optional, settings, text } from "../../../../core/config/settings.ts";
+import { data, optional, settings, text, toggle } from "../../../../core/config/settings.ts";
 import { UsageError } from "../../../../core/config/usage_error.ts";
 import { printableLines } from "../../bytes_text.ts";
 import { declareCommand } from "../../command.ts";
 import { CommandFailure } from "../../errors/exit_codes.ts";
 import { onStopSignals, requireStandardInput, signalExitCode } from "../../terminal.ts";
+import { DOT_COMMANDS } from "./dot_commands.ts";
 import { runPrompt } from "./run_prompt.ts";
 import { runScript } from "./run_script.ts";
 import { connectSql, SqlStream } from "./sql_stream.ts";
-import { DOT_COMMANDS, readStatements, StatementReader } from "./statement_reader.ts";
+import { readStatements, StatementReader } from "./statement_reader.ts";
 
+/** After an interrupt, a reader that has stalled delays the exit by this long. */
+const FLUSH_WAIT_MS = 1_000;
 const FINISHED_FIRST =
   "the script finished before it could be stopped, and any changes are committed";
 
@@ -34,12 +37,17 @@ export const sql = declareCommand({
     "Piped text output has one line per row, with | between the values and no header. -o json " +
     "prints one line per statement, with the fields columns, rows and changes. Each row is an " +
     "array. Integers beyond 2^53 - 1 are strings, and a blob is an object with a base64 value.\n\n" +
+    "--csv prints a header line. NULL is an empty field, and empty text is quoted. Text that a " +
+    "spreadsheet would run as a formula gets a leading apostrophe, unless you add --exact.\n\n" +
+    "If the result of a query outside a transaction is too large for one response, the query " +
+    "runs on a temporary export in TMPDIR. This needs the same rights as raft sql export.\n\n" +
     "With --consistency stale, reads need no quorum and may miss recent commits. The first " +
     "write or transaction goes to the leader, and so do all statements after it.\n\n" +
     "The default timeout limits only the time to find the leader. If you set --timeout, it " +
     "limits the whole script, or each statement at the prompt.",
   examples: {
     'raft sql "SELECT * FROM notes"': "run one statement",
+    'raft sql --csv "SELECT * FROM notes"': "print a table as CSV",
     "raft sql --file migration.sql": "run a script",
     "sqlite3 app.db .dump | raft sql import -": "load a dump",
     "raft sql": "open a prompt",
@@ -53,8 +61,10 @@ export const sql = declareCommand({
       short: "f",
       summary: "Read the statements from this file; - is standard input",
     })),
+    csv: toggle({ summary: "Print rows as CSV" }),
+    exact: toggle({ summary: "In CSV, do not escape text that looks like a formula" }),
   }),
-  async run(context, { arguments: { sql }, options: { file } }) {
+  async run(context, { arguments: { sql }, options: { file, csv, exact } }) {
     const { host, globals: { timeoutMs } } = context;
     const source = sql ?? file ?? "-";
     const fix = ["pass the statements as one argument, or use --file FILE"];
@@ -66,11 +76,20 @@ export const sql = declareCommand({
     ) {
       throw new UsageError("Missing SQL statement", { fix });
     }
+    const otherFormat = context.resolvedGlobals.find(({ field, source }) =>
+      ["output", "json", "field"].includes(field.key) && source === "flag"
+    );
+    if (csv && otherFormat !== undefined) {
+      throw new UsageError(`Cannot use both --csv and --${otherFormat.field.key}`, {
+        fix: ["choose one output format"],
+      });
+    }
+    const display = { mode: csv ? "csv" as const : undefined, isExact: exact };
     const hasTimeout = context.resolvedGlobals
       .some(({ field, source }) => field.key === "timeoutMs" && source !== "default");
     const send = await connectSql(context, context.globals.consistency.level === "stale");
     if (source === "-" && host.standardInput.isTerminal) {
-      await runPrompt(context, { send, callOptions: hasTimeout ? { timeoutMs } : {} });
+      await runPrompt(context, { send, display, callOptions: hasTimeout ? { timeoutMs } : {} });
       return { document: {}, isPrinted: true };
     }
     const input = source === "-"
@@ -84,6 +103,7 @@ export const sql = declareCommand({
     try {
       await runScript(context, {
         input,
+        display,
         signal,
         // A script may drop a table to rebuild it.
         checksDrops: Array.isArray(input) && input.flat().length === 1,
@@ -97,6 +117,7 @@ export const sql = declareCommand({
         throw error;
       }
       for (const line of [error.message, ...error.why]) context.warn(printableLines(line));
+      if (!context.isInShell) host.exitWithin(FLUSH_WAIT_MS);
       return { document: {}, isPrinted: true, exit: signalExitCode(signal.reason) };
     } finally {
       release();

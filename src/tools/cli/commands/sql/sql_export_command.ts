@@ -7,55 +7,18 @@ import { RefusedError } from "../../../../base/errors.ts";
 import type { Runtime } from "../../../../base/runtime/runtime.ts";
 import { settings, text, toggle } from "../../../../core/config/settings.ts";
 import { formatSize } from "../../../../core/config/units.ts";
-import { ByteSource } from "../../../../core/state_machine/byte_source.ts";
-import { DEDUPLICATION_LIMITS } from "../../../../core/state_machine/exactly_once/deduplication.ts";
-import { restoreDeduplication } from "../../../../core/state_machine/exactly_once/deduplication_snapshot.ts";
-import { restoreSessions } from "../../../../core/state_machine/exactly_once/session_snapshot.ts";
-import { SESSION_LIMITS } from "../../../../core/state_machine/exactly_once/session_table.ts";
 import type { Entry } from "../../../../server/backup/archive_chunk.ts";
 import { replayOnSnapshot } from "../../../../stores/sql/pages/page_replay.ts";
-import { pagesOfSnapshot, snapshotToDatabase } from "../../../../stores/sql/pages/page_snapshot.ts";
 import { declareCommand } from "../../command.ts";
-import { openTarget, type SaveTarget } from "../../output/save_target.ts";
+import { openTarget } from "../../output/save_target.ts";
 import { interruptible } from "../../terminal.ts";
 import { atSetting } from "../backup/at_setting.ts";
 import { explainOutage } from "../backup/backup_arguments.ts";
 import { readExportSource, sourceSettings } from "../backup/export_source.ts";
 import { planExport } from "./point_in_time.ts";
-import { readKeyValueSummary } from "../../../../stores/key_value/key_value_snapshot.ts";
-
-type Bytes = AsyncIterable<Uint8Array>;
-
-interface ExportSteps {
-  readonly replay: (pages: Bytes) => Bytes;
-  /** Called if the snapshot has keys. */
-  readonly onKeys: () => void;
-}
+import { type Bytes, writeDatabase } from "./write_database.ts";
 
 const KEYS_NOTE = "the file does not contain the cluster's keys; print them with raft export";
-
-/** Returns the size of the database. */
-async function writeDatabase(
-  state: Bytes,
-  target: SaveTarget,
-  { replay, onKeys }: ExportSteps,
-): Promise<number> {
-  const source = new ByteSource(state);
-  let bytes = 0;
-  try {
-    await restoreSessions(source, SESSION_LIMITS);
-    await restoreDeduplication(source, DEDUPLICATION_LIMITS);
-    for await (const chunk of snapshotToDatabase(replay(pagesOfSnapshot(source)))) {
-      await target.write(chunk);
-      bytes += chunk.length;
-    }
-    if (!await source.isAtEnd() && (await readKeyValueSummary(source)).keys > 0) onKeys();
-    await source.drain();
-  } finally {
-    await source.close();
-  }
-  return bytes;
-}
 
 async function refuseJournals({ files }: Runtime, file: string): Promise<void> {
   for (const journal of [`${file}-wal`, `${file}-journal`]) {

@@ -1,14 +1,12 @@
 /**
- * Converts the Hrana result of a statement to the CLI's output formats.
+ * The Hrana result of a statement, and the form of its values in JSON, text and CSV.
  *
  * @module
  */
 import { toBase64 } from "../../../../base/runtime/base64.ts";
-import { counted } from "../../../../base/counted.ts";
-import { fromBase64, printable, toBytes } from "../../bytes_text.ts";
-import type { CommandContext } from "../../command.ts";
+import type { SqlValue } from "../../../../base/runtime/shared/node_sqlite.ts";
+import { fromBase64, toBytes } from "../../bytes_text.ts";
 import type { Json } from "../../format/json.ts";
-import { alignColumns } from "../../format/style.ts";
 
 type Value =
   | { readonly type: "null" }
@@ -22,54 +20,45 @@ export interface StatementResult {
   readonly "affected_row_count": number;
 }
 
-/** A number that a JSON parser would round or reject becomes a string. */
-function cellToJson(cell: Value): Json {
-  switch (cell.type) {
-    case "null":
-      return null;
-    case "text":
-      return cell.value;
-    case "integer":
-      return Number.isSafeInteger(Number(cell.value)) ? Number(cell.value) : cell.value;
-    case "float":
-      return Number.isFinite(cell.value) ? cell.value : String(cell.value);
-    case "blob":
-      // Hrana omits the padding.
-      return { value: toBase64(fromBase64(cell.base64)), encoding: "base64" };
-  }
-}
-
-const HEX = Array.from({ length: 256 }, (_, byte) => byte.toString(16).padStart(2, "0"));
-
-function cellToText(cell: Value): string | null {
+export function decodeCell(cell: Value): SqlValue {
   if (cell.type === "null") return null;
-  if (cell.type === "float") return String(cell.value).replace(/^-?\d+$/, "$&.0");
-  if (cell.type !== "blob") return cell.value;
-  return `x'${Array.from(fromBase64(cell.base64), (byte) => HEX[byte]).join("")}'`;
+  if (cell.type === "blob") return fromBase64(cell.base64);
+  return cell.type === "integer" ? BigInt(cell.value) : cell.value;
 }
 
-/** @param isListing True for the result of a dot command, which is printed without a header. */
-export async function printResult(
-  context: CommandContext,
-  { cols, rows, affected_row_count: changes }: StatementResult,
-  { isListing }: { readonly isListing: boolean },
-): Promise<void> {
-  const { field, output } = context.globals;
-  const columns = cols.map(({ name }) => name);
-  if (columns.length === 0 && (field === undefined ? !context.isJson : field !== "changes")) return;
-  if (context.isJson || field !== undefined) {
-    const document = { columns, rows: rows.map((row) => row.map(cellToJson)), changes };
-    return await (field === undefined ? context.emitJson(document) : context.print({ document }));
+/** A number that a JSON parser would round or reject becomes a string. */
+export function cellToJson(cell: SqlValue): Json {
+  if (cell === null || typeof cell === "string") return cell;
+  if (typeof cell === "object") return { value: toBase64(cell), encoding: "base64" };
+  const isExact = typeof cell === "bigint" ? Number.isSafeInteger : Number.isFinite;
+  return isExact(Number(cell)) ? Number(cell) : String(cell);
+}
+
+const HEX_DIGITS = toBytes("0123456789abcdef");
+const decoder = new TextDecoder();
+
+/** NULL is empty. */
+export function cellToText(cell: SqlValue): string {
+  if (typeof cell === "number") return String(cell).replace(/^-?\d+$/, "$&.0");
+  if (cell === null || typeof cell !== "object") return String(cell ?? "");
+  const hex = new Uint8Array(2 * cell.length);
+  for (let at = 0; at < cell.length; at += 1) {
+    hex[2 * at] = HEX_DIGITS[cell[at]! >> 4]!;
+    hex[2 * at + 1] = HEX_DIGITS[cell[at]! & 15]!;
   }
-  const cells = rows.map((row) => row.map(cellToText));
-  const { isTerminal } = context.host.standardOutput;
-  const shown = (text: string | null): string => printable(toBytes(text ?? "NULL"));
-  if (output === "text" && (isListing || !isTerminal)) {
-    const text = cells.map((row) => `${row.join("|")}\n`).join("");
-    const safeText = isTerminal ? text.replace(/[^\n\t]+/g, shown) : text;
-    return await context.print({ document: {}, text: safeText });
-  }
-  const table = { columns: columns.map(shown), rows: cells.map((row) => row.map(shown)) };
-  const text = `${alignColumns([table.columns, ...table.rows])}\n(${counted(rows.length, "row")})`;
-  await context.print({ document: {}, table, text });
+  return `x'${decoder.decode(hex)}'`;
+}
+
+/** Some spreadsheets skip leading spaces, or accept the full-width forms of these signs. */
+const FORMULA = /^[\t\r]|^[\s\0]*[=+\-@＝＋－＠]/;
+const SIGNED_NUMBER = /^[-+][.,]?\d[\d.,]*(e[-+]?\d+)?$/i;
+/** Without quotes, this text would be split, trimmed, or read as NULL or as a blob. */
+const NEEDS_QUOTES = /[",;\t\r\n]|^\s|\s$|^$|^x'/i;
+
+/** Unless `isExact` is set, an apostrophe keeps a spreadsheet from running text as a formula. */
+export function cellToCsv(cell: SqlValue, isExact: boolean): string {
+  // SQLite would import the word as text.
+  if (typeof cell !== "string") return cellToText(cell).replace("Infinity", "1e999");
+  const text = !isExact && FORMULA.test(cell) && !SIGNED_NUMBER.test(cell) ? `'${cell}` : cell;
+  return NEEDS_QUOTES.test(text) ? `"${text.replaceAll('"', '""')}"` : text;
 }

@@ -4,6 +4,7 @@
  * @module
  */
 import type { TimerHandle } from "../../../../base/runtime/runtime.ts";
+import { decodeBaton, type Session } from "../../../../stores/sql/protocol/baton.ts";
 import { mayCommit } from "../../../../stores/sql/protocol/pipeline.ts";
 import { decodeFailure } from "../../../../stores/sql/protocol/sql_call.ts";
 import { withDropCheck } from "../../../../stores/sql/sqlite/drop_table.ts";
@@ -32,7 +33,11 @@ export interface CallOptions {
 }
 
 /** Returns the reply. Rejects with a `CommandFailure` if the whole call has failed. */
-export type SendCall = (call: Uint8Array, options?: CallOptions) => Promise<Uint8Array>;
+export interface SendCall {
+  (call: Uint8Array, options?: CallOptions): Promise<Uint8Array>;
+  /** True while reads may be stale. */
+  readonly isStale?: () => boolean;
+}
 
 /**
  * Fails with the usual diagnosis if the cluster is unreachable, or has no leader and `isStale` is
@@ -49,7 +54,7 @@ export async function connectSql(
   const { clock } = await context.runtime();
   const toLeader = createCallSender(cluster, { timeoutMs: context.globals.timeoutMs });
   const toAnyNode = withStaleReads(toLeader, context.globals.consistency.maxAgeMs);
-  return async (call, { timeoutMs, signal, cannotCommit = false } = {}) => {
+  const send: SendCall = async (call, { timeoutMs, signal, cannotCommit = false } = {}) => {
     const sender = isStale && onlyReads(call) ? toAnyNode : toLeader;
     const stop = new AbortController();
     const timers: TimerHandle[] = [];
@@ -96,9 +101,10 @@ export async function connectSql(
       message: "The request committed nothing: the leader or its connection failed",
     });
   };
+  return Object.assign(send, { isStale: () => isStale });
 }
 
-interface RunOptions extends CallOptions {
+export interface RunOptions extends CallOptions {
   readonly closes?: boolean;
   /** If true, a `DROP TABLE` fails if a foreign key protects the table. */
   readonly checksDrops?: boolean;
@@ -135,6 +141,16 @@ export class SqlStream {
   /** A lost stream fails every statement, because a new one would lack its state. */
   get isLost(): boolean {
     return this.#streamLostError !== null;
+  }
+
+  get isStale(): boolean {
+    return this.#send.isStale?.() ?? false;
+  }
+
+  /** The pragmas and counters. Null if the baton lacks them, as it does in release 0.4. */
+  get session(): Session | null {
+    if (this.#baton?.includes(",") === false) return null;
+    return decodeBaton(this.#baton)?.session ?? null;
   }
 
   /** Runs statements in one request, up to the first error. Never rejects. */

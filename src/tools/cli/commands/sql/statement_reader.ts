@@ -5,17 +5,17 @@
  */
 import { UsageError } from "../../../../core/config/usage_error.ts";
 import { SQL_REQUEST_BYTES_MAX } from "../../../../stores/sql/protocol/sql_limits.ts";
-import { findStatement, Tokenizer, unquote } from "../../../../stores/sql/protocol/tokenizer.ts";
+import { findStatement, Tokenizer } from "../../../../stores/sql/protocol/tokenizer.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 import { decodeText } from "./decode_text.ts";
-
-export const DOT_COMMANDS = ".tables [PATTERN], .schema [PATTERN], .quit";
 
 export interface Statement {
   readonly text: string;
   /** The first word in upper case, or the name of a dot command with its dot. */
   readonly keyword: string;
   readonly line: number;
+  /** Set if the statement comes from `.read`. */
+  readonly file?: string;
   /** True if it is already known that no statement follows. */
   readonly isLast: boolean;
 }
@@ -115,28 +115,4 @@ export function isQuit({ keyword }: Statement): boolean {
 
 export function isValidText({ text }: Statement): boolean {
   return text.isWellFormed() && !text.includes("\0");
-}
-
-/** Validates a statement, and translates a dot command. */
-export function toExecutableSql(statement: Statement): string {
-  const { text, keyword } = statement;
-  if (!isValidText(statement)) {
-    throw new UsageError("The input is not UTF-8 or UTF-16 text", {
-      fix: ["save the script in UTF-8", "to load a database file: raft sql import FILE"],
-    });
-  }
-  if (!keyword.startsWith(".")) return text;
-  const pattern = unquote(text.slice(keyword.length).trim().replace(/\s*;$/, "")) || "%";
-  const matching = "FROM sqlite_schema WHERE name NOT GLOB 'sqlite_*' AND " +
-    `tbl_name LIKE '${pattern.replaceAll("'", "''")}'`;
-  if (keyword === ".schema") return `SELECT sql || ';' AS sql ${matching} ORDER BY rowid`;
-  if (keyword === ".tables") {
-    return `SELECT name ${matching} AND type IN ('table', 'view') ORDER BY 1`;
-  }
-  throw new UsageError(`Unknown command "${keyword}"`, {
-    fix: [
-      `expected SQL, or one of: ${DOT_COMMANDS}`,
-      "to use other sqlite3 commands, run them on an exported copy: raft sql export FILE",
-    ],
-  });
 }

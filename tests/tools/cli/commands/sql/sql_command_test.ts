@@ -302,6 +302,156 @@ describe("raft sql", () => {
   });
 });
 
+describe("the output of raft sql", () => {
+  /** 160 of these rows exceed the response limit. */
+  const WIDE = "printf('%.*c', 100000, 'x')";
+  const numbers = (limit = 160) =>
+    `WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT ${limit})`;
+  const FILL = `${numbers()} INSERT INTO t SELECT i FROM n`;
+  const LARGE = `SELECT a, ${WIDE} b FROM t`;
+  const shortened = (text: string) => text.replace(/x{100}x*/g, (run) => `<${run.length}>`);
+
+  test("quotes CSV, and escapes formulas but no numbers", async (bench) => {
+    const select = `SELECT '=1' "@a", ' +x' b, -1 c, '-1.50' d, NULL e, '' f, 'a,"' || char(10) g`;
+    const expected = `'@a,b,c,d,e,f,g\n'=1,' +x,-1,-1.50,,"","a,""\n"\n`;
+    assert.equal(await bench.sql("--csv", select), expected);
+    const exact = expected.replace("' +x", '" +x"').replaceAll("'", "");
+    assert.equal(await bench.sql("--csv", "--exact", select), exact);
+    assert.deepEqual(await bench.failure("--csv", "--json", select), [ExitCode.usage]);
+  });
+
+  test("imports its exact CSV without a change", async (bench) => {
+    const file = join(bench.folder, "my rows.csv");
+    const columns = "(i INTEGER, r REAL, s TEXT, b BLOB)";
+    await bench.sql(`CREATE TABLE u ${columns}; CREATE TABLE v ${columns}; INSERT INTO u VALUES
+      (9223372036854775807, 1e999, '=1;', x'00ff'), (-1, 0.1 + 0.2, '', x''), (NULL, 2, NULL, x'01'),
+      (0, 1e21, ' "é' || char(13, 10), NULL)`);
+    fs.writeFileSync(file, await bench.sql("--csv", "--exact", "SELECT * FROM u"));
+    await bench.type("BEGIN;", `.import '${file}' v`, "ROLLBACK;", `.import --csv "${file}" v`);
+    assert.equal(
+      await bench.sql("SELECT * FROM v", "--json"),
+      await bench.sql("SELECT * FROM u", "--json"),
+    );
+    const { exit } = await bench.run(["sql", `.import '${file}' v\nBEGIN; SELECT 'LOST'; COMMIT`]);
+    assert.equal(exit, ExitCode.unknownOutcome, "the script must not be repeated");
+  });
+
+  test("streams a large result in every format", async (bench) => {
+    await bench.sql(FILL);
+    const print = async (...flags: string[]) => shortened(await bench.sql(LARGE, ...flags));
+    const rows = Array.from({ length: 160 }, (_, at) => [at + 1, "<100000>"]);
+    assert.equal(await print(), rows.map((row) => `${row.join("|")}\n`).join(""));
+    assert.equal(await print("--csv"), `a,b\n${rows.join("\n")}\n`);
+    assert.deepEqual(JSON.parse(await print("--json")), { columns: ["a", "b"], rows, changes: 0 });
+    assert.deepEqual(JSON.parse(await print("--field", "rows")), rows);
+    assert.equal(await print("--field", "rows.159.0"), "160\n");
+    assert.equal((await print("-o", "table")).match(/│ \d+ +│ <100000> │/g)?.length, 160);
+  });
+
+  test("gives a large query the pragmas, counters and writes of its stream", async (bench) => {
+    const script = `CREATE TEMP TABLE other (a); PRAGMA case_sensitive_like = ON; ${FILL};
+      SELECT 'a' LIKE 'A', changes(), last_insert_rowid(), ${WIDE} FROM t`;
+    const output = await bench.sql(script, "--consistency", "stale");
+    assert.equal(shortened(output), "0|160|160|<100000>\n".repeat(160));
+  });
+
+  test("keeps the error if an export would give another result", async (bench) => {
+    await bench.sql(FILL);
+    const scripts = [
+      `DELETE FROM t RETURNING ${WIDE}`,
+      `WITH c AS (SELECT 1) DELETE FROM t RETURNING ${WIDE}`,
+      `BEGIN; ${LARGE}; COMMIT`,
+      `CREATE TEMP TABLE "T" AS SELECT -a a FROM t; ${LARGE}`,
+      `${LARGE}, pragma_foreign_keys`,
+    ];
+    for (const script of scripts) {
+      const { exit, output, errors } = await bench.run(["sql", script]);
+      assert.deepEqual([exit, output.length], [ExitCode.refused, 0], script);
+      assert.match(errors, /RESPONSE_TOO_LARGE.*fix:/s);
+    }
+    assert.equal(await bench.sql("SELECT count(*) FROM t"), "160\n");
+  });
+
+  test("leaves no file after a closed pipe, Ctrl-C or an error", async (bench) => {
+    await bench.sql(FILL);
+    const failsLate = `SELECT ${WIDE}, json(iif(a < 160, 1, '{')) FROM t`;
+    for (const [event, expected] of [["pipe", 0], ["signal", 130], ["error", 10]] as const) {
+      const host = newHost();
+      const directory = fs.mkdtempSync(`${bench.folder}/`);
+      host.files.makeTemporaryDirectory = () => Promise.resolve(directory);
+      host.standardOutput.write = () => {
+        assert.deepEqual(fs.readdirSync(directory), []);
+        host.standardOutput.readerIsGone = event === "pipe";
+        if (event !== "signal") return Promise.resolve();
+        host.signal("SIGINT");
+        return new Promise(() => {});
+      };
+      const { exit, errors } = await bench.run(["sql", failsLate], host);
+      assert.deepEqual([exit, fs.existsSync(directory)], [expected, false], errors);
+    }
+  });
+
+  test("has the output commands of sqlite3, at the prompt and in scripts", async (bench) => {
+    await bench.sql("CREATE INDEX by_a ON t (a)");
+    const select = "SELECT 1 a, 2 bb;";
+    const lines = [
+      ".headers on",
+      select,
+      ".mode csv",
+      ".indexes t",
+      ".headers off",
+      select,
+      ".mode line",
+      select,
+    ];
+    const expected = "a|bb\n1|2\nby_a\nsqlite_autoindex_t_1\n1,2\n a = 1\nbb = 2\n\n";
+    assert.equal((await bench.type(...lines)).output, expected);
+    assert.equal(await bench.sql(lines.join("\n")), expected);
+    assert.match((await bench.run(["sql", `.timer on\n${select}`])).errors, /\d\.\d{3} s/);
+    for (const bad of [".mode xml", ".headers", ".timer maybe", ".import file", ".read"]) {
+      assert.equal((await bench.run(["sql", bad])).exit, ExitCode.usage, bad);
+    }
+  });
+
+  test("reads nested files, and stops at their first error", async (bench) => {
+    const [outer, inner] = [join(bench.folder, "outer"), join(bench.folder, "inner")];
+    fs.writeFileSync(inner, "\ufeffINSERT INTO t VALUES (1)", "utf16le");
+    fs.writeFileSync(outer, `.read ${inner}\nSELECT a FROM t;\n.quit\nSELECT 9;`);
+    assert.equal(await bench.sql(`BEGIN;\n.read ${outer}\nROLLBACK`), "1\n");
+    assert.equal(
+      (await bench.type(`.read ${outer}`, `.read ${outer}`, "SELECT 2;")).output,
+      "1\n2\n",
+    );
+    assert.match((await bench.run(["sql", `.read ${outer}`])).errors, /line 1 of \S*inner:/);
+    fs.writeFileSync(inner, `.read ${outer}`);
+    assert.deepEqual(await bench.failure(`.read ${outer}`), [ExitCode.usage]);
+  });
+
+  test("completes tables, columns and commands", async (bench) => {
+    await bench.sql(
+      `CREATE TABLE notes (name, "no more", "n\x1b"); CREATE VIEW broken AS SELECT * FROM gone`,
+    );
+    const expected = {
+      "SELECT * FROM N": ["notes"],
+      "SELECT n": ['"no more"', "name", "notes"],
+      'SELECT "no m': ['"no more"'],
+      "SELECT t.": ["a"],
+      ".i": ["import", "indexes"],
+    };
+    const found: Record<string, readonly string[]> = {};
+    const host = newHost();
+    host.standardInput.isTerminal = true;
+    host.openLineEditor = async (editor: LineEditorOptions) => {
+      for (const line of Object.keys(expected)) {
+        found[line] = (await editor.complete(line)).candidates;
+      }
+      return { close: () => {}, prompt: editor.onClose };
+    };
+    await bench.run(["sql"], host);
+    assert.deepEqual(found, expected);
+  });
+});
+
 describe("raft sql import", () => {
   test("includes the WAL, keeps rowids, and leaves the source unchanged", async (bench) => {
     for (const pageBytes of [512, 4096, 65536]) {

@@ -2,11 +2,11 @@
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { describe, it } from "node:test";
+import { toExecutableSql } from "../../../../../src/tools/cli/commands/sql/dot_commands.ts";
 import {
   readStatements,
   type Statement,
   StatementReader,
-  toExecutableSql,
 } from "../../../../../src/tools/cli/commands/sql/statement_reader.ts";
 
 async function read(bytes: Uint8Array, size: number): Promise<Statement[]> {

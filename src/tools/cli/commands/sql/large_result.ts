@@ -1,0 +1,250 @@
+/**
+ * Prints the result of a query that exceeds the response limit, by running the query on a temporary
+ * export. Paging would repeat the query for each page, and could lose or repeat rows.
+ *
+ * @module
+ */
+import { counted } from "../../../../base/counted.ts";
+import { FileError } from "../../../../base/runtime/runtime.ts";
+import {
+  type NativeDatabase,
+  prepareNative,
+  sqliteQuirks,
+  type SqlValue,
+} from "../../../../base/runtime/shared/node_sqlite.ts";
+import { formatSize } from "../../../../core/config/units.ts";
+import type { Session } from "../../../../stores/sql/protocol/baton.ts";
+import { Tokenizer, unquote } from "../../../../stores/sql/protocol/tokenizer.ts";
+import { openNative } from "../../../../stores/sql/sqlite/open_native.ts";
+import { requireSqlite } from "../../../../stores/sql/sqlite/start_process.ts";
+import { parseStatement } from "../../../../stores/sql/sqlite/statement.ts";
+import { canWrap, unwrapRows, wrapQuery } from "../../../../stores/sql/sqlite/wrapped_query.ts";
+import type { CommandContext } from "../../command.ts";
+import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
+import { NoSuchFieldError } from "../../format/json.ts";
+import { withProgress } from "../../output/progress_bar.ts";
+import { streamMachineState } from "../snapshot/open_download.ts";
+import { type Display, printRows } from "./print_rows.ts";
+import { writeDatabase } from "./write_database.ts";
+import { asFailure, interruptedFailure } from "./sql_failure.ts";
+import { decodeCell } from "./sql_result.ts";
+import type { SqlStream } from "./sql_stream.ts";
+
+const BATCH_BYTES = 64 * 1024;
+const CELL_BYTES = 16;
+/** Signals and timers are handled only between turns of the event loop. */
+const TURN_MS = 50;
+const PROGRESS_ROWS = 250_000;
+/** The other pragmas of a stream cannot change the rows of a query. */
+const QUERY_PRAGMAS = ["automatic_index", "case_sensitive_like", "reverse_unordered_selects"];
+const CONNECTION_TABLE = /^(pragma_|sqlite_temp_)/;
+const READ_IN_PARTS = "read the rows in parts: WHERE id > LAST_ID ORDER BY id LIMIT 10000";
+const NEEDS_SPACE = "set TMPDIR to a writable directory with free space for the whole database";
+
+interface LargeQuery {
+  readonly sql: string;
+  /** The error of the server, which is reported if an export cannot answer the query. */
+  readonly failure: CommandFailure;
+  readonly stream: SqlStream;
+  /** The state of the stream before the query. */
+  readonly session: Session | null;
+  readonly display: Display;
+  readonly signal: AbortSignal;
+  readonly deadlineMs: number;
+}
+
+function refusal({ failure }: LargeQuery, why: string, ...fix: string[]): CommandFailure {
+  return new CommandFailure(failure.message, { ...failure, why: [why], fix });
+}
+
+/** Throws unless an export gives the same rows as the stream. */
+async function checkQuery(query: LargeQuery): Promise<void> {
+  const { sql, stream, session, signal } = query;
+  const { kind } = parseStatement(sql);
+  if (kind === "change") {
+    const fix = "remove RETURNING, or change fewer rows in each statement";
+    throw refusal(query, "the statement was rolled back", fix);
+  }
+  if (stream.isInTransaction) {
+    const fix = "run the query outside a transaction, where its result can have any size";
+    throw refusal(query, "the query is part of a transaction", fix, READ_IN_PARTS);
+  }
+  if (kind !== "query" || session === null) throw query.failure;
+  const temporary = new Set<SqlValue>();
+  if (session.hasLocalState) {
+    const list = "SELECT name FROM temp.sqlite_schema UNION VALUES ('temp')";
+    const { results, failure } = await stream.run([list], { signal });
+    if (failure !== null) throw failure;
+    for (const [name] of results[0]!.rows) temporary.add(String(decodeCell(name!)).toLowerCase());
+  }
+  const tokens = new Tokenizer(sql);
+  for (let token = tokens.next(); token !== ""; token = tokens.next()) {
+    const name = unquote(token).toLowerCase();
+    if (!temporary.has(name) && !CONNECTION_TABLE.test(name)) continue;
+    const why = `the query cannot run on an export, because ${token} belongs to this connection`;
+    throw refusal(query, why, "use an ordinary table or a WITH clause instead", READ_IN_PARTS);
+  }
+}
+
+export async function printLargeResult(context: CommandContext, query: LargeQuery): Promise<void> {
+  await checkQuery(query);
+  if (context.host.standardOutput.readerIsGone) return;
+  context.info("the result is too large for one response, so the query runs on a temporary export");
+  if (/'localtime'/i.test(query.sql)) {
+    context.warn("warning: 'localtime' uses this machine's time zone");
+  }
+  const { clock } = await context.runtime();
+  const failExport = (error: unknown): Promise<never> =>
+    Promise.reject(exportFailure(query, error));
+  const directory = await context.host.files.makeTemporaryDirectory("raft-query-").catch(
+    failExport,
+  );
+  const stop = new AbortController();
+  const interrupt = (): void => stop.abort(interruptedFailure("the output is incomplete"));
+  const expire = (): void =>
+    stop.abort(
+      refusal(query, "--timeout has expired, so the output is incomplete", "raise --timeout"),
+    );
+  const remainingMs = Math.max(0, query.deadlineMs - context.host.nowMs());
+  const timer = remainingMs < Infinity ? clock.setTimer(expire, remainingMs) : null;
+  if (query.signal.aborted) interrupt();
+  query.signal.addEventListener("abort", interrupt);
+  const stoppable = { ...query, signal: stop.signal };
+  let database: NativeDatabase | undefined;
+  try {
+    database = await openExport(context, directory, stoppable).catch(failExport);
+    stop.signal.throwIfAborted();
+    const stopped = new Promise<never>((_, reject) =>
+      stop.signal.addEventListener("abort", reject)
+    );
+    // A write to a slow reader cannot be cancelled.
+    await Promise.race([printQuery(context, database, stoppable), stopped]);
+  } catch (error) {
+    throw stop.signal.reason ?? error;
+  } finally {
+    if (timer !== null) clock.clearTimer(timer);
+    query.signal.removeEventListener("abort", interrupt);
+    database?.close();
+    context.host.files.removeDirectory(directory);
+  }
+}
+
+function exportFailure(query: LargeQuery, error: unknown): CommandFailure {
+  const { message, fix } = asFailure(error);
+  const advice = error instanceof FileError ? [NEEDS_SPACE] : fix;
+  return refusal(query, `the temporary export failed: ${message}`, ...advice, READ_IN_PARTS);
+}
+
+/** The file is unlinked while it is still empty, so even a killed process leaves no data behind. */
+async function openExport(
+  context: CommandContext,
+  directory: string,
+  { stream, signal }: LargeQuery,
+): Promise<NativeDatabase> {
+  const { timeoutMs, consistency: { maxAgeMs } } = context.globals;
+  requireSqlite();
+  const [{ files }, cluster] = [await context.runtime(), await context.cluster()];
+  const freeBytes = await files.freeBytes(directory) ?? Infinity;
+  const path = `${directory}/export`;
+  const file = await files.open(path, "create");
+  const database = openNative(path, [], { readOnly: true });
+  let position = 0;
+  const write = (chunk: Uint8Array): Promise<void> => {
+    signal.throwIfAborted();
+    file.write([chunk], position);
+    position += chunk.length;
+    return Promise.resolve();
+  };
+  try {
+    await files.remove(path);
+    // A stale snapshot has no limit on its age.
+    const consistency = stream.isStale && maxAgeMs === 0 ? "stale" : "linearizable";
+    const download = await cluster.openSnapshot({ consistency, timeoutMs, signal });
+    signal.addEventListener("abort", () => download.close());
+    await withProgress(context, "exporting", (progress) => {
+      const { totalBytes } = download.source;
+      if (totalBytes > freeBytes) {
+        const message = `it needs ${formatSize(totalBytes)}, and ${formatSize(freeBytes)} is free`;
+        throw new CommandFailure(message, { exit: ExitCode.refused, fix: [NEEDS_SPACE] });
+      }
+      const state = streamMachineState(download, progress);
+      return writeDatabase(state, { write }, { replay: (pages) => pages, onKeys: () => {} });
+    }).finally(() => download.close());
+    return database;
+  } catch (error) {
+    database.close();
+    throw error;
+  } finally {
+    await file.close();
+  }
+}
+
+async function printQuery(
+  context: CommandContext,
+  database: NativeDatabase,
+  query: LargeQuery,
+): Promise<void> {
+  const { sql, display, signal } = query;
+  const { pragmas, counters } = query.session!;
+  for (const [name, value] of pragmas) {
+    if (QUERY_PRAGMAS.includes(name)) database.exec(`PRAGMA ${name} = ${value}`);
+  }
+  database.function("last_insert_rowid", () => counters.lastInsertRowid);
+  database.function("changes", () => counters.changes);
+  database.function("total_changes", () => counters.totalChanges);
+  try {
+    const prepared = prepareNative(database, sql);
+    const columns = prepared.columns().map(({ name }) => name);
+    const { iterateHidesErrors, truncatesText } = sqliteQuirks();
+    const isWrapped = (iterateHidesErrors || truncatesText) && canWrap(sql);
+    if (iterateHidesErrors && !isWrapped) throw new Error("Deno cannot stream a compound query");
+    const rows = isWrapped
+      ? unwrapRows(prepareNative(database, wrapQuery(sql, columns.length)), [])
+      : prepared.iterate();
+    const batches = inBatches(context, rows, signal);
+    await printRows(context, { columns, batches, changes: 0 }, display);
+  } catch (error) {
+    if (error instanceof FileError || error instanceof NoSuchFieldError) throw error;
+    const { message } = error as Error;
+    const fix = /^no such (module|function|collation|table|tokenizer)/.test(message)
+      ? ["if the query needs an extension, load it in sqlite3 after: raft sql export FILE"]
+      : /disk/.test(message)
+      ? [NEEDS_SPACE]
+      : [];
+    const why = `the query failed on the export, so the output is incomplete: ${message}`;
+    throw refusal(query, why, ...fix, READ_IN_PARTS);
+  }
+}
+
+/** Ends early if the output pipe is closed. */
+async function* inBatches(
+  context: CommandContext,
+  rows: Iterable<SqlValue[]>,
+  signal: AbortSignal,
+): AsyncGenerator<SqlValue[][], void> {
+  const { host } = context;
+  const { clock } = await context.runtime();
+  const batch: SqlValue[][] = [];
+  let [count, bytes, turnEndMs] = [0, 0, host.nowMs() + TURN_MS];
+  for (const row of rows) {
+    batch.push(row);
+    for (const cell of row) {
+      const hasLength = typeof cell === "string" || cell instanceof Uint8Array;
+      bytes += CELL_BYTES + (hasLength ? cell.length : 0);
+    }
+    count += 1;
+    if (count % PROGRESS_ROWS === 0 && !host.standardOutput.isTerminal) {
+      context.info(`${counted(count, "row")} so far`);
+    }
+    if (host.nowMs() > turnEndMs) {
+      await new Promise<void>((resolve) => clock.setTimer(resolve, 1));
+      turnEndMs = host.nowMs() + TURN_MS;
+    }
+    signal.throwIfAborted();
+    if (bytes < BATCH_BYTES) continue;
+    yield batch.splice(0);
+    if (host.standardOutput.readerIsGone) return;
+    bytes = 0;
+  }
+  yield batch;
+}

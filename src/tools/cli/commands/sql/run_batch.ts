@@ -1,0 +1,101 @@
+/**
+ * Runs statements and dot commands, for both scripts and the prompt.
+ *
+ * @module
+ */
+import type { CommandContext } from "../../command.ts";
+import type { CommandFailure } from "../../errors/exit_codes.ts";
+import { changeDisplay, importArguments, toExecutableSql } from "./dot_commands.ts";
+import { type Display, printResult } from "./print_rows.ts";
+import { asFailure } from "./sql_failure.ts";
+import type { RunOptions, SqlStream } from "./sql_stream.ts";
+import { isValidText, type Statement } from "./statement_reader.ts";
+
+/** Larger statements are sent alone, so that a batch stays below the size limit of a request. */
+const BATCHED_LENGTH_MAX = 64 * 1024;
+
+/**
+ * True for the inserts that make up most of a dump. Other statements are sent alone, because the
+ * limits on time and result size apply to a whole request.
+ */
+function isSmallInsert(statement: Statement): boolean {
+  const { keyword, text } = statement;
+  return keyword === "INSERT" && text.length <= BATCHED_LENGTH_MAX && isValidText(statement) &&
+    !/\b(SELECT|RETURNING)\b/i.test(text.replace(/'[^']*'/g, ""));
+}
+
+/** The caller must run each batch before it takes the next one. */
+export function* splitBatches(
+  statements: readonly Statement[],
+  isInTransaction: () => boolean,
+): Generator<Statement[], void> {
+  for (let end = 0; end < statements.length;) {
+    const start = end++;
+    // Outside a transaction, a lost response would not show which inserts were committed.
+    if (isInTransaction() && isSmallInsert(statements[start]!)) {
+      while (end < statements.length && isSmallInsert(statements[end]!)) end += 1;
+    }
+    yield statements.slice(start, end);
+  }
+}
+
+interface BatchOptions {
+  readonly stream: SqlStream;
+  readonly display: Display;
+  readonly request: RunOptions & { readonly signal: AbortSignal };
+}
+
+interface BatchOutcome {
+  /** The number of statements before the first error. */
+  readonly finished: number;
+  readonly failure: CommandFailure | null;
+  readonly changes: number;
+  /** A separate step, because the caller must record a commit even if printing fails. */
+  print(): Promise<void>;
+}
+
+const DONE: BatchOutcome = { finished: 1, failure: null, changes: 0, print: async () => {} };
+
+const failed = (error: unknown): BatchOutcome => ({
+  ...DONE,
+  finished: 0,
+  failure: asFailure(error),
+});
+
+export async function runBatch(
+  context: CommandContext,
+  batch: readonly Statement[],
+  { stream, display, request }: BatchOptions,
+): Promise<BatchOutcome> {
+  const first = batch[0]!;
+  const { signal } = request;
+  if (changeDisplay(context, first, display)) return DONE;
+  if (first.keyword === ".import") {
+    const { importCsv } = await import("./import_csv.ts");
+    return await importCsv(context, { ...importArguments(first), stream, signal })
+      .then(({ rows }) => ({ ...DONE, changes: rows }), failed);
+  }
+  const isListing = first.keyword.startsWith(".");
+  const texts = batch.map(toExecutableSql);
+  const startMs = context.host.nowMs();
+  const { session } = stream;
+  const { results, failure } = await stream.run(texts, {
+    ...request,
+    // After a result that is too large, the stream must still list its temporary tables.
+    closes: request.closes === true && !session?.hasLocalState,
+    cannotCommit: batch.length > 1,
+  });
+  const print = async (): Promise<void> => {
+    for (const result of results) await printResult(context, result, { ...display, isListing });
+    const seconds = (context.host.nowMs() - startMs) / 1_000;
+    if (display.hasTimer && !isListing) context.warn(`run time: ${seconds.toFixed(3)} s`);
+  };
+  if (!failure?.message.startsWith("RESPONSE_TOO_LARGE:")) {
+    const changes = results.reduce((sum, result) => sum + result.affected_row_count, 0);
+    return { finished: results.length, failure, changes, print };
+  }
+  const { printLargeResult } = await import("./large_result.ts");
+  const deadlineMs = startMs + (request.timeoutMs ?? Infinity);
+  const query = { sql: texts[0]!, failure, stream, session, display, signal, deadlineMs };
+  return await printLargeResult(context, query).then(() => ({ ...DONE, print }), failed);
+}
