@@ -67,7 +67,7 @@ export async function importCsv(context: CommandContext, given: ImportOptions): 
 }
 
 function withOutcome(failure: CommandFailure, table: string): CommandFailure {
-  const { message, why, fix } = failure;
+  const { message, why, fix, isRetryable } = failure;
   // Unlike a plain read, a write transaction waits until the import's transaction has ended.
   const count = `BEGIN IMMEDIATE; SELECT count(*) FROM ${quoteName(table)}; COMMIT`;
   const advice = failure.applied === "unknown"
@@ -75,7 +75,7 @@ function withOutcome(failure: CommandFailure, table: string): CommandFailure {
       why: ["either all rows or no rows were imported"],
       fix: [`before you import the file again, count the rows with this SQL: ${count}`],
     }
-    : { why: [...why, "nothing was imported"], fix };
+    : { why: [...why, "nothing was imported"], fix: isRetryable ? ["run it again", ...fix] : fix };
   return new CommandFailure(message, { ...failure, ...advice });
 }
 
