@@ -56,7 +56,7 @@ const layers: Readonly<Record<string, readonly string[]>> = {
   gateways: nodeParts,
   // The routes of the SQL store are built on the library. A key-value node loads none of them.
   sql: below(nodeParts, ["stores/sql", "gateways", "library"]),
-  pages: below(nodeParts, ["gateways"]),
+  pages: below(nodeParts, ["gateways", "stores/sql", "stores/typed"]),
   // Combines a node with the optional parts that an application requests.
   library: below(nodeParts, ["autopilot", "backup", "gateways", "pages"]),
   simulator: below(nodeParts, ["stores/typed", "autopilot", "backup", "gateways", "library"]),

@@ -428,6 +428,9 @@ const configurableSettings = configurable({
       "events and keys",
     defaultNote: "no access by token",
   })),
+  httpData: toggle({
+    summary: "With --http-token: let the token also read SQL data and typed state on the web page",
+  }),
   httpTls: toggle({
     summary: "With --http and the TLS flags: serve HTTPS only. A browser with an operator's " +
       "certificate sees events and keys without a token",

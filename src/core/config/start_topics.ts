@@ -41,6 +41,7 @@ export const startTopics: Readonly<Record<string, readonly SettingKey[]>> = {
   "Monitoring and logging": [
     "http",
     "httpToken",
+    "httpData",
     "httpTls",
     "logLevel",
     "logFormat",

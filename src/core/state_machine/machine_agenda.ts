@@ -128,6 +128,8 @@ export interface AgendaWork {
 export interface MachineAgenda {
   /** Absent if a bundled copy of release 0.4.0 has created the state machine. */
   readonly work?: AgendaWork;
+  /** Returns the state as JSON, or null if it is large. Absent before release 0.6.0. */
+  readonly smallState?: () => string | null;
   readonly notes: readonly Note[];
   /** The date at which the first timer is due, or Infinity. */
   readonly nextDueMs: number;

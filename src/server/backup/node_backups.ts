@@ -9,15 +9,18 @@ import { SNAPSHOT_SEND_BYTES_MAX } from "../../base/limits.ts";
 import type { BackedUpNode, NodeBackups } from "../node/options/node_wiring.ts";
 import { pause } from "../../base/runtime/pause.ts";
 import type { Runtime } from "../../base/runtime/runtime.ts";
+import { openArchives, periodsOf } from "./archive.ts";
 import { Archiver } from "./archiver.ts";
 import { BackupKeeper } from "./backup_keeper.ts";
-import type { Destination } from "./destination.ts";
+import type { Destination, DestinationIo } from "./destination.ts";
 import { DestinationWatch, type WatchOptions } from "./destination_watch.ts";
 import { retireCluster } from "./membership_record.ts";
-import type { OpenedSnapshot } from "./take_backup.ts";
+import { listBackups, type OpenedSnapshot } from "./take_backup.ts";
 
 /** How long to wait for the cleanup of an aborted upload after the node stops. */
 const CLEANUP_MS = 1_000;
+/** How long a list of periods is reused, because it can take 100 requests to S3. */
+const PERIODS_MS = 10_000;
 
 export interface ScheduleOptions
   extends Pick<WatchOptions, "restoreLatest" | "allowNew" | "archiveKeys" | "refusesRestore"> {
@@ -89,6 +92,7 @@ export class BackupSchedule {
       get forkRevision() {
         return watch.forkRevision;
       },
+      listPeriods: periodLister(node, io, clock),
       flushAfter: (drained, waitMs) => archive?.flushAfter(drained, waitMs) ?? drained,
       retire: () => retireCluster(destination.open(new AbortController().signal), node.cluster),
     };
@@ -100,6 +104,23 @@ export class BackupSchedule {
     void this.#tasksFinished.finally(() => done.abort());
     await pause(CLEANUP_MS, { clock: this.#options.runtime.clock, signal: done.signal });
   }
+}
+
+function periodLister(
+  { cluster }: BackedUpNode,
+  io: DestinationIo,
+  clock: Runtime["clock"],
+): NodeBackups["listPeriods"] {
+  let periods: ReturnType<NodeBackups["listPeriods"]>;
+  let expiresAtMs = -Infinity;
+  return () => {
+    if (clock.nowMs() < expiresAtMs) return periods;
+    expiresAtMs = Infinity;
+    return periods = listBackups(io, cluster.clusterName)
+      .then((all) => openArchives(io, all.filter((one) => one.clusterId === cluster.clusterId)))
+      .then((archives) => archives.flatMap(periodsOf))
+      .finally(() => expiresAtMs = clock.nowMs() + PERIODS_MS);
+  };
 }
 
 async function openNodeSnapshot(

@@ -16,6 +16,7 @@ import { type VerdictFields, verdictFields } from "../../client/health/verdict_t
 import type { NodeReadings } from "../../core/observability/node_readings.ts";
 import { isFromWitness } from "../../core/wire/messages/node_status.ts";
 import { type HttpResponse, JSON_TYPE, TEXT_TYPE } from "./http/calls.ts";
+import { publicStatus } from "./public_status.ts";
 
 /** The readings of a running node, or the reason why no node is running. */
 export type ProbedNode = NodeReadings | string;
@@ -55,7 +56,7 @@ function canServeClients({ status, raft }: NodeReadings): boolean {
 
 /** Adds this node's own reasons for not serving clients to the cluster's health. */
 function healthDocument({ status, raft }: NodeReadings): VerdictFields {
-  const fields = verdictFields(assessFromNode(status));
+  const fields = verdictFields(assessFromNode(publicStatus(status)));
   const own = [...raft?.isRestoring ? [RESTORING] : [], ...isFromWitness(status) ? [WITNESS] : []];
   const isDegraded = fields.status === "healthy" && raft?.isRestoring;
   return {

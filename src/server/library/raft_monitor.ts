@@ -36,6 +36,8 @@ export interface RaftMonitorOptions {
    * token. Default: no access by token.
    */
   readonly token?: string | (() => string | Promise<string>) | undefined;
+  /** If true, the token also grants read access to SQL data and typed state. Default: false. */
+  readonly data?: boolean | undefined;
   /**
    * Serves HTTPS on `listen` with this node certificate. A client with an operator certificate then
    * needs no token. Default: plain HTTP.
@@ -62,7 +64,7 @@ export interface RaftMonitorOptions {
 }
 
 const NAMES = [
-  ...["listen", "basePath", "token", "tls", "insecure", "logger", "runtime"],
+  ...["listen", "basePath", "token", "data", "tls", "insecure", "logger", "runtime"],
   ...["tokenName", "usage"],
 ];
 
@@ -123,6 +125,7 @@ export class RaftMonitor {
       listen,
       basePath: basePath.replace(/\/+$/, ""),
       readToken: token === undefined ? null : readToken,
+      data: options.data === true,
       tokenName: options.tokenName ?? "token",
       tls: tls && new Credentials(tls, { network, clock, files, holder: "node", logger }),
       insecure,
@@ -152,7 +155,7 @@ export class RaftMonitor {
 
 function checkMonitorOptions(options: RaftMonitorOptions): void {
   reportUnknownOptions(options, knownOptions("RaftMonitor.open", { names: NAMES }));
-  const { listen, basePath = "/", token = "", tls } = options;
+  const { listen, basePath = "/", token = "", data = false, tls } = options;
   if (listen !== undefined && (typeof listen !== "string" || splitAtPort(listen) === null)) {
     throw invalidArgument("listen", listen, "HOST:PORT");
   }
@@ -161,6 +164,10 @@ function checkMonitorOptions(options: RaftMonitorOptions): void {
   }
   if (typeof token !== "string" && typeof token !== "function") {
     throw new InvalidRequestError("Cannot use token: expected a string or a function");
+  }
+  if (typeof data !== "boolean") throw invalidArgument("data", data, "true or false");
+  if (data && options.token === undefined) {
+    throw new InvalidRequestError("Cannot use data without token: anonymous visitors see no data");
   }
   if (tls === undefined) return;
   checkTlsSource(tls);

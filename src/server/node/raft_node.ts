@@ -85,6 +85,7 @@ import type { LeaderRunner } from "./leader_runner.ts";
 import { checkNodeOptions } from "./options/check_options.ts";
 import { timingOf } from "./options/derived_options.ts";
 import type { NodeOptions } from "./options/node_options.ts";
+import type { NodeBackups } from "./options/node_wiring.ts";
 import { clientService, type Port } from "./port/port.ts";
 import { MembershipEvents } from "./status/membership_events.ts";
 import type { NodeEmitter } from "./status/node_events.ts";
@@ -609,6 +610,10 @@ export class RaftNode implements ServedNode {
   /** Excludes process memory and CPU time, which `options.usage` provides. */
   activity(): NodeActivity {
     return this.#driver?.activity() ?? NO_ACTIVITY;
+  }
+
+  get backups(): NodeBackups | null {
+    return this.#parts.backups.schedule;
   }
 
   usage(): NodeUsage {

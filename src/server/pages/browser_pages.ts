@@ -18,19 +18,21 @@
 import { unknownVerdict } from "../../client/health/verdict.ts";
 import { KeyValueClient } from "../../client/key_value/key_value_client.ts";
 import type { Proposer } from "../../client/proposer.ts";
+import type { RaftClient } from "../../client/raft_client.ts";
 import { JSON_TYPE } from "../gateways/http/calls.ts";
 import type { Clock } from "../../base/runtime/runtime.ts";
 import type { KvAccessRule } from "../../core/wire/messages/kv_messages.ts";
 import type { KeysFailure } from "../../core/wire/messages/live_keys.ts";
 import type { LiveLoad, LiveView } from "../../core/wire/messages/live_view.ts";
-import { authenticateViewer, maySeeChanges } from "./keys/key_access.ts";
-import { KeyPages } from "./keys/key_pages.ts";
+import { DataPages, type DataPagesOptions } from "./data/data_pages.ts";
+import { authenticateViewer, maySeeChanges, maySeeErrorTexts } from "./keys/key_access.ts";
+import { KeyPages, STATUSES } from "./keys/key_pages.ts";
 import { STARTING } from "../gateways/probe_pages.ts";
 import { TOKEN_NAME } from "./page_advice.ts";
 import type { PageGuard } from "./page_guard.ts";
 import type { Page, PageRequest } from "./page_server.ts";
 
-export interface BrowserPagesOptions {
+export interface BrowserPagesOptions extends Pick<DataPagesOptions, "node"> {
   readonly guard: PageGuard;
   readonly clock: Clock;
   /**
@@ -42,11 +44,13 @@ export interface BrowserPagesOptions {
   /** Returns what the node is waiting for before it can start, or null. */
   readonly waitReason?: () => string | null;
   /** Returns the client with which keys are read, or null while the node is starting. */
-  readonly client: () => Proposer | null;
+  readonly client: () => RaftClient | null;
 }
 
 /** Overrides for the view fields that a client may not see. */
-type RedactedViewFields = Partial<Pick<LiveView, "events" | "changes" | "refusal" | "takesToken">>;
+type RedactedViewFields = Partial<
+  Pick<LiveView, "events" | "changes" | "refusal" | "takesToken" | "errorTexts">
+>;
 
 const KEYS_REFUSED = "The access rules do not allow this certificate to read all keys";
 const TOKEN_REFUSED = `The access rules do not allow "${TOKEN_NAME}" to read all keys`;
@@ -69,10 +73,12 @@ export class BrowserPages {
   /** The access rules, which are read once per view. */
   readonly #accessRulesByView = new WeakMap<LiveView, Promise<readonly KvAccessRule[]>>();
   readonly #keyPages: KeyPages;
+  readonly #dataPages: DataPages;
 
   constructor(options: BrowserPagesOptions) {
     this.#options = options;
     this.#keyPages = new KeyPages({ ...options, client: () => this.#storeClient() });
+    this.#dataPages = new DataPages(options);
   }
 
   /** Returns null if the path is not a browser page. */
@@ -91,6 +97,16 @@ export class BrowserPages {
       case "/live/locks": {
         const { status, body } = await this.#keyPages.respond(path, request);
         return polledJsonPage(status, body);
+      }
+      case "/live/sql/tables":
+      case "/live/sql/rows":
+      case "/live/sql/statements":
+      case "/live/sql/restore":
+      case "/live/state":
+      case "/live/work": {
+        const document = await this.#dataPages.read(path, request);
+        const status = "code" in document ? STATUSES[document.code] : 200;
+        return polledJsonPage(status, JSON.stringify(document));
       }
       default:
         return null;
@@ -112,7 +128,10 @@ export class BrowserPages {
         takesToken: refusal.status === 401,
       }
       : await this.#withheldChanges(view, request);
-    return polledJsonPage(200, this.#serializeView(view, withheld));
+    const hidesErrors = view.errorTexts !== undefined &&
+      !await maySeeErrorTexts(request, guard, view.changes !== null);
+    const hidden = hidesErrors ? { ...withheld, errorTexts: [] } : withheld;
+    return polledJsonPage(200, this.#serializeView(view, hidden));
   }
 
   /** Serializes a view once for all clients that have the same access. */

@@ -22,7 +22,7 @@ export interface ClusterPagesOptions {
   readonly client: RaftClient;
   /** Port 0 selects a free port. */
   readonly listen: Address;
-  /** Without a token, events and keys are hidden from all clients. */
+  /** Without a token, events and data are hidden from all clients. */
   readonly token?: string;
 }
 
@@ -46,7 +46,7 @@ export async function openClusterPages(
   const watcher = new ClusterWatcher({ client, clock, servedBy: null });
   const history = new LoadHistory(clock);
   const secret = token === undefined ? null : new TextEncoder().encode(token);
-  const guard = new PageGuard(secret && (() => Promise.resolve(secret)));
+  const guard = new PageGuard(secret && (() => Promise.resolve(secret)), { data: true });
   const fault = await guard.tokenProblem();
   if (fault !== null) throw new InvalidRequestError(`Cannot use this token: ${fault}`);
   const pages = new BrowserPages({

@@ -42,6 +42,7 @@ async function pageFor(request: Request, { respond, basePath }: FetchOptions): P
   return await respond(pathname.slice(basePath.length), {
     authorization,
     query: search.slice(1),
+    signal: request.signal,
     ...originFields((name) => request.headers.get(name)),
   });
 }

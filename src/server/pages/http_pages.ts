@@ -21,6 +21,7 @@ import type { Address, NodeId } from "../../base/types.ts";
 import type { WireEvent } from "../../core/wire/messages/client_messages.ts";
 import { NamedListener } from "../node/port/named_listener.ts";
 import { BrowserPages } from "./browser_pages.ts";
+import type { DataNode } from "./data/data_pages.ts";
 import { ClusterWatcher } from "./feeds/cluster_watcher.ts";
 import { LoadHistory } from "./feeds/load_history.ts";
 import { fetchPage } from "./fetch_handler.ts";
@@ -28,7 +29,7 @@ import { NodePages } from "./node_pages.ts";
 import { cachedReader, PageGuard } from "./page_guard.ts";
 import { type Page, type PageRequest, servePages } from "./page_server.ts";
 
-interface ShownNode {
+interface ShownNode extends DataNode {
   readonly nodeId: NodeId;
   readonly address: Address;
   readonly client: RaftClient;
@@ -56,6 +57,8 @@ export interface HttpPagesOptions {
   readonly listen: Address | undefined;
   readonly basePath: string;
   readonly readToken: (() => Promise<Uint8Array>) | null;
+  /** See `RaftMonitorOptions.data`. */
+  readonly data: boolean;
   /** The name of the token in error messages. */
   readonly tokenName: string;
   /** Without credentials, the server uses plain HTTP. */
@@ -85,7 +88,7 @@ export async function openHttpPages(options: HttpPagesOptions): Promise<HttpPage
   }
   // Read the TLS files here, so that a bad file fails at startup and not on the first request.
   await tls?.read();
-  const guard = new PageGuard(readToken);
+  const guard = new PageGuard(readToken, options);
   const fault = await guard.tokenProblem();
   if (fault !== null) throw new InvalidRequestError(`Cannot use ${options.tokenName}: ${fault}`);
   let node: ShownNode | null = null;
@@ -105,11 +108,12 @@ export async function openHttpPages(options: HttpPagesOptions): Promise<HttpPage
   const browserPages = new BrowserPages({
     waitReason: () => waiting,
     // Cache the token, because each open browser tab sends several requests per second.
-    guard: new PageGuard(readToken && cachedReader(TOKEN_MS, { read: readToken, clock })),
+    guard: new PageGuard(readToken && cachedReader(TOKEN_MS, { read: readToken, clock }), options),
     clock,
     view: async (isTrusted, seen) => await watcher?.view(isTrusted, seen) ?? null,
     loadHistory: () => history.read(),
     client: () => node?.client ?? null,
+    node: () => node,
   });
   const respond = async (path: string, request: PageRequest): Promise<Page> =>
     await browserPages.respond(path, request) ?? await pages.respond(path, request);

@@ -23,6 +23,7 @@ import {
   readinessPage,
   STARTING,
 } from "../gateways/probe_pages.ts";
+import { publicStatus, publicStuckReason } from "../gateways/public_status.ts";
 import type { NodeReadings } from "../../core/observability/node_readings.ts";
 import type { ProcessUsage } from "../../base/runtime/process.ts";
 import type { Address, JsonObject, NodeId } from "../../base/types.ts";
@@ -34,6 +35,7 @@ import {
   memberLag,
   type StatusMember,
 } from "../../core/wire/messages/node_status.ts";
+import { maySeeErrorTexts } from "./keys/key_access.ts";
 import { PageGuard } from "./page_guard.ts";
 import type { PageRequest } from "./page_server.ts";
 
@@ -80,7 +82,7 @@ export class NodePages {
       case "/status":
         return this.#statusPage();
       case "/events":
-        return await this.#guard.denialResponse(request) ?? await this.#eventsPage();
+        return await this.#guard.denialResponse(request) ?? await this.#eventsPage(request);
       default:
         return {
           status: 404,
@@ -118,11 +120,16 @@ export class NodePages {
     return this.#options.hasStopped?.() ? probePage("the node has stopped") : null;
   }
 
-  async #eventsPage(): Promise<HttpResponse> {
+  async #eventsPage(request: PageRequest): Promise<HttpResponse> {
+    const hasKeys = this.#options.readings()?.keys !== null;
+    const showsErrors = await maySeeErrorTexts(request, this.#guard, hasKeys);
     const events = await this.#options.events?.() ?? [];
     return jsonPage(200, {
       events: events.map(({ number, ageMs, name, message, details }) => {
-        return { ...JSON.parse(details), number, ageMs, event: name, message };
+        const fields = JSON.parse(details);
+        const hidden = fields.stuck && !showsErrors &&
+          { reason: publicStuckReason(fields.index), thrown: "" };
+        return { ...fields, ...hidden, number, ageMs, event: name, message };
       }),
     });
   }
@@ -131,7 +138,7 @@ export class NodePages {
     const readings = this.#options.readings();
     return readings === null
       ? jsonPage(503, { error: this.#startupMessage })
-      : jsonPage(200, statusDocument(readings.status));
+      : jsonPage(200, statusDocument(publicStatus(readings.status)));
   }
 }
 

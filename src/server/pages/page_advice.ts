@@ -16,7 +16,7 @@ export const PLAIN_TOKEN_FIX = "enable HTTPS (--http-tls), listen on a loopback 
 /** The name under which access rules apply to a viewer who has the token. */
 export const TOKEN_NAME = "http-token";
 
-export const CROSS_ORIGIN = "A page on another origin may not read keys";
+export const CROSS_ORIGIN = "A page on another origin may not read data";
 
 /** `problem` is the reason why the request's certificate was not accepted. */
 export function credentialsRequiredMessage(
@@ -39,3 +39,27 @@ export function keysDeniedMessage(names: readonly string[]): string {
   return `No access rule allows ${who} to read this. An operator can add a rule with: ` +
     "raft access allow NAME read PREFIX";
 }
+
+export function dataCredentialsMessage(problem: string | undefined): string {
+  return `This data requires a client certificate (${
+    problem ?? "with --http-tls"
+  }), or the token ` +
+    "of a node that runs with --http-token FILE and --http-data (in a program: token and data)";
+}
+
+export function sqlDeniedMessage(callers: readonly { readonly name: string }[]): string {
+  const who = callers.map(({ name }) => JSON.stringify(name)).join(" or ");
+  return `No access rule allows ${who} to read the database. An operator can add a rule with: ` +
+    "raft access allow NAME read --sql";
+}
+
+export const OPERATORS_ONLY =
+  "This list requires an operator certificate, on a node with --http-tls";
+
+export const ONLY_QUERIES = "This page runs only queries that read. To change data, use raft sql";
+
+export const NO_BACKUPS =
+  "This node takes no backups. Open the page of a server that runs with --backup";
+
+export const NO_TYPED_STATE =
+  "This needs a typed state machine, and a leader of release 0.6 or later";

@@ -22,11 +22,14 @@ import type { PageRequest } from "./page_server.ts";
 const TOKEN_CHARACTERS_MIN = 16;
 
 export class PageGuard {
+  /** True if the token also grants access to SQL, typed state and error texts. */
+  readonly tokenReadsData: boolean;
   readonly #readToken: (() => Promise<Uint8Array>) | null;
 
   /** If `readToken` is null, only a client certificate grants access. */
-  constructor(readToken: (() => Promise<Uint8Array>) | null) {
+  constructor(readToken: (() => Promise<Uint8Array>) | null, { data = false } = {}) {
     this.#readToken = readToken;
+    this.tokenReadsData = data && readToken !== null;
   }
 
   /** Returns the reason why the configured token is unusable, or null. */

@@ -50,6 +50,8 @@ export interface PageRequest {
   readonly isCrossOrigin?: true;
   /** Set if the request has a certificate, but names a host that may not be this server. */
   readonly hostProblem?: string;
+  /** Aborted when the client has gone. */
+  readonly signal?: AbortSignal;
 }
 
 /**
@@ -278,6 +280,7 @@ class PageConnection implements ByteStreamHandler {
       return await this.#options.respond(path, {
         authorization,
         query,
+        signal: exchange.signal,
         ...certificate && { certificate },
         ...originFields((name) => exchange.header(name)),
         ...tls && this.#stream.certificate && checkHostHeader(exchange.header("host"), tls),

@@ -43,6 +43,8 @@ import {
   idOf,
   type Timer,
 } from "./state/agenda.ts";
+import { smallStateJson } from "./state/small_state.ts";
+import type { StateStore } from "./state/state_store.ts";
 import { decodeStoredInput } from "./agenda_requests.ts";
 import { WorkCommands } from "./agenda_work.ts";
 import type { CommandStamps } from "./command_stamps.ts";
@@ -73,16 +75,18 @@ interface FinishedItem {
 export class AgendaCommands implements MachineAgenda {
   readonly timerCommand: Uint8Array = encodeRequest(INTERNAL, "timer");
   readonly work: WorkCommands;
+  readonly smallState: () => string | null;
   readonly #agenda: Agenda;
   readonly #operations: OperationTable;
   readonly #stamps: CommandStamps;
   #effectOverrides: EffectFunctions | null = null;
 
-  constructor(agenda: Agenda, operations: OperationTable, stamps: CommandStamps) {
-    this.#agenda = agenda;
+  constructor(store: StateStore, operations: OperationTable, stamps: CommandStamps) {
+    this.#agenda = store.agenda;
     this.#operations = operations;
     this.#stamps = stamps;
-    this.work = new WorkCommands(agenda, stamps);
+    this.work = new WorkCommands(store.agenda, stamps);
+    this.smallState = () => smallStateJson(store.root);
   }
 
   get nextDueMs(): number {

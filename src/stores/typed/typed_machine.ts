@@ -179,7 +179,7 @@ export class TypedMachine implements HookedStateMachine {
     // Without a stamp, a migration that schedules a timer would leave every node stuck.
     this.stamping.needsUpgradeStamp = parts.migrations.size > 0;
     this.watches = new LiveQueries(this.#store, this.#runLiveQuery.bind(this));
-    this.agenda = new AgendaCommands(this.#store.agenda, this.#operations, this.stamping);
+    this.agenda = new AgendaCommands(this.#store, this.#operations, this.stamping);
     this.#agendaRequests = new AgendaRequests(this.#store.agenda, this.#operations);
     const functions = this.#agendaRequests.contextFunctions(parts.operations);
     this.#contextPrototypes = {

@@ -8,6 +8,20 @@ const TOKEN = "a-token-of-many-characters";
 const readToken = () => Promise.resolve(new TextEncoder().encode(TOKEN));
 
 describe("BrowserPages", () => {
+  it("includes error texts in /live only for a viewer who may read data", async () => {
+    const view = { look: 1, errorTexts: ["secret"], changes: null } as unknown as LiveView;
+    for (const [data, token] of [[true, TOKEN], [false, TOKEN], [true, ""]] as const) {
+      const page = await new BrowserPages({
+        guard: new PageGuard(readToken, { data }),
+        clock: { wallMs: () => 0 } as never,
+        loadHistory: () => ({ intervalMs: 1, samples: [] }),
+        client: () => null,
+        view: () => Promise.resolve(view),
+      }).respond("/live", { authorization: `Bearer ${token}` });
+      assert.equal(page!.body.includes("secret"), data && token === TOKEN);
+    }
+  });
+
   it("serializes each /live response only once per access level", async () => {
     let written = 0;
     const notes = { toJSON: () => [`written ${written += 1} times`] };

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { NodePages } from "../../../src/server/pages/node_pages.ts";
+import { PageGuard } from "../../../src/server/pages/page_guard.ts";
 import type { NodeReadings } from "../../../src/core/observability/node_readings.ts";
 import { UNKNOWN_WITNESS } from "../../../src/server/node/status/witness_watch.ts";
 import { memberOf } from "../../tools/cli/fake_status.ts";
@@ -28,6 +29,38 @@ async function healthOf(readings: NodeReadings | null): Promise<[number, string,
 }
 
 describe("NodePages", () => {
+  it("hides the application's error texts from the public routes", async () => {
+    const pages = pagesOf(nodeReadings({
+      status: {
+        stuck: [{ nodeId: 1, index: 7, reason: "a secret", passed: [] }],
+        alarms: [{ nodeId: 1, index: 7, message: "Node 1 is stuck. a secret" }],
+        notes: ["secret input"],
+        warnings: ["secret field"],
+        noteCodes: ["migration_failed", "field_missing"],
+      },
+    }));
+    for (const path of ["/status", "/health"]) {
+      const { body } = await pages.respond(path);
+      assert.match(body, /migration_failed/);
+      assert.doesNotMatch(body, /secret/);
+    }
+  });
+
+  it("shows an error text in /events to the token only with the option data", async () => {
+    const token = "a-token-of-many-characters";
+    const details = JSON.stringify({ stuck: true, index: 7, reason: "secret" });
+    for (const data of [false, true]) {
+      const { body } = await new NodePages({
+        guard: new PageGuard(() => Promise.resolve(new TextEncoder().encode(token)), { data }),
+        events: () =>
+          Promise.resolve([{ number: 1, ageMs: 0, name: "alarm", message: "", details }]),
+        readings: () => nodeReadings({ keys: null }),
+        usage: () => null,
+      }).respond("/events", { authorization: `Bearer ${token}` });
+      assert.equal(body.includes("secret"), data);
+    }
+  });
+
   it("returns 200 from /health while the node serves, and lists any problems", async () => {
     assert.deepEqual(await healthOf(nodeReadings()), [200, "healthy", []]);
     const notes = ["no room for more of the log"];

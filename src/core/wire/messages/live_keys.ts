@@ -98,7 +98,14 @@ export interface LiveLocks {
 
 /** The response for a failed request. */
 export interface KeysFailure {
-  readonly code: "unauthorized" | "denied" | "invalid" | "no_store" | "busy" | "unavailable";
+  readonly code:
+    | "unauthorized"
+    | "denied"
+    | "invalid"
+    | "no_store"
+    | "busy"
+    | "unavailable"
+    | "cancelled";
   readonly message: string;
   /** For `unauthorized`: true if a token could grant access. */
   readonly takesToken?: boolean;

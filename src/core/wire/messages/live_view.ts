@@ -113,6 +113,8 @@ export interface LiveView {
   /** Human-readable messages about problems that an operator must fix. */
   readonly alarms: readonly string[];
   readonly notes: readonly string[];
+  /** The details that `alarms` and `notes` omit. Empty if the viewer may not read them. */
+  readonly errorTexts?: readonly string[];
   /** Recent events, newest last. Null if the viewer is not authorized. */
   readonly events: readonly LiveEvent[] | null;
   /**

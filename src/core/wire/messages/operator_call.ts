@@ -13,8 +13,9 @@ const MARKER = 1;
 const CALL_BYTES_MAX = 256 * 1024;
 
 export const LIST_WORK = "list_work";
+export const READ_STATE = "read_state";
 /** The actions that change nothing. Every other action is audited under its own name. */
-export const READ_ACTIONS: readonly string[] = [LIST_WORK, "list_sql"];
+export const READ_ACTIONS: readonly string[] = [LIST_WORK, READ_STATE, "list_sql"];
 
 export interface OperatorCall {
   readonly action: string;

@@ -203,6 +203,8 @@ export interface NodeBackups {
   readonly forkRevision: number;
   /** Waits for `drained`, and then up to `waitMs` for the last changes to be archived. */
   flushAfter(drained: Promise<void>, waitMs: number): Promise<void>;
+  /** Lists the periods that a restore can reach, oldest first. The list can be some seconds old. */
+  listPeriods(): Promise<readonly Record<"from" | "to", { index: number; time: string }>[]>;
   /** Marks this cluster as retired at the backup destination. Deletes nothing. */
   retire(): Promise<void>;
 }

@@ -29,6 +29,7 @@ import {
   type NodeStatus,
   type StatusMember,
 } from "../../../core/wire/messages/node_status.ts";
+import { privateTexts, publicStatus } from "../../gateways/public_status.ts";
 import { ChangeFeed } from "./change_feed.ts";
 import { EventFeed } from "./event_feed.ts";
 import { nonWitnessNotes, witnessViewFields } from "./live_witness.ts";
@@ -285,7 +286,9 @@ export class ClusterWatcher {
       status !== null && this.#isReachable(address) ? status : []
     );
     const unique = new Map(responding.map((status) => [status.nodeId, status])).values();
-    const statuses = [...unique].sort((a, b) => a.nodeId - b.nodeId);
+    const full = [...unique].sort((a, b) => a.nodeId - b.nodeId);
+    const errorTexts = [...new Set(full.flatMap((status) => [...privateTexts(status).keys()]))];
+    const statuses = full.map(publicStatus);
     const leader =
       statuses.filter(({ role }) => role === "leader").sort((a, b) => b.term - a.term)[0];
     const { witness, alarms } = witnessViewFields(statuses);
@@ -310,6 +313,7 @@ export class ClusterWatcher {
       notes: statuses.flatMap((status) =>
         nonWitnessNotes(status).map((note) => `node ${status.nodeId}: ${note}`)
       ),
+      ...(errorTexts.length > 0 && { errorTexts }),
       events: this.#eventFeed.events,
       changes: this.#hasKeyValueStore ? this.#changeFeed.changes : null,
       refusal: null,
@@ -321,7 +325,9 @@ export class ClusterWatcher {
   get #probes(): MemberProbeResult[] {
     const { observations } = this.#options.client;
     const probes = [...this.#targets].map(([address, { status }]): MemberProbeResult => {
-      if (this.#isReachable(address)) return { address, id: status!.nodeId, status, failure: null };
+      if (this.#isReachable(address)) {
+        return { address, id: status!.nodeId, status: publicStatus(status!), failure: null };
+      }
       const seen = observations.find((one) => one.address === address && !one.reached);
       return { address, id: null, status: null, failure: seen?.failure ?? OVERDUE };
     });

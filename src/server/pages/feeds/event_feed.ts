@@ -57,6 +57,8 @@ export class EventFeed {
 }
 
 function toLiveEvent({ timeMs, event, message, fields }: ClusterEvent): LiveEvent {
+  // Not every viewer of events may read the application's error text.
+  if (event === "alarm") message = message.replace(/(?<= is stuck)\. .*/s, "");
   const nodes = NODE_FIELDS.map((name) => fields[name]).filter((id) => typeof id === "number");
   return {
     key: `${timeMs} ${message}`,

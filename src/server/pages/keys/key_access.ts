@@ -1,5 +1,5 @@
 /**
- * Decides which keys a viewer of the live page may read.
+ * Decides which keys and other data a viewer of the live page may read.
  *
  * The page's server reads keys with the node's own client, which is exempt from access rules. It
  * must therefore apply the rules itself. It reads them through that client too, because a witness
@@ -11,7 +11,12 @@ import type { Caller } from "../../../core/wire/messages/hello.ts";
 import type { KvAccessRule } from "../../../core/wire/messages/kv_messages.ts";
 import { rulesFor } from "../../../stores/key_value/key_value_rules.ts";
 import { callerOf, isNodeCertificate } from "../../node/clients/caller.ts";
-import { credentialsRequiredMessage, CROSS_ORIGIN, TOKEN_NAME } from "../page_advice.ts";
+import {
+  credentialsRequiredMessage,
+  CROSS_ORIGIN,
+  dataCredentialsMessage,
+  TOKEN_NAME,
+} from "../page_advice.ts";
 import type { PageGuard } from "../page_guard.ts";
 import type { PageRequest } from "../page_server.ts";
 
@@ -30,8 +35,8 @@ export async function authenticateViewer(request: PageRequest, guard: PageGuard)
   if (request.isCrossOrigin) return { callers: [], hasToken: false, refusal: CROSS_ORIGIN };
   const hasToken = await guard.hasToken(request);
   const callers: Caller[] = hasToken ? [{ name: TOKEN_NAME, role: "reader" }] : [];
-  const { certificate, hostProblem } = request;
-  const problem = certificate && "reason" in certificate ? certificate.reason : hostProblem;
+  const { certificate } = request;
+  const problem = certificateProblem(request);
   if (certificate && !("reason" in certificate) && problem === undefined) {
     const caller = callerOf(certificate)!;
     callers.push(isNodeCertificate(certificate, []) ? { ...caller, role: "operator" } : caller);
@@ -40,6 +45,35 @@ export async function authenticateViewer(request: PageRequest, guard: PageGuard)
     ? null
     : credentialsRequiredMessage(guard.acceptsToken, problem);
   return { callers, hasToken, refusal };
+}
+
+/** For SQL and typed state, the token counts only if the node's options allow it. */
+export async function authenticateDataViewer(
+  request: PageRequest,
+  guard: PageGuard,
+): Promise<Viewer> {
+  if (guard.tokenReadsData || request.isCrossOrigin) {
+    return await authenticateViewer(request, guard);
+  }
+  const viewer = await authenticateViewer({ ...request, authorization: "" }, guard);
+  return {
+    ...viewer,
+    refusal: viewer.refusal && dataCredentialsMessage(certificateProblem(request)),
+  };
+}
+
+/** A cluster with keys can have access rules, which a failed node cannot read. */
+export async function maySeeErrorTexts(
+  request: PageRequest,
+  guard: PageGuard,
+  hasKeys: boolean,
+): Promise<boolean> {
+  const { callers } = await authenticateDataViewer(request, guard);
+  return callers.some(({ role }) => role === "operator" || !hasKeys);
+}
+
+function certificateProblem({ certificate, hostProblem }: PageRequest): string | undefined {
+  return certificate && "reason" in certificate ? certificate.reason : hostProblem;
 }
 
 /** Every rule allows reading, whatever the role of the caller. */

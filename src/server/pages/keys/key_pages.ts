@@ -40,8 +40,9 @@ const SCAN_MS = 5_000;
 const TOTAL_MS = 15_000;
 
 /** A missing token is not a 401, because the browser would then show its password dialog. */
-const STATUSES: Readonly<Record<KeysFailure["code"], number>> = {
+export const STATUSES: Readonly<Record<KeysFailure["code"], number>> = {
   invalid: 400,
+  cancelled: 400,
   unauthorized: 403,
   denied: 403,
   "no_store": 404,

@@ -66,7 +66,7 @@ export function findReferences(
   return references;
 }
 
-function buildSnapshotDocument(root: Container): object {
+export function buildSnapshotDocument(root: Container): { state: unknown; shared: unknown[] } {
   const references = findReferences(root);
   return {
     state: encodeValue(root, ["state"], references),

@@ -69,7 +69,7 @@ function storeSizeFigure(view: LiveView): KeyFigure {
   if (store === null) {
     const runsSql = view.members.some(({ status }) => status?.runsSql);
     const value = usages[0]!.databaseBytes ? formatSize(usages[0]!.databaseBytes) : "–";
-    return { title, tone, value, detail: runsSql ? "SQL database" : "Custom state machine" };
+    return { title, tone, value, detail: runsSql ? "SQL database" : "The application's state" };
   }
   const { usedBytes, quotaBytes, keys } = store;
   const value = formatSize(usedBytes);

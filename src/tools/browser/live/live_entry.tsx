@@ -7,6 +7,8 @@ import { type JSX, render } from "preact";
 import { useMemo } from "preact/hooks";
 import type { LiveView } from "../../../core/wire/messages/live_view.ts";
 import { Announcement } from "../parts/announcement.tsx";
+import { SqlView } from "./data/sql_view.tsx";
+import { StateView } from "./data/state_view.tsx";
 import { formatTimeOfDay } from "./event_panels.tsx";
 import { useFeed } from "./feed.ts";
 import { Headline } from "./headline.tsx";
@@ -18,17 +20,21 @@ import { Observer, type PageState } from "./observer.ts";
 import { Overview } from "./overview.tsx";
 import { RaftView } from "./raft_view.tsx";
 import { linkTo, useRoute } from "./route.ts";
-import { leaderOf, serverDownSituation } from "./situation.ts";
+import { leaderOf, serverDownSituation, withEndpoints } from "./situation.ts";
 import { useTabStatus } from "./tab.ts";
 import { useToken } from "./token.ts";
 import "../parts/theme.css";
 import "./live.css";
 
 /** The title of each view, by its name in the URL. */
-const VIEWS = new Map([["", "Overview"], ["raft", "Raft"], ["keys", "Keys"], [
-  "locks",
-  "Locks and jobs",
-]]);
+const VIEWS = new Map([
+  ["", "Overview"],
+  ["raft", "Raft"],
+  ["sql", "SQL"],
+  ["state", "State"],
+  ["keys", "Keys"],
+  ["locks", "Locks and jobs"],
+]);
 
 function Page(): JSX.Element {
   const [token, setToken] = useToken();
@@ -42,7 +48,13 @@ function Page(): JSX.Element {
   const current = VIEWS.has(route.view) ? route.view : "";
   const hasNoKeys = newest?.view.members
     .some(({ id, activity }) => id !== newest.view.witness?.id && activity?.usage?.store === null);
-  const views = [...VIEWS].filter(([view]) => !hasNoKeys || view === "" || view === "raft");
+  const runsSql = newest?.view.members.some(({ status }) => status?.runsSql);
+  const hidden = [
+    ...hasNoKeys ? ["keys", "locks"] : [],
+    ...runsSql ? [] : ["sql"],
+    ...hasNoKeys && !runsSql ? [] : ["state"],
+  ];
+  const views = [...VIEWS].filter(([view]) => !hidden.includes(view));
   return (
     <>
       <header class="top">
@@ -94,7 +106,12 @@ function Cluster({ pageState, isUnreachable, ...props }: ClusterProps): JSX.Elem
 
 function renderRoute(state: PageState, props: KeysProps): JSX.Element {
   const { route, token, setToken } = props;
+  const toCommand = (command: string) => withEndpoints(command, state.view);
   switch (route.view) {
+    case "sql":
+      return <SqlView {...props} toCommand={toCommand} />;
+    case "state":
+      return <StateView {...props} toCommand={toCommand} />;
     case "raft":
       return <RaftView state={state} />;
     case "keys":

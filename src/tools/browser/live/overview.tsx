@@ -36,7 +36,7 @@ export function Overview({ state, token, setToken }: OverviewProps): JSX.Element
       <div class="stack">
         <Members view={view} command={withEndpoints("raft member ls", view)} />
         <Problems {...situation} />
-        <Notes notes={otherNotes(view)} />
+        <Notes notes={[...view.errorTexts ?? [], ...otherNotes(view)]} />
         <LastHour />
       </div>
       <ClusterPanel {...{ state, selected, setSelected }} />

@@ -14,6 +14,7 @@ export interface Route {
   readonly key: string;
   /** The revision before which the history of the key starts. */
   readonly before: string;
+  readonly table: string;
 }
 
 export function useRoute(): Route {
@@ -39,5 +40,6 @@ function readRoute(): Route {
     after: field("after"),
     key: field("key"),
     before: field("before"),
+    table: field("table"),
   };
 }

@@ -16,3 +16,17 @@ export async function screenshot(page: Page, name: string): Promise<void> {
   if (folder === undefined) return;
   await page.screenshot({ path: join(folder, `${name}_${page.viewportSize()!.width}.png`) });
 }
+
+/** Saves the whole page in both themes and at both sizes. */
+export async function screenshotThemes(page: Page, name: string): Promise<void> {
+  const folder = process.env["SCREENSHOTS"];
+  if (folder === undefined) return;
+  for (const screen of SCREENS) {
+    await page.setViewportSize(screen);
+    for (const colorScheme of ["light", "dark"] as const) {
+      await page.emulateMedia({ colorScheme });
+      const path = join(folder, `${name}_${colorScheme}_${screen.width}.png`);
+      await page.screenshot({ path, fullPage: true });
+    }
+  }
+}

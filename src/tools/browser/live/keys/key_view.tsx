@@ -61,7 +61,7 @@ function Item(item: LiveItem): JSX.Element {
   );
 }
 
-function Value({ text, bytes, isTruncated, isBinary }: ShownValue): JSX.Element {
+export function Value({ text, bytes, isTruncated, isBinary }: ShownValue): JSX.Element {
   if (bytes === 0) return <i>empty value</i>;
   // An escaped byte makes the text longer. A copy of such a text would not be the stored value.
   const isExact = !isTruncated && new TextEncoder().encode(text).length === bytes;

@@ -1,5 +1,5 @@
 /**
- * Fetches one document of the key browser, and shows its progress or its failure. The document is
+ * Fetches one document with stored data, and shows its progress or its failure. The document is
  * not polled, so that it does not change while the user reads or selects it.
  *
  * @module
@@ -34,46 +34,95 @@ interface Result<Document> {
   readonly document: Document | KeysFailure;
 }
 
-/** Longer than the server's own limit. */
-const TIMEOUT_MS = 20_000;
+interface Loaded<Document> {
+  /** The first three fields are null while the request is running. */
+  readonly atMs: number | null;
+  readonly document: Document | null;
+  readonly failure: KeysFailure | null;
+  readonly refresh: () => void;
+  readonly cancel: () => void;
+}
 
-export function DocumentLoader<Document extends object>(
-  { route, token, setToken, path, fields, render }: DocumentLoaderProps<Document>,
-): JSX.Element {
-  const address = `${path}?${new URLSearchParams(fields)}`;
+/** Longer than the server's own limits. */
+const TIMEOUT_MS = 65_000;
+
+const CANCELLED: KeysFailure = { code: "cancelled", message: "The request was cancelled" };
+
+export function useDocument<Document extends object>(
+  address: string,
+  token: string,
+): Loaded<Document> {
   const [attempt, setAttempt] = useState(0);
   const request = JSON.stringify([address, token, attempt]);
   const [last, setLast] = useState<Result<Document> | null>(null);
+  const end = useMemo(() => new AbortController(), [request]);
+  const finish = (document: Document | KeysFailure) => {
+    if (!end.signal.aborted) setLast({ request, atMs: Date.now(), document });
+    end.abort();
+  };
   useEffect(() => {
-    const end = new AbortController();
-    void fetchDocument<Document>(address, token, end.signal).then((document) => {
-      if (!end.signal.aborted) setLast({ request, atMs: Date.now(), document });
-    });
+    void fetchDocument<Document>(address, token, end.signal).then(finish);
     return () => end.abort();
   }, [request]);
+  const { atMs = null, document = null } = last?.request === request ? last : {};
+  return {
+    atMs,
+    ...(document && "code" in document
+      ? { document: null, failure: document }
+      : { document, failure: null }),
+    refresh: () => setAttempt(attempt + 1),
+    cancel: () => finish(CANCELLED),
+  };
+}
+
+export function DocumentLoader<Document extends object>(
+  { path, fields, render, ...props }: DocumentLoaderProps<Document>,
+): JSX.Element {
+  const { route, token } = props;
+  const address = `${path}?${new URLSearchParams(fields)}`;
+  const loaded = useDocument<Document>(address, token);
+  const { document, failure } = loaded;
   useEffect(() => void scrollTo(0, 0), [address]);
-  const result = last?.request === request ? last : null;
-  const content = useMemo(() => {
-    if (result === null) return null;
-    const { document } = result;
-    return "code" in document ? <Failure failure={document} route={route} /> : render(document);
-  }, [result, route]);
-  if (result !== null && "code" in result.document && result.document.code === "unauthorized") {
-    const { message, takesToken = false } = result.document;
-    const props = { refusal: message, takesToken, token, onToken: setToken };
-    return <TokenForm title="Keys, locks and jobs" commands={[]} {...props} />;
+  const content = useMemo(() => document && render(document), [document, route]);
+  if (failure?.code === "unauthorized") {
+    return <Unauthorized title="Keys, locks and jobs" failure={failure} {...props} />;
   }
   return (
     <div class="browser">
       <div class="row tools">
         <PrefixForm key={route.prefix} route={route} />
-        <span role="status">
-          {result === null ? "Loading…" : `Read at ${formatTimeOfDay(result.atMs)}`}
-        </span>
-        <button type="button" onClick={() => setAttempt(attempt + 1)}>Refresh</button>
+        <LoadStatus {...loaded} />
       </div>
-      {content}
+      {failure ? <Failure {...failure} view={route.view} /> : content}
     </div>
+  );
+}
+
+export function LoadStatus({ atMs, failure, refresh, cancel }: Loaded<object>): JSX.Element {
+  const isLoading = atMs === null;
+  return (
+    <>
+      <span role="status">
+        {isLoading ? "Loading…" : !failure && `Read at ${formatTimeOfDay(atMs)}`}
+      </span>
+      <button type="button" onClick={isLoading ? cancel : refresh}>
+        {isLoading ? "Cancel" : "Refresh"}
+      </button>
+    </>
+  );
+}
+
+export function Unauthorized(
+  props: KeysProps & { readonly title: string; readonly failure: KeysFailure },
+): JSX.Element {
+  const { title, token, setToken, failure: { message, takesToken = false } } = props;
+  return (
+    <TokenForm
+      commands={[]}
+      refusal={message}
+      onToken={setToken}
+      {...{ title, token, takesToken }}
+    />
   );
 }
 
@@ -87,6 +136,9 @@ async function fetchDocument<Document>(
       signal: AbortSignal.any([signal, AbortSignal.timeout(TIMEOUT_MS)]),
       token,
     });
+    if (response.status === 414 || response.status === 431) {
+      return { code: "invalid", message: "The request is too long for this page: use a terminal" };
+    }
     if (response.headers.get("content-type")?.includes("json")) return await response.json();
     return { code: "unavailable", message: `The server responded with status ${response.status}` };
   } catch {
@@ -94,14 +146,11 @@ async function fetchDocument<Document>(
   }
 }
 
-function Failure(
-  { failure: { code, message, readable = [] }, route: { view } }: {
-    readonly failure: KeysFailure;
-    readonly route: Route;
-  },
+export function Failure(
+  { code, message, readable = [], view = "" }: KeysFailure & { readonly view?: string },
 ): JSX.Element {
   return (
-    <Notice kind={code === "denied" || code === "no_store" ? "note" : "alarm"}>
+    <Notice kind={["denied", "no_store", "cancelled"].includes(code) ? "note" : "alarm"}>
       <p role="alert">{message}</p>
       {readable.length > 0 && (
         <>

@@ -103,7 +103,10 @@ async function openMonitor(
   { host, globals, runtime }: CommandContext,
   { values, logger }: { readonly values: StartValues; readonly logger: LogtapeLogger },
 ): Promise<RaftMonitor | undefined> {
-  const { http: listen, httpTls, httpToken: path, insecure } = values;
+  const { http: listen, httpTls, httpToken: path, httpData: data, insecure } = values;
+  if (data && (listen === undefined || path === undefined)) {
+    throw new UsageError("Cannot use --http-data without --http and --http-token");
+  }
   if (listen === undefined) {
     if (httpTls) throw new UsageError("Cannot use --http-tls without --http");
     return undefined;
@@ -117,6 +120,7 @@ async function openMonitor(
     listen,
     tls,
     insecure,
+    data,
     logger,
     usage: () => host.usage(),
     ...(path !== undefined && {

@@ -1,0 +1,49 @@
+/**
+ * Removes the application's error texts and field names from a status, for the HTTP routes that
+ * need no credential. An exception can quote stored data.
+ *
+ * @module
+ */
+import type { WireStatus } from "../../core/wire/messages/node_status.ts";
+import type { NoteCode } from "../../core/wire/messages/note_codes.ts";
+
+type Status = Pick<WireStatus, "notes" | "warnings" | "noteCodes" | "alarms" | "stuck">;
+
+const HIDDEN_DETAILS = "the log of the node has the details";
+
+const PUBLIC_NOTES: Partial<Record<NoteCode, string>> = {
+  "migration_failed": "the new version of the state machine is not activated, because a " +
+    "migration failed in a trial run",
+  "field_missing": "the stored state lacks a field of the initial state",
+  "sql_unavailable": "The leader cannot open the SQL database",
+};
+
+export function publicStuckReason(index: unknown): string {
+  return `Cannot apply entry ${index} (${HIDDEN_DETAILS})`;
+}
+
+/** Maps each private text to its replacement. */
+export function privateTexts(status: Status): Map<string, string> {
+  const { notes, warnings = [], noteCodes = [], stuck = [] } = status;
+  const texts = new Map(stuck.map(({ reason, index }) => [reason, publicStuckReason(index)]));
+  [...notes, ...warnings].forEach((note, at) => {
+    const summary = PUBLIC_NOTES[noteCodes[at] ?? "other"];
+    if (summary !== undefined) texts.set(note, `${summary} (${HIDDEN_DETAILS})`);
+  });
+  return texts;
+}
+
+export function publicStatus<Full extends Status>(status: Full): Full {
+  // One node's reason can be the start of another's, so the longest is replaced first.
+  const texts = [...privateTexts(status)].sort(([a], [b]) => b.length - a.length);
+  if (texts.length === 0) return status;
+  const hide = (text: string): string =>
+    texts.reduce((rest, [secret, shown]) => rest.replaceAll(secret, shown), text);
+  return {
+    ...status,
+    notes: status.notes.map(hide),
+    warnings: status.warnings?.map(hide),
+    alarms: status.alarms.map((alarm) => ({ ...alarm, message: hide(alarm.message) })),
+    stuck: status.stuck?.map((node) => ({ ...node, reason: hide(node.reason) })),
+  };
+}

@@ -1,0 +1,16 @@
+/**
+ * Converts values to the cells of a table on the live page.
+ *
+ * @module
+ */
+import type { LiveCell } from "../../../core/wire/messages/live_data.ts";
+import { shownValue } from "../keys/key_names.ts";
+
+export const PAGE_ROWS = 100;
+export const CELL_BYTES = 4096;
+
+export function textCell(value: string | number | null, bytesMax = CELL_BYTES): LiveCell {
+  if (typeof value === "number") return { type: "number", text: String(value) };
+  const { text, bytes, isTruncated } = shownValue(new TextEncoder().encode(value ?? ""), bytesMax);
+  return { type: "text", text, ...(isTruncated && { bytes }) };
+}

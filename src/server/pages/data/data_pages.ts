@@ -1,0 +1,215 @@
+/**
+ * Authorizes and serves the JSON for the SQL view and the state view. Every route needs a leader,
+ * so a revoked access rule takes effect immediately.
+ *
+ * @module
+ */
+import { DeniedError, InvalidRequestError, RaftError } from "../../../base/errors.ts";
+import { hasReasonCode } from "../../../base/reason_codes.ts";
+import { sleep } from "../../../base/runtime/next_turn.ts";
+import { pause } from "../../../base/runtime/pause.ts";
+import type { Clock } from "../../../base/runtime/runtime.ts";
+import { sendCall } from "../../../client/proposer.ts";
+import type { RaftClient } from "../../../client/raft_client.ts";
+import type { Caller } from "../../../core/wire/messages/hello.ts";
+import type { LiveRows, LiveState, LiveTables } from "../../../core/wire/messages/live_data.ts";
+import type { KeysFailure } from "../../../core/wire/messages/live_keys.ts";
+import type { LiveView } from "../../../core/wire/messages/live_view.ts";
+import { encodeOperatorCall, READ_STATE } from "../../../core/wire/messages/operator_call.ts";
+import type { NodeBackups } from "../../node/options/node_wiring.ts";
+import { authenticateDataViewer, type Viewer } from "../keys/key_access.ts";
+import { NO_BACKUPS, NO_TYPED_STATE, OPERATORS_ONLY, sqlDeniedMessage } from "../page_advice.ts";
+import type { PageGuard } from "../page_guard.ts";
+import type { PageRequest } from "../page_server.ts";
+import { PAGE_ROWS, textCell } from "./cells.ts";
+import { listStatements, listWorkRows, type Operate } from "./operator_lists.ts";
+import { listTables, readRows, select } from "./sql_reads.ts";
+import { callAsViewer, type CallingNode, LEADER_WAIT_MS } from "./viewer_calls.ts";
+
+export type DataNode = CallingNode & { readonly backups: NodeBackups | null };
+
+export interface DataPagesOptions {
+  readonly guard: PageGuard;
+  readonly clock: Clock;
+  readonly view: (isTrusted: boolean, seen: number) => Promise<LiveView | null>;
+  readonly client: () => RaftClient | null;
+  /** Absent if the page's server is not a node. Its client then has no special rights. */
+  readonly node?: () => DataNode | null;
+}
+
+type DataDocument = LiveTables | LiveRows | LiveState | KeysFailure;
+
+/** The limit of each route for all viewers together, so that SQL readers remain for clients. */
+const REQUESTS_MAX = 3;
+const SLOT_WAIT_MS = 4_000;
+const SLOT_CHECK_MS = 50;
+const TOTAL_MS = 60_000;
+
+export class DataPages {
+  readonly #options: DataPagesOptions;
+  readonly #requestCounts = new Map<string, number>();
+
+  constructor(options: DataPagesOptions) {
+    this.#options = options;
+  }
+
+  async read(path: string, request: PageRequest): Promise<DataDocument> {
+    const { guard, clock } = this.#options;
+    const viewer = await authenticateDataViewer(request, guard);
+    if (viewer.refusal !== null) {
+      return { code: "unauthorized", message: viewer.refusal, takesToken: guard.tokenReadsData };
+    }
+    if (!await this.#acquireSlot(path)) {
+      return { code: "busy", message: "Too many requests are running: try again in a moment" };
+    }
+    const end = new AbortController();
+    const [{ signal }, abort] = [end, () => end.abort()];
+    request.signal?.addEventListener("abort", abort);
+    if (request.signal?.aborted) abort();
+    try {
+      const document = this.#readDocument(path, viewer, { ...request, signal });
+      return await Promise.race([
+        document.catch(toFailure),
+        pause(TOTAL_MS, { clock, signal }).then(() =>
+          unavailable(`no result after ${TOTAL_MS / 1000} s`)
+        ),
+      ]);
+    } finally {
+      abort();
+      request.signal?.removeEventListener("abort", abort);
+      this.#requestCounts.set(path, this.#requestCounts.get(path)! - 1);
+    }
+  }
+
+  /** Waits briefly, because one view sends several requests at once. */
+  async #acquireSlot(path: string): Promise<boolean> {
+    const count = (): number => this.#requestCounts.get(path) ?? 0;
+    for (let waitedMs = 0; count() >= REQUESTS_MAX; waitedMs += SLOT_CHECK_MS) {
+      if (waitedMs >= SLOT_WAIT_MS) return false;
+      await sleep(this.#options.clock, SLOT_CHECK_MS);
+    }
+    this.#requestCounts.set(path, count() + 1);
+    return true;
+  }
+
+  async #readDocument(
+    path: string,
+    viewer: Viewer,
+    { query, certificate, signal }: PageRequest & { readonly signal: AbortSignal },
+  ): Promise<DataDocument> {
+    const fields = new URLSearchParams(query);
+    const skip = parseSkip(fields.get("skip") ?? "0");
+    const view = await this.#options.view(false, 0);
+    const [client, node] = [this.#options.client(), this.#options.node?.()];
+    if (view === null || client === null || node === null) {
+      return unavailable("the node is not running");
+    }
+    const mismatch = checkStore(path, view);
+    if (mismatch !== null) return mismatch;
+
+    const options = { signal, timeoutMs: LEADER_WAIT_MS };
+    const sendAs = (callers: readonly Caller[], request: Uint8Array): Promise<Uint8Array> =>
+      node ? callAsViewer(node, { callers, request, signal }) : client[sendCall](request, options);
+    const send = (request: Uint8Array): Promise<Uint8Array> =>
+      sendAs(viewer.callers.map(asReader), request).catch((error) => {
+        throw error instanceof DeniedError
+          ? new DeniedError(sqlDeniedMessage(viewer.callers))
+          : error;
+      });
+    const usesTls = certificate !== undefined || node?.status().revocations !== undefined;
+    const operators = possibleOperators(viewer, usesTls);
+    const operate: Operate = async (call, endpoint) => {
+      if (operators.length === 0) throw new DeniedError(OPERATORS_ONLY);
+      const request = encodeOperatorCall(call);
+      return parseReply(
+        await (endpoint
+          ? client[sendCall](request, options, { endpoint })
+          : sendAs(operators, request)),
+      );
+    };
+
+    switch (path) {
+      case "/live/sql/tables":
+        return await listTables(send);
+      case "/live/sql/rows":
+        return await readRows(send, fields.get("sql") ?? "", skip);
+      case "/live/sql/statements":
+        return await listStatements(operate, view, skip);
+      case "/live/sql/restore":
+        // The query checks the viewer's permission.
+        await select(send, "SELECT 1");
+        return node?.backups
+          ? await listPeriods(node.backups, skip)
+          : { code: "no_store", message: NO_BACKUPS };
+      case "/live/work":
+        return await listWorkRows(operate, skip);
+      default: {
+        // Typed state has no access rules, and every role may export it.
+        const callers = viewer.callers.map(({ name }) => ({ name, role: null }));
+        const reply = await sendAs(callers, encodeOperatorCall({ action: READ_STATE }));
+        return { json: parseReply<string | null>(reply)?.replace(INVISIBLE, jsonEscape) ?? null };
+      }
+    }
+  }
+}
+
+const INVISIBLE = /[\p{Cc}\p{Bidi_Control}]/gu;
+
+function jsonEscape(character: string): string {
+  return `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`;
+}
+
+/** An operator keeps the role, because no access rule names operators. `select` stops its writes. */
+function asReader(caller: Caller): Caller {
+  return caller.role === "operator" ? caller : { ...caller, role: "reader" };
+}
+
+/** The leader treats a caller without a role as an operator only while no access rule exists. */
+function possibleOperators({ callers }: Viewer, usesTls: boolean): Caller[] {
+  return usesTls
+    ? callers.filter(({ role }) => role === "operator" || role === null)
+    : callers.map(({ name }) => ({ name, role: null }));
+}
+
+function checkStore(path: string, { members, witness, changes }: LiveView): KeysFailure | null {
+  const servers = members.filter(({ id, status }) => status !== null && id !== witness?.id);
+  // The servers may only be slow. The leader also rejects a call for another store.
+  if (servers.length === 0) return null;
+  const runsSql = servers.some(({ status }) => status!.runsSql);
+  if (path.startsWith("/live/sql/")) {
+    return runsSql ? null : { code: "no_store", message: "This cluster has no SQL database" };
+  }
+  return runsSql || changes !== null ? { code: "no_store", message: NO_TYPED_STATE } : null;
+}
+
+async function listPeriods(backups: NodeBackups, skip: number): Promise<LiveRows> {
+  const periods = (await backups.listPeriods()).toReversed();
+  const rows = periods.slice(skip, skip + PAGE_ROWS).map(({ from, to }) =>
+    [from.time, to.time, from.index, to.index].map((value) => textCell(value))
+  );
+  const columns = ["From", "To", "First index", "Last index"];
+  return { columns, rows, more: periods.length > skip + PAGE_ROWS };
+}
+
+function parseSkip(text: string): number {
+  if (/^\d{1,15}$/.test(text)) return Number(text);
+  throw new InvalidRequestError('Cannot use "skip": expected a number of rows');
+}
+
+function parseReply<Reply>(reply: Uint8Array): Reply {
+  return JSON.parse(new TextDecoder().decode(reply));
+}
+
+function unavailable(reason: string): KeysFailure {
+  return { code: "unavailable", message: `Cannot read the data: ${reason}` };
+}
+
+function toFailure(error: unknown): KeysFailure {
+  if (!(error instanceof RaftError)) throw error;
+  const message = textCell(error.message).text;
+  if (error instanceof DeniedError) return { code: "denied", message };
+  if (hasReasonCode(error, "machine_kind_differs")) {
+    return { code: "no_store", message: NO_TYPED_STATE };
+  }
+  return error instanceof InvalidRequestError ? { code: "invalid", message } : unavailable(message);
+}

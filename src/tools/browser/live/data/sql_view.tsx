@@ -1,0 +1,158 @@
+/**
+ * Shows the SQL database: its tables, a read-only query, the running statements, and the periods
+ * that a restore can reach.
+ *
+ * @module
+ */
+import type { JSX } from "preact";
+import { useMemo, useState } from "preact/hooks";
+import type { LiveTables } from "../../../../core/wire/messages/live_data.ts";
+import { Command } from "../../parts/command.tsx";
+import { Panel } from "../../parts/panel.tsx";
+import { Failure, LoadStatus, Unauthorized, useDocument } from "../keys/loaded.tsx";
+import { Name } from "../keys/navigation.tsx";
+import { linkTo } from "../route.ts";
+import { type DataProps, RowsPanel } from "./rows_panel.tsx";
+
+type Table = LiveTables["tables"][number];
+
+const ROWS = "live/sql/rows";
+
+export function SqlView(props: DataProps): JSX.Element {
+  const { route, token, toCommand } = props;
+  const loaded = useDocument<LiveTables>("live/sql/tables", token);
+  const { document, failure } = loaded;
+  const table = document?.tables.find(({ id }) => id === route.table) ?? document?.tables[0];
+  const list = useMemo(() => document && <TableList {...document} current={table} />, [
+    document,
+    table,
+  ]);
+  if (failure?.code === "unauthorized") {
+    return <Unauthorized title="SQL" failure={failure} {...props} />;
+  }
+  if (failure?.code === "denied" || failure?.code === "no_store") return <Failure {...failure} />;
+  return (
+    <div class="browser data">
+      <Query {...props} />
+      <div class="browser database">
+        <Panel
+          title="Tables"
+          actions={
+            <div class="row tools">
+              <LoadStatus {...loaded} />
+            </div>
+          }
+        >
+          {failure ? <Failure {...failure} /> : list}
+        </Panel>
+        {table && <TableDetails key={table.id} table={table} {...props} />}
+      </div>
+      <RowsPanel
+        title="Running statements"
+        token={token}
+        path="live/sql/statements"
+        emptyText="No statement is running."
+      >
+        <Command text={toCommand("raft sql ps")} />
+        <Command text={toCommand("raft sql kill ID")} />
+      </RowsPanel>
+      <RowsPanel
+        title="Periods that a restore can reach"
+        token={token}
+        path="live/sql/restore"
+        emptyText="This cluster has no backup yet."
+      >
+        <Command text="raft sql export FILE --from BACKUPS --at TIME" />
+      </RowsPanel>
+    </div>
+  );
+}
+
+function TableList(
+  { tables, more, current }: LiveTables & { readonly current: Table | undefined },
+): JSX.Element {
+  if (tables.length === 0) return <p class="none">The database has no tables.</p>;
+  return (
+    <ul class="level">
+      {tables.map(({ id, label, isView }) => (
+        <li key={id} aria-current={id === current?.id}>
+          <Name text={label} href={linkTo({ view: "sql", table: id })} />
+          {isView && <small>view</small>}
+        </li>
+      ))}
+      {more && <li>Query sqlite_schema for the other tables.</li>}
+    </ul>
+  );
+}
+
+function TableDetails(
+  { table, token, toCommand }: DataProps & { readonly table: Table },
+): JSX.Element {
+  const name = `'${table.id.replaceAll("'", "''")}'`;
+  const rows = `SELECT * FROM "${table.id.replaceAll('"', '""')}"`;
+  const columns = `SELECT name AS Name, type AS Type, trim(iif(pk, 'PRIMARY KEY ', '') ||
+    iif("notnull", 'NOT NULL ', '') || iif(hidden, 'GENERATED ', '') ||
+    ifnull('DEFAULT ' || dflt_value, '')) AS Constraints
+    FROM pragma_table_xinfo(${name}) WHERE hidden != 1`;
+  const indexes = `SELECT name AS Name, (SELECT group_concat(ifnull(name, '(expression)'), ', ')
+    FROM pragma_index_info(list.name)) AS Columns,
+    trim(iif("unique", 'unique ', '') || iif(partial, 'partial', '')) AS Kind
+    FROM pragma_index_list(${name}) AS list ORDER BY 1`;
+  const source = { token, path: ROWS };
+  return (
+    <div class="browser">
+      <RowsPanel title={`Rows of ${table.label}`} sql={rows} emptyText="No rows." {...source}>
+        {/* A name that needs escapes could control the terminal into which it is pasted. */}
+        {table.label === table.id && <Command text={toCommand(sqlCommand(`${rows} LIMIT 100`))} />}
+      </RowsPanel>
+      <div class="halves">
+        <RowsPanel title="Columns" sql={columns} emptyText="No columns." {...source} />
+        <RowsPanel title="Indexes" sql={indexes} emptyText="No indexes." {...source} />
+      </div>
+    </div>
+  );
+}
+
+/** The query is not part of the URL, so that a link from another site cannot run one. */
+function Query({ token, toCommand }: DataProps): JSX.Element {
+  const [draft, setDraft] = useState("");
+  const [{ sql, runs }, setQuery] = useState({ sql: "", runs: 0 });
+  const run = (event: Event) => {
+    event.preventDefault();
+    setQuery({ sql: draft.trim(), runs: runs + 1 });
+  };
+  return (
+    <>
+      <form class="row query" onSubmit={run}>
+        <textarea
+          aria-label="Read-only query"
+          placeholder="A read-only query. Ctrl+Enter runs it."
+          autocapitalize="off"
+          spellcheck={false}
+          value={draft}
+          onInput={({ currentTarget }) => setDraft(currentTarget.value)}
+          onKeyDown={(event) =>
+            event.key === "Enter" && (event.ctrlKey || event.metaKey) && run(event)}
+        />
+        <button type="submit" class="main">Run</button>
+      </form>
+      {sql !== "" && (
+        <RowsPanel
+          key={runs}
+          title="Result"
+          token={token}
+          path={ROWS}
+          sql={sql}
+          emptyText="No rows."
+        >
+          <Command text={toCommand(sqlCommand(sql))} />
+        </RowsPanel>
+      )}
+    </>
+  );
+}
+
+/** The space stops the CLI from reading a leading comment as a flag. */
+function sqlCommand(sql: string): string {
+  return `raft sql '${sql.replace(/^-/, " -").replaceAll("'", "'\\''")}'`;
+}

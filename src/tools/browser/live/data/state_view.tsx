@@ -1,0 +1,55 @@
+/**
+ * Shows a typed state machine: its timers and effects, and its state if that is small.
+ *
+ * @module
+ */
+import type { JSX } from "preact";
+import { useMemo } from "preact/hooks";
+import type { LiveState } from "../../../../core/wire/messages/live_data.ts";
+import { Command } from "../../parts/command.tsx";
+import { Panel } from "../../parts/panel.tsx";
+import { Value } from "../keys/key_view.tsx";
+import { Failure, LoadStatus, Unauthorized, useDocument } from "../keys/loaded.tsx";
+import { type DataProps, RowsPanel } from "./rows_panel.tsx";
+
+export function StateView(props: DataProps): JSX.Element {
+  const { token, toCommand } = props;
+  const loaded = useDocument<LiveState>("live/state", token);
+  const { document, failure } = loaded;
+  const state = useMemo(() => document && <State {...document} />, [document]);
+  if (failure?.code === "unauthorized") {
+    return <Unauthorized title="State" failure={failure} {...props} />;
+  }
+  return (
+    <div class="browser data">
+      <RowsPanel
+        title="Timers and effects"
+        token={token}
+        path="live/work"
+        emptyText="No timer or effect is pending or has failed."
+      >
+        <Command text={toCommand("raft work ls")} />
+        <Command text={toCommand("raft work retry ID")} />
+      </RowsPanel>
+      <Panel
+        title="State"
+        command={toCommand("raft export")}
+        actions={
+          <div class="row tools">
+            <LoadStatus {...loaded} />
+          </div>
+        }
+      >
+        {failure ? <Failure {...failure} /> : state}
+      </Panel>
+    </div>
+  );
+}
+
+function State({ json }: LiveState): JSX.Element {
+  if (json === null) {
+    return <p class="none">The state is too large for this page. This command prints it:</p>;
+  }
+  const bytes = new TextEncoder().encode(json).length;
+  return <Value text={json} bytes={bytes} isTruncated={false} isBinary={false} />;
+}

@@ -1,0 +1,103 @@
+/**
+ * Three nodes in the test's process, each with its live page.
+ *
+ * @module
+ */
+import { once } from "node:events";
+import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
+import { createServer } from "node:http";
+import type { AddressInfo } from "node:net";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { Raft, RaftMonitor, type StateMachine } from "../../../../mod.ts";
+import { FORMAT_MAX } from "../../../../src/base/types.ts";
+import { TestAuthority } from "../../../e2e/kit/certificates.ts";
+import { eventually } from "../../../e2e/kit/eventually.ts";
+import { findFreePorts } from "../../../e2e/kit/free_ports.ts";
+
+export const TOKEN = "a-token-of-many-characters";
+
+export class PageCluster {
+  readonly nodes: Raft[] = [];
+  /** The third node's token may not read data. */
+  readonly origins: string[] = [];
+  readonly #cleanups: (() => unknown)[] = [];
+  #authority: TestAuthority | undefined;
+
+  static async start(
+    machine: () => StateMachine,
+    { usesTls = false, hasBackups = false } = {},
+  ): Promise<PageCluster> {
+    const cluster = new PageCluster();
+    const root = mkdtempSync(join(tmpdir(), "raft-page-"));
+    mkdirSync(join(root, "backups"));
+    cluster.#cleanups.push(() => rmSync(root, { recursive: true }));
+    if (usesTls) cluster.#authority = await TestAuthority.create();
+    const peers = (await findFreePorts(3)).map((port, at) => ({
+      id: at + 1,
+      address: `127.0.0.1:${port}`,
+    }));
+    await Promise.all(peers.map(async ({ id, address }, at) => {
+      const tls = await cluster.#authority?.issue({
+        name: `node-${id}`,
+        organization: "shop",
+        isForServers: true,
+      });
+      const monitor = await RaftMonitor.open({
+        listen: "127.0.0.1:0",
+        token: TOKEN,
+        tls,
+        ...(id < 3 && { data: true }),
+      });
+      const raft = cluster.nodes[at] = await Raft.start({
+        nodeId: id,
+        clusterName: "shop",
+        dataPath: join(root, `${id}`),
+        listen: address,
+        formation: { kind: "peers", peers },
+        stateMachine: machine(),
+        ...(hasBackups && { backup: { destination: join(root, "backups") } }),
+        monitor,
+        tls,
+      });
+      cluster.origins[at] = `${usesTls ? "https" : "http"}://${monitor.address}`;
+      cluster.#cleanups.push(() => monitor.close(), () => raft.stop({ handOver: false }));
+      await raft.ready("leader");
+    }));
+    const isComplete = (node: Raft): boolean => {
+      const { members, joint, format } = node.status();
+      return members.filter(({ voter }) => voter).length === 3 && !joint && format === FORMAT_MAX;
+    };
+    await eventually({
+      what: "three voters",
+      look: () => Promise.resolve(cluster.nodes.every(isComplete) || null),
+    });
+    // The first node then forwards its calls.
+    await cluster.nodes[0]!.client.transferLeadership({ target: 2 });
+    return cluster;
+  }
+
+  /** Returns the origin of a proxy that presents a certificate, which a headless browser cannot choose. */
+  async originAs(name: string | null, units: readonly string[] = [], at = 0): Promise<string> {
+    const { ca, certificate: cert, key } = await this.#authority!.issue({
+      name: name ?? "unused",
+      organization: "shop",
+      units,
+    });
+    const tls = name === null ? { ca } : { ca, cert, key };
+    const proxy = createServer(({ url, headers }, response) => {
+      const init = { headers: { "raft-token": headers["raft-token"] ?? "" }, tls } as RequestInit;
+      fetch(`${this.origins[at]}${url}`, init).then(async (from) => {
+        response.writeHead(from.status, { "content-type": from.headers.get("content-type")! });
+        response.end(await from.text());
+      }).catch(() => response.destroy());
+    });
+    await once(proxy.listen(0, "127.0.0.1"), "listening");
+    this.#cleanups.push(() => proxy.close(), () => proxy.closeAllConnections());
+    return `http://127.0.0.1:${(proxy.address() as AddressInfo).port}`;
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    for (const cleanup of this.#cleanups.reverse()) await cleanup();
+  }
+}
