@@ -8,24 +8,24 @@ import { MODES } from "./print_rows.ts";
 import { decodeCell } from "./sql_result.ts";
 import { type SendCall, SqlStream } from "./sql_stream.ts";
 
-const TIMEOUT_MS = 2_000;
 const BEFORE_TABLE = /(^\..*|\b(from|join|into|update|table))\s+$/i;
 const IS_TABLE = "t.type IN ('table', 'view') AND t.name NOT GLOB 'sqlite_*'";
 const TABLES = `SELECT name FROM sqlite_schema t WHERE ${IS_TABLE}`;
 const COLUMNS =
   `SELECT c.name, t.name FROM sqlite_schema t, pragma_table_xinfo(t.name) c WHERE ${IS_TABLE}`;
 
-async function namesAfter(send: SendCall, before: string): Promise<readonly string[]> {
+async function namesAfter(
+  send: SendCall,
+  before: string,
+  timeoutMs: number,
+): Promise<readonly string[]> {
   if (before === ".") return `${DOT_COMMANDS} .help .reconnect`.match(/(?<=\.)\w+/g)!;
   if (before.startsWith(".mode ")) return MODES;
   // Views and virtual tables are last, because a broken one fails its query.
   const columns = [`${COLUMNS} AND rootpage > 0`, `${COLUMNS} AND rootpage = 0`];
   const queries = BEFORE_TABLE.test(before) ? [TABLES] : [TABLES, ...columns];
   // On the user's stream, a timeout would discard the open transaction.
-  const { results } = await new SqlStream(send).run(queries, {
-    closes: true,
-    timeoutMs: TIMEOUT_MS,
-  });
+  const { results } = await new SqlStream(send).run(queries, { closes: true, timeoutMs });
   const rows = results.flatMap(({ rows }) => rows.map((row) => row.map(decodeCell) as string[]));
   const qualifier = /(\w+)"?\.$/.exec(before)?.[1]?.toLowerCase();
   const qualified = rows.filter(([, table]) => qualifier && table?.toLowerCase() === qualifier);
@@ -36,11 +36,12 @@ async function namesAfter(send: SendCall, before: string): Promise<readonly stri
 export async function completeSql(
   send: SendCall,
   line: string,
+  timeoutMs: number,
 ): Promise<{ candidates: string[]; replacedText: string }> {
   const isQuoted = line.split('"').length % 2 === 0;
   const [replacedText] = (isQuoted ? /"[^"]*$/ : /[\p{L}\w]*$/u).exec(line)!;
   const prefix = replacedText.slice(isQuoted ? 1 : 0);
-  const names = await namesAfter(send, line.slice(0, line.length - replacedText.length));
+  const names = await namesAfter(send, line.slice(0, line.length - replacedText.length), timeoutMs);
   // The line editor would send control characters to the terminal.
   const candidates = names
     .filter((name) => name.toLowerCase().startsWith(prefix.toLowerCase()) && !/\p{Cc}/u.test(name))

@@ -129,7 +129,7 @@ export async function runPrompt(
     },
     historyName: ".raft_sql_history",
     exitHint: "press Ctrl-D or type .quit to quit",
-    complete: (line) => completeSql(send, line),
+    complete: (line) => completeSql(send, line, context.globals.timeoutMs),
     onLine: (line) => {
       lines.push(line);
       wake();
