@@ -452,7 +452,69 @@ describe("the output of raft sql", () => {
   });
 });
 
+describe("raft sql import --table", () => {
+  function load(bench: Bench, csv: string, ...words: string[]) {
+    const host = newHost();
+    host.standardInput.chunks = async function* () {
+      yield new TextEncoder().encode(csv);
+    };
+    return bench.run(["sql", "import", "-", "--table", ...words], host);
+  }
+  const manyRows = Array.from({ length: 4_100 }, (_, id) => `${id}\n`).join("");
+
+  test("creates numeric columns only for values that print back unchanged", async (bench) => {
+    const rows = "9223372036854775807,2.0,2,01,1.50,9223372036854775808,x'00'\n" +
+      "-1,1.2345678901234568e-300,0.5,1,1.5,1,\n";
+    const { output } = await load(bench, `a,b,c,d,e,f,g\n${rows}`, "u", "--json");
+    assert.deepEqual(JSON.parse(output), { file: "-", table: "u", rows: 2, created: true });
+    assert.equal(await bench.sql("SELECT * FROM u"), rows.replaceAll(",", "|"));
+    const types = await bench.sql("SELECT group_concat(type) FROM pragma_table_info('u')");
+    assert.equal(types, "INTEGER,REAL,NUMERIC,TEXT,TEXT,TEXT,BLOB\n");
+  });
+
+  test("matches existing columns by name, and warns if digits are lost", async (bench) => {
+    await bench.sql("CREATE TABLE u (a INTEGER, b REAL, c DEFAULT 7)");
+    const { errors } = await load(bench, "B,a\n1.50,1\n2,01\n9007199254740993,3", "U");
+    assert.deepEqual(errors.match(/line \d+/g), ["line 3", "line 4"]);
+    assert.equal(await bench.sql("SELECT * FROM u"), "1|1.5|7\n1|2.0|7\n3|9007199254740992.0|7\n");
+  });
+
+  test("loads nothing after a bad row, a violated constraint or a lost reply", async (bench) => {
+    await bench.sql("CREATE TABLE u (a UNIQUE ON CONFLICT ROLLBACK)");
+    assert.match(
+      (await load(bench, `a\n${manyRows}7\n`, "t")).errors,
+      /line 4102: SQLITE_CONSTRAINT/,
+    );
+    assert.equal((await load(bench, `a\n${manyRows}7\n`, "u")).exit, ExitCode.condition);
+    assert.equal((await load(bench, `a\n${manyRows}LOST\n`, "v")).exit, ExitCode.noQuorum);
+    assert.equal((await load(bench, `a\n${manyRows}1,2\n`, "v")).exit, ExitCode.badData);
+    assert.equal((await load(bench, "1\n2", "v")).exit, ExitCode.badData);
+    assert.equal((await load(bench, "b\n1", "t")).exit, ExitCode.badData);
+    assert.equal((await load(bench, "a\n1", "t", "--force")).exit, ExitCode.usage);
+    assert.equal(await bench.sql("SELECT a FROM t; SELECT a FROM u;\n.tables"), "t\nu\n");
+  });
+
+  test("accepts a reference to a row in a later batch", async (bench) => {
+    await bench.sql("CREATE TABLE u (a INTEGER PRIMARY KEY, b DEFAULT 4099 REFERENCES u)");
+    assert.equal((await load(bench, "a\n1", "u")).exit, ExitCode.condition);
+    assert.equal((await load(bench, `a\n${manyRows}`, "u")).exit, 0);
+  });
+});
+
 describe("raft sql import", () => {
+  test("advises --force only for a script that creates an existing table", async (bench) => {
+    const advice = async (text: string) => {
+      const script = join(bench.folder, "script.sql");
+      fs.writeFileSync(script, `.dbconfig defensive off\n${text}`);
+      return (await bench.run(["sql", "import", script])).errors.match(/--file|--force/g);
+    };
+    assert.deepEqual(await advice("INSERT INTO t VALUES (1)"), ["--file"]);
+    assert.deepEqual(await advice("CREATE TABLE IF NOT EXISTS t (a); CREATE TABLE u (a)"), [
+      "--file",
+    ]);
+    assert.deepEqual(await advice("CREATE TABLE t (a)"), ["--force"]);
+  });
+
   test("includes the WAL, keeps rowids, and leaves the source unchanged", async (bench) => {
     for (const pageBytes of [512, 4096, 65536]) {
       const path = join(bench.folder, `${pageBytes}.db`);
