@@ -3,11 +3,11 @@
  *
  * @module
  */
-import process from "node:process";
 import {
   applyEngineSettings,
   restoreJitThresholds,
 } from "./src/base/runtime/shared/engine_settings.ts";
+import { startTrimmedBinary } from "./src/base/runtime/shared/trimmed_binary.ts";
 import { exitOnUncaughtErrors } from "./src/base/runtime/shared/uncaught_errors.ts";
 import { exitIfRuntimeUnsupported } from "./src/base/runtime/shared/unsupported_runtime.ts";
 
@@ -19,14 +19,6 @@ declare const RAFT_BUILD_VERSION: string | undefined;
 declare const RAFT_BUILD_COMMIT: string | undefined;
 /** True in a binary without Bun's command line (see scripts/release/compile_binary.ts). */
 declare const RAFT_BUILD_TRIMMED: boolean | undefined;
-
-/** A trimmed binary rejects `BUN_BE_BUN`, so script_process.ts starts it with this argument. */
-const SCRIPT_ARGUMENT = "--internal-script";
-
-function runScript(script: string): void {
-  restoreJitThresholds(true);
-  new Function(script)();
-}
 
 async function runCommandLine(): Promise<void> {
   exitIfRuntimeUnsupported();
@@ -47,8 +39,5 @@ async function runCommandLine(): Promise<void> {
 }
 
 const isTrimmed = typeof RAFT_BUILD_TRIMMED === "boolean" && RAFT_BUILD_TRIMMED;
-// A global also reaches a second copy of the library that a user's state machine imports.
-if (isTrimmed) Reflect.set(globalThis, Symbol.for("raft.scriptArgument"), SCRIPT_ARGUMENT);
-const script = isTrimmed && process.argv[2] === SCRIPT_ARGUMENT && process.env["SCRIPT"];
-if (script) runScript(script);
-else await runCommandLine();
+const isChildProcess = isTrimmed && startTrimmedBinary();
+if (!isChildProcess) await runCommandLine();

@@ -12,6 +12,8 @@ const SUPPLIED_LICENSES = "scripts/build/licenses";
 
 export const NOTICE_SEPARATOR = `\n${"=".repeat(80)}\n\n`;
 
+const byText = (one: string, other: string): number => one < other ? -1 : 1;
+
 /** A generated module can contain another bundle. Its header comments list that bundle's inputs. */
 function embeddedInputs(root: string, input: string): string[] {
   if (!/^src\/.*\/generated\//.test(input)) return [];
@@ -22,7 +24,7 @@ function embeddedInputs(root: string, input: string): string[] {
 function noticeOf(root: string, folder: string): string {
   const { name, version, license } = JSON.parse(readFileSync(join(folder, "package.json"), "utf8"));
   const filesMatching = (pattern: RegExp): string[] =>
-    readdirSync(folder).filter((file) => pattern.test(file)).sort()
+    readdirSync(folder).filter((file) => pattern.test(file)).sort(byText)
       .map((file) => join(folder, file));
   const licenses = filesMatching(/^(?:licen[cs]e|copying)/i);
   if (licenses.length === 0) {
@@ -48,5 +50,5 @@ export function licenseNotices(root: string, inputs: readonly string[]): string 
     .flatMap((input) => [input, ...embeddedInputs(root, input)])
     .flatMap((input) => /^.*node_modules\/(?:@[^/]+\/)?[^/]+/.exec(input) ?? []);
   const notices = [...new Set(folders)].map((folder) => noticeOf(root, resolve(root, folder)));
-  return notices.sort().join(NOTICE_SEPARATOR);
+  return notices.sort(byText).join(NOTICE_SEPARATOR);
 }

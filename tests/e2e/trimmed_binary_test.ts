@@ -19,18 +19,30 @@ import { describeRuntime } from ${JSON.stringify(pathOf("tests/e2e/runtime_featu
 writeFileSync("features.json", JSON.stringify(await describeRuntime()));
 process.exit(0);`;
 
-/** Replaces its own executable, as an upgrade does, and then prints the output of a script. */
+/** Replaces its own executable, as an upgrade does, and then prints a script's stderr. */
 const SCRIPT_PROGRAM = `
 import { rmSync, writeFileSync } from "node:fs";
 import { startScript } from ${JSON.stringify(pathOf("src/base/runtime/shared/script_process.ts"))};
 rmSync("program");
 writeFileSync("program", "another release");
-await new Promise((onExit) => {
-  const onData = (chunk) => writeFileSync(1, chunk);
-  const script = "console.log(typeof gc, process.env.BUN_BE_BUN)";
-  startScript(script, { name: "script", file: "file", args: [], onData, onExit });
+const errors = await new Promise((onExit) => {
+  const script = "console.error(typeof gc, process.env.BUN_BE_BUN)";
+  startScript(script, { name: "script", file: "file", args: [], onData() {}, onExit });
 });
+console.log(errors);
 process.exit(0);`;
+
+const FORK_PROGRAM = `
+import { fork } from "node:child_process";
+import { once } from "node:events";
+const child = fork("./forked.cjs", ["--word"], { execArgv: ["--expose-gc"] });
+child.send("hello");
+console.log((await once(child, "message"))[0]);
+process.exit(0);`;
+
+const FORKED_PROGRAM = `process.once("message", (text) => {
+  process.send([text, process.argv[2], typeof gc, require.main === module].join(" "));
+});`;
 
 describe("the trimmed binary", () => {
   const bench = new Workbench();
@@ -75,6 +87,11 @@ describe("the trimmed binary", () => {
     for (const name of Object.keys({ ...expected, ...actual })) {
       assert.deepEqual({ [name]: actual[name] }, { [name]: expected[name] });
     }
+  });
+
+  it("lets a state machine fork a module", options, async () => {
+    writeFileSync(bench.path("forked.cjs"), FORKED_PROGRAM);
+    assert.equal(await loadAsMachine(binary, FORK_PROGRAM), "hello --word function true\n");
   });
 
   it("starts a script process after its file was replaced", options, async () => {

@@ -49,7 +49,7 @@ const isTestedBun = process.versions["bun"]?.startsWith("1.5.") === true;
  */
 const [INPUT, OUTPUT] = isTestedBun && process.platform === "linux" ? [3, 4] : [0, 1];
 
-/** cli.ts sets this in our trimmed binary, which supports neither `-e` nor `BUN_BE_BUN`. */
+/** trimmed_binary.ts sets this, because our binary supports neither `-e` nor `BUN_BE_BUN`. */
 const ownArgument: string | undefined = Reflect.get(globalThis, Symbol.for("raft.scriptArgument"));
 
 /** An executable built with Deno or Node can only run its application, and needs this program. */

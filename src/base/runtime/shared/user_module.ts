@@ -6,6 +6,7 @@
 import { resolve } from "node:path";
 import { pathToFileURL } from "node:url";
 import type { UserModuleOptions } from "../process.ts";
+import { supportFork } from "./trimmed_binary.ts";
 import { checkPathResolvable } from "./working_directory.ts";
 
 interface BunPlugins {
@@ -25,6 +26,7 @@ export async function importUserModule(
   { path, libraryName, loadLibrary, copy }: UserModuleOptions,
 ): Promise<Readonly<Record<string, unknown>>> {
   checkPathResolvable(path);
+  supportFork();
   if ("Bun" in globalThis) {
     const { Bun } = globalThis as unknown as { Bun: BunPlugins };
     const provide = (name: string, entry?: "client"): void => {
