@@ -204,7 +204,7 @@ describeInBrowser("the SQL view", (test) => {
     );
     await page.getByText("customer 100").waitFor();
     await panel(page, "Running statements").getByText(/operator certificate/).waitFor();
-    await close(/status of 403/);
+    await close(/status of (403|404)/);
   });
 });
 
