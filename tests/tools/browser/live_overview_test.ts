@@ -86,7 +86,11 @@ describeInBrowser("the overview", (test) => {
       cluster.view = (...args) => change(view(...args));
       const { page, close } = await open(browser, cluster);
       const tabs = page.getByRole("navigation", { name: "Views" }).getByRole("link");
-      assert.deepEqual(await tabs.allTextContents(), ["Overview", "Raft"]);
+      assert.deepEqual(await tabs.allTextContents(), [
+        "Overview",
+        "Raft",
+        name === "SQL" ? "SQL" : "State",
+      ]);
       await close();
     });
   }
