@@ -324,7 +324,7 @@ describe("the output of raft sql", () => {
     const file = join(bench.folder, "my rows.csv");
     const columns = "(i INTEGER, r REAL, s TEXT, b BLOB)";
     await bench.sql(`CREATE TABLE u ${columns}; CREATE TABLE v ${columns}; INSERT INTO u VALUES
-      (9223372036854775807, 1e999, '=1;', x'00ff'), (-1, 0.1 + 0.2, '', x''), (NULL, 2, NULL, x'01'),
+      (9223372036854775807, 1e999, '=1;', x'00ff'), (-1, 0.1 + 0.2, '', x''), (NULL, 2, NULL, 'x''00'''),
       (0, 1e21, ' "é' || char(13, 10), NULL)`);
     fs.writeFileSync(file, await bench.sql("--csv", "--exact", "SELECT * FROM u"));
     await bench.type("BEGIN;", `.import '${file}' v`, "ROLLBACK;", `.import --csv "${file}" v`);
