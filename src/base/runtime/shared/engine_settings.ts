@@ -13,7 +13,7 @@
 import process from "node:process";
 import { setTimeout } from "node:timers";
 import { hasInvalidUtf8 } from "./exact_arguments.ts";
-import { heapSettings, usesBuiltInStore } from "./heap_settings.ts";
+import { heapSettings, usesBuiltInStore, usesSqlStore } from "./heap_settings.ts";
 
 /** A value set by the user takes precedence. */
 export const ENGINE_SETTINGS: Readonly<Record<string, string>> = Object.fromEntries([
@@ -35,6 +35,12 @@ export const ENGINE_SETTINGS: Readonly<Record<string, string>> = Object.fromEntr
   ["BUN_JSC_maximumFunctionForCallInlineCandidateBytecodeCostForFTL", "100"],
   ["BUN_JSC_useOSREntryToFTL", "0"],
 ]);
+
+/**
+ * A SQL node runs its replication code only once for many statements. With the default threshold,
+ * which is eight times as high, that code would reach the top JIT tier late.
+ */
+export const SQL_SETTINGS = { "BUN_JSC_thresholdForFTLOptimizeAfterWarmUp": "8000" } as const;
 
 /**
  * How long the binary keeps its JIT thresholds raised. Most CLI commands exit sooner. See
@@ -95,7 +101,8 @@ export function applyEngineSettings(): void {
   const heap = hasArgument("start")
     ? heapSettings(process.constrainedMemory(), usesBuiltInStore(process.argv, process.env))
     : {};
-  const settings = { ...ENGINE_SETTINGS, ...heap };
+  const sql = usesSqlStore(process.argv, process.env) ? SQL_SETTINGS : {};
+  const settings = { ...ENGINE_SETTINGS, ...sql, ...heap };
   if (Object.keys(settings).every((name) => process.env[name] !== undefined)) {
     return unsetVariables(settings);
   }

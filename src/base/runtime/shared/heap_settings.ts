@@ -8,6 +8,8 @@
  * @module
  */
 
+type Environment = Readonly<Record<string, string | undefined>>;
+
 const MIB = 1024 * 1024;
 
 /** Up to this memory limit, the settings favor low memory use over speed. */
@@ -45,14 +47,20 @@ const SMALL: Readonly<Record<string, string>> = Object.fromEntries([
   ["MIMALLOC_PURGE_HOLES", "1"],
 ]);
 
+/** Ignores the configuration file, which is read only after the runtime has started. */
+export function usesSqlStore(args: readonly string[], environment: Environment): boolean {
+  return environment["RAFT_STORE"] === "sql" || /--store[= ]sql\b/.test(args.join(" "));
+}
+
 /**
- * False if the node may run a custom state machine. That includes a node with a configuration file,
- * because the file is read only after the runtime has started.
+ * False if the node may run SQL or a custom state machine. That includes any node with a
+ * configuration file.
  */
 export function usesBuiltInStore(
   args: readonly string[],
-  environment: Readonly<Record<string, string | undefined>>,
+  environment: Environment,
 ): boolean {
+  if (usesSqlStore(args, environment)) return false;
   if (environment["RAFT_STATE_MACHINE"] || environment["RAFT_CONFIG"]) return false;
   return !args.some((argument) => /^--(state-machine|config)(=|$)/.test(argument));
 }

@@ -6,7 +6,10 @@ import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import process from "node:process";
 import { describe, it } from "node:test";
-import { ENGINE_SETTINGS } from "../../../../src/base/runtime/shared/engine_settings.ts";
+import {
+  ENGINE_SETTINGS,
+  SQL_SETTINGS,
+} from "../../../../src/base/runtime/shared/engine_settings.ts";
 import { heapSettings } from "../../../../src/base/runtime/shared/heap_settings.ts";
 import { runningRuntime } from "../real_harness.ts";
 
@@ -15,7 +18,7 @@ describe("ENGINE_SETTINGS", () => {
     "the settings apply only to Bun on Linux";
 
   it("are all applied by the installed Bun release, and so are the heap settings", { skip }, () => {
-    const settings = { ...ENGINE_SETTINGS, ...heapSettings(0) };
+    const settings = { ...ENGINE_SETTINGS, ...SQL_SETTINGS, ...heapSettings(0) };
     const env = { ...settings, "MIMALLOC_VERBOSE": "1", "BUN_JSC_dumpOptions": "2" };
     const { status, stderr } = spawnSync(process.execPath, ["-e", "1"], { env, encoding: "utf8" });
     assert.equal(status, 0, stderr);

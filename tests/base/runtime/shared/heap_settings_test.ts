@@ -22,6 +22,11 @@ describe("heapSettings", () => {
     };
     assert.equal(youngMiB(["start", "--data", "config"], { RAFT_CONFIG: "" }), 10);
     assert.equal(youngMiB(["start"], {}, 512), 8);
+    assert.equal(youngMiB(["start", "--data", "sql"]), 10);
+    assert.equal(youngMiB(["start", "--store", "sql"]), 24);
+    assert.equal(youngMiB(["start", "--store=sql"]), 24);
+    assert.equal(youngMiB(["start"], { RAFT_STORE: "sql" }), 24);
+    assert.equal(youngMiB(["start", "--store", "sql"], {}, 512), 8);
     for (const flag of ["--state-machine", "--state-machine=a.ts", "--config", "--config=a"]) {
       assert.equal(youngMiB(["start", flag]), 24, flag);
     }
