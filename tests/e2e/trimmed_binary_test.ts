@@ -35,13 +35,14 @@ process.exit(0);`;
 const FORK_PROGRAM = `
 import { fork } from "node:child_process";
 import { once } from "node:events";
-const child = fork("./forked.cjs", ["--word"], { execArgv: ["--expose-gc"] });
+const execArgv = ["--expose-gc", "--require", "./set up.cjs"];
+const child = fork("./forked.cjs", ["--word"], { execArgv });
 child.send("hello");
 console.log((await once(child, "message"))[0]);
 process.exit(0);`;
 
 const FORKED_PROGRAM = `process.once("message", (text) => {
-  process.send([text, process.argv[2], typeof gc, require.main === module].join(" "));
+  process.send([text, process.argv[2], typeof gc, setup, require.main === module].join(" "));
 });`;
 
 describe("the trimmed binary", () => {
@@ -91,7 +92,8 @@ describe("the trimmed binary", () => {
 
   it("lets a state machine fork a module", options, async () => {
     writeFileSync(bench.path("forked.cjs"), FORKED_PROGRAM);
-    assert.equal(await loadAsMachine(binary, FORK_PROGRAM), "hello --word function true\n");
+    writeFileSync(bench.path("set up.cjs"), "globalThis.setup = 'done';");
+    assert.equal(await loadAsMachine(binary, FORK_PROGRAM), "hello --word function done true\n");
   });
 
   it("starts a script process after its file was replaced", options, async () => {

@@ -34,14 +34,23 @@ function runForkedModule(file: string, args: readonly string[]): void {
 /** A user's module may call `fork` of node:child_process, which Bun implements with `BUN_BE_BUN`. */
 export function supportFork(): void {
   if (!isTrimmed) return;
-  type Options = { file: string; args: string[]; env?: Record<string, string> };
+  type Options = {
+    file: string;
+    args: string[];
+    execArgv?: string[];
+    env?: Record<string, string>;
+  };
   const prototype = childProcess.ChildProcess.prototype as unknown as { spawn(of: Options): void };
   const { spawn } = prototype;
   prototype.spawn = function (options): void {
     const { BUN_BE_BUN, ...env } = options.env ?? {};
     if (!BUN_BE_BUN || options.file !== process.execPath) return spawn.call(this, options);
-    const fileAt = options.args.findIndex((word, at) => at > 0 && !word.startsWith("-"));
-    env["BUN_OPTIONS"] = [env["BUN_OPTIONS"] ?? "", ...options.args.slice(1, fileAt)].join(" ");
+    const execArgv = options.execArgv ?? process.execArgv;
+    const fileAt = options.args.findIndex((word, at) =>
+      at > 0 && !word.startsWith("-") && word !== execArgv[at - 1]
+    );
+    const flags = options.args.slice(1, fileAt).map((word) => JSON.stringify(word));
+    env["BUN_OPTIONS"] = [env["BUN_OPTIONS"] ?? "", ...flags].join(" ");
     const args = [options.file, FORK_ARGUMENT, ...options.args.slice(fileAt)];
     // Bun reads its own copy of the environment.
     const key = Object.getOwnPropertySymbols(options).find((key) => key.description === "bunEnv")!;
