@@ -154,6 +154,12 @@ describe("raft backup restore", () => {
     await restored(world, `--file ${good}`);
   });
 
+  it("says that the suggested commands need the backup settings", async () => {
+    const { world } = await twoBackups(13);
+    const { exit, errors } = await world.run(`backup restore ${SHARE} --data new --id 1 -o text`);
+    assert.deepEqual([exit, errors.includes("--backup")], [0, true]);
+  });
+
   it("quotes the paths in the commands that it suggests", async () => {
     const { world } = await twoBackups(13);
     const destination = `${SHARE}/old site`;

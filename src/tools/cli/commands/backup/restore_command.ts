@@ -100,6 +100,7 @@ export const backupRestore = declareCommand({
       notes: [
         `before you start this node, stop all nodes of the old cluster${known} and move their ` +
         "data directories away; otherwise two clusters accept writes",
+        "add your other settings to these commands; without --backup, the nodes take no backups",
         ...result.notes,
       ],
     };
