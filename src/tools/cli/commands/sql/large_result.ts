@@ -24,6 +24,7 @@ import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 import { NoSuchFieldError } from "../../format/json.ts";
 import { withProgress } from "../../output/progress_bar.ts";
 import { streamMachineState } from "../snapshot/open_download.ts";
+import { foldName } from "./csv_reader.ts";
 import { type Display, printRows } from "./print_rows.ts";
 import { writeDatabase } from "./write_database.ts";
 import { asFailure, interruptedFailure } from "./sql_failure.ts";
@@ -37,7 +38,22 @@ const TURN_MS = 50;
 const PROGRESS_ROWS = 250_000;
 /** The other pragmas of a stream cannot change the rows of a query. */
 const QUERY_PRAGMAS = ["automatic_index", "case_sensitive_like", "reverse_unordered_selects"];
-const CONNECTION_TABLE = /^(pragma_|sqlite_temp_)/;
+const SERVER_NAME = /^(pragma_|sqlite_(temp_|stmt$|version$|source_id$|compileoption_))/;
+/**
+ * Temporary objects, and built-in functions that an extension has replaced. A pragma also replaces
+ * `like`, but only an extension makes it ignore the case of accented letters.
+ */
+const LIST_SERVER_NAMES = `SELECT lower(name) FROM temp.sqlite_schema
+  UNION SELECT 'temp' FROM temp.sqlite_schema
+  UNION SELECT name FROM pragma_function_list
+  WHERE name NOT IN ('changes', 'total_changes', 'last_insert_rowid')
+  AND (name <> 'like' OR 'é' LIKE 'É')
+  GROUP BY name HAVING min(builtin) < max(builtin)`;
+const LIST_VIEWS = "SELECT lower(name), sql FROM sqlite_schema WHERE type = 'view'";
+/** The offset from UTC on each day from 1970 to 2037. */
+const DESCRIBE_TIME_ZONE =
+  `WITH days(t) AS (SELECT 0 UNION ALL SELECT t + 86400 FROM days LIMIT 24837)
+  SELECT group_concat(unixepoch(t, 'unixepoch', 'localtime') - t) FROM days`;
 const READ_IN_PARTS = "read the rows in parts: WHERE id > LAST_ID ORDER BY id LIMIT 10000";
 const NEEDS_SPACE = "set TMPDIR to a writable directory with free space for the whole database";
 
@@ -70,29 +86,44 @@ async function checkQuery(query: LargeQuery): Promise<void> {
     throw refusal(query, "the query is part of a transaction", fix, READ_IN_PARTS);
   }
   if (kind !== "query" || session === null) throw query.failure;
-  const temporary = new Set<SqlValue>();
-  if (session.hasLocalState) {
-    const list = "SELECT name FROM temp.sqlite_schema UNION VALUES ('temp')";
-    const { results, failure } = await stream.run([list], { signal });
+  const ask = async (text: string): Promise<string[][]> => {
+    const { results, failure } = await stream.run([text], { signal });
     if (failure !== null) throw failure;
-    for (const [name] of results[0]!.rows) temporary.add(String(decodeCell(name!)).toLowerCase());
+    return results[0]!.rows.map((row) => row.map(decodeCell) as string[]);
+  };
+  const serverNames = (await ask(LIST_SERVER_NAMES)).flat();
+  const words = collectWords(sql, await ask(LIST_VIEWS));
+  const name = words.find((word) => serverNames.includes(word) || SERVER_NAME.test(word));
+  if (name !== undefined) {
+    const why = `the query cannot run on an export, because ${name} depends on the server`;
+    throw refusal(query, why, `remove ${name} from the query`, READ_IN_PARTS);
   }
-  const tokens = new Tokenizer(sql);
-  for (let token = tokens.next(); token !== ""; token = tokens.next()) {
-    const name = unquote(token).toLowerCase();
-    if (!temporary.has(name) && !CONNECTION_TABLE.test(name)) continue;
-    const why = `the query cannot run on an export, because ${token} belongs to this connection`;
-    throw refusal(query, why, "use an ordinary table or a WITH clause instead", READ_IN_PARTS);
+  if (!words.includes("localtime") && !words.includes("utc")) return;
+  requireSqlite();
+  const local = openNative(":memory:", []);
+  const zone = prepareNative(local, DESCRIBE_TIME_ZONE).all().join();
+  local.close();
+  if (zone === (await ask(DESCRIBE_TIME_ZONE)).join()) return;
+  const why = "the query cannot run on an export, because the server has another time zone";
+  throw refusal(query, why, "set TZ to the server's time zone, as in TZ=UTC", READ_IN_PARTS);
+}
+
+/** Returns the tokens of a query and of the views that it uses, unquoted and in lower case. */
+function collectWords(sql: string, views: readonly string[][]): string[] {
+  const words = new Set<string>();
+  const texts = new Set([sql]);
+  for (const text of texts) {
+    const tokens = new Tokenizer(text);
+    for (let token; (token = tokens.next()) !== "";) words.add(foldName(unquote(token)));
+    for (const [name, definition] of views) if (words.has(name!)) texts.add(definition!);
   }
+  return [...words];
 }
 
 export async function printLargeResult(context: CommandContext, query: LargeQuery): Promise<void> {
   await checkQuery(query);
   if (context.host.standardOutput.readerIsGone) return;
   context.info("the result is too large for one response, so the query runs on a temporary export");
-  if (/'localtime'/i.test(query.sql)) {
-    context.warn("warning: 'localtime' uses this machine's time zone");
-  }
   const { clock } = await context.runtime();
   const failExport = (error: unknown): Promise<never> =>
     Promise.reject(exportFailure(query, error));
