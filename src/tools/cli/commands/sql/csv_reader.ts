@@ -55,11 +55,15 @@ export function foldName(name: string): string {
 }
 
 /** The parser's option `cast` also reports quotes, but it allocates several objects per field. */
-function toFields({ record, raw }: ParsedRecord): CsvField[] {
+function toFields({ record, raw }: ParsedRecord, line: number): CsvField[] {
   let at = 0;
   return record.map((field) => {
     const isQuoted = raw[at] === '"';
-    at += field.length + 1 + (isQuoted ? field.split('"').length + 1 : 0);
+    const written = isQuoted ? `"${field.replaceAll('"', '""')}"` : field;
+    if (isQuoted && !raw.startsWith(written, at)) {
+      throw csvError(line, PARSER_ERRORS.CSV_INVALID_CLOSING_QUOTE!, [QUOTE_FIX]);
+    }
+    at += written.length + 1;
     if (isQuoted) return field;
     if (field === "") return null;
     return field.length % 2 === 1 && /^x'[\da-f]*'$/.test(field) ? { blob: field } : field;
@@ -78,6 +82,7 @@ export class CsvReader {
   #line = 1;
   /** Suggests that the file quotes every field, and thus cannot express NULL. */
   #hasQuotedHeader = false;
+  #header: readonly string[] | undefined;
 
   constructor(options: CsvOptions) {
     this.#options = options;
@@ -95,6 +100,8 @@ export class CsvReader {
       delimiter: this.delimiters,
       record_delimiter: ["\r\n", "\n", "\r"],
       relax_column_count: true,
+      // Google Sheets and sqlite3 do not quote tab-separated fields.
+      relax_quotes: this.delimiters[0] === "\t",
       max_record_size: ROW_BYTES_MAX,
       raw: true,
       on_record: (record: unknown) => void this.#readRecord(record as ParsedRecord, onRow),
@@ -124,6 +131,7 @@ export class CsvReader {
   /** Chooses the delimiter, and returns the text from the first row on. */
   #readPreamble(head: string): string {
     let { delimiter, skip = 0, columns } = this.#options;
+    const isPartial = head.length >= HEAD_LENGTH;
     head = head.replace(/^\ufeff+/, "");
     for (let match; (match = /^([^\r\n]*)(\r\n?|\n)/.exec(head)); this.#line += 1) {
       // Excel reads the delimiter from such a line.
@@ -135,9 +143,18 @@ export class CsvReader {
     if (this.#line <= skip) {
       throw csvError(this.#line, `Cannot skip ${counted(skip, "line")}`, ["use a lower --skip"]);
     }
-    const first = /[^\r\n]+/.exec(head.replace(/"[^"]*"/g, "_"))?.[0] ?? "";
+    const [first = "", ...rows] = head.replace(/"[^"]*"/g, "_").match(/[^\r\n]+/g) ?? [];
+    // The last row may be incomplete.
+    if (isPartial) rows.pop();
     this.#requireText(first);
-    const found = delimiter ? [delimiter] : DELIMITERS.filter((mark) => first.includes(mark));
+    let found = delimiter ? [delimiter] : DELIMITERS.filter((mark) => first.includes(mark));
+    const fitting = found.filter((mark) =>
+      rows.every((row) => row.split(mark).length === first.split(mark).length)
+    );
+    if (found.length > 1 && fitting.length === 1) {
+      found = fitting;
+      this.warn("delimiter", this.#line, `chose the delimiter ${JSON.stringify(found[0])}`);
+    }
     if (found.length > 1 || (found.length === 0 && first.includes("|"))) {
       const marks = found.map((mark) => JSON.stringify(mark)).join(" or ") || '"|"';
       const fix = [DELIMITER_FIX, ...HEADER_FIX];
@@ -176,9 +193,10 @@ export class CsvReader {
     this.#line += raw.match(/\r\n?|\n/g)?.length ?? 0;
     if (names.length === 0) {
       this.#hasQuotedHeader = raw.startsWith('"');
+      this.#header = record.map((name) => name.trim());
       return this.#setNames(record, line);
     }
-    const fields = toFields(parsed);
+    const fields = toFields(parsed, line);
     if (fields.length !== names.length) {
       if (record.join("").trim() === "") return;
       const cause = `The row has ${counted(fields.length, "field")}, expected ${names.length}`;
@@ -187,17 +205,23 @@ export class CsvReader {
     if (!this.#options.keepEmptyRows && fields.every((field) => field === null)) {
       return this.warn("empty", line, "skipped empty rows; --keep-empty-rows loads them as NULL");
     }
-    const unnamed = names.findIndex((name, at) => name === "" && fields[at]);
+    // Pivot tables, pandas and R leave the cell above their row labels empty.
+    if (fields[0] && names.lastIndexOf("") === 0) {
+      this.#setNames(["column1", ...names.slice(1)], this.headerLine);
+      this.warn("unnamed", this.headerLine, 'the unnamed first column became "column1"');
+    }
+    const unnamed = this.names.findIndex((name, at) => name === "" && fields[at]);
     if (unnamed >= 0) {
       throw csvError(line, `Column ${unnamed + 1} has a value, but no name`, HEADER_FIX);
     }
-    if (!this.#options.columns && names.every((name, at) => name === record[at]!.trim())) {
+    if (this.#header?.every((name, at) => name === record[at]!.trim())) {
       const fix = ["remove the line; if it is data, add --skip 1 --columns NAME,…"];
       throw csvError(line, "The row repeats the header", fix);
     }
     if (this.#hasQuotedHeader && fields.includes("")) {
       this.warn("quoted", line, "quoted empty fields were stored as empty strings, not as NULL");
     }
+    if (fields.includes("\\N")) this.warn("null", line, "\\N was stored as text, not as NULL");
     onRow({ line, fields });
   }
 }

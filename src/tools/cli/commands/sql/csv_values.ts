@@ -46,7 +46,9 @@ function toText(field: NonNullable<CsvField>): object {
   return { type: "text", value: fieldText(field) };
 }
 
-function toTextOrBlob(field: NonNullable<CsvField>): object {
+function toTextOrBlob(field: NonNullable<CsvField>, warn: (problem: string) => void): object {
+  // PostgreSQL prints blobs in this form.
+  if (fieldText(field).startsWith("\\x")) warn("was stored as text; write a blob as x'00ff'");
   if (typeof field === "string") return toText(field);
   const text = field.blob;
   const bytes = new Uint8Array((text.length - 3) / 2)
@@ -61,7 +63,7 @@ export function converterFor(type: string, mayGroupWithDots: boolean): Convert {
   if (!isInteger && /BLOB|^$/i.test(type)) return toTextOrBlob;
   const isReal = !isInteger && /REAL|FLOA|DOUB/i.test(type);
   // A type such as DATE has numeric affinity too, but usually holds text.
-  const expectsNumbers = isInteger || isReal || /NUM|DEC/i.test(type);
+  const expectsNumbers = isInteger || isReal || /NUM|DEC|BOOL/i.test(type);
   return (text, warn) => {
     if (typeof text !== "string" || !NUMBER.test(text)) {
       if (expectsNumbers) warn("is not a number, and was stored as text");

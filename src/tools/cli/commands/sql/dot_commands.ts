@@ -51,7 +51,11 @@ export function changeDisplay(
 }
 
 export function importArguments(statement: Statement): { file: string; table: string } {
-  const [file, table, extra] = argumentsOf(statement).filter((word) => !/^--?csv$/.test(word));
+  // sqlite3 needs `--skip 1` for a file with a header. This import always expects a header.
+  const text = statement.text.replace(/\s--?skip\s+1(?!\S)/, "");
+  const [file, table, extra] = argumentsOf({ ...statement, text }).filter((word) =>
+    !/^--?csv$/.test(word)
+  );
   if (file && table && extra === undefined && !file.startsWith("-")) return { file, table };
   const advice = "the first line must name the columns; for other files, see: raft help sql import";
   throw misuse(statement, "FILE TABLE", advice);

@@ -148,7 +148,10 @@ class TableLoader {
         throw csvError(line, `The table has no column "${name}"`, [...fix, ...HEADER_FIX]);
       }
       if (isNew && !this.#options.columns && (NUMBER.test(name) || /^\d+-\d+-\d/.test(name))) {
-        throw csvError(line, `The header may be missing: "${name}" looks like data`, HEADER_FIX);
+        const cause = `"${name}" looks like data, so the header may be missing`;
+        // Years and other numbers are common as names, but a number in front is usually an id.
+        if (at === 0 && !/^(19|20)\d\d$/.test(name)) throw csvError(line, cause, HEADER_FIX);
+        reader.warn("header", line, `${cause}; a file without one needs --columns`);
       }
       const convert = converterFor(type, reader.delimiters[0] === ";");
       this.#columns.push({ at, name: quoteName(name), type, convert });

@@ -43,6 +43,13 @@ describe("CsvReader", () => {
     }
   });
 
+  it("needs no options for the unquoted punctuation and row labels of spreadsheets", async () => {
+    assert.deepEqual(await read("a;b, c\n1;2,5\n3;4"), [["a", "b, c"], ["1", "2,5"], ["3", "4"]]);
+    assert.deepEqual(await read('a\tb\n5" disk\t""'), [["a", "b"], ['5" disk', ""]]);
+    assert.deepEqual(await read(",a\nx,1"), [["column1", "a"], ["x", "1"]]);
+    await assert.rejects(read('a\tb\n"x\t1\n"y"\t2'), { message: /^line 2:/ });
+  });
+
   it("follows the options that resolve an ambiguity", async () => {
     assert.deepEqual(await read("a;b,c", { delimiter: ";" }), [["a", "b,c"]]);
     assert.deepEqual(await read("sep=;\na;b,c"), [["a", "b,c"]]);

@@ -28,9 +28,10 @@ class Bench {
   readonly folder = fs.mkdtempSync(join(tmpdir(), "raft-sql-"));
   address = "";
   callCount = 0;
+  lostWord = "LOST";
   readonly calls = new CallObserver();
 
-  /** The reply to a call that contains the word LOST is lost. */
+  /** The reply to a call that contains `lostWord` is lost. */
   async run(words: string[], host = newHost(), shell: { signal?: AbortSignal } = {}) {
     const cluster = await connectCluster({
       runtime: await detectRuntime(),
@@ -40,7 +41,7 @@ class Bench {
     cluster[sendCall] = async (call, options) => {
       this.callCount += 1;
       const reply = await send(call, options);
-      if (!new TextDecoder().decode(call).includes("LOST")) return reply;
+      if (!new TextDecoder().decode(call).includes(this.lostWord)) return reply;
       // Release the write lock, as a change of leader would.
       const { baton } = JSON.parse(new TextDecoder().decode(reply));
       await send(
@@ -327,7 +328,12 @@ describe("the output of raft sql", () => {
       (9223372036854775807, 1e999, '=1;', x'00ff'), (-1, 0.1 + 0.2, '', x''), (NULL, 2, NULL, 'x''00'''),
       (0, 1e21, ' "é' || char(13, 10), NULL)`);
     fs.writeFileSync(file, await bench.sql("--csv", "--exact", "SELECT * FROM u"));
-    await bench.type("BEGIN;", `.import '${file}' v`, "ROLLBACK;", `.import --csv "${file}" v`);
+    await bench.type(
+      "BEGIN;",
+      `.import '${file}' v`,
+      "ROLLBACK;",
+      `.import --csv --skip 1 "${file}" v`,
+    );
     assert.equal(
       await bench.sql("SELECT * FROM v", "--json"),
       await bench.sql("SELECT * FROM u", "--json"),
@@ -363,6 +369,8 @@ describe("the output of raft sql", () => {
       `BEGIN; ${LARGE}; COMMIT`,
       `CREATE TEMP TABLE "T" AS SELECT -a a FROM t; ${LARGE}`,
       `${LARGE}, pragma_foreign_keys`,
+      `CREATE VIEW v AS SELECT * FROM pragma_journal_mode; CREATE VIEW w AS SELECT * FROM V;
+        ${LARGE}, w`,
     ];
     for (const script of scripts) {
       const { exit, output, errors } = await bench.run(["sql", script]);
@@ -492,6 +500,20 @@ describe("raft sql import --table", () => {
     assert.equal((await load(bench, "b\n1", "t")).exit, ExitCode.badData);
     assert.equal((await load(bench, "a\n1", "t", "--force")).exit, ExitCode.usage);
     assert.equal(await bench.sql("SELECT a FROM t; SELECT a FROM u;\n.tables"), "t\nu\n");
+  });
+
+  test("reports an unknown outcome if the reply to COMMIT is lost", async (bench) => {
+    bench.lostWord = "COMMIT";
+    assert.equal((await load(bench, "a\n1", "u")).exit, ExitCode.unknownOutcome);
+    assert.equal(await bench.sql("SELECT a FROM u"), "1\n");
+  });
+
+  test("warns about numeric names, and about PostgreSQL values that stay text", async (bench) => {
+    const years = await load(bench, "country,2023,2024\nDE,1,2", "v");
+    assert.deepEqual([years.exit, years.errors.match(/line \d/g)], [0, ["line 1"]]);
+    await bench.sql("CREATE TABLE u (a BOOLEAN, b BLOB)");
+    const { errors } = await load(bench, "a,b\n1,\\N\nt,\n1,\\x00", "u");
+    assert.deepEqual(errors.match(/line \d/g), ["line 2", "line 3", "line 4"]);
   });
 
   test("accepts a reference to a row in a later batch", async (bench) => {
