@@ -149,8 +149,8 @@ class TableLoader {
       }
       if (isNew && !this.#options.columns && (NUMBER.test(name) || /^\d+-\d+-\d/.test(name))) {
         const cause = `"${name}" looks like data, so the header may be missing`;
-        // Years and other numbers are common as names, but a number in front is usually an id.
-        if (at === 0 && !/^(19|20)\d\d$/.test(name)) throw csvError(line, cause, HEADER_FIX);
+        // Years are common as names.
+        if (!/^(19|20)\d\d$/.test(name)) throw csvError(line, cause, HEADER_FIX);
         reader.warn("header", line, `${cause}; a file without one needs --columns`);
       }
       const convert = converterFor(type, reader.delimiters[0] === ";");

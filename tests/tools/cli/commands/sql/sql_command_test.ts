@@ -508,6 +508,11 @@ describe("raft sql import --table", () => {
     assert.equal(await bench.sql("SELECT a FROM u"), "1\n");
   });
 
+  test("refuses a first row that has a number other than a year", async (bench) => {
+    assert.equal((await load(bench, "Jo,30\nSam,41", "u")).exit, ExitCode.badData);
+    assert.equal(await bench.sql("SELECT count(*) FROM sqlite_schema WHERE name = 'u'"), "0\n");
+  });
+
   test("warns about numeric names, and about PostgreSQL values that stay text", async (bench) => {
     const years = await load(bench, "country,2023,2024\nDE,1,2", "v");
     assert.deepEqual([years.exit, years.errors.match(/line \d/g)], [0, ["line 1"]]);
