@@ -108,8 +108,9 @@ async function* jsonChunks({ batches }: Rows, start: string, end: string): Chunk
   yield `${start}[`;
   let separator = "";
   for await (const batch of batches) {
-    const json = JSON.stringify(batch.map((row) => row.map(cellToJson)));
-    if (batch.length > 0) yield separator + escapeControls(json.slice(1, -1));
+    const json = JSON.stringify(batch.map((row) => row.map(cellToJson))).slice(1, -1);
+    // Like any other field, the bare rows are printed without further escapes.
+    if (batch.length > 0) yield separator + (start === "" ? json : escapeControls(json));
     separator = ",";
   }
   yield `]${end}`;
