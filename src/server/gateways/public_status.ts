@@ -9,23 +9,40 @@ import type { NoteCode } from "../../core/wire/messages/note_codes.ts";
 
 type Status = Pick<WireStatus, "notes" | "warnings" | "noteCodes" | "alarms" | "stuck">;
 
-const HIDDEN_DETAILS = "the log of the node has the details";
+export const HIDDEN_DETAILS = "the log of the node has the details";
 
 const PUBLIC_NOTES: Partial<Record<NoteCode, string>> = {
   "migration_failed": "the new version of the state machine is not activated, because a " +
     "migration failed in a trial run",
+  "backup_late": "a backup is late: no recent one is known",
   "field_missing": "the stored state lacks a field of the initial state",
   "sql_unavailable": "The leader cannot open the SQL database",
 };
 
-export function publicStuckReason(index: unknown): string {
-  return `Cannot apply entry ${index} (${HIDDEN_DETAILS})`;
+/** The `reason` of these events can be an exception of the state machine. */
+const FAILURE_EVENTS = [
+  "failed",
+  "snapshot_failed",
+  "backup_failed",
+  "backup_late",
+  "state_damaged",
+];
+
+export function hasErrorText(event: string, fields: Readonly<Record<string, unknown>>): boolean {
+  return fields["stuck"] === true || FAILURE_EVENTS.includes(event);
+}
+
+/** A stuck node rejects requests with its alarm. */
+export function withoutStuckReason(message: string): string {
+  return message.replace(/(?<= (?:is|are) stuck)\. .*/s, ` (${HIDDEN_DETAILS})`);
 }
 
 /** Maps each private text to its replacement. */
 export function privateTexts(status: Status): Map<string, string> {
   const { notes, warnings = [], noteCodes = [], stuck = [] } = status;
-  const texts = new Map(stuck.map(({ reason, index }) => [reason, publicStuckReason(index)]));
+  const texts = new Map(
+    stuck.map(({ reason, index }) => [reason, `Cannot apply entry ${index} (${HIDDEN_DETAILS})`]),
+  );
   [...notes, ...warnings].forEach((note, at) => {
     const summary = PUBLIC_NOTES[noteCodes[at] ?? "other"];
     if (summary !== undefined) texts.set(note, `${summary} (${HIDDEN_DETAILS})`);

@@ -25,6 +25,7 @@ import type { KvAccessRule } from "../../core/wire/messages/kv_messages.ts";
 import type { KeysFailure } from "../../core/wire/messages/live_keys.ts";
 import type { LiveLoad, LiveView } from "../../core/wire/messages/live_view.ts";
 import { DataPages, type DataPagesOptions } from "./data/data_pages.ts";
+import { withoutErrorText } from "./feeds/event_feed.ts";
 import { authenticateViewer, maySeeChanges, maySeeErrorTexts } from "./keys/key_access.ts";
 import { KeyPages, STATUSES } from "./keys/key_pages.ts";
 import { STARTING } from "../gateways/probe_pages.ts";
@@ -128,10 +129,18 @@ export class BrowserPages {
         takesToken: refusal.status === 401,
       }
       : await this.#withheldChanges(view, request);
-    const hidesErrors = view.errorTexts !== undefined &&
-      !await maySeeErrorTexts(request, guard, view.changes !== null);
-    const hidden = hidesErrors ? { ...withheld, errorTexts: [] } : withheld;
-    return polledJsonPage(200, this.#serializeView(view, hidden));
+    const hasErrors = view.errorTexts || view.events?.some(({ errorText }) => errorText);
+    const hidden = hasErrors &&
+      !await maySeeErrorTexts(request, guard, () => this.mayHaveRules()) &&
+      { errorTexts: [], events: view.events?.map(withoutErrorText) ?? null };
+    return polledJsonPage(200, this.#serializeView(view, { ...hidden, ...withheld }));
+  }
+
+  /** Also true if the access rules cannot be read. Only a cluster with keys has rules. */
+  async mayHaveRules(): Promise<boolean> {
+    const view = await this.#options.view(false, 0);
+    if (!view?.changes) return view === null;
+    return await this.#accessRulesFor(view).then((rules) => rules.length > 0, () => true);
   }
 
   /** Serializes a view once for all clients that have the same access. */

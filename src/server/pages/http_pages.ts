@@ -95,6 +95,7 @@ export async function openHttpPages(options: HttpPagesOptions): Promise<HttpPage
   let waiting: string | null = null;
   let [hasStopped, isUninitialized, isFollowed] = [false, false, false];
   const pages = new NodePages({
+    mayHaveRules: () => browserPages.mayHaveRules(),
     waitReason: () => waiting,
     guard,
     hasStopped: () => hasStopped,

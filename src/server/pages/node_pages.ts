@@ -23,7 +23,7 @@ import {
   readinessPage,
   STARTING,
 } from "../gateways/probe_pages.ts";
-import { publicStatus, publicStuckReason } from "../gateways/public_status.ts";
+import { hasErrorText, HIDDEN_DETAILS, publicStatus } from "../gateways/public_status.ts";
 import type { NodeReadings } from "../../core/observability/node_readings.ts";
 import type { ProcessUsage } from "../../base/runtime/process.ts";
 import type { Address, JsonObject, NodeId } from "../../base/types.ts";
@@ -42,6 +42,8 @@ import type { PageRequest } from "./page_server.ts";
 export interface NodePagesOptions {
   /** Default: a guard without a token. */
   readonly guard?: PageGuard;
+  /** Default: the cluster has no access rules. */
+  readonly mayHaveRules?: () => Promise<boolean>;
   readonly events?: () => Promise<readonly WireEvent[]>;
   /** Returns null while the node is starting. */
   readonly readings: () => NodeReadings | null;
@@ -121,14 +123,14 @@ export class NodePages {
   }
 
   async #eventsPage(request: PageRequest): Promise<HttpResponse> {
-    const hasKeys = this.#options.readings()?.keys !== null;
-    const showsErrors = await maySeeErrorTexts(request, this.#guard, hasKeys);
+    const { mayHaveRules = () => Promise.resolve(false) } = this.#options;
+    const showsErrors = await maySeeErrorTexts(request, this.#guard, mayHaveRules);
     const events = await this.#options.events?.() ?? [];
     return jsonPage(200, {
       events: events.map(({ number, ageMs, name, message, details }) => {
         const fields = JSON.parse(details);
-        const hidden = fields.stuck && !showsErrors &&
-          { reason: publicStuckReason(fields.index), thrown: "" };
+        const hidden = hasErrorText(name, fields) && !showsErrors &&
+          { reason: HIDDEN_DETAILS, ...(fields.thrown && { thrown: "" }) };
         return { ...fields, ...hidden, number, ageMs, event: name, message };
       }),
     });

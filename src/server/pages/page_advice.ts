@@ -58,6 +58,9 @@ export const OPERATORS_ONLY =
 
 export const ONLY_QUERIES = "This page runs only queries that read. To change data, use raft sql";
 
+export const OLD_SQL_LEADER =
+  "This view needs a leader of release 0.6 or later. Until the upgrade is complete, use raft sql";
+
 export const NO_BACKUPS =
   "This node takes no backups. Open the page of a server that runs with --backup";
 

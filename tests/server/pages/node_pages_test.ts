@@ -34,9 +34,9 @@ describe("NodePages", () => {
       status: {
         stuck: [{ nodeId: 1, index: 7, reason: "a secret", passed: [] }],
         alarms: [{ nodeId: 1, index: 7, message: "Node 1 is stuck. a secret" }],
-        notes: ["secret input"],
+        notes: ["secret input", "a backup is late: secret state"],
         warnings: ["secret field"],
-        noteCodes: ["migration_failed", "field_missing"],
+        noteCodes: ["migration_failed", "backup_late", "field_missing"],
       },
     }));
     for (const path of ["/status", "/health"]) {

@@ -5,8 +5,9 @@ import { z } from "zod";
 import { defineStateMachine, KeyValueClient } from "../../../mod.ts";
 import { SQL_RULE_PREFIX } from "../../../src/client/key_value/sql_rule.ts";
 import type { LiveRows } from "../../../src/core/wire/messages/live_data.ts";
+import { ONLY_QUERIES } from "../../../src/server/pages/page_advice.ts";
 import { sqlFetch, sqlStore } from "../../../src/server/sql/mod.ts";
-import { eventually } from "../../e2e/kit/eventually.ts";
+import { eventually, TEST_TIMEOUT_MS } from "../../e2e/kit/eventually.ts";
 import { assertAccessible } from "./kit/accessibility.ts";
 import { describeInBrowser, type OpenedPage, openLink } from "./kit/browser.ts";
 import { PageCluster, TOKEN } from "./kit/page_cluster.ts";
@@ -16,6 +17,8 @@ const MARKUP = "<img src=x onerror=alert(1)>";
 const ODD_NAME = `z"'; ${MARKUP}`;
 const QUOTED_NAME = `"${ODD_NAME.replace('"', '""')}"`;
 const NUMBERS = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n)";
+/** SQLite describes this query as read-only, so only the rights of the caller stop it. */
+const WRITING_QUERY = "SELECT * FROM pragma_optimize(0x10002)";
 const SCHEMA = `
   CREATE TABLE orders(id INTEGER PRIMARY KEY, customer TEXT NOT NULL, total REAL DEFAULT 0, note);
   CREATE UNIQUE INDEX by_customer ON orders(customer, total + 1);
@@ -54,7 +57,7 @@ async function get(
   origin: string,
   path: string,
   headers: Record<string, string> = WITH_TOKEN,
-): Promise<LiveRows & { code?: string }> {
+): Promise<LiveRows & { code?: string; message?: string }> {
   return await (await fetch(`${origin}/live/${path}`, { headers })).json();
 }
 
@@ -99,7 +102,9 @@ async function assertNeedsTokenAndOption({ origins }: PageCluster, paths: string
 
 describeInBrowser("the SQL view", (test) => {
   test("shows tables as text, cancels a query, and survives a failover", async (browser) => {
-    await using cluster = await PageCluster.start(sqlStore, { hasBackups: true });
+    // Neither the endless query nor the open transaction may expire on a slow machine.
+    const limits = { statementTimeoutMs: TEST_TIMEOUT_MS, idleTimeoutMs: TEST_TIMEOUT_MS };
+    await using cluster = await PageCluster.start(() => sqlStore(limits), { hasBackups: true });
     await runScript(cluster, SCHEMA);
     const { page, close } = await open(browser, cluster.origins[0]!, `token=${TOKEN}`);
     const follow = (name: string) => page.getByRole("link", { name, exact: true }).click();
@@ -151,12 +156,15 @@ describeInBrowser("the SQL view", (test) => {
         "DELETE FROM orders RETURNING id",
         "PRAGMA query_only = 0; DELETE FROM orders",
         "SELECT 1) DELETE FROM orders RETURNING (1",
-        "SELECT * FROM pragma_optimize(0x10002)",
+        "PRAGMA optimize(0x10002)",
+        "PRAGMA incremental_vacuum",
+        "VACUUM",
         "PRAGMA user_version = 7",
         "BEGIN IMMEDIATE",
         "",
       ]
     ) assert.equal((await query(sql)).code, "invalid", sql);
+    assert.equal((await query(WRITING_QUERY)).message, ONLY_QUERIES);
     assert.equal((await query("SELECT * FROM totals; -- all")).rows[0]![0]!.text, "150");
     assert.equal((await query(`${NUMBERS} SELECT i, i FROM n`)).rows.length, 100);
     assert.equal((await query("SELECT id FROM orders ORDER BY -id")).rows[0]![0]!.text, "150");
@@ -197,6 +205,8 @@ describeInBrowser("the SQL view", (test) => {
     await expect("ann", ["writer"], nothing);
     await expect("bob", [], reads);
     await expect("eve", ["operator"], all);
+    const operator = await cluster.originAs("eve", ["operator"]);
+    assert.equal((await get(operator, rowsPath(WRITING_QUERY), {})).message, ONLY_QUERIES);
     const { page, close } = await open(
       browser,
       await cluster.originAs("bob", ["reader"], 2),
@@ -209,6 +219,34 @@ describeInBrowser("the SQL view", (test) => {
 });
 
 describeInBrowser("the state view", (test) => {
+  test("shows the exceptions of a stuck cluster only to a viewer of data", async () => {
+    const fail = (what: string) => (): never => {
+      throw new Error(`secret ${what} ${"é".repeat(what === "apply" ? 5000 : 5)}`);
+    };
+    await using cluster = await PageCluster.start(() => ({
+      apply: fail("apply"),
+      query: fail("query"),
+      takeSnapshot: fail("snapshot"),
+      restoreSnapshot: fail("restore"),
+    }));
+    const read = async (at: number, path: string, token = TOKEN) => {
+      const headers = { authorization: `Bearer ${token}` };
+      return await (await fetch(`${cluster.origins[at]}/${path}`, { headers })).text();
+    };
+    const until = (at: number, path: string, text: RegExp) =>
+      eventually({ what: `${text}`, look: async () => text.exec(await read(at, path)) });
+    for (const node of cluster.nodes) await assert.rejects(node.triggerSnapshot(), /secret/);
+    await assert.rejects(cluster.nodes[0]!.client.propose(Uint8Array.of(1)));
+    for (const path of ["live", "events"]) {
+      for (const text of [/secret snapshot/, /secret apply/]) await until(0, path, text);
+      for (const event of [/"snapshot_failed"/, /"alarm"/]) await until(2, path, event);
+    }
+    for (const path of ["live", "events", "status", "health", "metrics", "readyz", "live/keys"]) {
+      assert.doesNotMatch(await read(2, path) + await read(0, path, ""), /secret/, path);
+    }
+    assert.equal(JSON.parse(await read(2, "status")).alarms[0].stuck, true);
+  });
+
   test("shows work and a small state as text, and survives a failover", async (browser) => {
     await using cluster = await PageCluster.start(() => shop.create());
     const client = shop.client(cluster.nodes[0]!);

@@ -82,6 +82,8 @@ export interface LiveEvent {
   readonly nodes: readonly NodeId[];
   readonly name: string;
   readonly message: string;
+  /** The part of `message` that only a viewer of data may read. */
+  readonly errorText?: string;
 }
 
 export interface LiveChange {

@@ -81,11 +81,13 @@ type OutboundLimit = Pick<ConnectionLimits, "reserveOutbound" | "releaseOutbound
 interface ForwarderOptions {
   readonly runtime: Runtime;
   readonly node: Requests;
-  readonly limit: OutboundLimit | undefined;
+  readonly limit?: OutboundLimit | undefined;
+  /** The node that must run all requests. Default: the leader, or this node for a read. */
+  readonly target?: LeaderLink["leader"];
 }
 
 /** Handles requests locally if this node is the leader or knows no leader. */
-class Forwarder implements LeaderRequests {
+export class Forwarder implements LeaderRequests {
   readonly #options: ForwarderOptions;
   /** Null for anonymous clients. */
   readonly #caller: Caller | null;
@@ -118,9 +120,9 @@ class Forwarder implements LeaderRequests {
 
   async call(request: Uint8Array, _: Caller | null, options?: CallOptions): Promise<Uint8Array> {
     const { signal, address: origin } = options ?? {};
-    const { node } = this.#options;
+    const { node, target } = this.#options;
     // Without a leader, `node.call` makes this attempt.
-    const local = node.leader && node.callLocally?.(request, this.#caller, options);
+    const local = !target && node.leader && node.callLocally?.(request, this.#caller, options);
     const reply = local && await local;
     if (reply) return reply;
     if (signal?.aborted) throw new AbortedError(signal, "no");
@@ -165,8 +167,8 @@ class Forwarder implements LeaderRequests {
 
   /** Returns null if the request cannot or need not be forwarded. */
   #linkToLeader(): LeaderLink | null {
-    const { leader, nodeId } = this.#options.node;
-    if (leader === null || leader.id === nodeId || leader.address === "") return null;
+    const { node, target: leader = node.leader } = this.#options;
+    if (leader === null || leader.id === node.nodeId || leader.address === "") return null;
     const { id, address } = leader;
     const link = this.#leaderLink;
     if (link !== null && link.leader.id === id && link.leader.address === address) {

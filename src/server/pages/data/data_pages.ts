@@ -4,18 +4,19 @@
  *
  * @module
  */
-import { DeniedError, InvalidRequestError, RaftError } from "../../../base/errors.ts";
+import { AbortedError, DeniedError, InvalidRequestError, RaftError } from "../../../base/errors.ts";
 import { hasReasonCode } from "../../../base/reason_codes.ts";
-import { sleep } from "../../../base/runtime/next_turn.ts";
 import { pause } from "../../../base/runtime/pause.ts";
 import type { Clock } from "../../../base/runtime/runtime.ts";
 import { sendCall } from "../../../client/proposer.ts";
 import type { RaftClient } from "../../../client/raft_client.ts";
+import type { LeaderHint } from "../../../core/driver/requests/requests.ts";
 import type { Caller } from "../../../core/wire/messages/hello.ts";
 import type { LiveRows, LiveState, LiveTables } from "../../../core/wire/messages/live_data.ts";
 import type { KeysFailure } from "../../../core/wire/messages/live_keys.ts";
 import type { LiveView } from "../../../core/wire/messages/live_view.ts";
 import { encodeOperatorCall, READ_STATE } from "../../../core/wire/messages/operator_call.ts";
+import { withoutStuckReason } from "../../gateways/public_status.ts";
 import type { NodeBackups } from "../../node/options/node_wiring.ts";
 import { authenticateDataViewer, type Viewer } from "../keys/key_access.ts";
 import { NO_BACKUPS, NO_TYPED_STATE, OPERATORS_ONLY, sqlDeniedMessage } from "../page_advice.ts";
@@ -41,7 +42,6 @@ type DataDocument = LiveTables | LiveRows | LiveState | KeysFailure;
 
 /** The limit of each route for all viewers together, so that SQL readers remain for clients. */
 const REQUESTS_MAX = 3;
-const SLOT_WAIT_MS = 4_000;
 const SLOT_CHECK_MS = 50;
 const TOTAL_MS = 60_000;
 
@@ -59,15 +59,16 @@ export class DataPages {
     if (viewer.refusal !== null) {
       return { code: "unauthorized", message: viewer.refusal, takesToken: guard.tokenReadsData };
     }
-    if (!await this.#acquireSlot(path)) {
-      return { code: "busy", message: "Too many requests are running: try again in a moment" };
-    }
     const end = new AbortController();
     const [{ signal }, abort] = [end, () => end.abort()];
     request.signal?.addEventListener("abort", abort);
     if (request.signal?.aborted) abort();
     try {
-      const document = this.#readDocument(path, viewer, { ...request, signal });
+      const document = this.#withSlot(
+        path,
+        signal,
+        () => this.#readDocument(path, viewer, { ...request, signal }),
+      );
       return await Promise.race([
         document.catch(toFailure),
         pause(TOTAL_MS, { clock, signal }).then(() =>
@@ -77,19 +78,23 @@ export class DataPages {
     } finally {
       abort();
       request.signal?.removeEventListener("abort", abort);
-      this.#requestCounts.set(path, this.#requestCounts.get(path)! - 1);
     }
   }
 
-  /** Waits briefly, because one view sends several requests at once. */
-  async #acquireSlot(path: string): Promise<boolean> {
+  /** The slot is held until `signal` aborts. */
+  async #withSlot<Result>(
+    path: string,
+    signal: AbortSignal,
+    run: () => Promise<Result>,
+  ): Promise<Result> {
     const count = (): number => this.#requestCounts.get(path) ?? 0;
-    for (let waitedMs = 0; count() >= REQUESTS_MAX; waitedMs += SLOT_CHECK_MS) {
-      if (waitedMs >= SLOT_WAIT_MS) return false;
-      await sleep(this.#options.clock, SLOT_CHECK_MS);
+    while (count() >= REQUESTS_MAX && !signal.aborted) {
+      await pause(SLOT_CHECK_MS, { clock: this.#options.clock, signal });
     }
+    if (signal.aborted) throw new AbortedError(signal, "no");
     this.#requestCounts.set(path, count() + 1);
-    return true;
+    signal.addEventListener("abort", () => this.#requestCounts.set(path, count() - 1));
+    return await run();
   }
 
   async #readDocument(
@@ -108,24 +113,21 @@ export class DataPages {
     if (mismatch !== null) return mismatch;
 
     const options = { signal, timeoutMs: LEADER_WAIT_MS };
-    const sendAs = (callers: readonly Caller[], request: Uint8Array): Promise<Uint8Array> =>
-      node ? callAsViewer(node, { callers, request, signal }) : client[sendCall](request, options);
+    const sendAs = (callers: readonly Caller[], request: Uint8Array, follower?: LeaderHint) =>
+      node
+        ? callAsViewer(node, { callers, request, signal, follower })
+        : client[sendCall](request, options, follower && { endpoint: follower.address });
     const send = (request: Uint8Array): Promise<Uint8Array> =>
-      sendAs(viewer.callers.map(asReader), request).catch((error) => {
+      sendAs(viewer.callers, request).catch((error) => {
         throw error instanceof DeniedError
           ? new DeniedError(sqlDeniedMessage(viewer.callers))
           : error;
       });
     const usesTls = certificate !== undefined || node?.status().revocations !== undefined;
     const operators = possibleOperators(viewer, usesTls);
-    const operate: Operate = async (call, endpoint) => {
+    const operate: Operate = async (call, follower) => {
       if (operators.length === 0) throw new DeniedError(OPERATORS_ONLY);
-      const request = encodeOperatorCall(call);
-      return parseReply(
-        await (endpoint
-          ? client[sendCall](request, options, { endpoint })
-          : sendAs(operators, request)),
-      );
+      return parseReply(await sendAs(operators, encodeOperatorCall(call), follower));
     };
 
     switch (path) {
@@ -157,11 +159,6 @@ const INVISIBLE = /[\p{Cc}\p{Bidi_Control}]/gu;
 
 function jsonEscape(character: string): string {
   return `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`;
-}
-
-/** An operator keeps the role, because no access rule names operators. `select` stops its writes. */
-function asReader(caller: Caller): Caller {
-  return caller.role === "operator" ? caller : { ...caller, role: "reader" };
 }
 
 /** The leader treats a caller without a role as an operator only while no access rule exists. */
@@ -206,7 +203,7 @@ function unavailable(reason: string): KeysFailure {
 
 function toFailure(error: unknown): KeysFailure {
   if (!(error instanceof RaftError)) throw error;
-  const message = textCell(error.message).text;
+  const message = textCell(withoutStuckReason(error.message)).text;
   if (error instanceof DeniedError) return { code: "denied", message };
   if (hasReasonCode(error, "machine_kind_differs")) {
     return { code: "no_store", message: NO_TYPED_STATE };

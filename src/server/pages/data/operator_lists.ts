@@ -4,8 +4,8 @@
  * @module
  */
 import { counted } from "../../../base/counted.ts";
-import type { Address } from "../../../base/types.ts";
 import { formatDuration } from "../../../core/config/units.ts";
+import type { LeaderHint } from "../../../core/driver/requests/requests.ts";
 import type { LiveRows } from "../../../core/wire/messages/live_data.ts";
 import type { LiveView } from "../../../core/wire/messages/live_view.ts";
 import { LIST_WORK, type OperatorCall } from "../../../core/wire/messages/operator_call.ts";
@@ -14,22 +14,21 @@ import type { WorkPage } from "../../../stores/typed/leader/work_list.ts";
 import { describePause } from "../../../stores/typed/state/effect_pause.ts";
 import { PAGE_ROWS, textCell } from "./cells.ts";
 
-/** Without an endpoint, the call goes to the leader. */
-export type Operate = <Reply>(call: OperatorCall, endpoint?: Address) => Promise<Reply>;
+/** Without a follower, the call goes to the leader. */
+export type Operate = <Reply>(call: OperatorCall, follower?: LeaderHint) => Promise<Reply>;
 
 export async function listStatements(
   operate: Operate,
   view: LiveView,
   skip: number,
 ): Promise<LiveRows> {
-  // The leader must be first, because only its call checks the viewer's permission.
   const led = await operate<Listing>({ action: "list_sql" });
   const followers = view.members.filter(({ status }) =>
     status?.runsSql && status.role !== "leader"
   );
   const reads = await Promise.all(followers.map(({ id, address }) =>
     // A node of an older release rejects the call, and runs no reads.
-    operate<Listing>({ action: "list_sql", isLocal: true }, address)
+    operate<Listing>({ action: "list_sql", isLocal: true }, { id, address })
       .then(({ items }) => items.map((item) => ({ ...item, node: String(id) })), () => [])
   ));
   const all = [...led.items.map((item) => ({ ...item, node: "leader" })), ...reads.flat()];
@@ -51,11 +50,11 @@ export async function listWorkRows(operate: Operate, skip: number): Promise<Live
   const { items, total, pause, droppedCount } = await operate<WorkPage>(call);
   const pauseText = pause && describePause(pause);
   return {
-    columns: ["Name", "Kind", "State", "Error", "Input", "Attempts", "Due", "Key", "Id"],
+    columns: ["Name", "Kind", "State", "Error", "Attempts", "Due", "Id", "Key", "Input"],
     rows: items.map(
       ({ name, kind, state, error, input, attempts, dueAtMs, key, id, isTruncated }) => {
         const due = dueAtMs === null ? null : new Date(dueAtMs).toJSON();
-        return [name, kind, state, error, isTruncated ? `${input}…` : input, attempts, due, key, id]
+        return [name, kind, state, error, attempts, due, id, key, isTruncated ? `${input}…` : input]
           .map((value) => textCell(value));
       },
     ),

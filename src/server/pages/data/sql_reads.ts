@@ -6,10 +6,11 @@
  */
 import { InvalidRequestError, NoQuorumError } from "../../../base/errors.ts";
 import type { LiveCell, LiveRows, LiveTables } from "../../../core/wire/messages/live_data.ts";
+import { encodeStaleCall } from "../../../core/wire/messages/stale_call.ts";
 import { decodeFailure, FAILURE_STATUS } from "../../../stores/sql/protocol/sql_call.ts";
 import { findStatement } from "../../../stores/sql/protocol/tokenizer.ts";
 import { keyText, shownValue } from "../keys/key_names.ts";
-import { ONLY_QUERIES } from "../page_advice.ts";
+import { OLD_SQL_LEADER, ONLY_QUERIES } from "../page_advice.ts";
 import { CELL_BYTES, PAGE_ROWS, textCell } from "./cells.ts";
 
 type Send = (request: Uint8Array) => Promise<Uint8Array>;
@@ -17,11 +18,9 @@ type Send = (request: Uint8Array) => Promise<Uint8Array>;
 /** The parts of Hrana's results that the page uses. */
 type Value = { readonly type: string; readonly value?: string | number };
 type Description = { cols: { name: string }[]; "is_readonly": boolean };
-type Batch = {
-  "step_results": ({ rows: Value[][] } | null)[];
-  "step_errors": ({ message: string } | null)[];
-};
 
+/** The smallest limit. A leader whose last confirmation is older asks a quorum again. */
+const AGE_MS_MAX = 1;
 const TABLES_MAX = 2_000;
 const PAGE_CELLS = 4_000;
 const PAGE_BYTES = 512 * 1024;
@@ -34,34 +33,26 @@ const UTF16_BY_LETTER: Readonly<Record<string, string>> = {
 
 const encoder = new TextEncoder();
 
+/** The caller of a stale call may only read, whatever its role is, and also without TLS. */
 async function sendRequest<Result>(send: Send, request: object): Promise<Result> {
   const pipeline = { baton: null, requests: [request, { type: "close" }] };
-  const reply = await send(encoder.encode(JSON.stringify(pipeline)));
+  const reply = await send(encodeStaleCall(encoder.encode(JSON.stringify(pipeline)), AGE_MS_MAX));
   const failure = decodeFailure(reply);
   if (failure !== null) {
     const { code, message } = failure;
+    if (code === "BAD_REQUEST") throw new InvalidRequestError(OLD_SQL_LEADER);
     throw FAILURE_STATUS[code] === 400
       ? new InvalidRequestError(message)
       : new NoQuorumError(message);
   }
   const [{ error, response }] = JSON.parse(new TextDecoder().decode(reply)).results;
+  if (error?.code === "SQLITE_READONLY") throw new InvalidRequestError(ONLY_QUERIES);
   if (error) throw new InvalidRequestError(error.message);
   return response.result;
 }
 
-/**
- * The pragma stops writes where the role cannot: for an operator, and without TLS, where the leader
- * ignores a forwarded role. A step has only one statement, so it cannot undo the pragma and write.
- */
 export async function select(send: Send, sql: string): Promise<Value[][]> {
-  const steps = [
-    { stmt: { sql: "PRAGMA query_only = 1" } },
-    { stmt: { sql }, condition: { type: "ok", step: 0 } },
-  ];
-  const batch = await sendRequest<Batch>(send, { type: "batch", batch: { steps } });
-  const error = batch.step_errors.find((one) => one !== null);
-  if (error) throw new InvalidRequestError(error.message);
-  return batch.step_results[1]!.rows;
+  return (await sendRequest<{ rows: Value[][] }>(send, { type: "execute", stmt: { sql } })).rows;
 }
 
 export async function listTables(send: Send): Promise<LiveTables> {

@@ -13,6 +13,7 @@ import type { ClusterEvent } from "../../../client/administration/event_merger.t
 import type { Clock } from "../../../base/runtime/runtime.ts";
 import type { Address } from "../../../base/types.ts";
 import type { LiveEvent } from "../../../core/wire/messages/live_view.ts";
+import { hasErrorText, HIDDEN_DETAILS } from "../../gateways/public_status.ts";
 
 /** The maximum number of events shown on the page. */
 const EVENTS_MAX = 100;
@@ -57,8 +58,6 @@ export class EventFeed {
 }
 
 function toLiveEvent({ timeMs, event, message, fields }: ClusterEvent): LiveEvent {
-  // Not every viewer of events may read the application's error text.
-  if (event === "alarm") message = message.replace(/(?<= is stuck)\. .*/s, "");
   const nodes = NODE_FIELDS.map((name) => fields[name]).filter((id) => typeof id === "number");
   return {
     key: `${timeMs} ${message}`,
@@ -66,5 +65,12 @@ function toLiveEvent({ timeMs, event, message, fields }: ClusterEvent): LiveEven
     nodes: [...new Set(nodes)],
     name: event,
     message,
+    ...(hasErrorText(event, fields) && { errorText: String(fields["reason"]) }),
   };
+}
+
+export function withoutErrorText({ errorText, ...event }: LiveEvent): LiveEvent {
+  if (!errorText) return event;
+  const message = event.message.replaceAll(errorText, `(${HIDDEN_DETAILS})`);
+  return { ...event, key: `${event.atMs} ${message}`, message };
 }

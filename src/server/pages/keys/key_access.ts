@@ -62,14 +62,15 @@ export async function authenticateDataViewer(
   };
 }
 
-/** A cluster with keys can have access rules, which a failed node cannot read. */
+/** An error text can quote any data, so access rules restrict it to operators. */
 export async function maySeeErrorTexts(
   request: PageRequest,
   guard: PageGuard,
-  hasKeys: boolean,
+  mayHaveRules: () => Promise<boolean>,
 ): Promise<boolean> {
   const { callers } = await authenticateDataViewer(request, guard);
-  return callers.some(({ role }) => role === "operator" || !hasKeys);
+  if (callers.some(({ role }) => role === "operator")) return true;
+  return callers.length > 0 && !await mayHaveRules();
 }
 
 function certificateProblem({ certificate, hostProblem }: PageRequest): string | undefined {

@@ -14,6 +14,7 @@ import type {
   LiveLevel,
   LiveLocks,
 } from "../../../core/wire/messages/live_keys.ts";
+import { withoutStuckReason } from "../../gateways/public_status.ts";
 import { keysDeniedMessage } from "../page_advice.ts";
 import type { PageGuard } from "../page_guard.ts";
 import type { PageRequest } from "../page_server.ts";
@@ -86,7 +87,10 @@ export class KeyPages {
         return { code: "invalid", message: error.message };
       }
       const reason = end.signal.aborted ? `no result after ${TOTAL_MS / 1000} s` : error.message;
-      return { code: "unavailable", message: `Cannot read the keys: ${reason}` };
+      return {
+        code: "unavailable",
+        message: `Cannot read the keys: ${withoutStuckReason(reason)}`,
+      };
     } finally {
       clock.clearTimer(timer);
       this.#requestCount -= 1;

@@ -56,6 +56,9 @@ export class PageCluster {
         listen: address,
         formation: { kind: "peers", peers },
         stateMachine: machine(),
+        // The nodes share one event loop, and a stall must not start an election.
+        electionTimeoutMs: 2_000,
+        heartbeatMs: 100,
         ...(hasBackups && { backup: { destination: join(root, "backups") } }),
         monitor,
         tls,
@@ -65,8 +68,9 @@ export class PageCluster {
       await raft.ready("leader");
     }));
     const isComplete = (node: Raft): boolean => {
-      const { members, joint, format } = node.status();
-      return members.filter(({ voter }) => voter).length === 3 && !joint && format === FORMAT_MAX;
+      const { members, joint, format, appliedIndex } = node.status();
+      return members.filter(({ voter }) => voter).length === 3 && !joint && format === FORMAT_MAX &&
+        appliedIndex > 0;
     };
     await eventually({
       what: "three voters",

@@ -45,11 +45,7 @@ export function RowsPanel(props: RowsPanelProps): JSX.Element {
   return (
     <Panel
       title={title}
-      actions={
-        <div class="row tools">
-          <LoadStatus {...loaded} />
-        </div>
-      }
+      actions={<LoadStatus {...loaded} />}
     >
       {failure && <Failure {...failure} />}
       {document?.notes?.map((note) => <p key={note}>{note}</p>)}

@@ -37,11 +37,7 @@ export function SqlView(props: DataProps): JSX.Element {
       <div class="browser database">
         <Panel
           title="Tables"
-          actions={
-            <div class="row tools">
-              <LoadStatus {...loaded} />
-            </div>
-          }
+          actions={<LoadStatus {...loaded} />}
         >
           {failure ? <Failure {...failure} /> : list}
         </Panel>

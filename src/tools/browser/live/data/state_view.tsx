@@ -34,11 +34,7 @@ export function StateView(props: DataProps): JSX.Element {
       <Panel
         title="State"
         command={toCommand("raft export")}
-        actions={
-          <div class="row tools">
-            <LoadStatus {...loaded} />
-          </div>
-        }
+        actions={<LoadStatus {...loaded} />}
       >
         {failure ? <Failure {...failure} /> : state}
       </Panel>

@@ -89,26 +89,30 @@ export function DocumentLoader<Document extends object>(
   }
   return (
     <div class="browser">
-      <div class="row tools">
+      <LoadStatus {...loaded}>
         <PrefixForm key={route.prefix} route={route} />
-        <LoadStatus {...loaded} />
-      </div>
+      </LoadStatus>
       {failure ? <Failure {...failure} view={route.view} /> : content}
     </div>
   );
 }
 
-export function LoadStatus({ atMs, failure, refresh, cancel }: Loaded<object>): JSX.Element {
+export function LoadStatus(
+  { atMs, failure, refresh, cancel, children }: Loaded<object> & {
+    readonly children?: JSX.Element;
+  },
+): JSX.Element {
   const isLoading = atMs === null;
   return (
-    <>
+    <div class="row tools">
+      {children}
       <span role="status">
         {isLoading ? "Loading…" : !failure && `Read at ${formatTimeOfDay(atMs)}`}
       </span>
       <button type="button" onClick={isLoading ? cancel : refresh}>
         {isLoading ? "Cancel" : "Refresh"}
       </button>
-    </>
+    </div>
   );
 }
 
