@@ -93,6 +93,7 @@ function hostOf({ environment, file }: Input): FakeHost {
   const host = new FakeHost();
   host.environment = { HOME: "/absent/home", ...environment, ...file && { RAFT_CONFIG: "c.json" } };
   host.files.set("c.json", JSON.stringify(file ?? {}));
+  host.files.set("token", "a-token-of-many-characters");
   return host;
 }
 
@@ -188,6 +189,7 @@ const START_LINES = [
   "--find=other.test --voters=3 --backup=/absent/other --cluster=drill --restore=latest",
   `--id=1 ${S3}`,
   "--id=1 --store=sql",
+  "--id=1 --http=127.0.0.1:3 --http-token=token",
 ].map((line) => line.split(" "));
 
 const BACKUP_WORDS: Readonly<Record<string, readonly string[]>> = {
