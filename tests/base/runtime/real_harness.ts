@@ -7,7 +7,6 @@ import { spawn } from "node:child_process";
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import process from "node:process";
 import { detectRuntime } from "../../../src/base/runtime/detect.ts";
 import type { RuntimeHarness } from "../../../src/tools/testing/runtime_contract.ts";
 
@@ -57,8 +56,6 @@ export async function createRealHarness(): Promise<RuntimeHarness> {
       for (const cleanUp of cleanUps) await cleanUp();
     },
   };
-  // Other systems can reset a connection if the backlog is full.
-  if (process.platform !== "linux") delete harness.silentAddress;
   return harness;
 
   async function fillBacklog(

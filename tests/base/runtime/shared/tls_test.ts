@@ -21,6 +21,7 @@ import { runtimeContract } from "../../../../src/tools/testing/runtime_contract.
 import { legacyHandshakeCode } from "../../../../src/core/wire/messages/legacy_text.ts";
 import { foreignCertificates } from "../../../tools/cli/commands/tls/foreign_certificates.ts";
 import { type CertificateTexts, TestAuthority } from "../../../e2e/kit/certificates.ts";
+import { platformGaps } from "../platform_gaps.ts";
 import { createRealHarness } from "../real_harness.ts";
 import { needsOpenSsl } from "../../../kit/tools.ts";
 import { makeCertificates } from "../test_certificates.ts";
@@ -45,6 +46,7 @@ function encrypted(network: Network): Network {
 runtimeContract({
   name: "TLS",
   networkOnly: true,
+  knownGaps: platformGaps(),
   transferBytes: 16 * 1024 * 1024,
   createHarness: async () => {
     const harness = await createRealHarness();
