@@ -86,9 +86,10 @@ function revisionNotRaisedNotes(
     readonly isLargeJump: boolean;
   },
 ): string[] {
+  const emptyFile = context.host.isPosix ? "/dev/null" : "EMPTY_FILE";
   const orRaise =
     ", or raise the revision before they connect (this discards the cluster's history): " +
-    commandHint(context, [`import --above ${above}${isLargeJump ? " --yes" : ""} /dev/null`]);
+    commandHint(context, [`import --above ${above}${isLargeJump ? " --yes" : ""} ${emptyFile}`]);
   return [
     `the revision was not raised above etcd's revision ${above}: ${why}`,
     "etcd clients that are still running, such as Kubernetes controllers, may miss changes " +
