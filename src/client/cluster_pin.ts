@@ -1,10 +1,12 @@
 /**
  * Keeps related requests, such as the renewals of a lease, in one cluster. A restore from a backup
- * creates a new cluster, and a client with `followRestore` moves to it.
+ * creates a new cluster, and a client with `followRestore` moves to it. That cluster may lack the
+ * latest writes, so a request that builds on an earlier one must not follow.
  *
- * A _pin_ is an empty object that the related requests share. After the move, the client rejects
- * each request whose pin it first saw in the former cluster. The pin is a request option, so that
- * it passes through an application's wrapper of a client.
+ * A _pin_ is an empty object that the related requests share. Only its identity matters: the client
+ * remembers in which cluster it first saw each pin, and rejects requests with that pin after a
+ * move. The pin is a request option, so that it passes through an application's wrapper of a
+ * client.
  *
  * @module
  */

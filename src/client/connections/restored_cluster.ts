@@ -1,6 +1,10 @@
 /**
  * Finds the cluster that has replaced a client's own, for the option `followRestore`.
  *
+ * A restore from a backup creates a cluster with a new id. The client probes the given addresses,
+ * and moves only if no node of its own cluster responds, and exactly one cluster was restored from
+ * it.
+ *
  * @module
  */
 import { isDrillId } from "../../base/drill_id.ts";
@@ -36,7 +40,11 @@ export async function findRestoredCluster(
   return clusterCount === 1 ? restored[0]! : null;
 }
 
-/** A node that refuses the connection still reports its cluster. */
+/**
+ * Never rejects. The cluster's id and name come from the handshake, so they are known even if the
+ * node then refuses the connection. `formerClusterIds` comes from the status, and is empty if that
+ * request fails.
+ */
 function probe(address: Address, context: EndpointContext): Promise<ProbedNode> {
   const { runtime, clusterName, isAdministrative = false } = context;
   let cluster: ClusterIdentity = { clusterId: "", clusterName: "" };

@@ -1,5 +1,7 @@
 /**
- * The access rule that grants SQL. It is stored as a rule for one reserved prefix, and grants no key.
+ * The access rule that grants SQL. An access rule normally grants the keys with a certain prefix.
+ * SQL has no keys, so its permission is stored as a rule for one reserved prefix. That rule grants
+ * no key.
  *
  * @module
  */
@@ -14,7 +16,8 @@ export function isSqlRule({ prefix }: { readonly prefix: Uint8Array }): boolean 
 }
 
 /**
- * A rule for the empty prefix grants all keys and SQL. One for a prefix such as `\0raft` does not.
+ * A rule for the empty prefix grants everything, including SQL. Any other rule must have exactly
+ * the reserved prefix: a shorter one, such as `\0raft`, does not grant SQL.
  */
 export function grantsSql(rule: { readonly prefix: Uint8Array }): boolean {
   return rule.prefix.length === 0 || isSqlRule(rule);

@@ -1,10 +1,16 @@
 /**
- * Keeps the subscribers of a node's live queries, and sends them the results that a store publishes.
- * Only the latest result of a query is stored, so a busy node or a slow reader skips results instead
- * of queueing them.
+ * Delivers the results of _live queries_: queries whose subscribers receive a new result whenever
+ * it changes. The store (a typed state machine or the SQL database) runs each distinct query once
+ * for all subscribers, and calls `publish`. That only queues the subscribers. Each call of
+ * `sendNext` then sends at most one message.
+ *
+ * Only the latest result of a query is stored, so a busy node or a slow client skips results
+ * instead of queueing them.
  *
  * A _position_ orders the states of a store. It is the applied index of a typed state machine, or
- * the version of a SQL database.
+ * the version of a SQL database. A subscriber never receives a result from before the position at
+ * which it subscribed. For example, a query starts to run at position 7, and a client subscribes at
+ * position 8. That client skips the result of this run, and waits for the next.
  *
  * A _reader_ is the receiving end of one connection, which can carry many subscriptions.
  *
@@ -20,7 +26,7 @@ import { encodeLiveMessage } from "../wire/messages/live_query_messages.ts";
 import type { NamedWatch, WatchHandle, WatchHost, WatchReader } from "./machine_watches.ts";
 
 interface Subscriber extends NamedWatch {
-  /** The store's position at the start. An older result must not be sent. */
+  /** The store's position when the subscription began. An older result must not be sent. */
   readonly startPosition: number;
   /** The `changeCount` of the last result that was sent. */
   sentChangeCount: number;
@@ -40,11 +46,15 @@ export class SharedQuery {
   result: Uint8Array = new Uint8Array(0);
   /** The result is at least as new as this position. */
   position = -1;
-  /** The result is at most as new as this applied index. */
+  /** The applied index that is sent with the result. The result reflects no later entry. */
   index: Index = -1;
   /** Increases with each result that differs from the previous one. */
   changeCount = 0;
-  /** If set, a new subscriber needs a result from this position on, even an unchanged one. */
+  /**
+   * The `startPosition` of the newest subscriber, until a result from that position or later is
+   * published. While it is set, `publish` also queues an unchanged result. Otherwise that
+   * subscriber would receive nothing until the result changes.
+   */
   awaitedPosition: number | null = null;
 
   constructor(text: string) {
@@ -52,6 +62,7 @@ export class SharedQuery {
   }
 }
 
+/** The store that runs the queries. */
 interface QueryOwner<Query> {
   readonly resultBytesMax: number;
   /** Called for the first subscriber of a query. It can refuse by throwing a `RaftError`. */
@@ -71,8 +82,8 @@ export class LiveFanOut<Query extends SharedQuery> {
   readonly #groupsToSend = new WorkQueue<SubscriberGroup>();
   /** The groups that wait because their reader applies backpressure. */
   readonly #backpressuredGroups = new Map<WatchReader, Set<SubscriberGroup>>();
-  /** Those readers are not checked again before this time. */
-  #unblockAtMs = 0;
+  /** Limits how often `sendNext` scans `#backpressuredGroups` for readers that are ready again. */
+  #nextBackpressureCheckMs = 0;
   #queryAndResultBytes = 0;
 
   constructor(owner: QueryOwner<Query>) {
@@ -110,7 +121,10 @@ export class LiveFanOut<Query extends SharedQuery> {
     this.#groupsToSend.add(query.groups.get(reader)!);
   }
 
-  /** The query must still have subscribers. A result that exceeds a limit ends them. */
+  /**
+   * Stores a new result, and queues the subscribers that may need it. If the result exceeds a size
+   * limit, the subscriptions fail instead. The query must still have subscribers.
+   */
   publish(
     query: Query,
     { result, position, index }: Pick<SharedQuery, "result" | "position" | "index">,
@@ -188,7 +202,8 @@ export class LiveFanOut<Query extends SharedQuery> {
     const due: Subscriber[] = [];
     for (const subscriber of subscribers) {
       if (subscriber.sentChangeCount === changeCount) continue;
-      // The subscriber may have seen a newer result on another node.
+      // This result is older than the subscription. After a failover, the client may already have
+      // seen a newer one on another node, so this one would take it back in time.
       if (subscriber.startPosition > position) continue;
       subscriber.sentChangeCount = changeCount;
       due.push(subscriber);
@@ -199,13 +214,13 @@ export class LiveFanOut<Query extends SharedQuery> {
 
   #resumeBackpressuredGroups(clock: WatchHost["clock"]): void {
     const nowMs = clock.nowMs();
-    if (nowMs < this.#unblockAtMs || this.#groupsToSend.size > 0) return;
+    if (nowMs < this.#nextBackpressureCheckMs || this.#groupsToSend.size > 0) return;
     for (const [reader, groups] of this.#backpressuredGroups) {
       if (!reader.takesMore) continue;
       this.#backpressuredGroups.delete(reader);
       for (const group of groups) this.#groupsToSend.add(group);
     }
-    this.#unblockAtMs = clock.nowMs() + MACHINE_SLICE_MS;
+    this.#nextBackpressureCheckMs = clock.nowMs() + MACHINE_SLICE_MS;
   }
 
   #limitError(query: Query, result: Uint8Array): RaftError | null {

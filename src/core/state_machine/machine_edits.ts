@@ -1,13 +1,20 @@
 /**
- * The hooks with which a node handles edits to the code of a typed state machine.
+ * The hooks with which a node handles edits to the code of a _typed state machine_: one that an
+ * application defines with an initial state and TypeScript handlers. The stored state outlives the
+ * code. For example, if an edit adds `tags: []` to the initial state, older snapshots lack that
+ * field.
  *
  * @module
  */
 import type { Index } from "../../base/types.ts";
 
 export interface MachineEdits {
+  /** How the restored state differs from the initial state in the current code. */
   readonly fields: {
-    /** If true, a restore adds the new fields of the initial state, instead of reporting them. */
+    /**
+     * The node sets this on a development server (`dev: true`). Restoring a snapshot then copies
+     * new fields from the initial state, instead of listing them in `missing`.
+     */
     fillsNewFields: boolean;
     /** The fields of the initial state that a snapshot lacked. A migration empties the list. */
     readonly missing: readonly string[];
@@ -18,8 +25,9 @@ export interface MachineEdits {
     readonly mismatches?: readonly string[];
   };
   /**
-   * Releases the timers that the current code could not run, so that the edited code tries them.
-   * Afterwards, the node may only take its last snapshot and stop.
+   * A timer is blocked if the current code does not accept its input. This releases such timers, so
+   * that edited code tries them after the next start. It changes the state without a log entry, so
+   * afterwards the node may only take its last snapshot and stop.
    */
   unblockTimers(): void;
   /**

@@ -1,7 +1,9 @@
 /**
- * Reports to other nodes that this node is still restoring a backup. A restored node applies its
- * log before it opens its port, so a temporary listener responds meanwhile. Otherwise the nodes
- * without data would restore a second cluster after `--restore-after`.
+ * Reports to other nodes that this node is still restoring a backup.
+ *
+ * A restored node applies its log before it opens its port, which can take long. Nodes without data
+ * wait for an unreachable node only for `--restore-after`, and would then restore a second cluster.
+ * A temporary listener on the node's port therefore responds to them meanwhile.
  *
  * @module
  */
@@ -29,7 +31,8 @@ export async function announceRestore(
     nodeId,
     address,
     instanceId,
-    // This field describes an uninitialized node. `isWritten` means that its decision is on disk.
+    // `newcomer` describes a node that has no cluster yet. These values mean that it has decided to
+    // restore, and has written that decision to disk. Other nodes wait for such a node.
     newcomer: { ...emptyBootstrapState(instanceId), restores: true, isWritten: true },
   };
   const port = new Port(options.runtime, { ...options, nodeId, logger: silentLogger });

@@ -1,19 +1,29 @@
 /**
- * Converts a time to a log index, within the archive of one cluster.
+ * Converts a time to a log index, for a restore or an export with `--at TIME`. The dates of entries
+ * can be wrong. A guess could then restore the wrong data, so this module rejects a doubtful time.
  *
  * The _archive_ is a copy of the log beside the backups. Each of its files is a _chunk_, with the
- * entries from `firstIndex` to `index`. An entry has a _date_ from the leader's wall clock
- * (`timeMs`), and a _log time_ from a clock that never jumps (`timestampMs`).
+ * entries from `firstIndex` to `index`. The `timeMs` of a chunk is the latest date in it.
  *
- * A time matches at a _boundary_: an entry that is not later than the time, followed by one that
- * is. Correct dates give each time one boundary. A clock that was set back gives it several. For
- * example, the time 10:05 has the boundaries 1 and 3 here, so the user must choose an index:
+ * An entry has a _date_ (`timeMs`) from a wall clock. A date can be wrong for two reasons:
  *
- *     index   1      2      3      4
- *     date    10:00  10:10  10:02  10:12
+ * - The leader's clock has jumped.
+ * - The log has no date for the entry, as in data formats before 12. The _archiver_, which writes
+ *   the chunks, then uses the time at which its node applied the entry. After a restart, the node
+ *   replays its log, so entries that were not archived yet get the time of that replay.
  *
- * Log time reveals other wrong dates. The _offset_ of an entry is its date minus its log time. The
- * offset is constant within a term, and can only grow between terms.
+ * The search has two steps. First, it finds each _boundary_: an entry that is not later than the
+ * time, followed by one that is. With correct dates, there is exactly one. Here, the clock was an
+ * hour ahead at entry 2, so the time 10:30 has boundaries after the entries 1 and 3:
+ *
+ *     index      1       2       3       4
+ *     date       10:00   11:01   10:02   10:40
+ *     log time   0 min   1 min   2 min   40 min
+ *
+ * Second, it discards each boundary whose dates are provably wrong. The main evidence is the _log
+ * time_ of an entry (`timestampMs`), from a clock that never jumps. It shows that entry 2 was
+ * written at 10:01, so the result is 3. Unless exactly one boundary remains, the user must choose
+ * an index.
  *
  * @module
  */
@@ -27,12 +37,19 @@ import { listOutline } from "./archive_listing.ts";
 import type { Backup } from "./backup_names.ts";
 import type { DestinationIo } from "./destination.ts";
 
-/** Below format 12, a date includes the duration of the commit, so correct offsets also vary. */
+/**
+ * A date counts as wrong only if it is off by more than this. The archiver dates an entry after its
+ * commit, so even its correct dates are slightly late.
+ */
 const TOLERANCE_MS = 500;
 /** How far around a time to look for wrong dates. This covers a clock in the wrong time zone. */
 const SEARCH_MARGIN_MS = 24 * 3_600_000;
 
 interface DatedEntry extends Point, EntryHeader {
+  /**
+   * The date minus the log time. With correct dates, this _offset_ is constant within a term. It
+   * can grow between terms, because log time stops without a leader. It never decreases.
+   */
   readonly offsetMs: number;
   /** False if the archiver supplied the date. After a restart, such a date can be late. */
   readonly isFromLog: boolean;
@@ -43,13 +60,17 @@ interface Boundary {
   readonly index: Index;
   /** True if the entries after `index` are missing. */
   readonly isGap: boolean;
-  /** If the dates jump over the time: the indexes on both sides of the wrong dates. */
-  readonly sides: readonly Index[];
+  /**
+   * Empty if the boundary is plausible. If wrong dates have caused it, this holds the two indexes
+   * between which the dates are wrong. The error message offers them to the user.
+   */
+  readonly wrongRange: readonly Index[];
 }
 
 /**
- * Lists the chunks that `indexAt` needs for this time. The backups are sorted by index. Their dates
- * choose the range, so a backup with a wrong date widens it.
+ * Lists the chunks that `indexAt` needs for this time. Chunks can be listed only by index, so the
+ * backups, which have both an index and a date, translate the time to a range of indexes. `backups`
+ * must be sorted by index.
  */
 export async function openAroundTime(
   io: DestinationIo,
@@ -72,8 +93,8 @@ export async function openAroundTime(
 export async function indexAt(archive: Archive, timeMs: number): Promise<Index> {
   if (timeMs === Infinity) return lastIndexOf([...archive.chunks, ...archive.backups]);
   const boundaries = await findBoundaries(archive, timeMs);
-  // If a clock jumped over the time and later returned, the time still has one real boundary.
-  const possible = boundaries.filter(({ sides }) => sides.length === 0);
+  // Discard the boundaries that exist only because of wrong dates.
+  const possible = boundaries.filter(({ wrongRange }) => wrongRange.length === 0);
   if (possible.length === 1) {
     const { index, isGap } = possible[0]!;
     if (isGap) throw unreachableError(archive, index + 1);
@@ -87,7 +108,8 @@ function wrongDatesError(
   boundaries: readonly Boundary[],
   timeMs: number,
 ): BadDataError {
-  const indexes = boundaries.flatMap(({ index, sides }) => [index, ...sides]);
+  const indexes = boundaries.flatMap(({ index, wrongRange }) => [index, ...wrongRange]);
+  // A restore starts from a backup, so the advice must not name an index before the first backup.
   const first = Math.max(Math.min(...indexes), archive.backups[0]!.index);
   const last = Math.max(first, ...indexes);
   return new BadDataError(
@@ -101,7 +123,10 @@ function lastIndexOf(points: readonly Point[]): Index {
   return points.reduce((last, { index }) => Math.max(last, index), -1);
 }
 
-/** Returns at least one boundary. Reads only the chunks around each. */
+/**
+ * Walks through the chunks in the order of the log, and returns at least one boundary. The date of
+ * a chunk is part of its file name, so only the chunks around a boundary need to be read.
+ */
 async function findBoundaries(archive: Archive, timeMs: number): Promise<Boundary[]> {
   const { backups, chunks } = archive;
   const boundaries = new Map<Index, Boundary>();
@@ -113,7 +138,8 @@ async function findBoundaries(archive: Archive, timeMs: number): Promise<Boundar
       reached = chunk;
       continue;
     }
-    // After a boundary, only a chunk whose date has gone back can lead to another one.
+    // This chunk has an entry that is later than the time. If the boundary after `reached` is
+    // already known, skip such chunks until one with an earlier date has advanced `reached`.
     if (boundaries.has(reached.index)) continue;
     const entries = await readAround(archive, chunk);
     for (const [at, entry] of entries.entries()) {
@@ -122,9 +148,10 @@ async function findBoundaries(archive: Archive, timeMs: number): Promise<Boundar
       if (entry.timeMs <= timeMs) {
         reached = entry;
       } else if (hasReadBothSides) {
-        const sides = sidesOfWrongDates(chunks, entries.slice(0, at), entries.slice(at), timeMs);
-        boundaries.set(reached.index, { index: reached.index, isGap: false, sides });
+        const wrongRange = findWrongRange(chunks, entries.slice(0, at), entries.slice(at), timeMs);
+        boundaries.set(reached.index, { index: reached.index, isGap: false, wrongRange });
       } else if (!boundaries.has(reached.index)) {
+        // The entry at `reached` was not read, so the dates at this boundary cannot be checked.
         const lacksEntries = entry.index !== reached.index + 1;
         boundaries.set(reached.index, boundaryAfter(reached, timeMs, lacksEntries));
       }
@@ -138,12 +165,20 @@ async function findBoundaries(archive: Archive, timeMs: number): Promise<Boundar
   return [...boundaries.values()];
 }
 
-/** Missing entries after the point do not matter if the point has exactly the requested time. */
+/**
+ * If entries after `point` are missing, some of them may have been written before the time, so the
+ * boundary is a gap. The exception is a request for exactly the date of `point`.
+ */
 function boundaryAfter(point: Point, timeMs: number, lacksEntries: boolean): Boundary {
-  return { index: point.index, isGap: lacksEntries && point.timeMs < timeMs, sides: [] };
+  return { index: point.index, isGap: lacksEntries && point.timeMs < timeMs, wrongRange: [] };
 }
 
-/** Returns the entries of a chunk and of its intact neighbours, each with its earliest date. */
+/**
+ * Returns the entries of a chunk and of its intact neighbours. Overlapping chunks can have
+ * different dates for one entry. The earliest is used, because the archiver dates an entry only
+ * after it was written. Rejects if `chunk` is damaged, unless the neighbours have all of its
+ * entries.
+ */
 async function readAround(archive: Archive, chunk: Chunk): Promise<DatedEntry[]> {
   const entries = new Map<Index, DatedEntry>();
   let problem = "";
@@ -170,8 +205,8 @@ async function readAround(archive: Archive, chunk: Chunk): Promise<DatedEntry[]>
   return [...entries.values()].sort((a, b) => a.index - b.index);
 }
 
-/** Returns the indexes on both sides of the dates at a boundary if those are wrong, or else none. */
-function sidesOfWrongDates(
+/** Checks the boundary between the entries `before` and `after`, and returns its `wrongRange`. */
+function findWrongRange(
   chunks: readonly Chunk[],
   before: readonly DatedEntry[],
   after: readonly DatedEntry[],
@@ -179,7 +214,8 @@ function sidesOfWrongDates(
 ): Index[] {
   const last = before.at(-1)!;
   const next = after[0]!;
-  // With correct dates, no other entry is dated between these two.
+  // With correct dates, nothing is dated between two consecutive entries. A chunk from elsewhere in
+  // the log with such a date therefore proves that a clock was wrong.
   const between = chunks.filter((one) => last.timeMs <= one.timeMs && one.timeMs <= next.timeMs);
   const misdatedBefore = between.findLast((one) =>
     one.index < last.index && one.timeMs > last.timeMs + TOLERANCE_MS
@@ -187,12 +223,14 @@ function sidesOfWrongDates(
   const misdatedAfter = between.find((one) =>
     one.index > next.index && one.timeMs < next.timeMs - TOLERANCE_MS
   );
-  // Log time does not count the time between terms, so it cannot reveal a jump there.
+  // Within a term, log time shows how much time really passed between the two entries. Between
+  // terms, a jump of the date may be a real outage, so other evidence is needed.
   const isWrong = last.term === next.term
-    ? jumpsOver(before, next, timeMs)
+    ? clockSkippedTime(before, next, timeMs)
     : misdatedBefore !== undefined || misdatedAfter !== undefined || wasDatedAtReplay(after);
   if (!isWrong) return [];
-  // After a restart, the archiver gives nearly the same date to all entries that it replays.
+  // After a restart, the archiver gives nearly the same date to all replayed entries. If `next` is
+  // one of them, the wrong range extends to the last one.
   const lastReplayed = after.findLast((one) =>
     !one.isFromLog && one.timeMs <= next.timeMs + TOLERANCE_MS
   );
@@ -201,24 +239,38 @@ function sidesOfWrongDates(
   return [start.index, end.index];
 }
 
-/** True if the date of `next` is too late for its log time, and the time is in the excess. */
-function jumpsOver(before: readonly DatedEntry[], next: DatedEntry, timeMs: number): boolean {
+/**
+ * True if `next` is later than the requested time only because its date is wrong. Its real date is
+ * estimated from its log time and the offset of earlier entries in its term. In the example at the
+ * top, entry 2 is dated 11:01 but expected at 10:01, so this is true for any time between those.
+ */
+function clockSkippedTime(
+  before: readonly DatedEntry[],
+  next: DatedEntry,
+  timeMs: number,
+): boolean {
   const sameTerm = before.filter(({ term }) => term === next.term);
-  // If a restart has lost the date, it may also have lost that of the previous entry.
+  // If the archiver dated `next` during a replay, the previous entry may be dated late as well. The
+  // lowest offset in the term is then the best reference, because a late date raises the offset.
   const references = next.isFromLog ? sameTerm.slice(-1) : sameTerm;
   const expectedMs = next.timestampMs + lowestOffsetMs(references);
   const isDatedLate = next.timeMs > expectedMs + TOLERANCE_MS;
   return isDatedLate && timeMs >= expectedMs - TOLERANCE_MS;
 }
 
-/** True if the first command was dated long after it was written, together with the first entry. */
+/**
+ * True if the entries, which start a term, have the date of a replay after a restart. The sign is
+ * that the archiver gave the first entry (the leader's no-op) and the first command nearly the same
+ * date, and that this date is provably late.
+ */
 function wasDatedAtReplay(entries: readonly DatedEntry[]): boolean {
   const first = entries[0]!;
   const command = entries.find(({ kind }) => kind === EntryKind.command);
   if (command === undefined || command.isFromLog) return false;
   const isDatedWithFirst = command.timeMs <= first.timeMs + TOLERANCE_MS;
   if (!isDatedWithFirst) return false;
-  // A late no-op alone proves nothing, because a new leader may take long to commit it.
+  // A late no-op alone proves nothing, because a new leader may take long to commit it. The command
+  // is therefore tested instead, unless the archiver dated both at the same instant.
   const suspect = command.timeMs === first.timeMs ? first : command;
   // Correct offsets never decrease, so a lower offset of a later entry proves a late date.
   const laterOffsetMs = lowestOffsetMs(entries.slice(entries.indexOf(suspect)));

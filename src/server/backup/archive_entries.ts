@@ -35,7 +35,10 @@ interface DamagedChunk {
   readonly problem: string;
 }
 
-/** Includes the chunk with the backup's last entry, which is compared with the backup. */
+/**
+ * Returns the chunks that the replay reads. They include the one with the backup's last entry, so
+ * that `readEntries` can check that the archive and the backup come from the same log.
+ */
 export function chunksOf({ archive, backup, index }: Replay): Chunk[] {
   if (index === backup.index) return [];
   return archive.chunks.filter((one) => backup.index <= one.index && one.firstIndex <= index);
@@ -46,8 +49,12 @@ function failAtHole(error: Error): never {
 }
 
 /**
- * Yields each entry once and in order, with at most two chunks in memory. `onHole` receives the
- * last index before the hole. If two chunks disagree, later entries may already have been yielded.
+ * Yields each entry once and in order, with at most two chunks in memory. At a hole, it calls
+ * `onHole` with the last usable index, and ends.
+ *
+ * That index can be lower than the last yielded one. For example, the chunk 1-10 is yielded before
+ * the chunk 8-15 is read. If they disagree on entry 9, `onHole` receives 8, and the caller must
+ * discard the entries 9 and 10.
  */
 export async function* readEntries(
   replay: Replay,
@@ -59,9 +66,10 @@ export async function* readEntries(
   if (header === null) throw new BadDataError(`Cannot read the header of ${backup.file}`, []);
   // The index, the term and the configuration after the last yielded entry.
   const position = { ...header };
-  // The chunks are sorted, so the one that reaches furthest contains every overlap.
-  let furthest: LoadedChunk | undefined;
-  // A damaged chunk is an error only if no intact chunk has the same entries.
+  // The intact chunk with the highest last index so far. Chunks are sorted by their first index, so
+  // if the next chunk repeats an entry, this one has it too. No other needs to stay in memory.
+  let furthestChunk: LoadedChunk | undefined;
+  // A later chunk may still supply the entries of a damaged one, so the error waits until the end.
   let damaged: DamagedChunk | undefined;
   for (const chunk of chunksOf(replay)) {
     if (chunk.firstIndex > position.lastIncludedIndex + 1) break;
@@ -75,10 +83,15 @@ export async function* readEntries(
     for (const entry of read.entries.filter(({ index }) => backup.index <= index && index <= end)) {
       const { index, term, kind, timestampMs } = recordHeader(entry.record, 0);
       const isNew = index > position.lastIncludedIndex;
+      // A backup does not contain its last entry, but it has that entry's timestamp.
       const differsFromBackup = index === backup.index && timestampMs !== header.logTimeMs;
       const lowersTerm = isNew && term < position.lastIncludedTerm;
-      if (hasOtherRecord(furthest, index, entry.record) || differsFromBackup || lowersTerm) {
-        const error = damageError(archive, chunk, `it contradicts ${(furthest ?? backup).file}`);
+      if (hasOtherRecord(furthestChunk, index, entry.record) || differsFromBackup || lowersTerm) {
+        const error = damageError(
+          archive,
+          chunk,
+          `it contradicts ${(furthestChunk ?? backup).file}`,
+        );
         return onHole(error, Math.max(backup.index, index - 1));
       }
       if (!isNew) continue;
@@ -89,7 +102,9 @@ export async function* readEntries(
       }
       yield entry;
     }
-    if (chunk.index > (furthest?.index ?? 0)) furthest = { ...chunk, entries: read.entries };
+    if (chunk.index > (furthestChunk?.index ?? 0)) {
+      furthestChunk = { ...chunk, entries: read.entries };
+    }
   }
   const last = position.lastIncludedIndex;
   if (last !== end) onHole(holeError(archive, last + 1, damaged), last);

@@ -1,13 +1,16 @@
 /**
- * Lists the chunks of an archive. A year has six million chunks, and S3 returns 1,000 names for each
- * request. A caller therefore lists only a range, reads page by page, or keeps only an outline.
+ * Lists the chunks of an archive. The _archive_ is a copy of the log beside the backups. Each of
+ * its files is a _chunk_, with the entries from `firstIndex` to `index`. The file name holds both
+ * indexes and the latest date in the chunk (`timeMs`), so a listing reads no file.
  *
- * The _archive_ is a copy of the log beside the backups. Each of its files is a _chunk_, with the
- * entries from `firstIndex` to `index`.
+ * A year can have six million chunks, and S3 returns a _page_ of 1,000 names for each request. A
+ * caller therefore lists only a range (`listChunks`), handles one chunk at a time (`eachChunk`), or
+ * keeps only an outline (`listOutline`).
  *
- * An _outline_ keeps only the chunks near a _landmark_, such as a backup or a gap. It merges each
- * run of other chunks into one element, which has no file. For example, the chunks 1 to 900 with a
- * backup in chunk 500 become:
+ * An _outline_ shows which entries exist, in little memory. It keeps only the chunks near a
+ * _landmark_, such as the first chunk, a backup or a gap. It merges each run of other chunks into
+ * one element, which has no file. For example, the chunks 1 to 900 with a backup in chunk 500
+ * become:
  *
  *     1, 2, 3, 4-497, 498, 499, 500, 501, 502, 503-898, 899, 900
  *
@@ -20,11 +23,14 @@ import { archiveFolder, type Chunk, chunkOf, chunkPrefix, isChunkFile } from "./
 import { DENIED_LISTING_FIX } from "./backup_advice.ts";
 import { type DestinationIo, PolicyDeniedError } from "./destination.ts";
 
-/** Names sort by their first index, so the chunk of an entry can be listed this far before it. */
+/**
+ * The most entries that fit into a chunk. Names sort by their first index, so a listing must start
+ * this far before an entry to be sure to include the chunk that contains it.
+ */
 const CHUNK_ENTRIES_MAX = Math.ceil(BACKUP_READ_BYTES / RECORD_HEADER_BYTES);
-/** The chunks of this many entries fill at most half a page. */
+/** How far `listRecent` looks back at first. Even with one entry per chunk, it is half a page. */
 const RECENT_ENTRIES = 500;
-/** The search for a time reads up to this many chunks on each side of a landmark. */
+/** The unmerged chunks on each side of a landmark. archive_dates.ts needs to read their files. */
 const NEIGHBOURS = 2;
 /** A run keeps the neighbours of both landmarks, with one merged element between them. */
 const RUN_ELEMENTS_MAX = 2 * NEIGHBOURS + 1;
@@ -32,7 +38,10 @@ const RUN_ELEMENTS_MAX = 2 * NEIGHBOURS + 1;
 interface ChunkRange {
   /** Omits the chunks that end before this index. */
   readonly from?: Index | undefined;
-  /** Saves up to 105 requests to S3, but may also omit a chunk that only starts before `from`. */
+  /**
+   * Starts the listing at `from`, instead of `CHUNK_ENTRIES_MAX` before it. This saves up to 105
+   * requests to S3, but may miss a chunk that starts before `from` and contains it.
+   */
   readonly isApproximate?: boolean;
   /** The listing ends after a page whose last chunk meets this condition. */
   readonly until?: (chunk: Chunk) => boolean;
@@ -107,11 +116,11 @@ export async function listOutline(
       const previousMs = outline.at(-1)?.timeMs ?? Infinity;
       const isGapOrOverlap = chunk.firstIndex !== furthestIndex + 1;
       const isClockReset = chunk.timeMs < previousMs;
-      const hasTime = previousMs <= timeMs && timeMs < chunk.timeMs;
+      const crossesTime = previousMs <= timeMs && timeMs < chunk.timeMs;
       const hasBackup = nearBackups.some(({ index }) =>
         furthestIndex < index && index <= chunk.index
       );
-      const isLandmark = isGapOrOverlap || isClockReset || hasTime || hasBackup;
+      const isLandmark = isGapOrOverlap || isClockReset || crossesTime || hasBackup;
       runLength = isLandmark ? 0 : runLength + 1;
       furthestIndex = Math.max(furthestIndex, chunk.index);
       outline.push(chunk);
@@ -129,7 +138,10 @@ function shortenLastRun(outline: Chunk[]): void {
   outline.splice(at, 2, { ...first, file: "", index, timeMs, bytes: first.bytes + bytes });
 }
 
-/** Returns an outline from shortly before `index`. It is empty only if the whole archive is. */
+/**
+ * Returns an outline from shortly before `index` to the end. If the archive ends earlier, this
+ * looks further and further back, so the result is empty only if the whole archive is.
+ */
 export async function listRecent(io: DestinationIo, id: ClusterId, index: Index): Promise<Chunk[]> {
   for (let distance = RECENT_ENTRIES;; distance *= 100) {
     const from = Math.max(0, index - distance);

@@ -28,11 +28,18 @@ import { endOf } from "./replay_plan.ts";
 export interface AutomaticPlan extends Replay {
   /** True if the replay ends at the cut of a manual restore, before the end of the archive. */
   readonly isCut: boolean;
-  /** The last chunk of each later cluster that has written data, but no backup. */
+  /**
+   * The last chunk of each successor that has archived writes, but has no backup. Those writes
+   * cannot be restored without a backup to start from, so the caller reports them as lost.
+   */
   readonly orphans: readonly Chunk[];
 }
 
-/** Uses a newer backup than `latest` if its cluster has written one since. */
+/**
+ * `latest` is the newest backup that the caller has found. The plan can start from another backup
+ * of that cluster: a newer one that was written meanwhile, or an older one if `latest` is after the
+ * cut.
+ */
 export async function planAutomatic(io: DestinationIo, latest: Backup): Promise<AutomaticPlan> {
   const all = await readHistories(io, latest.clusterName);
   const own = all.find(({ clusterId }) => clusterId === latest.clusterId);
@@ -48,7 +55,10 @@ export async function planAutomatic(io: DestinationIo, latest: Backup): Promise<
   return { archive, backup, index, isCut, orphans: await findOrphans(io, successors) };
 }
 
-/** The successor that wrote to the destination most recently is last. */
+/**
+ * Omits the clusters that an operator has excluded with `raft backup retire`. The successor that
+ * wrote its `record` most recently is last.
+ */
 function successorsWithoutBackup(sourceId: ClusterId, all: readonly History[]): History[] {
   const successors = all.filter(({ isRetired, record, backups }) => {
     const isSuccessor = record?.lineage.sources.includes(sourceId);
@@ -68,8 +78,9 @@ async function findOrphans(io: DestinationIo, successors: readonly History[]): P
 }
 
 /**
- * Returns the index of the latest cut, or Infinity if there is none. A cut does not count if the
- * old cluster has written since, because that restore was only a trial.
+ * Returns the index of the latest cut, or Infinity if there is none. If the old cluster has written
+ * anything since the manual restore, it has stayed in use, and that restore was only a trial.
+ * Stopping at the cut would then lose real writes, so the cut is ignored.
  */
 async function findCut(
   io: DestinationIo,
@@ -88,6 +99,7 @@ async function findCut(
   return hasWritten ? Infinity : cut.index;
 }
 
+/** True if the cluster's archive has a command, or a damaged chunk that might have held one. */
 async function mayHaveWrites(io: DestinationIo, clusterId: ClusterId): Promise<boolean> {
   for await (const chunk of eachChunk(io, clusterId)) {
     const read = await readChunkOrFail(io, chunk);

@@ -1,13 +1,17 @@
 /**
- * Chooses the cluster, the backup and the last entry for the `--at` of a restore or an export. One
- * replay never combines the files of two cluster ids.
+ * Chooses the cluster, the backup and the last entry for the `--at` of a restore or an export.
  *
  * A _replay_ loads a backup, and applies later entries from the _archive_: a copy of the log, in
- * files called _chunks_. A `History` describes the files of one cluster id, and its `lineage`
- * records where that cluster's data came from.
+ * files called _chunks_. Both are stored at the _destination_, a folder or a bucket.
  *
- * Each restore creates a cluster with a new id, so one destination can hold a series of clusters.
- * That series is the _timeline_. An earlier point may belong to any cluster in it.
+ * Each restore creates a cluster with a new id, so one destination can hold a series of clusters,
+ * the _timeline_. For example, B was restored from A on Monday, and C from A again on Tuesday. The
+ * timeline of C is A, B, C. A is an _ancestor_ of C, and B is _abandoned_, but a time on Monday
+ * night still belongs to B. One replay never combines the files of two clusters, so the plan first
+ * chooses the cluster, then the index, and then the backup.
+ *
+ * A `History` describes the files of one cluster, and its `lineage` records where that cluster's
+ * data came from. `isRetired` means that an operator has excluded it with `raft backup retire`.
  *
  * @module
  */
@@ -84,7 +88,8 @@ export async function planReplay(io: DestinationIo, request: ReplayRequest): Pro
     until: ({ firstIndex }) => firstIndex > index,
   });
   const archive = { io, backups, chunks };
-  // With a named backup, a later backup only shows that the last chunks are missing.
+  // A named backup must be the start, so `startingBackup` gets no other choice. The later backups
+  // stay in `archive` only as evidence that the cluster wrote entries after the last chunk.
   const backup = startingBackup(isNamed ? { ...archive, backups: [chosen] } : archive, index);
   return { archive, backup, index };
 }
@@ -102,7 +107,8 @@ function usableBackups(
 }
 
 /**
- * Sorts by index. Throws if several clusters match the target, or the match has no usable backup.
+ * Returns the usable backups of the one cluster in `matches`, sorted by index. Throws if several
+ * clusters match, or if there is no such backup.
  */
 function backupsOfOnlyMatch(
   matches: readonly History[],
@@ -135,14 +141,12 @@ export async function endOf(io: DestinationIo, { clusterId, backups }: History):
   return end;
 }
 
+/** Returns when the cluster first wrote to the destination. It may have been created earlier. */
 function startMsOf({ record, backups }: History): number {
   return Math.min(record?.lineage.sinceMs ?? Infinity, backups[0]?.timeMs ?? Infinity);
 }
 
-/**
- * Returns the clusters that have held the data, oldest first, and ending with `own`. Besides its
- * ancestors, these are their descendants that a restore of an older backup has abandoned.
- */
+/** Returns the ancestors of `own` and the abandoned clusters, oldest first, and then `own`. */
 function timelineOf(own: History, all: readonly History[]): History[] {
   const ancestors = ancestorsOf(own.clusterId, all);
   const isAbandoned = (one: History): boolean =>
@@ -152,7 +156,10 @@ function timelineOf(own: History, all: readonly History[]): History[] {
   return [...earlier.sort((a, b) => startMsOf(a) - startMsOf(b)), own];
 }
 
-/** Returns the cluster that started last before the time, and those that ran beside it. */
+/**
+ * Returns the clusters that may have been in use at that time. Normally, this is only the one that
+ * started last before it. Several results mean that the time is ambiguous.
+ */
 async function clustersAtTime(
   io: DestinationIo,
   timeline: readonly History[],
@@ -163,13 +170,16 @@ async function clustersAtTime(
   const current = timeline.at(-1)!;
   if (candidate === current) return [current];
 
-  // The next cluster may have accepted writes before it could reach the destination.
+  // The next cluster may have accepted writes before it could reach the destination. If it already
+  // existed at the time, and the candidate had stopped writing, the time belongs to the next
+  // cluster.
   const next = timeline[timeline.indexOf(candidate) + 1]!;
   const nextExisted = (next.record?.lineage.createdMs ?? Infinity) <= timeMs;
   if (nextExisted && (await endOf(io, candidate)).timeMs < timeMs) return [next];
 
-  // An older cluster also matches if it wrote after the time. An abandoned candidate may have been
-  // a trial restore beside an idle original, so any write since the candidate's start counts then.
+  // An older cluster also matches if it wrote after the time, because both were running then. An
+  // abandoned candidate may have been only a trial, while the older cluster stayed in use but was
+  // idle. In that case, any write since the candidate's start makes the older cluster match.
   const isAbandoned = !ancestorsOf(current.clusterId, timeline).includes(candidate.clusterId);
   const sinceMs = isAbandoned ? startMsOf(candidate) : timeMs;
   const matches = [candidate];
@@ -179,7 +189,11 @@ async function clustersAtTime(
   return matches;
 }
 
-/** If no cluster has the index, returns the nearest one, whose archive then gives the advice. */
+/**
+ * Returns the clusters that have the index. The current cluster takes precedence if it has a backup
+ * at or before it. If none has the index, this returns the nearest cluster, so that the later error
+ * can suggest reachable points from its archive.
+ */
 async function clustersWithIndex(
   io: DestinationIo,
   timeline: readonly History[],
@@ -196,7 +210,10 @@ async function clustersWithIndex(
   return matches.length > 0 ? matches : [nearest];
 }
 
-/** If the archive lacks the time, the dates of the backups show which points are nearest. */
+/**
+ * Calls `indexAt`. If the archive does not cover the time, the error suggests the nearest points
+ * that can be restored. If the archive ends before the time, this warns.
+ */
 async function findIndex(
   archive: Archive,
   { timeMs, usable, warn }: Pick<ReplayRequest, "warn"> & { timeMs: number; usable: Backup[] },

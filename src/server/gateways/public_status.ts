@@ -1,6 +1,11 @@
 /**
- * Removes the application's error texts and field names from a status, for the HTTP routes that
- * need no credential. An exception can quote stored data.
+ * Removes the application's error texts and field names from a node's status, for the HTTP routes
+ * that need no credential. An exception of the state machine can quote stored data, so showing it
+ * there would leak that data.
+ *
+ * Such text has two sources: certain _notes_ (the messages in a status, each with a code), and the
+ * reason why a node is _stuck_ (unable to apply an entry). Other messages can quote these texts, so
+ * they are replaced wherever they occur.
  *
  * @module
  */
@@ -11,6 +16,7 @@ type Status = Pick<WireStatus, "notes" | "warnings" | "noteCodes" | "alarms" | "
 
 export const HIDDEN_DETAILS = "the log of the node has the details";
 
+/** The notes that can contain private text, each with the summary that replaces it. */
 const PUBLIC_NOTES: Partial<Record<NoteCode, string>> = {
   "migration_failed": "the new version of the state machine is not activated, because a " +
     "migration failed in a trial run",
@@ -35,10 +41,7 @@ export function hasErrorText(event: string, fields: Readonly<Record<string, unkn
 /** Matches all text after the words "is stuck" or "are stuck" at the end of a sentence. */
 const STUCK_REASON = /(?<= (?:is|are) stuck)\. .*/s;
 
-/**
- * A stuck node is one that cannot apply an entry. It rejects requests with the text of its alarm,
- * which can quote an exception.
- */
+/** A stuck node rejects requests with a message that quotes the reason. This removes that part. */
 export function withoutStuckReason(message: string): string {
   return message.replace(STUCK_REASON, ` (${HIDDEN_DETAILS})`);
 }
@@ -58,7 +61,8 @@ export function privateTexts(status: Status): Map<string, string> {
 }
 
 export function publicStatus<Full extends Status>(status: Full): Full {
-  // One node's reason can be the start of another's, so the longest is replaced first.
+  // One node's reason can be the start of another's. Replacing the shorter one first would leave
+  // the rest of the longer one visible, so the longest is replaced first.
   const texts = [...privateTexts(status)].sort(([a], [b]) => b.length - a.length);
   if (texts.length === 0) return status;
   const hide = (text: string): string =>

@@ -1,4 +1,9 @@
-/** Advice for the refusals and warnings of development mode. */
+/**
+ * Advice for the refusals and warnings of development mode. If the advice has two forms, `program`
+ * is for users of the library, and `command` is for users of the CLI.
+ *
+ * @module
+ */
 import type { Words } from "../../base/advice.ts";
 
 export const NO_MEMBERS_FIX: readonly Words[] = [

@@ -1,7 +1,13 @@
 /**
- * The rules of a development server (`dev: true`). Its last snapshot covers all of its commands, so
- * edited code never replays them. That is safe only without other members, which would stop at
- * other entries. A marker file therefore keeps its data apart from that of real clusters.
+ * The rules of a development server (`dev: true`): a single node whose state machine code may be
+ * edited between restarts.
+ *
+ * A restart normally replays the log, and edited code could give old commands other results. A
+ * development server therefore takes a snapshot when it stops, which leaves nothing to replay.
+ *
+ * In a cluster, each member would switch to the new code at a different entry, and their states
+ * would diverge. A development server therefore refuses other members, and a marker file keeps its
+ * directory from being used by an ordinary node.
  *
  * @module
  */
@@ -27,7 +33,7 @@ import type { NodeOptions } from "./options/node_options.ts";
 
 const APPLIED_CHECK_MS = 5;
 
-/** Deletes the state of a development server. Any other directory stays, and a start refuses it. */
+/** Deletes the state of a development server. Does nothing to any other directory. */
 export async function resetDevelopmentDirectory(runtime: Runtime, path: string): Promise<void> {
   const { files } = runtime;
   if (!await hasDevelopmentMark(files, path)) return;
@@ -38,7 +44,10 @@ export async function resetDevelopmentDirectory(runtime: Runtime, path: string):
   if (hasNodeData) await eraseNodeData(files, path);
 }
 
-/** Call this before the directory is opened, so that a crash cannot leave it unmarked. */
+/**
+ * Call this before the directory is opened. If the node wrote its data first and then crashed, the
+ * directory would lack the marker, and the next start would refuse it.
+ */
 export async function markDevelopmentDirectory(
   files: FileSystem,
   { dataPath, formation, witness }: NodeOptions,
@@ -79,18 +88,22 @@ export function refuseNewMembers(changes: readonly MemberChange[]): void {
 }
 
 /**
- * Call this when the node stops. It never rejects. Without this snapshot, the next start runs the
- * recent commands again, and checks that they write the same values.
+ * Waits until the whole log is applied, and takes a snapshot. Call this when the node stops.
+ *
+ * It never rejects, because a missing snapshot loses no data. The next start then replays the
+ * recent commands, and checks that they write the same values.
  */
 export async function takeLastSnapshot(clock: Clock, driver: DriverLoop): Promise<void> {
   const { consensus, gate, proposals, snapshotTaker } = driver;
-  // From now on, the driver also rejects the commands of timers and effects.
+  // Reject new commands, including those of the state machine's own timers and effects. Otherwise
+  // they could follow the snapshot in the log.
   void driver.drain();
   const endMs = clock.nowMs() + STOP_TIMEOUT_MS;
   while (!proposals.isEmpty || driver.readableIndex < consensus.lastIndex) {
     if (clock.nowMs() >= endMs) return;
     await sleep(clock, APPLIED_CHECK_MS);
   }
+  // Timers whose input the current code rejected get another try with the edited code.
   gate.store.handlers?.edits?.unblockTimers();
   // The snapshot taker logs its failures.
   await snapshotTaker.takeAnother().catch(() => {});

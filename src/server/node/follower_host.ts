@@ -18,11 +18,13 @@ export function createFollowerHost(
     ...host,
     mayServe: () =>
       !isClosed() && !driver.isLeader && !driver.isRestoring && driver.reads.refusalError === null,
-    // A learner starts no election, so it keeps the id of a dead leader.
+    // `leaderId` alone is not enough: a learner starts no election, so it keeps the id of a dead
+    // leader. The last contact must therefore be recent too.
     hasLeader: () =>
       driver.consensus.leaderId !== null && driver.leaderContact.ageMs < electionTimeoutMs,
-    // A baton is the token with which a SQL client continues its session. Below this format, the
-    // leader may run release 0.4, which rejects the batons of other nodes.
+    // A baton is the token with which a SQL client continues its session. A leader of release 0.4
+    // rejects the batons of other nodes. The cluster upgrades its data format only after all
+    // members support the new one, so `AGENDA_FORMAT` proves that no member runs that release.
     leaderAcceptsBatons: () => driver.consensus.configuration.format >= AGENDA_FORMAT,
     confirmRead: (freshness, done) => {
       const sink: QuerySink = {

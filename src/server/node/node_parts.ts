@@ -1,5 +1,15 @@
 /**
- * Creates and connects the parts of a node, in five groups. Each group receives the earlier ones.
+ * Creates the long-lived objects of a node, its _parts_, and connects them. This file is only
+ * wiring. Each part explains its own work in its module.
+ *
+ * The parts are created in five groups: membership, recovery, clients, peers and status. Most
+ * constructors take one object, and declare which of its fields they use. `{ ...deps, ...members }`
+ * therefore offers a part everything that exists so far, and the compiler checks that this
+ * suffices.
+ *
+ * Some parts need each other. The one that is created first then receives a callback, which refers
+ * to a constant further down. A constructor must not call such a callback, because the constant is
+ * not initialized yet.
  *
  * @module
  */
@@ -45,15 +55,22 @@ import { WitnessWatch } from "./status/witness_watch.ts";
 import type { NodeMachine } from "./storage/node_machine.ts";
 import type { TaskScope } from "./task_scope.ts";
 
+/** What the node supplies to its parts. dependencies.ts describes the inherited fields. */
 interface Deps
   extends
     Dependencies<"runtime" | "clock" | "logger" | "options" | "timing" | "directory" | "storage">,
     Dependencies<"port" | "discovery" | "signal" | "afterApplied" | "driver" | "fail">,
     Dependencies<"ownAddress" | "uptimeMs"> {
+  /**
+   * The state machine. `machine.gate.store` lists its capabilities, such as a SQL database, with
+   * null for those that it lacks. `machine.store` is its key-value store, or null if it has none.
+   */
   readonly machine: NodeMachine;
   readonly timers: TaskScope;
+  /** Runs the requests of clients on this node. */
   readonly requests: ServedNode;
   readonly etcdUrl: () => string | null;
+  /** Returns the flight recorder. */
   readonly blackBox: () => BlackBox | null;
   readonly client: () => RaftClient;
   /** Called after the node has bootstrapped, joined or resumed its cluster. */
@@ -72,11 +89,15 @@ export function createParts(deps: Deps): NodeParts {
   return parts;
 }
 
-/** A part that probes other nodes adds many abort listeners, so it gets its own shutdown signal. */
+/**
+ * Gives a part its own shutdown signal. A part that probes other nodes adds many abort listeners.
+ * If all parts shared one signal, Node.js would warn about more than ten listeners.
+ */
 function withOwnSignal<Given extends Deps>(deps: Given): Given {
   return { ...deps, signal: deps.timers.newSignal() };
 }
 
+/** These parts bootstrap or join the cluster, and track its members and their addresses. */
 interface MemberParts {
   readonly transport: TcpTransport;
   readonly identityWriter: IdentityWriter;
@@ -113,21 +134,28 @@ function createMemberParts(
   const network = { transport, identityWriter, peerAddresses, superseded };
   const onChanged = (): void => {
     later().readyWaiters.check();
-    // The transport marks a connection as established only after this callback returns.
+    // This callback can run during a handshake, before the transport counts the peer as connected.
+    // The update is deferred so that it sees the new connection.
     clock.defer(() => addressUpdater.updateNext());
   };
   const members = new Members({ ...deps, ...network, onChanged });
   const cluster = { ...deps, ...network, members };
   const init = new Initialization({ ...withOwnSignal(cluster), done: deps.onInitialized });
-  const hasNeverHadData = (): boolean =>
-    (machine.gate.store.database === null && machine.store?.hasNeverHadKey === true) ||
-    (machine.startPosition.index === 0 && driver()?.applyLoop.hasAppliedToMachine === false);
+  const isUnusedKeyValueStore = (): boolean =>
+    machine.gate.store.database === null && machine.store?.hasNeverHadKey === true;
+  const hasNeverAppliedCommand = (): boolean =>
+    machine.startPosition.index === 0 && driver()?.applyLoop.hasAppliedToMachine === false;
+  const hasNeverHadData = (): boolean => isUnusedKeyValueStore() || hasNeverAppliedCommand();
   const configuredPeers = new ConfiguredPeers({ ...withOwnSignal(cluster), hasNeverHadData });
   const addressUpdater = new AddressUpdater(cluster);
   const replacement = new Replacement(cluster);
   return { ...network, members, init, configuredPeers, addressUpdater, replacement };
 }
 
+/**
+ * These parts take backups, report past recoveries, and detect a _fork_ (split brain): another
+ * running cluster with the same name, such as one that was restored while this one still ran.
+ */
 interface RecoveryParts {
   readonly history: RecoveryHistory;
   readonly forkWatch: ForkWatch;
@@ -142,12 +170,14 @@ function createRecoveryParts(deps: Deps & MemberParts): RecoveryParts {
     ...deps,
     onSuccessor: (clusterId) => deps.superseded.successorId = clusterId,
     clustersAtDestination: () => backups.schedule?.otherClusters ?? [],
+    // After a fork, this raises the revision of the keys above those of the other cluster.
     floor: store && new RevisionFloor({ ...deps, store, forkRevision }),
   });
   const backups: BackupService = new BackupService({ ...deps, forks: forkWatch, history });
   return { history, forkWatch, backups };
 }
 
+/** These parts authorize and serve the requests of clients. */
 interface ClientParts {
   readonly accessRules: ActiveRules;
   readonly access: AccessControl;
@@ -159,19 +189,22 @@ interface ClientParts {
 function createClientParts(deps: Deps & MemberParts & RecoveryParts): ClientParts {
   const { clock, logger, port, machine: { gate } } = deps;
   const { store } = gate;
-  const machine = store.access;
-  const accessRules = new ActiveRules(deps, machine);
+  const storedAccess = store.access;
+  const accessRules = new ActiveRules(deps, storedAccess);
   const access = new AccessControl({
     clock,
     logger,
-    machine,
+    machine: storedAccess,
     rules: accessRules,
     members: () => deps.members.all,
     hasTls: port.certificate !== null,
     hasDatabase: store.database !== null,
     sessionOwner: (session) => gate.sessionOwner(session),
   });
+  // A rank is the priority of a connection when the port reaches its connection limit.
   port.rankMaxOf = (certificate) => access.maxRankFor(certificate);
+  // An operator ends a fork by retiring (permanently stopping) the nodes of one cluster. This
+  // records the retirement, and reports it to the other cluster.
   const record = (): Promise<void> => deps.history.retireOwnCluster(deps.forkWatch.otherAddresses);
   const clientService = new ClientService(deps.runtime, {
     node: deps.requests,
@@ -181,14 +214,19 @@ function createClientParts(deps: Deps & MemberParts & RecoveryParts): ClientPart
     warn: (event, text) => logger.warn(text, { event }),
   });
   const { calls, agenda } = store;
-  // The agenda holds the timers and effects of a typed state machine. The node supplies the service
-  // that runs them, because a state machine may bundle an older library without that service.
+  // Two kinds of store run a service on the leader. The SQL store (`calls`) brings its own. A typed
+  // state machine has an `agenda` of timers and side effects. The node supplies the service for
+  // that, because the application's module may bundle an older library that lacks it.
   const startService = calls?.[START_SERVICE].bind(calls) ??
     (agenda && ((host: LeaderHost) => startAgendaService(host, agenda)));
   const leaderRunner = startService && new LeaderRunner({ ...deps, access, startService }, store);
   return { accessRules, access, clientService, leaderRunner };
 }
 
+/**
+ * These parts accept connections from other members. They also detect a member that runs different
+ * code, and a _clone_: a second process that runs as the same member.
+ */
 interface PeerParts {
   readonly codeWarnings: CodeWarnings;
   readonly cloneAlarm: CloneAlarm;
@@ -210,7 +248,9 @@ function createPeerParts(deps: Deps & MemberParts & RecoveryParts & ClientParts)
     onReply: (peer, reply) => {
       deps.configuredPeers.memberReplied(peer, reply);
       deps.forkWatch.onHandshake(reply);
-      // The transport marks the connection as established only after this callback returns.
+      // The peer may be the witness, a member without a state machine, which learns from the leader
+      // whether access rules exist. The notice is deferred, because the connection accepts messages
+      // only after this callback returns.
       if (port.certificate !== null) clock.defer(() => accessRules.notifyWitness());
     },
     onRulesNotice: (notice) => accessRules.onNotice(notice),
@@ -219,6 +259,7 @@ function createPeerParts(deps: Deps & MemberParts & RecoveryParts & ClientParts)
   return { codeWarnings, cloneAlarm: alarm, ownProcess, peers };
 }
 
+/** These parts monitor the node, for its status and its readiness checks. */
 interface StatusParts {
   readonly readyWaiters: ReadinessWaiters;
   readonly usageMeter: UsageMeter;
@@ -237,7 +278,7 @@ function createStatusParts(deps: Deps & Omit<NodeParts, keyof StatusParts>): Sta
   const usageMeter = new UsageMeter(deps, store);
   const catchUp = new CatchUp(deps);
   const acceptanceWatch = new AcceptanceWatch(deps);
-  // The status lists the notes in this order.
+  // Each source can add messages to the status, in this order. `{}` stands for an absent part.
   const sources: readonly StatusSource[] = [
     deps.forkWatch,
     deps.cloneAlarm,

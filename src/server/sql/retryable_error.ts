@@ -1,13 +1,20 @@
 /**
  * Decides whether the error of a SQL driver or an ORM proves that nothing was committed.
  *
- * Every root cause must have a retryable code, so an unfamiliar error is never retried. Messages
- * are not searched, because they can contain SQL and parameters.
+ * Drivers wrap the server's error in their own, so an error is a tree of causes. A retry is safe if
+ * every leaf has a retryable code, and no error in the tree suggests a lost response. An unfamiliar
+ * error is therefore never retried. Messages are not searched for codes, because they can quote SQL
+ * and parameters that contain the same words.
+ *
+ * A _stream_ is a SQL session on the server, and a _baton_ is the token that continues it.
  *
  * @module
  */
 
-/** `BATON_INVALID` is absent, because another request may have continued the same transaction. */
+/**
+ * The server's codes for a temporary failure that has committed nothing. `BATON_INVALID` is absent,
+ * because another request may have used the baton, and committed the transaction.
+ */
 const RETRYABLE_CODES: readonly string[] = [
   "STREAM_EXPIRED",
   "UNAVAILABLE",
@@ -16,7 +23,10 @@ const RETRYABLE_CODES: readonly string[] = [
   "TOO_MANY_STREAMS",
 ];
 
-/** Aborts and network errors, whatever their causes are. A failed `fetch` throws a `TypeError`. */
+/**
+ * These match aborts and network errors, after which a COMMIT may have succeeded unseen.
+ * `TypeError` is included because a failed `fetch` throws it.
+ */
 const INTERRUPTION_NAME = /^(Abort|Aborted|Timeout|Fetch|Network|Type)Error$/;
 const INTERRUPTION_CODE = /^(E[A-Z]+|UND_ERR_\w+|ABORT_ERR)$/;
 

@@ -1,13 +1,19 @@
 /**
- * The state of a SQL cluster: the database and a small key-value store, in one log.
+ * The state machine of a SQL cluster. It has two halves that share one log: the _pages_ of the
+ * SQLite database, which the base class handles, and the _keys_, a small key-value store for
+ * leases, locks and access rules.
  *
- * A command that starts with `RSQL` changes pages. Every other command, and every query and
- * tick, goes to the keys. Both halves have one applied index, so each save and each snapshot takes
- * them at the same instant. Before format 12, the keys stay in their initial state, and are not
- * part of any save, snapshot or hash.
+ * A command that starts with `RSQL` changes pages. Every other command goes to the keys, and so
+ * does every `query` and `tick`. SQL reads do not use `query`. Both halves have one applied index,
+ * so each save and each snapshot must take them at the same instant.
  *
  * A _save_ makes the state durable in the node's own files, so that a restart replays less of the
- * log. It includes a _mark_: opaque bytes from which the node learns where to resume.
+ * log. The base class stores a _mark_ with each save: opaque bytes from which the node learns where
+ * to resume. This class appends the keys to the mark, so both halves are saved atomically.
+ *
+ * The _format_ is the version of the cluster's data. Before format 12 (`APPLICATION_FORMAT`), a
+ * member may run a release without the keys. Until then, they stay in their initial state, and are
+ * not part of any save, snapshot or hash.
  *
  * @module
  */
@@ -41,12 +47,18 @@ import type { StartSqlProcess } from "../../stores/sql/protocol/sql_process.ts";
 import { SqlMachine } from "../../stores/sql/sql_machine.ts";
 import { SqlWatches } from "./sql_watches.ts";
 
-/** Every save rewrites all keys, so they must stay small. The defaults are part of format 12. */
+/**
+ * Every save rewrites all keys, so they must stay small. All members must start with the same
+ * defaults, so changing those needs a new format.
+ */
 const QUOTA_BYTES_DEFAULT = 8 * 1024 * 1024;
 const QUOTA_BYTES_MAX = 32 * 1024 * 1024;
 const HISTORY_BOUNDS = { changesMax: 100_000, bytesMax: 4 * 1024 * 1024 };
 
-/** Periodic saves aim at this rate. They only shorten a restart, because the log is durable. */
+/**
+ * Larger keys are saved less often, so that saves write about this much on average. A late save
+ * loses nothing, because the log is durable. It only makes a restart slower.
+ */
 const SAVED_BYTES_PER_MS = 64;
 const SAVE_INTERVAL_MS_MAX = 60_000;
 
@@ -63,6 +75,7 @@ export class SqlWithKeys extends SqlMachine {
   readonly #initialKeys: Uint8Array;
   /** The snapshot of the keys, or null if they may have changed since it was taken. */
   #encodedKeys: Uint8Array | null = null;
+  /** True once the cluster has reached format 12. */
   #areKeysOn = false;
   /** The size of the keys in the last save, with their history and the cached results. */
   #savedBytes = 0;
@@ -74,8 +87,9 @@ export class SqlWithKeys extends SqlMachine {
   ) {
     super(startProcess, limits);
     this.#keys = keys;
-    // The keys always use this format. A later call of `useFormat`, after a restart, could change
-    // them on this node only.
+    // `useFormat` can change the state of the keys. If it followed the cluster's format, a restart
+    // would call it again, and could change them on this node only. It is therefore called only
+    // here.
     keys.useFormat(APPLICATION_FORMAT);
     keys.settings.quotaBytes = QUOTA_BYTES_DEFAULT;
     keys.history.keep(HISTORY_BOUNDS);
@@ -93,7 +107,10 @@ export class SqlWithKeys extends SqlMachine {
     return this.#keysToChange().apply(command, context);
   }
 
-  /** The node refuses page changes from clients before it calls this method. */
+  /**
+   * Returns why a command must not enter the log, or null. Page changes need no check of their
+   * sender here, because the node has already refused those from clients.
+   */
   override refusal(command: Uint8Array): string | null {
     if (hasSqlMagic(command)) return super.refusal(command);
     return this.#keys.refusal(command) ?? keyCommandFault(command);
@@ -172,11 +189,16 @@ export class SqlWithKeys extends SqlMachine {
     return Math.min(Math.max(STATE_SAVE_INTERVAL_MS, wantedMs), SAVE_INTERVAL_MS_MAX);
   }
 
+  /** Returns the keys for a call that may change them, and drops their cached snapshot. */
   #keysToChange(): KeyValueStore {
     this.#encodedKeys = null;
     return this.#keys;
   }
 
+  /**
+   * The node reaches a store's optional features through its _parts_, which store.ts describes.
+   * This adds the features of the keys to those of the database.
+   */
   #withKeyParts(sql: BuiltInParts): BuiltInParts {
     const keys = this.#keys;
     const liveSql = new LiveSql(this);
@@ -192,11 +214,14 @@ export class SqlWithKeys extends SqlMachine {
         useFormat: (format) => {
           this.#areKeysOn = format >= APPLICATION_FORMAT;
           this.areReceiptsOn = format >= RECEIPT_FORMAT;
-          // An older release would end a subscription that fails over to it.
+          // Live queries stay off until all members support them. Otherwise a subscription could
+          // fail over to an older release, which would end it.
           liveSql.isOn = format >= RECEIPT_FORMAT;
         },
         formatOf: (command) => hasSqlMagic(command) ? FORMAT_MIN : APPLICATION_FORMAT,
-        // A health check sends an empty query, and would take the refusal for a lost quorum.
+        // The node refuses a query that needs a newer format than the cluster has. A health check
+        // sends an empty query, and would take a refusal for a lost quorum, so every format allows
+        // it.
         formatOfQuery: (query) => query.length === 0 ? FORMAT_MIN : APPLICATION_FORMAT,
         renumber: (index) => {
           if (this.#areKeysOn) this.#keysToChange().renumber(index);
@@ -211,8 +236,9 @@ export class SqlWithKeys extends SqlMachine {
   }
 
   /**
-   * Returns the fast paths that call the keys directly. They are skipped if the application has
-   * replaced `apply` or `query`, because its method must see every request.
+   * Returns the hooks that run a long command or query of the keys in several steps, so that it
+   * does not block the event loop. They bypass `apply` and `query`. If the application has replaced
+   * one of those methods, it must see every request, so the request goes to that method instead.
    */
   #createSlices(): Store["slices"] {
     const { apply, query } = SqlWithKeys.prototype;
@@ -239,6 +265,7 @@ function keyCommandFault(bytes: Uint8Array): string | null {
   const tooLarge = (what: string, bytesMax: number): string =>
     `On a SQL cluster, the ${what} of the keys can be at most ${formatSize(bytesMax)}, because ` +
     "every save rewrites them: keep larger data in a table";
+  // A quota of 0 means unlimited.
   if (command.type === "setQuota" && (command.quotaBytes || Infinity) > QUOTA_BYTES_MAX) {
     return tooLarge("quota", QUOTA_BYTES_MAX);
   }

@@ -1,6 +1,9 @@
 /**
  * Sends SQL requests as stale reads, which any server can answer without a quorum.
  *
+ * During a rolling upgrade, a request can reach a leader before release 0.6, which cannot parse a
+ * stale read. If the request only reads, it is then sent again as an ordinary one.
+ *
  * @module
  */
 import { orElse } from "../../base/or_else.ts";
@@ -14,7 +17,7 @@ import {
 import { parseStatement } from "../../stores/sql/sqlite/statement.ts";
 import type { CallSender } from "./send_call.ts";
 
-/** The reply of a leader before release 0.6, which has no stale reads. */
+/** The error for a body that does not parse. A Hrana pipeline is libSQL's JSON request. */
 const UNSUPPORTED = "The body is not a Hrana pipeline";
 const ONLY_QUERIES: SqlFailure = {
   code: "DENIED",
@@ -30,12 +33,11 @@ export function withStaleReads(sender: CallSender, maxAgeMs: number): CallSender
     async call(request, signal): Promise<Uint8Array> {
       const reply = await sender.call(encodeStaleCall(request, maxAgeMs), signal);
       const isRejected = decodeFailure(reply)?.message.startsWith(UNSUPPORTED);
-      // Every leader rejects a malformed request like this, but only an old one rejects a valid
-      // one.
+      // A current leader returns the same error for a malformed request. The error therefore proves
+      // an old leader only if the request is valid.
       const isOldLeader = isRejected && readPipeline(request) !== null;
       if (!isOldLeader) return reply;
-      // Fall back to an ordinary request. The leader would run its writes, so they are refused
-      // here.
+      // An ordinary request may write, so this function must refuse writes itself.
       return onlyReads(request) ? await sender.call(request, signal) : encodeFailure(ONLY_QUERIES);
     },
   };

@@ -30,7 +30,8 @@ function isInUse({ verb, path }: FileAccess, error: unknown): boolean {
   if (code === "EBUSY") return true;
   const isDenied = code === "EPERM" || code === "EACCES";
   if (!isDenied || verb === "open") return false;
-  // A directory and a read-only file cause the same codes, and waiting does not help there.
+  // Windows also denies access to a directory or a read-only file, where waiting would not help. A
+  // denial therefore means "in use" only if the path is a writable file.
   const status = orElse(() => fs.lstatSync(path), null);
   return status !== null && status.isFile() && (status.mode & OWNER_CAN_WRITE) !== 0;
 }

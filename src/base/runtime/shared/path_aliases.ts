@@ -1,6 +1,9 @@
 /**
- * Resolves the path aliases of tsconfig.json in the compiled binary. Bun could load that file itself
- * (`--compile-autoload-tsconfig`), but its other options would change how existing classes compile.
+ * Lets a user's module import through the path aliases of its tsconfig.json, such as `@/lib/money`,
+ * when the compiled `raft` binary loads that module. A Bun plugin resolves the aliases.
+ *
+ * Bun could load tsconfig.json itself (`--compile-autoload-tsconfig`). But it would then apply the
+ * other compiler options too, which would change how the classes in existing modules compile.
  *
  * @module
  */
@@ -23,7 +26,7 @@ export const POSSIBLE_ALIAS = /^(?!\.\.?(?:\/|$)|[/\\]|\w+:|raft(?:\/client)?$)/
 
 const TYPE_DECLARATIONS = /\.d\.[cm]?ts$/;
 
-/** Bun also calls the plugin for the plugin's own lookups. */
+/** Prevents endless recursion: `findModule` calls Bun's resolver, which calls the plugin again. */
 let isResolving = false;
 let isInstalled = false;
 
@@ -63,7 +66,7 @@ function resolveAlias({ path, importer }: Import): { path: string } | undefined 
   return undefined;
 }
 
-/** A package may export a file only to `import`, or only to `require`. */
+/** Tries the rules of both `import` and `require`, because a package may support only one. */
 function findModule(specifier: string, importer: string): string | undefined {
   const bun = Reflect.get(globalThis, "Bun");
   return orElse(() => bun.resolveSync(specifier, dirname(importer)), undefined) ??

@@ -20,7 +20,11 @@ function versionOf(path: string): string {
   return found?.isFile() ? `${found.ino} ${found.size} ${found.mtimeMs}` : "";
 }
 
-/** If the imported file does not exist yet, returns every path at which it may appear. */
+/**
+ * Returns the files that an import may refer to. An import can omit the extension, or name `a.js`
+ * for `a.ts`. If no such file exists, this returns all candidates, so that creating one counts as a
+ * change.
+ */
 function pathsOfImport(path: string): string[] {
   const completed = EXTENSIONS.flatMap((ending) => [path + ending, `${path}/index${ending}`]);
   const candidates = [path, path.replace(/js(x?)$/, "ts$1"), ...completed];
@@ -48,7 +52,10 @@ export class SourceFiles {
     return [...this.#versions].some(([path, version]) => versionOf(path) !== version);
   }
 
-  /** Finds imports in the text, so that it also works for a module that does not load. */
+  /**
+   * Tracks these files, and recursively their local imports. It searches the text for imports
+   * instead of loading the module, so that it also works for a module with a syntax error.
+   */
   add(paths: readonly string[]): void {
     for (const path of paths) {
       if (this.#versions.has(path)) continue;

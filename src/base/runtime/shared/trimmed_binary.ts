@@ -18,6 +18,7 @@ const SCRIPT_ARGUMENT = "--internal-script";
 const FORK_ARGUMENT = "--internal-fork";
 /** The binary's own runtime flag, which `fork` passes on by default. */
 const DEFAULT_FLAG = "--no-install";
+/** True only in the trimmed binary, and only until `supportFork` has installed its patch. */
 let needsForkSupport = false;
 
 /** The options of the internal method `ChildProcess.spawn`, which both `fork` and `spawn` call. */
@@ -31,13 +32,18 @@ interface SpawnOptions {
   readonly env?: Record<string, string>;
 }
 
-/** Returns true if this is a child process, which then runs its code instead of the CLI. */
+/**
+ * Call this first in each process of the trimmed binary. If the process has a hidden argument, this
+ * starts the requested code and returns true. The caller must then not run the CLI.
+ */
 export function startTrimmedBinary(): boolean {
   needsForkSupport = true;
+  // The code that starts scripts in child processes reads this, and uses it instead of `-e`.
   Reflect.set(globalThis, Symbol.for("raft.scriptArgument"), SCRIPT_ARGUMENT);
   const [argument, file, ...args] = markWorkerFork(process.argv.slice(2));
   const isChild = argument === SCRIPT_ARGUMENT || argument === FORK_ARGUMENT;
   if (!isChild || !file) return false;
+  // The binary starts with delayed JIT compilation, which suits only short CLI commands.
   restoreJitThresholds(true);
   if (argument === SCRIPT_ARGUMENT) new Function(process.env["SCRIPT"] ?? "")();
   else void runForkedModule(paths.resolve(file), args);
@@ -45,8 +51,11 @@ export function startTrimmedBinary(): boolean {
 }
 
 /**
- * `supportFork` does not reach worker threads, so their forks lack the hidden argument. An IPC channel
- * alone does not prove a fork, because a process manager may also give one to `raft start`.
+ * Adds `FORK_ARGUMENT` to this process's arguments if a worker thread has forked it. The patch of
+ * `supportFork` does not apply in worker threads, so such a child starts as `raft /path/job.js`.
+ *
+ * Every fork has an IPC channel, but a process manager may also give one to `raft start`. The first
+ * argument must therefore also be an absolute path.
  */
 function markWorkerFork(args: readonly string[]): readonly string[] {
   const hasIpcChannel = process.send !== undefined;
@@ -78,7 +87,11 @@ export function supportFork(): void {
   };
 }
 
-/** Bun's `fork` sets `BUN_BE_BUN` for a relative path, but not for an absolute path or a URL. */
+/**
+ * True if the child is this binary, and is meant to run a module instead of the CLI. `BUN_BE_BUN`
+ * shows that intent, but Bun's `fork` sets it only for a relative path. A fork of an absolute path
+ * or a URL is therefore recognized by its arguments.
+ */
 function runsModuleInThisBinary(options: SpawnOptions): boolean {
   if (options.file !== process.execPath) return false;
   if (options.env?.["BUN_BE_BUN"]) return true;
@@ -86,6 +99,7 @@ function runsModuleInThisBinary(options: SpawnOptions): boolean {
   return isFork && paths.isAbsolute(options.args[modulePosition(options)] ?? "");
 }
 
+/** Returns the position of the module in `args`: 2 for `["raft", "--smol", "job.js", "a"]`. */
 function modulePosition(options: SpawnOptions): number {
   const execArgv = options.execArgv ?? process.execArgv;
   return options.args.findIndex((word, at) => {
@@ -95,7 +109,10 @@ function modulePosition(options: SpawnOptions): number {
   });
 }
 
-/** Also moves the runtime's flags from the command line to the variable `BUN_OPTIONS`. */
+/**
+ * Rewrites `raft FLAGS job.js a` to `raft --internal-fork job.js a`. The trimmed binary does not
+ * parse Bun's flags on its command line, so they move to the variable `BUN_OPTIONS`.
+ */
 function withForkArgument(options: SpawnOptions): SpawnOptions {
   const moduleAt = modulePosition(options);
   const flags = options.args.slice(1, moduleAt).map((word) => JSON.stringify(word));
@@ -103,7 +120,7 @@ function withForkArgument(options: SpawnOptions): SpawnOptions {
   const env = { ...options.env };
   delete env["BUN_BE_BUN"];
   env["BUN_OPTIONS"] = [env["BUN_OPTIONS"] ?? "", ...flags].join(" ");
-  // Bun reads its own copy of the environment, which it keeps under a symbol.
+  // Bun reads its own copy of the environment from a symbol key, so that copy is replaced too.
   const bunEnv = Object.getOwnPropertySymbols(options).find((key) => key.description === "bunEnv")!;
   return { ...options, args, env, [bunEnv]: env };
 }

@@ -1,6 +1,9 @@
 /**
  * Reads the path aliases (`paths` and `baseUrl`) that apply to a source file, by TypeScript's rules.
  *
+ * For example, with `"paths": { "@/*": ["./src/*"] }` in /app/tsconfig.json, the import `@/money`
+ * has the _target_ /app/src/money.
+ *
  * @module
  */
 import { existsSync, readFileSync, statSync } from "node:fs";
@@ -10,7 +13,10 @@ import { decodeText } from "../../bytes.ts";
 import { describeJsonFault } from "../../json_fault.ts";
 import { orElse } from "../../or_else.ts";
 
-/** Both patterns capture strings, so that a replacement can leave a glob or a URL unchanged. */
+/**
+ * The first alternative of both patterns captures a whole JSON string, which `toPlainJson` puts
+ * back unchanged. Otherwise the `//` in a URL, for example, would be removed as a comment.
+ */
 const COMMENTS = /("(?:\\.|[^"\\\n])*")|\/\/.*|\/\*[^]*?\*\//g;
 const TRAILING_COMMAS = /("(?:\\.|[^"\\\n])*")|,(?=\s*[}\]])/g;
 
@@ -33,7 +39,10 @@ type Project = readonly ConfigFile[];
 export class Tsconfig {
   /** Every path that can affect the aliases, including those at which no file exists yet. */
   readonly files: string[] = [];
-  /** These are not thrown, because the imports may resolve without the faulty file. */
+  /**
+   * Describes each configuration that could not be read. These errors are not thrown, because the
+   * imports may resolve without that file.
+   */
   readonly faults: string[] = [];
   readonly #project: Project;
 
@@ -41,7 +50,8 @@ export class Tsconfig {
   constructor(source: string) {
     const nearest = this.#findNearest(dirname(source));
     const project = nearest === undefined ? [] : this.#readProject(nearest);
-    // Some templates, such as Vite's, keep all options in referenced projects.
+    // In some templates, such as Vite's, the nearest file only lists `references`. A referenced
+    // project that has aliases for `source` therefore takes precedence.
     const referenced = this.#readReferences(project).find((other) => hasAliasesFor(other, source));
     this.#project = referenced ?? project;
   }
@@ -62,7 +72,8 @@ export class Tsconfig {
 
   /** True if `specifier` refers to a file of the project, and not to a package. */
   isAlias(specifier: string): boolean {
-    // `baseUrl` and the pattern "*" apply to every package name too.
+    // `baseUrl` and the pattern "*" match every package name too, so such a match proves nothing.
+    // It counts only if the first segment, such as `lib` in `lib/money`, exists in the project.
     const patterns = { ...asObject(optionOf(this.#project, "paths")?.value) };
     delete patterns["*"];
     if (matchPaths(patterns, specifier).length > 0) return true;
@@ -88,7 +99,8 @@ export class Tsconfig {
       return [];
     }
     const json = this.#readJson(file);
-    // In a list of bases, the last one takes precedence.
+    // In `extends`, the last base takes precedence. In a `Project`, the first does, hence
+    // `reverse`.
     const bases = stringsOf(json.extends).reverse().flatMap((name) => {
       const base = this.#firstFile(pathsOfBase(file, name.replaceAll("\\", "/")));
       if (base !== undefined) return this.#readProject(base, [...extendedBy, file]);
@@ -158,7 +170,10 @@ function pathsOfBase(file: string, name: string): string[] {
     .filter((path) => path.endsWith(".json"));
 }
 
-/** True if the project has aliases and lists `source`. A glob stands for its leading folders. */
+/**
+ * True if the project has aliases, and its `include` or `files` covers `source`. Globs are only
+ * approximated by the part before the first wildcard: `src/*.ts` covers everything in `src`.
+ */
 function hasAliasesFor(project: Project, source: string): boolean {
   if (!optionOf(project, "paths") && !optionOf(project, "baseUrl")) return false;
   const { folder, json } = project.find(({ json }) => json.include ?? json.files) ?? project[0]!;

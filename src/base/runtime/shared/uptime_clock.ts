@@ -1,10 +1,11 @@
 /**
- * The time since boot, including sleep. A process and its _helper_, a child process, compare
- * deadlines on this clock.
+ * The time since boot, including sleep. A process and its _helper_, a child process, exchange the
+ * deadline of a lease. They need a clock that is the same in both, and that keeps counting while
+ * the machine sleeps, because the lease expires on the cluster meanwhile.
  *
- * Linux reports it in /proc/uptime. macOS reports only whole seconds, which is too coarse for a
- * short lease. Without /proc, the clock is therefore the wall time since an estimated boot time, and
- * a helper inherits the estimate of its parent.
+ * Linux has such a clock in /proc/uptime. macOS reports only whole seconds, which is too coarse for
+ * a short lease. Without /proc, the clock is therefore the wall time since an estimated boot time.
+ * Two estimates could differ by a second, so a helper inherits that of its parent.
  *
  * @module
  */
@@ -39,7 +40,8 @@ export class RefinedUptime {
   }
 
   uptimeMs({ coarseUptimeMs, wallMs, monotonicMs }: ClockReadings): number {
-    // These bounds take effect only after the system's time has been set.
+    // If the system's time is set, the wall time jumps although no time has passed. The coarse
+    // uptime does not jump, so the estimate is kept within one step of it.
     const lowestMs = coarseUptimeMs - COARSE_STEP_MS;
     const highestMs = coarseUptimeMs + COARSE_STEP_MS;
     const estimateMs = Math.min(Math.max(wallMs - this.bootWallMs, lowestMs), highestMs);

@@ -15,13 +15,19 @@ import { FileError } from "../runtime.ts";
 const STOP_SIGNALS: readonly SignalName[] = ["SIGINT", "SIGTERM", "SIGHUP", "SIGQUIT", "SIGKILL"];
 const TASKKILL_TIMEOUT_MS = 30_000;
 
-/** Some runtimes would run such a file in a shell, which interprets the arguments. */
+/**
+ * Some runtimes would run a batch file in a shell, which interprets characters such as `&` in the
+ * arguments. A batch file is therefore rejected on all runtimes.
+ */
 export function rejectBatchFile(program: string): void {
   if (!/\.(?:cmd|bat)$/i.test(program)) return;
   throw new FileError("EINVAL", program, `Cannot run "${program}": it is a batch file`);
 }
 
-/** A name such as `npm` can also mean a batch file. The code then depends on the runtime. */
+/**
+ * Adds advice to the error of a failed start. A name such as `npm` passes `rejectBatchFile`, but
+ * can mean `npm.cmd`. Its start then fails with EINVAL or ENOENT, depending on the runtime.
+ */
 export function withBatchFileAdvice(error: FileError): FileError {
   const { code, path, message } = error;
   if (code !== "EINVAL" && code !== "ENOENT") return error;
@@ -30,8 +36,9 @@ export function withBatchFileAdvice(error: FileError): FileError {
 }
 
 /**
- * Windows reuses the pid of a process as soon as its last handle is closed. The runtime holds a
- * handle until it reports the exit, and it cannot report the exit during this synchronous call.
+ * Runs `taskkill` synchronously, so that it cannot hit an unrelated process with a reused pid.
+ * Windows reuses a pid only after the last handle of the process is closed. The runtime holds a
+ * handle until it reports the exit, and it cannot report the exit while this call blocks.
  */
 function killTree(child: ChildProcess): void {
   // With a bare name, Windows would search the working directory first.
@@ -46,7 +53,8 @@ export function windowsGroup(child: ChildProcess, ended: Promise<number>): Proce
   const isAlive = (): boolean =>
     child.pid !== undefined && child.exitCode === null && child.signalCode === null;
   return {
-    // Another process cannot know whether the pid still belongs to the command.
+    // An id would let another process kill the group. That process holds no handle, so the pid
+    // might have been reused by then. The group therefore has no id.
     id: "",
     ended,
     isAlive,

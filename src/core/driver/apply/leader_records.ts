@@ -1,24 +1,32 @@
 /**
- * Decides between two voting servers whose typed states differ. They have no majority, so the server
- * that led when the difference began is correct: clients have received its results.
+ * Decides which server is correct if a cluster has exactly two voting servers and their states
+ * differ. This happens if they run different code for a _typed state machine_, whose commands are
+ * the application's own TypeScript functions.
  *
- * Each server records its write hash at the first and the last entry of each term that it leads. It
- * sends these ranges to the other server, even while it is stuck. A write hash covers all earlier
- * writes. A difference therefore began in a range if the first hash matches and the last does not.
- * For example, server A led from entry 10 to entry 50. Server B has A's hash at entry 10, but
- * another hash at entry 50. The difference began while A led, so the state of B is wrong.
+ * With three servers, the majority would decide. With two, the server that led when the difference
+ * began counts as correct, because clients have received its results.
  *
- * The server that finds such a range adopts the leader's record (replay_check.ts), and is stuck. It
- * is not marked as diverged, because it may have the longer log, and must then be able to lead.
+ * A _write hash_ covers all writes to the state up to one log entry. For each term that it leads, a
+ * server records a _range_: the first and the last index, each with its write hash. It sends its
+ * ranges to the other server, the _peer_. For example, server A led from entry 10 to entry 50:
  *
- * A server may also have recorded a wrong state while the other was down. Corrected code then fails
- * the replay check. That server resumes after the other's record has confirmed the replay.
+ *     entry       10   50
+ *     hash on A   aa   bb
+ *     hash on B   aa   cc
  *
- * The log is bounded, so after a long outage the correct server needs the other's snapshot. No
- * restart can then bring the correct state back. The sender keeps serving, and reports the loss.
+ * The states were equal when A became leader, and differed afterwards, so B is wrong.
  *
- * A _stuck_ node has stopped applying entries. The _replay check_ runs after a restart: it compares
- * the hash of the replayed log with the hash that the node recorded in its first run.
+ * A received range can have three effects:
+ *
+ * 1. It proves that this node is wrong, like B. The node becomes _stuck_: it stops applying
+ *    entries, so that an operator can restart it with the right code (`#haltIfDifferenceBeganIn`).
+ * 2. It shows a difference, but the peer lags so far that this node's snapshot replaces the peer's
+ *    state. Halting could not bring that state back, so this node keeps serving, and reports the
+ *    loss (`#reportIfReplaced`).
+ * 3. It proves that this node is correct again. After a restart, a node replays its log, and the
+ *    _replay check_ (replay_check.ts) compares the hash with the one that the node stored in its
+ *    _first run_, before the restart. If the first run was wrong, corrected code fails that check.
+ *    The node resumes if the peer's range confirms the replay (`#resumeIfConfirmed`).
  *
  * @module
  */
@@ -35,7 +43,7 @@ import type { SnapshotSender } from "../snapshots/snapshot_sender.ts";
 import type { ApplyLoop } from "./apply_loop.ts";
 import type { StuckNodes } from "./stuck_nodes.ts";
 
-/** The ranges must fit into one slot of the file `write_hash`. */
+/** The replay check stores the ranges in the file `write_hash`, where a record has a size limit. */
 const RANGES_MAX = 24;
 
 interface RecordsDriver extends Pick<DriverView, "isLeader" | "term"> {
@@ -45,7 +53,11 @@ interface RecordsDriver extends Pick<DriverView, "isLeader" | "term"> {
   resumeAfterReplay(): void;
 }
 
-/** Returns the other voting server if this node is one of exactly two, from format 12 on. */
+/**
+ * Returns the other voting server if this node is one of exactly two. Returns null until the
+ * cluster has upgraded its data format to `APPLICATION_FORMAT`, because older releases do not
+ * exchange ranges.
+ */
 export function otherServerOf(
   { configuration, nodeId }: Pick<Consensus, "configuration" | "nodeId">,
 ): NodeId | null {
@@ -55,7 +67,10 @@ export function otherServerOf(
   return ids.find((id) => id !== nodeId)!;
 }
 
-/** Prefers a range without writes, so that a series of elections cannot displace the others. */
+/**
+ * Drops a range without writes, or else the oldest one. If the oldest were always dropped, a series
+ * of elections in an idle cluster would displace all ranges that have writes.
+ */
 function dropOneRange(ranges: LedRange[]): void {
   const withoutWritesAt = ranges.findIndex(({ firstHash, lastHash }) => firstHash === lastHash);
   if (withoutWritesAt === -1) ranges.shift();
@@ -63,37 +78,49 @@ function dropOneRange(ranges: LedRange[]): void {
 }
 
 export class LeaderRecords {
+  /** The messages that this class adds to the node's status. */
   notes: readonly Note[] = [];
   readonly #options: DriverOptions;
   readonly #driver: RecordsDriver;
-  readonly #check: ReplayCheck;
-  /** The term of the last range that this run has recorded. */
+  /** Also holds this node's own ranges (`ledRanges`), and stores them across restarts. */
+  readonly #replayCheck: ReplayCheck;
+  /** The term of the last range that this process has recorded, or 0. */
   #ledTerm: Term = 0;
-  /** A difference that a snapshot may end. The peer erases its own ranges when it installs one. */
+  /**
+   * A differing range on which this node has not halted, because the peer may need its snapshot.
+   * The peer erases its ranges when it installs a snapshot, so its next message would remove the
+   * range from `#received`. This copy remains for the report.
+   */
   #postponed: { readonly peer: NodeId; readonly range: LedRange } | null = null;
   /** The index of the snapshot that has replaced the other server's different state, or 0. */
   #replacedIndex: Index = 0;
   /**
-   * The other server's ranges that this node has not compared yet. `origin` identifies the state
-   * from which that server's hashes start.
+   * The peer's ranges that this node has not compared yet, oldest first. `origin` identifies the
+   * state in which the peer began to hash its writes. If the origins of two servers differ, their
+   * states already differed before any range.
    */
   #received = { from: 0, origin: 0, ranges: [] as LedRange[] };
 
   constructor(options: DriverOptions, driver: RecordsDriver) {
     this.#options = options;
     this.#driver = driver;
-    this.#check = options.replayCheck!;
+    this.#replayCheck = options.replayCheck!;
   }
 
-  /** Call this at the start, and after each change of the state. The node may be stuck afterwards. */
+  /**
+   * Extends this node's range if it leads, and compares the peer's ranges. Call this at the start,
+   * and after each change of the state. The node may be stuck afterwards.
+   */
   update(): void {
     const { gate } = this.#options;
     if (gate.format < APPLICATION_FORMAT) return;
     const { applyLoop: { appliedIndex, appliedTerm }, isLeader, term } = this.#driver;
+    // The state machine remembers a hash after each command. If no command has run since the start,
+    // it has none yet, but a range may begin or end at this entry.
     if (this.#hashAt(appliedIndex) === undefined) {
       gate.store.handlers?.edits?.rememberHash(appliedIndex);
     }
-    if (isLeader && appliedTerm === term) this.#recordLed(appliedIndex, term);
+    if (isLeader && appliedTerm === term) this.#extendOwnRange(appliedIndex, term);
     this.compare();
   }
 
@@ -102,12 +129,16 @@ export class LeaderRecords {
     this.#options.clock.defer(() => this.sendTo(peer, Infinity));
   }
 
-  /** The range that contains `index` ends there, so that a peer at that entry can compare it. */
+  /**
+   * Sends this node's ranges. `index` is an entry that the peer has applied, or Infinity if none is
+   * known. The peer can compare only a range that it has applied to the end, and a stuck peer would
+   * never get there. The range that contains `index` is therefore cut off at that entry.
+   */
   sendTo(peer: NodeId, index: Index): void {
     const { consensus, gate, transport } = this.#options;
     if (peer !== otherServerOf(consensus) || !transport.isConnected(peer)) return;
-    const lastHash = this.#isVerified ? this.#hashAt(index) : undefined;
-    const ranges = this.#check.ledRanges.map((range) => {
+    const lastHash = this.#canCompareHashes ? this.#hashAt(index) : undefined;
+    const ranges = this.#replayCheck.ledRanges.map((range) => {
       const containsIndex = range.firstIndex <= index && index < range.lastIndex;
       if (!containsIndex || lastHash === undefined) return range;
       return { ...range, lastIndex: index, lastHash };
@@ -120,17 +151,18 @@ export class LeaderRecords {
   receive(from: NodeId, { origin, ranges }: LeaderRecordMessage): void {
     if (from !== otherServerOf(this.#options.consensus)) return;
     this.#received = { from, origin, ranges: ranges.slice(0, RANGES_MAX) };
-    if (this.#check.hasFailed) this.#resumeIfConfirmed();
+    if (this.#replayCheck.hasFailed) this.#resumeIfConfirmed();
     else this.compare();
   }
 
   /** Ends a failed replay check if the received ranges prove that the replay is correct. */
   #resumeIfConfirmed(): void {
     const { logger, snapshots } = this.#options;
-    const index = this.#check.dueIndex;
-    // A stuck node restores a snapshot from the leader only at its next start.
-    const hasLog = (snapshots.latest?.meta.lastIncludedIndex ?? 0) <= index;
-    if (!hasLog || !this.#isReplayConfirmed) return;
+    const index = this.#replayCheck.dueIndex;
+    // If a newer snapshot has arrived while the node was stuck, the entries after `index` may be
+    // gone. The node then stays stuck, and restores that snapshot at its next start.
+    const canResumeFromLog = (snapshots.latest?.meta.lastIncludedIndex ?? 0) <= index;
+    if (!canResumeFromLog || !this.#isReplayConfirmed) return;
     logger.warn("The other server's record confirms this node's replay: resuming", {
       event: "replay_confirmed",
       index,
@@ -139,8 +171,8 @@ export class LeaderRecords {
   }
 
   /** Extends the range of the current term to `lastIndex`, or starts that range. */
-  #recordLed(lastIndex: Index, term: Term): void {
-    const ranges = this.#check.ledRanges;
+  #extendOwnRange(lastIndex: Index, term: Term): void {
+    const ranges = this.#replayCheck.ledRanges;
     const lastHash = this.#hashAt(lastIndex);
     if (lastHash === undefined) return;
     const current = term === this.#ledTerm ? ranges.pop() : undefined;
@@ -158,14 +190,18 @@ export class LeaderRecords {
   compare(): void {
     const { applyLoop } = this.#driver;
     const { from, ranges } = this.#received;
-    if (!this.#isVerified || this.#check.isAccepting) return;
+    // `isAccepting` means that the operator has chosen this node's state with `--accept-replay`.
+    if (!this.#canCompareHashes || this.#replayCheck.isAccepting) return;
     this.#reportIfReplaced();
     while (ranges.length > 0 && ranges[0]!.lastIndex <= applyLoop.appliedIndex) {
       const range = ranges.shift()!;
+      // Such a range describes a state that the peer no longer has.
       if (range.lastIndex <= this.#replacedIndex) continue;
-      if (!this.#differs(range.lastIndex, range.lastHash)) continue;
+      if (!this.#isKnownToDiffer(range.lastIndex, range.lastHash)) continue;
       if (this.#mayNeedSnapshot(from, range) || this.#hasSentSnapshotAfter(from, range)) {
-        // This node's snapshot replaces the peer's state, so halting would not save that state.
+        // If this node's snapshot replaces the peer's state, halting does not save that state. The
+        // peer may still catch up without the snapshot, so the range stays queued for the next
+        // call.
         this.#postponed = { peer: from, range };
         ranges.unshift(range);
         return this.#reportIfReplaced();
@@ -176,17 +212,24 @@ export class LeaderRecords {
     }
   }
 
-  /** `range` is a received range whose last hash differs from this node's. */
+  /**
+   * `range` is a received range whose last hash differs from this node's. If the states already
+   * differed at its start, the range does not show which server is wrong, so nothing happens.
+   *
+   * This node only becomes stuck, and is not marked as diverged like a node that a majority has
+   * outvoted. It may have the longer log of the two, and must then be able to lead.
+   */
   #haltIfDifferenceBeganIn(range: LedRange): void {
     const { consensus, gate } = this.#options;
     const { from, origin } = this.#received;
-    const beganEarlier = this.#differs(range.firstIndex, range.firstHash) ||
+    const beganEarlier = this.#isKnownToDiffer(range.firstIndex, range.firstHash) ||
       origin !== gate.store.writeHistory!.origin;
     if (beganEarlier || from !== otherServerOf(consensus)) return;
-    this.#driver.applyLoop.halt(this.#check.adopt(from, range));
+    // `adopt` stores the peer's hash, so that the replay after the next restart must produce it.
+    this.#driver.applyLoop.halt(this.#replayCheck.adopt(from, range));
   }
 
-  /** True until the peer has applied the entries that this node can send only as a snapshot. */
+  /** True if the peer may lack entries that this node has compacted: those up to `baseIndex`. */
   #mayNeedSnapshot(peer: NodeId, { lastIndex }: LedRange): boolean {
     const peerIndex = Math.max(lastIndex, this.#driver.stuckNodes.knownAppliedIndex(peer));
     return peerIndex < this.#options.consensus.baseIndex;
@@ -204,7 +247,8 @@ export class LeaderRecords {
     const { peer, range } = this.#postponed;
     if (this.#mayNeedSnapshot(peer, range)) return;
     this.#postponed = null;
-    // The witness may have supplied the entries instead.
+    // The peer may have caught up from the witness, a member with log entries but no state machine.
+    // The peer then still has its own state.
     if (!this.#hasSentSnapshotAfter(peer, range)) return;
     const index = range.lastIndex;
     this.#replacedIndex = this.#driver.snapshotSender.lastSentIndex(peer);
@@ -214,27 +258,32 @@ export class LeaderRecords {
     this.#options.logger.error("The other server's earlier state was replaced", fields);
   }
 
-  /** True if the first run went wrong on a follower, and the replay has the leader's result. */
+  /**
+   * The replay and the first run disagree. This is true if the first run was the wrong one: this
+   * node was a follower when they began to differ, and the replay has the hash of the leader.
+   */
   get #isReplayConfirmed(): boolean {
-    const changedRange = this.#check.ledRanges
-      .find(({ lastIndex, lastHash }) => this.#differs(lastIndex, lastHash));
+    const changedRange = this.#replayCheck.ledRanges
+      .find(({ lastIndex, lastHash }) => this.#isKnownToDiffer(lastIndex, lastHash));
     const beganWhileLeading = changedRange !== undefined &&
-      !this.#differs(changedRange.firstIndex, changedRange.firstHash);
+      !this.#isKnownToDiffer(changedRange.firstIndex, changedRange.firstHash);
     // Clients have then received the results of the first run, so the replay is wrong.
     if (beganWhileLeading) return false;
-    // The replay differs from the first run at this entry. There, it must have the peer's hash.
-    const index = changedRange?.firstIndex ?? this.#check.dueIndex;
+    // The earliest entry at which the replay is known to differ from the first run.
+    const index = changedRange?.firstIndex ?? this.#replayCheck.dueIndex;
     const hash = this.#hashAt(index);
+    // The peer's range need not end exactly at `index`, because an entry without writes, such as
+    // the no-op of a new leader, leaves the hash unchanged.
     return this.#received.ranges.some((one) => one.firstIndex <= index && one.lastHash === hash);
   }
 
-  /** True if no replay check is pending, and the state can be read. */
-  get #isVerified(): boolean {
-    return this.#check.dueIndex === 0 && this.#driver.applyLoop.isReadable;
+  /** False while a replay check is pending, or a restore or an entry is only partly done. */
+  get #canCompareHashes(): boolean {
+    return this.#replayCheck.dueIndex === 0 && this.#driver.applyLoop.isReadable;
   }
 
-  /** False if this node no longer knows its hash at that entry. */
-  #differs(index: Index, hash: number): boolean {
+  /** False if this node has not applied that entry yet, or has dropped its hash since. */
+  #isKnownToDiffer(index: Index, hash: number): boolean {
     const ownHash = this.#hashAt(index);
     return ownHash !== undefined && ownHash !== hash;
   }

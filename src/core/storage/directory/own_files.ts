@@ -14,7 +14,10 @@ export const DEVELOPMENT_MARK = "development";
 
 const LOCK_NAME = /^lock\.\d+$/;
 
-/** The entries of a persistent state machine (machine_files.ts), which may have its own volume. */
+/**
+ * The names that are expected in `MACHINE_DIRECTORY`, where a state machine keeps its own files
+ * (machine_files.ts). `lost+found` appears if that folder is a separate volume.
+ */
 const MACHINE_NAMES: readonly string[] = ["complete", "files", "lost+found"];
 
 /** True if a node gives this name to a file in `log/`, `spare/` or `snapshots/`. */
@@ -28,7 +31,7 @@ export async function listDataFiles(files: FileSystem, folder: string): Promise<
   return (await listIfFolder(files, folder) ?? []).filter(isDataFileName);
 }
 
-/** The marker is an empty file. Many projects have a folder or a script of the same name. */
+/** Only an empty file counts, because a user's folder or script may have the marker's name. */
 export async function hasDevelopmentMark(files: FileSystem, path: string): Promise<boolean> {
   const mark = `${path}/${DEVELOPMENT_MARK}`;
   // Some file systems also report the size 0 for a folder.
@@ -36,8 +39,9 @@ export async function hasDevelopmentMark(files: FileSystem, path: string): Promi
 }
 
 /**
- * Returns the entries that have the name of a node's file, although no node created them. `names`
- * lists the directory `path`, which has no file `identity`, and so belongs to no node yet.
+ * Returns the user's files and folders that happen to have a name that a node uses. A new node
+ * would take them for its own, and might delete them. `names` lists the directory `path`, which has
+ * no file `identity`, and so belongs to no node yet.
  */
 export async function findLookalikes(
   files: FileSystem,
@@ -48,7 +52,8 @@ export async function findLookalikes(
   if (names.includes(DEVELOPMENT_MARK) && !await hasDevelopmentMark(files, path)) {
     found.push(DEVELOPMENT_MARK);
   }
-  // A node empties this folder when it starts. If a node has run here, its state machine may have
+  // A new node empties `MACHINE_DIRECTORY`, so unexpected names in it count as the user's. The
+  // exception is a directory with a lock file: a node has run there, and its state machine may have
   // left files with any name.
   const hasNodeRun = names.some((name) => LOCK_NAME.test(name));
   if (names.includes(MACHINE_DIRECTORY) && !hasNodeRun) {

@@ -1,7 +1,11 @@
 /**
- * Writes the entries that follow a restored snapshot into the log of the new data directory. As in
- * a recovery, the log ends with a configuration in a higher term, whose only member is the new
- * node. The node applies the entries at its first start (restore_state.ts).
+ * Writes the log of a data directory that is restored from a backup. The backup is a snapshot. The
+ * entries after it come from the _archive_, a copy of the old cluster's log. The node applies them
+ * at its first start (restore_state.ts).
+ *
+ * Those entries can include configurations with the old members, and the new node could not win an
+ * election among them. The log therefore ends with an extra configuration in a higher term, whose
+ * only member is the new node.
  *
  * @module
  */
@@ -25,7 +29,11 @@ interface RestoredLogOptions {
   readonly toSingleMember: (before: Configuration) => Configuration;
 }
 
-/** Returns a function that syncs the log. It rejects on a full disk, where `syncLog` would wait. */
+/**
+ * Returns a function that syncs the log. On a full disk, the log reports a `shortage`, and
+ * `syncLog` waits for free space. A restore would then hang, so the returned function rejects
+ * instead.
+ */
 function createSyncOrReject(log: SegmentedLog): () => Promise<void> {
   const shortage = new Promise<string>((resolve) =>
     log.watchShortage(() => log.shortage && resolve(log.shortage.reason))

@@ -1,6 +1,7 @@
 /**
- * Types of the JSON responses for the SQL view and the state view of the live page. Stored text is
- * escaped as in live_keys.ts, and a failure is a `KeysFailure`.
+ * Types of the JSON responses with which the cluster's web page shows SQL tables and the state of a
+ * typed state machine. Stored text is escaped as in live_keys.ts, and a failed request returns the
+ * `KeysFailure` of that file.
  *
  * @module
  */
@@ -17,12 +18,12 @@ export interface LiveCell {
 export interface LiveRows {
   readonly columns: readonly string[];
   readonly rows: readonly (readonly LiveCell[])[];
-  /** If true, add the number of rows to `skip` to get the next page. */
+  /** True if more rows follow. To get them, add `rows.length` to the URL parameter `skip`. */
   readonly more: boolean;
   readonly notes?: readonly string[];
 }
 
-/** The response of `/live/sql/tables`. An id is the exact name. */
+/** The response of `/live/sql/tables`. `id` is a table's exact name, and `label` is for display. */
 export interface LiveTables {
   readonly tables: readonly (KeyLink & { readonly isView: boolean })[];
   readonly more: boolean;

@@ -1,7 +1,9 @@
 /**
  * Encodes a _stale call_: a SQL request that may read an outdated state, and must not write. It has
- * one marker byte, the maximum age in four bytes, and the request. A release before 0.6 rejects it,
- * because it is not JSON.
+ * one marker byte, the maximum age of that state in four bytes, and the request.
+ *
+ * An ordinary request is JSON, which never starts with the marker. A release before 0.6 therefore
+ * rejects a stale call, instead of running it with the right to write.
  *
  * @module
  */

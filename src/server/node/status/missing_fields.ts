@@ -1,6 +1,11 @@
 /**
  * Reports the fields that were added to a typed state machine's initial state without a migration.
  *
+ * For example, new code adds `tags: []` to the initial state. A node that restores an older
+ * snapshot has no `tags`, so the application's handlers read undefined. The node logs such
+ * _missing_ fields, and shows them in its status. A development server also logs _mismatches_:
+ * missing nested fields and changed types.
+ *
  * @module
  */
 import type { MachineEdits } from "../../../core/state_machine/machine_edits.ts";
@@ -30,7 +35,8 @@ export function watchMissingFields(
 ): StatusSource {
   if (edits === undefined) return {};
   const { fields } = edits;
-  // A restore replaces these arrays, so comparing their identity logs each list once.
+  // The listener runs whenever entries were applied, but must log each list only once. The state
+  // machine replaces these arrays instead of changing them, so a new array means a new list.
   let loggedMissing: readonly string[] = [];
   let loggedMismatches: readonly string[] = [];
   afterApplied.add(() => {

@@ -1,5 +1,5 @@
 /**
- * Converts values to the cells of a table on the live page.
+ * Converts values to the cells of a table on the cluster's web page.
  *
  * @module
  */

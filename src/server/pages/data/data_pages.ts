@@ -1,9 +1,11 @@
 /**
- * Authorizes and serves the JSON for the SQL view and the state view of the cluster's web page.
- * Every route needs a leader, so a revoked access rule takes effect immediately.
+ * Serves the JSON with which the cluster's web page shows stored data: SQL tables, and the state of
+ * a _typed state machine_ (one that the application defines in TypeScript).
  *
  * A _viewer_ is the user of the page. Its `callers` are the identities that its credentials prove,
- * each with a name and an optional role. The cluster checks their permissions for each call.
+ * each with a name and an optional role. This module authenticates the viewer, and sends requests
+ * to the cluster in the name of those callers. Every route sends at least one to the leader, which
+ * checks the permissions, so a revoked access rule takes effect immediately.
  *
  * @module
  */
@@ -55,10 +57,14 @@ type SendAs = (
   follower?: LeaderHint,
 ) => Promise<Uint8Array>;
 
-/** The limit of each route for all viewers together, so that SQL readers remain for clients. */
+/**
+ * The most concurrent requests on each route, for all viewers together. Without this limit, the
+ * page's queries could occupy all SQL read connections, and block the application's clients.
+ */
 const REQUESTS_MAX = 3;
 const SLOT_CHECK_MS = 50;
 const REQUEST_TIMEOUT_MS = 60_000;
+/** As the argument `seen` of `view`, this requests the current overview instead of the next. */
 const NO_VIEW_SEEN = 0;
 
 export class DataPages {
@@ -75,7 +81,8 @@ export class DataPages {
     if (viewer.refusal !== null) {
       return { code: "unauthorized", message: viewer.refusal, takesToken: guard.tokenReadsData };
     }
-    // The abort frees the slot, cancels the timeout, and stops a call that is still running.
+    // This aborts when the browser disconnects or this method returns. The abort frees the
+    // request's slot (`#withSlot`), cancels the timeout, and stops a call that is still running.
     const end = new AbortController();
     const { signal } = end;
     const abort = (): void => end.abort();
@@ -128,7 +135,8 @@ export class DataPages {
     const isOnlyClient = node === undefined;
     const sendAs = isOnlyClient ? sendThroughClient(client, signal) : sendThroughNode(node, signal);
     const send = sqlSender(sendAs, viewer);
-    // Only a node with TLS reports a revocation list.
+    // A viewer can lack a certificate although the cluster uses TLS. The node's status then reveals
+    // TLS, because only a node with TLS has the field `revocations`.
     const usesTls = certificate !== undefined || node?.status().revocations !== undefined;
     const operate = operatorSender(sendAs, possibleOperators(viewer, usesTls));
 
@@ -140,7 +148,8 @@ export class DataPages {
       case "/live/sql/statements":
         return await listStatements(operate, view, skip);
       case "/live/sql/restore":
-        // The query checks the viewer's permission.
+        // This node lists the backups itself, so the leader would check no permission. The dummy
+        // query throws if the viewer may not read SQL.
         await select(send, "SELECT 1");
         return node?.backups
           ? await listPeriods(node.backups, skip)
@@ -207,10 +216,14 @@ function possibleOperators({ callers }: Viewer, usesTls: boolean): Caller[] {
     : callers.map(({ name }) => ({ name, role: null }));
 }
 
-/** Returns a failure if the cluster does not run the store that the route shows. */
+/**
+ * Returns a failure if the cluster does not run the store that the route shows. The witness is
+ * ignored, because that member has no state machine.
+ */
 function checkStore(path: string, { members, witness, changes }: LiveView): KeysFailure | null {
   const servers = members.filter(({ id, status }) => status !== null && id !== witness?.id);
-  // The servers may only be slow. The leader also rejects a call for another store.
+  // No server has reported its status, so the store is unknown. The request may proceed, because
+  // the leader itself rejects a call for the wrong store.
   if (servers.length === 0) return null;
   const runsSql = servers.some(({ status }) => status!.runsSql);
   if (path.startsWith("/live/sql/")) {
@@ -220,6 +233,7 @@ function checkStore(path: string, { members, witness, changes }: LiveView): Keys
   return runsSql || runsKeyValueStore ? { code: "no_store", message: NO_TYPED_STATE } : null;
 }
 
+/** Lists the periods to which the database can be restored, newest first. */
 async function listPeriods(backups: NodeBackups, skip: number): Promise<LiveRows> {
   const periods = (await backups.listPeriods()).toReversed();
   const rows = periods.slice(skip, skip + PAGE_ROWS).map(({ from, to }) =>

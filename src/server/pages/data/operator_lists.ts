@@ -1,5 +1,7 @@
 /**
- * Builds the tables that only operators see: the running SQL, and the timers and effects.
+ * Builds two tables of the cluster's web page that only operators see. One lists the running SQL
+ * statements. The other lists the _work_ of a typed state machine: its timers, and its _effects_
+ * (side effects that the leader runs and retries).
  *
  * @module
  */
@@ -14,7 +16,7 @@ import type { WorkPage } from "../../../stores/typed/leader/work_list.ts";
 import { describePause } from "../../../stores/typed/state/effect_pause.ts";
 import { PAGE_ROWS, textCell } from "./cells.ts";
 
-/** Without a follower, the call goes to the leader. */
+/** Sends an operator's request to `follower`, or by default to the leader. */
 export type Operate = <Reply>(call: OperatorCall, follower?: LeaderHint) => Promise<Reply>;
 
 type RunningStatement = Listing["items"][number] & { readonly node: string };
@@ -26,7 +28,8 @@ function withNode({ items }: Listing, node: string): RunningStatement[] {
 function listReads(operate: Operate, { id, address }: LeaderHint): Promise<RunningStatement[]> {
   return operate<Listing>({ action: "list_sql", isLocal: true }, { id, address }).then(
     (listing) => withNode(listing, String(id)),
-    // A node of an older release rejects the call, and runs no reads.
+    // A failure must not hide the statements of the other nodes. For example, a follower of an
+    // older release rejects this call, and has no reads to list anyway.
     () => [],
   );
 }

@@ -1,9 +1,11 @@
 /**
- * Runs the queries of the SQL view. SQLite limits the rows and truncates the values, so that a large
- * result never reaches the event loop of a node.
+ * Runs the queries with which the cluster's web page shows SQL data. A user's query can return a
+ * huge result, which would block the event loop of a node. It is therefore wrapped in another query
+ * (`pageQuery`), so that SQLite itself selects one page of rows and truncates long values.
  *
- * The requests use Hrana, the JSON protocol of libSQL's clients. They are sent as _stale calls_,
- * which can never write, and which state the maximum age of their data.
+ * The requests use Hrana, the JSON protocol of libSQL's clients. They are sent as _stale calls_:
+ * requests that accept data up to a given age. The page does not want old data. It uses them
+ * because a stale call can never write, whatever rights the user has.
  *
  * @module
  */
@@ -35,7 +37,10 @@ const LIST_TABLES = "SELECT name, type FROM sqlite_schema " +
 const CANNOT_BE_SUBQUERY = /^(?:pragma|explain)\b/i;
 const WHOLE_NUMBER = /^-?\d+$/;
 
-/** An imported database can use UTF-16. The bytes of the letter "a" reveal that. */
+/**
+ * Maps the result of `hex('a')` to the encoding of the database. `pack` returns raw bytes of text,
+ * and an imported database can use UTF-16 instead of UTF-8.
+ */
 const UTF16_BY_LETTER: Readonly<Record<string, string>> = {
   "6100": "utf-16le",
   "0061": "utf-16be",
@@ -43,7 +48,7 @@ const UTF16_BY_LETTER: Readonly<Record<string, string>> = {
 
 const encoder = new TextEncoder();
 
-/** Sends a stale call, because such calls are read-only regardless of roles and TLS. */
+/** Runs one Hrana request in a new session (`baton: null`), and closes that session. */
 async function sendRequest<Result>(send: Send, request: object): Promise<Result> {
   const pipeline = { baton: null, requests: [request, { type: "close" }] };
   const reply = await send(encodeStaleCall(encoder.encode(JSON.stringify(pipeline)), AGE_MS_MAX));
@@ -76,7 +81,8 @@ export async function listTables(send: Send): Promise<LiveTables> {
 }
 
 export async function readRows(send: Send, text: string, skip: number): Promise<LiveRows> {
-  // This also proves that the text is one complete statement, which can become a subquery.
+  // `describe` prepares the statement without running it. It fails unless the text is one complete
+  // statement, so the text cannot break out of the parentheses in `pageQuery`.
   const description = await sendRequest<Description>(send, { type: "describe", sql: text });
   const columns = description.cols.map(({ name }) => textCell(name).text);
   if (!description.is_readonly || columns.length === 0) throw new InvalidRequestError(ONLY_QUERIES);
@@ -109,15 +115,15 @@ function pageQuery(sql: string, { columnCount, skip, limit, bytesMax }: Page): s
   const names = Array.from({ length: columnCount }, (_, at) => `c${at}`);
   const values = names.map((name) => pack(name, bytesMax));
   const rows = `SELECT * FROM _raft_page LIMIT ${limit + 1} OFFSET ${skip}`;
-  return `WITH _raft_page(${names.join(",")}) AS (${sql}) SELECT ${
-    values.join(",")
-  } FROM (${rows})`;
+  const withClause = `WITH _raft_page(${names.join(",")}) AS (${sql})`;
+  return `${withClause} SELECT ${values.join(",")} FROM (${rows})`;
 }
 
 /**
- * Selects a text or a BLOB as four words: its type, the bytes of the letter "a", its size, and its
- * first bytes. For example, 'hi' becomes `text 61 2 6869`. Hexadecimal digits preserve NULs and
- * invalid UTF-8. Numbers and NULL stay unchanged.
+ * Returns a SQL expression that truncates a column, but keeps what `unpack` needs to display it. A
+ * text or a BLOB becomes four words: its type, the encoding (see `UTF16_BY_LETTER`), its full size,
+ * and its first bytes. For example, 'hi' becomes `text 61 2 6869`. Hexadecimal digits preserve NULs
+ * and invalid UTF-8. Numbers and NULL stay unchanged.
  */
 function pack(name: string, bytesMax: number): string {
   const type = `typeof(${name})`;
@@ -147,7 +153,10 @@ function unpack(packed: Value, bytesMax: number): LiveCell {
   return { type: "text", text: shownValue(head, bytesMax).text, ...truncation };
 }
 
-/** Hrana sends an integer as text, so it keeps all 64 bits. */
+/**
+ * Converts a value that is not packed. An integer stays the text that Hrana sent, so it keeps all
+ * 64 bits. A whole float gets ".0", so that it does not look like an integer.
+ */
 function plainCell({ type, value = "" }: Value): LiveCell {
   if (type === "null") return { type, text: "NULL" };
   if (type === "float") {
