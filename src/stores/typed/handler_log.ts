@@ -1,6 +1,7 @@
 /**
- * Logs problems in the handlers of a typed state machine. These messages are not replicated, so
- * they may contain text that differs between JavaScript engines.
+ * Logs problems in _handlers_, which are the application's functions for the commands and queries
+ * of a typed state machine. A handler's result must be the same on every replica, so it cannot
+ * include details that depend on the JavaScript engine. Those go to the node's logger instead.
  *
  * Call these methods only outside a handler. While a handler runs, `Date` and `Math.random` are
  * replaced with deterministic versions. A logger would then print the wrong time, or consume random
@@ -22,8 +23,9 @@ export const ENGINE_ERRORS: readonly string[] = [
 export type HandlerIdentity = Pick<Operation, "name"> & { readonly handler: unknown };
 
 /**
- * The handlers that have caused a warning about a lost property. The key is the name and the source
- * text, because `raft rehearse` loads the same module many times.
+ * The handlers for which `warnOfLostProperty` has run, so that each causes only one warning.
+ * `raft rehearse` loads the same module many times, which creates new function objects. The set is
+ * therefore global, and identifies a handler by its name and source text.
  */
 const warnedHandlers = new Set<string>();
 

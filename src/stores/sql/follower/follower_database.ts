@@ -1,16 +1,23 @@
 /**
- * The database while SQLite has it open on a follower.
+ * Lets SQLite read a follower's database while the node keeps applying entries to it.
  *
- * The _WAL_ is SQLite's write-ahead log. The node keeps applied pages in its own _journal_, which
- * SQLite cannot read, until a _flush_ copies them into the database file.
+ * The leader replicates changed pages, and not SQL. The node stores the applied pages in its own
+ * _journal_, which SQLite cannot read. They are _dirty_ until a _flush_ copies them into the
+ * database file. This causes two problems: a new read would miss the dirty pages, and a flush would
+ * change the file under a running read.
  *
- * A reader takes a page from the WAL if it is there, and otherwise from the database file. The node
- * _publishes_ the changed pages to the WAL before a read, and before a flush. A flush therefore
- * waits only for the reads that began earlier. Applying an entry never waits.
+ * SQLite's write-ahead log (WAL) solves both, because SQLite reads a page from the database file
+ * only if the WAL lacks it. The node _publishes_ changed pages by writing them to the WAL itself
+ * (wal_writer.ts). For example:
  *
- * The reads run in child processes, with the same `Scheduler` and `Watchdog` classes as on the
- * leader. The process for writes only holds SQLite's write lock. Every failure ends all processes,
- * and their reads are then forwarded to the leader.
+ * 1. Read A starts. Then an entry changes page 7, which goes to the journal without any wait.
+ * 2. Read B arrives, so the node publishes page 7. B takes the new page from the WAL. A keeps its
+ *    snapshot, and takes the old page from the database file.
+ * 3. A flush must wait for A before it overwrites page 7. It need not wait for later reads.
+ *
+ * The reads run in a pool of child processes. As on the leader, a `Scheduler` assigns them, and a
+ * `Watchdog` enforces their limits. An instance of this class runs only once. Every failure _ends_
+ * it: the processes are killed, and follower_reads.ts passes their reads on to the leader.
  *
  * @module
  */
@@ -28,23 +35,30 @@ import type { SqlReport } from "../protocol/sql_process.ts";
 import { findSchemaPages, schemaPartOf } from "./schema_pages.ts";
 import { WalWriter } from "./wal_writer.ts";
 
-/** Publishing blocks the event loop, so more pages than this are flushed instead. */
+/** Publishing blocks the event loop. With more pages than this, reads wait for a flush instead. */
 const PUBLISHED_PAGES_MAX = 2 * FLUSH_PAGES;
-/** How long running reads may delay a flush, or the reads after them. */
+/** Running reads are killed if they delay a flush, or later reads, for longer than this. */
 const DELAY_MS_MAX = 1_000;
-/** How much the journal may grow during that delay. The disk's reserve covers it. */
+/**
+ * They are also killed if the journal grows by more pages than this while a flush waits. The node's
+ * reserve of free disk space covers that growth.
+ */
 const DELAYED_PAGES_MAX = 4 * FLUSH_PAGES;
 const POLL_MS = 2;
+/** The offset of `PRAGMA user_version` in the header of the database. */
 const USER_VERSION_AT = 60;
 /** This page holds the header of the database, and the root of the schema. */
 const FIRST_PAGE = 1;
-/** In the process for writes, one session holds the write lock, and another tests the WAL. */
+/** The ids of the two SQL sessions (streams) that `#openWal` uses. */
 const LOCK_STREAM = 1;
 const TEST_STREAM = 2;
 export const NOT_STARTED = "a SQLite process did not start";
 
-/** A follower's readers see only committed pages, so no reply has to wait. */
-const OPEN_GATE: ReplyGate = {
+/**
+ * On the leader, the scheduler's gate holds each reply until Raft has committed the data that the
+ * reply has seen. A follower has only committed pages, so this gate confirms every reply at once.
+ */
+const NO_WAIT_GATE: ReplyGate = {
   latestPosition: EMPTY_WAL,
   nextRound: 0,
   isUpToDate: true,
@@ -55,30 +69,45 @@ const OPEN_GATE: ReplyGate = {
   close: () => Promise.resolve(),
 };
 
+/** What `#hasNewSchema` needs to detect a change of the schema. */
+interface PublishedSchema {
+  /** Ordinary writes also change the first page, so its schema bytes are kept for comparison. */
+  readonly firstPage: Uint8Array;
+  /** The numbers of the schema's other pages, in which any change counts. */
+  readonly pages: readonly number[];
+}
+
 export class FollowerDatabase {
+  /** Undefined until `run` has prepared the files. */
   scheduler: Scheduler | undefined;
   isEnded = false;
-  /** The time since which `publish` has failed, or null. */
+  /** The time since which `publish` has been waiting to restart the WAL, or null. */
   blockedSinceMs: number | null = null;
   readonly #parts: ServiceParts;
   readonly #files: PageFiles;
   readonly #walFiles: File[] = [];
   /** Null until the database is ready for reads. */
   #wal: WalWriter | null = null;
+  /**
+   * The state machine adds the number of each page that it changes, and `#writeWal` clears the set.
+   */
   readonly #unpublishedPages = new Set<number>();
-  /** The published schema: a part of the first page, and the numbers of the other pages. */
-  #schema: { readonly firstPage: Uint8Array; readonly pages: readonly number[] } | null = null;
+  #publishedSchema: PublishedSchema | null = null;
+  /** The number of dirty pages at which the next flush starts. */
   #flushPagesMin = FLUSH_PAGES;
   #failure: unknown = null;
   /** Resumes `#flushUntilEnded` while it waits for work. */
-  #wake: () => void = () => {};
+  #wakeFlushLoop: () => void = () => {};
 
   constructor(parts: ServiceParts, files: PageFiles) {
     this.#parts = parts;
     this.#files = files;
   }
 
-  /** Resolves after `end`, and rejects after a failure. The caller must be within `withFiles`. */
+  /**
+   * Opens the database, and keeps flushing it until `end` is called. Rejects after a failure. A
+   * flush writes the database file, so the caller must hold the lock of `PageMachine.withFiles`.
+   */
   async run(): Promise<void> {
     const files = this.#files;
     const { machine } = this.#parts;
@@ -88,15 +117,19 @@ export class FollowerDatabase {
     if (this.isEnded) return;
     const scheduler = this.scheduler = new Scheduler(this.#parts, {
       databasePath: files.databasePath,
-      committer: OPEN_GATE,
+      committer: NO_WAIT_GATE,
       afterWriteTask: () => {},
+      // The scheduler requests a restart if the WAL may be invalid, as after the death of the
+      // process with the write lock. Ending is enough, because the next read opens a new instance.
       restart: () => this.end(this.#wal ? null : new Error(NOT_STARTED)),
     });
     const watchdog = new Watchdog(this.#parts, files, scheduler);
     try {
       const wal = await this.#openWal();
+      // SQLite does not verify the node's page checksums. The alarm records when SQLite uses the
+      // file, so that it can report the affected period if damage is found later.
       await damageAlarm?.beginServing();
-      // The WAL still holds the test's first page, which the real one must replace.
+      // `#openWal` has left a fake first page in the WAL, so the real one must be published.
       this.#unpublishedPages.add(FIRST_PAGE);
       machine.changedPages = this.#unpublishedPages;
       this.#wal = wal;
@@ -114,6 +147,9 @@ export class FollowerDatabase {
     if (this.#failure !== null) throw this.#failure;
   }
 
+  /**
+   * Kills the processes, and makes `run` finish. If there is a `failure`, `run` rejects with it.
+   */
   end(failure: unknown = null): void {
     this.#parts.host.stopIfAssertion(failure);
     if (this.isEnded) return;
@@ -121,10 +157,13 @@ export class FollowerDatabase {
     this.#failure = failure;
     this.scheduler?.stop(null);
     this.scheduler?.pool.workers.forEach((worker) => this.scheduler!.pool.kill(worker));
-    this.#wake();
+    this.#wakeFlushLoop();
   }
 
-  /** Returns true if a read that starts from now on sees every applied change. */
+  /**
+   * Publishes the changed pages. Returns true if a read that starts now sees every applied change.
+   * After false, the caller must not start a read, but can try again later.
+   */
   publish(): boolean {
     if (this.#wal === null || this.isEnded) return false;
     try {
@@ -132,7 +171,8 @@ export class FollowerDatabase {
       if (this.#unpublishedPages.size === 0 || this.#writeWal(this.#wal)) return true;
       const nowMs = this.#parts.host.clock.nowMs();
       this.blockedSinceMs ??= nowMs;
-      // A slow read must not block all later reads. After the end, the leader runs it.
+      // The WAL cannot restart while a read runs, so one slow read would block all later reads.
+      // Ending the database kills that read, and the leader runs it instead.
       const isOverdue = nowMs - this.blockedSinceMs > DELAY_MS_MAX;
       if (isOverdue && !this.scheduler!.pool.isIdle) this.end();
     } catch (error) {
@@ -141,7 +181,11 @@ export class FollowerDatabase {
     return false;
   }
 
-  /** Returns false, and writes nothing, if the WAL must restart but cannot do so yet. */
+  /**
+   * Appends the unpublished pages to the WAL. If they do not fit, or the schema has changed, the
+   * WAL _restarts_: it is rewritten from its beginning, with all dirty pages. Returns false, and
+   * writes nothing, if a restart is needed but not yet possible.
+   */
   #writeWal(wal: WalWriter): boolean {
     const files = this.#files;
     const scheduler = this.scheduler!;
@@ -151,20 +195,23 @@ export class FollowerDatabase {
     let numbers = this.#unpublishedPages;
     const fitsInWal = numbers.size <= Math.min(wal.freeFrames, PUBLISHED_PAGES_MAX);
     if (hasNewSchema || !fitsInWal) {
-      // A restart overwrites the frames of running reads, and publishes all unflushed pages again.
+      // A restart would overwrite pages that running reads still use, so none may be running.
       const canRestart = scheduler.pool.isIdle && dirtyPages.size <= PUBLISHED_PAGES_MAX;
       if (!canRestart) return false;
-      // SQLite ignores a WAL without frames, including the size of the database in it.
+      // SQLite would ignore an empty WAL, and with it the new size of the database. The first page
+      // is therefore included even if it is not dirty.
       numbers = new Set([FIRST_PAGE, ...dirtyPages.keys()]);
       wal.restart();
     }
     if (hasNewSchema) {
       const pages = [...findSchemaPages(read)].filter((number) => number !== FIRST_PAGE);
-      this.#schema = { firstPage: schemaPartOf(read(FIRST_PAGE)), pages };
+      this.#publishedSchema = { firstPage: schemaPartOf(read(FIRST_PAGE)), pages };
+      // Open connections have cached the old schema, and may not notice the change themselves.
       scheduler.replaceConnections();
     }
     wal.commit(numbers, read, pageCount);
-    // The scheduler restarts if a reader reports fewer commits, as after a rebuild of the index.
+    // If SQLite rebuilds the WAL's index, the published pages are lost. A read then reports fewer
+    // commits than this, which makes the scheduler call `restart`.
     scheduler.writtenPosition = { ...EMPTY_WAL, commits: wal.commits };
     this.#unpublishedPages.clear();
     this.blockedSinceMs = null;
@@ -172,14 +219,17 @@ export class FollowerDatabase {
   }
 
   #hasNewSchema(): boolean {
-    const schema = this.#schema;
+    const schema = this.#publishedSchema;
     const changed = this.#unpublishedPages;
     if (schema === null || schema.pages.some((number) => changed.has(number))) return true;
     if (!changed.has(FIRST_PAGE)) return false;
     return !isSameBytes(schemaPartOf(this.#files.read(FIRST_PAGE)), schema.firstPage);
   }
 
-  /** Also tests that SQLite accepts the index, and sees its changes through a memory mapping. */
+  /**
+   * Takes over the WAL from SQLite. One session takes SQLite's write lock and never releases it, so
+   * that no reader can rebuild the WAL's index (the `-shm` file) while the node writes it.
+   */
   async #openWal(): Promise<WalWriter> {
     const { context, databasePath } = this.#files;
     const locked = await this.#runInLockHolder(LOCK_STREAM, "BEGIN IMMEDIATE");
@@ -188,7 +238,9 @@ export class FollowerDatabase {
       this.#walFiles.push(await context.files.open(databasePath + suffix, "write"));
     }
     const wal = new WalWriter(this.#walFiles[0]!, this.#walFiles[1]!);
-    // The test publishes an empty database with a random user version, which SQLite must read back.
+    // The node writes the index as a file, but SQLite reads it through a memory mapping. If SQLite
+    // missed or rejected those writes, reads would return old data. As a test, publish an empty
+    // database with a random user version, which SQLite must read back.
     const page = emptyDatabase();
     const mark = this.#parts.host.random.uint32() >>> 1;
     putUint32BigEndian(page, USER_VERSION_AT, mark);
@@ -198,6 +250,10 @@ export class FollowerDatabase {
     throw new Error("SQLite does not see the pages that the node writes to its write-ahead log");
   }
 
+  /**
+   * Runs `sql` in the pool's process for writes, bypassing the scheduler's queues. Resolves with
+   * null if the database or the process has ended.
+   */
   #runInLockHolder(stream: number, sql: string): Promise<SqlReport | null> {
     const { pool } = this.scheduler!;
     const requests = [{ type: "execute", stmt: { sql } }];
@@ -222,15 +278,18 @@ export class FollowerDatabase {
 
   get #isFlushDue(): boolean {
     const { size } = this.#files.state.dirtyPages;
+    // If the database has shrunk, a flush must first copy the removed pages for each running Raft
+    // snapshot. The flush is postponed while it would copy more pages than it writes.
     return size >= this.#flushPagesMin && !this.#files.mustPreserve(size);
   }
 
   async #flushUntilEnded(): Promise<void> {
     const { machine } = this.#parts;
     const wakeIfDue = (): void => {
-      if (this.#isFlushDue) this.#wake();
+      if (this.#isFlushDue) this.#wakeFlushLoop();
     };
     machine.changeListeners.add(wakeIfDue);
+    // The file is much larger than the database. A flush truncates it, so start one early.
     machine.onOversized = () => {
       this.#flushPagesMin = 1;
       wakeIfDue();
@@ -240,14 +299,17 @@ export class FollowerDatabase {
         if (this.#isFlushDue) {
           this.#flushPagesMin = FLUSH_PAGES;
           await this.#files.flush({ beforeWrite: () => this.#awaitEarlierReads() });
-        } else await new Promise<void>((resolve) => this.#wake = resolve);
+        } else await new Promise<void>((resolve) => this.#wakeFlushLoop = resolve);
       }
     } finally {
       machine.changeListeners.delete(wakeIfDue);
     }
   }
 
-  /** Resolves with true when no reader can take a page of the flush from the database file. */
+  /**
+   * Waits until a flush can overwrite the database file without affecting a read. Resolves with
+   * false, which cancels the flush, if the database has ended.
+   */
   async #awaitEarlierReads(): Promise<boolean> {
     const { pool } = this.scheduler!;
     const { clock } = this.#parts.host;
@@ -261,8 +323,10 @@ export class FollowerDatabase {
         else await sleep(clock, POLL_MS);
       }
     };
-    // An idle pool has no queued reads, and the next read publishes the pages itself.
+    // First publish the pages, so that reads that start later take them from the WAL. An idle pool
+    // can skip this: it has no queued reads, and `publish` is called before each new read.
     await waitWhile(() => !pool.isIdle && !this.publish());
+    // Then wait for the reads that have already started, because they may still use the old pages.
     const currentTasks = (): Task[] => [...pool.workers].flatMap(({ tasks }) => tasks);
     const earlier = new Set(currentTasks());
     await waitWhile(() => currentTasks().some((task) => earlier.has(task)));

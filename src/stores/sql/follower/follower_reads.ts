@@ -1,16 +1,20 @@
 /**
- * The SQL service of a server that is not the leader. It runs the reads that it can answer safely,
- * and declines every other call, which then goes to the leader. The first read starts SQLite.
- *
- * A call passes these steps. It is declined if a step fails, or if a wait takes too long.
+ * Runs SQL reads on a follower, which takes load off the leader. A _call_ is one request of a SQL
+ * client. If the follower cannot answer a call safely and soon, it _declines_ the call, which then
+ * goes to the leader. Declining is safe at every step, because a call cannot write here.
  *
  * 1. `read` admits the call if it looks like a read.
- * 2. The call waits in `#unconfirmed` until the node has confirmed that its state is recent enough.
- * 3. The call waits in `#held` until the database is open, and shows all applied changes.
+ * 2. The call waits in `#unconfirmed` until Raft's ReadIndex has confirmed that the applied state
+ *    is recent enough.
+ * 3. The call waits in `#awaitingDatabase` until SQLite can see all applied changes
+ *    (follower_database.ts). The first such call starts SQLite.
  * 4. SQLite runs the call, and `#finish` decides whether the client may receive the result.
  *
- * A _stale read_ accepts outdated data, so it needs no leader. A _stream_ is one SQL client's
- * session, and its _baton_ is the token with which the next request continues it.
+ * In steps 2 and 3, the call's `state` is "starting", and a timer declines it if it waits too long.
+ *
+ * A _stale read_ accepts outdated data, so step 2 only checks the age of the state, and needs no
+ * leader. A _stream_ is one SQL client's session. Each response has a token, the _baton_, with
+ * which the client's next call continues the stream on any node.
  *
  * @module
  */
@@ -36,29 +40,42 @@ import { CALLS_PENDING_BYTES_MAX, CALLS_PENDING_MAX } from "../protocol/sql_limi
 import { FollowerDatabase, NOT_STARTED } from "./follower_database.ts";
 
 const CHECK_MS = 10;
-/** How long reads wait for ReadIndex, for the database to open, and for space in the WAL. */
+/**
+ * How long a call waits for ReadIndex (`confirmation`), for SQLite to start (`open`), and for an
+ * open database that cannot yet show the applied changes (`blocked`).
+ */
 const WAIT_MS = { confirmation: 500, open: 1_000, blocked: 50 };
-/** A stale read waits longer, because there may be no leader. */
+/** Replaces those limits for a stale read, because there may be no leader to run it instead. */
 const STALE_WAIT_MS = 3_000;
 const RETRY_OPEN_MS = 2_000;
-/** Only a read tries to start SQLite again, so the report of a failed start must expire. */
+/**
+ * How long the node's status reports that SQLite did not start. A successful read clears the
+ * report, but a node that receives no more reads would otherwise show it forever.
+ */
 const FAILED_START_SHOWN_MS = 60_000;
 /** The database closes after one or two such periods without a read. */
 const IDLE_MS = 300_000;
 /** If the database opens again within this time, its file is not checked again. */
 const RECHECK_MS = 60_000;
-/** The errors that another server may not have. A table can be a function of an extension. */
-const LOCAL_ERROR =
+/**
+ * Errors that the leader may not have, because they come from this node's files or from a missing
+ * SQLite extension. "No such table" is included, because an extension can provide tables.
+ */
+const NODE_SPECIFIC_ERROR =
   /(no such|unknown) (module|function|table|collation|tokenizer)|"SQLITE_(CORRUPT|NOTADB|IOERR|FULL|BUSY)"/;
-/** No client sees this failure. */
+/** `#finish` turns this failure into null, so no client sees it. */
 const DECLINED: SqlFailure = { code: "UNAVAILABLE", message: "The leader must run the request" };
 
-/** `isLate` is true after the limit of the call's current step. A stale read has its own limit. */
+function decline(call: PipelineCall): void {
+  call.reply(call.caller.signal?.aborted ? CALLER_GONE : DECLINED);
+}
+
+/** `isLate` is true if the call's step has exceeded its `WAIT_MS`. A stale read ignores it. */
 function declineIfExpired(call: PipelineCall, nowMs: number, isLate: boolean): void {
   const { caller, arrivedMs, state } = call;
   if (state !== "starting") return;
   const hasExpired = caller.staleRead ? nowMs - arrivedMs > STALE_WAIT_MS : isLate;
-  if (hasExpired || caller.signal?.aborted) call.restart();
+  if (hasExpired || caller.signal?.aborted) decline(call);
 }
 
 export class FollowerReads implements FollowerService {
@@ -66,16 +83,20 @@ export class FollowerReads implements FollowerService {
   readonly #outcomes: OutcomeLog;
   /** All calls that have no reply yet, at any step. */
   readonly #calls = new ArrayQueue<PipelineCall>();
+  /**
+   * The calls whose ReadIndex is pending, oldest first. Even a declined call stays until its
+   * ReadIndex finishes, because `#admits` uses the oldest call to detect that this node lags.
+   */
   readonly #unconfirmed = new ArrayQueue<PipelineCall>();
-  /** The confirmed calls that wait for the database. */
-  readonly #held = new ArrayQueue<PipelineCall>();
+  /** The confirmed calls that SQLite cannot run yet. If there is one, `#database` is set. */
+  readonly #awaitingDatabase = new ArrayQueue<PipelineCall>();
   #pendingBytes = 0;
   #lastCallId: number;
   #database: FollowerDatabase | null = null;
   #openedAtMs = 0;
   #retryOpenAtMs = -Infinity;
   #failedStartAtMs = -Infinity;
-  /** `endedAtMs` is infinite while the database is open. */
+  /** The files that SQLite last used, for `RECHECK_MS`. `endedAtMs` is infinite during the use. */
   #lastUse: { readonly files: PageFiles; endedAtMs: number } | null = null;
   #lastWarning = "";
   #timer: TimerHandle | null = null;
@@ -86,6 +107,7 @@ export class FollowerReads implements FollowerService {
     this.#lastCallId = parts.host.random.uint32();
   }
 
+  /** The warnings for the node's status. */
   get notes(): readonly Note[] {
     const { host: { clock }, limits } = this.#parts;
     const notes = waitingNotes(this.longestWaitMs, limits);
@@ -102,6 +124,7 @@ export class FollowerReads implements FollowerService {
     return this.#database?.scheduler?.pool.residentBytes ?? 0;
   }
 
+  /** Serves `raft sql ps` and `raft sql kill` for the calls on this node. */
   operate(body: Uint8Array, caller: ServiceCaller): Promise<Uint8Array> {
     const work = { ...this.#parts, calls: this.#calls, scheduler: this.#database?.scheduler };
     return serveOperator(
@@ -119,6 +142,8 @@ export class FollowerReads implements FollowerService {
     const isStale = caller.staleRead !== undefined;
     const parsed = this.#admits(body, isStale, arrivedMs) ? parseFollowerRead(body, isStale) : null;
     if (parsed === null) return null;
+    // If the stream stays open, its next call may bring this node's baton to the leader. A leader
+    // of an old release would reject that baton, so it must run the stream from the start.
     const mayContinueOnLeader = !isStale && !parsed.pipeline.closesStream;
     if (mayContinueOnLeader && !host.leaderAcceptsBatons()) return null;
     return new Promise((resolve, reject) => {
@@ -135,8 +160,8 @@ export class FollowerReads implements FollowerService {
         needsIdleProcess: false,
         probe: "done",
         reply: (reply, error) => resolve(this.#finish(call, reply, error)),
-        // On a follower, restarting a call means declining it, so that the leader runs it.
-        restart: () => call.reply(call.caller.signal?.aborted ? CALLER_GONE : DECLINED),
+        // The scheduler restarts a call whose process was killed. Here, the leader runs it instead.
+        restart: () => decline(call),
       };
       this.#calls.add(call);
       this.#pendingBytes += body.length;
@@ -147,10 +172,11 @@ export class FollowerReads implements FollowerService {
         if (call.state !== "starting") return;
         const refusal = this.#refusalOf(error, options);
         const isTooStale = refusal instanceof StaleReadError && !host.hasLeader();
-        // Forwarding cannot help in these cases. The restart below then only releases the call.
+        // Forwarding cannot help without a leader or without permission, so the client receives the
+        // error. The promise is then settled, and `decline` below only removes the call.
         if (isTooStale || refusal instanceof DeniedError) reject(refusal);
         if (refusal === null) this.#start(call);
-        else call.restart();
+        else decline(call);
       });
     });
   }
@@ -166,20 +192,24 @@ export class FollowerReads implements FollowerService {
       this.#pendingBytes + body.length > CALLS_PENDING_BYTES_MAX;
     if (isFull || !host.mayServe()) return false;
     if (isStale) return true;
+    // If an earlier ReadIndex is overdue, this call would probably wait in vain too.
     const oldestArrivalMs = this.#unconfirmed.first?.arrivedMs ?? nowMs;
     const isLagging = nowMs - oldestArrivalMs > WAIT_MS.confirmation;
     return !isLagging && host.hasLeader();
   }
 
   /**
-   * Returns null if the call may run. The access rules are checked after ReadIndex, so that they
-   * are as recent as the data.
+   * Returns the reason why the call must not run here, or null. `error` is the outcome of step 2.
+   * The access rules are replicated too, so checking them only now makes them as recent as the
+   * data.
    */
   #refusalOf(error: RaftError | null, { freshness, authorize }: LocalRead): unknown {
     const { host, machine } = this.#parts;
     if (!host.mayServe()) return DECLINED;
     try {
-      // After a restart without a quorum, the state is committed, but its age is unknown.
+      // If the node has not caught up with a leader since its start, the age of its state is
+      // unknown, so step 2 fails a stale read. That state is still committed. It is therefore
+      // served if the client accepts any age, no leader is available, and the node has data.
       const allowsAnyAge = freshness.maxAgeMs === 0;
       const isBestAvailable = error instanceof StaleReadError && allowsAnyAge &&
         !host.hasLeader() && machine.files.state.version > 0;
@@ -194,19 +224,20 @@ export class FollowerReads implements FollowerService {
 
   #start(call: PipelineCall): void {
     if (this.#database === null || this.#database.isEnded) {
-      // These calls were confirmed for files that may have been replaced since.
-      for (const held of this.#held.toArray()) held.restart();
+      // The waiting calls were confirmed for the database that has ended. A snapshot may have
+      // replaced its files since, so those calls must not run on the new one.
+      for (const earlier of this.#awaitingDatabase.toArray()) decline(earlier);
       void this.#runDatabase(this.#parts.machine.files);
     }
-    this.#held.add(call);
-    this.#submitHeldCalls();
+    this.#awaitingDatabase.add(call);
+    this.#submitConfirmedCalls();
   }
 
-  #submitHeldCalls(): void {
-    if (this.#held.size === 0 || !this.#database!.publish()) return;
-    while (this.#held.size > 0) {
-      const call = this.#held.first!;
-      this.#held.delete(call);
+  #submitConfirmedCalls(): void {
+    if (this.#awaitingDatabase.size === 0 || !this.#database!.publish()) return;
+    while (this.#awaitingDatabase.size > 0) {
+      const call = this.#awaitingDatabase.first!;
+      this.#awaitingDatabase.delete(call);
       this.#database!.scheduler!.add(call);
     }
   }
@@ -214,30 +245,35 @@ export class FollowerReads implements FollowerService {
   #checkWaitingCalls(): void {
     const { clock } = this.#parts.host;
     const nowMs = clock.nowMs();
-    this.#submitHeldCalls();
+    this.#submitConfirmedCalls();
     for (const call of this.#unconfirmed.toArray()) {
       declineIfExpired(call, nowMs, nowMs - call.arrivedMs > WAIT_MS.confirmation);
     }
-    for (const call of this.#held.toArray()) {
+    for (const call of this.#awaitingDatabase.toArray()) {
       const { isEnded, blockedSinceMs } = this.#database!;
       const isLate = blockedSinceMs === null
         ? nowMs - this.#openedAtMs > WAIT_MS.open
         : nowMs - blockedSinceMs > WAIT_MS.blocked;
-      if (isEnded) call.restart();
+      if (isEnded) decline(call);
       else declineIfExpired(call, nowMs, isLate);
     }
-    // A declined call stays in `#unconfirmed` as evidence of lag, but needs no timer.
-    const hasWaiters = this.#held.size > 0 ||
+    // `#unconfirmed` can also hold calls that were already declined. They need no timer.
+    const hasWaiters = this.#awaitingDatabase.size > 0 ||
       this.#unconfirmed.toArray().some(({ state }) => state === "starting");
     this.#timer = hasWaiters ? clock.setTimer(() => this.#checkWaitingCalls(), CHECK_MS) : null;
   }
 
-  /** Returns null if the leader must run the call. */
+  /**
+   * Removes the call, and returns the bytes for the client, or null to decline the call. `reply` is
+   * SQLite's response, or a failure of the whole call. `error` is set if a statement within the
+   * response has failed.
+   */
   #finish(call: PipelineCall, reply: Uint8Array | SqlFailure, error?: string): Uint8Array | null {
-    if (call.state === "starting") this.#held.delete(call);
+    if (call.state === "starting") this.#awaitingDatabase.delete(call);
     call.state = "ended";
     this.#calls.delete(call);
     this.#pendingBytes -= call.body.length;
+    // A live query (live_sql.ts) uses the duration to decide when it may run again.
     if (call.caller.liveRun) call.caller.liveRun.ranMs = call.ranMs;
     const isResponse = reply instanceof Uint8Array;
     const isFinal = isResponse
@@ -256,23 +292,29 @@ export class FollowerReads implements FollowerService {
     error?: string,
   ): boolean {
     const { host } = this.#parts;
-    // A new database has no scheduler until all processes of the previous one have ended.
+    // The database may have ended because SQLite saw wrong pages, so a response after the end is
+    // not trusted. If a new database has already replaced it, that one has no scheduler yet,
+    // because it waits for the old processes to end.
     const { isEnded, scheduler } = this.#database!;
     if (isEnded || scheduler === undefined) return false;
-    const keepsStream = stream!.secret !== "";
-    if (keepsStream) {
-      // The client's next request may arrive at another node, so only the leader keeps streams.
+    // The scheduler gives a stream a secret if it has state that a baton cannot carry, such as an
+    // open transaction. The client's next call may arrive at another node, which could not reach
+    // that state here. Only the leader may therefore keep such a stream.
+    const isBoundToThisNode = stream!.secret !== "";
+    if (isBoundToThisNode) {
       scheduler.drop(stream!);
       return false;
     }
     if (error === undefined) return host.mayServe();
-    // The statement may succeed on the leader, because it writes, or needs what this server lacks.
-    // A stale read must not write, so it is forwarded only for the second reason.
+    // A statement has failed. It may be a write, so an ordinary call always goes to the leader.
     if (!caller.staleRead || !host.mayServe()) return false;
+    // A stale read cannot write on the leader either, so forwarding helps only if the error is
+    // specific to this node. The run of a live query is never forwarded.
     const canForward = host.hasLeader() && caller.liveRun === undefined;
-    return !canForward || !LOCAL_ERROR.test(new TextDecoder().decode(response));
+    return !canForward || !NODE_SPECIFIC_ERROR.test(new TextDecoder().decode(response));
   }
 
+  /** Sets `#database` at once, then opens it, and resolves after it has ended. */
   async #runDatabase(files: PageFiles): Promise<void> {
     const { host, host: { clock }, machine } = this.#parts;
     const database = this.#database = new FollowerDatabase(this.#parts, files);
@@ -322,7 +364,12 @@ export class FollowerReads implements FollowerService {
     this.#lastWarning = message;
   }
 
-  /** SQLite reads the file without our checksums. Only a stale read cannot wait for a long check. */
+  /**
+   * Verifies the page checksums before SQLite opens the file, because SQLite does not check them.
+   * That takes long for a large file, and ordinary calls go to the leader meanwhile. A stale read
+   * may have no leader, so after it has waited for `WAIT_MS.open`, this returns early and the check
+   * continues in the background.
+   */
   async #checkFile(files: PageFiles, database: FollowerDatabase): Promise<void> {
     const { host, host: { clock }, machine } = this.#parts;
     const last = this.#lastUse;
@@ -331,7 +378,7 @@ export class FollowerReads implements FollowerService {
     void machine.checkFiles().then(() => isChecked = true);
     const isUrgent = ({ caller, arrivedMs }: PipelineCall): boolean =>
       caller.staleRead !== undefined && clock.nowMs() - arrivedMs > WAIT_MS.open;
-    while (!isChecked && !database.isEnded && !this.#held.toArray().some(isUrgent)) {
+    while (!isChecked && !database.isEnded && !this.#awaitingDatabase.toArray().some(isUrgent)) {
       await sleep(clock, CHECK_MS);
     }
     if (!host.mayServe()) database.end();

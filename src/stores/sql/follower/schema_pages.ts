@@ -1,11 +1,15 @@
 /**
  * Finds the pages whose content a SQLite connection caches across transactions: the schema, the
- * query planner's statistics, and the settings of FTS5 tables. SQLite relies on cookies to notice
- * their changes, but an imported database can have the same cookies, and `ANALYZE` changes none.
+ * query planner's statistics, and the settings of FTS5 tables. If one of these pages changes, a
+ * follower replaces its connections (follower_database.ts).
  *
- * The layout is that of https://sqlite.org/fileformat2.html. The pages may be malformed.
+ * SQLite normally notices an outdated cache through _cookies_, which are counters in the database.
+ * That is not enough here: an imported database can have the same cookies as the one it replaces,
+ * and `ANALYZE` can change the statistics without changing a cookie.
  *
- * A _cookie_ is a counter that SQLite stores in the database, and increases with such a change.
+ * The search walks the B-tree of the schema table, whose root is page 1. Its rows name the root
+ * pages of the other cached tables, which are walked too. The layout is that of
+ * https://sqlite.org/fileformat2.html. A malformed page must cause no exception or endless loop.
  *
  * @module
  */
@@ -33,7 +37,11 @@ const NO_PAGE = 0;
 
 /** In a row of the schema, `type`, `name` and `tbl_name` precede `rootpage`. */
 const COLUMNS_BEFORE_ROOT = 3;
-/** Matches the concatenated columns of the schema row of the statistics, or of FTS5 settings. */
+/**
+ * Recognizes the schema row of a cached table. A record stores its values without separators, so
+ * the type `table` and the name `sqlite_stat1` appear as one word. The second alternative is a part
+ * of the `CREATE TABLE` text with which FTS5 creates its table of settings.
+ */
 const CACHED_TABLE = /^tablesqlite_stat1|_config'\(k PRIMARY KEY, v\)/;
 
 const decoder = new TextDecoder();
@@ -78,7 +86,7 @@ export function findSchemaPages(read: (number: number) => Uint8Array): Set<numbe
   return new Set([...treePages, ...overflowPages].filter((number) => number !== NO_PAGE));
 }
 
-/** The offset of a cell has two bytes, which limits the count in a malformed page. */
+/** A malformed page can claim any count. Each cell needs a two-byte offset, which gives a limit. */
 function readCellCount(page: Uint8Array, headerAt: number): number {
   return Math.min(new Cursor(page, headerAt + CELL_COUNT_AT).integer(2), PAGE_BYTES / 2);
 }
@@ -104,18 +112,19 @@ function bytesInCell(recordBytes: number, usableBytes: number): number {
   return rest <= localMax ? rest : localMin;
 }
 
+/** A _serial type_ encodes the type and size of a value. For text of N bytes, it is 2N + 13. */
 function textBytes(serialType: number): number {
   return (serialType - 13) / 2;
 }
 
 /**
- * Returns `NO_PAGE` for any other row. A record has the size of its header, a serial type for each
- * column, and then the values.
+ * Returns the root page if `record` is the schema row of a cached table, and otherwise `NO_PAGE`. A
+ * record has the size of its header, a serial type for each column, and then the values.
  */
 function rootOfCachedTable(record: Uint8Array): number {
   const header = new Cursor(record, 0);
   let valueAt = header.varint();
-  // Without its zeros, ASCII text is the same in UTF-16 and in UTF-8.
+  // The database may use UTF-16. Removing the zero bytes lets the ASCII pattern match that too.
   const values = decoder.decode(record.subarray(valueAt)).replaceAll("\0", "");
   if (!CACHED_TABLE.test(values)) return NO_PAGE;
   for (let column = 0; column < COLUMNS_BEFORE_ROOT; column += 1) {

@@ -1,14 +1,16 @@
 /**
- * Shows committed pages to SQLite, by writing a WAL and its index (the `-shm` file) in the format of
- * https://sqlite.org/walformat.html. Another process must hold SQLite's write lock, so that no
- * reader rebuilds the index.
+ * Makes replicated pages visible to SQLite's readers on a follower. It writes the write-ahead log
+ * (WAL) and its index (the `-shm` file) as a SQLite writer would, in the format of
+ * https://sqlite.org/walformat.html.
  *
- * A _frame_ is one page in the WAL. Its header stays zero: readers ignore it, and without valid
- * headers SQLite can never recover the WAL.
+ * A _frame_ is one page in the WAL. Readers find frames only through the index, which has three
+ * parts: the headers, the page number of each frame, and a hash table from pages to frames. A
+ * commit becomes visible when the headers are written, so they come last.
  *
- * The index has three parts: the headers, the page number of each frame, and a hash table that
- * finds the frames of a page. A commit becomes visible when the headers are written, so they come
- * last.
+ * Each frame also has a header, which SQLite needs only to rebuild the index, as after a crash. The
+ * node recovers from its own files, so it leaves these headers zero. A rebuilt index would
+ * therefore be empty. A rebuild needs SQLite's write lock, so the caller prevents it by holding
+ * that lock in another process.
  *
  * @module
  */
@@ -73,7 +75,11 @@ export class WalWriter {
     this.#index.fill(0, PAGE_NUMBERS_AT);
   }
 
-  /** Running reads keep their snapshot. After an error, the writer must not be used again. */
+  /**
+   * Appends the pages with these numbers as one transaction, after which the database has
+   * `pageCount` pages. Running reads keep their snapshot. After an error, the writer must not be
+   * used again.
+   */
   commit(numbers: Iterable<number>, read: (number: number) => Uint8Array, pageCount: number): void {
     const position = WAL_HEADER_BYTES + this.#frames * FRAME_BYTES;
     const parts: Uint8Array[] = [];
@@ -100,7 +106,10 @@ export class WalWriter {
     table[slot] = this.#frames;
   }
 
-  /** A reader can rebuild the index before this node notices that the lock's holder has died. */
+  /**
+   * Throws if the headers differ from those of the last commit. If the process with the write lock
+   * has died, a reader can rebuild the index before the node notices. New headers would hide that.
+   */
   #requireOwnHeaders(): void {
     this.#indexFile.readNow!(this.#headersInFile, 0);
     if (isSameBytes(this.#headersInFile, this.#index.subarray(0, 2 * HEADER_BYTES))) return;
@@ -115,7 +124,8 @@ export class WalWriter {
     setChecksum(words);
     this.#index.copyWithin(HEADER_BYTES, 0, HEADER_BYTES);
     const header = [this.#index.subarray(0, HEADER_BYTES)];
-    // A reader reads the copies in the opposite order, and retries if they differ.
+    // A reader starts with the first copy, and retries if the second differs. Writing them in the
+    // opposite order ensures that it never accepts a half-written header.
     this.#indexFile.write(header, HEADER_BYTES);
     this.#indexFile.write(header, 0);
   }

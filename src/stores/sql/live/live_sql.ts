@@ -1,13 +1,19 @@
 /**
- * Runs the live SQL queries of one node. Pages do not show which table they belong to, so every new
- * version of the database makes every query outdated.
+ * Runs the live SQL queries of one node. A _live query_ is a `SELECT` whose subscribers receive a
+ * new result whenever it changes. This file decides when each query runs. `LiveFanOut` keeps the
+ * subscribers, and sends them the results.
  *
- * Each run reads this node's own database, and is never forwarded: a forwarded result could be
- * newer than the next local one. A query's `position` is the version at which its last result was
- * read.
+ * The database's _version_ grows with each applied change. A query's `position` is the version of
+ * its last result, and the query is _outdated_ if the database is newer. Raft replicates pages,
+ * which do not show their table, so every change makes every query outdated.
  *
- * Queries run together in _waves_, because on the leader each reply waits for the commits that it
- * has seen. The node rests after each wave, which leaves time for ordinary requests.
+ * Outdated queries run concurrently, in groups called _waves_. On the leader, a result must wait
+ * until Raft has committed the writes that it has seen, and a wave shares that wait. Two delays
+ * leave time for ordinary requests: the node _rests_ after each wave, and each query _pauses_ after
+ * its own run.
+ *
+ * A run is never forwarded to the leader. The leader's result could be newer than the next local
+ * one, so subscribers would see the data go back in time.
  *
  * @module
  */
@@ -30,9 +36,9 @@ import type { SqlLimits } from "../protocol/sql_limits.ts";
 import { encodeLiveCall, readLiveReply, readLiveStatement } from "./live_statement.ts";
 
 const WAVE_SIZE_MAX = 32;
-/** After a longer wave, the next one has half the size. */
+/** If a wave takes longer than this, the next one has half the size. */
 const WAVE_MS = 50;
-/** The runs of a wave are then aborted, so that an endless query cannot block the others. */
+/** A wave is aborted after this time, so that an endless query cannot block the others. */
 const WAVE_TIMEOUT_MS = 1.5 * LIVE_SQL_RUN_MS_MAX;
 /** The node rests for a multiple of each wave's duration. */
 const REST = { factor: 3, minMs: 5, maxMs: 100 };
@@ -49,12 +55,15 @@ interface Machine {
 
 interface WaveTiming {
   readonly signal: AbortSignal;
-  /** True if the node has handled a timer of this wave before the time limit of a run. */
+  /**
+   * Distinguishes a slow query from a stalled node. A timer is due halfway through the time limit
+   * of a run. If it fires before that limit, the event loop was working, and this becomes true.
+   */
   wasResponsive: boolean;
 }
 
 class SqlQuery extends SharedQuery {
-  /** The client that subscribed first. The query counts against the share of that client. */
+  /** The client that subscribed first. The query counts against its `CLIENT_QUERIES_MAX`. */
   creator: string | undefined;
   hasRun = false;
   pausedUntilMs = 0;
@@ -64,7 +73,7 @@ class SqlQuery extends SharedQuery {
 }
 
 export class LiveSql {
-  /** False until the cluster's format supports live SQL queries. */
+  /** False until the cluster has upgraded to a data format that supports live SQL queries. */
   isOn = false;
   readonly fanOut: LiveFanOut<SqlQuery> = new LiveFanOut({
     resultBytesMax: LIVE_SQL_RESULT_BYTES_MAX,
@@ -79,7 +88,10 @@ export class LiveSql {
   /** The last version at which no query was outdated. */
   #refreshedVersion = -1;
   #waveSize = 1;
-  /** False after a wave of only new queries, so that they cannot starve the others. */
+  /**
+   * Queries that have never run normally go first, because their subscribers have no result yet.
+   * After a wave of only such queries, the others go first, so that they cannot starve.
+   */
   #prefersNewQueries = true;
 
   constructor(machine: Machine) {
@@ -94,6 +106,7 @@ export class LiveSql {
     this.#calls = calls;
   }
 
+  /** Adds a subscriber on the connection `reader`. Equal statements share one query. */
   open(subscription: Uint8Array, reader: WatchReader, requestId: number): WatchHandle {
     const text = readLiveStatement(subscription);
     if (!this.#runsReads) throw followerReadsOffError();
@@ -163,10 +176,10 @@ export class LiveSql {
 
   #chooseWave(outdated: readonly SqlQuery[]): SqlQuery[] {
     const nowMs = this.#host.clock.nowMs();
-    const added = outdated.filter(({ hasRun }) => !hasRun);
+    const neverRun = outdated.filter(({ hasRun }) => !hasRun);
     const overdue = outdated.filter(({ hasRun, pausedUntilMs }) => hasRun && pausedUntilMs <= nowMs)
       .sort((one, other) => one.pausedUntilMs - other.pausedUntilMs);
-    const ordered = this.#prefersNewQueries ? added.concat(overdue) : overdue.concat(added);
+    const ordered = this.#prefersNewQueries ? neverRun.concat(overdue) : overdue.concat(neverRun);
     const wave = ordered.slice(0, this.#waveSize);
     this.#prefersNewQueries = wave.length === 0 || wave.some(({ hasRun }) => hasRun);
     return wave;
@@ -186,7 +199,8 @@ export class LiveSql {
     clock.clearTimer(stallProbe);
     clock.clearTimer(timer);
     const durationMs = clock.nowMs() - startMs;
-    // Several endless queries in one wave would occupy all processes for reads.
+    // After a timeout, start again with single queries, because several endless ones in one wave
+    // would occupy all of SQLite's processes for reads.
     if (timeout.signal.aborted) this.#waveSize = 1;
     else if (durationMs > WAVE_MS) this.#waveSize = Math.ceil(this.#waveSize / 2);
     else if (wave.length === this.#waveSize) {
@@ -199,8 +213,10 @@ export class LiveSql {
     if (!this.#runsReads) return this.fanOut.fail(query, followerReadsOffError());
     // The version is read first, so that a commit during the run leaves the query outdated.
     const position = this.#machine.databaseVersion;
+    // The SQL service writes the duration of the run into this object.
     const liveRun = { ranMs: 0 };
-    // The node checks the permission of each subscriber, and they all share this call.
+    // The call serves all subscribers, so it cannot use the permissions of one. It is unrestricted,
+    // and the node checks each subscriber's permission separately.
     const options = { signal: timing.signal, liveRun, isUnrestricted: true, address: "live query" };
     const result = await this.#calls.call(encodeLiveCall(query.text), options).then(readLiveReply)
       .catch((error) => new OverloadedError(`This node cannot run the query: ${error.message}`));
@@ -208,11 +224,13 @@ export class LiveSql {
     if (!hasSubscribers) return;
     query.hasRun = true;
 
-    // A stalled node reads the reply late, so the duration then says nothing about the query.
+    // If the node itself was stalled, it read the reply late, and even a quick query appears slow.
+    // Such a duration must not count against the query.
     const wasStalled = liveRun.ranMs >= LIVE_SQL_RUN_MS_MAX && !timing.wasResponsive;
     const ranMs = wasStalled ? 0 : liveRun.ranMs;
     const isSlow = ranMs >= LIVE_SQL_RUN_MS_MAX;
-    // One slow run is tolerated. A temporary failure does not end a series of slow runs.
+    // The second slow run in a row ends the query. A temporary failure does not show that the query
+    // has become quick, so it returns before the count is reset.
     if (isSlow) query.slowRunCount += 1;
     if (query.slowRunCount > 1) return this.fanOut.fail(query, tooSlowError());
     const isTemporaryFailure = result instanceof OverloadedError;

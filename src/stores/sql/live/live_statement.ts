@@ -1,7 +1,11 @@
 /**
- * Converts a subscription into a SQL call, and the reply to that call into a result. A subscription
- * is the JSON `{"sql": STATEMENT}`, and a result is `{"result": HRANA_RESULT}`. Hrana is the JSON
- * protocol of libSQL's clients. The call is _stale_: it needs no quorum, and cannot write.
+ * Converts the messages of a live query, which is a `SELECT` that runs again after each change
+ * (live_sql.ts). The SQL service uses Hrana, the JSON protocol of libSQL's clients.
+ *
+ * 1. `readLiveStatement` turns a subscription, `{"sql": STATEMENT}`, into a Hrana statement.
+ * 2. `encodeLiveCall` builds the request for one run. It is marked as a _stale_ read, which uses
+ *    the node's own data without a quorum, and cannot write.
+ * 3. `readLiveReply` turns the reply into the subscribers' message, `{"result": HRANA_RESULT}`.
  *
  * @module
  */
@@ -20,7 +24,10 @@ import { findStatement, Tokenizer } from "../protocol/tokenizer.ts";
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
-/** A successful reply has the field `result` and a closing brace between these two parts. */
+/**
+ * A successful reply is always `REPLY_START`, then `"result":{...}}`, then `REPLY_END`. An opening
+ * brace before the middle part gives the subscribers' message, so the rows need not be parsed.
+ */
 const REPLY_START = encoder.encode(
   `${responseStart(null)}[{"type":"ok","response":{"type":"execute",`,
 );
@@ -33,8 +40,9 @@ const TEMPORARY_CODE =
   /^(UNAVAILABLE|OVERLOADED|QUEUE_TIMEOUT|SQLITE_(CORRUPT|NOTADB|IOERR|BUSY))$/;
 
 /**
- * Returns the JSON of a Hrana statement. A string and a statement without arguments have the same
- * JSON, so that they share their runs. The first run validates the arguments.
+ * Returns the JSON of a Hrana statement. Subscribers with the same JSON share one query, so it is
+ * normalized: `"SELECT 1"` and `{"sql": "SELECT 1", "args": []}` give the same text. The arguments
+ * are not validated until the first run.
  *
  * @throws {RaftError} If the subscription is too large, or is not one query.
  */
@@ -90,7 +98,7 @@ export function encodeLiveCall(statementJson: string): Uint8Array {
   return encodeStaleCall(encoder.encode(pipeline), ANY_AGE);
 }
 
-/** A temporary failure becomes an `OverloadedError`. The rows are copied without being parsed. */
+/** A temporary failure becomes an `OverloadedError`, after which the caller retries the query. */
 export function readLiveReply(reply: Uint8Array): Uint8Array | RaftError {
   if (isSameBytes(reply.subarray(0, REPLY_START.length), REPLY_START)) {
     return joinBytes([OPENING_BRACE, reply.subarray(REPLY_START.length, -REPLY_END.length)]);

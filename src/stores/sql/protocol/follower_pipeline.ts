@@ -1,11 +1,11 @@
 /**
- * Selects the requests that a follower tries to run. Safety does not depend on this choice, because
- * a follower's processes cannot write. The follower also forwards a request that leaves state in
- * its SQLite connection.
+ * Predicts from its text whether a follower can answer a SQL request. The request must only read,
+ * and must leave no state on the server, such as an open transaction. A wrong prediction only costs
+ * time: SQLite cannot write on a follower, and follower_reads.ts checks for state after the run.
  *
  * A _pipeline_ is the list of statements in one request. A _stream_ is one SQL client's session,
  * and its _baton_ is the token with which a request continues it. The _head_ of a statement is its
- * kind, according to its first words.
+ * kind according to its first words, such as "read" or "commit".
  *
  * @module
  */
@@ -23,7 +23,7 @@ const WRITE_KEYWORD = /\b(into|update|delete)\b/i;
 
 /**
  * Returns null if the request belongs on the leader. `isStale` marks a request that accepts
- * outdated data. The follower runs such a request itself, and any write in it fails.
+ * outdated data. A write in such a request fails on every node, so it is no reason to forward.
  */
 export function parseFollowerRead(
   call: Uint8Array,
@@ -33,7 +33,7 @@ export function parseFollowerRead(
   const pipeline = readPipeline(call);
   if (pipeline === null) return null;
   const baton = decodeBaton(pipeline.baton);
-  // A bound stream has a transaction or other state in one of the leader's connections.
+  // A stream is "bound" if it has a transaction or other state that only the leader holds.
   if (baton === null || isBound(baton)) return null;
 
   const { statements, closesStream, storedTexts } = pipeline;
@@ -43,9 +43,10 @@ export function parseFollowerRead(
   if (leavesTransactionOpen) return null;
   if (isStale) return { pipeline, baton };
 
-  // An unbound baton can still have the id of an earlier transaction of its stream. The leader must
-  // receive that id, so that it can roll the transaction back.
+  // If a node has reported a transaction as lost, the baton is no longer bound, but keeps its id.
+  // The leader may still have that transaction open, and rolls it back when it receives the id.
   if (baton.id !== NEW_BATON.id) return null;
+  // A client can store SQL texts in its stream, to which later requests refer by number.
   const storesSqlForLater = storedTexts !== undefined && !closesStream;
   if (storesSqlForLater) return null;
   const isReadOnlyTransaction = closesStream && heads[0] === "begin_read_only";
@@ -58,7 +59,7 @@ function withoutBeginAndEnd(statements: readonly string[], heads: readonly strin
 }
 
 function isPlainQuery(sql: string): boolean {
-  // Some pragmas, such as `data_version`, have another value on each server.
+  // Tables such as `pragma_data_version` differ between servers, so the leader must read them.
   if (/pragma_/i.test(sql)) return false;
   const head = classifyHead(sql);
   if (head !== "other") return head === "read";

@@ -43,13 +43,17 @@ const ENDS_COLUMN = /^([,)]|from|where|group|having|window|order|limit|union|exc
 const PRAGMA_TABLE = /^pragma_(data_version|query_only)$/;
 const PRECEDES_TABLE = /^(from|join|,)$/i;
 
-/** Returns the stream's value of a pragma that the store emulates. */
+/** Returns the stream's own value of `data_version` or `query_only`. */
 type ReadPragma = (name: string) => number;
 
 export function originalColumnName(name: string): string {
   return name.replace(ADDED_TEXT, "");
 }
 
+/**
+ * Rewrites queries, changes of rows, `CREATE TABLE ... AS` and `PRAGMA data_version`. A definition
+ * such as a view or a trigger stays unchanged, because SQLite would store the added text.
+ */
 export function rewriteStatement(
   statement: Statement,
   connection: Connection,
@@ -70,7 +74,10 @@ export function rewriteStatement(
   return { ...statement, sql: rewriteCreateTableAs(sql, connection, rewrite) };
 }
 
-/** The new table must have the column names of the original text. */
+/**
+ * SQLite would name the new table's columns after the rewritten expressions, and store those names.
+ * This takes the names from the original query, and applies them through a `WITH` clause.
+ */
 function rewriteCreateTableAs(
   sql: string,
   connection: Connection,
@@ -109,7 +116,11 @@ function keepColumnNames(sql: string): string {
   });
 }
 
-/** For each open parenthesis: the start of its current result column, or null outside of one. */
+/**
+ * A stack with one element for each open parenthesis. While the scan is in the column list of a
+ * `SELECT` at that depth, the element is the offset of the current column. Otherwise it is null. At
+ * `b` in `(SELECT x, max(a, b) FROM t)`, the stack has the offset of `max`, and then null.
+ */
 type ColumnStarts = (number | null)[];
 
 /**
@@ -168,7 +179,8 @@ function wrapPragmaTables(sql: string, readPragma: ReadPragma): string {
     // A column such as `pragma_query_only.query_only` needs the table's name on the subquery.
     const hasQualifiedColumns = new RegExp(`${name}\\W?\\.`, "i").test(sql);
     const alias = hasQualifiedColumns ? `${name} ` : "";
-    // Reading the original table starts the transaction's snapshot, as it does in SQLite.
+    // The subquery needs no value from the original table. It still reads that table, because the
+    // read starts the transaction's snapshot, as the client's statement would have done.
     return `(/*raft*/SELECT ${readPragma(pragma)} AS ${pragma} FROM ${table}/*raft*/ )${alias}`;
   });
 }

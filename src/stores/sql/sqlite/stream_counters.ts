@@ -1,11 +1,17 @@
 /**
- * Makes `last_insert_rowid()`, `changes()` and `total_changes()` return the values of a stream on a
- * pooled connection. A _stream_ is one SQL client's session, and streams take turns on a
- * connection.
+ * Gives each SQL client its own `last_insert_rowid()`, `changes()` and `total_changes()`.
  *
- * A connection for reads replaces these functions. A statement that writes can both read and change
- * the counters, so it needs SQLite's own. Inserts into a temporary table set the first two. The
- * remaining differences are corrected by the functions that rewrite_statement.ts adds.
+ * SQLite keeps these _counters_ per connection. A _stream_ is one client's session, and streams
+ * take turns on pooled connections, so a stream would otherwise see the counters of the previous
+ * one. SQLite has no statement that assigns to a counter. The solution depends on the connection:
+ *
+ * - On a connection for reads, no statement changes rows. The three functions are replaced with
+ *   ones that return the stream's saved values.
+ * - On a connection for writes, a statement can change a counter and then read it, as in a trigger.
+ *   SQLite's own (_native_) functions must therefore stay. Dummy inserts into `RESET_TABLE` set the
+ *   rowid, and `changes()` if it is small. The other values are corrected when they are read:
+ *   rewrite_statement.ts turns `changes()` into `_raft_changes(changes())`, and wraps
+ *   `total_changes()` likewise. This file defines those _wrappers_.
  *
  * @module
  */
@@ -15,15 +21,15 @@ import { sqlErrorCode } from "./sql_error.ts";
 import type { Statement } from "./statement.ts";
 
 /**
- * SQL cannot assign to the counters. Inserting a row with rowid R into this table N times sets
- * `last_insert_rowid()` to R and `changes()` to N. Each insert replaces the table's only row.
+ * Inserting a row with rowid R into this table N times in one statement sets `last_insert_rowid()`
+ * to R and `changes()` to N. Each insert replaces the table's only row.
  */
 const RESET_TABLE = "temp._raft_reset";
 const CREATE_RESET_TABLE = `CREATE TABLE IF NOT EXISTS ${RESET_TABLE} (one UNIQUE)`;
 const SET_COUNTERS = `REPLACE INTO ${RESET_TABLE} (rowid, one) VALUES (?, 1)`;
 const SET_COUNTERS_REPEATEDLY = `WITH RECURSIVE n(i) AS (VALUES (?) UNION ALL
   SELECT i - 1 FROM n WHERE i > 1) REPLACE INTO ${RESET_TABLE} (rowid, one) SELECT ?, 1 FROM n`;
-/** Each restored change costs one insert, so a larger count waits for a statement that reads it. */
+/** Setting `changes()` to N costs N inserts, so a larger count goes into `#changesOverride`. */
 const RESTORED_CHANGES_MAX = 20n;
 const FIND_CHANGES_IN_SCHEMA = `SELECT 1 FROM main.sqlite_master WHERE instr(lower(sql), 'changes')
   UNION ALL SELECT 1 FROM temp.sqlite_master WHERE instr(lower(sql), 'changes') LIMIT 1`;
@@ -60,7 +66,10 @@ export class StreamCounters {
   #totalChangesOffset = 0n;
   /** True until the first stream receives the connection. The native counters are 0 until then. */
   #isUnused = true;
-  /** While it is "hidden", the stream may list temporary tables, so each use ends with a drop. */
+  /**
+   * "hidden" means that the table was dropped so that the client cannot see it. Code that creates
+   * it in that state must drop it again. Such a connection never passes to another stream.
+   */
   #resetTable: "missing" | "created" | "hidden" = "missing";
 
   constructor(connection: CountedConnection, native: NativeDatabase) {
@@ -85,7 +94,10 @@ export class StreamCounters {
     };
   }
 
-  /** Gives the connection the counters of its next stream. One for writes must be writable. */
+  /**
+   * Gives the connection the counters of its next stream. On a connection for writes, this inserts
+   * rows, so the caller must have allowed writes.
+   */
   restore(counters: Counters): void {
     this.#readerValues = counters;
     if (!this.#connection.isForWrites) return;
@@ -100,7 +112,7 @@ export class StreamCounters {
     this.correctTo(counters);
   }
 
-  /** Sets the stream's values without changing SQLite's. */
+  /** Makes the wrappers return these values. The native counters do not change. */
   correctTo({ changes, totalChanges }: { changes: bigint; totalChanges?: bigint }): void {
     const native = this.#readNative();
     this.#changesOverride = changes === native.changes ? null : changes;
@@ -108,8 +120,8 @@ export class StreamCounters {
   }
 
   /**
-   * Runs internal SQL, and preserves the stream's `changes()`. Any statement can make a full-text
-   * index write its buffer, which sets that counter.
+   * Runs SQL that the client did not send, and preserves the stream's `changes()`. Even a
+   * `SAVEPOINT` could overwrite that counter, by making a full-text index write its buffer.
    */
   runUncounted(sql: string): void {
     const changes = this.#connection.isForWrites ? this.read().changes : null;
@@ -117,7 +129,10 @@ export class StreamCounters {
     if (changes !== null) this.correctTo({ changes });
   }
 
-  /** Call this before each statement that may see the table, because a rollback can bring it back. */
+  /**
+   * Drops `RESET_TABLE`, so that a statement that lists temporary tables does not see it. A
+   * rollback can undo the drop, so call this before each such statement.
+   */
   hideResetTable(): void {
     if (!this.#connection.isForWrites) return;
     this.#resetTable = "hidden";
@@ -127,13 +142,14 @@ export class StreamCounters {
 
   /**
    * Keeps the invariant across one statement. The override ends when the statement sets the native
-   * `changes()`, because that value then belongs to this stream.
+   * `changes()`, because that value then belongs to this stream. A statement of the kind "change"
+   * (`INSERT`, `REPLACE`, `UPDATE` or `DELETE`) always sets it.
    *
    * @param run Runs the client's statement, which is already prepared.
    */
   track<Result>(statement: Statement, run: () => Result): Result {
     if (this.#changesOverride !== null) {
-      this.#connection.keepingPragmas(() => this.#restoreChangesFor(statement));
+      this.#connection.keepingPragmas(() => this.#prepareNativeChanges(statement));
     }
     const before = this.#changesOverride === null ? null : this.#readNative();
     try {
@@ -147,12 +163,16 @@ export class StreamCounters {
       if (isRefusedChange) this.#clearReaderChanges();
       throw error;
     } finally {
-      // Failed statements and some other kinds, such as CREATE VIRTUAL TABLE, also set the count.
+      // A failed change and some other statements, such as CREATE VIRTUAL TABLE, also set the
+      // native count. The kind does not reveal these cases, so compare the counters.
       if (before !== null && this.#hasCountedSince(before)) this.#changesOverride = null;
     }
   }
 
-  /** SQLite sets `changes()` to 0 after it has explained or refused a change. */
+  /**
+   * SQLite sets `changes()` to 0 after the `EXPLAIN` of a change, and after a change that it
+   * refuses as read-only. Both can happen on a connection for reads, which must imitate that.
+   */
   #clearReaderChanges(): void {
     this.#readerValues = { ...this.#readerValues, changes: 0n };
   }
@@ -162,16 +182,21 @@ export class StreamCounters {
     return changes !== before.changes || totalChanges !== before.totalChanges;
   }
 
-  /** Sets the native `changes()` if the statement would bypass the override. */
-  #restoreChangesFor({ sql, kind }: Statement): void {
+  /**
+   * Called before a statement while an override is in effect. Only the statement's own text has
+   * wrappers, so a `changes()` in a trigger, a view or a column default would bypass the override.
+   * If the statement has such a call, this sets the native count, however many inserts it takes.
+   */
+  #prepareNativeChanges({ sql, kind }: Statement): void {
     if (kind !== "query" && kind !== "change" && kind !== "schema") return;
     const connection = this.#connection;
     const schemaMayCallChanges = connection.queryRow(FIND_CHANGES_IN_SCHEMA).length > 0;
     if (!schemaMayCallChanges) return;
     const counters = this.read();
     const needsNative = this.#readsNativeChanges(sql);
-    // That check runs EXPLAIN, which sets the native count to 0 for a change. A failed change also
-    // sets it to 0, so `track` can notice the failure only if the count starts at another value.
+    // For a change, the EXPLAIN in that check has set the native count to 0. If the change then
+    // failed, the count would stay 0, so `track` would see no difference and keep the outdated
+    // override. Starting from 1 makes the failure visible.
     const needsNonZero = kind === "change";
     if (!needsNative && !needsNonZero) return;
     try {
@@ -185,7 +210,7 @@ export class StreamCounters {
     if (this.#resetTable === "hidden") this.hideResetTable();
   }
 
-  /** Calls in triggers, views and column defaults are not rewritten, so they have no wrapper. */
+  /** True if the compiled statement, with its triggers and views, calls `changes()` unwrapped. */
   #readsNativeChanges(sql: string): boolean {
     const operands = this.#connection.queryRows(`EXPLAIN ${sql}`).map((row) => row[P4_COLUMN]);
     const count = (call: string): number => operands.filter((operand) => operand === call).length;

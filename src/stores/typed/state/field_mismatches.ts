@@ -1,5 +1,10 @@
 /**
- * Compares the shape of a stored state with that of the initial state, for a development server.
+ * Finds the places where a stored state no longer fits the application's code. `raft dev` keeps the
+ * state while the developer edits the code, so it compares that state with the code's initial
+ * state, and warns of the differences.
+ *
+ * For example, the stored state is `{ limits: {} }`, and the initial state has become
+ * `{ limits: { max: 5 } }`. The warning is then "state.limits.max is missing".
  *
  * @module
  */
@@ -31,9 +36,10 @@ export function* findMismatches(
   const expected = childrenOf(initial);
   if (expected.size === 0) return;
   const actual = childrenOf(stored);
-  // A development server adds new top-level fields itself, so a command must have deleted a missing
-  // one. An array may have any length.
-  const mayLackKeys = path.length === 1 || Array.isArray(initial);
+  // `raft dev` adds new top-level fields itself (new_fields.ts). If one is still missing, a command
+  // has deleted it on purpose. An array may also be shorter than its initial value.
+  const isTopLevel = path.length === 1;
+  const mayLackKeys = isTopLevel || Array.isArray(initial);
   for (const [key, value] of expected) {
     if (actual.has(key)) yield* findMismatches(actual.get(key), value, [...path, key]);
     else if (value !== undefined && !mayLackKeys) yield `${formatPath([...path, key])} is missing`;

@@ -1,10 +1,12 @@
 /**
  * Handles the top-level fields that a developer has added to the initial state of a typed state
- * machine. An older snapshot lacks these fields.
+ * machine. For example, the code now starts with `{ items: [], count: 0 }`, but the node restores a
+ * snapshot that has only `items`.
  *
- * A development server (`raft dev`) _fills_ them: it adds them to the restored state, with their
- * initial values. Other nodes only report them. Replicas load their snapshots at different entries,
- * so filling would make their states differ.
+ * A development server (`raft dev`) has one node, and _fills_ the field: it adds `count: 0` to the
+ * restored state. In a cluster, each replica would do that at a different log entry, so their
+ * states would differ. Such a node only reports the field as missing. The application must add it
+ * in a _migration_, which runs at the same entry on all replicas.
  *
  * @module
  */
@@ -13,9 +15,15 @@ import { type Container, kindOf } from "./values.ts";
 
 /** Stored in snapshots. It can differ between nodes, so the hash of the state excludes it. */
 export interface FieldsMeta {
-  /** These fields are still reported after a command has written them. */
+  /**
+   * The fields that were reported as missing. A command such as `count += 1` creates the field
+   * without its initial value. With this list, the node still reports the field although it exists.
+   */
   readonly missingFields?: readonly string[];
-  /** A development server does not add these fields again after a command has deleted them. */
+  /**
+   * The fields that have received their initial value on a development server. If the snapshot
+   * lacks one of them, a command has deleted it, so it must not be filled again.
+   */
   readonly filledFields?: readonly string[];
 }
 
@@ -24,10 +32,10 @@ function fieldsOf(state: Container | null): [string, unknown][] {
 }
 
 function addFields(root: Container, added: Map<string, unknown>): void {
-  // An assignment to `__proto__` would not create a field.
+  // This uses `defineProperty`, because an assignment would not create a field named `__proto__`.
   const attributes = { writable: true, enumerable: true, configurable: true };
   for (const [name, value] of added) Object.defineProperty(root, name, { value, ...attributes });
-  // A large object has a separate list of its keys, which must include the new ones.
+  // Snapshots read the keys of a large object from a separate list, which needs the new ones too.
   keysChanged(root, { deleted: undefined, added });
 }
 

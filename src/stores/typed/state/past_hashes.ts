@@ -1,10 +1,13 @@
 /**
- * Remembers the write hash after past log entries. A _write hash_ covers all writes to a typed
- * state so far, so two servers must have the same one at the same entry.
+ * Remembers the write hash after past log entries. The _write hash_ is a running hash of all writes
+ * to a typed state machine. Two servers have diverged if their hashes at the same entry differ.
  *
- * In a cluster with two voting servers, each server sends the other its hashes from the start and
- * the end of each term that it led (leader_records.ts). The receiver looks up its own hashes here.
- * It needs only the recent ones and those around a change of term, so the rest are dropped.
+ * With only two voting servers, no majority can decide which is correct, so the server that led
+ * when the difference began wins (leader_records.ts). Each server sends its hashes from the first
+ * and the last entry of each term that it led. The receiver looks up its own hashes here.
+ *
+ * Those entries are next to a change of term, or recent if the term still lasts. To save memory,
+ * the hashes are stored in chunks, and old chunks from the middle of a term are dropped.
  *
  * @module
  */
@@ -18,13 +21,14 @@ interface Chunk {
   /** In ascending order. `hashes[n]` is valid from `indexes[n]` until the next index. */
   readonly indexes: Index[];
   readonly hashes: number[];
-  /** The first index that the chunk does not cover. */
+  /** The first index that the chunk does not cover. It is infinite for the newest chunk. */
   endIndex: Index;
   /** True if the chunk has the first hash of a term. */
   hasNewTerm: boolean;
 }
 
 export class PastHashes {
+  /** Oldest first, with gaps where chunks were dropped. */
   readonly #chunks: Chunk[] = [];
   #term: Term = 0;
 

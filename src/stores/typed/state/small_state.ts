@@ -1,6 +1,7 @@
 /**
- * Encodes a typed state for the cluster's web page if it is small. The leader does this on its
- * event loop, so the size check stops at the limit.
+ * Encodes the state of a typed state machine as JSON for the cluster's web page. Encoding a large
+ * state would block the leader's event loop, so the size is estimated first. The estimate stops as
+ * soon as it exceeds the limit.
  *
  * @module
  */
@@ -18,6 +19,7 @@ export function smallStateJson(root: Container): string | null {
   if (isTooLarge(root)) return null;
   const document = buildSnapshotDocument(root);
   // An object with several references is stored once in `shared`, and `state` only refers to it.
+  // `state` alone would then be incomplete, so the page receives the whole document.
   const hasSharedValues = document.shared.length > 0;
   return JSON.stringify(hasSharedValues ? document : document.state);
 }
