@@ -1,11 +1,17 @@
 /**
- * Destroys all disks of a cluster with an archive, several times and at random points, while a
- * client writes. Some losses interrupt the restore from the previous loss.
+ * A simulator scenario that tests restores from the _archive_, which is a copy of the Raft log
+ * beside the backups, in files called _chunks_. While a client writes, it destroys the disks of all
+ * nodes at random times, sometimes during the previous restore. It may also damage a chunk.
  *
- * The _archive_ is a copy of the log beside the backups, in files called _chunks_.
+ * After each loss, the scenario computes which writes must survive. For example, the last verified
+ * backup ends at index 100, and the intact chunks cover 101 to 120 and 141 to 160. The restored
+ * cluster must then have every write up to 120, and no later one.
  *
- * The restored cluster must have exactly the writes that intact chunks connect to the last verified
- * backup. Revisions, which are also the fencing tokens, must never decrease.
+ * It also checks that the _revision_ of each new write (its version in the key-value store) exceeds
+ * those of earlier writes, even lost ones, because clients use revisions as fencing tokens.
+ *
+ * The `site` has the simulated machines and their backup store. A `ClusterHistory` identifies one
+ * cluster, and each restore creates a new one.
  *
  * @module
  */
@@ -39,12 +45,15 @@ export class ArchiveLosses {
   async run(): Promise<ClusterHistory> {
     const { fleet, faults, plan, prng } = this.#site.context;
     this.#keepWriting();
-    let previousMs = BACKUP_EVERY_MS;
+    let runningIntervalMs = BACKUP_EVERY_MS;
+    // `everyMs` is the backup interval of the cluster that the round restores. The second round
+    // thus destroys a cluster with rare backups, which depends more on its archive.
     for (const everyMs of [RARE_BACKUPS_MS, BACKUP_EVERY_MS]) {
+      // `awaitFullCluster` ends the random faults, so each round enables those of the plan again.
       faults.isCalm = !plan.hasFaults;
       // The loss happens at any point in the backup interval of the running cluster.
-      await fleet.runFor(prng.range(0, previousMs));
-      previousMs = everyMs;
+      await fleet.runFor(prng.range(0, runningIntervalMs));
+      runningIntervalMs = everyMs;
       await this.#loseAllDisks(everyMs);
       while (prng.chance(INTERRUPTED_RESTORE_CHANCE)) {
         await fleet.waitUntil(() => fleet.machines.some(hasData), "a restore begins", {

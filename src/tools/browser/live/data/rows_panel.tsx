@@ -1,5 +1,6 @@
 /**
- * A panel that loads a table from the page's server, one page at a time.
+ * A panel of the cluster's web page that fetches rows and shows them as a table, with buttons for
+ * the previous and the next rows.
  *
  * @module
  */
@@ -20,26 +21,29 @@ export interface DataProps extends KeysProps {
 interface RowsPanelProps {
   readonly title: string;
   readonly token: string;
+  /** The HTTP route that returns the rows, as `LiveRows`. */
   readonly path: string;
   readonly sql?: string;
   readonly emptyText: string;
   readonly children?: ComponentChildren;
 }
 
-/** A longer value is folded. */
+/** A cell shows up to 60 characters of its first line. A click reveals the rest. */
 const PREVIEW = /^.{0,60}/u;
 
 export function RowsPanel(props: RowsPanelProps): JSX.Element {
   const { title, token, path, sql = "", emptyText, children } = props;
-  // The first row of each page up to the current one. The server chooses the size of a page.
-  const [starts, setStarts] = useState([0]);
-  const skip = starts.at(-1)!;
+  // The offset of the first row of each page up to the current one. The server chooses the size of
+  // each page, so "Previous page" cannot compute its offset, and takes it from this stack.
+  const [pageStarts, setPageStarts] = useState([0]);
+  const skip = pageStarts.at(-1)!;
   const loaded = useDocument<LiveRows>(
     `${path}?${new URLSearchParams({ sql, skip: `${skip}` })}`,
     token,
   );
   const { document, failure } = loaded;
-  // The page renders several times per second, and a table can have thousands of cells.
+  // The web page renders several times per second, and a table can have thousands of cells. The
+  // grid is therefore built only once for each response (`document`).
   const grid = useMemo(() => document && <Grid title={title} {...document} />, [document]);
   const end = skip + (document?.rows.length ?? 0);
   return (
@@ -55,14 +59,14 @@ export function RowsPanel(props: RowsPanelProps): JSX.Element {
           <button
             type="button"
             disabled={skip === 0}
-            onClick={() => setStarts(starts.slice(0, -1))}
+            onClick={() => setPageStarts(pageStarts.slice(0, -1))}
           >
             Previous page
           </button>
           <button
             type="button"
             disabled={document?.more === false}
-            onClick={() => document && setStarts([...starts, end])}
+            onClick={() => document && setPageStarts([...pageStarts, end])}
           >
             Next page
           </button>

@@ -1,6 +1,6 @@
 /**
- * Shows the SQL database: its tables, a read-only query, the running statements, and the periods
- * that a restore can reach.
+ * The SQL view of the cluster's web page. It shows the tables, a form for a read-only query, the
+ * running statements, and the periods to which backups can restore the database.
  *
  * @module
  */
@@ -14,6 +14,7 @@ import { Name } from "../keys/navigation.tsx";
 import { linkTo } from "../route.ts";
 import { type DataProps, RowsPanel } from "./rows_panel.tsx";
 
+/** `id` is the exact name of the table. `label` is that name with escapes, for display. */
 type Table = LiveTables["tables"][number];
 
 const ROWS = "live/sql/rows";
@@ -116,11 +117,13 @@ function TableDetails(
   const columns = columnsQuery(table.id);
   const indexes = indexesQuery(table.id);
   const source = { token, path: ROWS };
+  // The user copies the command into a terminal, which would interpret control characters in the
+  // table's name. The command is therefore offered only if the name needed no escapes.
+  const isSafeToPaste = table.label === table.id;
   return (
     <div class="browser">
       <RowsPanel title={`Rows of ${table.label}`} sql={rows} emptyText="No rows." {...source}>
-        {/* A name that needs escapes could control the terminal into which it is pasted. */}
-        {table.label === table.id && <Command text={toCommand(sqlCommand(`${rows} LIMIT 100`))} />}
+        {isSafeToPaste && <Command text={toCommand(sqlCommand(`${rows} LIMIT 100`))} />}
       </RowsPanel>
       <div class="halves">
         <RowsPanel title="Columns" sql={columns} emptyText="No columns." {...source} />
@@ -170,7 +173,10 @@ function Query({ token, toCommand }: DataProps): JSX.Element {
   );
 }
 
-/** The space stops the CLI from reading a leading comment as a flag. */
+/**
+ * Quotes `sql` for a shell. The CLI would read a leading `-- comment` as a flag, so such text gets
+ * a space before it.
+ */
 function sqlCommand(sql: string): string {
   return `raft sql '${sql.replace(/^-/, " -").replaceAll("'", "'\\''")}'`;
 }

@@ -1,5 +1,6 @@
 /**
- * The flag `--at` of `raft backup restore` and `raft sql export`.
+ * The flag `--at` of `raft backup restore` and `raft sql export`, for point-in-time recovery. The
+ * _archive_ is a copy of the Raft log beside the backups. The flag selects how far it is replayed.
  *
  * @module
  */

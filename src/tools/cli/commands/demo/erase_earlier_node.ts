@@ -1,6 +1,9 @@
 /**
- * Prepares the data directory for a new node of the demo. An earlier node may have had the same
- * id. With `--keep`, the path may also belong to the user.
+ * Empties the data directory for a node that `raft demo` adds to its cluster. The demo can reuse
+ * the id of an earlier node, and with it a directory that still has that node's data.
+ *
+ * With `--keep DIR`, the user chooses the location, so the directory could also hold data that
+ * matters. It is therefore erased only if its identity file shows that it belongs to this demo.
  *
  * @module
  */
@@ -27,7 +30,7 @@ export async function eraseEarlierNode(
   if (!hasIdentity) return;
   const found = await readIdentity(runtime, path);
   const member = await readIdentity(runtime, demo.memberPath);
-  // A node has no cluster id until it has joined.
+  // A node that never finished joining has no cluster id, so its cluster's name must match instead.
   const wasJoining = found.clusterId === "" && found.clusterName === demo.clusterName;
   if (found.clusterId !== member.clusterId && !wasJoining) {
     throw new CommandFailure(`cannot use "${path}" for a new node of the demo`, {

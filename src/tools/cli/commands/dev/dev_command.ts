@@ -1,4 +1,11 @@
-/** `raft dev`: runs a development server, and reloads it when its code changes. */
+/**
+ * `raft dev`: runs the user's state machine on one node, and reloads it when its code changes.
+ *
+ * The node runs in a child process, which `Reloader` replaces after each edit. This process keeps
+ * the parts that outlive a reload: the web page and the prompt.
+ *
+ * @module
+ */
 import { integer, optional, settings, text, toggle } from "../../../../core/config/settings.ts";
 import { type Cluster, connectCluster } from "../../cluster_client.ts";
 import { type CommandContext, declareCommand } from "../../command.ts";
@@ -24,7 +31,8 @@ async function openPage(
 ): Promise<DevPage> {
   const { globals, host, info } = context;
   const runtime = await context.runtime();
-  // The global endpoints and certificates may belong to another cluster.
+  // `context.cluster()` would use the endpoints and certificates from the user's flags and
+  // environment, which may belong to another cluster. Connect to the local node directly.
   const client = await connectCluster({ runtime, endpoints: [listen] });
   const page = await openDemoPage(runtime, { client, firstNode: listen });
   [`The data is in ${dataPath}`, ...pageLines(page, host)].forEach(info);
@@ -113,7 +121,7 @@ export const dev = declareCommand({
     reset: toggle({ summary: "Delete the state of earlier runs" }),
   }),
   async run(context, { arguments: { file }, options: { data, port, reset } }) {
-    // A wrong path is an error, and not a reason to wait for a change.
+    // Fail now if the path is wrong. The reloader would only report it, and wait for an edit.
     await context.host.files.read(file);
     const dataPath = data ?? file.replace(FILE_NAME, (name) => `.raft-dev/${name}`);
     const listen = `127.0.0.1:${port}`;

@@ -1,6 +1,8 @@
 /**
- * The child process of `raft dev`. It loads the code once, and starts and stops its node on request
- * (node_process.ts).
+ * The child process of `raft dev`. It loads the user's state machine once, and runs a one-node
+ * cluster with it. The parent (node_process.ts) sends requests through a pipe, as lines of JSON.
+ * Loading and starting are separate requests, so that the previous process can keep serving until
+ * the new code has loaded.
  *
  * @module
  */
@@ -24,6 +26,7 @@ const RESET_FIX = "or delete the state: raft dev FILE --reset";
 
 type Context = Pick<CommandContext, "host" | "program">;
 
+/** Explains the two errors that occur if edited code does not fit the stored data. */
 function withDevAdvice(error: unknown): unknown {
   if (hasReasonCode(error, "machine_version_missing")) {
     const fix = ["restore that version in the code", RESET_FIX];
@@ -49,14 +52,18 @@ class DevNode {
     this.#settings = JSON.parse(context.host.arguments[1]!);
   }
 
+  /** Replies with the files that the user's code has loaded, which the parent watches for edits. */
   async load(): Promise<DevReply> {
     const { file } = this.#settings;
-    const ownFiles = new Set(loadedFiles(file));
+    const cliFiles = new Set(loadedFiles(file));
     this.#machine = await loadUserMachine(this.#context, file);
-    return { files: loadedFiles(file).filter((path) => !ownFiles.has(path)) };
+    return { files: loadedFiles(file).filter((path) => !cliFiles.has(path)) };
   }
 
-  /** Resolves after the node has replayed its log. */
+  /**
+   * Resolves only after the node has replayed its log. Edited code can fail during the replay, and
+   * the parent must see that as a failed start, so that it returns to the previous code.
+   */
   async start(): Promise<void> {
     const { host } = this.#context;
     const { dataPath, listen, isColored } = this.#settings;
@@ -104,14 +111,15 @@ class DevNode {
   }
 }
 
-/** Stops the node cleanly after a signal, and if the parent has died. */
+/** Serves requests until a signal arrives or the parent's pipe closes. Then stops the node. */
 export async function runDevNode(context: Context): Promise<void> {
   const { host } = context;
   const pipe = host.parentPipe();
   const node = new DevNode(context);
   const exit = (): Promise<void> => node.stop().finally(() => host.exitNow(ExitCode.ok));
   for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) host.onSignal(signal, exit);
-  // The empty line makes the parent close the pipe. Node cannot exit while it reads from it.
+  // Node.js cannot exit while a read of the pipe is pending. An empty line makes the parent close
+  // the pipe, which ends that read.
   host.onExit(() => pipe.write("\n"));
   for await (const line of readLines(pipe.chunks())) {
     const request: DevRequest = JSON.parse(line);

@@ -9,8 +9,9 @@ import { resolveSettings } from "../../settings/resolve_settings.ts";
 import type { Reloader } from "./reloader.ts";
 
 /**
- * Private members of the pinned version. Its own loop drops the lines that are typed during a
- * command, and does not report the end of input.
+ * Private members of `cliffy`, whose version is pinned. The library's own input loop drops lines
+ * that are typed during a command, and does not report the end of input. `openDevPrompt` therefore
+ * uses these members to run its own loop.
  */
 interface CliInternals {
   executeCommand(line: string): Promise<void>;
@@ -27,6 +28,10 @@ export interface DevPrompt {
   close(): void;
 }
 
+/**
+ * Runs `raft work ls` with its default options. The context's timeout counts from the start of
+ * `raft dev`, so each run gets a new one.
+ */
 async function listWork(context: CommandContext, id: string | undefined): Promise<void> {
   const workLs = await context.catalogue.find(({ name }) => name === "work ls")!.load();
   const endMs = context.host.nowMs() + context.globals.timeoutMs;
@@ -69,6 +74,7 @@ export function openDevPrompt(
   const cli = declareCommands(context, reloader) as unknown as CliInternals;
   const { readline } = cli;
   let isClosed = false;
+  // Each line waits for the previous command, so that commands run in the order of typing.
   let running = Promise.resolve();
   const show = (): void => isClosed ? undefined : readline.prompt(true);
   readline.setPrompt(context.style.cyan("dev> "));

@@ -1,9 +1,10 @@
 /**
- * Controls a child process of `raft dev` (dev_node.ts). Each load of the code gets a new process,
- * because no runtime can unload a module together with its imports, timers and connections.
+ * Controls a child process of `raft dev` (dev_node.ts). Each load of the user's code gets a new
+ * process, because no runtime can unload a module with its imports, timers and connections.
  *
- * The messages are lines of JSON, and each request has one reply. An empty line announces the
- * child's exit. The parent then closes the pipe, because Node cannot exit while it reads from it.
+ * The messages are lines of JSON on a pipe. Each request has one reply, and replies arrive in
+ * order. Under Node.js, the child cannot exit while its read of the pipe is pending. It therefore
+ * sends an empty line when it exits, and the parent closes the pipe.
  *
  * @module
  */
@@ -14,7 +15,7 @@ import type { ErrorReport } from "../../errors/error_report.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 import { readLines } from "../../terminal.ts";
 
-/** The application's code may be in an endless loop. */
+/** The child is killed after this time without a reply, because its code may loop forever. */
 const REPLY_TIMEOUT_MS = 40_000;
 
 export interface DevSettings {
@@ -26,6 +27,7 @@ export interface DevSettings {
 
 export interface DevRequest {
   readonly action: "load" | "start" | "stop" | "state";
+  /** For "state": the top-level field to print, instead of the whole state. */
   readonly field?: string | undefined;
 }
 
@@ -65,7 +67,7 @@ export class NodeProcess {
     return reply;
   }
 
-  /** Stop the node first, if it has started. */
+  /** Ends the process at once. For a clean shutdown of its node, send the request "stop" first. */
   kill(): Promise<void> {
     this.#helper.kill();
     return this.#helper.ended;

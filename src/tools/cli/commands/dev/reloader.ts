@@ -1,9 +1,13 @@
 /**
- * Keeps the node of `raft dev` on the newest code that works. The old node stops only after the new
- * code has loaded, and starts again if the new node cannot.
+ * Keeps the node of `raft dev` on the newest code that works. Each version of the user's code runs
+ * in its own child process, and all use the same data directory. A _reload_ has these steps:
  *
- * A _reload_ keeps the state. A _reset_ is a reload that deletes the state, and so creates a new
- * cluster.
+ * 1. A new process loads the code. If that fails, the old process keeps serving.
+ * 2. The old process stops its Raft node, which releases the directory and the port.
+ * 3. The new process starts its node. If that fails, the old process starts its node again.
+ * 4. After a successful start of the new node, the old process is killed.
+ *
+ * A _reset_ is a reload that deletes the state before step 3, and so creates a new cluster.
  *
  * @module
  */
@@ -33,7 +37,9 @@ export function notRunningError(): UsageError {
 
 export class Reloader {
   readonly #options: ReloaderOptions;
+  /** The files that `watch` polls for changes. */
   #sources = new SourceFiles([]);
+  /** The files of the last successful load. They stay watched even if the next load fails. */
   #loadedFiles: readonly string[] = [];
   /** The process that runs the node. */
   #serving: NodeProcess | null = null;
@@ -79,7 +85,7 @@ export class Reloader {
     }
   }
 
-  /** Reports code that does not load. Rejects if the node does not start. */
+  /** If the code does not load, this prints the error and resolves. A failed start rejects. */
   reload({ reset }: { readonly reset: boolean }): Promise<void> {
     return this.#enqueue(() => this.#reloadNow(reset));
   }
@@ -171,16 +177,18 @@ export class Reloader {
     }
   }
 
-  /** Outdated code may never finish loading. */
+  /**
+   * Kills the loading process. If its code hangs, it would otherwise block all work in `#queue`.
+   */
   #cancelLoad(): void {
     void this.#loading?.kill();
     this.#loading = null;
   }
 
   async #stopNode(): Promise<void> {
-    // A clean stop takes a snapshot, so that the new code never runs old commands. A failure is
-    // safe to ignore: the next node then runs those commands again, and fails if their writes
-    // differ.
+    // A clean stop takes a snapshot, so the next node does not replay old commands with the edited
+    // code. A failed stop is safe to ignore: the next node then replays them, and refuses to start
+    // if their writes differ.
     await this.#serving?.request({ action: "stop" }).catch(() => {});
   }
 

@@ -1,6 +1,10 @@
 /**
- * Checks a whole CSV file, and saves its rows in a temporary file. The import loads only that copy,
- * so it can read a pipe, and a later change of the file has no effect.
+ * The first pass of a CSV import. It validates the whole file and infers the column types, before
+ * any row is sent to the cluster.
+ *
+ * It also saves the parsed rows in a temporary file, from which the second pass (import_csv.ts)
+ * inserts them. Reading the input again would not work for a pipe, and a file could have changed
+ * since the check.
  *
  * @module
  */
@@ -27,6 +31,7 @@ export interface CsvSource extends CsvOptions {
 }
 
 export interface CheckedCsv {
+  /** The finished reader, which has the column names and the warnings. */
   readonly reader: CsvReader;
   /** The column types for a new table, by position. A file without rows has none. */
   readonly types: readonly InferredType[];

@@ -45,7 +45,10 @@ export async function listRequests(context: CommandContext): Promise<ClusterList
   return { items, total: listings.reduce((sum, { total }) => sum + total, 0), notes };
 }
 
-/** Resolves with false if the request may still commit. */
+/**
+ * Kills the request on the follower that lists it, or else on the leader. Resolves with false if
+ * the request may still commit.
+ */
 export async function killRequest(context: CommandContext, id: string): Promise<boolean> {
   const { listings } = await listOnFollowers(context);
   const owner = listings.find(({ items }) => items.some((item) => item.id === id));
@@ -60,11 +63,13 @@ async function listOnFollowers(
 ): Promise<{ listings: NodeListing[]; hasLeader: boolean; notes: string[] }> {
   const cluster = await context.cluster();
   const timeoutMs = context.remainingMs();
+  // An unreachable member must not use up the command's timeout, so the wait for it is short.
   const patienceMs = Math.min(STATUS_WAIT_MS, timeoutMs / 4);
   const members = await cluster.statusOfAll({ timeoutMs, patienceMs, signal: context.signal });
   const listings = await Promise.all(members.map(({ address, status }) => {
     if (status === null || status.role === "leader") return [];
-    // A witness and a node of an older release reject the call, and run no reads.
+    // A witness (a voter without a database) and a node of an older release reject the call. They
+    // run no reads, so a failure counts as an empty list.
     return callFollower<Listing>(context, address, { action: "list_sql" })
       .then((listing) => [{ ...listing, node: status.nodeId, address }], () => []);
   }));
@@ -83,6 +88,7 @@ async function callFollower<Reply>(
 ): Promise<Reply> {
   const cluster = await context.cluster();
   const options = { timeoutMs: context.remainingMs(), signal: context.signal };
+  // Only the leader serves such a call, unless `isLocal` addresses the receiving node itself.
   const request = encodeOperatorCall({ ...call, isLocal: true });
   return JSON.parse(
     new TextDecoder().decode(await cluster[sendCall](request, options, { endpoint })),

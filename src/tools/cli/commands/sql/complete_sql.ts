@@ -23,6 +23,7 @@ const IS_TABLE = "t.type IN ('table', 'view') AND t.name NOT GLOB 'sqlite_*'";
 const TABLES = `SELECT name FROM sqlite_schema t WHERE ${IS_TABLE}`;
 const COLUMNS =
   `SELECT c.name, t.name FROM sqlite_schema t, pragma_table_xinfo(t.name) c WHERE ${IS_TABLE}`;
+/** Only an ordinary table has a root page. For views and virtual tables, `rootpage` is 0. */
 const STORED_COLUMNS = `${COLUMNS} AND rootpage > 0`;
 const VIRTUAL_COLUMNS = `${COLUMNS} AND rootpage = 0`;
 
@@ -34,7 +35,8 @@ async function namesAfter(
 ): Promise<readonly string[]> {
   if (before === ".") return `${DOT_COMMANDS} .help .reconnect`.match(WORD_AFTER_DOT)!;
   if (before.startsWith(".mode ")) return MODES;
-  // Views and virtual tables are last, because a broken one fails its query.
+  // One broken view or virtual table fails the whole query that lists its columns. Those columns
+  // therefore have a separate, last query, so that the earlier results still arrive.
   const queries = BEFORE_TABLE.test(before) ? [TABLES] : [TABLES, STORED_COLUMNS, VIRTUAL_COLUMNS];
   // This uses a separate session, because a timeout would discard the user's open transaction.
   const { results } = await new SqlStream(send).run(queries, { closes: true, timeoutMs });
@@ -45,7 +47,10 @@ async function namesAfter(
   return (qualified.length > 0 ? qualified : rows).map(([name]) => name!);
 }
 
-/** @param line The text before the cursor. */
+/**
+ * `line` is the text before the cursor. `replacedText` is the unfinished name at its end, which the
+ * chosen candidate replaces.
+ */
 export async function completeSql(
   send: SendCall,
   line: string,

@@ -1,6 +1,9 @@
 /**
  * Decides which column of the table receives each column of a CSV file.
  *
+ * The names of the file's columns come from its header, or from the flag `--columns`. A new table
+ * is created with these names. For an existing table, each name must match one of its columns.
+ *
  * @module
  */
 import type { CheckedCsv } from "./check_csv.ts";
@@ -10,7 +13,10 @@ import { NUMBER } from "./csv_values.ts";
 
 const DATE = /^\d+-\d+-\d/;
 const YEAR = /^(19|20)\d\d$/;
-/** Pivot tables, pandas and R leave the cell above their row labels empty. */
+/**
+ * The name for an unnamed first column. Pivot tables, pandas and R write their row labels in such a
+ * column, so it is imported instead of being rejected.
+ */
 const LABEL_COLUMN = "column1";
 const SKIP_FIX = "to skip a column, leave its name empty in --columns, as in " +
   "--skip 1 --columns ,name,count";
@@ -37,10 +43,12 @@ export function columnsOfNewTable(
     .filter(({ name }) => name !== "");
 }
 
+/** Matches the file's columns with those of an existing table, ignoring the case of the names. */
 export function matchColumns(reader: CsvReader, table: readonly TableColumn[]): ImportedColumn[] {
   const line = reader.headerLine;
   const byName = new Map(table.map((column) => [foldName(column.name), column]));
-  // An empty name in `--columns` skips a column, unless it can mean the table's `LABEL_COLUMN`.
+  // An empty name in `--columns` normally skips that column. If the table has a `LABEL_COLUMN`, the
+  // empty name may mean that column instead, so it is treated like an empty name in a header.
   const canSkip = !byName.has(LABEL_COLUMN);
   const fix = canSkip ? [SKIP_FIX, ...HEADER_FIX] : HEADER_FIX;
   const names = canSkip && !reader.hasHeader ? reader.names : requireNames(reader, fix);
@@ -61,7 +69,11 @@ export function matchColumns(reader: CsvReader, table: readonly TableColumn[]): 
   return matched;
 }
 
-/** Names the column of row labels. Throws if any other column has values but no name. */
+/**
+ * Returns the names of the file's columns. An unnamed column without values keeps the name "", and
+ * the callers skip it. One with values is an error, unless it is the first column and the only
+ * unnamed one. It then becomes `LABEL_COLUMN`.
+ */
 function requireNames(reader: CsvReader, fix: readonly string[]): string[] {
   const names = [...reader.names];
   const isOnlyFirstUnnamed = names.lastIndexOf("") === 0;
@@ -92,11 +104,12 @@ function withSuffixes(names: readonly string[], reader: CsvReader): string[] {
   });
 }
 
+/** Without this check, the first row of a file without a header would become the column names. */
 function rejectDataAsHeader(reader: CsvReader): void {
   for (const name of reader.names) {
     if (!NUMBER.test(name) && !DATE.test(name)) continue;
     const cause = `"${name}" looks like data, so the header may be missing`;
-    // Years are common as names.
+    // A header such as `country,2023,2024` is common, so a year causes only a warning.
     if (!YEAR.test(name)) throw csvError(reader.headerLine, cause, HEADER_FIX);
     reader.warn("header", reader.headerLine, `${cause}; a file without one needs --columns`);
   }

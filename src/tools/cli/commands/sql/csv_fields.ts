@@ -1,14 +1,21 @@
 /**
- * Interprets the quotes of a parsed CSV record, by comparing its values with its text.
+ * Finds out how each field of a CSV record was quoted, which the parser (`csv-parse`) does not show
+ * in its values. The import needs this for two reasons:
  *
- * The parser returns the same value for `""` and for an empty field, but only the second is NULL.
- * It also accepts misplaced quotes, which may be ordinary text (`5" disk`) or a mistake (`"a,b"c`).
+ * - The parser returns the same value for `""` and for an empty field, but only the second is NULL.
+ * - The parser accepts _bare quotes_, which do not enclose a whole field. They may be ordinary text
+ *   (`5" disk`), or a mistake that must be reported (`"a,b"c`).
+ *
+ * `FieldReader` therefore quotes each value again, and tests whether the record's raw text has that
+ * form at the field's position. The parser's option `cast` also reports quoting, but it allocates
+ * several objects per field.
  *
  * @module
  */
 import { csvError, LITERAL_FIX, QUOTE_FIX } from "./csv_errors.ts";
 
-// These fields were meant to be quoted, so their quotes must not become a part of the value.
+// These patterns match fields that were meant to be quoted, but are malformed. The parser would
+// keep their quotes as a part of the value, so `#readBare` rejects them.
 /** As in the second field of `a, "b"`. The parser may have split it before its closing quote. */
 const SPACE_BEFORE_QUOTED = /^ +"[^"]*(""[^"]*)*(" *)?$/;
 /** As in the first field of `"a" ,b`. */
@@ -44,7 +51,7 @@ interface FieldOptions {
   readonly warn: (kind: string, line: number, text: string) => void;
 }
 
-/** Reads the records of one file. A bare quote is a quote that does not enclose its field. */
+/** Reads the records of one file, in order. */
 export class FieldReader {
   readonly #options: FieldOptions;
   readonly #isTabSeparated: boolean;
@@ -59,7 +66,6 @@ export class FieldReader {
     this.#fieldEnds = [...options.delimiters, "\r", "\n"];
   }
 
-  /** The parser's option `cast` also reports quotes, but it allocates several objects per field. */
   read({ record, raw }: ParsedRecord, line: number): CsvField[] {
     const { quotes } = this.#options;
     if (quotes === "literal" || !raw.includes('"')) return record.map(unquotedField);
@@ -80,8 +86,13 @@ export class FieldReader {
     return fields;
   }
 
-  /** Returns the first field of `rest` as it is written. The parser's `value` may lack quotes. */
+  /**
+   * Validates a field with bare quotes, and returns it as the file has it. `rest` is the raw text
+   * from the start of the field. If the field starts with a quote, the parser may have removed some
+   * quotes from `value`, so the result is taken from `rest`.
+   */
   #readBare(value: string, rest: string, line: number): string {
+    // A value can contain a delimiter or a line break only if that part was quoted, as in `"a,b"c`.
     const spansFields = this.#fieldEnds.some((mark) => value.includes(mark));
     if (spansFields || SPACE_AFTER_QUOTED.test(value) || BACKSLASH_ESCAPE.test(value)) {
       throw csvError(line, "A quoted field has text after its closing quote", QUOTE_FIX);
@@ -110,9 +121,11 @@ export class FieldReader {
     const lines = raw.match(/[^\r\n]+/g) ?? [];
     const isRow = (text: string): boolean => text.split(delimiter).length === record.length;
     const mayBeSeparateRows = record.length > 1 && lines.length > 1 && lines.every(isRow);
-    // The line is remembered, because a later record may be the first with a bare quote.
+    // Such a record is an error only if the file seems not to use quoting. The evidence for that
+    // may come in a later record, so the line is remembered.
     if (mayBeSeparateRows) this.#ambiguousLine ??= line;
-    // Google Sheets and sqlite3 do not quote tab-separated fields.
+    // A program that quotes its fields writes no bare quotes. Tabs are evidence too, because Google
+    // Sheets and sqlite3 do not quote tab-separated fields.
     const mayLackQuoting = this.#isTabSeparated || this.#hasBareQuotes;
     if (!mayLackQuoting) return;
     if (this.#ambiguousLine !== undefined) {
@@ -121,6 +134,7 @@ export class FieldReader {
         "if the quotes enclose one field with several lines, add --quotes csv",
       ]);
     }
+    // Here the number of fields does not suggest separate rows, so a warning is enough.
     const mayHideRows = (value: string): boolean =>
       /[\r\n]/.test(value) && (record.length === 1 || value.includes(delimiter));
     if (record.some(mayHideRows)) {

@@ -1,5 +1,12 @@
 /**
- * Reads the header and the rows of a CSV file. It rejects a file that has several interpretations.
+ * Reads the header and the rows of a CSV file as a stream. A wrong guess about the format would
+ * import wrong data, so an ambiguous file is rejected, with advice on the flag that decides it.
+ *
+ * 1. `read` buffers the start of the file (the _head_), and skips the _preamble_: the lines of
+ *    `--skip`, empty lines above the header, and Excel's `sep=;` line.
+ * 2. It detects the delimiter from the rest of the head, unless a flag or the file names one.
+ * 3. The library `csv-parse` splits the text into records. `#readRecord` validates each record, and
+ *    turns it into the header or a row.
  *
  * @module
  */
@@ -51,6 +58,7 @@ export function foldName(name: string): string {
   return name.replace(/[A-Z]/g, (letter) => letter.toLowerCase());
 }
 
+/** Measures raw text for `ROW_BYTES_MAX`. Quoting can double a value's length, so it is ignored. */
 function lengthWithoutQuotes(text: string): number {
   return text.replaceAll('"', "").length;
 }
@@ -66,22 +74,26 @@ async function readHead(texts: AsyncGenerator<string, void>): Promise<string> {
 }
 
 export class CsvReader {
-  /** Names can be empty or repeated. */
+  /** The column names, from the header or from `--columns`. They can be empty or repeated. */
   names: readonly string[] = [];
   /** Maps the position of each unnamed column that has a value to the first line with a value. */
   readonly unnamedValueLines: Map<number, number> = new Map();
-  /** Suggests that the file quotes every field, and thus cannot express NULL. */
+  /**
+   * A quoted header suggests that the file quotes every field. Its `""` may then mean NULL, so the
+   * import warns when it stores an empty string.
+   */
   hasQuotedHeader = false;
   headerLine = 1;
   delimiters: string[] = DELIMITERS;
   /** The first warning of each kind. */
   readonly warnings: Map<string, string> = new Map();
   readonly #options: CsvOptions;
-  /** The first line of the next row. The parser would count a quoted CRLF as two lines. */
+  /** The first line of the next row. The parser's own count treats a quoted CRLF as two lines. */
   #line = 1;
   /**
-   * The length of the chunks that lie completely inside the unfinished row. `read` adds each chunk,
-   * and each finished row resets the sum. An endless row therefore fails before it fills the memory.
+   * A lower bound for the length of the row that is being parsed. `read` adds each chunk of text
+   * before parsing it, and each finished row resets the sum. The sum therefore grows only while no
+   * row ends, which lets `#limitRow` stop an endless row before it fills the memory.
    */
   #unfinishedLength = 0;
 
@@ -99,8 +111,9 @@ export class CsvReader {
     const { body, declaredDelimiter } = this.#skipPreamble(head);
     const sample = this.#sampleLines(body, head.length >= HEAD_LENGTH);
     const delimiter = this.#options.delimiter ?? declaredDelimiter ?? this.#detectDelimiter(sample);
-    // A first line without a delimiter may be a title. All candidates then stay in effect, so that
-    // a later row that contains one fails with too many fields.
+    // If the first line has no delimiter, the file has one column, or that line is a title. All of
+    // `DELIMITERS` then stay in effect. The rows under a title thus fail with too many fields,
+    // instead of being imported as one column.
     if (delimiter !== undefined) this.delimiters = [delimiter];
     const parser = await this.#createParser(onRow);
     await this.#parse(parser, body);
@@ -134,7 +147,8 @@ export class CsvReader {
       on_record: (record: unknown) =>
         void this.#readRecord(record as ParsedRecord, fieldReader, onRow),
     } as Options);
-    // The callbacks in `#parse` receive each error.
+    // `#parse` receives each error through a callback. Without a listener, the stream would also
+    // throw it as an uncaught exception.
     parser.on("error", () => {});
     return parser;
   }
@@ -142,8 +156,9 @@ export class CsvReader {
   /** Passes the next text to the parser. Null marks the end of the file. */
   async #parse(parser: Parser, text: string | null): Promise<void> {
     const error = await new Promise<unknown>((resolve) => {
-      // A lone surrogate stands for invalid bytes. The parser would replace it with a valid
-      // character, so it becomes a NUL, which `#requireText` rejects.
+      // decode_text.ts has turned invalid bytes into lone surrogates. The parser would hide them by
+      // substituting a valid character. A NUL survives the parser, so `#requireText` can reject it
+      // with the number of its line.
       if (text !== null) parser.write(text.replace(/\p{Surrogate}/gu, "\0"), resolve);
       else parser.end(resolve as () => void);
     });
@@ -186,7 +201,10 @@ export class CsvReader {
     return [first, ...rows];
   }
 
-  /** Returns undefined if the first line has only one field. */
+  /**
+   * Chooses the delimiter that occurs in the first line. If several occur, exactly one must give
+   * all lines the same number of fields. Returns undefined if none occurs.
+   */
   #detectDelimiter([first = "", ...rows]: readonly string[]): string | undefined {
     const found = DELIMITERS.filter((mark) => first.includes(mark));
     if (found.length === 1) return found[0];

@@ -1,14 +1,20 @@
 /**
- * Infers the type of a new column from its values in a CSV file. By default, a column is numeric
- * only if every value prints back unchanged. With `--detect-types`, a number may change its
- * spelling, but not its value.
+ * Infers the type of a new column from its values in a CSV file. A numeric column loses the
+ * spelling of a value: `007` becomes `7`, and `1.50` becomes `1.5`. `InferredType` therefore tries
+ * these rules in order:
+ *
+ * 1. Use an _exact_ type: a numeric type or BLOB in which every value prints back unchanged.
+ * 2. With `--detect-types`, use a numeric type if only spellings change, as for the price `1.50`
+ *    (`NumberDetector`). Identifiers such as `007` and software releases such as `1.10`
+ *    (`ReleaseDetector`) would change their meaning, so they do not count as numbers.
+ * 3. Otherwise use TEXT.
  *
  * @module
  */
 import { type CsvField, fieldText } from "./csv_fields.ts";
 import { fitsFloat, isInt64, NUMBER } from "./csv_values.ts";
 
-/** These first rows decide whether the user probably expects a numeric column. */
+/** A number within this many first rows suggests that the user expects a numeric column. */
 const SAMPLE_ROWS = 20;
 const INTEGER = /^(0|-?[1-9]\d*)$/;
 /** A leading zero marks an identifier, such as a postal code. */
@@ -43,15 +49,23 @@ function resemblesNumber(text: string): boolean {
 }
 
 /**
- * Distinguishes release numbers from decimals such as prices. The price 1.10 may become 1.1, but
- * the release 1.10 must not.
+ * Distinguishes software releases from decimals such as prices. The price 1.10 may become 1.1, but
+ * the release 1.10 must not. The _major_ number precedes the dot, and the _minor_ number follows
+ * it. A column counts as releases if all of these hold:
+ *
+ * - Every value has the form of `RELEASE`.
+ * - The minor numbers differ in length, as in 1.9 and 1.10, but not in 9.99 and 10.50.
+ * - There is further evidence (`#hasSignOfReleases`), because 9.5 and 10.50 are probably prices.
  */
 class ReleaseDetector {
   #hasOnlyReleases = true;
   readonly #minorLengths = new Set<number>();
   /** The length of the last minor number of each major number. */
   readonly #lengthByMajor = new Map<string, number>();
-  /** True after 3.10, or after both 1.9 and 1.50. The prices 9.5 and 10.50 give neither sign. */
+  /**
+   * True after a small minor number that ends with a zero (3.10), or after minor numbers of
+   * different lengths under the same major number (1.9 and 1.50).
+   */
   #hasSignOfReleases = false;
   /** The first value such as 1.10, which would become 1.1. */
   #firstTrailingZero: Cell | undefined;
@@ -73,7 +87,8 @@ class ReleaseDetector {
 
   #addMinorLength(major: string, length: number): void {
     this.#minorLengths.add(length);
-    // Three digits bound the size of the map. A collision can only keep the column as text.
+    // Using only the last three digits bounds the size of the map. If two major numbers collide,
+    // the column may be mistaken for releases and stay TEXT, which loses no data.
     const key = major.slice(-3);
     const previousLength = this.#lengthByMajor.get(key);
     if (previousLength !== undefined && previousLength !== length) this.#hasSignOfReleases = true;
@@ -82,7 +97,6 @@ class ReleaseDetector {
 
   /** If the values look like releases: the first one that a numeric column would change. */
   get firstChangedRelease(): Cell | undefined {
-    // The prices 9.99 and 10.50 have equally many decimals, but the releases 1.9 and 1.10 do not.
     const hasMixedLengths = this.#minorLengths.size > 1;
     const mayBeReleases = this.#hasOnlyReleases && this.#hasSignOfReleases && hasMixedLengths;
     return mayBeReleases ? this.#firstTrailingZero : undefined;
@@ -111,7 +125,8 @@ class NumberDetector {
 
   get type(): string {
     if (this.textCause !== undefined) return "TEXT";
-    // REAL would round a large integer. NUMERIC would make 120.00 / 7 an integer division.
+    // REAL is preferred, because NUMERIC stores 120.00 as an integer, and dividing it by 7 would
+    // then give 17. But REAL would round an integer above 2^53, which NUMERIC keeps.
     return this.#hasLargeInteger ? "NUMERIC" : "REAL";
   }
 }
@@ -149,7 +164,10 @@ export class InferredType {
     return this.#exactTypes[0] ?? (this.#detectsTypes ? this.#detector.type : "TEXT");
   }
 
-  /** Returns a warning if the column is TEXT although it has numbers. */
+  /**
+   * Returns a warning if the column is TEXT although the user probably expects numbers. There is
+   * none if an `IDENTIFIER` is the cause, because TEXT is then the right type.
+   */
   warning(name: string): string | undefined {
     const cause = this.#detector.textCause ?? this.#firstInexact;
     if (this.type !== "TEXT" || cause === undefined || IDENTIFIER.test(cause.text)) {

@@ -1,5 +1,7 @@
 /**
- * Converts CSV fields to the arguments of an `INSERT`.
+ * Converts CSV fields to the arguments of an `INSERT`, according to the column's type affinity.
+ * SQLite silently changes some values in a numeric column, such as `007` to 7, so the converters
+ * also warn of such changes.
  *
  * @module
  */
@@ -8,7 +10,7 @@ import { type CsvField, fieldText } from "./csv_fields.ts";
 
 /** The text that SQLite converts in a numeric column. */
 export const NUMBER: RegExp = /^[ \t-\r]*[-+]?(\d+(\.\d*)?|\.\d+)(e[-+]?\d+)?[ \t-\r]*$/i;
-/** NumPy prints this many significant digits. */
+/** `fitsFloat` accepts a float that was printed with up to this many digits, as by NumPy. */
 const PRINTED_DIGITS_MAX = 19;
 const INT64_DIGITS_MAX = 19;
 const INTEGER_UP_TO_19_DIGITS = /^\s*[-+]?0*\d{1,19}\s*$/;
@@ -53,7 +55,7 @@ function toText(field: NonNullable<CsvField>): object {
 }
 
 function toTextOrBlob(field: NonNullable<CsvField>, warn: (problem: string) => void): object {
-  // PostgreSQL prints blobs in this form.
+  // PostgreSQL prints a blob as `\x00ff`. That form is not decoded, but the user may expect it.
   if (fieldText(field).startsWith("\\x")) warn("was stored as text; write a blob as x'00ff'");
   if (typeof field === "string") return toText(field);
   const hex = field.blob.slice("x'".length, -1);
@@ -75,7 +77,7 @@ export function converterFor(type: string, mayGroupWithDots: boolean): Convert {
   const affinity = affinityOf(type);
   if (affinity === "TEXT") return toText;
   if (affinity === "BLOB") return toTextOrBlob;
-  // A type such as DATE has numeric affinity too, but usually holds text.
+  // A type such as DATE has numeric affinity too, but text is normal there, and needs no warning.
   const expectsNumbers = affinity !== "NUMERIC" || /NUM|DEC|BOOL/i.test(type);
   return (text, warn) => {
     if (typeof text !== "string" || !NUMBER.test(text)) {
@@ -83,14 +85,15 @@ export function converterFor(type: string, mayGroupWithDots: boolean): Convert {
       return toText(text);
     }
     if (LEADING_ZERO.test(text)) warn("lost digits: a number has no leading zeros");
-    // SQLite converts this text with all 64 bits, which a JavaScript number would lose.
+    // A JavaScript number would round a large integer. Send text, which SQLite converts exactly.
     if (affinity !== "REAL" && isInt64(text)) return toText(text);
     const value = Number(text);
     if (!fitsFloat(text)) warn("lost digits: it was rounded");
     if (mayGroupWithDots && THOUSANDS_WITH_DOT.test(text)) {
       warn("was read with a decimal point, not a thousands separator");
     }
-    // SQLite's own conversion does not always find the nearest floating-point number.
+    // Send other numbers already converted, because SQLite's conversion from text does not always
+    // find the nearest floating-point number. JSON has no infinity, so an overflow is sent as text.
     return Number.isFinite(value) ? { type: "float", value } : toText(text);
   };
 }

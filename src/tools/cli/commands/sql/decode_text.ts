@@ -1,13 +1,19 @@
 /**
- * Decodes a script or a CSV file that arrives in chunks. Invalid bytes become lone surrogates, so
- * that the caller can report their line.
+ * Decodes a SQL script or a CSV file that arrives in chunks. The first bytes can select the
+ * encoding. If a chunk ends within a character, those bytes are held until the next chunk.
+ *
+ * Invalid bytes do not throw here, because only the caller knows their line. They become lone
+ * surrogates, which valid text never contains, so the caller can find and report them.
  *
  * @module
  */
 import { joinBytes } from "../../../../base/bytes.ts";
 import { escapeBytes, LOST_BYTES, REPLACEMENT } from "../../../../base/runtime/escaped_text.ts";
 
-/** Limits the number of statements in one chunk, and thus the size of a batch. */
+/**
+ * Larger chunks are split. A script's inserts from one chunk may be sent as one request, so this
+ * also limits the size of that request.
+ */
 const CHUNK_BYTES_MAX = 64 * 1024;
 
 const UTF8_MARK_START = [0xef, 0xbb];
@@ -19,10 +25,11 @@ const TRAILING_HIGH_SURROGATE = /[\ud800-\udbff]$/;
 
 interface Decoded {
   readonly text: string;
-  /** The other bytes may start a character that the next chunk completes. */
+  /** The number of decoded bytes. The rest may start a character that the next chunk completes. */
   readonly usedBytes: number;
 }
 
+/** `isEnd` marks one extra call after the last chunk, with only the bytes that are still held. */
 type Decode = (bytes: Uint8Array, isEnd: boolean) => Decoded;
 
 function isContinuationByte(byte: number): boolean {

@@ -34,7 +34,7 @@ export function positionOf(statement: Statement | undefined): string {
   return `line ${statement.line}${statement.file === undefined ? "" : ` of ${statement.file}`}`;
 }
 
-/** Returns false if the statement is not a command for an output setting. */
+/** Applies `.headers`, `.timer` or `.mode` to `display`. Returns false for any other statement. */
 export function changeDisplay(
   context: CommandContext,
   statement: Statement,
@@ -77,7 +77,8 @@ function parseMode(statement: Statement): Display["mode"] {
 }
 
 export function importArguments(statement: Statement): { file: string; table: string } {
-  // sqlite3 needs `--skip 1` for a file with a header. This import always expects a header.
+  // Scripts for sqlite3 pass `--csv`, and `--skip 1` to skip the header. This import always reads
+  // CSV and needs the header, so it accepts both flags and ignores them.
   const text = statement.text.replace(SKIP_HEADER_FLAG, "");
   const words = argumentsOf({ ...statement, text });
   const [file, table, extra] = words.filter((word) => !CSV_FLAG.test(word));
@@ -105,6 +106,7 @@ export async function* expandReads(
         return;
       }
       if (statement.keyword !== ".read") {
+        // `isLast` makes the caller end the script. The end of an included file must not do that.
         pending.push(file === undefined ? statement : { ...statement, file, isLast: false });
         continue;
       }

@@ -1,5 +1,13 @@
 /**
- * Adds the rows of a CSV file to one table, in one transaction. It never repeats the transaction.
+ * Adds the rows of a CSV file to one table: either all rows, or none.
+ *
+ * `checkCsv` first validates the whole file, so that a malformed file never takes the write lock.
+ * `TableLoader` then creates the table if necessary, and inserts the rows in batches, within one
+ * transaction. If the user already has a transaction open, it uses a savepoint instead.
+ *
+ * A failed transaction is never retried. If only the response to its `COMMIT` was lost, a retry
+ * would add the rows twice. The other statements are sent with `cannotCommit`, so that their
+ * failure is reported as "nothing was imported", and not as an unknown outcome.
  *
  * @module
  */
@@ -27,8 +35,9 @@ import type { BoundStatement, SqlStream } from "./sql_stream.ts";
 const KEEPALIVE_MS = 1_000;
 const ROLLBACK_TIMEOUT_MS = 5_000;
 /**
- * Selects the name, the type and the kind of each column. The kind is "generated", or else that of
- * the table, such as "view". In a STRICT table, the type ANY has no affinity.
+ * Selects the name, the type and the kind of each column. The kind is "generated" for a generated
+ * column, and otherwise the kind of the table, such as "view". In a STRICT table, ANY converts no
+ * values, so it is reported like a column without a type.
  */
 const DESCRIBE_TABLE = `SELECT c.name, iif(t.strict AND c.type = 'ANY', '', c.type),
   iif(c.hidden > 1, 'generated', t.type) FROM pragma_table_list(?1) t, pragma_table_xinfo(?1) c`;
@@ -74,8 +83,8 @@ export async function importCsv(context: CommandContext, given: ImportOptions): 
   const options = { ...given, signal: AbortSignal.any([given.signal, stop.signal]) };
   try {
     const checking = checkCsv(context, options, `${directory}/rows`);
-    // The check of a large file takes long, and the user's open transaction must not expire
-    // meanwhile.
+    // The server rolls back an idle transaction, and the check of a large file takes long. Send
+    // keepalives until the check has finished, in case the user has a transaction open.
     while (!options.signal.aborted) {
       const pause = new Promise<void>((resolve) => clock.setTimer(resolve, KEEPALIVE_MS));
       const csv = await Promise.race([checking, pause]);
@@ -96,7 +105,8 @@ export async function importCsv(context: CommandContext, given: ImportOptions): 
 /** Adds to the failure whether any rows were imported, and how to continue. */
 function withOutcome(failure: CommandFailure, table: string): CommandFailure {
   const { message, why, fix, isRetryable } = failure;
-  // Unlike a plain read, a write transaction waits until the import's transaction has ended.
+  // A plain count could run before a pending commit, and wrongly show that nothing was imported.
+  // `BEGIN IMMEDIATE` makes it wait until the import's transaction has ended.
   const count = `BEGIN IMMEDIATE; SELECT count(*) FROM ${quoteName(table)}; COMMIT`;
   const advice = failure.applied === "unknown"
     ? {
@@ -150,7 +160,7 @@ class TableLoader {
 
   /** Returns no columns if the table does not exist. */
   async #describeTable(): Promise<TableColumn[]> {
-    const rows = await this.#inspect(DESCRIBE_TABLE);
+    const rows = await this.#queryAboutTable(DESCRIBE_TABLE);
     return rows.map(([name = "", type = "", kind]) => {
       if (kind === "view") throw new UsageError("Cannot import into a view: name a table");
       return { name, type, isGenerated: kind === "generated" };
@@ -169,8 +179,9 @@ class TableLoader {
     await this.#run(isNested ? "SAVEPOINT csv_import" : "BEGIN IMMEDIATE");
     try {
       if (this.#isNewTable) await this.#run(`CREATE TABLE ${this.#definition}`);
-      else if (!isNested && (await this.#inspect(FIND_SELF_REFERENCE)).length > 0) {
-        // A row may reference a row of a later batch.
+      else if (!isNested && (await this.#queryAboutTable(FIND_SELF_REFERENCE)).length > 0) {
+        // The table references itself, so a row may need a row of a later batch. Check the foreign
+        // keys only at the commit.
         await this.#run("PRAGMA defer_foreign_keys = ON");
       }
       const rows = await this.#insertAll(context);
@@ -212,7 +223,10 @@ class TableLoader {
     }, (count) => `${count} rows`);
   }
 
-  /** Returns the number of added rows. */
+  /**
+   * Returns the number of added rows. The savepoint allows a failed batch to be undone and
+   * repeated, either with empty strings instead of NULL, or row by row to find the bad line.
+   */
   async #insert(batch: readonly CsvRow[]): Promise<number> {
     const { stream, signal } = this.#options;
     const options = { signal, cannotCommit: true };
@@ -220,7 +234,7 @@ class TableLoader {
     const { results, failure } = await stream.run(statements, options);
     if (failure === null) return results[1]!.affected_row_count;
     if (failure.message.startsWith("REQUEST_TOO_LARGE:")) {
-      // A large row always ends its batch.
+      // `checkCsv` ends a batch as soon as it is large, so the oversized row must be the last.
       const message = `line ${batch.at(-1)!.line}: REQUEST_TOO_LARGE: The row exceeds one request`;
       throw new CommandFailure(message, { ...failure, fix: [LARGE_ROW_FIX] });
     }
@@ -256,8 +270,12 @@ class TableLoader {
   }
 
   /**
-   * Returns the text column that has refused NULL, unless it is a part of a key. The schema alone
-   * cannot decide this, because a trigger or an `ON CONFLICT` clause may handle the NULL.
+   * An empty cell is normally NULL. If the failure shows that a text column refuses NULL, this
+   * returns that column, which then receives empty strings. A key column is not returned, because a
+   * missing key must remain an error.
+   *
+   * The import waits for this failure instead of reading NOT NULL from the schema, because a
+   * trigger or an `ON CONFLICT` clause may handle the NULL.
    */
   async #columnNeedingEmptyText({ message }: CommandFailure): Promise<Column | undefined> {
     const { stream, table } = this.#options;
@@ -268,7 +286,7 @@ class TableLoader {
     );
     if (column === undefined || this.#emptyTextColumns.has(column)) return undefined;
     if (affinityOf(column.type) !== "TEXT") return undefined;
-    const keyNames = (await this.#inspect(LIST_KEY_COLUMNS)).flat().map(foldName);
+    const keyNames = (await this.#queryAboutTable(LIST_KEY_COLUMNS)).flat().map(foldName);
     return keyNames.includes(foldName(column.name)) ? undefined : column;
   }
 
@@ -300,6 +318,8 @@ class TableLoader {
       return { type: "text", value: "" };
     }
     if (field === "") {
+      // The file has a quoted `""`. Type inference ignores such cells, so a column that it made
+      // numeric must store them as NULL, and not as text.
       const isInferredNumber = this.#isNewTable && column.type !== "TEXT" && column.type !== "BLOB";
       if (isInferredNumber) return { type: "null" };
       if (reader.hasQuotedHeader) {
@@ -314,7 +334,7 @@ class TableLoader {
   }
 
   /** Runs a query whose only parameter is the name of the table. */
-  async #inspect(sql: string): Promise<string[][]> {
+  async #queryAboutTable(sql: string): Promise<string[][]> {
     const { rows } = await this.#run({ sql, args: [{ type: "text", value: this.#options.table }] });
     return rows.map((row) => row.map((cell) => cell.type === "text" ? cell.value : ""));
   }

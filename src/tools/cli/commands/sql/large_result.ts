@@ -1,9 +1,12 @@
 /**
- * Prints the result of a query that exceeds the response limit, by running the query on a temporary
- * export. Paging would repeat the query for each page, and could lose or repeat rows.
+ * Prints the result of a query that the server has rejected as too large for one response. Fetching
+ * it in pages would repeat the query for each page, and could lose or repeat rows. Instead, the CLI
+ * runs the query on an _export_, which is a temporary local copy of the whole database:
  *
- * An _export_ is a local copy of the whole database. The _stream_ is the CLI's SQL session on the
- * server.
+ * 1. `checkQuery` refuses a query that could give other rows locally, for example because it uses a
+ *    temporary table of the _stream_ (the CLI's SQL session on the server).
+ * 2. `openExport` downloads a Raft snapshot, and extracts the SQLite file from it.
+ * 3. `printQuery` runs the query on that file, and prints the rows as they are read.
  *
  * @module
  */
@@ -36,16 +39,21 @@ import type { SqlStream } from "./sql_stream.ts";
 
 const BATCH_BYTES = 64 * 1024;
 const CELL_OVERHEAD_BYTES = 16;
-/** Signals and timers are handled only between turns of the event loop. */
+/** SQLite reads rows synchronously. `inBatches` pauses this often, so Ctrl-C and timers work. */
 const TURN_MS = 50;
 const PROGRESS_ROWS = 250_000;
-/** The other pragmas of a stream cannot change the rows of a query. */
+/** The pragmas that are copied to the export. A stream's other pragmas cannot affect the rows. */
 const QUERY_PRAGMAS = ["automatic_index", "case_sensitive_like", "reverse_unordered_selects"];
 /** Tables and functions that describe the server's connection or its build of SQLite. */
 const SERVER_DEPENDENT_NAME = /^(pragma_|sqlite_(temp_|stmt$|version$|source_id$|compileoption_))/;
 /**
- * Temporary objects, and built-in functions that an extension has replaced. A pragma also replaces
- * `like`, but only an extension makes it ignore the case of accented letters.
+ * Lists the names that mean something else on the server than in an export: temporary objects, and
+ * built-in functions that an extension has replaced. SQLite lists such a function both as built-in
+ * and as not built-in.
+ *
+ * The replacements that `applySession` reproduces are excluded: the three counter functions, and
+ * the `like` of `PRAGMA case_sensitive_like`. An extension's `like` is recognized because it
+ * ignores the case of accented letters.
  */
 const LIST_SERVER_DEPENDENT_NAMES = `SELECT lower(name) FROM temp.sqlite_schema
   UNION SELECT 'temp' FROM temp.sqlite_schema
@@ -74,6 +82,7 @@ interface LargeQuery {
   readonly deadlineMs: number;
 }
 
+/** Returns the server's original error, with the reason why an export could not help. */
 function refusal({ failure }: LargeQuery, why: string, ...fix: string[]): CommandFailure {
   return new CommandFailure(failure.message, { ...failure, why: [why], fix });
 }
@@ -155,7 +164,8 @@ export async function printLargeResult(context: CommandContext, query: LargeQuer
     const stopped = new Promise<never>((_, reject) =>
       stop.signal.addEventListener("abort", reject)
     );
-    // A write to a slow reader cannot be cancelled.
+    // `printQuery` can be waiting for a full output pipe, where it cannot check the signal. The
+    // race lets the command stop anyway.
     await Promise.race([printQuery(context, database, stoppable), stopped]);
   } catch (error) {
     throw stop.signal.reason ?? error;
@@ -197,7 +207,11 @@ function exportFailure(query: LargeQuery, error: unknown): CommandFailure {
   return refusal(query, `the temporary export failed: ${message}`, ...advice, READ_IN_PARTS);
 }
 
-/** The file is unlinked while it is still empty, so even a killed process leaves no data behind. */
+/**
+ * Downloads the database, and returns a connection to it. Both this function and SQLite open the
+ * file while it is empty, and it is then unlinked. They keep using it through their descriptors, so
+ * even a killed process leaves no data behind.
+ */
 async function openExport(
   context: CommandContext,
   directory: string,
@@ -220,7 +234,8 @@ async function openExport(
   };
   try {
     await files.remove(path);
-    // A stale snapshot has no limit on its age.
+    // A snapshot request cannot limit the age of stale data. It may therefore be stale only if the
+    // user accepts any age (`maxAgeMs` is 0).
     const consistency = stream.isStale && maxAgeMs === 0 ? "stale" : "linearizable";
     const download = await cluster.openSnapshot({ consistency, timeoutMs, signal });
     signal.addEventListener("abort", () => download.close());
@@ -269,7 +284,9 @@ async function printQuery(
   try {
     const prepared = prepareNative(database, sql);
     const columns = prepared.columns().map(({ name }) => name);
-    // The SQLite module of some runtimes has defects, which wrapped_query.ts avoids.
+    // Some runtimes truncate text at a NUL, or end the iteration silently after an error. An outer
+    // query works around both (wrapped_query.ts). If it cannot be used, a silent error could make
+    // partial output look complete, so the query is refused on a runtime with that defect.
     const { iterateHidesErrors, truncatesText } = sqliteQuirks();
     const isWrapped = (iterateHidesErrors || truncatesText) && canWrap(sql);
     if (iterateHidesErrors && !isWrapped) throw new Error("Deno cannot stream a compound query");

@@ -1,5 +1,11 @@
 /**
- * Prints the result of a statement in the selected format, one batch of rows at a time.
+ * Prints the result of a statement for `raft sql`. The _mode_ is the output format, as in the
+ * `.mode` command of `sqlite3`. The flag `--field` overrides it, and prints one part of the JSON
+ * document `{columns, rows, changes}`.
+ *
+ * An ordinary result is in memory, as one batch of rows. A _streamed_ result (large_result.ts)
+ * arrives in many batches, and may not fit into memory. The formats are therefore generators, which
+ * yield a chunk of text for each batch.
  *
  * @module
  */
@@ -27,6 +33,7 @@ export interface Display {
   mode: Mode | undefined;
   hasHeaders?: boolean;
   hasTimer?: boolean;
+  /** True with `--exact`: CSV output does not escape text that looks like a spreadsheet formula. */
   readonly isExact: boolean;
   /** True for the result of a dot command, which ignores the mode and has no header. */
   readonly isListing?: boolean;
@@ -100,7 +107,10 @@ async function writeChunks(context: CommandContext, chunks: Chunks): Promise<voi
   for await (const chunk of chunks) await context.write(isTerminal ? printableLines(chunk) : chunk);
 }
 
-/** Of a streamed result, only the row that the path selects is kept. */
+/**
+ * Prints the part that `--field` selects. A streamed result may not fit into memory, so only the
+ * selected row is kept, at its original index in a sparse array.
+ */
 async function printField(context: CommandContext, result: Rows, field: string): Promise<void> {
   const { columns, batches, changes } = result;
   // In a path such as `rows.7.0`, the second part is the number of the row.
@@ -122,7 +132,7 @@ async function* jsonDocumentChunks({ columns, batches, changes }: Rows): Chunks 
   yield `],"changes":${changes}}\n`;
 }
 
-/** Like any other field, the bare rows are printed without further escapes. */
+/** Prints `--field rows`. It omits `escapeControls`, to match the output of other fields. */
 async function* rowsFieldChunks({ batches }: Rows): Chunks {
   yield "[";
   yield* jsonRows(batches);
@@ -171,7 +181,10 @@ function shown(cell: SqlValue): string {
 /** In a streamed result, one long value must not add padding to all later rows. */
 const STREAMED_WIDTH_MAX = 200;
 
-/** A column widens if a later batch needs it. `drawTable` would need all rows in memory. */
+/**
+ * Prints aligned columns. Unlike `drawTable`, it does not need all rows in advance: the widths come
+ * from the rows so far, and grow if a later batch needs more.
+ */
 async function* alignedChunks(
   { columns, batches }: Rows,
   { hasBorders, hasHeaders }: { readonly hasBorders: boolean; readonly hasHeaders: boolean },

@@ -1,6 +1,9 @@
 /**
- * Runs SQL statements and dot commands, such as `.tables`, for the scripts and the prompt of `raft
- * sql`. The _stream_ is the CLI's SQL session on the server.
+ * Runs SQL statements and dot commands, such as `.tables`, for the scripts and the prompt of
+ * `raft sql`. The _stream_ is the CLI's SQL session on the server.
+ *
+ * A _batch_ is what one request carries, which is usually one statement. A dump would then need a
+ * round trip for each row, so consecutive small inserts within a transaction share a batch.
  *
  * @module
  */
@@ -27,7 +30,10 @@ function isSmallInsert(statement: Statement): boolean {
   return isValidText(statement) && !READS_OR_RETURNS_ROWS.test(text.replace(STRING_LITERAL, ""));
 }
 
-/** The caller must run each batch before it takes the next one. */
+/**
+ * The caller must run each batch before it takes the next one, because a batch can begin or end a
+ * transaction, and so change the result of `isInTransaction`.
+ */
 export function* splitBatches(
   statements: readonly Statement[],
   isInTransaction: () => boolean,
@@ -35,7 +41,8 @@ export function* splitBatches(
   let start = 0;
   while (start < statements.length) {
     let end = start + 1;
-    // Outside a transaction, a lost response would not show which inserts were committed.
+    // Outside a transaction, each insert commits separately. If the response to a batch were lost,
+    // the user could not know which of them had committed, so they are sent alone.
     if (isInTransaction() && isSmallInsert(statements[start]!)) {
       while (end < statements.length && isSmallInsert(statements[end]!)) end += 1;
     }
@@ -95,10 +102,11 @@ async function runSql(
   const { session } = stream;
   const { results, failure } = await stream.run(texts, {
     ...request,
-    // A stream with temporary tables stays open. If the result is too large, `printLargeResult`
-    // must check whether the query uses them.
+    // The last request of a script normally closes the stream, which drops its temporary tables. If
+    // the result is too large, `printLargeResult` must still check whether the query uses such a
+    // table. A stream that may have some (`hasLocalState`) therefore stays open.
     closes: request.closes === true && !session?.hasLocalState,
-    // Inserts are batched only inside a transaction.
+    // Several statements are always inserts within a transaction, so they commit nothing.
     cannotCommit: batch.length > 1,
   });
   const print = async (): Promise<void> => {

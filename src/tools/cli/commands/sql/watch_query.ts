@@ -1,5 +1,5 @@
 /**
- * `raft sql --watch`: prints each result of a live query.
+ * `raft sql --watch`: subscribes to a `SELECT`, and prints its result again whenever it changes.
  *
  * @module
  */
@@ -25,7 +25,7 @@ export async function watchQuery(
   const open = watchOpenerOf(await context.cluster());
   const { clock } = await context.runtime();
   const live = new Subscription(open, { query, decode: decodeLiveResult }, readOptions(context));
-  // Without a separator, a result without rows would print nothing.
+  // An empty line follows each result. Otherwise a change to zero rows could print nothing at all.
   const needsSeparator = currentMode(context, display) !== "json" &&
     context.globals.field === undefined;
   let exit = 0;
@@ -39,7 +39,8 @@ export async function watchQuery(
   try {
     let next = await live.next();
     context.stopWaitingNotice();
-    // The timer starts only now, because a timeout before the first result is a failure.
+    // From now on, `--timeout` ends the watch successfully. Before the first result, a timeout must
+    // be an error instead, so this timer did not start earlier.
     releases.push(onTimeout(context, clock, () => live.close()));
     for (; !next.done; next = await live.next()) {
       await printResult(context, next.value, display);

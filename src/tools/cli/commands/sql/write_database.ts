@@ -1,6 +1,7 @@
 /**
- * Extracts the SQLite file from the state in a snapshot. That state has the client sessions, the
- * deduplication cache, the pages of the database, and optionally the keys, in this order.
+ * Extracts the SQLite file from the state in a Raft snapshot. That state is a stream with these
+ * parts, in this order: the client sessions, the deduplication cache, the pages of the database,
+ * and optionally the key-value store that runs beside SQL.
  *
  * @module
  */
@@ -16,9 +17,9 @@ import type { SaveTarget } from "../../output/save_target.ts";
 export type Bytes = AsyncIterable<Uint8Array>;
 
 interface ExportSteps {
-  /** May apply later changes from an archive to the snapshot's pages. */
+  /** Can apply later log entries to the snapshot's pages, for an export at a point in time. */
   readonly replay: (pages: Bytes) => Bytes;
-  /** Called if the snapshot has keys. */
+  /** Called if the key-value store has keys, which the SQLite file does not include. */
   readonly onKeys: () => void;
 }
 
