@@ -21,6 +21,8 @@ export type RuntimeName = (typeof runtimes)[number];
 
 /** Bun's default is 5 s, and Node and Deno have no timeout. */
 const testTimeoutMs = 600_000;
+/** In a round, one process can run all test files of a runtime, which a slice only samples. */
+const roundTimeoutMs = 60 * 60_000;
 
 export interface TestRun {
   runtime: RuntimeName;
@@ -139,6 +141,7 @@ export async function runTests(context: StageContext, planned: TestRun): Promise
   const ended = await runCommand(testCommand(run, report), {
     cwd: context.root,
     env: { NO_COLOR: "1", ...variablesOf(context.coverage), ...run.env },
+    ...context.coverage.kind === "round" && { timeoutMs: roundTimeoutMs },
   });
   const text = existsSync(report) ? readFileSync(report, "utf8") : "";
   const all = run.runtime === "node" ? parseNodeReport(text) : parseJunit(text);
