@@ -24,6 +24,10 @@ import type { PipelineCall, ServiceParts, Task, Worker } from "./service_parts.t
 
 /** No read is queued behind a task that has run for this long. */
 const BUSY_MS = 20;
+/** If the queue of a process holds this much work, another process shares the reads. */
+const BACKLOG_MS = 50;
+/** `meanRunMs` covers about this many tasks, so that only a sustained load changes it. */
+const MEAN_RUN_TASKS = 256;
 /** The first task also waits for the process to start. */
 const START_MS = 1_000;
 const START_RETRY_MS = 5_000;
@@ -70,18 +74,29 @@ export class ProcessPool {
     return true;
   }
 
-  /** Returns the oldest process that can run a read soon, or null if the read must wait. */
+  /**
+   * Returns a process that can run a read soon, or null if the read must wait. It prefers the oldest
+   * process, so that the others become idle and are stopped.
+   */
   pickReader({ needsIdleProcess, arrivedMs }: PipelineCall): Worker | null {
+    let leastLoaded: Worker | null = null;
     for (const worker of this.workers) {
       if (worker.purpose !== "reads" || !worker.hasReported || !this.hasRoom(worker)) continue;
       const isFree = needsIdleProcess
         ? worker.tasks.length === 0
         : this.runningMs(worker) < BUSY_MS;
-      if (isFree) return worker;
+      if (!isFree) continue;
+      if (backlogMs(worker) < BACKLOG_MS) return worker;
+      if (leastLoaded === null || backlogMs(worker) < backlogMs(leastLoaded)) leastLoaded = worker;
+    }
+    const readers = this.#withPurpose("reads");
+    if (leastLoaded !== null) {
+      // One process uses only one core. The read does not wait for the second process to start.
+      if (readers.length === 1 && !this.hasFailedStart) this.#addReader("reads");
+      return leastLoaded;
     }
     // A busy process may only be waiting for the CPU, and starting another would make that worse.
     // Processes therefore start one at a time, and only after a long delay.
-    const readers = this.#withPurpose("reads");
     const isOverdue = this.#parts.host.clock.nowMs() - arrivedMs >= STALL_MS;
     const needsMore = readers.every((one) => this.isStalled(one) || (isOverdue && one.hasReported));
     return needsMore ? this.#addReader("reads") : null;
@@ -170,7 +185,8 @@ export class ProcessPool {
         const task = worker.tasks.shift();
         assert(task !== undefined, "a SQLite process sent a report without a task");
         worker.sinceMs = nowMs;
-        if (!worker.hasReported) this.#failedPurpose = null;
+        if (worker.hasReported) recordRunTime(worker, ranMs);
+        else this.#failedPurpose = null;
         worker.hasReported = true;
         // A short queue keeps slow tasks from being sent and skipped many times.
         const tasksMax = report.status === "skipped" ? 1 : worker.tasksMax + 1;
@@ -191,6 +207,7 @@ export class ProcessPool {
       tasksMax: TASKS_PER_PROCESS_MAX,
       streams: new ArrayQueue(),
       sinceMs: clock.nowMs(),
+      meanRunMs: 0,
       hasReported: false,
       isKilled: false,
       killCause: null,
@@ -198,4 +215,15 @@ export class ProcessPool {
     this.workers.add(worker);
     return worker;
   }
+}
+
+/** Estimates how long the process needs for its unreported tasks. */
+function backlogMs({ tasks, meanRunMs }: Worker): number {
+  return tasks.length * meanRunMs;
+}
+
+function recordRunTime(worker: Worker, ranMs: number): void {
+  // Without this limit, one slow statement or pause would look like a sustained load.
+  const sampleMs = Math.min(ranMs, BUSY_MS);
+  worker.meanRunMs += (sampleMs - worker.meanRunMs) / MEAN_RUN_TASKS;
 }

@@ -113,6 +113,8 @@ export interface Worker {
   readonly streams: ArrayQueue<Stream>;
   /** When the first task started, or the process became idle. */
   sinceMs: number;
+  /** A moving average of the run times of its tasks. */
+  meanRunMs: number;
   hasReported: boolean;
   isKilled: boolean;
   /** The task for which the process was killed, and the reason. */

@@ -1,0 +1,83 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { ProcessPool } from "../../../../src/stores/sql/leader/process_pool.ts";
+import type {
+  PipelineCall,
+  ServiceParts,
+  Task,
+  Worker,
+} from "../../../../src/stores/sql/leader/service_parts.ts";
+import type {
+  SqlProcessListener,
+  SqlReport,
+} from "../../../../src/stores/sql/protocol/sql_process.ts";
+
+/** A pool with one started reader. The test decides when a process reports, and how late. */
+function createPool(limits = {}) {
+  let nowMs = 0;
+  const parts = {
+    host: { clock: { nowMs: () => nowMs } },
+    limits,
+    startProcess: (_: string, listener: SqlProcessListener) => ({ listener, send() {} }),
+  } as unknown as ServiceParts;
+  const send = (worker: Worker): void => pool.send(worker, {} as Task, { type: "drop", stream: 0 });
+  const pool = new ProcessPool(parts, "", { started: send, reported() {}, exited() {} });
+  const listenerOf = (worker: Worker): SqlProcessListener =>
+    Reflect.get(worker.process, "listener");
+  const readers = () => [...pool.workers].filter(({ purpose }) => purpose === "reads");
+  const pick = () => pool.pickReader({ arrivedMs: nowMs } as PipelineCall);
+  const finishTasks = (runMs: number) => {
+    nowMs += runMs;
+    for (const worker of readers()) {
+      if (worker.tasks.length > 0) listenerOf(worker).reported({ status: "done" } as SqlReport);
+    }
+  };
+  const queued = () => readers().map(({ tasks }) => tasks.length);
+  const load = ({ runMs = 2, inFlight = 60, steps = 1_000 } = {}) => {
+    for (let step = 0; step < steps; step += 1) {
+      finishTasks(runMs);
+      while (queued().reduce((sum, count) => sum + count) < inFlight) send(pick()!);
+    }
+  };
+  pick();
+  finishTasks(0);
+  return { load, queued, readers, listenerOf };
+}
+
+describe("ProcessPool", () => {
+  it("shares a sustained backlog between two readers, and lets the second become idle", () => {
+    const { load, queued } = createPool();
+    load();
+    assert.deepEqual(queued().map((count) => count > 20), [true, true]);
+    load({ runMs: 0.1 });
+    assert.deepEqual(queued(), [60, 0]);
+  });
+
+  it("keeps one reader for quick reads, even after a pause", () => {
+    const { load, queued } = createPool();
+    load({ runMs: 0.1 });
+    load({ runMs: 5_000, steps: 1 });
+    load({ runMs: 0.1 });
+    assert.deepEqual(queued(), [60]);
+  });
+
+  it("keeps one reader for one client with slow reads", () => {
+    const { load, queued } = createPool();
+    load({ runMs: 100, inFlight: 1 });
+    assert.deepEqual(queued(), [1]);
+  });
+
+  it("respects the limit on readers", () => {
+    const { load, queued } = createPool({ readers: 1 });
+    load();
+    assert.deepEqual(queued(), [60]);
+  });
+
+  it("keeps using the first reader if the second cannot start", () => {
+    const { load, queued, readers, listenerOf } = createPool();
+    for (let step = 0; step < 1_000 && readers().length === 1; step += 1) load({ steps: 1 });
+    listenerOf(readers()[1]!).exited("out of memory");
+    load();
+    assert.deepEqual(queued(), [60]);
+  });
+});
