@@ -49,6 +49,11 @@ export class ProcessPool {
   /** Set from the failed start of a reading process until another process has started. */
   #failedPurpose: ReaderPurpose | null = null;
   #nextStartMs = 0;
+  /**
+   * The latest reader that was started only to share a backlog. No read depends on it, so its failed
+   * start does not set `#failedPurpose`, and is not retried.
+   */
+  #optionalReader: Worker | null = null;
   readonly #parts: ServiceParts;
   readonly #databasePath: string;
   readonly #listener: PoolListener;
@@ -92,7 +97,8 @@ export class ProcessPool {
     const readers = this.#withPurpose("reads");
     if (leastLoaded !== null) {
       // One process uses only one core. The read does not wait for the second process to start.
-      if (readers.length === 1 && !this.hasFailedStart) this.#addReader("reads");
+      const mayStart = !this.hasFailedStart && (this.#optionalReader?.hasReported ?? true);
+      if (readers.length === 1 && mayStart) this.#optionalReader = this.#addReader("reads");
       return leastLoaded;
     }
     // A busy process may only be waiting for the CPU, and starting another would make that worse.
@@ -195,7 +201,8 @@ export class ProcessPool {
       },
       exited: (reason) => {
         this.workers.delete(worker);
-        if (!worker.hasReported && purpose !== "writes") this.#failedPurpose = purpose;
+        const isNeededReader = purpose !== "writes" && worker !== this.#optionalReader;
+        if (!worker.hasReported && isNeededReader) this.#failedPurpose = purpose;
         this.#listener.exited(worker, reason);
         if (this.workers.size === 0) this.#onPoolEmpty();
       },

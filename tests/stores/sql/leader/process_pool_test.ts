@@ -41,7 +41,7 @@ function createPool(limits = {}) {
   };
   pick();
   finishTasks(0);
-  return { load, queued, readers, listenerOf };
+  return { pool, load, queued, readers, listenerOf };
 }
 
 describe("ProcessPool", () => {
@@ -74,9 +74,10 @@ describe("ProcessPool", () => {
   });
 
   it("keeps using the first reader if the second cannot start", () => {
-    const { load, queued, readers, listenerOf } = createPool();
+    const { pool, load, queued, readers, listenerOf } = createPool();
     for (let step = 0; step < 1_000 && readers().length === 1; step += 1) load({ steps: 1 });
     listenerOf(readers()[1]!).exited("out of memory");
+    assert.equal(pool.hasFailedStart, false);
     load();
     assert.deepEqual(queued(), [60]);
   });
