@@ -25,14 +25,16 @@ export interface MachineEdits {
     readonly mismatches?: readonly string[];
   };
   /**
-   * A timer is blocked if the current code does not accept its input. This releases such timers, so
-   * that edited code tries them after the next start. It changes the state without a log entry, so
-   * afterwards the node may only take its last snapshot and stop.
+   * A hook for shutdown. A timer is a command that is scheduled for later, and it is blocked if the
+   * current code does not accept that command's input. This releases such timers, so that edited
+   * code tries them after the next start. It changes the state without a log entry, so afterwards
+   * the node may only take its last snapshot and stop.
    */
   unblockTimers(): void;
   /**
-   * Records the current hash of all writes for the applied `index`, even if no command has run yet.
-   * Two servers compare these hashes to detect that their code differs.
+   * The state machine keeps a running hash of the writes to its state, and records it after each
+   * command. Two servers compare these records to detect that their code differs. If no command has
+   * run since the node started, the node calls this to record the hash for its applied `index`.
    */
   rememberHash(index: Index): void;
 }

@@ -21,9 +21,9 @@ function versionOf(path: string): string {
 }
 
 /**
- * Returns the files that an import may refer to. An import can omit the extension, or name `a.js`
- * for `a.ts`. If no such file exists, this returns all candidates, so that creating one counts as a
- * change.
+ * Returns the files that an import may refer to. An import can omit the extension, or name a
+ * TypeScript file with the JavaScript extension. If no such file exists, this returns all
+ * candidates, so that creating one counts as a change.
  */
 function pathsOfImport(path: string): string[] {
   const completed = EXTENSIONS.flatMap((ending) => [path + ending, `${path}/index${ending}`]);

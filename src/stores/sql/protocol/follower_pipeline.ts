@@ -41,6 +41,8 @@ export function parseFollowerRead(
   const leavesTransactionOpen = !closesStream && heads.some(isBegin) &&
     !TRANSACTION_ENDS.includes(heads.at(-1)!);
   if (leavesTransactionOpen) return null;
+  // A stale request must also work without a leader, so the follower at least tries it. Any other
+  // request needs the leader anyway, so the checks below forward all but the common forms of a read.
   if (isStale) return { pipeline, baton };
 
   // If a node has reported a transaction as lost, the baton is no longer bound, but keeps its id.
@@ -49,6 +51,7 @@ export function parseFollowerRead(
   // A client can store SQL texts in its stream, to which later requests refer by number.
   const storesSqlForLater = storedTexts !== undefined && !closesStream;
   if (storesSqlForLater) return null;
+  // Closing the stream ends the transaction even if the final statement is skipped or fails.
   const isReadOnlyTransaction = closesStream && heads[0] === "begin_read_only";
   const queries = isReadOnlyTransaction ? withoutBeginAndEnd(statements, heads) : statements;
   return queries.length > 0 && queries.every(isPlainQuery) ? { pipeline, baton } : null;

@@ -11,6 +11,7 @@
  *
  * @module
  */
+import type { Clock } from "../../../../base/runtime/runtime.ts";
 import { UsageError } from "../../../../core/config/usage_error.ts";
 import { quoteName } from "../../../../stores/sql/protocol/tokenizer.ts";
 import { printableLines } from "../../bytes_text.ts";
@@ -44,9 +45,12 @@ const DESCRIBE_TABLE = `SELECT c.name, iif(t.strict AND c.type = 'ANY', '', c.ty
 const FIND_SELF_REFERENCE =
   `SELECT 1 FROM pragma_foreign_key_list(?1) WHERE "table" = ?1 COLLATE NOCASE`;
 /**
- * Selects the columns of the primary key, of foreign keys and of unique indexes. SQLite does not
- * list the columns of an indexed expression, so the query searches its text for the name as a whole
- * word.
+ * Selects the columns of the primary key, of foreign keys and of unique indexes. The three
+ * arguments of `coalesce` decide whether a part of an index uses the column:
+ *
+ * 1. If the part is a column, the names are compared.
+ * 2. An expression has no name, so the index's SQL is searched for the column as a whole word.
+ * 3. If that SQL is not in the main schema, the column counts as a key, which is the safe choice.
  */
 const LIST_KEY_COLUMNS = `SELECT c.name FROM pragma_table_info(?1) c WHERE c.pk
   OR c.name IN (SELECT "from" FROM pragma_foreign_key_list(?1))
@@ -76,6 +80,7 @@ interface Column extends ImportedColumn {
 /** Rejects with a `CommandFailure`. */
 export async function importCsv(context: CommandContext, given: ImportOptions): Promise<Imported> {
   const { clock } = await context.runtime();
+  const { timeoutMs } = context.globals;
   const directory = await context.host.files.makeTemporaryDirectory("raft-import-");
   const cleanUp = (): void => context.host.files.removeDirectory(directory);
   const stop = new AbortController();
@@ -83,15 +88,8 @@ export async function importCsv(context: CommandContext, given: ImportOptions): 
   const options = { ...given, signal: AbortSignal.any([given.signal, stop.signal]) };
   try {
     const checking = checkCsv(context, options, `${directory}/rows`);
-    // The server rolls back an idle transaction, and the check of a large file takes long. Send
-    // keepalives until the check has finished, in case the user has a transaction open.
-    while (!options.signal.aborted) {
-      const pause = new Promise<void>((resolve) => clock.setTimer(resolve, KEEPALIVE_MS));
-      const csv = await Promise.race([checking, pause]);
-      if (csv) return await new TableLoader(options, csv).load(context);
-      await options.stream.keepAlive({ timeoutMs: context.globals.timeoutMs });
-    }
-    throw options.signal.reason;
+    const csv = await awaitWithKeepalives(checking, options, { clock, timeoutMs });
+    return await new TableLoader(options, csv).load(context);
   } catch (error) {
     const isInterrupt = error === options.signal.reason;
     const failure = isInterrupt ? interruptedFailure("the check was stopped") : asFailure(error);
@@ -100,6 +98,24 @@ export async function importCsv(context: CommandContext, given: ImportOptions): 
     cleanUp();
     release();
   }
+}
+
+/**
+ * The server rolls back an idle transaction, and the check of a large file takes long. This sends
+ * keepalives until the check has finished, in case the user has a transaction open.
+ */
+async function awaitWithKeepalives(
+  checking: Promise<CheckedCsv>,
+  { stream, signal }: ImportOptions,
+  { clock, timeoutMs }: { readonly clock: Clock; readonly timeoutMs: number },
+): Promise<CheckedCsv> {
+  while (!signal.aborted) {
+    const pause = new Promise<void>((resolve) => clock.setTimer(resolve, KEEPALIVE_MS));
+    const checked = await Promise.race([checking, pause]);
+    if (checked) return checked;
+    await stream.keepAlive({ timeoutMs });
+  }
+  throw signal.reason;
 }
 
 /** Adds to the failure whether any rows were imported, and how to continue. */
@@ -181,7 +197,7 @@ class TableLoader {
       if (this.#isNewTable) await this.#run(`CREATE TABLE ${this.#definition}`);
       else if (!isNested && (await this.#queryAboutTable(FIND_SELF_REFERENCE)).length > 0) {
         // The table references itself, so a row may need a row of a later batch. Check the foreign
-        // keys only at the commit.
+        // keys only at the commit. In the user's own transaction, the pragma would outlast the import.
         await this.#run("PRAGMA defer_foreign_keys = ON");
       }
       const rows = await this.#insertAll(context);
@@ -263,7 +279,8 @@ class TableLoader {
     const retry = await stream.run(statements, { signal, cannotCommit: true });
     // The first result belongs to the rollback.
     const insertedCount = retry.results.length - 1;
-    const row = batch[insertedCount];
+    const hasRolledBack = retry.results.length > 0;
+    const row = hasRolledBack ? batch[insertedCount] : undefined;
     const lines = row ? `line ${row.line}` : `lines ${batch[0]!.line} to ${batch.at(-1)!.line}`;
     const cause = row ? retry.failure! : failure;
     return new CommandFailure(`${lines}: ${cause.message}`, { ...cause });
@@ -322,6 +339,7 @@ class TableLoader {
       // numeric must store them as NULL, and not as text.
       const isInferredNumber = this.#isNewTable && column.type !== "TEXT" && column.type !== "BLOB";
       if (isInferredNumber) return { type: "null" };
+      // A program that quotes even the header probably quotes every cell, so it may have meant NULL.
       if (reader.hasQuotedHeader) {
         reader.warn(
           "quoted",
