@@ -50,6 +50,7 @@ function probe(address: Address, context: EndpointContext): Promise<ProbedNode> 
   let cluster: ClusterIdentity = { clusterId: "", clusterName: "" };
   const connection = new ClientConnection(runtime, {
     address,
+    // An empty id accepts a node of any cluster.
     clusterId: "",
     clusterName,
     isAdministrative,

@@ -28,7 +28,7 @@ import type { NamedWatch, WatchHandle, WatchHost, WatchReader } from "./machine_
 interface Subscriber extends NamedWatch {
   /** The store's position when the subscription began. An older result must not be sent. */
   readonly startPosition: number;
-  /** The `changeCount` of the last result that was sent. */
+  /** The `changeCount` of the last result that was sent, or 0 before the first. */
   sentChangeCount: number;
 }
 
@@ -94,6 +94,7 @@ export class LiveFanOut<Query extends SharedQuery> {
     return this.#groupsToSend.size > 0;
   }
 
+  /** True if results wait to be sent, even if their readers cannot accept them yet. */
   get isBehind(): boolean {
     return this.canSend || this.#backpressuredGroups.size > 0;
   }
@@ -113,6 +114,7 @@ export class LiveFanOut<Query extends SharedQuery> {
     group.subscribers.add(subscriber);
     this.count += 1;
     const end = (): void => this.#removeSubscriber(query, group, subscriber);
+    // Key watches use the same kind of handle. Only they have progress notifications.
     return { query, handle: { tellProgress: () => {}, end } };
   }
 
@@ -176,6 +178,7 @@ export class LiveFanOut<Query extends SharedQuery> {
   /** Also removes the group after its last subscriber, and the query after its last group. */
   #removeSubscriber(query: Query, group: SubscriberGroup, subscriber: Subscriber): void {
     const { reader, subscribers } = group;
+    // A handle can be ended after `fail` has already removed its subscriber.
     if (!subscribers.delete(subscriber)) return;
     this.count -= 1;
     if (subscribers.size > 0) return;
@@ -193,6 +196,8 @@ export class LiveFanOut<Query extends SharedQuery> {
   #sendResult(group: SubscriberGroup): void {
     const { query: { index, position, result, changeCount }, reader, subscribers } = group;
     assert(subscribers.size > 0, "a result is sent to a group without subscribers");
+    // The connection applies backpressure. The group will receive the result that is latest when it
+    // resumes.
     if (!reader.takesMore) {
       const waiting = this.#backpressuredGroups.get(reader) ?? new Set<SubscriberGroup>();
       waiting.add(group);

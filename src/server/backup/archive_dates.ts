@@ -82,6 +82,8 @@ export async function openAroundTime(
   const firstNear = backups.findIndex((backup) => backup.timeMs > startMs);
   const lastNear = backups.findLastIndex((backup) => backup.timeMs <= endMs);
   // The range extends from the backup before the near ones to the backup after them.
+  // If all backups are older (`firstNear` is -1), it starts at the last one. If all are newer
+  // (`lastNear` is -1), it ends at the first one.
   const start = firstNear === -1 ? backups.at(-1)! : backups[Math.max(0, firstNear - 1)]!;
   const endIndex = backups[lastNear + 1]?.index ?? Infinity;
   const until = (chunk: Chunk): boolean => chunk.firstIndex > endIndex && chunk.timeMs > endMs;
@@ -91,6 +93,7 @@ export async function openAroundTime(
 
 /** Returns the last index that was written by that time. Rejects if the dates leave it in doubt. */
 export async function indexAt(archive: Archive, timeMs: number): Promise<Index> {
+  // An infinite time stands for `--at latest`, which needs no dates.
   if (timeMs === Infinity) return lastIndexOf([...archive.chunks, ...archive.backups]);
   const boundaries = await findBoundaries(archive, timeMs);
   // Discard the boundaries that exist only because of wrong dates.
@@ -130,9 +133,13 @@ function lastIndexOf(points: readonly Point[]): Index {
 async function findBoundaries(archive: Archive, timeMs: number): Promise<Boundary[]> {
   const { backups, chunks } = archive;
   const boundaries = new Map<Index, Boundary>();
-  /** The furthest point so far that is not later than the time. */
+  /**
+   * The furthest point so far that is not later than the time. Index -1 means that there is none. A
+   * time before the whole archive thus becomes a gap after -1.
+   */
   let reached: Point = { index: -1, timeMs: -Infinity };
   for (const chunk of chunks) {
+    // Chunks can overlap, so this one may have no new entry.
     if (chunk.index <= reached.index) continue;
     if (chunk.timeMs <= timeMs) {
       reached = chunk;
@@ -144,6 +151,7 @@ async function findBoundaries(archive: Archive, timeMs: number): Promise<Boundar
     const entries = await readAround(archive, chunk);
     for (const [at, entry] of entries.entries()) {
       if (entry.index <= reached.index) continue;
+      // False for the first entry that was read, and for an entry after a missing chunk.
       const hasReadBothSides = entries[at - 1]?.index === reached.index;
       if (entry.timeMs <= timeMs) {
         reached = entry;
@@ -266,6 +274,7 @@ function clockSkippedTime(
 function wasDatedAtReplay(entries: readonly DatedEntry[]): boolean {
   const first = entries[0]!;
   const command = entries.find(({ kind }) => kind === EntryKind.command);
+  // A replay cannot change a date that the log has stored. Without a command, there is no evidence.
   if (command === undefined || command.isFromLog) return false;
   const isDatedWithFirst = command.timeMs <= first.timeMs + TOLERANCE_MS;
   if (!isDatedWithFirst) return false;

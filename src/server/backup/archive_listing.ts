@@ -63,6 +63,7 @@ async function* chunkPages(
   const after = isApproximate ? chunkPrefix(id, from) : earliest;
   try {
     for await (const files of io.listFolder(archiveFolder(id), after)) {
+      // `after` is only a hint: a local folder also returns the earlier names.
       const page = files.filter((file) => file > earliest && isChunkFile(file)).map(chunkOf)
         .filter(({ index }) => index >= from).sort(byName);
       if (page.length === 0) continue;
@@ -111,8 +112,10 @@ export async function listOutline(
   let runLength = 0;
   for await (const page of chunkPages(io, id, range)) {
     const pageEnd = page.reduce((end, { index }) => Math.max(end, index), 0);
+    // Filtering once for each page avoids a scan of all backups for each chunk.
     const nearBackups = backups.filter(({ index }) => furthestIndex < index && index <= pageEnd);
     for (const chunk of page) {
+      // Infinity makes the first chunk count as a clock reset, and thus as a landmark.
       const previousMs = outline.at(-1)?.timeMs ?? Infinity;
       const isGapOrOverlap = chunk.firstIndex !== furthestIndex + 1;
       const isClockReset = chunk.timeMs < previousMs;

@@ -54,6 +54,7 @@ export function parseTarget(text: string, nowMs: number): Target | null {
   if (/^\d+$/.test(text)) return { index: Number(text) };
   const day = ISO_TIME.exec(text)?.[1];
   const timeMs = Date.parse(text);
+  // For an invalid date, `timeMs` is NaN and fails the comparison.
   if (day !== undefined && timeMs >= 0 && isCalendarDay(day)) return { timeMs };
   try {
     return { timeMs: nowMs - parseDuration(text) };
@@ -68,6 +69,7 @@ export async function planReplay(io: DestinationIo, request: ReplayRequest): Pro
   const all = await readHistories(io, chosen.clusterName);
   const own = all.find(({ clusterId }) => clusterId === chosen.clusterId);
   if (own === undefined) throw new NotFoundError(`The backup ${chosen.file} has been deleted`);
+  // By naming a backup, the user has also chosen the cluster.
   const timeline = isNamed ? [own] : timelineOf(own, all);
   const usable = usableBackups(timeline, request);
   const matches = "index" in target
@@ -82,6 +84,8 @@ export async function planReplay(io: DestinationIo, request: ReplayRequest): Pro
     const outline = await openAroundTime(io, backups, timeMs);
     index = await findIndex(outline, { timeMs, usable, warn });
   }
+  // If the index precedes all backups, `startingBackup` below rejects it. The listing from the
+  // first backup then serves only the advice in that error.
   const start = isNamed ? chosen : backups.findLast((one) => one.index <= index) ?? backups[0]!;
   const chunks = await listChunks(io, start.clusterId, {
     from: start.index,
@@ -141,7 +145,10 @@ export async function endOf(io: DestinationIo, { clusterId, backups }: History):
   return end;
 }
 
-/** Returns when the cluster first wrote to the destination. It may have been created earlier. */
+/**
+ * Returns when the cluster first wrote to the destination. It may have been created earlier.
+ * `record` is the file with its members and lineage, and is null if that is missing or damaged.
+ */
 function startMsOf({ record, backups }: History): number {
   return Math.min(record?.lineage.sinceMs ?? Infinity, backups[0]?.timeMs ?? Infinity);
 }
@@ -166,6 +173,8 @@ async function clustersAtTime(
   timeMs: number,
 ): Promise<History[]> {
   const started = timeline.filter((one) => startMsOf(one) <= timeMs);
+  // A time before all clusters goes to the oldest one, whose archive then decides if it is
+  // reachable.
   const candidate = started.pop() ?? timeline[0]!;
   const current = timeline.at(-1)!;
   if (candidate === current) return [current];
@@ -221,11 +230,13 @@ async function findIndex(
   const index = await indexAt(archive, timeMs).catch((error) => {
     if (!(error instanceof NotFoundError)) throw error;
     const before = archive.backups.findLast((one) => one.timeMs <= timeMs);
+    // The search starts just after that backup, or at index 0 if the time precedes all backups.
     const nearest = nearestPoints(archive, (before?.index ?? -1) + 1);
     throw new NotFoundError(error.message, {
       fix: [...lastBackupAdvice(usable, timeMs), ...nearest],
     });
   });
+  // `--at latest` (an infinite time) requests the end of the archive, so it needs no warning.
   if (timeMs < Infinity && index === archive.chunks.at(-1)?.index) {
     warn(
       "the archive ends before that time: either nothing was written since, or the newest " +

@@ -16,6 +16,8 @@ export function createFollowerHost(
 ): FollowerHost {
   return {
     ...host,
+    // The state is incomplete while a snapshot is being restored. `refusalError` is set if the
+    // state is known to be wrong.
     mayServe: () =>
       !isClosed() && !driver.isLeader && !driver.isRestoring && driver.reads.refusalError === null,
     // `leaderId` alone is not enough: a learner starts no election, so it keeps the id of a dead

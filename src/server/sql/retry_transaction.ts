@@ -41,6 +41,7 @@ export async function retryTransaction<Result>(
   }
   checkOptions(options, OPTIONS);
   const { attempts = ATTEMPTS_DEFAULT, signal } = options;
+  // Infinity is not an integer, but is allowed, and means no limit.
   checkNumber("attempts", attempts, { min: 1, isInteger: attempts !== Infinity });
   let backoff: Backoff | null = null;
   for (let attempt = 1;; attempt += 1) {

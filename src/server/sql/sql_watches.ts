@@ -52,6 +52,7 @@ export class SqlWatches implements MachineWatches {
     lastIndex?: Index,
   ): WatchHandle | null {
     const subscription = decodeLiveMessage(request);
+    // A request that is not a live query is a key watch.
     if (subscription === null) return this.#keys.open(request, reader, requestId, lastIndex);
     return this.liveSql.open(subscription.body, reader, requestId);
   }

@@ -52,5 +52,6 @@ export function onlyReads(request: Uint8Array): boolean {
     const mayAnalyze = /pragma_optimize/i.test(sql);
     return !writes && !controlsTransaction && !mayAnalyze;
   };
+  // A request that cannot be parsed is not proven to be a read, so it counts as a write.
   return orElse(() => readPipeline(request)?.statements.every(isRead) === true, false);
 }

@@ -54,6 +54,7 @@ export function subscribeSql(
   statement: SqlStatement,
   options?: QueryOptions,
 ): LiveQuery<SqlResult> {
+  // These symbols identify a client and a node. `Object` lets `in` accept null and primitives too.
   if (![openWatch, clusterClient].some((key) => key in Object(target))) {
     throw invalidArgument("the target", target, "a Raft or a RaftClient");
   }

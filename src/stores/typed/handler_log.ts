@@ -42,7 +42,11 @@ export class HandlerLog {
 
   reportIfEngineError({ kind, name }: Operation, thrown: unknown): void {
     orElse(() => {
+      // A handler can throw any value. If reading its name fails, as for null, `orElse` ignores
+      // that.
       const error = thrown as Error;
+      // The message of any other error comes from the application, and reaches the caller in the
+      // result.
       if (!ENGINE_ERRORS.includes(error.name)) return;
       const message = `The handler of the ${kind} "${name}" threw a ${error.name}`;
       if (this.warn === null) return console.error(`${message}:`, thrown);

@@ -61,6 +61,7 @@ function resolveAlias({ path, importer }: Import): { path: string } | undefined 
   if (findModule(path, importer) !== undefined) return undefined;
   for (const target of new Tsconfig(importer).targetsOf(path)) {
     const found = findModule(target, importer);
+    // An alias can point to a declaration file, which has types but no code to load.
     if (found !== undefined && !TYPE_DECLARATIONS.test(found)) return { path: found };
   }
   return undefined;

@@ -111,6 +111,7 @@ export class Tsconfig {
   }
 
   #readReferences(project: Project): Project[] {
+    // `references` is not inherited through `extends`, so only the first configuration counts.
     const references = [project[0]?.json.references].flat();
     return stringsOf(references.map((reference) => reference?.path)).map((name) => {
       const path = resolvePath(project, project[0]!.folder, name);
@@ -156,6 +157,7 @@ function optionOf(
 }
 
 function resolvePath(project: Project, folder: string, path: string): string {
+  // TypeScript's `${configDir}` means the project's own folder, even in a file that it extends.
   const expanded = path.replaceAll("\\", "/").replace("${configDir}", () => project[0]!.folder);
   return resolve(folder, expanded);
 }
@@ -166,6 +168,7 @@ function pathsOfBase(file: string, name: string): string[] {
   const isPackage = !name.startsWith(".") && !isAbsolute(name);
   if (!isPackage) return completed.map((path) => resolve(dirname(file), path));
   const require = nodeModule.createRequire(file);
+  // The filter drops failed lookups, and a package name that resolves to the package's code.
   return completed.map((path) => orElse(() => require.resolve(path), ""))
     .filter((path) => path.endsWith(".json"));
 }

@@ -12,6 +12,7 @@ import { childProcess } from "../lazy_builtins.ts";
 import type { ProcessGroup, SignalName } from "../process.ts";
 import { FileError } from "../runtime.ts";
 
+/** Each of these kills the command. Other signals are ignored, because Windows cannot send them. */
 const STOP_SIGNALS: readonly SignalName[] = ["SIGINT", "SIGTERM", "SIGHUP", "SIGQUIT", "SIGKILL"];
 const TASKKILL_TIMEOUT_MS = 30_000;
 
@@ -50,6 +51,7 @@ function killTree(child: ChildProcess): void {
 }
 
 export function windowsGroup(child: ChildProcess, ended: Promise<number>): ProcessGroup {
+  // A child has no pid if it failed to start.
   const isAlive = (): boolean =>
     child.pid !== undefined && child.exitCode === null && child.signalCode === null;
   return {

@@ -63,10 +63,12 @@ export async function appendLaterEntries(
     timestampMs = header.timestampMs;
     if (kind === EntryKind.configuration) {
       configuration = decodeConfiguration(recordPayload(record, 0).slice());
+      // A configuration also sets the cluster's data format, which may be too new for this release.
       checkFormatVersion(`archived entry ${index}`, configuration.format, FORMAT_MAX);
     }
     log.append({ firstIndex: index, lastIndex: index, bytes: record });
     unsyncedBytes += record.length;
+    // The archive can be larger than the memory, so wait for the disk after each batch.
     if (unsyncedBytes < BACKUP_READ_BYTES) continue;
     unsyncedBytes = 0;
     await sync();

@@ -33,6 +33,7 @@ export function watchMissingFields(
   { logger, afterApplied }: Dependencies<"logger" | "afterApplied">,
   edits: MachineEdits | undefined,
 ): StatusSource {
+  // Only a typed state machine tracks its fields, and not if it was bundled with an older release.
   if (edits === undefined) return {};
   const { fields } = edits;
   // The listener runs whenever entries were applied, but must log each list only once. The state

@@ -110,6 +110,7 @@ export class DataPages {
     while (count() >= REQUESTS_MAX && !signal.aborted) {
       await pause(SLOT_CHECK_MS, { clock: this.#options.clock, signal });
     }
+    // "no" declares that the request has had no effect.
     if (signal.aborted) throw new AbortedError(signal, "no");
     this.#requestCounts.set(path, count() + 1);
     signal.addEventListener("abort", () => this.#requestCounts.set(path, count() - 1));
@@ -157,6 +158,7 @@ export class DataPages {
       case "/live/work":
         return await listWorkRows(operate, skip);
       default:
+        // The only remaining route is /live/state.
         return await readState(sendAs, viewer);
     }
   }
@@ -194,6 +196,7 @@ async function readState(sendAs: SendAs, viewer: Viewer): Promise<LiveState> {
   // without a role counts as an operator.
   const callers = viewer.callers.map(({ name }) => ({ name, role: null }));
   const reply = await sendAs(callers, encodeOperatorCall({ action: READ_STATE }));
+  // The reply is null if the state is too large for the page.
   const json = parseReply<string | null>(reply);
   return { json: json?.replace(INVISIBLE, jsonEscape) ?? null };
 }
@@ -229,6 +232,7 @@ function checkStore(path: string, { members, witness, changes }: LiveView): Keys
   if (path.startsWith("/live/sql/")) {
     return runsSql ? null : { code: "no_store", message: "This cluster has no SQL database" };
   }
+  // The other routes need a typed state machine. Only a store with keys reports `changes`.
   const runsKeyValueStore = changes !== null;
   return runsSql || runsKeyValueStore ? { code: "no_store", message: NO_TYPED_STATE } : null;
 }
@@ -258,6 +262,8 @@ function unavailable(reason: string): KeysFailure {
 
 function toFailure(error: unknown): KeysFailure {
   if (!(error instanceof RaftError)) throw error;
+  // A node is stuck if it cannot apply an entry. The reason can quote stored data, so it is
+  // removed.
   const message = textCell(withoutStuckReason(error.message)).text;
   if (error instanceof DeniedError) return { code: "denied", message };
   if (hasReasonCode(error, "machine_kind_differs")) {

@@ -57,6 +57,8 @@ async function sendRequest<Result>(send: Send, request: object): Promise<Result>
     const { code, message } = failure;
     // This request is well-formed, so only a release without stale calls fails to parse it.
     if (code === "BAD_REQUEST") throw new InvalidRequestError(OLD_SQL_LEADER);
+    // HTTP status 400 means that the query is at fault. For any other failure, the page reports
+    // that the data is unavailable.
     throw FAILURE_STATUS[code] === 400
       ? new InvalidRequestError(message)
       : new NoQuorumError(message);
@@ -75,6 +77,7 @@ export async function listTables(send: Send): Promise<LiveTables> {
   const rows = await select(send, LIST_TABLES);
   const tables = rows.slice(0, TABLES_MAX).map(([name, type]) => {
     const id = String(name!.value);
+    // SQLite allows an empty table name, which still needs a visible label.
     return { id, label: keyText(encoder.encode(id)) || '""', isView: type!.value === "view" };
   });
   return { tables, more: rows.length > TABLES_MAX };
@@ -85,7 +88,9 @@ export async function readRows(send: Send, text: string, skip: number): Promise<
   // statement, so the text cannot break out of the parentheses in `pageQuery`.
   const description = await sendRequest<Description>(send, { type: "describe", sql: text });
   const columns = description.cols.map(({ name }) => textCell(name).text);
+  // SQLite also counts statements such as BEGIN as read-only, but those have no columns.
   if (!description.is_readonly || columns.length === 0) throw new InvalidRequestError(ONLY_QUERIES);
+  // A trailing semicolon or comment would break the enclosing query.
   const { start, end } = findStatement(text, 0)!;
   const sql = text.slice(start, end);
   const limit = Math.min(PAGE_ROWS, Math.ceil(PAGE_CELLS / columns.length));
@@ -139,6 +144,7 @@ function decodeHex(hex: string): Uint8Array {
 }
 
 function unpack(packed: Value, bytesMax: number): LiveCell {
+  // `pack` turns both texts and BLOBs into text, so any other value is a number or NULL.
   if (packed.type !== "text") return plainCell(packed);
   const [type, letter = "", size, hex = ""] = String(packed.value).split(" ");
   const truncation = Number(size) > bytesMax && { bytes: Number(size) };
@@ -148,6 +154,7 @@ function unpack(packed: Value, bytesMax: number): LiveCell {
   if (utf16 !== undefined) {
     // With `stream`, the decoder omits a character that the truncation has split.
     const text = new TextDecoder(utf16).decode(head, { stream: true });
+    // `textCell` counts bytes of UTF-8, in which the same text can be longer.
     return { ...textCell(text, 2 * bytesMax), ...truncation };
   }
   return { type: "text", text: shownValue(head, bytesMax).text, ...truncation };

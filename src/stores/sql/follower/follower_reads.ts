@@ -73,6 +73,7 @@ function decline(call: PipelineCall): void {
 /** `isLate` is true if the call's step has exceeded its `WAIT_MS`. A stale read ignores it. */
 function declineIfExpired(call: PipelineCall, nowMs: number, isLate: boolean): void {
   const { caller, arrivedMs, state } = call;
+  // `#unconfirmed` also holds calls that were already declined.
   if (state !== "starting") return;
   const hasExpired = caller.staleRead ? nowMs - arrivedMs > STALE_WAIT_MS : isLate;
   if (hasExpired || caller.signal?.aborted) decline(call);
@@ -104,6 +105,7 @@ export class FollowerReads implements FollowerService {
   constructor(parts: ServiceParts & { readonly host: FollowerHost }) {
     this.#parts = parts;
     this.#outcomes = new OutcomeLog(parts.host);
+    // With a random start, `raft sql kill` does not match a call by an id from another node.
     this.#lastCallId = parts.host.random.uint32();
   }
 
@@ -158,6 +160,7 @@ export class FollowerReads implements FollowerService {
         state: "starting",
         ranMs: 0,
         needsIdleProcess: false,
+        // The leader's scheduler probes whether a call starts with a write. No call can write here.
         probe: "done",
         reply: (reply, error) => resolve(this.#finish(call, reply, error)),
         // The scheduler restarts a call whose process was killed. Here, the leader runs it instead.
@@ -169,6 +172,7 @@ export class FollowerReads implements FollowerService {
       this.#timer ??= host.clock.setTimer(() => this.#checkWaitingCalls(), CHECK_MS);
       host.confirmRead(freshness, (error) => {
         this.#unconfirmed.delete(call);
+        // The call was declined or killed while it waited.
         if (call.state !== "starting") return;
         const refusal = this.#refusalOf(error, options);
         const isTooStale = refusal instanceof StaleReadError && !host.hasLeader();
@@ -191,6 +195,8 @@ export class FollowerReads implements FollowerService {
     const isFull = this.#calls.size >= CALLS_PENDING_MAX ||
       this.#pendingBytes + body.length > CALLS_PENDING_BYTES_MAX;
     if (isFull || !host.mayServe()) return false;
+    // The remaining checks predict whether ReadIndex will succeed, which a stale read does not
+    // need.
     if (isStale) return true;
     // If an earlier ReadIndex is overdue, this call would probably wait in vain too.
     const oldestArrivalMs = this.#unconfirmed.first?.arrivedMs ?? nowMs;
@@ -205,6 +211,8 @@ export class FollowerReads implements FollowerService {
    */
   #refusalOf(error: RaftError | null, { freshness, authorize }: LocalRead): unknown {
     const { host, machine } = this.#parts;
+    // During the wait, the node may have become the leader, or begun to stop or to restore a
+    // snapshot.
     if (!host.mayServe()) return DECLINED;
     try {
       // If the node has not caught up with a leader since its start, the age of its state is
@@ -234,6 +242,8 @@ export class FollowerReads implements FollowerService {
   }
 
   #submitConfirmedCalls(): void {
+    // `publish` makes the applied changes visible to SQLite. If it cannot yet, the timer tries
+    // again.
     if (this.#awaitingDatabase.size === 0 || !this.#database!.publish()) return;
     while (this.#awaitingDatabase.size > 0) {
       const call = this.#awaitingDatabase.first!;
@@ -251,6 +261,7 @@ export class FollowerReads implements FollowerService {
     }
     for (const call of this.#awaitingDatabase.toArray()) {
       const { isEnded, blockedSinceMs } = this.#database!;
+      // If the database is not blocked, the call is waiting for it to open.
       const isLate = blockedSinceMs === null
         ? nowMs - this.#openedAtMs > WAIT_MS.open
         : nowMs - blockedSinceMs > WAIT_MS.blocked;
@@ -276,9 +287,12 @@ export class FollowerReads implements FollowerService {
     // A live query (live_sql.ts) uses the duration to decide when it may run again.
     if (call.caller.liveRun) call.caller.liveRun.ranMs = call.ranMs;
     const isResponse = reply instanceof Uint8Array;
+    // `UNAVAILABLE` (which includes `DECLINED`) and a full disk concern only this node, so the
+    // leader may still succeed.
     const isFinal = isResponse
       ? this.#isFinalResponse(call, reply, error)
       : reply.code !== "UNAVAILABLE" && reply.code !== "SQLITE_FULL";
+    // A call whose client has disconnected is not worth forwarding.
     if (!isFinal) return call.caller.signal?.aborted ? encodeFailure(CALLER_GONE) : null;
     if (isResponse) this.#failedStartAtMs = -Infinity;
     this.#outcomes.record(call, isResponse ? error : reply.code);
@@ -322,6 +336,8 @@ export class FollowerReads implements FollowerService {
     const stopIdleTimer = this.#endWhenIdle(database);
     try {
       await this.#checkFile(files, database);
+      // A shutdown or a new snapshot can close the files during the check, and also while
+      // `withFiles` waits for exclusive use of them.
       if (database.isEnded || files.isClosed) return;
       this.#lastUse = { files, endedAtMs: Infinity };
       await machine.withFiles(async () => {
@@ -329,6 +345,7 @@ export class FollowerReads implements FollowerService {
       }, () => database.end());
     } catch (error) {
       host.stopIfAssertion(error);
+      // An error is expected if the node has stopped serving these files, so it needs no warning.
       if (files.isClosed || !host.mayServe()) return;
       this.#pauseAfterFailure(errorMessage(error));
     } finally {

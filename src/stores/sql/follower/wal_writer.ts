@@ -84,12 +84,14 @@ export class WalWriter {
     const position = WAL_HEADER_BYTES + this.#frames * FRAME_BYTES;
     const parts: Uint8Array[] = [];
     for (const number of numbers) {
+      // The database has shrunk since this page changed, so the page no longer exists.
       if (number > pageCount) continue;
       parts.push(FRAME_HEADER, read(number));
       this.#addToIndex(number);
     }
     this.#walFile.write([joinBytes(parts)], position);
     this.#indexFile.write([this.#index.subarray(PAGE_NUMBERS_AT)], PAGE_NUMBERS_AT);
+    // Before the first commit, the file still has the headers that SQLite wrote.
     if (this.commits > 0) this.#requireOwnHeaders();
     this.commits += 1;
     this.#writeHeaders(pageCount);

@@ -63,7 +63,10 @@ interface WaveTiming {
 }
 
 class SqlQuery extends SharedQuery {
-  /** The client that subscribed first. The query counts against its `CLIENT_QUERIES_MAX`. */
+  /**
+   * The client that subscribed first. The query counts against its `CLIENT_QUERIES_MAX`. Undefined
+   * stands for the application that embeds the node, which has no limit of its own.
+   */
   creator: string | undefined;
   hasRun = false;
   pausedUntilMs = 0;
@@ -113,6 +116,8 @@ export class LiveSql {
     const startPosition = this.#machine.databaseVersion;
     const { query, handle } = this.fanOut.subscribe(text, reader, { requestId, startPosition });
     this.fanOut.sendStoredResult(query, reader);
+    // This includes a new query, whose position is -1. The fan-out does not send an outdated result
+    // to the new subscriber.
     if (query.position < startPosition) void this.#refreshQueries();
     return handle;
   }
@@ -157,6 +162,7 @@ export class LiveSql {
 
   /** Runs waves until no query is outdated. */
   async #refreshQueries(): Promise<void> {
+    // The running loop looks for outdated queries before each wave, so it will find the new work.
     if (this.#isRefreshing) return;
     this.#isRefreshing = true;
     // Even the first wave waits for a timer, because the caller may be applying entries.
@@ -204,12 +210,14 @@ export class LiveSql {
     if (timeout.signal.aborted) this.#waveSize = 1;
     else if (durationMs > WAVE_MS) this.#waveSize = Math.ceil(this.#waveSize / 2);
     else if (wave.length === this.#waveSize) {
+      // Only a full wave shows that the current size is fast enough.
       this.#waveSize = Math.min(2 * wave.length, WAVE_SIZE_MAX);
     }
     return durationMs;
   }
 
   async #runQuery(query: SqlQuery, timing: WaveTiming): Promise<void> {
+    // The node may have lost its leadership since `open` checked this.
     if (!this.#runsReads) return this.fanOut.fail(query, followerReadsOffError());
     // The version is read first, so that a commit during the run leaves the query outdated.
     const position = this.#machine.databaseVersion;
@@ -220,6 +228,7 @@ export class LiveSql {
     const options = { signal: timing.signal, liveRun, isUnrestricted: true, address: "live query" };
     const result = await this.#calls.call(encodeLiveCall(query.text), options).then(readLiveReply)
       .catch((error) => new OverloadedError(`This node cannot run the query: ${error.message}`));
+    // If the last subscriber left during the run, the fan-out has already removed the query.
     const hasSubscribers = query.groups.size > 0;
     if (!hasSubscribers) return;
     query.hasRun = true;
@@ -241,6 +250,7 @@ export class LiveSql {
     query.pausedUntilMs = this.#host.clock.nowMs() + delayAfter(ranMs, PAUSE);
     if (result instanceof RaftError) return this.fanOut.fail(query, result, position);
     this.fanOut.publish(query, { result, position, index: this.#host.appliedIndex() });
+    // `publish` only queues the result. This makes the node call `sendNext`.
     this.#host.wake();
   }
 

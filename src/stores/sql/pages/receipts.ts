@@ -63,7 +63,10 @@ export class PendingReceipts {
   #text = "";
   #replyBytes = 0;
 
-  /** A null reply adds an empty receipt, which a later receipt of the same call overrides. */
+  /**
+   * The reply is null if the call is still running, but the change may contain some of its writes.
+   * That adds an empty receipt (`unfinished`), which a later receipt of the same call overrides.
+   */
   add(id: string, reply: Uint8Array | null): void {
     this.#text += receiptStart(id) + (reply === null ? "" : this.#compress(reply));
   }
@@ -79,6 +82,7 @@ export class PendingReceipts {
     if (this.#replyBytes + reply.length > REPLY_BYTES_MAX) return TOO_LARGE;
     const text = decoder.decode(reply);
     const compressed = text.replace(ANY_PHRASE, codeOf);
+    // The phrases are ASCII, so each saved character is one byte.
     const savedBytes = text.length - compressed.length;
     this.#replyBytes += reply.length - savedBytes;
     return compressed;
@@ -109,9 +113,13 @@ export class ReceiptRing {
     while (this.#bytes > RING_BYTES_MAX) this.#dropOldest();
   }
 
-  /** Searches from the newest change back to `ticketVersion`, which predates the call. */
+  /**
+   * Searches from the newest change back to `ticketVersion`. The sender learned that version from a
+   * leader before it sent the call, so no earlier change can contain the call.
+   */
   find(id: string, ticketVersion: number, currentVersion: number): CallOutcome {
     this.#skipTo(currentVersion);
+    // This database never had that version, so its changes cannot prove that the call did not run.
     if (ticketVersion > currentVersion) return "forgotten";
     const start = receiptStart(id);
     for (let version = currentVersion - 1; version >= ticketVersion; version -= 1) {
@@ -123,7 +131,11 @@ export class ReceiptRing {
     return "not_run";
   }
 
-  /** A restart, a snapshot, an import and a change of an older leader all skip versions. */
+  /**
+   * Empties the ring if versions were skipped, because `find` can prove `not_run` only without
+   * gaps. A restart, a snapshot, an import and a change from a release without receipts all skip
+   * versions.
+   */
   #skipTo(version: number): void {
     if (version === this.#nextVersion) return;
     while (this.#firstVersion < this.#nextVersion) this.#dropOldest();

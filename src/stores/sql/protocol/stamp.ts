@@ -2,6 +2,9 @@
  * The messages with which a sender learns the outcome of a call whose reply was lost.
  * docs/internals/sql.md explains the protocol.
  *
+ * A _call_ is one SQL request. Its _sender_ is the node or client that passes it to the leader, in
+ * one or more _attempts_.
+ *
  * - An _epoch_ is a random id that the leader chooses. It refuses writes with any other epoch.
  * - A _ticket_ is the leader's epoch, followed by a version of the database.
  * - A _stamp_ is a ticket, followed by the random id of one attempt. It is the first field of the
@@ -30,6 +33,9 @@ const STAMP = /^([\w-]{11})(\d{16})([\w-]{11})$/;
 
 /** No leader accepts this epoch. */
 export const NO_EPOCH: string = "0".repeat(ID_LENGTH);
+/**
+ * For a sender without a recent ticket. The leader refuses the write, and replies with a ticket.
+ */
 export const NO_TICKET: string = encodeTicket(NO_EPOCH, 0);
 
 const CALL_START = '{"stamp":"';
@@ -119,6 +125,7 @@ function hasOnlySelects(call: Uint8Array): boolean {
     hasSelect = hasTextAt(call, at, '"sql":"select ') || hasTextAt(call, at, '"sql":"SELECT ');
     if (!hasSelect) return false;
   }
+  // If no statement was recognized, the call is treated as a possible write.
   return hasSelect;
 }
 
@@ -130,6 +137,9 @@ function hasTextAt(bytes: Uint8Array, start: number, text: string): boolean {
   return true;
 }
 
+/**
+ * Returns the offset of the first other byte. For a blank call it is -1, where no brace is found.
+ */
 function skipWhitespace(call: Uint8Array): number {
   return call[0] === OPEN_BRACE ? 0 : call.findIndex((byte) => !WHITESPACE.includes(byte));
 }

@@ -60,12 +60,14 @@ export function rewriteStatement(
   readPragma: ReadPragma,
 ): Statement {
   const { sql, kind, pragma, leadingTokens } = statement;
+  // Most statements have none of these names, and need not be tokenized.
   if (!/changes|data_version|query_only/i.test(sql)) return statement;
   const rewrite = (text: string): string => {
     // A connection for reads needs no wrappers, because it overrides the counter functions.
     const counted = connection.isForWrites ? wrapCounters(keepColumnNames(text)) : text;
     return wrapPragmaTables(counted, readPragma);
   };
+  // A PRAGMA cannot contain a subquery, so the equivalent SELECT is rewritten instead.
   if (pragma?.name === "data_version") {
     return { ...statement, sql: rewrite("SELECT * FROM pragma_data_version") };
   }
@@ -135,6 +137,8 @@ function trackColumns(
 ): number | null {
   // The `FROM` in `a IS DISTINCT FROM b` does not end the column.
   if (/^distinct$/i.test(previous) && /^from$/i.test(token)) return null;
+  // Outside all parentheses, the depth is -1 and no column is tracked. The outermost columns have
+  // no outer query that could refer to them.
   const depth = starts.length - 1;
   const columnStart = starts[depth] ?? null;
   const isInColumnList = columnStart !== null;
@@ -156,6 +160,7 @@ function wrapCounters(sql: string): string {
   return replaceTokens(sql, (token, _previous, tokens) => {
     const { start } = tokens;
     const name = unquote(token).toLowerCase();
+    // Without `()`, the word is an ordinary name, such as a table called `changes`.
     if (!COUNTER.test(name) || !skipEmptyArguments(tokens)) return null;
     return `(_raft_${name}(${sql.slice(start, tokens.end)}/*raft*/))`;
   });
@@ -167,11 +172,15 @@ function wrapPragmaTables(sql: string, readPragma: ReadPragma): string {
   return replaceTokens(sql, (token, previous, tokens) => {
     const { start } = tokens;
     const name = unquote(token).toLowerCase();
+    // A comma can also precede a value, as in `SELECT 1, 'pragma_query_only'`, which must not
+    // change.
     const isString = token.startsWith("'");
     if (!PRAGMA_TABLE.test(name) || !PRECEDES_TABLE.test(previous) || isString) return null;
     if (!skipEmptyArguments(tokens)) {
       const hasArguments = peek(tokens) === "(";
       const qualifiesColumn = peek(tokens) === ".";
+      // These tables take no arguments, so such a call is left unchanged. Before a dot, the name is
+      // part of a column reference, where a subquery is not allowed.
       if (hasArguments || qualifiesColumn) return null;
     }
     const table = sql.slice(start, tokens.end);

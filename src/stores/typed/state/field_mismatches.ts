@@ -34,6 +34,7 @@ export function* findMismatches(
     return;
   }
   const expected = childrenOf(initial);
+  // Avoid copying a large stored collection if there is nothing to compare it with.
   if (expected.size === 0) return;
   const actual = childrenOf(stored);
   // `raft dev` adds new top-level fields itself (new_fields.ts). If one is still missing, a command

@@ -45,6 +45,7 @@ export class PastHashes {
   /** Returns undefined if the hash at that entry was dropped, or never added. */
   at(index: Index): number | undefined {
     const chunk = this.#chunks.find(({ endIndex }) => index < endIndex);
+    // An index before the chunk's first one lies in a dropped chunk, or before the first hash.
     if (chunk === undefined || index < chunk.indexes[0]!) return undefined;
     return chunk.hashes[chunk.indexes.findLastIndex((at) => at <= index)];
   }
@@ -54,6 +55,7 @@ export class PastHashes {
     const full = chunks.at(-1);
     if (full !== undefined) full.endIndex = index;
     this.#dropChunkInsideTerm();
+    // Frequent elections could keep every chunk, so the total is limited too.
     if (chunks.length >= CHUNKS_MAX) chunks.shift();
     const chunk: Chunk = { indexes: [], hashes: [], endIndex: Infinity, hasNewTerm: false };
     chunks.push(chunk);

@@ -73,8 +73,11 @@ export class ArchiveLosses {
     const { fleet, prng } = this.#site.context;
     fleet.world.scheduler.schedule(() => this.#keepWriting(), prng.range(1, 1_500));
     const [history] = this.#site.liveClusters;
+    // No cluster has a leader during a restore or an election.
     if (history === undefined) return;
     const key = `archived-${fleet.nowMs}`;
+    // Concurrent writes can finish in any order, so only those acknowledged by now count as
+    // earlier.
     const highest = Math.max(0, ...this.#writes.map(({ revision }) => revision));
     const client = new KeyValueClient(fleet.leaderOf(history)!.node!.client);
     client.put(key, "").then(({ revision }) => {
@@ -92,6 +95,7 @@ export class ArchiveLosses {
     const { prng } = site.context;
     for (const machine of site.wipe(site.machines)) {
       const { command, command: { backups } } = machine;
+      // A witness (a voter without data) has no backup settings.
       if (backups !== undefined) machine.command = { ...command, backups: { ...backups, everyMs } };
     }
     const backup = this.#lastVerifiedBackup();
@@ -139,6 +143,7 @@ export class ArchiveLosses {
   }
 
   async #verify(history: ClusterHistory): Promise<void> {
+    // The client keeps adding writes during the reads.
     const writes = [...this.#writes];
     const results = await this.#site.sendToLeader(
       history,

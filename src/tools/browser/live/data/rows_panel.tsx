@@ -41,6 +41,7 @@ export function RowsPanel(props: RowsPanelProps): JSX.Element {
     `${path}?${new URLSearchParams({ sql, skip: `${skip}` })}`,
     token,
   );
+  // `document` is the server's response. It is null during the request and after a failure.
   const { document, failure } = loaded;
   // The web page renders several times per second, and a table can have thousands of cells. The
   // grid is therefore built only once for each response (`document`).
@@ -78,6 +79,7 @@ export function RowsPanel(props: RowsPanelProps): JSX.Element {
   );
 }
 
+/** Each heading takes the class of its first cell, so that it is right-aligned above numbers. */
 function Grid({ title, columns, rows }: LiveRows & { readonly title: string }): JSX.Element {
   return (
     <div class="data-grid" role="group" aria-label={title} tabIndex={0}>
@@ -101,6 +103,7 @@ function Grid({ title, columns, rows }: LiveRows & { readonly title: string }): 
   );
 }
 
+/** `bytes` is the value's full size. It is present only if the server has truncated `text`. */
 function Cell({ type, text, bytes }: LiveCell): JSX.Element {
   const [preview] = PREVIEW.exec(text)!;
   return (

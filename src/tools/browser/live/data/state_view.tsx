@@ -1,6 +1,9 @@
 /**
  * Shows a typed state machine: its timers and effects, and its state if that is small.
  *
+ * A _typed state machine_ is one that the application defines in TypeScript. An _effect_ is an
+ * action outside the cluster that a command has requested, such as sending an email.
+ *
  * @module
  */
 import type { JSX } from "preact";
@@ -16,6 +19,8 @@ export function StateView(props: DataProps): JSX.Element {
   const { token, toCommand } = props;
   const loaded = useDocument<LiveState>("live/state", token);
   const { document, failure } = loaded;
+  // `document` is the server's response, or null. The page renders several times per second, so the
+  // state is formatted only once for each response.
   const state = useMemo(() => document && <State {...document} />, [document]);
   if (failure?.code === "unauthorized") {
     return <Unauthorized title="State" failure={failure} {...props} />;
@@ -44,6 +49,7 @@ export function StateView(props: DataProps): JSX.Element {
 
 function State({ json }: LiveState): JSX.Element {
   if (json === null) {
+    // The enclosing panel shows the command.
     return <p class="none">The state is too large for this page. This command prints it:</p>;
   }
   const bytes = new TextEncoder().encode(json).length;

@@ -27,6 +27,8 @@ export async function eraseEarlierNode(
 ): Promise<void> {
   await runtime.files.makeDirectory(path);
   const { hasIdentity } = await inspectDirectory(runtime.files, path);
+  // No node was created here, so there is nothing to erase. `inspectDirectory` has already rejected
+  // a directory with unrelated files.
   if (!hasIdentity) return;
   const found = await readIdentity(runtime, path);
   const member = await readIdentity(runtime, demo.memberPath);

@@ -49,6 +49,7 @@ class DevNode {
 
   constructor(context: Context) {
     this.#context = context;
+    // The parent passes a flag that selects this mode, and then the settings.
     this.#settings = JSON.parse(context.host.arguments[1]!);
   }
 
@@ -87,6 +88,8 @@ class DevNode {
       // This rejects if the replay has failed.
       await raft.ready("leader");
     }
+    // The parent detects a failed node by the exit of this process. After a requested stop, the
+    // process must stay alive to reply.
     void raft.stopped.then(({ error }) => {
       if (error !== null) host.exitNow(ExitCode.failed);
     });
@@ -98,6 +101,7 @@ class DevNode {
 
   state({ field }: DevRequest): void {
     const { state } = this.#machine!.stateMachine as { readonly state?: Record<string, unknown> };
+    // A custom state machine implements the low-level interface, which does not expose its state.
     if (state === undefined) {
       throw new UsageError("Cannot show the state of a custom state machine: use raft query");
     }

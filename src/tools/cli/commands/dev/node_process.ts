@@ -41,6 +41,9 @@ export class NodeProcess {
   hasEnded = false;
   readonly #helper: HelperProcess;
   readonly #clock: Clock;
+  /**
+   * One for each pending request, oldest first. Null means that the child ended without a reply.
+   */
   readonly #waiters: ((reply: DevReply | null) => void)[] = [];
 
   constructor(host: HostProcess, clock: Clock, settings: DevSettings) {

@@ -73,6 +73,8 @@ async function readText(
   read: (texts: AsyncGenerator<string, void>) => Promise<void>,
 ): Promise<void> {
   const { files } = await context.runtime();
+  // The size serves only the progress bar. For a pipe it is null or 0, and the bar uses the bytes
+  // read so far.
   const size = await files.size(file).catch(() => null);
   await withProgress(context, "checking", async (progress) => {
     async function* track(chunks: AsyncIterable<Uint8Array>): AsyncIterable<Uint8Array> {
@@ -86,6 +88,7 @@ async function readText(
     }
     await readUnchanged(context, { file }, (chunks) => {
       const texts = decodeText(track(chunks), encoding);
+      // Ending the generator closes the input, even if `read` has failed before the end.
       return read(texts).finally(() => texts.return());
     });
   });

@@ -33,6 +33,7 @@ async function namesAfter(
   before: string,
   timeoutMs: number,
 ): Promise<readonly string[]> {
+  // `DOT_COMMANDS` is a help text, which lacks the two commands that exist only at the prompt.
   if (before === ".") return `${DOT_COMMANDS} .help .reconnect`.match(WORD_AFTER_DOT)!;
   if (before.startsWith(".mode ")) return MODES;
   // One broken view or virtual table fails the whole query that lists its columns. Those columns
@@ -42,6 +43,7 @@ async function namesAfter(
   const { results } = await new SqlStream(send).run(queries, { closes: true, timeoutMs });
   const rows = results.flatMap(({ rows }) => rows.map((row) => row.map(decodeCell) as string[]));
   const qualifier = TABLE_QUALIFIER.exec(before)?.[1]?.toLowerCase();
+  // A row is `[column, table]`. The rows of `TABLES` have no second value, so they never match.
   const qualified = rows.filter(([, table]) => qualifier && table?.toLowerCase() === qualifier);
   // A qualifier that matches no table may be an alias, so every name remains possible.
   return (qualified.length > 0 ? qualified : rows).map(([name]) => name!);

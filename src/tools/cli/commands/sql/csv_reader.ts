@@ -76,7 +76,10 @@ async function readHead(texts: AsyncGenerator<string, void>): Promise<string> {
 export class CsvReader {
   /** The column names, from the header or from `--columns`. They can be empty or repeated. */
   names: readonly string[] = [];
-  /** Maps the position of each unnamed column that has a value to the first line with a value. */
+  /**
+   * Maps the position of each unnamed column that has a value to the first line with a value. The
+   * import must name or reject such a column, because omitting it would lose data.
+   */
   readonly unnamedValueLines: Map<number, number> = new Map();
   /**
    * A quoted header suggests that the file quotes every field. Its `""` may then mean NULL, so the
@@ -179,12 +182,14 @@ export class CsvReader {
     for (let match = FIRST_LINE.exec(body); match !== null; match = FIRST_LINE.exec(body)) {
       const declared = DELIMITER_DECLARATION.exec(match[1]!)?.[1];
       declaredDelimiter ??= declared;
+      // With `--columns`, the file has no header, so such a line may be a row of empty values.
       const isEmptyAboveHeader = !columns && LINE_WITHOUT_VALUES.test(match[1]!);
       const isPreamble = this.#line <= skip || declared !== undefined || isEmptyAboveHeader;
       if (!isPreamble) break;
       body = body.slice(match[0].length);
       this.#line += 1;
     }
+    // The head has fewer lines than `--skip` requests.
     if (this.#line <= skip) {
       throw csvError(this.#line, `Cannot skip ${counted(skip, "line")}`, ["use a lower --skip"]);
     }
@@ -197,6 +202,7 @@ export class CsvReader {
     const [first = "", ...rows] = text.match(/[^\r\n]+/g) ?? [];
     // The last row may be incomplete.
     if (isPartial) rows.pop();
+    // Report a wrong encoding now, before it can cause a misleading error about the delimiter.
     this.#requireText(first);
     return [first, ...rows];
   }
@@ -262,6 +268,7 @@ export class CsvReader {
     const { names } = this;
     const line = this.#line;
     this.#requireText(raw);
+    // Removing the quotes copies the text, so only a row that may be too long is measured.
     if (raw.length > ROW_BYTES_MAX) this.#limitRow(lengthWithoutQuotes(raw));
     this.#unfinishedLength = 0;
     this.#line += raw.match(/\r\n?|\n/g)?.length ?? 0;
@@ -277,14 +284,17 @@ export class CsvReader {
       const cause = `The row has ${counted(fields.length, "field")}, expected ${names.length}`;
       throw csvError(line, cause, [...QUOTE_FIX, DELIMITER_FIX, TITLE_FIX]);
     }
+    // A field is null if it is empty and has no quotes.
     if (!this.#options.keepEmptyRows && fields.every((field) => field === null)) {
       return this.warn("empty", line, "skipped empty rows; --keep-empty-rows loads them as NULL");
     }
     this.#noteUnnamedValues(fields, line);
+    // A second header, as in concatenated files, would otherwise be imported as data.
     if (this.hasHeader && names.every((name, at) => name === record[at]!.trim())) {
       const fix = ["remove the line; if it is data, add --skip 1 --columns NAME,…"];
       throw csvError(line, "The row repeats the header", fix);
     }
+    // MySQL and PostgreSQL export NULL as `\N`, so the user may expect a NULL.
     if (fields.includes("\\N")) this.warn("null", line, "\\N was stored as text, not as NULL");
     onRow({ line, fields });
   }

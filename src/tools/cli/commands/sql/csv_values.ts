@@ -3,6 +3,8 @@
  * SQLite silently changes some values in a numeric column, such as `007` to 7, so the converters
  * also warn of such changes.
  *
+ * A field is a string, or a `{ blob }` if the file has an unquoted literal such as `x'00ff'`.
+ *
  * @module
  */
 import { toBase64 } from "../../../../base/runtime/base64.ts";
@@ -22,6 +24,7 @@ const THOUSANDS_WITH_DOT = /^-?[1-9]\d{0,2}\.\d{3}$/;
 
 export function isInt64(text: string): boolean {
   if (!INTEGER_UP_TO_19_DIGITS.test(text)) return false;
+  // Every integer of up to 18 digits fits.
   if (text.length < INT64_DIGITS_MAX) return true;
   const value = BigInt(text);
   return BigInt.asIntN(64, value) === value;
@@ -86,6 +89,7 @@ export function converterFor(type: string, mayGroupWithDots: boolean): Convert {
     }
     if (LEADING_ZERO.test(text)) warn("lost digits: a number has no leading zeros");
     // A JavaScript number would round a large integer. Send text, which SQLite converts exactly.
+    // A REAL column rounds integers too, so its values need the check below.
     if (affinity !== "REAL" && isInt64(text)) return toText(text);
     const value = Number(text);
     if (!fitsFloat(text)) warn("lost digits: it was rounded");

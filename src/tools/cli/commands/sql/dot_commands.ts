@@ -82,6 +82,7 @@ export function importArguments(statement: Statement): { file: string; table: st
   const text = statement.text.replace(SKIP_HEADER_FLAG, "");
   const words = argumentsOf({ ...statement, text });
   const [file, table, extra] = words.filter((word) => !CSV_FLAG.test(word));
+  // A leading dash is another flag of sqlite3, which must not be mistaken for the file.
   if (file && table && extra === undefined && !file.startsWith("-")) return { file, table };
   const advice = "the first line must name the columns; for other files, see: raft help sql import";
   throw misuse(statement, "FILE TABLE", advice);
@@ -97,6 +98,7 @@ export async function* expandReads(
   input: AsyncIterable<readonly Statement[]> | Iterable<readonly Statement[]>,
   openFiles: readonly string[] = [],
 ): AsyncGenerator<Statement[], void> {
+  // Undefined for the user's own input, whose `.quit` is passed on to the caller.
   const file = openFiles.at(-1);
   for await (const statements of input) {
     const pending: Statement[] = [];
@@ -142,6 +144,7 @@ function listingQuery({ text, keyword }: Statement): string {
   switch (keyword) {
     case ".indexes":
     case ".indices":
+      // As in sqlite3, this includes the automatic indexes, whose names start with `sqlite_`.
       return `SELECT name ${fromMatches} AND type = 'index' ORDER BY 1`;
     case ".schema":
       return `SELECT sql || ';' AS sql ${fromUserMatches} ORDER BY rowid`;

@@ -75,7 +75,9 @@ interface LargeQuery {
   /** The error of the server, which is reported if an export cannot answer the query. */
   readonly failure: CommandFailure;
   readonly stream: SqlStream;
-  /** The state of the stream before the query. */
+  /**
+   * The stream's pragmas and counters before the query. Null if the server does not report them.
+   */
   readonly session: Session | null;
   readonly display: Display;
   readonly signal: AbortSignal;
@@ -91,14 +93,18 @@ function refusal({ failure }: LargeQuery, why: string, ...fix: string[]): Comman
 async function checkQuery(query: LargeQuery): Promise<void> {
   const { sql, stream, session } = query;
   const { kind } = parseStatement(sql);
+  // A write must run on the cluster. Its result can be large only because of RETURNING.
   if (kind === "change") {
     const fix = "remove RETURNING, or change fewer rows in each statement";
     throw refusal(query, "the statement was rolled back", fix);
   }
+  // An export has neither the transaction's snapshot nor its uncommitted writes.
   if (stream.isInTransaction) {
     const fix = "run the query outside a transaction, where its result can have any size";
     throw refusal(query, "the query is part of a transaction", fix, READ_IN_PARTS);
   }
+  // Other statements, such as PRAGMA, can depend on the server's connection. Without `session`, the
+  // export cannot reproduce the stream's settings.
   if (kind !== "query" || session === null) throw query.failure;
   const serverNames = (await selectOnServer(query, LIST_SERVER_DEPENDENT_NAMES)).flat();
   const words = collectWords(sql, await selectOnServer(query, LIST_VIEWS));
@@ -147,6 +153,7 @@ function collectWords(sql: string, views: readonly string[][]): string[] {
 
 export async function printLargeResult(context: CommandContext, query: LargeQuery): Promise<void> {
   await checkQuery(query);
+  // The output pipe is closed, as after `| head`, so the download would be wasted.
   if (context.host.standardOutput.readerIsGone) return;
   context.info("the result is too large for one response, so the query runs on a temporary export");
   const { clock } = await context.runtime();
@@ -168,6 +175,7 @@ export async function printLargeResult(context: CommandContext, query: LargeQuer
     // race lets the command stop anyway.
     await Promise.race([printQuery(context, database, stoppable), stopped]);
   } catch (error) {
+    // After an interrupt or a timeout, `error` is only a consequence, so report the cause.
     throw stop.signal.reason ?? error;
   } finally {
     stop.release();
@@ -246,6 +254,7 @@ async function openExport(
         throw new CommandFailure(message, { exit: ExitCode.refused, fix: [NEEDS_SPACE] });
       }
       const state = streamMachineState(download, progress);
+      // The query needs no archived changes (`replay`), and none of the snapshot's key-value data.
       return writeDatabase(state, { write }, { replay: (pages) => pages, onKeys: () => {} });
     }).finally(() => download.close());
     return database;
@@ -296,6 +305,7 @@ async function printQuery(
     const batches = inBatches(context, rows, signal);
     await printRows(context, { columns, batches, changes: 0 }, display);
   } catch (error) {
+    // These errors come from writing the output or from a wrong `--field`, and not from the query.
     if (error instanceof FileError || error instanceof NoSuchFieldError) throw error;
     const { message } = error as Error;
     const fix = adviceForSqliteError(message);
@@ -329,6 +339,7 @@ async function* inBatches(
     batch.push(row);
     bytes += estimateBytes(row);
     count += 1;
+    // On a terminal, the rows themselves show the progress.
     if (count % PROGRESS_ROWS === 0 && !host.standardOutput.isTerminal) {
       context.info(`${counted(count, "row")} so far`);
     }

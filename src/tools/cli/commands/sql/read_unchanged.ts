@@ -19,6 +19,7 @@ export async function readUnchanged(
 ): Promise<void> {
   if (file === "-") return await read(requireStandardInput(host, ["pass a file name"]), "");
   if (await host.files.isStream(file)) return await read(host.files.chunks(file), "");
+  // A file's version is its size and modification time.
   const before = await fileVersions(file, suffixes);
   for (const { path, suffix } of before) await read(host.files.chunks(path), suffix);
   if (JSON.stringify(await fileVersions(file, suffixes)) === JSON.stringify(before)) return;

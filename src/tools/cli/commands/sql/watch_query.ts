@@ -26,10 +26,12 @@ export async function watchQuery(
   const { clock } = await context.runtime();
   const live = new Subscription(open, { query, decode: decodeLiveResult }, readOptions(context));
   // An empty line follows each result. Otherwise a change to zero rows could print nothing at all.
+  // JSON and `--field` are formats for scripts, and get no separator.
   const needsSeparator = currentMode(context, display) !== "json" &&
     context.globals.field === undefined;
   let exit = 0;
   const releases = [
+    // The output pipe has closed, as after `| head`.
     context.host.onReaderGone(() => live.close()),
     onStopSignals(context, (signal) => {
       exit = signalExitCode(signal);
@@ -38,6 +40,7 @@ export async function watchQuery(
   ];
   try {
     let next = await live.next();
+    // The cluster has responded, so the CLI must not report that it is still waiting.
     context.stopWaitingNotice();
     // From now on, `--timeout` ends the watch successfully. Before the first result, a timeout must
     // be an error instead, so this timer did not start earlier.
