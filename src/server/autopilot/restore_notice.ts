@@ -23,6 +23,8 @@ export async function announceRestore(
   options: AutopilotOptions,
   { nodeId, instanceId, clusterName }: Identity,
 ): Promise<() => Promise<void>> {
+  // `named` has the settings of a node with a configured id. A node that uses discovery may lack
+  // them, and then announces no address.
   const address = options.named?.address ?? "";
   const reply = {
     ...refuseHello("notReady", `Node ${nodeId} is still loading its restored data`),

@@ -40,6 +40,7 @@ interface DamagedChunk {
  * that `readEntries` can check that the archive and the backup come from the same log.
  */
 export function chunksOf({ archive, backup, index }: Replay): Chunk[] {
+  // The backup alone reaches the target, so the archive is not needed.
   if (index === backup.index) return [];
   return archive.chunks.filter((one) => backup.index <= one.index && one.firstIndex <= index);
 }
@@ -72,11 +73,13 @@ export async function* readEntries(
   // A later chunk may still supply the entries of a damaged one, so the error waits until the end.
   let damaged: DamagedChunk | undefined;
   for (const chunk of chunksOf(replay)) {
+    // No later chunk starts earlier, so this gap is a hole. It is reported after the loop.
     if (chunk.firstIndex > position.lastIncludedIndex + 1) break;
     // For a damaged chunk, the result is a text that describes the damage.
     const read = await readChunkOrFail(archive.io, chunk);
     if (typeof read === "string" || isForeign(position, read.members)) {
       const problem = typeof read === "string" ? read : "it is from another cluster";
+      // Keep the one that reaches furthest. If any damaged chunk covers the hole, that one does.
       if (chunk.index > (damaged?.chunk.index ?? 0)) damaged = { chunk, problem };
       continue;
     }
@@ -85,6 +88,7 @@ export async function* readEntries(
       const isNew = index > position.lastIncludedIndex;
       // A backup does not contain its last entry, but it has that entry's timestamp.
       const differsFromBackup = index === backup.index && timestampMs !== header.logTimeMs;
+      // Terms never decrease within one Raft log.
       const lowersTerm = isNew && term < position.lastIncludedTerm;
       if (hasOtherRecord(furthestChunk, index, entry.record) || differsFromBackup || lowersTerm) {
         const error = damageError(
@@ -92,11 +96,14 @@ export async function* readEntries(
           chunk,
           `it contradicts ${(furthestChunk ?? backup).file}`,
         );
+        // The backup stays usable, even if the chunk contradicts its last entry.
         return onHole(error, Math.max(backup.index, index - 1));
       }
       if (!isNew) continue;
       position.lastIncludedIndex = index;
       position.lastIncludedTerm = term;
+      // `isForeign` recognizes another cluster's chunk by its members, so it needs the current
+      // ones.
       if (kind === EntryKind.configuration) {
         position.configuration = decodeConfiguration(recordPayload(entry.record, 0).slice());
       }

@@ -42,6 +42,7 @@ export interface AutomaticPlan extends Replay {
  */
 export async function planAutomatic(io: DestinationIo, latest: Backup): Promise<AutomaticPlan> {
   const all = await readHistories(io, latest.clusterName);
+  // This is undefined if the cluster's files have disappeared since the caller listed them.
   const own = all.find(({ clusterId }) => clusterId === latest.clusterId);
   const successors = successorsWithoutBackup(latest.clusterId, all);
   const cutIndex = own === undefined ? Infinity : await findCut(io, own, successors);
@@ -50,14 +51,16 @@ export async function planAutomatic(io: DestinationIo, latest: Backup): Promise<
   const chunks = await listChunks(io, backup.clusterId, { from: backup.index });
   const archive = { io, backups: [backup], chunks };
   const end = await indexAt(archive, Infinity);
+  // A replay cannot go backwards. If no verified backup precedes the cut, `latest` is restored.
   const index = Math.max(backup.index, Math.min(end, cutIndex));
+  // The archive can end before the latest backup, so either of them can have the newest data.
   const isCut = index < Math.max(end, latest.index);
   return { archive, backup, index, isCut, orphans: await findOrphans(io, successors) };
 }
 
 /**
- * Omits the clusters that an operator has excluded with `raft backup retire`. The successor that
- * wrote its `record` most recently is last.
+ * Omits the clusters that an operator has excluded with `raft backup retire`. A `record` is the
+ * file with a cluster's members and lineage. The successor with the newest record is last.
  */
 function successorsWithoutBackup(sourceId: ClusterId, all: readonly History[]): History[] {
   const successors = all.filter(({ isRetired, record, backups }) => {
@@ -90,6 +93,8 @@ async function findCut(
   const lineages = successors.map(({ record }) => record?.lineage);
   const lineage = lineages.findLast((one) => one?.cut?.clusterId === old.clusterId);
   if (lineage?.cut === undefined) return Infinity;
+  // `cut` also has the last backup number and the archive's end at the time of the manual restore.
+  // `sinceMs` is the time of the successor's first record.
   const { cut, sinceMs = 0 } = lineage;
   const hasNewerBackup = lastWritePosition(old).backupNumber > cut.backupNumber;
   if (hasNewerBackup) return Infinity;

@@ -34,6 +34,9 @@ const FAILURE_EVENTS = [
   "state_damaged",
 ];
 
+/**
+ * True if a logged event may have private text. A stuck node logs its reason with `stuck: true`.
+ */
 export function hasErrorText(event: string, fields: Readonly<Record<string, unknown>>): boolean {
   return fields["stuck"] === true || FAILURE_EVENTS.includes(event);
 }

@@ -52,6 +52,7 @@ export async function markDevelopmentDirectory(
   files: FileSystem,
   { dataPath, formation, witness }: NodeOptions,
 ): Promise<void> {
+  // The list of peers includes this node. A witness has no state machine, so it cannot run alone.
   const hasPeers = formation.kind === "peers" && formation.peers.length > 1;
   if (hasPeers || formation.kind === "join" || witness === true) {
     throw new InvalidRequestError("Cannot run a development server together with other nodes", {
@@ -81,6 +82,7 @@ export async function refuseDevelopmentDirectory(files: FileSystem, path: string
 }
 
 export function refuseNewMembers(changes: readonly MemberChange[]): void {
+  // A single node updates its own address in this way, for example after a start on another port.
   if (changes.every(({ action }) => action === "setAddress")) return;
   throw new RefusedError("Cannot change the members of a development server", [], {
     fix: NO_MEMBERS_FIX,
@@ -100,6 +102,7 @@ export async function takeLastSnapshot(clock: Clock, driver: DriverLoop): Promis
   void driver.drain();
   const endMs = clock.nowMs() + STOP_TIMEOUT_MS;
   while (!proposals.isEmpty || driver.readableIndex < consensus.lastIndex) {
+    // A node that cannot apply its log must still stop, so it goes without the snapshot.
     if (clock.nowMs() >= endMs) return;
     await sleep(clock, APPLIED_CHECK_MS);
   }

@@ -141,6 +141,8 @@ function createMemberParts(
   const members = new Members({ ...deps, ...network, onChanged });
   const cluster = { ...deps, ...network, members };
   const init = new Initialization({ ...withOwnSignal(cluster), done: deps.onInitialized });
+  // If a single node finds its configured peers in another cluster, it stops, but only if it has
+  // never had data. The absence of keys does not prove that for a store with a SQL database.
   const isUnusedKeyValueStore = (): boolean =>
     machine.gate.store.database === null && machine.store?.hasNeverHadKey === true;
   const hasNeverAppliedCommand = (): boolean =>
@@ -249,8 +251,9 @@ function createPeerParts(deps: Deps & MemberParts & RecoveryParts & ClientParts)
       deps.configuredPeers.memberReplied(peer, reply);
       deps.forkWatch.onHandshake(reply);
       // The peer may be the witness, a member without a state machine, which learns from the leader
-      // whether access rules exist. The notice is deferred, because the connection accepts messages
-      // only after this callback returns.
+      // whether access rules exist. Rules identify clients by certificate, so this needs TLS. The
+      // notice is deferred, because the connection accepts messages only after this callback
+      // returns.
       if (port.certificate !== null) clock.defer(() => accessRules.notifyWitness());
     },
     onRulesNotice: (notice) => accessRules.onNotice(notice),

@@ -36,7 +36,7 @@ interface DriverError {
   readonly cause?: unknown;
   /** Set by `AggregateError`. */
   readonly errors?: unknown;
-  /** These two are set by `SuppressedError`. */
+  /** These two are set by `SuppressedError`: the error of a cleanup, and the error before it. */
   readonly error?: unknown;
   readonly suppressed?: unknown;
   /** These three are set by Prisma. */

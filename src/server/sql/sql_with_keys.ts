@@ -136,11 +136,13 @@ export class SqlWithKeys extends SqlMachine {
   }
 
   override *takeSnapshot(): Generator<Uint8Array, void> {
+    // Capture the keys now, because more entries may be applied while the pages are streamed.
     const keys = this.#areKeysOn ? this.#keys.takeSnapshot() : null;
     try {
       yield* iterableOf(super.takeSnapshot());
       if (keys !== null) yield* iterableOf(keys);
     } finally {
+      // Release the snapshot of the keys, even if the reader has stopped within the pages.
       keys?.return?.();
     }
   }
@@ -165,6 +167,7 @@ export class SqlWithKeys extends SqlMachine {
 
   override async openFiles(context: PersistentContext): Promise<Uint8Array | null> {
     const saved = await super.openFiles(context);
+    // A new node has no save, and a save from before format 12 has only the mark.
     if (saved === null || !isSameBytes(saved.subarray(0, SAVE_MAGIC.length), SAVE_MAGIC)) {
       await this.#restoreKeys(null);
       return saved;
@@ -213,6 +216,8 @@ export class SqlWithKeys extends SqlMachine {
       formats: {
         useFormat: (format) => {
           this.#areKeysOn = format >= APPLICATION_FORMAT;
+          // A receipt stores the reply of a commit, for a client that has lost it
+          // (stamped_attempt.ts).
           this.areReceiptsOn = format >= RECEIPT_FORMAT;
           // Live queries stay off until all members support them. Otherwise a subscription could
           // fail over to an older release, which would end it.
@@ -223,10 +228,12 @@ export class SqlWithKeys extends SqlMachine {
         // sends an empty query, and would take a refusal for a lost quorum, so every format allows
         // it.
         formatOfQuery: (query) => query.length === 0 ? FORMAT_MIN : APPLICATION_FORMAT,
+        // After a restore, this raises the revision of the keys above those that clients have seen.
         renumber: (index) => {
           if (this.#areKeysOn) this.#keysToChange().renumber(index);
         },
       },
+      // The quota and the leases belong to the keys, so they do not concern page changes.
       capacity: {
         shortage: (command) => hasSqlMagic(command) ? null : keys.shortage(command),
         grantsLease: (command) => !hasSqlMagic(command) && keys.grantsLease(command),
@@ -259,6 +266,7 @@ function iterableOf(chunks: Iterator<Uint8Array, void>): Iterable<Uint8Array> {
   return { [Symbol.iterator]: () => chunks };
 }
 
+/** Returns why a SQL cluster refuses this command for the keys, or null. */
 function keyCommandFault(bytes: Uint8Array): string | null {
   const command = tryDecode(() => decodeKvCommand(bytes.slice()));
   if (command === null) return "This cluster runs the SQL store: send SQL, or a command for keys";

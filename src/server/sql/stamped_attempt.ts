@@ -42,8 +42,9 @@ const tickets = new WeakMap<CallOrigin, Ticket>();
 export class StampedAttempt {
   readonly request: Uint8Array;
   /**
-   * True if the cluster had issued a ticket before this attempt. Otherwise an older leader may run
-   * the attempt without a receipt, and a later leader would wrongly report it as not run.
+   * True if the cluster had issued a ticket before this attempt. Otherwise the leader may be of an
+   * older release, and run the attempt without a receipt. A later leader would then wrongly report
+   * the attempt as not run.
    */
   readonly mayAsk: boolean;
   readonly #origin: CallOrigin;
@@ -59,13 +60,15 @@ export class StampedAttempt {
     this.mayAsk = hasTicket;
     // The leader refuses a write with `NO_TICKET`, and its reply has a new ticket.
     this.#stamp = (isRecent ? ticket.text : NO_TICKET) + randomId(origin.random);
-    // An older leader counts the stamp towards the size limit.
+    // An older release counts the stamp towards the size limit, so a call near that limit goes
+    // without one. A ticket proves that the cluster has no such leader.
     const fits = hasTicket || call.length + STAMP_BYTES <= SQL_REQUEST_BYTES_MAX;
     this.request = fits ? addStamp(call, this.#stamp) : call;
   }
 
   /** True if the sender has moved to another cluster since this attempt began. */
   get isClusterReplaced(): boolean {
+    // The id is empty before the first connection. Learning it then is not a move.
     return this.#clusterId !== "" && this.#clusterId !== this.#origin.clusterId();
   }
 
@@ -86,9 +89,11 @@ export class StampedAttempt {
     while (!this.isClusterReplaced) {
       try {
         const reply = await send(encodeQuestion(this.#stamp));
+        // A restored cluster may have sent this reply, and cannot know what the lost one committed.
         if (this.isClusterReplaced) break;
         const failure = decodeFailure(reply);
         if (failure === null || failure.code === "OUTCOME_UNKNOWN") return reply;
+        // `NOT_RUN` is also encoded as a failure. Any other failure concerns only the question.
         return decodeNotRun(reply) === null ? questionFailed(failure.message) : reply;
       } catch (error) {
         const mayRetry = isTemporary(error) && clock.nowMs() < endMs;
@@ -102,6 +107,7 @@ export class StampedAttempt {
 
 function isTemporary(error: unknown): boolean {
   if (!(error instanceof RaftError)) return false;
+  // A question is safe to repeat, so it is also retried if its own outcome is unknown.
   return error.applied !== "no" || TEMPORARY_CODES.includes(error.code);
 }
 

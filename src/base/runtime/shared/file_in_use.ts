@@ -28,6 +28,8 @@ function isInUse({ verb, path }: FileAccess, error: unknown): boolean {
   if (!isWindows()) return false;
   const code = systemErrorCode(error);
   if (code === "EBUSY") return true;
+  // Opening a file that is in use fails with EBUSY, so a denied open counts as a lack of
+  // permission. Replacing or removing such a file can also fail with a denial.
   const isDenied = code === "EPERM" || code === "EACCES";
   if (!isDenied || verb === "open") return false;
   // Windows also denies access to a directory or a read-only file, where waiting would not help. A

@@ -60,6 +60,7 @@ export class SourceFiles {
     for (const path of paths) {
       if (this.#versions.has(path)) continue;
       this.#versions.set(path, versionOf(path));
+      // A missing file has no imports. It stays tracked, so that its creation counts as a change.
       const text = orElse(() => readFileSync(path, "utf8"), "");
       const specifiers = Array.from(text.matchAll(IMPORTS), ([, specifier]) => specifier!);
       if (specifiers.length === 0) continue;
@@ -71,6 +72,8 @@ export class SourceFiles {
     const config = new Tsconfig(importer);
     this.add(config.files);
     for (const specifier of specifiers) {
+      // A name such as `@app/util` is a package, or an alias from `paths` in tsconfig.json. A
+      // package has no local targets, so nothing is tracked for it.
       if (POSSIBLE_ALIAS.test(specifier)) {
         this.add(config.targetsOf(specifier).filter(isLocalFile).flatMap(pathsOfImport));
       } else if (specifier.startsWith(".")) {

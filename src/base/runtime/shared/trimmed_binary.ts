@@ -60,6 +60,7 @@ export function startTrimmedBinary(): boolean {
 function markWorkerFork(args: readonly string[]): readonly string[] {
   const hasIpcChannel = process.send !== undefined;
   if (!hasIpcChannel) return args;
+  // Without such a word, the position is -1, and the arguments are returned unchanged.
   const fileAt = args.findIndex((word) => word !== DEFAULT_FLAG);
   return paths.isAbsolute(args[fileAt] ?? "") ? [FORK_ARGUMENT, ...args.slice(fileAt)] : args;
 }

@@ -32,7 +32,10 @@ export interface ClockReadings {
  */
 export class RefinedUptime {
   readonly bootWallMs: number;
-  /** The uptime minus the monotonic time. It only grows, so the uptime never slows down. */
+  /**
+   * The uptime minus the monotonic time. The first reading sets it. Afterwards it only grows, so
+   * the uptime never slows down.
+   */
   #offsetMs = -Infinity;
 
   constructor(bootWallMs: number) {
@@ -53,6 +56,7 @@ export class RefinedUptime {
 let refined: RefinedUptime | undefined;
 
 function refinedUptime(): RefinedUptime {
+  // Only a helper has the variable. Any other process gets NaN, and makes its own estimate.
   const inheritedMs = Number(process.env[BOOT_TIME_VARIABLE]);
   return refined ??= new RefinedUptime(inheritedMs || Date.now() - os.uptime() * 1_000);
 }

@@ -113,6 +113,7 @@ export class LeaderRecords {
    */
   update(): void {
     const { gate } = this.#options;
+    // `gate` wraps the state machine. With an older data format, servers exchange no ranges.
     if (gate.format < APPLICATION_FORMAT) return;
     const { applyLoop: { appliedIndex, appliedTerm }, isLeader, term } = this.#driver;
     // The state machine remembers a hash after each command. If no command has run since the start,
@@ -120,6 +121,7 @@ export class LeaderRecords {
     if (this.#hashAt(appliedIndex) === undefined) {
       gate.store.handlers?.edits?.rememberHash(appliedIndex);
     }
+    // A new leader first applies the entries of earlier terms, which are not part of its range.
     if (isLeader && appliedTerm === term) this.#extendOwnRange(appliedIndex, term);
     this.compare();
   }
@@ -137,6 +139,7 @@ export class LeaderRecords {
   sendTo(peer: NodeId, index: Index): void {
     const { consensus, gate, transport } = this.#options;
     if (peer !== otherServerOf(consensus) || !transport.isConnected(peer)) return;
+    // A cut needs this node's hash at `index`. Without that hash, the ranges are sent whole.
     const lastHash = this.#canCompareHashes ? this.#hashAt(index) : undefined;
     const ranges = this.#replayCheck.ledRanges.map((range) => {
       const containsIndex = range.firstIndex <= index && index < range.lastIndex;
@@ -158,6 +161,7 @@ export class LeaderRecords {
   /** Ends a failed replay check if the received ranges prove that the replay is correct. */
   #resumeIfConfirmed(): void {
     const { logger, snapshots } = this.#options;
+    // The entry at which the check has failed, and at which the node has stopped applying.
     const index = this.#replayCheck.dueIndex;
     // If a newer snapshot has arrived while the node was stuck, the entries after `index` may be
     // gone. The node then stays stuck, and restores that snapshot at its next start.
@@ -224,6 +228,7 @@ export class LeaderRecords {
     const { from, origin } = this.#received;
     const beganEarlier = this.#isKnownToDiffer(range.firstIndex, range.firstHash) ||
       origin !== gate.store.writeHistory!.origin;
+    // The membership may have changed while the range was queued, so the sender is checked again.
     if (beganEarlier || from !== otherServerOf(consensus)) return;
     // `adopt` stores the peer's hash, so that the replay after the next restart must produce it.
     this.#driver.applyLoop.halt(this.#replayCheck.adopt(from, range));
@@ -263,6 +268,8 @@ export class LeaderRecords {
    * node was a follower when they began to differ, and the replay has the hash of the leader.
    */
   get #isReplayConfirmed(): boolean {
+    // The first range that this node led in its first run, and for which the replay has another
+    // hash.
     const changedRange = this.#replayCheck.ledRanges
       .find(({ lastIndex, lastHash }) => this.#isKnownToDiffer(lastIndex, lastHash));
     const beganWhileLeading = changedRange !== undefined &&
@@ -277,7 +284,10 @@ export class LeaderRecords {
     return this.#received.ranges.some((one) => one.firstIndex <= index && one.lastHash === hash);
   }
 
-  /** False while a replay check is pending, or a restore or an entry is only partly done. */
+  /**
+   * False while a replay check is pending (`dueIndex` is not 0), because the replayed state is not
+   * verified yet. Also false while a restore or an entry is only partly done.
+   */
   get #canCompareHashes(): boolean {
     return this.#replayCheck.dueIndex === 0 && this.#driver.applyLoop.isReadable;
   }

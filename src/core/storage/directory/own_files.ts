@@ -9,7 +9,7 @@ import { isSpareName } from "../log/spare_segments.ts";
 import { parseSnapshotName } from "../snapshots/snapshot_format.ts";
 import { MACHINE_DIRECTORY } from "./machine_directory.ts";
 
-/** Marks the directory of a development server. */
+/** The name of an empty file that marks the directory of a development server (`raft dev`). */
 export const DEVELOPMENT_MARK = "development";
 
 const LOCK_NAME = /^lock\.\d+$/;

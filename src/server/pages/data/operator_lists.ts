@@ -34,12 +34,15 @@ function listReads(operate: Operate, { id, address }: LeaderHint): Promise<Runni
   );
 }
 
+/** Returns one page of the table. `skip` is the number of rows on the earlier pages. */
 export async function listStatements(
   operate: Operate,
   view: LiveView,
   skip: number,
 ): Promise<LiveRows> {
   const onLeader = await operate<Listing>({ action: "list_sql" });
+  // Followers run reads, which the leader does not list. This skips members without a known status,
+  // and those without a database.
   const followers = view.members.filter(({ status }) =>
     status?.runsSql && status.role !== "leader"
   );
@@ -81,6 +84,7 @@ function workNotes({ total, pause, droppedCount }: WorkPage): string[] {
   if (total > 0) notes.push(`${counted(total, "item")}, with failed work first.`);
   const pauseText = pause && describePause(pause);
   if (pauseText) notes.push(`In the whole cluster, ${pauseText}.`);
+  // The state machine keeps a limited number of failed items, and drops the oldest ones.
   if (droppedCount) {
     notes.push(`The full list has dropped ${counted(droppedCount, "failed item")}.`);
   }

@@ -17,11 +17,14 @@ import { ForwardedError, Forwarder } from "../../node/clients/forwarder.ts";
 export type CallingNode = Requests & { readonly runtime: Runtime };
 
 interface ViewerCall {
-  /** The viewer's identities. If the cluster denies one, the next is tried. */
+  /**
+   * The viewer's identities: one for the page's token, one for a client certificate, or both. Their
+   * permissions can differ, so if the cluster denies one, the next is tried.
+   */
   readonly callers: readonly Caller[];
   readonly request: Uint8Array;
   readonly signal: AbortSignal;
-  /** Default: the leader. A call to a follower is not retried. */
+  /** Default: the leader. Retries wait for a leader, so a call to a follower is not retried. */
   readonly follower?: LeaderHint | undefined;
 }
 

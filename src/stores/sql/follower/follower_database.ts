@@ -63,6 +63,7 @@ const NO_WAIT_GATE: ReplyGate = {
   nextRound: 0,
   isUpToDate: true,
   isConfirmed: () => true,
+  // A follower commits nothing, so an interrupted task never has an effect.
   holdReply: (_, reply) => reply.settle("discarded"),
   addReceipt: () => {},
   requestRound: () => {},
@@ -92,6 +93,7 @@ export class FollowerDatabase {
    * The state machine adds the number of each page that it changes, and `#writeWal` clears the set.
    */
   readonly #unpublishedPages = new Set<number>();
+  /** Null before the first publication, which therefore counts as a change of the schema. */
   #publishedSchema: PublishedSchema | null = null;
   /** The number of dirty pages at which the next flush starts. */
   #flushPagesMin = FLUSH_PAGES;
@@ -121,6 +123,7 @@ export class FollowerDatabase {
       afterWriteTask: () => {},
       // The scheduler requests a restart if the WAL may be invalid, as after the death of the
       // process with the write lock. Ending is enough, because the next read opens a new instance.
+      // Before the database is ready (`#wal` is null), the request counts as a failed start.
       restart: () => this.end(this.#wal ? null : new Error(NOT_STARTED)),
     });
     const watchdog = new Watchdog(this.#parts, files, scheduler);
@@ -140,6 +143,7 @@ export class FollowerDatabase {
     machine.changedPages = null;
     watchdog.close();
     await scheduler.close();
+    // `beginServing` sets the end of the period to Infinity. A failed start may not have called it.
     const wasServing = damageAlarm?.servedUntilMs === Infinity;
     if (wasServing) damageAlarm.servedUntilMs = clock.nowMs();
     await Promise.all(this.#walFiles.map((file) => file.close()));
@@ -174,6 +178,7 @@ export class FollowerDatabase {
       // The WAL cannot restart while a read runs, so one slow read would block all later reads.
       // Ending the database kills that read, and the leader runs it instead.
       const isOverdue = nowMs - this.blockedSinceMs > DELAY_MS_MAX;
+      // An idle pool has no read to kill. It only waits for a flush to reduce the dirty pages.
       if (isOverdue && !this.scheduler!.pool.isIdle) this.end();
     } catch (error) {
       this.end(error);
@@ -242,6 +247,7 @@ export class FollowerDatabase {
     // missed or rejected those writes, reads would return old data. As a test, publish an empty
     // database with a random user version, which SQLite must read back.
     const page = emptyDatabase();
+    // The user version is a signed 32-bit integer, so the shift keeps it from being negative.
     const mark = this.#parts.host.random.uint32() >>> 1;
     putUint32BigEndian(page, USER_VERSION_AT, mark);
     wal.commit([FIRST_PAGE], () => page, 1);

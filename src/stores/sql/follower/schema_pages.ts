@@ -33,6 +33,9 @@ const LEAF_PAGE = 13;
 const CELL_COUNT_AT = 3;
 const POINTERS_AT = 8;
 const PAGE_NUMBER_BYTES = 4;
+/**
+ * Pages are numbered from 1. The search adds this value like any other, and removes it at the end.
+ */
 const NO_PAGE = 0;
 
 /** In a row of the schema, `type`, `name` and `tbl_name` precede `rootpage`. */
@@ -63,6 +66,8 @@ export function findSchemaPages(read: (number: number) => Uint8Array): Set<numbe
     const headerAt = number === 1 ? FILE_HEADER_BYTES : 0;
     const isLeaf = page[headerAt] === LEAF_PAGE;
     const isInterior = page[headerAt] === INTERIOR_PAGE;
+    // Other pages stay in the result, but are not searched. For example, FTS5's settings are a
+    // WITHOUT ROWID table, which has the page types of an index.
     if (!isLeaf && !isInterior) continue;
     const cellCount = readCellCount(page, headerAt);
     const pointers = new Cursor(page, headerAt + POINTERS_AT);

@@ -52,13 +52,16 @@ export class Tickets {
 
   /** Returns the original reply of the call with this stamp, `NOT_RUN` or `OUTCOME_UNKNOWN`. */
   async answer(stamp: Stamp, caller: ServiceCaller): Promise<Uint8Array> {
+    // This method proposes an entry and can reveal the reply to a write, so it needs write access.
     if (caller.may === "read") return encodeFailure(QUESTION_DENIED);
+    // The sender had no recent ticket, and no leader commits a call with such a stamp.
     if (stamp.epoch === NO_EPOCH) return this.notRun();
     await this.#makeOutcomeFinal(stamp);
     const { receipts, files } = this.#parts.machine;
     const outcome = receipts.find(stamp.id, stamp.version, files.state.version);
     if (outcome instanceof Uint8Array) return outcome;
     if (outcome === "not_run") return this.notRun();
+    // Any other outcome names the reason why the receipts cannot supply the reply.
     return encodeFailure({ code: "OUTCOME_UNKNOWN", message: MISSING_REPLY_MESSAGES[outcome] });
   }
 
@@ -67,6 +70,7 @@ export class Tickets {
     const { host } = this.#parts;
     // The call may still be in the network. With a new epoch, this leader refuses it.
     if (this.accepts(stamp)) this.#epoch = randomId(host.random);
+    // If the call has already arrived, it may still commit, so wait until it has finished.
     const call = this.#pendingCalls.toArray().find(({ receiptId }) => receiptId === stamp.id);
     while (call !== undefined && this.#pendingCalls.has(call)) {
       await sleep(host.clock, CHECK_MS);

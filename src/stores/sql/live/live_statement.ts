@@ -33,6 +33,7 @@ const REPLY_START = encoder.encode(
 );
 const REPLY_END = '},{"type":"ok","response":{"type":"close"}}]}';
 const OPENING_BRACE = encoder.encode("{");
+/** A stale read can limit the age of its data. This value sets no limit. */
 const ANY_AGE = 0;
 
 /** The failures that a later run, or another node, may not have. */
@@ -67,6 +68,9 @@ export function readLiveStatement(subscription: Uint8Array): string {
   });
 }
 
+/**
+ * Returns null for invalid JSON or a wrong shape. A missing `sql` field also reaches the `catch`.
+ */
 function parseStatement(subscription: Uint8Array): { sql: string; json: string } | null {
   try {
     const input = JSON.parse(decoder.decode(subscription)).sql;
@@ -103,6 +107,7 @@ export function readLiveReply(reply: Uint8Array): Uint8Array | RaftError {
   if (isSameBytes(reply.subarray(0, REPLY_START.length), REPLY_START)) {
     return joinBytes([OPENING_BRACE, reply.subarray(REPLY_START.length, -REPLY_END.length)]);
   }
+  // Either the whole request has failed, or its first result has the error of the statement.
   const failure = decodeFailure(reply) ?? JSON.parse(decoder.decode(reply)).results[0].error;
   const message = `${failure.code}: ${failure.message}`;
   if (TEMPORARY_CODE.test(failure.code)) return new OverloadedError(message);

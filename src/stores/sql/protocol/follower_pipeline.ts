@@ -30,6 +30,7 @@ export function parseFollowerRead(
   isStale: boolean,
 ): { pipeline: Pipeline; baton: Baton } | null {
   if (call.length > (isStale ? SQL_REQUEST_BYTES_MAX : READ_BYTES_MAX)) return null;
+  // A malformed pipeline or baton is parsed as null, and the leader reports the error.
   const pipeline = readPipeline(call);
   if (pipeline === null) return null;
   const baton = decodeBaton(pipeline.baton);
@@ -65,6 +66,7 @@ function isPlainQuery(sql: string): boolean {
   // Tables such as `pragma_data_version` differ between servers, so the leader must read them.
   if (/pragma_/i.test(sql)) return false;
   const head = classifyHead(sql);
+  // `WITH` can start a read or a write, so its head is "other", and it needs a closer look.
   if (head !== "other") return head === "read";
   const hasWithClause = /^with$/i.test(new Tokenizer(sql).next());
   return hasWithClause && !WRITE_KEYWORD.test(sql);

@@ -106,6 +106,7 @@ export class StreamCounters {
     if (!isAlreadySet) {
       if (this.#resetTable === "missing") this.#connection.queryRow(CREATE_RESET_TABLE);
       this.#resetTable = "created";
+      // For a large count, one insert sets the rowid, and `correctTo` then sets the override.
       this.#setNative(lastInsertRowid, changes > RESTORED_CHANGES_MAX ? 1n : changes);
     }
     this.#isUnused = false;
@@ -124,6 +125,7 @@ export class StreamCounters {
    * `SAVEPOINT` could overwrite that counter, by making a full-text index write its buffer.
    */
   runUncounted(sql: string): void {
+    // A connection for reads returns saved values, which this SQL cannot overwrite.
     const changes = this.#connection.isForWrites ? this.read().changes : null;
     this.#connection.queryRow(sql);
     if (changes !== null) this.correctTo({ changes });
@@ -151,6 +153,7 @@ export class StreamCounters {
     if (this.#changesOverride !== null) {
       this.#connection.keepingPragmas(() => this.#prepareNativeChanges(statement));
     }
+    // The step above may have ended the override. Without one, there is nothing to compare later.
     const before = this.#changesOverride === null ? null : this.#readNative();
     try {
       const result = run();
@@ -188,6 +191,7 @@ export class StreamCounters {
    * If the statement has such a call, this sets the native count, however many inserts it takes.
    */
   #prepareNativeChanges({ sql, kind }: Statement): void {
+    // The other kinds (transaction control, PRAGMA and EXPLAIN) run no trigger, view or default.
     if (kind !== "query" && kind !== "change" && kind !== "schema") return;
     const connection = this.#connection;
     const schemaMayCallChanges = connection.queryRow(FIND_CHANGES_IN_SCHEMA).length > 0;
@@ -214,6 +218,7 @@ export class StreamCounters {
   #readsNativeChanges(sql: string): boolean {
     const operands = this.#connection.queryRows(`EXPLAIN ${sql}`).map((row) => row[P4_COLUMN]);
     const count = (call: string): number => operands.filter((operand) => operand === call).length;
+    // Each wrapper contains one native call, so any further native call is unwrapped.
     return count("changes(0)") > count("_raft_changes(1)");
   }
 

@@ -27,6 +27,7 @@ export interface FieldsMeta {
   readonly filledFields?: readonly string[];
 }
 
+/** A state can also be an array, a Map or a Set. Only a plain object has fields. */
 function fieldsOf(state: Container | null): [string, unknown][] {
   return state !== null && kindOf(state) === "object" ? Object.entries(state) : [];
 }
@@ -69,11 +70,13 @@ export class NewFields {
    * copy. On other nodes, it only sets `missing`. If `initial` is null, no field is expected.
    */
   fillOrReport(root: Container, initial: Container | null, meta: FieldsMeta = {}): void {
+    // `initial` is null if the fields are unknown, because a migration may have removed some.
     const expected = kindOf(root) === "object" ? fieldsOf(initial) : [];
     const expectedNames = expected.map(([name]) => name);
     const filledEarlier = new Set(meta.filledFields);
     const newFields = new Map<string, unknown>();
     for (const [name, value] of expected) {
+      // An absent field already reads as undefined, so that initial value needs no filling.
       const isAbsent = value !== undefined && !Object.hasOwn(root, name);
       if (isAbsent && !filledEarlier.has(name)) newFields.set(name, value);
     }

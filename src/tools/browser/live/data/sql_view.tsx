@@ -23,11 +23,14 @@ export function SqlView(props: DataProps): JSX.Element {
   const { route, token, toCommand } = props;
   const loaded = useDocument<LiveTables>("live/sql/tables", token);
   const { document, failure } = loaded;
+  // If the URL names no table, or one that is not in the list, the first table is shown.
   const table = document?.tables.find(({ id }) => id === route.table) ?? document?.tables[0];
   const list = useMemo(() => document && <TableList {...document} current={table} />, [
     document,
     table,
   ]);
+  // Without a credential, a permission or a SQL database ("no_store"), no panel can work, so the
+  // failure replaces the whole view. Any other failure replaces only the list of tables.
   if (failure?.code === "unauthorized") {
     return <Unauthorized title="SQL" failure={failure} {...props} />;
   }
@@ -96,12 +99,14 @@ function columnsQuery(table: string): string {
     "iif(pk, 'PRIMARY KEY ', '')",
     `iif("notnull", 'NOT NULL ', '')`,
     "iif(hidden, 'GENERATED ', '')",
+    // Without a default, `dflt_value` is NULL, which makes the concatenation NULL too.
     "ifnull('DEFAULT ' || dflt_value, '')",
   ].join(" || ");
   return `SELECT name AS Name, type AS Type, trim(${constraints}) AS Constraints
     FROM pragma_table_xinfo(${sqlString(table)}) WHERE hidden != 1`;
 }
 
+/** A part of an index has the name NULL if it is an expression instead of a column. */
 function indexesQuery(table: string): string {
   const columns = `SELECT group_concat(ifnull(name, '(expression)'), ', ')
     FROM pragma_index_info(list.name)`;

@@ -36,6 +36,7 @@ async function openPage(
   const client = await connectCluster({ runtime, endpoints: [listen] });
   const page = await openDemoPage(runtime, { client, firstNode: listen });
   [`The data is in ${dataPath}`, ...pageLines(page, host)].forEach(info);
+  // Other commands connect to `globals.endpoints`, so they need no hint if that is this node.
   if (globals.endpoints.join() !== listen) {
     info(`For other raft commands: export RAFT_ENDPOINTS=${listen}`);
   }
@@ -46,6 +47,7 @@ async function openPage(
 async function serve(context: CommandContext, dev: DevSettings, reset: boolean): Promise<void> {
   const { host, style } = context;
   const runtime = await context.runtime();
+  // A prompt needs a user at a terminal, and its text would corrupt JSON output.
   const hasPrompt = host.standardInput.isTerminal && host.standardOutput.isTerminal &&
     !context.isJson;
   const stopping = new AbortController();
@@ -69,6 +71,7 @@ async function serve(context: CommandContext, dev: DevSettings, reset: boolean):
   });
   // These steps run in reverse order, so the signal handlers stay until the node has stopped.
   const cleanUps: (() => unknown)[] = [
+    // The first signal stops the node cleanly. A second one kills it.
     onStopSignals(context, stop, () => void reloader.kill()),
     host.onSignal("SIGHUP", stop),
     () => page?.close(),
@@ -78,6 +81,7 @@ async function serve(context: CommandContext, dev: DevSettings, reset: boolean):
     await reloader.reload({ reset });
     if (!hasPrompt) return await reloader.watch(() => {});
     info('Type "help" for the commands.');
+    // There is no page until a node has started, for example while the code has a syntax error.
     const cluster = () => page ? Promise.resolve(page.client) : Promise.reject(notRunningError());
     const prompt = openDevPrompt({ ...context, cluster }, reloader, stop);
     cleanUps.push(prompt.close);

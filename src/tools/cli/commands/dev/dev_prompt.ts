@@ -76,6 +76,7 @@ export function openDevPrompt(
   let isClosed = false;
   // Each line waits for the previous command, so that commands run in the order of typing.
   let running = Promise.resolve();
+  // A command or a reload can finish after Ctrl-C, and must not show the prompt again.
   const show = (): void => isClosed ? undefined : readline.prompt(true);
   readline.setPrompt(context.style.cyan("dev> "));
   readline.on("line", (line) => {

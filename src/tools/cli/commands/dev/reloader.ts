@@ -96,6 +96,7 @@ export class Reloader {
     const reset = isResetRequested || isInitialResetDue;
     this.#wasResetRequested = reset;
     const startMs = host.nowMs();
+    // `raft dev` may have begun to stop while this reload was queued.
     const next = signal.aborted ? null : await this.#load();
     if (next === null) return;
     const previous = this.#serving;
@@ -128,6 +129,8 @@ export class Reloader {
     try {
       await previous.request({ action: "start" });
     } catch {
+      // The caller reports the error of the new code, and `watch` reports that the node has
+      // stopped.
       return await previous.kill();
     }
     this.#options.info("The previous code keeps serving.");
@@ -168,6 +171,7 @@ export class Reloader {
       return isCancelled() ? null : next;
     } catch (error) {
       await next.kill();
+      // Cancelling kills the process, so this error is not a fault in the user's code.
       if (isCancelled()) return null;
       await this.report(error);
       info(this.#serving ? "The previous code keeps serving." : "Waiting for a change.");
@@ -194,6 +198,7 @@ export class Reloader {
 
   #enqueue(work: () => Promise<void>): Promise<void> {
     const done = this.#queue.then(work);
+    // The caller receives the failure through `done`. Later work must still run.
     this.#queue = done.catch(() => {});
     return done;
   }

@@ -67,6 +67,7 @@ async function listOnFollowers(
   const patienceMs = Math.min(STATUS_WAIT_MS, timeoutMs / 4);
   const members = await cluster.statusOfAll({ timeoutMs, patienceMs, signal: context.signal });
   const listings = await Promise.all(members.map(({ address, status }) => {
+    // An unreachable member has no status, and gets a note below. The callers handle the leader.
     if (status === null || status.role === "leader") return [];
     // A witness (a voter without a database) and a node of an older release reject the call. They
     // run no reads, so a failure counts as an empty list.

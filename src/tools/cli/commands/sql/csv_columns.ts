@@ -37,7 +37,9 @@ export interface ImportedColumn {
 export function columnsOfNewTable(
   { reader, types }: Pick<CheckedCsv, "reader" | "types">,
 ): ImportedColumn[] {
+  // Without a header, the user has chosen the names with `--columns`, so they cannot be data.
   if (reader.hasHeader) rejectDataAsHeader(reader);
+  // A file without rows has no inferred types, so its columns become TEXT.
   return withSuffixes(requireNames(reader, HEADER_FIX), reader)
     .map((name, at) => ({ at, name, type: types[at]?.type ?? "TEXT" }))
     .filter(({ name }) => name !== "");
@@ -63,6 +65,7 @@ export function matchColumns(reader: CsvReader, table: readonly TableColumn[]): 
     }
     if (seen.has(column)) throw csvError(line, `Two columns have the name "${name}"`, fix);
     seen.add(column);
+    // SQLite refuses an insert into a generated column, but an exported file can contain one.
     if (column.isGenerated) reader.warn(name, line, `skipped the generated column "${name}"`);
     else matched.push({ at, name, type: column.type });
   }
@@ -91,6 +94,8 @@ function withSuffixes(names: readonly string[], reader: CsvReader): string[] {
   const lastSuffixes = new Map<string, number>();
   return names.map((name) => {
     const key = foldName(name);
+    // The first use of a name needs no suffix. An empty name must stay empty, so that it is
+    // skipped.
     if (name === "" || !lastSuffixes.has(key)) {
       lastSuffixes.set(key, 1);
       return name;

@@ -82,6 +82,7 @@ export class FieldReader {
       at += written.length + 1;
       return unquotedField(written);
     });
+    // With an explicit `--quotes csv`, the user has confirmed that quotes enclose fields.
     if (quotes === undefined) this.#checkJoinedRows({ record, raw }, line);
     return fields;
   }
@@ -97,6 +98,7 @@ export class FieldReader {
     if (spansFields || SPACE_AFTER_QUOTED.test(value) || BACKSLASH_ESCAPE.test(value)) {
       throw csvError(line, "A quoted field has text after its closing quote", QUOTE_FIX);
     }
+    // Tab-separated files often use no quoting, so such a value can be ordinary text there.
     if (!this.#isTabSeparated && SPACE_BEFORE_QUOTED.test(value)) {
       const fix = ["remove the spaces after each delimiter", LITERAL_FIX];
       throw csvError(line, "A quoted field has a space before its opening quote", fix);
@@ -120,6 +122,7 @@ export class FieldReader {
     const delimiter = this.#options.delimiters[0]!;
     const lines = raw.match(/[^\r\n]+/g) ?? [];
     const isRow = (text: string): boolean => text.split(delimiter).length === record.length;
+    // With one column, any line of text would pass as a row, so that is no evidence.
     const mayBeSeparateRows = record.length > 1 && lines.length > 1 && lines.every(isRow);
     // Such a record is an error only if the file seems not to use quoting. The evidence for that
     // may come in a later record, so the line is remembered.

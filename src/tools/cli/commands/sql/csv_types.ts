@@ -35,11 +35,14 @@ interface Cell {
 
 /** True if `raft sql` prints the same text after a column of `type` has stored the field. */
 function printsBack(field: NonNullable<CsvField>, type: string): boolean {
+  // A field that is not a string is a blob, written as `x'00ff'`.
   if (typeof field !== "string") return type === "BLOB";
   if (type === "BLOB") return false;
+  // A REAL column would print 7 as `7.0`.
   if (INTEGER.test(field)) return type !== "REAL" && isInt64(field);
   const number = Number(field);
   if (type === "INTEGER" || !Number.isFinite(number)) return false;
+  // Only REAL keeps `7.0`, because NUMERIC stores it as the integer 7.
   return field === String(number) || (type === "REAL" && field === `${number}.0`);
 }
 
@@ -77,8 +80,10 @@ class ReleaseDetector {
       return;
     }
     const minor = release[2];
+    // A whole number can be a release or a price, so it is no evidence.
     if (minor === undefined) return;
     this.#addMinorLength(release[1]!, minor.length);
+    // As a number, 1.0 still names the same release, unlike 1.10.
     const hasTrailingZero = minor !== "0" && minor.endsWith("0");
     if (!hasTrailingZero) return;
     this.#firstTrailingZero ??= { line, text };
@@ -110,6 +115,7 @@ class NumberDetector {
   #hasLargeInteger = false;
 
   add(text: string, line: number): void {
+    // One such value makes the column TEXT, whatever follows.
     if (this.#firstNonNumber !== undefined) return;
     const isInteger = INTEGER.test(text);
     const isNumber = isInteger ? isInt64(text) : DECIMAL.test(text) && fitsFloat(text);
@@ -149,6 +155,7 @@ export class InferredType {
 
   add(field: CsvField, line: number): void {
     this.#rowCount += 1;
+    // An empty cell fits every type, because a numeric column stores it as NULL.
     if (field === null || field === "") return;
     this.#hasValues = true;
     const text = fieldText(field);
@@ -174,6 +181,7 @@ export class InferredType {
       return undefined;
     }
     const isDetectable = this.#detector.type !== "TEXT";
+    // This is an ordinary text column, such as one with names.
     if (!isDetectable && !this.#hasNumberInSample) return undefined;
     const fix = isDetectable
       ? "to store numbers, drop the table and run raft sql import with --detect-types"

@@ -39,6 +39,7 @@ function isContinuationByte(byte: number): boolean {
 /** Excludes the last character if it may be incomplete. */
 function completeUtf8Length(bytes: Uint8Array): number {
   const lastStart = bytes.findLastIndex((byte) => !isContinuationByte(byte));
+  // No character starts here: the bytes are empty or invalid, and no later chunk can complete them.
   if (lastStart < 0) return bytes.length;
   const isAscii = bytes[lastStart]! < 0x80;
   const hasFullLength = bytes.length - lastStart >= UTF8_CHARACTER_BYTES_MAX;
@@ -52,11 +53,14 @@ function decodeUtf8(bytes: Uint8Array, isEnd: boolean): Decoded {
 
 function utf16Decoder(isLittleEndian: boolean): Decode {
   return (bytes, isEnd) => {
-    // At the end, only an incomplete character can remain.
+    // At the end, only an incomplete character can remain. The lone surrogate `LOST_BYTES` marks
+    // it.
     if (isEnd) return { text: bytes.length > 0 ? LOST_BYTES : "", usedBytes: bytes.length };
     const view = new DataView(bytes.buffer, bytes.byteOffset);
     const length = Math.floor(bytes.length / 2);
     const units = Array.from({ length }, (_, at) => view.getUint16(2 * at, isLittleEndian));
+    // A high surrogate is the first half of a character, so it is held until the second half
+    // arrives.
     const text = String.fromCharCode(...units).replace(TRAILING_HIGH_SURROGATE, "");
     return { text, usedBytes: 2 * text.length };
   };
@@ -76,6 +80,8 @@ function chooseDecoder(start: Uint8Array, encoding: string): Decode {
   const hasUtf8Mark = UTF8_MARK_START.every((byte, at) => start[at] === byte);
   if (hasUtf8Mark || decoder.encoding === "utf-8") return decodeUtf8;
   return (bytes, isEnd) => {
+    // This decoder holds incomplete characters itself. It turns invalid bytes into U+FFFD
+    // (`REPLACEMENT`), which must become a lone surrogate (`LOST_BYTES`).
     const text = decoder.decode(bytes, { stream: !isEnd });
     return { text: text.replaceAll(REPLACEMENT, LOST_BYTES), usedBytes: bytes.length };
   };
@@ -97,5 +103,6 @@ export async function* decodeText(
       yield text;
     }
   }
+  // No decoder was chosen if the whole input is shorter than `SIGNATURE_BYTES`.
   yield (decode ?? decodeUtf8)(held, true).text;
 }

@@ -134,6 +134,8 @@ function withOutcome(failure: CommandFailure, table: string): CommandFailure {
 }
 
 function withLimitAdvice(failure: CommandFailure): CommandFailure {
+  // The server refuses a transaction that is too large. One that is too slow can expire, which is a
+  // retryable failure. Splitting the file does not help if a single row is too large.
   const mayExceedLimit = failure.exit === ExitCode.refused || failure.isRetryable;
   if (!mayExceedLimit || failure.fix.includes(LARGE_ROW_FIX)) return failure;
   return new CommandFailure(failure.message, { ...failure, fix: [...failure.fix, LIMIT_FIX] });
@@ -191,6 +193,8 @@ class TableLoader {
   /** Returns the number of added rows. */
   async #runTransaction(context: CommandContext): Promise<number> {
     const { stream, signal } = this.#options;
+    // Within the user's own transaction, the import must not commit or undo the user's earlier
+    // work.
     const isNested = stream.isInTransaction;
     await this.#run(isNested ? "SAVEPOINT csv_import" : "BEGIN IMMEDIATE");
     try {
@@ -207,6 +211,8 @@ class TableLoader {
       return rows;
     } catch (error) {
       const undo = isNested ? ["ROLLBACK TO csv_import", "RELEASE csv_import"] : ["ROLLBACK"];
+      // This omits `signal`, so that it also runs after Ctrl-C. Its failure is ignored, because the
+      // first error may already have ended the transaction.
       await stream.run(undo, { timeoutMs: ROLLBACK_TIMEOUT_MS, cannotCommit: true });
       throw withLimitAdvice(asFailure(error));
     }
@@ -280,6 +286,7 @@ class TableLoader {
     // The first result belongs to the rollback.
     const insertedCount = retry.results.length - 1;
     const hasRolledBack = retry.results.length > 0;
+    // If every single insert has succeeded, the index is past the end, so no row is blamed either.
     const row = hasRolledBack ? batch[insertedCount] : undefined;
     const lines = row ? `line ${row.line}` : `lines ${batch[0]!.line} to ${batch.at(-1)!.line}`;
     const cause = row ? retry.failure! : failure;
@@ -301,6 +308,7 @@ class TableLoader {
     const column = this.#columns.find(({ name }) =>
       foldName(message).endsWith(foldName(`NOT NULL constraint failed: ${table}.${name}`))
     );
+    // If the column already receives empty strings, repeating the batch would fail forever.
     if (column === undefined || this.#emptyTextColumns.has(column)) return undefined;
     if (affinityOf(column.type) !== "TEXT") return undefined;
     const keyNames = (await this.#queryAboutTable(LIST_KEY_COLUMNS)).flat().map(foldName);

@@ -80,18 +80,22 @@ export async function printRows(
   const { field } = context.globals;
   const { columns, batches } = rows;
   const mode = currentMode(context, display);
-  // A statement without columns, such as an UPDATE, has only its number of changes to print.
+  // A statement without columns, such as an UPDATE, has only its number of changes to print. The
+  // global flags can request that number. `.mode json` alone prints nothing then, as in `sqlite3`.
   const printsChanges = field === undefined
     ? mode === "json" && context.isJson
     : field === "changes";
   if (columns.length === 0 && !printsChanges) return;
   if (field !== undefined) {
+    // `printField` keeps only one row of a streamed result, so `--field rows` has its own
+    // generator.
     const selectsAllRows = splitFieldPath(field).join() === "rows";
     if (!selectsAllRows) return await printField(context, rows, field);
     return await writeChunks(context, rowsFieldChunks(rows));
   }
   if (mode === "json") return await writeChunks(context, jsonDocumentChunks(rows));
   const hasBorders = mode === "table" || mode === "box";
+  // `drawTable` needs all rows at once. A streamed result gets its borders from `alignedChunks`.
   if (hasBorders && isInMemory(batches)) {
     const table = { columns: columns.map(shown), rows: batches[0].map((row) => row.map(shown)) };
     return await context.write(await drawTable(table, context.style));
@@ -102,6 +106,10 @@ export async function printRows(
   await writeChunks(context, chunks);
 }
 
+/**
+ * A terminal would obey control characters in the data, so they are escaped. A pipe receives the
+ * exact text.
+ */
 async function writeChunks(context: CommandContext, chunks: Chunks): Promise<void> {
   const { isTerminal } = context.host.standardOutput;
   for await (const chunk of chunks) await context.write(isTerminal ? printableLines(chunk) : chunk);
@@ -113,7 +121,8 @@ async function writeChunks(context: CommandContext, chunks: Chunks): Promise<voi
  */
 async function printField(context: CommandContext, result: Rows, field: string): Promise<void> {
   const { columns, batches, changes } = result;
-  // In a path such as `rows.7.0`, the second part is the number of the row.
+  // In a path such as `rows.7.0`, the second part is the number of the row. A path such as
+  // `changes` gives NaN, which matches no row.
   const wanted = Number(splitFieldPath(field)[1]);
   const rows: Json[] = [];
   let count = 0;
@@ -144,6 +153,7 @@ async function* jsonRows(batches: Rows["batches"]): Chunks {
   let separator = "";
   for await (const batch of batches) {
     const array = JSON.stringify(batch.map((row) => row.map(cellToJson)));
+    // An empty last batch would leave a trailing comma.
     if (batch.length > 0) yield separator + array.slice(1, -1);
     separator = ",";
   }
@@ -166,6 +176,7 @@ async function* plainChunks(
     const lines = row.map((cell, at) => `${columns[at]!.padStart(width)} = ${cellToText(cell)}\n`);
     return lines.join("");
   };
+  // The mode "line" prints the column's name beside each value, so it needs no header.
   if (hasHeaders && !isListing && mode !== "line") yield `${format(columns)}\n`;
   for await (const batch of batches) yield batch.map((row) => `${format(row)}\n`).join("");
   if (hasEscaped) context.warn(ESCAPE_WARNING);

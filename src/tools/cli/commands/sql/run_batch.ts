@@ -27,6 +27,8 @@ const READS_OR_RETURNS_ROWS = /\b(SELECT|RETURNING)\b/i;
 function isSmallInsert(statement: Statement): boolean {
   const { keyword, text } = statement;
   if (keyword !== "INSERT" || text.length > BATCHED_LENGTH_MAX) return false;
+  // Invalid text makes `toExecutableSql` throw, which would fail the valid inserts of its batch
+  // too. String literals are removed, so that words in the data do not count as keywords.
   return isValidText(statement) && !READS_OR_RETURNS_ROWS.test(text.replace(STRING_LITERAL, ""));
 }
 
@@ -80,6 +82,7 @@ export async function runBatch(
 ): Promise<BatchOutcome> {
   const first = batch[0]!;
   const { signal } = request;
+  // `.mode`, `.headers` and `.timer` only change `display`, and need no request.
   if (changeDisplay(context, first, display)) return DONE;
   if (first.keyword === ".import") {
     const { importCsv } = await import("./import_csv.ts");
@@ -119,6 +122,8 @@ async function runSql(
     const changes = results.reduce((sum, result) => sum + result.affected_row_count, 0);
     return { finished: results.length, failure, changes, print };
   }
+  // The result exceeds one response, so the query runs again on a temporary export of the database.
+  // A statement that returns rows is always alone in its batch.
   const { printLargeResult } = await import("./large_result.ts");
   const deadlineMs = startMs + (request.timeoutMs ?? Infinity);
   const query = { sql: texts[0]!, failure, stream, session, display, signal, deadlineMs };

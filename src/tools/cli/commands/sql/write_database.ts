@@ -44,6 +44,7 @@ export async function writeDatabase(
       const summary = await readKeyValueSummary(source);
       if (summary.keys > 0) onKeys();
     }
+    // The stream may report corruption only at its end.
     await source.drain();
   } finally {
     await source.close();
