@@ -546,8 +546,11 @@ const prefixTests: readonly LogTest[] = [
   ["a prefix truncation past the end works while other truncations are pending", async (world) => {
     let log = await world.open();
     await appendSynced(log, { firstIndex: 1, count: 5, term: 7 });
-    await Promise.all([log.truncateSuffix(4), log.truncateSuffix(0), log.truncatePrefix(100)]);
-    await appendSynced(log, { firstIndex: 100, count: 2, term: 8 });
+    const cuts = [log.truncateSuffix(4), log.truncateSuffix(0), log.truncatePrefix(100)];
+    // A node that installs a snapshot uses the log before these promises resolve.
+    assert.equal(log.firstIndex, 100, "firstIndex must change before truncatePrefix() returns");
+    assert.equal(log.lastIndex, 99, "lastIndex must change before truncatePrefix() returns");
+    await Promise.all([...cuts, appendSynced(log, { firstIndex: 100, count: 2, term: 8 })]);
     log = await world.restart(log);
     assert.equal(log.firstIndex, 100);
     assert.deepEqual(await readTerms(log), [8, 8]);

@@ -115,9 +115,11 @@ export interface Log {
 
   /**
    * Removes the entries before `firstIndexKept`, after a snapshot has covered them. An
-   * implementation may keep some of these entries, and `firstIndex` reports the actual start. If
-   * `firstIndexKept` is greater than `lastIndex + 1`, the log becomes empty and starts at
-   * `firstIndexKept`.
+   * implementation may keep some of these entries, and `firstIndex` reports the actual start.
+   *
+   * If `firstIndexKept` is greater than `lastIndex + 1`, the log becomes empty and starts at
+   * `firstIndexKept`. In that case, `firstIndex` and `lastIndex` change before the method returns,
+   * and the caller may append entries before the promise resolves.
    */
   truncatePrefix(firstIndexKept: Index): Promise<void>;
 
