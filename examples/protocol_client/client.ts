@@ -79,14 +79,19 @@ export class ProtocolClient {
     const deadlineMs = performance.now() + this.#timeoutMs;
     let leaderAddress = "";
     let turn = 0;
+    let wasSent = false;
     while (true) {
       const address = leaderAddress || this.#endpoints[turn++ % this.#endpoints.length]!;
       try {
-        return await this.#attempt(address, fill);
+        return await this.#attempt(address, (request, logTimeMs) => {
+          fill(request, logTimeMs);
+          wasSent = true;
+        });
       } catch (error) {
         if (!(error instanceof RetryableError)) throw error;
         if (performance.now() >= deadlineMs) {
-          throw new Error("The request timed out, and its outcome is unknown", { cause: error });
+          const outcome = wasSent ? "its outcome is unknown" : "it was not sent";
+          throw new Error(`The request timed out, and ${outcome}`, { cause: error });
         }
         leaderAddress = error.leaderAddress;
         await sleep(RETRY_DELAY_MS);

@@ -47,11 +47,15 @@ export class Connection {
     fill(request);
     // The checksum covers the whole frame, in which the checksum field is still zero.
     request.setChecksum(crc32(toFrame(message)));
-    this.#socket.write(toFrame(message));
+    const frame = toFrame(message);
+    if (frame.length > FRAME_BYTES_MAX) {
+      throw new Error(`The request is too large: the limit is ${FRAME_BYTES_MAX} bytes`);
+    }
+    this.#socket.write(frame);
 
     while (true) {
       const response = decodeFrame(await this.#readFrame());
-      // A message with another id is a keepalive.
+      // Skip keepalives, and the `shutdown` error before a node disconnects. Both have the id 0.
       if (response.getRequestId() === requestId) return response;
     }
   }

@@ -11,6 +11,7 @@ import { describeCluster } from "./kit/test_cluster.ts";
 import type { TestNode } from "./kit/test_node.ts";
 
 const TIMEOUTS = { timeoutMs: WAIT_MAX_MS, attemptTimeoutMs: WAIT_MAX_MS };
+const ONE_ATTEMPT = { ...TIMEOUTS, timeoutMs: 0 };
 
 /** A proxy that drops the response to a request that contains `key`, and kills the node instead. */
 function killingProxy(node: TestNode, key: string): Server {
@@ -44,6 +45,29 @@ describeCluster({ name: "the protocol_client example", isPlain: true }, (cluster
     for (const value of ["", "é".repeat(200_000)]) {
       await client.put("sized", value);
       assert.equal(await client.get("sized"), value);
+    }
+  });
+
+  clusterIt("refuses a request that does not fit into a frame", async (cluster) => {
+    const { address } = await cluster.leader();
+    const client = new ProtocolClient([address], ONE_ATTEMPT);
+    await assert.rejects(client.put("large", "x".repeat(17 * 1024 * 1024)), /request is too large/);
+  });
+
+  clusterIt("reports an unknown outcome only if it sent the request", async (cluster) => {
+    const leader = await cluster.leader();
+    const proxy = killingProxy(leader, "dropped");
+    try {
+      await once(proxy, "listening");
+      const { port } = proxy.address() as AddressInfo;
+      const client = new ProtocolClient([`127.0.0.1:${port}`], ONE_ATTEMPT);
+      await assert.rejects(client.put("dropped", "value"), /outcome is unknown/);
+      await leader.process.ended;
+      // The node behind the proxy is now down, so the handshake fails.
+      await assert.rejects(client.put("unsent", "value"), /it was not sent/);
+      await cluster.start();
+    } finally {
+      proxy.close();
     }
   });
 
