@@ -36,7 +36,12 @@ import { retireNode } from "./cluster/retire_node.ts";
 import { RevisionFloor } from "./cluster/revision_floor.ts";
 import { SupersededCluster } from "./cluster/superseded_cluster.ts";
 import type { Dependencies } from "./dependencies.ts";
-import { type LeaderHost, START_SERVICE } from "../../core/state_machine/leader_service.ts";
+import {
+  type LeaderHost,
+  type LeaderService,
+  START_SERVICE,
+} from "../../core/state_machine/leader_service.ts";
+import type { Store } from "../../core/state_machine/store.ts";
 import { startAgendaService } from "../../stores/typed/leader/agenda_service.ts";
 import { LeaderRunner } from "./leader_runner.ts";
 import { CloneAlarm } from "./peers/clone_alarm.ts";
@@ -142,9 +147,11 @@ function createMemberParts(
   const cluster = { ...deps, ...network, members };
   const init = new Initialization({ ...withOwnSignal(cluster), done: deps.onInitialized });
   // If a single node finds its configured peers in another cluster, it stops, but only if it has
-  // never had data. The absence of keys does not prove that for a store with a SQL database.
+  // never had data. A key-value store records whether it has ever had a key, but that proves nothing
+  // about a SQL database beside it.
   const isUnusedKeyValueStore = (): boolean =>
     machine.gate.store.database === null && machine.store?.hasNeverHadKey === true;
+  // This test works for any store: the node has restored no state, and has run no command since.
   const hasNeverAppliedCommand = (): boolean =>
     machine.startPosition.index === 0 && driver()?.applyLoop.hasAppliedToMachine === false;
   const hasNeverHadData = (): boolean => isUnusedKeyValueStore() || hasNeverAppliedCommand();
@@ -165,7 +172,7 @@ interface RecoveryParts {
 }
 
 function createRecoveryParts(deps: Deps & MemberParts): RecoveryParts {
-  const { store } = deps.machine;
+  const keyValueStore = deps.machine.store;
   const history = new RecoveryHistory(deps);
   const forkRevision = (): Index => backups.schedule?.forkRevision ?? 0;
   const forkWatch = new ForkWatch({
@@ -173,7 +180,7 @@ function createRecoveryParts(deps: Deps & MemberParts): RecoveryParts {
     onSuccessor: (clusterId) => deps.superseded.successorId = clusterId,
     clustersAtDestination: () => backups.schedule?.otherClusters ?? [],
     // After a fork, this raises the revision of the keys above those of the other cluster.
-    floor: store && new RevisionFloor({ ...deps, store, forkRevision }),
+    floor: keyValueStore && new RevisionFloor({ ...deps, store: keyValueStore, forkRevision }),
   });
   const backups: BackupService = new BackupService({ ...deps, forks: forkWatch, history });
   return { history, forkWatch, backups };
@@ -215,14 +222,19 @@ function createClientParts(deps: Deps & MemberParts & RecoveryParts): ClientPart
     retire: (request) => retireNode({ ...deps, backups: deps.backups.schedule, record }, request),
     warn: (event, text) => logger.warn(text, { event }),
   });
-  const { calls, agenda } = store;
-  // Two kinds of store run a service on the leader. The SQL store (`calls`) brings its own. A typed
-  // state machine has an `agenda` of timers and side effects. The node supplies the service for
-  // that, because the application's module may bundle an older library that lacks it.
-  const startService = calls?.[START_SERVICE].bind(calls) ??
-    (agenda && ((host: LeaderHost) => startAgendaService(host, agenda)));
+  const startService = serviceStarterOf(store);
   const leaderRunner = startService && new LeaderRunner({ ...deps, access, startService }, store);
   return { accessRules, access, clientService, leaderRunner };
+}
+
+/** Returns the function that starts the store's service on the leader, or null if it has none. */
+function serviceStarterOf({ calls, agenda }: Store): ((host: LeaderHost) => LeaderService) | null {
+  // The SQL store brings its own service.
+  if (calls) return (host) => calls[START_SERVICE](host);
+  // A typed state machine has an agenda of timers and side effects. The node supplies the service
+  // for that, because the application's module may bundle an older library that lacks it.
+  if (agenda) return (host) => startAgendaService(host, agenda);
+  return null;
 }
 
 /**
@@ -273,12 +285,12 @@ interface StatusParts {
 }
 
 function createStatusParts(deps: Deps & Omit<NodeParts, keyof StatusParts>): StatusParts {
-  const { store, gate, persistent } = deps.machine;
+  const { store: keyValueStore, gate, persistent } = deps.machine;
   const readyWaiters = new ReadinessWaiters((readiness) => {
     if (readiness === "listening") return true;
     return readiness === "joined" ? deps.members.isMember : deps.requests.leader !== null;
   });
-  const usageMeter = new UsageMeter(deps, store);
+  const usageMeter = new UsageMeter(deps, keyValueStore);
   const catchUp = new CatchUp(deps);
   const acceptanceWatch = new AcceptanceWatch(deps);
   // Each source can add messages to the status, in this order. `{}` stands for an absent part.
@@ -287,7 +299,7 @@ function createStatusParts(deps: Deps & Omit<NodeParts, keyof StatusParts>): Sta
     deps.cloneAlarm,
     deps.members,
     deps.configuredPeers,
-    store === null ? {} : new QuotaWatch(deps, store),
+    keyValueStore === null ? {} : new QuotaWatch(deps, keyValueStore),
     gate.store.calls ?? {},
     deps.replacement,
     acceptanceWatch,

@@ -43,12 +43,14 @@ export function parseFollowerRead(
     !TRANSACTION_ENDS.includes(heads.at(-1)!);
   if (leavesTransactionOpen) return null;
   // A stale request must also work without a leader, so the follower at least tries it. Any other
-  // request needs the leader anyway, so the checks below forward all but the common forms of a read.
+  // read needs a ReadIndex from the leader, so forwarding it does not reduce availability. The checks
+  // below therefore accept only the common forms of a read.
   if (isStale) return { pipeline, baton };
 
   // If a node has reported a transaction as lost, the baton is no longer bound, but keeps its id.
   // The leader may still have that transaction open, and rolls it back when it receives the id.
-  if (baton.id !== NEW_BATON.id) return null;
+  const hasLostTransaction = baton.id !== NEW_BATON.id;
+  if (hasLostTransaction) return null;
   // A client can store SQL texts in its stream, to which later requests refer by number.
   const storesSqlForLater = storedTexts !== undefined && !closesStream;
   if (storesSqlForLater) return null;

@@ -117,6 +117,12 @@ export class FieldReader {
    *
    *     1,"Best of
    *     2,Single 7"
+   *
+   * That text is also valid CSV, so the decision depends on the rest of the file:
+   *
+   * - If the file has no tabs as delimiters and no bare quotes, it uses quoting: accept the record.
+   * - Otherwise, if each line of the record has the fields of a whole row: fail.
+   * - Otherwise, if a value with a line break could still contain rows: warn.
    */
   #checkJoinedRows({ record, raw }: ParsedRecord, line: number): void {
     const delimiter = this.#options.delimiters[0]!;
@@ -129,15 +135,16 @@ export class FieldReader {
     if (mayBeSeparateRows) this.#ambiguousLine ??= line;
     // A program that quotes its fields writes no bare quotes. Tabs are evidence too, because Google
     // Sheets and sqlite3 do not quote tab-separated fields.
-    const mayLackQuoting = this.#isTabSeparated || this.#hasBareQuotes;
-    if (!mayLackQuoting) return;
+    const fileMayLackQuoting = this.#isTabSeparated || this.#hasBareQuotes;
+    if (!fileMayLackQuoting) return;
     if (this.#ambiguousLine !== undefined) {
       throw csvError(this.#ambiguousLine, "A quote is ambiguous: it may join several rows", [
         LITERAL_FIX,
         "if the quotes enclose one field with several lines, add --quotes csv",
       ]);
     }
-    // Here the number of fields does not suggest separate rows, so a warning is enough.
+    // Here the number of fields does not suggest separate rows, so a warning is enough. A hidden row
+    // would leave its delimiters in the value, unless the file has only one column.
     const mayHideRows = (value: string): boolean =>
       /[\r\n]/.test(value) && (record.length === 1 || value.includes(delimiter));
     if (record.some(mayHideRows)) {
