@@ -52,6 +52,7 @@ export const SLOW_TESTS: readonly string[] = [
   "tests/server/node/storage/persistent_machine_test.ts",
   "tests/server/node/stuck_test.ts",
   "tests/server/node/version_switch_test.ts",
+  "tests/server/node/lost_log_test.ts",
   "tests/server/node/witness_test.ts",
   "tests/server/sql/hrana_routes_test.ts",
   "tests/server/sql/send_call_test.ts",

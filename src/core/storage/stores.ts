@@ -85,8 +85,10 @@ export function continuesFrom(log: Log, snapshot: SnapshotMeta): boolean {
  */
 export async function restartLog(log: Log, lastIncludedIndex: Index): Promise<void> {
   // Two steps are needed, because `truncatePrefix` keeps the entries after the prefix. A crash
-  // between the steps leaves an empty log, which the next startup resets again.
-  const steps = [log.truncateSuffix(log.firstIndex - 1)];
+  // between the steps leaves a short log, which the next startup resets again. The first step keeps
+  // entry 1, because that startup would take a log with the last index 0 for a lost one.
+  const keepsFirstEntry = log.firstIndex === 1 && log.lastIndex >= 1 && lastIncludedIndex > 1;
+  const steps = [log.truncateSuffix(keepsFirstEntry ? 1 : log.firstIndex - 1)];
   if (log.firstIndex <= lastIncludedIndex) steps.push(log.truncatePrefix(lastIncludedIndex + 1));
   assert(
     log.firstIndex === lastIncludedIndex + 1,

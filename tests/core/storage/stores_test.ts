@@ -59,6 +59,15 @@ describe("discardStaleLog", () => {
     }
   });
 
+  it("does not leave a log that looks new if it is interrupted", async () => {
+    const log = await recoveredLog(1, [1, 1]);
+    log.truncatePrefix = () => {
+      throw new RangeError("crash");
+    };
+    await assert.rejects(discardStaleLog(log, snapshotAt(9)), RangeError);
+    assert.equal(log.lastIndex, 1);
+  });
+
   it("empties a log that conflicts with the snapshot's end (bug: stale snapshot)", async () => {
     for (const terms of [[1, 1, 2, 2, 2], [1, 1, 4, 4], [1, 1, 2]]) {
       const log = await recoveredLog(1, terms);

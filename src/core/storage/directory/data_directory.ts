@@ -12,6 +12,7 @@
  *   tls_settings   only if the node last ran with TLS (tls_settings_file.ts)
  *   write_hash     only for a typed state machine; not needed to run (write_hash_file.ts)
  *   development    marks the directory of a development server (development_mode.ts)
+ *   ran_with_open_log  only if the node last ran with a custom log (lost_log.ts)
  *   lock.*         identifies the process that is using the directory
  *   newcomer       only until the cluster has assigned a node id (bootstrap_file.ts)
  *   creating       only while the directory is being created
@@ -83,6 +84,7 @@ import { readIdentity, writeIdentity } from "./identity_file.ts";
 import { BOOTSTRAP_FILE } from "./bootstrap_file.ts";
 import { MACHINE_DIRECTORY, removeTree } from "./machine_directory.ts";
 import { OwnDirectory } from "./own_directory.ts";
+import { CUSTOM_LOG_MARK } from "./own_files.ts";
 import { type ProbeDepth, probeWrites } from "./write_probe.ts";
 
 interface OpenDataDirectoryOptions {
@@ -126,7 +128,8 @@ export async function openDataDirectory(
   await inspectDirectory(runtime.files, path);
   const lock = await takeLock(runtime.files, path);
   try {
-    const { hasIdentity, mark, hasBootstrapFile } = await inspectDirectory(runtime.files, path);
+    const found = await inspectDirectory(runtime.files, path);
+    const { hasIdentity, mark, hasBootstrapFile, hadCustomLog } = found;
     // Files left by a killed process may be visible but not yet durable.
     if (!hasIdentity || mark !== null) await syncAncestors(runtime.files, path);
     await runtime.files.syncDirectory(path);
@@ -139,7 +142,7 @@ export async function openDataDirectory(
       throw new BadDataError(...recoveryInterrupted(path, identity.nodeId, identity.clusterId));
     }
     const own = new OwnDirectory(runtime, path, identity.instanceId);
-    return new DataDirectory(own, { path, lock, identity, isNew: !hasIdentity });
+    return new DataDirectory(own, { path, lock, identity, isNew: !hasIdentity, hadCustomLog });
   } catch (error) {
     await lock.release();
     throw error;
@@ -152,6 +155,12 @@ export class DataDirectory {
   readonly path: string;
   /** True if the directory was created while opening it. */
   readonly isNew: boolean;
+  /**
+   * True if the node's previous run used a custom log.
+   *
+   * @ignore
+   */
+  readonly hadCustomLog: boolean;
   readonly #ownDirectory: OwnDirectory;
   readonly #runtime: Runtime;
   readonly #lock: FileLock;
@@ -163,12 +172,19 @@ export class DataDirectory {
   /** Takes ownership of a held lock. Use {@linkcode openDataDirectory} instead. */
   constructor(
     own: OwnDirectory,
-    parts: { path: string; lock: FileLock; identity: Identity; isNew: boolean },
+    parts: {
+      path: string;
+      lock: FileLock;
+      identity: Identity;
+      isNew: boolean;
+      hadCustomLog: boolean;
+    },
   ) {
     this.#ownDirectory = own;
     this.#runtime = own.runtime;
     this.path = parts.path;
     this.isNew = parts.isNew;
+    this.hadCustomLog = parts.hadCustomLog;
     this.#isLogNew = parts.isNew;
     this.#lock = parts.lock;
     this.#identity = parts.identity;
@@ -330,7 +346,9 @@ export class DataDirectory {
 export async function inspectDirectory(
   files: FileSystem,
   path: string,
-): Promise<{ hasIdentity: boolean; mark: string | null; hasBootstrapFile: boolean }> {
+): Promise<
+  { hasIdentity: boolean; mark: string | null; hasBootstrapFile: boolean; hadCustomLog: boolean }
+> {
   const names = await files.readDirectory(path);
   const hasIdentity = names.includes("identity");
   const mark = await findUnfinishedMark(files, path, names);
@@ -339,7 +357,8 @@ export async function inspectDirectory(
   const isDataDirectory = hasIdentity || mark !== null;
   const others = isDataDirectory ? [] : await unexpectedEntries(files, path, names);
   if (others.length === 0) {
-    return { hasIdentity, mark, hasBootstrapFile: names.includes(BOOTSTRAP_FILE) };
+    const hasBootstrapFile = names.includes(BOOTSTRAP_FILE);
+    return { hasIdentity, mark, hasBootstrapFile, hadCustomLog: names.includes(CUSTOM_LOG_MARK) };
   }
   if (others.some((name) => OWN_NAMES.has(name))) {
     throw new BadDataError(

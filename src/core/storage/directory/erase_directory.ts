@@ -25,6 +25,7 @@ const ERASED_FILES: readonly string[] = [
   "state-machine",
   "tls_settings",
   "write_hash",
+  "ran_with_open_log",
   REJOINING_MARK,
 ];
 

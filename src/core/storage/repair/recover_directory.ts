@@ -74,6 +74,7 @@ import { verifyBackup } from "../snapshots/snapshot_file.ts";
 import { type SnapshotMeta, snapshotPath } from "../snapshots/snapshot_format.ts";
 import { copySnapshot, publishSnapshot } from "../snapshots/snapshot_writer.ts";
 import { checkNoGap, checkTerm, discardStaleLog } from "../stores.ts";
+import { checkLogNotLost } from "../lost_log.ts";
 
 interface RecoverOptions {
   readonly path: string;
@@ -184,6 +185,7 @@ async function verifyStoredData(runtime: Runtime, parts: OpenedStorage): Promise
     await verifyBackup(runtime, snapshotPath(path, snapshot, "snapshot"));
   }
   checkNoGap(log, snapshot);
+  await checkLogNotLost(runtime.files, parts, { isCustom: false });
   checkTerm(hardState.state, log, snapshot);
   const isStale = snapshot !== null && await discardStaleLog(log, snapshot);
   const last = isStale ? undefined : log.recovery.termRuns.at(-1);

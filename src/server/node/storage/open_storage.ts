@@ -22,6 +22,7 @@ import {
   saveTlsFlags,
 } from "../../../core/storage/directory/tls_settings_file.ts";
 import type { Log } from "../../../core/storage/log/log.ts";
+import { checkLogNotLost } from "../../../core/storage/lost_log.ts";
 import { neededVersions } from "../../../core/storage/needed_versions.ts";
 import { openSnapshotObjects } from "../../../core/storage/snapshots/object_files.ts";
 import type { SnapshotMeta } from "../../../core/storage/snapshots/snapshot_format.ts";
@@ -92,6 +93,8 @@ export async function openStorage(runtime: Runtime, options: NodeOptions): Promi
     const meta = snapshots.latest?.meta ?? null;
     checkSnapshot(directory, meta);
     checkNoGap(log, meta);
+    const isCustom = options.openLog !== undefined;
+    await checkLogNotLost(runtime.files, { directory, log, snapshot: meta }, { isCustom });
     const inLog = log.recovery.configurations.map(({ payload }) => decodeConfiguration(payload));
     const configurations = meta === null ? inLog : [meta.configuration, ...inLog];
     checkLogOwnership(directory, configurations);
