@@ -19,7 +19,8 @@ class LogWorld extends WaitingWorld {
 
   /** Runs the node, and increments a counter before and after a snapshot. Returns its value. */
   async countTwice(options: Options): Promise<number> {
-    const raft = await Raft.start(this.runtime, {
+    const raft = await Raft.start({
+      runtime: this.runtime,
       nodeId: 1,
       dataPath: "data",
       listen: { host: "n1", port: 7238 },
