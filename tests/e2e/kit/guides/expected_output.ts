@@ -29,7 +29,13 @@ export function matchesInOrder(actual: string, expected: string): boolean {
   return new RegExp(`^${pattern}$`).test(text);
 }
 
-/** The same in any order, for tables whose rows depend on which node won the election. */
+/** Removes every line that matches `optionalLine`. */
+export function withoutLine(actual: string, optionalLine: string | undefined): string {
+  if (optionalLine === undefined) return actual;
+  return actual.split("\n").filter((line) => !matchesInOrder(line, optionalLine)).join("\n");
+}
+
+/** Like {@linkcode matchesInOrder} in any order, for tables whose rows depend on the leader. */
 export function matchesInAnyOrder(actual: string, expected: string): boolean {
   const unmatched = normalizedLines(actual);
   const lines = normalizedLines(expected);

@@ -15,6 +15,7 @@
  * | `on MACHINE…` | The next `sh` block runs on each of these machines. |
  * | `file PATH [on MACHINE…]` | The next block is saved as an executable file. |
  * | `skip REASON` | The next block is not run. |
+ * | `optional LINE` | The commands of the next `console` block may also print this line. |
  * | `run [MACHINE]$ COMMAND` | A command that the reader does not see, such as a simulated fault. |
  * | `scenario NAME` | The following steps are a separate test, on new machines. |
  * | `stores STORE…` | The scenario runs once for each of `keys` (the default), `sql` and `typed`. |
@@ -41,6 +42,8 @@ export interface CommandStep {
   readonly command: string;
   /** Null if the page does not show the output. */
   readonly output: string | null;
+  /** A line that the command prints only in some runs, for example under a certain leader. */
+  readonly optionalLine?: string;
 }
 
 /** Saves a file on a machine. */
@@ -62,6 +65,7 @@ export interface Scenario {
 }
 
 const ELEMENT = /^ *<!-- test: (\w+) ?([^]*?) ?-->$|^( *)```(\w*)[^\n]*\n([^]*?)^\3```$/gm;
+const BLOCK_DIRECTIVES: readonly string[] = ["on", "file", "skip", "optional"];
 const PROMPT = /^(node\d)?\$ /;
 
 /** The number of lines in the command that starts at `lines[0]`, with continuations and input. */
@@ -101,6 +105,9 @@ function stepsOfBlock(
     return (machines.length > 0 ? machines : [WORKSTATION])
       .map((machine) => ({ kind: "file", machine, path, text }));
   }
+  if (directive?.name === "optional") {
+    return parseConsole(text).map((step) => ({ ...step, optionalLine: directive.words.join(" ") }));
+  }
   if (language === "console") return parseConsole(text);
   if (!["sh", "bash", "shell"].includes(language)) return [];
   return (directive?.words ?? [WORKSTATION])
@@ -128,7 +135,7 @@ function parseForStore(page: string, store: string): Scenario[] {
       const text = body.replace(new RegExp(`^${indent}`, "gm"), "");
       add(stepsOfBlock({ language, text }, pending));
       pending = null;
-    } else if (["on", "file", "skip"].includes(name) && words.length > 0) pending = { name, words };
+    } else if (BLOCK_DIRECTIVES.includes(name) && words.length > 0) pending = { name, words };
     else if (name === "run") add([{ ...parseConsole(rest)[0]!, output: null }]);
     else if (name === "scenario") begin(rest);
     else if (name === "stores" && areStores) declared.set(scenario, words);

@@ -13,7 +13,7 @@ import { join } from "node:path";
 import { runCommand as runOnHost } from "../../../../scripts/test_runner/run_command.ts";
 import { elapse } from "../eventually.ts";
 import { createProject } from "../installed_package.ts";
-import { matchesInAnyOrder, matchesInOrder } from "./expected_output.ts";
+import { matchesInAnyOrder, matchesInOrder, withoutLine } from "./expected_output.ts";
 import { COMMAND_LIMIT_MS, GuideMachines, isDraft } from "./guide_machines.ts";
 import { type CommandStep, type Scenario, WORKSTATION } from "./guide_page.ts";
 
@@ -41,7 +41,8 @@ async function runCommand(machines: GuideMachines, step: CommandStep, exit: numb
   const deadlineMs = performance.now() + (isDraft ? DRAFT_POLL_LIMIT_MS : COMMAND_LIMIT_MS);
   for (;;) {
     const outcome = await machines.run(machine, command, { stopsAtFailure: step.output === null });
-    const isExpected = outcome.exit === exit && (shown === null || matches(outcome.output, shown));
+    const output = withoutLine(outcome.output, step.optionalLine);
+    const isExpected = outcome.exit === exit && (shown === null || matches(output, shown));
     if (!isExpected && isPolled && performance.now() < deadlineMs) {
       await elapse(POLL_MS);
       continue;
