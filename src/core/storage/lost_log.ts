@@ -15,7 +15,7 @@ import { CUSTOM_LOG_MARK } from "./directory/own_files.ts";
 import type { SnapshotMeta } from "./snapshots/snapshot_format.ts";
 import type { RaftStorage } from "./stores.ts";
 
-interface Storage extends Pick<RaftStorage, "directory" | "log"> {
+interface Storage extends Pick<RaftStorage, "directory" | "hardState" | "log"> {
   readonly snapshot: SnapshotMeta | null;
 }
 
@@ -46,21 +46,32 @@ function checkCustomLog({ directory: { path, identity }, log, snapshot }: Storag
   throw lostLogError(path, "openLog has returned an empty log");
 }
 
-/** The default log is up to date if the custom log was only a wrapper around it. */
-function checkReturnToDefaultLog({ directory: { path, identity }, log, snapshot }: Storage): void {
-  const neededIndex = snapshot?.lastIncludedIndex ?? 1;
-  if (identity.born && log.lastIndex < neededIndex) {
-    throw lostLogError(path, "the node last ran with openLog, so the default log is outdated");
-  }
+/**
+ * The default log is up to date if the custom log was only a wrapper around it. Otherwise it has
+ * not grown, while the node has taken snapshots and entered new terms.
+ */
+function checkReturnToDefaultLog({ directory, hardState, log, snapshot }: Storage): void {
+  const { path, identity } = directory;
+  if (!identity.born) return;
+  const endsBeforeSnapshot = log.lastIndex < (snapshot?.lastIncludedIndex ?? 1);
+  const lastTerm = log.recovery.termRuns.at(-1)?.term ?? snapshot?.lastIncludedTerm ?? 0;
+  const lacksCurrentTerm = lastTerm < hardState.state.currentTerm;
+  if (!endsBeforeSnapshot && !lacksCurrentTerm) return;
+  // A wrapped log looks the same if the node has stopped during an election, or while it installed
+  // a snapshot. Only the operator can tell the difference.
+  throw lostLogError(path, "the node last ran with openLog, and the default log seems outdated", [
+    `only if openLog has returned a wrapper around the default log, delete "${path}/${CUSTOM_LOG_MARK}"`,
+  ]);
 }
 
-function lostLogError(path: string, reason: string): BadDataError {
+function lostLogError(path: string, reason: string, moreFixes: string[] = []): BadDataError {
   return new BadDataError(
     `Cannot use "${path}" without its previous log: ${reason}`,
     [
       "start the node with its previous log: an in-memory log is lost when its process exits",
       "after a recovery, or a restore with archived changes, that is the default log: omit openLog",
       "if that log is lost, or to change the storage, replace the node or restore a backup",
+      ...moreFixes,
     ],
   );
 }

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { KeyValueClient, MemoryLog, Raft, silentLogger } from "../../../mod.ts";
+import { syncLog } from "../../../src/core/storage/log/log.ts";
 import { recoverDirectory } from "../../../src/core/storage/repair/recover_directory.ts";
 import { restoreDirectory } from "../../../src/core/storage/repair/restore_directory.ts";
 import type { NodeOptions } from "../../../src/server/node/options/node_options.ts";
@@ -18,7 +19,7 @@ class LogWorld extends WaitingWorld {
   }
 
   /** Runs the node, and increments a counter before and after a snapshot. Returns its value. */
-  async countTwice(options: Options): Promise<number> {
+  async countTwice(options: Options, { takesSnapshot = true } = {}): Promise<number> {
     const raft = await Raft.start({
       runtime: this.runtime,
       nodeId: 1,
@@ -31,7 +32,7 @@ class LogWorld extends WaitingWorld {
     await raft.ready("leader");
     const keys = new KeyValueClient(raft);
     await keys.increment("n");
-    await raft.triggerSnapshot();
+    if (takesSnapshot) await raft.triggerSnapshot();
     const { value } = await keys.increment("n");
     await raft.stop();
     return Number(value);
@@ -54,6 +55,34 @@ describe("a node with a snapshot", () => {
     await world.result(world.countTwice(world.newLog()));
     const recovery = recoverDirectory(world.runtime, { path: "data", nodeId: 1, confirm: "" });
     await assert.rejects(world.result(recovery), { code: "bad_data" });
+  });
+
+  it("refuses to return to a default log that was copied into a custom one", async () => {
+    const world = new LogWorld(1);
+    await world.result(world.countTwice({}));
+    const openLog: Options["openLog"] = async (directory) => {
+      const original = await directory.openLog();
+      const copy = new MemoryLog({ clock: world.runtime.clock });
+      const range = { firstIndex: 1, lastIndex: original.lastIndex, bytesMax: 1 << 20 };
+      copy.append(await original.read(range));
+      await syncLog(copy);
+      await original.close();
+      return copy.crash();
+    };
+    assert.equal(await world.result(world.countTwice({ openLog }, { takesSnapshot: false })), 4);
+    await assert.rejects(world.result(world.countTwice({})), { code: "bad_data" });
+  });
+
+  it("refuses the unused default log after a recovery has moved it to the snapshot", async () => {
+    const world = new LogWorld(1);
+    const custom = world.newLog();
+    await world.result(world.countTwice(custom));
+    // Older releases do not write this marker.
+    await world.result(world.runtime.files.remove("data/ran_with_open_log"));
+    const unconfirmed = recoverDirectory(world.runtime, { path: "data", nodeId: 1, confirm: "" });
+    await assert.rejects(world.result(unconfirmed), { code: "refused" });
+    assert.equal(await world.result(world.countTwice(custom, { takesSnapshot: false })), 4);
+    await assert.rejects(world.result(world.countTwice({})), { code: "bad_data" });
   });
 
   it("starts after a wrapper around the default log was removed", async () => {

@@ -94,7 +94,8 @@ export async function openStorage(runtime: Runtime, options: NodeOptions): Promi
     checkSnapshot(directory, meta);
     checkNoGap(log, meta);
     const isCustom = options.openLog !== undefined;
-    await checkLogNotLost(runtime.files, { directory, log, snapshot: meta }, { isCustom });
+    const stored = { directory, hardState, log, snapshot: meta };
+    await checkLogNotLost(runtime.files, stored, { isCustom });
     const inLog = log.recovery.configurations.map(({ payload }) => decodeConfiguration(payload));
     const configurations = meta === null ? inLog : [meta.configuration, ...inLog];
     checkLogOwnership(directory, configurations);
