@@ -86,7 +86,7 @@ function workNotes({ total, pause, droppedCount }: WorkPage): string[] {
   if (pauseText) notes.push(`In the whole cluster, ${pauseText}.`);
   // The state machine keeps a limited number of failed items, and drops the oldest ones.
   if (droppedCount) {
-    notes.push(`The full list has dropped ${counted(droppedCount, "failed item")}.`);
+    notes.push(`Dropped ${counted(droppedCount, "failed item")}, because the list was full.`);
   }
   return notes;
 }

@@ -19,7 +19,10 @@ import { decodeFailure } from "./sql_call.ts";
 
 export interface Stamp {
   readonly epoch: string;
-  /** The attempt cannot be part of a change to an earlier version. */
+  /**
+   * The database version when the leader issued the ticket. The attempt was sent later, so the
+   * search for its outcome can ignore all earlier commits.
+   */
   readonly version: number;
   readonly id: string;
 }
@@ -67,12 +70,19 @@ export function encodeTicket(epoch: string, version: number): string {
  */
 export function needsStamp(call: Uint8Array): boolean {
   if (call[skipWhitespace(call)] !== OPEN_BRACE) return false;
-  // The leader must not mistake a field of the client for the sender's stamp or question.
-  return hasTextAt(call, 0, CALL_START) || hasTextAt(call, 0, QUESTION_START) ||
-    !hasOnlySelects(call);
+  // The client's own JSON may start with "stamp" or "outcome_of". The leader recognizes these only
+  // as the first field, so a real stamp in front makes it ignore the client's field.
+  const startsWithReservedField = hasTextAt(call, 0, CALL_START) ||
+    hasTextAt(call, 0, QUESTION_START);
+  return startsWithReservedField || !hasOnlySelects(call);
 }
 
-/** `needsStamp` must be true for the call. */
+/**
+ * Inserts the stamp as the first field. `needsStamp` must be true for the call.
+ *
+ *     before: {"requests":[]}
+ *     after:  {"stamp":"<stamp>","requests":[]}
+ */
 export function addStamp(call: Uint8Array, stamp: string): Uint8Array {
   const stamped = new Uint8Array(STAMP_BYTES + call.length);
   stamped.set(call, STAMP_BYTES);
@@ -137,9 +147,7 @@ function hasTextAt(bytes: Uint8Array, start: number, text: string): boolean {
   return true;
 }
 
-/**
- * Returns the offset of the first other byte. For a blank call it is -1, where no brace is found.
- */
+/** Returns the offset of the first byte that is not whitespace, or -1 if there is none. */
 function skipWhitespace(call: Uint8Array): number {
   return call[0] === OPEN_BRACE ? 0 : call.findIndex((byte) => !WHITESPACE.includes(byte));
 }
