@@ -14,6 +14,29 @@ describe("restarts of a typed state machine in the simulator", () => {
       runWitnessEdit(seed, deployment));
   }
 
+  for (const position of ["ends at", "contains"]) {
+    it(`reject a replay that lacks the writes of a range that ${position} the record`, async () => {
+      const world = new TypedWorld();
+      await world.formWithWitness(TYPED);
+      await world.command("count");
+      // Node 1 starts a second range. The faulty replay will have the last hash of the first one.
+      for (const id of [2, 1]) await world.exec(`transfer ${id}`);
+      await world.command("store");
+      world.kill(2);
+      if (position === "contains") await world.command("count");
+      const withoutWrites = typedMachine(() => {
+        throw new Error("faulty handler");
+      });
+      await world.deployAll(withoutWrites, [2]);
+      // A node that resumes by mistake halts again on the second range, but with another message.
+      const [finding] = await world.findings("stuck");
+      assert.match(finding!.message, /than this node had before its restart/);
+      assert.ok(await world.valuesAt(2) instanceof Error);
+      await world.deployAll(typedMachine(), [2]);
+      for (const id of [1, 2]) assert.deepEqual(await world.valuesAt(id), [1]);
+    });
+  }
+
   /** Node 2 runs edited code alone, and takes a snapshot in each round. Then node 1 returns. */
   async function afterLoneSnapshots(rounds: number): Promise<TypedWorld> {
     const world = new TypedWorld();

@@ -208,6 +208,7 @@ export class LeaderRecords {
         // call.
         this.#postponed = { peer: from, range };
         ranges.unshift(range);
+        // The peer may already have caught up through a snapshot, so check for that at once.
         return this.#reportIfReplaced();
       }
       // Only the first differing range matters, because the later ones inherit its difference.
@@ -264,8 +265,10 @@ export class LeaderRecords {
   }
 
   /**
-   * The replay and the first run disagree. This is true if the first run was the wrong one: this
-   * node was a follower when they began to differ, and the replay has the hash of the leader.
+   * Returns true if the replay is proven correct although it differs from the first run: this node
+   * was a follower when they began to differ, and the replay has the hash of the leader.
+   *
+   * `ledRanges` has the first run's hashes, `#hashAt` the replay's, and `#received` the peer's.
    */
   get #isReplayConfirmed(): boolean {
     // The first range that this node led in its first run, and for which the replay has another
@@ -279,9 +282,15 @@ export class LeaderRecords {
     // The earliest entry at which the replay is known to differ from the first run.
     const index = changedRange?.firstIndex ?? this.#replayCheck.dueIndex;
     const hash = this.#hashAt(index);
+    // Only the peer's latest range up to `index` counts. An older one would also match a faulty
+    // replay that has written nothing since the end of that range.
+    const range = this.#received.ranges.findLast(({ firstIndex }) => firstIndex <= index);
+    if (range === undefined) return false;
+    if (range.firstIndex === index && range.firstHash === hash) return true;
     // The peer's range need not end exactly at `index`, because an entry without writes, such as
-    // the no-op of a new leader, leaves the hash unchanged.
-    return this.#received.ranges.some((one) => one.firstIndex <= index && one.lastHash === hash);
+    // the no-op of a new leader, leaves the hash unchanged. If the range has writes after `index`,
+    // this node waits for the peer to send a range that is cut off there (`sendTo`).
+    return range.lastHash === hash;
   }
 
   /**
