@@ -219,7 +219,7 @@ export class LiveFanOut<Query extends SharedQuery> {
 
   #resumeBackpressuredGroups(clock: WatchHost["clock"]): void {
     const nowMs = clock.nowMs();
-    if (nowMs < this.#nextBackpressureCheckMs || this.#groupsToSend.size > 0) return;
+    if (nowMs < this.#nextBackpressureCheckMs) return;
     for (const [reader, groups] of this.#backpressuredGroups) {
       if (!reader.takesMore) continue;
       this.#backpressuredGroups.delete(reader);
