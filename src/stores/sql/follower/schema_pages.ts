@@ -43,9 +43,10 @@ const COLUMNS_BEFORE_ROOT = 3;
 /**
  * Recognizes the schema row of a cached table. A record stores its values without separators, so
  * the type `table` and the name `sqlite_stat1` appear as one word. The second alternative is a part
- * of the `CREATE TABLE` text with which FTS5 creates its table of settings.
+ * of the `CREATE TABLE` text with which FTS5 creates its table of settings. Renaming the table
+ * changes the single quotes around its name to double quotes.
  */
-const CACHED_TABLE = /^tablesqlite_stat1|_config'\(k PRIMARY KEY, v\)/;
+const CACHED_TABLE = /^tablesqlite_stat1|_config['"]\(k PRIMARY KEY, v\)/;
 
 const decoder = new TextDecoder();
 

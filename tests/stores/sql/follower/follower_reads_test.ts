@@ -46,6 +46,24 @@ describe("a follower", () => {
   );
 
   it(
+    "notices imported settings of a renamed FTS5 table",
+    options,
+    () =>
+      new LoneFollower().use(async (follower) => {
+        const query = "SELECT CAST(rank * 1e9 AS INTEGER) FROM b('word')";
+        for (const weight of [1, 9]) {
+          const expected = follower.commit(
+            `CREATE VIRTUAL TABLE a USING fts5 (text); ALTER TABLE a RENAME TO b;
+          INSERT INTO b VALUES ('word');
+          INSERT INTO b (b, rank) VALUES ('rank', 'bm25(${weight})')`,
+            { isImport: true, query },
+          );
+          assert.equal(await follower.answer(query), expected);
+        }
+      }),
+  );
+
+  it(
     "reads its saved state after a crash has torn its files",
     options,
     () =>
