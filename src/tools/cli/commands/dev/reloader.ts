@@ -47,6 +47,8 @@ export class Reloader {
   #loading: NodeProcess | null = null;
   /** True after the first successful start of a node. */
   #hasStarted = false;
+  /** True until `onNewCluster` has succeeded for the current cluster. */
+  #isClusterNew = true;
   /**
    * Remembers `raft dev --reset` until the first start. If the code does not load at first, the
    * reset must still happen after the user has corrected it.
@@ -101,23 +103,34 @@ export class Reloader {
     if (next === null) return;
     const previous = this.#serving;
     await this.#switchTo(next, reset);
+    this.#hasStarted = true;
     const tookMs = Math.round(host.nowMs() - startMs);
     const done = previous ? `Reloaded ${file} in ${tookMs} ms` : `Serving ${file} at ${listen}`;
     info(reset ? `${done}, with the initial state` : done);
-    if (reset || !this.#hasStarted) await this.#options.onNewCluster();
-    this.#hasStarted = true;
+    await this.#announceNewCluster();
+  }
+
+  async #announceNewCluster(): Promise<void> {
+    if (this.#isClusterNew) await this.#options.onNewCluster();
+    this.#isClusterNew = false;
   }
 
   /** The previous process lives until the next node has started, so that it can take over again. */
   async #switchTo(next: NodeProcess, reset: boolean): Promise<void> {
-    const { runtime, settings } = this.#options;
+    const { info, runtime, settings } = this.#options;
     const previous = this.#serving;
+    let wasReset = false;
     try {
       await this.#stopNode();
-      if (reset) await resetDevelopmentDirectory(runtime, settings.dataPath);
+      if (reset) {
+        await resetDevelopmentDirectory(runtime, settings.dataPath);
+        this.#isClusterNew = true;
+        wasReset = true;
+      }
       await next.request({ action: "start" });
     } catch (error) {
       await next.kill();
+      if (wasReset && this.#hasStarted) info("The state was deleted.");
       if (previous !== null) await this.#startAgain(previous);
       throw error;
     }
@@ -134,6 +147,8 @@ export class Reloader {
       return await previous.kill();
     }
     this.#options.info("The previous code keeps serving.");
+    // A rejection here would hide the error of the new code.
+    await this.#announceNewCluster().catch((error) => this.report(error));
   }
 
   showState(field: string | undefined): Promise<void> {
