@@ -1,5 +1,4 @@
 import assert from "node:assert/strict";
-import { PassThrough } from "node:stream";
 import { describe, it } from "node:test";
 import type { HostProcess } from "../../../../src/base/runtime/process.ts";
 import { Raft, silentLogger } from "../../../../mod.ts";
@@ -44,14 +43,30 @@ class DevWorld extends WaitingWorld {
   }
 
   #startHelper() {
-    const replies = new PassThrough();
+    // A stream would wait for the real event loop, which the simulated time does not wait for.
+    const replies: string[] = [];
+    let isKilled = false;
+    let wake = (): void => {};
+    const nextEvent = () => new Promise<void>((resolve) => wake = resolve);
+    async function* chunks() {
+      for (;;) {
+        if (isKilled) return;
+        if (replies.length === 0) await nextEvent();
+        else yield new TextEncoder().encode(replies.shift());
+      }
+    }
+    const kill = (): void => {
+      isKilled = true;
+      wake();
+    };
     const write = (line: string): void => {
       const fails = JSON.parse(line).action === "start" && this.startsToFail-- > 0;
       const reply = fails ? { error: { message: "no start" } } : { files: [] };
-      replies.write(`${JSON.stringify(reply)}\n`);
+      replies.push(`${JSON.stringify(reply)}\n`);
+      wake();
     };
-    const pipe = { write, chunks: () => replies, close: () => {} };
-    return { pipe, kill: () => replies.end(), ended: Promise.resolve() };
+    const pipe = { write, chunks, close: () => {} };
+    return { pipe, kill, ended: Promise.resolve() };
   }
 }
 
