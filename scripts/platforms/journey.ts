@@ -32,8 +32,6 @@ const STEP_TIMEOUT_MS = 15 * 60_000;
 const UNCOMMITTED_WAIT_MS = 5_000;
 const WAIT = "5m";
 const NOTES = "SELECT group_concat(body) FROM all_notes";
-/** qemu must translate all generated code again, which can cause timeouts on a busy machine. */
-const WITHOUT_JIT = { "BUN_JSC_useBaselineJIT": "0", "BUN_JSC_useDFGJIT": "0" };
 
 const binary = resolve(values.binary);
 const folder = mkdtempSync(join(tmpdir(), "raft-journey-"));
@@ -44,7 +42,6 @@ const apiOf = (id: number): string => `127.0.0.1:${apiPorts[id - 1]}`;
 const variables = {
   RAFT_ENDPOINTS: IDS.map(addressOf).join(","),
   RAFT_TIMEOUT: WAIT,
-  ...values.slow && WITHOUT_JIT,
 };
 const raft = new Executable({ binary, usesWine: values.wine, folder, variables });
 const pathOf = (name: string): string => raft.path(join(folder, name));
