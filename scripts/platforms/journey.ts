@@ -6,7 +6,7 @@
  *
  *   --binary  the executable (default: the one that npm run build creates)
  *   --wine    run it with the program in the variable WINE
- *   --slow    use longer timeouts and no JIT compiler, for an emulated processor
+ *   --slow    use longer timeouts, for an emulated processor
  */
 import assert from "node:assert/strict";
 import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
