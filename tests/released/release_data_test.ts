@@ -4,8 +4,9 @@ import { cpSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { describe, it } from "node:test";
 import { fileURLToPath } from "node:url";
-import { Raft, restoreBackup, type RestoreBackupOptions } from "raft";
+import { Raft, type RaftOptions, restoreBackup, type RestoreBackupOptions } from "raft";
 import { sqlStore } from "raft/sql";
+import { SqliteFile, SqliteLog } from "../../examples/sqlite_storage/storage.ts";
 import { temporaryFolder } from "../kit/temporary_folder.ts";
 import { S3Mock } from "../server/backup/s3_mock.ts";
 import { skip } from "../stores/sql/sqlite/child_kit.ts";
@@ -25,6 +26,7 @@ async function withNode(
     stateMachine?: ReturnType<typeof sqlStore>;
     holdFormat?: boolean;
     pauseEffects?: boolean;
+    openLog?: RaftOptions["openLog"];
     without?: string;
   },
   body: (raft: Raft) => Promise<void>,
@@ -131,9 +133,29 @@ function testRelease(release: string): void {
   }
 }
 
-for (const release of ["0.4.0", "0.5.0", "0.6.0"]) {
+for (const release of ["0.4.0", "0.5.0", "0.6.0", "0.7.0"]) {
   describe(`the stored data of release ${release}`, () => testRelease(release));
 }
+
+describe("the nodes of release 0.7.0 that ran with openLog", () => {
+  const expectKeys = (name: string, options: Pick<RaftOptions, "openLog">) =>
+    withNode(`release-0.7.0/${name}`, options, async (raft) => {
+      assert.deepEqual(await dumpKeys(raft), expectedOf(`release-0.7.0/${name}`));
+    });
+
+  it("have all keys in a wrapped default log, with and without the wrapper", async () => {
+    await expectKeys("wrapped_log", { openLog: (directory) => directory.openLog() });
+    await expectKeys("wrapped_log", {});
+  });
+
+  it("have all keys in a custom log", () =>
+    expectKeys("custom_log", {
+      openLog: async ({ path }) => new SqliteLog(await SqliteFile.open(`${path}/log.db`)),
+    }));
+
+  it("refuse the unused default log", () =>
+    assert.rejects(expectKeys("custom_log", {}), { code: "bad_data" }));
+});
 
 function testArchive(release: string): void {
   const name = `release-${release}/sql_backup`;
@@ -169,6 +191,6 @@ function testArchive(release: string): void {
   });
 }
 
-for (const release of ["0.5.0", "0.6.0"]) {
+for (const release of ["0.5.0", "0.6.0", "0.7.0"]) {
   describe(`the archive of release ${release}`, () => testArchive(release));
 }
