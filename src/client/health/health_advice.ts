@@ -6,6 +6,7 @@
 import { shellQuote } from "../../base/advice.ts";
 import { formatNodeIds } from "../../base/counted.ts";
 import type { Address, NodeId } from "../../base/types.ts";
+import { COPY_SETTINGS_FIX } from "../../base/new_server_advice.ts";
 import type { HealthAction } from "../../core/wire/messages/health_verdict.ts";
 import type { NoteCode } from "../../core/wire/messages/note_codes.ts";
 import { action, asAlternatives } from "./finding.ts";
@@ -55,6 +56,12 @@ export function replaceAction(id: NodeId, kind: "voter" | "witness" | "learner")
     `only if node ${id} has permanently lost its disk, ${step}`,
     command,
   );
+}
+
+/** Appends a step of its own if one of the actions starts a new server. */
+export function withSettingsAction(actions: readonly HealthAction[]): readonly HealthAction[] {
+  const replacesServer = actions.some(({ command }) => command?.startsWith("raft member replace"));
+  return replacesServer ? [...actions, action("check_backups", COPY_SETTINGS_FIX)] : actions;
 }
 
 /** For a failed voter of a cluster that has enough voters without it. */

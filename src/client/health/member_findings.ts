@@ -16,6 +16,7 @@ import {
   replaceAction,
   startAction,
   undrainAction,
+  withSettingsAction,
 } from "./health_advice.ts";
 import {
   type AssessedState,
@@ -160,9 +161,10 @@ function unreachableFinding(member: MemberState, state: AssessedState): HealthFi
     : action("check_node", `check that node ${id} is running, and check the network to it`);
   // Another member runs at the address, so this one cannot be started there.
   const isOccupied = failure?.code === "address_reused";
+  const choices = [...isOccupied ? [] : [first], ...replacementActions(member, state)];
   return finding(isDown ? "member_down" : "member_unreachable", message, {
     nodes: [id],
-    actions: asAlternatives([...isOccupied ? [] : [first], ...replacementActions(member, state)]),
+    actions: withSettingsAction(asAlternatives(choices)),
   });
 }
 

@@ -214,6 +214,7 @@ describe("the health verdict", () => {
 
   it("offers to replace a member only if the leader cannot reach it either", () => {
     assert.ok(actionsOf(survey({ unreachable: [3] })).includes("replace_member"));
+    assert.ok(actionsOf(survey({ unreachable: [3] })).includes("check_backups"));
     assert.ok(!actionsOf(survey({ hidden: [3] })).includes("replace_member"));
     assert.ok(!actionsOf(survey({ hidden: [1], unreachable: [3] })).includes("replace_member"));
   });

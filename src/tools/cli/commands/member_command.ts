@@ -33,6 +33,7 @@ import { type CommandContext, declareCommand } from "../command.ts";
 import { commandHint } from "../line/suggested_command.ts";
 import { alignColumns } from "../format/style.ts";
 import { withSqlStore, withTlsFlags } from "../../../base/tls_advice.ts";
+import { COPY_SETTINGS_FIX } from "../../../base/new_server_advice.ts";
 
 const COLUMNS = ["id", "address", "voter"];
 
@@ -63,6 +64,11 @@ function startCommand(
     (clusterName === CLUSTER_DEFAULT ? "" : ` --cluster ${clusterName}`);
   const command = runsSql ? withSqlStore(plain) : plain;
   return context.connection.tls === undefined ? command : withTlsFlags(command);
+}
+
+function startNotes(command: string, isWitness: boolean): string[] {
+  const start = `next, run this on the new node's machine:\n  ${command}`;
+  return isWitness ? [start] : [start, COPY_SETTINGS_FIX];
 }
 
 export const memberLs = declareCommand({
@@ -164,7 +170,7 @@ export const memberAdd = declareCommand({
       text: known === undefined
         ? `node ${id} at ${address} is ${witness ? WITNESS_NOW : `now a learner${becomes}`}`
         : `node ${id} at ${address} is already a member`,
-      notes: known === undefined ? [`next, run this on the new node's machine:\n  ${next}`] : [],
+      notes: known === undefined ? startNotes(next, witness) : [],
     };
   },
 });
@@ -305,7 +311,7 @@ export const memberReplace = declareCommand({
       ],
       notes: [
         ...isWitness ? [] : witnessNotes(membership, old),
-        `next, run this on the new node's machine:\n  ${next}`,
+        ...startNotes(next, isWitness),
       ],
     };
   },

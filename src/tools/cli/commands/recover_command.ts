@@ -39,6 +39,7 @@ import { readMachinePath } from "./start/user_machine.ts";
 import { cliText, tlsFlagsFor } from "../../../base/advice.ts";
 import { flagsText, isRescueCopy, rescueCopyFlags, storeFlags } from "../../../base/tls_advice.ts";
 import type { NodeId } from "../../../base/types.ts";
+import { COPY_SETTINGS_FIX } from "../../../base/new_server_advice.ts";
 import { saveCopySteps } from "../../../client/administration/snapshot_advice.ts";
 import { readTlsFlags } from "../../../core/storage/directory/tls_settings_file.ts";
 
@@ -333,6 +334,7 @@ function describeRecovery(
     "then, on other machines, with empty data directories: " +
     `raft start --id N --cluster ${clusterName} --join HOST:PORT --listen HOST:PORT` +
     flagsText(tlsFlagsFor("N", flags)),
+    COPY_SETTINGS_FIX,
     `if the nodes run with --find instead: ${SAME_COMMAND} on every machine; the other machines ` +
     "need empty data directories",
   ];

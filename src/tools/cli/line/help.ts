@@ -250,7 +250,8 @@ const recoverSteps: Rows = [
   [
     "7 add nodes",
     "On each other machine, run raft start --id M --join HOST:PORT with an empty data " +
-    "directory. Then check the result: raft wait healthy --voters 3",
+    "directory. Copy the cluster's API and backup settings, such as --api and --backup, to each " +
+    "server. Then check the result: raft wait healthy --voters 3",
   ],
 ];
 

@@ -8,6 +8,7 @@ import {
   UnknownOutcomeError,
   UnreachableError,
 } from "../../../../src/base/errors.ts";
+import { COPY_SETTINGS_FIX } from "../../../../src/base/new_server_advice.ts";
 import { FakeCluster, membershipOf } from "../fake_cluster.ts";
 import { memberOf, statusOf } from "../fake_status.ts";
 import type { Ran } from "../run_line.ts";
@@ -183,6 +184,14 @@ describe("raft member promote, demote, remove, replace and set", () => {
       "127.0.0.1:7238,127.0.0.1:7258";
     assert.equal(document.next, expected);
     assert.deepEqual([document.removed, document.id], [2, 4]);
+  });
+
+  it("remind the operator of the settings of a new server, but not of a witness", async () => {
+    const cases = { "replace 2 4": true, "add 4": true, "add --witness 4": false };
+    for (const [words, isReminded] of Object.entries(cases)) {
+      const { exit, errors } = await runVirtualLine(`member ${words} 127.0.0.1:7268`);
+      assert.deepEqual([exit, errors.split("\n").includes(COPY_SETTINGS_FIX)], [0, isReminded]);
+    }
   });
 
   it("exit with code 3 for a non-member, without sending a change", async () => {

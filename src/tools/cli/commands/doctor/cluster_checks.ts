@@ -32,6 +32,7 @@ import { denialAdvice } from "../../errors/denial_advice.ts";
 import { ExitCode } from "../../errors/exit_codes.ts";
 import { explainNoResponse } from "../../errors/unanswered.ts";
 import { type CheckResult, ok, problem, warning } from "../checks/check.ts";
+import { checkBackupSettings } from "./backup_checks.ts";
 import { checkHostNames } from "./name_checks.ts";
 import { checkWitness } from "./witness_checks.ts";
 
@@ -94,6 +95,7 @@ export async function checkCluster(
     ...checkStuckEntries(view, verdict),
     checkLogTime(probes),
     ...checkClocks(probes),
+    ...checkBackupSettings(probes.map(({ status }) => status)),
     ...checkDrained(verdict),
     ...checkWitness(view, verdict),
     checkQuorum(view, verdict),

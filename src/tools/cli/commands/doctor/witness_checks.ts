@@ -10,6 +10,7 @@ import { actionText } from "../../../../client/health/verdict_text.ts";
 import { formatDuration } from "../../../../core/config/units.ts";
 import { counted, formatNodeIds } from "../../../../base/counted.ts";
 import type { Address } from "../../../../base/types.ts";
+import { COPY_SETTINGS_FIX } from "../../../../base/new_server_advice.ts";
 import type { HealthVerdict } from "../../../../core/wire/messages/health_verdict.ts";
 import type { NodeStatus } from "../../../../core/wire/messages/node_status.ts";
 import type { ClusterView } from "../../cluster/cluster_view.ts";
@@ -71,6 +72,9 @@ function checkVote({ voterCount: count, witness, drained }: ClusterView): CheckR
     `node ${id} has no vote, because the number of voting servers is odd: ${votersText}` +
     (count === 1 ? ", so there is only one copy of the data" : "");
   return [
-    warning(NAME, message, [`add a server, or remove the witness: raft member remove ${id}`]),
+    warning(NAME, message, [
+      `add a server, or remove the witness: raft member remove ${id}`,
+      COPY_SETTINGS_FIX,
+    ]),
   ];
 }

@@ -9,6 +9,7 @@ import { formatSize } from "../../../../core/config/units.ts";
 import { UsageError } from "../../../../core/config/usage_error.ts";
 import { counted } from "../../../../base/counted.ts";
 import type { Runtime } from "../../../../base/runtime/runtime.ts";
+import { withSettingsReminder } from "../../../../base/new_server_advice.ts";
 import {
   findSnapshots,
   readDirectoryIdentity,
@@ -178,7 +179,7 @@ export const logVerify = declareCommand({
       document: verificationFields(report),
       text: lines,
       exit: isGood ? ExitCode.ok : ExitCode.badData,
-      notes: directoryAdvice(report, directory).map((step) => `fix: ${step}`),
+      notes: withSettingsReminder(directoryAdvice(report, directory)).map((step) => `fix: ${step}`),
     };
   },
 });

@@ -11,6 +11,7 @@ import type { FileSystem } from "../../../../base/runtime/runtime.ts";
 import { isRootOwned } from "../../../../core/storage/directory/foreign_files.ts";
 import type { RestoredDirectory } from "../../../../core/storage/repair/restore_directory.ts";
 import { MachineKind, machineVersionOf, type NodeId } from "../../../../base/types.ts";
+import { COPY_SETTINGS_FIX } from "../../../../base/new_server_advice.ts";
 import { shellPath } from "../../bytes_text.ts";
 import type { JsonObject } from "../../format/json.ts";
 import { machineVersionText } from "../log/command_decoding.ts";
@@ -62,6 +63,7 @@ export async function restoredResult(
       `next: raft start --id ${id} --data ${shellPath(data)}${name} --listen HOST:PORT${flag}`,
       "then, on other machines, with empty directories: " +
       `raft start --id N --cluster ${clusterName} --join HOST:PORT --listen HOST:PORT${flag}`,
+      COPY_SETTINGS_FIX,
     ],
     notes: await isRootOwned(files, data) ? [rootOwnerNote(data)] : [],
   };

@@ -44,6 +44,28 @@ describe("raft doctor", () => {
     assert.deepEqual(new Set(Object.values(statuses)), new Set(["ok"]));
   });
 
+  it("warns if only some servers have backups or the archive", async () => {
+    const backup = { ageMs: 0, everyMs: 60_000 };
+    const full = { backup, archive: { enabled: true } };
+    const cases = [
+      [full, []],
+      [{ archive: { enabled: false } }, ["backups"]],
+      [{ backup, archive: { enabled: false } }, ["archive"]],
+      // A witness, or a server of an older release.
+      [{}, []],
+    ] as const;
+    const members = [memberOf(1), memberOf(2)];
+    for (const [settings, expected] of cases) {
+      const cluster = clusterOf(
+        statusOf({ nodeId: 1, role: "leader", members, ...full }),
+        statusOf({ nodeId: 2, role: "follower", members, ...settings }),
+      );
+      const { exit, statuses, text } = await examine([], { cluster });
+      assert.deepEqual(Object.keys(statuses).filter((name) => statuses[name] !== "ok"), expected);
+      assert.deepEqual([exit, JSON.parse(text).health.status], [0, "healthy"]);
+    }
+  });
+
   it("reports two clusters as a problem with a fix, but passes the quorum check", async () => {
     const notes = ["two clusters: a and b", "two clusters, fix: leave it out"];
     const cluster = clusterOf(

@@ -32,6 +32,7 @@ describe("the start command that is suggested for a removed node", () => {
       assert.equal(exit, ExitCode.denied, errors);
       assert.match(errors, /raft start .*--join/);
       assert.equal(/raft start .*--store sql/.test(errors), isSql, errors);
+      assert.match(errors, /--api and --backup/);
     });
 
     it(`${title} in raft doctor`, async () => {
@@ -39,6 +40,7 @@ describe("the start command that is suggested for a removed node", () => {
       const { output } = await world.outcome(world.start("doctor --data data", world.beside(2)));
       assert.match(output, /raft start .*--join/);
       assert.equal(/raft start .*--store sql/.test(output), isSql, output);
+      assert.match(output, /--api and --backup/);
     });
   }
 });
