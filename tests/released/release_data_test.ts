@@ -26,7 +26,7 @@ async function withNode(
     stateMachine?: ReturnType<typeof sqlStore>;
     holdFormat?: boolean;
     pauseEffects?: boolean;
-    openLog?: RaftOptions["openLog"];
+    openLog?: NonNullable<RaftOptions["openLog"]>;
     without?: string;
   },
   body: (raft: Raft) => Promise<void>,
