@@ -6,14 +6,19 @@
  * drop the later writes. The default log reports its missing files, but a custom log usually creates
  * them again.
  *
+ * After a clean stop, the check is exact: the log must have the entry that the stop has recorded
+ * (stop_record.ts). After a crash, the check can only look for signs of an outdated log.
+ *
  * @module
  */
 import { BadDataError } from "../../base/errors.ts";
 import type { FileSystem } from "../../base/runtime/runtime.ts";
 import { createMarkerFile, removeMarkerFile } from "./directory/directory_steps.ts";
 import { CUSTOM_LOG_MARK } from "./directory/own_files.ts";
+import { MemoryLog } from "./log/memory_log.ts";
 import type { SnapshotMeta } from "./snapshots/snapshot_format.ts";
-import type { RaftStorage } from "./stores.ts";
+import { clearStopRecord, readStopRecord, type StopRecord } from "./stop_record.ts";
+import { type RaftStorage, termAt } from "./stores.ts";
 
 interface Storage extends Pick<RaftStorage, "directory" | "hardState" | "log"> {
   readonly snapshot: SnapshotMeta | null;
@@ -26,38 +31,60 @@ export async function checkLogNotLost(
   { isCustom }: { readonly isCustom: boolean },
 ): Promise<void> {
   const { path, hadCustomLog } = storage.directory;
+  const record = hadCustomLog ? await readStopRecord(files, path) : null;
+  // Another term means that an older release has run since, and has left the record in place.
+  const lastStop = record?.currentTerm === storage.hardState.state.currentTerm ? record : null;
   if (isCustom) {
-    checkCustomLog(storage);
+    checkCustomLog(storage, lastStop);
     if (!hadCustomLog) await createMarkerFile(files, path, CUSTOM_LOG_MARK);
+    if (record !== null) await clearStopRecord(files, path);
   } else if (hadCustomLog) {
-    checkReturnToDefaultLog(storage);
+    checkReturnToDefaultLog(storage, lastStop);
     await removeMarkerFile(files, path, CUSTOM_LOG_MARK);
   }
 }
 
-/** Only a new log has the last index 0. No truncation returns a member's log to that state. */
-function checkCustomLog({ directory: { path, identity }, log, snapshot }: Storage): void {
+/** By the Log Matching Property (§5.3), a log that has this entry also has all earlier ones. */
+function hasLastEntry({ log, snapshot }: Storage, { lastIndex, lastTerm }: StopRecord): boolean {
+  if (lastIndex <= (snapshot?.lastIncludedIndex ?? 0)) return true;
+  return lastIndex <= log.lastIndex && termAt(log, lastIndex) === lastTerm;
+}
+
+function checkCustomLog(storage: Storage, lastStop: StopRecord | null): void {
+  const { directory: { path, identity }, log } = storage;
   const isMember = identity.born;
-  if (!isMember || log.lastIndex > 0) return;
+  if (!isMember) return;
+  // Only a new log has the last index 0. No truncation returns a member's log to that state.
+  if (log.lastIndex === 0) return checkMayBeEmpty(storage);
+  if (lastStop === null || hasLastEntry(storage, lastStop)) return;
+  throw lostLogError(path, `openLog has returned a log that lacks entry ${lastStop.lastIndex}`);
+}
+
+function checkMayBeEmpty({ directory: { path, identity }, log, snapshot }: Storage): void {
   // A restore without archived changes writes only a snapshot, at this index. The node has not run
   // since, so there are no later writes to lose.
   const isJustRestored = snapshot?.lastIncludedIndex === identity.renumberTo - 1;
   if (isJustRestored) return;
-  throw lostLogError(path, "openLog has returned an empty log");
+  const memoryFixes = log instanceof MemoryLog
+    ? ["to restart a node in a test, return the result of crash() on its previous MemoryLog"]
+    : [];
+  throw lostLogError(path, "openLog has returned an empty log", memoryFixes);
 }
 
 /**
  * The default log is up to date if the custom log was only a wrapper around it. Otherwise it has
  * not grown, while the node has taken snapshots and entered new terms.
  */
-function checkReturnToDefaultLog({ directory, hardState, log, snapshot }: Storage): void {
+function checkReturnToDefaultLog(storage: Storage, lastStop: StopRecord | null): void {
+  const { directory, hardState, log, snapshot } = storage;
   const { path, identity } = directory;
   if (!identity.born) return;
   const endsBeforeSnapshot = log.lastIndex < (snapshot?.lastIncludedIndex ?? 1);
   const lastTerm = log.recovery.termRuns.at(-1)?.term ?? snapshot?.lastIncludedTerm ?? 0;
   const lacksCurrentTerm = lastTerm < hardState.state.currentTerm;
-  if (!endsBeforeSnapshot && !lacksCurrentTerm) return;
-  // A wrapped log looks the same if the node has stopped during an election, or while it installed
+  const lacksEntries = lastStop === null ? lacksCurrentTerm : !hasLastEntry(storage, lastStop);
+  if (!endsBeforeSnapshot && !lacksEntries) return;
+  // A wrapped log looks the same if the node has crashed during an election, or while it installed
   // a snapshot. Only the operator can tell the difference.
   throw lostLogError(path, "the node last ran with openLog, and the default log seems outdated", [
     `only if openLog has returned a wrapper around the default log, delete "${path}/${CUSTOM_LOG_MARK}"`,

@@ -778,7 +778,12 @@ export class RaftNode implements ServedNode {
     if (this.#blackBox !== null) await this.#blackBox.close(error);
     if (this.#calls !== null) await this.#calls.close();
     const machineFailure = await this.#machine.close();
-    const failure = await closeStorage(storage, this.#port) ?? machineFailure;
+    const recordsLogEnd = options.openLog !== undefined && error === null;
+    const failure = await closeStorage(storage, {
+      files: this.#deps.runtime.files,
+      port: this.#port,
+      customLog: recordsLogEnd ? this.#driver?.consensus ?? null : null,
+    }) ?? machineFailure;
     this.#machine.release();
     const reason = error ?? failure;
     this.#resolveStopped({ error: reason });

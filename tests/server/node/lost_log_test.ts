@@ -18,6 +18,16 @@ class LogWorld extends WaitingWorld {
     return { openLog: () => Promise.resolve(log = log.crash()) };
   }
 
+  readonly copyDefaultLog: NonNullable<Options["openLog"]> = async (directory) => {
+    const original = await directory.openLog();
+    const copy = new MemoryLog({ clock: this.runtime.clock });
+    const range = { firstIndex: 1, lastIndex: original.lastIndex, bytesMax: 1 << 20 };
+    copy.append(await original.read(range));
+    await syncLog(copy);
+    await original.close();
+    return copy.crash();
+  };
+
   /** Runs the node, and increments a counter before and after a snapshot. Returns its value. */
   async countTwice(options: Options, { takesSnapshot = true } = {}): Promise<number> {
     const raft = await Raft.start({
@@ -60,15 +70,7 @@ describe("a node with a snapshot", () => {
   it("refuses to return to a default log that was copied into a custom one", async () => {
     const world = new LogWorld(1);
     await world.result(world.countTwice({}));
-    const openLog: Options["openLog"] = async (directory) => {
-      const original = await directory.openLog();
-      const copy = new MemoryLog({ clock: world.runtime.clock });
-      const range = { firstIndex: 1, lastIndex: original.lastIndex, bytesMax: 1 << 20 };
-      copy.append(await original.read(range));
-      await syncLog(copy);
-      await original.close();
-      return copy.crash();
-    };
+    const openLog = world.copyDefaultLog;
     assert.equal(await world.result(world.countTwice({ openLog }, { takesSnapshot: false })), 4);
     await assert.rejects(world.result(world.countTwice({})), { code: "bad_data" });
   });
@@ -102,5 +104,80 @@ describe("a node with a snapshot", () => {
       const restart = world.countTwice({ dataPath: "new", ...other });
       await assert.rejects(world.result(restart), { code: "bad_data" });
     }
+  });
+});
+
+describe("a follower that has stopped cleanly", () => {
+  const wrapped: Options = { openLog: (directory) => directory.openLog() };
+
+  /** Node 1 leads, and node 2 runs with `options`. */
+  async function startPair(options: Options) {
+    const world = new LogWorld(1);
+    const runtimes = [world.runtime, world.world.addMachine("n2").boot()];
+    const peers = [1, 2].map((id) => ({ id, address: `n${id}:7238` }));
+    const start = (nodeId: number, options: Options) =>
+      Raft.start({
+        runtime: runtimes[nodeId - 1]!,
+        nodeId,
+        dataPath: "data",
+        listen: peers[nodeId - 1]!.address,
+        clusterName: "pair",
+        formation: { kind: "peers", peers },
+        logger: silentLogger,
+        ...options,
+      });
+    const [leader, follower] = await world.result(Promise.all([start(1, {}), start(2, options)]));
+    const write = () => world.result(new KeyValueClient(leader).increment("n"));
+    await write();
+    if (leader.status().role !== "leader") await world.result(follower.transferLeadership(1));
+    await write();
+    const restart = (options: Options) => world.result(start(2, options));
+    return { world, files: runtimes[1]!.files, runtimes, leader, follower, write, restart };
+  }
+
+  /** Stops the follower after it has entered a term, but before it has an entry of that term. */
+  async function stopDuringElection() {
+    const pair = await startPair(wrapped);
+    const { world, leader, follower } = pair;
+    const { term } = follower.status();
+    leader.transferLeadership(2).catch(() => {});
+    await world.until(() => follower.status().term > term);
+    await world.result(follower.stop({ handOver: false }));
+    return pair;
+  }
+
+  it("starts without its wrapper after a stop during an election", async () => {
+    const { world, restart, write } = await stopDuringElection();
+    const follower = await restart({});
+    assert.equal(Number((await write()).value), 3);
+    await world.result(follower.stop());
+  });
+
+  it("is recovered from its wrapped log after a stop during an election", async () => {
+    const { world, runtimes } = await stopDuringElection();
+    const options = { path: "data", nodeId: 2, confirm: "pair" };
+    const { lockedOut } = await world.result(recoverDirectory(runtimes[1]!, options));
+    assert.deepEqual(lockedOut, [1]);
+  });
+
+  it("refuses a log that lacks writes of the same term", async () => {
+    const { world, follower, write, restart } = await startPair({});
+    await world.result(follower.stop());
+    const copy = { openLog: world.copyDefaultLog };
+    const onCopy = await restart(copy);
+    await write();
+    await world.result(onCopy.stop());
+    for (const outdated of [{}, copy]) {
+      await assert.rejects(restart(outdated), { code: "bad_data" });
+    }
+  });
+
+  it("clears the record of that stop before it runs again", async () => {
+    const { world, files, follower, restart } = await startPair(wrapped);
+    const recordBytes = () => world.result(files.size("data/ran_with_open_log"));
+    await world.result(follower.stop());
+    assert.notEqual(await recordBytes(), 0);
+    await restart(wrapped);
+    assert.equal(await recordBytes(), 0);
   });
 });

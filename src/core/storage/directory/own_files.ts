@@ -12,7 +12,7 @@ import { MACHINE_DIRECTORY } from "./machine_directory.ts";
 /** The name of an empty file that marks the directory of a development server (`raft dev`). */
 export const DEVELOPMENT_MARK = "development";
 
-/** The name of an empty file that records that the node last ran with a custom log. */
+/** The name of a file that records that the node last ran with a custom log (stop_record.ts). */
 export const CUSTOM_LOG_MARK = "ran_with_open_log";
 
 const LOCK_NAME = /^lock\.\d+$/;

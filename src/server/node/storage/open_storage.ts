@@ -8,7 +8,8 @@ import { DAMAGED_DIRECTORY_FIX } from "../../../core/storage/storage_advice.ts";
 import { FORMATION_FIX, noFormation } from "../membership_advice.ts";
 import { checkMethods, checkObject } from "../../../base/checks.ts";
 import { BadDataError, InvalidRequestError } from "../../../base/errors.ts";
-import { randomHexId, type Runtime } from "../../../base/runtime/runtime.ts";
+import { type FileSystem, randomHexId, type Runtime } from "../../../base/runtime/runtime.ts";
+import type { Consensus } from "../../../core/consensus/consensus.ts";
 import { checkVersions } from "../../../core/state_machine/active_version.ts";
 import { declaredVersions } from "../../../core/state_machine/versioned_state_machine.ts";
 import {
@@ -27,6 +28,7 @@ import { neededVersions } from "../../../core/storage/needed_versions.ts";
 import { openSnapshotObjects } from "../../../core/storage/snapshots/object_files.ts";
 import type { SnapshotMeta } from "../../../core/storage/snapshots/snapshot_format.ts";
 import type { SnapshotStore } from "../../../core/storage/snapshots/snapshot_store.ts";
+import { saveStopRecord } from "../../../core/storage/stop_record.ts";
 import { checkFormatVersion, NoSpaceError } from "../../../core/storage/storage_errors.ts";
 import { checkNoGap, checkTerm, type RaftStorage } from "../../../core/storage/stores.ts";
 import {
@@ -137,13 +139,28 @@ async function openSnapshots(
   return await openSnapshotObjects(clock, store);
 }
 
+interface CloseOptions {
+  readonly files: FileSystem;
+  readonly port: { close(): Promise<void> };
+  /** The core's view of a custom log. Null for the default log, and after a failure. */
+  readonly customLog: Pick<Consensus, "durableIndex" | "termAt"> | null;
+}
+
 /** Returns the first error, or null. */
 export async function closeStorage(
   { log, hardState, snapshots, directory }: RaftStorage,
-  port: { close(): Promise<void> },
+  { files, port, customLog }: CloseOptions,
 ): Promise<Error | null> {
   const steps = [port, log, hardState, snapshots].map((part) => part.close());
   const ends = await Promise.allSettled(steps);
+  if (customLog !== null) {
+    const saved = saveStopRecord(files, directory.path, {
+      lastIndex: customLog.durableIndex,
+      lastTerm: customLog.termAt(customLog.durableIndex) ?? 0,
+      currentTerm: hardState.state.currentTerm,
+    });
+    ends.push(...await Promise.allSettled([saved]));
+  }
   // Release the directory last, so that the next node cannot overlap with this node's writes.
   ends.push(...await Promise.allSettled([directory.close()]));
   const failed = ends.find((step) => step.status === "rejected");
