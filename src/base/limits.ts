@@ -294,7 +294,7 @@ export const LIVE_SQL_QUERIES_MAX = 10_000;
 export const LIVE_SQL_STATEMENT_BYTES_MAX: number = 256 * KIB;
 /** One result of a live SQL query, as JSON. */
 export const LIVE_SQL_RESULT_BYTES_MAX: number = MIB;
-/** A live SQL query ends if it runs for this long twice in a row. */
+/** A live SQL query ends if several runs in a row take this long (live_query.ts). */
 export const LIVE_SQL_RUN_MS_MAX = 1_000;
 /** Watched ranges other than a key or a prefix. Every change is checked against each of them. */
 export const RANGES_WATCHED_MAX = 1024;

@@ -150,13 +150,13 @@ export class LiveFanOut<Query extends SharedQuery> {
 
   /** Ends the subscribers. An error at `position` does not apply to those that started later. */
   fail(query: Query, error: RaftError, position: number = Infinity): void {
-    for (const group of [...query.groups.values()]) {
-      for (const subscriber of [...group.subscribers]) {
-        if (position < subscriber.startPosition) continue;
-        this.#removeSubscriber(query, group, subscriber);
-        group.reader.failed?.(subscriber, error);
-      }
-    }
+    this.#failSubscribers(query, error, ({ startPosition }) => startPosition <= position);
+  }
+
+  /** Ends the subscribers for which the query has no result that is new enough. */
+  failWaiting(query: Query, error: RaftError): void {
+    query.awaitedPosition = null;
+    this.#failSubscribers(query, error, ({ startPosition }) => startPosition > query.position);
   }
 
   /** Sends at most one message. Returns false if there was nothing to do. */
@@ -165,6 +165,15 @@ export class LiveFanOut<Query extends SharedQuery> {
     if (!this.canSend) return false;
     this.#sendResult(this.#groupsToSend.take());
     return true;
+  }
+
+  #failSubscribers(query: Query, error: RaftError, fails: (one: Subscriber) => boolean): void {
+    for (const group of [...query.groups.values()]) {
+      for (const subscriber of [...group.subscribers].filter(fails)) {
+        this.#removeSubscriber(query, group, subscriber);
+        group.reader.failed?.(subscriber, error);
+      }
+    }
   }
 
   #addQuery(text: string, reader: WatchReader): Query {

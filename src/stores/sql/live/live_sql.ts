@@ -1,16 +1,11 @@
 /**
  * Runs the live SQL queries of one node. A _live query_ is a `SELECT` whose subscribers receive a
- * new result whenever it changes. This file decides when each query runs. `LiveFanOut` keeps the
- * subscribers, and sends them the results.
+ * new result whenever it changes. `LiveSchedule` decides when each query runs. `LiveFanOut` keeps
+ * the subscribers, and sends them the results.
  *
  * The database's _version_ grows with each applied change. A query's `position` is the version of
  * its last result, and the query is _outdated_ if the database is newer. Raft replicates pages,
  * which do not show their table, so every change makes every query outdated.
- *
- * Outdated queries run concurrently, in groups called _waves_. On the leader, a result must wait
- * until Raft has committed the writes that it has seen, and a wave shares that wait. Two delays
- * leave time for ordinary requests: the node _rests_ after each wave, and each query _pauses_ after
- * its own run.
  *
  * A run is never forwarded to the leader. The leader's result could be newer than the next local
  * one, so subscribers would see the data go back in time.
@@ -24,8 +19,7 @@ import {
   LIVE_SQL_RESULT_BYTES_MAX,
   LIVE_SQL_RUN_MS_MAX,
 } from "../../../base/limits.ts";
-import { sleep } from "../../../base/runtime/next_turn.ts";
-import { LiveFanOut, SharedQuery } from "../../../core/state_machine/live_fan_out.ts";
+import { LiveFanOut } from "../../../core/state_machine/live_fan_out.ts";
 import type {
   LocalCalls,
   WatchHandle,
@@ -33,19 +27,20 @@ import type {
   WatchReader,
 } from "../../../core/state_machine/machine_watches.ts";
 import type { SqlLimits } from "../protocol/sql_limits.ts";
-import { encodeLiveCall, readLiveReply, readLiveStatement } from "./live_statement.ts";
+import { type Delay, delayAfter, WAVE_TIMEOUT_MS, type WaveTiming } from "./lane.ts";
+import { SqlQuery } from "./live_query.ts";
+import { LiveSchedule } from "./live_schedule.ts";
+import { encodeLiveCall, readLiveReply, readLiveStatement, shapeOf } from "./live_statement.ts";
 
-const WAVE_SIZE_MAX = 32;
-/** If a wave takes longer than this, the next one has half the size. */
-const WAVE_MS = 50;
-/** A wave is aborted after this time, so that an endless query cannot block the others. */
-const WAVE_TIMEOUT_MS = 1.5 * LIVE_SQL_RUN_MS_MAX;
-/** The node rests for a multiple of each wave's duration. */
-const REST = { factor: 3, minMs: 5, maxMs: 100 };
-/** A query pauses for a multiple of each run's duration. */
-const PAUSE = { factor: 9, minMs: 50, maxMs: 9 * LIVE_SQL_RUN_MS_MAX };
+/** After each run, a query _pauses_ for a multiple of its cost. */
+const PAUSE: Delay = { factor: 9, minMs: 50, maxMs: 9 * LIVE_SQL_RUN_MS_MAX };
 /** If this node cannot run a query for so long, its subscribers try another node. */
 const GIVE_UP_MS = 5_000;
+/**
+ * A subscriber whose first run has not started after this time is refused as overload. Clients wait
+ * for five seconds by default. Without any response, they would report a lost quorum.
+ */
+const FIRST_RUN_WAIT_MS = 3_000;
 const CLIENT_QUERIES_MAX = LIVE_SQL_QUERIES_MAX * CLIENT_SHARE;
 
 interface Machine {
@@ -53,26 +48,9 @@ interface Machine {
   readonly limits: Pick<SqlLimits, "followerReads">;
 }
 
-interface WaveTiming {
-  readonly signal: AbortSignal;
-  /**
-   * Distinguishes a slow query from a stalled node. A timer is due halfway through the time limit
-   * of a run. If it fires before that limit, the event loop was working, and this becomes true.
-   */
-  wasResponsive: boolean;
-}
-
-class SqlQuery extends SharedQuery {
-  /**
-   * The client that subscribed first. The query counts against its `CLIENT_QUERIES_MAX`. Undefined
-   * stands for the application that embeds the node, which has no limit of its own.
-   */
-  creator: string | undefined;
-  hasRun = false;
-  pausedUntilMs = 0;
-  /** The number of consecutive runs that reached the time limit. */
-  slowRunCount = 0;
-  failingSinceMs: number | null = null;
+interface Outcome {
+  readonly result: Uint8Array | RaftError;
+  readonly ranMs: number;
 }
 
 export class LiveSql {
@@ -81,21 +59,13 @@ export class LiveSql {
   readonly fanOut: LiveFanOut<SqlQuery> = new LiveFanOut({
     resultBytesMax: LIVE_SQL_RESULT_BYTES_MAX,
     createQuery: (text, { clientName }) => this.#createQuery(text, clientName),
-    onQueryRemoved: ({ creator }) => this.#releaseSlot(creator),
+    onQueryRemoved: (query) => this.#forgetQuery(query),
   });
   readonly #machine: Machine;
   readonly #queryCountByClient = new Map<string, number>();
   #host!: WatchHost;
   #calls!: LocalCalls;
-  #isRefreshing = false;
-  /** The last version at which no query was outdated. */
-  #refreshedVersion = -1;
-  #waveSize = 1;
-  /**
-   * Queries that have never run normally go first, because their subscribers have no result yet.
-   * After a wave of only such queries, the others go first, so that they cannot starve.
-   */
-  #prefersNewQueries = true;
+  #schedule!: LiveSchedule;
 
   constructor(machine: Machine) {
     this.#machine = machine;
@@ -103,6 +73,12 @@ export class LiveSql {
 
   useHost(host: WatchHost): void {
     this.#host = host;
+    this.#schedule = new LiveSchedule({
+      clock: host.clock,
+      machine: this.#machine,
+      queries: this.fanOut.queries,
+      run: (query, timing) => this.#runQuery(query, timing),
+    });
   }
 
   useCalls(calls: LocalCalls): void {
@@ -118,14 +94,16 @@ export class LiveSql {
     this.fanOut.sendStoredResult(query, reader);
     // This includes a new query, whose position is -1. The fan-out does not send an outdated result
     // to the new subscriber.
-    if (query.position < startPosition) void this.#refreshQueries();
+    if (query.isAwaited) {
+      this.#limitWait(query);
+      this.#schedule.add(query);
+    }
     return handle;
   }
 
   /** Call this after entries were applied or a snapshot was restored. */
   applied(): void {
-    if (this.fanOut.count === 0 || this.#machine.databaseVersion === this.#refreshedVersion) return;
-    void this.#refreshQueries();
+    if (this.fanOut.count > 0) this.#schedule.applied();
   }
 
   sendNext(): boolean {
@@ -143,7 +121,14 @@ export class LiveSql {
     this.#reserveSlot(client);
     const query = new SqlQuery(text);
     query.creator = client;
+    query.shape = shapeOf(text);
     return query;
+  }
+
+  #forgetQuery(query: SqlQuery): void {
+    this.#releaseSlot(query.creator);
+    this.#clearWaitLimit(query);
+    this.#schedule.remove(query);
   }
 
   #reserveSlot(client: string | undefined): void {
@@ -160,67 +145,39 @@ export class LiveSql {
     else this.#queryCountByClient.set(client, count);
   }
 
-  /** Runs waves until no query is outdated. */
-  async #refreshQueries(): Promise<void> {
-    // The running loop looks for outdated queries before each wave, so it will find the new work.
-    if (this.#isRefreshing) return;
-    this.#isRefreshing = true;
-    // Even the first wave waits for a timer, because the caller may be applying entries.
-    let restMs = 0;
-    for (;;) {
-      await sleep(this.#host.clock, restMs);
-      const version = this.#machine.databaseVersion;
-      const outdated = [...this.fanOut.queries.values()].filter((one) => one.position < version);
-      if (outdated.length === 0) break;
-      const wave = this.#chooseWave(outdated);
-      // The wave is empty while all outdated queries are paused.
-      restMs = wave.length === 0 ? REST.minMs : delayAfter(await this.#runWave(wave), REST);
-    }
-    this.#refreshedVersion = this.#machine.databaseVersion;
-    this.#isRefreshing = false;
-  }
-
-  #chooseWave(outdated: readonly SqlQuery[]): SqlQuery[] {
-    const nowMs = this.#host.clock.nowMs();
-    const neverRun = outdated.filter(({ hasRun }) => !hasRun);
-    const overdue = outdated.filter(({ hasRun, pausedUntilMs }) => hasRun && pausedUntilMs <= nowMs)
-      .sort((one, other) => one.pausedUntilMs - other.pausedUntilMs);
-    const ordered = this.#prefersNewQueries ? neverRun.concat(overdue) : overdue.concat(neverRun);
-    const wave = ordered.slice(0, this.#waveSize);
-    this.#prefersNewQueries = wave.length === 0 || wave.some(({ hasRun }) => hasRun);
-    return wave;
-  }
-
-  /** Returns the duration of the wave. */
-  async #runWave(wave: readonly SqlQuery[]): Promise<number> {
+  #limitWait(query: SqlQuery): void {
     const { clock } = this.#host;
-    const startMs = clock.nowMs();
-    const timeout = new AbortController();
-    const timer = clock.setTimer(() => timeout.abort(), WAVE_TIMEOUT_MS);
-    const timing: WaveTiming = { signal: timeout.signal, wasResponsive: false };
-    const stallProbe = clock.setTimer(() => {
-      timing.wasResponsive = clock.nowMs() - startMs < LIVE_SQL_RUN_MS_MAX;
-    }, LIVE_SQL_RUN_MS_MAX / 2);
-    await Promise.all(wave.map((query) => this.#runQuery(query, timing)));
-    clock.clearTimer(stallProbe);
-    clock.clearTimer(timer);
-    const durationMs = clock.nowMs() - startMs;
-    // After a timeout, start again with single queries, because several endless ones in one wave
-    // would occupy all of SQLite's processes for reads.
-    if (timeout.signal.aborted) this.#waveSize = 1;
-    else if (durationMs > WAVE_MS) this.#waveSize = Math.ceil(this.#waveSize / 2);
-    else if (wave.length === this.#waveSize) {
-      // Only a full wave shows that the current size is fast enough.
-      this.#waveSize = Math.min(2 * wave.length, WAVE_SIZE_MAX);
-    }
-    return durationMs;
+    const refuse = (): void => {
+      query.refusalTimer = null;
+      this.fanOut.failWaiting(query, busyError());
+    };
+    query.refusalTimer ??= clock.setTimer(() => {
+      // A run that has started may finish.
+      if (query.isRunning) query.refusalTimer = clock.setTimer(refuse, WAVE_TIMEOUT_MS);
+      else refuse();
+    }, FIRST_RUN_WAIT_MS);
   }
 
-  async #runQuery(query: SqlQuery, timing: WaveTiming): Promise<void> {
+  #clearWaitLimit(query: SqlQuery): void {
+    if (query.refusalTimer !== null) this.#host.clock.clearTimer(query.refusalTimer);
+    query.refusalTimer = null;
+  }
+
+  /** Returns the time that SQLite has needed. */
+  async #runQuery(query: SqlQuery, timing: WaveTiming): Promise<number> {
     // The node may have lost its leadership since `open` checked this.
-    if (!this.#runsReads) return this.fanOut.fail(query, followerReadsOffError());
+    if (!this.#runsReads) {
+      this.fanOut.fail(query, followerReadsOffError());
+      return 0;
+    }
     // The version is read first, so that a commit during the run leaves the query outdated.
     const position = this.#machine.databaseVersion;
+    const { result, ranMs } = await this.#call(query, timing);
+    if (query.hasSubscribers) this.#finishRun(query, { result, ranMs }, position);
+    return ranMs;
+  }
+
+  async #call(query: SqlQuery, timing: WaveTiming): Promise<Outcome> {
     // The SQL service writes the duration of the run into this object.
     const liveRun = { ranMs: 0 };
     // The call serves all subscribers, so it cannot use the permissions of one. It is unrestricted,
@@ -228,28 +185,29 @@ export class LiveSql {
     const options = { signal: timing.signal, liveRun, isUnrestricted: true, address: "live query" };
     const result = await this.#calls.call(encodeLiveCall(query.text), options).then(readLiveReply)
       .catch((error) => new OverloadedError(`This node cannot run the query: ${error.message}`));
-    // If the last subscriber left during the run, the fan-out has already removed the query.
-    const hasSubscribers = query.groups.size > 0;
-    if (!hasSubscribers) return;
-    query.hasRun = true;
-
     // If the node itself was stalled, it read the reply late, and even a quick query appears slow.
     // Such a duration must not count against the query.
     const wasStalled = liveRun.ranMs >= LIVE_SQL_RUN_MS_MAX && !timing.wasResponsive;
-    const ranMs = wasStalled ? 0 : liveRun.ranMs;
+    return { result, ranMs: wasStalled ? 0 : liveRun.ranMs };
+  }
+
+  #finishRun(query: SqlQuery, { result, ranMs }: Outcome, position: number): void {
     const isSlow = ranMs >= LIVE_SQL_RUN_MS_MAX;
-    // The second slow run in a row ends the query. A temporary failure does not show that the query
-    // has become quick, so it returns before the count is reset.
-    if (isSlow) query.slowRunCount += 1;
-    if (query.slowRunCount > 1) return this.fanOut.fail(query, tooSlowError());
     const isTemporaryFailure = result instanceof OverloadedError;
-    if (isTemporaryFailure) return this.#retryLater(query, result);
-    if (!isSlow) query.slowRunCount = 0;
+    // A quick failure does not show that the query is quick.
+    if (isTemporaryFailure && !isSlow) return this.#retryLater(query, result);
+    query.recordRun(ranMs);
+    if (query.isTooSlow) return this.fanOut.fail(query, tooSlowError(query.slowRunCount));
 
     query.failingSinceMs = null;
-    query.pausedUntilMs = this.#host.clock.nowMs() + delayAfter(ranMs, PAUSE);
+    query.pausedUntilMs = this.#host.clock.nowMs() + delayAfter(query.costMs!, PAUSE);
+    // The run was stopped at its time limit. The query stays outdated, so it runs again.
+    if (isTemporaryFailure) return;
     if (result instanceof RaftError) return this.fanOut.fail(query, result, position);
+    this.#clearWaitLimit(query);
     this.fanOut.publish(query, { result, position, index: this.#host.appliedIndex() });
+    // A subscriber that has arrived during the run may need another one.
+    if (query.hasSubscribers && query.isAwaited) this.#limitWait(query);
     // `publish` only queues the result. This makes the node call `sendNext`.
     this.#host.wake();
   }
@@ -260,10 +218,6 @@ export class LiveSql {
     query.failingSinceMs ??= nowMs;
     if (nowMs - query.failingSinceMs >= GIVE_UP_MS) this.fanOut.fail(query, error);
   }
-}
-
-function delayAfter(durationMs: number, { factor, minMs, maxMs }: typeof REST): number {
-  return Math.max(minMs, Math.min(Math.ceil(factor * durationMs), maxMs));
 }
 
 function tooManyQueriesError(count: number, owner: string): RaftError {
@@ -280,9 +234,17 @@ function followerReadsOffError(): RaftError {
   );
 }
 
-function tooSlowError(): RaftError {
+function busyError(): RaftError {
+  return new OverloadedError(
+    "Cannot start the subscription yet: this node's SQLite processes are busy",
+    { fix: ["try again, use another node, or add indexes for the slow live queries"] },
+  );
+}
+
+function tooSlowError(runCount: number): RaftError {
   return new InvalidRequestError(
-    `The live query is too slow: it ran for more than ${LIVE_SQL_RUN_MS_MAX} ms twice in a row`,
+    `The live query is too slow: ${runCount} runs in a row took more than ` +
+      `${LIVE_SQL_RUN_MS_MAX} ms`,
     { fix: ["add an index, or subscribe to a query that reads fewer rows"] },
   );
 }

@@ -19,7 +19,7 @@ import {
 import { LIVE_SQL_STATEMENT_BYTES_MAX } from "../../../base/limits.ts";
 import { encodeStaleCall } from "../../../core/wire/messages/stale_call.ts";
 import { decodeFailure, responseStart } from "../protocol/sql_call.ts";
-import { findStatement, Tokenizer } from "../protocol/tokenizer.ts";
+import { findStatement, Tokenizer, withoutLiterals } from "../protocol/tokenizer.ts";
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
@@ -35,6 +35,7 @@ const REPLY_END = '},{"type":"ok","response":{"type":"close"}}]}';
 const OPENING_BRACE = encoder.encode("{");
 /** A stale read can limit the age of its data. This value sets no limit. */
 const ANY_AGE = 0;
+const SHAPE_LENGTH_MAX = 1_000;
 
 /** The failures that a later run, or another node, may not have. */
 const TEMPORARY_CODE =
@@ -95,6 +96,14 @@ function isOneQuery(sql: string): boolean {
     if (/^(into|update|delete)$/i.test(token)) return false;
   }
   return true;
+}
+
+/** Returns the start of the statement's SQL, without its literals. */
+export function shapeOf(statementJson: string): string {
+  return withoutLiterals(JSON.parse(statementJson).sql, SHAPE_LENGTH_MAX).slice(
+    0,
+    SHAPE_LENGTH_MAX,
+  );
 }
 
 export function encodeLiveCall(statementJson: string): Uint8Array {

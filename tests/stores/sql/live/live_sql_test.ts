@@ -21,12 +21,15 @@ import { SqlWithKeys } from "../../../../src/server/sql/sql_with_keys.ts";
 import { encodeSqlSubscription, subscribeSql } from "../../../../src/server/sql/subscribe_sql.ts";
 import { PartEncoder } from "../../../../src/stores/sql/pages/page_change.ts";
 import { DEFAULT_SQL_LIMITS } from "../../../../src/stores/sql/protocol/sql_limits.ts";
+import type { SqlTask, StartSqlProcess } from "../../../../src/stores/sql/protocol/sql_process.ts";
 import type { SimulatedRuntime } from "../../../../src/tools/simulator/world/simulated_runtime.ts";
 import { PORTS, TlsWorld, WITNESS } from "../../../server/node/clients/tls_world.ts";
 import { pipelineOf, StandIn } from "../simulation/stand_in.ts";
 
 const QUERY = "SELECT rows";
 const OVER_HTTP = { port: PORTS.api, line: "GET /v1/subscribe/sql?input=%22SELECT%20rows%22" };
+
+const searchOf = (ms: number, user: number) => `SELECT late ${ms} ${user} rows`;
 
 class ObservedMachine extends SqlWithKeys {
   readonly [SQL_ROUTES] = serveHrana;
@@ -38,12 +41,30 @@ class ObservedMachine extends SqlWithKeys {
   }
 }
 
+/** The next `starvedProcesses` processes that receive a query never continue. */
+function starving(start: StartSqlProcess, faults: { starvedProcesses: number }): StartSqlProcess {
+  return (path, listener) => {
+    const { send, kill } = start(path, listener);
+    let isStarved = false;
+    const sendUnlessStarved = (task: SqlTask) => {
+      const isQuery = task.type === "run" && new TextDecoder().decode(task.body).includes("SELECT");
+      if (isQuery && !isStarved && faults.starvedProcesses > 0) {
+        isStarved = true;
+        faults.starvedProcesses -= 1;
+      }
+      if (!isStarved) send(task);
+    };
+    return { send: sendUnlessStarved, kill };
+  };
+}
+
 async function open({ followerReads = true } = {}) {
   const machines = new Map<number, ObservedMachine>();
+  const faults = { starvedProcesses: 0 };
   const world = await TlsWorld.open((id, runtime) => {
     if (id === WITNESS) return {};
     const limits = { ...DEFAULT_SQL_LIMITS, followerReads };
-    machines.set(id, new ObservedMachine(new StandIn(runtime).start, limits));
+    machines.set(id, new ObservedMachine(starving(new StandIn(runtime).start, faults), limits));
     return { stateMachine: machines.get(id)!, etcd: undefined };
   });
   const leader = world.node(world.leader);
@@ -53,6 +74,7 @@ async function open({ followerReads = true } = {}) {
   return {
     world,
     run,
+    faults,
     leader,
     follower: world.node(world.follower),
     machine: machines.get(world.leader)!,
@@ -125,6 +147,60 @@ describe("live SQL queries", () => {
     await world.pass(12_000);
     for (const { error } of slow!) assert.equal(error?.code, "invalid_request");
     for (const seen of quick!) assert.deepEqual(seen, { lists: ["1", "1,2"] });
+  });
+
+  it("survive starved processes if they have been fast, but not forever", async () => {
+    const { world, run, faults, follower } = await open();
+    const seen = follow(follower);
+    await world.pass(1_000);
+    faults.starvedProcesses = 4;
+    await run("INSERT 2");
+    await world.until(() => seen.lists.length === 2 || seen.error !== undefined);
+    assert.deepEqual([seen, faults.starvedProcesses], [{ lists: ["1", "1,2"] }, 0]);
+    await world.pass(1_000);
+    faults.starvedProcesses = Infinity;
+    await run("INSERT 3");
+    await world.pass(40_000);
+    assert.equal(seen.error?.code, "invalid_request");
+  });
+
+  it("are not delayed by costly ones, none of which starves", async () => {
+    const { world, run, follower } = await open();
+    const cheap = follow(follower);
+    await world.pass(500);
+    const searches = Array.from({ length: 20 }, (_, at) => follow(follower, searchOf(100, at)));
+    const costliest = follow(follower, searchOf(400, 0));
+    const newcomer = follow(follower, "SELECT other rows");
+    await world.pass(700);
+    assert.deepEqual(newcomer.lists, ["1"]);
+    await world.until(() => [...searches, costliest].every(({ lists }) => lists.length === 1));
+    for (let number = 2; number < 22; number += 1) {
+      await run(`INSERT ${number}`);
+      await world.pass(700);
+      assert.ok(cheap.lists.at(-1)!.endsWith(`,${number}`), `change ${number} is late`);
+    }
+    for (const { lists } of [...searches, costliest]) assert.ok(lists.length > 1);
+  });
+
+  it("skip their pause for a new subscriber", async () => {
+    const { world, run, follower } = await open();
+    const first = follow(follower, searchOf(800, 0));
+    await world.until(() => first.lists.length === 1);
+    await run("INSERT 2");
+    const second = follow(follower, searchOf(800, 0));
+    await world.pass(1_500);
+    assert.deepEqual(second, { lists: ["1,2"] });
+  });
+
+  it("report overload, and not a lost quorum, if the first result takes too long", async () => {
+    const { world, leader } = await open();
+    const starts = Array.from(
+      { length: 20 },
+      (_, at) =>
+        subscribeSql(leader, searchOf(500, at)).next().then(() => "started", ({ code }) => code),
+    );
+    const outcomes = await world.result(Promise.all(starts));
+    assert.deepEqual(new Set(outcomes), new Set(["started", "overloaded"]));
   });
 
   it("are not slow because their node was stalled", async () => {

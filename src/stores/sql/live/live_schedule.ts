@@ -1,0 +1,172 @@
+/**
+ * Decides when each live SQL query runs. Independent lanes (lane.ts) keep slow work from delaying
+ * urgent work:
+ *
+ * - `new` runs each query for the first time, while its cost is unknown.
+ * - `urgent` runs the cheap queries that have a waiting subscriber.
+ * - `sweep` runs every outdated cheap query, in passes.
+ * - `costly` does the same for the costly queries, one at a time.
+ *
+ * No change is missed, because each commit starts the last two lanes, and so does each run that
+ * leaves its query outdated. They continue until none of their queries is outdated.
+ *
+ * @module
+ */
+import { WorkQueue } from "../../../base/collections/work_queue.ts";
+import type { WatchHost } from "../../../core/state_machine/machine_watches.ts";
+import { type Delay, Lane, type RunQuery } from "./lane.ts";
+import type { SqlQuery } from "./live_query.ts";
+import { CostlyQueue, ShapeQueue } from "./live_queues.ts";
+
+const SMALL_WAVES = { waveSizeMax: 32, waveMs: 50 };
+/** Only slow queries reach this duration, so a backlog of cheap ones does not shrink the waves. */
+const LARGE_WAVES = { waveSizeMax: 64, waveMs: 250 };
+
+const NO_REST: Delay = { factor: 0, minMs: 0, maxMs: 0 };
+const SHORT_REST: Delay = { factor: 0.25, minMs: 1, maxMs: 100 };
+const LONG_REST: Delay = { factor: 3, minMs: 5, maxMs: 100 };
+/** The rest of the other lanes while the urgent lane has a backlog. */
+const YIELDING_REST: Delay = { factor: 9, minMs: 250, maxMs: 1_000 };
+
+interface ScheduleParts {
+  readonly clock: WatchHost["clock"];
+  readonly machine: { readonly databaseVersion: number };
+  readonly queries: ReadonlyMap<string, SqlQuery>;
+  readonly run: RunQuery;
+}
+
+export class LiveSchedule {
+  readonly #parts: ScheduleParts;
+  readonly #newQueries = new ShapeQueue();
+  readonly #urgentQueries = new WorkQueue<SqlQuery>();
+  /** The rest of the sweep's current pass. */
+  readonly #unsweptQueries = new WorkQueue<SqlQuery>();
+  readonly #costlyQueries = new CostlyQueue();
+  readonly #lanes: Record<"new" | "urgent" | "sweep" | "costly", Lane>;
+  /** The version for which `applied` has last started the lanes. */
+  #startedVersion = -1;
+
+  constructor(parts: ScheduleParts) {
+    const { clock } = parts;
+    this.#parts = parts;
+    const run: RunQuery = async (query, timing) => {
+      query.isRunning = true;
+      const ranMs = await parts.run(query, timing);
+      query.isRunning = false;
+      if (query.hasSubscribers) this.add(query);
+      return ranMs;
+    };
+    const backgroundRest = (): Delay => this.#lanes.urgent.hasBacklog ? YIELDING_REST : LONG_REST;
+    this.#lanes = {
+      new: new Lane(clock, {
+        ...SMALL_WAVES,
+        startsSmall: true,
+        takeWave: (size) => this.#takeFrom(this.#newQueries, size, ({ costMs }) => costMs === null),
+        run,
+        rest: () => SHORT_REST,
+      }),
+      urgent: new Lane(clock, {
+        ...LARGE_WAVES,
+        takeWave: (size) => this.#takeUrgent(size),
+        run,
+        rest: () => this.#lanes.urgent.hasBacklog ? NO_REST : SHORT_REST,
+      }),
+      sweep: new Lane(clock, {
+        ...SMALL_WAVES,
+        takeWave: (size) => this.#takeUnswept(size),
+        run,
+        rest: backgroundRest,
+      }),
+      costly: new Lane(clock, {
+        ...SMALL_WAVES,
+        takeWave: () => this.#costlyQueries.takeWave(this.#readVersion(), clock.nowMs()),
+        run,
+        rest: backgroundRest,
+      }),
+    };
+  }
+
+  /** Passes a query to its lane. Call it after the query has gained a subscriber. */
+  add(query: SqlQuery): void {
+    if (query.isCostly) {
+      this.#costlyQueries.add(query);
+      return this.#lanes.costly.start();
+    }
+    this.#costlyQueries.delete(query);
+    if (query.costMs === null) {
+      this.#newQueries.add(query);
+      return this.#lanes.new.start();
+    }
+    if (query.position < this.#readVersion()) this.#lanes.sweep.start();
+    if (query.isAwaited) {
+      this.#urgentQueries.add(query);
+      this.#lanes.urgent.start();
+    }
+  }
+
+  remove(query: SqlQuery): void {
+    this.#newQueries.delete(query);
+    this.#urgentQueries.delete(query);
+    this.#unsweptQueries.delete(query);
+    this.#costlyQueries.delete(query);
+  }
+
+  /** Call this after entries were applied or a snapshot was restored. */
+  applied(): void {
+    const version = this.#readVersion();
+    if (version === this.#startedVersion) return;
+    this.#startedVersion = version;
+    this.#lanes.sweep.start();
+    this.#lanes.costly.start();
+  }
+
+  #readVersion(): number {
+    const version = this.#parts.machine.databaseVersion;
+    // The version falls while the node replaces its files, so a lane may stop too early. It must
+    // start again when the version has returned.
+    if (version < this.#startedVersion) this.#startedVersion = -1;
+    return version;
+  }
+
+  #takeUrgent(size: number): SqlQuery[] | null {
+    const version = this.#readVersion();
+    const belongs = (query: SqlQuery): boolean => query.isCheap && query.position < version;
+    return this.#takeFrom(this.#urgentQueries, size, belongs);
+  }
+
+  /** Drops the queries that no longer belong in the queue. Those that cannot run yet stay in it. */
+  #takeFrom(
+    queue: ShapeQueue | WorkQueue<SqlQuery>,
+    size: number,
+    belongs: (query: SqlQuery) => boolean,
+  ): SqlQuery[] | null {
+    const [version, nowMs] = [this.#readVersion(), this.#parts.clock.nowMs()];
+    const wave: SqlQuery[] = [];
+    const postponed: SqlQuery[] = [];
+    while (queue.size > 0 && wave.length < size) {
+      const query = queue.take();
+      if (belongs(query)) (query.canRun(version, nowMs) ? wave : postponed).push(query);
+    }
+    for (const query of postponed) queue.add(query);
+    return wave.length + postponed.length === 0 ? null : wave;
+  }
+
+  #takeUnswept(size: number): SqlQuery[] | null {
+    const [version, nowMs] = [this.#readVersion(), this.#parts.clock.nowMs()];
+    const queue = this.#unsweptQueries;
+    if (queue.size === 0) {
+      for (const query of this.#parts.queries.values()) {
+        if (query.isCheap && query.position < version) queue.add(query);
+      }
+    }
+    if (queue.size === 0) return null;
+    const wave: SqlQuery[] = [];
+    while (queue.size > 0 && wave.length < size) {
+      // A query that cannot run yet is left to the next pass. Otherwise a query that the urgent
+      // lane runs all the time would keep this pass from ending.
+      const query = queue.take();
+      if (query.isCheap && query.canRun(version, nowMs)) wave.push(query);
+    }
+    return wave;
+  }
+}
