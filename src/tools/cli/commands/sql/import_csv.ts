@@ -29,7 +29,7 @@ import {
 import { fieldText } from "./csv_fields.ts";
 import { type CsvRow, foldName } from "./csv_reader.ts";
 import { affinityOf, type Convert, converterFor } from "./csv_values.ts";
-import { asFailure, interruptedFailure } from "./sql_failure.ts";
+import { asFailure, hasSqlCode, interruptedFailure } from "./sql_failure.ts";
 import type { StatementResult } from "../../../../stores/sql/protocol/statement_result.ts";
 import type { BoundStatement, SqlStream } from "./sql_stream.ts";
 
@@ -255,7 +255,7 @@ class TableLoader {
     const statements = ["SAVEPOINT csv_batch", this.#toInsert(batch), "RELEASE csv_batch"];
     const { results, failure } = await stream.run(statements, options);
     if (failure === null) return results[1]!.affected_row_count;
-    if (failure.message.startsWith("REQUEST_TOO_LARGE:")) {
+    if (hasSqlCode(failure, "REQUEST_TOO_LARGE")) {
       // `checkCsv` ends a batch as soon as it is large, so the oversized row must be the last.
       const message = `line ${batch.at(-1)!.line}: REQUEST_TOO_LARGE: The row exceeds one request`;
       throw new CommandFailure(message, { ...failure, fix: [LARGE_ROW_FIX] });

@@ -11,7 +11,7 @@ import type { CommandContext } from "../../command.ts";
 import type { CommandFailure } from "../../errors/exit_codes.ts";
 import { changeDisplay, importArguments, toExecutableSql } from "./dot_commands.ts";
 import { type Display, printResult } from "./print_rows.ts";
-import { asFailure } from "./sql_failure.ts";
+import { asFailure, hasSqlCode } from "./sql_failure.ts";
 import type { RunOptions, SqlStream } from "./sql_stream.ts";
 import { isValidText, type Statement } from "./statement_reader.ts";
 
@@ -117,8 +117,7 @@ async function runSql(
     const seconds = (context.host.nowMs() - startMs) / 1_000;
     if (display.hasTimer && !isListing) context.warn(`run time: ${seconds.toFixed(3)} s`);
   };
-  const isTooLarge = failure !== null && failure.message.startsWith("RESPONSE_TOO_LARGE:");
-  if (!isTooLarge) {
+  if (!hasSqlCode(failure, "RESPONSE_TOO_LARGE")) {
     const changes = results.reduce((sum, result) => sum + result.affected_row_count, 0);
     return { finished: results.length, failure, changes, print };
   }

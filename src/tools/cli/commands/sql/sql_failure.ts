@@ -5,7 +5,7 @@
  */
 import type { SqlFailure } from "../../../../stores/sql/protocol/sql_call.ts";
 import { toErrorReport } from "../../errors/error_report.ts";
-import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
+import { CommandFailure, type CommandFailureOptions, ExitCode } from "../../errors/exit_codes.ts";
 
 /** The error of one statement, or the failure of a whole request. */
 export interface SqlError {
@@ -51,10 +51,24 @@ const FIXES: Readonly<Record<string, string[]>> = {
   OUTCOME_UNKNOWN: [RETRY_SAFELY],
 };
 
+/** A failure with the server's error code, which also starts the message. */
+class SqlCommandFailure extends CommandFailure {
+  readonly sqlCode: string;
+
+  constructor({ code, message }: SqlError, options: CommandFailureOptions) {
+    super(`${code}: ${message}`, options);
+    this.sqlCode = code;
+  }
+}
+
+export function hasSqlCode(failure: unknown, code: string): failure is SqlCommandFailure {
+  return failure instanceof SqlCommandFailure && failure.sqlCode === code;
+}
+
 export function sqlFailure({ code, message }: SqlError, sql: string = ""): CommandFailure {
   const dropFix = /^drop\b/i.test(sql) && message.startsWith("FOREIGN KEY") ? [ALLOW_DROP] : [];
   const exit = EXITS[code] ?? STATEMENT_EXITS.find(([codes]) => codes.test(code))?.[1];
-  return new CommandFailure(`${code}: ${message}`, {
+  return new SqlCommandFailure({ code, message }, {
     exit: exit ?? ExitCode.usage,
     applied: exit === ExitCode.unknownOutcome ? "unknown" : "no",
     fix: FIXES[code] ?? (message.includes("writable_schema") ? [IMPORT_INSTEAD] : dropFix),

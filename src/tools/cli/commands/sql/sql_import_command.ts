@@ -29,6 +29,7 @@ import { onStopSignals, signalExitCode } from "../../terminal.ts";
 import type { CsvSource } from "./check_csv.ts";
 import { importCsv } from "./import_csv.ts";
 import { prepareImport, RUN_SCRIPT_FIX } from "./prepare_import.ts";
+import { hasSqlCode } from "./sql_failure.ts";
 import { connectSql, type SendCall, SqlStream } from "./sql_stream.ts";
 
 async function addRows(
@@ -70,7 +71,7 @@ async function withScriptAdvice(
   send: SendCall,
   newTables: readonly string[] | null,
 ): Promise<never> {
-  if (newTables === null || !failure.message.startsWith("DATABASE_NOT_EMPTY")) throw failure;
+  if (newTables === null || !hasSqlCode(failure, "DATABASE_NOT_EMPTY")) throw failure;
   const sql = "SELECT 1 FROM sqlite_schema, json_each(?) WHERE name = value COLLATE NOCASE";
   const args = [{ type: "text", value: JSON.stringify(newTables) }];
   const { results } = await new SqlStream(send).run([{ sql, args }], { closes: true });
