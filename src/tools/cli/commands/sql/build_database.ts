@@ -21,6 +21,8 @@ const FIND_TABLE = "SELECT 1 FROM sqlite_schema WHERE type = 'table' AND name NO
 const FIND_SHADOW_TABLE = `SELECT 1 FROM pragma_table_list(?)
   WHERE type = 'shadow' OR name GLOB '*_vector_chunks[0-9][0-9]'`;
 
+const INSERTS_COUNTER = /^(?:insert|replace)[\sa-z]*\sinto\s*(?:main\.)?["'`[]?sqlite_sequence\b/i;
+
 /** A prepared statement ignores any text after its end, which the checks may not have seen. */
 type Query = Connection["queryRows"];
 
@@ -66,6 +68,7 @@ function runStatement(database: NativeDatabase, query: Query, input: Statement):
   // The output of `.recover` starts with this command. The setting is already off.
   if (/^\.dbconfig\s+defensive\s+off\s*$/.test(input.text)) return;
   if (input.keyword.startsWith(".")) throw new Error("a script cannot have dot commands");
+  if (INSERTS_COUNTER.test(input.text)) createCountersIfMissing(query);
   // An insert cannot name a file, and may exceed the size limit of a client's statement.
   if (/^(INSERT|REPLACE)$/.test(input.keyword)) return prepareNative(database, input.text).run();
   if (/^pragma\s+writable_schema\s*=\s*\w+$/i.test(input.text)) {
@@ -78,6 +81,16 @@ function runStatement(database: NativeDatabase, query: Query, input: Statement):
   if (!leadingTokens.startsWith("drop table ")) return query(sql);
   const state = { isWritable: true, isInTransaction: database.isTransaction, queryRows: query };
   return dropTable({ ...state, hasSetForeignKeys: false }, sql, () => query(sql));
+}
+
+/**
+ * A dump that is sorted by table name, such as rqlite's, can have the counters of AUTOINCREMENT
+ * before their tables. SQLite creates `sqlite_sequence` only with such a table, and never drops it.
+ */
+function createCountersIfMissing(query: Query): void {
+  if (query("SELECT 1 FROM sqlite_schema WHERE name = 'sqlite_sequence'").length > 0) return;
+  query("CREATE TABLE _raft_counter (id INTEGER PRIMARY KEY AUTOINCREMENT)");
+  query("DROP TABLE _raft_counter");
 }
 
 /** Handles the errors that an intact dump can cause. Returns false for any other error. */

@@ -708,6 +708,18 @@ describe("raft sql import", () => {
     assert.equal(await bench.sql("SELECT p, length(b) FROM c, p"), "1|8388608\n");
   });
 
+  test("loads a dump that has the AUTOINCREMENT counters before their tables", async (bench) => {
+    const script = join(bench.folder, "script.sql");
+    fs.writeFileSync(
+      script,
+      `BEGIN; DELETE FROM "sqlite_sequence"; INSERT INTO "sqlite_sequence" VALUES('todos',7);
+      CREATE TABLE todos (id INTEGER PRIMARY KEY AUTOINCREMENT); INSERT INTO todos VALUES(1); COMMIT;`,
+    );
+    await bench.sql("import", script, "--force");
+    assert.equal(await bench.sql("INSERT INTO todos VALUES (NULL) RETURNING id"), "8\n");
+    assert.equal(await bench.sql(".tables"), "todos\n");
+  });
+
   test("runs no ON DELETE action if a script drops a table", async (bench) => {
     const script = join(bench.folder, "script.sql");
     const start =
