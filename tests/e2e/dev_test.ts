@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { existsSync, readFileSync, renameSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import process from "node:process";
 import { describe, it } from "node:test";
@@ -230,6 +230,24 @@ describe("raft dev", () => {
         await dev.nextState([1], 2);
         assert.notEqual(await version(), firstVersion);
         await dev.stop();
+      }),
+  );
+
+  it(
+    "warns once if an installed package hides an alias",
+    { timeout },
+    () =>
+      withSession(async (dev) => {
+        mkdirSync(join(dev.folder, "node_modules/fees"), { recursive: true });
+        dev.write("node_modules/fees/index.js", "export const fee = 9;");
+        dev.write("tsconfig.json", '{"compilerOptions": {"paths": {"fees": ["./fee.mjs"]}}}');
+        dev.write("billing.mjs", BILLING.replace("./fee.mjs", "fees"));
+        await dev.start();
+        await dev.edit("billing.mjs", ["afterMs: 100", "afterMs: 101"]);
+        await dev.call("propose", "renew");
+        await dev.nextState([], 9);
+        await dev.stop();
+        assert.equal(dev.output.match(/node_modules.fees/g)?.length, 1, dev.output);
       }),
   );
 

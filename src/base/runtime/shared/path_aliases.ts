@@ -10,7 +10,7 @@
 import nodeModule from "node:module";
 import { dirname, isAbsolute } from "node:path";
 import { orElse } from "../../or_else.ts";
-import { Tsconfig } from "./tsconfig.ts";
+import { loadedPathOf, Tsconfig } from "./tsconfig.ts";
 
 interface Import {
   readonly path: string;
@@ -28,7 +28,10 @@ const TYPE_DECLARATIONS = /\.d\.[cm]?ts$/;
 
 /** Prevents endless recursion: `findModule` calls Bun's resolver, which calls the plugin again. */
 let isResolving = false;
-let isInstalled = false;
+/** The user's module that was imported last. Undefined until the plugin is installed. */
+let entryFile: string | undefined;
+/** One warning for each import whose alias was ignored in favor of a package. */
+const aliasWarnings = new Set<string>();
 
 /** Works for Bun's module loader and for its bundler. */
 export const PATH_ALIAS_PLUGIN = {
@@ -46,9 +49,19 @@ export const PATH_ALIAS_PLUGIN = {
   },
 };
 
-export function supportPathAliases(): void {
-  if (!isInstalled) Reflect.get(globalThis, "Bun").plugin(PATH_ALIAS_PLUGIN);
-  isInstalled = true;
+export function supportPathAliases(entry: string): void {
+  if (entryFile === undefined) Reflect.get(globalThis, "Bun").plugin(PATH_ALIAS_PLUGIN);
+  entryFile = loadedPathOf(entry);
+}
+
+/** Returns the aliases that apply to a file of the user's module. */
+export function tsconfigOf(importer: string): Tsconfig {
+  return new Tsconfig(importer, entryFile);
+}
+
+/** Returns the warnings about all modules that this process has loaded, without duplicates. */
+export function ignoredAliasWarnings(): string[] {
+  return [...aliasWarnings];
 }
 
 /** False for the files of installed packages, and for those inside the binary. */
@@ -57,12 +70,28 @@ export function isLocalFile(path: string): boolean {
 }
 
 function resolveAlias({ path, importer }: Import): { path: string } | undefined {
-  // An import that resolves without an alias must keep its meaning.
-  if (findModule(path, importer) !== undefined) return undefined;
-  for (const target of new Tsconfig(importer).targetsOf(path)) {
+  const config = tsconfigOf(importer);
+  const installed = findModule(path, importer);
+  if (installed !== undefined && !config.isExplicitAlias(path)) return undefined;
+  const aliased = findTarget(config.targetsOf(path), importer);
+  if (aliased === undefined) return undefined;
+  if (installed === undefined) return { path: aliased };
+  // An import that resolves without an alias must keep its meaning. Otherwise an upgrade of the
+  // binary would change the code of a state machine.
+  if (installed !== aliased) {
+    aliasWarnings.add(
+      `The import "${path}" loads the installed package (${installed}), and not its alias in ` +
+        `tsconfig.json (${aliased}): rebuild the package after each change, or use a relative import`,
+    );
+  }
+  return undefined;
+}
+
+function findTarget(targets: readonly string[], importer: string): string | undefined {
+  for (const target of targets) {
     const found = findModule(target, importer);
     // An alias can point to a declaration file, which has types but no code to load.
-    if (found !== undefined && !TYPE_DECLARATIONS.test(found)) return { path: found };
+    if (found !== undefined && !TYPE_DECLARATIONS.test(found)) return found;
   }
   return undefined;
 }

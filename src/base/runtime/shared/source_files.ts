@@ -4,12 +4,12 @@
  *
  * @module
  */
-import { readFileSync, realpathSync, statSync } from "node:fs";
+import { readFileSync, statSync } from "node:fs";
 import nodeModule from "node:module";
 import { dirname, resolve } from "node:path";
 import { orElse } from "../../or_else.ts";
 import { isLocalFile, POSSIBLE_ALIAS } from "./path_aliases.ts";
-import { Tsconfig } from "./tsconfig.ts";
+import { loadedPathOf, Tsconfig } from "./tsconfig.ts";
 
 const IMPORTS = /\b(?:from|import|require)\s*\(?\s*["']([^"'\n]+)["']/g;
 const EXTENSIONS = [".ts", ".tsx", ".mts", ".js", ".jsx", ".mjs", ".cjs", ".json"];
@@ -42,8 +42,11 @@ export function loadedFiles(from: string): string[] {
 
 export class SourceFiles {
   readonly #versions = new Map<string, string>();
+  readonly #entry: string | undefined;
 
+  /** The first path is the program's entry file. */
   constructor(paths: readonly string[]) {
+    this.#entry = paths[0] && loadedPathOf(paths[0]);
     this.add(paths);
   }
 
@@ -64,12 +67,12 @@ export class SourceFiles {
       const text = orElse(() => readFileSync(path, "utf8"), "");
       const specifiers = Array.from(text.matchAll(IMPORTS), ([, specifier]) => specifier!);
       if (specifiers.length === 0) continue;
-      this.#addImports(orElse(() => realpathSync(path), resolve(path)), specifiers);
+      this.#addImports(loadedPathOf(path), specifiers);
     }
   }
 
   #addImports(importer: string, specifiers: readonly string[]): void {
-    const config = new Tsconfig(importer);
+    const config = new Tsconfig(importer, this.#entry);
     this.add(config.files);
     for (const specifier of specifiers) {
       // A name such as `@app/util` is a package, or an alias from `paths` in tsconfig.json. A

@@ -67,7 +67,7 @@ function markWorkerFork(args: readonly string[]): readonly string[] {
 
 async function runForkedModule(file: string, args: readonly string[]): Promise<void> {
   supportFork();
-  (await import("./path_aliases.ts")).supportPathAliases();
+  (await import("./path_aliases.ts")).supportPathAliases(file);
   // The module must see itself as the main program, without the hidden argument.
   process.argv.splice(0, Infinity, process.execPath, file, ...args);
   const bun = Reflect.get(globalThis, "Bun");

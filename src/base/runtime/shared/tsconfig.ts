@@ -6,7 +6,7 @@
  *
  * @module
  */
-import { existsSync, readFileSync, statSync } from "node:fs";
+import { existsSync, readFileSync, realpathSync, statSync } from "node:fs";
 import nodeModule from "node:module";
 import { dirname, isAbsolute, join, resolve, sep } from "node:path";
 import { decodeText } from "../../bytes.ts";
@@ -46,14 +46,13 @@ export class Tsconfig {
   readonly faults: string[] = [];
   readonly #project: Project;
 
-  /** `source` is an absolute path. */
-  constructor(source: string) {
-    const nearest = this.#findNearest(dirname(source));
-    const project = nearest === undefined ? [] : this.#readProject(nearest);
-    // In some templates, such as Vite's, the nearest file only lists `references`. A referenced
-    // project that has aliases for `source` therefore takes precedence.
-    const referenced = this.#readReferences(project).find((other) => hasAliasesFor(other, source));
-    this.#project = referenced ?? project;
+  /**
+   * Both paths are absolute. If `source` has no configuration in or above its folder, it uses that
+   * of the program's `entry` file.
+   */
+  constructor(source: string, entry?: string) {
+    const own = this.#findProject(source);
+    this.#project = own.length > 0 || entry === undefined ? own : this.#findProject(entry);
   }
 
   /** Returns the paths that `specifier` may stand for, in order. They may lack an extension. */
@@ -74,11 +73,24 @@ export class Tsconfig {
   isAlias(specifier: string): boolean {
     // `baseUrl` and the pattern "*" match every package name too, so such a match proves nothing.
     // It counts only if the first segment, such as `lib` in `lib/money`, exists in the project.
-    const patterns = { ...asObject(optionOf(this.#project, "paths")?.value) };
-    delete patterns["*"];
-    if (matchPaths(patterns, specifier).length > 0) return true;
+    if (this.isExplicitAlias(specifier)) return true;
     const firstSegment = specifier.split("/")[0]!;
     return this.targetsOf(firstSegment).some((folder) => existsSync(folder));
+  }
+
+  /** True if `specifier` matches a pattern in `paths` other than "*". */
+  isExplicitAlias(specifier: string): boolean {
+    const patterns = { ...asObject(optionOf(this.#project, "paths")?.value) };
+    delete patterns["*"];
+    return matchPaths(patterns, specifier).length > 0;
+  }
+
+  #findProject(source: string): Project {
+    const nearest = this.#findNearest(dirname(source));
+    const project = nearest === undefined ? [] : this.#readProject(nearest);
+    // In some templates, such as Vite's, the nearest file only lists `references`. A referenced
+    // project that has aliases for `source` therefore takes precedence.
+    return this.#readReferences(project).find((other) => hasAliasesFor(other, source)) ?? project;
   }
 
   /** Also adds all candidates to `files`, because creating one may change the result. */
@@ -130,6 +142,11 @@ export class Tsconfig {
       return {};
     }
   }
+}
+
+/** Returns the path under which the runtime loads a file. The file may be missing. */
+export function loadedPathOf(path: string): string {
+  return orElse(() => realpathSync(path), resolve(path));
 }
 
 /** Removes comments and trailing commas. It keeps the line numbers, for error messages. */

@@ -29,7 +29,7 @@ export async function importUserModule(
 ): Promise<Readonly<Record<string, unknown>>> {
   checkPathResolvable(path);
   supportFork();
-  if (isCompiledBinary()) supportPathAliases();
+  if (isCompiledBinary()) supportPathAliases(path);
   if ("Bun" in globalThis) {
     const { Bun } = globalThis as unknown as { Bun: BunPlugins };
     const provide = (name: string, entry?: "client"): void => {

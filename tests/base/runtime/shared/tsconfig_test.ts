@@ -80,6 +80,25 @@ describe("path aliases", () => {
     const config = new Tsconfig(join(folder.path, "app.ts"));
     const aliases = ["app/b", "lib/b", "zod"].filter((name) => config.isAlias(name));
     assert.deepEqual(aliases, ["app/b", "lib/b"]);
+    assert.deepEqual(aliases.filter((name) => config.isExplicitAlias(name)), ["app/b"]);
+  });
+
+  it("of the entry file apply only to a file without its own configuration", () => {
+    using folder = temporaryFolder();
+    const root = realpathSync(folder.path);
+    write(root, {
+      "app/tsconfig.json": alias("src/*"),
+      "app/main.ts": 'import "../shared/b.ts";',
+      "shared/b.ts": 'import "@/a";',
+      "other/tsconfig.json": {},
+    });
+    const entry = join(root, "app/main.ts");
+    const targetsIn = (file: string) => new Tsconfig(join(root, file), entry).targetsOf("@/a");
+    assert.deepEqual(targetsIn("shared/b.ts"), [join(root, "app/src/a")]);
+    assert.deepEqual(targetsIn("other/b.ts"), []);
+    const sources = new SourceFiles([entry]);
+    write(root, { "app/src/a.ts": "" });
+    assert.equal(sources.hasChanged, true);
   });
 
   it("are watched before their configuration and their targets exist", () => {

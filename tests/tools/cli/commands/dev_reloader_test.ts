@@ -15,6 +15,7 @@ class DevWorld extends WaitingWorld {
   readonly #reloader = new Reloader({
     host: { nowMs: () => 0, startHelper: () => this.#startHelper() } as unknown as HostProcess,
     info: () => {},
+    warn: () => {},
     signal: new AbortController().signal,
     style: {} as CommandContext["style"],
     runtime: this.runtime,

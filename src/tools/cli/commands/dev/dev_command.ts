@@ -63,6 +63,7 @@ async function serve(context: CommandContext, dev: DevSettings, reset: boolean):
   const reloader = new Reloader({
     host,
     info,
+    warn: context.warn,
     style,
     signal,
     runtime,

@@ -10,6 +10,7 @@ import { hasReasonCode } from "../../../../base/reason_codes.ts";
 import { detectRuntime } from "../../../../base/runtime/detect.ts";
 import { sleep } from "../../../../base/runtime/next_turn.ts";
 import { loadedFiles } from "../../../../base/runtime/shared/source_files.ts";
+import { ignoredAliasWarnings } from "../../../../base/runtime/shared/path_aliases.ts";
 import { UsageError } from "../../../../core/config/usage_error.ts";
 import { ReplayError } from "../../../../core/driver/persistent/replay_check.ts";
 import { createLogtapeLogger } from "../../../../core/observability/logtape_logger.ts";
@@ -58,7 +59,8 @@ class DevNode {
     const { file } = this.#settings;
     const cliFiles = new Set(loadedFiles(file));
     this.#machine = await loadUserMachine(this.#context, file);
-    return { files: loadedFiles(file).filter((path) => !cliFiles.has(path)) };
+    const files = loadedFiles(file).filter((path) => !cliFiles.has(path));
+    return { files, warnings: ignoredAliasWarnings() };
   }
 
   /**

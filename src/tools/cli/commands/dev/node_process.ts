@@ -35,6 +35,8 @@ export interface DevReply {
   readonly error?: ErrorReport;
   /** The local files that the code has loaded. */
   readonly files?: readonly string[];
+  /** Warnings about the imports of the loaded code. */
+  readonly warnings?: readonly string[];
 }
 
 export class NodeProcess {

@@ -24,7 +24,8 @@ const POLL_MS = 100;
 /** An editor may save a file in several steps. */
 const SETTLE_MS = 30;
 
-interface ReloaderOptions extends Pick<CommandContext, "host" | "info" | "signal" | "style"> {
+interface ReloaderOptions
+  extends Pick<CommandContext, "host" | "info" | "signal" | "style" | "warn"> {
   readonly runtime: Runtime;
   readonly settings: DevSettings;
   /** Called after the first start, and after each reset. */
@@ -41,6 +42,8 @@ export class Reloader {
   #sources = new SourceFiles([]);
   /** The files of the last successful load. They stay watched even if the next load fails. */
   #loadedFiles: readonly string[] = [];
+  /** The warnings of the last successful load, which a reload does not repeat. */
+  #warnings: readonly string[] = [];
   /** The process that runs the node. */
   #serving: NodeProcess | null = null;
   /** The process that is loading new code. `#cancelLoad` sets it to null. */
@@ -181,8 +184,10 @@ export class Reloader {
     const next = this.#loading = new NodeProcess(host, runtime.clock, settings);
     const isCancelled = (): boolean => this.#loading === null;
     try {
-      this.#loadedFiles = (await next.request({ action: "load" })).files!;
+      const { files, warnings = [] } = await next.request({ action: "load" });
+      this.#loadedFiles = files!;
       sources.add(this.#loadedFiles);
+      this.#showNewWarnings(warnings);
       return isCancelled() ? null : next;
     } catch (error) {
       await next.kill();
@@ -194,6 +199,13 @@ export class Reloader {
     } finally {
       this.#loading = null;
     }
+  }
+
+  #showNewWarnings(warnings: readonly string[]): void {
+    for (const warning of warnings) {
+      if (!this.#warnings.includes(warning)) this.#options.warn(`warning: ${warning}`);
+    }
+    this.#warnings = warnings;
   }
 
   /**

@@ -8,6 +8,7 @@ import { duration, optional, repeated, settings, text } from "../../../../core/c
 import { formatDuration } from "../../../../core/config/units.ts";
 import { UsageError } from "../../../../core/config/usage_error.ts";
 import { HEARTBEAT_MS_DEFAULT } from "../../../../base/limits.ts";
+import { ignoredAliasWarnings } from "../../../../base/runtime/shared/path_aliases.ts";
 import type { RehearsalOptions } from "../../../rehearsal/rehearse.ts";
 import { toBytes } from "../../bytes_text.ts";
 import { declareCommand } from "../../command.ts";
@@ -115,6 +116,7 @@ export const rehearseCommand = declareCommand({
         ? run(data === undefined ? { cluster } : { dataPath: data })
         : readSnapshotFile(context, backup, (backupPath) => run({ backupPath }))
     );
+    for (const warning of ignoredAliasWarnings()) context.warn(`warning: ${warning}`);
     const more = found.commands === 0 && backup === undefined ? [KEEP_MORE] : [];
     // For a piped backup, `found.origin` would name the temporary copy.
     const origin = backup === undefined ? found.origin : `the backup ${backup}`;

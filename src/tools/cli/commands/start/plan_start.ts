@@ -2,6 +2,7 @@
 import { stampingOf } from "../../../../core/state_machine/store_adapter.ts";
 import type { Runtime } from "../../../../base/runtime/runtime.ts";
 import { ANY_ID, type NodeId } from "../../../../base/types.ts";
+import { ignoredAliasWarnings } from "../../../../base/runtime/shared/path_aliases.ts";
 import { parseAddress } from "../../../../core/config/address.ts";
 import { nodeSettings, startSettings } from "../../../../core/config/start_settings.ts";
 import { UsageError } from "../../../../core/config/usage_error.ts";
@@ -77,9 +78,15 @@ export async function planStart(context: CommandContext, run: NodeRun): Promise<
     const tracing = planned.trace && { tracer: planned.trace.tracer };
     return { ...plan, listen: parseAddress(plan.listen), ...tracing };
   };
+  let loggedAliasCount = 0;
   const loadMachine = async () => {
     if (values.store === "sql") return await openSqlStore(values);
     const loaded = await openMachine(context, { dataPath, path: values.stateMachine });
+    // The autopilot loads the machine again for each restart of the node.
+    for (const warning of ignoredAliasWarnings().slice(loggedAliasCount)) {
+      logger.warn(warning, { event: "alias_ignored" });
+      loggedAliasCount += 1;
+    }
     const machine = loaded.stateMachine ?? {};
     planned.isTyped = stampingOf(machine) !== null && !Object.hasOwn(machine, "apply");
     return loaded;

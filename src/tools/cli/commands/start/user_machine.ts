@@ -7,8 +7,12 @@ import { describeValue } from "../../../../base/checks.ts";
 import { UsageError } from "../../../../core/config/usage_error.ts";
 import { StateMachineError, topStackFrames } from "../../../../base/errors.ts";
 import { CODE_NAME_LENGTH_MAX } from "../../../../base/limits.ts";
-import { isLocalFile, POSSIBLE_ALIAS } from "../../../../base/runtime/shared/path_aliases.ts";
-import { Tsconfig } from "../../../../base/runtime/shared/tsconfig.ts";
+import {
+  ignoredAliasWarnings,
+  isLocalFile,
+  POSSIBLE_ALIAS,
+  tsconfigOf,
+} from "../../../../base/runtime/shared/path_aliases.ts";
 import { ReplayError } from "../../../../core/driver/persistent/replay_check.ts";
 import { inheritInitialState } from "../../../../core/state_machine/machine_reuse.ts";
 import type { StateMachine } from "../../../../core/state_machine/state_machine.ts";
@@ -51,7 +55,7 @@ function explainMissingImport(
   { message, specifier = "", referrer = "" }: ImportError,
 ): { why: string[]; fix: string[] } {
   if (isLocalFile(referrer) && POSSIBLE_ALIAS.test(specifier)) {
-    const config = new Tsconfig(referrer);
+    const config = tsconfigOf(referrer);
     const targets = config.isAlias(specifier) ? config.targetsOf(specifier) : [];
     const why = [...config.faults, ...targets.map((target) => `no module exists at ${target}`)];
     const fix = ["correct the import, or correct tsconfig.json"];
@@ -76,8 +80,10 @@ function explainImportError(path: string, thrown: unknown): UsageError {
     });
   }
   const isFound = name !== "ResolveMessage" && !/^Cannot find (?:module|package)/.test(message);
+  // An outdated build of a package can lack an export that its source has.
+  const why = [...topStackFrames(error), ...ignoredAliasWarnings()];
   return new UsageError(`Cannot load the state machine ${path}: ${message}`, {
-    ...isFound ? { why: topStackFrames(error) } : explainMissingImport(error),
+    ...isFound ? { why } : explainMissingImport(error),
     cause: thrown,
   });
 }
