@@ -47,6 +47,13 @@ describe("A file that is in use", () => {
     await on("win32", () => retryWhileInUse(access, () => Promise.resolve(replace())));
   });
 
+  it("delays the removal of its tree", () => {
+    const tree = { verb: "remove", path: folder, isTree: true } as const;
+    const remove = () => retryWhileInUseSync({ ...tree, waitMsMax: 1 }, failing("EPERM", 9));
+    assert.throws(() => on("win32", remove), FileInUseError);
+    on("win32", () => retryWhileInUseSync(tree, failing("EPERM", 1)));
+  });
+
   it("causes a FileInUseError after the time limit", () => {
     const replace = () => retryWhileInUseSync({ ...access, waitMsMax: 1 }, failing("EPERM", 9));
     assert.throws(() => on("win32", replace), FileInUseError);

@@ -20,11 +20,13 @@ const OWNER_CAN_WRITE = 0o200;
 export interface FileAccess {
   readonly verb: "open" | "replace" | "remove";
   readonly path: string;
+  /** True if the call removes a directory with its content. */
+  readonly isTree?: boolean;
   /** Default: 10 seconds. */
   readonly waitMsMax?: number;
 }
 
-function isInUse({ verb, path }: FileAccess, error: unknown): boolean {
+function isInUse({ verb, path, isTree }: FileAccess, error: unknown): boolean {
   if (!isWindows()) return false;
   const code = systemErrorCode(error);
   if (code === "EBUSY") return true;
@@ -32,6 +34,8 @@ function isInUse({ verb, path }: FileAccess, error: unknown): boolean {
   // permission. Replacing or removing such a file can also fail with a denial.
   const isDenied = code === "EPERM" || code === "EACCES";
   if (!isDenied || verb === "open") return false;
+  // The denial can concern any file in the tree, so the status of `path` proves nothing.
+  if (isTree === true) return true;
   // Windows also denies access to a directory or a read-only file, where waiting would not help. A
   // denial therefore means "in use" only if the path is a writable file.
   const status = orElse(() => fs.lstatSync(path), null);
@@ -78,5 +82,5 @@ export function retryWhileInUseSync(access: FileAccess, call: () => void): void 
 /** Removes a file or a directory tree, if it exists. */
 export function removeTreeSync(path: string): void {
   const remove = (): void => fs.rmSync(path, { recursive: true, force: true });
-  retryWhileInUseSync({ verb: "remove", path }, remove);
+  retryWhileInUseSync({ verb: "remove", path, isTree: true }, remove);
 }
