@@ -39,15 +39,17 @@
  * lock_record.ts checks the pid, and the holder listens on a Unix socket that its record names.
  * Socket names are never reused, so a socket that was found closed stays closed. A periodically
  * touched heartbeat file would not work, because it cannot distinguish a paused holder from a dead
- * one.
+ * one. On Windows, a named pipe replaces the socket, and detects a reused pid (lock_pipe.ts).
  *
  * @module
  */
 import * as fs from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { orElse } from "../../or_else.ts";
+import { isWindows } from "../platform.ts";
 import { type FileLock, LockedError, type LockHolder } from "../runtime.ts";
 import { retryWhileInUseSync } from "./file_in_use.ts";
+import { holdPipe, isPipeHeld, isPipeName, newPipeName } from "./lock_pipe.ts";
 import {
   formatLockRecord,
   holdSocket,
@@ -181,8 +183,11 @@ async function createOwnContender(
   const parts = { kernelLock, identity, files, isAlive: isOtherAlive, holdSocket };
   const starter: LockContender = { ...parts, closedSocket: null };
   const socket = new LockAttempt(path, starter).newestSocket();
-  if (socket === null || await isSocketHeld(join(dirname(path), socket))) return starter;
-  return { ...starter, closedSocket: socket };
+  if (socket === null) return starter;
+  const isHeld = isPipeName(socket)
+    ? isPipeHeld(socket)
+    : isSocketHeld(join(dirname(path), socket));
+  return await isHeld ? starter : { ...starter, closedSocket: socket };
 }
 
 /** Returns null if the lock is free. Rejects with a `FileError`. */
@@ -286,7 +291,10 @@ class LockAttempt {
       const isHeld = this.#contender.kernelLock.isHeld(path);
       if (isHeld !== null) return isHeld;
     }
-    return record !== null && (this.#contender.isAlive(record) || this.#isHeldViaSocket(record));
+    if (record === null) return false;
+    // A closed pipe proves that the holder has exited, even if another process has its pid now.
+    if (isPipeName(record.socket) && record.socket === this.#contender.closedSocket) return false;
+    return this.#contender.isAlive(record) || this.#isHeldViaSocket(record);
   }
 
   /** True if the holder is in another pid namespace and its socket was not found closed. */
@@ -328,9 +336,9 @@ class LockAttempt {
       const kernelLock = drop !== null;
       let socket: string | null = null;
       if (!kernelLock) {
-        const path = `${this.#path}.socket-${new SystemRandom().uint32()}`;
-        drop = this.#contender.holdSocket(path);
-        if (drop !== null) socket = basename(path);
+        const listener = this.#listen();
+        drop = listener.drop;
+        if (drop !== null) socket = listener.name;
       }
       const record = { ...this.#contender.identity, kernelLock, socket, released: false };
       this.#contender.files.writeSync(descriptor, formatLockRecord(record));
@@ -343,6 +351,16 @@ class LockAttempt {
     } finally {
       this.#contender.files.closeSync(descriptor);
     }
+  }
+
+  /** Creates the socket or the pipe that proves liveness. `drop` is null if that fails. */
+  #listen(): { name: string; drop: (() => void) | null } {
+    if (isWindows()) {
+      const name = newPipeName();
+      return { name, drop: holdPipe(name) };
+    }
+    const path = `${this.#path}.socket-${new SystemRandom().uint32()}`;
+    return { name: basename(path), drop: this.#contender.holdSocket(path) };
   }
 
   #createLockHandle(path: string, drop: (() => void) | null): HeldFileLock {

@@ -20,7 +20,7 @@ import { systemErrorCode } from "./system_error.ts";
 export interface LockRecord extends ProcessIdentity {
   /** True if the holder also has an flock on this file. */
   readonly kernelLock: boolean;
-  /** The name of the Unix socket on which the holder listens instead of using flock. */
+  /** The Unix socket or named pipe on which the holder listens instead of using flock. */
   readonly socket: string | null;
   readonly released: boolean;
 }
@@ -115,23 +115,31 @@ const PATH_BYTES_MAX = 100;
 /** The connection errors that prove that no process is listening on the socket. */
 const GONE: readonly string[] = ["ECONNREFUSED", "ENOENT", "ENOTSOCK"];
 
+/** Returns a server that closes every connection, or null if it cannot listen. */
+export function listenAt(path: string): net.Server | null {
+  const server = net.createServer((socket) => socket.destroy());
+  server.on("error", () => {});
+  try {
+    // `listen` binds the socket synchronously. Only its event is deferred. Without `exclusive`, a
+    // worker of node:cluster would ask its primary process to listen.
+    server.listen({ path, exclusive: true });
+  } catch {
+    // The check of `server.listening` below handles the failure.
+  }
+  if (!server.listening) return null;
+  server.unref();
+  return server;
+}
+
 /** Returns a function that closes and removes the socket, or null if it cannot be created. */
 export function holdSocket(path: string): (() => void) | null {
   const short = shortenSocketPath(path);
   if (short === null) return null;
-  const server = net.createServer((socket) => socket.destroy());
-  server.on("error", () => {});
-  try {
-    // `listen` binds the socket synchronously. Only its event is deferred.
-    server.listen({ path: short.path });
-  } catch {
-    // The check of `server.listening` below handles the failure.
-  }
-  if (!server.listening) {
+  const server = listenAt(short.path);
+  if (server === null) {
     short.release();
     return null;
   }
-  server.unref();
   return () => {
     server.close();
     fs.rmSync(path, { force: true });

@@ -14,6 +14,7 @@ import {
   LockedError,
 } from "../../../../src/base/runtime/runtime.ts";
 import { acquireFileLock, type KernelLock } from "../../../../src/base/runtime/shared/file_lock.ts";
+import { newPipeName } from "../../../../src/base/runtime/shared/lock_pipe.ts";
 import {
   formatLockRecord,
   type LockRecord,
@@ -162,6 +163,15 @@ test("lock is refused while a holder without a kernel lock is alive", async () =
   await withLockPath(async (files, path) => {
     await writeFile(`${path}.3`, record({}));
     await assert.rejects(files.lock(path), LockedError);
+  });
+});
+
+test("lock takes over from a running pid only if the holder's named pipe is gone", async () => {
+  await withLockPath(async (files, path) => {
+    await writeFile(`${path}.3`, record({ socket: "LOCK.socket-1" }));
+    await assert.rejects(files.lock(path), LockedError);
+    await writeFile(`${path}.3`, record({ socket: newPipeName() }));
+    await (await files.lock(path)).release();
   });
 });
 
