@@ -34,6 +34,22 @@ describe("Http1Connection", () => {
     assert.equal(peer.closeError, undefined);
   });
 
+  it("closes after each response to a client that would resend a POST", () => {
+    const resending = ["Bun/1.2.23", "Bun/1.3.2", "Bun/1.3.13", "Deno/2.7.6", "Deno/2.10.0"];
+    const others = ["Bun/1.3.14", "Bun/1.4.0", "Bun/1.10.0", "Deno/2.7.5", "Bun/", "node"];
+    for (const agent of [...resending, ...others]) {
+      const peer = new Http1Peer((exchange) => exchange.respond(404, "text/plain", ""));
+      // The next request may be a POST, whatever the method of this one is.
+      const request = GET.replace("Host", `User-Agent: ${agent}\r\nHost`);
+      peer.send(request + request);
+      assert.deepEqual(
+        [peer.read().includes("connection: close"), peer.stream.isClosed, peer.exchanges.length],
+        resending.includes(agent) ? [true, true, 1] : [false, false, 2],
+        agent,
+      );
+    }
+  });
+
   it("sends the current time as the Date header", async () => {
     const peer = new Http1Peer((exchange) => exchange.respond(200, "text/plain", ""));
     for (const laterMs of [0, 10, 1_000]) {

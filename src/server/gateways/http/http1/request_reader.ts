@@ -12,6 +12,7 @@
  */
 import { FRAME_BYTES_MAX, HTTP_HEADERS_BYTES_MAX } from "../../../../base/limits.ts";
 import { splitTarget } from "../exchange.ts";
+import { resendsPosts } from "./resending_clients.ts";
 
 const NO_BYTES = new Uint8Array(0);
 const LINE_FEED = 10;
@@ -241,8 +242,9 @@ export class RequestReader {
     this.#bodyBytes = 0;
     this.#beginBody(headers.get("content-length"), headers.get("transfer-encoding"));
     const connection = headers.get("connection")?.toLowerCase().split(/[ \t]*,[ \t]*/) ?? [];
-    const isKeptAlive = !connection.includes("close") &&
+    const wantsKeepAlive = !connection.includes("close") &&
       (!isHttp10 || connection.includes("keep-alive"));
+    const isKeptAlive = wantsKeepAlive && !resendsPosts(headers.get("user-agent"));
     const expectsContinue = !isHttp10 && headers.get("expect")?.toLowerCase() === "100-continue" &&
       this.#state !== "end";
     return { method, path, query, headers, isHttp10, isKeptAlive, expectsContinue };
