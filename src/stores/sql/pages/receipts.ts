@@ -15,7 +15,15 @@ const RING_BYTES_MAX = 8 * 1024 * 1024;
 /** The limit for the replies in one change. */
 const REPLY_BYTES_MAX = 256 * 1024;
 
-/** Replaces a reply that exceeds the limit. */
+/**
+ * The budget for all replies, which otherwise fill the log and the archive. Each reply adds
+ * `ALLOWANCE_BYTES` to a reserve, and then spends its own size. Only the leader keeps this count.
+ * The other servers store what the change contains.
+ */
+const ALLOWANCE_BYTES = 4 * 1024;
+const RESERVE_BYTES_MAX = 4 * 1024 * 1024;
+
+/** Replaces a reply that exceeds the limit or the budget. */
 const TOO_LARGE = "!";
 
 /**
@@ -62,6 +70,7 @@ export type CallOutcome = Uint8Array | "not_run" | "too_large" | "unfinished" | 
 export class PendingReceipts {
   #text = "";
   #replyBytes = 0;
+  #reserveBytes = RESERVE_BYTES_MAX;
 
   /**
    * The reply is null if the call is still running, but the change may contain some of its writes.
@@ -79,12 +88,16 @@ export class PendingReceipts {
   }
 
   #compress(reply: Uint8Array): string {
+    // The allowance comes first, so that the budget never refuses a reply below that size.
+    this.#reserveBytes = Math.min(this.#reserveBytes + ALLOWANCE_BYTES, RESERVE_BYTES_MAX);
+    if (reply.length > this.#reserveBytes) return TOO_LARGE;
     if (this.#replyBytes + reply.length > REPLY_BYTES_MAX) return TOO_LARGE;
     const text = decoder.decode(reply);
     const compressed = text.replace(ANY_PHRASE, codeOf);
     // The phrases are ASCII, so each saved character is one byte.
-    const savedBytes = text.length - compressed.length;
-    this.#replyBytes += reply.length - savedBytes;
+    const storedBytes = reply.length - (text.length - compressed.length);
+    this.#replyBytes += storedBytes;
+    this.#reserveBytes -= storedBytes;
     return compressed;
   }
 }

@@ -115,3 +115,32 @@ describe("the ring of receipts", () => {
     assert.deepEqual([B, C].map((id) => ring.find(id, 0, 1)), ["too_large", INSERT]);
   });
 });
+
+describe("the budget for receipts", () => {
+  /** Returns a function that adds one change, and returns true if that has stored the reply. */
+  function newBudget() {
+    const pending = new PendingReceipts();
+    return (bytes: number): boolean => {
+      pending.add(A, new Uint8Array(bytes).fill(0x78));
+      return pending.take().length > bytes;
+    };
+  }
+  const countStored = (stores: (bytes: number) => boolean, count: number, bytes: number) =>
+    Array.from({ length: count }, () => stores(bytes)).filter(Boolean).length;
+
+  it("allows 4 KiB for each reply and a reserve of 4 MiB, which unused bytes cannot exceed", () => {
+    const stores = newBudget();
+    countStored(stores, 500, 100);
+    const allowedBytes = 4 * 1024 * 1024 + 299 * 4096;
+    assert.equal(countStored(stores, 300, 50_000), Math.floor(allowedBytes / 50_000));
+  });
+
+  it("never refuses a reply of 4 KiB, and lets small replies refill the reserve", () => {
+    const stores = newBudget();
+    for (const bytes of [200_000, 20_000, 8_000]) countStored(stores, 25, bytes);
+    assert.equal(countStored(stores, 50, 4096), 50);
+    assert.equal(stores(50_000), false);
+    countStored(stores, 13, 100);
+    assert.equal(stores(50_000), true);
+  });
+});
