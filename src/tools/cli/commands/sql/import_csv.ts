@@ -71,6 +71,8 @@ interface ImportOptions extends CsvSource {
 interface Imported {
   readonly rows: number;
   readonly created: boolean;
+  /** The warnings about the file's content. They have been printed. */
+  readonly warnings: readonly string[];
 }
 
 interface Column extends ImportedColumn {
@@ -158,7 +160,7 @@ class TableLoader {
     await this.#chooseColumns();
     const rows = await this.#runTransaction(context);
     this.#report(context, rows);
-    return { rows, created: this.#isNewTable };
+    return { rows, created: this.#isNewTable, warnings: [...this.#csv.reader.warnings.values()] };
   }
 
   async #chooseColumns(): Promise<void> {

@@ -194,7 +194,7 @@ function watchForStop(
   const interrupt = (): void => stop.abort(interruptedFailure("the output is incomplete"));
   const expire = (): void => {
     const why = "--timeout has expired, so the output is incomplete";
-    stop.abort(refusal(query, why, "raise --timeout"));
+    stop.abort(refusal(query, why, "run raft sql with a higher --timeout"));
   };
   const remainingMs = Math.max(0, query.deadlineMs - nowMs);
   const timer = remainingMs < Infinity ? clock.setTimer(expire, remainingMs) : null;

@@ -25,7 +25,7 @@ export const MODES = ["list", "tabs", "csv", "column", "table", "box", "line", "
 type Mode = (typeof MODES)[number];
 
 const ESCAPE_WARNING = "added an apostrophe to text that a spreadsheet would run as a formula; " +
-  "--exact prints it unchanged";
+  "raft sql --exact prints it unchanged";
 
 /** The output settings of a session, which dot commands change. */
 export interface Display {

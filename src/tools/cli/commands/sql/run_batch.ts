@@ -10,6 +10,7 @@
 import type { CommandContext } from "../../command.ts";
 import type { CommandFailure } from "../../errors/exit_codes.ts";
 import { changeDisplay, importArguments, toExecutableSql } from "./dot_commands.ts";
+import { importFlagAdvice, withFix, withServerFlagAdvice } from "./flag_advice.ts";
 import { type Display, printResult } from "./print_rows.ts";
 import { asFailure, hasSqlCode } from "./sql_failure.ts";
 import type { RunOptions, SqlStream } from "./sql_stream.ts";
@@ -84,13 +85,27 @@ export async function runBatch(
   const { signal } = request;
   // `.mode`, `.headers` and `.timer` only change `display`, and need no request.
   if (changeDisplay(context, first, display)) return DONE;
-  if (first.keyword === ".import") {
-    const { importCsv } = await import("./import_csv.ts");
-    return await importCsv(context, { ...importArguments(first), stream, signal })
-      .then(({ rows }) => ({ ...DONE, changes: rows }), failed);
-  }
+  if (first.keyword === ".import") return await runImport(context, first, { stream, signal });
   // The remaining dot commands, such as `.tables`, become queries.
-  return await runSql(context, batch, { stream, display, request });
+  const outcome = await runSql(context, batch, { stream, display, request });
+  return { ...outcome, failure: outcome.failure && withServerFlagAdvice(outcome.failure) };
+}
+
+async function runImport(
+  context: CommandContext,
+  statement: Statement,
+  options: { readonly stream: SqlStream; readonly signal: AbortSignal },
+): Promise<BatchOutcome> {
+  const target = importArguments(statement);
+  const { importCsv } = await import("./import_csv.ts");
+  try {
+    const { rows, warnings } = await importCsv(context, { ...target, ...options });
+    for (const line of importFlagAdvice(context, target, warnings)) context.warn(line);
+    return { ...DONE, changes: rows };
+  } catch (error) {
+    const failure = asFailure(error);
+    return failed(withFix(failure, importFlagAdvice(context, target, failure.fix)));
+  }
 }
 
 async function runSql(

@@ -362,6 +362,21 @@ describe("the output of raft sql", () => {
     assert.equal(exit, ExitCode.unknownOutcome, "the script must not be repeated");
   });
 
+  test("names the command that has the flag which .import advises", async (bench) => {
+    const file = join(bench.folder, "rows.tsv");
+    const cases = [
+      ['id\tcode\n1\t"if (done)\n\treturn"\n2\tplain\n', ExitCode.badData, true],
+      ["id\tcode\n1\ta\n\t\n2\tb\n", ExitCode.ok, true],
+      ["id\tcode\n1\ta\n", ExitCode.ok, false],
+    ] as const;
+    for (const [text, expectedExit, namesFlag] of cases) {
+      fs.writeFileSync(file, text);
+      const { exit, errors } = await bench.run(["sql", `.import '${file}' snippets`]);
+      const namesCommand = /raft sql import \S+rows\.tsv\S* --table snippets/.test(errors);
+      assert.deepEqual([exit, namesCommand], [expectedExit, namesFlag], errors);
+    }
+  });
+
   test("streams a large result in every format", async (bench) => {
     await bench.sql(FILL);
     const print = async (...flags: string[]) => shortened(await bench.sql(LARGE, ...flags));

@@ -1,0 +1,35 @@
+/**
+ * Completes advice that names a flag. The SQL prompt and its dot commands accept no flags, so such
+ * advice must also name the command that does.
+ *
+ * @module
+ */
+import { shellWord, toBytes } from "../../bytes_text.ts";
+import type { CommandContext } from "../../command.ts";
+import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
+import { commandHint, flagWithValue } from "../../line/suggested_command.ts";
+
+const CSV_FLAG = /--(?:columns|delimiter|encoding|keep-empty-rows|quotes|skip)\b/;
+const SERVER_FLAG = /--sql-[a-z-]+/;
+
+/** Returns the command that replaces `.import`, if any of the lines advises a CSV flag. */
+export function importFlagAdvice(
+  context: CommandContext,
+  { file, table }: { readonly file: string; readonly table: string },
+  lines: readonly string[],
+): string[] {
+  if (!lines.some((line) => CSV_FLAG.test(line))) return [];
+  const words = ["sql import", shellWord(toBytes(file)), flagWithValue("--table", table)];
+  return [`.import does not accept these flags, so add them to: ${commandHint(context, words)}`];
+}
+
+/** The message of an exceeded limit names the server's flag for that limit. */
+export function withServerFlagAdvice(failure: CommandFailure): CommandFailure {
+  const flag = SERVER_FLAG.exec(failure.message)?.[0];
+  if (flag === undefined || failure.exit !== ExitCode.refused) return failure;
+  return withFix(failure, [`${flag} is a flag of raft start: set it on every server`]);
+}
+
+export function withFix(failure: CommandFailure, steps: readonly string[]): CommandFailure {
+  return new CommandFailure(failure.message, { ...failure, fix: [...failure.fix, ...steps] });
+}
