@@ -19,6 +19,7 @@ import {
   isolate,
   keepReadingOn,
   observeUntilEnd,
+  othersThan,
 } from "./fault_context.ts";
 
 /**
@@ -56,7 +57,7 @@ export function deposedLeader(fault: FaultContext): void {
   const { leader } = cluster;
   if (leader === null || cluster.nodes.length < 2) return;
   keepReadingOn(fault, leader);
-  const ways = [isolate, pauseLeader, restartVoters, restartVoters];
+  const ways = [isolate, pauseLeader, restartVoters, restartVoters, keepOneFollower];
   prng.pick(ways)(fault, leader);
 }
 
@@ -66,6 +67,51 @@ function pauseLeader(fault: FaultContext, leader: SimulatedNode): void {
   const frozen = leader.machine.runtime?.process;
   frozen?.pause();
   fault.onEnd(() => frozen?.resume());
+}
+
+/**
+ * Cuts the leader and one follower off from the other nodes, and reads on that follower after a new
+ * leader has committed. Of four nodes, that follower first becomes a learner, so that the other two
+ * are a quorum.
+ */
+function keepOneFollower(fault: FaultContext, leader: SimulatedNode): void {
+  const { cluster, prng } = fault;
+  const followers = cluster.servers.filter((node) => node !== leader);
+  if (followers.length === 0) return;
+  const follower = prng.pick(followers);
+  const mayDemote = cluster.servers.length === 4 && cluster.hasFormed && cluster.spareCount > 0;
+  if (!mayDemote) return cutOffWithFollower(fault, leader, follower);
+  fault.addToTimeline(`demote node ${follower.id}`);
+  cluster.members.takeOut([follower.id], "demote");
+  fault.onEnd(() => cluster.members.takeBack([follower.id]));
+  fault.after(fault.lastsMs / 8, () => cutOffWithFollower(fault, leader, follower));
+}
+
+/** The leader is paused during the election, because it would otherwise notice its lost quorum. */
+function cutOffWithFollower(
+  fault: FaultContext,
+  leader: SimulatedNode,
+  follower: SimulatedNode,
+): void {
+  const { cluster, prng } = fault;
+  fault.addToTimeline(`leader ${leader.id} is paused, and can reach only node ${follower.id}`);
+  const from = [machineName(leader.id), machineName(follower.id)];
+  const to = othersThan(fault, leader).filter((name) => !from.includes(name));
+  cutUntilEnd(fault, { from, to, bothWays: true });
+  const frozen = leader.machine.runtime?.process;
+  frozen?.pause();
+  fault.onEnd(() => frozen?.resume());
+  const tap = {
+    roleChanged: (node: SimulatedNode, { role }: { readonly role: Role }): void => {
+      if (role !== "leader" || node === leader) return;
+      cluster.taps.delete(tap);
+      fault.after(prng.range(10, 50), () => {
+        frozen?.resume();
+        keepReadingOn(fault, follower);
+      });
+    },
+  };
+  observeUntilEnd(fault, tap);
 }
 
 /**
