@@ -215,6 +215,61 @@ const newLeaderReads: readonly Mutation[] = [
   },
 ];
 
+const PAIR_QUORUM =
+  "return hasQuorumOfServers(configuration, (id) => id === state.nodeId || id === from);";
+
+/** The leader responds to a follower's ReadIndex request without a round. */
+const followerReads: readonly Mutation[] = [
+  {
+    name: "follower_read_without_quorum",
+    fault: "a follower's request confirms its read, although it is no quorum with the leader",
+    trap: 40,
+    kinds: ["deposed_leader"],
+    file: "src/core/consensus/confirmation.ts",
+    find: PAIR_QUORUM,
+    replace: "return configuration.voters.some(({ id }) => id === from);",
+  },
+  {
+    name: "learner_read_without_quorum",
+    fault: "with three voters, a learner's request confirms its read",
+    trap: 40,
+    kinds: ["deposed_leader"],
+    file: "src/core/consensus/confirmation.ts",
+    seedFactor: 3,
+    find: PAIR_QUORUM,
+    replace: "return configuration.voters.length <= 3 && configuration.votersOld.length === 0;",
+  },
+  {
+    name: "follower_read_before_commit_in_term",
+    fault: "a new leader responds to a follower's read before it has committed in its term",
+    trap: 39,
+    simulator: "cores",
+    cores: { nodes: 3 },
+    file: "src/core/consensus/confirmation.ts",
+    find: "if (state.isWitness || !state.committedInTerm) return false;",
+    replace: "if (state.isWitness) return false;",
+  },
+  {
+    name: "follower_read_at_sent_commit",
+    fault: "a follower's read index is the commit index that the follower already knows",
+    simulator: "cores",
+    cores: { nodes: 3 },
+    file: "src/core/consensus/confirmation.ts",
+    find: "respondToRead(state, read, state.commitIndex);",
+    replace: "respondToRead(state, read, state.leader.progress.get(from)!.commitIndexSent);",
+  },
+  {
+    name: "read_joins_earlier_request",
+    fault: "a read shares a ReadIndex request that was created before the read arrived",
+    trap: 40,
+    kinds: ["slow_network", "deposed_leader"],
+    file: "src/core/driver/requests/reads.ts",
+    find: "    const { length } = this.#unconfirmedQueries;\n",
+    replace: "    if (this.#inFlightBatch) return void this.#inFlightBatch.queries.push(query);\n" +
+      "    const { length } = this.#unconfirmedQueries;\n",
+  },
+];
+
 /** Members and snapshots. */
 const configurations: readonly Mutation[] = [
   {
@@ -304,5 +359,6 @@ export const consensusMutations: readonly Mutation[] = [
   ...leases,
   ...reads,
   ...newLeaderReads,
+  ...followerReads,
   ...configurations,
 ];

@@ -236,8 +236,8 @@ class CoreRun {
       ticksMax,
       what: "every read ends",
     });
+    this.#awaitEarlierReads(clock, new Set(members));
     assert(cluster.leader === leader, () => `the leader changes from ${leader.id} without a fault`);
-    this.#checkReads(new Set(members));
     return clock.now;
   }
 
@@ -260,14 +260,18 @@ class CoreRun {
     });
   }
 
-  /** Checks that all reads finished. Datagrams are exempt, because their loss is not reported. */
-  #checkReads(members: ReadonlySet<CoreNode>): void {
+  /**
+   * An earlier read may still wait for a confirmation round that the last reads did not need.
+   * Datagrams are exempt, because their loss is not reported.
+   */
+  #awaitEarlierReads(clock: CoreClock, members: ReadonlySet<CoreNode>): void {
     if (this.#options.network === "datagrams") return;
     // A non-member may wait forever for a leader that does not know it.
-    const readNames = this.cluster.checker.readNames.filter((name) =>
-      members.has(this.cluster.node(Number(name.split("/")[0])))
-    );
-    assert(readNames.length === 0, () => `these reads never ended: ${readNames.join(", ")}`);
+    const isOfMember = (name: string) => members.has(this.cluster.node(Number(name.split("/")[0])));
+    clock.runUntil(() => !this.cluster.checker.readNames.some(isOfMember), {
+      ticksMax: ELECTION_TIMEOUT_TICKS,
+      what: "every earlier read ends",
+    });
   }
 
   #choose<Choice>(choices: Weighted<Choice>, total: number = totalWeightOf(choices)): Choice {

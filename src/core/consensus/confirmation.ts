@@ -9,6 +9,9 @@
  * A read needs no log entry. The leader first records its commit index, and then starts a round.
  * After the round is confirmed, the read waits until the recorded index is applied.
  *
+ * A follower's read needs no round if the follower and the leader are a quorum. See
+ * `isConfirmedByRequest`.
+ *
  * # Leader leases (dissertation §6.4.1)
  *
  * With each response, a follower promises not to vote for a limited time. The leader holds a lease
@@ -57,6 +60,7 @@ import type { ReadIndexRequest, ReadIndexResponse } from "./messages.ts";
 import { hasQuorum, quorumIndex } from "./quorum.ts";
 import type { ConsensusState } from "./state.ts";
 import type { LeaderRead } from "./state_groups.ts";
+import { hasQuorumOfServers } from "./witness_quorum.ts";
 
 /** The next message to each follower carries the number of the new round. */
 export function startConfirmationRound(state: ConsensusState): void {
@@ -113,7 +117,41 @@ export function receiveReadIndexRequest(
     respondToRead(state, { from, readId: request.readId }, null);
     return;
   }
-  addLeaderRead(state, { from, readId: request.readId });
+  const read = { from, readId: request.readId };
+  if (!isConfirmedByRequest(state, from)) return addLeaderRead(state, read);
+  // The follower would otherwise wait for the next commit notice before it applies the read index.
+  const lacksCommitIndex = state.leader.progress.get(from)!.commitIndexSent < state.commitIndex;
+  if (lacksCommitIndex) state.leader.commitNoticeDue = true;
+  respondToRead(state, read, state.commitIndex);
+}
+
+/**
+ * True if a ReadIndex request of the leader's term replaces a confirmation round.
+ *
+ * A follower creates a request only after all reads that it serves have arrived (requests/reads.ts).
+ * The request therefore proves that the follower was still in this term after those reads had
+ * begun, and so is the leader now. The first leader of a later term needs the votes of a quorum of
+ * this leader's committed configuration, because this leader has appended no newer one. If the two
+ * nodes are a quorum, one of those votes is theirs, and that vote would have ended its term. So no
+ * later leader existed when the reads began, and the commit index covers every earlier write.
+ *
+ * The sender must be the member that the configuration lists, and not an earlier data directory with
+ * the same id. Unlike an acknowledgement, a request has no session that proves this. Instead, the
+ * current member must have acknowledged this configuration, and still be connected. The response
+ * then reaches only that member, because the handshake checks the instance id (`Members`). Read ids
+ * start at a random number, so the member ignores a response to another process's request.
+ *
+ * The request is no acknowledgement. It contains no promise, and says nothing about the sender's log.
+ */
+function isConfirmedByRequest(state: ConsensusState, from: NodeId): boolean {
+  if (state.isWitness || !state.committedInTerm) return false;
+  const { configuration, index: configurationIndex } = state.membership.latest;
+  if (configurationIndex > state.commitIndex) return false;
+  const progress = state.leader.progress.get(from);
+  if (progress === undefined || !progress.isUp || progress.removalIndex !== null) return false;
+  if (progress.matchIndex < configurationIndex) return false;
+  // Do not count the voters instead: the configuration may be joint, and the sender a learner.
+  return hasQuorumOfServers(configuration, (id) => id === state.nodeId || id === from);
 }
 
 export function receiveReadIndexResponse(

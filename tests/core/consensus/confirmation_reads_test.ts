@@ -12,8 +12,12 @@ import {
   sentTo,
 } from "../../kit/core_lone_node.ts";
 import { accepted, appendEntries, rejected, vote } from "../../kit/core_messages.ts";
+import { memberChange } from "../../../src/tools/simulator/cores/cluster.ts";
 import type { CoreNode } from "../../../src/tools/simulator/cores/node.ts";
 import { electedCluster } from "../../kit/core_elected_cluster.ts";
+
+/** With these voters, the read of a follower needs a round. */
+const FIVE_VOTERS = [1, 2, 3, 4, 5];
 
 function read(node: CoreNode, readId: number): void {
   node.run({ type: "readIndex", readId });
@@ -225,7 +229,7 @@ describe("read_index", () => {
     follower.fire("election");
     const lost = (readId: number) => ({ readId, readIndex: null, reason: "lost" });
     assert.deepEqual(follower.reads, [lost(1), lost(2)]);
-    const leader = readyLeader();
+    const leader = readyLeader({ voters: FIVE_VOTERS });
     read(leader, 1);
     leader.receive(2, { type: "readIndexRequest", term: 1, readId: 7 });
     leader.takeOutgoing();
@@ -263,12 +267,14 @@ describe("read_index", () => {
   });
 
   it("a leader drops a peer's reads if it loses the connection to that peer", () => {
-    const node = readyLeader();
+    const node = readyLeader({ voters: FIVE_VOTERS });
     node.receive(2, { type: "readIndexRequest", term: 1, readId: 7 });
     node.receive(2, { type: "readIndexRequest", term: 1, readId: 8 });
     read(node, 1);
     node.run({ type: "connectionLost", peer: 2 });
-    for (const readSequence of [1, 2]) node.receive(3, accepted({ matchIndex: 1, readSequence }));
+    for (const readSequence of [1, 2]) {
+      for (const from of [3, 4]) node.receive(from, accepted({ matchIndex: 1, readSequence }));
+    }
     assert.equal(node.reads.length, 1);
     const answers = node.takeOutgoing().filter(({ message }) => {
       return message.type === "readIndexResponse";
@@ -290,6 +296,100 @@ describe("read_index", () => {
       node.flushEffects();
       assert.equal(node.reads.length, node === follower ? 2 : 1);
     }
+  });
+});
+
+describe("the ReadIndex request of a follower", () => {
+  /** Returns the read index of an immediate response, or "round" if there is no response yet. */
+  function requestFrom(leader: CoreNode, from: number): number | null | "round" {
+    leader.takeOutgoing();
+    leader.receive(from, { type: "readIndexRequest", term: leader.core.term, readId: 7 });
+    const response = sentTo(leader, from).find(({ type }) => type === "readIndexResponse");
+    return response?.type === "readIndexResponse" ? response.readIndex : "round";
+  }
+
+  function change(leader: CoreNode, id: number, action: "addLearner" | "remove"): void {
+    const changes = [memberChange({ id, action })];
+    leader.run({ type: "changeMembership", changes, force: true, source: null });
+  }
+
+  it("gets the commit index at once if the two nodes are a quorum", () => {
+    assert.equal(requestFrom(readyLeader(), 2), 1);
+    assert.equal(requestFrom(readyLeader({ voters: [1, 2] }), 2), 1);
+  });
+
+  it("takes one round trip, also directly after a commit", () => {
+    const cluster = electedCluster({ nodes: 3 });
+    const index = cluster.propose(1, "a");
+    cluster.stabilize();
+    assert.ok(cluster.node(2).core.commitIndex < index);
+    const readId = cluster.read(2);
+    cluster.deliver();
+    while (cluster.inFlight.some(({ from }) => from === 1)) cluster.deliver();
+    assert.equal(cluster.readOutcome(2, readId)?.readIndex, index);
+    assert.equal(cluster.node(2).core.commitIndex, index);
+  });
+
+  it("needs a round with more voters, and from a learner or a stranger", () => {
+    assert.equal(requestFrom(readyLeader({ voters: [1, 2, 3, 4] }), 2), "round");
+    assert.equal(requestFrom(readyLeader({ voters: FIVE_VOTERS }), 2), "round");
+    const configuration = configurationOf([1, 3, 4], { learners: [2] });
+    assert.equal(requestFrom(readyLeader({ configuration }), 2), "round");
+    assert.equal(requestFrom(readyLeader(), 9), "round");
+  });
+
+  it("needs a round before the leader has committed in its term", () => {
+    const leader = loneLeader({ terms: [1, 1] });
+    leader.receive(2, accepted({ term: 2, matchIndex: 2 }));
+    assert.equal(requestFrom(leader, 2), "round");
+  });
+
+  it("needs a round until the sender has the latest configuration", () => {
+    const leader = readyLeader();
+    change(leader, 4, "addLearner");
+    acknowledgeAll(leader, [3]);
+    assert.equal(leader.core.commitIndex, 2);
+    assert.equal(requestFrom(leader, 2), "round");
+    acknowledgeAll(leader, [2]);
+    assert.equal(requestFrom(leader, 2), 2);
+  });
+
+  it("needs a round until the latest configuration is committed", () => {
+    const leader = readyLeader();
+    leader.syncsAtOnce = false;
+    change(leader, 4, "addLearner");
+    acknowledgeAll(leader, [2]);
+    assert.equal(leader.core.commitIndex, 1);
+    assert.equal(requestFrom(leader, 2), "round");
+  });
+
+  it("needs a round after a lost connection, and does not count as an acknowledgement", () => {
+    const leader = readyLeader();
+    leader.run({ type: "connectionLost", peer: 2 });
+    assert.equal(requestFrom(leader, 2), "round");
+    assert.equal(leader.core.isUp(2), false);
+  });
+
+  it("does not keep a leader from stepping down, or confirm its own reads", () => {
+    const leader = readyLeader();
+    read(leader, 1);
+    leader.fire("quorum");
+    assert.equal(requestFrom(leader, 2), 1);
+    assert.deepEqual(leader.reads, []);
+    leader.fire("quorum");
+    assert.equal(leader.core.isLeader, false);
+  });
+
+  it("needs a round from a removed member, even if the leader alone is a quorum", () => {
+    const leader = readyLeader({ configuration: configurationOf([1], { learners: [2] }) });
+    change(leader, 2, "remove");
+    acknowledgeAll(leader, [2]);
+    leader.takeOutgoing();
+    leader.receive(2, { type: "readIndexRequest", term: 1, readId: 7 });
+    const startsRound = sentTo(leader, 2).some((message) =>
+      message.type === "appendEntriesRequest" && message.readSequence === 1
+    );
+    assert.ok(startsRound);
   });
 });
 
