@@ -1,6 +1,8 @@
 /** `subscribeSql` and its HTTP route, on a real leader and follower with SQLite. */
 import assert from "node:assert/strict";
+import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
+import { connect } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, it } from "node:test";
@@ -83,6 +85,20 @@ async function checkChanges(targets: Target[], url: string): Promise<void> {
   assert.equal(last.status, 400);
 }
 
+/** Stops a node while the request of an `EventSource` is waiting. */
+async function checkStop(node: Raft): Promise<void> {
+  const headers = "HTTP/1.1\r\nhost: localhost\r\naccept: text/event-stream\r\n\r\n";
+  const socket = connect(Number(node.apiAddress!.split(":")[1]), "127.0.0.1").setEncoding("utf8");
+  let received = "";
+  socket.on("data", (text) => received += text);
+  // The response to the probe shows that the node has both requests.
+  socket.write(`GET /readyz ${headers}GET /v1/subscribe/sql?input="SELECT%201" ${headers}`);
+  await once(socket, "data");
+  await Promise.all([once(socket, "close"), node.stop()]);
+  assert.equal(received.match(/HTTP\/1\.1 \d+/g)?.[1], "HTTP/1.1 200");
+  assert.match(received, /event: problem\ndata: .*"code":"shutdown"/);
+}
+
 describe("subscribeSql", () => {
   it(
     "follows changes, converts values and refuses other statements",
@@ -106,6 +122,22 @@ describe("subscribeSql", () => {
         for (const node of nodes) await checkValues(node);
         for (const node of nodes) await checkRefusals(node);
         await checkChanges([...nodes, client], `http://127.0.0.1:${ports[2]}`);
+
+        // This node never serves the query, and drains its connections when it stops.
+        await using learner = await Raft.start({
+          nodeId: 3,
+          dataPath: join(folder, "3"),
+          listen: "127.0.0.1:0",
+          formation: { kind: "join", endpoints: [peers[0]!.address], learner: true },
+          api: { host: "127.0.0.1", port: 0 },
+          stateMachine: sqlStore({ followerReads: false }),
+        });
+        await learner.ready();
+        await checkStop(learner);
+        // Without another voter, a node stops at once.
+        const follower = nodes.find((node) => !node.isLeader)!;
+        await nodes.find((node) => node !== follower)!.stop({ handOver: false });
+        await checkStop(follower);
       } finally {
         client.close();
         await Promise.all(nodes.map((node) => node.stop()));

@@ -93,12 +93,14 @@ export class ApiConnection implements BufferHolder, WatchConnection {
     this.#options = options;
     this.#served = served;
     this.#context = this.#createContext();
+    const errorPage = (served ?? options).sqlRoutes ? sqlErrorPage : problemPage;
     this.#http = new HttpConnection(stream, {
       clock,
       limitReports: port.limitReports,
       handler: { grpc: () => {}, http: (exchange) => this.#handle(exchange) },
       acceptsCalls: () => false,
-      errorPage: (served ?? options).sqlRoutes ? sqlErrorPage : errorPage,
+      errorPage: (status, reason, request) =>
+        streamErrorPage(status, reason, request) ?? errorPage(status, reason),
       received: () => {
         port.memory.startChecks();
         if (this.#endStartWait === null) this.#limitRejectedClient();
@@ -324,9 +326,17 @@ function sqlErrorPage(status: number, reason: string): HttpResponse {
   return sqlErrorResponse(protocolProblem(status, reason).with({ fix }));
 }
 
-function errorPage(status: number, reason: string, request: HttpExchange): HttpResponse {
+function problemPage(status: number, reason: string): HttpResponse {
   const problem = protocolProblem(status, reason);
-  const events = rejectionStream(request, problem);
-  if (events !== null) return { status: 200, contentType: EVENTS_MEDIA, body: events };
   return { status, contentType: PROBLEM_TYPE, body: `${problem.toJson()}\n` };
+}
+
+/** Returns null unless the error is temporary and the request is from an `EventSource`. */
+function streamErrorPage(
+  status: number,
+  reason: string,
+  request: HttpExchange,
+): HttpResponse | null {
+  const events = rejectionStream(request, protocolProblem(status, reason));
+  return events === null ? null : { status: 200, contentType: EVENTS_MEDIA, body: events };
 }

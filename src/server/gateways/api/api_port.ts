@@ -114,12 +114,15 @@ export class ApiPort implements Gateway {
     for (const connection of this.#connections) connection.stop();
   }
 
-  #tokenVerifier({ clock, logger, directory: { identity } }: ServingNode): TokenVerifier {
+  #tokenVerifier({ clock, logger, directory }: ServingNode): TokenVerifier {
     const { certificate } = this.#port;
     return new TokenVerifier({
       clock,
       logger,
-      cluster: identity.clusterName,
+      clusterName: () => {
+        const { clusterId, clusterName } = directory.identity;
+        return clusterId === "" && clusterName === "" ? null : clusterName;
+      },
       authorities: () => certificate?.authorities ?? "",
       isRevoked: (id) => certificate?.revokedIds.has(id) ?? true,
     });

@@ -40,8 +40,11 @@ export interface RouteCall<Parameters = unknown, Headers = unknown> {
   readonly headers: Headers;
   readonly body: Uint8Array;
   readonly cluster: ClusterCalls;
-  /** Set only for a live SQL query, whose event ids name the cluster. */
-  readonly sqlClusterId?: ClusterId | undefined;
+  /**
+   * Set only for a live SQL query, whose event ids name the cluster. It returns an empty string
+   * until the node has joined its cluster, which can happen while the request waits.
+   */
+  readonly sqlClusterId?: (() => ClusterId) | undefined;
   readonly clock: Clock;
   readonly exchange: Http1Exchange;
   /** The handler may add response headers, with names in lower case. */

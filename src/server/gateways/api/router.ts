@@ -117,7 +117,7 @@ export async function handleRequest(
       headers: readHeaders(found.headers, exchange),
       body: rejectUnexpectedBody(await exchange.body(), found),
       cluster,
-      sqlClusterId: isLiveSql ? context.clusterId!() : undefined,
+      sqlClusterId: isLiveSql ? context.clusterId : undefined,
       clock: context.clock,
       exchange,
       responseHeaders,
@@ -133,7 +133,9 @@ export async function handleRequest(
     if (events !== null) {
       exchange.beginStream(200, EVENTS_MEDIA);
       exchange.write(events);
-      return exchange.endAfter(REJECTION_MS);
+      // A stopping node would reset the connection during the delay, which can discard the event.
+      const isStopping = isAdmitted && problem.code === "shutdown";
+      return isStopping ? exchange.end() : exchange.endAfter(REJECTION_MS);
     }
     const isVersionCheck = context.sqlRoutes && method === "GET" && VERSION_PATHS.includes(path);
     if (problem.status === 401 && isVersionCheck) return exchange.respond(200, JSON_MEDIA, "{}");

@@ -41,14 +41,22 @@ function encodeNamedQuery(name: Uint8Array, input: string): Uint8Array {
 }
 
 /** `lastEventId` is empty or matches its schema. */
-function resumedIndex(lastEventId: string, sqlClusterId: ClusterId | undefined): Index {
-  if (lastEventId === "") return 0;
-  const [index, clusterId] = lastEventId.split("-");
-  if (clusterId === sqlClusterId) return Number(index);
+function resumedIndex(lastEventId: string): Index {
+  return Number(lastEventId.split("-")[0]);
+}
+
+/** Returns null unless the client's last event is from another cluster or another store. */
+function foreignIdProblem(
+  lastEventId: string,
+  sqlClusterId: ClusterId | undefined,
+): Problem | null {
+  if (lastEventId === "" || lastEventId.split("-")[1] === sqlClusterId) return null;
   if (sqlClusterId === undefined) {
-    throw invalidRequest('Invalid header "Last-Event-ID": expected the id of an event, such as 12');
+    return invalidRequest(
+      'Invalid header "Last-Event-ID": expected the id of an event, such as 12',
+    );
   }
-  throw new Problem("compacted", "The Last-Event-ID does not belong to this cluster's history", {
+  return new Problem("compacted", "The Last-Event-ID does not belong to this cluster's history", {
     why: ["the cluster was restored or recovered, or the id is from another cluster"],
     fix: ["discard the last result, and subscribe again without Last-Event-ID"],
   });
@@ -74,15 +82,21 @@ export const subscribeRoute: Route = route({
   },
   problems: [...READ_PROBLEMS, "compacted", "too_large"],
   handle(call) {
-    const { sqlClusterId } = call;
+    const lastEventId = call.headers["Last-Event-ID"] ?? "";
+    // A node that has not joined yet has no cluster id, so it can check the id only with a result.
+    const isJoining = call.sqlClusterId?.() === "";
+    const problem = isJoining ? null : foreignIdProblem(lastEventId, call.sqlClusterId?.());
+    if (problem !== null) throw problem;
     const watch = encodeLiveMessage({
-      index: resumedIndex(call.headers["Last-Event-ID"] ?? "", sqlClusterId),
+      index: resumedIndex(lastEventId),
       body: encodeNamedQuery(call.key, call.parameters.input ?? "null"),
     });
     return streamWatch(call, { watch, freshness: requestedFreshness(call.parameters) }, (bytes) => {
       const { index, body } = decodeLiveMessage(bytes)!;
+      const sqlClusterId = call.sqlClusterId?.();
       const id = sqlClusterId === undefined ? `${index}` : `${index}-${sqlClusterId}`;
-      return eventText("message", { id, data: decoder.decode(body) });
+      const lateProblem = isJoining ? foreignIdProblem(lastEventId, sqlClusterId) : null;
+      return lateProblem ?? eventText("message", { id, data: decoder.decode(body) });
     });
   },
 });

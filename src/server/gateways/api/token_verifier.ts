@@ -8,7 +8,7 @@ import type { Clock, TimerHandle } from "../../../base/runtime/runtime.ts";
 import type { Logger } from "../../../core/observability/logger.ts";
 import { clusterTokenFix, NEW_TOKEN_FIX } from "./api_advice.ts";
 import { readSignedToken, type TokenClaims } from "./bearer_token.ts";
-import { type Problem, unauthenticated } from "./problems.ts";
+import { Problem, unauthenticated } from "./problems.ts";
 
 /** The interval at which the tokens of running requests are checked again. */
 const REVIEW_MS = 1_000;
@@ -18,7 +18,8 @@ const CACHED_TOKENS_MAX = 4_096;
 export interface TokenVerifierOptions {
   readonly clock: Clock;
   readonly logger: Logger;
-  readonly cluster: string;
+  /** Returns null if the node will learn the name only when it joins its cluster. */
+  readonly clusterName: () => string | null;
   /** Returns the PEM text of the CAs that the node trusts now. */
   readonly authorities: () => string;
   readonly isRevoked: (id: string) => boolean;
@@ -42,7 +43,7 @@ export class TokenVerifier {
 
   /** Never rejects. */
   async verify(token: string): Promise<TokenClaims | Problem> {
-    const { clock, cluster, isRevoked } = this.#options;
+    const { clock, clusterName, isRevoked } = this.#options;
     const claims = await this.#readSignedClaims(token);
     if (claims === null) {
       return unauthenticated(
@@ -51,6 +52,11 @@ export class TokenVerifier {
       );
     }
     const what = `The token of "${claims.name}"`;
+    const cluster = clusterName();
+    if (cluster === null) {
+      const detail = `${what} cannot be checked, because this node has not joined its cluster yet`;
+      return new Problem("no_quorum", detail);
+    }
     if (claims.cluster !== cluster) {
       const detail = `${what} is for cluster "${claims.cluster}", but this is cluster "${cluster}"`;
       return unauthenticated(detail, clusterTokenFix(cluster));

@@ -46,6 +46,8 @@ interface SendOptions extends RequestParts {
   /** If true, the gateway's node has not applied any earlier request. */
   readonly isBehind?: boolean;
   readonly isAnonymous?: boolean;
+  /** If true, the node has no cluster id until the second attempt. Typed queries stand in for SQL. */
+  readonly isJoining?: boolean;
   readonly machine?: "keyValue" | "custom" | "sql";
   /** For a watch: disconnects after the stream contains this text. */
   readonly until?: string;
@@ -89,7 +91,7 @@ async function exchange(line: string, sent: SendOptions): Promise<Answer> {
     until,
   } = sent;
   const { idleMs = 0 } = sent;
-  const node = nodes[machine === "sql" ? "keyValue" : machine];
+  const node = sent.isJoining ? nodes.custom : nodes[machine === "sql" ? "keyValue" : machine];
   const clock = new ManualClock();
   let attempts = 0;
   const attempt = (fail: (error: errors.RaftError) => void, run: () => void): void => {
@@ -137,7 +139,7 @@ async function exchange(line: string, sent: SendOptions): Promise<Answer> {
       clock,
       machine,
       sqlRoutes: null,
-      clusterId: () => "1".repeat(32),
+      clusterId: () => sent.isJoining && attempts < 2 ? "" : "1".repeat(32),
       knownHosts: () => ["Node1"],
       cluster: admit,
     };
@@ -529,6 +531,30 @@ describe("HTTP API routes", () => {
     const headers = { "last-event-id": `1-${"0".repeat(32)}` };
     assert.equal(await codeOf("GET /v1/subscribe/sql", { headers, machine: "sql" }), "compacted");
     assert.equal(await codeOf("GET /v1/subscribe/total", { headers }), "invalid_request");
+  });
+
+  it("checks and creates the ids of SQL events only after the node has joined", async () => {
+    const notJoined = new errors.NoQuorumError("a");
+    const resume = (id: string, faults: (errors.RaftError | null)[]) =>
+      send("GET /v1/subscribe/total", {
+        headers: { "last-event-id": id },
+        faults,
+        machine: "sql",
+        isJoining: true,
+        until: "data:",
+      });
+    const [own, foreign] = [`1-${"1".repeat(32)}`, `1-${"0".repeat(32)}`];
+    const waiting = await resume(own, [new errors.ShutdownError("a")]);
+    assert.equal(waiting.status, 200);
+    assert.deepEqual(parseEvents(waiting.body).map(({ event, id }) => [event, id]), [[
+      "problem",
+      own,
+    ]]);
+    for (const id of ["", own]) {
+      const [first] = parseEvents((await resume(id, [notJoined, null])).body);
+      assert.equal(first?.id, `${nodes.custom.status().appliedIndex}-${"1".repeat(32)}`);
+    }
+    assert.equal((await resume(foreign, [notJoined, null])).status, 410);
   });
 
   it("lets a same-origin web page subscribe to live queries, and denies it all other routes", async () => {

@@ -12,6 +12,7 @@ import { joinBytes } from "../../../../src/base/bytes.ts";
 import { systemMachine } from "../../../../src/base/runtime/shared/system_machine.ts";
 import { SystemUserFiles } from "../../../../src/base/runtime/shared/system_user_files.ts";
 import { signToken } from "../../../../src/server/gateways/api/bearer_token.ts";
+import { findFreePorts } from "../../../e2e/kit/free_ports.ts";
 import { FakeHost } from "../../../tools/cli/fake_host.ts";
 import { runLine } from "../../../tools/cli/run_line.ts";
 import { type Answer, parseAnswer, requestBytes } from "./api_messages.ts";
@@ -204,6 +205,38 @@ describe("bearer tokens", () => {
     const stream = await exchange(node, request(line, token), { started });
     assert.match(Buffer.from(stream).toString(), /data: \{"result":7\}/);
     assert.equal((await send(line, token, node)).status, 401);
+  });
+
+  it("defers a token until a joining node has learned the name of its cluster", async () => {
+    const token = await issue("page --role reader");
+    await tls("issue 10 --ca @tls");
+    await tls("issue 11 --ca @tls");
+    const optionsOf = (nodeId: number) => ({
+      nodeId,
+      dataPath: join(folder, `data-${nodeId}`),
+      segmentBytes: 64 * 1024,
+      tls: { directory: join(folder, "tls", `node-${nodeId}`) },
+    });
+    const address = `127.0.0.1:${(await findFreePorts(1))[0]}`;
+    await using joining = await Raft.start({
+      ...optionsOf(11),
+      listen: "127.0.0.1:0",
+      formation: { kind: "join", endpoints: [address], learner: true },
+      api: { ...LOOPBACK, tokens: true },
+    });
+    const watch = request("GET /v1/watch", token, { accept: "text/event-stream" });
+    assert.deepEqual(statusesOf(await exchange(joining, watch)), [200]);
+    assert.equal((await send("GET /v1/kv/a", token, joining)).status, 503);
+    assert.equal((await send("GET /v1/kv/a", `${token}x`, joining)).status, 401);
+
+    await using _first = await Raft.start({
+      ...optionsOf(10),
+      clusterName: "prod",
+      listen: address,
+      formation: { kind: "bootstrap" },
+    });
+    await joining.ready("leader", { timeoutMs: 60_000 });
+    assert.equal((await send("GET /v1/kv/a", token, joining)).status, 404);
   });
 
   it("accepts no token by default, and none without HTTPS", async () => {
