@@ -7,7 +7,13 @@
 import { hostOf, splitAddress } from "../../base/address.ts";
 import { MEMBERS_MAX } from "../../base/limits.ts";
 import type { DialingRuntime } from "../../base/runtime/runtime.ts";
-import type { Address, ClusterId, NodeId } from "../../base/types.ts";
+import {
+  type Address,
+  type ClusterId,
+  MachineKind,
+  type NodeId,
+  RECEIPT_FORMAT,
+} from "../../base/types.ts";
 import type { StatusResponse } from "../../core/wire/messages/client_messages.ts";
 import { FORWARDING_PROTOCOL, type HelloReply } from "../../core/wire/messages/hello.ts";
 import type { StatusMember } from "../../core/wire/messages/node_status.ts";
@@ -87,6 +93,8 @@ export class Endpoint {
   /** The leader that the node last reported, or 0 for none. */
   #leaderId: NodeId = 0;
   protocol = 0;
+  /** True if the node runs the SQL store in a release that has no live SQL queries. */
+  lacksLiveSql = false;
   #forwardingEndpoint: Endpoint | null = null;
   #nameCheckDueMs = -Infinity;
 
@@ -258,6 +266,7 @@ export class Endpoint {
     this.handshakeNodeId = reply.nodeId;
     this.unreachableSinceMs = null;
     this.protocol = reply.protocol;
+    this.lacksLiveSql = reply.machineKind === MachineKind.sql && reply.formatMax < RECEIPT_FORMAT;
     this.respondedAtMs = this.#context.runtime.clock.nowMs();
     this.dialDurationMs = this.respondedAtMs - (this.dialStartMs ?? this.respondedAtMs);
     this.dialStartMs = null;

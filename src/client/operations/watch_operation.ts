@@ -140,10 +140,11 @@ export class WatchOperation extends ReadOperation<void> implements OpenWatch {
   }
 
   /** Does not try another node, because no node serves watches until all nodes are upgraded. */
-  #failAsUnsupported({ nodeId, address }: Endpoint): void {
-    const [verb, feature, nodes] = this.#reader.isSubscription
-      ? ["subscribe", "live queries", "a server"]
-      : ["watch", "watches", "every node"];
+  #failAsUnsupported({ nodeId, address, lacksLiveSql }: Endpoint): void {
+    const { isSubscription } = this.#reader;
+    const [verb, feature] = isSubscription ? ["subscribe", "live queries"] : ["watch", "watches"];
+    // Only a typed query works without a new data format, which needs all nodes.
+    const nodes = isSubscription && !lacksLiveSql ? "a server" : "every node";
     const why = `node ${nodeId} at ${address} runs a version that does not support ${feature}`;
     const message = `Cannot ${verb} until ${nodes} is upgraded: ${why}`;
     this.fail(
@@ -231,8 +232,8 @@ function supportsWatches({ protocol }: Endpoint): boolean {
   return protocol >= WATCH_PROTOCOL;
 }
 
-function lacksLiveQueries({ isOpen, protocol }: Endpoint): boolean {
-  return isOpen && protocol < LIVE_QUERY_PROTOCOL;
+function lacksLiveQueries({ isOpen, protocol, lacksLiveSql }: Endpoint): boolean {
+  return isOpen && (protocol < LIVE_QUERY_PROTOCOL || lacksLiveSql);
 }
 
 const EMPTY = new Uint8Array(0);
