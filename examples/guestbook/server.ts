@@ -82,6 +82,7 @@ async function streamState(response: ServerResponse): Promise<void> {
   response.writeHead(200, {
     "Content-Type": "text/event-stream",
     "Cache-Control": "no-store",
+    "X-Accel-Buffering": "no", // nginx would otherwise delay the events
   });
   const state = { instance, messages: await queries.messages, reports: await queries.reports };
   await Promise.all(
