@@ -540,6 +540,7 @@ export class RaftClient {
       signal: options.signal,
       route,
       limiter,
+      random: this.#runtime.random,
       extensionMs: options.timeoutMs === undefined ? this.#timeoutMs : 0,
       reader,
       consistency: options.consistency ?? "linearizable",

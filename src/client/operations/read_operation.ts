@@ -86,28 +86,28 @@ export abstract class ReadOperation<Outcome> extends Operation<Outcome> {
   /** Returns null if no endpoint is left in this probing round. */
   protected chooseEndpoint(): Endpoint | null {
     const { pinned, roundRobinIndex } = this.#route;
-    if (pinned !== null) return this.#isEligible(pinned) ? pinned : null;
+    if (pinned !== null) return this.isEligible(pinned) ? pinned : null;
     if (roundRobinIndex !== null) return this.#pickRoundRobinEndpoint(roundRobinIndex);
     const { nearest } = this.host.directory;
-    if (nearest !== null && nearest.isOpen && this.#isEligible(nearest)) return nearest;
+    if (nearest !== null && nearest.isOpen && this.isEligible(nearest)) return nearest;
     return this.chooseConnected();
   }
 
   protected chooseConnected(): Endpoint | null {
     const { leader } = this.host.leaderFinder;
-    if (leader !== null && leader.isOpen && this.#isEligible(leader)) return leader;
+    if (leader !== null && leader.isOpen && this.isEligible(leader)) return leader;
     for (const endpoint of this.host.directory.values()) {
-      if (endpoint.isOpen && this.#isEligible(endpoint)) return endpoint;
+      if (endpoint.isOpen && this.isEligible(endpoint)) return endpoint;
     }
     return null;
   }
 
   #pickRoundRobinEndpoint(roundRobinIndex: number): Endpoint | null {
-    const choices = [...this.host.directory.values()].filter((other) => this.#isEligible(other));
+    const choices = [...this.host.directory.values()].filter((other) => this.isEligible(other));
     return choices[roundRobinIndex % choices.length] ?? null;
   }
 
-  #isEligible(endpoint: Endpoint): boolean {
+  protected isEligible(endpoint: Endpoint): boolean {
     return !endpoint.isDown && !this.#failedEndpoints.includes(endpoint) &&
       (this.#canServe(endpoint) || endpoint === this.#route.pinned);
   }

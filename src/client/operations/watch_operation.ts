@@ -6,6 +6,7 @@
  */
 import { OverloadedError, type RaftError, RefusedError } from "../../base/errors.ts";
 import { CLIENT_WATCHES_STARTING_MAX } from "../../base/limits.ts";
+import type { Random } from "../../base/runtime/runtime.ts";
 import type { Bytes } from "../../base/types.ts";
 import {
   type ClientResponse,
@@ -20,6 +21,7 @@ import type { ProcessHold } from "../pending/process_hold.ts";
 import { formatElapsed } from "../pending/request_report.ts";
 import type { OpenWatch, WatchReader } from "../watch_opener.ts";
 import type { OperationOptions } from "./operation.ts";
+import { OverloadBackoff } from "./overload_backoff.ts";
 import { ReadOperation, type ReadRoute } from "./read_operation.ts";
 import type { WatchLimiter } from "./watch_limiter.ts";
 
@@ -33,6 +35,9 @@ export class WatchOperation extends ReadOperation<void> implements OpenWatch {
   readonly #limiter: WatchLimiter;
   readonly #deadlineExtensionMs: number;
   readonly #timeoutMs: number;
+  readonly #random: Random;
+  /** Null unless a node has refused the watch as overloaded since it was last served. */
+  #overloadBackoff: OverloadBackoff | null = null;
   #isEstablished = false;
   #wasEstablished = false;
   /** Null while no node serves this watch. */
@@ -49,6 +54,7 @@ export class WatchOperation extends ReadOperation<void> implements OpenWatch {
       readonly route: ReadRoute;
       readonly reader: WatchReader;
       readonly limiter: WatchLimiter;
+      readonly random: Random;
       /** A queued watch times out no earlier than this long after another watch has started. */
       readonly extensionMs: number;
     },
@@ -58,6 +64,7 @@ export class WatchOperation extends ReadOperation<void> implements OpenWatch {
     super({ ...options, isAwaited: false, settle: { resolve: () => {}, reject } });
     this.#reader = reader;
     this.#limiter = options.limiter;
+    this.#random = options.random;
     this.#deadlineExtensionMs = options.extensionMs;
     this.#timeoutMs = options.timeoutMs;
     this.message = { type: "watch", correlationId: 0, consistency, maxAgeMs, watch: EMPTY };
@@ -164,7 +171,7 @@ export class WatchOperation extends ReadOperation<void> implements OpenWatch {
         if (this.#reader.isSubscription && answer.correlationId === EVERY_WATCH) return;
         return this.#reader.told(this.host.slab.retainResult(answer.result));
       case "errorAnswer":
-        if (answer.code === "overloaded") this.#limiter.respondedAtMs = atMs;
+        if (answer.code === "overloaded") this.#onOverloaded(atMs);
         if (
           this.#reader.isSubscription && this.endpoint !== null && lacksLiveQueries(this.endpoint)
         ) {
@@ -185,7 +192,18 @@ export class WatchOperation extends ReadOperation<void> implements OpenWatch {
     else this.#failAsUnsupported(older);
   }
 
+  #onOverloaded(atMs: number): void {
+    this.#limiter.respondedAtMs = atMs;
+    this.#overloadBackoff ??= new OverloadBackoff(this.host.clock, this.#random);
+    if (this.endpoint !== null) this.#overloadBackoff.recordRefusal(this.endpoint);
+  }
+
+  protected override isEligible(endpoint: Endpoint): boolean {
+    return super.isEligible(endpoint) && this.#overloadBackoff?.mustWaitFor(endpoint) !== true;
+  }
+
   #onStarted(atMs: number): void {
+    this.#overloadBackoff = null;
     this.#isEstablished = this.#wasEstablished = true;
     this.deadlineMs = Infinity;
     this.#limiter.lastStartMs = atMs;
