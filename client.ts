@@ -245,4 +245,4 @@ export { defineStateMachine } from "./src/stores/typed/define_state_machine.ts";
 export type { HandlerContext } from "./src/stores/typed/logged_globals.ts";
 export { HandlerError } from "./src/stores/typed/messages.ts";
 export type { StandardSchema } from "./src/stores/typed/standard_schema.ts";
-export type { LiveQuery } from "./src/client/subscription.ts";
+export type { LiveQuery, SubscribeOptions } from "./src/client/subscription.ts";

@@ -28,7 +28,7 @@ const APPLICATION_TOPICS: readonly Topic[] = [
   ["Keys", /#(?:KeyValue(?:Client|Watch)|(?:Put|Read|List|Watch)Options|Transaction|KvChange)$/],
   [
     "Typed state machines",
-    /#(?:defineStateMachine|StateMachineDefinition|CommandContext|LiveQuery)$/,
+    /#(?:defineStateMachine|StateMachineDefinition|CommandContext|LiveQuery|SubscribeOptions)$/,
   ],
   ["Locks, jobs and elections", /\/recipes\/.*#(?:[a-z]\w+|HeldLock|Leadership|KeptLease)$/],
   ["Monitoring", /#(?:RaftMonitor|HealthVerdict|Logger)$/],

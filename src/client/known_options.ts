@@ -171,7 +171,7 @@ export const OPTIONS = {
   ]),
   propose: withForwardedOptions(defineCallOptions("propose", PROPOSE)),
   query: withForwardedOptions(defineCallOptions("query", QUERY)),
-  subscribe: defineCallOptions("subscribe", QUERY),
+  subscribe: defineCallOptions("subscribe", QUERY, ["onConnectionChange"]),
   request: defineCallOptions("this call", REQUEST),
   openSession: defineCallOptions("openSession", REQUEST, ["sessionTimeoutMs"]),
   status: defineCallOptions("status", REQUEST, ["endpoint", "activity"]),

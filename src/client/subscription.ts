@@ -5,8 +5,8 @@
  * @module
  */
 import { isSameBytes } from "../base/bytes.ts";
-import { checkOptions } from "../base/checks.ts";
-import { AbortedError, InternalError, type RaftError } from "../base/errors.ts";
+import { checkOptions, invalidArgument } from "../base/checks.ts";
+import { AbortedError, InternalError } from "../base/errors.ts";
 import type { Index } from "../base/types.ts";
 import { decodeLiveMessage, encodeLiveMessage } from "../core/wire/messages/live_query_messages.ts";
 import { OPTIONS } from "./known_options.ts";
@@ -33,6 +33,17 @@ export interface LiveQuery<Result> extends AsyncIterable<Result> {
   [Symbol.asyncDispose](): Promise<void>;
 }
 
+/** The options of a live query. `timeoutMs` applies only to the first result. */
+export interface SubscribeOptions extends QueryOptions {
+  /**
+   * Called with true when a node starts to serve the subscription, even if the result is unchanged.
+   * Called with false when the client loses that node, or when an error ends the subscription. It
+   * reports only changes, and the initial state is false. Closing or aborting the subscription
+   * causes no call. If this function throws, the subscription ends with that exception.
+   */
+  readonly onConnectionChange?: ((isConnected: boolean) => void) | undefined;
+}
+
 interface EncodedQuery<Result> {
   readonly query: Uint8Array;
   /** An exception ends the subscription. */
@@ -43,32 +54,40 @@ export class Subscription<Result> implements LiveQuery<Result> {
   readonly #decode: EncodedQuery<Result>["decode"];
   readonly #startWatch: () => OpenWatch;
   readonly #signal: AbortSignal | undefined;
+  readonly #onConnectionChange: SubscribeOptions["onConnectionChange"];
   #watch: OpenWatch | null = null;
+  #isConnected = false;
   #latestResultIndex: Index = 0;
   /** The response that the application has received last. */
   #lastDeliveredResult: Uint8Array | null = null;
   /** The latest response, if it differs from `#lastDeliveredResult`. */
   #undeliveredResult: Uint8Array | null = null;
-  #failure: RaftError | null = null;
+  /** Set after the watch has ended. */
+  #failure: { readonly error: unknown } | null = null;
   #isClosed = false;
   readonly #waiters: (() => void)[] = [];
 
   constructor(
     open: WatchOpener,
     { query, decode }: EncodedQuery<Result>,
-    options: QueryOptions = {},
+    options: SubscribeOptions = {},
   ) {
     checkOptions(options, OPTIONS.subscribe);
+    const onConnectionChange = options.onConnectionChange ?? undefined;
+    if (onConnectionChange !== undefined && typeof onConnectionChange !== "function") {
+      throw invalidArgument("onConnectionChange", onConnectionChange, "a function");
+    }
     const reader: WatchReader = {
       isSubscription: true,
       request: () => encodeLiveMessage({ index: this.#latestResultIndex, body: query }),
       told: (bytes) => this.#receive(bytes),
-      lost: () => {},
+      lost: () => this.#setConnected(false),
       failed: (error) => this.#fail(error),
     };
     this.#startWatch = () => open(reader, options);
     this.#decode = decode;
     this.#signal = options.signal;
+    this.#onConnectionChange = onConnectionChange;
   }
 
   async next(): Promise<IteratorResult<Result, undefined>> {
@@ -81,7 +100,7 @@ export class Subscription<Result> implements LiveQuery<Result> {
           this.#undeliveredResult = null;
           return { done: false, value: this.#decode(this.#lastDeliveredResult) };
         }
-        if (this.#failure !== null) throw this.#failure;
+        if (this.#failure !== null) throw this.#failure.error;
         processHold.enter();
         await new Promise<void>((resolve) => this.#waiters.push(resolve));
         processHold.leave();
@@ -120,9 +139,9 @@ export class Subscription<Result> implements LiveQuery<Result> {
   #receive(bytes: Uint8Array): void {
     const message = decodeLiveMessage(bytes);
     if (message === null) {
-      this.#watch?.close();
-      return this.#fail(new InternalError("Cannot decode the result of a subscription", "no"));
+      return this.#endWith(new InternalError("Cannot decode the result of a subscription", "no"));
     }
+    this.#setConnected(true);
     const { index, body } = message;
     this.#latestResultIndex = index;
     this.#undeliveredResult =
@@ -132,8 +151,30 @@ export class Subscription<Result> implements LiveQuery<Result> {
     this.#wakeWaiters();
   }
 
-  #fail(error: RaftError): void {
-    this.#failure = error;
+  /** The callback runs later, because it may close the watch while the client is still using it. */
+  #setConnected(isConnected: boolean): void {
+    if (isConnected === this.#isConnected) return;
+    this.#isConnected = isConnected;
+    const onConnectionChange = this.#onConnectionChange;
+    if (onConnectionChange === undefined) return;
+    const report = (): void => {
+      const isCancelled = this.#isClosed || this.#signal?.aborted === true;
+      // Returning the result lets the rejection of an async callback end the subscription too.
+      return isCancelled ? undefined : onConnectionChange(isConnected);
+    };
+    Promise.resolve().then(report).catch((error) => this.#endWith(error));
+  }
+
+  /** Closes the watch and fails the subscription, unless it has already failed. */
+  #endWith(error: unknown): void {
+    if (this.#failure !== null) return;
+    this.#watch?.close();
+    this.#fail(error);
+  }
+
+  #fail(error: unknown): void {
+    this.#failure = { error };
+    this.#setConnected(false);
     this.#wakeWaiters();
   }
 

@@ -6,9 +6,9 @@
  */
 import { invalidArgument } from "../../base/checks.ts";
 import { toBase64 } from "../../base/runtime/base64.ts";
-import { clusterClient, clusterClientOf, type QueryOptions } from "../../client/proposer.ts";
+import { clusterClient, clusterClientOf } from "../../client/proposer.ts";
 import type { RaftClient } from "../../client/raft_client.ts";
-import { type LiveQuery, Subscription } from "../../client/subscription.ts";
+import { type LiveQuery, type SubscribeOptions, Subscription } from "../../client/subscription.ts";
 import { openWatch, watchOpenerOf } from "../../client/watch_opener.ts";
 import { decodeCell, type StatementResult } from "../../stores/sql/protocol/statement_result.ts";
 import type { Raft } from "../library/raft.ts";
@@ -45,14 +45,14 @@ const decoder = new TextDecoder();
  *
  * @param target A node in this process, or a client of the cluster.
  * @param statement The query and its arguments.
- * @param options The options of a read. `timeoutMs` applies only to the first result.
+ * @param options The options of a read, and `onConnectionChange`.
  * @returns The subscription, which starts when you first wait for a result.
  * @throws {InvalidRequestError} If an argument has an unsupported type.
  */
 export function subscribeSql(
   target: Raft | RaftClient,
   statement: SqlStatement,
-  options?: QueryOptions,
+  options?: SubscribeOptions,
 ): LiveQuery<SqlResult> {
   // These symbols identify a client and a node. `Object` lets `in` accept null and primitives too.
   if (![openWatch, clusterClient].some((key) => key in Object(target))) {

@@ -8,19 +8,14 @@ import { InvalidRequestError } from "../../base/errors.ts";
 import { MACHINE_VERSION_MIN, ONE_MACHINE_VERSION } from "../../base/types.ts";
 import type { StateMachine } from "../../core/state_machine/state_machine.ts";
 import { declaredVersions } from "../../core/state_machine/versioned_state_machine.ts";
-import {
-  clusterClientOf,
-  type ProposeOptions,
-  type Proposer,
-  type QueryOptions,
-} from "../../client/proposer.ts";
+import { clusterClientOf, type ProposeOptions, type Proposer } from "../../client/proposer.ts";
 import { watchOpenerOf } from "../../client/watch_opener.ts";
 import type { DefinitionOptions, StateMachineDefinition } from "./definition.ts";
 import { decodeResponse, encodeRequest } from "./messages.ts";
 import { checkOptionNames, DEFAULT_POLICY, type Operation } from "./operations.ts";
 import type { StandardSchema } from "./standard_schema.ts";
 import { encodeState } from "./state/state_snapshot.ts";
-import { Subscription } from "../../client/subscription.ts";
+import { type SubscribeOptions, Subscription } from "../../client/subscription.ts";
 import { copyValue } from "./state/transaction.ts";
 import { type MachineParts, TypedMachine } from "./typed_machine.ts";
 import { type Container, kindOf, UnsupportedValueError } from "./state/values.ts";
@@ -130,7 +125,8 @@ function createClient(parts: MachineParts, proposer: Proposer): unknown {
     const subscribe = (...args: unknown[]): Subscription<unknown> => {
       const request = encodeRequest(operation, operation.schema === null ? null : args.shift());
       const encoded = { query: request, decode: decodeResponse };
-      return new Subscription(watchOpenerOf(cluster), encoded, args[0] as QueryOptions | undefined);
+      const options = args[0] as SubscribeOptions | undefined;
+      return new Subscription(watchOpenerOf(cluster), encoded, options);
     };
     Object.assign(client[operation.name]!, { subscribe });
   }

@@ -16,7 +16,7 @@ import type { ProposeOptions, Proposer, QueryOptions } from "../../client/propos
 import type { TimerOptions } from "./agenda_requests.ts";
 import type { HandlerContext } from "./logged_globals.ts";
 import type { StandardSchema } from "./standard_schema.ts";
-import type { LiveQuery } from "../../client/subscription.ts";
+import type { LiveQuery, SubscribeOptions } from "../../client/subscription.ts";
 
 /** The options of {@linkcode defineStateMachine}. You need them once its behavior changes. */
 export interface DefinitionOptions<State> {
@@ -166,7 +166,7 @@ export interface StateMachineDefinition<
     Record<Name, {
       (input: Input, options?: QueryOptions): Promise<Result>;
       /** Returns the current result, and then each changed result. */
-      readonly subscribe: (input: Input, options?: QueryOptions) => LiveQuery<Result>;
+      readonly subscribe: (input: Input, options?: SubscribeOptions) => LiveQuery<Result>;
     }> & Client,
     Record<Name, (input: Input) => Uint8Array> & Encoders,
     Timers,
@@ -185,7 +185,7 @@ export interface StateMachineDefinition<
     Record<Name, {
       (options?: QueryOptions): Promise<Result>;
       /** Returns the current result, and then each changed result. */
-      readonly subscribe: (options?: QueryOptions) => LiveQuery<Result>;
+      readonly subscribe: (options?: SubscribeOptions) => LiveQuery<Result>;
     }> & Client,
     Record<Name, () => Uint8Array> & Encoders,
     Timers,

@@ -157,6 +157,26 @@ describe("a live query in a cluster", () => {
     for (const results of lists) assert.deepEqual(results, [1, 2, 3]);
   });
 
+  it("reports that it is disconnected while its nodes are unreachable or have no quorum", async () => {
+    const world = new LiveWorld(8);
+    await world.add();
+    const { nodes } = world.cluster;
+    const follower = world.others(world.cluster.leader)[0]!;
+    const lists: boolean[][] = [];
+    for (const target of [world.clientOf("reader"), follower.running!.raft]) {
+      const changes: boolean[] = [];
+      lists.push(changes);
+      const onConnectionChange = (isConnected: boolean) => changes.push(isConnected);
+      await world.collect(counter.client(target).total.subscribe({ onConnectionChange }));
+    }
+    world.cut("reader", nodes);
+    world.cut(follower.machine.name, world.others(follower));
+    await world.pass(5_000);
+    assert.deepEqual(lists, [[true, false], [true, false]]);
+    world.world.network.mendAll();
+    await world.until(() => lists.every((changes) => changes.at(-1)), "both have reconnected");
+  });
+
   it("rejects an input that is too large to send", async () => {
     const world = new LiveWorld(7);
     const { find } = counter.query("find", z.string(), () => null).client(world.writer);
