@@ -21,7 +21,8 @@ const OPTIONS = knownOptions("retryTransaction", { names: ["attempts", "signal"]
  *
  * The retried codes are `STREAM_EXPIRED`, `UNAVAILABLE`, `QUEUE_TIMEOUT`, `OVERLOADED` and
  * `TOO_MANY_STREAMS`. There is no retry after `OUTCOME_UNKNOWN`, a network error or an abort, or if
- * the driver hides the code.
+ * the driver hides the code. A transaction that the leader has ended as idle, too long or killed is
+ * not retried either.
  *
  * @param work Starts the transaction, as in `() => db.transaction(async (tx) => { … })`.
  * @param options `attempts` limits the calls of `work`; the default is 10. `signal` prevents further

@@ -4,12 +4,13 @@
  * Drivers wrap the server's error in their own, so an error is a tree of causes. A retry is safe if
  * every leaf has a retryable code, and no error in the tree suggests a lost response. An unfamiliar
  * error is therefore never retried. Messages are not searched for codes, because they can quote SQL
- * and parameters that contain the same words.
+ * and parameters that contain the same words. The message of a leaf can only prevent a retry.
  *
  * A _stream_ is a SQL session on the server, and a _baton_ is the token that continues it.
  *
  * @module
  */
+import { isEndedOnPurpose } from "../../stores/sql/protocol/ended_transaction.ts";
 
 /**
  * The server's codes for a temporary failure that has committed nothing. `BATON_INVALID` is absent,
@@ -32,6 +33,7 @@ const INTERRUPTION_CODE = /^(E[A-Z]+|UND_ERR_\w+|ABORT_ERR)$/;
 
 interface DriverError {
   readonly name?: string;
+  readonly message?: unknown;
   readonly code?: unknown;
   readonly cause?: unknown;
   /** Set by `AggregateError`. */
@@ -50,8 +52,14 @@ export function isSafeToRetry(thrown: unknown, wrappers: readonly unknown[] = []
   if (typeof thrown !== "object" || thrown === null || wrappers.includes(thrown)) return false;
   if (mayHaveCommitted(thrown)) return false;
   const causes = causesOf(thrown);
-  if (causes.length === 0) return RETRYABLE_CODES.includes(codeOf(thrown));
+  if (causes.length === 0) return isTemporary(thrown);
   return causes.every((cause) => isSafeToRetry(cause, [...wrappers, thrown]));
+}
+
+function isTemporary(error: DriverError): boolean {
+  const code = codeOf(error);
+  const message = String(error.originalMessage ?? error.message);
+  return RETRYABLE_CODES.includes(code) && !isEndedOnPurpose(code, message);
 }
 
 function mayHaveCommitted(error: DriverError): boolean {

@@ -18,6 +18,7 @@ interface Fault {
   readonly at: string;
   /** With one of `LOST_RESPONSES`, the request runs first. */
   readonly code: SqlFailure["code"] | "disconnect" | "bad_gateway";
+  readonly message?: string;
   /** Why all later requests fail, including the driver's `ROLLBACK`. */
   readonly later?: "no_leader" | "stopping";
 }
@@ -37,10 +38,11 @@ export async function startFaultProxy(nodeUrl: string): Promise<Disposable & { u
   }
 
   async function fail(path: string, body: string, code: SqlFailure["code"]): Promise<Reply> {
+    const message = fault?.message ?? "A simulated failure";
     // A lost leader would lose the transaction too.
     const { baton } = JSON.parse(body);
     await forward("/v2/pipeline", JSON.stringify({ baton, requests: [{ type: "close" }] }));
-    const call = () => Promise.resolve(encodeFailure({ code, message: "A simulated failure" }));
+    const call = () => Promise.resolve(encodeFailure({ code, message }));
     return serveHrana({ method: "POST", path, body: new TextEncoder().encode(body) }, { call });
   }
 

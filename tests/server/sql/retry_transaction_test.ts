@@ -35,6 +35,22 @@ describe("isSafeToRetry", () => {
     }
   });
 
+  it("rejects a transaction that the leader has ended, by the innermost message alone", () => {
+    // Released libraries match this text.
+    const text = "The leader ended the transaction, because of a reason";
+    const code = "STREAM_EXPIRED";
+    for (const message of [text, `${code}: ${code}: ${text}`, `insert - ${code}: ${text}`]) {
+      assert.equal(isSafeToRetry(failure({ cause: failure({ code, message }) })), false);
+      assert.equal(isSafeToRetry(fromPrisma(`${code}: ${message}`)), false);
+      assert.equal(isSafeToRetry(failure({ code, message, cause: expired })), true);
+      assert.equal(isSafeToRetry(failure({ code: "UNAVAILABLE", message })), true);
+    }
+    assert.equal(
+      isSafeToRetry(failure({ code, message: `insert '${text}' - ${code}: Lost` })),
+      true,
+    );
+  });
+
   const cycle = failure({ code: "UNAVAILABLE" });
   cycle.cause = cycle;
   const unsafe = {

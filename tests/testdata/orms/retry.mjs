@@ -45,6 +45,8 @@ if (driver === "prisma") await runTool(["prisma", "generate"]);
 
 for (const at of ["insert", COMMIT]) {
   await check(transaction, { at, code: "STREAM_EXPIRED" }, { isRetried: showsCodes });
+  const message = "The leader ended the transaction, because it was idle";
+  await check(transaction, { at, code: "STREAM_EXPIRED", message }, { isRetried: false });
 }
 await check(transaction, { at: "begin", code: "QUEUE_TIMEOUT" }, { isRetried: retriesAllCodes });
 await check(statement, { at: "insert", code: "UNAVAILABLE" }, { isRetried: retriesAllCodes });

@@ -8,11 +8,18 @@ import type { ArrayQueue } from "../../../base/collections/array_queue.ts";
 import type { LeaderHost } from "../../../core/state_machine/leader_service.ts";
 import { formatDuration } from "../../../core/config/units.ts";
 import type { Note } from "../../../core/wire/messages/note_codes.ts";
+import { secretOf } from "../protocol/baton.ts";
 import type { SqlLimits } from "../protocol/sql_limits.ts";
 import { forEachStatement, parsePipeline } from "../protocol/pipeline.ts";
 import { withoutLiterals } from "../protocol/tokenizer.ts";
 import type { Scheduler } from "./scheduler.ts";
-import { CALLER_GONE, KILLED, OUTCOME_UNKNOWN, requestEnded } from "./service_advice.ts";
+import {
+  CALLER_GONE,
+  ENDED_BY_KILL,
+  KILLED,
+  OUTCOME_UNKNOWN,
+  requestEnded,
+} from "./service_advice.ts";
 import type { Origin, PipelineCall } from "./service_parts.ts";
 
 const TEXT_LENGTH_MAX = 1_000;
@@ -71,6 +78,7 @@ export function kill(id: unknown, { host, calls, scheduler }: Work): Promise<boo
     const streams = [...scheduler?.streams.bound.values() ?? []];
     const stream = streams.find(({ transaction }) => matches(transaction));
     if (stream === undefined) throw ended;
+    scheduler!.endReasons.add(stream.secret, ENDED_BY_KILL);
     scheduler!.drop(stream);
     return Promise.resolve(true);
   }
@@ -78,6 +86,9 @@ export function kill(id: unknown, { host, calls, scheduler }: Work): Promise<boo
   call.caller = { ...call.caller, signal: AbortSignal.abort() };
   return new Promise((resolve, reject) => {
     call.reply = (result, error) => {
+      if (result === CALLER_GONE && call.baton.isInTransaction) {
+        scheduler?.endReasons.add(secretOf(call.baton), ENDED_BY_KILL);
+      }
       reply(result === CALLER_GONE ? KILLED : result, error);
       if (result instanceof Uint8Array) reject(ended);
       else resolve(result !== OUTCOME_UNKNOWN);

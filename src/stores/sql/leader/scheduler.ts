@@ -24,6 +24,7 @@ import {
 } from "../protocol/sql_process.ts";
 import { isBegin } from "../protocol/statement_head.ts";
 import type { Committer, HeldReply } from "./committer.ts";
+import { EndReasons } from "./end_reasons.ts";
 import { ProcessPool } from "./process_pool.ts";
 import {
   BATON_INVALID,
@@ -71,6 +72,7 @@ export class Scheduler {
   readonly pool: ProcessPool;
   readonly streams: Streams;
   readonly lock: WriteLock = new WriteLock();
+  readonly endReasons: EndReasons = new EndReasons();
   /** The end of the WAL after the last reported task that had the write lock. */
   writtenPosition: WalPosition = EMPTY_WAL;
   readonly #queues = {
@@ -108,6 +110,8 @@ export class Scheduler {
   }
 
   add(call: PipelineCall): void {
+    const endReason = this.endReasons.failureFor(call);
+    if (endReason !== null) return this.#reportEndReason(call, endReason);
     const stream = this.#findStream(call);
     if ("code" in stream) return call.reply(stream);
     const { committer } = this.#owner;
@@ -281,6 +285,19 @@ export class Scheduler {
         for (const job of queue.toArray()) if (queue.delete(job)) job.call.restart();
       }
     }
+  }
+
+  /**
+   * A leader without a quorum can make a correct client look idle, because the client's other
+   * requests hang. The reason therefore counts only after a round has confirmed the leadership.
+   */
+  #reportEndReason(call: PipelineCall, reason: SqlFailure): void {
+    call.state = "replicating";
+    this.#owner.committer.holdReply(EMPTY_WAL, {
+      commitsBefore: 0,
+      commitsAfter: 0,
+      settle: (outcome) => call.reply(outcome === "committed" ? reason : STREAM_EXPIRED),
+    });
   }
 
   #findStream({ baton, caller, pipeline }: PipelineCall): Stream | SqlFailure {

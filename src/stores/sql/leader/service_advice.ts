@@ -5,6 +5,7 @@
  */
 import { NoQuorumError, NotFoundError } from "../../../base/errors.ts";
 import { formatDuration, formatSize } from "../../../core/config/units.ts";
+import { ENDED_PHRASE } from "../protocol/ended_transaction.ts";
 import type { SqlFailure } from "../protocol/sql_call.ts";
 import { SQL_REQUEST_BYTES_MAX, type SqlLimits, STREAMS_MAX } from "../protocol/sql_limits.ts";
 
@@ -45,6 +46,30 @@ export const STREAM_EXPIRED: SqlFailure = {
     "was idle or open for too long, it was killed, the leader changed, or SQLite was restarted. " +
     "The request committed nothing. It is safe to retry the whole transaction.",
 };
+
+export const ENDED_BY_KILL: SqlFailure = {
+  code: "STREAM_EXPIRED",
+  message: `${ENDED_PHRASE}, because an operator killed it. It was rolled back. ` +
+    "Ask the operator before you run it again.",
+};
+
+export function endedAsIdle({ idleTimeoutMs }: SqlLimits): SqlFailure {
+  return {
+    code: "STREAM_EXPIRED",
+    message: `${ENDED_PHRASE}, because it was idle for ${formatDuration(idleTimeoutMs)}. It was ` +
+      "rolled back. Check whether its code writes outside the transaction, such as through db " +
+      "instead of tx: that write waits for this timeout, and then commits alone. Otherwise move " +
+      "slow work out of the transaction, or raise --sql-idle-timeout (idleTimeoutMs).",
+  };
+}
+
+export function endedAsTooLong(limitMs: number): SqlFailure {
+  return {
+    code: "STREAM_EXPIRED",
+    message: `${ENDED_PHRASE}, because it was open for ${formatDuration(limitMs)}. It was rolled ` +
+      "back. Split the transaction, or raise --sql-timeout (statementTimeoutMs).",
+  };
+}
 
 export const OUTCOME_UNKNOWN: SqlFailure = {
   code: "OUTCOME_UNKNOWN",

@@ -8,7 +8,7 @@ import { assert } from "../../../base/assert.ts";
 import { joinBytes } from "../../../base/bytes.ts";
 import { type Random, randomHexId } from "../../../base/runtime/runtime.ts";
 import type { ServiceCaller } from "../../../core/state_machine/leader_service.ts";
-import { type Baton, encodeBaton, NEW_BATON } from "../protocol/baton.ts";
+import { type Baton, encodeBaton, NEW_BATON, secretOf } from "../protocol/baton.ts";
 import { responseStart } from "../protocol/sql_call.ts";
 import type { SqlReport } from "../protocol/sql_process.ts";
 import type { Stream, Worker } from "./service_parts.ts";
@@ -50,11 +50,11 @@ export class Streams {
   }
 
   /** Uses up the baton, and returns its stream. */
-  redeemBaton({ id }: Baton, { name, may }: ServiceCaller): Stream | "unknown" | "invalid" {
-    const stream = this.bound.get(id.split(".", 1)[0]!);
+  redeemBaton(baton: Baton, { name, may }: ServiceCaller): Stream | "unknown" | "invalid" {
+    const stream = this.bound.get(secretOf(baton));
     if (stream === undefined) return "unknown";
     const isOwner = stream.caller.name === name && stream.caller.may === may;
-    if (stream.batonId !== id || !isOwner) return "invalid";
+    if (stream.batonId !== baton.id || !isOwner) return "invalid";
     stream.batonId = null;
     return stream;
   }

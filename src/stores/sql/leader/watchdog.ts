@@ -13,6 +13,8 @@ import { logStatement } from "./activity.ts";
 import {
   CALLER_GONE,
   DISK_FULL,
+  endedAsIdle,
+  endedAsTooLong,
   queueTimeout,
   statementTimeout,
   transactionTooLarge,
@@ -23,6 +25,8 @@ import { isInTransaction } from "./streams.ts";
 import { FRAME_BYTES } from "./wal_reader.ts";
 
 const CHECK_MS = 50;
+/** If a check is this late, or late by half of the idle timeout, the leader has stalled. */
+const LEADER_STALL_MS = 1_000;
 /** These two limits are multiples of the statement timeout. */
 const QUEUE_TIMEOUTS = 2;
 const TRANSACTION_TIMEOUTS = 10;
@@ -37,6 +41,8 @@ export class Watchdog {
   readonly #files: PageFiles;
   readonly #scheduler: Scheduler;
   #timer: TimerHandle;
+  #lastCheckMs: number;
+  #lastStallEndMs = -Infinity;
   #isCheckingDisk = false;
   /** The free space at the first check of each long task. */
   readonly #freeBytesAtStart = new WeakMap<Task, number>();
@@ -47,6 +53,7 @@ export class Watchdog {
     this.#parts = parts;
     this.#files = files;
     this.#scheduler = scheduler;
+    this.#lastCheckMs = parts.host.clock.nowMs();
     this.#timer = parts.host.clock.setTimer(() => this.#runPeriodicChecks(), CHECK_MS);
   }
 
@@ -58,6 +65,7 @@ export class Watchdog {
     const { clock } = this.#parts.host;
     this.#timer = clock.setTimer(() => this.#runPeriodicChecks(), CHECK_MS);
     const nowMs = clock.nowMs();
+    this.#detectStall(nowMs);
     this.#expireStreams(nowMs);
     this.#expireWaiters(nowMs);
     for (const worker of this.#scheduler.pool.workers) this.#checkProcess(worker, nowMs);
@@ -67,18 +75,34 @@ export class Watchdog {
     if (!this.#isCheckingDisk) void this.#checkDisk();
   }
 
+  #detectStall(nowMs: number): void {
+    const lateMs = nowMs - this.#lastCheckMs - CHECK_MS;
+    const stallMs = Math.min(LEADER_STALL_MS, this.#parts.limits.idleTimeoutMs / 2);
+    if (lateMs >= stallMs) this.#lastStallEndMs = nowMs;
+    this.#lastCheckMs = nowMs;
+  }
+
   #expireStreams(nowMs: number): void {
-    const { idleTimeoutMs, statementTimeoutMs } = this.#parts.limits;
+    const { limits } = this.#parts;
+    const { idleTimeoutMs, statementTimeoutMs } = limits;
+    const ageMsMax = TRANSACTION_TIMEOUTS * statementTimeoutMs;
     for (const stream of this.#scheduler.streams.bound.values()) {
       if (stream.batonId === null) continue;
       const blocksWrite = this.#scheduler.blocksWrite(stream);
-      const idleMs = nowMs - (blocksWrite ? stream.lastStatementAtMs : stream.lastReplyAtMs);
-      const isTooOld = nowMs - stream.stateSinceMs > TRANSACTION_TIMEOUTS * statementTimeoutMs;
+      const idleSinceMs = blocksWrite ? stream.lastStatementAtMs : stream.lastReplyAtMs;
+      const idleMs = nowMs - idleSinceMs;
+      const isTooOld = nowMs - stream.stateSinceMs > ageMsMax;
       const isExpired = isInTransaction(stream)
         ? idleMs > idleTimeoutMs || isTooOld
         : idleMs > Math.max(STREAM_IDLE_MS, idleTimeoutMs);
       if (!isExpired) continue;
       if (stream.transaction) logStatement(this.#parts.host, stream.transaction, "STREAM_EXPIRED");
+      // The client's next request may have waited for the stalled leader, so a retry can succeed.
+      const hasLeaderStalled = this.#lastStallEndMs > idleSinceMs;
+      if (isInTransaction(stream) && !hasLeaderStalled) {
+        const reason = isTooOld ? endedAsTooLong(ageMsMax) : endedAsIdle(limits);
+        this.#scheduler.endReasons.add(stream.secret, reason);
+      }
       this.#scheduler.drop(stream);
     }
   }

@@ -81,6 +81,10 @@ export function storedSqlBit(id: number): number {
   return 1 << Math.abs(id % 29);
 }
 
+export function secretOf({ id }: Baton): string {
+  return id.split(".", 1)[0]!;
+}
+
 export function isBound({ isInTransaction, session }: Baton): boolean {
   return isInTransaction || session.hasLocalState;
 }

@@ -8,6 +8,7 @@
  */
 import { joinBytes } from "../../../base/bytes.ts";
 import {
+  type Baton,
   decodeBaton,
   encodeBaton,
   encodeSession,
@@ -17,6 +18,7 @@ import {
   NEW_SESSION,
   storedSqlBit,
 } from "./baton.ts";
+import { isEndedOnPurpose } from "./ended_transaction.ts";
 import { firstHead, forEachStatement, type Json, parsePipeline, readPipeline } from "./pipeline.ts";
 import type { SqlFailure } from "./sql_call.ts";
 import { classifyHead, isValidBegin, mayBegin, type StatementHead } from "./statement_head.ts";
@@ -35,6 +37,12 @@ export const NO_ROWS: object = {
 const EXPLAINED_RESULTS_MAX = 1_000;
 /** No valid pipeline has more requests. */
 const RESULTS_MAX = 100_000;
+
+/**
+ * These failures also fail `store_sql`, so that the driver closes its stream. Otherwise a later,
+ * retryable error could hide a possible commit or an invalid request.
+ */
+const FINAL_CODES: readonly string[] = ["OUTCOME_UNKNOWN", "BATON_INVALID", "BAD_REQUEST"];
 
 const ROLLBACK_DESCRIPTION = { params: [], cols: [], "is_explain": false, "is_readonly": true };
 
@@ -84,17 +92,28 @@ export function failureResponse(call: Uint8Array, failure: SqlFailure): Uint8Arr
     guard.state = "lost";
     guard.beginFailure = beginFailure;
   }
-  const responses = beginAt >= 0 || (onlyRollsBack && !isContested)
-    ? requests.map((one, at) => localResponse(one, at < beginAt ? wasBlocking : guard.isBlocking))
-    : [null];
+  // `@libsql/client` closes its stream if `store_sql` or `close_sql` fails. The `ROLLBACK TO` of a
+  // nested transaction would then fail, and hide the cause. So only the statements report the loss.
+  const sparesStoredSql = wasBlocking && verdicts.size > 0 && !FINAL_CODES.includes(code);
+  // A stream that the leader still has would keep a text whose id the client uses again.
+  const isStreamGone = wasInTransaction || code === "STREAM_EXPIRED";
+  const isSpared = (request: Json): boolean => {
+    const type: unknown = request?.type;
+    return sparesStoredSql && (type === "store_sql" || (type === "close_sql" && isStreamGone));
+  };
+  const isLocal = beginAt >= 0 || (onlyRollsBack && !isContested);
+  const responses = requests.map((request, at) => {
+    if (isSpared(request)) return { type: request!.type };
+    return isLocal ? localResponse(request, at < beginAt ? wasBlocking : guard.isBlocking) : null;
+  });
   const hasFailed = responses.includes(null);
-  const results = requests.map((_, at) => {
-    if (!hasFailed) return { type: "ok", response: responses[at] };
+  const results = requests.map((request, at) => {
+    if (!hasFailed || isSpared(request)) return { type: "ok", response: responses[at] };
     const message = at < EXPLAINED_RESULTS_MAX ? `${code}: ${failure.message}` : code;
     return { type: "error", error: { code, message } };
   });
   // The stream stays bound to its local state until the client has seen that the state is lost.
-  const showsLoss = hasFailed && requests.length > 0 && rejectsBaton(failure);
+  const showsLoss = hasFailed && rejectsBaton(failure);
   // Only a leader of release 0.4 rejects an unbound baton, and it cannot restore the session.
   const isSessionLost = showsLoss && baton !== null && !isBound(baton);
   const nextSession = encodeSession({
@@ -102,13 +121,23 @@ export function failureResponse(call: Uint8Array, failure: SqlFailure): Uint8Arr
     guard: guard.state,
     beginFailure: guard.beginFailure,
     storedBegins,
-    hasLocalState: session.hasLocalState && !showsLoss,
+    hasLocalState: (session.hasLocalState || requests.some(isSpared)) && !showsLoss,
   });
   const isUnchanged = baton !== null && !wasInTransaction && nextSession === encodeSession(session);
+  // The leader needs the id to report its reason to the rest of the transaction too.
+  const keepsId = !showsLoss || isEndedOnPurpose(code, failure.message);
   const nextBaton = (isUnchanged ? pipeline.baton : null) ??
-    encodeBaton(showsLoss ? NEW_BATON.id : id, nextSession, false);
+    encodeBaton(keepsId ? id : NEW_BATON.id, nextSession, false);
   const response = { baton: closesStream ? null : nextBaton, "base_url": null, results };
   return encoder.encode(JSON.stringify(response));
+}
+
+/** True if the call belongs to a lost transaction, and neither rolls back nor begins again. */
+export function continuesLostTransaction(call: Uint8Array, { session }: Baton): boolean {
+  const guard = new TransactionGuard(session.guard);
+  const heads = statementHeads(parsePipeline(call)?.requests ?? [], 0);
+  const verdicts = heads.map((head) => guard.admit(head));
+  return !verdicts.includes("run") && (verdicts.includes("fail") || guard.isBlocking);
 }
 
 /**

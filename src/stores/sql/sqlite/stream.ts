@@ -327,12 +327,21 @@ export class Stream {
     return sql;
   }
 
-  /** A stored `BEGIN` whose text is lost counts as a failed `BEGIN`. */
   #resolveGuarded(source: SqlSource): string {
-    const isLostBegin = typeof source === "number" && !this.#storedSql.has(source) &&
-      this.#storedBegins & storedSqlBit(source);
-    if (isLostBegin && this.#state === "idle") this.#guard.recordFailure("begin_other", false);
+    if (typeof source === "number" && !this.#storedSql.has(source)) {
+      const wasBlocking = this.#guard.isBlocking;
+      // A stored `BEGIN` whose text is lost counts as a failed `BEGIN`.
+      const isLostBegin = this.#storedBegins & storedSqlBit(source);
+      if (isLostBegin && this.#state === "idle") this.#guard.recordFailure("begin_other", false);
+      // The text was lost with the transaction, which is the failure that the client can handle.
+      if (wasBlocking) throw this.#guardError();
+    }
     return this.#resolveSqlText(source);
+  }
+
+  #guardError(): SqlError {
+    const { code, message } = this.#guard.takeFailure();
+    return new SqlError(code, `${code}: ${message}`);
   }
 
   #parseSource({ source }: { readonly source: SqlSource }): Statement {
@@ -410,10 +419,7 @@ export class Stream {
     }
     const verdict = this.#guard.admit(statement.head);
     if (verdict === "succeed") return EMPTY_RESULT;
-    if (verdict === "fail") {
-      const { code, message } = this.#guard.takeFailure();
-      throw new SqlError(code, `${code}: ${message}`);
-    }
+    if (verdict === "fail") throw this.#guardError();
     const wasInTransaction = this.#state !== "idle";
     try {
       return yield* this.#executeStatement(statement, input);

@@ -15,6 +15,7 @@ import {
 import type { Listing } from "../../../../src/stores/sql/leader/activity.ts";
 import { DatabaseImport } from "../../../../src/stores/sql/leader/database_import.ts";
 import { emptyDatabase } from "../../../../src/stores/sql/pages/database_header.ts";
+import { isEndedOnPurpose } from "../../../../src/stores/sql/protocol/ended_transaction.ts";
 import { failureResponse } from "../../../../src/stores/sql/protocol/failure_response.ts";
 import { mayCommit } from "../../../../src/stores/sql/protocol/pipeline.ts";
 import { encodeImport, type SqlFailure } from "../../../../src/stores/sql/protocol/sql_call.ts";
@@ -120,6 +121,63 @@ async function started(limits: Partial<SqlLimits> = {}) {
 const codesOf = ({ code, results }: Reply) =>
   code ?? results!.map(({ error }) => error?.code ?? "ok").join();
 
+const hasEndReason = (reply: Reply) => {
+  const { code, message } = reply as SqlFailure;
+  return isEndedOnPurpose(code, message);
+};
+
+describe("the SQL service, after it has ended a transaction", () => {
+  it("reports the reason to every statement, but not to the stream's next transaction", async () => {
+    const { host, run, list } = await started();
+    let stream = await run("CREATE TEMP; BEGIN; INSERT 1");
+    await host.advance(2_500);
+    /** Continues the stream as the receiving node does, and returns the leader's reply. */
+    const next = async (sql: string) => {
+      const reply = await run(sql, stream);
+      const call = pipelineOf([sql], stream.baton);
+      stream = reply.code ? replyOf(failureResponse(call, reply as SqlFailure)!) : reply;
+      return reply;
+    };
+    assert.equal(hasEndReason(await next("INSERT 2")), true);
+    await next("ROLLBACK TO a");
+    assert.equal(codesOf(stream), "ok");
+    assert.equal(hasEndReason(await next("SELECT")), true);
+    assert.equal(hasEndReason(await next("COMMIT")), true);
+    assert.equal(codesOf(await next("ROLLBACK")), "ok");
+
+    stream = await run("CREATE TEMP; BEGIN; INSERT 3");
+    await host.advance(2_500);
+    for (const sql of ["ROLLBACK", "BEGIN"]) await next(sql);
+    // This transaction fails only because the temporary table is lost.
+    const failure = await next("INSERT 4");
+    assert.deepEqual([failure.code, hasEndReason(failure)], ["STREAM_EXPIRED", false]);
+    assert.deepEqual(await list(), []);
+  });
+
+  it("reports no reason if it has stalled during the idle time", async () => {
+    const { host, run } = await started();
+    const open = await run("BEGIN; INSERT 1");
+    host.runtime.process.pause();
+    await host.advance(1_500);
+    host.runtime.process.resume();
+    await host.advance(1_000);
+    const failure = await run("COMMIT", open);
+    assert.deepEqual([failure.code, hasEndReason(failure)], ["STREAM_EXPIRED", false]);
+    const later = await run("BEGIN; INSERT 1");
+    await host.advance(2_500);
+    assert.equal(hasEndReason(await run("COMMIT", later)), true);
+  });
+
+  it("reports no reason without a quorum", async () => {
+    const { host, node, run } = await started();
+    const open = await run("BEGIN; INSERT 1");
+    await host.advance(2_500);
+    node.readBarrier = () => Promise.reject(new NoQuorumError("Partitioned"));
+    const failure = await run("COMMIT", open);
+    assert.deepEqual([failure.code, hasEndReason(failure)], ["STREAM_EXPIRED", false]);
+  });
+});
+
 describe("the SQL service", () => {
   it("queues writes in order while a transaction is open, and does not block reads", async () => {
     const { host, send, run, list } = await started();
@@ -147,6 +205,7 @@ describe("the SQL service", () => {
       await host.advance(1_000);
       open = await run("SELECT", open);
     }
+    assert.equal(hasEndReason(open), true);
     assert.deepEqual([open.code, (await host.run(queued)).code], [
       "STREAM_EXPIRED",
       "QUEUE_TIMEOUT",
@@ -909,7 +968,10 @@ describe("an operator of the SQL service", () => {
       const failure = await host.run(running ?? send("SELECT", open)) as SqlFailure;
       assert.equal(failure.code, busy === null ? "STREAM_EXPIRED" : "KILLED");
       const next = replyOf(failureResponse(pipelineOf(["SELECT"], open.baton), failure)!);
-      assert.equal(codesOf(await run("INSERT 3; COMMIT", next)), "STREAM_EXPIRED,STREAM_EXPIRED");
+      const later = await run("INSERT 3; COMMIT", next);
+      assert.match(codesOf(later), /^STREAM_EXPIRED(,STREAM_EXPIRED)?$/);
+      // Stopping a running statement restarts SQLite, which forgets the reason.
+      assert.equal(hasEndReason(later), busy !== "SELECT forever");
       await host.run(waiting);
       assert.deepEqual([await list(), await ps()], [[2], []]);
     });

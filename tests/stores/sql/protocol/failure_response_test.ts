@@ -133,6 +133,28 @@ describe("failureResponse", () => {
     assert.equal(typesOf(fail(IN_TRANSACTION, ["ROLLBACK"], "BATON_INVALID")), "error");
   });
 
+  it("lets only the statements report a lost transaction, so that a driver keeps its stream", () => {
+    const storing = (sql: string) => [
+      { type: "close_sql", "sql_id": 1 },
+      { type: "store_sql", "sql_id": 2, sql },
+      batch({ stmt: { "sql_id": 2 } }),
+    ];
+    const insert = storing("INSERT INTO t VALUES (1)");
+    const lost = fail(IN_TRANSACTION, insert, "STREAM_EXPIRED");
+    assert.equal(typesOf(lost), "ok,ok,error");
+    const undone = fail(lost.baton, storing("ROLLBACK TO a"));
+    assert.equal(typesOf(undone), "ok,ok,ok");
+    // The client has not seen yet that this text is lost.
+    assert.equal(isBound(decodeBaton(undone.baton)!), true);
+    // The leader may still have the stream of this baton, and with it the closed text.
+    assert.equal(typesOf(fail(undone.baton, insert)), "error,ok,error");
+    for (const code of ["OUTCOME_UNKNOWN", "BATON_INVALID", "BAD_REQUEST"] as const) {
+      assert.equal(typesOf(fail(IN_TRANSACTION, insert, code)), "error,error,error");
+    }
+    assert.equal(typesOf(fail(IDLE, insert)), "error,error,error");
+    assert.equal(typesOf(fail(IN_TRANSACTION, insert.slice(0, 2))), "error,error");
+  });
+
   it("reports no success for a script whose text it has not read", () => {
     const long = script(`ROLLBACK;${" ".repeat(1_100_000)}DELETE FROM t`);
     assert.equal(typesOf(fail(IN_TRANSACTION, [long])), "error");

@@ -215,6 +215,8 @@ describe("a stream in a SQLite process", () => {
         ["SELECT count(*) FROM t", "0"],
         [begin, "SQL_NOT_FOUND"],
         [insert, LOST],
+        [stored(1), LOST],
+        [begin, LOST],
       ], { session, storedSql: "" });
     }
   });
