@@ -289,9 +289,12 @@ export const LIVE_QUERY_READS_MAX = 100_000;
 /** One result of a live query. The rest of its frame is for the ids of the subscribers. */
 export const LIVE_RESULT_BYTES_MAX: number = 12 * MIB;
 /** Different live SQL queries per node. Further ones are rejected as overload. */
-export const LIVE_SQL_QUERIES_MAX = 10_000;
+export const LIVE_SQL_QUERIES_MAX = 20_000;
 /** The text and the arguments of a live SQL query, as JSON. */
 export const LIVE_SQL_STATEMENT_BYTES_MAX: number = 256 * KIB;
+/** The values by which a node finds the live SQL queries that a changed row may affect. */
+export const LIVE_SQL_KEYS_PER_QUERY_MAX = 128;
+export const LIVE_SQL_KEY_BYTES_MAX = 512;
 /** One result of a live SQL query, as JSON. */
 export const LIVE_SQL_RESULT_BYTES_MAX: number = MIB;
 /** A live SQL query ends if several runs in a row take this long (live_query.ts). */

@@ -600,6 +600,11 @@ export const metricCatalogue: readonly Metric[] = [
     alert: "it keeps growing",
     value: ({ sql }) => sql?.residentBytes ?? null,
   }),
+  counter("raft_sql_live_unhinted_changes_total", {
+    help: "Changed results of live SQL queries that only the sweep over all queries found",
+    alert: "it increases on a node with thousands of live queries: those results arrive late",
+    value: ({ watches }) => watches?.liveSql?.unhintedChangeCount ?? null,
+  }),
   raftGauge("raft_sessions", {
     help: "Number of client sessions",
     alert: "near the limit of 4,096",

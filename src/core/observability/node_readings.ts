@@ -79,6 +79,8 @@ export interface WatchReadings {
   readonly count: number;
   /** The number of changes delivered, counted once per watch. */
   readonly toldCount: number;
+  /** Present if the store serves live SQL queries. */
+  readonly liveSql?: { readonly unhintedChangeCount: number };
 }
 
 export interface CallReadings {

@@ -56,6 +56,8 @@ export class SharedQuery {
    * subscriber would receive nothing until the result changes.
    */
   awaitedPosition: number | null = null;
+  /** The memory that the store uses for this query, besides its text and result. */
+  extraBytes = 0;
 
   constructor(text: string) {
     this.text = text;
@@ -148,6 +150,15 @@ export class LiveFanOut<Query extends SharedQuery> {
     for (const group of query.groups.values()) this.#groupsToSend.add(group);
   }
 
+  /** Sets the query's `extraBytes`. Returns false, with no effect, if they exceed the memory limit. */
+  reserveExtraBytes(query: Query, bytes: number): boolean {
+    const totalBytes = this.#queryAndResultBytes + bytes - query.extraBytes;
+    if (totalBytes > WATCHES_BYTES_MAX) return false;
+    this.#queryAndResultBytes = totalBytes;
+    query.extraBytes = bytes;
+    return true;
+  }
+
   /** Ends the subscribers. An error at `position` does not apply to those that started later. */
   fail(query: Query, error: RaftError, position: number = Infinity): void {
     this.#failSubscribers(query, error, ({ startPosition }) => startPosition <= position);
@@ -197,7 +208,7 @@ export class LiveFanOut<Query extends SharedQuery> {
     query.groups.delete(reader);
     if (query.groups.size > 0) return;
     this.queries.delete(query.text);
-    this.#queryAndResultBytes -= query.text.length + query.result.length;
+    this.#queryAndResultBytes -= query.text.length + query.result.length + query.extraBytes;
     assert(this.queries.size > 0 || this.count === 0, "{} subscribers have no query", this.count);
     this.#owner.onQueryRemoved?.(query);
   }

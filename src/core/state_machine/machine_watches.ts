@@ -80,6 +80,8 @@ export interface MachineWatches {
   readonly liveSql?: {
     /** False until the cluster format supports these queries. */
     readonly isOn: boolean;
+    /** The number of changed results that only the sweep over all queries has found. */
+    readonly unhintedChangeCount: number;
     /** Call it before `open`. */
     useCalls(calls: LocalCalls): void;
   };

@@ -57,7 +57,7 @@ export function nodeReadings(
     deniedRequests: 2,
     keys: 8,
     leases: 9,
-    watches: { count: 10, toldCount: 11 },
+    watches: { count: 10, toldCount: 11, liveSql: { unhintedChangeCount: 18 } },
     sql: {
       databaseBytes: 8192,
       statements: 15,

@@ -180,8 +180,12 @@ export type CallOptions = {
   liveRun?: LiveRun | undefined;
 };
 
-/** The service sets `ranMs` to the duration of the run, without the time that the call waited. */
-export type LiveRun = { ranMs: number };
+export interface LiveRun {
+  /** The service sets this to the duration of the run, without the time that the call waited. */
+  ranMs: number;
+  /** If true, the response has the values by which the query finds rows, instead of its result. */
+  readonly isTrace: boolean;
+}
 
 export interface Hello extends MachineFields, CloneFields {
   readonly protocolMin: number;

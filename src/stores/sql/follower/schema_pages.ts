@@ -14,10 +14,20 @@
  * @module
  */
 import { joinBytes } from "../../../base/bytes.ts";
+import {
+  bytesInCell,
+  Cursor,
+  NO_PAGE,
+  PAGE_NUMBER_BYTES,
+  POINTERS_AT,
+  readCellCount,
+  TABLE_INTERIOR,
+  TABLE_LEAF,
+  usableBytesOf,
+} from "../pages/btree_page.ts";
 import { PAGE_BYTES } from "../protocol/sql_limits.ts";
 
 const FILE_HEADER_BYTES = 100;
-const RESERVED_BYTES_AT = 20;
 /**
  * The parts of page 1 that ordinary writes leave unchanged. Counters and sizes lie between them.
  */
@@ -26,17 +36,6 @@ const SCHEMA_RANGES = [
   [40, 60], // From the schema cookie to the text encoding
   [FILE_HEADER_BYTES, PAGE_BYTES], // The root of the schema table
 ];
-
-// A page of a table starts with its type. The offsets are relative to that byte.
-const INTERIOR_PAGE = 5;
-const LEAF_PAGE = 13;
-const CELL_COUNT_AT = 3;
-const POINTERS_AT = 8;
-const PAGE_NUMBER_BYTES = 4;
-/**
- * Pages are numbered from 1. The search adds this value like any other, and removes it at the end.
- */
-const NO_PAGE = 0;
 
 /** In a row of the schema, `type`, `name` and `tbl_name` precede `rootpage`. */
 const COLUMNS_BEFORE_ROOT = 3;
@@ -57,16 +56,17 @@ export function schemaPartOf(firstPage: Uint8Array): Uint8Array {
 
 /** The result includes page 1. `read` must return zeros for a page after the end of the file. */
 export function findSchemaPages(read: (number: number) => Uint8Array): Set<number> {
-  const usableBytes = PAGE_BYTES - read(1)[RESERVED_BYTES_AT]!;
+  const usableBytes = usableBytesOf(read(1));
   // A loop over a set also visits the elements that it adds, and each of them only once.
+  // The search adds `NO_PAGE` like any other number, and removes it at the end.
   const treePages = new Set([1]);
   const overflowPages = new Set<number>();
   for (const number of treePages) {
     if (number === NO_PAGE) continue;
     const page = read(number);
     const headerAt = number === 1 ? FILE_HEADER_BYTES : 0;
-    const isLeaf = page[headerAt] === LEAF_PAGE;
-    const isInterior = page[headerAt] === INTERIOR_PAGE;
+    const isLeaf = page[headerAt] === TABLE_LEAF;
+    const isInterior = page[headerAt] === TABLE_INTERIOR;
     // Other pages stay in the result, but are not searched. For example, FTS5's settings are a
     // WITHOUT ROWID table, which has the page types of an index.
     if (!isLeaf && !isInterior) continue;
@@ -92,11 +92,6 @@ export function findSchemaPages(read: (number: number) => Uint8Array): Set<numbe
   return new Set([...treePages, ...overflowPages].filter((number) => number !== NO_PAGE));
 }
 
-/** A malformed page can claim any count. Each cell needs a two-byte offset, which gives a limit. */
-function readCellCount(page: Uint8Array, headerAt: number): number {
-  return Math.min(new Cursor(page, headerAt + CELL_COUNT_AT).integer(2), PAGE_BYTES / 2);
-}
-
 /** `record` is only the part in the cell. A longer record continues on `overflowPage`. */
 function readLeafCell(
   cell: Cursor,
@@ -104,18 +99,9 @@ function readLeafCell(
 ): { record: Uint8Array; overflowPage: number } {
   const recordBytes = cell.varint();
   cell.varint(); // Skips the rowid.
-  const localBytes = bytesInCell(recordBytes, usableBytes);
+  const localBytes = bytesInCell(recordBytes, usableBytes, TABLE_LEAF);
   const record = cell.bytes(localBytes);
   return { record, overflowPage: localBytes < recordBytes ? cell.pageNumber() : NO_PAGE };
-}
-
-/** The file format's formula for how much of a record stays in the leaf page of a table. */
-function bytesInCell(recordBytes: number, usableBytes: number): number {
-  const localMax = usableBytes - 35;
-  if (recordBytes <= localMax) return recordBytes;
-  const localMin = Math.floor((usableBytes - 12) * 32 / 255) - 23;
-  const rest = localMin + (recordBytes - localMin) % (usableBytes - PAGE_NUMBER_BYTES);
-  return rest <= localMax ? rest : localMin;
 }
 
 /** A _serial type_ encodes the type and size of a value. For text of N bytes, it is 2N + 13. */
@@ -139,42 +125,4 @@ function rootOfCachedTable(record: Uint8Array): number {
   // The serial types 1 to 4 are integers with that many bytes.
   const rootBytes = Math.min(header.varint(), PAGE_NUMBER_BYTES);
   return new Cursor(record, valueAt).integer(rootBytes);
-}
-
-/** Reads big-endian numbers. Bytes outside the array count as zeros. */
-class Cursor {
-  readonly #bytes: Uint8Array;
-  #at: number;
-
-  constructor(bytes: Uint8Array, at: number) {
-    this.#bytes = bytes;
-    this.#at = at;
-  }
-
-  bytes(length: number): Uint8Array {
-    const start = this.#at;
-    this.#at += length;
-    return this.#bytes.subarray(start, this.#at);
-  }
-
-  integer(length: number): number {
-    let value = 0;
-    for (let left = length; left > 0; left--) value = 256 * value + (this.#bytes[this.#at++] ?? 0);
-    return value;
-  }
-
-  pageNumber(): number {
-    return this.integer(PAGE_NUMBER_BYTES);
-  }
-
-  /** Each byte adds seven bits, and its high bit announces another byte. The ninth adds eight. */
-  varint(): number {
-    let value = 0;
-    for (let count = 0; count < 8; count += 1) {
-      const byte = this.integer(1);
-      value = 128 * value + (byte & 127);
-      if (byte < 128) return value;
-    }
-    return 256 * value + this.integer(1);
-  }
 }

@@ -355,6 +355,7 @@ export class Scheduler {
       session: handover?.session ?? (pipeline.baton === null ? "" : encodeSession(baton.session)),
       storedSql: (handover ?? stream).storedSql,
       progress: handover?.body,
+      isTrace: caller.liveRun?.isTrace,
     }, { job, mayWrite, isMovable });
     if (pipeline.closesStream && stream === this.lock.holder) this.lock.release(stream);
   }

@@ -30,6 +30,12 @@ export class SqlQuery extends SharedQuery {
   shape = "";
   /** The expected duration of a run. Null until a run has been measured. */
   costMs: number | null = null;
+  /** See live_keys.ts. Only `LiveHints` changes them. */
+  keys: readonly number[] = [];
+  /** The latest version that probably changes the result. */
+  hintedVersion = -1;
+  /** The `changeCount` of the result for which the keys were last traced. */
+  tracedChangeCount = 0;
   isRunning = false;
   pausedUntilMs = 0;
   /** The number of consecutive runs that reached the time limit. */
@@ -55,6 +61,10 @@ export class SqlQuery extends SharedQuery {
 
   get isCheap(): boolean {
     return this.costMs !== null && this.costMs <= COSTLY_MS;
+  }
+
+  get needsTrace(): boolean {
+    return this.isCheap && this.tracedChangeCount < this.changeCount;
   }
 
   get isTooSlow(): boolean {

@@ -51,8 +51,13 @@ export class CostlyQueue {
 
   add(query: SqlQuery): void {
     // One slow run may have been an accident, so the query does not wait long for the next.
-    if (!this.#all.has(query)) this.#preferred.add(query);
+    if (!this.#all.has(query)) this.prefer(query);
     this.#all.add(query);
+  }
+
+  /** Lets a query that is in this queue run ahead of the pass. */
+  prefer(query: SqlQuery): void {
+    this.#preferred.add(query);
   }
 
   delete(query: SqlQuery): void {

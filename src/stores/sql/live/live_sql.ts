@@ -5,7 +5,8 @@
  *
  * The database's _version_ grows with each applied change. A query's `position` is the version of
  * its last result, and the query is _outdated_ if the database is newer. Raft replicates pages,
- * which do not show their table, so every change makes every query outdated.
+ * which do not show their table, so every change makes every query outdated. `LiveHints` guesses
+ * which of them a change affects, and those run first.
  *
  * A run is never forwarded to the leader. The leader's result could be newer than the next local
  * one, so subscribers would see the data go back in time.
@@ -28,6 +29,8 @@ import type {
 } from "../../../core/state_machine/machine_watches.ts";
 import type { SqlLimits } from "../protocol/sql_limits.ts";
 import { type Delay, delayAfter, WAVE_TIMEOUT_MS, type WaveTiming } from "./lane.ts";
+import { type ChangeSource, KEY_MEMORY_BYTES, LiveHints } from "./live_hints.ts";
+import { statedKeys, tracedKeys } from "./live_keys.ts";
 import { SqlQuery } from "./live_query.ts";
 import { LiveSchedule } from "./live_schedule.ts";
 import { encodeLiveCall, readLiveReply, readLiveStatement, shapeOf } from "./live_statement.ts";
@@ -43,8 +46,7 @@ const GIVE_UP_MS = 5_000;
 const FIRST_RUN_WAIT_MS = 3_000;
 const CLIENT_QUERIES_MAX = LIVE_SQL_QUERIES_MAX * CLIENT_SHARE;
 
-interface Machine {
-  readonly databaseVersion: number;
+interface Machine extends ChangeSource {
   readonly limits: Pick<SqlLimits, "followerReads">;
 }
 
@@ -62,6 +64,7 @@ export class LiveSql {
     onQueryRemoved: (query) => this.#forgetQuery(query),
   });
   readonly #machine: Machine;
+  readonly #hints: LiveHints;
   readonly #queryCountByClient = new Map<string, number>();
   #host!: WatchHost;
   #calls!: LocalCalls;
@@ -69,6 +72,12 @@ export class LiveSql {
 
   constructor(machine: Machine) {
     this.#machine = machine;
+    this.#hints = new LiveHints(machine);
+  }
+
+  /** The number of changed results that only the sweep has found. */
+  get unhintedChangeCount(): number {
+    return this.#schedule?.unhintedChangeCount ?? 0;
   }
 
   useHost(host: WatchHost): void {
@@ -77,7 +86,9 @@ export class LiveSql {
       clock: host.clock,
       machine: this.#machine,
       queries: this.fanOut.queries,
+      hints: this.#hints,
       run: (query, timing) => this.#runQuery(query, timing),
+      trace: (query, timing) => this.#traceQuery(query, timing),
     });
   }
 
@@ -129,6 +140,7 @@ export class LiveSql {
     this.#releaseSlot(query.creator);
     this.#clearWaitLimit(query);
     this.#schedule.remove(query);
+    this.#hints.setKeys(query, []);
   }
 
   #reserveSlot(client: string | undefined): void {
@@ -172,14 +184,39 @@ export class LiveSql {
     }
     // The version is read first, so that a commit during the run leaves the query outdated.
     const position = this.#machine.databaseVersion;
-    const { result, ranMs } = await this.#call(query, timing);
+    const { result, ranMs } = await this.#call(query, timing, { isTrace: false });
     if (query.hasSubscribers) this.#finishRun(query, { result, ranMs }, position);
     return ranMs;
   }
 
-  async #call(query: SqlQuery, timing: WaveTiming): Promise<Outcome> {
+  /** Changes only the query's keys. A failure never ends a subscription. */
+  async #traceQuery(query: SqlQuery, timing: WaveTiming): Promise<number> {
+    const { changeCount } = query;
+    const { result, ranMs } = await this.#call(query, timing, { isTrace: true });
+    // After a quick temporary failure, the query's next run causes another trace.
+    const mayRetry = result instanceof OverloadedError && ranMs < LIVE_SQL_RUN_MS_MAX;
+    if (!mayRetry) query.tracedChangeCount = changeCount;
+    if (query.hasSubscribers && !(result instanceof RaftError)) {
+      this.#setKeys(query, tracedKeys(query.text, result));
+    }
+    return ranMs;
+  }
+
+  #setKeys(query: SqlQuery, keys: readonly number[]): void {
+    if (!this.fanOut.reserveExtraBytes(query, keys.length * KEY_MEMORY_BYTES)) return;
+    const hasNewKey = keys.some((key) => !query.keys.includes(key));
+    this.#hints.setKeys(query, keys);
+    // A change since the last run could not be matched with the new keys.
+    if (hasNewKey) this.#schedule.hint(query, this.#machine.databaseVersion);
+  }
+
+  async #call(
+    query: SqlQuery,
+    timing: WaveTiming,
+    { isTrace }: { isTrace: boolean },
+  ): Promise<Outcome> {
     // The SQL service writes the duration of the run into this object.
-    const liveRun = { ranMs: 0 };
+    const liveRun = { ranMs: 0, isTrace };
     // The call serves all subscribers, so it cannot use the permissions of one. It is unrestricted,
     // and the node checks each subscriber's permission separately.
     const options = { signal: timing.signal, liveRun, isUnrestricted: true, address: "live query" };
@@ -205,9 +242,13 @@ export class LiveSql {
     if (isTemporaryFailure) return;
     if (result instanceof RaftError) return this.fanOut.fail(query, result, position);
     this.#clearWaitLimit(query);
+    const isFirstResult = query.changeCount === 0;
     this.fanOut.publish(query, { result, position, index: this.#host.appliedIndex() });
+    // A result that is too large ends the subscriptions.
+    if (!query.hasSubscribers) return;
     // A subscriber that has arrived during the run may need another one.
-    if (query.hasSubscribers && query.isAwaited) this.#limitWait(query);
+    if (query.isAwaited) this.#limitWait(query);
+    if (isFirstResult) this.#setKeys(query, statedKeys(query.text));
     // `publish` only queues the result. This makes the node call `sendNext`.
     this.#host.wake();
   }

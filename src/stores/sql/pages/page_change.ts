@@ -117,19 +117,20 @@ function endOfPages(command: Uint8Array): number {
 }
 
 /**
- * Yields the new version of each page in the command.
+ * Yields the new version of each page in the command, and the version `before` it.
  *
  * @throws {Error} If a result differs from the page that the leader has.
  */
 export function* patchedPages(
   command: Uint8Array,
   readPage: (number: number) => Uint8Array,
-): Generator<{ number: number; checksum: number; bytes: Uint8Array }, void> {
+): Generator<{ number: number; checksum: number; before: Uint8Array; bytes: Uint8Array }, void> {
   const pagesEnd = endOfPages(command);
   for (let at = HEADER_BYTES; at < pagesEnd; at += 4) {
     const number = getUint32(command, at);
     const checksum = getUint32(command, at + 4);
-    const bytes = readPage(number).slice();
+    const before = readPage(number);
+    const bytes = before.slice();
     at += 8;
     for (let range = getUint32(command, at); range !== 0; range = getUint32(command, at)) {
       const end = at + 4 + (range >>> 16);
@@ -139,6 +140,6 @@ export function* patchedPages(
     if (pageChecksum(number, bytes) !== checksum) {
       throw new Error(`Page ${number} of the SQL database differs from the leader's page`);
     }
-    yield { number, checksum, bytes };
+    yield { number, checksum, before, bytes };
   }
 }

@@ -47,6 +47,8 @@ export class PageMachine implements PersistentStateMachine {
   readonly changeListeners: Set<(change: PartHeader) => void> = new Set();
   /** While set, it collects the numbers of the pages that change. */
   changedPages: Set<number> | null = null;
+  /** While set, it receives both versions of each patched page. It may keep them unmodified. */
+  onPagePatched: ((before: Uint8Array, after: Uint8Array) => void) | null = null;
   /** Makes the service that holds the files flush them. */
   onOversized: () => void = () => {};
   /** True from `RECEIPT_FORMAT` on. Only then may a leader issue tickets and write receipts. */
@@ -106,7 +108,9 @@ export class PageMachine implements PersistentStateMachine {
     if (header.version !== state.version) return VOID;
     if (header.part === 0) state.stagedPages.clear();
     else if (header.changeId !== state.stagedId || header.part !== state.stagedParts) return VOID;
-    for (const { number, checksum, bytes } of patchedPages(command, (page) => files.read(page))) {
+    const pages = patchedPages(command, (page) => files.read(page));
+    for (const { number, checksum, before, bytes } of pages) {
+      this.onPagePatched?.(before, bytes);
       state.stagedPages.set(number, journal.add(checksum, bytes));
     }
     state.stagedId = header.changeId;

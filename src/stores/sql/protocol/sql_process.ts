@@ -39,6 +39,8 @@ export interface RunTask {
   readonly storedSql: string;
   /** The body of the report that handed the pipeline over. The pipeline continues from there. */
   readonly progress?: Uint8Array | undefined;
+  /** Returns the keys of a live query instead of its rows (trace_query.ts). No client can set it. */
+  readonly isTrace?: boolean | undefined;
 }
 
 export type SqlTask =

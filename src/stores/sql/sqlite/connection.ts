@@ -178,6 +178,11 @@ export class Connection {
     this.#isWritable = isWritable;
   }
 
+  /** Defines a SQL function with as many arguments as `body` declares. */
+  defineFunction(name: string, body: (...args: SqlValue[]) => SqlValue): void {
+    this.#nativeDatabase.function(name, body);
+  }
+
   /** Runs a fixed statement of the store, and returns its first row. */
   queryRow(sql: string, ...args: SqlValue[]): SqlValue[] {
     let prepared = this.#internalStatements.get(sql);

@@ -10,7 +10,7 @@ import { responseStart } from "../protocol/sql_call.ts";
 import type { RunTask, SqlReport, SqlTask, WalPosition } from "../protocol/sql_process.ts";
 import type { Outcome } from "./stream.ts";
 
-const HEADER_BYTES = 40;
+const HEADER_BYTES = 44;
 const TYPES = ["run", "resume", "drop", "checkpoint"] as const;
 const WRITES = ["allow", "ask", "deny"] as const;
 const READS = ["all", "outside_transaction", "in_transaction"] as const;
@@ -63,6 +63,7 @@ export function encodeTask(task: SqlTask): Uint8Array {
   putUint32(frame, 20, Math.min(task.pagesMax, 0xffffffff));
   putUint32(frame, 32, task.statisticsVersion);
   putUint32(frame, 36, task.firstDataVersion);
+  frame[40] = Number(task.isTrace === true);
   return frame;
 }
 
@@ -76,6 +77,7 @@ export function decodeTask(frame: Uint8Array): SqlTask {
     pagesMax: getUint32(frame, 20),
     statisticsVersion: getUint32(frame, 32),
     firstDataVersion: getUint32(frame, 36),
+    isTrace: frame[40] === 1,
     stream: getUint64(frame, 8),
     session,
     storedSql,

@@ -33,6 +33,7 @@ import { rewriteStatement } from "./rewrite_statement.ts";
 import { describeStatement, EMPTY_RESULT, runStatement } from "./run_statement.ts";
 import { SqlError, sqlErrorCode } from "./sql_error.ts";
 import { classifyStatement, parseStatement, splitStatements, type Statement } from "./statement.ts";
+import { traceQuery } from "./trace_query.ts";
 
 /** A report with its body as text. */
 export interface Outcome extends Omit<SqlReport, "position" | "body"> {
@@ -97,6 +98,7 @@ export class Stream {
   #encoder!: ResultEncoder;
   #writePermission: RunTask["writes"] = "deny";
   #allowedReads: RunTask["reads"] = "all";
+  #isTrace = false;
   #pagesMax = 0;
   #firstDataVersion = 0;
   #hasAnalyzed = false;
@@ -137,6 +139,7 @@ export class Stream {
     this.#guard.beginFailure = session.beginFailure;
     this.#writePermission = task.writes;
     this.#allowedReads = task.reads;
+    this.#isTrace = task.isTrace === true;
     this.#pagesMax = task.pagesMax;
     this.#firstDataVersion = task.firstDataVersion;
     this.#dataVersionOffset = session.dataVersionOffset;
@@ -510,7 +513,8 @@ export class Stream {
         connection,
         (name) => name === "query_only" ? Number(this.#isQueryOnly) : this.#readDataVersion(),
       );
-      return runStatement(connection, rewritten, { input, encoder });
+      const run = this.#isTrace ? traceQuery : runStatement;
+      return run(connection, rewritten, { input, encoder });
     } catch (error) {
       encoder.freeBytes = freeBytes;
       // SQLite rolls back either the statement or the transaction, depending on the schema.

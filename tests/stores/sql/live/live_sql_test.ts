@@ -24,7 +24,8 @@ import { DEFAULT_SQL_LIMITS } from "../../../../src/stores/sql/protocol/sql_limi
 import type { SqlTask, StartSqlProcess } from "../../../../src/stores/sql/protocol/sql_process.ts";
 import type { SimulatedRuntime } from "../../../../src/tools/simulator/world/simulated_runtime.ts";
 import { PORTS, TlsWorld, WITNESS } from "../../../server/node/clients/tls_world.ts";
-import { pipelineOf, StandIn } from "../simulation/stand_in.ts";
+import { pipelineOf, StandIn, TRACED_KEY } from "../simulation/stand_in.ts";
+import { leafOf } from "./fake_pages.ts";
 
 const QUERY = "SELECT rows";
 const OVER_HTTP = { port: PORTS.api, line: "GET /v1/subscribe/sql?input=%22SELECT%20rows%22" };
@@ -106,7 +107,8 @@ describe("live SQL queries", () => {
     await run("INSERT 2");
     await world.pass(1_000);
     for (const seen of all) assert.deepEqual(seen, { lists: ["1", "1,2"] });
-    assert.equal(follower.readings().sql!.statements, 2);
+    // Each of the two results needs a run and a trace.
+    assert.equal(follower.readings().sql!.statements, 4);
   });
 
   it("ignore the progress of a key watch on the same connection", async () => {
@@ -180,6 +182,28 @@ describe("live SQL queries", () => {
       assert.ok(cheap.lists.at(-1)!.endsWith(`,${number}`), `change ${number} is late`);
     }
     for (const { lists } of [...searches, costliest]) assert.ok(lists.length > 1);
+  });
+
+  it("run first if they have a hint, and the sweep's other finds are counted", async () => {
+    const { world, run, leader, machine } = await open();
+    const all = Array.from({ length: 60 }, (_, at) => follow(leader, `SELECT a = ${at + 1} rows`));
+    await world.pass(5_000);
+    machine.onPagePatched!(leafOf([]), leafOf([60]));
+    await run("INSERT 2");
+    await world.until(() => all[59]!.lists.length === 2);
+    assert.ok(all.filter(({ lists }) => lists.length === 2).length < 20);
+    await world.pass(5_000);
+    for (const seen of all) assert.deepEqual(seen, { lists: ["1", "1,2"] });
+    assert.equal(leader.readings().watches!.liveSql!.unhintedChangeCount, 59);
+    // The traces have given this key to every query.
+    machine.onPagePatched!(leafOf([]), leafOf([TRACED_KEY]));
+    await run("INSERT 3");
+    const { statements } = leader.readings().sql!;
+    await world.pass(5_000);
+    for (const { lists } of all) assert.equal(lists.at(-1), "1,2,3");
+    // Two lanes want each query, but it has only one run and one trace.
+    assert.equal(leader.readings().sql!.statements - statements, 2 * all.length);
+    assert.equal(leader.readings().watches!.liveSql!.unhintedChangeCount, 59);
   });
 
   it("skip their pause for a new subscriber", async () => {

@@ -2,6 +2,9 @@
  * Runs subscribers to SQL queries in a simulated cluster, with the faults of `simulateSql`, imports
  * and rebuilds of damaged files. A quarter of the runs have a witness, and a third upgrade from
  * format 12. Every version of the database has a different list, so a result shows its version.
+ *
+ * The stand-in's pages have no cells, so they cause no hints. In half of the runs, each node
+ * therefore makes up cells that hint at random queries.
  */
 import { joinBytes } from "../../../../src/base/bytes.ts";
 import { RaftError, RefusedError } from "../../../../src/base/errors.ts";
@@ -28,10 +31,13 @@ import { frameFaultKinds } from "../../../../src/tools/simulator/faults/fault_ta
 import { simulate } from "../../../../src/tools/simulator/simulation.ts";
 import { drawPlan } from "../../../../src/tools/simulator/simulation_plan.ts";
 import { drain } from "../../../kit/microtask_drain.ts";
+import { leafOf } from "../live/fake_pages.ts";
 import { sqlSubject } from "./simulate_sql.ts";
-import { pipelineOf } from "./stand_in.ts";
+import { pipelineOf, TRACED_KEY } from "./stand_in.ts";
 
-const QUERIES = ["SELECT rows", "SELECT late 30 rows"];
+/** The literals are keys. */
+const QUERIES = ["SELECT a = 1 rows", "SELECT a = 2 rows", "SELECT late 30 a = 3 rows"];
+const KEYS = [1, 2, 3, TRACED_KEY];
 /** The errors of a subscription that found no node in time. */
 const START_CODES = ["no_quorum", "unreachable", "overloaded", "too_stale"];
 /** The simulated faults include killed requests and processes, and pauses that look like slow runs. */
@@ -43,13 +49,15 @@ type Versions = Map<string, number>;
 
 export function simulateLiveSql(seed: number): ReturnType<typeof simulate> {
   const options = { seed, durationMs: 12_000, nodeCount: 3, witness: seed % 4 === 0 };
+  // This is independent of the choices of a witness and an upgrade.
+  const hasHints = seed % 8 < 4;
   const kinds = drawPlan(seed, options).faults.kinds.filter((kind) =>
     !frameFaultKinds.includes(kind)
   );
   const subject = (found: (error: unknown) => void): SimulationSubject => {
     let context: SubjectContext;
     const versions: Versions = new Map([["", 0]]);
-    const classOf = (id: number) => recordingClass(id, context, versions);
+    const classOf = (id: number) => recordingClass(id, context, { versions, hasHints });
     const sql = sqlSubject({ pagesMax: 6, isPrompt: false, classOf }, found);
     return {
       ...sql,
@@ -64,12 +72,18 @@ export function simulateLiveSql(seed: number): ReturnType<typeof simulate> {
 function recordingClass(
   id: number,
   context: SubjectContext,
-  versions: Versions,
+  { versions, hasHints }: { versions: Versions; hasHints: boolean },
 ): typeof SqlWithKeys {
   const { clock, random } = context.cluster.nodes[id - 1]!.machine.runtime!;
   return class extends SqlWithKeys {
     override apply(command: Uint8Array, entry: ApplyContext): Uint8Array {
       const version = this.databaseVersion;
+      if (hasHints) {
+        this.onPagePatched?.(
+          leafOf([]),
+          leafOf(KEYS.filter(() => random.uint32() % 3 === 0)),
+        );
+      }
       const result = super.apply(command, entry);
       if (this.databaseVersion === version) return result;
       const [, length, ...numbers] = new Uint32Array(this.files.read(2).slice().buffer);

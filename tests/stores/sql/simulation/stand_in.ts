@@ -9,7 +9,7 @@
  * stand-in uses the real `TransactionGuard`. On a follower, it reads the WAL that the node writes.
  *
  * `SELECT late MS` waits after it has read the list. A lone query that ends with the word `rows`
- * returns the list as a real Hrana result.
+ * returns the list as a real Hrana result. Its trace returns `TRACED_KEY`, which no list contains.
  */
 import {
   getUint32,
@@ -38,6 +38,8 @@ import {
   TRANSACTION_LOST,
   TransactionGuard,
 } from "../../../../src/stores/sql/protocol/transaction_guard.ts";
+
+export const TRACED_KEY = -1;
 
 export interface Content {
   readonly list: number[];
@@ -279,11 +281,13 @@ export class StandIn {
       database.readers.delete(stream);
     }
     const done = report("done", stream);
-    return returnsRows ? { ...done, body: hranaResultsOf(stream.results[0]!) } : done;
+    if (!returnsRows) return done;
+    const isTrace = task.type === "run" && task.isTrace;
+    return { ...done, body: hranaResultsOf(isTrace ? [TRACED_KEY] : stream.results[0]!.list) };
   }
 }
 
-function hranaResultsOf({ list }: Content): Uint8Array {
+function hranaResultsOf(list: readonly number[]): Uint8Array {
   const rows = list.map((number) => [{ type: "integer", value: `${number}` }]);
   const responses = [{ type: "execute", result: { cols: [{ name: "n" }], rows } }, {
     type: "close",

@@ -214,6 +214,7 @@ describe("FrameReader", () => {
           pagesMax: 70_000,
           statisticsVersion: 5,
           firstDataVersion: 4e9,
+          isTrace: size % 2 === 0,
           session: "0,1,0,0,0",
           storedSql: '[[1,"SELECT ž"]]',
           stream,
