@@ -6,7 +6,8 @@
  *   [--warm-up 10] [--rounds 5] [--seconds 3] [--in-flight 64]
  *   or:  bun scripts/bench/measure_sql.ts [--binary dist/raft] [--older BINARY] --puts
  *   or:  bun scripts/bench/measure_sql.ts [--binary dist/raft] --data MIB | --transaction MIB
- *   or:  bun scripts/bench/measure_sql.ts [--binary dist/raft] --subscribers N [--rate 500]
+ *   or:  bun scripts/bench/measure_sql.ts [--binary dist/raft] --subscribers N [--rate 20]
+ *   [--at leader|follower] [--keys integer|uuid]
  *
  * All systems start once and keep running. For each load, every system is warmed up, and then the
  * systems alternate. Each pair of a system and a load takes warm-up + rounds × seconds.
@@ -32,8 +33,9 @@
  * --data and --transaction measure the snapshots, restarts and memory of the SQL store, after
  * writing that much data in small transactions or in one.
  *
- * --subscribers measures that many subscribers to 100 live queries, at --rate inserts per second.
- * It uses --warm-up, --rounds and --seconds.
+ * --subscribers measures that many users, each with an own live query that has a join, at --rate
+ * writes per second. One node, --at, serves them all. --keys is the type of the primary keys. The
+ * subscribers run in another process than the writer. It uses --warm-up, --rounds and --seconds.
  *
  * The comparison needs the Debian packages wrk, gcc, libdqlite-dev and postgresql. It uses the
  * PostgreSQL of the first pg_config in PATH.
@@ -73,7 +75,9 @@ const values = readOptions(import.meta.url, {
   "seconds": { type: "string", default: "3" },
   "in-flight": { type: "string", default: "64" },
   "subscribers": { type: "string" },
-  "rate": { type: "string", default: "500" },
+  "rate": { type: "string", default: "20" },
+  "at": { type: "string", default: "leader" },
+  "keys": { type: "string", default: "integer" },
   "data": { type: "string" },
   "transaction": { type: "string" },
 });
@@ -90,6 +94,11 @@ function choose<T>(option: "systems" | "loads", choices: Record<string, T>): [st
     name,
     choices[name] ?? refuse(`--${option}: expected ${Object.keys(choices)}, not "${name}"`),
   ]);
+}
+
+function chooseOne<T>(option: "at" | "keys", choices: Record<string, T>): T {
+  const name = values[option];
+  return choices[name] ?? refuse(`--${option}: expected ${Object.keys(choices)}, not "${name}"`);
 }
 
 const INSERT = `INSERT INTO events (account, body) VALUES (:key, '${"x".repeat(100)}')`;
@@ -196,7 +205,13 @@ if (values.puts) {
   const binaries = { raft: binary, ...(older === undefined ? {} : { older: resolve(older) }) };
   await comparePuts(binaries, { ...schedule, inFlight });
 } else if (subscribers !== undefined) {
-  const load = { ...schedule, subscribers, insertsPerSecond: readWholeNumber(values, "rate") };
+  const load = {
+    ...schedule,
+    subscribers,
+    writesPerSecond: readWholeNumber(values, "rate"),
+    isAtLeader: chooseOne("at", { leader: true, follower: false }),
+    hasUuids: chooseOne("keys", { integer: false, uuid: true }),
+  };
   const cluster = await startSqlCluster(binary);
   await measureSubscribers(cluster, load).finally(() => cluster.base.dispose());
 } else if (mebibytes === undefined) await compare(folder);

@@ -1,32 +1,51 @@
 /**
- * Measures a fixed rate of inserts and reads, alternately without and with live queries. Every
- * insert changes the result of one query. The clients are spread evenly over the three nodes.
+ * Measures a fixed rate of writes and reads, first without and then with live queries. Each
+ * subscriber has an own query (task_tracker.ts). One node serves all subscribers and the reads. The
+ * subscribers run in another process, so that their work does not delay the measured requests.
  *
  * @module
  */
+import { type ChildProcess, fork } from "node:child_process";
+import { loadavg } from "node:os";
 import { setTimeout as sleep } from "node:timers/promises";
-import { subscribeSql } from "../../../src/server/sql/mod.ts";
+import { fileURLToPath } from "node:url";
 import { HranaStream, type SqlCluster } from "../../../tests/e2e/kit/sql_cluster.ts";
-import type { RaftClient } from "../../../mod.ts";
-import { childProcessorSeconds, processorSeconds } from "../processes.ts";
+import type { TestNode } from "../../../tests/e2e/kit/test_node.ts";
+import {
+  childProcessorSeconds,
+  childrenOf,
+  memoryMebibytes,
+  processorSeconds,
+} from "../processes.ts";
+import type { Expectation, SubscribersOptions } from "./subscribers_main.ts";
+import { TaskTracker, type TrackerOptions } from "./task_tracker.ts";
 import type { Schedule } from "./warm_rounds.ts";
 
-/** A client subscribes to each query once, so no two subscribers share a message. */
-const QUERIES = 100;
-const READS_PER_SECOND = 100;
+const READS_PER_SECOND = 50;
+const SUBSCRIBERS_MAIN = fileURLToPath(new URL("subscribers_main.ts", import.meta.url));
+const LEGEND = `Times are the median / the 95th percentile, in ms.
+delay: from the acknowledgement of a write to each result that shows it, with the number of results
+last: from the last acknowledgement to the last result
+CPU: % of one core, for the serving node + its SQLite processes
+MiB: the resident memory of the same processes, at the end of the load`;
 
-interface LiveLoad extends Schedule {
-  readonly subscribers: number;
-  readonly insertsPerSecond: number;
+interface LiveLoad extends Schedule, TrackerOptions {
+  readonly writesPerSecond: number;
+  readonly isAtLeader: boolean;
 }
 
-function queryOf(number: number): string {
-  return `SELECT id, body FROM posts WHERE room = ${number % QUERIES} ORDER BY id DESC LIMIT 10`;
+interface Commit {
+  readonly time: number;
+  readonly users: readonly number[];
+  readonly acknowledgedMs: number;
 }
+
+/** Both processes can compare these times. */
+const nowMs = (): number => performance.timeOrigin + performance.now();
 
 function percentiles(durationsMs: readonly number[]): string {
   const sorted = durationsMs.toSorted((a, b) => a - b);
-  return [0.5, 0.99].map((share) => sorted[Math.floor(share * sorted.length)]?.toFixed(1) ?? "-")
+  return [0.5, 0.95].map((share) => sorted[Math.floor(share * sorted.length)]?.toFixed(1) ?? "-")
     .join(" / ");
 }
 
@@ -34,107 +53,105 @@ function percentiles(durationsMs: readonly number[]): string {
 async function sendAtRate(
   perSecond: number,
   seconds: number,
-  send: (count: number) => Promise<unknown>,
+  send: () => Promise<unknown>,
 ): Promise<number[]> {
   const startMs = performance.now();
   const latencies: Promise<number>[] = [];
   for (let count = 0; count < seconds * perSecond; count += 1) {
     const dueMs = startMs + count * 1_000 / perSecond;
-    while (performance.now() < dueMs) await sleep(1);
-    latencies.push(send(count).then(() => performance.now() - dueMs));
+    while (performance.now() < dueMs) await sleep(Math.ceil(dueMs - performance.now()));
+    latencies.push(send().then(() => performance.now() - dueMs));
   }
   return await Promise.all(latencies);
 }
 
-class Round {
-  /** The time at which each measured insert was acknowledged, by its id. */
-  readonly #committedMs = new Map<number, number>();
-  /** For each subscriber, the highest id of each result and the time of its arrival. */
-  readonly #arrivals: { id: number; atMs: number }[][] = [];
-  #lastId = 0;
-
-  constructor(readonly cluster: SqlCluster, readonly load: LiveLoad) {}
-
-  async measure(clients: readonly RaftClient[]): Promise<object> {
-    const { cluster, load: { subscribers, warmUpSeconds, seconds } } = this;
-    await cluster.execute("DELETE FROM posts");
-    const all = Array.from({ length: subscribers }, (_, at) => {
-      const client = Math.floor(at / QUERIES);
-      const options = { endpoint: cluster.base.endpoints[client % 3]!, timeoutMs: 60_000 };
-      return subscribeSql(clients[client]!, queryOf(at), options);
+function nextMessage<Message>(child: ChildProcess): Promise<Message> {
+  return new Promise((resolve, reject) => {
+    const exited = (): void => reject(new Error("The process of the subscribers has ended"));
+    child.once("exit", exited).once("message", (message) => {
+      child.off("exit", exited);
+      resolve(message as Message);
     });
-    await Promise.all(all.map((live) => live.next()));
-    const loops = all.map(async (live, at) => {
-      this.#arrivals[at] = [];
-      for await (const { rows } of live) {
-        this.#arrivals[at].push({ id: Number(rows[0]![0]), atMs: performance.now() });
-      }
-    });
-    await this.#sendLoad(warmUpSeconds);
-    this.#committedMs.clear();
-    const figures = await this.#sendLoad(seconds);
-    // Include the results that are still in transit.
-    await sleep(5_000);
-    for (const live of all) live.close();
-    await Promise.all(loops);
-    return { subscribers, ...figures, "commit to subscriber": percentiles(this.#delaysMs()) };
-  }
+  });
+}
 
-  async #sendLoad(seconds: number): Promise<object> {
-    const { cluster } = this;
-    const leader = await cluster.leader();
-    const nodes = [leader, ...cluster.base.others(leader)];
-    const execute = (at: number, sql: string) =>
-      new HranaStream(() => cluster.urlOf(nodes[at]!)).execute(sql, { closes: true });
-    const cpuSeconds = () =>
-      nodes.map(({ process: { pid } }) => processorSeconds(pid)! + childProcessorSeconds(pid));
-    const [before, startMs] = [cpuSeconds(), performance.now()];
+/** A write whose result was skipped counts until the next result, or as Infinity. */
+async function measureDelays(subscribers: ChildProcess, commits: Commit[]): Promise<object> {
+  const due = commits.flatMap((commit) => commit.users.map((user) => ({ user, ...commit })));
+  subscribers.send(due.map(({ user, time }): Expectation => [user, time]));
+  const arrivals = (await nextMessage<(number | null)[]>(subscribers)).map((ms) => ms ?? Infinity);
+  const delaysMs = due.map(({ acknowledgedMs }, at) => arrivals[at]! - acknowledgedMs);
+  const lastMs = arrivals.reduce((a, b) => Math.max(a, b), 0) - commits.at(-1)!.acknowledgedMs;
+  return { delay: `${percentiles(delaysMs)} (${due.length})`, last: Math.round(lastMs) };
+}
+
+class Writer {
+  #lastTime = 0;
+
+  constructor(
+    readonly cluster: SqlCluster,
+    readonly tracker: TaskTracker,
+    readonly nodes: { readonly leader: TestNode; readonly server: TestNode },
+  ) {}
+
+  async send(perSecond: number, seconds: number): Promise<{ figures: object; commits: Commit[] }> {
+    const { cluster, tracker, nodes: { leader, server } } = this;
+    const { pid } = server.process;
+    const execute = (node: TestNode, sql: string): Promise<unknown> =>
+      new HranaStream(() => cluster.urlOf(node)).execute(sql, { closes: true });
+    const cpuSeconds = (): number[] => [processorSeconds(pid)!, childProcessorSeconds(pid)];
+    const [before, startMs] = [cpuSeconds(), nowMs()];
+    const commits: Commit[] = [];
     const [writes, reads] = await Promise.all([
-      sendAtRate(this.load.insertsPerSecond, seconds, async () => {
-        const id = ++this.#lastId;
-        await execute(0, `INSERT INTO posts VALUES (${id}, ${id % QUERIES}, 'Post ${id}')`);
-        this.#committedMs.set(id, performance.now());
+      sendAtRate(perSecond, seconds, async () => {
+        const time = this.#lastTime = Math.max(this.#lastTime + 1, Date.now());
+        const { sql, users } = tracker.nextWrite(time);
+        await execute(leader, sql);
+        commits.push({ time, users, acknowledgedMs: nowMs() });
       }),
-      sendAtRate(READS_PER_SECOND, seconds, (count) => execute(count % 3, queryOf(count))),
+      sendAtRate(READS_PER_SECOND, seconds, () => execute(server, tracker.nextRead())),
     ]);
-    const elapsedSeconds = (performance.now() - startMs) / 1_000;
-    const percents = cpuSeconds().map((used, at) =>
-      Math.round(100 * (used - before[at]!) / elapsedSeconds)
-    );
-    return {
-      "inserts/s": Math.round(writes.length / elapsedSeconds),
-      "CPU": percents.join(", "),
+    if (await cluster.leader() !== leader) throw new Error("The leader has changed");
+    const elapsedSeconds = (nowMs() - startMs) / 1_000;
+    const percents = cpuSeconds().map((used, at) => 100 * (used - before[at]!) / elapsedSeconds);
+    const childrenMebibytes = childrenOf(pid).map((child) => memoryMebibytes(child).now || 0);
+    const figures = {
+      "writes/s": Math.round(writes.length / elapsedSeconds),
       "write": percentiles(writes),
       "read": percentiles(reads),
+      "CPU": percents.map(Math.round).join(" + "),
+      "MiB": `${memoryMebibytes(pid).now} + ${childrenMebibytes.reduce((a, b) => a + b, 0)}`,
     };
-  }
-
-  /** A commit whose result was skipped counts until the next result, or as Infinity. */
-  #delaysMs(): number[] {
-    const commitsByQuery = Map.groupBy(this.#committedMs, ([id]) => id % QUERIES);
-    return this.#arrivals.flatMap((arrivals, at) =>
-      (commitsByQuery.get(at % QUERIES) ?? []).map(([id, committedMs]) =>
-        (arrivals.find((arrival) => arrival.id >= id)?.atMs ?? Infinity) - committedMs
-      )
-    );
+    return { figures, commits };
   }
 }
 
 export async function measureSubscribers(cluster: SqlCluster, load: LiveLoad): Promise<void> {
-  await cluster.execute("CREATE TABLE posts (id INTEGER PRIMARY KEY, room INTEGER, body TEXT)");
-  await cluster.execute("CREATE INDEX by_room ON posts (room)");
-  const clients: RaftClient[] = [];
-  while (clients.length * QUERIES < load.subscribers) {
-    clients.push((await cluster.base.client()).raft);
-  }
-  const rows: object[] = [];
-  for (let round = 0; round < load.rounds; round += 1) {
-    for (const subscribers of [0, load.subscribers]) {
-      rows.push(await new Round(cluster, { ...load, subscribers }).measure(clients));
+  const { writesPerSecond, warmUpSeconds, seconds } = load;
+  console.log(`Load average before the run: ${loadavg()[0]!.toFixed(2)}`);
+  const tracker = new TaskTracker(load);
+  for (const sql of tracker.setUp()) await cluster.execute(sql);
+  const leader = await cluster.leader();
+  const server = load.isAtLeader ? leader : await cluster.follower();
+  const writer = new Writer(cluster, tracker, { leader, server });
+  await writer.send(writesPerSecond, warmUpSeconds);
+  const rows = [{ subscribers: 0, ...(await writer.send(writesPerSecond, seconds)).figures }];
+
+  const options: SubscribersOptions = { ...load, endpoint: cluster.base.endpoints[server.id - 1]! };
+  const startMs = nowMs();
+  const subscribers = fork(SUBSCRIBERS_MAIN, [JSON.stringify(options)]);
+  try {
+    await nextMessage(subscribers);
+    console.log(`All first results arrived within ${Math.round(nowMs() - startMs)} ms.`);
+    await measureDelays(subscribers, (await writer.send(writesPerSecond, warmUpSeconds)).commits);
+    for (let round = 0; round < load.rounds; round += 1) {
+      const { figures, commits } = await writer.send(writesPerSecond, seconds);
+      const delays = await measureDelays(subscribers, commits);
+      rows.push({ subscribers: load.subscribers, ...figures, ...delays });
     }
+  } finally {
+    subscribers.kill();
   }
   console.table(rows);
-  console.log(
-    "Times are p50 / p99 in ms. CPU is in % of one core for each node, the leader first.",
-  );
+  console.log(LEGEND);
 }
