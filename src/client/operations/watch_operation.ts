@@ -157,6 +157,7 @@ export class WatchOperation extends ReadOperation<void> implements OpenWatch {
     this.fail(
       new RefusedError(message, [why], {
         ...this.errorOptions(),
+        ...lacksLiveSql && { lacks: "upgrade" },
         fix: [`upgrade node ${nodeId} and any other older node, then ${verb} again`],
       }),
     );
