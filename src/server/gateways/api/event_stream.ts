@@ -13,16 +13,25 @@ import { eventText } from "./watch_position.ts";
 const COMMENT = ":\n\n";
 
 /**
+ * Marks a request as a stream, so that a stopping node refuses it instead of waiting for it. A route
+ * needs this only if it waits for the cluster before it calls `streamWatch`.
+ */
+export function markAsStream({ exchange }: RouteCall, cancelled: () => void = () => {}): void {
+  exchange.isLongLived = true;
+  exchange.listen({ cancelled, drained: () => {}, filler: COMMENT });
+}
+
+/**
  * Resolves after the stream has ended. Rejects if the watch fails before the response starts.
  *
  * @param eventsOf Returns the text for a notification, a problem that ends the stream, or null.
  */
 export async function streamWatch(
-  { cluster, exchange, responseHeaders }: RouteCall,
+  call: RouteCall,
   request: { readonly watch: Uint8Array; readonly freshness: QueryFreshness },
   eventsOf: (notification: Uint8Array) => string | Problem | null,
 ): Promise<null> {
-  exchange.isLongLived = true;
+  const { cluster, exchange, responseHeaders } = call;
   // Reverse proxies such as nginx would otherwise delay the events.
   responseHeaders["x-accel-buffering"] = "no";
   let cancel = (): void => {};
@@ -32,7 +41,7 @@ export async function streamWatch(
       exchange.write(eventText("problem", { data: problem.toJson() }));
       resolve(null);
     };
-    exchange.listen({ cancelled: () => resolve(null), drained: () => {}, filler: COMMENT });
+    markAsStream(call, () => resolve(null));
     const opened = cluster.watch(request, {
       get canAcceptMore(): boolean {
         return exchange.canAcceptMore;

@@ -19,7 +19,7 @@ import type { QueryFreshness } from "../../../core/wire/messages/client_messages
 import { type KvKeys, PLAIN_RANGE } from "../../../core/wire/messages/kv_messages.ts";
 import type { ClusterCalls } from "./cluster_calls.ts";
 import { EVENTS_MEDIA } from "./event_source.ts";
-import { streamWatch } from "./event_stream.ts";
+import { markAsStream, streamWatch } from "./event_stream.ts";
 import { compactedProblem, invalidRequest, Problem } from "./problems.ts";
 import { READ_PROBLEMS, requestedFreshness, type Route, route, type RouteCall } from "./route.ts";
 import { headers, parameters } from "./schemas.ts";
@@ -69,6 +69,7 @@ async function streamChanges(
   const freshness = requestedFreshness(call.parameters);
   // A future `from` produces ids in the future.
   if (position.fromRevision > from || position.resumesMidRevision) {
+    markAsStream(call);
     await checkEventId(cluster, { position, keys, freshness });
   }
   const watch = encodeKvWatch({

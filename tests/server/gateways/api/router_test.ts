@@ -46,6 +46,8 @@ interface SendOptions extends RequestParts {
   /** If true, the gateway's node has not applied any earlier request. */
   readonly isBehind?: boolean;
   readonly isAnonymous?: boolean;
+  /** If set, the node dismisses the connection with this reason before it responds. */
+  readonly dismissal?: string;
   /** If true, the node has no cluster id until the second attempt. Typed queries stand in for SQL. */
   readonly isJoining?: boolean;
   readonly machine?: "keyValue" | "custom" | "sql";
@@ -94,7 +96,12 @@ async function exchange(line: string, sent: SendOptions): Promise<Answer> {
   const node = sent.isJoining ? nodes.custom : nodes[machine === "sql" ? "keyValue" : machine];
   const clock = new ManualClock();
   let attempts = 0;
+  let dismiss: (reason: string) => void;
   const attempt = (fail: (error: errors.RaftError) => void, run: () => void): void => {
+    if (sent.dismissal !== undefined) {
+      dismiss(sent.dismissal);
+      return cluster.close();
+    }
     const fault = faults[Math.min(attempts++, faults.length - 1)] ?? null;
     if (fault === null) return run();
     fail(fault);
@@ -156,6 +163,7 @@ async function exchange(line: string, sent: SendOptions): Promise<Answer> {
       return true;
     };
     connection.data(requestBytes(line, sent));
+    dismiss = (reason) => connection.dismiss(reason);
   });
   return parseAnswer(joinBytes(chunks));
 }
@@ -488,6 +496,12 @@ describe("HTTP API routes", () => {
       assert.equal(denied.status, 403);
       assert.equal((await send("GET /v1/kv", { headers, faults: [faults[2][1]] })).status, 503);
     }
+  });
+
+  it("lets the connection refuse a resumed watch while its event id is checked", async () => {
+    const sent = { headers: { "last-event-id": "1" }, dismissal: "stopping" };
+    // On the API port, the connection's error page turns this into an event.
+    assert.equal((await exchange("GET /v1/watch/a", sent)).body, "stopping\n");
   });
 
   it("passes commands and queries to a custom state machine", async () => {
