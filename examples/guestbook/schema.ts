@@ -1,7 +1,7 @@
 /**
  * The tables of the guestbook. After a change, install drizzle-kit and generate a migration:
  *
- *   npx drizzle-kit generate --dialect sqlite --schema schema.ts --out migrations
+ *   npx drizzle-kit generate --dialect turso --schema schema.ts --out migrations
  */
 import { integer, sqliteTable, text } from "drizzle-orm/sqlite-core";
 

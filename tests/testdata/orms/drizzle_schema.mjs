@@ -5,7 +5,6 @@ import { check, integer, sqliteTable, text } from "drizzle-orm/sqlite-core";
 // SQLite cannot add a constraint to a table, so version 2 makes drizzle-kit rebuild it.
 export const authors = sqliteTable(
   "authors",
-  // For a new default, the dialect "turso" would generate ALTER COLUMN, which only libSQL has.
   { id: integer().primaryKey(), name: process.env.VERSION === "2" ? text().default("") : text() },
   () => process.env.VERSION === "2" ? [check("has_name", sql`name IS NOT NULL`)] : [],
 );

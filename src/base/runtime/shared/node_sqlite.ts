@@ -29,6 +29,8 @@ export interface NativeDatabase {
   loadExtension(path: string): void;
   /** Deno lacks this method. */
   enableLoadExtension?(isAllowed: boolean): void;
+  /** Node 22 lacks this method, and is never in the defensive mode. */
+  enableDefensive?(isDefensive: boolean): void;
   close(): void;
 }
 
@@ -75,4 +77,18 @@ export function prepareNative(database: NativeDatabase, sql: string): NativeStat
   statement.setReturnArrays(true);
   statement.setAllowBareNamedParameters(false);
   return statement;
+}
+
+/** Runs a statement once, and returns its rows. */
+export function queryNative(
+  database: NativeDatabase,
+  sql: string,
+  ...args: SqlValue[]
+): SqlValue[][] {
+  const statement = prepareNative(database, sql);
+  try {
+    return statement.all(...args);
+  } finally {
+    statement.close?.();
+  }
 }

@@ -17,8 +17,10 @@ import {
   trackGarbage,
 } from "../../../base/runtime/shared/script_host.ts";
 import { type Counters, type Session, STREAM_PRAGMAS } from "../protocol/baton.ts";
+import { alterColumn } from "./alter_column.ts";
 import { MIB, VALUE_BYTES_MAX, WAL_FILE_BYTES_MAX } from "./child_limits.ts";
 import { openNative } from "./open_native.ts";
+import { SqlError } from "./sql_error.ts";
 import { CACHED_LENGTH_MAX, type Statement } from "./statement.ts";
 import { StreamCounters } from "./stream_counters.ts";
 
@@ -197,6 +199,20 @@ export class Connection {
     return this.withPrepared({ sql, kind: "query" }, (prepared) => prepared.all(...args), {
       isFresh: true,
     });
+  }
+
+  /** Runs libSQL's `ALTER COLUMN … TO`. Like other changes of the schema, it counts no rows. */
+  alterColumn(sql: string): void {
+    if (!this.#isWritable) {
+      throw new SqlError("SQLITE_READONLY", "attempt to write a readonly database");
+    }
+    this.#refreshSchema();
+    const counters = this.counters.read();
+    try {
+      alterColumn(this.#nativeDatabase, sql, scriptArgs);
+    } finally {
+      this.counters.correctTo(counters);
+    }
   }
 
   /** SQLite prepares with its cached schema, which another connection may have made outdated. */

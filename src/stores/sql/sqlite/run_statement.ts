@@ -8,6 +8,7 @@ import {
   sqliteQuirks,
   type SqlValue,
 } from "../../../base/runtime/shared/node_sqlite.ts";
+import { isAlterColumn } from "./alter_column.ts";
 import { bindArguments } from "./bind_arguments.ts";
 import type { Connection } from "./connection.ts";
 import { dropTable } from "./drop_table.ts";
@@ -36,6 +37,10 @@ export function runStatement(
   const { kind, verb } = statement;
   const { iterateHidesErrors, truncatesText } = sqliteQuirks();
   const args = bindArguments(statement, input);
+  if (isAlterColumn(statement)) {
+    connection.alterColumn(statement.sql);
+    return EMPTY_RESULT;
+  }
   let boundBytes = 0;
   for (const value of input.args) boundBytes += textOrBlobLength(value);
   for (const [, value] of input.namedArgs) boundBytes += textOrBlobLength(value);
@@ -123,9 +128,10 @@ export function describeStatement(connection: Connection, statement: Statement):
   const { parameters, kind, pragma, writes } = statement;
   // Preparing such a pragma would run it.
   const hasEffect = pragma !== null && (pragma.changesConnection || writes);
+  const canPrepare = !hasEffect && !isAlterColumn(statement);
   return {
     params: parameters.map((name = "?") => ({ name: name === "?" ? null : name })),
-    cols: hasEffect ? [] : connection.withPrepared(statement, describeColumns, { isFresh: true }),
+    cols: canPrepare ? connection.withPrepared(statement, describeColumns, { isFresh: true }) : [],
     "is_explain": kind === "explain",
     "is_readonly": !writes,
   };

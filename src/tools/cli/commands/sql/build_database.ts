@@ -6,6 +6,7 @@
  */
 import { type NativeDatabase, prepareNative } from "../../../../base/runtime/shared/node_sqlite.ts";
 import { unquote } from "../../../../stores/sql/protocol/tokenizer.ts";
+import { alterColumn, isAlterColumn } from "../../../../stores/sql/sqlite/alter_column.ts";
 import { VALUE_BYTES_MAX } from "../../../../stores/sql/sqlite/child_limits.ts";
 import type { Connection } from "../../../../stores/sql/sqlite/connection.ts";
 import { dropTable } from "../../../../stores/sql/sqlite/drop_table.ts";
@@ -44,7 +45,7 @@ export async function buildDatabase(
     for await (const statements of readStatements(script, STATEMENT_LENGTH_MAX)) {
       for (const statement of statements) {
         try {
-          runStatement(database, query, statement);
+          runStatement(database, statement, { query, extensions });
           const name = NEW_TABLE.exec(statement.text)?.[1];
           if (name !== undefined) newTables.push(unquote(name));
         } catch (cause) {
@@ -61,7 +62,11 @@ export async function buildDatabase(
   }
 }
 
-function runStatement(database: NativeDatabase, query: Query, input: Statement): unknown {
+function runStatement(
+  database: NativeDatabase,
+  input: Statement,
+  { query, extensions }: { readonly query: Query; readonly extensions: readonly string[] },
+): unknown {
   if (!isValidText(input)) {
     throw new Error("the file is neither a SQLite database nor UTF-8 or UTF-16 text");
   }
@@ -75,9 +80,14 @@ function runStatement(database: NativeDatabase, query: Query, input: Statement):
     // Unlike OFF, RESET also loads the virtual tables that the script has added to the schema.
     return query(input.text.replace(/\b(off|0|no|false)$/i, "RESET"));
   }
-  const { sql, leadingTokens } = classifyStatement(input.text);
+  const statement = classifyStatement(input.text);
+  const { sql, leadingTokens } = statement;
   // On Deno, a query never returns if this function throws its own refusal.
   if (/fts3_tokenizer\W*\(/i.test(sql)) throw new Error("a script cannot call fts3_tokenizer()");
+  if (isAlterColumn(statement)) {
+    alterColumn(database, sql, extensions);
+    return database.enableDefensive?.(false);
+  }
   if (!leadingTokens.startsWith("drop table ")) return query(sql);
   const state = { isWritable: true, isInTransaction: database.isTransaction, queryRows: query };
   return dropTable({ ...state, hasSetForeignKeys: false }, sql, () => query(sql));

@@ -1,0 +1,187 @@
+/**
+ * Runs libSQL's `ALTER TABLE t ALTER COLUMN c TO definition`, which SQLite lacks.
+ *
+ * As in libSQL, the statement replaces the column's text in `sqlite_schema`, and copies no rows.
+ * That is only correct if the new text describes the same stored data. column_change.ts therefore
+ * checks the new definition, and this file checks the existing rows.
+ *
+ * @module
+ */
+import {
+  type NativeDatabase,
+  queryNative,
+  type SqlValue,
+} from "../../../base/runtime/shared/node_sqlite.ts";
+import { quoteName, Tokenizer, unquote } from "../protocol/tokenizer.ts";
+import { type Affinity, type ColumnChange, planColumnChange } from "./column_change.ts";
+import { readQualifiedName, skipToken } from "./read_tokens.ts";
+import { refusal, SqlError } from "./sql_error.ts";
+import type { Statement } from "./statement.ts";
+
+/** A temporary table hides a table of the same name in the database. */
+const FIND_TABLE = `SELECT schema, name, type FROM pragma_table_list(?)
+  WHERE schema = coalesce(lower(?), schema) ORDER BY schema = 'main' LIMIT 1`;
+/**
+ * SQLite reports a shadow table as an ordinary one if the extension of its virtual table is not
+ * loaded. That virtual table then has no columns. sqlite-vec does not declare all of its storage.
+ */
+const FIND_OWNER = `SELECT 1 FROM pragma_table_list owner, (SELECT lower(?) AS name) target
+  WHERE type = 'virtual' AND instr(target.name, lower(owner.name) || '_') = 1
+    AND (ncol = 0 OR target.name GLOB '*_vector_chunks[0-9][0-9]')`;
+const INTERNAL_TABLE = /^(sqlite|_raft)_/i;
+const REBUILD_ADVICE = "Correct the rows first, or rebuild the table: create a new table, copy " +
+  "the rows, drop the old table, and rename the new one";
+
+interface Table {
+  readonly schema: string;
+  readonly name: string;
+}
+
+export function isAlterColumn({ verb, sql }: Statement): boolean {
+  return verb === "alter" && parseAlterColumn(sql) !== null;
+}
+
+function parseAlterColumn(
+  sql: string,
+): { schema: string | null; name: string; column: string; definition: string } | null {
+  const tokens = new Tokenizer(sql);
+  if (!skipToken(tokens, "alter") || !skipToken(tokens, "table")) return null;
+  const table = readQualifiedName(tokens);
+  if (!skipToken(tokens, "alter") || !skipToken(tokens, "column")) return null;
+  const column = unquote(tokens.next());
+  if (!skipToken(tokens, "to")) return null;
+  return { ...table, column, definition: sql.slice(tokens.end) };
+}
+
+/**
+ * Changes nothing if it throws. Leaves the connection in SQLite's defensive mode.
+ *
+ * @param extensions The files that `native` has loaded. The table may use their functions.
+ */
+export function alterColumn(
+  native: NativeDatabase,
+  sql: string,
+  extensions: readonly string[],
+): void {
+  const { schema, name, column, definition } = parseAlterColumn(sql)!;
+  native.exec("SAVEPOINT _raft_alter");
+  try {
+    const table = findTable(native, schema, name);
+    const findText =
+      `SELECT sql FROM ${table.schema}.sqlite_master WHERE type = 'table' AND name = ?`;
+    const createTable = queryNative(native, findText, table.name)[0]![0] as string;
+    const change = planColumnChange(createTable, { column, definition, extensions });
+    requireSameValues(native, table, change);
+    writeDefinition(native, table, change);
+    requireIntegrity(native, table, change);
+    native.exec("RELEASE _raft_alter");
+  } catch (error) {
+    if (native.isTransaction) native.exec("ROLLBACK TO _raft_alter; RELEASE _raft_alter");
+    throw error;
+  }
+}
+
+function findTable(native: NativeDatabase, inSchema: string | null, wanted: string): Table {
+  const [schema, name, type] =
+    (queryNative(native, FIND_TABLE, wanted, inSchema)[0] ?? []) as string[];
+  const what = `Altering a column of "${wanted}"`;
+  if (INTERNAL_TABLE.test(wanted)) throw refusal(what, "it is an internal table");
+  if (schema === undefined || name === undefined) {
+    throw new SqlError("SQLITE_ERROR", `no such table: ${wanted}`);
+  }
+  if (type === "view") throw new SqlError("SQLITE_ERROR", `view ${name} may not be altered`);
+  if (type !== "table" || queryNative(native, FIND_OWNER, name).length > 0) {
+    throw refusal(what, "it is a virtual table, or the storage of one");
+  }
+  return { schema, name };
+}
+
+/** Returns a condition for the values that a column would store or read differently. */
+function isConverted(column: string, from: Affinity, to: Affinity): string {
+  const isNumericText = `typeof(${column}) = 'text' AND CAST(${column} AS NUMERIC) = +${column}`;
+  const isWholeReal = `typeof(${column}) = 'real' AND CAST(${column} AS INTEGER) = +${column}`;
+  switch (to) {
+    case "text":
+      return `typeof(${column}) IN ('integer', 'real')`;
+    case "numeric":
+      return `${isNumericText} OR ${isWholeReal}`;
+    case "real":
+      return `${isNumericText} OR typeof(${column}) = 'integer'`;
+    case "none":
+      // A REAL column stores 1.0 as the integer 1, and converts it when it is read.
+      return from === "real" ? isWholeReal : "0";
+  }
+}
+
+function requireSameValues(native: NativeDatabase, table: Table, change: ColumnChange): void {
+  const { before, after } = change;
+  if (before.affinity === after.affinity) return;
+  const column = quoteName(before.name);
+  const [row] = queryNative(
+    native,
+    `SELECT typeof(${column}) FROM ${table.schema}.${quoteName(table.name)}
+    WHERE ${isConverted(column, before.affinity, after.affinity)} LIMIT 1`,
+  );
+  if (row === undefined) return;
+  throw contradiction(table, change, `the new type would convert a stored ${row[0]} value`);
+}
+
+/** No statement of a client runs while the schema is writable. */
+function writeDefinition(native: NativeDatabase, table: Table, change: ColumnChange): void {
+  const { schema, name } = table;
+  const { before, after } = change;
+  native.enableDefensive?.(false);
+  try {
+    native.exec("PRAGMA writable_schema = ON");
+    if (before.defaultValue !== after.defaultValue || before.affinity !== after.affinity) {
+      storeDefaults(native, table);
+    }
+    const update = `UPDATE ${schema}.sqlite_master SET sql = ? WHERE type = 'table' AND name = ?`;
+    queryNative(native, update, change.createTable, name);
+    const version = readPragma(native, `${schema}.schema_version`) as bigint;
+    // RESET makes this connection read the schema again, and the new version makes all others do
+    // so. The version comes last, because it also tells a rollback to discard the cached schema.
+    native.exec(
+      `PRAGMA writable_schema = RESET; PRAGMA ${schema}.schema_version = ${version + 1n}`,
+    );
+  } finally {
+    native.enableDefensive?.(true);
+    native.exec("PRAGMA writable_schema = OFF");
+  }
+}
+
+/**
+ * A row that predates an `ADD COLUMN` lacks that column, so SQLite reads it from the current
+ * default. Dropping a column stores every row in full. Unlike an `UPDATE`, it fires no trigger.
+ */
+function storeDefaults(native: NativeDatabase, { schema, name }: Table): void {
+  const table = `${schema}.${quoteName(name)}`;
+  native.exec(`ALTER TABLE ${table} ADD COLUMN _raft_scratch INT`);
+  native.exec(`ALTER TABLE ${table} DROP COLUMN _raft_scratch`);
+}
+
+/** Checks the rows against the new definition, which must already be in effect. */
+function requireIntegrity(native: NativeDatabase, table: Table, change: ColumnChange): void {
+  // Only a new affinity can change the entries of an index, through an expression or a condition.
+  const check = change.before.affinity === change.after.affinity ? "quick" : "integrity";
+  const ignoresChecks = readPragma(native, "ignore_check_constraints");
+  native.exec("PRAGMA ignore_check_constraints = OFF");
+  try {
+    const verdict = readPragma(native, `${table.schema}.${check}_check(${quoteName(table.name)})`);
+    if (verdict !== "ok") throw contradiction(table, change, String(verdict));
+  } finally {
+    native.exec(`PRAGMA ignore_check_constraints = ${ignoresChecks}`);
+  }
+}
+
+function readPragma(native: NativeDatabase, pragma: string): SqlValue {
+  return queryNative(native, `PRAGMA ${pragma}`)[0]![0]!;
+}
+
+function contradiction(table: Table, { before }: ColumnChange, detail: string): SqlError {
+  return new SqlError(
+    "SQLITE_CONSTRAINT",
+    `Cannot alter the column "${before.name}" of "${table.name}", because an existing row ` +
+      `contradicts the new definition: ${detail}. ${REBUILD_ADVICE}`,
+  );
+}

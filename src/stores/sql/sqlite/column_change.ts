@@ -1,0 +1,155 @@
+/**
+ * Computes the `CREATE TABLE` text that results from `ALTER COLUMN … TO`, and refuses a change that
+ * would need another layout of the table or its indexes.
+ *
+ * SQLite creates the old and the new table in empty databases, and reports what they mean. The
+ * resulting text comes from there too, so a client can store only what `CREATE TABLE` would store.
+ *
+ * @module
+ */
+import { queryNative } from "../../../base/runtime/shared/node_sqlite.ts";
+import { quoteName, Tokenizer, unquote } from "../protocol/tokenizer.ts";
+import { openNative } from "./open_native.ts";
+import { readList, type Span, wordsOf } from "./read_tokens.ts";
+import { SqlError } from "./sql_error.ts";
+
+/** How a column converts values. SQLite's INTEGER and NUMERIC affinities store the same values. */
+export type Affinity = "text" | "numeric" | "real" | "none";
+
+interface Column {
+  readonly name: string;
+  readonly position: number;
+  readonly type: string;
+  readonly affinity: Affinity;
+  readonly defaultValue: string | null;
+}
+
+export interface ColumnChange {
+  readonly createTable: string;
+  readonly before: Column;
+  readonly after: Column;
+}
+
+interface TableDescription {
+  readonly createTable: string;
+  readonly column: Column;
+  readonly generatedPositions: readonly number[];
+  readonly collation: string;
+  /** Equal texts mean equal keys. */
+  readonly keys: string;
+}
+
+const FIND_TABLE = `SELECT item.name, sql, strict
+  FROM sqlite_schema item, pragma_table_list(item.name) WHERE item.rowid = 1`;
+const FIND_COLUMN = `SELECT name, cid, type, dflt_value FROM pragma_table_xinfo(?)
+  WHERE name = ? COLLATE NOCASE`;
+/** An INTEGER PRIMARY KEY has no index, and AUTOINCREMENT adds a table to the schema. */
+const DESCRIBE_KEYS = `SELECT
+  (SELECT json_group_array(pk) FROM pragma_table_xinfo(item.name)),
+  (SELECT json_group_array(json_array(list.name, origin, cid, "desc", coll))
+    FROM pragma_index_list(item.name) list, pragma_index_xinfo(list.name))
+  FROM sqlite_schema item WHERE type = 'table'`;
+
+export function planColumnChange(
+  createTable: string,
+  { column, definition, extensions }: {
+    readonly column: string;
+    readonly definition: string;
+    readonly extensions: readonly string[];
+  },
+): ColumnChange {
+  const before = describeTable(createTable, column, extensions);
+  const { name, position } = before.column;
+  const items = itemsOf(createTable);
+  const changed = replaceColumn(createTable, items[position]!, definition);
+  const after = describeTable(changed, column, extensions);
+  const refuse = (what: string): never => {
+    throw new SqlError(
+      "SQLITE_ERROR",
+      `Cannot alter the column "${name}", because ALTER COLUMN cannot change ${what}. The new ` +
+        "definition replaces all of the old one. To make this change, rebuild the table",
+    );
+  };
+  if ([...before.generatedPositions, ...after.generatedPositions].includes(position)) {
+    refuse("a generated column");
+  }
+  if (before.collation !== after.collation) refuse("a collation");
+  if (before.keys !== after.keys) refuse("a PRIMARY KEY or UNIQUE constraint");
+  // A comparison such as `a = '1'` has a result that depends on the affinity of its column.
+  const isInGeneratedColumn = before.generatedPositions.some((generated) => {
+    const { start, end } = items[generated]!;
+    return wordsOf(createTable.slice(start, end)).includes(name.toLowerCase());
+  });
+  if (isInGeneratedColumn && before.column.affinity !== after.column.affinity) {
+    refuse("the type of a column that a generated column uses");
+  }
+  return { createTable: after.createTable, before: before.column, after: after.column };
+}
+
+/** Returns the columns of a table, followed by its constraints. */
+function itemsOf(createTable: string): Span[] {
+  const tokens = new Tokenizer(createTable);
+  let token = tokens.next();
+  while (token !== "(" && token !== "") token = tokens.next();
+  return readList(tokens);
+}
+
+function replaceColumn(createTable: string, { start, end }: Span, definition: string): string {
+  const oldName = new Tokenizer(createTable.slice(start, end)).next();
+  const tokens = new Tokenizer(definition);
+  const newName = unquote(tokens.next());
+  if (newName.toLowerCase() !== unquote(oldName).toLowerCase()) {
+    const message = `The definition after TO must start with the column's name, ${oldName}. ` +
+      "To rename a column, use ALTER TABLE … RENAME COLUMN";
+    throw new SqlError("SQLITE_ERROR", message);
+  }
+  const column = `${oldName} ${definition.slice(tokens.end).trimStart()}`.trimEnd();
+  // A comma, a parenthesis or an open quote could otherwise change the other parts of the table.
+  const [first] = itemsOf(`(${column})`);
+  if (first!.end !== column.length + 1) {
+    throw new SqlError("SQLITE_ERROR", "Syntax error: expected one column definition after TO");
+  }
+  return createTable.slice(0, start) + column + createTable.slice(end);
+}
+
+function describeTable(
+  sql: string,
+  column: string,
+  extensions: readonly string[],
+): TableDescription {
+  const scratch = openNative(":memory:", extensions);
+  try {
+    queryNative(scratch, sql);
+    const [table, createTable, isStrict] = queryNative(scratch, FIND_TABLE)[0] as [
+      string,
+      string,
+      bigint,
+    ];
+    const [found] = queryNative(scratch, FIND_COLUMN, table, column);
+    if (found === undefined) throw new SqlError("SQLITE_ERROR", `no such column: "${column}"`);
+    const [name, position, type, defaultValue] = found as [string, bigint, string, string | null];
+    const keys = JSON.stringify(queryNative(scratch, DESCRIBE_KEYS));
+    const findGenerated = "SELECT cid FROM pragma_table_xinfo(?) WHERE hidden";
+    // Only an index reveals the collation of a column.
+    scratch.exec(`CREATE INDEX _raft_probe ON ${quoteName(table)} (${quoteName(name)})`);
+    const findCollation = "SELECT lower(coll) FROM pragma_index_xinfo('_raft_probe')";
+    const affinity = affinityOf(type, isStrict === 1n);
+    return {
+      createTable,
+      column: { name, position: Number(position), type, affinity, defaultValue },
+      generatedPositions: queryNative(scratch, findGenerated, table).flat().map(Number),
+      collation: queryNative(scratch, findCollation)[0]![0] as string,
+      keys,
+    };
+  } finally {
+    scratch.close();
+  }
+}
+
+/** Follows section 3.1 of https://sqlite.org/datatype3.html. */
+function affinityOf(type: string, isStrict: boolean): Affinity {
+  if (/int/i.test(type)) return "numeric";
+  if (/char|clob|text/i.test(type)) return "text";
+  if (/blob|^$/i.test(type) || (isStrict && /^any$/i.test(type))) return "none";
+  return /real|floa|doub/i.test(type) ? "real" : "numeric";
+}

@@ -1,0 +1,119 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { type Child, skip, summary, withChild } from "./child_kit.ts";
+
+const INTACT = ["PRAGMA integrity_check", "ok"] as const;
+const CONTRADICTS = "SQLITE_CONSTRAINT";
+const alter = (definition: string, table = "m"): string =>
+  `ALTER TABLE ${table} ALTER COLUMN ${definition.split(" ")[0]} TO ${definition}`;
+
+function test(title: string, body: Parameters<typeof withChild>[0]): void {
+  it(title, { skip }, withChild(body));
+}
+
+async function schemaOf(child: Child): Promise<string> {
+  return summary((await child.run(["SELECT sql FROM sqlite_schema"], { stream: 9 })).results[0]);
+}
+
+describe("ALTER COLUMN … TO", () => {
+  test(
+    "changes a definition for all connections, and keeps values and counters",
+    async (child, { start }) => {
+      const other = start();
+      await child.expect([
+        ["CREATE TABLE m (id INTEGER PRIMARY KEY, /* a, ( */ `a b` TEXT, CHECK (id > 0))"],
+        ["INSERT INTO m VALUES (1, 'x'), (2, 'y')"],
+        ["ALTER TABLE m ADD COLUMN late INT DEFAULT 5"],
+        ["CREATE TRIGGER log AFTER UPDATE ON m BEGIN INSERT INTO t VALUES (random()); END"],
+        ["CREATE VIEW broken AS SELECT * FROM absent"],
+      ]);
+      await other.expect([["INSERT INTO m (id) VALUES (3) RETURNING late", "5"]]);
+      await child.expect([
+        ["DELETE FROM m WHERE id = 3"],
+        [{ type: "describe", sql: alter("late INT DEFAULT 6") }],
+        [alter("late INT NOT NULL DEFAULT 6 CHECK (m.late < 9)", "main.M")],
+        [`ALTER TABLE "m" ALTER COLUMN "a b" TO "a b" TEXT REFERENCES t (a) -- comment`],
+        ["SELECT changes(), total_changes()", "1,1"],
+        ["SELECT count(*) FROM t", "0"],
+        ["UPDATE sqlite_schema SET sql = sql", "SQLITE_ERROR"],
+        ["PRAGMA writable_schema", "0"],
+      ], { stream: 1 });
+      await other.expect([
+        ["INSERT INTO m (id) VALUES (3) RETURNING late", "6"],
+        ["SELECT * FROM m", "1,x,5;2,y,5;3,,6"],
+        ["INSERT INTO m VALUES (4, NULL, NULL)", CONTRADICTS],
+        ["INSERT INTO m VALUES (4, NULL, 9)", CONTRADICTS],
+        ["INSERT INTO m VALUES (4, 'absent', 1)", CONTRADICTS],
+        INTACT,
+      ]);
+
+      // After the rollback, the other process gives its own change the same schema version.
+      const insert = "INSERT INTO m (id) VALUES (NULL) RETURNING late";
+      const { results } = await child.run([
+        "CREATE TEMP TABLE m2 (a DEFAULT 1)",
+        alter("a DEFAULT 2", "m2"),
+        "INSERT INTO m2 DEFAULT VALUES RETURNING a",
+        "BEGIN",
+        alter("late INT DEFAULT 6 CHECK (late < 7)"),
+        "SAVEPOINT s",
+        alter("late INT DEFAULT 7"),
+        insert,
+        "ROLLBACK TO s",
+        insert,
+        "ROLLBACK",
+      ], { stream: 2 });
+      assert.deepEqual(results.map(summary).filter(Boolean), ["2", "7", "6"]);
+      await other.expect([[alter("late INT DEFAULT 6 CHECK (late > 0)")]], { stream: 1 });
+      await child.expect([["INSERT INTO m (late) VALUES (8)"], INTACT], { stream: 2 });
+      await child.expect([[alter("late TEXT"), "SQLITE_READONLY"]], { stream: 3, writes: "deny" });
+    },
+  );
+
+  test("refuses what would change or contradict a row, and other kinds of change", async (child) => {
+    await child.expect([
+      [`CREATE TABLE m (id INTEGER PRIMARY KEY AUTOINCREMENT, i INT, r REAL, s TEXT, n, u UNIQUE,
+        c COLLATE NOCASE, base INT, g AS (base = '1'), e INT)`],
+      ["CREATE INDEX by_e ON m (e = '1')"],
+      ["INSERT INTO m (i, r, s, e) VALUES (1, 2, '3', 1)"],
+      ["CREATE VIRTUAL TABLE words USING fts5 (a)"],
+      ["CREATE VIEW v AS SELECT 1 AS a"],
+    ]);
+    const schema = await schemaOf(child);
+    const contradictions = ["i TEXT", "i REAL", "r INT", "r BLOB", "s INT", "s REAL", "e BLOB"];
+    const invalid = [
+      ...["id INTEGER PRIMARY KEY", "id INT PRIMARY KEY", "id INTEGER", "u", "n UNIQUE", "c"],
+      ...["n COLLATE NOCASE", "g", "n AS (1)", "base TEXT", "absent INT", "n CHECK (absent)"],
+      ...["n, extra", "n, CHECK (1)", "n) --", "n CHECK (1", "n DEFAULT 'open", "n DEFAULT (i)"],
+    ];
+    await child.expect([
+      ["PRAGMA ignore_check_constraints = ON"],
+      ["BEGIN"],
+      ["INSERT INTO t VALUES (1)"],
+      ...[...contradictions, "n NOT NULL DEFAULT 1", "i INT CHECK (i > 1)"]
+        .map((definition) => [alter(definition), CONTRADICTS] as const),
+      ...invalid.map((definition) => [alter(definition), "SQLITE_ERROR"] as const),
+      ["ALTER TABLE m ALTER COLUMN n TO renamed", "SQLITE_ERROR"],
+      [alter("a INT", "v"), "SQLITE_ERROR"],
+      [alter("a INT", "absent"), "SQLITE_ERROR"],
+      [alter("a INT", "words"), "SQLITE_AUTH"],
+      [alter("c0 TEXT", "words_content"), "SQLITE_AUTH"],
+      [alter("seq INT", "sqlite_sequence"), "SQLITE_AUTH"],
+      [alter("sql BLOB", "sqlite_master"), "SQLITE_AUTH"],
+      ["UPDATE sqlite_schema SET sql = sql", "SQLITE_ERROR"],
+      ["COMMIT"],
+      ["PRAGMA ignore_check_constraints", "1"],
+      ["SELECT a FROM t", "1"],
+      INTACT,
+    ], { stream: 1 });
+    assert.equal(await schemaOf(child), schema);
+    await child.expect([
+      [alter("i BLOB")],
+      [alter("s BLOB")],
+      [alter("r DOUBLE")],
+      [alter("u TEXT UNIQUE")],
+      ["ALTER TABLE m ALTER COLUMN i SET NOT NULL"],
+      ["SELECT quote(i), quote(r), quote(s) FROM m", "1,2.0,'3'"],
+      INTACT,
+    ], { stream: 2 });
+  });
+});
