@@ -2,8 +2,10 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { KeyValueClient, MemoryLog, Raft, silentLogger } from "../../../mod.ts";
 import { syncLog } from "../../../src/core/storage/log/log.ts";
+import { cutTail } from "../../../src/core/storage/repair/cut_tail.ts";
 import { recoverDirectory } from "../../../src/core/storage/repair/recover_directory.ts";
 import { restoreDirectory } from "../../../src/core/storage/repair/restore_directory.ts";
+import { syncFile } from "../../../src/core/storage/sync_file.ts";
 import type { NodeOptions } from "../../../src/server/node/options/node_options.ts";
 import { WaitingWorld } from "./waiting_world.ts";
 
@@ -27,6 +29,18 @@ class LogWorld extends WaitingWorld {
     await original.close();
     return copy.crash();
   };
+
+  async damageLastEntry(): Promise<void> {
+    const { files } = this.runtime;
+    const [segment] = await files.readDirectory("data/log");
+    const file = await files.open(`data/log/${segment}`, "write");
+    const bytes = new Uint8Array(1 << 16);
+    await file.read(bytes, 0);
+    const at = bytes.findLastIndex((byte) => byte !== 0);
+    file.write([Uint8Array.of(bytes[at]! ^ 0x55)], at);
+    await syncFile(file);
+    await file.close();
+  }
 
   /** Runs the node, and increments a counter before and after a snapshot. Returns its value. */
   async countTwice(options: Options, { takesSnapshot = true } = {}): Promise<number> {
@@ -91,6 +105,16 @@ describe("a node with a snapshot", () => {
     const world = new LogWorld(1);
     await world.result(world.countTwice({ openLog: (directory) => directory.openLog() }));
     assert.equal(await world.result(world.countTwice({})), 4);
+  });
+
+  it("starts on its wrapped log after the operator has cut off a damaged tail", async () => {
+    const world = new LogWorld(1);
+    const wrapped: Options = { openLog: (directory) => directory.openLog() };
+    await world.result(world.countTwice(wrapped));
+    await world.result(world.damageLastEntry());
+    await assert.rejects(world.result(world.countTwice(wrapped)), { code: "bad_data" });
+    await world.result(cutTail(world.runtime, "data", { shouldCut: () => true }));
+    assert.equal(await world.result(world.countTwice(wrapped)), 3);
   });
 
   it("starts on a new custom log after a restore, but only once", async () => {

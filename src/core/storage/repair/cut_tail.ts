@@ -14,11 +14,13 @@ import {
 } from "../../../base/runtime/runtime.ts";
 import type { Index } from "../../../base/types.ts";
 import { withLock } from "../directory/directory_steps.ts";
+import { CUSTOM_LOG_MARK } from "../directory/own_files.ts";
 import { summarizeLog, type SummarizeOptions } from "../inspection/log_summary.ts";
 import { LogView } from "../inspection/log_view.ts";
 import type { LogTail } from "../inspection/log_walk.ts";
 import type { Problem } from "../inspection/problem.ts";
 import { readSegmentHeader, segmentFirstIndex } from "../log/segment.ts";
+import { clearStopRecord } from "../stop_record.ts";
 import { syncFile, ZERO_SLICE_BYTES, zeroFile } from "../sync_file.ts";
 
 export interface BadTail extends LogTail {
@@ -50,6 +52,10 @@ export async function cutTail(
   return await withLock(runtime.files, path, async () => {
     const finding = await findTail(runtime, path, onProgress);
     if (!shouldCut(finding) || finding.type !== "bad tail") return null;
+    // The record of a clean stop would make the node refuse the log without the lost entries.
+    const hadCustomLog = await runtime.files.size(`${path}/${CUSTOM_LOG_MARK}`) !== null;
+    const losesEntries = finding.tail.state === "damaged";
+    if (hadCustomLog && losesEntries) await clearStopRecord(runtime.files, path);
     return await cutBadTail(runtime.files, path, finding.tail);
   });
 }
