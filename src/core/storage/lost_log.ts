@@ -57,7 +57,9 @@ function checkCustomLog(storage: Storage, lastStop: StopRecord | null): void {
   // Only a new log has the last index 0. No truncation returns a member's log to that state.
   if (log.lastIndex === 0) return checkMayBeEmpty(storage);
   if (lastStop === null || hasLastEntry(storage, lastStop)) return;
-  throw lostLogError(path, `openLog has returned a log that lacks entry ${lastStop.lastIndex}`);
+  throw lostLogError(path, `openLog has returned a log that lacks entry ${lastStop.lastIndex}`, [
+    `only if an older release has run on that log since, delete "${path}/${CUSTOM_LOG_MARK}"`,
+  ]);
 }
 
 function checkMayBeEmpty({ directory: { path, identity }, log, snapshot }: Storage): void {
