@@ -22,6 +22,8 @@ import { TaskTracker, type TrackerOptions } from "./task_tracker.ts";
 import type { Schedule } from "./warm_rounds.ts";
 
 const READS_PER_SECOND = 50;
+/** Processes that use less of a core are idle. */
+const IDLE_SHARE = 0.025;
 const SUBSCRIBERS_MAIN = fileURLToPath(new URL("subscribers_main.ts", import.meta.url));
 const LEGEND = `Times are the median / the 95th percentile, in ms.
 delay: from the acknowledgement of a write to each result that shows it, with the number of results
@@ -85,6 +87,14 @@ async function measureDelays(subscribers: ChildProcess, commits: Commit[]): Prom
   return { delay: `${percentiles(delaysMs)} (${due.length})`, last: Math.round(lastMs) };
 }
 
+async function untilSqliteIsIdle({ process: { pid } }: TestNode): Promise<void> {
+  for (;;) {
+    const before = childProcessorSeconds(pid);
+    await sleep(1_000);
+    if (childProcessorSeconds(pid) - before <= IDLE_SHARE) return;
+  }
+}
+
 class Writer {
   #lastTime = 0;
 
@@ -143,6 +153,8 @@ export async function measureSubscribers(cluster: SqlCluster, load: LiveLoad): P
   try {
     await nextMessage(subscribers);
     console.log(`All first results arrived within ${Math.round(nowMs() - startMs)} ms.`);
+    await untilSqliteIsIdle(server);
+    console.log(`The node has traced all queries after ${Math.round(nowMs() - startMs)} ms.`);
     await measureDelays(subscribers, (await writer.send(writesPerSecond, warmUpSeconds)).commits);
     for (let round = 0; round < load.rounds; round += 1) {
       const { figures, commits } = await writer.send(writesPerSecond, seconds);

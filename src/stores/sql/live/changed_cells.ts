@@ -20,6 +20,7 @@ import {
   TABLE_LEAF,
   usableBytesOf,
 } from "../pages/btree_page.ts";
+import { PAGE_BYTES } from "../protocol/sql_limits.ts";
 import { keyOfBytes, keyOfText } from "./live_keys.ts";
 
 /** A change with more cells yields no keys, and is left to the sweep. */
@@ -35,6 +36,11 @@ const VALUE_BYTES = [0, 1, 2, 3, 4, 6, 8, 8, 0, 0, 0, 0];
 const FLOAT_TYPE = 7;
 const ZERO_TYPE = 8;
 const ONE_TYPE = 9;
+
+/** A reused table with one mark for each offset in a page. A `Set` would be much slower. */
+const startMarks = new Uint8Array(PAGE_BYTES);
+const OLD = 1;
+const UNCHANGED = 2;
 
 export interface PageVersions {
   readonly before: Uint8Array;
@@ -72,8 +78,9 @@ export function* changedKeys(
     cellsByHash.set(hash, { cell, balance: (cellsByHash.get(hash)?.balance ?? 0) + sign });
   };
   for (const { before, after } of pages) {
-    for (const cell of cellsOnlyIn(before, after, usableBytes)) count(cell, -1);
-    for (const cell of cellsOnlyIn(after, before, usableBytes)) count(cell, 1);
+    const [oldStarts, newStarts] = withoutUnchanged({ before, after }, usableBytes);
+    for (const cell of readCells(before, oldStarts, usableBytes)) count(cell, -1);
+    for (const cell of readCells(after, newStarts, usableBytes)) count(cell, 1);
     if (cellsByHash.size > CELLS_MAX) return;
     yield [];
   }
@@ -85,17 +92,39 @@ export function* changedKeys(
   }
 }
 
-/** Leaves out the cells that `other` has at the same offset, which are usually almost all. */
-function cellsOnlyIn(page: Uint8Array, other: Uint8Array, usableBytes: number): Cell[] {
-  const otherStarts = new Set(cellStarts(other));
+/**
+ * Returns the starts of the old and of the new cells. It leaves out the cells that have kept their
+ * place and their bytes, which are usually almost all.
+ */
+function withoutUnchanged(
+  { before, after }: PageVersions,
+  usableBytes: number,
+): [number[], number[]] {
+  const [oldStarts, newStarts] = [cellStarts(before), cellStarts(after)];
+  if (before[0] !== after[0]) return [oldStarts, newStarts];
+  startMarks.fill(0);
+  for (const start of oldStarts) startMarks[start] = OLD;
+  // The cells of a malformed page can overlap, and must not multiply the work.
+  let bytesLeft = PAGE_BYTES;
+  for (const start of newStarts) {
+    if (startMarks[start] !== OLD || bytesLeft < 0) continue;
+    const cell = readCell(after, start, usableBytes);
+    bytesLeft -= cell.end - start;
+    if (hasSameBytes(cell, before)) startMarks[start] = UNCHANGED;
+  }
+  const hasChanged = (start: number): boolean => startMarks[start] !== UNCHANGED;
+  return [oldStarts.filter(hasChanged), newStarts.filter(hasChanged)];
+}
+
+/** Stops at a cell that ends outside the page, or if the cells together are larger than the page. */
+function readCells(page: Uint8Array, starts: readonly number[], usableBytes: number): Cell[] {
   const cells: Cell[] = [];
-  let totalBytes = 0;
-  for (const start of cellStarts(page)) {
+  let bytesLeft = PAGE_BYTES;
+  for (const start of starts) {
     const cell = readCell(page, start, usableBytes);
-    totalBytes += cell.end - start;
-    // Only the cells of a malformed page can overlap, or end outside the page.
-    if (totalBytes > page.length || cell.end > page.length) break;
-    if (!otherStarts.has(start) || !hasSameBytes(cell, other)) cells.push(cell);
+    bytesLeft -= cell.end - start;
+    if (bytesLeft < 0 || cell.end > PAGE_BYTES) break;
+    cells.push(cell);
   }
   return cells;
 }

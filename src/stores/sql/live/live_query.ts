@@ -4,7 +4,6 @@
  * @module
  */
 import { LIVE_SQL_RUN_MS_MAX } from "../../../base/limits.ts";
-import type { TimerHandle } from "../../../base/runtime/runtime.ts";
 import { SharedQuery } from "../../../core/state_machine/live_fan_out.ts";
 
 /** A query that takes longer is _costly_, and runs apart from the cheap ones. */
@@ -41,8 +40,6 @@ export class SqlQuery extends SharedQuery {
   /** The number of consecutive runs that reached the time limit. */
   slowRunCount = 0;
   failingSinceMs: number | null = null;
-  /** Set while a subscriber waits for its first result. */
-  refusalTimer: TimerHandle | null = null;
   #hasBeenFast = false;
 
   /** False after the last subscriber has left. The fan-out has then removed the query. */
@@ -71,9 +68,12 @@ export class SqlQuery extends SharedQuery {
     return this.slowRunCount >= (this.#hasBeenFast ? SLOW_RUNS_MAX_AFTER_FAST : SLOW_RUNS_MAX);
   }
 
-  /** Call this for each run that has finished, or has reached the time limit. */
-  recordRun(ranMs: number): void {
-    const costMsMax = COST_GROWTH.factor * (this.costMs ?? Infinity) + COST_GROWTH.addedMs;
+  /**
+   * Call this for each run that has finished, or has reached the time limit. `shapeCostMs` is the
+   * cost of another query of the same shape. It replaces the missing history of a new query.
+   */
+  recordRun(ranMs: number, shapeCostMs: number = Infinity): void {
+    const costMsMax = COST_GROWTH.factor * (this.costMs ?? shapeCostMs) + COST_GROWTH.addedMs;
     this.costMs = Math.min(ranMs, costMsMax);
     this.slowRunCount = ranMs >= LIVE_SQL_RUN_MS_MAX ? this.slowRunCount + 1 : 0;
     this.#hasBeenFast ||= ranMs < FAST_MS;

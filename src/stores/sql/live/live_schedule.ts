@@ -15,6 +15,7 @@
  * @module
  */
 import { WorkQueue } from "../../../base/collections/work_queue.ts";
+import { sleep } from "../../../base/runtime/next_turn.ts";
 import type { WatchHost } from "../../../core/state_machine/machine_watches.ts";
 import { type Delay, Lane, type RunQuery, type WaveTiming } from "./lane.ts";
 import type { LiveHints } from "./live_hints.ts";
@@ -29,7 +30,6 @@ const HINT_SLICE_MS = 4;
 
 const NO_REST: Delay = { factor: 0, minMs: 0, maxMs: 0 };
 const SHORT_REST: Delay = { factor: 0.25, minMs: 1, maxMs: 100 };
-const EQUAL_REST: Delay = { factor: 1, minMs: 1, maxMs: 100 };
 const LONG_REST: Delay = { factor: 3, minMs: 5, maxMs: 100 };
 /** The rest of the other lanes while the urgent lane has a backlog. */
 const YIELDING_REST: Delay = { factor: 9, minMs: 250, maxMs: 1_000 };
@@ -56,6 +56,7 @@ export class LiveSchedule {
   readonly #lanes: Record<"new" | "urgent" | "trace" | "sweep" | "costly", Lane>;
   /** The version for which `applied` has last started the lanes. */
   #startedVersion = -1;
+  #isReadingHints = false;
   #nextHintSliceMs = 0;
 
   constructor(parts: ScheduleParts) {
@@ -82,7 +83,7 @@ export class LiveSchedule {
         ...SMALL_WAVES,
         takeWave: (size) => this.#takeUntraced(size),
         run: parts.trace,
-        rest: unlessYielding(EQUAL_REST),
+        rest: unlessYielding(SHORT_REST),
       }),
       sweep: new Lane(clock, {
         ...SMALL_WAVES,
@@ -139,7 +140,7 @@ export class LiveSchedule {
     const version = this.#readVersion();
     if (version === this.#startedVersion) return;
     this.#startedVersion = version;
-    if (this.#parts.hints.hasUnreadChanges) this.#lanes.urgent.start();
+    if (!this.#isReadingHints) void this.#keepReadingHints();
     this.#lanes.sweep.start();
     this.#lanes.costly.start();
   }
@@ -176,11 +177,21 @@ export class LiveSchedule {
   }
 
   #takeUrgent(size: number): SqlQuery[] | null {
-    this.#readHints();
     const belongs = (query: SqlQuery): boolean =>
       query.isCheap && (query.isAwaited || query.position < query.hintedVersion);
-    const wave = this.#takeFrom(this.#urgentQueries, size, belongs);
-    return wave ?? (this.#parts.hints.hasUnreadChanges ? [] : null);
+    return this.#takeFrom(this.#urgentQueries, size, belongs);
+  }
+
+  /** This does not wait for the start of a wave, because it would fall behind during long waves. */
+  async #keepReadingHints(): Promise<void> {
+    const { clock, hints } = this.#parts;
+    this.#isReadingHints = true;
+    while (hints.hasUnreadChanges) {
+      // Even the first slice waits for a timer, because the caller may be applying entries.
+      await sleep(clock, Math.max(0, Math.ceil(this.#nextHintSliceMs - clock.nowMs())));
+      this.#readHints();
+    }
+    this.#isReadingHints = false;
   }
 
   #readHints(): void {

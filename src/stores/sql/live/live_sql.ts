@@ -28,7 +28,8 @@ import type {
   WatchReader,
 } from "../../../core/state_machine/machine_watches.ts";
 import type { SqlLimits } from "../protocol/sql_limits.ts";
-import { type Delay, delayAfter, WAVE_TIMEOUT_MS, type WaveTiming } from "./lane.ts";
+import { FirstResults } from "./first_results.ts";
+import { type Delay, delayAfter, type WaveTiming } from "./lane.ts";
 import { type ChangeSource, KEY_MEMORY_BYTES, LiveHints } from "./live_hints.ts";
 import { statedKeys, tracedKeys } from "./live_keys.ts";
 import { SqlQuery } from "./live_query.ts";
@@ -39,11 +40,7 @@ import { encodeLiveCall, readLiveReply, readLiveStatement, shapeOf } from "./liv
 const PAUSE: Delay = { factor: 9, minMs: 50, maxMs: 9 * LIVE_SQL_RUN_MS_MAX };
 /** If this node cannot run a query for so long, its subscribers try another node. */
 const GIVE_UP_MS = 5_000;
-/**
- * A subscriber whose first run has not started after this time is refused as overload. Clients wait
- * for five seconds by default. Without any response, they would report a lost quorum.
- */
-const FIRST_RUN_WAIT_MS = 3_000;
+const SHAPES_MAX = 1_000;
 const CLIENT_QUERIES_MAX = LIVE_SQL_QUERIES_MAX * CLIENT_SHARE;
 
 interface Machine extends ChangeSource {
@@ -66,9 +63,12 @@ export class LiveSql {
   readonly #machine: Machine;
   readonly #hints: LiveHints;
   readonly #queryCountByClient = new Map<string, number>();
+  /** The cost of the latest new query of each shape. */
+  readonly #costMsByShape = new Map<string, number>();
   #host!: WatchHost;
   #calls!: LocalCalls;
   #schedule!: LiveSchedule;
+  #firstResults!: FirstResults;
 
   constructor(machine: Machine) {
     this.#machine = machine;
@@ -82,6 +82,7 @@ export class LiveSql {
 
   useHost(host: WatchHost): void {
     this.#host = host;
+    this.#firstResults = new FirstResults(host.clock, this.fanOut);
     this.#schedule = new LiveSchedule({
       clock: host.clock,
       machine: this.#machine,
@@ -106,7 +107,7 @@ export class LiveSql {
     // This includes a new query, whose position is -1. The fan-out does not send an outdated result
     // to the new subscriber.
     if (query.isAwaited) {
-      this.#limitWait(query);
+      this.#firstResults.beginWait(query, reader);
       this.#schedule.add(query);
     }
     return handle;
@@ -138,7 +139,7 @@ export class LiveSql {
 
   #forgetQuery(query: SqlQuery): void {
     this.#releaseSlot(query.creator);
-    this.#clearWaitLimit(query);
+    this.#firstResults.endWait(query);
     this.#schedule.remove(query);
     this.#hints.setKeys(query, []);
   }
@@ -155,24 +156,6 @@ export class LiveSql {
     const count = this.#queryCountByClient.get(client)! - 1;
     if (count === 0) this.#queryCountByClient.delete(client);
     else this.#queryCountByClient.set(client, count);
-  }
-
-  #limitWait(query: SqlQuery): void {
-    const { clock } = this.#host;
-    const refuse = (): void => {
-      query.refusalTimer = null;
-      this.fanOut.failWaiting(query, busyError());
-    };
-    query.refusalTimer ??= clock.setTimer(() => {
-      // A run that has started may finish.
-      if (query.isRunning) query.refusalTimer = clock.setTimer(refuse, WAVE_TIMEOUT_MS);
-      else refuse();
-    }, FIRST_RUN_WAIT_MS);
-  }
-
-  #clearWaitLimit(query: SqlQuery): void {
-    if (query.refusalTimer !== null) this.#host.clock.clearTimer(query.refusalTimer);
-    query.refusalTimer = null;
   }
 
   /** Returns the time that SQLite has needed. */
@@ -233,7 +216,7 @@ export class LiveSql {
     const isTemporaryFailure = result instanceof OverloadedError;
     // A quick failure does not show that the query is quick.
     if (isTemporaryFailure && !isSlow) return this.#retryLater(query, result);
-    query.recordRun(ranMs);
+    this.#recordRun(query, ranMs);
     if (query.isTooSlow) return this.fanOut.fail(query, tooSlowError(query.slowRunCount));
 
     query.failingSinceMs = null;
@@ -241,16 +224,22 @@ export class LiveSql {
     // The run was stopped at its time limit. The query stays outdated, so it runs again.
     if (isTemporaryFailure) return;
     if (result instanceof RaftError) return this.fanOut.fail(query, result, position);
-    this.#clearWaitLimit(query);
     const isFirstResult = query.changeCount === 0;
     this.fanOut.publish(query, { result, position, index: this.#host.appliedIndex() });
     // A result that is too large ends the subscriptions.
     if (!query.hasSubscribers) return;
-    // A subscriber that has arrived during the run may need another one.
-    if (query.isAwaited) this.#limitWait(query);
+    this.#firstResults.endWait(query);
     if (isFirstResult) this.#setKeys(query, statedKeys(query.text));
     // `publish` only queues the result. This makes the node call `sendNext`.
     this.#host.wake();
+  }
+
+  #recordRun(query: SqlQuery, ranMs: number): void {
+    if (query.costMs !== null) return query.recordRun(ranMs);
+    const costs = this.#costMsByShape;
+    query.recordRun(ranMs, costs.get(query.shape));
+    if (costs.size >= SHAPES_MAX) costs.clear();
+    costs.set(query.shape, query.costMs!);
   }
 
   #retryLater(query: SqlQuery, error: OverloadedError): void {
@@ -272,13 +261,6 @@ function followerReadsOffError(): RaftError {
   return new OverloadedError(
     "Cannot serve the subscription: this node is not the leader, and its follower reads are off",
     { fix: ["subscribe on the leader, or enable SQL follower reads on this node"] },
-  );
-}
-
-function busyError(): RaftError {
-  return new OverloadedError(
-    "Cannot start the subscription yet: this node's SQLite processes are busy",
-    { fix: ["try again, use another node, or add indexes for the slow live queries"] },
   );
 }
 

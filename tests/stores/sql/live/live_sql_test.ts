@@ -151,6 +151,16 @@ describe("live SQL queries", () => {
     for (const seen of quick!) assert.deepEqual(seen, { lists: ["1", "1,2"] });
   });
 
+  it("are not costly after one slow first run, if their shape has been cheap", async () => {
+    const { world, run, follower } = await open();
+    const users = [0, 0, 0, 500].map((ms, user) => follow(follower, searchOf(ms, user)));
+    await world.until(() => users.every(({ lists }) => lists.length === 1));
+    await run("INSERT 2");
+    // A cost of 500 ms would cause a pause of 4,500 ms.
+    await world.pass(2_000);
+    assert.deepEqual(users[3], { lists: ["1", "1,2"] });
+  });
+
   it("survive starved processes if they have been fast, but not forever", async () => {
     const { world, run, faults, follower } = await open();
     const seen = follow(follower);
@@ -225,6 +235,23 @@ describe("live SQL queries", () => {
     );
     const outcomes = await world.result(Promise.all(starts));
     assert.deepEqual(new Set(outcomes), new Set(["started", "overloaded"]));
+  });
+
+  it("refuse a waiting subscriber only once", async () => {
+    const { world, machine } = await open();
+    const subscribe = (requestId: number) => {
+      const body = encodeSqlSubscription(searchOf(500, requestId));
+      machine[BUILT_IN].watches!.open(encodeLiveMessage({ index: 0, body }), reader, requestId);
+    };
+    const refused: number[] = [];
+    const failed = ({ requestId }: { requestId: number }) => refused.push(requestId);
+    const reader = { takesMore: true, told: () => {}, ended: () => {}, failed };
+    for (let requestId = 0; requestId < 20; requestId += 1) subscribe(requestId);
+    await world.pass(3_100);
+    assert.ok(refused.length > 10);
+    refused.splice(0).forEach(subscribe);
+    await world.pass(10_000);
+    assert.deepEqual([refused, machine[BUILT_IN].watches!.count], [[], 20]);
   });
 
   it("are not slow because their node was stalled", async () => {
