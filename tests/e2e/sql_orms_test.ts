@@ -4,7 +4,7 @@
  * into a temporary folder.
  */
 import assert from "node:assert/strict";
-import { cpSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
@@ -65,6 +65,50 @@ describe("the SQL store", () => {
       }
     });
   }
+
+  it("alters columns and searches vectors as libSQL does", options, async () => {
+    const cluster = await SqlCluster.create();
+    try {
+      await cluster.start();
+      const environment = { DATABASE_URL: cluster.urlOf(await cluster.follower()) };
+      const command = ["node", "compare_dialect.mjs"];
+      const result = await runRaft(["1", "20"], { command, folder, environment });
+      assertExit(result, 0);
+      assert.ok(!Object.values(JSON.parse(result.stdout)).includes(0), result.stdout);
+    } finally {
+      await cluster.base.dispose();
+    }
+  });
+
+  it("imports a file of libSQL, unless its rows contradict their column", options, async () => {
+    const cluster = await SqlCluster.create({ nodeCount: 1 });
+    const file = join(cluster.base.folder, "turso.db");
+    const change = async (sql: string) => {
+      const command = ["node", "write_libsql_file.mjs"];
+      assertExit(await runRaft([file, sql], { command, folder }), 0);
+    };
+    try {
+      await cluster.start();
+      await change(`CREATE TABLE m (e F32_BLOB(2), amount); CREATE TABLE m_shadow (own);
+        CREATE INDEX by_e ON m (libsql_vector_idx(e, 'metric=l2'));
+        INSERT INTO m (rowid, e) VALUES (5, vector('[9, 0]')), (7, vector('[1, 1]'))`);
+      const original = readFileSync(file);
+      assertExit(await cluster.base.run(["sql", "import", file]), 0);
+      assert.deepEqual(readFileSync(file), original);
+      const names = await cluster.execute("SELECT name FROM sqlite_schema ORDER BY 1");
+      assert.deepEqual(names.flat(), ["by_e", "m", "m_shadow"]);
+      const nearest = await cluster.execute("SELECT id FROM vector_top_k('by_e', '[1, 0]', 2)");
+      assert.deepEqual(nearest.flat(), ["7", "5"]);
+      for (const rule of ["NOT NULL", "CHECK (amount NOTNULL)"]) {
+        await change(`ALTER TABLE m ALTER COLUMN amount TO amount ${rule}`);
+        const result = await cluster.base.run(["sql", "import", file, "--force"]);
+        assertExit(result, 9);
+        assert.match(result.stderr, /amount/);
+      }
+    } finally {
+      await cluster.base.dispose();
+    }
+  });
 
   it("returns the same vector search after a failover and a restore", options, async () => {
     const command = ["node", "-p", "require('sqlite-vec').getLoadablePath()"];

@@ -17,6 +17,7 @@ import { type Affinity, type ColumnChange, planColumnChange } from "./column_cha
 import { readQualifiedName, skipToken } from "./read_tokens.ts";
 import { refusal, SqlError } from "./sql_error.ts";
 import type { Statement } from "./statement.ts";
+import { dimensionsOf, readVectorIndex } from "./vector_index.ts";
 
 /** A temporary table hides a table of the same name in the database. */
 const FIND_TABLE = `SELECT schema, name, type FROM pragma_table_list(?)
@@ -71,6 +72,7 @@ export function alterColumn(
       `SELECT sql FROM ${table.schema}.sqlite_master WHERE type = 'table' AND name = ?`;
     const createTable = queryNative(native, findText, table.name)[0]![0] as string;
     const change = planColumnChange(createTable, { column, definition, extensions });
+    requireSameVectorSize(native, table, change);
     requireSameValues(native, table, change);
     writeDefinition(native, table, change);
     requireIntegrity(native, table, change);
@@ -94,6 +96,19 @@ function findTable(native: NativeDatabase, inSchema: string | null, wanted: stri
     throw refusal(what, "it is a virtual table, or the storage of one");
   }
   return { schema, name };
+}
+
+/** A vector index has its own record of the size. */
+function requireSameVectorSize(native: NativeDatabase, table: Table, change: ColumnChange): void {
+  const { before, after } = change;
+  if (dimensionsOf(before.type) === dimensionsOf(after.type)) return;
+  const listIndexes = `SELECT name, sql FROM ${table.schema}.sqlite_master
+    WHERE type = 'index' AND tbl_name = ? COLLATE NOCASE AND sql NOTNULL`;
+  for (const [index, sql] of queryNative(native, listIndexes, table.name) as [string, string][]) {
+    if (readVectorIndex(sql)?.column.toLowerCase() !== before.name.toLowerCase()) continue;
+    const message = `Cannot change the type of "${before.name}". Drop the vector index "${index}" first`;
+    throw new SqlError("SQLITE_ERROR", message);
+  }
 }
 
 /** Returns a condition for the values that a column would store or read differently. */

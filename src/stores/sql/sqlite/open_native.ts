@@ -3,8 +3,13 @@
  *
  * @module
  */
-import { loadSqlite, type NativeDatabase } from "../../../base/runtime/shared/node_sqlite.ts";
+import {
+  loadSqlite,
+  type NativeDatabase,
+  queryNative,
+} from "../../../base/runtime/shared/node_sqlite.ts";
 import { refusal } from "./sql_error.ts";
+import { defineVectorFunctions } from "./vector_functions.ts";
 
 /**
  * SQLite's standard values for the settings that change what a statement does. A system's library
@@ -37,5 +42,7 @@ export function openNative(
   };
   native.function("fts3_tokenizer", (_name) => refuse());
   native.function("fts3_tokenizer", (_name, _address) => refuse());
+  const functions = allowExtension ? queryNative(native, "PRAGMA function_list") : [];
+  defineVectorFunctions(native, functions.map(([name]) => String(name).toLowerCase()));
   return native;
 }

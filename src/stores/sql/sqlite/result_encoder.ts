@@ -11,6 +11,7 @@ import { SQL_RESULT_BYTES_MAX } from "../protocol/sql_limits.ts";
 import { MIB } from "./child_limits.ts";
 import type { StreamRequest } from "./requests.ts";
 import { SqlError, sqlErrorCode } from "./sql_error.ts";
+import { withoutJsonPath } from "./vector_index.ts";
 
 /** Reserved for each result, so that a write that has committed can always be reported. */
 const REQUEST_BYTES = 192;
@@ -73,7 +74,7 @@ export class ResultEncoder {
     this.suspectsDamage ||= DAMAGE_CODES.includes(code);
     this.reportedError ??= "STATEMENT_FAILED";
     try {
-      const message = (error as Error).message.slice(0, MESSAGE_LENGTH_MAX)
+      const message = withoutJsonPath((error as Error).message.slice(0, MESSAGE_LENGTH_MAX))
         .replace(/^database or disk is full$/, "$&. Delete data, or see the cluster's health")
         .replace(/^no such module: .*/, "$&. Start every node with its SQLite extension");
       return this.encodeJson({ message, code });

@@ -28,7 +28,16 @@ const AFTER_COUNTER = /\/\*raft\*\/\)\)/;
 const BEFORE_PRAGMA_TABLE = /\(\/\*raft\*\/.*? FROM /;
 const AFTER_PRAGMA_TABLE = /\/\*raft\*\/ \)(?:pragma_\w+ )?/;
 const ALIAS = / AS\/\*raft\*\/(?:"[^"]*")+/;
-const ADDITIONS = [ALIAS, BEFORE_COUNTER, AFTER_COUNTER, BEFORE_PRAGMA_TABLE, AFTER_PRAGMA_TABLE];
+/** Any text from `markAdded`. */
+const MARKED = /\/\*raft<\*\/[^]*?\/\*>raft\*\//;
+const ADDITIONS = [
+  MARKED,
+  ALIAS,
+  BEFORE_COUNTER,
+  AFTER_COUNTER,
+  BEFORE_PRAGMA_TABLE,
+  AFTER_PRAGMA_TABLE,
+];
 const ADDED_TEXT = new RegExp(ADDITIONS.map(({ source }) => source).join("|"), "g");
 
 /**
@@ -45,6 +54,11 @@ const PRECEDES_TABLE = /^(from|join|,)$/i;
 
 /** Returns the stream's own value of `data_version` or `query_only`. */
 type ReadPragma = (name: string) => number;
+
+/** Marks text that another rewrite adds, so that `originalColumnName` removes it. */
+export function markAdded(text: string): string {
+  return `/*raft<*/${text}/*>raft*/`;
+}
 
 export function originalColumnName(name: string): string {
   return name.replace(ADDED_TEXT, "");

@@ -17,6 +17,7 @@ import type { ResultEncoder } from "./result_encoder.ts";
 import { originalColumnName } from "./rewrite_statement.ts";
 import { SqlError } from "./sql_error.ts";
 import type { Statement } from "./statement.ts";
+import { rewriteVectorSyntax } from "./vector_search.ts";
 import { canWrap, unwrapRows, wrapQuery } from "./wrapped_query.ts";
 
 const NO_ROWS = '"cols":[],"rows":[]';
@@ -27,6 +28,18 @@ function resultJson(table: string, changes: unknown = 0, rowid: unknown = null):
 }
 
 export const EMPTY_RESULT: string = resultJson(NO_ROWS);
+
+/** Returns a statement that SQLite can prepare. `input` is null if it is only described. */
+export function withVectorSyntax(
+  connection: Connection,
+  statement: Statement,
+  input: Arguments | null,
+): Statement {
+  if (!statement.mayUseVectorIndex) return statement;
+  return connection.keepingPragmas(() =>
+    rewriteVectorSyntax(statement, input, (sql, args) => connection.queryRows(sql, args))
+  );
+}
 
 export function runStatement(
   connection: Connection,
@@ -129,9 +142,10 @@ export function describeStatement(connection: Connection, statement: Statement):
   // Preparing such a pragma would run it.
   const hasEffect = pragma !== null && (pragma.changesConnection || writes);
   const canPrepare = !hasEffect && !isAlterColumn(statement);
+  const rewritten = withVectorSyntax(connection, statement, null);
   return {
     params: parameters.map((name = "?") => ({ name: name === "?" ? null : name })),
-    cols: canPrepare ? connection.withPrepared(statement, describeColumns, { isFresh: true }) : [],
+    cols: canPrepare ? connection.withPrepared(rewritten, describeColumns, { isFresh: true }) : [],
     "is_explain": kind === "explain",
     "is_readonly": !writes,
   };

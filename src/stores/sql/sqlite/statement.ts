@@ -42,6 +42,8 @@ export interface Statement {
   /** A prediction. SQLite enforces the access mode. */
   readonly writes: boolean;
   readonly hasReturning: boolean;
+  /** False if the statement certainly neither creates nor searches a vector index. */
+  readonly mayUseVectorIndex: boolean;
   /** Names by position: "?" if the parameter has no name, and undefined if it is unused. */
   readonly parameters: readonly (string | undefined)[];
   readonly pragma: Pragma | null;
@@ -113,6 +115,7 @@ export function classifyStatement(sql: string): Statement {
     leadingTokens,
     writes,
     hasReturning,
+    mayUseVectorIndex: /vector_(top_k|idx)/i.test(sql),
     parameters: assignParameterPositions(variables),
     pragma,
   };
@@ -131,7 +134,7 @@ function statementKind(verb: string, isExplain: boolean): Kind {
 }
 
 /** Assigns positions as SQLite does. */
-function assignParameterPositions(variables: readonly string[]): (string | undefined)[] {
+export function assignParameterPositions(variables: readonly string[]): (string | undefined)[] {
   const names: (string | undefined)[] = [];
   const seen = new Set<string>();
   for (const name of variables) {

@@ -30,7 +30,12 @@ import {
 } from "./requests.ts";
 import { ResultEncoder } from "./result_encoder.ts";
 import { rewriteStatement } from "./rewrite_statement.ts";
-import { describeStatement, EMPTY_RESULT, runStatement } from "./run_statement.ts";
+import {
+  describeStatement,
+  EMPTY_RESULT,
+  runStatement,
+  withVectorSyntax,
+} from "./run_statement.ts";
 import { SqlError, sqlErrorCode } from "./sql_error.ts";
 import { classifyStatement, parseStatement, splitStatements, type Statement } from "./statement.ts";
 import { traceQuery } from "./trace_query.ts";
@@ -509,7 +514,7 @@ export class Stream {
       connection.beforeStatement(statement, isWritable, this.#pagesMax);
       if (isWritable) this.#carryAutoVacuum(connection, statement);
       const rewritten = rewriteStatement(
-        statement,
+        withVectorSyntax(connection, statement, input),
         connection,
         (name) => name === "query_only" ? Number(this.#isQueryOnly) : this.#readDataVersion(),
       );

@@ -12,6 +12,7 @@ import type { Connection } from "../../../../stores/sql/sqlite/connection.ts";
 import { dropTable } from "../../../../stores/sql/sqlite/drop_table.ts";
 import { openNative } from "../../../../stores/sql/sqlite/open_native.ts";
 import { classifyStatement } from "../../../../stores/sql/sqlite/statement.ts";
+import { allowVectorIndexes } from "./libsql_file.ts";
 import { isValidText, readStatements, type Statement } from "./statement_reader.ts";
 
 /** A blob doubles its size in hex. */
@@ -42,6 +43,7 @@ export async function buildDatabase(
   const newTables: string[] = [];
   try {
     database.exec("PRAGMA journal_mode = MEMORY; PRAGMA synchronous = OFF");
+    allowVectorIndexes(database);
     for await (const statements of readStatements(script, STATEMENT_LENGTH_MAX)) {
       for (const statement of statements) {
         try {

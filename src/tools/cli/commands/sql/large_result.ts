@@ -15,6 +15,7 @@ import { type Clock, FileError } from "../../../../base/runtime/runtime.ts";
 import {
   type NativeDatabase,
   prepareNative,
+  queryNative,
   sqliteQuirks,
   type SqlValue,
 } from "../../../../base/runtime/shared/node_sqlite.ts";
@@ -22,8 +23,10 @@ import { formatSize } from "../../../../core/config/units.ts";
 import type { Session } from "../../../../stores/sql/protocol/baton.ts";
 import { Tokenizer, unquote } from "../../../../stores/sql/protocol/tokenizer.ts";
 import { openNative } from "../../../../stores/sql/sqlite/open_native.ts";
+import { originalColumnName } from "../../../../stores/sql/sqlite/rewrite_statement.ts";
 import { requireSqlite } from "../../../../stores/sql/sqlite/start_process.ts";
 import { parseStatement } from "../../../../stores/sql/sqlite/statement.ts";
+import { rewriteVectorSyntax } from "../../../../stores/sql/sqlite/vector_search.ts";
 import { canWrap, unwrapRows, wrapQuery } from "../../../../stores/sql/sqlite/wrapped_query.ts";
 import type { CommandContext } from "../../command.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
@@ -53,10 +56,13 @@ const SERVER_DEPENDENT_NAME = /^(pragma_|sqlite_(temp_|stmt$|version$|source_id$
  *
  * The replacements that `applySession` reproduces are excluded: the three counter functions, and
  * the `like` of `PRAGMA case_sensitive_like`. An extension's `like` is recognized because it
- * ignores the case of accented letters.
+ * ignores the case of accented letters. An export has the store's vector functions, so their names
+ * are listed if an extension has replaced any of them.
  */
 const LIST_SERVER_DEPENDENT_NAMES = `SELECT lower(name) FROM temp.sqlite_schema
   UNION SELECT 'temp' FROM temp.sqlite_schema
+  UNION SELECT name FROM pragma_function_list WHERE name GLOB 'vector*'
+    AND '_raft_has_vector_extension' IN (SELECT name FROM pragma_function_list)
   UNION SELECT name FROM pragma_function_list
   WHERE name NOT IN ('changes', 'total_changes', 'last_insert_rowid')
   AND (name <> 'like' OR 'é' LIKE 'É')
@@ -288,11 +294,16 @@ async function printQuery(
   database: NativeDatabase,
   query: LargeQuery,
 ): Promise<void> {
-  const { sql, display, signal } = query;
+  const { display, signal } = query;
   applySession(database, query.session!);
   try {
+    const { sql } = rewriteVectorSyntax(
+      parseStatement(query.sql),
+      null,
+      (text, args = []) => queryNative(database, text, ...args),
+    );
     const prepared = prepareNative(database, sql);
-    const columns = prepared.columns().map(({ name }) => name);
+    const columns = prepared.columns().map(({ name }) => originalColumnName(name));
     // Some runtimes truncate text at a NUL, or end the iteration silently after an error. An outer
     // query works around both (wrapped_query.ts). If it cannot be used, a silent error could make
     // partial output look complete, so the query is refused on a runtime with that defect.

@@ -12,6 +12,7 @@ import { sqlErrorCode } from "../../../../stores/sql/sqlite/sql_error.ts";
 import type { CommandContext } from "../../command.ts";
 import { copyTo } from "../../temporary_copy.ts";
 import { buildDatabase } from "./build_database.ts";
+import { convertVectorIndexes, withFailedCheck } from "./libsql_file.ts";
 import { readUnchanged } from "./read_unchanged.ts";
 
 /** A WAL has committed transactions. A rollback journal undoes an interrupted one. */
@@ -25,6 +26,7 @@ const SCRIPT_FIX = [
   "if the file is compressed, encrypted or in another encoding, convert it first",
 ];
 const DATABASE_FIX = [
+  "if rows contradict their column, correct them or the column in the original database",
   "if the file is damaged, use a backup, or salvage its rows: sqlite3 FILE .recover",
   "if its schema uses custom functions or collations, remove them from the schema first",
 ];
@@ -70,7 +72,7 @@ export async function prepareImport(
     newTables = await buildDatabase(context.host.files.chunks(input), { path: copy, extensions })
       .catch((error) => Promise.reject(importError(file, error, scriptFix(error))));
   }
-  const database = openNative(copy, extensions);
+  const database = openNative(copy, extensions, { enableForeignKeyConstraints: false });
   const pragma = (text: string) => prepareNative(database, `PRAGMA ${text}`).all()[0]?.[0];
   try {
     const pageCount = Number(pragma("page_count"));
@@ -79,11 +81,14 @@ export async function prepareImport(
     const pageBytes = Number(pragma("page_size"));
     // SQLite reads the missing part of a page as zeros, which the check below may not notice.
     if ((await files.size(copy))! < pageCount * pageBytes) throw new Error("the file is truncated");
+    const hasConverted = convertVectorIndexes(database);
     const verdict = String(pragma("integrity_check(1)"));
     if (verdict !== "ok") {
-      throw new Error(`the integrity check failed: ${verdict.split("\n").at(-1)}`);
+      const problem = withFailedCheck(database, verdict.split("\n").at(-1)!);
+      throw new Error(`the integrity check failed: ${problem}`);
     }
-    if (pageBytes === PAGE_BYTES) return { path: copy, pageCount, newTables };
+    // The dropped shadow tables of a vector index leave free pages, often most of the file.
+    if (pageBytes === PAGE_BYTES && !hasConverted) return { path: copy, pageCount, newTables };
     pragma(`page_size = ${PAGE_BYTES}`);
     // Unlike a plain VACUUM, VACUUM INTO keeps the rowids of all tables.
     prepareNative(database, "VACUUM INTO ?").run(converted);

@@ -735,6 +735,24 @@ describe("raft sql import", () => {
     assert.equal(await bench.sql(".tables"), "todos\n");
   });
 
+  test("loads a libSQL dump without the shadow tables of its vector index", async (bench) => {
+    const script = join(bench.folder, "dump.sql");
+    const dump = (vector: string) =>
+      `CREATE TABLE m (embedding F32_BLOB(1)); INSERT INTO m VALUES (${vector});
+      CREATE TABLE libsql_vector_meta_shadow (name TEXT PRIMARY KEY, metadata BLOB) WITHOUT ROWID;
+      INSERT INTO libsql_vector_meta_shadow VALUES ('i', x'01');
+      CREATE TABLE i_shadow (index_key INTEGER, data BLOB, PRIMARY KEY (index_key));
+      CREATE INDEX i ON m (libsql_vector_idx(embedding));
+      ALTER TABLE m ALTER COLUMN embedding TO embedding F32_BLOB(1) NOT NULL;`;
+    fs.writeFileSync(script, dump("vector('[1, 2]')"));
+    const { exit, errors } = await bench.run(["sql", "import", script, "--force"]);
+    assert.deepEqual([exit, errors.includes("m.embedding")], [ExitCode.badData, true]);
+    fs.writeFileSync(script, dump("x'0000803f'"));
+    await bench.sql("import", script, "--force");
+    const query = "SELECT name, id FROM sqlite_schema, vector_top_k('i', '[1]', 1) ORDER BY 1";
+    assert.deepEqual(JSON.parse(await bench.sql(query, "--json")).rows, [["i", 1], ["m", 1]]);
+  });
+
   test("runs no ON DELETE action if a script drops a table", async (bench) => {
     const script = join(bench.folder, "script.sql");
     const start =
