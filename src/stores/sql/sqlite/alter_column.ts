@@ -29,7 +29,11 @@ const FIND_TABLE = `SELECT schema, name, type FROM pragma_table_list(?)
 const FIND_OWNER = `SELECT 1 FROM pragma_table_list owner, (SELECT lower(?) AS name) target
   WHERE type = 'virtual' AND instr(target.name, lower(owner.name) || '_') = 1
     AND (ncol = 0 OR target.name GLOB '*_vector_chunks[0-9][0-9]')`;
+const FIND_CLUSTERED_KEY = `SELECT list.name FROM pragma_index_list(?, ?) list
+  WHERE origin = 'pk' AND (SELECT wr FROM pragma_table_list(?) WHERE schema = ?)`;
 const INTERNAL_TABLE = /^(sqlite|_raft)_/i;
+/** If a row happens to store this value, the table is merely rewritten without need. */
+const MISSING_VALUE = "x'9f3c61d2a87b4e05b6d1c0e47a58f293'";
 const REBUILD_ADVICE = "Correct the rows first, or rebuild the table: create a new table, copy " +
   "the rows, drop the old table, and rename the new one";
 
@@ -74,8 +78,12 @@ export function alterColumn(
     const change = planColumnChange(createTable, { column, definition, extensions });
     requireSameVectorSize(native, table, change);
     requireSameValues(native, table, change);
-    writeDefinition(native, table, change);
-    requireIntegrity(native, table, change);
+    const hasStoredRows = storeDefaults(native, table, change);
+    writeDefinition(native, table, change.createTable);
+    // A new affinity can change the entries of an index, through an expression or a condition.
+    const checksIndexes = hasStoredRows || change.before.affinity !== change.after.affinity;
+    const problem = findProblem(native, table, checksIndexes);
+    if (problem !== null) throw contradiction(table, change, problem);
     native.exec("RELEASE _raft_alter");
   } catch (error) {
     if (native.isTransaction) native.exec("ROLLBACK TO _raft_alter; RELEASE _raft_alter");
@@ -106,7 +114,8 @@ function requireSameVectorSize(native: NativeDatabase, table: Table, change: Col
     WHERE type = 'index' AND tbl_name = ? COLLATE NOCASE AND sql NOTNULL`;
   for (const [index, sql] of queryNative(native, listIndexes, table.name) as [string, string][]) {
     if (readVectorIndex(sql)?.column.toLowerCase() !== before.name.toLowerCase()) continue;
-    const message = `Cannot change the type of "${before.name}". Drop the vector index "${index}" first`;
+    const message =
+      `Cannot change the type of "${before.name}". Drop the vector index "${index}" first`;
     throw new SqlError("SQLITE_ERROR", message);
   }
 }
@@ -142,48 +151,69 @@ function requireSameValues(native: NativeDatabase, table: Table, change: ColumnC
 }
 
 /** No statement of a client runs while the schema is writable. */
-function writeDefinition(native: NativeDatabase, table: Table, change: ColumnChange): void {
-  const { schema, name } = table;
-  const { before, after } = change;
+function withWritableSchema(native: NativeDatabase, work: () => void): void {
   native.enableDefensive?.(false);
   try {
     native.exec("PRAGMA writable_schema = ON");
-    if (before.defaultValue !== after.defaultValue || before.affinity !== after.affinity) {
-      storeDefaults(native, table);
-    }
-    const update = `UPDATE ${schema}.sqlite_master SET sql = ? WHERE type = 'table' AND name = ?`;
-    queryNative(native, update, change.createTable, name);
-    const version = readPragma(native, `${schema}.schema_version`) as bigint;
-    // RESET makes this connection read the schema again, and the new version makes all others do
-    // so. The version comes last, because it also tells a rollback to discard the cached schema.
-    native.exec(
-      `PRAGMA writable_schema = RESET; PRAGMA ${schema}.schema_version = ${version + 1n}`,
-    );
+    work();
   } finally {
     native.enableDefensive?.(true);
     native.exec("PRAGMA writable_schema = OFF");
   }
 }
 
-/**
- * A row that predates an `ADD COLUMN` lacks that column, so SQLite reads it from the current
- * default. Dropping a column stores every row in full. Unlike an `UPDATE`, it fires no trigger.
- */
-function storeDefaults(native: NativeDatabase, { schema, name }: Table): void {
-  const table = `${schema}.${quoteName(name)}`;
-  native.exec(`ALTER TABLE ${table} ADD COLUMN _raft_scratch INT`);
-  native.exec(`ALTER TABLE ${table} DROP COLUMN _raft_scratch`);
+function writeDefinition(native: NativeDatabase, { schema, name }: Table, sql: string): void {
+  withWritableSchema(native, () => {
+    const update = `UPDATE ${schema}.sqlite_master SET sql = ? WHERE type = 'table' AND name = ?`;
+    queryNative(native, update, sql, name);
+    const version = readPragma(native, `${schema}.schema_version`) as bigint;
+    // RESET makes this connection read the schema again, and the new version makes all others do
+    // so. The version comes last, because it also tells a rollback to discard the cached schema.
+    native.exec("PRAGMA writable_schema = RESET");
+    native.exec(`PRAGMA ${schema}.schema_version = ${version + 1n}`);
+  });
 }
 
-/** Checks the rows against the new definition, which must already be in effect. */
-function requireIntegrity(native: NativeDatabase, table: Table, change: ColumnChange): void {
-  // Only a new affinity can change the entries of an index, through an expression or a condition.
-  const check = change.before.affinity === change.after.affinity ? "quick" : "integrity";
+/**
+ * A row that predates an `ADD COLUMN` lacks that column, so SQLite reads it from the current
+ * default. This stores those values, and returns true if there were any.
+ */
+function storeDefaults(native: NativeDatabase, table: Table, change: ColumnChange): boolean {
+  const { before, after } = change;
+  if (before.defaultValue === after.defaultValue && before.affinity === after.affinity) {
+    return false;
+  }
+  const name = `${table.schema}.${quoteName(table.name)}`;
+  // Storing rewrites every page of the table, so first look for such a row with a unique default.
+  writeDefinition(native, table, change.withDefault(MISSING_VALUE));
+  const findRow = `SELECT 1 FROM ${name} ${withoutIndexes(native, table)}
+    WHERE +${quoteName(before.name)} = ${MISSING_VALUE} LIMIT 1`;
+  if (queryNative(native, findRow).length === 0) return false;
+  writeDefinition(native, table, change.oldCreateTable);
+  // Dropping a column stores every row in full. Unlike an UPDATE, it fires no trigger. With a
+  // writable schema, it also works if some view is invalid.
+  withWritableSchema(native, () => {
+    native.exec(`ALTER TABLE ${name} ADD COLUMN _raft_scratch INT`);
+    native.exec(`ALTER TABLE ${name} DROP COLUMN _raft_scratch`);
+  });
+  return true;
+}
+
+/** Returns the clause that makes a query read the table's own rows. An index has every value. */
+function withoutIndexes(native: NativeDatabase, { schema, name }: Table): string {
+  const [key] = queryNative(native, FIND_CLUSTERED_KEY, name, schema, name, schema)[0] ?? [];
+  // SQLite can use a covering index of a WITHOUT ROWID table in spite of NOT INDEXED.
+  return key === undefined ? "NOT INDEXED" : `INDEXED BY ${quoteName(key as string)}`;
+}
+
+/** Checks the rows against the definition that is in effect. Returns null if they all fit. */
+function findProblem(native: NativeDatabase, table: Table, checksIndexes: boolean): string | null {
+  const check = checksIndexes ? "integrity" : "quick";
   const ignoresChecks = readPragma(native, "ignore_check_constraints");
   native.exec("PRAGMA ignore_check_constraints = OFF");
   try {
     const verdict = readPragma(native, `${table.schema}.${check}_check(${quoteName(table.name)})`);
-    if (verdict !== "ok") throw contradiction(table, change, String(verdict));
+    return verdict === "ok" ? null : String(verdict);
   } finally {
     native.exec(`PRAGMA ignore_check_constraints = ${ignoresChecks}`);
   }

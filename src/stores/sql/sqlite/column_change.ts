@@ -25,9 +25,12 @@ interface Column {
 }
 
 export interface ColumnChange {
+  readonly oldCreateTable: string;
   readonly createTable: string;
   readonly before: Column;
   readonly after: Column;
+  /** Returns the old text, in which the column has another default. */
+  withDefault(value: string): string;
 }
 
 interface TableDescription {
@@ -39,8 +42,14 @@ interface TableDescription {
   readonly keys: string;
 }
 
-const FIND_TABLE = `SELECT item.name, sql, strict
-  FROM sqlite_schema item, pragma_table_list(item.name) WHERE item.rowid = 1`;
+/** The types that `CREATE TABLE … AS` gives its columns. Any other type has no affinity. */
+const AFFINITIES: Record<string, Affinity> = {
+  "TEXT": "text",
+  "INT": "numeric",
+  "NUM": "numeric",
+  "REAL": "real",
+};
+const FIND_TABLE = "SELECT name, sql FROM sqlite_schema WHERE rowid = 1";
 const FIND_COLUMN = `SELECT name, cid, type, dflt_value FROM pragma_table_xinfo(?)
   WHERE name = ? COLLATE NOCASE`;
 /** An INTEGER PRIMARY KEY has no index, and AUTOINCREMENT adds a table to the schema. */
@@ -83,7 +92,16 @@ export function planColumnChange(
   if (isInGeneratedColumn && before.column.affinity !== after.column.affinity) {
     refuse("the type of a column that a generated column uses");
   }
-  return { createTable: after.createTable, before: before.column, after: after.column };
+  const { end } = items[position]!;
+  return {
+    oldCreateTable: createTable,
+    createTable: after.createTable,
+    before: before.column,
+    after: after.column,
+    // If a column has several defaults, the last one applies.
+    withDefault: (value) =>
+      `${createTable.slice(0, end)} DEFAULT ${value}${createTable.slice(end)}`,
+  };
 }
 
 /** Returns the columns of a table, followed by its constraints. */
@@ -120,11 +138,7 @@ function describeTable(
   const scratch = openNative(":memory:", extensions);
   try {
     queryNative(scratch, sql);
-    const [table, createTable, isStrict] = queryNative(scratch, FIND_TABLE)[0] as [
-      string,
-      string,
-      bigint,
-    ];
+    const [table, createTable] = queryNative(scratch, FIND_TABLE)[0] as [string, string];
     const [found] = queryNative(scratch, FIND_COLUMN, table, column);
     if (found === undefined) throw new SqlError("SQLITE_ERROR", `no such column: "${column}"`);
     const [name, position, type, defaultValue] = found as [string, bigint, string, string | null];
@@ -133,7 +147,13 @@ function describeTable(
     // Only an index reveals the collation of a column.
     scratch.exec(`CREATE INDEX _raft_probe ON ${quoteName(table)} (${quoteName(name)})`);
     const findCollation = "SELECT lower(coll) FROM pragma_index_xinfo('_raft_probe')";
-    const affinity = affinityOf(type, isStrict === 1n);
+    // Only a copy reveals its affinity.
+    scratch.exec(`CREATE TABLE _raft_copy AS SELECT ${quoteName(name)} FROM ${quoteName(table)}`);
+    const [copiedType] = queryNative(
+      scratch,
+      "SELECT type FROM pragma_table_info('_raft_copy')",
+    )[0]!;
+    const affinity = AFFINITIES[copiedType as string] ?? "none";
     return {
       createTable,
       column: { name, position: Number(position), type, affinity, defaultValue },
@@ -144,12 +164,4 @@ function describeTable(
   } finally {
     scratch.close();
   }
-}
-
-/** Follows section 3.1 of https://sqlite.org/datatype3.html. */
-function affinityOf(type: string, isStrict: boolean): Affinity {
-  if (/int/i.test(type)) return "numeric";
-  if (/char|clob|text/i.test(type)) return "text";
-  if (/blob|^$/i.test(type) || (isStrict && /^any$/i.test(type))) return "none";
-  return /real|floa|doub/i.test(type) ? "real" : "numeric";
 }

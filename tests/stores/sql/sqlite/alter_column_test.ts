@@ -69,6 +69,30 @@ describe("ALTER COLUMN … TO", () => {
     },
   );
 
+  test("keeps a value that only an index has stored", async (child) => {
+    for (const options of ["", "WITHOUT ROWID"]) {
+      await child.expect([
+        [`CREATE TABLE m (id TEXT PRIMARY KEY, wide TEXT) ${options}`],
+        ["INSERT INTO m VALUES ('a', 'b')"],
+        ["ALTER TABLE m ADD COLUMN late DEFAULT 5"],
+        ["CREATE INDEX by_late ON m (late)"],
+        [alter("late DEFAULT 6")],
+        ["SELECT * FROM m", "a,b,5"],
+        INTACT,
+        ["DROP TABLE m"],
+      ], { stream: options.length });
+    }
+  });
+
+  test("rewrites no rows if they all have the column", async (child) => {
+    await child.expect([
+      ["CREATE TABLE m (a, b)"],
+      ["INSERT INTO m VALUES (zeroblob(3000), 1), (zeroblob(3000), 2), (zeroblob(3000), 3)"],
+    ]);
+    const { transactionPages } = await child.expect([[alter("b INT DEFAULT 2")]], { stream: 1 });
+    assert.equal(transactionPages, 1);
+  });
+
   test("refuses what would change or contradict a row, and other kinds of change", async (child) => {
     await child.expect([
       [`CREATE TABLE m (id INTEGER PRIMARY KEY AUTOINCREMENT, i INT, r REAL, s TEXT, n, u UNIQUE,
@@ -108,6 +132,8 @@ describe("ALTER COLUMN … TO", () => {
     assert.equal(await schemaOf(child), schema);
     await child.expect([
       [alter("i BLOB")],
+      // An empty type in quotes has the numeric affinity, unlike a missing type.
+      [alter('e ""')],
       [alter("s BLOB")],
       [alter("r DOUBLE")],
       [alter("u TEXT UNIQUE")],
