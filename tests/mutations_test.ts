@@ -41,6 +41,7 @@ describe("the catalogue of source mutations", () => {
         hastyDeployments: none,
         sql: none,
         liveSql: none,
+        sqlLeases: none,
         followerReads: none,
         billing: none,
         cores: { first: 1, count: 1_000 },

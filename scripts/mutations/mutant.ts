@@ -66,6 +66,7 @@ function argsOf(mutation: Mutation | null, run: MutantRun): string[] {
     hastyDeployments: () => [],
     sql: () => [],
     liveSql: () => [],
+    sqlLeases: () => [],
     followerReads: () => [],
     billing: () => [],
     disasters: () => [],

@@ -22,6 +22,7 @@ export type Simulator =
   | "health"
   | "sql"
   | "liveSql"
+  | "sqlLeases"
   | "followerReads"
   | "billing"
   | "cores"

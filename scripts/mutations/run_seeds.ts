@@ -77,6 +77,12 @@ const runs: Record<Simulator, () => Promise<(seed: number) => Promise<void>>> = 
     );
     return async (seed) => void await simulateLiveSql(seed);
   },
+  sqlLeases: async () => {
+    const { simulateSqlLeases } = await import(
+      "../../tests/stores/sql/simulation/simulate_sql_leases.ts"
+    );
+    return async (seed) => void await simulateSqlLeases(seed);
+  },
   sql: async () => {
     const { simulateSql } = await import("../../tests/stores/sql/simulation/simulate_sql.ts");
     return async (seed) => void await simulateSql(seed);

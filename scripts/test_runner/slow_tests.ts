@@ -71,6 +71,7 @@ export const SLOW_TESTS: readonly string[] = [
   "tests/stores/sql/damage_test.ts",
   "tests/stores/sql/follower/follower_reads_test.ts",
   "tests/stores/sql/simulation/simulate_sql_test.ts",
+  "tests/stores/sql/simulation/simulate_sql_leases_test.ts",
   "tests/stores/sql/sqlite/child_main_test.ts",
   "tests/stores/sql/sqlite/stream_test.ts",
   "tests/tools/cli/cluster/health_advice_test.ts",

@@ -479,6 +479,11 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
     } else this.#confirmRead(query);
   }
 
+  /** True if the leader lease proves that this node has applied every committed entry. */
+  get isCurrentByLease(): boolean {
+    return !this.#stopped && this.#holdsLease && this.readableIndex >= this.commitIndex;
+  }
+
   get #holdsLease(): boolean {
     return !this.#isClosed && this.#options.consensus.mayUseLease &&
       this.lease.isHeldIn(this.term);

@@ -36,6 +36,8 @@ export interface LeaderHost {
   propose(command: Uint8Array): Promise<Uint8Array>;
   /** Resolves after this node has applied every entry that was committed before the call. */
   readBarrier(): Promise<void>;
+  /** True if the leader lease proves that a `readBarrier` is unnecessary at this moment. */
+  isCurrentByLease(): boolean;
   /** Transfers leadership if that is possible, because the service cannot run on this node. */
   resign(): void;
   /** Stops the node if `error` is an `AssertionError`. Call it wherever an error is swallowed. */

@@ -346,6 +346,7 @@ export class LeaderRunner {
           const query = { query: READ_POINT, sink, correlationId: 0, arrivedAtMs: clock.nowMs() };
           driver.query(query, LINEARIZABLE);
         }),
+      isCurrentByLease: () => !isOver() && driver.isCurrentByLease,
       resign: () => {
         if (!isOver()) driver.transferLeadership(null).catch(() => {});
       },

@@ -17,12 +17,14 @@ import {
 import { cursorToPipeline, toCursorResponse } from "../../stores/sql/protocol/cursor.ts";
 import { IN_TRANSACTION } from "../../stores/sql/protocol/baton.ts";
 import { failureResponse, withoutBaton } from "../../stores/sql/protocol/failure_response.ts";
+import { isLeaseCall } from "../../stores/sql/protocol/lease_call.ts";
 import { decodeFailure, decodeImport, FAILURE_STATUS } from "../../stores/sql/protocol/sql_call.ts";
+import { withLeaseReads } from "./lease_reads.ts";
 import { type CallSender, deliverCall } from "./send_call.ts";
 import { withStaleReads } from "./stale_reads.ts";
 
 /** Some drivers append their path to the final slash of the URL. */
-const STALE_PREFIX = /^\/stale\/+/;
+const CONSISTENCY_PREFIX = /^\/(stale|lease)\/+/;
 
 /**
  * @param staleMaxAgeMs If set, the request is a stale read on any path.
@@ -33,9 +35,10 @@ export async function serveHrana(
   sender: CallSender,
   staleMaxAgeMs?: number,
 ): Promise<SqlResponse> {
-  const route = path.replace(STALE_PREFIX, "/");
-  const isStale = route !== path || staleMaxAgeMs !== undefined;
-  if (isStale) sender = withStaleReads(sender, staleMaxAgeMs ?? 0);
+  const route = path.replace(CONSISTENCY_PREFIX, "/");
+  const consistency = staleMaxAgeMs === undefined ? CONSISTENCY_PREFIX.exec(path)?.[1] : "stale";
+  if (consistency === "stale") sender = withStaleReads(sender, staleMaxAgeMs ?? 0);
+  else if (consistency === "lease") sender = withLeaseReads(sender);
   const isCursor = route === "/v3/cursor";
   if (method !== "POST" || !(isCursor || route === "/v2/pipeline" || route === "/v3/pipeline")) {
     const isRead = method === "GET" || method === "HEAD";
@@ -44,14 +47,12 @@ export async function serveHrana(
       fix: [
         "POST JSON to /v2/pipeline, /v3/pipeline or /v3/cursor",
         "WebSocket and protobuf are not supported, so give a libSQL client an http:// or " +
-        "https:// URL without a path, or with the path /stale/ for stale reads",
+        "https:// URL without a path, or with the path /lease/ or /stale/ for such reads",
       ],
     });
   }
   const call = isCursor ? cursorToPipeline(body) : body;
-  if (
-    call === null || decodeImport(call) !== null || isOperatorCall(call) || decodeStaleCall(call)
-  ) {
+  if (call === null || hasMarker(call)) {
     throw invalidRequest("The body is not a JSON object", "send a Hrana request as JSON");
   }
   let reply = await deliverCall(sender, call, signal);
@@ -73,6 +74,12 @@ export async function serveHrana(
   } else if (signal?.aborted) await rollBackAbandonedStream(reply, sender);
   if (!isCursor) return sqlResponse(200, reply);
   return { status: 200, contentType: "application/x-ndjson", body: toCursorResponse(reply) };
+}
+
+/** True if the leader would take the body for one of the calls that are not plain JSON. */
+function hasMarker(body: Uint8Array): boolean {
+  return decodeImport(body) !== null || isOperatorCall(body) || decodeStaleCall(body) !== null ||
+    isLeaseCall(body);
 }
 
 /** Otherwise each queued transaction of a client that has died would block writes for a timeout. */

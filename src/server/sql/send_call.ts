@@ -14,6 +14,7 @@ import {
 import type { RaftClient } from "../../client/raft_client.ts";
 import type { Raft } from "../library/raft.ts";
 import { parseFollowerRead } from "../../stores/sql/protocol/follower_pipeline.ts";
+import { withoutLeaseMarker } from "../../stores/sql/protocol/lease_call.ts";
 import { hasBoundBaton, mayCommit } from "../../stores/sql/protocol/pipeline.ts";
 import {
   decodeFailure,
@@ -69,7 +70,8 @@ export function createCallSender(
   options: Pick<RequestOptions, "timeoutMs">,
 ): CallSender {
   const client = sendCall in target ? target : target.client;
-  const isRead = (request: Uint8Array): boolean => parseFollowerRead(request, false) !== null;
+  const isRead = (request: Uint8Array): boolean =>
+    parseFollowerRead(withoutLeaseMarker(request), false) !== null;
   return {
     origin: client[callOrigin],
     call: (request, signal) => client[sendCall](request, { ...options, signal }, { isRead }),

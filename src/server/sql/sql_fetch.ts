@@ -11,6 +11,7 @@ import { errorToProblem } from "../gateways/api/problems.ts";
 import { sqlErrorResponse } from "../gateways/api/sql_requests.ts";
 import type { Raft } from "../library/raft.ts";
 import { serveHrana } from "./hrana_routes.ts";
+import { withLeaseReads } from "./lease_reads.ts";
 import { createCallSender } from "./send_call.ts";
 
 /**
@@ -32,17 +33,24 @@ export function sqlFetch(
  * commit has begun.
  *
  * @param target A node in this process, or a client of the cluster.
- * @param options With `consistency: "stale"`, reads need no quorum and may miss recent commits, and
- * writes fail. `maxAgeMs` then limits the age of the data; the default, 0, allows any age.
+ * @param options With `consistency: "lease"`, a leader with `leaseReads` answers queries without
+ * contacting a quorum. With `consistency: "stale"`, reads need no quorum and may miss recent commits,
+ * and writes fail. `maxAgeMs` then limits the age of the data; the default, 0, allows any age.
  * @returns The function for the client's `fetch` option.
  */
 export function sqlFetch(
   target: Raft | RaftClient,
-  options?: { readonly consistency?: "linearizable" | "stale"; readonly maxAgeMs?: number },
+  options?: {
+    readonly consistency?: "linearizable" | "lease" | "stale";
+    readonly maxAgeMs?: number;
+  },
 ): (input: Request | URL | string, init?: RequestInit) => Promise<Response>;
 export function sqlFetch(
   target: Raft | RaftClient,
-  options: { readonly consistency?: "linearizable" | "stale"; readonly maxAgeMs?: number } = {},
+  options: {
+    readonly consistency?: "linearizable" | "lease" | "stale";
+    readonly maxAgeMs?: number;
+  } = {},
 ): (input: Request | URL | string, init?: RequestInit) => Promise<Response> {
   // `map` and `Array.from` pass the position of the element as the second argument.
   if (typeof options === "number") options = {};
@@ -64,10 +72,11 @@ export function sqlFetch(
     const signal = request.signal ?? undefined;
     const bytes = new Uint8Array(await request.arrayBuffer());
     signal?.throwIfAborted();
+    const sender = createCallSender(target, {});
     // An aborted request continues in the background, to roll back a transaction that it began.
     const served = serveHrana(
       { method, path: new URL(url).pathname, body: bytes, signal },
-      createCallSender(target, {}),
+      consistency === "lease" ? withLeaseReads(sender) : sender,
       consistency === "stale" ? maxAgeMs : undefined,
     ).catch((error) => sqlErrorResponse(errorToProblem(error)));
     const { status, contentType, body } = await unlessAborted(served, signal);

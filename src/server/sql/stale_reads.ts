@@ -32,15 +32,19 @@ export function withStaleReads(sender: CallSender, maxAgeMs: number): CallSender
     isReadOnly: true,
     async call(request, signal): Promise<Uint8Array> {
       const reply = await sender.call(encodeStaleCall(request, maxAgeMs), signal);
-      const isRejected = decodeFailure(reply)?.message.startsWith(UNSUPPORTED);
       // A current leader returns the same error for a malformed request. The error therefore proves
       // an old leader only if the request is valid.
-      const isOldLeader = isRejected && readPipeline(request) !== null;
+      const isOldLeader = isUnparsedCall(reply) && readPipeline(request) !== null;
       if (!isOldLeader) return reply;
       // An ordinary request may write, so this function must refuse writes itself.
       return onlyReads(request) ? await sender.call(request, signal) : encodeFailure(ONLY_QUERIES);
     },
   };
+}
+
+/** True if the leader has rejected the call without running it, because it could not parse it. */
+export function isUnparsedCall(reply: Uint8Array): boolean {
+  return decodeFailure(reply)?.message.startsWith(UNSUPPORTED) === true;
 }
 
 /** True if no statement of the request can write, or begins or ends a transaction. */

@@ -188,6 +188,18 @@ describe("lease reads by a driver", () => {
     assert.equal(world.queryResults.get(query), "answered");
   });
 
+  it("is current by its lease only with all committed entries applied, until the lease ends", async () => {
+    const world = await startLeaderWithLease();
+    world.propose();
+    await world.clock.settle();
+    await acknowledge(world, 1, ELECTION_TIMEOUT_MS);
+    assert.equal(world.driver.isCurrentByLease, false, "entry 3 is not applied");
+    await world.synced();
+    assert.equal(world.driver.isCurrentByLease, true);
+    world.clock.atMs += ELECTION_TIMEOUT_MS;
+    assert.equal(world.driver.isCurrentByLease, false);
+  });
+
   it("uses no lease during a transfer (bug: stale lease read)", async () => {
     const world = await startLeaderWithLease();
     void world.driver.transferLeadership(2);

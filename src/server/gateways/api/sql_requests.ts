@@ -37,12 +37,20 @@ export type SqlRoutes = (
 export const SQL_ROUTES: unique symbol = Symbol.for("raft.sqlRoutes");
 
 /** Clients request these paths to find the protocol version. They send no token with them. */
-export const VERSION_PATHS: readonly string[] = ["/v2", "/v3", "/stale/v2", "/stale/v3"];
+export const VERSION_PATHS: readonly string[] = [
+  "/v2",
+  "/v3",
+  "/lease/v2",
+  "/lease/v3",
+  "/stale/v2",
+  "/stale/v3",
+];
 
 /** libSQL clients read an error only if the content type has no parameters. */
 const JSON_TYPE = "application/json";
 
-export const SQL_PATH: RegExp = /^(?:\/stale\/*)?\/v[23](?:-protobuf)?(?:\/pipeline|\/cursor)?$/;
+export const SQL_PATH: RegExp =
+  /^(?:\/(?:lease|stale)\/*)?\/v[23](?:-protobuf)?(?:\/pipeline|\/cursor)?$/;
 
 const CODES: Readonly<Record<number, string>> = {
   401: "DENIED",

@@ -35,6 +35,7 @@ import { CALLER_GONE, errorMessage } from "../leader/service_advice.ts";
 import type { PipelineCall, ServiceParts } from "../leader/service_parts.ts";
 import type { PageFiles } from "../pages/page_files.ts";
 import { parseFollowerRead } from "../protocol/follower_pipeline.ts";
+import { withoutLeaseMarker } from "../protocol/lease_call.ts";
 import { encodeFailure, type SqlFailure } from "../protocol/sql_call.ts";
 import { CALLS_PENDING_BYTES_MAX, CALLS_PENDING_MAX } from "../protocol/sql_limits.ts";
 import { FollowerDatabase, NOT_STARTED } from "./follower_database.ts";
@@ -137,7 +138,9 @@ export class FollowerReads implements FollowerService {
   }
 
   /** Declines the call by returning null, or later by resolving with null. */
-  read(body: Uint8Array, options: LocalRead): Promise<Uint8Array | null> | null {
+  read(request: Uint8Array, options: LocalRead): Promise<Uint8Array | null> | null {
+    // A follower holds no lease, so a lease read uses ReadIndex like any other.
+    const body = withoutLeaseMarker(request);
     const { host } = this.#parts;
     const { caller, freshness } = options;
     const arrivedMs = host.clock.nowMs();
@@ -154,6 +157,7 @@ export class FollowerReads implements FollowerService {
         body,
         pipeline: parsed.pipeline,
         baton: parsed.baton,
+        isLeaseRead: false,
         caller,
         arrivedMs,
         stream: null,

@@ -115,10 +115,8 @@ export class Scheduler {
     const stream = this.#findStream(call);
     if ("code" in stream) return call.reply(stream);
     const { committer } = this.#owner;
-    // A stale read needs no new round. It still waits for the commits that it has seen.
-    // A live query must see every applied change, and a round restarts SQLite if it lacks one.
-    const skipsRound = call.caller.staleRead === "allowed" && committer.isUpToDate;
-    const round = skipsRound ? 0 : committer.nextRound;
+    // A read that skips the round still waits for the commits that it has seen.
+    const round = this.#maySkipRound(call) ? 0 : committer.nextRound;
     const job = { call, stream: call.stream = stream, round };
     if (call.caller.signal?.aborted) return this.#reject(job, CALLER_GONE);
     const mayWrite = stream.worker === null ? probablyWrites(call) : stream === this.lock.holder;
@@ -285,6 +283,18 @@ export class Scheduler {
         for (const job of queue.toArray()) if (queue.delete(job)) job.call.restart();
       }
     }
+  }
+
+  /**
+   * A stale read needs no proof of leadership. For a lease read, the lease proves that the applied
+   * state is the latest one now, after the call has arrived. It may therefore end during the run.
+   */
+  #maySkipRound({ caller, isLeaseRead }: PipelineCall): boolean {
+    const isStateRecentEnough = caller.staleRead === "allowed" ||
+      (isLeaseRead && this.#parts.host.isCurrentByLease());
+    // Lease reads and live queries must see every applied change. SQLite lacks a proposal that was
+    // reported as lost but has committed, and a round then restarts SQLite.
+    return isStateRecentEnough && this.#owner.committer.isUpToDate;
   }
 
   /**

@@ -30,6 +30,8 @@ export interface PipelineCall {
   readonly baton: Baton;
   /** The id from the call's stamp. If set, no commit of the call is replicated without a receipt. */
   readonly receiptId?: string | undefined;
+  /** True for a plain read whose caller accepts the leader's lease instead of a round. */
+  readonly isLeaseRead: boolean;
   caller: ServiceCaller;
   readonly arrivedMs: number;
   stream: Stream | null;

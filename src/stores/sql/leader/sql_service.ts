@@ -13,6 +13,8 @@ import { isOperatorCall, serveOperator } from "../../../core/wire/messages/opera
 import { PartEncoder } from "../pages/page_change.ts";
 import type { PageFiles } from "../pages/page_files.ts";
 import { decodeBaton, IN_TRANSACTION, isBound } from "../protocol/baton.ts";
+import { parseFollowerRead } from "../protocol/follower_pipeline.ts";
+import { isLeaseCall, withoutLeaseMarker } from "../protocol/lease_call.ts";
 import { parsePipeline, pipelineMayCommit, readPipeline } from "../protocol/pipeline.ts";
 import { decodeImport, encodeFailure, type ImportChunk } from "../protocol/sql_call.ts";
 import {
@@ -83,17 +85,18 @@ export class SqlService implements LeaderService {
     this.#serviceLoop = this.#runServiceLoop();
   }
 
-  call(body: Uint8Array, caller: ServiceCaller): Promise<Uint8Array> {
+  call(request: Uint8Array, caller: ServiceCaller): Promise<Uint8Array> {
     return new Promise((resolve, reject) => {
       if (this.#isClosed) return reject(leadershipLostError());
+      const body = withoutLeaseMarker(request);
       const stamp = readStamp(body);
       const requestBytes = body.length - (stamp === null ? 0 : STAMP_BYTES);
       if (requestBytes > SQL_REQUEST_BYTES_MAX) return resolve(encodeFailure(REQUEST_TOO_LARGE));
-      const chunk = decodeImport(body);
+      const chunk = decodeImport(request);
       if (chunk !== null) return resolve(this.#importChunk(chunk, caller));
-      if (isOperatorCall(body)) return resolve(serveOperator(this.#actions, body, caller));
+      if (isOperatorCall(request)) return resolve(serveOperator(this.#actions, request, caller));
       const pipeline = readPipeline(body);
-      if (pipeline === null) return resolve(this.#answerQuestion(body, caller));
+      if (pipeline === null) return resolve(this.#answerQuestion(request, caller));
       let receiptId: string | undefined;
       if (stamp !== null && this.#parts.machine.areReceiptsOn && caller.may !== "read") {
         if (this.#tickets.accepts(stamp)) receiptId = stamp.id;
@@ -111,6 +114,8 @@ export class SqlService implements LeaderService {
         pipeline,
         baton,
         receiptId,
+        // Only a plain read may skip its round, whatever the sender has marked.
+        isLeaseRead: isLeaseCall(request) && parseFollowerRead(body, false) !== null,
         caller,
         arrivedMs: this.#parts.host.clock.nowMs(),
         stream: null,

@@ -17,6 +17,7 @@ import { DatabaseImport } from "../../../../src/stores/sql/leader/database_impor
 import { emptyDatabase } from "../../../../src/stores/sql/pages/database_header.ts";
 import { isEndedOnPurpose } from "../../../../src/stores/sql/protocol/ended_transaction.ts";
 import { failureResponse } from "../../../../src/stores/sql/protocol/failure_response.ts";
+import { encodeLeaseCall } from "../../../../src/stores/sql/protocol/lease_call.ts";
 import { mayCommit } from "../../../../src/stores/sql/protocol/pipeline.ts";
 import { encodeImport, type SqlFailure } from "../../../../src/stores/sql/protocol/sql_call.ts";
 import {
@@ -66,6 +67,7 @@ async function started(limits: Partial<SqlLimits> = {}) {
     counters: { statements: 0, errors: {}, durations: new DurationHistogram() },
     propose: (command: Uint8Array) => sleep(clock, 3).then(() => machine.apply(command, ENTRY)),
     readBarrier: () => sleep(clock, 1),
+    isCurrentByLease: () => true,
     resign: () => void (node.resignations += 1),
     logged: [] as Record<string, unknown>[],
     warn: (_: string, event: string, fields = {}) => void node.logged.push({ event, ...fields }),
@@ -175,6 +177,60 @@ describe("the SQL service, after it has ended a transaction", () => {
     node.readBarrier = () => Promise.reject(new NoQuorumError("Partitioned"));
     const failure = await run("COMMIT", open);
     assert.deepEqual([failure.code, hasEndReason(failure)], ["STREAM_EXPIRED", false]);
+  });
+});
+
+describe("the SQL service, for a call with the lease marker", () => {
+  async function startedWithLease() {
+    const world = await started();
+    const { host, node, service } = world;
+    let roundCount = 0;
+    node.readBarrier = () => sleep(node.clock, 1).then(() => void (roundCount += 1));
+    const sendMarked = (text: string, after: Reply = {}) =>
+      service.call(encodeLeaseCall(pipelineOf(text.split("; "), after.baton)), WRITER).then(
+        replyOf,
+      );
+    /** Returns the number of ReadIndex rounds that the call has needed. */
+    const roundsOf = async (...args: Parameters<typeof sendMarked>) => {
+      roundCount = 0;
+      assert.match(codesOf(await host.run(sendMarked(...args))), /^ok(,ok)*$/);
+      return roundCount;
+    };
+    return { ...world, sendMarked, roundsOf };
+  }
+
+  it("skips the round of a plain read only while it holds the lease", async () => {
+    const { node, roundsOf } = await startedWithLease();
+    assert.equal(await roundsOf("SELECT; close"), 0);
+    node.isCurrentByLease = () => false;
+    assert.equal(await roundsOf("SELECT; close"), 1);
+  });
+
+  it("ignores the marker of a transaction or a write", async () => {
+    const { run, roundsOf, list } = await startedWithLease();
+    assert.equal(await roundsOf("SELECT; close", await run(READ_ONLY)), 1);
+    assert.equal(await roundsOf("BEGIN; SELECT; COMMIT; close"), 1);
+    await roundsOf("INSERT 1; close");
+    assert.deepEqual(await list(), [1]);
+  });
+
+  it("does not run an operator's call behind the marker", async () => {
+    const { host, service } = await started();
+    const call = encodeLeaseCall(encodeOperatorCall({ action: "list_sql" }));
+    const reply = await host.run(service.call(call, { name: "", may: "operate" }));
+    assert.equal(replyOf(reply).code, "BAD_REQUEST");
+  });
+
+  it("does not show a commit before the cluster has committed it", async () => {
+    const { host, node, send, sendMarked } = await startedWithLease();
+    node.propose = () =>
+      sleep(node.clock, 500).then(() =>
+        Promise.reject(new RefusedError("The log is full", [], { lacks: "room" }))
+      );
+    const write = send("INSERT 1; close");
+    await host.advance(100);
+    assert.deepEqual((await host.run(sendMarked("SELECT; close"))).results![0]!.list, []);
+    assert.equal(codesOf(await host.run(write)), "SQLITE_FULL");
   });
 });
 

@@ -16,7 +16,6 @@ import {
 import type { Departures } from "./departures.ts";
 import { pipelineOf, type Reply, replyOf } from "./stand_in.ts";
 
-const PATH = "/v2/pipeline";
 const CONNECT_TIMEOUT_MS = 1_000;
 /** A node that has lost power never closes its connections. */
 const RESPONSE_TIMEOUT_MS = 8_000;
@@ -62,7 +61,7 @@ export class Transports {
       controller.abort();
     });
     const { body } = await serveHrana(
-      { method: "POST", path: PATH, body: encode(request), signal },
+      { method: "POST", path: pathOf(request), body: encode(request), signal },
       createCallSender(worker.client, {}),
     );
     cancel();
@@ -89,7 +88,7 @@ export class Transports {
       const body = toByteString(encode(request));
       stream.start({ data: (chunk) => void (text += toByteString(chunk)), closed });
       stream.write(fromByteString(
-        `POST ${PATH} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n` +
+        `POST ${pathOf(request)} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n` +
           `Content-Type: application/json\r\nContent-Length: ${body.length}\r\n\r\n${body}`,
       ));
     });
@@ -122,6 +121,11 @@ export class Transports {
     cluster.crash(node, kind);
     cluster.startAfter(node, prng.range(0, 100));
   }
+}
+
+/** Every other request allows a lease read, also if it writes or the cluster has no leases. */
+function pathOf({ id }: Request): string {
+  return id % 2 === 0 ? "/lease/v2/pipeline" : "/v2/pipeline";
 }
 
 /** The server ignores the field `id`. */

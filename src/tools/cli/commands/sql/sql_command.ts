@@ -42,6 +42,8 @@ export const sql = declareCommand({
     "spreadsheet would run as a formula gets a leading apostrophe, unless you add --exact.\n\n" +
     "If the result of a query outside a transaction is too large for one response, the query " +
     "runs on a temporary export in TMPDIR. This needs the same rights as raft sql export.\n\n" +
+    "With --consistency lease, a leader that runs with --lease-reads answers queries without " +
+    "contacting a quorum.\n\n" +
     "With --consistency stale, reads need no quorum and may miss recent commits. The first " +
     "write or transaction goes to the leader, and so do all statements after it.\n\n" +
     "--watch prints the result of one SELECT, and then each different result, until Ctrl-C or " +

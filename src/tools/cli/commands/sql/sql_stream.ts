@@ -8,6 +8,7 @@ import { decodeBaton, type Session } from "../../../../stores/sql/protocol/baton
 import { mayCommit } from "../../../../stores/sql/protocol/pipeline.ts";
 import { decodeFailure } from "../../../../stores/sql/protocol/sql_call.ts";
 import { withDropCheck } from "../../../../stores/sql/sqlite/drop_table.ts";
+import { withLeaseReads } from "../../../../server/sql/lease_reads.ts";
 import { createCallSender, deliverCall } from "../../../../server/sql/send_call.ts";
 import { onlyReads, withStaleReads } from "../../../../server/sql/stale_reads.ts";
 import { toBytes } from "../../bytes_text.ts";
@@ -52,8 +53,10 @@ export async function connectSql(
   await (isStale ? cluster.status(limits) : cluster.leader(limits));
   context.stopWaitingNotice();
   const { clock } = await context.runtime();
-  const toLeader = createCallSender(cluster, { timeoutMs: context.globals.timeoutMs });
-  const toAnyNode = withStaleReads(toLeader, context.globals.consistency.maxAgeMs);
+  const { level, maxAgeMs } = context.globals.consistency;
+  const direct = createCallSender(cluster, { timeoutMs: context.globals.timeoutMs });
+  const toLeader = level === "lease" ? withLeaseReads(direct) : direct;
+  const toAnyNode = withStaleReads(direct, maxAgeMs);
   const send: SendCall = async (call, { timeoutMs, signal, cannotCommit = false } = {}) => {
     const sender = isStale && onlyReads(call) ? toAnyNode : toLeader;
     const stop = new AbortController();
