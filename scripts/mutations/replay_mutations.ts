@@ -9,15 +9,15 @@ export const replayMutations: readonly Mutation[] = [
   {
     name: "replay_unchecked",
     fault: "A restarted node does not compare its state with its recorded write hash.",
-    file: "src/core/driver/persistent/replay_check.ts",
-    find: "else if (index > startIndex) this.dueIndex = index;",
+    file: "src/core/driver/checks/replay_check.ts",
+    find: "else if (index > startIndex) this.#dueIndex = index;",
     replace: "",
     simulator: "replay",
   },
   {
     name: "write_hash_only_at_stop",
     fault: "A node records its write hash only at a clean stop.",
-    file: "src/core/driver/persistent/replay_check.ts",
+    file: "src/core/driver/checks/replay_check.ts",
     find: "      else this.#recordState();\n",
     replace: "",
     simulator: "replay",
@@ -25,7 +25,7 @@ export const replayMutations: readonly Mutation[] = [
   {
     name: "write_hash_not_at_stop",
     fault: "A node does not record its write hash at a clean stop.",
-    file: "src/core/driver/persistent/replay_check.ts",
+    file: "src/core/driver/checks/replay_check.ts",
     find: "if (failure === null) this.#recordState();",
     replace: "",
     seedFactor: 5,

@@ -33,12 +33,10 @@ import type { QueryFreshness } from "../wire/messages/client_messages.ts";
 import type { NodeActivity } from "../wire/messages/node_activity.ts";
 import { ActivityRecorder } from "./activity.ts";
 import { ApplyLag } from "./apply/apply_lag.ts";
-import { type ApplyListener, ApplyLoop } from "./apply/apply_loop.ts";
-import { LeaderRecords, otherServerOf } from "./apply/leader_records.ts";
+import { type ApplyListener, ApplyLoop, type StateCheck } from "./apply/apply_loop.ts";
 import { snapshotPosition } from "./apply/restore_state.ts";
-import { StateComparison } from "./apply/state_comparison.ts";
 import { rebuildingError, StateKeeper } from "./state_keeper.ts";
-import { StuckNodes } from "./apply/stuck_nodes.ts";
+import { type CheckOptions, ReplicaChecks } from "./checks/replica_checks.ts";
 import { ClusterClock } from "./cluster_clock.ts";
 import type { DriverOptions } from "./driver_options.ts";
 import { EntrySender } from "./entry_sender.ts";
@@ -92,10 +90,8 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
   readonly applyLoop: ApplyLoop;
   readonly applyLag: ApplyLag | null;
   readonly reads: Reads;
-  readonly stateComparison: StateComparison;
-  readonly stuckNodes: StuckNodes;
-  /** Null unless the state machine is typed. */
-  readonly leaderRecords: LeaderRecords | null;
+  readonly checks: ReplicaChecks;
+  readonly stateCheck: StateCheck | undefined;
   readonly lease: LeaderLease;
   readonly leaderContact: LeaderContact;
   readonly leaderRequests: LeaderRequests;
@@ -132,7 +128,7 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
   #resolveDrained: (() => void) | null = null;
 
   /** The loop stays idle until {@linkcode DriverLoop.start} is called. */
-  constructor(options: DriverOptions) {
+  constructor(options: DriverOptions & CheckOptions) {
     this.#options = options;
     this.#membershipVersion = options.consensus.membershipVersion;
     this.#turnSchedule = new TurnSchedule(options.clock, () => this.#runTurn());
@@ -162,9 +158,8 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
     const formatError = () => formatTooOldError(options.consensus);
     const setApplyPaused = (isHeld: boolean): void => this.applyLoop.setPaused(isHeld);
     this.reads = new Reads(options, this, { formatTooOldError: formatError, setApplyPaused });
-    this.stateComparison = new StateComparison(options, this, this.reads);
-    this.stuckNodes = new StuckNodes(options, this);
-    this.leaderRecords = options.replayCheck ? new LeaderRecords(options, this) : null;
+    this.checks = new ReplicaChecks(options, this);
+    this.stateCheck = this.checks.stateCheck;
     this.lease = new LeaderLease(clock);
     this.leaderContact = new LeaderContact(options, this);
     this.leaderRequests = new LeaderRequests(this, this.leaderContact);
@@ -210,11 +205,7 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
   }
 
   get compactableIndex(): Index {
-    const { consensus, leaderRecords, stuckNodes } = this;
-    const other = leaderRecords && otherServerOf(consensus);
-    if (other === null) return consensus.compactableIndex;
-    // An unreachable server may have the only correct typed state, which a snapshot would replace.
-    return Math.min(consensus.compactableIndex, stuckNodes.knownAppliedIndex(other));
+    return Math.min(this.consensus.compactableIndex, this.checks.compactableIndex);
   }
 
   get appliedIndex(): Index {
@@ -244,8 +235,7 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
 
   start(): void {
     this.#stateKeeper?.start();
-    this.#startReplayCheck();
-    this.stateComparison.start();
+    this.checks.start();
     this.clusterClock.start();
     this.#options.log.watchShortage?.(() => this.#onDiskSpaceChanged());
     if (this.witness !== null) {
@@ -254,18 +244,6 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
     } else if (this.appliedIndex > 0) this.snapshotTaker.withholdLogStart();
     if (this.logWriter.isFull) this.#onDiskSpaceChanged();
     this.wake();
-  }
-
-  #startReplayCheck(): void {
-    const { replayCheck } = this.#options;
-    if (replayCheck === undefined) return;
-    const { applyLoop, snapshotTaker, stateComparison } = this;
-    replayCheck.source = () =>
-      applyLoop.isReadable && !stateComparison.forbidsRecord ? applyLoop.position : null;
-    this.leaderRecords!.update();
-    if (replayCheck.dueIndex === 0) return;
-    // A snapshot of a wrong replay would replace the log entries, and make that state permanent.
-    snapshotTaker.postponeUntil(new Promise((resolve) => replayCheck.onFinished = resolve));
   }
 
   #runTurn(): void {
@@ -556,11 +534,9 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
     this.applyLoop.stop();
     this.#stopController.abort();
     this.#stateKeeper?.stop(failure);
-    this.#options.replayCheck?.stop(failure);
+    this.checks.stop(failure);
     this.snapshotTaker.stop();
-    this.stateComparison.close();
     this.clusterClock.close();
-    this.stuckNodes.close();
     this.snapshotSender.stop();
     this.snapshotIntake.stop();
     this.snapshotFaults.close();
@@ -583,7 +559,7 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
   }
 
   onHashDue(index: Index): void {
-    this.stateComparison.hashAndCompare(index);
+    this.checks.onHashDue(index);
   }
 
   onTickApplied(logTimeMs: LogTimeMs): void {
@@ -592,18 +568,16 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
 
   applied(position: AppliedPosition): void {
     if (this.applyLoop.hasAppliedToMachine) this.snapshotTaker.withholdLogStart();
-    this.leaderRecords?.update();
-    if (this.stuckNodes.isStuck) return;
-    const { cache, tickTimer, reads, watches, snapshotTaker, stateComparison } = this;
+    this.checks.onStateChanged();
+    if (this.checks.isStuck) return;
+    const { cache, tickTimer, reads, watches, snapshotTaker, checks } = this;
     cache.evictUpTo(Math.min(position.index, this.consensus.compactableIndex));
     tickTimer.reschedule();
     if (reads.hasQueries) reads.applied();
     if (watches.hasReaders) watches.applied();
-    const { replayCheck } = this.#options;
-    snapshotTaker.applied(position, stateComparison.divergedSince > 0 && replayCheck?.isEnabled);
+    snapshotTaker.applied(position, checks.isRepairableByReplay);
     this.#stateKeeper?.applied();
-    replayCheck?.applied();
-    if (stateComparison.needsIdleTimer) stateComparison.applied(position.index);
+    checks.onApplied(position.index);
     this.applyLag?.applied();
     this.#options.node.applied();
     this.#checkDrained();
@@ -616,17 +590,17 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
   onRestored(position: AppliedPosition): void {
     if (this.#stateKeeper?.repairIfDamaged()) return;
     this.#stateKeeper?.onRestored(position);
-    const { tickTimer, reads, snapshotTaker, stateComparison } = this;
+    const { tickTimer, reads, snapshotTaker } = this;
     tickTimer.reschedule();
     reads.applied();
     this.watches.applied();
     snapshotTaker.onRestored(position);
-    stateComparison.onRestored();
+    this.checks.onRestored();
     this.applyLag?.applied();
     this.#options.node.applied();
     this.#checkDrained();
     this.push({ type: "snapshotRestored", index: this.#installedSnapshotIndex });
-    this.leaderRecords?.update();
+    this.checks.onStateChanged();
   }
 
   /**
@@ -639,26 +613,12 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
     this.snapshotTaker.withholdLogStart();
     this.tickTimer.close();
     this.proposals.failLogged(this.appliedIndex, `The command is in the log: ${error.message}`);
-    this.stuckNodes.markSelfStuck(error);
-  }
-
-  /** Reverses `onApplyFailed` after a replay check has failed because of a wrong record. */
-  resumeAfterReplay(): void {
-    if (this.#stopped) return;
-    const replayCheck = this.#options.replayCheck!;
-    void replayCheck.erase();
-    replayCheck.skip();
-    this.admission.stuckError = null;
-    this.reads.refuseQueries(null);
-    this.snapshotTaker.acceptRequests();
-    this.tickTimer.reopen();
-    this.stuckNodes.clearSelfStuck();
-    this.applyLoop.resume();
+    this.checks.onApplyFailed(error);
   }
 
   onPaused(): void {
-    const { logger, node, observer, replayCheck } = this.#options;
-    if (!this.stateComparison.forbidsRecord) replayCheck?.beforeRebuild(this.applyLoop.position);
+    const { logger, node, observer } = this.#options;
+    this.checks.beforeRebuild();
     const fields = { event: "state_rebuilding", index: this.appliedIndex + 1 };
     logger.warn("A pause of the process interrupted a command: rebuilding the state", fields);
     this.applyLoop.rebuild(async () => {
@@ -669,7 +629,7 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
         this.applyLoop,
         this.#stopController.signal,
       );
-      if (reached.index === replayCheck?.dueIndex) replayCheck.verify(reached);
+      this.checks.afterRebuild(reached);
       observer?.rebuilt?.(reached.index);
       return reached;
     });
@@ -684,6 +644,14 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
     this.snapshotTaker.refuseRequests(error);
     this.proposals.failWaiting(() => error);
     this.#checkDrained();
+  }
+
+  /** Call this if the node is no longer stuck. */
+  acceptRequests(): void {
+    this.admission.stuckError = null;
+    this.reads.refuseQueries(null);
+    this.snapshotTaker.acceptRequests();
+    this.tickTimer.reopen();
   }
 
   readonly #shutdownError = (): RaftError => {
@@ -721,7 +689,7 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
     const version = this.#options.consensus.membershipVersion;
     if (version === this.#membershipVersion || this.#stopped) return;
     this.#membershipVersion = version;
-    this.stateComparison.membersChanged();
+    this.checks.onMembersChanged();
     this.clusterClock.membersChanged();
     this.#options.node.membersChanged();
   }
@@ -752,13 +720,12 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
     );
     logWriter.resetToSnapshot(meta);
     if (this.witness !== null) return;
-    this.#options.replayCheck?.ledRanges.splice(0);
-    if (this.stuckNodes.isStuck) {
+    this.checks.onSnapshotInstalled();
+    if (this.checks.isStuck) {
       // Do not touch a stuck state machine. The node restores the snapshot at its next start.
       return this.push({ type: "snapshotRestored", index: meta.lastIncludedIndex });
     }
     this.#installedSnapshotIndex = meta.lastIncludedIndex;
-    this.#options.replayCheck?.skip();
     applyLoop.restore({
       position: snapshotPosition(meta),
       run: () => this.#restoreFromSnapshot(received),

@@ -13,7 +13,6 @@ import type { Log, RecordBatch } from "../storage/log/log.ts";
 import type { SnapshotStore } from "../storage/snapshots/snapshot_store.ts";
 import type { Transport } from "../transport/transport.ts";
 import type { ClusterId, Format, Index, LogTimeMs } from "../../base/types.ts";
-import type { ReplayCheck } from "./persistent/replay_check.ts";
 import type { PersistentState } from "./persistent/persistent_state.ts";
 import type { AppliedPosition } from "./inbox.ts";
 import type { RaftObserver } from "./observer.ts";
@@ -109,8 +108,6 @@ export interface DriverOptions extends NodeSettings {
   readonly gate: CommandGate;
   /** Undefined unless the state machine keeps its files across restarts. */
   readonly persistent?: PersistentState | undefined;
-  /** Undefined unless the state machine is typed. */
-  readonly replayCheck?: ReplayCheck | undefined;
   readonly transport: Transport;
   readonly log: Log;
   readonly hardState: HardStateStore;

@@ -374,7 +374,7 @@ export class RaftNode implements ServedNode {
         },
         alarmRaised: () => {
           // The driver's constructor raises a stored alarm again.
-          if (this.#driver?.stateComparison.mayHaveDiverged) {
+          if (this.#driver?.checks.mayHaveDiverged) {
             this.#machine.persistent?.requireRebuild();
           }
           // A node that has diverged starts to refuse requests only after this callback.

@@ -53,7 +53,6 @@ import type { LastWrite } from "../../wire/messages/node_status.ts";
 import type { AppliedPosition, Inbox } from "../inbox.ts";
 import type { Proposal, Proposals } from "../requests/proposals.ts";
 import { recordOffset, type TailCache } from "../tail_cache.ts";
-import { ReplayError } from "../persistent/replay_check.ts";
 import type { HandlerLimit } from "../../state_machine/handler_limit.ts";
 import { TIME_LIMIT_ADVICE } from "../../state_machine/state_machine_advice.ts";
 
@@ -91,7 +90,19 @@ export const NOTHING_APPLIED: AppliedPosition = {
   applyMs: 0,
 };
 
+/** The entry was applied, but the resulting state is wrong. */
+export class StateCheckError extends StateMachineError {}
+
+/** Examines the state directly after one entry. */
+export interface StateCheck {
+  /** The index of that entry, or 0 if no check is pending. */
+  readonly dueIndex: Index;
+  /** @throws {StateCheckError} */
+  verify(position: AppliedPosition): void;
+}
+
 export interface ApplyListener extends Pick<Inbox, "fail"> {
+  readonly stateCheck?: StateCheck | undefined;
   /** Called after each entry at which all nodes hash their state. See `HashSchedule`. */
   onHashDue(index: Index): void;
   onTickApplied(logTimeMs: LogTimeMs): void;
@@ -110,7 +121,7 @@ export interface ApplyListener extends Pick<Inbox, "fail"> {
 type ApplyLoopOptions =
   & Pick<
     DriverOptions,
-    "clock" | "gate" | "observer" | "appliedPosition" | "persistent" | "replayCheck"
+    "clock" | "gate" | "observer" | "appliedPosition" | "persistent"
   >
   & { readonly log: Pick<Log, "lastIndex" | "read"> };
 
@@ -285,7 +296,7 @@ export class ApplyLoop {
     this.#listener.onApplyFailed(error);
   }
 
-  /** Continues after a failed replay check, which stops the loop between two entries. */
+  /** Continues after a failed `StateCheck`, which stops the loop between two entries. */
   resume(): void {
     this.#stopped = this.#isPartiallyApplied = false;
     this.#checkState(this.#appliedIndex);
@@ -472,7 +483,8 @@ export class ApplyLoop {
    * interruption can corrupt the state, but not this loop, a connection or a client's result.
    */
   #applyWithLimit(batch: RecordBatch, countMax: number, limit: HandlerLimit): boolean {
-    const { gate, observer, replayCheck } = this.#options;
+    const { gate, observer } = this.#options;
+    const { stateCheck } = this.#listener;
     const { bytes } = batch;
     const first = this.#appliedIndex + 1;
     const last = Math.min(batch.lastIndex, this.#appliableIndex, this.#appliedIndex + countMax);
@@ -497,7 +509,7 @@ export class ApplyLoop {
     // The batch ends at each entry after which the state is hashed.
     const hasNext = (): boolean =>
       context.index < last && recordKind(bytes, next) === EntryKind.command &&
-      context.index !== replayCheck?.dueIndex &&
+      context.index !== stateCheck?.dueIndex &&
       !this.#hashSchedule.isDue(context.index, context.logTimeMs);
     const { results, failure } = limit.runBatch(applyNext, hasNext);
     for (const outcome of results) {
@@ -522,10 +534,10 @@ export class ApplyLoop {
     }
   }
 
-  /** Compares the state after the entry at `index` with its first run or other nodes, if due. */
+  /** Verifies and hashes the state after the entry at `index`, if either is due. */
   #checkState(index: Index): void {
-    const { replayCheck } = this.#options;
-    if (index === replayCheck?.dueIndex) replayCheck.verify(this.position);
+    const { stateCheck } = this.#listener;
+    if (index === stateCheck?.dueIndex) stateCheck.verify(this.position);
     if (this.#hashSchedule.advanceIfDue(index, this.#appliedLogTimeMs)) {
       this.#listener.onHashDue(index);
     }
@@ -619,7 +631,7 @@ export class ApplyLoop {
     const entry = describeEntry(bytes, offset) + (client === undefined ? "" : `, from ${client}`);
     this.#stopped = true;
     this.#listener.onApplyFailed(
-      error instanceof ReplayError
+      error instanceof StateCheckError
         ? error
         : new StateMachineError(index, `${thrown} (${entry})${advice}`, { cause: error }),
     );

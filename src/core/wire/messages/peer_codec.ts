@@ -102,7 +102,7 @@ export interface LedRange {
   readonly lastHash: number;
 }
 
-/** See driver/apply/leader_records.ts. */
+/** See driver/checks/leader_records.ts. */
 export interface LeaderRecordMessage {
   readonly type: "leaderRecord";
   readonly term: Term;

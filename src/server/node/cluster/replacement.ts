@@ -285,7 +285,7 @@ function reasonNotToPromote(driver: DriverLoop, id: NodeId): string | null {
     return "it is drained (its vote was removed for maintenance)";
   }
   if (consensus.status().withoutRoom.includes(id)) return "its disk is full";
-  const alarms = [...driver.stateComparison.alarms, ...driver.stuckNodes.all];
+  const { alarms } = driver.checks;
   return alarms.some(({ nodeId }) => nodeId === id)
     ? "its state machine is stuck or has diverged"
     : null;

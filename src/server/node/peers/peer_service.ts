@@ -206,18 +206,9 @@ export class PeerService implements PortService, TransportHandler {
   /** This method and the following ones implement {@linkcode TransportHandler}. */
   message(from: NodeId, frame: PeerFrame): void {
     const driver = this.#deps.driver();
-    if (frame.type === "stateHash") {
-      driver?.leaderRecords?.sendTo(from, frame.index);
-      driver?.stuckNodes.onPeerApplied(from, frame.index);
-      driver?.leaderRecords?.compare();
-      return driver?.stateComparison.receive(from, frame);
+    if (frame.type === "stateHash" || frame.type === "stuck" || frame.type === "leaderRecord") {
+      return driver?.checks.receive(from, frame);
     }
-    if (frame.type === "stuck") {
-      driver?.leaderRecords?.sendTo(from, frame.index);
-      driver?.stuckNodes.receive(from, frame);
-      return driver?.stateComparison.receiveStuck(from, frame);
-    }
-    if (frame.type === "leaderRecord") return driver?.leaderRecords?.receive(from, frame);
     if (frame.type === "wallClock") return driver?.clusterClock.receive(from, frame);
     if (frame.type === "rulesNotice") return this.#deps.onRulesNotice(frame);
     const message = verifiedMessage(frame);
@@ -247,14 +238,13 @@ export class PeerService implements PortService, TransportHandler {
     // Messages sent before this connection were dropped. Make the core resend them now.
     driver?.push({ type: "connectionLost", peer });
     driver?.push({ type: "peerReached", peer, formatWord: reply });
-    driver?.leaderRecords?.connected(peer);
-    driver?.stateComparison.connected(peer);
+    driver?.checks.onPeerConnected(peer);
   }
 
   lost(peer: NodeId): void {
     this.#deps.logger.warn("Lost the connection to a peer", { event: "disconnected", peer });
     this.#deps.driver()?.push({ type: "connectionLost", peer });
-    this.#deps.driver()?.stateComparison.dropHashes(peer);
+    this.#deps.driver()?.checks.onPeerLost(peer);
     this.#deps.members.onPeerLost(peer);
     this.#deps.processes.onPeerLost(peer);
   }
@@ -344,7 +334,7 @@ export class PeerService implements PortService, TransportHandler {
     this.#deps.history.add(connection.hello.recoveries);
     this.#deps.codeWarnings.checkPeer(nodeId, connection.hello);
     this.#deps.port.forgetRejection(nodeId);
-    if (connection.hello.role === "peer") this.#deps.driver()?.stateComparison.dropHashes(nodeId);
+    if (connection.hello.role === "peer") this.#deps.driver()?.checks.onPeerLost(nodeId);
     this.#deps.transport.accept(connection, reply);
   }
 

@@ -142,7 +142,7 @@ export class AcceptanceWatch {
       consensus.nodeId,
       ...consensus.status().withoutRoom,
       ...consensus.applyBehind,
-      ...[...driver.stuckNodes.all, ...driver.stateComparison.alarms].map(({ nodeId }) => nodeId),
+      ...driver.checks.alarms.map(({ nodeId }) => nodeId),
     ];
     return votingServers(consensus.configuration).map(({ id }) => id).filter((id) =>
       !unfit.includes(id) && this.#acceptanceOf(id) === "open" && consensus.isUp(id) &&

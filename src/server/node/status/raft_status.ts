@@ -44,7 +44,7 @@ export function nodeStatus(deps: Deps): RaftStatus {
   const notes = deps.sources.flatMap(({ notes = [] }) => notes);
   const warnings = deps.codeWarnings.notes;
   const machine = machineStatus(deps, driver);
-  const stuck = driver.stuckNodes.all;
+  const stuck = driver.checks.stuckNodes;
   const { log, snapshots } = deps.storage;
   const { consensus, logWriter, snapshotFaults } = driver;
   const core = consensus.status();
@@ -62,7 +62,7 @@ export function nodeStatus(deps: Deps): RaftStatus {
     ...snapshotFaults.notes,
     ...applyLagNotes(driver),
     ...driver.versionTrial?.notes ?? [],
-    ...driver.leaderRecords?.notes ?? [],
+    ...driver.checks.notes,
     ...clockNotes(driver, deps.clock.wallMs()),
     ...deps.port.certificate?.notes ?? [],
   ];
@@ -84,7 +84,7 @@ export function nodeStatus(deps: Deps): RaftStatus {
     joint: core.configuration.votersOld.length > 0,
     promotions: core.configuration.promotions,
     transferTarget: core.transferTarget ?? 0,
-    alarms: [...driver.stateComparison.alarms, ...driver.stuckNodes.alarms],
+    alarms: driver.checks.alarms,
     format: core.configuration.format,
     formatWaits: core.formatWaits.map(describeUpgradeWait),
     ...(machine && { machine }),
@@ -155,8 +155,8 @@ function formingStatus(deps: Deps): RaftStatus {
 
 /** A stuck node gets an alarm instead of this note. */
 function applyLagNotes(driver: DriverLoop): readonly Note[] {
-  const { appliedIndex, applyLag, stuckNodes } = driver;
-  if (applyLag?.isBehind !== true || stuckNodes.isStuck) return [];
+  const { appliedIndex, applyLag, checks } = driver;
+  if (applyLag?.isBehind !== true || checks.isStuck) return [];
   const { targetIndex } = applyLag;
   if (appliedIndex >= targetIndex) return [];
   const message =
@@ -215,7 +215,7 @@ export function raftReadings(driver: DriverLoop): RaftReadings {
     proposals,
     snapshotTaker,
     snapshotFaults,
-    stateComparison,
+    checks,
     leaderContact,
   } = driver;
   const { stateAgeMs } = leaderContact;
@@ -226,8 +226,8 @@ export function raftReadings(driver: DriverLoop): RaftReadings {
     syncs: logWriter.syncDurations.read(),
     proposals: proposals.readings,
     snapshots: { ...snapshotTaker.readings, ...snapshotFaults.readings },
-    deviates: stateComparison.divergedSince > 0,
-    isStuck: driver.stuckNodes.isStuck,
+    deviates: checks.hasDiverged,
+    isStuck: checks.isStuck,
     isStalled: logWriter.isStalled,
     isFull: (logWriter.isFull && !logWriter.isDirectoryGone) ||
       driver.witness?.isDiskShort === true,

@@ -12,7 +12,7 @@ import { sleep } from "../../../../base/runtime/next_turn.ts";
 import { loadedFiles } from "../../../../base/runtime/shared/source_files.ts";
 import { ignoredAliasWarnings } from "../../../../base/runtime/shared/path_aliases.ts";
 import { UsageError } from "../../../../core/config/usage_error.ts";
-import { ReplayError } from "../../../../core/driver/persistent/replay_check.ts";
+import { ReplayError } from "../../../../core/driver/checks/replay_check.ts";
 import { createLogtapeLogger } from "../../../../core/observability/logtape_logger.ts";
 import { Raft } from "../../../../server/library/raft.ts";
 import type { CommandContext } from "../../command.ts";

@@ -13,7 +13,7 @@ import {
   POSSIBLE_ALIAS,
   tsconfigOf,
 } from "../../../../base/runtime/shared/path_aliases.ts";
-import { ReplayError } from "../../../../core/driver/persistent/replay_check.ts";
+import { ReplayError } from "../../../../core/driver/checks/replay_check.ts";
 import { inheritInitialState } from "../../../../core/state_machine/machine_reuse.ts";
 import type { StateMachine } from "../../../../core/state_machine/state_machine.ts";
 import type { Code } from "../../../../base/types.ts";

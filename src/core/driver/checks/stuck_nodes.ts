@@ -39,7 +39,7 @@ import type { StuckNode, WireAlarm } from "../../wire/messages/node_status.ts";
 import type { StuckMessage } from "../../wire/messages/peer_codec.ts";
 import type { DriverOptions } from "../driver_options.ts";
 import type { DriverView } from "../inbox.ts";
-import { ReplayError } from "../persistent/replay_check.ts";
+import { ReplayError } from "./replay_check.ts";
 
 const NOTICES_PER_TIMEOUT = 4;
 
@@ -51,7 +51,7 @@ type StuckNodesOptions = Pick<
   "clock" | "logger" | "observer" | "consensus" | "transport" | "electionTimeoutMs" | "node"
 >;
 
-interface StuckDriver extends Pick<DriverView, "appliedIndex" | "isLeader" | "term"> {
+export interface StuckDriver extends Pick<DriverView, "appliedIndex" | "isLeader" | "term"> {
   transferLeadership(target: NodeId): Promise<unknown>;
   /** Rejects all pending and future client requests with this error. */
   refuseRequests(error: RaftError): void;

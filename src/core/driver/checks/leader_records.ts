@@ -38,9 +38,9 @@ import type { Note } from "../../wire/messages/note_codes.ts";
 import type { LeaderRecordMessage, LedRange } from "../../wire/messages/peer_codec.ts";
 import type { DriverOptions } from "../driver_options.ts";
 import type { DriverView } from "../inbox.ts";
-import type { ReplayCheck } from "../persistent/replay_check.ts";
+import type { ReplayCheck } from "./replay_check.ts";
 import type { SnapshotSender } from "../snapshots/snapshot_sender.ts";
-import type { ApplyLoop } from "./apply_loop.ts";
+import type { ApplyLoop } from "../apply/apply_loop.ts";
 import type { StuckNodes } from "./stuck_nodes.ts";
 
 /** The replay check stores the ranges in the file `write_hash`, where a record has a size limit. */
@@ -49,8 +49,13 @@ const RANGES_MAX = 24;
 interface RecordsDriver extends Pick<DriverView, "isLeader" | "term"> {
   readonly applyLoop: ApplyLoop;
   readonly snapshotSender: Pick<SnapshotSender, "lastSentIndex">;
+}
+
+interface OtherChecks {
+  readonly replayCheck: ReplayCheck;
   readonly stuckNodes: Pick<StuckNodes, "knownAppliedIndex">;
-  resumeAfterReplay(): void;
+  /** Must end the failed replay check, and make the node apply entries again. */
+  readonly onReplayConfirmed: () => void;
 }
 
 /**
@@ -84,6 +89,8 @@ export class LeaderRecords {
   readonly #driver: RecordsDriver;
   /** Also holds this node's own ranges (`ledRanges`), and stores them across restarts. */
   readonly #replayCheck: ReplayCheck;
+  readonly #stuckNodes: OtherChecks["stuckNodes"];
+  readonly #onReplayConfirmed: () => void;
   /** The term of the last range that this process has recorded, or 0. */
   #ledTerm: Term = 0;
   /**
@@ -101,10 +108,12 @@ export class LeaderRecords {
    */
   #received = { from: 0, origin: 0, ranges: [] as LedRange[] };
 
-  constructor(options: DriverOptions, driver: RecordsDriver) {
+  constructor(options: DriverOptions, driver: RecordsDriver, checks: OtherChecks) {
     this.#options = options;
     this.#driver = driver;
-    this.#replayCheck = options.replayCheck!;
+    this.#replayCheck = checks.replayCheck;
+    this.#stuckNodes = checks.stuckNodes;
+    this.#onReplayConfirmed = checks.onReplayConfirmed;
   }
 
   /**
@@ -171,12 +180,12 @@ export class LeaderRecords {
       event: "replay_confirmed",
       index,
     });
-    this.#driver.resumeAfterReplay();
+    this.#onReplayConfirmed();
   }
 
   /** Extends the range of the current term to `lastIndex`, or starts that range. */
   #extendOwnRange(lastIndex: Index, term: Term): void {
-    const ranges = this.#replayCheck.ledRanges;
+    const ranges = [...this.#replayCheck.ledRanges];
     const lastHash = this.#hashAt(lastIndex);
     if (lastHash === undefined) return;
     const current = term === this.#ledTerm ? ranges.pop() : undefined;
@@ -184,6 +193,7 @@ export class LeaderRecords {
     const firstHash = current?.firstHash ?? lastHash;
     if (ranges.length >= RANGES_MAX) dropOneRange(ranges);
     ranges.push({ firstIndex, lastIndex, firstHash, lastHash });
+    this.#replayCheck.setLedRanges(ranges);
     this.#ledTerm = term;
   }
 
@@ -237,7 +247,7 @@ export class LeaderRecords {
 
   /** True if the peer may lack entries that this node has compacted: those up to `baseIndex`. */
   #mayNeedSnapshot(peer: NodeId, { lastIndex }: LedRange): boolean {
-    const peerIndex = Math.max(lastIndex, this.#driver.stuckNodes.knownAppliedIndex(peer));
+    const peerIndex = Math.max(lastIndex, this.#stuckNodes.knownAppliedIndex(peer));
     return peerIndex < this.#options.consensus.baseIndex;
   }
 

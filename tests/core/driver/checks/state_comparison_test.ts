@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { HashSchedule } from "../../../../src/core/driver/apply/apply_loop.ts";
-import { StateComparison } from "../../../../src/core/driver/apply/state_comparison.ts";
+import { StateComparison } from "../../../../src/core/driver/checks/state_comparison.ts";
 import { NoQuorumError } from "../../../../src/base/errors.ts";
 import { STATE_HASH_ENTRIES, STATE_HASH_INTERVAL_MS } from "../../../../src/base/limits.ts";
 import { silentLogger } from "../../../../src/core/observability/logger.ts";

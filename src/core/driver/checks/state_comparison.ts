@@ -61,6 +61,7 @@ import type { Reads } from "../requests/reads.ts";
 import { formatNodeIds } from "../../../base/counted.ts";
 import { CommandRanges } from "./command_ranges.ts";
 import { otherServerOf } from "./leader_records.ts";
+import type { ReplayCheck } from "./replay_check.ts";
 
 /** The version of the algorithm that hashes the deduplication tables (command_gate.ts). */
 const TABLES_VERSION = 1;
@@ -69,11 +70,12 @@ const TABLES_VERSION = 1;
 const UNDECIDED: NodeId = 0;
 
 type StateComparisonOptions =
-  & Pick<DriverOptions, "clock" | "logger" | "observer" | "deviatesSince" | "replayCheck">
+  & Pick<DriverOptions, "clock" | "logger" | "observer" | "deviatesSince">
   & {
     readonly transport: Pick<Transport, "send" | "peerReply" | "isConnected" | "flush">;
     readonly consensus: Pick<Consensus, "nodeId" | "configuration">;
     readonly gate: Pick<CommandGate, "format" | "stateHash" | "store">;
+    readonly replayCheck?: Pick<ReplayCheck, "dueIndex" | "applied" | "erase"> | undefined;
     readonly node: Pick<DriverNode, "diverged" | "alarmRaised">;
     /** This node's software version, for alarm messages. */
     readonly version?: string;

@@ -12,7 +12,6 @@
  *
  * @module
  */
-import { StateMachineError } from "../../../base/errors.ts";
 import { WRITE_HASH_RECORD_MS } from "../../../base/limits.ts";
 import type { Clock, TimerHandle } from "../../../base/runtime/runtime.ts";
 import { AGENDA_FORMAT, type Index, type NodeId } from "../../../base/types.ts";
@@ -25,8 +24,12 @@ import {
 import { WriteHashFile, type WriteHashRecord } from "../../storage/directory/write_hash_file.ts";
 import type { RaftStorage } from "../../storage/stores.ts";
 import type { LedRange } from "../../wire/messages/peer_codec.ts";
+import { type StateCheck, StateCheckError } from "../apply/apply_loop.ts";
 
 type Position = Pick<WriteHashRecord, "index" | "term" | "logTimeMs">;
+
+/** Returns the applied position, or null if the state must not be recorded now. */
+type PositionSource = () => Position | null;
 
 interface ReplayCheckOptions {
   readonly clock: Clock;
@@ -38,26 +41,21 @@ interface ReplayCheckOptions {
 }
 
 /** The replay up to the entry at `index` has another result than the first run. */
-export class ReplayError extends StateMachineError {
+export class ReplayError extends StateCheckError {
   recordedHash = 0;
 }
 
-export class ReplayCheck {
-  /** The index at which the apply loop must call `verify`, or 0 if no check is pending. */
-  dueIndex: Index = 0;
-  /** True while the apply loop is stopped at `dueIndex`, because `verify` has thrown. */
-  hasFailed = false;
-  /** Stored with each record (leader_records.ts). Emptied if the node abandons that history. */
-  ledRanges: LedRange[] = [];
-  /** Returns the applied position, or null if the state must not be recorded now. */
-  source: () => Position | null = () => null;
-  /** Called when a pending check ends, unless it has failed. */
-  onFinished: () => void = () => {};
+export class ReplayCheck implements StateCheck {
   readonly #options: ReplayCheckOptions;
   readonly #file: WriteHashFile;
   /** The record that the node found at startup. */
   #record: WriteHashRecord | null = null;
   #startIndex: Index = 0;
+  #dueIndex: Index = 0;
+  #hasFailed = false;
+  #ledRanges: readonly LedRange[] = [];
+  #source: PositionSource = () => null;
+  #onFinished: () => void = () => {};
   #timer: TimerHandle | null = null;
   #fileWork: Promise<void> = Promise.resolve();
   #isWriting = false;
@@ -66,6 +64,25 @@ export class ReplayCheck {
   constructor(options: ReplayCheckOptions) {
     this.#options = options;
     this.#file = new WriteHashFile(options.storage.directory);
+  }
+
+  /** The index at which the apply loop must call `verify`, or 0 if no check is pending. */
+  get dueIndex(): Index {
+    return this.#dueIndex;
+  }
+
+  /** True while the apply loop is stopped at `dueIndex`, because `verify` has thrown. */
+  get hasFailed(): boolean {
+    return this.#hasFailed;
+  }
+
+  /** Stored with each record (leader_records.ts). Emptied if the node abandons that history. */
+  get ledRanges(): readonly LedRange[] {
+    return this.#ledRanges;
+  }
+
+  setLedRanges(ranges: readonly LedRange[]): void {
+    this.#ledRanges = ranges;
   }
 
   get isEnabled(): boolean {
@@ -83,19 +100,29 @@ export class ReplayCheck {
     await this.#enqueue(async () => void (this.#record = await this.#file.read()));
     if (this.#record === null) return;
     const { index, led = [] } = this.#record;
-    this.ledRanges = [...led];
+    this.#ledRanges = led;
     // The node may have crashed before it erased the record, or a repair may have cut the log.
     if (directory.identity.deviatesSince > 0 || index > log.lastIndex) await this.erase();
-    else if (index > startIndex) this.dueIndex = index;
+    else if (index > startIndex) this.#dueIndex = index;
+  }
+
+  /** The node records nothing before this call. */
+  start(source: PositionSource): void {
+    this.#source = source;
+  }
+
+  /** Resolves when the pending check ends, unless it has failed. Supports only one caller. */
+  whenFinished(): Promise<void> {
+    return new Promise((resolve) => this.#onFinished = resolve);
   }
 
   /** Call this before a running node replays its log up to this position. */
   beforeRebuild({ index, term, logTimeMs }: Position): void {
     const hash = this.#options.gate.store.writeHistory?.hashAt(index);
-    if (hash === undefined || this.dueIndex > 0) return;
+    if (hash === undefined || this.#dueIndex > 0) return;
     const record = this.#record = { index, term, logTimeMs, hash, ...this.#ledField };
     this.#startIndex = this.#options.storage.snapshots.latest?.meta.lastIncludedIndex ?? 0;
-    this.dueIndex = index;
+    this.#dueIndex = index;
     void this.#enqueue(() => this.#file.write(record));
   }
 
@@ -110,13 +137,13 @@ export class ReplayCheck {
     const { leaderId } = record;
     const isSameEntry = leaderId !== undefined ||
       (term === record.term && logTimeMs === record.logTimeMs);
-    if (!isSameEntry) this.ledRanges = [];
+    if (!isSameEntry) this.#ledRanges = [];
     if (isSameEntry && gate.stateHash().machine?.value !== record.hash) {
       if (index !== acceptedIndex) {
-        this.hasFailed = true;
+        this.#hasFailed = true;
         throw this.#errorFor(record);
       }
-      this.ledRanges = [];
+      this.#ledRanges = [];
       logger.warn("Accepted a replay that differs from the first run", {
         event: "replay_accepted",
         index,
@@ -128,18 +155,18 @@ export class ReplayCheck {
   /** Replaces the record with a leader's. Returns the error with which this node is now stuck. */
   adopt(leaderId: NodeId, { lastIndex: index, lastHash: hash }: LedRange): ReplayError {
     const record = { index, term: 0, logTimeMs: 0, hash, leaderId };
-    this.dueIndex = index;
-    this.ledRanges = [];
+    this.#dueIndex = index;
+    this.#ledRanges = [];
     void this.#enqueue(() => this.#file.write(record));
     return this.#errorFor(record);
   }
 
   /** Ends a pending check, for example because a snapshot from the leader replaces the replay. */
   skip(): void {
-    if (this.dueIndex === 0) return;
-    this.dueIndex = 0;
-    this.hasFailed = false;
-    this.onFinished();
+    if (this.#dueIndex === 0) return;
+    this.#dueIndex = 0;
+    this.#hasFailed = false;
+    this.#onFinished();
   }
 
   /** Schedules a record. Call it after entries were applied. */
@@ -154,7 +181,7 @@ export class ReplayCheck {
 
   /** Call this if the state may be wrong. Corrected code must not be compared with that state. */
   erase(): Promise<void> {
-    this.ledRanges = [];
+    this.#ledRanges = [];
     return this.#enqueue(() => this.#file.erase());
   }
 
@@ -162,7 +189,7 @@ export class ReplayCheck {
   stop(failure: Error | null): void {
     if (this.#timer !== null) this.#options.clock.clearTimer(this.#timer);
     if (failure === null) this.#recordState();
-    this.source = () => null;
+    this.#source = () => null;
   }
 
   /** Resolves after all writes have ended. Never rejects. */
@@ -179,11 +206,11 @@ export class ReplayCheck {
   }
 
   get #ledField(): Pick<WriteHashRecord, "led"> {
-    return this.ledRanges.length === 0 ? {} : { led: [...this.ledRanges] };
+    return this.#ledRanges.length === 0 ? {} : { led: this.#ledRanges };
   }
 
   #recordState(): void {
-    const position = this.dueIndex === 0 && this.isEnabled ? this.source() : null;
+    const position = this.#dueIndex === 0 && this.isEnabled ? this.#source() : null;
     if (position === null) return;
     const { index, term, logTimeMs } = position;
     const hash = this.#options.gate.stateHash().machine!.value;

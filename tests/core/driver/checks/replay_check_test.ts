@@ -9,8 +9,8 @@ import { readIdentity } from "../../../../src/core/storage/directory/identity_fi
 import { DEPLOYMENTS, runWitnessEdit } from "../../../stores/typed/witness_edit_run.ts";
 import { JOIN, TYPED, typedMachine } from "../../../tools/cli/cluster/advice_world.ts";
 import { nodeAddress } from "../../../tools/cli/node_lines.ts";
-import { BEYOND_LOG, outliveLeader } from "./outlived_leader.ts";
-import { DETECTION_MS, IDS, RECORD, TypedWorld } from "./typed_world.ts";
+import { BEYOND_LOG, outliveLeader } from "../apply/outlived_leader.ts";
+import { DETECTION_MS, IDS, RECORD, TypedWorld } from "../apply/typed_world.ts";
 
 const EDITED = typedMachine(() => 2);
 
