@@ -4,18 +4,27 @@ import { changedKeys, type PageVersions } from "../../../../src/stores/sql/live/
 import { keyOfText, statedKeys } from "../../../../src/stores/sql/live/live_keys.ts";
 import { PAGE_BYTES } from "../../../../src/stores/sql/protocol/sql_limits.ts";
 import { fc } from "../../../kit/fast_check.ts";
+import { IS_FULL_RUN } from "../../../kit/slice.ts";
 import { leafOf } from "./fake_pages.ts";
 
 const ZEROS = new Uint8Array(PAGE_BYTES);
 const keysOf = (...values: (string | number)[]) => new Set(values.map((v) => keyOfText(`${v}`)));
 const keysIn = (pages: PageVersions[]) => new Set([...changedKeys(pages, () => ZEROS)].flat());
 
-/** One row with 9,000 bytes of text and then a number. It continues on page 2. */
-function overflowingLeaf(): Uint8Array {
-  const page = leafOf([0]);
-  page.set([0x0b, 0xb8], 8);
-  page.set([0xc6, 0x2e, 1, 5, 0x81, 0x8c, 0x5d, 1], 3_000);
-  page.set([0, 0, 0, 2], 3_000 + 3 + 822);
+function varintOf(value: number): number[] {
+  const bytes = [value & 127];
+  for (let rest = value >>> 7; rest > 0; rest >>>= 7) bytes.unshift(128 | rest & 127);
+  return bytes;
+}
+
+/** A page with one cell, whose sizes and serial types need not agree. It ends with the page. */
+function leafClaiming([recordBytes, types]: [number, number[]]): Uint8Array {
+  const header = types.flatMap(varintOf);
+  const cell = [...varintOf(recordBytes), 1, 1 + header.length, ...header];
+  const start = recordBytes < 100 ? PAGE_BYTES - recordBytes - 2 : 30;
+  const page = new Uint8Array(PAGE_BYTES).fill(1);
+  page.set([13, 0, 0, 0, 1, 0, 0, 0, start >> 8, start & 255]);
+  page.set(cell.slice(0, PAGE_BYTES - start), start);
   return page;
 }
 
@@ -45,19 +54,21 @@ describe("the keys of changed cells", () => {
     // Most of the damage hits the header, the offsets and the cells.
     const offset = fc.oneof(
       fc.nat(40),
-      fc.integer({ min: 2_995, max: 3_015 }),
       fc.integer({ min: PAGE_BYTES - 100, max: PAGE_BYTES - 1 }),
       fc.nat(PAGE_BYTES - 1),
     );
     const byte = fc.oneof(fc.constantFrom(0, 2, 7, 10, 13, 0x7f, 0x80, 0xff), fc.nat(255));
+    const size = fc.oneof(fc.nat(13), fc.nat(10_000), fc.nat());
     const intact = fc.oneof(
-      fc.constant(overflowingLeaf()),
+      fc.tuple(size, fc.array(size, { maxLength: 8 })).map(leafClaiming),
       fc.array(fc.integer(), { maxLength: 12 }).map(leafOf),
       byte.map((filler) => new Uint8Array(PAGE_BYTES).fill(filler)),
       // As an overflow page, this one leads to a further page without end.
       fc.constant(new Uint8Array(PAGE_BYTES).fill(1)),
     );
-    const runs = fc.array(fc.tuple(offset, byte, fc.integer({ min: 1, max: 10 })));
+    const runs = fc.array(fc.tuple(offset, byte, fc.integer({ min: 1, max: 10 })), {
+      maxLength: 3,
+    });
     const page = fc.tuple(intact, fc.constantFrom(2, 10, 13, 13), runs).map(([from, type, all]) => {
       const damaged = from.with(0, type);
       for (const [at, value, length] of all) damaged.fill(value, at, at + length);
@@ -76,7 +87,7 @@ describe("the keys of changed cells", () => {
       }
       assert.ok(keyCount <= 2 * pages.length * PAGE_BYTES);
     });
-    fc.assert(property, { numRuns: 500 });
+    fc.assert(property, { numRuns: IS_FULL_RUN ? 1_000 : 100 });
   });
 });
 

@@ -9,7 +9,7 @@ import { readLiveReply } from "../../../../src/stores/sql/live/live_statement.ts
 import { Prng } from "../../../../src/tools/simulator/prng.ts";
 import { sliceOf } from "../../../kit/slice.ts";
 import { LoneFollower, numbers } from "../follower/compare_follower.ts";
-import { skip } from "../sqlite/child_kit.ts";
+import { CLOSE, skip, summary, withChild } from "../sqlite/child_kit.ts";
 
 const [USERS, PROJECTS, TASKS, COMMITS] = [120, 60, 480, 150];
 
@@ -180,9 +180,9 @@ describe("hints for live SQL queries", { skip }, () => {
       () =>
         new LoneFollower().use(async (follower) => {
           const { changed, found, hinted } = await measure(follower, variant);
-          const summary = `${hinted} hints found ${found} of ${changed} changes`;
-          assert.ok(changed > COMMITS && found >= 0.99 * changed, summary);
-          assert.ok(hinted < COMMITS * USERS / 4, summary);
+          const figures = `${hinted} hints found ${found} of ${changed} changes`;
+          assert.ok(changed > COMMITS && found >= 0.99 * changed, figures);
+          assert.ok(hinted < COMMITS * USERS / 4, figures);
         }),
     );
   }
@@ -215,6 +215,20 @@ describe("hints for live SQL queries", { skip }, () => {
         follower.commit("UPDATE b SET c = 'short'");
         assert.deepEqual([...readHints(hints)], [query]);
       }),
+  );
+
+  it(
+    "follow a schema change on a connection that stays open, as on the leader",
+    withChild(async (child) => {
+      const traced = async () => {
+        const { results } = await child.run(["SELECT a, b FROM t", CLOSE], { isTrace: true });
+        return summary(results[0]);
+      };
+      await child.run(["ALTER TABLE t ADD b", "INSERT INTO t VALUES ('one', 'two')", CLOSE]);
+      assert.equal(await traced(), "one");
+      await child.run(["CREATE INDEX by_b ON t (b)", CLOSE]);
+      assert.equal(await traced(), "one,two");
+    }),
   );
 
   it(
