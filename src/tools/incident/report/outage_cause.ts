@@ -64,7 +64,11 @@ export function findOutageCause(
   const early = moments.filter((one) => overlaps(spanOf(one), beginning));
   const ofLeader = early.filter(({ nodes }) => leaderId !== null && nodes.includes(leaderId));
   const fault = ofLeader.find((one) => isNodeFault(one) && one.condition !== "stopped");
-  const transfer = early.find(({ kind }) => kind === "handover");
+  // The outage begins at the last acknowledged heartbeat, which can arrive after the TimeoutNow.
+  const transferSpan: Span = [span[0] - evidence.context.heartbeatMs, beginning[1]];
+  const transfer = moments.find((one) =>
+    one.kind === "handover" && overlaps(spanOf(one), transferSpan)
+  );
   const network = ofLeader.find(({ kind, clause }) => kind !== "handover" && clause !== undefined);
   const found = fault ?? transfer ?? network ?? ofLeader.find(isNodeFault);
   if (found === undefined) return { code: "unknown", nodes: [], text: "" };
