@@ -219,6 +219,7 @@ export type {
   Format,
   Index,
   InstanceId,
+  LeaderPriority,
   LogTimeMs,
   Member,
   MemberAction,

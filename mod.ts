@@ -391,6 +391,7 @@ export type {
   Format,
   Index,
   InstanceId,
+  LeaderPriority,
   LogTimeMs,
   Member,
   MemberAction,

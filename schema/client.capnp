@@ -406,6 +406,9 @@ struct StatusAnswer {
 
   archive @50 :ArchiveStatus;
   # Null on a witness, and on a node that is older than release 0.7.0.
+
+  leaderPriority @51 :UInt16;
+  # See Peer.SignOfLife.leaderPriority.
 }
 
 struct ArchiveStatus {

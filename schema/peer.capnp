@@ -679,4 +679,17 @@ struct SignOfLife {
   diskScale @3 :UInt16;
   # The disk space that the data directory of a SQL server can use: 2^(diskScale / 1024) bytes.
   # 0: the space is unknown, or the sender is an older release.
+
+  # The fields below fill a third word. The sender omits that word unless it knows a member whose
+  # leader priority is not normal.
+
+  leaderPriority @4 :UInt16;
+  # The sender's --leader-priority. 0: normal. 1: low. 2: high. A receiver treats any other value
+  # as 0.
+
+  connectedVoters @5 :UInt16;
+  # The number of other voters that the sender is connected to. 0 from an older release.
+
+  declinesLeadership @6 :Bool;
+  # True if the sender must not be made the leader because of its priority.
 }

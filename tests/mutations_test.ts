@@ -44,6 +44,7 @@ describe("the catalogue of source mutations", () => {
         sqlLeases: none,
         followerReads: none,
         billing: none,
+        priorities: none,
         cores: { first: 1, count: 1_000 },
         decoders: none,
         disasters: none,

@@ -13,6 +13,7 @@ import { fileMutations } from "./file_mutations.ts";
 import { healthMutations } from "./health_mutations.ts";
 import type { Mutation } from "./mutation.ts";
 import { nodeMutations } from "./node_mutations.ts";
+import { priorityMutations } from "./priority_mutations.ts";
 import { replayMutations } from "./replay_mutations.ts";
 import { retryMutations } from "./retry_mutations.ts";
 import { sqlMutations } from "./sql_mutations.ts";
@@ -33,6 +34,7 @@ export const catalogue: readonly Mutation[] = [
   ...disasterMutations,
   ...fileMutations,
   ...healthMutations,
+  ...priorityMutations,
   ...replayMutations,
   ...sqlMutations,
   ...storeMutations,

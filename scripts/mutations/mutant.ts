@@ -69,6 +69,7 @@ function argsOf(mutation: Mutation | null, run: MutantRun): string[] {
     sqlLeases: () => [],
     followerReads: () => [],
     billing: () => [],
+    priorities: () => [],
     disasters: () => [],
     health: () => [],
     cores: () => [JSON.stringify(cores)],

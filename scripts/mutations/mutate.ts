@@ -73,6 +73,7 @@ const run: MutantRun = {
     sqlLeases: seedsOf(10),
     followerReads: seedsOf(1),
     billing: seedsOf(1),
+    priorities: seedsOf(1),
     disasters: seedsOf(30),
     health: seedsOf(30),
     cores: seedsOf(200),

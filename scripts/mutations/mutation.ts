@@ -25,6 +25,7 @@ export type Simulator =
   | "sqlLeases"
   | "followerReads"
   | "billing"
+  | "priorities"
   | "cores"
   | "decoders";
 

@@ -4,7 +4,7 @@
  *     bun run_seeds.ts clusters FIRST COUNT SECONDS HAS_WITNESS [KIND…]
  *     bun run_seeds.ts releases FIRST COUNT [KIND…]
  *     bun run_seeds.ts files|replay|deployments|hastyDeployments|disasters|health|sql FIRST COUNT
- *     bun run_seeds.ts billing FIRST COUNT
+ *     bun run_seeds.ts billing|priorities FIRST COUNT
  *     bun run_seeds.ts cores FIRST COUNT [JSON]
  *     bun run_seeds.ts decoders FIRST COUNT INPUTS
  *
@@ -93,6 +93,8 @@ const runs: Record<Simulator, () => Promise<(seed: number) => Promise<void>>> = 
     const { runBilling } = await import("../../tests/stores/typed/billing_run.ts");
     return async (seed) => void await runBilling(seed);
   },
+  priorities: async () =>
+    (await import("../../tests/server/node/leadership/priority_run.ts")).runPriorities,
   decoders: async () => {
     // The fuzz targets are large, so only this simulator loads them.
     const { targets } = await import("../../tests/fuzz/targets.ts");

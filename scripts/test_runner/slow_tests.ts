@@ -15,6 +15,8 @@ export const SLOW_TESTS: readonly string[] = [
   "tests/stores/typed/agenda_work_test.ts",
   "tests/stores/typed/replay_simulation_test.ts",
   "tests/server/node/effect_marks_test.ts",
+  "tests/server/node/leadership/priority_simulation_test.ts",
+  "tests/server/node/leadership/priority_transfers_test.ts",
   "tests/stores/typed/state_store_test.ts",
   "tests/stores/typed/time_limit_test.ts",
   "tests/core/consensus/random_test.ts",

@@ -38,6 +38,16 @@ export type SnapshotId = string;
 /** `HOST:PORT`, where HOST is a name, an IPv4 address or a bracketed IPv6 address. */
 export type Address = string;
 
+/** A server's preference for leadership. Leadership moves to a server with a higher priority. */
+export type LeaderPriority = "low" | "normal" | "high";
+
+/** In ascending order. */
+export const LEADER_PRIORITIES: readonly LeaderPriority[] = ["low", "normal", "high"];
+
+export function outranks(priority: LeaderPriority, other: LeaderPriority): boolean {
+  return LEADER_PRIORITIES.indexOf(priority) > LEADER_PRIORITIES.indexOf(other);
+}
+
 /** Milliseconds on the cluster's own clock, which the leader records in each log entry. */
 export type LogTimeMs = number;
 

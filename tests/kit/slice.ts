@@ -97,6 +97,9 @@ export const TYPED_SEEDS: Runs = { whole: 30, slice: 1 };
 /** Clusters with timers, effects and subscribers. Each takes one or two seconds. */
 export const AGENDA_SEEDS: Runs = { whole: 15, slice: 1 };
 
+/** Clusters with leader priorities. Six seeds cover each store, with and without a witness. */
+export const PRIORITY_SEEDS: Runs = { whole: 18, slice: 1 };
+
 /** Clusters that restart with unchanged and with edited code. */
 export const REPLAY_SEEDS: Runs = { whole: 100, slice: 2 };
 

@@ -37,6 +37,7 @@ import {
   TRAILING_ENTRIES_DEFAULT,
   WITNESS_STORE_BYTES_DEFAULT,
 } from "../../base/limits.ts";
+import { LEADER_PRIORITIES } from "../../base/types.ts";
 import {
   address,
   addressList,
@@ -86,6 +87,11 @@ export const nodeSettings = configurable({
     max: ELECTION_TIMEOUT_MS_MAX,
     defaultText: formatDuration(ELECTION_TIMEOUT_MS_DEFAULT),
   }),
+  leaderPriority: optional(choice(LEADER_PRIORITIES, {
+    summary: "In a healthy cluster, leadership moves to a voting server with the highest " +
+      "priority. Elections ignore it, so a failover is never slower",
+    defaultNote: "normal",
+  })),
   leaseReads: toggle({
     summary: "Let the leader serve --consistency lease reads without contacting a quorum. Set " +
       "it on all nodes. Their clock rates must differ by less than 10%",

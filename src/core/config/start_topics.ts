@@ -71,7 +71,7 @@ export const startTopics: Readonly<Record<string, readonly SettingKey[]>> = {
     "rehearsalBytes",
   ],
   "Readiness and shutdown": ["ready", "readyFile", "stopTimeoutMs"],
-  "Timing and reads": ["heartbeatMs", "electionTimeoutMs", "leaseReads"],
+  "Timing and reads": ["heartbeatMs", "electionTimeoutMs", "leaderPriority", "leaseReads"],
   "Snapshots and log storage": [
     "snapshotEvery",
     "snapshotBytes",

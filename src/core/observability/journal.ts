@@ -51,6 +51,7 @@ const RECORDED_EVENTS = new Set([
   "one_copy",
   "one_copy_ended",
   "other_code",
+  "priority_transfer",
   "quarantine_deleted",
   "quota",
   "revision_raised",

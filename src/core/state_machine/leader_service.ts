@@ -68,6 +68,10 @@ export interface LeaderService {
   readonly notes: readonly Note[];
   /** True while a write transaction is open. A planned leadership transfer waits for its end. */
   readonly hasOpenTransaction?: boolean;
+  /** The age of the oldest pending call or open transaction, even a read-only one. Null if none. */
+  readonly oldestWorkMs?: number | null;
+  /** True if an import may be running. No call is pending between two of its chunks. */
+  readonly mayBeImporting?: boolean;
   readonly longestWaitMs?: number;
   readonly residentBytes?: number;
   /**

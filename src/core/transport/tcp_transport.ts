@@ -73,7 +73,9 @@ export interface TcpTransportOptions {
   readonly handler: TransportHandler;
   readonly countsOf?: (peer: NodeId) => PeerCounts;
   /** Returns the values that the keepalives report. */
-  readonly ownState?: () => Pick<Keepalive, "acceptance" | "diskBytes">;
+  readonly ownState?: () => Pick<Keepalive, "acceptance" | "diskBytes" | "candidacy">;
+  /** Called after each round of keepalives, at least twice per election timeout. */
+  readonly onKeepalivesSent?: () => void;
 }
 
 export class TcpTransport implements Transport {
@@ -272,6 +274,7 @@ export class TcpTransport implements Transport {
     this.#armKeepaliveTimer();
     for (const inbound of this.#inbound.values()) this.#sendKeepalive(inbound);
     for (const inbound of this.#inboundBulk.values()) this.#sendKeepalive(inbound);
+    this.#options.onKeepalivesSent?.();
     // Skip the check if this process was paused, because the peers' keepalives may still be unread.
     if (sinceMs > 2 * this.#keepaliveMsMax) return;
     for (const link of this.#links.values()) link.checkLiveness();

@@ -12,6 +12,7 @@ import type { DriverLoop } from "../../core/driver/driver_loop.ts";
 import type { Gateway } from "./gateway.ts";
 import type { ClientService } from "./clients/client_service.ts";
 import { type LeaderRunner, type PauseDeadlines, TRANSACTION_MS } from "./leader_runner.ts";
+import type { LeaderPriorities } from "./leadership/leader_priorities.ts";
 import type { AcceptanceWatch } from "./status/acceptance_watch.ts";
 import { TaskScope } from "./task_scope.ts";
 
@@ -19,6 +20,7 @@ interface Deps extends Dependencies<"clock" | "options" | "timing" | "port" | "t
   readonly clients: ClientService;
   readonly gateways: readonly Gateway[];
   readonly acceptance: AcceptanceWatch;
+  readonly priorities: LeaderPriorities;
   readonly calls: LeaderRunner | null;
   readonly leaderRunner: LeaderRunner | null;
   /** Null if the application has not used the node's embedded client. */
@@ -83,7 +85,8 @@ async function drain(deps: Deps, driver: DriverLoop): Promise<void> {
   };
   const transfer = async (): Promise<void> => {
     if (!driver.isLeader) return;
-    await driver.transferLeadership(acceptance.preferredTarget(driver)).catch(() => {});
+    const target = deps.priorities.bestSuccessor(driver) ?? acceptance.preferredTarget(driver);
+    await driver.transferLeadership(target).catch(() => {});
   };
   // An open transaction needs the gateways for its remaining requests.
   const hasCalls = calls !== null && driver.isLeader;

@@ -25,6 +25,7 @@ import { decodeOperatorCall } from "../../core/wire/messages/operator_call.ts";
 import { decodeStaleCall } from "../../core/wire/messages/stale_call.ts";
 import { createFollowerHost } from "./follower_host.ts";
 import type { AccessControl } from "./clients/access_control.ts";
+import { pausesEffects } from "./options/derived_options.ts";
 import type { Dependencies } from "./dependencies.ts";
 import type { DriverLoop } from "../../core/driver/driver_loop.ts";
 import { sleep } from "../../base/runtime/next_turn.ts";
@@ -51,6 +52,20 @@ export interface PauseDeadlines {
   readonly callsMs: number;
 }
 
+interface PauseOptions extends Partial<PauseDeadlines> {
+  /** If true, read-only transactions may finish too. */
+  readonly awaitsReaders?: boolean;
+}
+
+/** The work that a change of leader would interrupt. */
+export interface OpenWork {
+  /** The age of the oldest pending call or open transaction. Null if there is none. */
+  readonly oldestMs: number | null;
+  readonly mayBeImporting: boolean;
+  /** The number of planned leader changes that hold calls back. */
+  readonly pauseCount: number;
+}
+
 /** Followers report it too, because each of them can become the leader. */
 const PAUSED_NOTE: Note = {
   code: "effects_paused",
@@ -63,7 +78,12 @@ type Deps =
   & Dependencies<
     "runtime" | "clock" | "logger" | "options" | "directory" | "driver" | "fail" | "timing"
   >
-  & { readonly access: AccessControl; readonly startService: (host: LeaderHost) => LeaderService };
+  & {
+    readonly access: AccessControl;
+    readonly startService: (host: LeaderHost) => LeaderService;
+    /** Transfers leadership, because the service cannot run on this node. */
+    readonly resign: (driver: DriverLoop) => void;
+  };
 
 export class LeaderRunner {
   readonly #deps: Deps;
@@ -93,6 +113,13 @@ export class LeaderRunner {
   get notes(): readonly Note[] {
     const notes = (this.#activeService ?? this.#follower)?.service.notes ?? [];
     return this.#store.agenda && this.#pausesEffects ? [PAUSED_NOTE, ...notes] : notes;
+  }
+
+  get openWork(): OpenWork {
+    const { oldestWorkMs = null, mayBeImporting = false } = this.#activeService?.service ?? {};
+    // The service knows the ages only of calls with statements.
+    const oldestMs = oldestWorkMs ?? (this.#startedCount === this.#settledCount ? null : 0);
+    return { oldestMs, mayBeImporting, pauseCount: this.#pauseCount };
   }
 
   get readings(): SqlReadings {
@@ -171,11 +198,12 @@ export class LeaderRunner {
    */
   async whilePaused<Result>(
     action: () => Promise<Result>,
-    { transactionsMs = Infinity, callsMs = Infinity }: Partial<PauseDeadlines> = {},
+    { transactionsMs = Infinity, callsMs = Infinity, awaitsReaders = false }: PauseOptions = {},
   ): Promise<Result> {
     const { clock } = this.#deps;
     this.#pauseCount += 1;
-    await this.#awaitTransactions(Math.min(transactionsMs, clock.nowMs() + TRANSACTION_MS));
+    const transactionsEndMs = Math.min(transactionsMs, clock.nowMs() + TRANSACTION_MS);
+    await this.#awaitTransactions(transactionsEndMs, awaitsReaders);
     this.#fullPauseCount += 1;
     try {
       const endMs = Math.min(callsMs, clock.nowMs() + SETTLE_MS);
@@ -229,8 +257,7 @@ export class LeaderRunner {
   };
 
   get #pausesEffects(): boolean {
-    const { pauseEffects, acceptReplay } = this.#deps.options;
-    return pauseEffects === true || acceptReplay !== undefined;
+    return pausesEffects(this.#deps.options);
   }
 
   #authorize(
@@ -259,7 +286,7 @@ export class LeaderRunner {
       (this.#fullPauseCount === 0 && this.#activeService.service.continues?.(request) === true);
   }
 
-  async #awaitTransactions(endMs: number): Promise<void> {
+  async #awaitTransactions(endMs: number, awaitsReaders: boolean): Promise<void> {
     const { clock } = this.#deps;
     let lastOpenMs = clock.nowMs();
     while (this.#activeService !== null && clock.nowMs() < endMs) {
@@ -267,7 +294,8 @@ export class LeaderRunner {
       // lost. This is repeated, because a running read can turn out to be a write.
       if (this.#hasSuccessor) this.#activeService.service.returnWaitingCalls?.();
       const isBusy = await this.#isBusy();
-      if (this.#activeService?.service.hasOpenTransaction) lastOpenMs = clock.nowMs();
+      const isReading = awaitsReaders && this.openWork.oldestMs !== null;
+      if (isReading || this.#activeService?.service.hasOpenTransaction) lastOpenMs = clock.nowMs();
       else if (!isBusy || clock.nowMs() - lastOpenMs >= CONTINUE_MS) return;
     }
   }
@@ -348,7 +376,7 @@ export class LeaderRunner {
         }),
       isCurrentByLease: () => !isOver() && driver.isCurrentByLease,
       resign: () => {
-        if (!isOver()) driver.transferLeadership(null).catch(() => {});
+        if (!isOver()) this.#deps.resign(driver);
       },
       stopIfAssertion: this.#stopIfAssertion,
       warn: (message, event, fields) => logger.warn(message, { event, ...fields }),

@@ -2,8 +2,8 @@
  * Creates the long-lived objects of a node, its _parts_, and connects them. This file is only
  * wiring. Each part explains its own work in its module.
  *
- * The parts are created in five groups: membership, recovery, clients, peers and status. Most
- * constructors take one object, and declare which of its fields they use. `{ ...deps, ...members }`
+ * The parts are created in six groups: membership, recovery, clients, peers, leadership and status.
+ * Most constructors take one object, and declare which of its fields they use. `{ ...deps, ...members }`
  * therefore offers a part everything that exists so far, and the compiler checks that this
  * suffices.
  *
@@ -16,6 +16,7 @@
 import type { Index } from "../../base/types.ts";
 import type { RaftClient } from "../../client/raft_client.ts";
 import type { BlackBox } from "../../core/black_box/black_box.ts";
+import type { DriverLoop } from "../../core/driver/driver_loop.ts";
 import type { RaftStatus } from "../../core/driver/requests/requests.ts";
 import { TcpTransport } from "../../core/transport/tcp_transport.ts";
 import { BackupService } from "./backup_service.ts";
@@ -44,6 +45,9 @@ import {
 import type { Store } from "../../core/state_machine/store.ts";
 import { startAgendaService } from "../../stores/typed/leader/agenda_service.ts";
 import { LeaderRunner } from "./leader_runner.ts";
+import { LeaderPriorities } from "./leadership/leader_priorities.ts";
+import { OwnCandidacy } from "./leadership/own_candidacy.ts";
+import { PriorityTransfers } from "./leadership/priority_transfers.ts";
 import { CloneAlarm } from "./peers/clone_alarm.ts";
 import { OwnProcess } from "./peers/own_process.ts";
 import { PeerProcesses } from "./peers/peer_processes.ts";
@@ -78,18 +82,27 @@ interface Deps
   /** Returns the flight recorder. */
   readonly blackBox: () => BlackBox | null;
   readonly client: () => RaftClient;
+  /** Returns true from the start of a stop, including its graceful phase. */
+  readonly isStopAnnounced: () => boolean;
   /** Called after the node has bootstrapped, joined or resumed its cluster. */
   readonly onInitialized: () => void;
 }
 
-export type NodeParts = MemberParts & RecoveryParts & ClientParts & PeerParts & StatusParts;
+export type NodeParts =
+  & MemberParts
+  & RecoveryParts
+  & ClientParts
+  & PeerParts
+  & LeadershipParts
+  & StatusParts;
 
 export function createParts(deps: Deps): NodeParts {
   const members = createMemberParts(deps, () => parts);
   const recovery = createRecoveryParts({ ...deps, ...members });
-  const clients = createClientParts({ ...deps, ...members, ...recovery });
+  const clients = createClientParts({ ...deps, ...members, ...recovery }, () => parts);
   const peers = createPeerParts({ ...deps, ...members, ...recovery, ...clients });
-  const serving = { ...members, ...recovery, ...clients, ...peers };
+  const leadership = createLeadershipParts({ ...deps, ...members, ...recovery, ...clients });
+  const serving = { ...members, ...recovery, ...clients, ...peers, ...leadership };
   const parts: NodeParts = { ...serving, ...createStatusParts({ ...deps, ...serving }) };
   return parts;
 }
@@ -118,7 +131,7 @@ interface MemberParts {
 /** `later` returns parts of later groups. Only callbacks of a running node may call it. */
 function createMemberParts(
   deps: Deps,
-  later: () => Pick<NodeParts, "peers" | "usageMeter" | "readyWaiters">,
+  later: () => Pick<NodeParts, "peers" | "usageMeter" | "readyWaiters" | keyof LeadershipParts>,
 ): MemberParts {
   const { runtime, clock, options, timing, port, machine, driver } = deps;
   const transport = new TcpTransport({
@@ -126,7 +139,12 @@ function createMemberParts(
     nodeId: options.nodeId,
     livenessMs: 3 * timing.electionTimeoutMs,
     unreceivedBytesMax: options.unreceivedBytesMax,
-    ownState: () => ({ acceptance: port.acceptance, diskBytes: later().usageMeter.diskBytes }),
+    ownState: () => ({
+      acceptance: port.acceptance,
+      diskBytes: later().usageMeter.diskBytes,
+      candidacy: later().priorities.areInUse ? later().ownCandidacy.report : undefined,
+    }),
+    onKeepalivesSent: () => later().priorityTransfers.startIfNeeded(),
     countsOf: (peer) => later().peers.countsOf(peer),
     get handler(): PeerService {
       return later().peers;
@@ -195,7 +213,10 @@ interface ClientParts {
   readonly leaderRunner: LeaderRunner | null;
 }
 
-function createClientParts(deps: Deps & MemberParts & RecoveryParts): ClientParts {
+function createClientParts(
+  deps: Deps & MemberParts & RecoveryParts,
+  later: () => LeadershipParts,
+): ClientParts {
   const { clock, logger, port, machine: { gate } } = deps;
   const { store } = gate;
   const storedAccess = store.access;
@@ -223,7 +244,13 @@ function createClientParts(deps: Deps & MemberParts & RecoveryParts): ClientPart
     warn: (event, text) => logger.warn(text, { event }),
   });
   const startService = serviceStarterOf(store);
-  const leaderRunner = startService && new LeaderRunner({ ...deps, access, startService }, store);
+  const resign = (driver: DriverLoop): void => {
+    later().ownCandidacy.stepAside("failure", () => driver.transferLeadership(null)).catch(
+      () => {},
+    );
+  };
+  const leaderRunner = startService &&
+    new LeaderRunner({ ...deps, access, startService, resign }, store);
   return { accessRules, access, clientService, leaderRunner };
 }
 
@@ -274,6 +301,23 @@ function createPeerParts(deps: Deps & MemberParts & RecoveryParts & ClientParts)
   return { codeWarnings, cloneAlarm: alarm, ownProcess, peers };
 }
 
+/** These parts move leadership to a server with a higher leader priority. */
+interface LeadershipParts {
+  readonly ownCandidacy: OwnCandidacy;
+  readonly priorities: LeaderPriorities;
+  readonly priorityTransfers: PriorityTransfers;
+}
+
+function createLeadershipParts(
+  deps: Deps & MemberParts & RecoveryParts & ClientParts,
+): LeadershipParts {
+  const ownCandidacy = new OwnCandidacy(deps);
+  const priorities = new LeaderPriorities({ ...deps, ownCandidacy });
+  const calls = deps.machine.gate.store.calls && deps.leaderRunner;
+  const priorityTransfers = new PriorityTransfers({ ...deps, ownCandidacy, priorities, calls });
+  return { ownCandidacy, priorities, priorityTransfers };
+}
+
 /** These parts monitor the node, for its status and its readiness checks. */
 interface StatusParts {
   readonly readyWaiters: ReadinessWaiters;
@@ -306,6 +350,8 @@ function createStatusParts(deps: Deps & Omit<NodeParts, keyof StatusParts>): Sta
     deps.peers,
     deps.backups,
     deps.leaderRunner ?? {},
+    deps.ownCandidacy,
+    deps.priorityTransfers,
     watchMissingFields(deps, gate.store.handlers?.edits),
     persistent?.damageAlarm ?? {},
   ];

@@ -218,6 +218,7 @@ export class RaftNode implements ServedNode {
       blackBox: () => this.#blackBox,
       client: () => this.client,
       fail: (error) => void this.#tearDownOnce(error),
+      isStopAnnounced: () => this.#isStopAnnounced,
       onInitialized: () => this.#startDriver(),
     });
     this.status = this.#parts.status;
@@ -341,6 +342,7 @@ export class RaftNode implements ServedNode {
       callbacks: {
         roleChanged: () => {
           this.#parts.accessRules.roleChanged();
+          this.#parts.ownCandidacy.roleChanged();
           this.#parts.leaderRunner?.update();
           this.#parts.addressUpdater.updateNext();
           this.#notifyApplication("leader");
@@ -677,14 +679,19 @@ export class RaftNode implements ServedNode {
     return this.#parts.peers.reply(hello);
   }
 
-  /** With null, the target is the voter with the most up-to-date log. See `Raft`. */
+  /** With null, the leader chooses the target. See `Raft`. */
   async transferLeadership(target: NodeId | null = null): Promise<TransferResult> {
     checkTransferTarget(target);
     const driver = this.#requireDriver();
-    const chosen = this.#parts.acceptanceWatch.transferTarget(driver, target);
-    const transfer = () => driver.transferLeadership(chosen);
-    return await (this.#calls?.whilePaused(transfer) ??
-      this.#parts.leaderRunner?.afterPreparing(transfer) ?? transfer());
+    const { acceptanceWatch, leaderRunner, ownCandidacy, priorities } = this.#parts;
+    const accepted = acceptanceWatch.transferTarget(driver, target);
+    const transfer = () =>
+      driver.transferLeadership(target ?? priorities.bestSuccessor(driver) ?? accepted);
+    return await ownCandidacy.stepAside(
+      "request",
+      () =>
+        this.#calls?.whilePaused(transfer) ?? leaderRunner?.afterPreparing(transfer) ?? transfer(),
+    );
   }
 
   get holdsUpgrade(): boolean {
@@ -721,6 +728,7 @@ export class RaftNode implements ServedNode {
       clients: this.#parts.clientService,
       gateways: this.#gateways,
       acceptance: this.#parts.acceptanceWatch,
+      priorities: this.#parts.priorities,
       calls: this.#calls,
       leaderRunner: this.#parts.leaderRunner,
       client: this.outerClient() ?? this.#client,

@@ -27,7 +27,7 @@ const SUBSCRIBERS = [
 ] as const;
 const MOVING_SUBSCRIBER = 2;
 
-class LedgerRun {
+export class LedgerRun {
   readonly totals = { attempts: 0, results: 0 };
   /** The state after the ledger was closed and its last timer and effect had finished. */
   final: Ledger | null = null;

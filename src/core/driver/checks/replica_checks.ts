@@ -82,6 +82,11 @@ export class ReplicaChecks {
     return this.#comparison.mayHaveDiverged;
   }
 
+  /** True if any member has diverged, or if no majority shows which state is correct. */
+  get knowsOfDivergence(): boolean {
+    return this.#comparison.alarms.length > 0;
+  }
+
   /** True if corrected code can repair this node's state, which a snapshot would make permanent. */
   get isRepairableByReplay(): boolean {
     return this.hasDiverged && this.#replayCheck?.isEnabled === true;

@@ -61,6 +61,7 @@ import {
 } from "./client_messages.ts";
 import type { Handshake } from "./hello.ts";
 import type { NodeActivity, NodeUsage } from "./node_activity.ts";
+import { WIRE_PRIORITIES } from "./peer_hot_codec.ts";
 import { reasonCodeField } from "./reason_fields.ts";
 
 /** The values of the `Consistency` enum, in schema order. */
@@ -396,6 +397,14 @@ const STATUS_RESPONSE = structCodec<Body<StatusResponse>>(layouts.clientStatusAn
   formerClusterIds: unlessEmpty(ids),
   revisionOffset: optional(integer, 0),
   emptyMembers: unlessEmpty(memberIds),
+  leaderPriority: optional(
+    converted(
+      uint16,
+      (code) => WIRE_PRIORITIES[code] ?? "normal",
+      (priority) => WIRE_PRIORITIES.indexOf(priority),
+    ),
+    "normal",
+  ),
 });
 
 type Message = Exclude<ClientMessage, Handshake>;

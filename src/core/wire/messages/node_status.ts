@@ -10,6 +10,7 @@ import type {
   Code,
   Format,
   Index,
+  LeaderPriority,
   LogTimeMs,
   MachineVersion,
   MachineVersions,
@@ -116,6 +117,8 @@ export interface NodeStatus {
   readonly sqlExtensions?: { readonly names: readonly string[] } | undefined;
   /** Whether the server archives changes if it leads. Omitted on a witness, and before 0.7.0. */
   readonly archive?: { readonly enabled: boolean } | undefined;
+  /** The node's `leaderPriority`. Omitted if it is `normal`, on a witness, and before 0.8.0. */
+  readonly leaderPriority?: LeaderPriority | undefined;
   /** The state of scheduled backups. Omitted if the node does not write scheduled backups. */
   readonly backup?: BackupStatus | undefined;
   /** The learners that will become voters after they have caught up. */

@@ -101,6 +101,8 @@ export const NOTE_CODES = [
   "sql_waiting",
   /** The node has found damage in a database file from which it had served SQL. */
   "sql_damaged",
+  /** A server has a higher leader priority than the leader, but waits or declines. */
+  "leader_preferred",
   /** A note of an older or newer version that this version cannot classify. */
   "other",
 ] as const;
@@ -114,6 +116,7 @@ export type NoteCode = typeof NOTE_CODES[number];
  */
 export const INFO_NOTE_CODES: readonly NoteCode[] = [
   "field_missing",
+  "leader_preferred",
   "state_replaced",
   "work_unresolved",
 ];

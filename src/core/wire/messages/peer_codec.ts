@@ -225,7 +225,15 @@ const MESSAGE_TAG = unionTagField(layouts.peerPeerMessageLayout);
 const KEEPALIVE = unionMember(
   layouts.peerPeerMessageLayout,
   "signOfLife",
-  struct({ receivedBytes: integer, intervalMs: uint32, acceptance: uint16, diskScale: uint16 }),
+  struct({
+    receivedBytes: integer,
+    intervalMs: uint32,
+    acceptance: uint16,
+    diskScale: uint16,
+    leaderPriority: uint16,
+    connectedVoters: uint16,
+    declinesLeadership: bool,
+  }),
 );
 
 /**
@@ -352,10 +360,7 @@ export function decodePeerFrame(frame: Uint8Array): PeerFrame | Handshake | Keep
 
 function readAnyLayout(frame: Uint8Array): PeerFrame | Handshake | Keepalive {
   const root = viewFramed(frame, layouts.peerPeerMessageLayout);
-  if (MESSAGE_TAG.read(root) === KEEPALIVE.tag) {
-    const { receivedBytes, intervalMs, acceptance, diskScale } = KEEPALIVE.read(root);
-    return keepaliveFromWire(receivedBytes, intervalMs, acceptance | diskScale << 16);
-  }
+  if (MESSAGE_TAG.read(root) === KEEPALIVE.tag) return keepaliveFromWire(KEEPALIVE.read(root));
   const message = readHandshake(root) ?? MESSAGES.read(root);
   if (message.type === "appendEntriesRequest") return checkAppendEntries(message);
   if (message.type === "installSnapshotRequest") checkSnapshotChunk(message);

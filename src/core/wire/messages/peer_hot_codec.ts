@@ -21,6 +21,8 @@
  *     40  receivedBytes
  *     48  intervalMs (32 bits)
  *     52  acceptance (16 bits), diskScale (16 bits)
+ *     56  leaderPriority (16 bits), connectedVoters (16 bits); this word is optional
+ *     60  declinesLeadership (1 bit)
  * ```
  *
  * @module
@@ -30,7 +32,7 @@ import { getUint32, getUint64, putUint32 } from "../../../base/bytes.ts";
 import type { AppendEntriesAccepted, AppendEntriesRequest } from "../../consensus/messages.ts";
 import { ProtocolError } from "../../../base/errors.ts";
 import { APPEND_BYTES_MAX, FRAME_BYTES_MAX } from "../../../base/limits.ts";
-import { INTEGER_MAX } from "../../../base/types.ts";
+import { INTEGER_MAX, type LeaderPriority } from "../../../base/types.ts";
 import type { ByteBuilder } from "../format/byte_builder.ts";
 import { sealFrame, sealFrameAt, sealParts } from "../format/frame.ts";
 import { PeerMessage_Which as Which } from "../format/generated/tags.ts";
@@ -64,6 +66,8 @@ const PROMISE_MS_MAX = 0xffff;
 
 const KEEPALIVE: UnionMember = { tag: Which.SIGN_OF_LIFE, size: structSize(2, 0) };
 const KEEPALIVE_BYTES = MEMBER_OFFSET + 16;
+const LONG_KEEPALIVE: UnionMember = { tag: Which.SIGN_OF_LIFE, size: structSize(3, 0) };
+const LONG_KEEPALIVE_BYTES = MEMBER_OFFSET + 24;
 
 const NO_BYTES: Uint8Array = new Uint8Array(0);
 
@@ -83,6 +87,17 @@ const ACCEPTANCES = ["open", "full", "invalidCertificate"] as const;
  */
 export type ConnectionAcceptance = typeof ACCEPTANCES[number];
 
+/** A position is the value on the wire. */
+export const WIRE_PRIORITIES: readonly LeaderPriority[] = ["normal", "low", "high"];
+
+/** What a leader must know to decide whether a server should replace it. */
+export interface Candidacy {
+  readonly leaderPriority: LeaderPriority;
+  /** The number of other voters that the server is connected to. */
+  readonly connectedVoters: number;
+  readonly declinesLeadership: boolean;
+}
+
 /** The node that accepted a connection sends this to the dialer periodically. */
 export interface Keepalive {
   readonly type: "signOfLife";
@@ -94,6 +109,8 @@ export interface Keepalive {
   readonly acceptance?: ConnectionAcceptance;
   /** The disk space that the data directory can use, to within 0.1%. Omitted if it is unknown. */
   readonly diskBytes?: number | undefined;
+  /** Omitted by older releases, and if all priorities that the sender knows are normal. */
+  readonly candidacy?: Candidacy | undefined;
 }
 
 /** Only the index range of `message.entries` is used. */
@@ -293,31 +310,63 @@ export function readAppendAccepted(frame: Uint8Array): AppendEntriesAccepted | n
 }
 
 export function encodeKeepalive(message: Keepalive): Uint8Array {
-  const frame = new Uint8Array(KEEPALIVE_BYTES);
-  putEnvelope(frame, 0, KEEPALIVE_BYTES, KEEPALIVE, 0);
+  const { candidacy } = message;
+  const frame = new Uint8Array(candidacy ? LONG_KEEPALIVE_BYTES : KEEPALIVE_BYTES);
+  putEnvelope(frame, 0, frame.length, candidacy ? LONG_KEEPALIVE : KEEPALIVE, 0);
   putInteger(frame, 40, message.receivedBytes);
   putUint32(frame, 48, message.intervalMs);
   const diskScale = Math.floor(1024 * Math.log2(message.diskBytes ?? 1));
   putUint32(frame, 52, ACCEPTANCES.indexOf(message.acceptance ?? "open") | diskScale << 16);
+  if (candidacy) {
+    const priority = WIRE_PRIORITIES.indexOf(candidacy.leaderPriority);
+    putUint32(frame, 56, priority | candidacy.connectedVoters << 16);
+    frame[60] = Number(candidacy.declinesLeadership);
+  }
   sealFrame(frame);
   return frame;
 }
 
 export function readKeepalive(frame: Uint8Array): Keepalive | null {
-  if (frame.length !== KEEPALIVE_BYTES || !hasUnionMember(frame, KEEPALIVE)) return null;
+  const isLong = frame.length === LONG_KEEPALIVE_BYTES;
+  if (!isLong && frame.length !== KEEPALIVE_BYTES) return null;
+  if (!hasUnionMember(frame, isLong ? LONG_KEEPALIVE : KEEPALIVE)) return null;
   const receivedBytes = getUint64(frame, 40);
   if (receivedBytes > INTEGER_MAX) return null;
-  return keepaliveFromWire(receivedBytes, getUint32(frame, 48), getUint32(frame, 52));
+  const codes = getUint32(frame, 52);
+  const candidacyCodes = isLong ? getUint32(frame, 56) : 0;
+  return keepaliveFromWire({
+    receivedBytes,
+    intervalMs: getUint32(frame, 48),
+    acceptance: codes & 0xffff,
+    diskScale: codes >>> 16,
+    leaderPriority: candidacyCodes & 0xffff,
+    connectedVoters: candidacyCodes >>> 16,
+    declinesLeadership: isLong && (frame[60]! & 1) === 1,
+  });
 }
 
-/** Takes the values on the wire. `codes` has `acceptance` and, in its upper half, `diskScale`. */
-export function keepaliveFromWire(
-  receivedBytes: number,
-  intervalMs: number,
-  codes: number,
-): Keepalive {
-  const disk = codes >>> 16 > 0 && { diskBytes: 2 ** ((codes >>> 16) / 1024) };
-  const message = { type: "signOfLife", receivedBytes, intervalMs, ...disk } as const;
-  const acceptance = ACCEPTANCES[codes & 0xffff] ?? "open";
-  return acceptance === "open" ? message : { ...message, acceptance };
+/** The fields of the schema's `SignOfLife`. */
+interface WireKeepalive {
+  readonly receivedBytes: number;
+  readonly intervalMs: number;
+  readonly acceptance: number;
+  readonly diskScale: number;
+  readonly leaderPriority: number;
+  readonly connectedVoters: number;
+  readonly declinesLeadership: boolean;
+}
+
+export function keepaliveFromWire(wire: WireKeepalive): Keepalive {
+  const { receivedBytes, intervalMs, diskScale, connectedVoters, declinesLeadership } = wire;
+  const acceptance = ACCEPTANCES[wire.acceptance] ?? "open";
+  const leaderPriority = WIRE_PRIORITIES[wire.leaderPriority] ?? "normal";
+  const hasCandidacy = leaderPriority !== "normal" || connectedVoters > 0 || declinesLeadership;
+  return {
+    type: "signOfLife",
+    receivedBytes,
+    intervalMs,
+    ...(diskScale > 0 && { diskBytes: 2 ** (diskScale / 1024) }),
+    ...(acceptance !== "open" && { acceptance }),
+    ...(hasCandidacy && { candidacy: { leaderPriority, connectedVoters, declinesLeadership } }),
+  };
 }

@@ -32,7 +32,7 @@ import {
   SEGMENT_BYTES_MIN,
   SEGMENT_BYTES_STEP,
 } from "../../../base/limits.ts";
-import { FORMAT_MIN } from "../../../base/types.ts";
+import { FORMAT_MIN, LEADER_PRIORITIES } from "../../../base/types.ts";
 import { knownOptions, warnAboutTlsOptions } from "../../../client/known_options.ts";
 import { KeyValueStore } from "../../../stores/key_value/key_value_store.ts";
 import { isPersistent } from "../../../core/state_machine/persistent_state_machine.ts";
@@ -103,6 +103,8 @@ const OTHERS: Readonly<Record<Exclude<keyof NodeOptions, NumberOption>, true>> =
   witness: true,
   stateMachine: true,
   leaseReads: true,
+  leaderPriority: true,
+  priorityWaits: true,
   holdFormat: true,
   holdVersion: true,
   pauseEffects: true,
@@ -199,6 +201,7 @@ export function checkNodeOptions(options: NodeOptions): void {
   if (options.api !== undefined) checkApi(options.api, options);
   checkFormation(options.formation);
   checkNumbers(options);
+  checkEnum("leaderPriority", options.leaderPriority ?? "normal", LEADER_PRIORITIES);
   for (const other of options.otherAddresses ?? []) {
     checkObject("otherAddresses", other, 'objects such as { address: "10.0.0.1:7238" }');
     reportUnknownOptions(other, PEER);

@@ -84,3 +84,7 @@ export function tlsFlagsOf({ tls, tlsOptional, commandLine }: NodeOptions): read
   if (tls === undefined) return [];
   return [...commandLine?.tlsFlags ?? TLS_PLACEHOLDER, ...tlsOptional ? [TLS_OPTIONAL_FLAG] : []];
 }
+
+export function pausesEffects({ pauseEffects, acceptReplay }: NodeOptions): boolean {
+  return pauseEffects === true || acceptReplay !== undefined;
+}

@@ -5,7 +5,7 @@
  */
 import type { ProcessUsage } from "../../../base/runtime/process.ts";
 import type { Runtime } from "../../../base/runtime/runtime.ts";
-import type { Address, NodeId } from "../../../base/types.ts";
+import type { Address, LeaderPriority, NodeId } from "../../../base/types.ts";
 import type { NodeSettings } from "../../../core/driver/driver_options.ts";
 import type { Logger } from "../../../core/observability/logger.ts";
 import type { StateMachine } from "../../../core/state_machine/state_machine.ts";
@@ -191,6 +191,14 @@ export interface NodeOptions extends NodeSettings, ConnectionBounds, NodeWiring 
    * lease reads are now disabled.
    */
   readonly leaseReads?: boolean;
+  /**
+   * This server's preference for leadership. Default: `"normal"`.
+   *
+   * In a healthy cluster, the leader transfers leadership to a voting server with a higher priority.
+   * It first waits for open transactions and imports. Elections ignore the priority, so a failover
+   * is never slower, and a `low` server can lead. A witness ignores this option.
+   */
+  readonly leaderPriority?: LeaderPriority | undefined;
   /**
    * Postpones the upgrade of the cluster's data format, so that you can still roll back to the
    * previous release. Default: false.

@@ -42,6 +42,16 @@ export interface NodeWiring {
    */
   readonly requestIdsMax?: number;
   /**
+   * Shorter waits before a transfer to a server with a higher priority, for simulations.
+   *
+   * @ignore
+   */
+  readonly priorityWaits?: {
+    readonly firstMs: number;
+    readonly longestMs: number;
+    readonly resetMs: number;
+  };
+  /**
    * A fingerprint of the state machine code, used instead of `version` to detect code changes.
    *
    * @ignore

@@ -15,6 +15,7 @@ import type { NodeId } from "../../../base/types.ts";
 import { allServers, votingServers } from "../../../core/consensus/witness_quorum.ts";
 import type { Note } from "../../../core/wire/messages/note_codes.ts";
 import type { ConnectionAcceptance } from "../../../core/wire/messages/peer_hot_codec.ts";
+import { fitTargets } from "../leadership/target_fitness.ts";
 import type { Dependencies } from "../dependencies.ts";
 import type { DriverLoop } from "../../../core/driver/driver_loop.ts";
 
@@ -81,7 +82,7 @@ export class AcceptanceWatch {
   preferredTarget(driver: DriverLoop): NodeId | null {
     const needsChoice = driver.consensus.configuration.voters
       .some(({ id }) => this.#acceptanceOf(id) === "invalidCertificate");
-    return needsChoice ? this.#transferTargets(driver)[0] ?? null : null;
+    return needsChoice ? fitTargets(this.#deps.transport, driver)[0] ?? null : null;
   }
 
   /** Returns why a new client cannot write, or null. */
@@ -118,7 +119,7 @@ export class AcceptanceWatch {
 
   async #transferLeadership(driver: DriverLoop): Promise<void> {
     const { clock, directory: { identity }, logger, timing } = this.#deps;
-    const successors = this.#transferTargets(driver);
+    const successors = fitTargets(this.#deps.transport, driver);
     const isBusy = driver.consensus.status().transferTarget !== null;
     if (successors.length === 0 || isBusy || identity.isWitness === true) return;
     const target = successors[this.#failedTransferCount % successors.length]!;
@@ -130,23 +131,5 @@ export class AcceptanceWatch {
     this.#failedTransferCount = isDone ? 0 : this.#failedTransferCount + 1;
     const timeouts = Math.min(2 ** this.#failedTransferCount, RETRY_TIMEOUTS_MAX);
     this.#retryAtMs = clock.nowMs() + timeouts * timing.electionTimeoutMs;
-  }
-
-  /**
-   * Returns the caught-up servers that accept connections. Excludes those that would not campaign,
-   * or would transfer leadership back.
-   */
-  #transferTargets(driver: DriverLoop): NodeId[] {
-    const { consensus } = driver;
-    const unfit = [
-      consensus.nodeId,
-      ...consensus.status().withoutRoom,
-      ...consensus.applyBehind,
-      ...driver.checks.alarms.map(({ nodeId }) => nodeId),
-    ];
-    return votingServers(consensus.configuration).map(({ id }) => id).filter((id) =>
-      !unfit.includes(id) && this.#acceptanceOf(id) === "open" && consensus.isUp(id) &&
-      consensus.isCaughtUp(id)
-    );
   }
 }

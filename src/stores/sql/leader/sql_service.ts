@@ -52,6 +52,8 @@ import { Tickets } from "./tickets.ts";
 const REOPEN_MS = 200;
 /** After this many failed attempts to open the database, the waiting calls fail. */
 const OPEN_ATTEMPTS = 3;
+/** An import counts as running for this long after its latest chunk. */
+const IMPORT_GAP_MS = 30_000;
 
 const READERS_FAILING: Note = {
   code: "sql_readers_failing",
@@ -64,6 +66,8 @@ export class SqlService implements LeaderService {
   #openNotes: readonly Note[] = [];
   readonly #parts: ServiceParts;
   readonly #import: DatabaseImport;
+  #pendingChunkCount = 0;
+  #lastChunkMs = -Infinity;
   readonly #closeController = new AbortController();
   readonly #serviceLoop: Promise<void>;
   #database: OpenDatabase | null = null;
@@ -163,6 +167,21 @@ export class SqlService implements LeaderService {
     return this.#database?.isEnded === false && this.#database.scheduler.lock.holder !== null;
   }
 
+  get oldestWorkMs(): number | null {
+    let sinceMs = this.#calls.first?.arrivedMs ?? Infinity;
+    if (this.#database?.isEnded === false) {
+      for (const { transaction } of this.#database.scheduler.streams.bound.values()) {
+        sinceMs = Math.min(sinceMs, transaction?.arrivedMs ?? Infinity);
+      }
+    }
+    return sinceMs === Infinity ? null : this.#parts.host.clock.nowMs() - sinceMs;
+  }
+
+  get mayBeImporting(): boolean {
+    const sinceChunkMs = this.#parts.host.clock.nowMs() - this.#lastChunkMs;
+    return this.#pendingChunkCount > 0 || sinceChunkMs < IMPORT_GAP_MS;
+  }
+
   get notes(): readonly Note[] {
     const notes = [...this.#openNotes, ...waitingNotes(this.longestWaitMs, this.#parts.limits)];
     if (this.#database?.isEnded === false && this.#database.scheduler.pool.hasFailedStart) {
@@ -221,10 +240,13 @@ export class SqlService implements LeaderService {
   }
 
   async #importChunk(chunk: ImportChunk, caller: ServiceCaller): Promise<Uint8Array> {
+    this.#pendingChunkCount += 1;
     const result = await this.#import.addChunk(chunk, caller).catch((error) => {
       this.#parts.host.stopIfAssertion(error);
       return unavailable(errorMessage(error));
     });
+    this.#pendingChunkCount -= 1;
+    if (caller.may === "operate") this.#lastChunkMs = this.#parts.host.clock.nowMs();
     if (result === true) this.#parts.host.audit(caller, "import_sql", "done");
     if (result === OUTCOME_UNKNOWN) this.#parts.host.audit(caller, "import_sql", "unknown");
     if (caller.may !== "operate") this.#parts.host.audit(caller, "import_sql", "denied");

@@ -29,6 +29,7 @@ import {
   type Address,
   APPLICATION_FORMAT,
   FORMAT_MIN,
+  type LeaderPriority,
   type NodeId,
   TYPED_FORMAT,
 } from "../../../base/types.ts";
@@ -76,6 +77,8 @@ export interface MemberView {
   /** 0 without a snapshot. Null if unknown, and for a witness. */
   readonly snapshotIndex: number | null;
   readonly version: string;
+  /** Null if unknown, and for a witness. */
+  readonly leaderPriority: LeaderPriority | null;
 }
 
 export interface ClusterView {
@@ -132,6 +135,10 @@ function matchIndexOf(member: MemberState, { leader }: ClusterState): number | n
   return knownMatchIndex(member);
 }
 
+function leaderPriorityOf(status: NodeStatus | null): LeaderPriority | null {
+  return status === null || isFromWitness(status) ? null : status.leaderPriority ?? "normal";
+}
+
 function viewMember(member: MemberState, state: ClusterState): MemberView {
   const { id, address, voter, own, presence } = member;
   const { leader, leaderId, newestStatus } = state;
@@ -154,6 +161,7 @@ function viewMember(member: MemberState, state: ClusterState): MemberView {
       : null,
     snapshotIndex: id === newestStatus.witness?.id ? null : own?.snapshotIndex ?? null,
     version: own?.version ?? member.version,
+    leaderPriority: leaderPriorityOf(own),
   };
 }
 
@@ -174,6 +182,7 @@ function viewNonMember(status: NodeStatus, address: Address): MemberView {
     applyLag: null,
     snapshotIndex: status.snapshotIndex,
     version: status.version,
+    leaderPriority: leaderPriorityOf(status),
   };
 }
 

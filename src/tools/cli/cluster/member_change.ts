@@ -305,7 +305,7 @@ function unavailableVoters({ membership, changes }: ChangeRequest): readonly Clu
   );
 }
 
-/** Transfers leadership to `target`, or by default to the most up-to-date voter. */
+/** Transfers leadership to `target`, or by default to the voter that the leader chooses. */
 export async function moveLeadership(
   context: CommandContext,
   membership: Membership,

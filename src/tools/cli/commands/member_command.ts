@@ -28,6 +28,7 @@ import {
   requireQuorumWithout,
   witnessNotes,
 } from "../cluster/member_change.ts";
+import { priorityNotes } from "../cluster/priority_notes.ts";
 import { probeTimeouts } from "../cluster/probe_timeouts.ts";
 import { type CommandContext, declareCommand } from "../command.ts";
 import { commandHint } from "../line/suggested_command.ts";
@@ -366,7 +367,8 @@ export const transfer = declareCommand({
   description:
     "The leader brings the target node up to date and makes it start an election. Writes pause " +
     "for a few milliseconds, and none are lost. Without ID, the target is the most up-to-date " +
-    "voter.",
+    "voter or, if priorities differ, a healthy one with the highest --leader-priority. The former " +
+    "leader's priority has no effect until it restarts or leads again.",
   examples: {
     "raft transfer": "make the most up-to-date voter the leader",
     "raft transfer 2": "make node 2 the leader",
@@ -384,6 +386,7 @@ export const transfer = declareCommand({
       text: leaderId === before
         ? `node ${leaderId} is already the leader, in term ${term}`
         : `node ${leaderId} at ${address} is now the leader, in term ${term}`,
+      notes: leaderId === before ? [] : await priorityNotes(context, { before, leaderId }),
     };
   },
 });

@@ -65,10 +65,18 @@ function machineVersionCells(machine: MemberMachine | undefined): string[] {
 
 function memberTable(view: ClusterView): { columns: string[]; rows: string[][] } {
   const { machine, members } = view;
+  const hasPriorities = members.some(({ leaderPriority }) =>
+    (leaderPriority ?? "normal") !== "normal"
+  );
   return {
-    columns: [...COLUMNS, ...machine === null ? [] : ["machine", "needs"]],
+    columns: [
+      ...COLUMNS,
+      ...hasPriorities ? ["priority"] : [],
+      ...machine === null ? [] : ["machine", "needs"],
+    ],
     rows: members.map((member) => [
       ...memberRow(member, view),
+      ...hasPriorities ? [member.leaderPriority ?? "-"] : [],
       ...machine === null
         ? []
         : member.id === view.witness?.id
@@ -97,7 +105,7 @@ function memberRow(member: MemberView, view: ClusterView): string[] {
 /** The fields that are guaranteed to scripts come first. */
 function memberToJson(member: MemberView, { machine, witness }: ClusterView) {
   const { id, address, role, voter, reachable, matchIndex, lag, version } = member;
-  const { promotion, snapshotIndex, applyLag, presence } = member;
+  const { promotion, snapshotIndex, applyLag, presence, leaderPriority } = member;
   const contract = { id, address, role, voter, reachable, matchIndex, lag, version };
   const own = machine?.members.get(id);
   const versions = machine && { machine: own === undefined ? null : { ...own } };
@@ -107,6 +115,7 @@ function memberToJson(member: MemberView, { machine, witness }: ClusterView) {
     snapshotIndex,
     applyLag,
     presence,
+    leaderPriority,
     ...versions,
     ...(id === witness?.id && { witness: true }),
     ...(member.isSpare && { spare: true }),
@@ -190,7 +199,8 @@ export const status = declareCommand({
     "it responds with an empty data directory. MATCH is " +
     "the last log index that the member is known to have, and LAG is the number of entries " +
     "that it is behind the leader. Unknown values are shown as -. The line below the table is " +
-    "the result of raft health.\n\nIf the state machine declares versions, MACHINE shows the " +
+    "the result of raft health. PRIORITY appears if a server's --leader-priority is not " +
+    "normal.\n\nIf the state machine declares versions, MACHINE shows the " +
     "versions that a node supports, and NEEDS shows the oldest version that its log or " +
     "snapshot still requires.",
   examples: {

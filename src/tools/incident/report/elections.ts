@@ -52,6 +52,8 @@ interface ElectionView {
   leader: { readonly id: NodeId; contactMs: number; isGone: boolean } | null;
   /** The time of the last request for this node to transfer its leadership. */
   transferRequestedMs: number;
+  /** `announced` after the event `priority_transfer`, and `requested` if it made the last request. */
+  priorityTransfer: "announced" | "requested" | null;
   /** The current series of pre-vote rounds, if any. */
   preVote: (Candidacy & { count: number; lastMs: number }) | null;
 }
@@ -76,7 +78,12 @@ export class Elections implements Analyzer {
     if (view === undefined) {
       this.#views.set(
         node.id,
-        view = { leader: null, transferRequestedMs: -Infinity, preVote: null },
+        view = {
+          leader: null,
+          transferRequestedMs: -Infinity,
+          priorityTransfer: null,
+          preVote: null,
+        },
       );
     }
     if (record.type === "role") this.#onRoleRecord(node, view, record);
@@ -86,10 +93,14 @@ export class Elections implements Analyzer {
     } else if (record.type === "input") {
       const { input } = record;
       if (input.type === "message") this.#onMessageReceived(node, view, input.from, input.message);
-      else if (input.type === "transferLeadership") view.transferRequestedMs = nowMs;
-      else if (input.type === "peerGone" && view.leader?.id === input.peer) {
+      else if (input.type === "transferLeadership") {
+        view.transferRequestedMs = nowMs;
+        view.priorityTransfer = view.priorityTransfer === "announced" ? "requested" : null;
+      } else if (input.type === "peerGone" && view.leader?.id === input.peer) {
         view.leader.isGone = true;
       }
+    } else if (record.type === "event" && record.event === "priority_transfer") {
+      view.priorityTransfer = "announced";
     } else if (record.type === "event" && record.event === "stopped") {
       for (const { handover } of this.#elections.values()) {
         if (handover?.from !== node.id || !handover.isRequested) continue;
@@ -191,8 +202,11 @@ export class Elections implements Analyzer {
       const isRequested = fault === null &&
         nowMs - view.transferRequestedMs <= 2 * electionTimeoutMs;
       const { witness, voters } = members.at(-1) ?? {};
+      const isForPriority = isRequested && view.priorityTransfer === "requested";
       const why = fault ??
-        (isRequested
+        (isForPriority
+          ? `node ${to} has a higher leader priority`
+          : isRequested
           ? "a transfer was requested"
           : witness === node.id
           ? "it is a witness"
@@ -204,7 +218,7 @@ export class Elections implements Analyzer {
         from: node.id,
         to,
         why,
-        isRequested,
+        isRequested: isRequested && !isForPriority,
       };
     }
   }

@@ -72,7 +72,9 @@ export interface SubjectContext {
 
 /** The state machine that a simulation tests, and the workload that exercises it. */
 export interface SimulationSubject
-  extends Pick<SimulatedClusterOptions, "effects" | "holdsVersion" | "explains" | "olderChance"> {
+  extends
+    Pick<SimulatedClusterOptions, "effects" | "holdsVersion" | "explains" | "olderChance">,
+    Pick<SimulatedClusterOptions, "priorityOptionsOf"> {
   /** If true, the nodes serve the HTTP API. */
   readonly answersApi?: boolean;
   /** Called before the first node starts. */

@@ -122,6 +122,14 @@ export interface SimulatedClusterOptions {
    * @ignore
    */
   readonly requestIdsMax?: number | undefined;
+  /**
+   * Returns the leader priority of a node, and the waits before a transfer. Default: all are normal.
+   *
+   * @ignore
+   */
+  readonly priorityOptionsOf?: (
+    id: NodeId,
+  ) => Pick<NodeOptions, "leaderPriority" | "priorityWaits">;
   /** Creates the state machine for a node. Default: the key-value store. */
   readonly createMachine?: (id: NodeId) => StateMachine;
   /**
@@ -489,6 +497,7 @@ export class SimulatedCluster {
       ...(tailCacheBytesMax === undefined ? {} : { tailCacheBytesMax }),
       ...(unreceivedBytesMax === undefined ? {} : { unreceivedBytesMax }),
       ...(leaseReads === undefined ? {} : { leaseReads }),
+      ...this.#options.priorityOptionsOf?.(node.id),
       ...this.#roleOptions(node),
       formatMax,
       blackBoxBytes,

@@ -761,7 +761,7 @@ export class QueryAnswer extends __S {
     override toString(): string { return "QueryAnswer_" + super.toString(); }
 }
 export class StatusAnswer extends __S {
-    static override readonly _capnp = { displayName: "StatusAnswer", id: "aebd912bf7719cae", size: new __O(136, 31) };
+    static override readonly _capnp = { displayName: "StatusAnswer", id: "aebd912bf7719cae", size: new __O(144, 31) };
     static _Members: capnp.ListCtor<StatusMember>;
     static _Promotions: capnp.ListCtor<MemberId>;
     static _Alarms: capnp.ListCtor<Alarm>;
@@ -985,6 +985,8 @@ export class StatusAnswer extends __S {
     hasArchive(): boolean { return !__S.isNull(__S.getPointer(30, this)); }
     initArchive(): ArchiveStatus { return __S.initStructAt(30, ArchiveStatus, this); }
     setArchive(value: ArchiveStatus): void { __S.copyFrom(value, __S.getPointer(30, this)); }
+    getLeaderPriority(): number { return __S.getUint16(136, this); }
+    setLeaderPriority(value: number): void { __S.setUint16(136, value, this); }
     override toString(): string { return "StatusAnswer_" + super.toString(); }
 }
 export class ArchiveStatus extends __S {

@@ -862,7 +862,7 @@ export class WallClock extends __S {
     override toString(): string { return "WallClock_" + super.toString(); }
 }
 export class SignOfLife extends __S {
-    static override readonly _capnp = { displayName: "SignOfLife", id: "d52c808df2972e58", size: new __O(16, 0) };
+    static override readonly _capnp = { displayName: "SignOfLife", id: "d52c808df2972e58", size: new __O(24, 0) };
     getReceivedBytes(): bigint { return __S.getUint64(0, this); }
     setReceivedBytes(value: bigint): void { __S.setUint64(0, value, this); }
     getIntervalMs(): number { return __S.getUint32(8, this); }
@@ -871,6 +871,12 @@ export class SignOfLife extends __S {
     setAcceptance(value: number): void { __S.setUint16(12, value, this); }
     getDiskScale(): number { return __S.getUint16(14, this); }
     setDiskScale(value: number): void { __S.setUint16(14, value, this); }
+    getLeaderPriority(): number { return __S.getUint16(16, this); }
+    setLeaderPriority(value: number): void { __S.setUint16(16, value, this); }
+    getConnectedVoters(): number { return __S.getUint16(18, this); }
+    setConnectedVoters(value: number): void { __S.setUint16(18, value, this); }
+    getDeclinesLeadership(): boolean { return __S.getBit(160, this); }
+    setDeclinesLeadership(value: boolean): void { __S.setBit(160, value, this); }
     override toString(): string { return "SignOfLife_" + super.toString(); }
 }
 Hello._Recoveries = capnp.CompositeList(Recovery);

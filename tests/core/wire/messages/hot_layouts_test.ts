@@ -130,6 +130,20 @@ describe("the fast path agrees with the schema for", () => {
     assert.deepEqual(decodePeerFrame(unknown), { type: "signOfLife", ...signOfLife });
   });
 
+  it("a keepalive with a candidacy", () => {
+    const signOfLife = { receivedBytes: 2, intervalMs: 3 };
+    const candidacy = {
+      leaderPriority: "high",
+      connectedVoters: 4,
+      declinesLeadership: true,
+    } as const;
+    const frame = encodePeerMessage({ type: "signOfLife", ...signOfLife, candidacy });
+    assert.deepEqual(fieldsOf(viewFramed(frame, peer), peer.body), {
+      signOfLife: { ...signOfLife, ...candidacy, leaderPriority: 2 },
+    });
+    assert.deepEqual(decodePeerFrame(frame), { type: "signOfLife", ...signOfLife, candidacy });
+  });
+
   it("a plain put and a get", () => {
     const { kvCommandLayout: command, kvQueryLayout: query } = layouts;
     const put = encodePlainPut(key, value);

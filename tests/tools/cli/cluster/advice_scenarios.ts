@@ -939,6 +939,18 @@ export const scenarios: Readonly<Record<string, Scenario>> = {
       world.up(1, `--id 1 ${TYPED}`);
     },
   },
+  "an operator has moved leadership from the preferred server": {
+    findings: ["leader_preferred"],
+    advice: /to move it back: raft (transfer 1)/,
+    async cause(world) {
+      await world.form();
+      world.up(1, `--id 1 --leader-priority high`);
+      await world.ready(3);
+      await world.exec("transfer 1");
+      await world.exec("transfer 2");
+    },
+    follow: run,
+  },
   "a node has its effects paused": {
     findings: ["effects_paused"],
     advice: "check_node",

@@ -18,6 +18,7 @@ interface Case {
   readonly name: string;
   /** Injects the fault. Node 1 is the leader. */
   readonly inject: (world: ReportWorld) => Promise<unknown> | unknown;
+  readonly preferredId?: number;
   /** Node 1 has no recording. */
   readonly lacksFirst?: true;
   /** The kind and the nodes of each fault. */
@@ -131,6 +132,13 @@ const cases: readonly Case[] = [{
   cause: "leadership_transfer",
   patterns: [/^Node 1 transferred leadership to node 3 because .* requested/, /^Node 3 started an/],
 }, {
+  name: "a transfer to a server with a higher priority",
+  preferredId: 3,
+  inject: (world) => world.write(11_000),
+  faults: [],
+  cause: "leadership_transfer",
+  patterns: [/^Node 1 transferred leadership to node 3 because .* higher leader priority/],
+}, {
   name: "a clean shutdown without counting it as a fault",
   inject: (world) => world.result(world.first.running!.stop({ handOver: true })),
   faults: [],
@@ -149,12 +157,13 @@ const reportOfText = (text: string): Promise<IncidentReport> =>
 
 describe("buildReport", () => {
   for (
-    const { name, inject, lacksFirst, faults, cause = "leader_lost", patterns } of sliceOf(cases, {
-      oneIn: 5,
-    })
+    const { name, inject, preferredId, lacksFirst, faults, cause = "leader_lost", patterns }
+      of sliceOf(cases, {
+        oneIn: 5,
+      })
   ) {
     it(`reports one episode with the expected faults and cause for ${name}`, async () => {
-      const world = await ReportWorld.open();
+      const world = await ReportWorld.open({ preferredId });
       assert.equal(world.first.id, 1);
       await inject(world);
       await world.write(2_500);

@@ -33,6 +33,8 @@ export async function reportOf(file: Uint8Array): Promise<IncidentReport> {
 export interface Size {
   readonly nodeCount?: number;
   readonly witness?: boolean;
+  /** This node gets a high leader priority. */
+  readonly preferredId?: number | undefined;
 }
 
 export class ReportWorld extends ClusterWorld {
@@ -41,10 +43,14 @@ export class ReportWorld extends ClusterWorld {
   other!: SimulatedNode;
 
   /** Starts a cluster that has elected node 1 and served writes for at least a second. */
-  static async open({ nodeCount = 3, witness = false }: Size = {}): Promise<ReportWorld> {
+  static async open(
+    { nodeCount = 3, witness = false, preferredId }: Size = {},
+  ): Promise<ReportWorld> {
     const options = {
       nodeCount,
       witness,
+      priorityOptionsOf: (id: number) =>
+        id === preferredId ? { leaderPriority: "high" as const } : {},
       segmentBytes: 65_536,
       blackBoxBytes: BLACK_BOX_BYTES_DEFAULT,
     };
