@@ -83,7 +83,7 @@ export function createCallSender(
  * refuses the client's certificate, or does not run the SQL store. After `signal` is aborted, the
  * call is never sent again.
  */
-export async function deliverCall(
+export function deliverCall(
   sender: CallSender,
   call: Uint8Array,
   signal?: AbortSignal,
@@ -91,11 +91,11 @@ export async function deliverCall(
   if (call.length > SQL_REQUEST_BYTES_MAX) {
     const message = `The request has ${call.length} bytes, and the limit is ` +
       `${SQL_REQUEST_BYTES_MAX}: send the statements in several requests within one transaction`;
-    return encodeFailure({ code: "REQUEST_TOO_LARGE", message });
+    return Promise.resolve(encodeFailure({ code: "REQUEST_TOO_LARGE", message }));
   }
   const origin = sender.origin && needsStamp(call) ? sender.origin : null;
   const send = (signal?: AbortSignal) => sendAttempts(sender, call, { origin, signal });
-  return await (origin?.writes?.run(send, signal) ?? send(signal));
+  return origin?.writes?.run(send, signal) ?? send(signal);
 }
 
 /** `origin` is null for a call that needs no stamp. */

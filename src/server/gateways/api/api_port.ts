@@ -26,7 +26,7 @@ import { TokenVerifier } from "./token_verifier.ts";
 
 export class ApiPort implements Gateway {
   readonly calls: Gateway["calls"] = [];
-  readonly writes: PendingWrites = new PendingWrites();
+  readonly writes: PendingWrites = new PendingWrites({ hasConnectionSignals: true });
   readonly #port: Port;
   readonly #options: ApiOptions;
   readonly #connections = new Set<ApiConnection>();

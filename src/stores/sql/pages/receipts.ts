@@ -23,6 +23,10 @@ const REPLY_BYTES_MAX = 256 * 1024;
 const ALLOWANCE_BYTES = 4 * 1024;
 const RESERVE_BYTES_MAX = 4 * 1024 * 1024;
 
+const INITIAL_BUFFER_BYTES = 4 * 1024;
+
+/** A reply has no line break, so its content cannot be mistaken for a receipt. */
+const RECEIPT_START = "\n";
 /** Replaces a reply that exceeds the limit or the budget. */
 const TOO_LARGE = "!";
 
@@ -51,10 +55,24 @@ const PHRASES: readonly string[] = [
 const FIRST_CODE = 0x10;
 // deno-lint-ignore no-control-regex
 const ANY_CODE = /[\x10-\x1f]/g;
-const ANY_PHRASE = new RegExp(PHRASES.join("|").replace(/[[\]{}]/g, "\\$&"), "g");
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
+
+interface Phrase {
+  readonly code: number;
+  readonly bytes: Uint8Array;
+}
+
+const ENCODED_PHRASES: readonly Phrase[] = PHRASES.map((text, index) => ({
+  code: FIRST_CODE + index,
+  bytes: encoder.encode(text),
+}));
+/** Each list keeps the order of `PHRASES`, because the first match applies. */
+const PHRASES_BY_FIRST_BYTE: readonly (readonly Phrase[])[] = Array.from(
+  { length: 256 },
+  (_, byte) => ENCODED_PHRASES.filter(({ bytes }) => bytes[0] === byte),
+);
 
 /**
  * The reply of a call, or the reason why there is none:
@@ -66,9 +84,13 @@ const decoder = new TextDecoder();
  */
 export type CallOutcome = Uint8Array | "not_run" | "too_large" | "unfinished" | "forgotten";
 
-/** The receipts for the leader's next change. */
+/**
+ * The receipts for the leader's next change. They are written as bytes, because a conversion of
+ * each reply to a string and back is a noticeable part of the leader's time for a write.
+ */
 export class PendingReceipts {
-  #text = "";
+  #buffer = new Uint8Array(INITIAL_BUFFER_BYTES);
+  #length = 0;
   #replyBytes = 0;
   #reserveBytes = RESERVE_BYTES_MAX;
 
@@ -77,28 +99,40 @@ export class PendingReceipts {
    * That adds an empty receipt (`unfinished`), which a later receipt of the same call overrides.
    */
   add(id: string, reply: Uint8Array | null): void {
-    this.#text += receiptStart(id) + (reply === null ? "" : this.#compress(reply));
+    this.#appendAscii(RECEIPT_START);
+    this.#appendAscii(id);
+    if (reply !== null) this.#appendReply(reply);
   }
 
   take(): Uint8Array {
-    const receipts = encoder.encode(this.#text);
-    this.#text = "";
+    const receipts = this.#buffer.slice(0, this.#length);
+    this.#length = 0;
     this.#replyBytes = 0;
     return receipts;
   }
 
-  #compress(reply: Uint8Array): string {
+  #appendReply(reply: Uint8Array): void {
     // The allowance comes first, so that the budget never refuses a reply below that size.
     this.#reserveBytes = Math.min(this.#reserveBytes + ALLOWANCE_BYTES, RESERVE_BYTES_MAX);
-    if (reply.length > this.#reserveBytes) return TOO_LARGE;
-    if (this.#replyBytes + reply.length > REPLY_BYTES_MAX) return TOO_LARGE;
-    const text = decoder.decode(reply);
-    const compressed = text.replace(ANY_PHRASE, codeOf);
-    // The phrases are ASCII, so each saved character is one byte.
-    const storedBytes = reply.length - (text.length - compressed.length);
+    const bytesMax = Math.min(this.#reserveBytes, REPLY_BYTES_MAX - this.#replyBytes);
+    if (reply.length > bytesMax) return this.#appendAscii(TOO_LARGE);
+    this.#ensureCapacity(reply.length);
+    const storedBytes = compress(reply, this.#buffer, this.#length);
+    this.#length += storedBytes;
     this.#replyBytes += storedBytes;
     this.#reserveBytes -= storedBytes;
-    return compressed;
+  }
+
+  #appendAscii(text: string): void {
+    this.#ensureCapacity(text.length);
+    for (let at = 0; at < text.length; at += 1) this.#buffer[this.#length++] = text.charCodeAt(at);
+  }
+
+  #ensureCapacity(addedBytes: number): void {
+    if (this.#length + addedBytes <= this.#buffer.length) return;
+    const larger = new Uint8Array(2 * (this.#length + addedBytes));
+    larger.set(this.#buffer);
+    this.#buffer = larger;
   }
 }
 
@@ -134,7 +168,7 @@ export class ReceiptRing {
     this.#skipTo(currentVersion);
     // This database never had that version, so its changes cannot prove that the call did not run.
     if (ticketVersion > currentVersion) return "forgotten";
-    const start = receiptStart(id);
+    const start = RECEIPT_START + id;
     for (let version = currentVersion - 1; version >= ticketVersion; version -= 1) {
       if (version < this.#firstVersion) return "forgotten";
       const { text } = this.#changes[version % CHANGES_MAX]!;
@@ -163,13 +197,27 @@ export class ReceiptRing {
   }
 }
 
-/** A reply has no line break, so its content cannot be mistaken for a receipt. */
-function receiptStart(id: string): string {
-  return `\n${id}`;
+/** Copies the reply to `start` in `target`, with a code for each phrase. Returns the stored size. */
+function compress(reply: Uint8Array, target: Uint8Array, start: number): number {
+  let end = start;
+  for (let at = 0; at < reply.length; end += 1) {
+    const phrase = phraseAt(reply, at);
+    target[end] = phrase?.code ?? reply[at]!;
+    at += phrase?.bytes.length ?? 1;
+  }
+  return end - start;
 }
 
-function codeOf(phrase: string): string {
-  return String.fromCharCode(FIRST_CODE + PHRASES.indexOf(phrase));
+function phraseAt(reply: Uint8Array, start: number): Phrase | null {
+  const candidates = PHRASES_BY_FIRST_BYTE[reply[start]!]!;
+  for (let index = 0; index < candidates.length; index += 1) {
+    const { bytes } = candidates[index]!;
+    if (start + bytes.length > reply.length) continue;
+    let at = 1;
+    while (at < bytes.length && reply[start + at] === bytes[at]) at += 1;
+    if (at === bytes.length) return candidates[index]!;
+  }
+  return null;
 }
 
 function decodeOutcome(stored: string): CallOutcome {
