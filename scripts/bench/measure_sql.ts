@@ -2,7 +2,7 @@
  * Compares the SQL store with dqlite and PostgreSQL, each with three nodes and durable commits.
  *
  * Usage: bun scripts/bench/measure_sql.ts [--binary dist/raft] [--older BINARY]
- *   [--systems raft,dqlite,postgres] [--loads insert,read,rows,interactive,batch]
+ *   [--systems raft,dqlite,postgres] [--loads insert,read,lone-insert,lone-read,rows,interactive,batch]
  *   [--warm-up 10] [--rounds 5] [--seconds 3] [--in-flight 64]
  *   or:  bun scripts/bench/measure_sql.ts [--binary dist/raft] [--older BINARY] --puts
  *   or:  bun scripts/bench/measure_sql.ts [--binary dist/raft] --data MIB | --transaction MIB
@@ -17,6 +17,8 @@
  *
  * Loads:
  *   insert, read    one row
+ *   lone-insert     "insert", with one request at a time, whatever --in-flight is
+ *   lone-read       the same for "read"
  *   rows            reads 1,000 rows of four columns
  *   interactive     a transaction of five statements in seven round trips
  *   batch           the same in one round trip (for dqlite, in seven)
@@ -68,7 +70,7 @@ const values = readOptions(import.meta.url, {
   "binary": { type: "string", default: "dist/raft" },
   "older": { type: "string" },
   "systems": { type: "string", default: "raft,dqlite,postgres" },
-  "loads": { type: "string", default: "insert,read,rows,interactive,batch" },
+  "loads": { type: "string", default: "insert,read,lone-insert,lone-read,rows,interactive,batch" },
   "puts": { type: "boolean", default: false },
   "warm-up": { type: "string", default: "10" },
   "rounds": { type: "string", default: "5" },
@@ -108,11 +110,14 @@ const UPDATE = "UPDATE accounts SET balance = balance + 1 WHERE id = :key";
 const RESTOCK = "UPDATE products SET stock = (stock + 1) % 97 WHERE id = :key % 1000 + 1";
 const TRANSACTION = ["BEGIN", READ, UPDATE, INSERT, UPDATE, INSERT, "COMMIT"];
 
-type Workload = Omit<SqlLoad, "seconds" | "inFlight">;
+/** A workload's own `inFlight` overrides --in-flight. */
+type Workload = Omit<SqlLoad, "seconds" | "inFlight"> & { readonly inFlight?: number };
 
 const loads = choose<Workload>("loads", {
   insert: { statements: [INSERT] },
   read: { statements: [READ] },
+  "lone-insert": { statements: [INSERT], inFlight: 1 },
+  "lone-read": { statements: [READ], inFlight: 1 },
   rows: { statements: [ROWS] },
   interactive: { statements: TRANSACTION },
   batch: { statements: TRANSACTION, isBatch: true },
@@ -153,7 +158,7 @@ async function createTables({ execute, serial }: SqlSystem): Promise<void> {
 
 function contenderOf({ name, system, expected }: Running, load: Workload): Contender {
   const run = async (seconds: number): Promise<number[]> => {
-    const result = await system.load({ ...load, inFlight, seconds });
+    const result = await system.load({ inFlight, ...load, seconds });
     expected.inserts += result[0]! * load.statements.filter((sql) => sql === INSERT).length;
     expected.updates += result[0]! * load.statements.filter((sql) => sql === UPDATE).length;
     return result;
