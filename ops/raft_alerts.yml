@@ -189,7 +189,8 @@ groups:
           summary: "{{ $labels.instance }} cannot write backups, or cannot read the backup destination"
           description: >-
             "raft events" shows the cause, and "raft backup ls" lists the existing backups. If a
-            backup becomes overdue, the alarm backup_late is also raised.
+            backup becomes overdue, the alarm backup_late is also raised. The alarm backup_key means
+            that a key for encrypted backups is missing.
 
       # Only the leader counts, because a follower's state may be behind.
       - alert: RaftWorkUnfinished

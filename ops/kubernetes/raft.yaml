@@ -108,6 +108,13 @@ spec:
             #   value: 0.0.0.0:8238
             # - name: RAFT_API_ALLOW_HOST
             #   value: raft-sql,raft-sql.$(NAMESPACE).svc
+            # If you set RAFT_BACKUP, encrypt the backups. Enable this variable and the volume
+            # backup-key below, and create the Secret:
+            #   raft backup keygen backup.key
+            #   kubectl create secret generic raft-backup-key --from-file=backup.key
+            # Nothing can be restored without the key, so store a copy outside Kubernetes.
+            # - name: RAFT_BACKUP_KEY
+            #   value: /etc/raft/backup-key/backup.key
             # Discovery: the Service's name resolves to every pod that has an IP address.
             # With TLS, list all replicas instead: raft-1.$(DOMAIN):7238,raft-2.$(DOMAIN):7238,...
             - name: RAFT_FIND
@@ -160,6 +167,11 @@ spec:
               drop: [ALL]
           volumeMounts:
             - { name: data, mountPath: /var/lib/raft }
+            # Do not use subPath, because the pod would not see a rotated key.
+            # - { name: backup-key, mountPath: /etc/raft/backup-key, readOnly: true }
+      # volumes:
+      #   - name: backup-key
+      #     secret: { secretName: raft-backup-key, defaultMode: 0440 }
   volumeClaimTemplates:
     - metadata:
         name: data

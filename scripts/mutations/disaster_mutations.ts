@@ -46,6 +46,31 @@ const mutations: readonly Mutation[] = [
     ],
   },
   {
+    name: "missing_key_is_damage",
+    fault: "a restore treats a chunk whose key is missing as a hole, and omits its entries",
+    file: ENTRIES,
+    seedFactor: 2,
+    find: "if (error instanceof BackupKeyError && chunk.index === backup.index) return null;",
+    replace: "if (error instanceof BackupKeyError) return error.message;",
+  },
+  {
+    name: "encryption_marker_ignored",
+    fault: "a writer without a key writes plain files although the marker exists",
+    file: "src/server/backup/encryption_marker.ts",
+    find: "if (isMarked) throw keyRequiredError(clusterName);",
+    replace: "",
+  },
+  {
+    name: "foreign_backup_needs_key",
+    fault: "the check for foreign backups skips a backup whose key is missing",
+    file: "src/server/backup/file_head.ts",
+    seedFactor: 2,
+    find: "scanner.push(parseLabel(head)?.body ?? head);",
+    replace: `const label = parseLabel(head);
+    const lacksKey = label && await io.keys.requireKey("", label.keyId).catch(() => true);
+    scanner.push(label === null || lacksKey ? head : label.body);`,
+  },
+  {
     name: "restore_reuses_revisions",
     fault: "a second restore of the same backup issues the revisions of the first one again",
     file: "src/server/backup/restore_backup.ts",

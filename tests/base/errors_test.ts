@@ -158,6 +158,7 @@ const sentences: Record<Exclude<keyof typeof advice, InCommandsOnly>, readonly W
   divergedReadMessage: [advice.divergedReadMessage(3, 9)],
   directoryGoneFix: advice.directoryGoneFix(1),
   EARLIER_POINT_FIX: [advice.EARLIER_POINT_FIX],
+  encryptedSnapshotFix: advice.encryptedSnapshotFix("backup.snapshot"),
   diskFullFix: advice.diskFullFix(3),
   ETCD_DIRECTORY_FIX: advice.ETCD_DIRECTORY_FIX,
   EXPIRED_AUTHORITY_FIX: [advice.EXPIRED_AUTHORITY_FIX],

@@ -16,7 +16,7 @@ import { CLUSTER_MS, seedsOf } from "../kit/slice.ts";
 const RESTORE_SEEDS_MAX = 200;
 
 /** The search starts at a seed that is known to do so, because each attempt takes seconds. */
-const RESTORE_SEED = 15;
+const RESTORE_SEED = 110;
 
 describe("simulator sample", () => {
   for (const witness of [false, true]) {

@@ -166,6 +166,8 @@ export interface FileStream {
 /** Operations on the files that a user names on the command line. They fail with a `FileError`. */
 export interface UserFiles {
   absolutePath(path: string): string;
+  /** Like `absolutePath`, but also resolves symbolic links if the path exists. Never rejects. */
+  realPath(path: string): Promise<string>;
   read(path: string): Promise<Uint8Array>;
   /** Also works for a pipe, such as `<(zcat FILE)`. */
   chunks(path: string): AsyncIterable<Uint8Array>;

@@ -52,6 +52,7 @@ const NON_BLOCKING: readonly FindingCode[] = [
   "work_paused",
   "sql_extensions_differ",
   "leader_not_archiving",
+  "backup_key",
   // No wait can bring the lost writes back.
   "restore_incomplete",
 ];

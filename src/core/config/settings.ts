@@ -24,6 +24,7 @@ import {
   type QuantityRange,
   SIZE_FORMS,
 } from "./units.ts";
+import { containsBackupKey } from "../../base/without_tokens.ts";
 import { UsageError } from "./usage_error.ts";
 
 export interface SettingMetadata {
@@ -143,6 +144,19 @@ export function text(metadata: SettingMetadata): Setting<string> {
     isVerbatim: true,
     ...metadata,
   });
+}
+
+function parseKeyPath(value: string): string {
+  if (!containsBackupKey(value)) return parseNonEmptyText(value);
+  throw new UsageError("The value contains a secret key: expected the path of a key file", {
+    fix: ["save the key in a file, and pass the path of that file"],
+  });
+}
+
+/** The path of a file with secret keys. If the value is a key itself, the error omits it. */
+export function keyFile(metadata: SettingMetadata): Setting<string> {
+  const schema = schemaFromParser(parseKeyPath, "text");
+  return requiredSetting(schema, { placeholder: "FILE", ...metadata });
 }
 
 /** A key, a value or a prefix. It accepts any bytes, and may be empty. */

@@ -27,6 +27,7 @@ export const startTopics: Readonly<Record<string, readonly SettingKey[]>> = {
     "backup",
     "backupEveryMs",
     "backupKeep",
+    "backupKey",
     "archiveKeepMs",
     "archiveKeys",
     "restore",

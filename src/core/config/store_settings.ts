@@ -1,10 +1,10 @@
 /**
- * The settings for an S3-compatible object store. The credentials are deliberately not settings,
+ * The settings for a backup destination. Credentials and keys are deliberately not settings,
  * because settings are printed and are repeated in suggested commands.
  *
  * @module
  */
-import { configurable, optional, text } from "./settings.ts";
+import { configurable, keyFile, optional, text } from "./settings.ts";
 
 export const CREDENTIAL_VARIABLES: readonly string[] = [
   "RAFT_S3_ACCESS_KEY_ID",
@@ -13,6 +13,11 @@ export const CREDENTIAL_VARIABLES: readonly string[] = [
 ];
 
 export const storeSettings = configurable({
+  backupKey: optional(keyFile({
+    summary: "Key file from raft backup keygen, which encrypts and decrypts the backups and the " +
+      "archive",
+    defaultNote: "no encryption",
+  })),
   s3Endpoint: optional(text({
     placeholder: "URL",
     summary: "For s3:// destinations: URL of the S3 service, as https://HOST[:PORT] or " +

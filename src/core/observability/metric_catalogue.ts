@@ -148,6 +148,11 @@ export const alarms: readonly Alarm[] = [
       "started empty while other backups existed, or competes with another cluster's backups",
     isRaised: ({ backups }) => backups?.hasConflict ?? false,
   }),
+  alarm("backup_key", {
+    help: "a backup key is missing or unusable, or the latest backup or archive chunk is not " +
+      "encrypted although it should be",
+    isRaised: ({ backups }) => backups?.hasKeyProblem ?? false,
+  }),
 ];
 
 function unlabeledSamples(value: Value): MetricSample[] {

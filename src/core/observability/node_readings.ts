@@ -122,6 +122,8 @@ export interface BackupReadings {
   readonly failedCount: number;
   /** True if this cluster's backups are held or retired, so an automatic restore skips them. */
   readonly hasConflict?: boolean;
+  /** True if a backup key is missing or unusable, or a recent file is unexpectedly plain. */
+  readonly hasKeyProblem?: boolean;
 }
 
 export type SqlReadings =

@@ -242,3 +242,11 @@ export function foreignLinksFix(userId: number): string[] {
     "belong to the node",
   ];
 }
+
+export function encryptedSnapshotFix(path: string): Words[] {
+  return [`decrypt it first: age -d -i KEY_FILE -o plain.snapshot ${shellQuote(path)}`, {
+    program: "or restore it from its destination: call restoreBackup() with file and key",
+    command: "or restore it from its destination: raft backup restore DIR|URL --file NAME " +
+      "--backup-key KEY_FILE --data DIR --id N",
+  }];
+}

@@ -74,7 +74,13 @@ export async function checkStart({ io, chunks }: Archive, backup: Backup): Promi
   ]);
 }
 
-type CheckedChunk = { chunk: Chunk; entries: Entry[]; problem: string | null };
+interface CheckedChunk {
+  readonly chunk: Chunk;
+  readonly entries: Entry[];
+  readonly problem: string | null;
+  /** True if the problem is a missing key. */
+  readonly lacksKey: boolean;
+}
 
 /** Reads one chunk at a time, and compares it with the earlier chunks. */
 export async function* checkChunks(archive: Archive): AsyncGenerator<CheckedChunk, void> {
@@ -82,9 +88,11 @@ export async function* checkChunks(archive: Archive): AsyncGenerator<CheckedChun
   // The chunks are sorted, so the one that reaches furthest contains every overlap.
   let furthest: (Chunk & { entries: Entry[] }) | undefined;
   for await (const chunk of eachChunk(archive.io, clusterId, { from })) {
-    const read = await readChunk(archive.io, chunk);
+    let lacksKey = false;
+    const read = await readChunk(archive.io, chunk, () => lacksKey = true);
     const entries = typeof read === "string" ? [] : read.entries;
-    let problem = typeof read === "string" ? read : null;
+    // No restore needs the key of a chunk that ends at the first backup.
+    let problem = typeof read === "string" && !(lacksKey && chunk.index === from) ? read : null;
     if (furthest && chunk.firstIndex > furthest.index + 1 && !chunk.followsGap) {
       problem ??= "the chunk before it is missing";
     }
@@ -93,7 +101,7 @@ export async function* checkChunks(archive: Archive): AsyncGenerator<CheckedChun
       if (other && !isSameBytes(other, record)) problem ??= `it differs from ${furthest!.file}`;
     }
     if (chunk.index > (furthest?.index ?? 0)) furthest = { ...chunk, entries };
-    yield { chunk, entries, problem };
+    yield { chunk, entries, problem, lacksKey };
   }
 }
 

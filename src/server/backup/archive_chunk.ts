@@ -7,18 +7,31 @@ import type { Words } from "../../base/advice.ts";
 import { getUint64, joinBytes, putUint64 } from "../../base/bytes.ts";
 import { BadDataError } from "../../base/errors.ts";
 import type { ClusterId, Index } from "../../base/types.ts";
-import { decodeChecksummed, encodeChecksummed } from "../../core/storage/checked_message.ts";
+import {
+  CHECKED_HEADER_BYTES,
+  decodeChecksummed,
+  encodeChecksummed,
+} from "../../core/storage/checked_message.ts";
 import type { RecordBatch } from "../../core/storage/log/log.ts";
 import { recordDateMs, recordEnd } from "../../core/storage/log/record.ts";
 import * as codec from "../../core/wire/messages/storage_codec.ts";
 import { DENIED_CHUNK_FIX } from "./backup_advice.ts";
+import { BackupKeyError, DecryptionError } from "./backup_keys.ts";
+import { KEY_ID_HEAD_BYTES, parseKeyId, parseLabel } from "./cipher.ts";
 import { type DestinationIo, PolicyDeniedError } from "./destination.ts";
+import { writeProtected } from "./encryption_marker.ts";
+import { contentOf, type FileContent, readWhole } from "./file_content.ts";
 import { isUnreadable } from "./file_head.ts";
 import type { KnownMembers } from "./foreign_backups.ts";
 
 const MAGIC = "RAFTARCH";
 /** Has the layout of version 1. It keeps older releases from replaying entries of format 12. */
 const DATED_VERSION = 2;
+/**
+ * The message is a whole chunk of an earlier version, as an age file. The envelope makes older
+ * releases fail a restore. They would treat a bare age file as a hole, and omit its entries.
+ */
+const ENCRYPTED_VERSION = 3;
 const CHUNK_FILE = /\/(\d{16})\.(\d{16})\.(\d{1,15})\.(\d{1,8})(\.gap)?\.chunk$/;
 
 /** A log index, and the date of its entry. */
@@ -52,12 +65,21 @@ export function chunkOf(file: string): Chunk {
   return { file, firstIndex, index, timeMs, bytes, followsGap: fields[4] !== undefined };
 }
 
-/** `dates` has one element for each entry of the batch. The members identify the cluster. */
+/** The members identify the cluster. */
+interface ChunkBatch extends RecordBatch, KnownMembers {
+  readonly id: ClusterId;
+  readonly clusterName: string;
+  /** One element for each entry. */
+  readonly dates: number[];
+  readonly followsGap: boolean;
+}
+
 export async function writeChunk(
   io: DestinationIo,
-  batch: RecordBatch & KnownMembers & { id: ClusterId; dates: number[]; followsGap: boolean },
+  batch: ChunkBatch,
 ): Promise<Chunk> {
-  const { id, firstIndex, lastIndex, dates, followsGap, sinceIndex: generation } = batch;
+  const { id, clusterName, firstIndex, lastIndex, dates, followsGap, sinceIndex: generation } =
+    batch;
   const table = new Uint8Array(8 * dates.length);
   dates.forEach((timeMs, at) => putUint64(table, 8 * at, timeMs));
   const range = `${padded(firstIndex)}.${padded(lastIndex)}`;
@@ -65,10 +87,18 @@ export async function writeChunk(
   const members = codec.encodeConfiguration(batch.configuration);
   const message = joinBytes([table, batch.bytes, members, new TextEncoder().encode(stem)]);
   const formatVersion = hasDatedRecord(batch.bytes) ? DATED_VERSION : 1;
-  const content = encodeChecksummed({ magic: MAGIC, formatVersion, generation }, message);
-  const file = `${stem}.${content.length}${followsGap ? ".gap" : ""}.chunk`;
-  await io.write(file, { totalBytes: content.length, chunks: [content] });
-  return chunkOf(file);
+  const plain = encodeChecksummed({ magic: MAGIC, formatVersion, generation }, message);
+  const write = async (stored: FileContent): Promise<Chunk> => {
+    const envelope = { magic: MAGIC, formatVersion: ENCRYPTED_VERSION, generation };
+    const content = io.keys.isConfigured
+      ? encodeChecksummed(envelope, await readWhole(stored))
+      : plain;
+    const file = `${stem}.${content.length}${followsGap ? ".gap" : ""}.chunk`;
+    await io.write(file, contentOf(content));
+    return chunkOf(file);
+  };
+  const header = new Uint8Array();
+  return await writeProtected(io, { clusterName, plain: contentOf(plain), header }, write);
 }
 
 function hasDatedRecord(records: Uint8Array): boolean {
@@ -85,13 +115,54 @@ class UnreadChunkError extends BadDataError {
   }
 }
 
-/** Returns an error message if the chunk is damaged, unreadable or from a newer release. */
-export function readChunk(io: DestinationIo, chunk: Chunk): Promise<Content | string> {
-  return readChunkOrFail(io, chunk)
-    .catch((error) => error instanceof UnreadChunkError ? error.problem : Promise.reject(error));
+/**
+ * Returns an error message if the chunk is damaged, unreadable or from a newer release. If its key
+ * is missing, this calls `onMissingKey` before it returns the message.
+ */
+export function readChunk(
+  io: DestinationIo,
+  chunk: Chunk,
+  onMissingKey?: (error: BackupKeyError) => void,
+): Promise<Content | string> {
+  return readChunkOrFail(io, chunk).catch((error) => {
+    if (error instanceof UnreadChunkError) return error.problem;
+    if (!(error instanceof BackupKeyError)) throw error;
+    onMissingKey?.(error);
+    return error.message;
+  });
 }
 
-/** Returns an error message only if the chunk is damaged. */
+/** Returns null if the chunk is plain. Reads only its start, and verifies no checksum. */
+export async function readChunkKeyId(io: DestinationIo, chunk: Chunk): Promise<string | null> {
+  const bytes = Math.min(chunk.bytes, CHECKED_HEADER_BYTES + KEY_ID_HEAD_BYTES);
+  const head = await io.read(chunk.file, { offset: 0, bytes });
+  return parseKeyId(head.subarray(CHECKED_HEADER_BYTES));
+}
+
+/** The envelope's checksum has shown that `message` is as it was written, so no failure is damage. */
+async function decryptChunk(
+  io: DestinationIo,
+  file: string,
+  message: Uint8Array,
+): Promise<Uint8Array> {
+  const unread = (problem: string): Error =>
+    new UnreadChunkError(file, problem, [
+      "try again; or choose an earlier point with --at in raft backup restore or raft sql export",
+    ]);
+  const label = parseLabel(message);
+  if (label === null) throw unread("it does not name its key");
+  try {
+    return await readWhole(await io.keys.decrypt(file, label, contentOf(message)));
+  } catch (error) {
+    throw error instanceof DecryptionError ? unread(error.message) : error;
+  }
+}
+
+/**
+ * Returns an error message only if the chunk is damaged.
+ *
+ * @throws {BackupKeyError} If the chunk's key is not available.
+ */
 export async function readChunkOrFail(io: DestinationIo, chunk: Chunk): Promise<Content | string> {
   const { file, firstIndex, index: lastIndex, bytes } = chunk;
   const content = await io.read(file, { offset: 0, bytes }).catch((error) => {
@@ -102,7 +173,10 @@ export async function readChunkOrFail(io: DestinationIo, chunk: Chunk): Promise<
       "raft backup restore or raft sql export";
     throw isUnreadable(error) ? new UnreadChunkError(file, error.message, [fix]) : error;
   });
-  const checked = decodeChecksummed(MAGIC, content);
+  let checked = decodeChecksummed(MAGIC, content);
+  if (typeof checked !== "string" && checked.formatVersion === ENCRYPTED_VERSION) {
+    checked = decodeChecksummed(MAGIC, await decryptChunk(io, file, checked.message));
+  }
   if (typeof checked === "string") return checked;
   const { formatVersion, generation: sinceIndex, message } = checked;
   if (formatVersion > DATED_VERSION) {

@@ -185,7 +185,7 @@ function boundaryAfter(point: Point, timeMs: number, lacksEntries: boolean): Bou
  * Returns the entries of a chunk and of its intact neighbours. Overlapping chunks can have
  * different dates for one entry. The earliest is used, because the archiver dates an entry only
  * after it was written. Rejects if `chunk` is damaged, unless the neighbours have all of its
- * entries.
+ * entries. Also rejects if the key of `chunk` is missing.
  */
 async function readAround(archive: Archive, chunk: Chunk): Promise<DatedEntry[]> {
   const entries = new Map<Index, DatedEntry>();
@@ -193,7 +193,9 @@ async function readAround(archive: Archive, chunk: Chunk): Promise<DatedEntry[]>
   for (const other of archive.chunks) {
     const touchesChunk = other.index >= chunk.firstIndex - 1 && other.firstIndex <= chunk.index + 1;
     if (!touchesChunk) continue;
-    const read = await readChunk(archive.io, other);
+    const read = await readChunk(archive.io, other, (missingKey) => {
+      if (other === chunk) throw missingKey;
+    });
     const isDamaged = typeof read === "string";
     if (isDamaged) {
       if (other === chunk) problem = read;

@@ -3,8 +3,8 @@
  *
  * The _archive_ is a copy of the log beside the backups. Each of its files is a _chunk_, with the
  * entries from `firstIndex` to `index`. Chunks can overlap. A _hole_ is an entry that no intact
- * chunk of the cluster has, or on which two chunks disagree. An I/O error is thrown, and never
- * counts as a hole.
+ * chunk of the cluster has, or on which two chunks disagree. An I/O error or a missing key is
+ * thrown, and never counts as a hole.
  *
  * @module
  */
@@ -15,6 +15,7 @@ import { recordHeader, recordPayload } from "../../core/storage/log/record.ts";
 import { decodeConfiguration } from "../../core/wire/messages/storage_codec.ts";
 import { type Archive, damageError, unreachableError } from "./archive.ts";
 import { type Chunk, type Entry, readChunkOrFail } from "./archive_chunk.ts";
+import { BackupKeyError } from "./backup_keys.ts";
 import type { Backup } from "./backup_names.ts";
 import { readSnapshotHeader } from "./file_head.ts";
 import { isForeign } from "./foreign_backups.ts";
@@ -76,7 +77,12 @@ export async function* readEntries(
     // No later chunk starts earlier, so this gap is a hole. It is reported after the loop.
     if (chunk.firstIndex > position.lastIncludedIndex + 1) break;
     // For a damaged chunk, the result is a text that describes the damage.
-    const read = await readChunkOrFail(archive.io, chunk);
+    const read = await readChunkOrFail(archive.io, chunk).catch((error) => {
+      // A chunk that ends at the backup adds no entry, and its key may have been retired.
+      if (error instanceof BackupKeyError && chunk.index === backup.index) return null;
+      throw error;
+    });
+    if (read === null) continue;
     if (typeof read === "string" || isForeign(position, read.members)) {
       const problem = typeof read === "string" ? read : "it is from another cluster";
       // Keep the one that reaches furthest. If any damaged chunk covers the hole, that one does.

@@ -127,7 +127,7 @@ export class Archiver {
   }
 
   async #archiveUpTo(lastIndex: Index): Promise<void> {
-    const { cluster: { clusterId: id }, logger, log, io } = this.#options;
+    const { cluster: { clusterId: id, clusterName }, logger, log, io } = this.#options;
     if (this.lastChunk === undefined) await this.#findLastChunk();
     else if (this.lastChunk.index < lastIndex) {
       // This fails if the archive was deleted, or if another file system is mounted in its place.
@@ -142,7 +142,7 @@ export class Archiver {
       const read = await log.read({ firstIndex, lastIndex, bytesMax: BACKUP_READ_BYTES });
       const batch = cutAtClockReset(read, this.#datesOf(read), this.lastChunk?.timeMs ?? 0);
       const followsGap = firstIndex > nextIndex;
-      this.lastChunk = await writeChunk(io, { ...batch, ...members, id, followsGap });
+      this.lastChunk = await writeChunk(io, { ...batch, ...members, id, clusterName, followsGap });
       if (followsGap) this.startIndex = firstIndex;
       if (!followsGap || nextIndex === 1) continue;
       const reason = `entries ${nextIndex} to ${firstIndex - 1} are no longer in the log`;

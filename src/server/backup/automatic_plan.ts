@@ -19,6 +19,7 @@ import { type Chunk, readChunkOrFail } from "./archive_chunk.ts";
 import { indexAt } from "./archive_dates.ts";
 import type { Replay } from "./archive_entries.ts";
 import { eachChunk, listChunks, listOutline } from "./archive_listing.ts";
+import { BackupKeyError } from "./backup_keys.ts";
 import { type Backup, latestVerifiedBackup } from "./backup_names.ts";
 import type { DestinationIo } from "./destination.ts";
 import { readHistories } from "./destination_survey.ts";
@@ -104,12 +105,12 @@ async function findCut(
   return hasWritten ? Infinity : cut.index;
 }
 
-/** True if the cluster's archive has a command, or a damaged chunk that might have held one. */
+/** True if the cluster's archive has a command, or a chunk that is damaged or lacks its key. */
 async function mayHaveWrites(io: DestinationIo, clusterId: ClusterId): Promise<boolean> {
   for await (const chunk of eachChunk(io, clusterId)) {
-    const read = await readChunkOrFail(io, chunk);
-    const isDamaged = typeof read === "string";
-    if (isDamaged) return true;
+    const read = await readChunkOrFail(io, chunk)
+      .catch((error) => error instanceof BackupKeyError ? error.message : Promise.reject(error));
+    if (typeof read === "string") return true;
     if (read.entries.some(({ record }) => recordKind(record, 0) === EntryKind.command)) return true;
   }
   return false;

@@ -8,6 +8,7 @@ import { checkObject, invalidArgument } from "../../base/checks.ts";
 import { InvalidRequestError } from "../../base/errors.ts";
 import { canStreamWithLength, proxyFor } from "../../base/runtime/fetch_behavior.ts";
 import type { Runtime } from "../../base/runtime/runtime.ts";
+import { BackupKeys, NO_KEYS } from "./backup_keys.ts";
 import type { Destination } from "./destination.ts";
 import { FolderDestination } from "./folder_destination.ts";
 import type { S3Credentials } from "./s3_credentials.ts";
@@ -18,6 +19,14 @@ export interface BackupLocation {
   readonly destination: string;
   /** Required for an `s3://` destination. */
   readonly s3?: S3Access | undefined;
+  /**
+   * Encrypts the backups and the archive. It is the text of a key file from `raft backup keygen` or
+   * `age-keygen`. The first key in the text encrypts, and all keys decrypt. A function is called
+   * for each file, so that you can rotate the keys.
+   *
+   * **Warning:** Nothing can be restored without the key. Store a copy outside the cluster.
+   */
+  readonly key?: string | (() => string | Promise<string>) | undefined;
 }
 
 /** How to reach an S3-compatible service. */
@@ -87,7 +96,7 @@ export function parseBucket(
 /** Does not access the destination yet. The S3 modules are loaded only if they are needed. */
 export async function openLocation(
   runtime: Runtime,
-  { destination, s3 }: BackupLocation,
+  { destination, s3, key }: BackupLocation,
 ): Promise<Destination> {
   if (typeof destination !== "string" || destination === "") {
     throw invalidArgument(
@@ -96,8 +105,9 @@ export async function openLocation(
       "a directory or s3://BUCKET/PREFIX",
     );
   }
+  const keys = openKeys(runtime, key);
   const bucket = parseBucket(destination, s3 ?? {});
-  if (bucket === null) return new FolderDestination(runtime, destination);
+  if (bucket === null) return new FolderDestination(runtime, destination, keys);
   if ("problem" in bucket) {
     throw new InvalidRequestError(`Cannot use the backup destination: ${PROBLEMS[bucket.problem]}`);
   }
@@ -106,12 +116,28 @@ export async function openLocation(
   const { s3Destination } = await import("./s3_destination.ts");
   return s3Destination({
     ...bucket,
+    keys,
     credentials: async () =>
       typeof credentials === "function" ? checkCredentials(await credentials()) : credentials,
     clock: runtime.clock,
     random: runtime.random,
     streamsUploads: canStreamWithLength(runtime),
     proxy: proxyFor(new URL(bucket.bucketUrl), { runtime, environment }),
+  });
+}
+
+/** Does not read the keys yet, because a bad key must not stop a node that has its data. */
+function openKeys({ clock }: Runtime, key: BackupLocation["key"]): BackupKeys {
+  if (key === undefined) return NO_KEYS;
+  if (typeof key !== "string" && typeof key !== "function") {
+    throw new InvalidRequestError(
+      "Cannot use the backup key: expected the text of a key file, or a function that returns it",
+    );
+  }
+  return new BackupKeys({
+    read: typeof key === "string" ? () => key : key,
+    loadCipher: async () => (await import("./age_cipher.ts")).ageCipher,
+    clock,
   });
 }
 

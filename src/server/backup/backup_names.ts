@@ -7,6 +7,7 @@
  * NAME.NUMBER.TIME.CLUSTER_ID.INDEX.TOKEN.snapshot   the backup, as `raft snapshot save` writes it
  * NAME.NUMBER.TIME.CLUSTER_ID.INDEX.TOKEN.verified   its SHA-256, written after verification
  * NAME.REVISION.restored                             the first revision of a restored cluster
+ * NAME.encrypted                                     forbids plain files (encryption_marker.ts)
  * ```
  *
  * NUMBER is one more than the highest number at the destination for that cluster name, so the order
@@ -108,6 +109,10 @@ export function latestVerifiedBackup(backups: readonly Backup[]): Backup | null 
 
 export function restoreMarkerName(clusterName: string, revision: Index): string {
   return `${clusterFilePrefix(clusterName)}${revision}.restored`;
+}
+
+export function encryptionMarkerName(clusterName: string): string {
+  return `${clusterFilePrefix(clusterName)}encrypted`;
 }
 
 /** Returns the highest revision or log index that appears in the file names. */

@@ -5,6 +5,8 @@
  * @module
  */
 import { AbortedError, DeniedError } from "../../base/errors.ts";
+import type { BackupKeys } from "./backup_keys.ts";
+import type { FileContent } from "./file_content.ts";
 
 export interface StoredFile {
   readonly name: string;
@@ -18,11 +20,6 @@ export interface UnfinishedFile {
   discard(): Promise<void>;
 }
 
-export interface FileContent {
-  readonly totalBytes: number;
-  readonly chunks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>;
-}
-
 export interface ByteRange {
   readonly offset: number;
   readonly bytes: number;
@@ -33,6 +30,8 @@ export interface ByteRange {
  * partial writes.
  */
 export interface DestinationIo {
+  /** The keys for the backups and chunks. `read` and `write` pass the stored bytes unchanged. */
+  readonly keys: BackupKeys;
   /** Lists only complete files. */
   list(prefix: string): Promise<StoredFile[]>;
   /**
@@ -64,6 +63,7 @@ export function withoutDeniedFolders(
   onDenied?: (error: Error) => void,
 ): DestinationIo {
   return {
+    keys: io.keys,
     list: (prefix) => io.list(prefix),
     async *listFolder(folder, after) {
       try {

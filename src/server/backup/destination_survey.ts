@@ -7,7 +7,13 @@
 import type { Runtime } from "../../base/runtime/runtime.ts";
 import type { SnapshotMeta } from "../../core/storage/snapshots/snapshot_format.ts";
 import type { ClusterId } from "../../base/types.ts";
-import { type Backup, backupsInListing, clusterFilePrefix } from "./backup_names.ts";
+import { BackupKeyError } from "./backup_keys.ts";
+import {
+  type Backup,
+  backupsInListing,
+  clusterFilePrefix,
+  encryptionMarkerName,
+} from "./backup_names.ts";
 import type { DestinationIo, StoredFile } from "./destination.ts";
 import { isMissing, readFileStart, readSnapshotHeader } from "./file_head.ts";
 import { type History, type LatestBackup, resolveHistories } from "./histories.ts";
@@ -52,6 +58,8 @@ export class ScanCache {
    * verified again after it grows.
    */
   readonly verifyResults: Map<string, { bytes: number; isIntact: boolean }> = new Map();
+  /** True if the last listing had the encryption marker. */
+  hasEncryptionMarker = false;
 
   retain(files: readonly StoredFile[]): void {
     const names = new Set(files.map(({ name }) => name));
@@ -96,6 +104,9 @@ export async function readHistories(
   for (let relistings = 0;; relistings += 1) {
     const files = await io.list(clusterFilePrefix(clusterName));
     cache.retain(files);
+    cache.hasEncryptionMarker = files.some(({ name }) =>
+      name === encryptionMarkerName(clusterName)
+    );
     try {
       return await loadClusterHistories(io, files, cache);
     } catch (error) {
@@ -138,14 +149,7 @@ export async function verifyUnmarkedBackups(
     const isNewer = backups.some(({ number }) => number > latestNumber);
     if (!isNewer && !currentIds.includes(clusterId)) return history;
     for (const backup of backups.toReversed().sort((a, b) => b.index - a.index)) {
-      const { file, bytes } = backup;
-      if (cache.verifyResults.get(file)?.bytes !== bytes) {
-        cache.verifyResults.set(file, {
-          bytes,
-          isIntact: await isIntact(io, backup, runtime.clock),
-        });
-      }
-      if (!cache.verifyResults.get(file)?.isIntact) continue;
+      if (!await mayBeIntact(io, backup, { runtime, cache })) continue;
       const verified = { ...backup, isVerified: true };
       return { ...history, backups: backups.map((one) => one === backup ? verified : one) };
     }
@@ -154,6 +158,28 @@ export async function verifyUnmarkedBackups(
   const result = [];
   for (const history of histories) result.push(await withVerified(history));
   return result;
+}
+
+/**
+ * A snapshot whose key is missing counts as intact. A restore that selects it then fails and names
+ * the key, instead of using older data. All other users of the listing need no key.
+ */
+async function mayBeIntact(
+  io: DestinationIo,
+  backup: Backup,
+  { runtime, cache }: Pick<Required<ScanOptions>, "runtime" | "cache">,
+): Promise<boolean> {
+  const { file, bytes } = backup;
+  const known = cache.verifyResults.get(file);
+  if (known?.bytes === bytes) return known.isIntact;
+  try {
+    const result = { bytes, isIntact: await isIntact(io, backup, runtime.clock) };
+    cache.verifyResults.set(file, result);
+    return result.isIntact;
+  } catch (error) {
+    if (error instanceof BackupKeyError) return true;
+    throw error;
+  }
 }
 
 async function loadClusterHistories(

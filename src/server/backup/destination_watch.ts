@@ -99,9 +99,16 @@ export class DestinationWatch {
 
   /** Any note marks the cluster as unhealthy. */
   get notes(): Note[] {
-    const { note } = this.#restoreCheck;
-    if (this.#conflict === null) return note === null ? [] : [note];
-    return [{ code: "backup_conflict", message: `ALARM: ${this.#conflict}` }];
+    const { note, keys: { settingNote } } = this.#restoreCheck;
+    const first: Note | null = this.#conflict === null
+      ? note
+      : { code: "backup_conflict", message: `ALARM: ${this.#conflict}` };
+    return [first, settingNote].filter((one) => one !== null);
+  }
+
+  /** True if this node would refuse to write backups because of its key setting. */
+  get lacksWritingKey(): boolean {
+    return this.#restoreCheck.keys.refusesWrites;
   }
 
   /** A later restore does not end the finding about an earlier one. */
@@ -143,7 +150,8 @@ export class DestinationWatch {
       const before: number | null = ledIndex;
       ledIndex = leads() ? membership().index : null;
       // Clear a finding soon after it is fixed.
-      const hasFinding = this.#restoreCheck.note !== null || this.lossNotes.length > 0;
+      const { note, keys } = this.#restoreCheck;
+      const hasFinding = note !== null || keys.settingNote !== null || this.lossNotes.length > 0;
       if (hasFinding) nextMs = Math.min(nextMs, polledMs + BUSY_POLL_MS);
       if (clock.nowMs() < nextMs && (ledIndex === null || ledIndex === before)) continue;
       await this.#enqueuePoll().catch(() => {});

@@ -9,6 +9,7 @@ import { FileError } from "../../base/runtime/runtime.ts";
 import { SnapshotScanner } from "../../core/storage/snapshots/snapshot_file.ts";
 import { SnapshotFault, type SnapshotMeta } from "../../core/storage/snapshots/snapshot_format.ts";
 import type { Backup } from "./backup_names.ts";
+import { KEY_ID_HEAD_BYTES, parseKeyId, parseLabel } from "./cipher.ts";
 import type { DestinationIo } from "./destination.ts";
 
 /** The maximum size of a membership record or a snapshot header. */
@@ -39,14 +40,27 @@ export function isMissing(error: unknown): boolean {
   return error instanceof FileError ? error.code === "ENOENT" : error instanceof NotFoundError;
 }
 
-/** Returns null if the file is damaged, unreadable or missing. */
+/** Returns null if the backup is plain, or if its label is damaged. */
+export async function readKeyId(
+  io: DestinationIo,
+  { file, bytes }: Backup,
+): Promise<string | null> {
+  if (bytes === 0) return null;
+  return parseKeyId(await io.read(file, { offset: 0, bytes: Math.min(bytes, KEY_ID_HEAD_BYTES) }));
+}
+
+/**
+ * Returns null if the file is damaged, unreadable or missing. It needs no key, so that a cluster
+ * with a new key still recognizes foreign backups, and does not delete them.
+ */
 export async function readSnapshotHeader(
   io: DestinationIo,
   backup: Backup,
 ): Promise<SnapshotMeta | null> {
   const scanner = new SnapshotScanner();
   try {
-    scanner.push(await readFileStart(io, backup));
+    const head = await readFileStart(io, backup);
+    scanner.push(parseLabel(head)?.body ?? head);
   } catch (error) {
     if (!(error instanceof SnapshotFault) && !isMissing(error)) throw error;
   }

@@ -12,30 +12,33 @@ import { formatDuration } from "../../core/config/units.ts";
 import { NotFoundError } from "../../base/errors.ts";
 import { BACKUP_FOLDER_TIMEOUT_MS } from "../../base/limits.ts";
 import { FileError, type Runtime } from "../../base/runtime/runtime.ts";
+import { type BackupKeys, NO_KEYS } from "./backup_keys.ts";
 import {
   type ByteRange,
   type Destination,
   type DestinationIo,
-  type FileContent,
   type StoredFile,
   throwIfAborted,
 } from "./destination.ts";
+import type { FileContent } from "./file_content.ts";
 import { SavedFile } from "./saved_file.ts";
 
 /** Matches the suffix that saved_file.ts gives to a file while it is being written. */
 const PARTIAL = /\.[0-9a-f]{8}\.partial$/;
-const COMPLETE = /\.(?:snapshot|verified|restored|members|retired|cleared)$/;
+const COMPLETE = /\.(?:snapshot|verified|restored|members|retired|cleared|encrypted)$/;
 const PAGE_NAMES = 1_000;
 
 export class FolderDestination implements Destination {
   readonly name: string;
   readonly #runtime: Runtime;
+  readonly #keys: BackupKeys;
   /** Resolves when the call that timed out finally returns. */
   #timedOutCall: Promise<void> | null = null;
   #callQueue: Promise<unknown> = Promise.resolve();
 
-  constructor(runtime: Runtime, path: string) {
+  constructor(runtime: Runtime, path: string, keys: BackupKeys = NO_KEYS) {
     this.#runtime = runtime;
+    this.#keys = keys;
     this.name = path.replace(/(?<=.)\/+$/, "");
   }
 
@@ -47,6 +50,7 @@ export class FolderDestination implements Destination {
         },
       );
     return {
+      keys: this.#keys,
       list: (prefix) => this.#list(prefix, signal),
       listFolder: (folder) => this.#listPages(folder, signal),
       listUnfinished: async (prefix) =>

@@ -9,6 +9,7 @@ import { SNAPSHOT_SEND_BYTES_MAX } from "../../base/limits.ts";
 import type { BackedUpNode, NodeBackups } from "../node/options/node_wiring.ts";
 import { pause } from "../../base/runtime/pause.ts";
 import type { Runtime } from "../../base/runtime/runtime.ts";
+import type { Note } from "../../core/wire/messages/note_codes.ts";
 import { openArchives, periodsOf } from "./archive.ts";
 import { Archiver } from "./archiver.ts";
 import { BackupKeeper } from "./backup_keeper.ts";
@@ -68,22 +69,30 @@ export class BackupSchedule {
       source: () => Promise.resolve({ ...node.cluster, openSnapshot }),
     });
     this.#tasksFinished = Promise.all([keeper.run(node.stopping), watch.run(), archive?.run()]);
+    const lateNotes = (): Note[] => [...keeper.notes, ...archive?.notes ?? []];
     return {
       everyMs,
       hasArchive: archive !== undefined,
       get notes() {
         // The keeper's note on a late backup has the more specific reason.
-        const late = [...keeper.notes, ...archive?.notes ?? []];
+        const late = lateNotes();
         return [
           ...watch.notes.filter(({ code }) => code !== late[0]?.code),
-          ...late,
+          // The remedy for a missing key is a rolling restart, which the other codes would block.
+          ...late.map((note): Note =>
+            watch.lacksWritingKey ? { ...note, code: "backup_key" } : note
+          ),
           ...watch.lossNotes,
         ];
       },
       get readings() {
         const codes = this.notes.map(({ code }) => code);
-        const isLate = codes.includes("backup_late") || codes.includes("archive_behind");
-        return { ...keeper.readings, isLate, hasConflict: codes.includes("backup_conflict") };
+        return {
+          ...keeper.readings,
+          isLate: lateNotes().length > 0 || codes.includes("backup_late"),
+          hasConflict: codes.includes("backup_conflict"),
+          hasKeyProblem: codes.includes("backup_key"),
+        };
       },
       get otherClusters() {
         return watch.otherClusters;

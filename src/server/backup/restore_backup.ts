@@ -19,14 +19,17 @@ import {
   type RestoreOptions,
 } from "../../core/storage/repair/restore_directory.ts";
 import {
+  asStorageError,
   DamagedSnapshotError,
   readBackupInfo,
 } from "../../core/storage/snapshots/snapshot_file.ts";
+import { SnapshotFault } from "../../core/storage/snapshots/snapshot_format.ts";
 import { type Index, MachineKind } from "../../base/types.ts";
 import type { Entry } from "./archive_chunk.ts";
 import { chunksOf, readEntries, type Replay } from "./archive_entries.ts";
 import { type AutomaticPlan, planAutomatic } from "./automatic_plan.ts";
 import { matchesName, withBackupFile } from "./backup_file.ts";
+import { BackupKeyError } from "./backup_keys.ts";
 import {
   type Backup,
   backupFileName,
@@ -155,9 +158,12 @@ export async function restoreFrom(
   const { clusterName } = backup;
   const io = destination.open(context.signal);
   const highestRevision = await highestRecordedRevision(io, clusterName);
-  const { file, runtime, rethrowWithAdvice } = await openBackup({ ...context, io }, choice);
+  const { file, plainBytes, runtime, rethrowWithAdvice } = await openBackup(
+    { ...context, io },
+    choice,
+  );
   const chunks = replay === undefined ? [] : chunksOf(replay);
-  const totalBytes = 2 * chunks.reduce((sum, { bytes }) => sum + bytes, backup.bytes);
+  const totalBytes = 2 * chunks.reduce((sum, { bytes }) => sum + bytes, plainBytes);
   const done = { entries: 0, verify: 0, copy: 0 };
   const report = (step: keyof typeof done, bytes: number): void => {
     done[step] = bytes;
@@ -186,9 +192,9 @@ export async function restoreFrom(
     for await (const entry of read(replay, stopAtHole)) index = entry.index;
     if (index > backup.index) {
       // The first start holds the log, two snapshots, and the database if there is one.
-      const contents = await readSnapshotContents(runtime, file, backup.bytes);
+      const contents = await readSnapshotContents(runtime, file, plainBytes);
       const copies = contents?.machineKind === MachineKind.sql ? 3 : 2;
-      const neededBytes = done.entries + copies * backup.bytes;
+      const neededBytes = done.entries + copies * plainBytes;
       later = { entries: read({ ...replay, index }), neededBytes };
     }
   }
@@ -218,7 +224,7 @@ async function highestRecordedRevision(io: DestinationIo, clusterName: string): 
   return Math.max(highestRevisionOf(await io.list(clusterFilePrefix(clusterName))), ...recorded);
 }
 
-/** Returns null if the backup is damaged, unreadable or deleted. */
+/** Returns null if the backup is damaged, unreadable or deleted, or if its key is missing. */
 export async function readBackupContents(
   { runtime, destination, signal }: RestoreContext,
   backup: Backup,
@@ -227,23 +233,26 @@ export async function readBackupContents(
   const path = `${destination.name}/${backup.file}`;
   const reading = withBackupFile(runtime, { io: destination.open(signal), backup, path });
   try {
-    return await readSnapshotContents(reading, path, backup.bytes, options);
+    return await readSnapshotContents(reading, path, (await reading.files.size(path))!, options);
   } catch (error) {
+    if (error instanceof SnapshotFault || error instanceof BackupKeyError) return null;
     const cause = error instanceof StorageError ? error.cause : error;
     if (isMissing(cause) || isUnreadable(cause)) return null;
-    throw error;
+    throw asStorageError(`Cannot read "${path}"`, error);
   }
 }
 
 interface OpenedBackup {
   readonly file: string;
+  /** The size of the snapshot after any decryption. */
+  readonly plainBytes: number;
   /** A runtime in which the backup can be read at the path `file`. */
   readonly runtime: Runtime;
   /** Rethrows an error, with advice if the backup is damaged. */
   readonly rethrowWithAdvice: (error: unknown) => never;
 }
 
-/** Rejects if the header or the end of the backup is damaged or unreadable. */
+/** Rejects if the header or the end of the backup is damaged or unreadable, or its key is missing. */
 export async function openBackup(
   context: Pick<RestoreContext, "runtime" | "destination"> & { readonly io: DestinationIo },
   { backup, adviceIfDamaged }: { readonly backup: Backup; readonly adviceIfDamaged: string | null },
@@ -257,11 +266,11 @@ export async function openBackup(
     const isDamage = error instanceof DamagedSnapshotError && error.path === file;
     throw isDamage ? damaged(error.message, error) : error;
   };
-  const { meta } = await readBackupInfo(runtime, file).catch(rethrowWithAdvice);
+  const { meta, totalBytes } = await readBackupInfo(runtime, file).catch(rethrowWithAdvice);
   if (!matchesName(meta, backup)) {
     throw damaged(`Cannot restore "${file}": its content does not match its file name`);
   }
-  return { file, runtime, rethrowWithAdvice };
+  return { file, plainBytes: totalBytes, runtime, rethrowWithAdvice };
 }
 
 /** Records a restored cluster's first revision, so that a later restore starts above it. */

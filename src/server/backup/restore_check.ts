@@ -1,6 +1,7 @@
 /**
  * Checks, on a running node, whether `--restore latest` would bring this cluster's data back. It
- * calls the functions that the restore itself uses, so the two cannot disagree.
+ * calls the functions that the restore itself uses, so the two cannot disagree. If the backups are
+ * encrypted, it checks the keys even without `--restore latest`.
  *
  * @module
  */
@@ -12,11 +13,14 @@ import { archiveFolder, type Chunk } from "./archive_chunk.ts";
 import { eachChunk } from "./archive_listing.ts";
 import { competitorsAdvice, unrestorableAdvice } from "./backup_advice.ts";
 import { errorWithFix } from "./backup_keeper.ts";
+import { BackupKeyError } from "./backup_keys.ts";
 import type { Backup } from "./backup_names.ts";
 import { type Destination, type DestinationIo, withoutDeniedFolders } from "./destination.ts";
 import { type ScanCache, verifyUnmarkedBackups } from "./destination_survey.ts";
 import { isMissing } from "./file_head.ts";
 import { type History, type LatestBackup, resolveHistories } from "./histories.ts";
+import { lacksKeyAdvice } from "./key_advice.ts";
+import { KeyCheck } from "./key_check.ts";
 import { openBackup } from "./restore_backup.ts";
 
 /** A single failed listing may be a network glitch. */
@@ -41,6 +45,7 @@ export interface RestoreCheckOptions {
 export class RestoreCheck {
   /** Why a restore would fail or use another cluster's data, or null. */
   note: Note | null = null;
+  readonly keys: KeyCheck;
   readonly #node: BackedUpNode;
   readonly #options: RestoreCheckOptions;
   readonly #io: DestinationIo;
@@ -58,6 +63,7 @@ export class RestoreCheck {
     this.#options = options;
     const io = options.destination.open(node.stopping);
     this.#io = options.archiveKeepMs === 0 ? withoutDeniedFolders(io) : io;
+    this.keys = new KeyCheck(this.#io, options.destination.name);
   }
 
   listingFailed(error: unknown): void {
@@ -74,13 +80,14 @@ export class RestoreCheck {
     this.#isChecking = true;
     try {
       const { runtime } = this.#options;
+      await this.keys.checkSetting(this.#node.cluster.clusterName, cache.hasEncryptionMarker);
       this.note = await this.#check(
         await verifyUnmarkedBackups(this.#io, histories, { runtime, cache }),
       );
     } catch (error) {
       // The leader may have deleted a file after the listing.
       const isStale = isMissing(error) || isMissing((error as Error).cause);
-      if (!isStale) this.note = this.#unrestorableNote(errorWithFix(error));
+      if (!isStale) this.note = this.#failureNote(error);
     } finally {
       this.#isChecking = false;
     }
@@ -96,16 +103,23 @@ export class RestoreCheck {
       if (own !== undefined && !currentIds.includes(clusterId)) {
         return this.#conflictNote(currentIds);
       }
-      await this.#checkBackupOpens(latest.backup);
       const isArchived = this.#node.changes?.hasDatabase || own?.record?.lineage.archivesKeys;
-      if (this.#options.restoreLatest && isArchived) await this.#checkChunksOpen(latest.backup);
-      return null;
+      return await this.#checkFiles(latest.backup, isArchived === true);
     }
     // While backups are being enabled node by node, the leader may have no destination yet.
     if (!this.#isDestinationInUse) return null;
     this.#options.onNoBackup();
     if (!this.#options.refusesRestore(latest.kind)) return null;
     return this.#unrestorableNote("it has no intact backup of this cluster");
+  }
+
+  async #checkFiles(backup: Backup, isArchived: boolean): Promise<Note | null> {
+    const { expectsEncryption } = this.keys;
+    const note = expectsEncryption ? await this.keys.checkNewestFiles(backup, isArchived) : null;
+    await this.#checkBackupOpens(backup);
+    const checksChunks = isArchived && (this.#options.restoreLatest || expectsEncryption);
+    if (checksChunks) await this.#checkChunksOpen(backup);
+    return note;
   }
 
   async #checkBackupOpens(backup: Backup): Promise<void> {
@@ -116,7 +130,8 @@ export class RestoreCheck {
   }
 
   /** Opens the chunks in rotation, and stays at one that fails. Damage does not fail a restore. */
-  async #checkChunksOpen({ clusterId, index }: Backup): Promise<void> {
+  async #checkChunksOpen(backup: Backup): Promise<void> {
+    const { clusterId, index } = backup;
     const last = this.#lastOpenedChunk;
     const after = last?.file.startsWith(archiveFolder(clusterId)) ? last : null;
     const from = Math.max(index, after?.firstIndex ?? 0);
@@ -127,7 +142,7 @@ export class RestoreCheck {
     }
     const isReplayed = chunks.some((one) => one.index > index);
     for (const chunk of isReplayed ? chunks.slice(0, CHUNKS_PER_CHECK) : []) {
-      await this.#io.read(chunk.file, { offset: 0, bytes: 1 });
+      await this.keys.checkChunk(chunk, backup);
       this.#lastOpenedChunk = chunk;
     }
     const hasReachedEnd = chunks.length <= CHUNKS_PER_CHECK;
@@ -140,6 +155,12 @@ export class RestoreCheck {
       .sort((a, b) => a < b ? -1 : 1);
     const message = competitorsAdvice(this.#options.destination.name, otherIds);
     return { code: "backup_conflict", message };
+  }
+
+  #failureNote(error: unknown): Note | null {
+    const reason = errorWithFix(error);
+    if (!(error instanceof BackupKeyError)) return this.#unrestorableNote(reason);
+    return { code: "backup_key", message: lacksKeyAdvice(this.#options.destination.name, reason) };
   }
 
   #unrestorableNote(reason: string): Note | null {

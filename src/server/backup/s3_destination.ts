@@ -7,14 +7,15 @@
 import { joinBytes } from "../../base/bytes.ts";
 import { NotFoundError, RefusedError } from "../../base/errors.ts";
 import { S3_PAGES_MAX, S3_PART_BYTES, S3_PARTS_MAX } from "../../base/limits.ts";
+import { type BackupKeys, NO_KEYS } from "./backup_keys.ts";
 import type {
   ByteRange,
   Destination,
   DestinationIo,
-  FileContent,
   StoredFile,
   UnfinishedFile,
 } from "./destination.ts";
+import type { FileContent } from "./file_content.ts";
 import {
   responseText,
   type S3Call,
@@ -31,6 +32,7 @@ export interface S3IoOptions extends S3Options {
   readonly name: string;
   /** Either empty or ends with a slash. */
   readonly prefix: string;
+  readonly keys?: BackupKeys;
   /** Lets a test lower `S3_PAGES_MAX`. */
   readonly pagesMax?: number;
 }
@@ -51,12 +53,14 @@ interface S3ListRequest {
 }
 
 class S3Io implements DestinationIo {
+  readonly keys: BackupKeys;
   readonly #client: S3Client;
   readonly #options: S3IoOptions;
   readonly #signal: AbortSignal;
   readonly #pagesMax: number;
 
   constructor(client: S3Client, options: S3IoOptions, signal: AbortSignal) {
+    this.keys = options.keys ?? NO_KEYS;
     this.#client = client;
     this.#options = options;
     this.#signal = signal;

@@ -5,23 +5,23 @@
  * @module
  */
 import { assert } from "../../base/assert.ts";
+import { joinBytes } from "../../base/bytes.ts";
 import type { RetentionPolicy } from "../../core/config/retention_policy.ts";
 import { BadDataError } from "../../base/errors.ts";
-import {
-  BACKUP_LEFTOVER_MS,
-  BACKUP_READ_BYTES,
-  SNAPSHOT_SEND_BYTES_MAX,
-} from "../../base/limits.ts";
-import { nextTurn } from "../../base/runtime/next_turn.ts";
+import { BACKUP_LEFTOVER_MS } from "../../base/limits.ts";
 import type { Clock, Runtime } from "../../base/runtime/runtime.ts";
 import { Sha256 } from "../../base/runtime/sha256.ts";
 import { SnapshotScanner } from "../../core/storage/snapshots/snapshot_file.ts";
-import { SnapshotFault, type SnapshotMeta } from "../../core/storage/snapshots/snapshot_format.ts";
+import {
+  headerBytes,
+  SnapshotFault,
+  type SnapshotMeta,
+} from "../../core/storage/snapshots/snapshot_format.ts";
 import type { ClusterId, Index } from "../../base/types.ts";
 import { archiveFolder, type Chunk } from "./archive_chunk.ts";
 import { eachChunk, listRecent } from "./archive_listing.ts";
 import { shortRetentionAdvice } from "./backup_advice.ts";
-import { matchesName } from "./backup_file.ts";
+import { decryptBackup, labelOfBackup, matchesName, readBlock, readBlocks } from "./backup_file.ts";
 import {
   type Backup,
   backupFileName,
@@ -30,6 +30,8 @@ import {
   parseBackupName,
 } from "./backup_names.ts";
 import type { DestinationIo } from "./destination.ts";
+import { writeProtected } from "./encryption_marker.ts";
+import { type FileContent, inSlices } from "./file_content.ts";
 import { findForeignBackup, ForeignBackupError } from "./foreign_backups.ts";
 import {
   backupsWithinPeriod,
@@ -61,7 +63,7 @@ export interface BackupSource extends BackedUpCluster {
 }
 
 export interface TakenBackup extends Backup {
-  /** The SHA-256 of the snapshot file, in hexadecimal. */
+  /** The SHA-256 of the stored file, in hexadecimal. */
   readonly checksum: string;
 }
 
@@ -85,6 +87,7 @@ export async function listBackups(io: DestinationIo, clusterName: string): Promi
 
 interface SnapshotStream extends Pick<OpenedSnapshot, "index" | "totalBytes"> {
   readonly meta: SnapshotMeta;
+  readonly header: Uint8Array;
   /** The whole file, including the header. */
   readonly chunks: AsyncIterable<Uint8Array>;
 }
@@ -136,7 +139,10 @@ async function readToHeader(snapshot: OpenedSnapshot): Promise<SnapshotStream> {
     const { bytes, meta } = next.value;
     head.push(bytes.slice());
     if (meta === null) continue;
-    return { index: snapshot.index, totalBytes: snapshot.totalBytes, meta, chunks: chunks() };
+    const start = joinBytes(head);
+    const header = start.subarray(0, headerBytes(start));
+    const { index, totalBytes } = snapshot;
+    return { index, totalBytes, meta, header, chunks: chunks() };
   }
 }
 
@@ -153,22 +159,17 @@ async function writeBackup(
     takeOptions;
   const number = (earlierBackups.at(-1)?.number ?? 0) + 1;
   const token = random.uint32().toString(16).padStart(8, "0");
-  const { index, totalBytes } = stream;
+  const { index, header } = stream;
   const name = { clusterName, number, timeMs, clusterId, index, token };
   const file = backupFileName(name, "snapshot");
   const sum = new Sha256();
-  async function* chunks(): AsyncGenerator<Uint8Array, void> {
-    for await (const bytes of stream.chunks) {
-      sum.update(bytes);
-      yield bytes;
-    }
-  }
-  try {
-    await io.write(file, { totalBytes, chunks: chunks() });
-  } finally {
-    await close();
-  }
-  const backup = { ...name, file, bytes: totalBytes, isVerified: true, checksum: sum.digest() };
+  const write = async ({ totalBytes, chunks }: FileContent): Promise<number> => {
+    await io.write(file, { totalBytes, chunks: addingTo(sum, chunks) });
+    return totalBytes;
+  };
+  const bytes = await writeProtected(io, { clusterName, plain: stream, header }, write)
+    .finally(close);
+  const backup = { ...name, file, bytes, isVerified: true, checksum: sum.digest() };
   // Use the output format of sha256sum, so that `sha256sum -c` can check the backup.
   const mark = new TextEncoder().encode(`${backup.checksum}  ${file}\n`);
   const markFile = backupFileName(name, "verified");
@@ -181,6 +182,16 @@ async function writeBackup(
     throw error;
   }
   return backup;
+}
+
+async function* addingTo(
+  sum: Sha256,
+  chunks: FileContent["chunks"],
+): AsyncGenerator<Uint8Array, void> {
+  for await (const bytes of chunks) {
+    sum.update(bytes);
+    yield bytes;
+  }
 }
 
 /**
@@ -203,7 +214,11 @@ function foreignBackupCheck(
   };
 }
 
-/** Reads the whole backup. Returns false if it is damaged or does not match its file name. */
+/**
+ * Reads the whole backup. Returns false if it is damaged or does not match its file name.
+ *
+ * @throws {BackupKeyError} If the backup's key is not available.
+ */
 export async function isIntact(io: DestinationIo, backup: Backup, clock: Clock): Promise<boolean> {
   try {
     const { meta } = await readAndVerify(io, backup, clock);
@@ -222,22 +237,14 @@ export async function readAndVerify(
   backup: Backup & { readonly checksum?: string },
   clock: Clock,
 ): Promise<{ meta: SnapshotMeta; checksum: string }> {
-  const { file, bytes: totalBytes } = backup;
   const scanner = new SnapshotScanner();
   const sum = new Sha256();
   try {
-    for (let offset = 0; offset < totalBytes; offset += BACKUP_READ_BYTES) {
-      // The last read requests one extra byte, to detect a file that is longer than expected.
-      const leftBytes = totalBytes - offset;
-      const bytes = leftBytes > BACKUP_READ_BYTES ? BACKUP_READ_BYTES : leftBytes + 1;
-      const chunk = await io.read(file, { offset, bytes });
-      for (let at = 0; at < chunk.length; at += SNAPSHOT_SEND_BYTES_MAX) {
-        const slice = chunk.subarray(at, at + SNAPSHOT_SEND_BYTES_MAX);
-        scanner.push(slice);
-        sum.update(slice);
-        await nextTurn(clock);
-      }
-    }
+    const first = await readBlock(io, backup, 0);
+    const label = labelOfBackup(first);
+    const stored = addingTo(sum, inSlices(readBlocks(io, backup, first), clock));
+    const plain = label === null ? stored : decryptBackup(io, { backup, label, stored });
+    for await (const bytes of plain) scanner.push(bytes);
     checkComplete(scanner);
     const checksum = sum.digest();
     if (backup.checksum !== undefined && checksum !== backup.checksum) {

@@ -9,16 +9,17 @@ import { SnapshotFault } from "../../core/storage/snapshots/snapshot_format.ts";
 import { checkFormatVersion, NewerFormatError } from "../../core/storage/storage_errors.ts";
 import { FORMAT_MAX } from "../../base/types.ts";
 import { matchesName } from "./backup_file.ts";
+import { BackupKeyError } from "./backup_keys.ts";
 import { type Backup, backupFileName } from "./backup_names.ts";
 import type { DestinationIo } from "./destination.ts";
-import { isMissing, isUnreadable } from "./file_head.ts";
+import { isMissing, isUnreadable, readKeyId } from "./file_head.ts";
 import { readAndVerify } from "./take_backup.ts";
 
 /** The length of the hexadecimal SHA-256 at the start of a `.verified` file. */
 const CHECKSUM_BYTES = 64;
 
 export interface BackupProblem {
-  readonly kind: "bad_snapshot" | "bad_checksum" | "newer_format" | "unreadable";
+  readonly kind: "bad_snapshot" | "bad_checksum" | "newer_format" | "unreadable" | "missing_key";
   readonly message: string;
 }
 
@@ -51,7 +52,14 @@ export async function verifyStoredBackup(
   }
 }
 
+/** Returns null if the backup is plain, or if its start is damaged, unreadable or deleted. */
+export function keyIdOfBackup(io: DestinationIo, backup: Backup): Promise<string | null> {
+  return readKeyId(io, backup)
+    .catch((error) => isMissing(error) || isUnreadable(error) ? null : Promise.reject(error));
+}
+
 function problemOf(error: unknown): BackupProblem {
+  if (error instanceof BackupKeyError) return { kind: "missing_key", message: error.message };
   if (error instanceof NewerFormatError) return { kind: "newer_format", message: error.message };
   if (error instanceof BadDataError && error.cause instanceof SnapshotFault) {
     const { newerVersion, offset, message } = error.cause;

@@ -21,6 +21,7 @@ const PUBLIC_NOTES: Partial<Record<NoteCode, string>> = {
   "migration_failed": "the new version of the state machine is not activated, because a " +
     "migration failed in a trial run",
   "backup_late": "a backup is late: no recent one is known",
+  "backup_key": "a backup key is missing or unusable, or a recent backup is not encrypted",
   "field_missing": "the stored state lacks a field of the initial state",
   "sql_unavailable": "The leader cannot open the SQL database",
 };

@@ -55,6 +55,7 @@ const BACKUP = knownOptions("backup", {
   names: [
     "destination",
     "s3",
+    "key",
     "everyMs",
     "keep",
     "archiveKeepMs",

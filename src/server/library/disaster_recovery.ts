@@ -45,7 +45,8 @@ export async function verifyBackups(options: VerifyBackupsOptions): Promise<Veri
  *
  * @throws {NotFoundError} If no backup matches, or the archive does not reach `at`.
  * @throws {BadDataError} If the backup or a needed part of the archive is damaged.
- * @throws {RefusedError} If the data directory is not empty, or the latest backup is ambiguous.
+ * @throws {RefusedError} If the data directory is not empty, the latest backup is ambiguous, or the
+ *   key of a needed file is missing.
  * @example
  * ```ts
  * import { Raft, restoreBackup } from "raft";

@@ -30,7 +30,7 @@ import type { Destination } from "../backup/destination.ts";
 import { issuedRevisions } from "../backup/issued_revisions.ts";
 import { restoreManually } from "../backup/manual_restore.ts";
 import { parseTarget, TARGET_FORMS } from "../backup/replay_plan.ts";
-import { verifyStoredBackup } from "../backup/verify_stored_backup.ts";
+import { keyIdOfBackup, verifyStoredBackup } from "../backup/verify_stored_backup.ts";
 import { checkBooleanOption } from "./check_lifecycle.ts";
 import type {
   BackupChoice,
@@ -43,7 +43,7 @@ import type {
   VerifyBackupsOptions,
 } from "./recovery_types.ts";
 
-const CHOICE = ["destination", "s3", "clusterName", "file", "signal", "runtime"];
+const CHOICE = ["destination", "s3", "key", "clusterName", "file", "signal", "runtime"];
 const DIRECTORY = ["dataPath", "nodeId", "above"];
 const VERIFY = knownOptions("verifyBackups", { names: [...CHOICE, "latest"] });
 const RESTORE = knownOptions("restoreBackup", { names: [...CHOICE, ...DIRECTORY, "at"] });
@@ -87,7 +87,8 @@ export async function verify(options: VerifyBackupsOptions): Promise<VerifiedBac
     if (verdict === "removed") continue;
     const { file, clusterName, timeMs, index } = backup;
     const problem = verdict === "intact" ? null : verdict;
-    results.push({ file, clusterName, timeMs, index, problem });
+    const keyId = await keyIdOfBackup(destination.open(signal), backup);
+    results.push({ file, clusterName, timeMs, index, keyId, problem });
   }
   if (results.length > 0) return results;
   throw new NotFoundError(

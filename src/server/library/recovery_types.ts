@@ -35,9 +35,11 @@ export interface VerifiedBackup {
   readonly timeMs: number;
   /** The last log index that the backup contains. */
   readonly index: Index;
+  /** The id of the key that has encrypted the backup. Null if it is plain or unreadable. */
+  readonly keyId: string | null;
   /** Null if the backup is intact. */
   readonly problem: {
-    readonly kind: "bad_snapshot" | "bad_checksum" | "newer_format" | "unreadable";
+    readonly kind: "bad_snapshot" | "bad_checksum" | "newer_format" | "unreadable" | "missing_key";
     readonly message: string;
   } | null;
 }

@@ -91,6 +91,7 @@ const SECTIONS: Readonly<Record<string, Readonly<Record<string, CommandFile>>>> 
     "backup run, backup ls, backup retire, backup clear-alarm": () =>
       import("./commands/backup/backup_command.ts"),
     "backup restore, backup verify": () => import("./commands/backup/restore_command.ts"),
+    "backup keygen": () => import("./commands/backup/keygen_command.ts"),
     "recover plan, recover apply, recover rejoin": () => import("./commands/recover_command.ts"),
     "recover retire": () => import("./commands/retire_command.ts"),
     "log info, log ls, log cat, log verify, log dump, log repair": () =>

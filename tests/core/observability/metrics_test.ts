@@ -164,6 +164,10 @@ describe("loadPrometheusMetrics", () => {
         "backup_conflict",
         nodeReadings({ backups: { ageMs: 0, isLate: false, failedCount: 0, hasConflict: true } }),
       ],
+      [
+        "backup_key",
+        nodeReadings({ backups: { ageMs: 0, isLate: false, failedCount: 0, hasKeyProblem: true } }),
+      ],
     ];
     assert.deepEqual(raised.map(([name]) => name), alarmNames);
     for (const [about, readings] of raised) {

@@ -9,6 +9,7 @@ import type { Archive } from "../../../src/server/backup/archive.ts";
 import { writeChunk } from "../../../src/server/backup/archive_chunk.ts";
 import { indexAt } from "../../../src/server/backup/archive_dates.ts";
 import type { Backup } from "../../../src/server/backup/backup_names.ts";
+import { NO_KEYS } from "../../../src/server/backup/backup_keys.ts";
 import type { DestinationIo } from "../../../src/server/backup/destination.ts";
 import { ARCHIVED_MS, ArchiveWorld } from "./archive_world.ts";
 import { IDS, SHARE } from "./backup_world.ts";
@@ -31,9 +32,11 @@ interface Scenario {
 async function archiveOf({ chunks: rows, isBelowFormat12, damaged }: Scenario): Promise<Archive> {
   const files = new Map<string, Uint8Array>();
   const io = {
+    keys: NO_KEYS,
     write: (file, { chunks }) =>
       Promise.resolve(void files.set(file, (chunks as Uint8Array[])[0]!)),
-    read: (file, _) => Promise.resolve(files.get(file)!),
+    read: (file, _) =>
+      files.has(file) ? Promise.resolve(files.get(file)!) : Promise.reject(new NotFoundError(file)),
   } as DestinationIo;
   const encode = ([firstIndex, term, logTime, date]: Row): Uint8Array => {
     const isNoop = rows.flat().find((row) => row[1] === term)![0] === firstIndex;
@@ -44,6 +47,7 @@ async function archiveOf({ chunks: rows, isBelowFormat12, damaged }: Scenario): 
   const chunks = await Promise.all(rows.map((entries) =>
     writeChunk(io, {
       id: "id",
+      clusterName: "shop",
       configuration: configurationOf([{ id: 1, address: "a:1", instanceId: "1".repeat(32) }], 11),
       sinceIndex: 0,
       followsGap: false,

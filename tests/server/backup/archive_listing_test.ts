@@ -6,6 +6,7 @@ import { archiveFolder, chunkOf, chunkPrefix } from "../../../src/server/backup/
 import { openAroundTime } from "../../../src/server/backup/archive_dates.ts";
 import { listChunks, listOutline, listRecent } from "../../../src/server/backup/archive_listing.ts";
 import { planAutomatic } from "../../../src/server/backup/automatic_plan.ts";
+import { NO_KEYS } from "../../../src/server/backup/backup_keys.ts";
 import { backupFileName, backupsInListing } from "../../../src/server/backup/backup_names.ts";
 import type { DestinationIo } from "../../../src/server/backup/destination.ts";
 import { planReplay } from "../../../src/server/backup/replay_plan.ts";
@@ -38,6 +39,7 @@ function longArchive(...backupHours: number[]) {
   const removed: string[] = [];
   let pages = 0;
   const io: DestinationIo = {
+    keys: NO_KEYS,
     list: () => Promise.resolve(files),
     async *listFolder(_, after) {
       const from = Number(after.slice(archiveFolder(clusterId).length));

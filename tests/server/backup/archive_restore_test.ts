@@ -84,7 +84,8 @@ async function copyChunk(world: ArchiveWorld, chunk: Chunk, changes = {}): Promi
   assert.ok(typeof read === "object");
   const { index, timeMs, record: bytes } = read.entries[0]!;
   const batch = { firstIndex: index, lastIndex: index, bytes, dates: [timeMs + 1] };
-  const writer = { ...read.members, id: world.backups[0]!.clusterId, followsGap: false };
+  const { clusterId: id, clusterName } = world.backups[0]!;
+  const writer = { ...read.members, id, clusterName, followsGap: false };
   await world.result(writeChunk(world.io, { ...batch, ...writer, ...changes }));
 }
 

@@ -65,7 +65,7 @@ async function addChunk(
   const backup = { ...world.backups[0]!, bytes: 4_096 };
   const { clusterId, configuration } = (await world.result(readSnapshotHeader(world.io, backup)))!;
   const batch = { firstIndex: index, lastIndex: index, bytes: record, dates: [timeMs] };
-  const members = { id: clusterId, configuration, sinceIndex: 0 };
+  const members = { id: clusterId, clusterName: world.name, configuration, sinceIndex: 0 };
   return world.result(writeChunk(world.io, { ...batch, ...members, followsGap: false }));
 }
 

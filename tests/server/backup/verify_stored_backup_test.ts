@@ -42,14 +42,14 @@ describe("raft backup verify", () => {
     assert.deepEqual([exit, world.names], [9, names]);
     assert.equal((await world.run(`backup verify ${SHARE} --file ${files[0]}`)).exit, 9);
     const { backups } = await world.document(`backup verify ${SHARE} --latest`);
-    assert.deepEqual(backups, [{ file: files[4], ok: true }]);
+    assert.deepEqual(backups, [{ file: files[4], ok: true, keyId: null }]);
   });
 
   it("skips a backup that is deleted during verification, but fails if no backup matches --file or --cluster", async () => {
     const [world, files] = await withBackups(2, 2);
     failToOpen(world, files[0]!, "ENOENT");
     const { backups } = await world.document(`backup verify ${SHARE}`);
-    assert.deepEqual(backups, [{ file: files[1], ok: true }]);
+    assert.deepEqual(backups, [{ file: files[1], ok: true, keyId: null }]);
     for (const flags of [`--file ${files[0]}`, "--cluster other"]) {
       assert.equal((await world.run(`backup verify ${SHARE} ${flags}`)).exit, 3);
     }

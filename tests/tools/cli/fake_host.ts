@@ -63,6 +63,10 @@ export class FakeInput implements InputStream {
 class FakeFiles implements UserFiles {
   readonly contents = new Map<string, Uint8Array>();
 
+  realPath(path: string): Promise<string> {
+    return Promise.resolve(this.absolutePath(path));
+  }
+
   absolutePath(path: string): string {
     return path.startsWith("/") ? path : `/here/${path}`;
   }

@@ -82,6 +82,12 @@ function isLongRunningCommand(): boolean {
   return hasArgument("start") || hasArgument("bench");
 }
 
+function namesInheritedFile(): boolean {
+  const variables = Object.keys(process.env).filter((name) => name.startsWith("RAFT_"));
+  return [...process.argv, ...variables.map((name) => process.env[name]!)]
+    .some((value) => /(?:^|=)\/(?:dev|proc\/self)\/fd\/\d+$/.test(value));
+}
+
 /** Child processes must not inherit the settings: another Bun version exits on an unknown one. */
 function unsetVariables(settings: Readonly<Record<string, string>>): void {
   for (const [name, value] of Object.entries(settings)) {
@@ -108,6 +114,8 @@ export function applyEngineSettings(): void {
   }
   // The re-execution would silently corrupt invalid UTF-8.
   if (hasInvalidUtf8()) return;
+  // It would also close a pipe such as `--backup-key <(COMMAND)`.
+  if (namesInheritedFile()) return;
   // Suppress Bun's warning that execve is experimental.
   const ignore = (): void => {};
   process.on("warning", ignore);

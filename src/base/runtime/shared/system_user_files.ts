@@ -29,6 +29,10 @@ export class SystemUserFiles implements UserFiles {
     return orElse(() => paths.resolve(path), path);
   }
 
+  realPath(path: string): Promise<string> {
+    return fs.promises.realpath(path).catch(() => this.absolutePath(path));
+  }
+
   read(path: string): Promise<Uint8Array> {
     return withFileError(
       { verb: "read", path },

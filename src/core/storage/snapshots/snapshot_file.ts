@@ -5,10 +5,10 @@
  * @module
  */
 import type { Words } from "../../../base/advice.ts";
-import { DAMAGED_DIRECTORY_FIX } from "../storage_advice.ts";
+import { DAMAGED_DIRECTORY_FIX, encryptedSnapshotFix } from "../storage_advice.ts";
 import { assert } from "../../../base/assert.ts";
 import { joinBytes } from "../../../base/bytes.ts";
-import { BadDataError, StorageError } from "../../../base/errors.ts";
+import { BadDataError, RefusedError, StorageError } from "../../../base/errors.ts";
 import { crc32 } from "../../../base/runtime/checksum.ts";
 import { type File, FileError, type Runtime } from "../../../base/runtime/runtime.ts";
 import { CHECKED_HEADER_BYTES } from "../checked_message.ts";
@@ -30,6 +30,16 @@ import type { StoredSnapshot } from "./snapshot_store.ts";
 
 export const SNAPSHOT_READ_BYTES: number = 256 * 1024;
 
+const AGE_MAGIC = "age-encryption.org/";
+
+export interface SequentialFile {
+  /**
+   * True if reading the end requires reading the whole file, as with an encrypted backup. Such a
+   * file checks its own length at the first read.
+   */
+  readonly isSequential?: boolean;
+}
+
 /**
  * Reads and checks only the header and the trailer of a snapshot.
  *
@@ -39,13 +49,13 @@ export const SNAPSHOT_READ_BYTES: number = 256 * 1024;
  * @throws {StorageError} If the file cannot be read.
  */
 export async function readSnapshotInfo(
-  file: File,
+  file: File & SequentialFile,
   name: Pick<SnapshotName, "snapshotId" | "lastIncludedIndex"> | null,
 ): Promise<StoredSnapshot> {
   try {
     const totalBytes = await file.size();
     const meta = decodeHeader(await readHeader(file));
-    await checkTrailer(file, totalBytes);
+    if (!file.isSequential) await checkTrailer(file, totalBytes);
     const isMatch = name === null || (meta.snapshotId === name.snapshotId &&
       meta.lastIncludedIndex === name.lastIncludedIndex);
     if (!isMatch) {
@@ -298,16 +308,32 @@ export async function* readBackup(
  * Reads the header and the trailer of the snapshot file at `path`.
  *
  * @throws {BadDataError} If either is damaged, or the file has a newer format.
+ * @throws {RefusedError} If the file is encrypted.
  */
 export async function readBackupInfo(runtime: Runtime, path: string): Promise<StoredSnapshot> {
   const file = await runtime.files.open(path, "read");
   try {
     return await readSnapshotInfo(file, null);
   } catch (error) {
+    if (error instanceof DamagedSnapshotError) await refuseEncrypted(file);
     throw withBackupAdvice(error);
   } finally {
     await file.close();
   }
+}
+
+export function isAgeFile(head: Uint8Array): boolean {
+  return new TextDecoder().decode(head.subarray(0, AGE_MAGIC.length)) === AGE_MAGIC;
+}
+
+async function refuseEncrypted(file: File): Promise<void> {
+  const head = new Uint8Array(AGE_MAGIC.length);
+  // If this read fails, the caller reports its own error.
+  await file.read(head, 0).catch(() => {});
+  if (!isAgeFile(head)) return;
+  throw new RefusedError(`Cannot read "${file.path}" as a snapshot: it is encrypted`, [], {
+    fix: encryptedSnapshotFix(file.path),
+  });
 }
 
 /**

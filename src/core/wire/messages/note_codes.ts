@@ -57,6 +57,8 @@ export const NOTE_CODES = [
   "backup_late",
   /** Another cluster writes to the backup destination. */
   "backup_conflict",
+  /** A backup key is missing or unusable, or a recent backup file is plain although it should not be. */
+  "backup_key",
   /** The leader has not been able to archive the recent changes of the SQL database. */
   "archive_behind",
   /** An automatic restore could not apply all archived writes. */

@@ -8,6 +8,7 @@ import { configurationJsonSchema } from "../../../core/config/configuration_file
 import { settings, text, toggle } from "../../../core/config/settings.ts";
 import { startSettings } from "../../../core/config/start_settings.ts";
 import { declareCommand } from "../command.ts";
+import { containsBackupKey } from "../../../base/without_tokens.ts";
 import { counted } from "../../../base/counted.ts";
 import { checkConfigurationFile, readConfigurationFile } from "../settings/read_configuration.ts";
 import { readVariable, type ResolvedField, resolveFields } from "../settings/resolve_settings.ts";
@@ -33,7 +34,8 @@ function displayedValue({ raw, source, field }: ResolvedField): string | null {
   if (source === "unset") return field.isSwitch ? "false" : null;
   // A URL with credentials is rejected when it is used, but the credentials are still secret.
   if (field.placeholder?.endsWith("URL")) return String(raw).replace(/:\/\/.*@/s, "://***@");
-  return typeof raw === "object" ? JSON.stringify(raw) : String(raw);
+  const text = typeof raw === "object" ? JSON.stringify(raw) : String(raw);
+  return containsBackupKey(text) ? "***" : text;
 }
 
 export const configShow = declareCommand({

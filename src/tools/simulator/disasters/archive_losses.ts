@@ -2,6 +2,8 @@
  * A simulator scenario that tests restores from the _archive_, which is a copy of the Raft log
  * beside the backups, in files called _chunks_. While a client writes, it destroys the disks of all
  * nodes at random times, sometimes during the previous restore. It may also damage a chunk.
+ * With encryption, it rotates the key, and may first try each restore with only some of the keys.
+ * A missing key must not shorten the restore.
  *
  * After each loss, the scenario computes which writes must survive. For example, the last verified
  * backup ends at index 100, and the intact chunks cover 101 to 120 and 141 to 160. The restored
@@ -23,13 +25,16 @@ import { PropertyViolation } from "../checkers/raft_properties.ts";
 import { isExpectedError } from "../expected_error.ts";
 import { FLEET_DATA_PATH, type FleetMachine } from "../fleet/fleet_machine.ts";
 import type { ClusterHistory } from "./disaster_fleet.ts";
-import { BACKUP_EVERY_MS } from "./disaster_plan.ts";
+import { BACKUP_EVERY_MS, BOOTSTRAP_MS, STORED_VALUE } from "./disaster_plan.ts";
 import type { DisasterSite } from "./site.ts";
 
 /** Long enough for several chunks between two backups. */
 const RARE_BACKUPS_MS = 30_000;
 const INTERRUPTED_RESTORE_CHANCE = 0.4;
 const DAMAGED_CHUNK_CHANCE = 0.3;
+const MISSING_KEY_CHANCE = 0.7;
+/** Long enough for two chunks with the new key. */
+const AFTER_ROTATION_MS_MAX = 12_000;
 
 export class ArchiveLosses {
   readonly #site: DisasterSite;
@@ -53,6 +58,7 @@ export class ArchiveLosses {
       faults.isCalm = !plan.hasFaults;
       // The loss happens at any point in the backup interval of the running cluster.
       await fleet.runFor(prng.range(0, runningIntervalMs));
+      if (plan.hasKey) await this.#rotateKey();
       runningIntervalMs = everyMs;
       await this.#loseAllDisks(everyMs);
       while (prng.chance(INTERRUPTED_RESTORE_CHANCE)) {
@@ -80,7 +86,7 @@ export class ArchiveLosses {
     // earlier.
     const highest = Math.max(0, ...this.#writes.map(({ revision }) => revision));
     const client = new KeyValueClient(fleet.leaderOf(history)!.node!.client);
-    client.put(key, "").then(({ revision }) => {
+    client.put(key, STORED_VALUE).then(({ revision }) => {
       this.#writes.push({ key, revision, isLost: false });
       if (revision > highest) return;
       fleet.onError(new PropertyViolation("Token after restore", `${revision} follows ${highest}`));
@@ -103,7 +109,27 @@ export class ArchiveLosses {
     if (chunks.length > 0 && prng.chance(DAMAGED_CHUNK_CHANCE)) this.#damage(prng.pick(chunks));
     const end = this.#lastRestorableIndex(backup);
     for (const write of this.#writes) write.isLost ||= write.revision > end;
+    if (site.context.plan.hasKey && prng.chance(MISSING_KEY_CHANCE)) await this.#tryWithSomeKeys();
     await site.start(site.machines);
+  }
+
+  async #rotateKey(): Promise<void> {
+    const site = this.#site;
+    site.setKeys([site.newKeyNumber(), ...site.keyNumbers!]);
+    await site.context.fleet.runFor(site.context.prng.range(0, AFTER_ROTATION_MS_MAX));
+  }
+
+  /** The restore may fail or succeed. Afterwards, the hosts have all keys again. */
+  async #tryWithSomeKeys(): Promise<void> {
+    const site = this.#site;
+    const { fleet, prng } = site.context;
+    const all = site.keyNumbers!;
+    site.setKeys(prng.chance(0.7) ? all.slice(1) : all.slice(0, 1));
+    await site.start(site.machines);
+    await fleet.runFor(BOOTSTRAP_MS);
+    site.setKeys(all);
+    // A host that is restoring right now may have read the incomplete key file.
+    await fleet.runFor(1_000);
   }
 
   #lastVerifiedBackup(): Backup {

@@ -19,6 +19,12 @@ export const BACKUP_EVERY_MS = 5_000;
 /** Much longer than a bootstrap takes. */
 export const RESTORE_AFTER_MS = 12_000;
 
+/** Long enough for empty nodes to create a cluster, if they are going to. */
+export const BOOTSTRAP_MS = RESTORE_AFTER_MS + 8_000;
+
+/** The value of every write. It must not be visible in an encrypted file. */
+export const STORED_VALUE = "stored-value";
+
 export type Role = "server" | "witness" | "learner";
 
 export interface DisasterPlan {
@@ -32,6 +38,8 @@ export interface DisasterPlan {
   readonly hasRetention: boolean;
   readonly hasFaults: boolean;
   readonly hasArchive?: boolean;
+  /** True if the servers start with `--backup-key`. */
+  readonly hasKey?: boolean;
 }
 
 export function drawDisasterPlan(seed: number): DisasterPlan {
@@ -48,7 +56,9 @@ export function drawDisasterPlan(seed: number): DisasterPlan {
   const hasRetention = prng.chance(0.3);
   const hasFaults = prng.chance(0.5);
   const hasArchive = restore?.startsWith("--restore") === true && prng.chance(0.3);
-  return { formation, restore, voters, roles, hasRetention, hasFaults, hasArchive };
+  // Keys matter most with an archive, and with `--peers`, which can repeat a cluster id.
+  const hasKey = restore !== null && prng.chance(hasArchive || formation === "peers" ? 0.5 : 0.15);
+  return { formation, restore, voters, roles, hasRetention, hasFaults, hasArchive, hasKey };
 }
 
 /** True if the nodes are started with `--find`. */

@@ -14,7 +14,7 @@ import { PropertyViolation } from "../checkers/raft_properties.ts";
 import type { FleetMachine } from "../fleet/fleet_machine.ts";
 import type { SimulatedBackupStore } from "../fleet/simulated_backup_store.ts";
 import { type ClusterHistory, type DisasterFleet, isRunning } from "./disaster_fleet.ts";
-import { BACKUP_EVERY_MS, RESTORE_AFTER_MS } from "./disaster_plan.ts";
+import { BACKUP_EVERY_MS, RESTORE_AFTER_MS, STORED_VALUE } from "./disaster_plan.ts";
 
 const SAMPLE_MS = 250;
 
@@ -59,12 +59,20 @@ export class DisasterRules {
     this.#sampleFleet();
   }
 
-  /** Records a store's backups, and checks that only the retention policy deletes them. */
+  /**
+   * Records a store's backups, and checks that only the retention policy deletes them, and that no
+   * file after the encryption marker is plain.
+   */
   watchStore(store: SimulatedBackupStore): void {
     const fleet = this.#fleet;
     const backups = new Map<string, StoredBackup>();
     this.#backups.set(store, backups);
+    let isMarked = false;
     store.onWrite = (name, writer) => {
+      isMarked ||= name.endsWith(".encrypted");
+      if (isMarked && new TextDecoder().decode(store.files.get(name)).includes(STORED_VALUE)) {
+        this.#fail("Nothing plain", `${name} has a plain value, although the marker exists`);
+      }
       const machine = fleet.machines.find((one) => one.machine.runtime === writer);
       const history = machine && fleet.historyOf(machine);
       const index = parseBackupName(name)?.index;

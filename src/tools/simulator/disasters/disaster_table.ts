@@ -7,16 +7,18 @@
 import { recoverDirectory } from "../../../core/storage/repair/recover_directory.ts";
 import { PropertyViolation } from "../checkers/raft_properties.ts";
 import { FLEET_DATA_PATH, type FleetMachine } from "../fleet/fleet_machine.ts";
-import { StoreMount } from "../fleet/simulated_backup_store.ts";
 import type { ClusterHistory } from "./disaster_fleet.ts";
-import { type DisasterPlan, RESTORE_AFTER_MS, usesDiscovery } from "./disaster_plan.ts";
+import {
+  BOOTSTRAP_MS,
+  type DisasterPlan,
+  RESTORE_AFTER_MS,
+  usesDiscovery,
+} from "./disaster_plan.ts";
 import { REACTION_MS } from "./disaster_rules.ts";
 import { checkForkedName } from "./forked_name.ts";
+import { loseKeys, omitKey, startEmptyWithNewKey } from "./key_disasters.ts";
 import { runDrill, startOnCopy } from "./second_site.ts";
 import { DisasterSite, NAME_LATE_MS_MAX } from "./site.ts";
-
-/** Long enough for empty nodes to create a cluster, if they are going to. */
-const BOOTSTRAP_MS = RESTORE_AFTER_MS + 8_000;
 
 /** Long enough for an empty node to join a cluster, if it is going to. */
 const JOIN_MS = 3_000;
@@ -72,6 +74,17 @@ export const disasters: readonly Disaster[] = [
     inject: loseZone,
   },
   { name: "recover_apply", appliesTo: ({ voters }) => voters > 2, inject: recoverFromOneServer },
+];
+
+/** One of these precedes the randomly picked disasters if the backups are encrypted. */
+export const keyDisasters: readonly Disaster[] = [
+  { name: "key_omitted", appliesTo: () => true, inject: omitKey },
+  { name: "keys_lost", appliesTo: hasRestoreFlag, inject: loseKeys },
+  {
+    name: "empty_with_new_key",
+    appliesTo: (plan) => plan.formation === "peers" && allowsNewCluster(plan),
+    inject: startEmptyWithNewKey,
+  },
 ];
 
 /** May follow if the cluster has survived the randomly picked disasters. */
@@ -302,7 +315,7 @@ async function addHostToSplitBrain(site: DisasterSite): Promise<void> {
   const { command, resolver } = machines[0]!;
   const added = fleet.add({ command, dns: site.dns });
   added.resolver.list = resolver.list && machines.map(({ address }) => address);
-  added.backupMount = new StoreMount(site.store);
+  added.backupMount = site.newMount();
   await fleet.runFor(NAME_LATE_MS_MAX);
   rules.onStart(faults.supervise(added));
   await fleet.runFor(JOIN_MS);
@@ -341,7 +354,7 @@ async function cloneMachine(site: DisasterSite, history: ClusterHistory): Promis
   const clone = fleet.add({ command: original.command, dns: site.dns });
   clone.machine.disk.copyFrom(original.machine.disk);
   clone.resolver.list = original.resolver.list;
-  clone.backupMount = original.backupMount && new StoreMount(site.store);
+  clone.backupMount = original.backupMount && site.newMount();
   fleet.clones.add(clone);
   await site.start([clone]);
   await fleet.waitUntil(() => clone.exitReason !== null, "the clone exits");

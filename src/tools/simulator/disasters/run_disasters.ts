@@ -10,7 +10,7 @@ import { ArchiveLosses } from "./archive_losses.ts";
 import { type ClusterHistory, DisasterFleet } from "./disaster_fleet.ts";
 import { drawDisasterPlan, REPLACE_AFTER_MS, startCommandFor } from "./disaster_plan.ts";
 import { DisasterRules } from "./disaster_rules.ts";
-import { type Disaster, disasters, finalDisaster } from "./disaster_table.ts";
+import { type Disaster, disasters, finalDisaster, keyDisasters } from "./disaster_table.ts";
 import { type DisasterContext, DisasterSite, NAME_LATE_MS_MAX } from "./site.ts";
 import { type FleetOutcome, fleetOutcome } from "../fleet/fleet_outcome.ts";
 
@@ -50,7 +50,8 @@ export async function runDisasters(
     violation,
     modeFlags: ["--disasters"],
     planText: `formation: ${plan.formation}; ${plan.voters} voting servers; ` +
-      `machines: ${plan.roles.join(", ")}; backups: ${plan.restore ?? "none"}`,
+      `machines: ${plan.roles.join(", ")}; backups: ${plan.restore ?? "none"}` +
+      (plan.hasKey ? ", encrypted" : ""),
     operations: fleet.histories.reduce((sum, { expectedKeys }) => sum + expectedKeys.size, 0),
     faults: faults.counts,
   });
@@ -63,6 +64,10 @@ async function runScenario(context: DisasterContext): Promise<void> {
   let history: ClusterHistory | null = await site.bootstrapCluster();
   if (archiveLosses.appliesTo(plan)) {
     history = await runDisaster(site, { history, choices: [archiveLosses] });
+  }
+  if (plan.hasKey && history !== null) {
+    const choices = keyDisasters.filter(({ appliesTo }) => appliesTo(plan));
+    history = await runDisaster(site, { history, choices });
   }
   for (let left = prng.range(1, 2); left > 0 && history !== null; left -= 1) {
     history = await runDisaster(site, { history, choices: fitting });

@@ -94,6 +94,7 @@ async function siteWithCopiedBackups(
     "a backup has all keys",
   );
   const second = new DisasterSite(site.context);
+  if (site.keyNumbers !== null) second.setKeys(site.keyNumbers);
   for (const [name, bytes] of site.store.files) second.store.files.set(name, bytes);
   return second;
 }

@@ -12,10 +12,11 @@ import { isExpectedError } from "../expected_error.ts";
 import type { FleetFaults } from "../fleet/fleet_faults.ts";
 import { addressOn, type FleetMachine } from "../fleet/fleet_machine.ts";
 import { SimulatedBackupStore, StoreMount } from "../fleet/simulated_backup_store.ts";
+import { simulatedKeyFile } from "../fleet/simulated_cipher.ts";
 import { SimulatedDns } from "../fleet/simulated_dns.ts";
 import type { Prng } from "../prng.ts";
 import type { ClusterHistory, DisasterFleet } from "./disaster_fleet.ts";
-import { type DisasterPlan, startCommandFor } from "./disaster_plan.ts";
+import { type DisasterPlan, startCommandFor, STORED_VALUE } from "./disaster_plan.ts";
 import type { DisasterRules } from "./disaster_rules.ts";
 
 /** Maximum delay before a DNS resolver sees a change. */
@@ -34,9 +35,13 @@ export class DisasterSite {
   readonly store: SimulatedBackupStore = new SimulatedBackupStore();
   readonly dns: SimulatedDns;
   readonly context: DisasterContext;
+  readonly #mounts: StoreMount[] = [];
+  #keyNumbers: readonly number[] | null;
+  #lastKeyNumber = 1;
 
   constructor(context: DisasterContext) {
     this.context = context;
+    this.#keyNumbers = context.plan.hasKey ? [this.#lastKeyNumber] : null;
     this.dns = new SimulatedDns(context.fleet.world, NAME_LATE_MS_MAX);
     context.rules.watchStore(this.store);
   }
@@ -50,6 +55,29 @@ export class DisasterSite {
     return this.context.fleet.liveClusters.filter(({ siteDns }) => siteDns === this.dns);
   }
 
+  /** The keys in the key file of every host. Null if the hosts have no key setting. */
+  get keyNumbers(): readonly number[] | null {
+    return this.#keyNumbers;
+  }
+
+  newKeyNumber(): number {
+    return this.#lastKeyNumber += 1;
+  }
+
+  /** A running host sees the new key file at once. A change from or to null needs a restart. */
+  setKeys(numbers: readonly number[] | null): void {
+    this.#keyNumbers = numbers;
+    this.context.fleet.timeline.add(`the backup keys are now ${JSON.stringify(numbers)}`);
+    for (const mount of this.#mounts) mount.keyFile = numbers && simulatedKeyFile(...numbers);
+  }
+
+  newMount(): StoreMount {
+    const mount = new StoreMount(this.store);
+    mount.keyFile = this.#keyNumbers && simulatedKeyFile(...this.#keyNumbers);
+    this.#mounts.push(mount);
+    return mount;
+  }
+
   /** Adds one empty host for each role, without starting it. Uses the names in `reused` first. */
   provision(reused: readonly string[] = []): FleetMachine[] {
     const { plan, fleet } = this.context;
@@ -59,7 +87,7 @@ export class DisasterSite {
       const command = startCommandFor(plan, { at, addresses });
       const machine = fleet.add({ host, command, dns: this.dns });
       if (plan.formation === "list") machine.resolver.list = addresses.slice(0, plan.voters);
-      if (command.backups !== undefined) machine.backupMount = new StoreMount(this.store);
+      if (command.backups !== undefined) machine.backupMount = this.newMount();
       return machine;
     });
   }
@@ -128,7 +156,10 @@ export class DisasterSite {
   async writeKey(history: ClusterHistory): Promise<Index> {
     const { fleet, plan, rules } = this.context;
     const key = `key-${Math.round(fleet.nowMs)}`;
-    const { revision } = await this.sendToLeader(history, (client) => client.put(key, "value"));
+    const { revision } = await this.sendToLeader(
+      history,
+      (client) => client.put(key, STORED_VALUE),
+    );
     history.expectedKeys.set(key, revision);
     if (plan.restore !== null && fleet.leaderOf(history)?.backupMount?.state === "mounted") {
       await fleet.waitUntil(() => rules.isBackedUp(history), "a backup is written");

@@ -2,9 +2,11 @@
  * An in-memory backup destination that the hosts of a fleet share, each through its own mount. File
  * writes are atomic, but a crash can happen between any two calls.
  */
+import { NO_KEYS } from "../../../server/backup/backup_keys.ts";
 import { type Destination, throwIfAborted } from "../../../server/backup/destination.ts";
 import { FileError } from "../../../base/runtime/runtime.ts";
 import type { SimulatedRuntime } from "../world/simulated_runtime.ts";
+import { simulatedKeys } from "./simulated_cipher.ts";
 
 const STORE_NAME = "/backups";
 
@@ -20,6 +22,8 @@ export class StoreMount {
   /** While the store is unmounted, calls go to a local directory at the mount point. */
   state: "mounted" | "unmounted" | "unreachable" = "mounted";
   latencyMs = 5;
+  /** The text of the host's key file. Null starts the next process without `--backup-key`. */
+  keyFile: string | null = null;
   readonly store: SimulatedBackupStore;
   readonly #mountPoint = new SimulatedBackupStore();
 
@@ -28,7 +32,10 @@ export class StoreMount {
   }
 
   destinationFor(runtime: SimulatedRuntime): Destination {
+    const readKeyFile = (): string => this.keyFile ?? "";
+    const keys = this.keyFile === null ? NO_KEYS : simulatedKeys(runtime.clock, readKeyFile);
     const visit: Destination["open"] = (signal) => ({
+      keys,
       list: async (prefix) =>
         [...(await this.#accessStore(runtime, signal)).files]
           .filter(([name]) => name.startsWith(prefix))

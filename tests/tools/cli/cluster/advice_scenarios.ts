@@ -627,6 +627,20 @@ export const scenarios: Readonly<Record<string, Scenario>> = {
     },
     follow: (world) => world.up(2, "--id 2 --cluster prod"),
   },
+  "the encryption marker exists, and the server has no key": {
+    findings: ["backup_key"],
+    advice: /delete (\S+\.encrypted)/,
+    async cause(world) {
+      await world.makeDirectory(1, "backups");
+      await world.form(1, "--cluster prod --backup backups");
+      await world.pass(3_000);
+      const { files } = world.host(1).runtime!;
+      await world.result(files.open("backups/prod.encrypted", "create").then((one) => one.close()));
+      await world.pass(11_000);
+    },
+    follow: (world, marker) =>
+      world.result(world.host(1).runtime!.files.remove(`backups/${marker}`)),
+  },
   "a restore stopped before a damaged chunk": {
     findings: ["restore_incomplete"],
     advice: /raft (backup clear-alarm \S+ \w+)/,

@@ -16,6 +16,7 @@ import type { storeSettings } from "../../../../core/config/store_settings.ts";
 import { UsageError } from "../../../../core/config/usage_error.ts";
 import type { CommandContext } from "../../command.ts";
 import { readTextFile } from "../../settings/read_configuration.ts";
+import { keyFileReader, refuseKeyInside } from "./key_file.ts";
 
 type StoreValues = SettingValues<typeof storeSettings>;
 
@@ -57,13 +58,17 @@ interface NamedDestination {
 }
 
 export async function resolveLocation(
-  { host: { environment, files } }: Pick<CommandContext, "host">,
+  { host }: Pick<CommandContext, "host">,
   { pathOrUrl, values }: NamedDestination,
 ): Promise<BackupLocation> {
+  const { environment, files } = host;
+  const key = keyFileReader(host, values.backupKey);
   if (!isBucket(pathOrUrl, values)) {
     // The shell does not expand `~` in an environment variable or a configuration file.
     const home = environment["HOME"];
-    return { destination: home ? pathOrUrl.replace(/^~(?=\/|$)/, () => home) : pathOrUrl };
+    const destination = home ? pathOrUrl.replace(/^~(?=\/|$)/, () => home) : pathOrUrl;
+    await refuseKeyInside(files, values.backupKey, { path: destination, role: "destination" });
+    return { destination, key };
   }
   const { credentialsFromVariables, parseCredentials } = await import(
     "../../../../server/backup/s3_credentials.ts"
@@ -77,7 +82,7 @@ export async function resolveLocation(
   // Environment variables and pipes are read once.
   const credentials = path === undefined || await files.isStream(path) ? await read() : read;
   const s3 = { endpoint: s3Endpoint!, region: s3Region!, credentials, environment };
-  return { destination: pathOrUrl, s3 };
+  return { destination: pathOrUrl, s3, key };
 }
 
 /** Does not access the destination yet. */

@@ -10,6 +10,7 @@ import { chooseBackup, selectBackups } from "../../../../server/backup/choose_ba
 import { restoreManually } from "../../../../server/backup/manual_restore.ts";
 import {
   type BackupProblem,
+  keyIdOfBackup,
   verifyStoredBackup,
 } from "../../../../server/backup/verify_stored_backup.ts";
 import { integer, optional, settings, text, toggle } from "../../../../core/config/settings.ts";
@@ -23,6 +24,7 @@ import { withProgress } from "../../output/progress_bar.ts";
 import { aboveSetting, restoredResult } from "../snapshot/restored_result.ts";
 import { atSetting, parseAt } from "./at_setting.ts";
 import { destArgument, explainOutage } from "./backup_arguments.ts";
+import { refuseKeyInside } from "./key_file.ts";
 import { openDestination } from "./open_destination.ts";
 
 export const backupRestore = declareCommand({
@@ -65,6 +67,7 @@ export const backupRestore = declareCommand({
     const runtime = await context.runtime();
     const target = at === undefined ? undefined : parseAt(at, runtime);
     const warnings: string[] = [];
+    await refuseKeyInside(context.host.files, values.backupKey, { path: data, role: "data" });
     const destination = await openDestination(context, { pathOrUrl, values });
     const chosen = await chooseBackup(destination, { runtime, signal, clusterName: cluster, file })
       .catch(explainOutage);
@@ -110,6 +113,8 @@ export const backupRestore = declareCommand({
 /** `problem` is null if the backup or archive chunk is intact. */
 interface Checked {
   readonly backup: Pick<Backup, "file">;
+  /** Null for a plain backup. A chunk omits it. */
+  readonly keyId?: string | null;
   readonly problem: BackupProblem | { kind: "bad_chunk"; message: string } | null;
 }
 
@@ -128,10 +133,15 @@ function verifiedResult(
     problem === null ? [] : [{ file, ...problem }]
   );
   const ok = problems.length === 0;
-  const backups = checked.map(({ backup, problem }) => ({ file: backup.file, ok: !problem }));
-  const lines = listed.map(({ backup: { file }, problem }) =>
-    problem === null ? `ok      ${file}` : `FAILED  ${file}: ${problem.message}`
-  );
+  const backups = checked.map(({ backup: { file }, keyId = null, problem }) => (
+    { file, ok: !problem, keyId }
+  ));
+  const lines = listed.map(({ backup: { file }, keyId, problem }) => {
+    const key = keyId ? `  key ${keyId}` : "";
+    if (problem === null) return `ok      ${file}${key || "  plain"}`;
+    const kind = problem.kind === "missing_key" ? "missing_key: " : "";
+    return `FAILED  ${file}${key}: ${kind}${problem.message}`;
+  });
   const andChunks = chunks.count === 0 ? "" : ` and ${counted(chunks.count, "archive chunk")}`;
   const total = `checked ${counted(checked.length, "backup")}${andChunks} at ${destination}: ` +
     (ok ? "no problems" : `${problems.length} failed`);
@@ -148,8 +158,9 @@ export const backupVerify = declareCommand({
   summary: "Check every byte of the backups in a directory or S3",
   description: "Reads each backup, and checks it against its own checksums, its name and its " +
     ".verified file. Without --file, it also checks the archived changes after these " +
-    "backups. The command changes nothing and needs no running cluster.\n\nIt exits with " +
-    "code 9 if a file is damaged, unreadable or missing, and with code 3 if there is no backup.",
+    "backups. It prints the id of each backup's key, or plain. The command changes nothing and " +
+    "needs no running cluster.\n\nIt exits with code 9 if a file is damaged, unreadable or " +
+    "missing, or if its key is missing. It exits with code 3 if there is no backup.",
   examples: {
     "raft backup verify /mnt/backups": "check all backups",
     "raft backup verify /mnt/backups --cluster shop --latest":
@@ -180,14 +191,16 @@ export const backupVerify = declareCommand({
         const verdict = await verifyStoredBackup(destination.open(signal), backup, runtime.clock);
         progress(doneBytes += backup.bytes, totalBytes);
         if (verdict === "removed") continue;
-        checked.push({ backup, problem: verdict === "intact" ? null : verdict });
+        const keyId = await keyIdOfBackup(destination.open(signal), backup);
+        checked.push({ backup, keyId, problem: verdict === "intact" ? null : verdict });
       }
       const starts = file === undefined ? backups : [];
       for (const archive of await openArchives(destination.open(signal), starts)) {
         for (const backup of archive.backups) await checkStart(archive, backup);
-        for await (const { chunk: backup, problem: message } of checkChunks(archive)) {
+        for await (const { chunk: backup, problem: message, lacksKey } of checkChunks(archive)) {
           chunks.count += 1;
-          if (message) chunks.failed.push({ backup, problem: { kind: "bad_chunk", message } });
+          const kind = lacksKey ? "missing_key" : "bad_chunk";
+          if (message) chunks.failed.push({ backup, problem: { kind, message } });
         }
       }
     }).catch(explainOutage);

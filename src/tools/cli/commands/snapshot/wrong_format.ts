@@ -26,6 +26,7 @@ const BINARY_FILES: readonly {
   { magic: "\x28\xb5\x2f\xfd", what: "a zstd-compressed file", fix: "zstdcat FILE | raft import" },
   { magic: "\xfd7zXZ", what: "an xz-compressed file", fix: "xzcat FILE | raft import" },
   { magic: "BZh", what: "a bzip2-compressed file", fix: "bzcat FILE | raft import" },
+  { magic: "age-encryption.org/", what: "an encrypted file", fix: "decrypt it with age -d" },
   { magic: "PK\x03\x04", what: "a zip archive", fix: "unzip -p FILE | raft import" },
   {
     // A Consul snapshot is a tar archive, which starts with the name of its first file. Most

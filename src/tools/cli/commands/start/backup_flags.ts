@@ -13,6 +13,7 @@ import { ARCHIVE_KEEP_MS_DEFAULT, BACKUP_EVERY_MS_DEFAULT } from "../../../../ba
 import { shellWord } from "../../bytes_text.ts";
 import type { CommandContext } from "../../command.ts";
 import type { ResolvedField } from "../../settings/resolve_settings.ts";
+import { refuseKeyInside } from "../backup/key_file.ts";
 import { isBucket, resolveLocation } from "../backup/open_destination.ts";
 
 type Values = SettingValues<(typeof startSettings)["shape"]>;
@@ -49,8 +50,10 @@ export function checkBackupFlags(values: Values): void {
 export async function backupOptionsOf(
   context: CommandContext,
   values: Values,
+  dataPath: string,
 ): Promise<BackupOptions | undefined> {
   if (values.backup === undefined) return undefined;
+  await refuseKeyInside(context.host.files, values.backupKey, { path: dataPath, role: "data" });
   return {
     ...await resolveLocation(context, { pathOrUrl: values.backup, values }),
     everyMs: values.backupEveryMs,

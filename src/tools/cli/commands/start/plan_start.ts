@@ -106,7 +106,7 @@ export async function planStart(context: CommandContext, run: NodeRun): Promise<
   };
   // A witness takes no backups, so it needs no credentials for the backup destination.
   const isWitness = values.witness || known?.isWitness;
-  const backup = isWitness ? undefined : await backupOptionsOf(context, values);
+  const backup = isWitness ? undefined : await backupOptionsOf(context, values, dataPath);
   const { stateMachine, ...code } = await loadMachine();
   const unused = [stateMachine];
   // Discovery presents the certificate before the node starts.

@@ -1,0 +1,37 @@
+/**
+ * The content of a file as a stream whose length is known in advance.
+ *
+ * @module
+ */
+import { joinBytes } from "../../base/bytes.ts";
+import { SNAPSHOT_SEND_BYTES_MAX } from "../../base/limits.ts";
+import { nextTurn } from "../../base/runtime/next_turn.ts";
+import type { Clock } from "../../base/runtime/runtime.ts";
+
+export interface FileContent {
+  readonly totalBytes: number;
+  readonly chunks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>;
+}
+
+export function contentOf(bytes: Uint8Array): FileContent {
+  return { totalBytes: bytes.length, chunks: [bytes] };
+}
+
+export async function readWhole({ chunks }: FileContent): Promise<Uint8Array> {
+  const parts: Uint8Array[] = [];
+  for await (const chunk of chunks) parts.push(chunk);
+  return joinBytes(parts);
+}
+
+/** Yields one small slice in each turn, so that the consumer does not block the event loop. */
+export async function* inSlices(
+  chunks: FileContent["chunks"],
+  clock: Pick<Clock, "defer">,
+): AsyncGenerator<Uint8Array, void> {
+  for await (const chunk of chunks) {
+    for (let at = 0; at < chunk.length; at += SNAPSHOT_SEND_BYTES_MAX) {
+      yield chunk.subarray(at, at + SNAPSHOT_SEND_BYTES_MAX);
+      await nextTurn(clock);
+    }
+  }
+}

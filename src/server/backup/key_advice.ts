@@ -1,0 +1,34 @@
+/**
+ * Advice for problems with backup keys. These messages mention CLI flags and commands.
+ *
+ * @module
+ */
+import { shellQuote, type Words } from "../../base/advice.ts";
+
+export const KEY_FILE_FIX: Words = {
+  program: "pass the text of a key file from raft backup keygen as the option key, not its path",
+  command: "check that --backup-key names a readable key file from raft backup keygen",
+};
+
+export function missingKeyFix(keyId: string): Words {
+  return {
+    program: `add the key ${keyId} from your stored copy to the text in the option key`,
+    command: `add the key ${keyId} from your stored copy to the file that --backup-key names`,
+  };
+}
+
+export function markerFix(marker: string): Words {
+  const turnOff = `or delete ${marker} at the destination to allow plain backups again`;
+  return { program: `set the option key, ${turnOff}`, command: `set --backup-key, ${turnOff}` };
+}
+
+export function plainFileAdvice(url: string, file: string): string {
+  return `${url}/${file} is not encrypted. Check that every server and cron job has ` +
+    "--backup-key and runs release 0.8.0 or later, and write a new backup: " +
+    `raft backup run ${shellQuote(url)} --backup-key FILE`;
+}
+
+export function lacksKeyAdvice(url: string, reason: string): string {
+  return `this node could not restore from ${url}: ${reason}. If that key is lost, write a new ` +
+    `backup: raft backup run ${shellQuote(url)} --backup-key FILE`;
+}

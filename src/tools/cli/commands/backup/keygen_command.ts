@@ -1,0 +1,74 @@
+/**
+ * The command `raft backup keygen`.
+ *
+ * @module
+ */
+import { shellQuote } from "../../../../base/advice.ts";
+import { RefusedError } from "../../../../base/errors.ts";
+import { parentDirectory } from "../../../../base/runtime/file_path.ts";
+import { FileError, type FileSystem } from "../../../../base/runtime/runtime.ts";
+import { keyFile, settings } from "../../../../core/config/settings.ts";
+import { UsageError } from "../../../../core/config/usage_error.ts";
+import { syncFile } from "../../../../core/storage/sync_file.ts";
+import { keyIdOf } from "../../../../server/backup/backup_keys.ts";
+import { declareCommand } from "../../command.ts";
+
+/** Only the owner can read a file that the runtime creates. */
+async function createKeyFile(files: FileSystem, path: string, text: string): Promise<void> {
+  const file = await files.open(path, "create").catch((error) => {
+    if (!(error instanceof FileError && error.code === "EEXIST")) throw error;
+    const why = ["existing backups may need the keys in that file"];
+    throw new RefusedError(`"${path}" already exists: nothing was written`, why, {
+      fix: ["choose another file name"],
+    });
+  });
+  try {
+    file.write([new TextEncoder().encode(text)], 0);
+    await syncFile(file);
+  } catch (error) {
+    await files.remove(path).catch(() => {});
+    throw error;
+  } finally {
+    await file.close();
+  }
+  await files.syncDirectory(parentDirectory(path));
+}
+
+export const backupKeygen = declareCommand({
+  name: "backup keygen",
+  isConfirmationOnly: true,
+  summary: "Create a key that encrypts backups",
+  description: "Writes a new key in the format of age-keygen. Only the owner can read the file. " +
+    "The command never overwrites a file.\n\nPass the file as --backup-key to raft start and to " +
+    "the raft backup commands. Nothing can be restored without the key, so store a copy " +
+    "outside the cluster and outside the backup destination.",
+  examples: { "raft backup keygen backup.key": "create a key" },
+  arguments: settings({ file: keyFile({ summary: "The key file to create" }) }),
+  options: settings({}),
+  async run(context, { arguments: { file } }) {
+    if (file === "-") {
+      throw new UsageError("Cannot write a key to standard output", { fix: ["pass a file name"] });
+    }
+    const { ageCipher, generateIdentity } = await import("../../../../server/backup/age_cipher.ts");
+    const { files, clock } = await context.runtime();
+    const identity = await generateIdentity();
+    const recipient = (await ageCipher.recipientOf(identity))!;
+    const keyId = keyIdOf(recipient);
+    const lines = [
+      `# created: ${new Date(clock.wallMs()).toISOString()}`,
+      `# public key: ${recipient}`,
+      `# key id: ${keyId}`,
+      identity,
+    ];
+    await createKeyFile(files, file, `${lines.join("\n")}\n`);
+    context.warn(
+      "warning: nothing can be restored without the key: store a copy outside the cluster and " +
+        "outside the backup destination",
+    );
+    return {
+      document: { file, keyId },
+      text: `created the backup key ${keyId}: ${file}`,
+      notes: [`start every server with --backup-key ${shellQuote(file)}`],
+    };
+  },
+});
