@@ -203,7 +203,7 @@ export interface ChangeMembershipOptions extends RequestOptions {
 
 /** The options of {@linkcode RaftClient.transferLeadership}. */
 export interface TransferOptions extends RequestOptions {
-  /** The id of the new leader. Default: the most up-to-date voter. */
+  /** The id of the new leader. Default: the most up-to-date voter with the highest priority. */
   readonly target?: NodeId;
 }
 

@@ -536,6 +536,7 @@ export class Raft extends EventTarget implements Proposer {
 
   /**
    * Transfers leadership to `target`, or by default to the voter with the most up-to-date log.
+   * If the servers' `leaderPriority` differs, the default is a healthy voter with the highest one.
    * Commands are not accepted during the transfer. This node must be the leader. Use `raft.client`
    * to transfer leadership from any node.
    *

@@ -45,7 +45,7 @@ describe("a server with a higher leader priority", () => {
 
   it("takes over under load, although it is always a round trip behind", async () => {
     const world = await PriorityWorld.create({ waits: { ...WAITS, firstMs: 6_000 } });
-    const latency = { minMs: 130, typicalMs: 140, tailChance: 0, tailMs: 140 };
+    const latency = { minMs: 220, typicalMs: 225, tailChance: 0, tailMs: 225 };
     world.world.network.link("node-1", "node-2").latency = latency;
     world.world.network.link("node-2", "node-1").latency = latency;
     await world.restart(2, "high");
@@ -134,6 +134,7 @@ describe("a server with a higher leader priority", () => {
     await world.restart(3, "high");
     await assertStable(world);
     assert.doesNotMatch(await world.exec("status"), /priority/i);
+    assert.equal(world.node(3).running!.status().leaderPriority, undefined);
   });
 });
 
