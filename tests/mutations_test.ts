@@ -37,6 +37,7 @@ describe("the catalogue of source mutations", () => {
         releases: none,
         files: none,
         replay: none,
+        pairs: none,
         deployments: none,
         hastyDeployments: none,
         sql: none,

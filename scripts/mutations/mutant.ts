@@ -62,6 +62,7 @@ function argsOf(mutation: Mutation | null, run: MutantRun): string[] {
     releases: () => kinds,
     files: () => [],
     replay: () => [],
+    pairs: () => [],
     deployments: () => [],
     hastyDeployments: () => [],
     sql: () => [],

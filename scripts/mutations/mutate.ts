@@ -66,6 +66,7 @@ const run: MutantRun = {
     releases: seedsOf(3),
     files: seedsOf(1),
     replay: seedsOf(3),
+    pairs: seedsOf(3),
     deployments: seedsOf(1),
     hastyDeployments: seedsOf(1),
     sql: seedsOf(10),

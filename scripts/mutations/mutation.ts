@@ -16,6 +16,7 @@ export type Simulator =
   | "releases"
   | "files"
   | "replay"
+  | "pairs"
   | "deployments"
   | "hastyDeployments"
   | "disasters"

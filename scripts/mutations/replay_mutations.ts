@@ -39,4 +39,28 @@ export const replayMutations: readonly Mutation[] = [
     replace: "await file.writeAside(bytes, offset);",
     simulator: "replay",
   },
+  {
+    name: "logged_range_unchecked",
+    fault: "A server of a pair does not compare its state with the write hashes in the log.",
+    file: "src/core/driver/checks/replica_checks.ts",
+    find: "this.#leaderRecords.compareLogged(entry);",
+    replace: "",
+    simulator: "pairs",
+  },
+  {
+    name: "range_logged_only_at_stop",
+    fault: "The leader of a pair logs its write hashes only before a stop or a transfer.",
+    file: "src/core/driver/checks/replica_checks.ts",
+    find: "this.#loggedRanges?.schedule();",
+    replace: "",
+    simulator: "pairs",
+  },
+  {
+    name: "range_misses_last_writes",
+    fault: "The leader of a pair logs no write hash for the commands that end during its stop.",
+    file: "src/core/driver/driver_loop.ts",
+    find: "void this.checks.beforeLeadershipEnds();",
+    replace: "",
+    simulator: "pairs",
+  },
 ];

@@ -21,6 +21,7 @@ export const SLOW_TESTS: readonly string[] = [
   "tests/stores/typed/time_limit_test.ts",
   "tests/core/consensus/random_test.ts",
   "tests/core/driver/checks/replay_check_test.ts",
+  "tests/core/driver/checks/logged_ranges_test.ts",
   "tests/core/observability/simulated_trace_test.ts",
   "tests/stores/key_value/key_value_table_test.ts",
   "tests/core/storage/crash_points_test.ts",

@@ -126,6 +126,8 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
   #activityRecorder: ActivityRecorder | null = null;
   /** Resolves the promise returned by `drain`. While this is set, new requests are rejected. */
   #resolveDrained: (() => void) | null = null;
+  /** True after `drain` was called and all accepted commands have ended. */
+  #hasDrainedCommands = false;
 
   /** The loop stays idle until {@linkcode DriverLoop.start} is called. */
   constructor(options: DriverOptions & CheckOptions) {
@@ -667,6 +669,10 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
 
   #checkDrained(): void {
     if (this.#resolveDrained === null) return;
+    if (this.proposals.isEmpty && !this.#hasDrainedCommands) {
+      this.#hasDrainedCommands = true;
+      void this.checks.beforeLeadershipEnds();
+    }
     if (this.proposals.isEmpty && this.reads.isEmpty) this.#resolveDrained();
   }
 

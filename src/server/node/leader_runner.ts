@@ -217,12 +217,15 @@ export class LeaderRunner {
     }
   }
 
-  /** Runs `transfer` after the service has prepared for it, or has failed to do so in time. */
+  /** Runs `transfer` after the service and the checks have prepared for it, or failed to do so in time. */
   async afterPreparing<Result>(transfer: () => Promise<Result>): Promise<Result> {
     const { clock } = this.#deps;
-    const preparing = this.#activeService?.service.beforeTransfer?.();
-    let isPrepared = !preparing;
-    void preparing?.then(() => isPrepared = true);
+    const preparations = [
+      this.#activeService?.service.beforeTransfer?.(),
+      this.#deps.driver()?.checks.beforeLeadershipEnds(),
+    ];
+    let isPrepared = !preparations.some(Boolean);
+    void Promise.all(preparations).then(() => isPrepared = true);
     for (let ms = 0; !isPrepared && ms < PREPARE_MS; ms += CHECK_MS) await sleep(clock, CHECK_MS);
     return await transfer();
   }

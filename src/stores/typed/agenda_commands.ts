@@ -17,7 +17,8 @@
  * reset the date         { "then": "resetDate" }
  * ```
  *
- * From format 12, a `SteerRequest` can also pause and resume effects.
+ * From format 12, a `SteerRequest` can also pause and resume effects, and the leader of two
+ * servers writes `{ "then": { "led": a RangeEntry } }` (machine_edits.ts).
  *
  * @module
  */
@@ -176,7 +177,8 @@ export class AgendaCommands implements MachineAgenda {
         ? "a check for due timers"
         : `the timer "${timer.key}": ${callOf(timer)}`;
     }
-    const { id, ok, mark, steer } = Object(request.input);
+    const { id, ok, mark, steer, led } = Object(request.input);
+    if (led !== undefined) return "the leader's write hashes";
     if (mark !== undefined) return `a mark for the effect ${mark}`;
     if (id === undefined) return `an operator's request to ${steer?.action ?? "reset the date"}`;
     const effect = this.#agenda.effects.get(id);

@@ -48,6 +48,7 @@ import {
   decodeUtf8OrEmpty,
   encodeError,
   encodeInvalid,
+  encodeRequest,
   encodeResult,
   invalidQueryError,
   messageOf,
@@ -65,6 +66,7 @@ import { type Container, copyContainers, type LostProperty } from "./state/value
 import { BUILT_IN, type BuiltInParts, DEFAULT_PARTS } from "../../core/state_machine/store.ts";
 import { orElse } from "../../base/or_else.ts";
 import type { MachineHandlers } from "../../core/state_machine/handler_limit.ts";
+import type { RangeCommands } from "../../core/state_machine/machine_edits.ts";
 import { closeTransactions } from "./state/transaction.ts";
 
 export interface MachineParts {
@@ -168,6 +170,10 @@ export class TypedMachine implements HookedStateMachine {
   /** The index at which each command last ran, for the report of a divergence. */
   readonly #lastIndexByCommand = new Map<string, Index>();
   #pastHashes = new PastHashes();
+  readonly #rangeCommands: RangeCommands = {
+    encode: (led) => encodeRequest(INTERNAL, { led }),
+    onApplied: null,
+  };
 
   constructor(parts: MachineParts, log: HandlerLog = new HandlerLog()) {
     this.#log = log;
@@ -377,6 +383,7 @@ export class TypedMachine implements HookedStateMachine {
         fields: this.#newFields,
         unblockTimers: () => this.#store.agenda.unblockTimers(),
         rememberHash: (index) => this.#rememberHash(index),
+        rangeCommands: this.#rangeCommands,
       },
       createInitial: () => new TypedMachine(parts, this.#log),
       logTo: (warn) => this.#log.warn = warn,
@@ -476,6 +483,12 @@ export class TypedMachine implements HookedStateMachine {
     values: LoggedValues,
   ): Uint8Array {
     const writes = this.#ensureWriteHashState();
+    const { led } = Object(input);
+    if (led !== undefined) {
+      this.#rangeCommands.onApplied?.(led);
+      // Older releases return this result too, and the state hashes cover it.
+      return encodeResult(undefined);
+    }
     const result = this.agenda.work.apply(input, [values.timeMs, context.logTimeMs], writes);
     if (result !== null) return result;
     const finished = this.agenda.readFinishedItem(input, context.version, values);

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { storeWithoutRange } from "../../core/driver/apply/outlived_leader.ts";
 import { TypedWorld } from "../../core/driver/apply/typed_world.ts";
 import { REPLAY_SEEDS, seedsOf } from "../../kit/slice.ts";
 import { JOIN, TYPED, typedMachine } from "../../tools/cli/cluster/advice_world.ts";
@@ -45,8 +46,7 @@ describe("restarts of a typed state machine in the simulator", () => {
     world.up(3, `--id 3 --witness ${JOIN}`);
     await world.ready(3);
     world.kill(2);
-    await world.command("store");
-    world.kill(1);
+    await storeWithoutRange(world);
     await world.deployAll(typedMachine(() => 2), [2]);
     const client = world.typedClient();
     for (let round = 0; round < rounds; round += 1) {
@@ -82,8 +82,7 @@ describe("restarts of a typed state machine in the simulator", () => {
     world.up(3, `--id 3 --witness ${JOIN}`);
     await world.ready(3);
     world.kill(2);
-    await world.command("store");
-    world.kill(1);
+    await storeWithoutRange(world);
     await world.deployAll(typedMachine(() => 2), [2]);
     const client = world.typedClient();
     for (let round = 0; round < 34; round += 1) {

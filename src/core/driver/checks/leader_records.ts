@@ -8,7 +8,8 @@
  *
  * A _write hash_ covers all writes to the state up to one log entry. For each term that it leads, a
  * server records a _range_: the first and the last index, each with its write hash. It sends its
- * ranges to the other server, the _peer_. For example, server A led from entry 10 to entry 50:
+ * ranges to the other server, the _peer_, and puts them into the log (logged_ranges.ts). For
+ * example, server A led from entry 10 to entry 50:
  *
  *     entry       10   50
  *     hash on A   aa   bb
@@ -19,7 +20,7 @@
  * A received range can have three effects:
  *
  * 1. It proves that this node is wrong, like B. The node becomes _stuck_: it stops applying
- *    entries, so that an operator can restart it with the right code (`#haltIfDifferenceBeganIn`).
+ *    entries, so that an operator can restart it with the right code (`#halt`).
  * 2. It shows a difference, but the peer lags so far that this node's snapshot replaces the peer's
  *    state. Halting could not bring that state back, so this node keeps serving, and reports the
  *    loss (`#reportIfReplaced`).
@@ -33,6 +34,7 @@
 import { APPLICATION_FORMAT, type Index, type NodeId, type Term } from "../../../base/types.ts";
 import type { Consensus } from "../../consensus/consensus.ts";
 import { votingServers } from "../../consensus/witness_quorum.ts";
+import type { RangeEntry } from "../../state_machine/machine_edits.ts";
 import { stateReplacedMessage } from "../../state_machine/state_machine_advice.ts";
 import type { Note } from "../../wire/messages/note_codes.ts";
 import type { LeaderRecordMessage, LedRange } from "../../wire/messages/peer_codec.ts";
@@ -203,9 +205,8 @@ export class LeaderRecords {
    */
   compare(): void {
     const { applyLoop } = this.#driver;
-    const { from, ranges } = this.#received;
-    // `isAccepting` means that the operator has chosen this node's state with `--accept-replay`.
-    if (!this.#canCompareHashes || this.#replayCheck.isAccepting) return;
+    const { from, origin, ranges } = this.#received;
+    if (!this.#mayHalt) return;
     this.#reportIfReplaced();
     while (ranges.length > 0 && ranges[0]!.lastIndex <= applyLoop.appliedIndex) {
       const range = ranges.shift()!;
@@ -223,26 +224,45 @@ export class LeaderRecords {
       }
       // Only the first differing range matters, because the later ones inherit its difference.
       ranges.length = 0;
-      this.#haltIfDifferenceBeganIn(range);
+      // The membership may have changed while the range was queued, so the sender is checked again.
+      const isFromPeer = from === otherServerOf(this.#options.consensus);
+      if (isFromPeer && this.#differenceBeganIn(range, origin)) this.#halt(from, range);
     }
   }
 
   /**
-   * `range` is a received range whose last hash differs from this node's. If the states already
-   * differed at its start, the range does not show which server is wrong, so nothing happens.
-   *
+   * Compares the ranges of an applied log entry, which may also be this node's own. Their leader
+   * has the log up to that entry, so this node's snapshot cannot have replaced that state.
+   */
+  compareLogged({ leaderId, origin, ranges }: RangeEntry): void {
+    if (!this.#mayHalt || otherServerOf(this.#options.consensus) === null) return;
+    const range = ranges.find(({ lastIndex, lastHash }) =>
+      this.#isKnownToDiffer(lastIndex, lastHash)
+    );
+    if (range !== undefined && this.#differenceBeganIn(range, origin)) this.#halt(leaderId, range);
+  }
+
+  /**
+   * `range` has another last hash than this node. If the states already differed at its start, the
+   * range does not show which server is wrong.
+   */
+  #differenceBeganIn({ firstIndex, firstHash }: LedRange, origin: number): boolean {
+    return !this.#isKnownToDiffer(firstIndex, firstHash) &&
+      origin === this.#options.gate.store.writeHistory!.origin;
+  }
+
+  /**
    * This node only becomes stuck, and is not marked as diverged like a node that a majority has
    * outvoted. It may have the longer log of the two, and must then be able to lead.
    */
-  #haltIfDifferenceBeganIn(range: LedRange): void {
-    const { consensus, gate } = this.#options;
-    const { from, origin } = this.#received;
-    const beganEarlier = this.#isKnownToDiffer(range.firstIndex, range.firstHash) ||
-      origin !== gate.store.writeHistory!.origin;
-    // The membership may have changed while the range was queued, so the sender is checked again.
-    if (beganEarlier || from !== otherServerOf(consensus)) return;
-    // `adopt` stores the peer's hash, so that the replay after the next restart must produce it.
-    this.#driver.applyLoop.halt(this.#replayCheck.adopt(from, range));
+  #halt(leaderId: NodeId, range: LedRange): void {
+    // `adopt` stores the leader's hash, so that the replay after the next restart must produce it.
+    this.#driver.applyLoop.halt(this.#replayCheck.adopt(leaderId, range));
+  }
+
+  /** `isAccepting` means that the operator has chosen this node's state with `--accept-replay`. */
+  get #mayHalt(): boolean {
+    return this.#canCompareHashes && !this.#replayCheck.isAccepting;
   }
 
   /** True if the peer may lack entries that this node has compacted: those up to `baseIndex`. */

@@ -1,11 +1,11 @@
 /**
  * Decides whether this replica's state is correct. The driver and the peer service report their
- * events to this class, which calls the four checks in the required order:
+ * events to this class, which calls the checks in the required order:
  *
  * - state_comparison.ts compares state hashes between nodes.
  * - stuck_nodes.ts tracks the nodes that have stopped applying entries.
  * - replay_check.ts compares a replay with the node's first run.
- * - leader_records.ts decides between two servers.
+ * - leader_records.ts decides between two servers, with the help of logged_ranges.ts.
  *
  * The last two exist only for a typed state machine.
  *
@@ -27,6 +27,7 @@ import type { Reads } from "../requests/reads.ts";
 import type { SnapshotSender } from "../snapshots/snapshot_sender.ts";
 import type { SnapshotTaker } from "../snapshots/snapshot_taker.ts";
 import { LeaderRecords, otherServerOf } from "./leader_records.ts";
+import { LoggedRanges, type RangesDriver } from "./logged_ranges.ts";
 import type { ReplayCheck } from "./replay_check.ts";
 import { StateComparison } from "./state_comparison.ts";
 import { type StuckDriver, StuckNodes } from "./stuck_nodes.ts";
@@ -36,7 +37,7 @@ export interface CheckOptions {
   readonly replayCheck?: ReplayCheck | undefined;
 }
 
-interface CheckedDriver extends DriverView, Inbox, StuckDriver {
+interface CheckedDriver extends DriverView, Inbox, RangesDriver, StuckDriver {
   readonly applyLoop: ApplyLoop;
   readonly reads: Pick<Reads, "refuseQueries">;
   readonly snapshotSender: Pick<SnapshotSender, "lastSentIndex">;
@@ -52,6 +53,8 @@ export class ReplicaChecks {
   readonly #stuckNodes: StuckNodes;
   readonly #replayCheck: ReplayCheck | undefined;
   readonly #leaderRecords: LeaderRecords | undefined;
+  /** Also undefined if the state machine bundles release 0.7.0 of the library, or an older one. */
+  readonly #loggedRanges: LoggedRanges | undefined;
   #isStopped = false;
 
   constructor(options: DriverOptions & CheckOptions, driver: CheckedDriver) {
@@ -65,6 +68,9 @@ export class ReplicaChecks {
       stuckNodes,
       onReplayConfirmed: () => this.#resumeAfterReplay(replayCheck),
     });
+    const commands = options.gate.store.handlers?.edits?.rangeCommands;
+    this.#loggedRanges = replayCheck && commands &&
+      new LoggedRanges(options, driver, { commands, replayCheck });
   }
 
   /** True if this node has stopped applying entries. */
@@ -127,6 +133,7 @@ export class ReplicaChecks {
   stop(failure: Error | null): void {
     this.#isStopped = true;
     this.#replayCheck?.stop(failure);
+    this.#loggedRanges?.close();
     this.#comparison.close();
     this.#stuckNodes.close();
   }
@@ -140,12 +147,17 @@ export class ReplicaChecks {
    * afterwards.
    */
   onStateChanged(): void {
-    this.#leaderRecords?.update();
+    if (this.#leaderRecords === undefined) return;
+    this.#leaderRecords.update();
+    for (const entry of this.#loggedRanges?.takeUncompared() ?? []) {
+      this.#leaderRecords.compareLogged(entry);
+    }
   }
 
   /** Schedules the next hashes. Call this after `onStateChanged`, unless the node is stuck. */
   onApplied(index: Index): void {
     this.#replayCheck?.applied();
+    this.#loggedRanges?.schedule();
     if (this.#comparison.needsIdleTimer) this.#comparison.applied(index);
   }
 
@@ -173,6 +185,14 @@ export class ReplicaChecks {
   /** @throws {StateMachineError} If the rebuilt state differs from the previous one. */
   afterRebuild(reached: AppliedPosition): void {
     if (reached.index === this.#replayCheck?.dueIndex) this.#replayCheck.verify(reached);
+  }
+
+  /**
+   * Call this before a planned stop or leadership transfer. It may queue a proposal. The promise
+   * then resolves after that proposal has ended, and never rejects.
+   */
+  beforeLeadershipEnds(): Promise<void> | null {
+    return this.#loggedRanges?.propose() ?? null;
   }
 
   onMembersChanged(): void {

@@ -4,16 +4,29 @@ import { type AdviceWorld, TYPED, typedMachine } from "../../../tools/cli/cluste
 /** The log keeps 50 entries for an unreachable server. */
 const SHORT_LOG = "--snapshot-every 5 --trailing-entries 0 --segment-bytes 64KiB";
 
+/**
+ * The leader acknowledges the value 1, and is cut off before its write hash reaches the log. It records
+ * that hash in its directory, and is then killed.
+ */
+export async function storeWithoutRange(world: AdviceWorld, leader = 1): Promise<void> {
+  const client = world.typedClient();
+  await world.result(client.count());
+  await world.pass(2_000);
+  await world.result(client.store());
+  world.cut(leader, ...[1, 2, 3].filter((id) => id !== leader));
+  await world.pass(2_000);
+  world.kill(leader);
+  world.world.network.reset({ hosts: [`node-${leader}`] });
+  world.world.network.mendAll();
+}
+
 /** Node 1 stores the value 1 and stops. Node 2 stores 2 instead, and then applies `count` commands. */
 export async function outliveLeader(world: AdviceWorld, count: number): Promise<void> {
   await world.formWithWitness(`${TYPED} ${SHORT_LOG}`, "8MiB");
   const client = world.typedClient();
   const options = { timeoutMs: 20_000 };
   world.kill(2);
-  await world.result(client.count(options));
-  await world.result(client.store());
-  await world.pass(2_000);
-  world.kill(1);
+  await storeWithoutRange(world);
   world.definitions.set(2, typedMachine(() => 2));
   world.up(2);
   for (let done = 0; done < count; done += 1) await world.result(client.count(options));

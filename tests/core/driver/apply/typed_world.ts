@@ -1,8 +1,10 @@
 /** A simulated cluster of a typed state machine, whose nodes can run different code. */
 import assert from "node:assert/strict";
 import { NoQuorumError } from "../../../../src/base/errors.ts";
+import { readIdentity } from "../../../../src/core/storage/directory/identity_file.ts";
 import type { HealthVerdict } from "../../../../src/core/wire/messages/health_verdict.ts";
 import { AdviceWorld, TYPED, type typedMachine } from "../../../tools/cli/cluster/advice_world.ts";
+import type { RunningLine } from "../../../tools/cli/line_world.ts";
 import { nodeAddress } from "../../../tools/cli/node_lines.ts";
 
 export const IDS = [1, 2, 3];
@@ -10,6 +12,27 @@ export const DETECTION_MS = 2_000;
 export const RECORD = "data/write_hash";
 
 export class TypedWorld extends AdviceWorld {
+  readonly #lines = new Map<number, RunningLine>();
+
+  override startOn(id: number, line: string): RunningLine {
+    const running = super.startOn(id, line);
+    this.#lines.set(id, running);
+    return running;
+  }
+
+  /** Stops a node cleanly. */
+  async stop(id: number): Promise<void> {
+    const running = this.#lines.get(id)!;
+    running.host.signal("SIGTERM");
+    assert.equal((await this.outcome(running)).exit, 0);
+  }
+
+  /** Makes a stopped node the only member of a new cluster. */
+  async recover(id: number): Promise<void> {
+    const { clusterId } = await this.result(readIdentity(this.beside(id).boot(), "data"));
+    await this.execOn(id, `recover apply --data data --id ${id} --confirm ${clusterId}`);
+  }
+
   async command(name: "store" | "count" | "request"): Promise<void> {
     await this.result<unknown>(this.typedClient()[name]());
     await this.pass(DETECTION_MS);

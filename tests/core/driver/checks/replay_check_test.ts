@@ -5,7 +5,6 @@ import { defineStateMachine } from "../../../../mod.ts";
 import { NoQuorumError } from "../../../../src/base/errors.ts";
 import { STATE_HASH_INTERVAL_MS } from "../../../../src/base/limits.ts";
 import { decodeChecksummed } from "../../../../src/core/storage/checked_message.ts";
-import { readIdentity } from "../../../../src/core/storage/directory/identity_file.ts";
 import { DEPLOYMENTS, runWitnessEdit } from "../../../stores/typed/witness_edit_run.ts";
 import { JOIN, TYPED, typedMachine } from "../../../tools/cli/cluster/advice_world.ts";
 import { nodeAddress } from "../../../tools/cli/node_lines.ts";
@@ -253,8 +252,7 @@ describe("the record of the write hash checks nothing", () => {
   it("after a recovery", async () => {
     const world = await storedOnce();
     world.kill(...IDS);
-    const { clusterId } = await world.result(readIdentity(world.beside(1).boot(), "data"));
-    await world.execOn(1, `recover apply --data data --id 1 --confirm ${clusterId}`);
+    await world.recover(1);
     await world.deploy(1, EDITED);
     assert.deepEqual(await world.valuesAt(1), [2]);
   });
