@@ -14,7 +14,7 @@ import {
 } from "../../../base/runtime/shared/node_sqlite.ts";
 import { quoteName, Tokenizer, unquote } from "../protocol/tokenizer.ts";
 import { type Affinity, type ColumnChange, planColumnChange } from "./column_change.ts";
-import { readQualifiedName, skipToken } from "./read_tokens.ts";
+import { readList, readQualifiedName, readRest, skipToken } from "./read_tokens.ts";
 import { refusal, SqlError } from "./sql_error.ts";
 import type { Statement } from "./statement.ts";
 import { dimensionsOf, readVectorIndex } from "./vector_index.ts";
@@ -40,6 +40,13 @@ const REBUILD_ADVICE = "Correct the rows first, or rebuild the table: create a n
 interface Table {
   readonly schema: string;
   readonly name: string;
+}
+
+interface PartialIndex {
+  readonly name: string;
+  readonly condition: string;
+  /** The number of rows that meet the condition before the change. */
+  readonly rowCount: bigint;
 }
 
 export function isAlterColumn({ verb, sql }: Statement): boolean {
@@ -78,11 +85,13 @@ export function alterColumn(
     const change = planColumnChange(createTable, { column, definition, extensions });
     requireSameVectorSize(native, table, change);
     requireSameValues(native, table, change);
+    // A new affinity can change the entries of an index, through an expression or a condition.
+    const changesAffinity = change.before.affinity !== change.after.affinity;
+    const partialIndexes = changesAffinity ? listPartialIndexes(native, table) : [];
     const hasStoredRows = storeDefaults(native, table, change);
     writeDefinition(native, table, change.createTable);
-    // A new affinity can change the entries of an index, through an expression or a condition.
-    const checksIndexes = hasStoredRows || change.before.affinity !== change.after.affinity;
-    const problem = findProblem(native, table, checksIndexes);
+    const problem = findProblem(native, table, hasStoredRows || changesAffinity) ??
+      findSurplusEntries(native, table, partialIndexes);
     if (problem !== null) throw contradiction(table, change, problem);
     native.exec("RELEASE _raft_alter");
   } catch (error) {
@@ -106,13 +115,18 @@ function findTable(native: NativeDatabase, inSchema: string | null, wanted: stri
   return { schema, name };
 }
 
+/** Returns the name and the text of each index from `CREATE INDEX`. */
+function listIndexes(native: NativeDatabase, { schema, name }: Table): [string, string][] {
+  const sql = `SELECT name, sql FROM ${schema}.sqlite_master
+    WHERE type = 'index' AND tbl_name = ? COLLATE NOCASE AND sql NOTNULL`;
+  return queryNative(native, sql, name) as [string, string][];
+}
+
 /** A vector index has its own record of the size. */
 function requireSameVectorSize(native: NativeDatabase, table: Table, change: ColumnChange): void {
   const { before, after } = change;
   if (dimensionsOf(before.type) === dimensionsOf(after.type)) return;
-  const listIndexes = `SELECT name, sql FROM ${table.schema}.sqlite_master
-    WHERE type = 'index' AND tbl_name = ? COLLATE NOCASE AND sql NOTNULL`;
-  for (const [index, sql] of queryNative(native, listIndexes, table.name) as [string, string][]) {
+  for (const [index, sql] of listIndexes(native, table)) {
     if (readVectorIndex(sql)?.column.toLowerCase() !== before.name.toLowerCase()) continue;
     const message =
       `Cannot change the type of "${before.name}". Drop the vector index "${index}" first`;
@@ -217,6 +231,36 @@ function findProblem(native: NativeDatabase, table: Table, checksIndexes: boolea
   } finally {
     native.exec(`PRAGMA ignore_check_constraints = ${ignoresChecks}`);
   }
+}
+
+function listPartialIndexes(native: NativeDatabase, table: Table): PartialIndex[] {
+  return listIndexes(native, table).flatMap(([name, sql]) => {
+    const tokens = new Tokenizer(sql);
+    while (!skipToken(tokens, "(")) tokens.next();
+    readList(tokens);
+    if (!skipToken(tokens, "where")) return [];
+    const condition = readRest(tokens, sql);
+    return [{ name, condition, rowCount: countRows(native, table, condition) }];
+  });
+}
+
+/** `integrity_check` finds a row that a partial index lacks, but not one that it should lack. */
+function findSurplusEntries(
+  native: NativeDatabase,
+  table: Table,
+  indexes: readonly PartialIndex[],
+): string | null {
+  for (const { name, condition, rowCount } of indexes) {
+    if (countRows(native, table, condition) === rowCount) continue;
+    return `the row would no longer meet the condition of the index ${name}`;
+  }
+  return null;
+}
+
+function countRows(native: NativeDatabase, table: Table, condition: string): bigint {
+  const sql = `SELECT count(*) FROM ${table.schema}.${quoteName(table.name)}
+    ${withoutIndexes(native, table)} WHERE ${condition}`;
+  return queryNative(native, sql)[0]![0] as bigint;
 }
 
 function readPragma(native: NativeDatabase, pragma: string): SqlValue {

@@ -27,6 +27,9 @@ import { StreamCounters } from "./stream_counters.ts";
 /** A rollback can bring the reset table back, and SQLite never drops its own tables. */
 const FIND_TEMPORARY_OBJECT = `SELECT 1 FROM temp.sqlite_master
   WHERE tbl_name NOT IN ('_raft_reset', 'sqlite_sequence') LIMIT 1`;
+/** An index can fail for a value if it has a function call or a JSON operator. */
+const FIND_FALLIBLE_INDEX = `SELECT 1 FROM main.sqlite_master
+  WHERE type = 'index' AND (sql GLOB '*(*(*' OR instr(sql, '->')) LIMIT 1`;
 const MAY_SEE_RESET_TABLE = /_raft_reset|sqlite_temp_|table_list|\btemp\W+sqlite_/i;
 /** Another process holds a lock while it rebuilds the `-shm` file. */
 const BUSY_TIMEOUT_MS = 5_000;
@@ -48,6 +51,7 @@ export class Connection {
   #isWritable = true;
   /** True if the connection may have temporary objects or other hidden state. It is never reused. */
   #mayHaveLocalState = false;
+  #fallibleIndexLookup: { readonly schemaVersion: number; readonly isFound: boolean } | null = null;
   /** The default value of each pragma that the current stream has set. */
   readonly #pragmaDefaults = new Map<string, number>();
   /** False if the connection only ever reads. */
@@ -89,6 +93,18 @@ export class Connection {
     } catch {
       return true;
     }
+  }
+
+  /** False if no index can fail to compute its entry for a row. Call it in a transaction. */
+  mayHaveFallibleIndex(): boolean {
+    // The schema's version identifies neither temporary nor uncommitted objects.
+    if (this.#mayHaveLocalState) return true;
+    const schemaVersion = this.#readPragma("schema_version");
+    if (this.#fallibleIndexLookup?.schemaVersion !== schemaVersion) {
+      const isFound = this.queryRow(FIND_FALLIBLE_INDEX).length > 0;
+      this.#fallibleIndexLookup = { schemaVersion, isFound };
+    }
+    return this.#fallibleIndexLookup.isFound;
   }
 
   /** Includes the pages of the open transaction. Returns NaN if SQLite cannot read the database. */

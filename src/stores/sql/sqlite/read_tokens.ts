@@ -42,6 +42,15 @@ export function readList(tokens: Tokenizer): Span[] {
   throw new SqlError("SQLITE_ERROR", "incomplete input");
 }
 
+/** Returns the text of the remaining tokens of `sql`, without the comments around them. */
+export function readRest(tokens: Tokenizer, sql: string): string {
+  if (tokens.next() === "") return "";
+  const { start } = tokens;
+  let { end } = tokens;
+  while (tokens.next() !== "") end = tokens.end;
+  return sql.slice(start, end);
+}
+
 /** Reads `name` or `schema.name`. The schema is null if it is omitted. */
 export function readQualifiedName(tokens: Tokenizer): { schema: string | null; name: string } {
   const first = unquote(tokens.next());

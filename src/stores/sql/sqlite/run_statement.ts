@@ -15,7 +15,7 @@ import { dropTable } from "./drop_table.ts";
 import type { Arguments } from "./requests.ts";
 import type { ResultEncoder } from "./result_encoder.ts";
 import { originalColumnName } from "./rewrite_statement.ts";
-import { SqlError } from "./sql_error.ts";
+import { SqlError, sqlErrorCode } from "./sql_error.ts";
 import type { Statement } from "./statement.ts";
 import { rewriteVectorSyntax } from "./vector_search.ts";
 import { canWrap, unwrapRows, wrapQuery } from "./wrapped_query.ts";
@@ -110,7 +110,8 @@ export function runStatement(
   };
   const runCounted = (prepared: NativeStatement): string => {
     if (kind !== "change" || !statement.hasReturning) {
-      return counters.track(statement, () => run(prepared));
+      const track = (): string => counters.track(statement, () => run(prepared));
+      return mayFailHalfway(connection, statement) ? withSavepoint(connection, track) : track();
     }
     // SQLite makes all changes before it returns a row, and stopping early would commit them.
     const table = withSavepoint(
@@ -125,6 +126,14 @@ export function runStatement(
     return dropTable(connection, statement.sql, execute);
   }
   return execute();
+}
+
+/**
+ * A `REPLACE` of one row can delete the conflicting row before an index fails for the new one, as a
+ * vector index does for a wrong size. Inside a transaction, SQLite does not undo that deletion.
+ */
+function mayFailHalfway(connection: Connection, statement: Statement): boolean {
+  return statement.replacesRows && connection.isInTransaction && connection.mayHaveFallibleIndex();
 }
 
 /** SQLite enables `auto_vacuum` at once only in a new file, but an empty store already has a page. */
@@ -151,7 +160,7 @@ export function describeStatement(connection: Connection, statement: Statement):
   };
 }
 
-/** Runs a statement in a savepoint, and undoes it if its result cannot be encoded. */
+/** Runs a statement in a savepoint, and undoes it if an expression or the encoding fails. */
 function withSavepoint(connection: Connection, read: () => string): string {
   const isOutermost = !connection.isInTransaction;
   const { counters } = connection;
@@ -159,9 +168,10 @@ function withSavepoint(connection: Connection, read: () => string): string {
   try {
     return read();
   } catch (error) {
-    // After an error of SQLite, the statement's conflict clause has decided what remains.
+    // After a violated constraint, the statement's conflict clause has decided what remains.
     const isOwn = error instanceof SqlError || !("errcode" in (error as object));
-    if (isOwn && connection.isInTransaction) connection.queryRow("ROLLBACK TO _raft_statement");
+    const mustUndo = isOwn || sqlErrorCode(error) === "SQLITE_ERROR";
+    if (mustUndo && connection.isInTransaction) connection.queryRow("ROLLBACK TO _raft_statement");
     throw error;
   } finally {
     let changes = 0n;

@@ -42,6 +42,8 @@ export interface Statement {
   /** A prediction. SQLite enforces the access mode. */
   readonly writes: boolean;
   readonly hasReturning: boolean;
+  /** True for `REPLACE`, `INSERT OR REPLACE` and `UPDATE OR REPLACE`. */
+  readonly replacesRows: boolean;
   /** False if the statement certainly neither creates nor searches a vector index. */
   readonly mayUseVectorIndex: boolean;
   /** Names by position: "?" if the parameter has no name, and undefined if it is unused. */
@@ -88,6 +90,7 @@ export function classifyStatement(sql: string): Statement {
   const first: string[] = [];
   const variables: string[] = [];
   let [verb, previous, depth, hasReturning] = ["", "", 0, false];
+  let hasOrReplace = false;
   for (let token = tokens.next(); token !== ""; previous = token, token = tokens.next()) {
     const word = token.slice(0, 40).toLowerCase();
     if (first.length < HEAD_TOKENS) first.push(token);
@@ -96,6 +99,7 @@ export function classifyStatement(sql: string): Statement {
     if (token === "(") depth += 1;
     else if (token === ")") depth -= 1;
     else if (word === "returning") hasReturning = true;
+    else if (word === "replace") hasOrReplace ||= previous.toLowerCase() === "or";
     else if ("?:@$#".includes(token[0]!)) variables.push(token);
     else if (verb === "vacuum" && word === "into") {
       throw refusal("VACUUM INTO", "it writes another file. Export the database instead");
@@ -115,6 +119,7 @@ export function classifyStatement(sql: string): Statement {
     leadingTokens,
     writes,
     hasReturning,
+    replacesRows: kind === "change" && (verb === "replace" || hasOrReplace),
     mayUseVectorIndex: /vector_(top_k|idx)/i.test(sql),
     parameters: assignParameterPositions(variables),
     pragma,

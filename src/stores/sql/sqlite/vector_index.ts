@@ -16,7 +16,7 @@
  */
 import type { SqlValue } from "../../../base/runtime/shared/node_sqlite.ts";
 import { quoteName, Tokenizer, unquote } from "../protocol/tokenizer.ts";
-import { readList, readQualifiedName, skipToken, wordsOf } from "./read_tokens.ts";
+import { readList, readQualifiedName, readRest, skipToken, wordsOf } from "./read_tokens.ts";
 import { DIMENSIONS_MAX, ONLY_FLOAT32, throwVectorError } from "./vector_functions.ts";
 
 export type QueryRows = (sql: string, args?: readonly SqlValue[]) => SqlValue[][];
@@ -69,7 +69,7 @@ export function translateVectorIndex(sql: string, query: QueryRows): string | nu
   const hasFilter = skipToken(tokens, "where");
   // SQLite reports any other text after the columns as a syntax error.
   if (!hasFilter && tokens.next() !== "") return null;
-  const filter = hasFilter ? sql.slice(tokens.end).trim() : "1";
+  const filter = hasFilter ? readRest(tokens, sql) : "1";
   const dimensions = findDimensions({ ...head, column }, query);
   const stored = `vector index: metric=${metricOf(settings)}, dimensions=${dimensions}`;
   const name = quoteName(column);

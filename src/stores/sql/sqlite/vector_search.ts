@@ -118,11 +118,12 @@ function findCalls(sql: string): Call[] {
     if (isTable && skipToken(tokens, "(")) {
       const args = readList(tokens);
       const { end } = tokens;
-      skipToken(tokens, "as");
+      if (skipToken(tokens, "as")) skipToken(tokens, "not");
       const next = tokens.next();
       const alias = FOLLOWS_TABLE.test(next) ? null : unquote(next);
-      // `vector_top_k (a) AS (…)` defines a common table expression.
-      if (next !== "(") calls.push({ name, args, end, variables: [...variables], before, alias });
+      // `vector_top_k (a) AS [[NOT] MATERIALIZED] (…)` defines a common table expression.
+      const isDefinition = next === "(" || (/^materialized$/i.test(next) && tokens.next() === "(");
+      if (!isDefinition) calls.push({ name, args, end, variables: [...variables], before, alias });
       // The arguments can have parameters and further calls.
       tokens.end = name.end;
     }

@@ -84,6 +84,18 @@ describe("ALTER COLUMN … TO", () => {
     }
   });
 
+  test("refuses a type that would leave a row in a partial index wrongly", async (child) => {
+    await child.expect([
+      ["CREATE TABLE m (a INT, b INT, c INT)"],
+      ["INSERT INTO m VALUES (1, 2, 3)"],
+      ["CREATE INDEX by_b ON m (b) WHERE a = '1' AND c NOTNULL"],
+      [alter("a BLOB"), CONTRADICTS],
+      [alter("c BLOB")],
+      ["DELETE FROM m WHERE b = 2"],
+      ["SELECT b FROM m INDEXED BY by_b WHERE a = '1' AND c NOTNULL", ""],
+    ]);
+  });
+
   test("rewrites no rows if they all have the column", async (child) => {
     await child.expect([
       ["CREATE TABLE m (a, b)"],

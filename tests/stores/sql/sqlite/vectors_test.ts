@@ -2,6 +2,10 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { loadSqlite, queryNative } from "../../../../src/base/runtime/shared/node_sqlite.ts";
 import { defineVectorFunctions } from "../../../../src/stores/sql/sqlite/vector_functions.ts";
+import {
+  readVectorIndex,
+  translateVectorIndex,
+} from "../../../../src/stores/sql/sqlite/vector_index.ts";
 import { execute, type Json, skip, withChild } from "./child_kit.ts";
 
 const FAILS = "SQLITE_ERROR";
@@ -54,6 +58,7 @@ describe("libSQL's vectors", () => {
       ["CREATE VIRTUAL TABLE vector_top_k USING fts5 (a)"],
       ["SELECT count(*) FROM vector_top_k('word')", "0"],
       ["DROP TABLE vector_top_k"],
+      ["WITH a AS (SELECT 1), vector_top_k (b) AS MATERIALIZED (SELECT 2) SELECT * FROM a", "1"],
       [nested, "2"],
     ]);
     assert.equal(results.at(-2).response.result.cols[0].name, nested.slice("SELECT ".length));
@@ -99,6 +104,59 @@ describe("libSQL's vectors", () => {
       assert.deepEqual(queryNative(plain, "PRAGMA integrity_check"), [["ok"]]);
     } finally {
       plain.close();
+    }
+  });
+
+  test("keep the row that a refused REPLACE would have replaced", async (child, { start }) => {
+    const other = start();
+    await child.expect([
+      ["CREATE TABLE m (name TEXT, e F32_BLOB(2))"],
+      ["INSERT INTO m VALUES ('a', '[1, 2]'), ('b', '[3, 4]')"],
+    ]);
+    await other.expect([["BEGIN"], ["REPLACE INTO t VALUES (1)"], ["COMMIT"]]);
+    // SQLite checks the newest index first.
+    await child.expect([
+      ["CREATE INDEX by_angle ON m (libsql_vector_idx(e))"],
+      ["CREATE UNIQUE INDEX by_name ON m (name)"],
+    ], { stream: 1 });
+    await other.expect([
+      ["BEGIN"],
+      ["REPLACE INTO m VALUES ('a', '[1]')", FAILS],
+      ["WITH unused AS (SELECT 1) INSERT OR REPLACE INTO m VALUES ('a', '[1]')", FAILS],
+      ["UPDATE OR REPLACE m SET name = 'a', e = '[1]' WHERE rowid = 2", FAILS],
+      ["REPLACE INTO m VALUES ('b', '[5, 6]')"],
+      ["SELECT changes(), last_insert_rowid()", "1,3"],
+      ["COMMIT"],
+      ["SELECT * FROM m", "a,[1, 2];b,[5, 6]"],
+    ], { stream: 1 });
+    // Any other index that can fail has the same effect.
+    await child.expect([
+      ["DROP TABLE m"],
+      ["CREATE TABLE m (name, document)"],
+      ["CREATE INDEX by_field ON m (document ->> 'field')"],
+      ["CREATE UNIQUE INDEX by_name ON m (name)"],
+    ], { stream: 2 });
+    await other.expect([
+      ["BEGIN"],
+      ["INSERT INTO m VALUES ('a', '{}')"],
+      ["REPLACE INTO m VALUES ('a', '{')", FAILS],
+      ["COMMIT"],
+      ["SELECT * FROM m", "a,{}"],
+    ], { stream: 2 });
+  });
+
+  it("keep the condition of an imported index that ends with a comment", { skip }, () => {
+    const database = new (loadSqlite()!.DatabaseSync)(":memory:", {});
+    try {
+      const query = (sql: string, args: readonly Json[] = []) =>
+        queryNative(database, sql, ...args);
+      query("CREATE TABLE m (a, e F32_BLOB(1))");
+      const sql = "CREATE INDEX i ON m (libsql_vector_idx(e)) WHERE a > 1 -- comment\n";
+      const translated = translateVectorIndex(sql, query)!;
+      query(translated);
+      assert.equal(readVectorIndex(translated)!.filter, "a > 1");
+    } finally {
+      database.close();
     }
   });
 
