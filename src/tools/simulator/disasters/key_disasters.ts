@@ -4,12 +4,13 @@
  *
  * @module
  */
+import { assert } from "../../../base/assert.ts";
 import type { NoteCode } from "../../../core/wire/messages/note_codes.ts";
 import { backupsInListing } from "../../../server/backup/backup_names.ts";
 import { PropertyViolation } from "../checkers/raft_properties.ts";
 import type { ClusterHistory } from "./disaster_fleet.ts";
 import { BACKUP_EVERY_MS, BOOTSTRAP_MS } from "./disaster_plan.ts";
-import type { DisasterSite } from "./site.ts";
+import { DisasterSite } from "./site.ts";
 
 /** All servers restart without their key setting. They must write no backup, and must report it. */
 export async function omitKey(
@@ -62,15 +63,22 @@ export async function loseKeys(
  * All disks and the key are lost while the backup store is unmounted. An empty cluster with the
  * same id starts with a new key. It must still recognize the real backups as foreign.
  */
-export async function startEmptyWithNewKey(site: DisasterSite): Promise<null> {
-  const { fleet } = site.context;
+export async function startEmptyWithNewKey(original: DisasterSite): Promise<null> {
+  const { fleet } = original.context;
+  await original.endFaults();
+  original.powerOff(original.machines);
+  const site = new DisasterSite(original.context);
+  site.provision();
+  const real = await bootstrapWithDerivedId(site);
+  await site.writeKey(real);
   const realKeys = site.keyNumbers!;
   const mounts = site.wipe(site.machines).flatMap(({ backupMount }) => backupMount ?? []);
   for (const mount of mounts) mount.state = "unmounted";
   const newKey = site.newKeyNumber();
   site.setKeys([newKey]);
-  await site.start(site.machines);
-  const empty = await site.awaitFullCluster();
+  const empty = await bootstrapWithDerivedId(site);
+  empty.isAccidentallyEmpty = true;
+  assert(empty.clusterId === real.clusterId, "the empty cluster has another id");
   await site.writeKey(empty);
   for (const mount of mounts) mount.state = "mounted";
   await awaitNote(site, empty, "backup_conflict");
@@ -80,6 +88,20 @@ export async function startEmptyWithNewKey(site: DisasterSite): Promise<null> {
   await site.start(site.machines);
   await site.awaitFullCluster();
   return null;
+}
+
+/** A cluster derives its id from its peers only if one of them starts without backup settings. */
+async function bootstrapWithDerivedId(site: DisasterSite): Promise<ClusterHistory> {
+  const peer = site.machines.find(({ command }) => command.named?.nodeId === 2)!;
+  const usual = peer.command;
+  const { backups: _, ...withoutBackups } = usual;
+  peer.command = withoutBackups;
+  await site.start(site.machines);
+  await site.awaitFullCluster();
+  peer.command = usual;
+  site.powerOff([peer]);
+  await site.powerOn([peer]);
+  return await site.awaitFullCluster();
 }
 
 function awaitNote(site: DisasterSite, history: ClusterHistory, code: NoteCode): Promise<void> {
