@@ -38,6 +38,7 @@ export const SLOW_TESTS: readonly string[] = [
   "tests/server/backup/archive_property_test.ts",
   "tests/server/backup/archive_restore_test.ts",
   "tests/server/backup/archive_test.ts",
+  "tests/server/backup/encrypted_restore_test.ts",
   "tests/server/backup/foreign_backups_test.ts",
   "tests/server/backup/manual_restore_test.ts",
   "tests/server/gateways/api/router_test.ts",
