@@ -118,7 +118,8 @@ export function receiveReadIndexRequest(
     return;
   }
   const read = { from, readId: request.readId };
-  if (!isConfirmedByRequest(state, from)) return addLeaderRead(state, read);
+  const needsRound = !state.confirmsByRequest || !isConfirmedByRequest(state, from);
+  if (needsRound) return addLeaderRead(state, read);
   // The follower would otherwise wait for the next commit notice before it applies the read index.
   const lacksCommitIndex = state.leader.progress.get(from)!.commitIndexSent < state.commitIndex;
   if (lacksCommitIndex) state.leader.commitNoticeDue = true;

@@ -73,6 +73,11 @@ export interface ConsensusOptions {
   readonly mayHavePromised?: boolean;
   /** A caught-up follower responds to only one in this many heartbeats. Default: 1. */
   readonly heartbeatsPerAnswer?: number;
+  /**
+   * Whether a follower's ReadIndex request can replace a round (confirmation.ts). Nodes always set
+   * this. It defaults to false so that the recordings of releases before 0.8.0 replay unchanged.
+   */
+  readonly confirmsByRequest?: boolean;
   /** The newest data format that this node can read. */
   readonly formatMax?: Format;
   /** True to postpone data format upgrades. */
@@ -93,6 +98,7 @@ export class ConsensusState {
   readonly nodeId: NodeId;
   readonly isWitness: boolean;
   readonly heartbeatsPerAnswer: number;
+  readonly confirmsByRequest: boolean;
   readonly #instanceId: InstanceId;
   #joinIndex: Index;
   #hasJoined: boolean;
@@ -155,6 +161,7 @@ export class ConsensusState {
     this.outbox = new Outbox(this.tracing);
     this.lease.promiseMs = options.promiseMs ?? 0;
     this.heartbeatsPerAnswer = options.heartbeatsPerAnswer ?? 1;
+    this.confirmsByRequest = options.confirmsByRequest ?? false;
     this.lease.promised = options.mayHavePromised ?? false;
   }
 

@@ -74,6 +74,7 @@ export const STATE_NAMES = {
   uncommitted: "leader.uncommitted",
   uncommittedBytes: "leader.uncommittedBytes",
   heartbeatsPerAnswer: "heartbeatsPerAnswer",
+  confirmsByRequest: "confirmsByRequest",
   heartbeatCount: "leader.heartbeatCount",
   heartbeatDue: "leader.heartbeatDue",
   commitNoticeDue: "leader.commitNoticeDue",

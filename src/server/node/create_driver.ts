@@ -50,6 +50,7 @@ export function createDriver(deps: Deps): DriverLoop {
     promiseMs: promiseMsOf(timing),
     mayHavePromised: startupPromiseMs > 0,
     heartbeatsPerAnswer: heartbeatsPerAckOf(timing),
+    confirmsByRequest: true,
     ...declarationOf(options),
     ...(gate.store.stamping?.needsUpgradeStamp && { versionFormat: TYPED_FORMAT }),
     ...(gate.store.handlers?.hasMigrations && { triesVersions: true }),

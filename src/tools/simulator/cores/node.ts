@@ -381,6 +381,7 @@ export class CoreNode {
       configurations.shift();
     }
     return new Consensus({
+      confirmsByRequest: true,
       nodeId: this.id,
       instanceId: this.instanceId,
       isWitness: this.isWitness,
