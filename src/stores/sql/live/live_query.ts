@@ -39,6 +39,8 @@ export class SqlQuery extends SharedQuery {
   pausedUntilMs = 0;
   /** The number of consecutive runs that reached the time limit. */
   slowRunCount = 0;
+  /** The number of consecutive runs that reached the memory limit. */
+  outOfMemoryCount = 0;
   failingSinceMs: number | null = null;
   #hasBeenFast = false;
 

@@ -34,7 +34,13 @@ import { type ChangeSource, KEY_MEMORY_BYTES, LiveHints } from "./live_hints.ts"
 import { statedKeys, tracedKeys } from "./live_keys.ts";
 import { SqlQuery } from "./live_query.ts";
 import { LiveSchedule } from "./live_schedule.ts";
-import { encodeLiveCall, readLiveReply, readLiveStatement, shapeOf } from "./live_statement.ts";
+import {
+  encodeLiveCall,
+  isOutOfMemory,
+  readLiveReply,
+  readLiveStatement,
+  shapeOf,
+} from "./live_statement.ts";
 
 /** After each run, a query _pauses_ for a multiple of its cost. */
 const PAUSE: Delay = { factor: 9, minMs: 50, maxMs: 9 * LIVE_SQL_RUN_MS_MAX };
@@ -223,6 +229,10 @@ export class LiveSql {
     query.pausedUntilMs = this.#host.clock.nowMs() + delayAfter(query.costMs!, PAUSE);
     // The run was stopped at its time limit. The query stays outdated, so it runs again.
     if (isTemporaryFailure) return;
+    query.outOfMemoryCount = isOutOfMemory(result) ? query.outOfMemoryCount + 1 : 0;
+    // The memory limit applies to the whole process, so an earlier statement may have used it up.
+    // Only a second failure is blamed on this query.
+    if (query.outOfMemoryCount === 1) return;
     if (result instanceof RaftError) return this.fanOut.fail(query, result, position);
     const isFirstResult = query.changeCount === 0;
     this.fanOut.publish(query, { result, position, index: this.#host.appliedIndex() });

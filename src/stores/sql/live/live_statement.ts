@@ -39,7 +39,7 @@ const SHAPE_LENGTH_MAX = 1_000;
 
 /** The failures that a later run, or another node, may not have. */
 const TEMPORARY_CODE =
-  /^(UNAVAILABLE|OVERLOADED|QUEUE_TIMEOUT|SQLITE_(CORRUPT|NOTADB|IOERR|BUSY))$/;
+  /^(UNAVAILABLE|OVERLOADED|QUEUE_TIMEOUT|SQLITE_(CORRUPT|NOTADB|IOERR|BUSY|FULL|CANTOPEN))$/;
 
 /**
  * Returns the JSON of a Hrana statement. Subscribers with the same JSON share one query, so it is
@@ -122,4 +122,9 @@ export function readLiveReply(reply: Uint8Array): Uint8Array | RaftError {
   if (TEMPORARY_CODE.test(failure.code)) return new OverloadedError(message);
   if (failure.code === "RESPONSE_TOO_LARGE") return new TooLargeError(message);
   return new InvalidRequestError(message);
+}
+
+/** `result` comes from `readLiveReply`, whose error messages start with the failure's code. */
+export function isOutOfMemory(result: Uint8Array | RaftError): boolean {
+  return result instanceof InvalidRequestError && result.message.startsWith("SQLITE_NOMEM:");
 }

@@ -59,13 +59,31 @@ function starving(start: StartSqlProcess, faults: { starvedProcesses: number }):
   };
 }
 
+/** The next runs of live queries fail, one with each of the `errorCodes`. Traces are unaffected. */
+function failing(start: StartSqlProcess, faults: { errorCodes: string[] }): StartSqlProcess {
+  return (path, listener) =>
+    start(path, {
+      ...listener,
+      reported(report) {
+        const text = new TextDecoder().decode(report.body);
+        const isResult = text.includes('"rows"') && !text.includes(`${TRACED_KEY}`);
+        const code = isResult ? faults.errorCodes.shift() : undefined;
+        if (code === undefined) return listener.reported(report);
+        const results = JSON.stringify([{ type: "error", error: { code, message: "injected" } }]);
+        const body = new TextEncoder().encode(results);
+        listener.reported({ ...report, error: "STATEMENT_FAILED", body });
+      },
+    });
+}
+
 async function open({ followerReads = true } = {}) {
   const machines = new Map<number, ObservedMachine>();
-  const faults = { starvedProcesses: 0 };
+  const faults = { starvedProcesses: 0, errorCodes: [] as string[] };
   const world = await TlsWorld.open((id, runtime) => {
     if (id === WITNESS) return {};
     const limits = { ...DEFAULT_SQL_LIMITS, followerReads };
-    machines.set(id, new ObservedMachine(starving(new StandIn(runtime).start, faults), limits));
+    const start = failing(starving(new StandIn(runtime).start, faults), faults);
+    machines.set(id, new ObservedMachine(start, limits));
     return { stateMachine: machines.get(id)!, etcd: undefined };
   });
   const leader = world.node(world.leader);
@@ -174,6 +192,28 @@ describe("live SQL queries", () => {
     await run("INSERT 3");
     await world.pass(40_000);
     assert.equal(seen.error?.code, "invalid_request");
+  });
+
+  it("survive a lack of disk space, files or memory, but not of memory twice in a row", async () => {
+    const { world, run, leader, follower, faults } = await open();
+    let inserted = 1;
+    const insertWithFailures = async (...errorCodes: string[]) => {
+      faults.errorCodes = errorCodes;
+      await run(`INSERT ${++inserted}`);
+      await world.pass(500);
+      assert.deepEqual(faults.errorCodes, []);
+    };
+    for (const node of [leader, follower]) {
+      const seen = follow(node);
+      await world.until(() => seen.lists.length === 1);
+      for (const code of ["SQLITE_FULL", "SQLITE_CANTOPEN", "SQLITE_NOMEM", "SQLITE_NOMEM"]) {
+        await insertWithFailures(code);
+        assert.equal(seen.error?.code, undefined, code);
+        assert.equal(seen.lists.at(-1)!.split(",").length, inserted);
+      }
+      await insertWithFailures("SQLITE_NOMEM", "SQLITE_NOMEM");
+      assert.equal(seen.error?.code, "invalid_request");
+    }
   });
 
   it("are not delayed by costly ones, none of which starves", async () => {
