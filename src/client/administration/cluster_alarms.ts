@@ -39,8 +39,11 @@ export function stuckEntries(statuses: readonly Status[]): StuckEntry[] {
   return sortedUnique(reports.map(({ index }) => index)).map((index) => {
     const here = reports.filter((stuck) => stuck.index === index);
     const nodes = sortedUnique(here.map(({ nodeId }) => nodeId));
+    // A node that is stuck here may have applied the entry with a wrong result. Its report names
+    // the node whose result counts.
+    const others = statuses.filter(({ nodeId }) => !nodes.includes(nodeId));
     const passed = sortedUnique([
-      ...statuses.filter(({ appliedIndex }) => appliedIndex >= index).map(({ nodeId }) => nodeId),
+      ...others.filter(({ appliedIndex }) => appliedIndex >= index).map(({ nodeId }) => nodeId),
       ...statuses.flatMap(({ stuck = [] }) => stuck)
         .flatMap((stuck) => stuck.index >= index ? stuck.passed : []),
     ]);

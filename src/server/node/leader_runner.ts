@@ -217,7 +217,7 @@ export class LeaderRunner {
     }
   }
 
-  /** Runs `transfer` after the service and the checks have prepared for it, or failed to do so in time. */
+  /** Runs `transfer` after the service and the checks have prepared for it, or after a timeout. */
   async afterPreparing<Result>(transfer: () => Promise<Result>): Promise<Result> {
     const { clock } = this.#deps;
     const preparations = [

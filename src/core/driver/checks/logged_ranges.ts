@@ -5,7 +5,8 @@
  *
  * The leader proposes its ranges shortly after a write, and before it stops or transfers
  * leadership. The entry changes no state, so an idle cluster appends no more of them. If the leader
- * crashes before the entry is committed, the log has no range for its last writes.
+ * crashes before the entry is committed, the log has no range for its last writes. Neither does it
+ * for the commands that follow the entry before a transfer.
  *
  * @module
  */

@@ -43,6 +43,8 @@ interface ReplayCheckOptions {
 /** The replay up to the entry at `index` has another result than the first run. */
 export class ReplayError extends StateCheckError {
   recordedHash = 0;
+  /** The leader that had `recordedHash`. Undefined if the hash is from this node's first run. */
+  leaderId: NodeId | undefined;
 }
 
 export class ReplayCheck implements StateCheck {
@@ -202,7 +204,7 @@ export class ReplayCheck implements StateCheck {
     const reason = leaderId === undefined
       ? replayDiffersReason(this.#startIndex + 1, index, names)
       : leaderDiffersReason(index, leaderId);
-    return Object.assign(new ReplayError(index, reason), { recordedHash: hash });
+    return Object.assign(new ReplayError(index, reason), { recordedHash: hash, leaderId });
   }
 
   get #ledField(): Pick<WriteHashRecord, "led"> {

@@ -102,9 +102,11 @@ export class StuckNodes {
     this.#ownFailure = { index, reason: message.slice(0, STUCK_REASON_LENGTH_MAX) };
     if (error instanceof ReplayError) this.#recordedHash = error.recordedHash + 1;
     const { consensus, logger, node } = this.#options;
-    // After a failed replay check, the node knows that it had applied the entry before its restart.
+    // After a failed replay check, the node that recorded the expected hash has applied the entry.
+    // That is a leader, or this node before its restart.
     if (this.#driver.appliedIndex >= index) {
-      this.#relayedHighestApplied = { id: consensus.nodeId, index };
+      const leaderId = error instanceof ReplayError ? error.leaderId : undefined;
+      this.#relayedHighestApplied = { id: leaderId ?? consensus.nodeId, index };
     }
     logger.error("This node is stuck: its state machine has failed", {
       event: "alarm",

@@ -1,6 +1,8 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { WRITE_HASH_RECORD_MS } from "../../../../src/base/limits.ts";
+import { LoggedRanges } from "../../../../src/core/driver/checks/logged_ranges.ts";
+import type { RangeCommands } from "../../../../src/core/state_machine/machine_edits.ts";
 import { ENDINGS, runHarmlessEdits, runLoneEdit } from "../../../stores/typed/pair_run.ts";
 import { seedsOf } from "../../../kit/slice.ts";
 import { TYPED, typedMachine } from "../../../tools/cli/cluster/advice_world.ts";
@@ -21,6 +23,7 @@ describe("the write hashes in the log", () => {
   for (const ending of ENDINGS) {
     it(`halt a lone edited server after the leader's ${ending}`, async () => {
       const world = await runLoneEdit(1, ending);
+      assert.match(String(await world.valuesAt(2)), /Node 1 has got past that entry/);
       await world.deployAll(typedMachine(), [1, 2]);
       await world.exec("wait healthy -t 20s");
     });
@@ -63,11 +66,40 @@ describe("the write hashes in the log", () => {
     const world = await runLoneEdit(1, "stop");
     await world.deployAll(EDITED, [2]);
     const [finding] = await world.findings("stuck");
+    assert.match(finding!.message, /Node 1 has got past that entry/);
     for (const flag of [/--accept-replay \d+/.exec(finding!.message)![0], ""]) {
       world.up(2, `--id 2 ${TYPED} ${flag}`);
       await world.pass(4 * DETECTION_MS);
       assert.deepEqual(await world.valuesAt(2), [2]);
     }
+  });
+
+  it("are not compared again if the record of an accepted state ends with them", async () => {
+    const world = new TypedWorld();
+    world.definitions.set(2, EDITED);
+    await world.formWithWitness(TYPED);
+    await world.command("store");
+    const [finding] = await world.findings("stuck");
+    world.up(2, `--id 2 ${TYPED} ${/--accept-replay \d+/.exec(finding!.message)![0]}`);
+    await world.pass(DETECTION_MS);
+    world.kill(1);
+    world.up(2, `--id 2 ${TYPED}`);
+    await world.pass(4 * DETECTION_MS);
+    assert.deepEqual(await world.valuesAt(2), [2]);
+  });
+
+  it("are compared only in the cluster that wrote them", () => {
+    const commands = { onApplied: null } as RangeCommands;
+    const logged = new LoggedRanges(
+      { clusterId: "restored", consensus: { nodeId: 2 } } as never,
+      { appliedIndex: 0, isRestoring: false } as never,
+      { commands, replayCheck: { dueIndex: 0, ledRanges: [] } },
+    );
+    const ranges = [{ firstIndex: 1, lastIndex: 2, firstHash: 3, lastHash: 4 }];
+    for (const clusterId of ["lost", "restored"]) {
+      commands.onApplied!({ clusterId, leaderId: 1, origin: 0, ranges });
+    }
+    assert.deepEqual(logged.takeUncompared().map(({ clusterId }) => clusterId), ["restored"]);
   });
 
   it("halt their own leader if it has lost its record", async () => {
