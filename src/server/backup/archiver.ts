@@ -172,18 +172,29 @@ export class Archiver {
     const { cluster: { clusterId }, io, log, checkDestination } = this.#options;
     const chunks = await listRecent(io, clusterId, await checkDestination());
     const last = chunks.at(-1);
-    const read = last && last.index >= log.firstIndex && await readChunk(io, last);
-    if (typeof read === "object") {
-      const { index, record } = read.entries.at(-1)!;
-      const range = { firstIndex: index, lastIndex: index, bytesMax: record.length };
-      const isOwn = index <= log.lastIndex && isSameBytes((await log.read(range)).bytes, record);
-      if (!isOwn) throw new Error(`${last!.file} is from another cluster: move its folder away`);
+    if (last !== undefined && last.index >= log.firstIndex && await this.#contradictsLog(last)) {
+      throw new Error(`${last.file} is from another cluster: move its folder away`);
     }
     for (const chunk of chunks) {
       const end = this.lastChunk?.index ?? (chunk.followsGap ? 0 : chunk.firstIndex - 1);
       if (chunk.firstIndex > end + 1) this.startIndex = chunk.firstIndex;
       if (chunk.index > end) this.lastChunk = chunk;
     }
+  }
+
+  /** Compares the chunk's last entry with the log. A damaged chunk contradicts nothing. */
+  async #contradictsLog(chunk: Chunk): Promise<boolean> {
+    const { io, log } = this.#options;
+    let lacksKey = false;
+    const read = await readChunk(io, chunk, () => lacksKey = true);
+    if (typeof read === "string" && !lacksKey) return false;
+    const { index } = chunk;
+    if (index > log.lastIndex) return true;
+    const { bytes: own } = await log.read({ firstIndex: index, lastIndex: index, bytesMax: 1 });
+    if (typeof read === "object") return !isSameBytes(own, read.entries.at(-1)!.record);
+    // Without the key, only the chunk's name is readable. It has the date of the last entry.
+    const dateMs = recordDateMs(own, 0);
+    return dateMs !== 0 && dateMs !== chunk.timeMs;
   }
 }
 

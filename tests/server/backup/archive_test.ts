@@ -13,6 +13,10 @@ import {
 import { Archiver } from "../../../src/server/backup/archiver.ts";
 import { readSnapshotHeader } from "../../../src/server/backup/file_head.ts";
 import { FolderDestination } from "../../../src/server/backup/folder_destination.ts";
+import {
+  simulatedKeyFile,
+  simulatedKeys,
+} from "../../../src/tools/simulator/fleet/simulated_cipher.ts";
 import { ARCHIVED_MS, ArchiveWorld } from "./archive_world.ts";
 import { BackupWorld, IDS, SHARE } from "./backup_world.ts";
 
@@ -61,12 +65,24 @@ async function recreate(world: ArchiveWorld): Promise<void> {
 async function addChunk(
   world: ArchiveWorld,
   { index, timeMs, record }: Entry,
+  io = world.io,
 ): Promise<Chunk> {
   const backup = { ...world.backups[0]!, bytes: 4_096 };
   const { clusterId, configuration } = (await world.result(readSnapshotHeader(world.io, backup)))!;
   const batch = { firstIndex: index, lastIndex: index, bytes: record, dates: [timeMs] };
   const members = { id: clusterId, clusterName: world.name, configuration, sinceIndex: 0 };
-  return world.result(writeChunk(world.io, { ...batch, ...members, followsGap: false }));
+  return world.result(writeChunk(io, { ...batch, ...members, followsGap: false }));
+}
+
+/** Encrypts the last entry of a stopped cluster's archive with a key that no node has. */
+async function encryptLastEntry(world: ArchiveWorld): Promise<void> {
+  const last = (await world.chunks()).at(-1)!;
+  const read = await world.result(readChunk(world.io, last));
+  assert.ok(typeof read === "object");
+  const keys = simulatedKeys(world.store.runtime!.clock, () => simulatedKeyFile(1));
+  await addChunk(world, read.entries.at(-1)!, { ...world.io, keys });
+  await world.result(world.io.remove(last.file));
+  await world.result(world.io.remove("shop.encrypted"));
 }
 
 function otherRecord(firstIndex: number): Uint8Array {
@@ -389,6 +405,28 @@ describe("Archiver", () => {
     await world.pass(60_000);
     assert.match(await world.exec("health -o json", 4), /archive_behind/);
     assert.deepEqual(await world.chunks(), before, "retention has deleted a foreign chunk");
+  });
+
+  it("does not continue such an archive if it lacks the key of its last chunk", async () => {
+    const world = await ArchiveWorld.started(1, "--new --backup-every 10s --archive-keep 1m");
+    await archive(world, 1, 2);
+    world.stopAll();
+    await encryptLastEntry(world);
+    const before = await world.chunks();
+    await recreate(world);
+    await archive(world, 3, 4, 5, 6);
+    await world.pass(60_000);
+    assert.deepEqual(await world.chunks(), before);
+    assert.match(await world.exec("health -o json", 4), /archive_behind/);
+  });
+
+  it("continues its own archive if the key of the last chunk is lost", async () => {
+    const { world } = await stopped();
+    await encryptLastEntry(world);
+    const { index } = (await world.chunks()).at(-1)!;
+    await world.upAll();
+    await archive(world, 4);
+    assert.ok((await world.chunks()).at(-1)!.index > index);
   });
 
   it("continues if the last chunk has become unreadable", async () => {
