@@ -16,6 +16,8 @@ import { scanDestination } from "../../../src/server/backup/destination_survey.t
 import { eventually } from "../../e2e/kit/eventually.ts";
 import { temporaryFolder } from "../../kit/temporary_folder.ts";
 import { needsTool } from "../../kit/tools.ts";
+import { FakeHost } from "../../tools/cli/fake_host.ts";
+import { runLine } from "../../tools/cli/run_line.ts";
 
 const VALUE = "a stored value";
 const runtime = await detectRuntime();
@@ -90,6 +92,22 @@ describe("an encrypted destination", () => {
       const message = key === undefined ? /[0-9a-f]{8}:/ : new RegExp(`key ${missingId}:`);
       await assert.rejects(restore(original, key), { code: "refused", message });
     }
+  });
+
+  it("reads a key from a pipe only once for an export with --at", async () => {
+    const host = new FakeHost();
+    let readCount = 0;
+    host.files.makeTemporaryDirectory = () => Promise.resolve(folder.path);
+    host.files.isStream = (path?: string) => Promise.resolve(path === "/dev/fd/63");
+    host.files.chunks = async function* () {
+      readCount += 1;
+      if (readCount === 1) yield new TextEncoder().encode(bothKeys);
+    };
+    const source = ["--from", original, "--at", "latest", "--backup-key", "/dev/fd/63"];
+    const { errors } = await runLine(["sql", "export", newPath(), ...source], { host });
+    assert.equal(readCount, 1, errors);
+    // Only the decrypted backup shows that this cluster has no database.
+    assert.match(errors, /SQL/);
   });
 
   it("selects an unverified backup without its key, instead of older data", async () => {

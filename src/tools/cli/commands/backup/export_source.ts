@@ -15,6 +15,7 @@ import {
 } from "../../../../core/storage/snapshots/snapshot_file.ts";
 import { withBackupFile } from "../../../../server/backup/backup_file.ts";
 import { chooseBackup } from "../../../../server/backup/choose_backup.ts";
+import type { Destination } from "../../../../server/backup/destination.ts";
 import { isDirectory } from "../../../../server/backup/saved_file.ts";
 import type { CommandContext } from "../../command.ts";
 import { withProgress } from "../../output/progress_bar.ts";
@@ -40,6 +41,8 @@ export const sourceSettings = {
 export interface SourceOptions extends SettingValues<typeof sourceSettings> {
   /** Like `from`, but always a file. */
   readonly snapshot?: string | undefined;
+  /** The destination `from`, if it is already open. A pipe with a secret can be read only once. */
+  readonly opened?: Destination | undefined;
   /** If true, a file is read twice, so that nothing is exported from a corrupt one. */
   readonly verifiesFirst?: boolean;
 }
@@ -69,7 +72,7 @@ export function readExportSource<Result>(
       pathOrUrl !== undefined &&
       (isBucket(pathOrUrl, values) || await isDirectory(runtime, pathOrUrl))
     ) {
-      const destination = await openDestination(context, { pathOrUrl, values });
+      const destination = values.opened ?? await openDestination(context, { pathOrUrl, values });
       const backup = await chooseBackup(destination, { runtime, signal, clusterName, file });
       const path = `${destination.name}/${backup.file}`;
       const stored = { io: destination.open(signal), backup, path };

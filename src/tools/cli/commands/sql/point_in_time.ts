@@ -8,6 +8,7 @@ import { checkStart } from "../../../../server/backup/archive.ts";
 import type { Entry, Point } from "../../../../server/backup/archive_chunk.ts";
 import { readEntries } from "../../../../server/backup/archive_entries.ts";
 import { chooseBackup } from "../../../../server/backup/choose_backup.ts";
+import type { Destination } from "../../../../server/backup/destination.ts";
 import { isDirectory } from "../../../../server/backup/saved_file.ts";
 import { planReplay } from "../../../../server/backup/replay_plan.ts";
 import type { CommandContext } from "../../command.ts";
@@ -15,10 +16,18 @@ import { parseAt } from "../backup/at_setting.ts";
 import type { SourceOptions } from "../backup/export_source.ts";
 import { isBucket, openDestination } from "../backup/open_destination.ts";
 
+interface ExportPlan {
+  readonly destination: Destination;
+  /** The backup from which the replay starts. */
+  readonly file: string;
+  readonly start: Point;
+  readonly entries: AsyncIterable<Entry>;
+}
+
 export async function planExport(
   context: CommandContext,
   { at, from, file, ...values }: SourceOptions & { readonly at?: string | undefined },
-): Promise<{ file: string; start: Point; entries: AsyncIterable<Entry> } | null> {
+): Promise<ExportPlan | null> {
   if (at === undefined) return null;
   const { signal, globals: { cluster: clusterName } } = context;
   const runtime = await context.runtime();
@@ -38,5 +47,5 @@ export async function planExport(
   });
   const { archive, backup } = replay;
   const start = { index: backup.index, timeMs: await checkStart(archive, backup) };
-  return { file: backup.file, start, entries: readEntries(replay) };
+  return { destination, file: backup.file, start, entries: readEntries(replay) };
 }

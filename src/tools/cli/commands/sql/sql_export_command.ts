@@ -56,7 +56,7 @@ export const sqlExport = declareCommand({
     await refuseJournals(runtime, named);
     const { overwrite } = options;
     const plan = await planExport(context, options).catch(explainOutage);
-    const source = { ...options, file: plan?.file ?? options.file };
+    const source = { ...options, file: plan?.file ?? options.file, opened: plan?.destination };
     let reached = plan?.start;
     const { file, target } = await openTarget(context, { dataKind: "database", named, overwrite });
     const onChange = (entry: Entry): void => void (reached = entry);
