@@ -14,7 +14,7 @@ import { sha256OfText } from "../../base/runtime/sha256.ts";
 import { redactTokens } from "../../base/without_tokens.ts";
 import type { Cipher, CipherOutput, Label } from "./cipher.ts";
 import { type FileContent, inSlices } from "./file_content.ts";
-import { KEY_FILE_FIX, missingKeyFix } from "./key_advice.ts";
+import { KEY_FILE_FIX, missingKeyFix, noKeyFileFix } from "./key_advice.ts";
 
 /**
  * A key is missing, invalid or unreadable. The stored files may be intact, so this error must never
@@ -163,7 +163,7 @@ export class BackupKeys {
     if (key !== undefined) return key;
     const reason = problem ?? `the key file has only ${keys.map(({ id }) => id).join(", ")}`;
     throw new BackupKeyError(`Cannot decrypt ${file} without the key ${keyId}: ${reason}`, [
-      missingKeyFix(keyId),
+      keys.length === 0 ? noKeyFileFix(keyId) : missingKeyFix(keyId),
     ]);
   }
 

@@ -17,6 +17,13 @@ export function missingKeyFix(keyId: string): Words {
   };
 }
 
+export function noKeyFileFix(keyId: string): Words {
+  return {
+    program: `pass the text of a key file that has the key ${keyId} as the option key`,
+    command: `set --backup-key to a readable key file that has the key ${keyId}`,
+  };
+}
+
 export function markerFix(marker: string): Words {
   const turnOff = `or delete ${marker} at the destination to allow plain backups again`;
   return { program: `set the option key, ${turnOff}`, command: `set --backup-key, ${turnOff}` };

@@ -2,12 +2,15 @@
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { describe, it } from "node:test";
+import { cliText } from "../../../src/base/advice.ts";
+import { errorText } from "../../../src/base/errors.ts";
 import { ageCipher, generateIdentity } from "../../../src/server/backup/age_cipher.ts";
 import {
   BackupKeyError,
   BackupKeys,
   DecryptionError,
   keyIdOf,
+  NO_KEYS,
 } from "../../../src/server/backup/backup_keys.ts";
 import { parseLabel } from "../../../src/server/backup/cipher.ts";
 import { contentOf, readWhole } from "../../../src/server/backup/file_content.ts";
@@ -76,6 +79,14 @@ describe("BackupKeys", () => {
         (error) => error === failure,
       );
     }
+  });
+
+  it("advises adding a missing key only to a key file that was read", async () => {
+    const fixOf = (keys: BackupKeys): Promise<string | void> =>
+      keys.requireKey("file", firstId).catch((error) => cliText(errorText(error).fix[0]!));
+    const addKey = await fixOf(keysOf(() => second));
+    assert.notEqual(await fixOf(NO_KEYS), addKey);
+    assert.notEqual(await fixOf(keysOf(() => assert.fail("no such file"))), addKey);
   });
 
   it("reads only a little ahead of a slow consumer", async () => {
