@@ -4,7 +4,13 @@
  * @module
  */
 import type { Runtime } from "../../../../base/runtime/runtime.ts";
-import { optional, type SettingValues, text } from "../../../../core/config/settings.ts";
+import {
+  configurable,
+  keyFile,
+  optional,
+  type SettingValues,
+  text,
+} from "../../../../core/config/settings.ts";
 import { storeSettings } from "../../../../core/config/store_settings.ts";
 import { UsageError } from "../../../../core/config/usage_error.ts";
 import { refuseWitnessSnapshot } from "../../../../core/storage/directory/witness_files.ts";
@@ -36,6 +42,11 @@ export const sourceSettings = {
     defaultNote: "the latest",
   })),
   ...storeSettings,
+  ...configurable({
+    backupKey: optional(keyFile({
+      summary: "Key file that decrypts the backup in --from. The export itself is not encrypted",
+    })),
+  }),
 };
 
 export interface SourceOptions extends SettingValues<typeof sourceSettings> {
