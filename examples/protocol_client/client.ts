@@ -9,14 +9,9 @@ import { Message } from "capnp-ts";
 import { Buffer } from "node:buffer";
 import { randomBytes } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
-import {
-  type ClientMessage,
-  Consistency,
-  ErrorCode,
-  NodeRole,
-} from "../../tests/core/wire/generated/client.ts";
-import { Command, Query, Result } from "../../tests/core/wire/generated/kv.ts";
-import { Refusal, Role } from "../../tests/core/wire/generated/peer.ts";
+import { type ClientMessage, Consistency, ErrorCode, NodeRole } from "./generated/client.ts";
+import { Command, Query, Result } from "./generated/kv.ts";
+import { Refusal, Role } from "./generated/peer.ts";
 import { Connection, fromFlatBytes, RetryableError, toFlatBytes } from "./connection.ts";
 
 const PROTOCOL_VERSION = 12;

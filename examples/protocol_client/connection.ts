@@ -3,7 +3,7 @@ import { Message } from "capnp-ts";
 import { Buffer } from "node:buffer";
 import { connect, type Socket } from "node:net";
 import { crc32 } from "node:zlib";
-import { ClientMessage } from "../../tests/core/wire/generated/client.ts";
+import { ClientMessage } from "./generated/client.ts";
 
 const WORD_BYTES = 8;
 /** The segment table has two 32-bit numbers: zero, and the length of the only segment in words. */

@@ -6,8 +6,8 @@
  *
  * src/core/wire/format/generated gets the union tags and the layout tables. The codecs take their
  * offsets from those tables, and message_check.ts uses them to validate untrusted bytes.
- * tests/core/wire/generated gets the capnpc-ts classes that tests use to decode our messages,
- * adapted to our newer capnp-ts. examples/protocol_client uses them too.
+ * examples/protocol_client/generated gets the capnpc-ts classes, adapted to our newer capnp-ts.
+ * The example client uses them, and tests decode our messages with them.
  *
  * `--check` writes nothing and exits with code 1 if the checked-in files are out of date.
  *
@@ -25,7 +25,7 @@ import type { CodeGeneratorRequest } from "./schema_node.ts";
 
 const root = dirname(dirname(dirname(fileURLToPath(import.meta.url))));
 const PROGRAM = "src/core/wire/format/generated";
-const TESTS = "tests/core/wire/generated";
+const CLASSES = "examples/protocol_client/generated";
 /** In dependency order. */
 const schemas = ["peer", "client", "storage", "kv"];
 const toolVersionWanted = "Cap'n Proto version";
@@ -64,7 +64,7 @@ function generate(schema: Uint8Array): Map<string, string> {
   const tags: string[] = [];
   for (const [i, file] of context.files.entries()) {
     const name = String(file.tsPath).replace(/\.capnp\.ts$/, ".ts");
-    generated.set(`${TESTS}/${name}`, header + adapt(sources[i]!));
+    generated.set(`${CLASSES}/${name}`, header + adapt(sources[i]!));
     tags.push(...sources[i]!.match(/^export enum \w+_Which \{[^}]*\}\n/gm) ?? []);
   }
   for (const [name, code] of [["layouts", printLayouts(request)], ["tags", tags.join("")]]) {
@@ -88,7 +88,7 @@ function main(): void {
   const generated = generate(compileSchemas());
 
   if (!check) {
-    for (const folder of [PROGRAM, TESTS]) mkdirSync(join(root, folder), { recursive: true });
+    for (const folder of [PROGRAM, CLASSES]) mkdirSync(join(root, folder), { recursive: true });
   }
   for (const [name, text] of generated) {
     const path = join(root, name);

@@ -8,7 +8,7 @@ import {
   SimulatedWorld,
 } from "../../src/tools/simulator/world/simulated_runtime.ts";
 import { drain } from "../kit/microtask_drain.ts";
-import { settle } from "../kit/settle.ts";
+import { settle } from "../kit/waiting.ts";
 
 export const PEERS = [1, 2, 3].map((id) => ({ id, address: `n${id}:7238` }));
 

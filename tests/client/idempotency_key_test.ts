@@ -50,7 +50,7 @@ describe("idempotencyKey", () => {
       world.cluster.startAfter(node, 2_000);
     }
     const other = list.client(connect(world, "other"));
-    const error = await world.settle(other.add(7, { ...KEY, timeoutMs: 500 }));
+    const error = await world.outcomeOf(other.add(7, { ...KEY, timeoutMs: 500 }));
     assert.ok(error instanceof UnknownOutcomeError);
     assert.equal(await world.result(other.add(7, KEY)), 1);
     assert.equal(await world.result(other.add(7, { ...KEY, commandId: error.commandId! })), 1);
@@ -59,10 +59,10 @@ describe("idempotencyKey", () => {
 
   it("can be used again after an invalid input, but not for a different input after a success", async () => {
     const { world, client } = await start();
-    assert.ok(await world.settle(client.add(0.5, KEY)) instanceof InvalidRequestError);
+    assert.ok(await world.outcomeOf(client.add(0.5, KEY)) instanceof InvalidRequestError);
     assert.equal(await world.result(client.add(1, KEY)), 1);
     for (const input of [2, 0.5]) {
-      const error = await world.settle(client.add(input, KEY));
+      const error = await world.outcomeOf(client.add(input, KEY));
       assert.ok(error instanceof RefusedError);
       assert.deepEqual([error.reasonCode, error.applied], ["request_id_reused", "no"]);
     }
@@ -70,9 +70,9 @@ describe("idempotencyKey", () => {
 
   it("returns a handler's original error to a retry", async () => {
     const { world, client } = await start();
-    assert.ok(await world.settle(client.take(KEY)) instanceof HandlerError);
+    assert.ok(await world.outcomeOf(client.take(KEY)) instanceof HandlerError);
     await world.result(client.add(1));
-    assert.ok(await world.settle(client.take(KEY)) instanceof HandlerError);
+    assert.ok(await world.outcomeOf(client.take(KEY)) instanceof HandlerError);
   });
 
   it("keeps the order of pipelined commands", async () => {
@@ -86,11 +86,11 @@ describe("idempotencyKey", () => {
     const { world, client, remote } = await start();
     const malformed = ["", "ä".repeat(65), 7, null].map((idempotencyKey) => ({ idempotencyKey }));
     for (const options of [...malformed, { ...KEY, commandId: parseIdempotencyKey("other") }]) {
-      const error = await world.settle(client.add(1, options as ProposeOptions));
+      const error = await world.outcomeOf(client.add(1, options as ProposeOptions));
       assert.ok(error instanceof InvalidRequestError);
     }
     const session = list.client(await world.result(remote.openSession()));
-    assert.ok(await world.settle(session.add(1, KEY)) instanceof InvalidRequestError);
+    assert.ok(await world.outcomeOf(session.add(1, KEY)) instanceof InvalidRequestError);
   });
 
   it("deduplicates key-value writes, with the id that the HTTP API uses", async () => {

@@ -51,14 +51,17 @@ describe("a retry with a command id", () => {
     const { runtime } = world.client("user");
     using client = new RaftClient(runtime, { endpoints: world.cluster.addresses });
     const store = new KeyValueClient(await world.result(client.openSession()));
-    const first = await world.settle(store.increment("n", { timeoutMs: 0.001 }));
+    const first = await world.outcomeOf(store.increment("n", { timeoutMs: 0.001 }));
     assert.ok(first instanceof UnknownOutcomeError);
     await world.pass(500);
     const retry = { commandId: first.commandId! };
     assert.equal((await world.result(store.increment("n", retry))).value, 1);
     // The next command allows the cluster to discard the cached result.
     await world.result(store.increment("n"));
-    assert.notEqual((await world.settle(store.increment("n", retry)) as RaftError).applied, "no");
+    assert.notEqual(
+      (await world.outcomeOf(store.increment("n", retry)) as RaftError).applied,
+      "no",
+    );
     assert.equal((await world.result(store.increment("n"))).value, 3);
   });
 
@@ -86,7 +89,7 @@ describe("a retry with a command id", () => {
     const world = new RecipeWorld(2);
     const { store } = world.client("user");
     await world.result(store.increment("a", { commandId }));
-    const error = await world.settle(store.increment("b", { commandId }));
+    const error = await world.outcomeOf(store.increment("b", { commandId }));
     assert.ok(error instanceof RaftError);
     assert.deepEqual([error.code, error.applied], ["refused", "no"]);
   });
@@ -98,8 +101,8 @@ describe("a retry with a command id", () => {
     const session = await world.result(client.openSession());
     for (const node of world.cluster.nodes) world.cluster.crash(node, "kill");
     await world.pass(500);
-    const command = await world.settle(session.propose(COMMAND, { timeoutMs: 100 }));
-    const opening = await world.settle(client.openSession({ timeoutMs: 100 }));
+    const command = await world.outcomeOf(session.propose(COMMAND, { timeoutMs: 100 }));
+    const opening = await world.outcomeOf(client.openSession({ timeoutMs: 100 }));
     assert.deepEqual([command, opening].map((error) => (error as RaftError).applied), ["no", "no"]);
   });
 });

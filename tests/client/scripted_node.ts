@@ -28,7 +28,7 @@ import type {
 import type { Hello, HelloReply } from "../../src/core/wire/messages/hello.ts";
 import { drain } from "../kit/microtask_drain.ts";
 import { plainReply, plainStatus } from "../kit/plain_messages.ts";
-import { settle } from "../kit/settle.ts";
+import { settle } from "../kit/waiting.ts";
 import { RaftClient, type RaftClientOptions } from "../../src/client/raft_client.ts";
 import { rejectionOf } from "../kit/rejection_of.ts";
 

@@ -73,7 +73,7 @@ async function feed(world: ClusterWorld, input: Uint8Array): Promise<void> {
   const { scheduler } = world.world;
   const { network } = world.world.addMachine("stranger").boot();
   const host = world.node(1).machine.name;
-  const stream = await world.settle(network.connect({ host, port: PORT, timeoutMs: 1_000 }));
+  const stream = await world.outcomeOf(network.connect({ host, port: PORT, timeoutMs: 1_000 }));
   assert.ok(!(stream instanceof Error), String(stream));
   stream.start({ data: () => {}, closed: () => {} });
   stream.write(input);

@@ -40,7 +40,7 @@ describe("keyHistory", () => {
     const history = await world.result(keyHistory(store, "key"));
     assert.deepEqual([summarize(history), history.keptFrom], [["three", "two"], revision]);
     assert.deepEqual(summarize(await world.result(keyHistory(store, "idle"))), ["old"]);
-    const refused = await world.settle(keyHistory(store, "key", { revision: oldest.revision }));
+    const refused = await world.outcomeOf(keyHistory(store, "key", { revision: oldest.revision }));
     assert.ok(refused instanceof RevisionCompactedError);
   });
 });

@@ -19,6 +19,7 @@ import type { KvChange, KvEntry } from "../../../src/core/wire/messages/kv_messa
 import { decodeKvQuery } from "../../../src/core/wire/messages/kv_request_decoder.ts";
 import { EVERY_WATCH } from "../../../src/core/wire/messages/client_messages.ts";
 import { addressOf, type Exchange, ScriptedCluster, sendMessage } from "../scripted_node.ts";
+import { until } from "../../kit/waiting.ts";
 
 const KEY = new TextEncoder().encode("key");
 
@@ -50,8 +51,7 @@ class WatchedWorld {
   /** Waits until more than `count` watch requests have arrived and returns the latest. */
   async requested(count = 0): Promise<{ exchange: Exchange; node: number; from: number }> {
     const all = () => this.cluster.received("watch").sort((one, other) => one.atMs - other.atMs);
-    const untilMs = this.cluster.nowMs + 60_000;
-    await this.cluster.world.scheduler.run({ untilMs, until: () => all().length > count });
+    await until(this.cluster.world, () => all().length > count);
     const exchange = all().at(-1)!;
     assert.ok(exchange?.request.type === "watch");
     const node = this.cluster.nodes.find(({ exchanges }) => exchanges.includes(exchange))!.id;

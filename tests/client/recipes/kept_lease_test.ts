@@ -14,10 +14,10 @@ const TTL_MS = 6_000;
 async function keeper(world: RecipeWorld): Promise<ClientMachine & { lease: KeptLease }> {
   const machine = world.client("keeper");
   const { store, runtime } = machine;
-  const lease = await world.settle(keepLease(store, { ttlMs: TTL_MS, runtime }));
+  const lease = await world.outcomeOf(keepLease(store, { ttlMs: TTL_MS, runtime }));
   assert.ok(!(lease instanceof Error), String(lease));
   const lifetime = { type: "lease", leaseId: lease.id } as const;
-  await world.settle(store.put("here", "yes", { lifetime }));
+  await world.outcomeOf(store.put("here", "yes", { lifetime }));
   return { ...machine, lease };
 }
 
@@ -30,9 +30,9 @@ describe("keepLease", () => {
       await world.pass(TTL_MS * 1.5);
     }
     assert.equal(lease.lost.aborted, false);
-    assert.equal(await world.settle(store.getText("here")), "yes");
-    await world.settle(lease.release());
-    assert.equal(await world.settle(store.getText("here")), null);
+    assert.equal(await world.outcomeOf(store.getText("here")), "yes");
+    await world.outcomeOf(lease.release());
+    assert.equal(await world.outcomeOf(store.getText("here")), null);
   });
 
   it("reports the lease as lost when a third of the TTL is left if the client is partitioned, before its keys expire", async () => {
@@ -49,8 +49,8 @@ describe("keepLease", () => {
       if (seed % 2 === 0) await world.changeLeader();
       // The key must exist until `remainingMs` reaches 0 for the holder.
       await world.pass(lease.remainingMs - 200);
-      assert.equal(await world.settle(other.store.getText("here")), "yes");
-      while (await world.settle(other.store.getText("here")) !== null) await world.pass(10);
+      assert.equal(await world.outcomeOf(other.store.getText("here")), "yes");
+      while (await world.outcomeOf(other.store.getText("here")) !== null) await world.pass(10);
       assert.equal(lease.remainingMs, 0, `key expired ${lease.remainingMs} ms too early`);
       assert.ok(Math.abs(leftMs - TTL_MS / 3) < 20, `lost with ${leftMs} ms left`);
     }
@@ -59,7 +59,7 @@ describe("keepLease", () => {
   it("is lost soon after another client revokes it", async () => {
     const world = new RecipeWorld(3);
     const { lease } = await keeper(world);
-    await world.settle(world.client("other").store.revokeLease(lease.id));
+    await world.outcomeOf(world.client("other").store.revokeLease(lease.id));
     await world.pass(TTL_MS / 3);
     assert.ok(lease.lost.reason instanceof LeaseNotFoundError);
   });
@@ -67,10 +67,10 @@ describe("keepLease", () => {
   it("does not revoke a pre-existing lease on release", async () => {
     const world = new RecipeWorld(4);
     const { store, runtime, lease } = await keeper(world);
-    const kept = await world.settle(keepLease(store, { leaseId: lease.id, runtime }));
+    const kept = await world.outcomeOf(keepLease(store, { leaseId: lease.id, runtime }));
     assert.ok(!(kept instanceof Error));
-    await world.settle(kept.release());
-    assert.equal(await world.settle(store.getText("here")), "yes");
+    await world.outcomeOf(kept.release());
+    assert.equal(await world.outcomeOf(store.getText("here")), "yes");
   });
 
   it("reports the lease as lost at the next renewal if the cluster was replaced by a new one", async () => {

@@ -32,7 +32,7 @@ describe("tryLock", () => {
     const { store, runtime } = client;
     world.cutOff(client);
     const startMs = runtime.clock.nowMs();
-    const outcome = await world.settle(tryLock(store, "a", { runtime, timeoutMs: 200 }));
+    const outcome = await world.outcomeOf(tryLock(store, "a", { runtime, timeoutMs: 200 }));
     assert.ok(outcome instanceof Error);
     assert.ok(runtime.clock.nowMs() - startMs < 1_000);
   });
@@ -57,37 +57,37 @@ describe("acquireLock", () => {
       }));
       // These keys are under the lock's prefix but are not part of its queue.
       if (name === "one") {
-        const { id: leaseId } = ok(await world.settle(reader.store.grantLease(3_600_000)));
+        const { id: leaseId } = ok(await world.outcomeOf(reader.store.grantLease(3_600_000)));
         const lifetime = { type: "lease", leaseId } as const;
-        ok(await world.settle(reader.store.put("a/1", "", { lifetime })));
-        ok(await world.settle(tryLock(reader.store, "a/b", { runtime: reader.runtime })));
+        ok(await world.outcomeOf(reader.store.put("a/1", "", { lifetime })));
+        ok(await world.outcomeOf(tryLock(reader.store, "a/b", { runtime: reader.runtime })));
       }
       await world.pass(300);
       if (name === "three") await world.changeLeader();
     }
-    const queue = ok(await world.settle(lockPlaces(reader.store, "a")));
+    const queue = ok(await world.outcomeOf(lockPlaces(reader.store, "a")));
     assert.equal(queue.length, 4);
     release();
-    ok(await world.settle(Promise.all(all)));
+    ok(await world.outcomeOf(Promise.all(all)));
     assert.deepEqual(order, ["one", "two", "three", "four"]);
     assert.deepEqual(tokens, [...tokens].sort((a, b) => a - b));
-    assert.deepEqual(await world.settle(lockPlaces(reader.store, "a")), []);
+    assert.deepEqual(await world.outcomeOf(lockPlaces(reader.store, "a")), []);
   });
 
   it("has one holder at a time and fences writes of a former holder", async () => {
     const world = new RecipeWorld(2);
     const former = world.client("former");
-    const lock = ok(await world.settle(waitFor(former)));
+    const lock = ok(await world.outcomeOf(waitFor(former)));
     world.cutOff(former);
-    const next = ok(await world.settle(waitFor(world.client("next"))));
+    const next = ok(await world.outcomeOf(waitFor(world.client("next"))));
     assert.ok(lock.lost.aborted);
     assert.equal(lock.lease.remainingMs, 0);
     assert.ok(next.token > lock.token);
     world.world.network.mendAll();
     const write = { compare: [lock.isHeld], then: [{ put: "state", value: "old" }] };
-    assert.equal(ok(await world.settle(former.store.transaction(write))).succeeded, false);
+    assert.equal(ok(await world.outcomeOf(former.store.transaction(write))).succeeded, false);
     const allowed = { ...write, compare: [next.isHeld] };
-    assert.equal(ok(await world.settle(former.store.transaction(allowed))).succeeded, true);
+    assert.equal(ok(await world.outcomeOf(former.store.transaction(allowed))).succeeded, true);
   });
 
   it("waits for a lock that an etcd client holds, even if that client chose its own lease id", async () => {
@@ -98,16 +98,16 @@ describe("acquireLock", () => {
       const command = encodeKvCommand({ type: "leaseGrantAs", ttlMs: TTL_MS, etcdId });
       await world.until(() => world.cluster.leader !== null, "a leader");
       const { raft } = world.cluster.leader!.running!;
-      const { index: leaseId } = ok(await world.settle(raft.propose(command)));
+      const { index: leaseId } = ok(await world.outcomeOf(raft.propose(command)));
       const lifetime = { type: "lease", leaseId } as const;
-      ok(await world.settle(store.put(`a/${etcdId.toString(16)}`, "", { lifetime })));
-      assert.equal(await world.settle(tryLock(store, "a", { runtime })), null);
-      const [place] = ok(await world.settle(lockPlaces(store, "a")));
+      ok(await world.outcomeOf(store.put(`a/${etcdId.toString(16)}`, "", { lifetime })));
+      assert.equal(await world.outcomeOf(tryLock(store, "a", { runtime })), null);
+      const [place] = ok(await world.outcomeOf(lockPlaces(store, "a")));
       assert.equal(place!.leaseId, leaseId);
       const waiting = waitFor(world.client(`waits for ${etcdId}`));
       await world.pass(300);
-      ok(await world.settle(store.revokeLease(leaseId)));
-      ok(await world.settle(ok(await world.settle(waiting)).release()));
+      ok(await world.outcomeOf(store.revokeLease(leaseId)));
+      ok(await world.outcomeOf(ok(await world.outcomeOf(waiting)).release()));
     }
   });
 
@@ -115,26 +115,26 @@ describe("acquireLock", () => {
     const world = new RecipeWorld(4);
     const { store, runtime } = world.client("holder");
     for (const name of ["", "\ufeffa", "\ud800", "замок"]) {
-      const lock = ok(await world.settle(tryLock(store, name, { runtime })));
-      const [place] = ok(await world.settle(lockPlaces(store, name)));
+      const lock = ok(await world.outcomeOf(tryLock(store, name, { runtime })));
+      const [place] = ok(await world.outcomeOf(lockPlaces(store, name)));
       assert.equal(place?.token, lock?.token);
     }
   });
 
   it("leaves the queue on abort and does not block later waiters", async () => {
     const world = new RecipeWorld(3);
-    const holder = ok(await world.settle(waitFor(world.client("holder"))));
+    const holder = ok(await world.outcomeOf(waitFor(world.client("holder"))));
     const stop = new AbortController();
     const leaving = waitFor(world.client("second"), stop.signal);
     await world.pass(300);
     const third = waitFor(world.client("third"));
     await world.pass(300);
     stop.abort();
-    assert.ok(await world.settle(leaving) instanceof AbortedError);
+    assert.ok(await world.outcomeOf(leaving) instanceof AbortedError);
     const { store, runtime } = world.client("fourth");
-    assert.equal(await world.settle(tryLock(store, "a", { runtime })), null);
-    ok(await world.settle(holder.release()));
-    ok(await world.settle(third));
+    assert.equal(await world.outcomeOf(tryLock(store, "a", { runtime })), null);
+    ok(await world.outcomeOf(holder.release()));
+    ok(await world.outcomeOf(third));
   });
 });
 
@@ -142,19 +142,19 @@ describe("lock waiters and election observers", () => {
   it("continue after a history compaction and a long outage", async () => {
     const world = new RecipeWorld(5);
     const { store } = world.client("other");
-    const holder = ok(await world.settle(waitFor(world.client("holder"))));
+    const holder = ok(await world.outcomeOf(waitFor(world.client("holder"))));
     const waiting = waitFor(world.client("waiting"));
     const seen: (number | undefined)[] = [];
     const observer = (async () => {
       for await (const leader of observeElection(store, "a")) seen.push(leader?.token);
     })();
     await world.pass(300);
-    ok(await world.settle(store.keepHistory({ changesMax: 0, bytesMax: 0 })));
-    ok(await world.settle(store.put("elsewhere", "")));
+    ok(await world.outcomeOf(store.keepHistory({ changesMax: 0, bytesMax: 0 })));
+    ok(await world.outcomeOf(store.put("elsewhere", "")));
     await world.pass(300);
     await world.outageFor(60_000);
     assert.ok(holder.lost.aborted);
-    const { token } = ok(await world.settle(waiting));
+    const { token } = ok(await world.outcomeOf(waiting));
     await world.until(() => seen.at(-1) === token, "the observer to see that");
     void observer;
   });
@@ -164,19 +164,19 @@ describe("a cluster outage longer than the lease TTL", () => {
   it("preserves the queue positions of waiters", async () => {
     const world = new RecipeWorld(11);
     const { store } = world.client("other");
-    const holder = ok(await world.settle(waitFor(world.client("holder"))));
+    const holder = ok(await world.outcomeOf(waitFor(world.client("holder"))));
     const waiting = [];
     for (const name of ["first", "second"]) {
       waiting.push(waitFor(world.client(name)));
       await world.pass(100);
     }
-    const places = async () => ok(await world.settle(lockPlaces(store, "a"))).slice(1);
+    const places = async () => ok(await world.outcomeOf(lockPlaces(store, "a"))).slice(1);
     const before = await places();
     await world.outageFor(3 * TTL_MS);
     await world.pass(TTL_MS / 2);
     assert.deepEqual([before.length, await places()], [2, before]);
-    await world.settle(store.revokeLease(holder.leaseId));
-    const { token, lease } = ok(await world.settle(waiting[0]!));
+    await world.outcomeOf(store.revokeLease(holder.leaseId));
+    const { token, lease } = ok(await world.outcomeOf(waiting[0]!));
     assert.deepEqual([token, lease.lost.aborted], [before[0]!.token, false]);
   });
 
@@ -185,18 +185,18 @@ describe("a cluster outage longer than the lease TTL", () => {
       const world = new RecipeWorld(12);
       const machine = world.client("holder");
       const { store, runtime } = machine;
-      const lock = ok(await world.settle(waitFor(machine)));
+      const lock = ok(await world.outcomeOf(waitFor(machine)));
       lock.lost.addEventListener("abort", () => void lock.release());
       await world.outageFor(3 * TTL_MS);
       const startMs = world.world.scheduler.nowMs;
-      const next = ok(await world.settle(again(store, "a", { ttlMs: TTL_MS, runtime })));
+      const next = ok(await world.outcomeOf(again(store, "a", { ttlMs: TTL_MS, runtime })));
       assert.ok(next !== null && world.world.scheduler.nowMs - startMs < TTL_MS / 2);
     });
   }
 
   it("makes a waiter renew its almost expired lease before acquireLock returns", async () => {
     const world = new RecipeWorld(14);
-    const holder = ok(await world.settle(waitFor(world.client("holder"))));
+    const holder = ok(await world.outcomeOf(waitFor(world.client("holder"))));
     const machine = world.client("waiting");
     const renew = machine.store.keepLeaseAlive;
     machine.store.keepLeaseAlive = () => Promise.reject(new NoQuorumError("Nobody leads"));
@@ -204,7 +204,7 @@ describe("a cluster outage longer than the lease TTL", () => {
     await world.pass(TTL_MS * 0.61);
     machine.store.keepLeaseAlive = renew;
     void holder.release();
-    assert.ok(ok(await world.settle(waiting)) > TTL_MS * 0.9);
+    assert.ok(ok(await world.outcomeOf(waiting)) > TTL_MS * 0.9);
   });
 
   it("does not cause the loss of a lease that was requested during the outage", async () => {
@@ -212,7 +212,7 @@ describe("a cluster outage longer than the lease TTL", () => {
     const { store, runtime } = world.client("user");
     const kept = keepLease(store, { ttlMs: TTL_MS, runtime, timeoutMs: 10 * TTL_MS });
     await world.outageFor(2 * TTL_MS);
-    const lease = ok(await world.settle(kept));
+    const lease = ok(await world.outcomeOf(kept));
     await world.pass(TTL_MS);
     assert.equal(lease.lost.aborted, false);
   });
@@ -223,26 +223,26 @@ describe("breakLock", () => {
 
   it("notifies a live holder and waits for it to release the lock before the next waiter gets it", async () => {
     const world = new RecipeWorld(6);
-    const holder = ok(await world.settle(waitFor(world.client("holder"))));
+    const holder = ok(await world.outcomeOf(waitFor(world.client("holder"))));
     const waiting = waitFor(world.client("waiting"));
     const { store, runtime: { clock } } = world.client("breaker");
     const broken = breakLock(store, holder, { clock, ...timeout });
     await world.until(() => holder.lost.aborted, "the holder to hear of it");
     await world.pass(1_000);
-    assert.equal(ok(await world.settle(lockPlaces(store, "a")))[0]!.token, holder.token);
-    ok(await world.settle(holder.release()));
-    assert.equal(await world.settle(broken), true);
-    ok(await world.settle(waiting));
+    assert.equal(ok(await world.outcomeOf(lockPlaces(store, "a")))[0]!.token, holder.token);
+    ok(await world.outcomeOf(holder.release()));
+    assert.equal(await world.outcomeOf(broken), true);
+    ok(await world.outcomeOf(waiting));
   });
 
   it("removes the lock from an unreachable holder", async () => {
     const world = new RecipeWorld(7);
     const machine = world.client("holder");
-    const holder = ok(await world.settle(waitFor(machine)));
+    const holder = ok(await world.outcomeOf(waitFor(machine)));
     world.cutOff(machine);
     const { store, runtime: { clock } } = world.client("breaker");
-    assert.equal(await world.settle(breakLock(store, holder, { clock, ...timeout })), false);
-    assert.deepEqual(await world.settle(lockPlaces(store, "a")), []);
+    assert.equal(await world.outcomeOf(breakLock(store, holder, { clock, ...timeout })), false);
+    assert.deepEqual(await world.outcomeOf(lockPlaces(store, "a")), []);
   });
 });
 
@@ -267,13 +267,13 @@ describe("campaign", () => {
     };
     await expect();
     const { store, runtime } = world.client("one");
-    const leadership = ok(await world.settle(campaign(store, name, "one", { runtime })));
+    const leadership = ok(await world.outcomeOf(campaign(store, name, "one", { runtime })));
     await expect("one");
-    ok(await world.settle(leadership.proclaim("still one")));
+    ok(await world.outcomeOf(leadership.proclaim("still one")));
     await expect("still one");
-    ok(await world.settle(leadership.resign()));
+    ok(await world.outcomeOf(leadership.resign()));
     await expect(null);
     stop.abort();
-    assert.ok(await world.settle(observer) instanceof AbortedError);
+    assert.ok(await world.outcomeOf(observer) instanceof AbortedError);
   });
 });

@@ -56,7 +56,7 @@ class OnceWorld extends RecipeWorld {
 
   /** Waits for the callers and returns their outcomes in alphabetical order. */
   async ended(callers: readonly Promise<string>[]): Promise<string[]> {
-    const states = await this.settle(Promise.all(callers)) as string[];
+    const states = await this.outcomeOf(Promise.all(callers)) as string[];
     return states.sort((a, b) => a < b ? -1 : 1);
   }
 }
@@ -155,7 +155,7 @@ describe("runOnce", () => {
   it("starts a new run if an imported run record has a start revision that is higher than the cluster's revision", async () => {
     const world = await formed(9);
     const run = { state: "done", by: "", attempts: 1, failures: 0, startedAt: 1e6 };
-    await world.settle(world.client("import").store.put("job.once", JSON.stringify(run)));
+    await world.outcomeOf(world.client("import").store.put("job.once", JSON.stringify(run)));
     void world.call();
     assert.equal((await world.run(1)).attempt, 1);
   });
@@ -163,23 +163,23 @@ describe("runOnce", () => {
   it("waits for the holder of the lock with the same name", async () => {
     const world = await formed(7);
     const { store, runtime } = world.client("holder");
-    const lock = await world.settle(acquireLock(store, "job", { runtime }));
+    const lock = await world.outcomeOf(acquireLock(store, "job", { runtime }));
     assert.ok(!(lock instanceof Error));
     void world.call();
     await world.pass(1_000);
     assert.equal(world.runs.length, 0);
-    await world.settle(lock.release());
+    await world.outcomeOf(lock.release());
     await world.run(1);
   });
 
   it("refuses to run if the job's record key already holds other data, and rejects a withinMs that is 0, NaN or missing", async () => {
     const world = await formed(8);
     const { store, runtime } = world.client("user");
-    await world.settle(store.put("job.once", "mine"));
+    await world.outcomeOf(store.put("job.once", "mine"));
     const run = (withinMs: number) =>
-      world.settle(runOnce(store, "job", { withinMs, runtime }, () => assert.fail("has run")));
+      world.outcomeOf(runOnce(store, "job", { withinMs, runtime }, () => assert.fail("has run")));
     assert.ok(await run(1_000) instanceof RefusedError);
-    assert.equal(await world.settle(store.getText("job.once")), "mine");
+    assert.equal(await world.outcomeOf(store.getText("job.once")), "mine");
     for (const span of [0, NaN, undefined!]) {
       assert.ok(await run(span) instanceof InvalidRequestError);
     }

@@ -117,7 +117,7 @@ describe("BlackBox", () => {
   it("records the error that stopped the node, but no file path", async () => {
     const { world, node } = await loneWorld();
     node.machine.disk.failNextSync();
-    await world.settle(node.running!.raft.propose(COMMAND));
+    await world.outcomeOf(node.running!.raft.propose(COMMAND));
     await world.until(() => !node.up, "the node ends");
     const stopped = { type: "event", event: "stopped", code: "storage_failed", systemCode: "EIO" };
     assert.deepEqual(savedBy(node).at(-1), stopped);

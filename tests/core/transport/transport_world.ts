@@ -1,5 +1,4 @@
 /** Simulated machines, and raw connections that tests read and write directly. */
-import assert from "node:assert/strict";
 import type { ByteStream } from "../../../src/base/runtime/runtime.ts";
 import {
   type SimulatedRuntime,
@@ -16,6 +15,7 @@ import type { Keepalive } from "../../../src/core/wire/messages/peer_hot_codec.t
 import { drain } from "../../kit/microtask_drain.ts";
 import { plainHello, plainReply } from "../../kit/plain_messages.ts";
 import type { Message } from "../../../src/core/consensus/messages.ts";
+import { pass, settle, until } from "../../kit/waiting.ts";
 
 export const PORT = 7238;
 
@@ -82,24 +82,17 @@ export class TransportWorld {
 
   /** Runs the simulation until `condition` holds. Fails if that takes more than `withinMs`. */
   async until(condition: () => boolean, withinMs = 60_000): Promise<void> {
-    const untilMs = this.nowMs + withinMs;
-    if (condition()) return;
-    const end = await this.world.scheduler.run({ untilMs, until: condition });
-    assert.equal(end, "until", `The condition was never met: ${condition}`);
+    if (!condition()) await until(this.world, condition, { withinMs });
   }
 
   /** Runs the simulation for a fixed time. */
   async pass(durationMs: number): Promise<void> {
-    await this.world.scheduler.run({ untilMs: this.nowMs + durationMs });
+    await pass(this.world, durationMs);
   }
 
   /** Runs the simulation until `promise` settles. */
   async result<Result>(promise: Promise<Result>): Promise<Result> {
-    let isSettled = false;
-    const settle = () => void (isSettled = true);
-    promise.then(settle, settle);
-    await this.until(() => isSettled);
-    return await promise;
+    return await settle(this.world, promise);
   }
 }
 

@@ -10,10 +10,17 @@ import { fileURLToPath } from "node:url";
 import { putUint32 } from "../../../src/base/bytes.ts";
 import { ByteBuilder } from "../../../src/core/wire/format/byte_builder.ts";
 import { FrameDecoder, rootOffset, sealFrame } from "../../../src/core/wire/format/frame.ts";
-import { ClientMessage as ClientStruct, MemberAction } from "./generated/client.ts";
-import { Command, Query, Result } from "./generated/kv.ts";
-import { PeerMessage } from "./generated/peer.ts";
-import { Configuration, Identity, Newcomer } from "./generated/storage.ts";
+import {
+  ClientMessage as ClientStruct,
+  MemberAction,
+} from "../../../examples/protocol_client/generated/client.ts";
+import { Command, Query, Result } from "../../../examples/protocol_client/generated/kv.ts";
+import { PeerMessage } from "../../../examples/protocol_client/generated/peer.ts";
+import {
+  Configuration,
+  Identity,
+  Newcomer,
+} from "../../../examples/protocol_client/generated/storage.ts";
 import {
   decodeClientMessage,
   writeClientMessage,

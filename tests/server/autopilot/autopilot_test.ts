@@ -8,6 +8,7 @@ import { SPARE_FORMAT } from "../../../src/base/types.ts";
 import { commandWith, FleetWorld, idOf, oldDirsOf, scenarios } from "./fleet_world.ts";
 import { hasReasonCode } from "../../../src/base/reason_codes.ts";
 import { CounterMachine } from "../../core/state_machine/counter_machine.ts";
+import { until } from "../../kit/waiting.ts";
 
 const LONG_WAIT_MS = 2 * BOOTSTRAP_DELAY_MS;
 
@@ -68,8 +69,7 @@ describe("runAutopilot", () => {
       for (const machine of [world.add(), world.add({ command }), world.add()]) machine.start();
       const hasBegun = ({ identity }: FleetMachine): boolean => identity !== null;
       // Each event belongs to one machine, so this stops before a second node starts.
-      const { scheduler } = world.world;
-      await scheduler.run({ untilMs: LONG_WAIT_MS, until: () => world.machines.some(hasBegun) });
+      await until(world.world, () => world.machines.some(hasBegun), { withinMs: LONG_WAIT_MS });
       assert.equal(world.machines.filter(hasBegun).length, 1);
       world.retire(world.machines.findLast((machine) => !hasBegun(machine))!);
       await world.join();

@@ -4,6 +4,7 @@ import { describe, it } from "node:test";
 import { FORMAT_MAX, SPARE_FORMAT } from "../../../src/base/types.ts";
 import type { FleetMachine } from "../../../src/tools/simulator/fleet/fleet_machine.ts";
 import { commandWith, FleetWorld } from "./fleet_world.ts";
+import { until } from "../../kit/waiting.ts";
 
 const hasIdentity = ({ identity }: FleetMachine): boolean => identity !== null;
 
@@ -15,10 +16,7 @@ async function beginBootstrap(optionsOfFirst = {}): Promise<FleetWorld> {
     command: { ...command, node: { ...command.node, ...optionsOfFirst } },
   });
   for (const machine of [first, world.add(), world.add()]) machine.start();
-  await world.world.scheduler.run({
-    untilMs: 60_000,
-    until: () => world.machines.some(hasIdentity),
-  });
+  await until(world.world, () => world.machines.some(hasIdentity));
   return world;
 }
 

@@ -112,7 +112,7 @@ export class ArchiveWorld extends BackupWorld {
     const client = new RaftClient(runtime, { endpoints: IDS.map(nodeAddress) });
     try {
       for (const request of requests) {
-        const reply = await this.settle(client[sendCall](request, { timeoutMs: 20_000 }));
+        const reply = await this.outcomeOf(client[sendCall](request, { timeoutMs: 20_000 }));
         if (reply instanceof Error || decodeFailure(reply) !== null) return false;
         if (replyOf(reply).results?.some(({ error }) => error !== undefined)) return false;
       }

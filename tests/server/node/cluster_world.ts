@@ -23,6 +23,7 @@ import type { NodeId } from "../../../src/base/types.ts";
 import { drain } from "../../kit/microtask_drain.ts";
 import { KeyValueClient } from "../../../src/client/key_value/key_value_client.ts";
 import { RaftClient } from "../../../src/client/raft_client.ts";
+import { outcomeOf, pass, until } from "../../kit/waiting.ts";
 
 const TIMEOUT_MS = 30_000;
 
@@ -64,36 +65,30 @@ export class ClusterWorld {
   }
 
   /** Runs until the condition holds, and fails on a timeout. */
-  async until(until: () => boolean, what: string): Promise<void> {
-    const { scheduler } = this.world;
-    await scheduler.run({ untilMs: scheduler.nowMs + TIMEOUT_MS, until });
-    assert.deepEqual(this.cluster.defects, []);
-    assert.ok(until(), `timeout (${TIMEOUT_MS} ms): ${what}`);
+  async until(condition: () => boolean, what: string): Promise<void> {
+    try {
+      await until(this.world, condition, { withinMs: TIMEOUT_MS, describe: () => what });
+    } finally {
+      // A defect explains a timeout, so it replaces that error.
+      assert.deepEqual(this.cluster.defects, []);
+    }
   }
 
   /** Runs until the promise settles, and returns its value or its error. */
-  async settle<T>(promise: Promise<T>): Promise<T | Error> {
-    let outcome: { readonly value: T | Error } | null = null;
-    promise.then((value) => outcome = { value }, (error) => outcome = { value: error });
-    await this.until(() => outcome !== null, "an outcome");
-    return outcome!.value;
+  outcomeOf<T>(promise: Promise<T>): Promise<T | Error> {
+    return outcomeOf((isSettled) => this.until(isSettled, "an outcome"), promise);
   }
 
-  /** Like `settle`, but throws the error. */
+  /** Like `outcomeOf`, but throws the error. */
   async result<T>(promise: Promise<T>): Promise<T> {
-    const outcome = await this.settle(promise);
+    const outcome = await this.outcomeOf(promise);
     if (outcome instanceof Error) throw outcome;
     return outcome;
   }
 
   /** Lets time pass, and calls `each` after every event. */
   async pass(durationMs: number, each: () => void = () => {}): Promise<void> {
-    const { scheduler } = this.world;
-    const until = (): boolean => {
-      each();
-      return false;
-    };
-    await scheduler.run({ untilMs: scheduler.nowMs + durationMs, until });
+    await pass(this.world, durationMs, each);
     assert.deepEqual(this.cluster.defects, []);
   }
 

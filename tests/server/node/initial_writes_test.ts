@@ -7,7 +7,7 @@ import { SEGMENT_BYTES_DEFAULT, SEGMENT_FIRST_PART } from "../../../src/base/lim
 import { startNode } from "../../../src/server/library/start_node.ts";
 import { SimulatedWorld } from "../../../src/tools/simulator/world/simulated_runtime.ts";
 import { drain } from "../../kit/microtask_drain.ts";
-import { settle } from "../../kit/settle.ts";
+import { settle } from "../../kit/waiting.ts";
 import { countedRuntime, noWork } from "./counted_work.ts";
 import { simulatedOptions } from "./simulated_options.ts";
 

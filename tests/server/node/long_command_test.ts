@@ -83,14 +83,14 @@ describe("a watch", () => {
     const { raft } = world.cluster.leader!.running!;
     const store = new KeyValueClient(raft);
     // With no retention, each entry discards the history before it.
-    await world.settle(store.keepHistory({ changesMax: 0, bytesMax: 0 }));
+    await world.outcomeOf(store.keepHistory({ changesMax: 0, bytesMax: 0 }));
     const count = 3_000;
     for (let at = 0; at < count; at += 100) {
       const then = Array.from({ length: 100 }, (_, i) => ({ put: `key/${at + i}`, value: "1" }));
-      await world.settle(store.transaction({ then }));
+      await world.outcomeOf(store.transaction({ then }));
     }
     const watch = store.watchPrefix("key/");
-    await world.settle(watch.ready());
+    await world.outcomeOf(watch.ready());
     const written = Promise.all([store.deletePrefix("key/"), store.put("key/last", "1")]);
     const { watches } = raft.readings();
     let [told, mostAtOnce] = [0, 0];
@@ -100,10 +100,10 @@ describe("a watch", () => {
       return told > count;
     }, "all is told");
     assert.ok(mostAtOnce < count / 2, `${mostAtOnce} changes in one turn`);
-    await world.settle(written);
+    await world.outcomeOf(written);
     const received = new Set<string>();
     while (!received.has("put key/last")) {
-      const next = await world.settle(watch.next());
+      const next = await world.outcomeOf(watch.next());
       assert.ok(!(next instanceof Error), `${next}`);
       received.add(`${next.value!.op} ${textOf(next.value!.key)}`);
     }

@@ -9,7 +9,7 @@ import { RaftClient } from "../../../src/client/raft_client.ts";
 import { startNode } from "../../../src/server/library/start_node.ts";
 import { SimulatedWorld } from "../../../src/tools/simulator/world/simulated_runtime.ts";
 import { drain } from "../../kit/microtask_drain.ts";
-import { settle } from "../../kit/settle.ts";
+import { settle } from "../../kit/waiting.ts";
 import { countedRuntime, countingCopies, noWork, type Work } from "./counted_work.ts";
 import { simulatedOptions } from "./simulated_options.ts";
 

@@ -49,12 +49,12 @@ describe("a slow link", () => {
     let slowestMs = 0;
     while (!isWritten) {
       const askedMs = world.world.scheduler.nowMs;
-      const answer = await world.settle(leader.query(GET));
+      const answer = await world.outcomeOf(leader.query(GET));
       slowestMs = Math.max(slowestMs, world.world.scheduler.nowMs - askedMs);
       assert.ok(!(answer instanceof Error), String(answer));
       reads += 1;
     }
-    await world.settle(written);
+    await world.outcomeOf(written);
     const tookMs = world.world.scheduler.nowMs - startMs;
     assert.ok(tookMs > 3_000, `the link was fast: ${tookMs} ms`);
     assert.ok(reads > 10, `${reads} reads`);
@@ -76,7 +76,7 @@ describe("a high-latency link", () => {
     const { raft } = world.cluster.leader!.running!;
     const startMs = world.world.scheduler.nowMs;
     const all = Array.from({ length: 8 * PROPOSALS_BATCH_MAX }, () => raft.propose(put("k", 1)));
-    const outcome = await world.settle(Promise.all(all));
+    const outcome = await world.outcomeOf(Promise.all(all));
     assert.ok(!(outcome instanceof Error), String(outcome));
     const tookMs = world.world.scheduler.nowMs - startMs;
     assert.ok(tookMs < 1_000, `8 batches took ${tookMs} ms, and a round trip takes 200`);

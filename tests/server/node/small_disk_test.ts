@@ -9,7 +9,7 @@ import type { Clock } from "../../../src/base/runtime/runtime.ts";
 import type { DiskFaults } from "../../../src/tools/simulator/world/simulated_disk.ts";
 import { SimulatedWorld } from "../../../src/tools/simulator/world/simulated_runtime.ts";
 import { drain } from "../../kit/microtask_drain.ts";
-import { settle } from "../../kit/settle.ts";
+import { settle } from "../../kit/waiting.ts";
 import { simulatedOptions } from "./simulated_options.ts";
 
 const MIB = 1024 * 1024;

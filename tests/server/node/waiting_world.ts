@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { SimulatedWorld } from "../../../src/tools/simulator/world/simulated_runtime.ts";
 import { drain } from "../../kit/microtask_drain.ts";
+import { pass, settleWith, until } from "../../kit/waiting.ts";
 
 /** Base class for simulations of complete nodes. An error in a callback fails the current wait. */
 export class WaitingWorld {
@@ -45,23 +46,18 @@ export class WaitingWorld {
       nextMs = scheduler.nowMs + everyMs;
       return condition();
     };
-    const until = () => check() || this.errors.length > 0;
-    await scheduler.run({ untilMs: scheduler.nowMs + withinMs, until });
-    if (this.errors.length > 0) throw this.errors[0];
-    assert.ok(condition(), `Timed out waiting for ${condition}\n${this.timeline}`);
+    const describe = () => `${condition}\n${this.timeline}`;
+    await until(this.world, check, { withinMs, errors: () => this.errors, describe });
+    assert.ok(condition(), `No longer true: ${condition}`);
   }
 
   /** Runs the simulation until the promise settles. */
   async result<Result>(promise: Promise<Result>): Promise<Result> {
-    let isDone = false;
-    const seen = promise.finally(() => isDone = true);
-    seen.catch(() => {});
-    await this.until(() => isDone);
-    return await seen;
+    return await settleWith((isSettled) => this.until(isSettled), promise);
   }
 
   async pass(durationMs: number): Promise<void> {
-    await this.world.scheduler.run({ untilMs: this.world.scheduler.nowMs + durationMs });
+    await pass(this.world, durationMs);
     if (this.errors.length > 0) throw this.errors[0];
   }
 }

@@ -152,7 +152,7 @@ describe("two servers and a witness", () => {
     const stale = await world.result(raft.query(GET, { consistency: "stale", maxAgeMs: 0 }));
     assert.ok(stale.index < index);
     const fresh = raft.query(GET, { consistency: "linearizable", maxAgeMs: 0 });
-    assert.ok(await world.settle(fresh) instanceof Error);
+    assert.ok(await world.outcomeOf(fresh) instanceof Error);
   });
 
   it("reject writes while two nodes are down, and resume when one returns", async () => {
@@ -160,7 +160,7 @@ describe("two servers and a witness", () => {
     world.powerOff(other);
     const index = await world.write();
     world.powerOff(world.witness);
-    assert.ok(await world.settle(leader.running!.raft.propose(put(8))) instanceof Error);
+    assert.ok(await world.outcomeOf(leader.running!.raft.propose(put(8))) instanceof Error);
     await world.start(world.witness);
     assert.ok(await world.write() > index);
   });

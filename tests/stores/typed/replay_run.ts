@@ -121,7 +121,7 @@ class ReplayRun {
     const { cluster } = this.#world;
     if (how === "stop") {
       const stops = nodes.map(({ running }) => running?.stop({ handOver: false }));
-      await this.#world.settle(Promise.all(stops));
+      await this.#world.outcomeOf(Promise.all(stops));
     }
     for (const node of nodes) cluster.crash(node, how === "kill" ? how : "power_loss");
     cluster.startAll();
@@ -139,7 +139,7 @@ class ReplayRun {
       if (!leader) continue;
       const { commitIndex } = leader.status();
       if (!statuses.every((one) => one?.appliedIndex === commitIndex && one.format > 1)) continue;
-      if (await world.settle(shop(false).client(leader.raft).unpaid()) === 0) return;
+      if (await world.outcomeOf(shop(false).client(leader.raft).unpaid()) === 0) return;
     }
   }
 }

@@ -109,7 +109,7 @@ describe("a request that exceeds the time limit", () => {
     );
     assert.deepEqual([before, failed.reasonCode, after], [1, "handler_timeout", 2]);
     assertGlobalsRestored();
-    assert.ok(hasReasonCode(await world.settle(client.preview(0)), "handler_timeout"));
+    assert.ok(hasReasonCode(await world.outcomeOf(client.preview(0)), "handler_timeout"));
     assert.equal(test.loopCount, 1);
     assert.equal(await world.result(client.bill(1)), 2);
   });
@@ -122,7 +122,7 @@ describe("a request that exceeds the time limit", () => {
     assert.equal((await world.result(totals.next())).value, 1);
     test.watch();
     for (let round = 0; round < 2; round += 1) {
-      const error = await world.settle(client.preview.subscribe(0).next());
+      const error = await world.outcomeOf(client.preview.subscribe(0).next());
       assert.ok(hasReasonCode(error, "handler_timeout"));
     }
     assert.equal(test.loopCount, 1);
@@ -166,8 +166,8 @@ describe("a command that exceeds the time limit", () => {
       const { appliedIndex } = test.leader.running!.status();
       for (const reason of test.stuck) assert.match(reason, RegExp(`${appliedIndex + 1}.*"bill"`));
       assertGlobalsRestored();
-      assert.ok(hasReasonCode(await world.settle(client.total()), "node_stuck"));
-      const snapshot = await world.settle(test.leader.running!.raft.triggerSnapshot());
+      assert.ok(hasReasonCode(await world.outcomeOf(client.total()), "node_stuck"));
+      const snapshot = await world.outcomeOf(test.leader.running!.raft.triggerSnapshot());
       assert.ok(hasReasonCode(snapshot, "node_stuck"));
       test.isFixed = true;
       for (const node of world.cluster.nodes) {
@@ -175,7 +175,7 @@ describe("a command that exceeds the time limit", () => {
         world.cluster.start(node);
         await world.pass(5_000);
       }
-      assert.ok(await world.settle(test.client().bill(0)) instanceof HandlerError);
+      assert.ok(await world.outcomeOf(test.client().bill(0)) instanceof HandlerError);
       assert.deepEqual(await test.totals(), [2, 2, 2]);
     });
   }

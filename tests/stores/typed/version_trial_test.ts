@@ -82,8 +82,8 @@ describe("a migration that throws", () => {
     assert.deepEqual(world.notes, ["migration_failed"]);
     const { client } = world;
     await world.result(client.set(["cy", "Cy@"]));
-    assert.ok(await world.settle(client.added()) instanceof RefusedError);
-    assert.ok(await world.settle(client.set(5 as never)) instanceof InvalidRequestError);
+    assert.ok(await world.outcomeOf(client.added()) instanceof RefusedError);
+    assert.ok(await world.outcomeOf(client.set(5 as never)) instanceof InvalidRequestError);
     await world.deploy(first);
     assert.deepEqual(world.notes, []);
     await world.deploy(first.version(2, ({ emails }) => void emails.delete("bob")));

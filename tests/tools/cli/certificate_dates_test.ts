@@ -27,7 +27,7 @@ async function running(line: string, files: Files) {
   world.endpoints = ["node-1:7238"];
   const machine = world.world.addMachine("node-1");
   const { files: disk, clock } = machine.boot();
-  await world.settle((async () => {
+  await world.outcomeOf((async () => {
     for (const [name, label] of [["crt", "CERTIFICATE"], ["key", "PRIVATE KEY"]] as const) {
       const file = await disk.open(name, "create");
       const text = `-----BEGIN ${label}-----\nAAAA\n-----END ${label}-----\n`;

@@ -123,7 +123,7 @@ describe("raft snapshot save DIR", () => {
     const type = (line: string) => world.outcome(world.start(line, machine));
     const missing = await type("snapshot save /backups/");
     assert.deepEqual([missing.exit, /mkdir -p \/backups\//.test(missing.errors)], [3, true]);
-    await world.settle(machine.boot().files.makeDirectory("/backups"));
+    await world.outcomeOf(machine.boot().files.makeDirectory("/backups"));
     machine.crash("kill");
     const { output } = await type("snapshot save /backups/ --field file");
     assert.deepEqual([output], machine.disk.list("/backups").map((name) => `/backups/${name}\n`));

@@ -33,7 +33,7 @@ class Counter {
     // The writes continue after the last change.
     await world.pass(100);
     this.#isOver = true;
-    assert.equal(await world.settle(this.#ended), undefined);
+    assert.equal(await world.outcomeOf(this.#ended), undefined);
     assert.ok(this.#acknowledged > 100, `${this.#acknowledged} writes`);
     assert.equal((await world.run("get counter")).output, String(this.#acknowledged));
   }

@@ -1,6 +1,6 @@
 import { SimulatedWorld } from "../../../src/tools/simulator/world/simulated_runtime.ts";
 import { drain } from "../../kit/microtask_drain.ts";
-import { settle } from "../../kit/settle.ts";
+import { settle } from "../../kit/waiting.ts";
 import { FakeHost } from "./fake_host.ts";
 import { loadedCatalogue } from "./loaded_catalogue.ts";
 import { type Ran, runLine, type World } from "./run_line.ts";

@@ -146,9 +146,9 @@ describe("a cluster with a witness", () => {
     const endpoint = nodeAddress(3);
     const client = new RaftClient(runtime, { endpoints: [endpoint], nearest: endpoint });
     await world.result(client.triggerSnapshot());
-    const refusal = await world.settle(client.triggerSnapshot({ endpoint }));
+    const refusal = await world.outcomeOf(client.triggerSnapshot({ endpoint }));
     assert.ok(refusal instanceof RefusedError);
-    const pinned = await world.settle(client.query(new Uint8Array(), { endpoint }));
+    const pinned = await world.outcomeOf(client.query(new Uint8Array(), { endpoint }));
     assert.match(String(pinned), /Node 3 is the witness/);
     client.close();
     world.stopNode(2);

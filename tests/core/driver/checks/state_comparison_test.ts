@@ -296,7 +296,7 @@ describe("a node whose state has diverged", () => {
     await faulty.until(() => ![null, 1].includes(cluster.leader?.id ?? null), "another leads");
     const isRefused = async () => {
       for (const consistency of ["linearizable", "lease", "stale"] as const) {
-        const outcome = await faulty.settle(
+        const outcome = await faulty.outcomeOf(
           faulty.raft(1).query(GET, { consistency, maxAgeMs: 0 }),
         );
         assert.ok(outcome instanceof NoQuorumError, String(outcome));
@@ -308,7 +308,7 @@ describe("a node whose state has diverged", () => {
     assert.equal(faulty.raft(2).readings().raft!.deviates, false);
     await isRefused();
     await faulty.write(5);
-    const read = await faulty.settle(faulty.raft(2).query(GET));
+    const read = await faulty.outcomeOf(faulty.raft(2).query(GET));
     assert.ok(!(read instanceof Error), String(read));
     const node = cluster.nodes[0]!;
     cluster.crash(node, "power_loss");
@@ -328,7 +328,7 @@ describe("a node whose state has diverged", () => {
     await faulty.until(() => faulty.cluster.alarms.length >= 2, "an alarm at both");
     assert.deepEqual(faulty.cluster.alarms.map(({ nodeId }) => nodeId), [0, 0]);
     await faulty.write(3);
-    const read = await faulty.settle(faulty.raft(2).query(GET));
+    const read = await faulty.outcomeOf(faulty.raft(2).query(GET));
     assert.ok(!(read instanceof Error), String(read));
   });
 });

@@ -63,13 +63,13 @@ describe("a leader that adds a time and a random seed to commands", () => {
     const world = new ShopWorld(1, { nodeCount: 3, createMachine: first, mustAgree: true });
     const client = first.client(world.remote);
     const dueMs = await world.result(client.now()) + 3_000;
-    const send = (id: number) => world.settle(client.order({ dueMs }, { commandId: idOf(id) }));
+    const send = (id: number) => world.outcomeOf(client.order({ dueMs }, { commandId: idOf(id) }));
     const row = await send(1);
     assert.equal(await send(1), row);
     await world.restart(1, 2, 3);
     assert.equal(await send(1), row);
-    assert.ok(await world.settle(client.order({ dueMs })) instanceof InvalidRequestError);
-    const other = await world.settle(client.order(LATER, { commandId: idOf(1) }));
+    assert.ok(await world.outcomeOf(client.order({ dueMs })) instanceof InvalidRequestError);
+    const other = await world.outcomeOf(client.order(LATER, { commandId: idOf(1) }));
     assert.equal((other as RefusedError).reasonCode, "request_id_reused");
     assert.deepEqual(await world.rows(), [row]);
   });
@@ -94,7 +94,7 @@ describe("a leader that adds a time and a random seed to commands", () => {
       while (!isDone) await client.order(LATER);
     })();
     for (const id of [1, 2, 3]) {
-      const error = await world.settle(client.order({ ...LATER, note: "new" }));
+      const error = await world.outcomeOf(client.order({ ...LATER, note: "new" }));
       assert.ok(error instanceof RefusedError && error.applied === "no");
       upgraded.add(id);
       world.cluster.crash(world.node(id), "kill");

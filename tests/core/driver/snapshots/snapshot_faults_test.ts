@@ -8,6 +8,7 @@ import type { SimulatedNode } from "../../../../src/tools/simulator/cluster/simu
 import type { DiskCall } from "../../../../src/tools/simulator/world/simulated_disk.ts";
 import { DriverClock } from "../driver_world.ts";
 import { SnapshotTransferWorld } from "./snapshot_transfer_world.ts";
+import { settleWith } from "../../../kit/waiting.ts";
 
 const FEW_KEYS = { keys: 10 };
 
@@ -41,11 +42,7 @@ async function settled<Value>(
   world: SnapshotTransferWorld,
   promise: Promise<Value>,
 ): Promise<Value> {
-  let isSettled = false;
-  const done = () => void (isSettled = true);
-  promise.then(done, done);
-  await world.until(() => isSettled);
-  return await promise;
+  return await settleWith((isSettled) => world.until(isSettled), promise);
 }
 
 /** Checks that writes continue, then repairs the disk and checks that all nodes converge. */

@@ -11,6 +11,7 @@ import { decodePeerFrame } from "../../../../src/core/wire/messages/peer_codec.t
 import { drain } from "../../../kit/microtask_drain.ts";
 import { LIST_ALL } from "../../../stores/key_value/store_replica.ts";
 import { encodePut } from "../../../kit/plain_put.ts";
+import { until } from "../../../kit/waiting.ts";
 
 const VALUE_BYTES = 8 * 1024;
 const KEYS = 200;
@@ -154,16 +155,14 @@ export class SnapshotTransferWorld {
 
   /** Runs the simulation until `condition` holds. */
   async until(condition: () => boolean): Promise<void> {
-    const untilMs = this.world.scheduler.nowMs + WAIT_MS;
-    const broken = () => this.#errors.length > 0 || this.cluster.defects.length > 0;
-    await this.world.scheduler.run({ untilMs, until: () => broken() || condition() });
-    const [first] = [...this.#errors, ...this.cluster.defects];
-    if (first !== undefined) throw first;
-    if (condition()) return;
-    const errors = this.cluster.nodes.map(({ lastError }) => lastError?.message);
-    const { nodes } = this.cluster;
-    const status = nodes.map(({ running }) => JSON.stringify(running?.status()));
-    throw new Error(`It did not happen; errors: ${errors.join("; ")}\n${status.join("\n")}`);
+    const describe = (): string => {
+      const { nodes } = this.cluster;
+      const errors = nodes.map(({ lastError }) => lastError?.message);
+      const status = nodes.map(({ running }) => JSON.stringify(running?.status()));
+      return `${condition}; errors: ${errors.join("; ")}\n${status.join("\n")}`;
+    };
+    const errors = () => this.#errors.length > 0 ? this.#errors : this.cluster.defects;
+    await until(this.world, condition, { withinMs: WAIT_MS, errors, describe });
   }
 
   #watch(frame: Uint8Array): void {

@@ -8,7 +8,10 @@ import {
   clientMemberChangeLayout,
 } from "../../../../src/core/wire/format/generated/layouts.ts";
 import { buildFlat, buildFramed } from "../../../../src/core/wire/format/struct_writer.ts";
-import { ChangeMembership, ErrorAnswer } from "../generated/client.ts";
+import {
+  ChangeMembership,
+  ErrorAnswer,
+} from "../../../../examples/protocol_client/generated/client.ts";
 
 const addresses = ["", "127.0.0.1:7238", "näher:1", "x".repeat(3000)];
 

@@ -29,7 +29,7 @@ import {
   UNKNOWN_QUERY,
   withUninitializedPrefix,
 } from "../../../../src/core/wire/messages/legacy_text.ts";
-import { ClientMessage as ClientStruct } from "../generated/client.ts";
+import { ClientMessage as ClientStruct } from "../../../../examples/protocol_client/generated/client.ts";
 import { clientMessages, encodeClient } from "../wire_samples.ts";
 
 /** Sends a message. `code` replaces the field on the wire; "" is what an older version sends. */

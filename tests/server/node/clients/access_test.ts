@@ -54,7 +54,7 @@ class AccessWorld extends ClusterWorld {
   }
 
   async denies(promise: Promise<unknown>, pattern: RegExp): Promise<void> {
-    const outcome = await this.settle(promise);
+    const outcome = await this.outcomeOf(promise);
     assert.ok(outcome instanceof DeniedError, `${outcome}`);
     assert.match([outcome.message, ...outcome.fix].join("\n"), pattern);
   }
@@ -161,7 +161,7 @@ describe("access rules", () => {
           )
         );
         const before = world.lastIndex;
-        const outcome = await world.settle(ask(store));
+        const outcome = await world.outcomeOf(ask(store));
         const isDenied = outcome instanceof DeniedError;
         assert.equal(isDenied, !isAllowed, `${name} ${ask} ${JSON.stringify([needs, rules])}`);
         if (isDenied) assert.equal(world.lastIndex, before, "the log is unchanged");
@@ -224,7 +224,7 @@ describe("access rules", () => {
     const sent = encodePut("eve/1", new Uint8Array(0));
     // Eve uses the id of Ann's next command, so Ann could mistake the result for her own.
     const id = { session: session.number, sequence: 1, lowestUnanswered: 1 };
-    const taken = await world.settle(eve.propose(sent, { commandId: makeSessionCommandId(id) }));
+    const taken = await world.outcomeOf(eve.propose(sent, { commandId: makeSessionCommandId(id) }));
     assert.ok(taken instanceof SessionExpiredError, `${taken}`);
     const { revision } = await world.result(new KeyValueClient(session).put("ann/1", "1"));
     assert.equal((await world.result(operator.get("ann/1"))).revision, revision);
@@ -268,10 +268,10 @@ describe("access rules", () => {
     await world.result(ann.put("a", "1"));
     await world.denies(plain.get("a"), /Cannot read "a" without a certificate/);
     assert.equal(
-      (await world.settle(ann.setAccess({ rules: [], revision })) as Error).name,
+      (await world.outcomeOf(ann.setAccess({ rules: [], revision })) as Error).name,
       "DeniedError",
     );
-    const late = await world.settle(inside.setAccess({ rules: [], revision: 0 }));
+    const late = await world.outcomeOf(inside.setAccess({ rules: [], revision: 0 }));
     assert.match(`${late}`, /another client has changed them/);
     await world.result(inside.setAccess({ rules: [], revision }));
     await world.result(plain.get("a"));

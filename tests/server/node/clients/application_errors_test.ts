@@ -14,7 +14,7 @@ import type { NodeOptions } from "../../../../src/server/node/options/node_optio
 import type { StateMachine } from "../../../../src/core/state_machine/state_machine.ts";
 import { SimulatedWorld } from "../../../../src/tools/simulator/world/simulated_runtime.ts";
 import { drain } from "../../../kit/microtask_drain.ts";
-import { settle } from "../../../kit/settle.ts";
+import { settle } from "../../../kit/waiting.ts";
 import { rejectionOf } from "../../../kit/rejection_of.ts";
 import { simulatedOptions } from "../simulated_options.ts";
 

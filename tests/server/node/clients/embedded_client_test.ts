@@ -31,7 +31,7 @@ async function outcomes(world: ClusterWorld, store: KeyValueClient, key: string)
     () => store.increment(key, { amount: 0.5 }),
   ];
   for (const operate of operations) {
-    const outcome = await world.settle<object>(operate());
+    const outcome = await world.outcomeOf<object>(operate());
     if (!(outcome instanceof RaftError)) seen.push(Object.keys(outcome));
     else {seen.push([
         outcome.name,
@@ -54,7 +54,7 @@ describe("KeyValueClient embedded in a node", () => {
     for (const { id, running } of cluster.nodes) {
       const { raft } = running!;
       assert.deepEqual(await outcomes(world, new KeyValueClient(raft), `near-${id}`), expected);
-      const read = await world.settle(
+      const read = await world.outcomeOf(
         new KeyValueClient(raft).get("far", { consistency: "stale" }),
       );
       assert.ok("servedBy" in read);
@@ -67,18 +67,18 @@ describe("KeyValueClient embedded in a node", () => {
     const follower = world.cluster.nodes.find((node) => node !== world.cluster.leader)!;
     const { raft, readings } = follower.running!;
     const store = new KeyValueClient(raft);
-    await world.settle(store.put("a", "1"));
+    await world.outcomeOf(store.put("a", "1"));
     // Wait for a heartbeat to show the follower that it is up to date.
     const { scheduler } = world.world;
     await scheduler.run({ untilMs: scheduler.nowMs + 1_000 });
-    const read = await world.settle(store.get("a", { consistency: "stale" }));
+    const read = await world.outcomeOf(store.get("a", { consistency: "stale" }));
     assert.ok("servedBy" in read, String(read));
     assert.equal(read.servedBy, follower.id);
     assert.equal(readings().clientConnections, 0);
     const late = store.put("a", "1");
-    await world.settle(raft.stop());
-    assert.ok("index" in await world.settle(late), "the earlier request completes");
-    const after = await world.settle(store.get("a"));
+    await world.outcomeOf(raft.stop());
+    assert.ok("index" in await world.outcomeOf(late), "the earlier request completes");
+    const after = await world.outcomeOf(store.get("a"));
     assert.equal((after as RaftError).code, "shutdown");
   });
 
@@ -87,10 +87,10 @@ describe("KeyValueClient embedded in a node", () => {
     const { raft } = world.cluster.nodes[0]!.running!;
     const stopped = raft.stop();
     for (const when of ["while it stops", "afterwards"]) {
-      const error = await world.settle(new KeyValueClient(raft).put("a", "1"));
+      const error = await world.outcomeOf(new KeyValueClient(raft).put("a", "1"));
       assert.ok(error instanceof RaftError, when);
       assert.deepEqual([error.code, error.applied], ["shutdown", "no"], when);
-      await world.settle(stopped);
+      await world.outcomeOf(stopped);
     }
   });
 
@@ -101,7 +101,7 @@ describe("KeyValueClient embedded in a node", () => {
     assert.equal(raft.client, client);
     client.close();
     client.close();
-    assert.ok("revision" in await world.settle(new KeyValueClient(raft).put("a", "1")));
+    assert.ok("revision" in await world.outcomeOf(new KeyValueClient(raft).put("a", "1")));
   });
 
   it("leaves no timer running if the client closes while large responses are still unread", async () => {
@@ -135,7 +135,7 @@ describe("KeyValueClient embedded in a node", () => {
     const outcome = await world.result(counted);
     assert.deepEqual(outcome.map(({ value }) => value).toSorted((a, b) => a - b).at(-1), 20);
     const condition = { type: "absent" as const };
-    const refused = await world.settle(store.put("a", "1", { condition }));
+    const refused = await world.outcomeOf(store.put("a", "1", { condition }));
     assert.ok(refused instanceof ConditionFailedError);
   });
 });

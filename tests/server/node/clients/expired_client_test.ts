@@ -92,7 +92,7 @@ describe("a client whose certificate expires", () => {
       const endMs = world.wallMs + 400;
       const { counted, errors } = await world.result(count(store, () => world.wallMs > endMs));
       assert.equal(errors.length, 8);
-      for (const error of [...errors, await world.settle(told)]) {
+      for (const error of [...errors, await world.outcomeOf(told)]) {
         assert.ok(error instanceof DeniedError, String(error));
         assert.match(error.message, /expired at/);
       }
@@ -147,7 +147,7 @@ describe("a client whose certificate expires", () => {
     const endpoint = world.cluster.addresses[leader.id - 1]!;
     const asked = { endpoint, timeoutMs: 100 };
     await world.result(renewed.client.status(asked));
-    assert.ok(await world.settle(expired.client.status(asked)) instanceof Error);
+    assert.ok(await world.outcomeOf(expired.client.status(asked)) instanceof Error);
     world.world.network.mendAll();
     await world.result(puts);
   });
@@ -164,7 +164,7 @@ describe("a client whose certificate expires", () => {
       return bytes;
     };
     assert.equal(await world.result(save()), download.source.totalBytes);
-    assert.ok(await world.settle(store.get("large")) instanceof DeniedError);
+    assert.ok(await world.outcomeOf(store.get("large")) instanceof DeniedError);
   });
 
   it("has new requests rejected as not sent, and is later disconnected", async () => {
@@ -214,7 +214,7 @@ describe("a client whose certificate expires", () => {
       await world.pass(1_000);
       await world.result(store.put("key", "2"));
       await world.pass(1_000);
-      assert.ok(await world.settle(store.put("key", "3")) instanceof DeniedError);
+      assert.ok(await world.outcomeOf(store.put("key", "3")) instanceof DeniedError);
     }
   });
 });

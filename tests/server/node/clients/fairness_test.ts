@@ -7,7 +7,7 @@ import { PROPOSALS_BATCH_MAX } from "../../../../src/base/limits.ts";
 import { startNode } from "../../../../src/server/library/start_node.ts";
 import { SimulatedWorld } from "../../../../src/tools/simulator/world/simulated_runtime.ts";
 import { drain } from "../../../kit/microtask_drain.ts";
-import { settle } from "../../../kit/settle.ts";
+import { settle, until } from "../../../kit/waiting.ts";
 import { simulatedOptions } from "../simulated_options.ts";
 
 const PEERS = [1, 2, 3].map((id) => ({ id, address: `n${id}:7238` }));
@@ -42,7 +42,7 @@ it(
       (_, i) => flood.put(`k${i}`, "x").then(() => void (answered += 1)),
     );
     // When the first response arrives, the leader has received all requests.
-    await world.scheduler.run({ untilMs: Infinity, until: () => answered > 0 });
+    await until(world, () => answered > 0);
     const before = answered;
     await settle(world, single.put("single", "x"));
     const between = answered - before;

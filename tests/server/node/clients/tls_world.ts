@@ -27,6 +27,7 @@ import {
   SimulatedWorld,
 } from "../../../../src/tools/simulator/world/simulated_runtime.ts";
 import { drain } from "../../../kit/microtask_drain.ts";
+import { pass, settle, until } from "../../../kit/waiting.ts";
 
 await Promise.all([preloadApiPort(), preloadEtcdPort(), loadPages()]);
 
@@ -197,22 +198,16 @@ export class TlsWorld {
     return text;
   }
 
-  async until(until: () => boolean): Promise<void> {
-    const { scheduler } = this.world;
-    await scheduler.run({ untilMs: scheduler.nowMs + 3 * TIMEOUT_MS, until });
-    assert.ok(until(), `timeout: ${until}`);
+  async until(condition: () => boolean): Promise<void> {
+    await until(this.world, condition, { withinMs: 3 * TIMEOUT_MS });
   }
 
   async result<Value>(promise: Promise<Value>): Promise<Value> {
-    let isSettled = false;
-    promise.then(() => isSettled = true, () => isSettled = true);
-    await this.until(() => isSettled);
-    return await promise;
+    return await settle(this.world, promise, 3 * TIMEOUT_MS);
   }
 
   async pass(durationMs: number): Promise<void> {
-    const { scheduler } = this.world;
-    await scheduler.run({ untilMs: scheduler.nowMs + durationMs, until: () => false });
+    await pass(this.world, durationMs);
   }
 
   #machine(name: string): SimulatedMachine {

@@ -39,7 +39,7 @@ class RejoinWorld extends ClusterWorld {
   rejoin(node: SimulatedNode, isNeeded = true): Promise<RejoinOutcome | Error> {
     node.machine.crash("kill");
     const path = node.dataPath;
-    return this.settle(rejoinDirectory(node.machine.boot(), { path, isNeeded }));
+    return this.outcomeOf(rejoinDirectory(node.machine.boot(), { path, isNeeded }));
   }
 
   /** Starts a node on the directory that `rejoin` has reset. */
@@ -86,12 +86,12 @@ describe("a node with a damaged directory", () => {
     await world.until(() => !world.isVoter(3), "the lost instance has lost its vote");
     await world.until(() => world.isVoter(3), "node 3 votes again");
     await world.until(() => node.watch.lastApplied >= 12, "it has caught up");
-    const read = await world.settle(node.running!.raft.query(GET));
+    const read = await world.outcomeOf(node.running!.raft.query(GET));
     assert.ok(!(read instanceof Error), String(read));
     // Node 3 is a full voter again, so the quorum survives the loss of node 2.
     world.cluster.crash(world.node(2), "kill");
     await world.write(2);
-    const identity = await world.settle(readIdentity(node.machine.runtime!, node.dataPath));
+    const identity = await world.outcomeOf(readIdentity(node.machine.runtime!, node.dataPath));
     assert.ok(!(identity instanceof Error) && identity.born, String(identity));
     assert.deepEqual(identity.replaces, []);
   });

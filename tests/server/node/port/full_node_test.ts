@@ -152,7 +152,7 @@ describe("A node at its connection limit", () => {
     for (const [role, isAdministrative] of cases) {
       const client = world.client(`${role}-${isAdministrative}`, role, { isAdministrative });
       const status = client.status({ endpoint: world.cluster.addressOf(leader.id) });
-      served.push(!(await world.settle(status) instanceof Error));
+      served.push(!(await world.outcomeOf(status) instanceof Error));
     }
     assert.deepEqual(served, [true, false, false]);
   });

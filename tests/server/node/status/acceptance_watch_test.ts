@@ -13,6 +13,7 @@ import {
   SimulatedWorld,
 } from "../../../../src/tools/simulator/world/simulated_runtime.ts";
 import { drain } from "../../../kit/microtask_drain.ts";
+import { pass, settle } from "../../../kit/waiting.ts";
 
 const tls = { ca: "ca", certificate: "", key: "" };
 const addressOf = (id: NodeId): string => `node-${id}:7238`;
@@ -77,17 +78,11 @@ class CertificateWorld {
   }
 
   async pass(durationMs: number): Promise<void> {
-    const { scheduler } = this.world;
-    await scheduler.run({ untilMs: scheduler.nowMs + durationMs, until: () => false });
+    await pass(this.world, durationMs);
   }
 
   async result<T>(promise: Promise<T>): Promise<T> {
-    const { scheduler } = this.world;
-    let isSettled = false;
-    promise.then(() => isSettled = true, () => isSettled = true);
-    await scheduler.run({ untilMs: scheduler.nowMs + 60_000, until: () => isSettled });
-    assert.ok(isSettled);
-    return await promise;
+    return await settle(this.world, promise);
   }
 
   #boot(machine: SimulatedMachine) {

@@ -17,7 +17,7 @@ import { openDataDirectory } from "../../../../src/core/storage/directory/data_d
 import { SUBDIRECTORIES } from "../../../../src/core/storage/directory/directory_steps.ts";
 import { verifyBackup } from "../../../../src/core/storage/snapshots/snapshot_file.ts";
 import { drain } from "../../../kit/microtask_drain.ts";
-import { settle } from "../../../kit/settle.ts";
+import { settle, until } from "../../../kit/waiting.ts";
 import { simulatedOptions } from "../simulated_options.ts";
 
 const SEGMENT_BYTES = 65_536;
@@ -85,9 +85,7 @@ class LoneNode {
   }
 
   async until(isSo: () => boolean): Promise<void> {
-    const { scheduler } = this.world;
-    await scheduler.run({ untilMs: scheduler.nowMs + 60_000, until: isSo });
-    assert.ok(isSo(), `not within a minute: ${isSo}`);
+    await until(this.world, isSo);
   }
 
   /** Tries a put. Resolves to its error, or to null if it succeeds. */

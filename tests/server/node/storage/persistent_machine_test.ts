@@ -144,7 +144,7 @@ describe("A node with a persistent state machine", () => {
       FileLedger.prototype.apply.call(ledger, command);
       throw new Error("a bug");
     };
-    await world.settle(world.node(1).running!.raft.propose(Uint8Array.of(9)));
+    await world.outcomeOf(world.node(1).running!.raft.propose(Uint8Array.of(9)));
     world.written.push(9);
     await world.until(() => world.ledger() !== ledger, "a restart");
     await world.check();
@@ -250,7 +250,7 @@ describe("A node with a persistent state machine", () => {
       const { running, machine: { disk: { faults } } } = world.node(1);
       faults.onCall = ({ kind, path }) =>
         kind === "write" && path.endsWith(name) ? new FileError("ENOSPC", path, "full") : "ok";
-      await world.settle(running!.raft.propose(Uint8Array.of(9)));
+      await world.outcomeOf(running!.raft.propose(Uint8Array.of(9)));
       world.written.push(9);
       await world.pass(20_000);
       const { saved } = world.ledger().counts;

@@ -117,7 +117,7 @@ describe("ClusterWatcher", () => {
     const watcher = new ClusterWatcher({ client, clock, servedBy: 1 });
     await world.pass(1_000);
     assert.equal(asked, 0);
-    await world.settle(Promise.all([watcher.view(false), watcher.view(false)]));
+    await world.outcomeOf(Promise.all([watcher.view(false), watcher.view(false)]));
     await world.pass(10_000);
     // Three members are polled four times a second for five seconds, for any number of viewers.
     assert.ok(asked > 50 && asked <= 66, `${asked} requests`);
@@ -152,9 +152,9 @@ describe("ClusterWatcher", () => {
     const store = new KeyValueClient(world.cluster.nodes[0]!.running!.raft);
     const watcher = world.watcherAt(world.cluster.nodes[0]!);
     assert.deepEqual((await world.look(watcher, { isTrusted: true })).changes, []);
-    await world.settle(store.put("color", "blue"));
-    await world.settle(store.put(new Uint8Array([0xff]), "x".repeat(1_000)));
-    await world.settle(store.delete("color"));
+    await world.outcomeOf(store.put("color", "blue"));
+    await world.outcomeOf(store.put(new Uint8Array([0xff]), "x".repeat(1_000)));
+    await world.outcomeOf(store.delete("color"));
     await world.pass(1_000);
     const { events, changes } = await world.look(watcher, { isTrusted: true });
     assert.deepEqual(changes!.map(({ operation, key, value }) => [operation, key, value]), [
@@ -175,9 +175,9 @@ describe("ClusterWatcher", () => {
     const world = await WatchedWorld.open(6);
     const store = new KeyValueClient(world.cluster.nodes[0]!.running!.raft);
     const watcher = world.watcherAt(world.cluster.nodes[0]!);
-    await world.settle(store.put("large", "x".repeat(300_000)));
-    await world.settle(store.put("small", ""));
-    await world.settle(
+    await world.outcomeOf(store.put("large", "x".repeat(300_000)));
+    await world.outcomeOf(store.put("small", ""));
+    await world.outcomeOf(
       store.transaction({ then: [{ put: "from", value: "1" }, { put: "to", value: "2" }] }),
     );
     await world.look(watcher, { isTrusted: true });

@@ -6,6 +6,7 @@ import {
   SimulatedWorld,
 } from "../../../../src/tools/simulator/world/simulated_runtime.ts";
 import { drain } from "../../../kit/microtask_drain.ts";
+import { settle } from "../../../kit/waiting.ts";
 
 export const ENTRY = { index: 1, term: 1, logTimeMs: 0 };
 
@@ -42,12 +43,7 @@ export class PageHost {
 
   /** Advances virtual time until the promise has settled. */
   async run<Result>(promise: Promise<Result>): Promise<Result> {
-    let isSettled = false;
-    void Promise.allSettled([promise]).then(() => isSettled = true);
-    const { scheduler } = this.world;
-    await scheduler.run({ untilMs: scheduler.nowMs + 600_000, until: () => isSettled });
-    if (!isSettled) throw new Error("The promise did not settle");
-    return promise;
+    return await settle(this.world, promise, 600_000);
   }
 
   async advance(durationMs: number): Promise<void> {

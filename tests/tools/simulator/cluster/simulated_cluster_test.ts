@@ -3,18 +3,19 @@ import { it } from "node:test";
 import { SimulatedCluster } from "../../../../src/tools/simulator/cluster/simulated_cluster.ts";
 import { SimulatedWorld } from "../../../../src/tools/simulator/world/simulated_runtime.ts";
 import { till } from "../release_trials.ts";
+import { until } from "../../../kit/waiting.ts";
 
 const WAIT_MS_MAX = 30_000;
 
 it("the simulated cluster adds a removed node back as a voter even if a bit is flipped in the node's old log", async () => {
   const world = new SimulatedWorld({ seed: 1 });
   const cluster = new SimulatedCluster({ world, nodeCount: 3 });
-  const waitUntil = async (until: () => boolean, what: string): Promise<void> => {
-    const { scheduler } = world;
-    await scheduler.run({ untilMs: scheduler.nowMs + WAIT_MS_MAX, until });
-    assert.deepEqual(cluster.defects, []);
-    assert.ok(until(), `waited ${WAIT_MS_MAX} ms for: ${what}`);
-  };
+  const waitUntil = (condition: () => boolean, what: string) =>
+    until(world, condition, {
+      withinMs: WAIT_MS_MAX,
+      errors: () => cluster.defects,
+      describe: () => what,
+    });
   const node = cluster.nodes.find(({ id }) => id === 3)!;
   cluster.startAll();
   const isServed = () => cluster.nodes.every(({ watch }) => watch.lastApplied >= 2);
@@ -37,10 +38,7 @@ it("the simulated cluster cannot afford to lose a node while its witness is a le
   const world = new SimulatedWorld({ seed: 1 });
   const cluster = new SimulatedCluster({ world, nodeCount: 3, witness: true });
   const { scheduler } = world;
-  const runUntil = async (until: () => boolean): Promise<void> => {
-    await scheduler.run({ untilMs: scheduler.nowMs + WAIT_MS_MAX, until });
-    assert.ok(until());
-  };
+  const runUntil = (condition: () => boolean) => until(world, condition, { withinMs: WAIT_MS_MAX });
   const voters = () => cluster.leader?.watch.configuration?.voters.map(({ id }) => id).join();
   cluster.startAll();
   await runUntil(() => cluster.spareCount === 1);
@@ -66,6 +64,6 @@ it("reports a node that cannot apply an entry as a defect, with the state machin
   const createMachine = () => ({ ...till(1, 2), upgrade });
   const cluster = new SimulatedCluster({ world, nodeCount: 3, createMachine, mustAgree: true });
   cluster.startAll();
-  await world.scheduler.run({ untilMs: WAIT_MS_MAX, until: () => cluster.defects.length > 0 });
+  await until(world, () => cluster.defects.length > 0, { withinMs: WAIT_MS_MAX });
   assert.match(String(cluster.defects[0]), /State machine: Node \d is stuck.*no such field/);
 });

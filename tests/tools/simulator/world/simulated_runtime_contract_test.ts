@@ -4,6 +4,7 @@ import {
 } from "../../../../src/tools/testing/runtime_contract.ts";
 import { SimulatedWorld } from "../../../../src/tools/simulator/world/simulated_runtime.ts";
 import { drain } from "../../../kit/microtask_drain.ts";
+import { settle } from "../../../kit/waiting.ts";
 
 async function createHarness(seed: number): Promise<RuntimeHarness> {
   // The latency is constant, because the contract needs messages that arrive in the same turn.
@@ -18,17 +19,7 @@ async function createHarness(seed: number): Promise<RuntimeHarness> {
   const runtime = machine.boot();
   silent.boot();
   silent.crash("power_loss");
-  const run = async (body: () => Promise<void>) => {
-    let done = false;
-    const finish = () => {
-      done = true;
-    };
-    const result = body();
-    result.then(finish, finish);
-    const end = await world.scheduler.run({ until: () => done });
-    if (!done) throw new Error(`The body waits for something that never happens: ${end}`);
-    await result;
-  };
+  const run = (body: () => Promise<void>) => settle(world, body(), Infinity);
   await run(() => runtime.files.makeDirectory("/data"));
   return {
     runtime,
