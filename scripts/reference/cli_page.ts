@@ -51,7 +51,7 @@ function commandBlocks(command: Command): string[] {
 export async function cliPage(): Promise<string[]> {
   const headings = [...new Set(catalogue.map(({ heading }) => heading))];
   const chapters = await Promise.all(headings.map(async (heading) => ({
-    title: heading[0] + heading.slice(1).toLowerCase(),
+    title: heading === "SQL" ? heading : heading[0] + heading.slice(1).toLowerCase(),
     commands: await loadCommands(catalogue.filter((entry) => entry.heading === heading)),
   })));
   return [

@@ -39,7 +39,7 @@ export async function provisionByDiscovery(options: AutopilotOptions): Promise<v
   await withStartupOutcome(options, null, async (outcome) => {
     if (outcome.action === "enroll") return await initializeDataDirectory(options, outcome);
     if (outcome.action === "join") {
-      throw new Error('Unexpected startup action "join" for a node that uses resolver');
+      throw new Error('Unexpected startup action "join" for a node that uses discovery');
     }
     const { founders: members, instanceId, restores, firstFormat } = outcome.own;
     const { id: nodeId } = members.find((member) => member.instanceId === instanceId)!;
@@ -71,15 +71,20 @@ export async function provisionWithFixedId(
   // The other formations never create a cluster, so they need no startup loop.
   if (formation.kind !== "bootstrap" && formation.kind !== "peers") return formation;
   const hasIdentity = await runtime.files.size(identityPath(dataPath)) !== null;
+  // `begun` is the identity that an earlier start wrote. If it is in use, the node starts normally.
   const begun = hasIdentity ? await readIdentity(runtime, dataPath) : null;
   if (begun !== null && !isUnusedIdentity(begun, { nodeId, clusterName })) return formation;
   const peers = formation.kind === "peers" ? formation.peers : [];
+  // The cluster id is derived from the peers, so an equal id shows that the earlier start began to
+  // bootstrap this same cluster. A `joinIndex` above 0 would show that it began to join instead.
   const wasForming = begun?.clusterId === deriveClusterId(clusterName, peers) &&
     begun.joinIndex === 0;
   return await withStartupOutcome(options, wasForming ? begun : null, async (outcome) => {
     if (outcome.action === "enroll") {
       throw new Error('Unexpected startup action "enroll" for a node that already has an id');
     }
+    // The earlier identity is kept only if it fits the outcome. To join, it must name that cluster
+    // or none yet. To bootstrap, it must not have begun to join. A restore writes its own identity.
     const keepsIdentity = outcome.action === "join"
       ? ["", outcome.clusterId].includes(begun?.clusterId ?? "")
       : outcome.action === "bootstrap" && begun?.joinIndex === 0;

@@ -2,6 +2,11 @@
  * Sends a call to the leader's SQL service, and decides what a lost reply means for the caller. A
  * call that may commit is repeated only after a leader has replied with `NOT_RUN`.
  *
+ * Each attempt of such a call carries a _stamp_, which identifies that attempt. The stamp contains
+ * a _ticket_: the leader's epoch and a version of the database. If the reply is lost, the sender
+ * asks a _question_, which requests the outcome of the attempt with that stamp. stamp.ts has the
+ * details.
+ *
  * @module
  */
 import { RaftError } from "../../base/errors.ts";
@@ -104,6 +109,9 @@ async function sendAttempts(
   call: Uint8Array,
   { origin, signal }: { origin: CallOrigin | null; signal: AbortSignal | undefined },
 ): Promise<Uint8Array> {
+  // Each counter has its own limit. `lostCount` counts lost replies, and limits the repetition of a
+  // read. `questionCount` counts the writes whose outcome had to be requested. `count` includes all
+  // attempts, so that the loop also ends if leaders keep refusing the ticket.
   let lostCount = 0;
   let questionCount = 0;
   for (let count = 0; count < ATTEMPTS_MAX && questionCount < LOST_WRITES_MAX; count += 1) {

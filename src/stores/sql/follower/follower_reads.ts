@@ -12,6 +12,10 @@
  *
  * In steps 2 and 3, the call's `state` is "starting", and a timer declines it if it waits too long.
  *
+ * The follower runs calls with the leader's scheduler, and lists them with the leader's code for
+ * `raft sql ps`. A call is therefore a `PipelineCall`, although some of its fields matter only on
+ * the leader.
+ *
  * A _stale read_ accepts outdated data, so step 2 only checks the age of the state, and needs no
  * leader. A _stream_ is one SQL client's session. Each response has a token, the _baton_, with
  * which the client's next call continues the stream on any node.
@@ -40,6 +44,7 @@ import { encodeFailure, type SqlFailure } from "../protocol/sql_call.ts";
 import { CALLS_PENDING_BYTES_MAX, CALLS_PENDING_MAX } from "../protocol/sql_limits.ts";
 import { FollowerDatabase, NOT_STARTED } from "./follower_database.ts";
 
+/** The interval at which waiting calls are checked against their time limits. */
 const CHECK_MS = 10;
 /**
  * How long a call waits for ReadIndex (`confirmation`), for SQLite to start (`open`), and for an
@@ -48,6 +53,7 @@ const CHECK_MS = 10;
 const WAIT_MS = { confirmation: 500, open: 1_000, blocked: 50 };
 /** Replaces those limits for a stale read, because there may be no leader to run it instead. */
 const STALE_WAIT_MS = 3_000;
+/** After the database has failed, all reads are declined for this long. */
 const RETRY_OPEN_MS = 2_000;
 /**
  * How long the node's status reports that SQLite did not start. A successful read clears the
