@@ -11,6 +11,7 @@
  */
 import type { WireStatus } from "../../core/wire/messages/node_status.ts";
 import type { NoteCode } from "../../core/wire/messages/note_codes.ts";
+import { replaceStuckReason } from "../../core/wire/messages/legacy_text.ts";
 
 type Status = Pick<WireStatus, "notes" | "warnings" | "noteCodes" | "alarms" | "stuck">;
 
@@ -42,12 +43,9 @@ export function hasErrorText(event: string, fields: Readonly<Record<string, unkn
   return fields["stuck"] === true || FAILURE_EVENTS.includes(event);
 }
 
-/** Matches all text after the words "is stuck" or "are stuck" at the end of a sentence. */
-const STUCK_REASON = /(?<= (?:is|are) stuck)\. .*/s;
-
 /** A stuck node rejects requests with a message that quotes the reason. This removes that part. */
 export function withoutStuckReason(message: string): string {
-  return message.replace(STUCK_REASON, ` (${HIDDEN_DETAILS})`);
+  return replaceStuckReason(message, ` (${HIDDEN_DETAILS})`);
 }
 
 /** Maps each private text to its replacement. */

@@ -16,9 +16,8 @@ import {
 } from "../../stores/sql/protocol/sql_call.ts";
 import { parseStatement } from "../../stores/sql/sqlite/statement.ts";
 import type { CallSender } from "./send_call.ts";
+import { isUnparsedPipeline } from "../../core/wire/messages/legacy_text.ts";
 
-/** The error for a body that does not parse. A Hrana pipeline is libSQL's JSON request. */
-const UNSUPPORTED = "The body is not a Hrana pipeline";
 const ONLY_QUERIES: SqlFailure = {
   code: "DENIED",
   message:
@@ -44,7 +43,7 @@ export function withStaleReads(sender: CallSender, maxAgeMs: number): CallSender
 
 /** True if the leader has rejected the call without running it, because it could not parse it. */
 export function isUnparsedCall(reply: Uint8Array): boolean {
-  return decodeFailure(reply)?.message.startsWith(UNSUPPORTED) === true;
+  return isUnparsedPipeline(decodeFailure(reply)?.message ?? "");
 }
 
 /** True if no statement of the request can write, or begins or ends a transaction. */

@@ -14,7 +14,6 @@
  *
  * @module
  */
-import { BLOCKED_REASON } from "../../stores/typed/agenda_commands.ts";
 import { InvalidRequestError } from "../../base/errors.ts";
 import { REHEARSAL_SNAPSHOT_BYTES_MAX, REHEARSAL_STOPS_MAX } from "../../base/limits.ts";
 import { describeVersions } from "../../core/state_machine/versioned_state_machine.ts";
@@ -27,6 +26,7 @@ import type { RehearsalCheck, RehearsalReport, RehearsedVersion } from "./rehear
 import { formatResult } from "./format_bytes.ts";
 import { checkSpeed } from "./speed_check.ts";
 import { stepsWithUpgrade } from "./upgraded_steps.ts";
+import { isBlockedInput } from "../../core/wire/messages/legacy_text.ts";
 
 export interface RehearsalInput {
   readonly recording: Recording;
@@ -365,7 +365,7 @@ export class Rehearsal {
     for (const [position, error] of upgraded.handlerErrors) {
       if (present.handlerErrors.has(position - 1) || known.has(error)) continue;
       // The timers of an earlier time may have inputs that the next version no longer needs.
-      if (error.endsWith(BLOCKED_REASON)) continue;
+      if (isBlockedInput(error)) continue;
       return this.findings.fail({
         check: "throws",
         message: "The handler of a timer or an outcome would fail with the new code",

@@ -1,6 +1,10 @@
 /**
- * Compatibility with older versions that send no reason codes. This is the only file that matches
- * on the text of our own messages. Released versions depend on these strings, so never reword them.
+ * Recognizes our own messages by their text, where no reason code is available: older versions send
+ * none, and some errors have no field for one. Released versions depend on these strings, so never
+ * reword them.
+ *
+ * This is the only file that matches on the text of our own messages, with one exception:
+ * `stores/sql/protocol/ended_transaction.ts` has the phrase that `retryTransaction` needs.
  *
  * @module
  */
@@ -111,6 +115,65 @@ export function withoutUninitializedPrefix(reason: string): string {
     : reason;
 }
 
+/** Matches all text after the words "is stuck" or "are stuck" at the end of a sentence. */
+const STUCK_REASON = /(?<= (?:is|are) stuck)\. .*/s;
+
+/** A stuck node rejects requests with a message that quotes the reason. This replaces that part. */
+export function replaceStuckReason(message: string, replacement: string): string {
+  return message.replace(STUCK_REASON, replacement);
+}
+
+// Errors of the stores, which have no reason code.
+
+/** Returns the cluster's store, if the error shows that it cannot serve a request for keys. */
+export function otherStoreOf({ message }: Error): "sql" | "custom" | null {
+  // Nodes before 0.6.0 have no keys beside SQL.
+  if (message.includes("accepts only SQL")) return "sql";
+  return /\bnot (?:run )?the key-value store/.test(message) ? "custom" : null;
+}
+
+export function isSnapshotWithoutSql(message: string): boolean {
+  return message.includes("not contain a SQL");
+}
+
+/** True if the leader could not parse a SQL call. A Hrana pipeline is libSQL's JSON request. */
+export function isUnparsedPipeline(message: string): boolean {
+  return message.startsWith("The body is not a Hrana pipeline");
+}
+
+/** Returns the server's flag that the message of an exceeded SQL limit names. */
+export function sqlLimitFlagOf(message: string): string | undefined {
+  return /--sql-[a-z-]+/.exec(message)?.[0];
+}
+
+export function namesWritableSchema(message: string): boolean {
+  return message.includes("writable_schema");
+}
+
+export function isScriptWithoutTable(message: string): boolean {
+  return message.includes("creates no table");
+}
+
+/** True if a timer or effect must wait for a version that accepts its input. */
+export function isBlockedInput(message: string): boolean {
+  return message.includes("no definition for the current state accepts the input");
+}
+
+// Advice that the CLI adapts to the way in which it was used.
+
+export function namesCsvFlag(line: string): boolean {
+  return /--(?:columns|delimiter|encoding|keep-empty-rows|quotes|skip)\b/.test(line);
+}
+
+export function isIssueCertificateStep(step: string): boolean {
+  return /raft tls issue \d+ --san/.test(step);
+}
+
+/** True for a step that applies only if the operator assigns the node ids. */
+export function isManualIdStep(step: string): boolean {
+  return /raft start --id|raft member replace/.test(step);
+}
+
 // Status notes.
 
 /** Older clients recognize these notes by their prefixes, so our notes must keep the prefixes. */
@@ -121,6 +184,11 @@ export const NOTE_PREFIXES = {
   "other_cluster_fix": "two clusters, fix: ",
   "other_cluster_suspected": "two clusters, perhaps: ",
 } as const satisfies Partial<Record<NoteCode, string>>;
+
+export function withoutNotePrefix(code: keyof typeof NOTE_PREFIXES, message: string): string {
+  const prefix = NOTE_PREFIXES[code];
+  return message.startsWith(prefix) ? message.slice(prefix.length) : message;
+}
 
 /** Patterns for the notes of older nodes. A string matches as a prefix. The first match wins. */
 const LEGACY_NOTES: readonly (readonly [NoteCode, string | RegExp])[] = [

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { legacyNoteCode, NOTE_PREFIXES } from "./legacy_text.ts";
+import { legacyNoteCode, NOTE_PREFIXES, withoutNotePrefix } from "./legacy_text.ts";
 import type { NodeStatus } from "./node_status.ts";
 import { INFO_NOTE_CODES, type Note } from "./note_codes.ts";
 
@@ -47,6 +47,5 @@ export function prefixedNote(code: typeof LABELED_CODES[number], detail: string)
 
 export function noteDetail({ code, message }: Note): string {
   const labeled = LABELED_CODES.find((one) => one === code);
-  const prefix = labeled === undefined ? "" : NOTE_PREFIXES[labeled];
-  return message.startsWith(prefix) ? message.slice(prefix.length) : message;
+  return labeled === undefined ? message : withoutNotePrefix(labeled, message);
 }

@@ -21,6 +21,7 @@ import type {
 } from "../../../../src/core/wire/messages/client_messages.ts";
 import { type HelloReply, refuseHello } from "../../../../src/core/wire/messages/hello.ts";
 import {
+  isBlockedInput,
   legacyErrorArgs,
   legacyErrorCode,
   legacyHandshakeCode,
@@ -31,6 +32,7 @@ import {
 } from "../../../../src/core/wire/messages/legacy_text.ts";
 import { ClientMessage as ClientStruct } from "../../../../examples/protocol_client/generated/client.ts";
 import { clientMessages, encodeClient } from "../wire_samples.ts";
+import { BLOCKED_REASON } from "../../../../src/stores/typed/agenda_commands.ts";
 
 /** Sends a message. `code` replaces the field on the wire; "" is what an older version sends. */
 function transmit(message: ClientMessage, code?: string): ClientMessage {
@@ -151,4 +153,9 @@ describe("the messages of this version", () => {
       }
     }
   });
+});
+
+it("recognizes the error of a timer or effect whose input no version accepts", () => {
+  assert.ok(isBlockedInput(`The timer must wait: ${BLOCKED_REASON}`));
+  assert.ok(!isBlockedInput("The handler failed"));
 });

@@ -8,9 +8,7 @@ import { shellWord, toBytes } from "../../bytes_text.ts";
 import type { CommandContext } from "../../command.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 import { commandHint, flagWithValue } from "../../line/suggested_command.ts";
-
-const CSV_FLAG = /--(?:columns|delimiter|encoding|keep-empty-rows|quotes|skip)\b/;
-const SERVER_FLAG = /--sql-[a-z-]+/;
+import { namesCsvFlag, sqlLimitFlagOf } from "../../../../core/wire/messages/legacy_text.ts";
 
 /** Returns the command that replaces `.import`, if any of the lines advises a CSV flag. */
 export function importFlagAdvice(
@@ -18,14 +16,14 @@ export function importFlagAdvice(
   { file, table }: { readonly file: string; readonly table: string },
   lines: readonly string[],
 ): string[] {
-  if (!lines.some((line) => CSV_FLAG.test(line))) return [];
+  if (!lines.some(namesCsvFlag)) return [];
   const words = ["sql import", shellWord(toBytes(file)), flagWithValue("--table", table)];
   return [`.import does not accept these flags, so add them to: ${commandHint(context, words)}`];
 }
 
 /** The message of an exceeded limit names the server's flag for that limit. */
 export function withServerFlagAdvice(failure: CommandFailure): CommandFailure {
-  const flag = SERVER_FLAG.exec(failure.message)?.[0];
+  const flag = sqlLimitFlagOf(failure.message);
   if (flag === undefined || failure.exit !== ExitCode.refused) return failure;
   return withFix(failure, [`${flag} is a flag of raft start: set it on every server`]);
 }

@@ -14,6 +14,7 @@ import { copyTo } from "../../temporary_copy.ts";
 import { buildDatabase } from "./build_database.ts";
 import { convertVectorIndexes, withFailedCheck } from "./libsql_file.ts";
 import { readUnchanged } from "./read_unchanged.ts";
+import { isScriptWithoutTable } from "../../../../core/wire/messages/legacy_text.ts";
 
 /** A WAL has committed transactions. A rollback journal undoes an interrupted one. */
 const SUFFIXES = ["", "-wal", "-journal"];
@@ -32,7 +33,8 @@ const DATABASE_FIX = [
 ];
 
 function scriptFix({ message }: Error): readonly string[] {
-  return /no such table|creates no table/.test(message) ? [RUN_SCRIPT_FIX] : SCRIPT_FIX;
+  const needsExistingTables = message.includes("no such table") || isScriptWithoutTable(message);
+  return needsExistingTables ? [RUN_SCRIPT_FIX] : SCRIPT_FIX;
 }
 
 function importError(file: string, error: Error, advice: readonly string[]): BadDataError {

@@ -6,6 +6,7 @@
 import type { SqlFailure } from "../../../../stores/sql/protocol/sql_call.ts";
 import { toErrorReport } from "../../errors/error_report.ts";
 import { CommandFailure, type CommandFailureOptions, ExitCode } from "../../errors/exit_codes.ts";
+import { namesWritableSchema } from "../../../../core/wire/messages/legacy_text.ts";
 
 /** The error of one statement, or the failure of a whole request. */
 export interface SqlError {
@@ -71,7 +72,7 @@ export function sqlFailure({ code, message }: SqlError, sql: string = ""): Comma
   return new SqlCommandFailure({ code, message }, {
     exit: exit ?? ExitCode.usage,
     applied: exit === ExitCode.unknownOutcome ? "unknown" : "no",
-    fix: FIXES[code] ?? (message.includes("writable_schema") ? [IMPORT_INSTEAD] : dropFix),
+    fix: FIXES[code] ?? (namesWritableSchema(message) ? [IMPORT_INSTEAD] : dropFix),
     isRetryable: exit === ExitCode.noQuorum,
   });
 }

@@ -13,8 +13,10 @@ import {
 import { ANY_ID } from "../../../../base/types.ts";
 import { toErrorReport } from "../../errors/error_report.ts";
 import { CommandFailure } from "../../errors/exit_codes.ts";
-
-const MANUAL_STEP = /raft start --id|raft member replace/;
+import {
+  isIssueCertificateStep,
+  isManualIdStep,
+} from "../../../../core/wire/messages/legacy_text.ts";
 
 const REJOIN_FIX =
   "to rejoin with a new id, restart the node with the same command: it moves its old files to a " +
@@ -34,8 +36,8 @@ export function withFindAdvice(error: unknown, dataPath: string): unknown {
     : errorText(error).fix.flatMap((text) => {
       if (text === REPAIR_OR_REPLACE_FIX) return [REPAIR_FIX, `or, ${resetFix}`];
       const step = cliText(text);
-      if (/raft tls issue \d+ --san/.test(step)) return cliText(certificateFix(ANY_ID));
-      return MANUAL_STEP.test(step) ? resetFix : step;
+      if (isIssueCertificateStep(step)) return cliText(certificateFix(ANY_ID));
+      return isManualIdStep(step) ? resetFix : step;
     });
   if (fix.join() === before.join()) return error;
   const { message, exit, why } = toErrorReport(error);
