@@ -63,7 +63,7 @@ export class TypedWorld extends AdviceWorld {
 
   valuesAt(id: number): Promise<unknown> {
     const options = { consistency: "stale", endpoint: nodeAddress(id), timeoutMs: 1_000 } as const;
-    return this.settle(this.typedClient().values(options));
+    return this.outcomeOf(this.typedClient().values(options));
   }
 
   /** Checks the nodes of each finding, and that exactly these nodes have stopped serving. */

@@ -81,7 +81,7 @@ describe("a typed state machine whose replay differs from its first run", () => 
       assert.equal(effectCount, 0);
       for (const id of IDS) assert.ok(await world.valuesAt(id) instanceof Error, `node ${id}`);
       assert.ok(
-        await world.settle(world.typedClient().count({ timeoutMs: 2_000 })) instanceof Error,
+        await world.outcomeOf(world.typedClient().count({ timeoutMs: 2_000 })) instanceof Error,
       );
       // A node with the previous code serves, although the others are still stuck.
       const first = lacking % 3 + 1;
@@ -126,7 +126,7 @@ describe("a typed state machine whose replay differs from its first run", () => 
     const { clock } = world.host(1).runtime!;
     let callCount = 0;
     clock.runWithLimit = (work) => (work(), ++callCount === 2 ? { cpuMs: 0 } : null);
-    await world.settle(world.typedClient().count({ timeoutMs: 2_000 }));
+    await world.outcomeOf(world.typedClient().count({ timeoutMs: 2_000 }));
     assert.ok(await world.valuesAt(1) instanceof Error);
     assert.match(await refusedStart(world), /--accept-replay/);
     await world.deploy(1, typedMachine());
