@@ -766,7 +766,7 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
       return sendWitnessBase(send, { ...this.#options, logTime: this.logTime });
     }
     this.#assertHardStateDurable(send.message);
-    this.#options.observer?.said?.(send.message, send.to);
+    this.#options.observer?.sentMessage?.(send.message, send.to);
     if (send.type === "entries") this.entrySender.send(send, this.#mustDelay(send));
     else this.#options.transport.send(send.to, send.message, []);
   }

@@ -60,8 +60,8 @@ export interface RaftObserver {
   roleChanged(state: SoftState): void;
   alarmed?(alarm: WireAlarm, kind: AlarmKind): void;
   /** Called when the node sends a message. Log entries are not included in `message`. */
-  said?(message: Message, to: NodeId): void;
-  /** Called when the entries are actually sent. The message was already reported to `said()`. */
+  sentMessage?(message: Message, to: NodeId): void;
+  /** Called when the entries are actually sent. The message was already reported to `sentMessage()`. */
   sentEntries?(message: AppendEntriesRequest): void;
 }
 

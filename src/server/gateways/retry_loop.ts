@@ -85,7 +85,7 @@ interface PendingRequest<Caller> {
 }
 
 export class RetryLoop<Caller> implements ProposalSink, QuerySink {
-  readonly judge: Authorizer | null;
+  readonly authorizer: Authorizer | null;
   readonly clientName: string | undefined;
   readonly #access: ClusterAccess;
   readonly #protocol: GatewayProtocol<Caller>;
@@ -101,7 +101,7 @@ export class RetryLoop<Caller> implements ProposalSink, QuerySink {
   #leaderLogTimeMs: LogTimeMs = 0;
 
   constructor(access: ClusterAccess, protocol: GatewayProtocol<Caller>) {
-    this.judge = access.authorizer;
+    this.authorizer = access.authorizer;
     this.clientName = access.clientName;
     this.#access = access;
     this.#protocol = protocol;

@@ -146,7 +146,7 @@ export class FleetWorld extends SimulatedFleet {
   }
 
   /** Kills a machine, corrupts one byte on its disk and restarts it. */
-  bitRot(machine: FleetMachine, what: "log" | "identity" = "log"): void {
+  flipBit(machine: FleetMachine, what: "log" | "identity" = "log"): void {
     machine.crash("kill");
     this.corruptFile(machine, what);
     machine.start();

@@ -258,7 +258,7 @@ describe("Replacement", () => {
       const [removed] = world.followers;
       removed.crash("kill");
       await world.change("remove", removed);
-      world.bitRot(removed);
+      world.flipBit(removed);
       assert.match(await world.end(removed), /was removed from cluster "fleet"/);
       assert.deepEqual(oldDirsOf(removed), []);
     },

@@ -29,7 +29,7 @@ function logOf({ machine: { disk } }: FleetMachine): unknown[] {
 
 /** Corrupts a machine and checks that it exits with its files intact. Returns the reason. */
 async function refusalOf(world: FleetWorld, machine: FleetMachine): Promise<string> {
-  world.bitRot(machine);
+  world.flipBit(machine);
   const before = [logOf(machine), oldDirsOf(machine)];
   assert.match(await world.end(machine), /\/log\//);
   assert.deepEqual([logOf(machine), oldDirsOf(machine)], before);
@@ -39,7 +39,7 @@ async function refusalOf(world: FleetWorld, machine: FleetMachine): Promise<stri
 /** Corrupts a machine and checks that it rejoins as a voter with the same id. */
 async function repair(world: FleetWorld, machine: FleetMachine): Promise<void> {
   const { nodeId, instanceId } = machine.identity!;
-  world.bitRot(machine);
+  world.flipBit(machine);
   await world.healthy();
   assert.ok(world.voterIds.includes(nodeId));
   assert.notEqual(machine.identity!.instanceId, instanceId);
@@ -59,7 +59,7 @@ describe("selfRepair", () => {
     "does not repair a node with --id whose identity file is corrupt": async () => {
       const world = await FleetWorld.withPeers();
       const [machine] = world.followers;
-      world.bitRot(machine, "identity");
+      world.flipBit(machine, "identity");
       assert.match(await world.end(machine), /identity/);
       assert.match(reasonsOf(machine, REFUSAL), /cannot get a new id without discovery/);
     },
@@ -70,7 +70,7 @@ describe("selfRepair", () => {
       world.retire(machine);
       machine.host = world.newHostName();
       world.register(machine);
-      world.bitRot(machine, "identity");
+      world.flipBit(machine, "identity");
       await world.healthy();
       assert.equal(idOf(machine), 4);
     },
@@ -79,7 +79,7 @@ describe("selfRepair", () => {
       const world = await FleetWorld.create(5, { expect: 5, voters: 5 });
       const [machine, other] = world.followers;
       other.crash("kill");
-      world.bitRot(machine, "identity");
+      world.flipBit(machine, "identity");
       await world.runFor(LONG_MS);
       assert.match(
         machine.waitReason!,
@@ -95,7 +95,7 @@ describe("selfRepair", () => {
       const spare = await world.join();
       const [voter] = world.followers;
       voter.crash("kill");
-      world.bitRot(spare, "identity");
+      world.flipBit(spare, "identity");
       await world.runFor(LONG_MS);
       assert.deepEqual([world.voterIds, oldDirsOf(spare)], [[1, 2, 3], []]);
       voter.start();
@@ -107,7 +107,7 @@ describe("selfRepair", () => {
       const world = await FleetWorld.create(3);
       const spare = await world.join();
       await world.change("drain", spare);
-      world.bitRot(spare, "identity");
+      world.flipBit(spare, "identity");
       await world.waitUntil(() => world.isMember(spare) && spare.hasLeader, "it is back");
       assert.deepEqual([idOf(spare), world.configuration!.drained], [4, [4]]);
     },
@@ -116,7 +116,7 @@ describe("selfRepair", () => {
       const world = await FleetWorld.create(2, { expect: 2 });
       const witness = await world.join(commandWith({ joinsAs: "addWitness" }));
       witness.command = commandWith();
-      world.bitRot(witness, "identity");
+      world.flipBit(witness, "identity");
       await world.runFor(LONG_MS);
       assert.match(
         witness.waitReason!,
@@ -128,11 +128,11 @@ describe("selfRepair", () => {
       const world = await FleetWorld.create(2, { expect: 2, voters: 2 });
       const witness = await world.join(commandWith({ joinsAs: "addWitness" }));
       await world.healthy();
-      world.bitRot(witness, "identity");
+      world.flipBit(witness, "identity");
       await world.healthy();
       assert.deepEqual([world.voterIds, oldDirsOf(witness)], [[1, 2, 3], ["replaced-unknown1"]]);
       const server = world.leader;
-      world.bitRot(server, "identity");
+      world.flipBit(server, "identity");
       await world.healthy();
       assert.deepEqual([world.voterIds.slice(1), idOf(server)], [[3, 4], 4]);
       assert.ok(await world.hasData());
@@ -143,7 +143,7 @@ describe("selfRepair", () => {
       const witness = await world.join(commandWith({ joinsAs: "addWitness" }));
       for (const machine of [witness, world.leader]) {
         await world.waitUntil(() => world.hasVoters(3), "all vote");
-        world.bitRot(machine, "identity");
+        world.flipBit(machine, "identity");
         await world.waitUntil(() => world.hasVoters(3), "it votes again");
         assert.deepEqual([world.voterIds, oldDirsOf(machine)], [[1, 2, 3], ["replaced-unknown1"]]);
       }
@@ -157,7 +157,7 @@ describe("selfRepair", () => {
         const id = idOf(machine);
         await world.change("drain", machine);
         machine.onStep = () => machine.crashAtDiskCall ||= machine.machine.disk.callCount + calls;
-        world.bitRot(machine, "identity");
+        world.flipBit(machine, "identity");
         await world.waitUntil(() => !machine.isUp || machine.node !== null, "it crashes, or runs");
         const hasCrashed = !machine.isUp;
         machine.crashAtDiskCall = -1;
@@ -173,7 +173,7 @@ describe("selfRepair", () => {
       const world = await FleetWorld.create(3);
       const [machine] = world.followers;
       await world.change("drain", machine);
-      world.bitRot(machine);
+      world.flipBit(machine);
       await world.waitUntil(() => world.isMember(machine) && machine.hasLeader, "it is back");
       await world.runFor(LONG_MS);
       assert.deepEqual(world.configuration!.drained, [idOf(machine)]);
@@ -238,9 +238,9 @@ describe("selfRepair", () => {
       const [first, second] = world.followers;
       // The first node crashes after giving up its vote, and stays down.
       first.onStep = () => first.crashAtDiskCall = first.machine.disk.callCount + 1;
-      world.bitRot(first);
+      world.flipBit(first);
       await world.waitUntil(() => !first.isUp, "the first begins its repair");
-      world.bitRot(second);
+      world.flipBit(second);
       await world.runFor(LONG_MS);
       assert.match(second.waitReason!, new RegExp(`until node ${idOf(first)} has become a voter`));
       assert.deepEqual([oldDirsOf(second), world.learnerIds], [[], [idOf(first)]]);
@@ -253,7 +253,7 @@ describe("selfRepair", () => {
       const world = await FleetWorld.create(3);
       const [machine] = world.followers;
       const id = idOf(machine);
-      world.bitRot(machine);
+      world.flipBit(machine);
       await world.waitUntil(() => world.learnerIds.includes(id), "it has no vote", { everyMs: 1 });
       machine.machine.runtime!.process.pause();
       await world.waitUntil(() => !world.rules.isMember(id), "it is removed");
@@ -298,7 +298,7 @@ describe("selfRepair", () => {
       const world = await FleetWorld.create(3);
       const [machine, other] = world.followers;
       other.crash("kill");
-      world.bitRot(machine);
+      world.flipBit(machine);
       const before = logOf(machine);
       await world.runFor(LONG_MS);
       assert.match(machine.waitReason!, /the other members have no leader/);

@@ -665,7 +665,7 @@ function respondToProposal(
     sink.proposalApplied(correlationId, { index, term, duplicate: false, result: outcome.result });
   } else if (outcome.type === "duplicate") {
     const { index, term, result } = outcome;
-    const denied = sink.judge?.replayError(result) ?? null;
+    const denied = sink.authorizer?.replayError(result) ?? null;
     if (denied !== null) return sink.proposalFailed(correlationId, denied);
     sink.proposalApplied(correlationId, { index, term, duplicate: true, result });
   } else sink.proposalFailed(correlationId, outcomeError(outcome));

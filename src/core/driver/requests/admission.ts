@@ -153,15 +153,15 @@ export class AdmissionControl {
   }
 
   #authorizationError({ sink, commandId, command }: Proposal): RaftError | null {
-    const { judge = null } = sink;
-    if (judge === null) return null;
+    const { authorizer = null } = sink;
+    if (authorizer === null) return null;
     const { isLeader } = this.#driver;
-    if (judge.isByRules && isLeader && !this.#hasAppliedEarlierTerms) {
+    if (authorizer.isByRules && isLeader && !this.#hasAppliedEarlierTerms) {
       return new OverloadedError(
         "Cannot check the command's permissions until the new leader has applied its log",
       );
     }
-    const denied = judge.commandError(commandId, command);
+    const denied = authorizer.commandError(commandId, command);
     // A follower redirects instead of denying, because it may not have applied the permission yet.
     return denied === null || isLeader ? denied : this.#leaderContact.notLeader();
   }

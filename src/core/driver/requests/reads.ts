@@ -416,7 +416,7 @@ export class Reads {
       if (this.#options.gate.needsNewerFormat(query.query)) {
         return rejectQuery(query, this.#parts.formatTooOldError());
       }
-      const denied = query.sink.judge?.queryError(query.query) ?? null;
+      const denied = query.sink.authorizer?.queryError(query.query) ?? null;
       if (denied !== null) return rejectQuery(query, denied);
       if (this.#limit !== null) return void this.#limitedBatch.push({ query, ageMs });
       const mayBlock = !this.#options.gate.store.slices.answersInParts;

@@ -60,7 +60,7 @@ export interface Authorizer {
 
 interface Sink {
   /** If omitted or null, the client may do everything. */
-  readonly judge?: Authorizer | null;
+  readonly authorizer?: Authorizer | null;
 }
 
 /**

@@ -230,7 +230,7 @@ export class Watches {
     this.#readers.set(sink, reader);
     this.hasReaders = true;
     const { consistency, maxAgeMs } = freshness;
-    const isChecked = (sink.judge ?? null) !== null;
+    const isChecked = (sink.authorizer ?? null) !== null;
     const kept = isChecked ? copyForAccessChecks(request) : null;
     const watch: OpenWatch = { consistency, maxAgeMs, request: kept, handle: null };
     this.#armPeriodicCheck();
@@ -246,7 +246,7 @@ export class Watches {
         reads.watchCount -= 1;
         if (!isOpen()) return;
         if (!this.#formatSupports(request)) return fail(this.#parts.formatTooOldError());
-        const denied = sink.judge?.watchError(request) ?? null;
+        const denied = sink.authorizer?.watchError(request) ?? null;
         if (denied !== null) return fail(denied);
         try {
           const { appliedIndex } = this.#driver;
@@ -343,7 +343,7 @@ export class Watches {
     this.#isAccessRecheckDue = this.#driver.isRestoring;
     if (this.#isAccessRecheckDue) return;
     this.failAll(({ request, handle }, sink) =>
-      request === null || handle === null ? null : sink.judge?.watchError(request) ?? null
+      request === null || handle === null ? null : sink.authorizer?.watchError(request) ?? null
     );
   }
 

@@ -40,6 +40,6 @@ export function sendWitnessBase(
     dataChecksum: crc32(data),
     data,
   };
-  observer?.said?.(request, to);
+  observer?.sentMessage?.(request, to);
   transport.send(to, request, []);
 }

@@ -155,7 +155,7 @@ export class ClusterCalls {
       let hasStarted = false;
       let correlationId = 0;
       const sink: WatchSink = {
-        judge: authorizer,
+        authorizer,
         clientName,
         connection,
         get canAcceptMore(): boolean {

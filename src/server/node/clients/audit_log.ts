@@ -96,7 +96,7 @@ export class AuditLog {
   #auditingSink(command: AdministrativeCommand, sink: ProposalSink): ProposalSink {
     const [action, details] = describeCommand(command, this.#machine!.rules.rules);
     return {
-      judge: sink.judge ?? null,
+      authorizer: sink.authorizer ?? null,
       client: sink.client ?? sink,
       clientName: sink.clientName,
       proposalApplied: (correlationId, outcome) => {

@@ -174,7 +174,7 @@ export interface ClientServiceConnectionOptions {
 
 export class ClientServiceConnection
   implements ByteStreamHandler, ProposalSink, QuerySink, WatchSink, BufferHolder {
-  readonly judge: ClientAuthorizer | null;
+  readonly authorizer: ClientAuthorizer | null;
   readonly #options: ClientServiceConnectionOptions;
   readonly #stream: ByteStream;
   readonly #node: Requests;
@@ -227,7 +227,7 @@ export class ClientServiceConnection
   #eventWaitsCount = 0;
 
   constructor(options: ClientServiceConnectionOptions) {
-    this.judge = options.authorizer;
+    this.authorizer = options.authorizer;
     this.#options = options;
     this.#stream = options.stream;
     this.#node = options.node;
@@ -482,8 +482,11 @@ export class ClientServiceConnection
       );
     }
     const denied = message.type === "changeMembership"
-      ? this.judge?.membershipError(message.changes)
-      : this.judge?.accessError(message.type, message.type === "call" ? message.request : NO_BYTES);
+      ? this.authorizer?.membershipError(message.changes)
+      : this.authorizer?.accessError(
+        message.type,
+        message.type === "call" ? message.request : NO_BYTES,
+      );
     if (denied) return this.#writeError(message.correlationId, denied);
     const { correlationId } = message;
     switch (message.type) {
@@ -533,7 +536,7 @@ export class ClientServiceConnection
     if (!this.#admitRequest(correlationId)) return;
     if (command.length >= LARGE_COMMAND_BYTES && !this.#admitLarge(correlationId, command)) return;
     this.#toLeader.proposeTo(
-      this.judge?.ownId(commandId) ?? commandId,
+      this.authorizer?.ownId(commandId) ?? commandId,
       command,
       this,
       correlationId,
@@ -548,7 +551,7 @@ export class ClientServiceConnection
     const address = isFromNode || !caller ? origin ?? stream.remoteAddress : stream.remoteAddress;
     const calls = this.#calls ??= new PendingCalls(clock, this, isForwarder);
     const signal = calls.add(correlationId);
-    const isUnrestricted = this.judge === null;
+    const isUnrestricted = this.authorizer === null;
     this.#toLeader.call(request, caller, { address, signal, isUnrestricted }).then((reply) => {
       calls.delete(correlationId);
       this.#sendReply(correlationId, reply);
@@ -627,7 +630,7 @@ export class ClientServiceConnection
 
   /** Access rules allow only operators to read the size of the store. */
   #activity(): NodeActivity {
-    const usage = this.judge?.isByRules ? undefined : this.#node.usage?.();
+    const usage = this.authorizer?.isByRules ? undefined : this.#node.usage?.();
     return { ...this.#node.activity(), ...(usage && { usage }) };
   }
 

@@ -178,7 +178,7 @@ export class PromiseRule {
   readonly #transferElections = new Set<string>();
 
   /** Throws if the message is a vote that breaks a promise. */
-  onSaid(sent: SentMessage): void {
+  onMessageSent(sent: SentMessage): void {
     const { message, nodeId, to, nowMs } = sent;
     switch (message.type) {
       case "appendEntriesRequest":

@@ -58,7 +58,7 @@ export class NodeRules {
   }
 
   /** Discards the node's votes and acknowledgements before it starts with an empty directory. */
-  startAnew(): void {
+  startEmpty(): void {
     this.#instanceId = "";
     this.#persistenceRule = new PersistenceChecker(this.#options.nodeId);
   }
@@ -125,12 +125,12 @@ export class NodeRules {
     else this.#onLeaderCommit(index);
   }
 
-  said(message: Message, to: NodeId): void {
+  sentMessage(message: Message, to: NodeId): void {
     const { nodeId, watch, checkers, nowMs } = this.#options;
     const { log } = watch;
     this.#persistenceRule.onSent(message, log, to);
     this.#commitRule.onSent(message, log);
-    checkers.promiseRule.onSaid({
+    checkers.promiseRule.onMessageSent({
       nodeId,
       instanceId: this.#instanceId,
       message,

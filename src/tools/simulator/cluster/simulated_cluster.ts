@@ -197,7 +197,7 @@ const RESTART_PAUSE_MS = 500;
 const UPGRADE_PAUSE_MS = 1_000;
 
 /** An injected corruption of one byte in a file. */
-export interface Rot {
+export interface Corruption {
   readonly path: string;
   readonly offset: number;
   readonly mask: number;
@@ -236,14 +236,14 @@ export interface SimulatedNode {
   up: boolean;
   /** The error with which the node stopped by itself since its last start, or null. */
   lastError: Error | null;
-  /** True if the node was removed from the cluster. It stays down until `startAnew` is called. */
+  /** True if the node was removed from the cluster. It stays down until `startEmpty` is called. */
   removed: boolean;
   /**
    * The injected corruption on the node's disk that is not repaired yet, or null.
    *
    * @ignore
    */
-  rot: Rot | null;
+  rot: Corruption | null;
   /**
    * True if corruption may have destroyed the node's votes or acknowledged entries, and the node
    * has not become a voter again yet.
@@ -399,13 +399,13 @@ export class SimulatedCluster {
    * Starts a removed node with a new, empty data directory. The node then requests to join the
    * cluster. Does nothing if the node is up.
    */
-  startAnew(id: NodeId): void {
+  startEmpty(id: NodeId): void {
     const node = this.nodes.find((one) => one.id === id);
     if (node === undefined || node.up) return;
     node.removed = false;
     // Any corruption stays behind in the old directory.
     node.rot = null;
-    node.rules.startAnew();
+    node.rules.startEmpty();
     node.dataPath = `${DATA_PATH}-${this.#directoryCount += 1}`;
     this.#addToTimeline(`node ${id} rejoins`);
     this.start(node);
@@ -415,7 +415,10 @@ export class SimulatedCluster {
    * Resets the data directory of a node that rejects its corrupt data, as `raft recover rejoin`
    * does.
    */
-  async setUpAnew({ dataPath: path }: SimulatedNode, runtime: SimulatedRuntime): Promise<void> {
+  async resetDirectory(
+    { dataPath: path }: SimulatedNode,
+    runtime: SimulatedRuntime,
+  ): Promise<void> {
     const { segmentBytes } = this.#options;
     // Verification can run for long without a disk call. An empty event shows progress to the
     // scheduler.
@@ -432,12 +435,12 @@ export class SimulatedCluster {
   }
 
   /**
-   * Starts a node after `setUpAnew` has reset its data directory. The other nodes treat it as a new
+   * Starts a node after `resetDirectory` has reset its data directory. The other nodes treat it as a new
    * instance.
    */
   startRejoined(node: SimulatedNode): void {
     node.rot = null;
-    node.rules.startAnew();
+    node.rules.startEmpty();
     this.members.lose(node.id);
     this.#addToTimeline(`node ${node.id} rejoins`);
     this.start(node);
@@ -447,7 +450,7 @@ export class SimulatedCluster {
    * Returns true if the leader's configuration lists the node as a voter with its current data
    * directory, and that directory has no injected corruption.
    */
-  isSeated(id: NodeId): boolean {
+  isIntactMember(id: NodeId): boolean {
     const node = this.nodes.find((one) => one.id === id);
     const configuration = this.leader?.watch.configuration ?? null;
     if (configuration === null) return false;
@@ -456,6 +459,30 @@ export class SimulatedCluster {
     const members = isLearner ? allMembers(configuration) : configuration.voters;
     const known = members.find((voter) => voter.id === id);
     return known !== undefined && node?.rot === null && known.instanceId === node.rules.instanceId;
+  }
+
+  /**
+   * @deprecated Use `startEmpty`.
+   * @ignore
+   */
+  startAnew(id: NodeId): void {
+    this.startEmpty(id);
+  }
+
+  /**
+   * @deprecated Use `resetDirectory`.
+   * @ignore
+   */
+  setUpAnew(node: SimulatedNode, runtime: SimulatedRuntime): Promise<void> {
+    return this.resetDirectory(node, runtime);
+  }
+
+  /**
+   * @deprecated Use `isIntactMember`.
+   * @ignore
+   */
+  isSeated(id: NodeId): boolean {
+    return this.isIntactMember(id);
   }
 
   /** Starts a node from the data on its disk. */

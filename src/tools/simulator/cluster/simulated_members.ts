@@ -31,9 +31,9 @@ export interface MembersHost {
   readonly leader: { readonly running: RunningNode | null } | null;
   addressOf(id: NodeId): Address;
   /** Returns true if the node is a voter with its current data directory. */
-  isSeated(id: NodeId): boolean;
+  isIntactMember(id: NodeId): boolean;
   /** Starts a removed node with an empty data directory, so that it joins again. */
-  startAnew(id: NodeId): void;
+  startEmpty(id: NodeId): void;
 }
 
 /** Removes and demotes members of a simulated cluster, and later restores them as voters. */
@@ -82,7 +82,7 @@ export class SimulatedMembers {
     if (status === undefined || !isMembershipStable(status)) return false;
     this.lose(id);
     const isOut = !status.members.some((member) => member.id === id);
-    if (isOut) this.#host.startAnew(id);
+    if (isOut) this.#host.startEmpty(id);
     else this.#changeMembership([id], "remove");
     return isOut;
   }
@@ -109,10 +109,10 @@ export class SimulatedMembers {
         this.#changeMembership([id], isWitness ? "addWitness" : "add");
       }
       if (this.#excludedVoterIds.has(id)) continue;
-      if (removed) this.#host.startAnew(id);
+      if (removed) this.#host.startEmpty(id);
       // A witness only needs to be a member, because the leader decides whether it votes.
       if (member?.voter === true || (isWitness && member !== undefined)) {
-        if (isMembershipStable(status!) && this.#host.isSeated(id)) {
+        if (isMembershipStable(status!) && this.#host.isIntactMember(id)) {
           this.#missingVoterIds.delete(id);
           node.lost = false;
         }

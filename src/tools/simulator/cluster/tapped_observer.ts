@@ -34,7 +34,7 @@ export interface ObserverTaps {
   readonly onAlarm: (alarm: WireAlarm, kind: AlarmKind) => void;
   readonly onRoleChanged: (state: SoftState) => void;
   readonly committed?: (index: Index) => void;
-  readonly said?: (message: Message) => void;
+  readonly sentMessage?: (message: Message) => void;
 }
 
 /** Forwards the events of one node process, from its start until it ends. */
@@ -112,10 +112,10 @@ export class TappedObserver implements RaftObserver {
     this.#reportIfAlive(() => this.#taps.onAlarm(alarm, kind));
   }
 
-  said(message: Message, to: NodeId): void {
+  sentMessage(message: Message, to: NodeId): void {
     this.#reportIfAlive(() => {
-      this.#rules.said(message, to);
-      this.#taps.said?.(message);
+      this.#rules.sentMessage(message, to);
+      this.#taps.sentMessage?.(message);
     });
   }
 

@@ -9,8 +9,8 @@ import { FileError } from "../../../base/runtime/runtime.ts";
 import { RejoinUnneededError } from "../../../core/storage/repair/rejoin_directory.ts";
 import { PropertyViolation } from "../checkers/raft_properties.ts";
 import {
+  type Corruption,
   isDownFromCorruption,
-  type Rot,
   type SimulatedNode,
 } from "../cluster/simulated_cluster.ts";
 import { healthyDisk } from "../world/simulated_disk.ts";
@@ -91,23 +91,25 @@ export function earlyWriteBack(fault: FaultContext): void {
  * repair the byte from a second copy and report the repair, or refuse to start. The fault never
  * corrupts more nodes than the quorum can tolerate.
  */
-export function bitRot(fault: FaultContext): void {
+export function flipBit(fault: FaultContext): void {
   const { cluster, prng } = fault;
   const node = prng.pick(cluster.nodes);
-  const rot = drawBitFlip(fault, node);
-  if (rot === null || !toleratesNodeLoss(fault) || node.rot !== null || node.lost) return;
+  const corruption = drawBitFlip(fault, node);
+  if (corruption === null || !toleratesNodeLoss(fault) || node.rot !== null || node.lost) return;
   if (cluster.mayBeOnlyCopy(node)) return;
   if (prng.chance(0.8)) crashFor(fault, node, { kind: "kill", downMs: prng.range(10, 100) });
-  fault.addToTimeline(`bit flip on the disk of node ${node.id}: ${rot.path} at ${rot.offset}`);
-  node.machine.disk.corrupt(rot);
-  node.rot = rot;
+  fault.addToTimeline(
+    `bit flip on the disk of node ${node.id}: ${corruption.path} at ${corruption.offset}`,
+  );
+  node.machine.disk.corrupt(corruption);
+  node.rot = corruption;
   const isUndone = prng.chance(0.5);
   fault.onEnd(() => {
     // Undo the flip only if the node refused to start. A running node may have overwritten the byte
     // since.
-    if (!isUndone || !isDownFromCorruption(node) || node.rot !== rot) return;
+    if (!isUndone || !isDownFromCorruption(node) || node.rot !== corruption) return;
     fault.addToTimeline(`the bit flip on node ${node.id} is undone`);
-    node.machine.disk.corrupt(rot);
+    node.machine.disk.corrupt(corruption);
     node.rot = null;
     cluster.start(node);
   });
@@ -117,7 +119,7 @@ function toleratesNodeLoss({ cluster }: FaultContext): boolean {
   return cluster.hasFormed && cluster.spareCount > 0;
 }
 
-function drawBitFlip({ prng }: FaultContext, node: SimulatedNode): Rot | null {
+function drawBitFlip({ prng }: FaultContext, node: SimulatedNode): Corruption | null {
   const { disk } = node.machine;
   const mask = 1 << prng.range(0, 7);
   const isLog = prng.chance(0.85);
@@ -164,7 +166,7 @@ export function damagedRejoin(fault: FaultContext): void {
   fault.addToTimeline(`${kind} of node ${node.id}, whose data is corrupted while it is down`);
   cluster.crash(node, kind);
   const damage = drawDamage(fault, node);
-  for (const rot of damage) node.machine.disk.corrupt(rot);
+  for (const corruption of damage) node.machine.disk.corrupt(corruption);
   node.rot = damage[0] ?? null;
   node.lost = node.rot !== null;
   cluster.startAfter(node, downMs);
@@ -183,7 +185,7 @@ function canLoseVoterData({ cluster }: FaultContext, node: SimulatedNode): boole
  * Picks one bit to flip in the log, or one bit in each copy of the hard state. A flip never turns a
  * byte into zero, which could look like unwritten space.
  */
-function drawDamage({ prng }: FaultContext, node: SimulatedNode): Rot[] {
+function drawDamage({ prng }: FaultContext, node: SimulatedNode): Corruption[] {
   const { disk } = node.machine;
   const directory = `${node.dataPath}/log`;
   const segments = disk.list(directory).filter((name) => name.endsWith(".segment"));
@@ -253,7 +255,7 @@ class RepairOperator {
       world.scheduler.schedule(() => runtime.process.crash("power_loss"), cutMs);
     }
     try {
-      await cluster.setUpAnew(node, runtime);
+      await cluster.resetDirectory(node, runtime);
     } catch (error) {
       if (!runtime.process.alive || isOver) return;
       const isUnneeded = error instanceof RejoinUnneededError;

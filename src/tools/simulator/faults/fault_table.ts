@@ -108,7 +108,7 @@ export const faultActions: Readonly<Record<FaultKind, FaultAction>> = {
   "disk_errors": disks.diskErrors,
   "disk_full": disks.diskFull,
   "early_write_back": disks.earlyWriteBack,
-  "bit_rot": disks.bitRot,
+  "bit_rot": disks.flipBit,
   "clock_step": clocks.clockStep,
   "clock_drift": clocks.clockDrift,
   "late_timers": clocks.lateTimers,

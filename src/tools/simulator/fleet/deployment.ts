@@ -209,7 +209,7 @@ class Deployment {
     faults.mayCorrupt = true;
     for (const old of previous) {
       if (prng.chance(0.3)) {
-        faults.rot(prng.pick(fleet.machines));
+        faults.corrupt(prng.pick(fleet.machines));
         if (prng.chance(0.3)) faults.crash(prng.pick(fleet.machines), "kill");
       }
       await this.#replaceHost(old);

@@ -135,7 +135,7 @@ export class FleetFaults {
    * Corrupts a host's log or identity file. Does nothing unless all voters have intact disks,
    * because a second loss could need an operator.
    */
-  rot(victim: FleetMachine): void {
+  corrupt(victim: FleetMachine): void {
     const fleet = this.#fleet;
     const { watch } = victim;
     if (
@@ -167,7 +167,7 @@ export class FleetFaults {
     );
     if (kind === "pause") this.pause(victim);
     else if (kind === "partition") this.partition(up.slice(0, this.#prng.range(1, 2)));
-    else if (kind === "rot") this.rot(victim);
+    else if (kind === "rot") this.corrupt(victim);
     else if (kind === "name_fails") {
       this.#recordFaultStart(kind, `${victim.name} cannot resolve the name`);
       victim.resolver.isFailing = true;

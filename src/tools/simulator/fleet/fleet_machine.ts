@@ -352,7 +352,7 @@ export class FleetMachine {
         rules.roleChanged(state);
       },
       committed: (index) => this.#reportCommitted(index),
-      said: ({ type }: Message) => {
+      sentMessage: ({ type }: Message) => {
         const isResponse = type === "appendEntriesResponse" || type === "installSnapshotResponse";
         if (isResponse) watched.cluster.rules.onResponse(nodeId, scheduler.nowMs);
       },

@@ -32,7 +32,7 @@ export function lazyObserver(create: () => TappedObserver | null): RaftObserver 
     applying: (header, payload) => target()?.applying(header, payload),
     roleChanged: (state) => target()?.roleChanged(state),
     alarmed: (alarm, kind) => target()?.alarmed(alarm, kind),
-    said: (message, to) => target()?.said(message, to),
+    sentMessage: (message, to) => target()?.sentMessage(message, to),
     sentEntries: (message) => target()?.sentEntries(message),
   };
 }

@@ -105,10 +105,10 @@ export class SimulatedDisk {
   /**
    * Simulates bit rot: flips the bits that are set in `mask`, in the byte at `offset` of a file.
    */
-  corrupt(rot: { path: string; offset: number; mask: number }): void {
-    const inode = this.#namespace.file(rot.path);
-    assert(inode !== null, () => `file "${rot.path}" does not exist`);
-    inode.corrupt(rot.offset, rot.mask);
+  corrupt(corruption: { path: string; offset: number; mask: number }): void {
+    const inode = this.#namespace.file(corruption.path);
+    assert(inode !== null, () => `file "${corruption.path}" does not exist`);
+    inode.corrupt(corruption.offset, corruption.mask);
   }
 
   /**

@@ -67,7 +67,7 @@ describe("Watches", () => {
       return null;
     };
     const request = encodeLiveMessage({ index: 0, body: new Uint8Array(1_000) });
-    const sink = { judge: { watchError } };
+    const sink = { authorizer: { watchError } };
     watches.open(request, { consistency: "linearizable", maxAgeMs: 0 }, sink as never, 1);
     access.rulesChanged();
     watches.close();

@@ -46,7 +46,7 @@ class RejoinWorld extends ClusterWorld {
   startFresh(node: SimulatedNode): void {
     node.machine.crash("power_loss");
     node.rot = null;
-    node.rules.startAnew();
+    node.rules.startEmpty();
     this.cluster.start(node);
   }
 

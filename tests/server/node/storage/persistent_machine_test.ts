@@ -112,7 +112,7 @@ describe("A node with a persistent state machine", () => {
 
   it("transfers leadership if it must rebuild damaged files, in a cluster with a witness", async () => {
     const world = new LedgerWorld({ nodeCount: 3, witness: true });
-    await world.until(() => world.cluster.isSeated(3), "a witness");
+    await world.until(() => world.cluster.isIntactMember(3), "a witness");
     await world.write(3);
     const leader = world.cluster.leader!;
     world.ledger(leader).context.reportDamage(new Error("a bad disk"));

@@ -119,32 +119,32 @@ describe("PromiseRule", () => {
   /** At 1000 ms, node 2 has promised leader 1 not to vote for 200 ms. */
   function promised(): PromiseRule {
     const rule = new PromiseRule();
-    rule.onSaid({ nodeId: 1, instanceId: "a", message: request, to: 2, nowMs: 1_000 });
-    rule.onSaid({ nodeId: 2, instanceId: "b", message: promise, to: 1, nowMs: 1_120 });
+    rule.onMessageSent({ nodeId: 1, instanceId: "a", message: request, to: 2, nowMs: 1_000 });
+    rule.onMessageSent({ nodeId: 2, instanceId: "b", message: promise, to: 1, nowMs: 1_120 });
     return rule;
   }
 
   it("detects a vote cast while a node's promise not to vote is in force, timed from when the leader sent its message", () => {
     const sent = { nodeId: 2, instanceId: "b", message: vote, to: 3 };
-    assert.throws(() => promised().onSaid({ ...sent, nowMs: 1_140 }), /for another 10 ms/);
-    promised().onSaid({ ...sent, nowMs: 1_200 });
-    promised().onSaid({ ...sent, nowMs: 1_140, instanceId: "its successor" });
+    assert.throws(() => promised().onMessageSent({ ...sent, nowMs: 1_140 }), /for another 10 ms/);
+    promised().onMessageSent({ ...sent, nowMs: 1_200 });
+    promised().onMessageSent({ ...sent, nowMs: 1_140, instanceId: "its successor" });
   });
 
   it("detects a node that campaigns while it has promised not to vote (leader lease), unless leadership is being transferred to it", () => {
     const sent = { nodeId: 2, instanceId: "b", to: 3, nowMs: 1_140 };
     assert.throws(
-      () => promised().onSaid({ ...sent, message: candidacy }),
+      () => promised().onMessageSent({ ...sent, message: candidacy }),
       /votes for 2 in term 3/,
     );
-    promised().onSaid({ ...sent, message: { ...candidacy, leadershipTransfer: true } });
+    promised().onMessageSent({ ...sent, message: { ...candidacy, leadershipTransfer: true } });
   });
 
   it("accepts a vote for the target of a leadership transfer", () => {
     const rule = promised();
     const message = { ...candidacy, leadershipTransfer: true };
-    rule.onSaid({ nodeId: 3, instanceId: "c", message, to: 2, nowMs: 1_130 });
-    rule.onSaid({ nodeId: 2, instanceId: "b", message: vote, to: 3, nowMs: 1_140 });
+    rule.onMessageSent({ nodeId: 3, instanceId: "c", message, to: 2, nowMs: 1_130 });
+    rule.onMessageSent({ nodeId: 2, instanceId: "b", message: vote, to: 3, nowMs: 1_140 });
   });
 });
 

@@ -141,7 +141,7 @@ export class ClusterClient implements EtcdClient {
 
   watch(watch: KvWatch, listener: WatchListener): OpenWatch {
     const sink: WatchSink = {
-      judge: this.#retryLoop.judge,
+      authorizer: this.#retryLoop.authorizer,
       clientName: this.#retryLoop.clientName,
       connection: this.#connection,
       get canAcceptMore(): boolean {
