@@ -60,6 +60,8 @@ export interface LeaveBeforeStopOptions {
   readonly id: NodeId;
   /** If true, the member gives up its vote but stays in the cluster as a spare. */
   readonly staysSpare?: boolean;
+  /** Returns the server that should lead next because of its priority, or null. */
+  readonly preferredSuccessor?: () => NodeId | null;
   readonly clock: Clock;
   readonly timeoutMs: number;
   readonly signal: AbortSignal;
@@ -130,7 +132,9 @@ class LeaveBeforeStopTask {
     await Promise.all([...servers, ...standbys].map((member) => this.#probeForShutdown(member)));
     const staying = servers.filter((server) => !this.#stoppingMembers.has(server.id));
     if (leaderId === id && servers.length > 0) {
-      const [target] = mostCaughtUpFirst(membership, staying);
+      const preferredId = this.#options.preferredSuccessor?.();
+      const target = staying.find((server) => server.id === preferredId) ??
+        mostCaughtUpFirst(membership, staying)[0];
       if (target !== undefined && !this.#hasTriedTransfer) {
         return await this.#transferLeadership(target.id);
       }

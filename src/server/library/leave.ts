@@ -30,6 +30,7 @@ type LeavingNode =
     RaftNode,
     "nodeId" | "client" | "stopped" | "holdsUpgrade" | "announceStop" | "stop"
   >
+  & Partial<Pick<RaftNode, "preferredSuccessor">>
   & { status(): { readonly format: number } };
 
 /** Resolves after the removal is committed. If it rejects, the node keeps running. */
@@ -68,6 +69,7 @@ export async function leaveOnStop(
   const failure = staysVoter ? null : await leaveBeforeStop(node.client, {
     id: node.nodeId,
     staysSpare: holdsUpgrade,
+    preferredSuccessor: () => node.preferredSuccessor ?? null,
     clock,
     timeoutMs: timeoutMs - reserveMs,
     signal: stopped.signal,

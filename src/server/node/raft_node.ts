@@ -694,6 +694,11 @@ export class RaftNode implements ServedNode {
     );
   }
 
+  /** The fit server with the highest priority. Null on a follower, and with equal priorities. */
+  get preferredSuccessor(): NodeId | null {
+    return this.#driver && this.#parts.priorities.bestSuccessor(this.#driver);
+  }
+
   get holdsUpgrade(): boolean {
     const configuration = this.#driver?.consensus.configuration;
     return configuration !== undefined && isHoldingUpgrade(this.#deps.options, configuration);

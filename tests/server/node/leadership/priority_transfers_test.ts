@@ -1,8 +1,10 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { RefusedError } from "../../../../src/base/errors.ts";
 import { KeyValueClient } from "../../../../src/client/key_value/key_value_client.ts";
 import { sendCall } from "../../../../src/client/proposer.ts";
 import type { Note } from "../../../../src/core/wire/messages/note_codes.ts";
+import { loadLeave } from "../../../../src/server/library/optional_parts.ts";
 import type { NodeBackups } from "../../../../src/server/node/options/node_wiring.ts";
 import { emptyDatabase } from "../../../../src/stores/sql/pages/database_header.ts";
 import { encodeImport } from "../../../../src/stores/sql/protocol/sql_call.ts";
@@ -22,6 +24,17 @@ async function withPreferredLeader(options: Parameters<typeof PriorityWorld.crea
   await world.untilLeads(2);
   await world.pass(1_500);
   return world;
+}
+
+/** Node 2 is `low`, and leads. Node 3 has waited, and is held back only by the returned note. */
+async function withArchiveBehind() {
+  const world = await PriorityWorld.create();
+  const notes: Note[] = [{ code: "archive_behind", message: "not archived" }];
+  const schedule = { notes, readings: { ageMs: null }, everyMs: 1, otherClusters: [] };
+  await world.restart(2, "low", { backups: () => schedule as unknown as NodeBackups });
+  await world.exec("transfer 2");
+  await assertStable(world);
+  return { world, notes };
 }
 
 describe("a server with a higher leader priority", () => {
@@ -129,6 +142,21 @@ describe("a server with a higher leader priority", () => {
     }
   });
 
+  it("is the successor of a leader that leaves the cluster when it stops", async () => {
+    // The node would otherwise load this code outside virtual time.
+    await loadLeave();
+    for (const preferred of [1, 3]) {
+      const world = await PriorityWorld.create({ waits: null });
+      await world.restart(2, "normal", { leaveOnStop: true });
+      await world.exec("transfer 2");
+      await world.restart(preferred, "high");
+      await world.pass(2_000);
+      await world.result(world.raft(2).stop());
+      assert.equal(world.leaderId, preferred);
+      assert.equal(world.cluster.leader!.watch.configuration!.voters.length, 2);
+    }
+  });
+
   it("is never a witness", async () => {
     const world = await PriorityWorld.create({ witness: true });
     await world.restart(3, "high");
@@ -168,14 +196,37 @@ describe("a leader with a lower priority", () => {
   });
 
   it("keeps its leadership while its archive is behind", async () => {
-    const world = await PriorityWorld.create();
-    const notes: Note[] = [{ code: "archive_behind", message: "not archived" }];
-    const schedule = { notes, readings: { ageMs: null }, everyMs: 1, otherClusters: [] };
-    await world.restart(2, "low", { backups: () => schedule as unknown as NodeBackups });
-    await world.exec("transfer 2");
-    await assertStable(world);
+    const { world, notes } = await withArchiveBehind();
     assert.match(world.notes(2), /backup destination/);
     notes.pop();
+    await world.untilLeads(3);
+  });
+
+  it("does not replace a transfer that an operator has requested", async () => {
+    const { world, notes } = await withArchiveBehind();
+    // Node 1 receives nothing, so the transfer stays pending for an election timeout.
+    world.world.network.cut({ from: ["node-2"], to: ["node-1"], bothWays: false });
+    const transfer = world.raft(2).transferLeadership(1);
+    notes.pop();
+    assert.ok(await world.settle(transfer) instanceof RefusedError);
+    assert.equal(world.node(2).running!.status().transferTarget, 0);
+    assert.equal(world.leaderId, 2);
+    await world.untilLeads(3);
+  });
+
+  it("starts no transfer during a membership change", async () => {
+    const { world, notes } = await withArchiveBehind();
+    // The change then takes longer than the interval between two checks.
+    const latency = { minMs: 220, typicalMs: 225, tailChance: 0, tailMs: 225 };
+    world.world.network.link("node-2", "node-3").latency = latency;
+    world.world.network.link("node-3", "node-2").latency = latency;
+    const status = () => world.node(2).running!.status();
+    const change = world.raft(2).client.changeMembership([{ action: "demote", id: 1 }]);
+    await world.until(() => status().outgoingVoters !== undefined, "a joint configuration");
+    notes.pop();
+    await world.result(change);
+    assert.equal(status().transferTarget, 0);
+    assert.equal(world.leaderId, 2);
     await world.untilLeads(3);
   });
 

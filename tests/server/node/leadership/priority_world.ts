@@ -80,7 +80,7 @@ export class PriorityWorld extends LineWorld {
   async restart(
     id: NodeId,
     leaderPriority?: LeaderPriority,
-    more: Partial<NodeOptions> = {},
+    more: Partial<NodeOptions> & { leaveOnStop?: boolean } = {},
   ): Promise<void> {
     if (leaderPriority) this.nodeOptions.set(id, { leaderPriority, ...more });
     const node = this.node(id);
