@@ -144,6 +144,28 @@ describe("the fast path agrees with the schema for", () => {
     assert.deepEqual(decodePeerFrame(frame), { type: "signOfLife", ...signOfLife, candidacy });
   });
 
+  it("a keepalive with a candidacy, in the shorter layout of release 0.7.0", () => {
+    const current = layouts.peerSignOfLifeLayout;
+    const added = ["leaderPriority", "connectedVoters", "declinesLeadership"];
+    const unchecked = current.body.unchecked.filter(({ name }) => !added.includes(name));
+    const layout = { ...current, dataWords: 2, body: { ...current.body, unchecked } };
+    const fields = peer.body.fields.map((field) =>
+      field.name === "signOfLife" ? { ...field, layout } : field
+    );
+    const older = { ...peer, body: { ...peer.body, fields } };
+    const signOfLife = { receivedBytes: 2, intervalMs: 3 };
+    const frame = encodePeerMessage({
+      type: "signOfLife",
+      ...signOfLife,
+      acceptance: "full",
+      diskBytes: 2 ** 40,
+      candidacy: { leaderPriority: "high", connectedVoters: 4, declinesLeadership: true },
+    });
+    assert.deepEqual(fieldsOf(viewFramed(frame, older), older.body), {
+      signOfLife: { ...signOfLife, acceptance: 1, diskScale: 40 * 1024 },
+    });
+  });
+
   it("a plain put and a get", () => {
     const { kvCommandLayout: command, kvQueryLayout: query } = layouts;
     const put = encodePlainPut(key, value);
