@@ -3,8 +3,9 @@
  * none, and some errors have no field for one. Released versions depend on these strings, so never
  * reword them.
  *
- * This is the only file that matches on the text of our own messages, with one exception:
- * `stores/sql/protocol/ended_transaction.ts` has the phrase that `retryTransaction` needs.
+ * This is the only file that depends on the wording of our own messages, with one exception:
+ * `stores/sql/protocol/ended_transaction.ts` has the phrase that `retryTransaction` needs. Other
+ * files match only error codes, commands, and the text of SQLite's errors.
  *
  * @module
  */
