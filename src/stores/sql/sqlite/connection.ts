@@ -28,7 +28,8 @@ import { StreamCounters } from "./stream_counters.ts";
 const FIND_TEMPORARY_OBJECT = `SELECT 1 FROM temp.sqlite_master
   WHERE tbl_name NOT IN ('_raft_reset', 'sqlite_sequence') LIMIT 1`;
 /** An index can fail for a value if it has a function call or a JSON operator. */
-const FIND_FALLIBLE_INDEX = `SELECT 1 FROM main.sqlite_master
+const FIND_FALLIBLE_INDEX = `SELECT 1
+  FROM (SELECT type, sql FROM main.sqlite_master UNION ALL SELECT type, sql FROM temp.sqlite_master)
   WHERE type = 'index' AND (sql GLOB '*(*(*' OR instr(sql, '->')) LIMIT 1`;
 const MAY_SEE_RESET_TABLE = /_raft_reset|sqlite_temp_|table_list|\btemp\W+sqlite_/i;
 /** Another process holds a lock while it rebuilds the `-shm` file. */
@@ -98,7 +99,7 @@ export class Connection {
   /** False if no index can fail to compute its entry for a row. Call it in a transaction. */
   mayHaveFallibleIndex(): boolean {
     // The schema's version identifies neither temporary nor uncommitted objects.
-    if (this.#mayHaveLocalState) return true;
+    if (this.#mayHaveLocalState) return this.queryRow(FIND_FALLIBLE_INDEX).length > 0;
     const schemaVersion = this.#readPragma("schema_version");
     if (this.#fallibleIndexLookup?.schemaVersion !== schemaVersion) {
       const isFound = this.queryRow(FIND_FALLIBLE_INDEX).length > 0;
