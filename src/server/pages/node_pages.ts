@@ -26,7 +26,7 @@ import {
 import { hasErrorText, HIDDEN_DETAILS, publicStatus } from "../gateways/public_status.ts";
 import type { NodeReadings } from "../../core/observability/node_readings.ts";
 import type { ProcessUsage } from "../../base/runtime/process.ts";
-import type { Address, JsonObject, NodeId } from "../../base/types.ts";
+import type { Address, JsonObject, LeaderPriority, NodeId } from "../../base/types.ts";
 import type { WireEvent } from "../../core/wire/messages/client_messages.ts";
 import {
   isFromWitness,
@@ -199,6 +199,7 @@ interface MemberDocument {
   readonly snapshotIndex: number | null;
   readonly applyLag: number | null;
   readonly presence: MemberPresence;
+  readonly leaderPriority: LeaderPriority | null;
   readonly witness?: true;
   readonly spare?: true;
 }
@@ -229,6 +230,7 @@ function memberDocument(
       ? Math.max(0, status.commitIndex - status.appliedIndex)
       : null,
     presence: isSelf ? "responding" : reachable ? "connected" : "unreachable",
+    leaderPriority: isSelf && id !== witness?.id ? status.leaderPriority ?? "normal" : null,
     ...(id === witness?.id && { witness: true }),
     ...(spares?.includes(id) && { spare: true }),
   };
