@@ -208,7 +208,7 @@ describe("a leader with a lower priority", () => {
     world.world.network.cut({ from: ["node-2"], to: ["node-1"], bothWays: false });
     const transfer = world.raft(2).transferLeadership(1);
     notes.pop();
-    assert.ok(await world.settle(transfer) instanceof RefusedError);
+    assert.ok(await world.outcomeOf(transfer) instanceof RefusedError);
     assert.equal(world.node(2).running!.status().transferTarget, 0);
     assert.equal(world.leaderId, 2);
     await world.untilLeads(3);
