@@ -3,9 +3,10 @@
  * none, and some errors have no field for one. Released versions depend on these strings, so never
  * reword them.
  *
- * This is the only file that depends on the wording of our own messages, with one exception:
- * `stores/sql/protocol/ended_transaction.ts` has the phrase that `retryTransaction` needs. Other
- * files match only error codes, commands, and the text of SQLite's errors.
+ * Only two other files depend on the wording of our own messages:
+ *
+ * - `stores/sql/protocol/ended_transaction.ts` has the phrase that `retryTransaction` needs.
+ * - `cli/errors/store_advice.ts` is loaded by every command, so it cannot import this file.
  *
  * @module
  */
@@ -125,17 +126,6 @@ export function replaceStuckReason(message: string, replacement: string): string
 }
 
 // Errors of the stores, which have no reason code.
-
-/** Returns the cluster's store, if the error shows that it cannot serve a request for keys. */
-export function otherStoreOf({ message }: Error): "sql" | "custom" | null {
-  // Nodes before 0.6.0 have no keys beside SQL.
-  if (message.includes("accepts only SQL")) return "sql";
-  return /\bnot (?:run )?the key-value store/.test(message) ? "custom" : null;
-}
-
-export function isSnapshotWithoutSql(message: string): boolean {
-  return message.includes("not contain a SQL");
-}
 
 /** True if the leader could not parse a SQL call. A Hrana pipeline is libSQL's JSON request. */
 export function isUnparsedPipeline(message: string): boolean {
