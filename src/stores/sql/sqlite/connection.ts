@@ -249,29 +249,41 @@ export class Connection {
     const isControl = kind === "begin" || kind === "end";
     const isCached = !isFresh && (isControl || kind === "query" || kind === "change") &&
       sql.length + boundBytes <= CACHED_LENGTH_MAX;
-    let prepared = isCached ? this.#statementCache.get(sql) : undefined;
-    if (prepared !== undefined) return use(prepared);
-    if (!isControl) this.#refreshSchema();
-    prepared = prepareNative(this.#nativeDatabase, sql);
+    const cached = isCached ? this.#statementCache.get(sql) : undefined;
+    if (cached === undefined && !isControl) this.#refreshSchema();
+    const prepared = cached ?? prepareNative(this.#nativeDatabase, sql);
+    let hasSucceeded = false;
     try {
-      return use(prepared);
+      const result = use(prepared);
+      hasSucceeded = true;
+      return result;
     } finally {
-      if (isCached) {
-        this.#evictStatements(CACHE_BYTES_MAX);
-        // A substring would keep its whole script in memory.
-        this.#statementCache.set(JSON.parse(JSON.stringify(sql)), prepared);
-        this.#cacheBytes += estimateStatementBytes(sql);
-      } else discardStatement(prepared, estimateStatementBytes(sql) + boundBytes);
+      // A failed statement is never reused, because Node 24 would throw its error once more.
+      if (cached !== undefined) {
+        if (!hasSucceeded) this.#evictStatement(sql, cached);
+      } else if (isCached && hasSucceeded) this.#cacheStatement(sql, prepared);
+      else discardStatement(prepared, estimateStatementBytes(sql) + boundBytes);
     }
+  }
+
+  #cacheStatement(sql: string, prepared: NativeStatement): void {
+    this.#evictStatements(CACHE_BYTES_MAX);
+    // A substring would keep its whole script in memory.
+    this.#statementCache.set(JSON.parse(JSON.stringify(sql)), prepared);
+    this.#cacheBytes += estimateStatementBytes(sql);
   }
 
   #evictStatements(bytesMax: number): void {
     for (const [sql, prepared] of this.#statementCache) {
       if (this.#cacheBytes <= bytesMax) return;
-      this.#statementCache.delete(sql);
-      this.#cacheBytes -= estimateStatementBytes(sql);
-      discardStatement(prepared, estimateStatementBytes(sql));
+      this.#evictStatement(sql, prepared);
     }
+  }
+
+  #evictStatement(sql: string, prepared: NativeStatement): void {
+    this.#statementCache.delete(sql);
+    this.#cacheBytes -= estimateStatementBytes(sql);
+    discardStatement(prepared, estimateStatementBytes(sql));
   }
 
   /** Frees the cached pages and most cached statements. */

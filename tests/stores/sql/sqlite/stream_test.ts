@@ -8,7 +8,7 @@ import {
 } from "../../../../src/stores/sql/protocol/baton.ts";
 import { failureResponse } from "../../../../src/stores/sql/protocol/failure_response.ts";
 import { framesBetween } from "../../../../src/stores/sql/protocol/sql_process.ts";
-import { CLOSE, type Json, skip, summary, withChild } from "./child_kit.ts";
+import { CLOSE, execute, type Json, skip, summary, withChild } from "./child_kit.ts";
 
 const COUNTERS = "SELECT last_insert_rowid(), changes(), total_changes()";
 const ROLLS_BACK = ["INSERT OR ROLLBACK INTO t VALUES (1), (1)", "SQLITE_CONSTRAINT"] as const;
@@ -43,6 +43,21 @@ describe("a stream in a SQLite process", () => {
       ["VACUUM"],
       ["SELECT count(*) FROM words", "1000"],
     ], { pagesMax: 99 });
+  });
+
+  test("does not repeat the error of a statement's previous run", async (child) => {
+    const withText = (sql: string, value: string) =>
+      execute(sql, { args: [{ type: "text", value }] });
+    const [parse, insert] = ["SELECT json(?)", "INSERT INTO t VALUES (?) RETURNING a"];
+    await child.expect([
+      [withText(parse, "{"), "SQLITE_ERROR"],
+      [withText(parse, "1"), "1"],
+      [withText(parse, "{"), "SQLITE_ERROR"],
+      [withText(parse, "2"), "2"],
+      [withText(insert, "x"), "x"],
+      [withText(insert, "x"), "SQLITE_CONSTRAINT"],
+      [withText(insert, "y"), "y"],
+    ]);
   });
 
   test("loses the whole transaction after SQLITE_FULL", async (child) => {
