@@ -161,10 +161,12 @@ async function runStart(
   const record = async (options: object): Promise<void> => {
     const skipped = ["runtime", "logger", "monitor", "signal", "commandLine", "cli", "environment"];
     seen.push(JSON.stringify(options, (name, value) => skipped.includes(name) ? undefined : value));
-    // The error names the file of --s3-credentials.
-    const { credentials } =
-      (options as { backup?: { s3?: { credentials: unknown } } }).backup?.s3 ?? {};
-    if (typeof credentials === "function") seen.push(await credentials().catch(String));
+    // These options are functions that read a file. Their errors name the files of --s3-credentials
+    // and --backup-key.
+    const { backup } = options as { backup?: { key?: unknown; s3?: { credentials: unknown } } };
+    for (const readFile of [backup?.s3?.credentials, backup?.key]) {
+      if (typeof readFile === "function") seen.push(await readFile().catch(String));
+    }
   };
   Object.assign(Raft, { start: (options: object) => record(options).then(() => node) });
   Object.assign(RaftMonitor, { open: record });
