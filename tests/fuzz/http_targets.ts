@@ -106,7 +106,7 @@ async function runConnection(input: Uint8Array, chunkBytes: number): Promise<unk
   for (const exchange of peer.exchanges) exchange.respond(200, "text/plain", exchange.path);
   const said = peer.stream.take();
   peer.stream.end();
-  await peer.clock.settle();
+  await peer.clock.runUntilIdle();
   assert.equal(peer.clock.waiting, 0, "no timer is left");
   assert.notEqual(peer.closeError, undefined);
   return { heard, paths: peer.exchanges.map(({ path }) => path), said, complaint: peer.closeError };

@@ -284,7 +284,7 @@ class CoreRun {
   }
 
   /** Sometimes defers the effects, so that those of several inputs are performed together. */
-  #settle(node: CoreNode): void {
+  #flushOrDefer(node: CoreNode): void {
     if (this.#prng.chance(0.8)) {
       this.#pending.delete(node);
       node.flushEffects();
@@ -311,7 +311,7 @@ class CoreRun {
     const node = this.cluster.node(to);
     if (!node.isUp) return;
     node.step({ type: "message", from, message });
-    this.#settle(node);
+    this.#flushOrDefer(node);
   }
 
   #lose(): void {
@@ -333,7 +333,7 @@ class CoreRun {
     if (node.fetches.length === 0) return;
     const isCut = this.cluster.cutLinks.has(`${node.id}>${node.fetches[0]!.to}`);
     node.stepFetch(isCut && this.#prng.chance(0.5));
-    this.#settle(node);
+    this.#flushOrDefer(node);
   }
 
   /** Takes a snapshot and compacts the log, up to the snapshot or to `compactableIndex`. */
@@ -352,7 +352,7 @@ class CoreRun {
     const indexMax = Math.min(node.appliedIndex, snapshotIndex, bound);
     if (indexMax <= node.baseIndex) return;
     node.stepCompaction(this.#prng.range(node.baseIndex + 1, indexMax));
-    this.#settle(node);
+    this.#flushOrDefer(node);
   }
 
   #sendSnapshot(): void {
@@ -360,21 +360,21 @@ class CoreRun {
     if (node === null) return;
     const isCut = this.cluster.cutLinks.has(`${node.id}>${node.snapshotSends[0]!.to}`);
     node.stepSnapshotSend(isCut && this.#prng.chance(0.5));
-    this.#settle(node);
+    this.#flushOrDefer(node);
   }
 
   #receiveSnapshot(): void {
     const node = this.#pickLive((one) => one.receptions.length > 0);
     if (node === null) return;
     node.stepSnapshotInstall();
-    this.#settle(node);
+    this.#flushOrDefer(node);
   }
 
   #sync(): void {
     const node = this.#pickLive((one) => one.unsyncedBatchCount > 0);
     if (node === null) return;
     node.stepSync(this.#prng.range(1, node.unsyncedBatchCount));
-    this.#settle(node);
+    this.#flushOrDefer(node);
   }
 
   #perform(): void {
@@ -389,21 +389,21 @@ class CoreRun {
     if (node === null || node.timers.size === 0) return;
     const timers = [...node.timers.keys()].map((timer) => [timerWeights[timer], timer] as const);
     node.step({ type: "timer", timer: this.#choose(timers) });
-    this.#settle(node);
+    this.#flushOrDefer(node);
   }
 
   #propose(): void {
     const node = this.#pickLive((one) => one.core.isLeader);
     if (node === null) return;
     this.cluster.stepProposal(node.id);
-    this.#settle(node);
+    this.#flushOrDefer(node);
   }
 
   #read(): void {
     const node = this.#pickLive();
     if (node === null) return;
     this.cluster.stepRead(node.id);
-    this.#settle(node);
+    this.#flushOrDefer(node);
   }
 
   /** Transfers leadership to a random node or, with null, to the most up-to-date one. */
@@ -412,7 +412,7 @@ class CoreRun {
     if (node === null) return;
     const target = this.#prng.pick([null, ...this.cluster.nodes.keys()]);
     node.step({ type: "transferLeadership", target, source: null });
-    this.#settle(node);
+    this.#flushOrDefer(node);
   }
 
   /** Simulates a sync that exceeds the driver's timeout. */
@@ -420,7 +420,7 @@ class CoreRun {
     const node = this.#pickLive((one) => one.unsyncedBatchCount > 0);
     if (node === null) return;
     node.step({ type: "storageStalled" });
-    this.#settle(node);
+    this.#flushOrDefer(node);
   }
 
   /** Requests one to three random changes at once. The core rejects invalid ones. */
@@ -434,7 +434,7 @@ class CoreRun {
     );
     const force = this.#prng.chance(0.3);
     node.step({ type: "changeMembership", changes, force, source: null });
-    this.#settle(node);
+    this.#flushOrDefer(node);
   }
 
   /** Suspends a voter that the leader considers unreachable. It may still be running. */
@@ -444,7 +444,7 @@ class CoreRun {
     if (leader === null || silent === undefined) return;
     const changes = [this.#changeOf(silent.id, "suspend")];
     leader.step({ type: "changeMembership", changes, force: false, source: null });
-    this.#settle(leader);
+    this.#flushOrDefer(leader);
   }
 
   /** Force-removes one or two members, even if that loses the quorum. */
@@ -456,7 +456,7 @@ class CoreRun {
     const gone = ids.slice(0, this.#prng.range(1, 2));
     const changes = gone.map((id) => this.#changeOf(id, "remove"));
     leader.step({ type: "changeMembership", changes, force: true, source: null });
-    this.#settle(leader);
+    this.#flushOrDefer(leader);
   }
 
   /** Wipes a removed node. Its old messages may still be in flight. */
@@ -484,7 +484,7 @@ class CoreRun {
     if (ids.length === 0) return;
     const changes = [this.#changeOf(this.#prng.pick(ids), "add")];
     leader.step({ type: "changeMembership", changes, force: true, source: null });
-    this.#settle(leader);
+    this.#flushOrDefer(leader);
   }
 
   #changeOf(id: NodeId, action: MemberAction): MemberChange {

@@ -23,7 +23,7 @@ function isActive(cluster: ManualCluster): boolean | undefined {
 }
 
 /** Delivers all messages except those to node `id`, which stay in flight. */
-function settleWithout(cluster: ManualCluster, id: NodeId): void {
+function deliverExceptTo(cluster: ManualCluster, id: NodeId): void {
   const isOther = ({ to }: InFlight): boolean => to !== id;
   while (cluster.inFlight.some(isOther)) cluster.deliver(isOther);
 }
@@ -165,7 +165,7 @@ describe("how the leader activates and idles the witness", () => {
     cluster.heal();
     cluster.node(1).run({ type: "transferLeadership", target: 2, source: null });
     while (!cluster.node(2).core.isLeader) cluster.deliver();
-    settleWithout(cluster, 1);
+    deliverExceptTo(cluster, 1);
     cluster.stabilize();
     assert.equal(cluster.node(3).baseIndex, cluster.node(2).core.lastIndex);
   });
@@ -192,11 +192,11 @@ describe("stepChangeMembership with a witness", () => {
   function waiting(): ManualCluster {
     const cluster = idleWitness(3);
     const index = cluster.propose(1, "a");
-    settleWithout(cluster, 2);
+    deliverExceptTo(cluster, 2);
     assert.equal(cluster.change(1, [{ action: "remove", id: 3 }], true), undefined);
     assert.equal(cluster.node(1).core.lastIndex, index);
     cluster.propose(1, "b");
-    settleWithout(cluster, 2);
+    deliverExceptTo(cluster, 2);
     assert.equal(cluster.node(1).core.commitIndex, index);
     return cluster;
   }
@@ -273,7 +273,7 @@ describe("stepChangeMembership with a witness", () => {
     for (const id of [3, 4]) cluster.node(id).fire("leaderContact");
     cluster.node(1).fire("election");
     while (!cluster.node(1).core.isLeader) cluster.deliver();
-    settleWithout(cluster, 3);
+    deliverExceptTo(cluster, 3);
     assert.equal(cluster.node(1).core.commitIndex, 0);
     const outcome = cluster.change(1, [{ action: "remove", id: 3 }], true);
     assert.match(textOf(outcome)!, /^in_progress: The new leader has not committed/);
@@ -284,7 +284,7 @@ describe("stepChangeMembership with a witness", () => {
     write(cluster, "a");
     passTimeout(cluster);
     cluster.change(1, [{ action: "add", id: 3 }]);
-    settleWithout(cluster, 2);
+    deliverExceptTo(cluster, 2);
     assert.deepEqual(votersSoFar(cluster), ["1", "1 3 and the witness"]);
   });
 
@@ -294,7 +294,7 @@ describe("stepChangeMembership with a witness", () => {
     cluster.stabilize();
     cluster.startEmpty(3);
     cluster.change(1, [{ action: "addWitness", id: 3, instanceId: cluster.node(3).instanceId }]);
-    settleWithout(cluster, 3);
+    deliverExceptTo(cluster, 3);
     assert.deepEqual(votersSoFar(cluster), ["1 2", "1 2"]);
     cluster.stabilize();
     assert.deepEqual(votersSoFar(cluster), ["1 2", "1 2", "1 2 and the witness"]);

@@ -49,7 +49,7 @@ export class DriverClock extends ManualClock {
   };
 
   /** Runs deferred callbacks and microtasks until none are left. Time does not advance. */
-  async settle(): Promise<void> {
+  async runUntilIdle(): Promise<void> {
     do {
       const deferred = this.#deferred;
       this.#deferred = [];
@@ -63,7 +63,7 @@ export class DriverClock extends ManualClock {
     const endMs = this.atMs + durationMs;
     for (const callback of this.dueUntil(endMs)) {
       callback();
-      await this.settle();
+      await this.runUntilIdle();
     }
     this.atMs = endMs;
   }
@@ -232,30 +232,30 @@ export class DriverWorld {
   /** Starts the driver and discards the events of its first turn. */
   async start(): Promise<this> {
     this.driver.start();
-    await this.clock.settle();
+    await this.clock.runUntilIdle();
     this.takeEvents();
     return this;
   }
 
   async receive(from: number, message: Message): Promise<void> {
     this.driver.push({ type: "message", from, message });
-    await this.clock.settle();
+    await this.clock.runUntilIdle();
   }
 
   async expire(timer: Timer): Promise<void> {
     this.driver.push({ type: "timer", timer });
-    await this.clock.settle();
+    await this.clock.runUntilIdle();
   }
 
   /** Completes the pending hard state save, or fails it with `error`. */
   async saved(error?: Error): Promise<void> {
     this.hardState.complete(error);
-    await this.clock.settle();
+    await this.clock.runUntilIdle();
   }
 
   async synced(): Promise<void> {
     this.log.completeSyncs();
-    await this.clock.settle();
+    await this.clock.runUntilIdle();
   }
 
   /** Proposes a counter increment and returns the request id. */

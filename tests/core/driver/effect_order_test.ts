@@ -112,7 +112,7 @@ describe("effect order", () => {
     await world.receive(3, voteRequest(6));
     await world.receive(3, appendEntries(6, { prevLogIndex: 1, prevLogTerm: 1, count: 1 }));
     const proposal = world.propose();
-    await world.clock.settle();
+    await world.clock.runUntilIdle();
     assert.deepEqual(world.takeEvents(), []);
     assert.equal(world.results.size, 0);
     await world.saved();
@@ -155,7 +155,7 @@ describe("effect order", () => {
     await world.receive(2, accepted({ term: 2, matchIndex: 2, session: 1 }));
     world.takeEvents();
     const proposal = world.propose();
-    await world.clock.settle();
+    await world.clock.runUntilIdle();
     const events = world.takeEvents();
     assert.deepEqual(events.slice(0, 1), ["append 3 to 3"]);
     const sentAt = events.indexOf("send appendEntriesRequest of term 2 to 2");
@@ -179,9 +179,9 @@ describe("effect order", () => {
       world.receive(2, accepted({ term: 2, matchIndex: 2, readSequence, session: 1 }));
     await acknowledge(0);
     const first = world.query();
-    await world.clock.settle();
+    await world.clock.runUntilIdle();
     const second = world.query();
-    await world.clock.settle();
+    await world.clock.runUntilIdle();
     world.takeEvents();
     await acknowledge(1);
     assert.deepEqual([...world.queryResults], [[first, "answered"]]);
@@ -201,7 +201,7 @@ describe("effect order", () => {
     world.driver.push({ type: "message", from: 3, message });
     // The message triggers an early turn, before the turn that would request a read index.
     for (let hop = 0; hop < 20; hop += 1) await undefined;
-    await world.clock.settle();
+    await world.clock.runUntilIdle();
     assert.equal(world.hardState.isSaving, true);
     await world.clock.pass(10 * ELECTION_TIMEOUT_MS);
     assert.ok(world.queryResults.has(query), "it never ended");
@@ -238,7 +238,7 @@ describe("a driver loop that fails or stops", () => {
     const world = await start();
     const refused = world.propose();
     world.driver.push({ type: "message", from: 2, message: voteRequest(5) });
-    await world.clock.settle();
+    await world.clock.runUntilIdle();
     const waiting = world.propose();
     const query = world.query();
     assert.deepEqual(world.takeEvents(), ["save term 5 vote 2"]);
@@ -256,7 +256,7 @@ describe("a driver loop that fails or stops", () => {
     const world = await start();
     const refused = world.propose();
     world.driver.push({ type: "message", from: 2, message: voteRequest(5) });
-    await world.clock.settle();
+    await world.clock.runUntilIdle();
     world.takeEvents();
     world.driver.stop();
     await world.saved();
@@ -280,9 +280,9 @@ describe("a driver loop that fails or stops", () => {
   it("stops if a sync fails; logged proposals end as unknown (bug: failed sync ignored)", async () => {
     const world = await startLeader();
     const logged = world.propose();
-    await world.clock.settle();
+    await world.clock.runUntilIdle();
     const waiting = world.propose();
-    await world.clock.settle();
+    await world.clock.runUntilIdle();
     world.takeEvents();
     world.log.failNextSync(new StorageError("Cannot sync"));
     await world.synced();
@@ -298,7 +298,7 @@ describe("a driver loop that fails or stops", () => {
     const world = await startLeader();
     const proposal = world.propose();
     world.appendFault = new StorageError("No space is left");
-    await world.clock.settle();
+    await world.clock.runUntilIdle();
     assert.deepEqual(world.failures.map(({ message }) => message), ["No space is left"]);
     assert.equal(world.errorOf(proposal).applied, "unknown");
     const events = ["append 3 to 3", "send timeoutNow of term 2 to 2"];
@@ -329,7 +329,7 @@ describe("a driver loop that loses leadership", () => {
   it("fails pending proposals at once with an unknown outcome (bug: proposals left pending)", async () => {
     const world = await startLeader();
     const proposal = world.propose();
-    await world.clock.settle();
+    await world.clock.runUntilIdle();
     await world.receive(3, appendEntries(3, { prevLogIndex: 2, prevLogTerm: 2, count: 1 }));
     assert.equal(world.results.size, 0);
     await world.saved();

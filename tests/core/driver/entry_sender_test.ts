@@ -22,11 +22,11 @@ class SenderWorld {
   readonly messages: Message[] = [];
   readonly driver = new FakeDriver();
   readonly #read: Promise<RecordBatch>;
-  #settle: (error: Error | undefined) => void = () => {};
+  #finishRead: (error: Error | undefined) => void = () => {};
 
   constructor() {
     this.#read = new Promise((resolve, reject) => {
-      this.#settle = (error) => error === undefined ? resolve(BATCH) : reject(error);
+      this.#finishRead = (error) => error === undefined ? resolve(BATCH) : reject(error);
     });
     const log = { firstIndex: 1, lastIndex: 4, read: () => this.#read };
     const transport = {
@@ -47,7 +47,7 @@ class SenderWorld {
 
   /** Completes the log read, or fails it with `error`. */
   async complete(error?: Error): Promise<void> {
-    this.#settle(error);
+    this.#finishRead(error);
     await this.#read.catch(() => {});
     await Promise.resolve();
   }

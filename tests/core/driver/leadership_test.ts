@@ -64,10 +64,10 @@ describe("leadership transfer by a driver", () => {
     const world = await startLeader();
     const transfer = world.driver.transferLeadership(null);
     const other = world.driver.transferLeadership(null);
-    await world.clock.settle();
+    await world.clock.runUntilIdle();
     assert.deepEqual(world.takeEvents(), ["send timeoutNow of term 2 to 2"]);
     const proposal = world.propose();
-    await world.clock.settle();
+    await world.clock.runUntilIdle();
     assert.equal(codeOf(world.errorOf(proposal)), "transfer_under_way no");
     await world.receive(2, heartbeatOf2(3));
     await world.saved();
@@ -78,14 +78,14 @@ describe("leadership transfer by a driver", () => {
   it("reports why a transfer failed and that it had no effect", async () => {
     const world = await startLeader();
     const silent = world.driver.transferLeadership(3);
-    await world.clock.settle();
+    await world.clock.runUntilIdle();
     await world.expire("transfer");
     assert.equal(codeOf(await silent.catch((error) => error)), "refused no");
     const unknown = world.driver.transferLeadership(9);
-    await world.clock.settle();
+    await world.clock.runUntilIdle();
     assert.match((await unknown.catch((error) => error)).message, /to node 9: it is not a voter/);
     const waiting = world.driver.transferLeadership(2);
-    await world.clock.settle();
+    await world.clock.runUntilIdle();
     world.driver.stop();
     assert.equal(codeOf(await waiting.catch((error) => error)), "shutdown no");
     const late = world.driver.transferLeadership(2);
@@ -95,11 +95,11 @@ describe("leadership transfer by a driver", () => {
   it("drain rejects new requests and resolves after accepted ones complete", async () => {
     const world = await startLeader();
     const taken = world.propose();
-    await world.clock.settle();
+    await world.clock.runUntilIdle();
     let isDrained = false;
     void world.driver.drain().then(() => isDrained = true);
     const late = world.propose();
-    await world.clock.settle();
+    await world.clock.runUntilIdle();
     assert.deepEqual([isDrained, codeOf(world.errorOf(late))], [false, "shutdown no"]);
     await world.synced();
     await acknowledge(world);
@@ -122,14 +122,14 @@ describe("leadership transfer by a driver", () => {
     };
     const source = { stored: { meta, totalBytes: 100 }, from: 2, startMs: 0 };
     world.driver.push({ type: "snapshotReceived", snapshot: meta, source });
-    await world.clock.settle();
+    await world.clock.runUntilIdle();
     const query = world.query("stale");
     let isDrained = false;
     void world.driver.drain().then(() => isDrained = true);
-    await world.clock.settle();
+    await world.clock.runUntilIdle();
     assert.deepEqual([isDrained, world.queryResults.has(query)], [false, false]);
     restore();
-    await world.clock.settle();
+    await world.clock.runUntilIdle();
     assert.equal(isDrained, true);
     assert.ok(world.queryResults.get(query) instanceof StaleReadError, "the state age is unknown");
     assert.equal(world.driver.appliedIndex, 9);
@@ -165,13 +165,13 @@ describe("lease reads by a driver", () => {
     world.takeEvents();
     const first = world.query("lease");
     assert.equal(world.queryResults.get(first), "answered", "synchronously");
-    await world.clock.settle();
+    await world.clock.runUntilIdle();
     assert.deepEqual(world.takeEvents(), []);
     // Advance time without firing timers, as in a paused process.
     world.clock.atMs += ELECTION_TIMEOUT_MS;
     const late = world.query("lease");
     assert.equal(world.queryResults.has(late), false);
-    await world.clock.settle();
+    await world.clock.runUntilIdle();
     const confirmation = [2, 3].map((to) => `send appendEntriesRequest of term 2 to ${to}`);
     assert.deepEqual(world.takeEvents(), confirmation);
   });
@@ -179,7 +179,7 @@ describe("lease reads by a driver", () => {
   it("a lease read waits until all committed entries are applied (bug: wrong read index)", async () => {
     const world = await startLeaderWithLease();
     world.propose();
-    await world.clock.settle();
+    await world.clock.runUntilIdle();
     await acknowledge(world, 1, ELECTION_TIMEOUT_MS);
     assert.deepEqual([world.consensus.commitIndex, world.driver.appliedIndex], [3, 2]);
     const query = world.query("lease");
@@ -191,7 +191,7 @@ describe("lease reads by a driver", () => {
   it("is current by its lease only with all committed entries applied, until the lease ends", async () => {
     const world = await startLeaderWithLease();
     world.propose();
-    await world.clock.settle();
+    await world.clock.runUntilIdle();
     await acknowledge(world, 1, ELECTION_TIMEOUT_MS);
     assert.equal(world.driver.isCurrentByLease, false, "entry 3 is not applied");
     await world.synced();
@@ -203,7 +203,7 @@ describe("lease reads by a driver", () => {
   it("uses no lease during a transfer (bug: stale lease read)", async () => {
     const world = await startLeaderWithLease();
     void world.driver.transferLeadership(2);
-    await world.clock.settle();
+    await world.clock.runUntilIdle();
     const query = world.query("lease");
     assert.equal(world.queryResults.has(query), false);
   });
@@ -213,7 +213,7 @@ describe("a driver whose storage stalls", () => {
   it("steps down, fails proposals as unknown, and does not campaign (bug: leader with a stalled disk)", async () => {
     const world = await startLeader();
     const proposal = world.propose();
-    await world.clock.settle();
+    await world.clock.runUntilIdle();
     // The followers keep responding, so the quorum check never makes the leader step down.
     for (let round = 0; round < 19; round += 1) {
       await world.clock.pass(ELECTION_TIMEOUT_MS / 10);

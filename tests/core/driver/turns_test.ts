@@ -120,7 +120,7 @@ describe("the driver's turn schedule", () => {
     schedule.wake();
     await Promise.resolve();
     assert.deepEqual(turns, [], "no turn during the current task");
-    await clock.settle();
+    await clock.runUntilIdle();
     assert.deepEqual(turns, [false]);
   });
 
@@ -132,7 +132,7 @@ describe("the driver's turn schedule", () => {
     assert.deepEqual(turns, []);
     await Promise.resolve();
     assert.deepEqual(turns, [true]);
-    await clock.settle();
+    await clock.runUntilIdle();
     assert.deepEqual(turns, [true, false]);
   });
 
@@ -145,7 +145,7 @@ describe("the driver's turn schedule", () => {
     }
     for (const turnsSoFar of [3, 4]) {
       schedule.wake();
-      await clock.settle();
+      await clock.runUntilIdle();
       assert.equal(turns.length, turnsSoFar);
     }
   });

@@ -273,7 +273,7 @@ describe("a connection of servePages", () => {
     const send = (text: string): void => stream.receive(new TextEncoder().encode(text));
     const answer = async (): Promise<string> => {
       waiting.shift()!({ status: 200, contentType: "text/plain", body: "page" });
-      await clock.settle();
+      await clock.runUntilIdle();
       return new TextDecoder().decode(stream.take());
     };
     return { stream, clock, waiting, send, answer };

@@ -59,16 +59,16 @@ class ReplayRun {
   async run(): Promise<void> {
     const world = this.#world;
     const { nodes } = world.cluster;
-    await this.#settle();
+    await this.#untilCaughtUp();
     for (let round = 0; round < ROUNDS; round += 1) await this.#injectFault();
-    await this.#settle();
+    await this.#untilCaughtUp();
     assert.deepEqual([...this.#stuck], [], "unchanged code raised an alarm");
 
     // An edit applies only to the commands after a node's snapshot.
     for (let index = 0; nodes.some(({ running }) => running!.status().snapshotIndex >= index);) {
       index = nodes[0]!.running!.status().appliedIndex + 1;
       await world.propose(this.#nextOrder());
-      await this.#settle();
+      await this.#untilCaughtUp();
     }
     const stop = this.#prng.pick(["stop", "power_loss"] as const);
     if (stop === "power_loss") await world.pass(1_500);
@@ -80,7 +80,7 @@ class ReplayRun {
     this.#isEdited = false;
     for (const node of nodes) world.cluster.crash(node, "power_loss");
     this.#stuck.clear();
-    await this.#settle();
+    await this.#untilCaughtUp();
     assert.deepEqual([...this.#stuck], [], "the previous code raised an alarm");
     for (const [order, ids] of this.#charges) assert.equal(ids.size, 1, `order ${order}`);
   }
@@ -128,7 +128,7 @@ class ReplayRun {
   }
 
   /** Waits until every node has applied the whole log, and all orders are paid. */
-  async #settle(): Promise<void> {
+  async #untilCaughtUp(): Promise<void> {
     const world = this.#world;
     world.cluster.startAll();
     for (let tries = 0;; tries += 1) {

@@ -131,7 +131,7 @@ describe("ApplyLoop", () => {
     };
     const options = { clock, log, gate: new CommandGate(machine), appliedPosition: last };
     new ApplyLoop(options, follower, { cache, proposals: new Proposals() }).applyUpTo(COUNT);
-    await clock.settle();
+    await clock.runUntilIdle();
     assert.equal(last.index, COUNT);
     return { longestMs, last };
   }

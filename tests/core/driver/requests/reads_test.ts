@@ -124,7 +124,7 @@ describe("Reads with slow queries", () => {
         assert.equal(world.served.length, servedMax);
         let afterNextTurn = 0;
         world.clock.defer(() => afterNextTurn = world.served.length);
-        await world.clock.settle();
+        await world.clock.runUntilIdle();
         assert.equal(afterNextTurn, 2 * servedMax);
         assert.deepEqual([world.served.length, world.reads.isEmpty], [COUNT, true]);
       });
@@ -139,7 +139,7 @@ describe("Reads with slow queries", () => {
     world.add();
     world.confirm(world.reads.startBatch(), 12);
     world.applyUpTo(11);
-    await world.clock.settle();
+    await world.clock.runUntilIdle();
     assert.deepEqual(world.served, [0, 1, 2]);
   });
 
@@ -149,7 +149,7 @@ describe("Reads with slow queries", () => {
     world.reads.addStale(world.makeQuery(), 5);
     world.reads.addStale(world.makeQuery(), 5);
     world.driver.stateAgeMs = 10;
-    await world.clock.settle();
+    await world.clock.runUntilIdle();
     assert.deepEqual(world.served, [0]);
     assert.ok(world.failures.get(1) instanceof StaleReadError);
   });
@@ -195,7 +195,7 @@ describe("Reads", () => {
     world.add();
     world.confirm(world.reads.startBatch(), 10);
     assert.equal(world.served.length, READS_SERVED_MAX, "the rest runs later");
-    await world.clock.settle();
+    await world.clock.runUntilIdle();
     assert.equal(world.reads.isEmpty, true);
     assert.equal(world.served.length, 2 * READS_SERVED_MAX + 2);
     assert.ok(world.served.indexOf(single.correlationId + 1) <= READS_SERVED_MAX + 1);
@@ -207,7 +207,7 @@ describe("Reads", () => {
     for (let i = 0; i < 7; i += 1) world.reads.add({ ...world.makeQuery(), query });
     world.confirm(world.reads.startBatch(), 10);
     assert.deepEqual(world.served, [0, 1]);
-    await world.clock.settle();
+    await world.clock.runUntilIdle();
     assert.deepEqual(world.served, [0, 1, 2, 3, 4, 5, 6]);
   });
 
@@ -357,7 +357,7 @@ describe("Reads", () => {
         }),
     };
     world.reads.addStale({ ...first, query: new Uint8Array(1), sink }, 0);
-    await world.clock.settle();
+    await world.clock.runUntilIdle();
     assert.equal(world.seen.join(", "), "held, answered, next, let go");
   });
 

@@ -123,13 +123,13 @@ class Exchange {
   /** Delivers the pending requests, then the responses to them. */
   async roundTrip(): Promise<void> {
     for (const request of this.requests.splice(0)) this.intake.enqueue({ from: 1, request });
-    await this.clock.settle();
+    await this.clock.runUntilIdle();
     for (const response of this.responses.splice(0)) this.sender.onResponse(2, response);
-    await this.clock.settle();
+    await this.clock.runUntilIdle();
   }
 
   /** Delivers messages until none are pending. */
-  async settle(): Promise<void> {
+  async deliverAll(): Promise<void> {
     do {
       await this.roundTrip();
     } while (this.requests.length > 0 || this.responses.length > 0);
@@ -179,15 +179,15 @@ describe("sending and receiving a snapshot", () => {
   it("transfers every byte and never exceeds the send window", async () => {
     const exchange = new Exchange();
     exchange.sender.send(EFFECT);
-    await exchange.clock.settle();
+    await exchange.clock.runUntilIdle();
     assert.deepEqual(exchange.requests.map(({ data }) => data.length), [0], "a probe first");
     exchange.intake.enqueue({ from: 1, request: exchange.requests.shift()! });
-    await exchange.clock.settle();
+    await exchange.clock.runUntilIdle();
     exchange.sender.onResponse(2, exchange.responses.shift()!);
-    await exchange.clock.settle();
+    await exchange.clock.runUntilIdle();
     const ahead = exchange.requests.reduce((sum, { data }) => sum + data.length, 0);
     assert.equal(ahead, SNAPSHOT_WINDOW_BYTES_MAX);
-    await exchange.settle();
+    await exchange.deliverAll();
     assert.deepEqual(exchange.received, [exchange.bytes]);
     assert.deepEqual(exchange.failures, []);
     const bytes = exchange.bytes.length;
@@ -228,8 +228,8 @@ describe("sending and receiving a snapshot", () => {
       await exchange.roundTrip();
     }
     for (const request of seen.reverse()) exchange.intake.enqueue({ from: 1, request });
-    await exchange.clock.settle();
-    await exchange.settle();
+    await exchange.clock.runUntilIdle();
+    await exchange.deliverAll();
     assert.deepEqual(exchange.received, [exchange.bytes]);
     assert.deepEqual(exchange.failures, []);
   });
@@ -237,11 +237,11 @@ describe("sending and receiving a snapshot", () => {
   it("ignores a chunk from a deposed leader (bug: mixed snapshot chunks)", async () => {
     const exchange = new Exchange();
     exchange.sender.send(EFFECT);
-    await exchange.clock.settle();
+    await exchange.clock.runUntilIdle();
     const [request] = exchange.requests.splice(0);
     exchange.driver.term = 4;
     exchange.intake.enqueue({ from: 1, request: request! });
-    await exchange.clock.settle();
+    await exchange.clock.runUntilIdle();
     assert.deepEqual([exchange.receiver, exchange.responses], [null, []]);
   });
 
@@ -258,13 +258,13 @@ describe("sending and receiving a snapshot", () => {
     exchange.bytes = bytesOf(20, 2);
     exchange.meta = metaOf(20);
     exchange.sender.send(EFFECT);
-    await exchange.settle();
+    await exchange.deliverAll();
     assert.deepEqual(exchange.received, [first]);
     exchange.sender.stop();
-    await exchange.clock.settle();
+    await exchange.clock.runUntilIdle();
     assert.equal(exchange.openReaders, 0);
     exchange.sender.send(EFFECT);
-    await exchange.settle();
+    await exchange.deliverAll();
     assert.deepEqual(exchange.received[1], exchange.bytes);
   });
 

@@ -38,7 +38,7 @@ async function ended(world: SnapshotTransferWorld, node: SimulatedNode): Promise
 }
 
 /** Runs the simulation until `promise` settles, and returns its result. */
-async function settled<Value>(
+async function settle<Value>(
   world: SnapshotTransferWorld,
   promise: Promise<Value>,
 ): Promise<Value> {
@@ -73,15 +73,15 @@ describe("a leader whose snapshot is unusable", () => {
     const world = await new SnapshotTransferWorld("backup", FEW_KEYS).formed();
     await world.put(5);
     const { raft } = world.cluster.leader!.running!;
-    const opened = await settled(world, raft.openSnapshot());
+    const opened = await settle(world, raft.openSnapshot());
     const broken = snapshotOf(world.cluster.leader!);
     failCalls(world.cluster.leader!, ({ kind, path }) => kind === "read" && path === broken);
-    await assert.rejects(settled(world, opened.read(0, 100)), StorageError);
-    await settled(world, opened.close());
+    await assert.rejects(settle(world, opened.read(0, 100)), StorageError);
+    await settle(world, opened.close());
     await world.until(() => snapshotOf(world.cluster.leader!) !== broken);
-    const again = await settled(world, raft.openSnapshot());
-    assert.equal((await settled(world, again.read(0, 100))).length, 100, "nothing was applied");
-    await settled(world, again.close());
+    const again = await settle(world, raft.openSnapshot());
+    assert.equal((await settle(world, again.read(0, 100))).length, 100, "nothing was applied");
+    await settle(world, again.close());
   });
 
   it("replaces a corrupt snapshot before a backup, and reports the corruption", async () => {
@@ -89,22 +89,22 @@ describe("a leader whose snapshot is unusable", () => {
     await world.put(5);
     const leader = world.cluster.leader!;
     const { raft } = leader.running!;
-    await settled(world, raft.openSnapshot().then((one) => one.close()));
+    await settle(world, raft.openSnapshot().then((one) => one.close()));
     assert.equal(raft.readings().raft!.snapshots.unusable, 0);
     assert.deepEqual(raft.status().notes, []);
     const corrupt = snapshotOf(leader);
     leader.machine.disk.corrupt({ path: corrupt, offset: 1_000, mask: 4 });
-    const reader = await settled(world, raft.openSnapshot());
+    const reader = await settle(world, raft.openSnapshot());
     assert.notEqual(snapshotOf(leader), corrupt);
     assert.ok(snapshotOf(leader).includes(reader.snapshot.meta.snapshotId), "the new one");
-    await settled(world, reader.close());
+    await settle(world, reader.close());
     const { unusable, recentlyUnusable } = raft.readings().raft!.snapshots;
     assert.deepEqual([unusable, recentlyUnusable], [1, true]);
     assert.match(
       raft.status().notes.join(),
       /snapshot was of no use, .*check the disk: .*checksum/,
     );
-    await settled(world, raft.openSnapshot().then((one) => one.close()));
+    await settle(world, raft.openSnapshot().then((one) => one.close()));
     assert.equal(raft.readings().raft!.snapshots.unusable, 1, "the new one is good");
   });
 

@@ -108,7 +108,7 @@ class TakerWorld {
   async complete(durationMs = 0): Promise<void> {
     this.clock.atMs += durationMs;
     this.store.complete();
-    await this.clock.settle();
+    await this.clock.runUntilIdle();
   }
 
   /** Applies entries up to `index`, and completes the snapshot that this starts. */
@@ -264,7 +264,7 @@ describe("SnapshotTaker", () => {
   it("compacts the log up to the snapshot, except for the trailing entries", async () => {
     const world = new TakerWorld({ snapshotEvery: 10 });
     world.applied(20);
-    await world.clock.settle();
+    await world.clock.runUntilIdle();
     assert.equal(world.log.firstIndex, 1, "no compaction before the snapshot is durable");
     await world.complete();
     assert.equal(world.log.firstIndex, 18);
@@ -300,7 +300,7 @@ describe("SnapshotTaker", () => {
     assert.equal(world.log.firstIndex, 1);
     world.store.free = SPACE_CHECK_BYTES;
     world.taker.applied({ ...positionAt(21), appliedBytes: 2 * SPACE_CHECK_BYTES });
-    await world.clock.settle();
+    await world.clock.runUntilIdle();
     assert.deepEqual(world.compacted, [12, 20], "replicated entries first");
     assert.deepEqual(world.indexes, [20], "another snapshot does not fit");
   });
@@ -314,7 +314,7 @@ describe("SnapshotTaker", () => {
     world.store.latest = { meta: meta as unknown as SnapshotMeta, totalBytes: 100 };
     world.store.free = 0;
     world.taker.reclaimSpace();
-    await world.clock.settle();
+    await world.clock.runUntilIdle();
     assert.deepEqual(world.compacted, [20]);
   });
 
@@ -323,11 +323,11 @@ describe("SnapshotTaker", () => {
     await world.snapshotAt(20);
     world.store.free = 20 * SPACE_CHECK_BYTES;
     world.taker.applied({ ...positionAt(21), appliedBytes: 2 * SPACE_CHECK_BYTES });
-    await world.clock.settle();
+    await world.clock.runUntilIdle();
     assert.deepEqual(world.indexes, [20], "there is space for more entries");
     world.store.free = 4 * SPACE_CHECK_BYTES;
     world.taker.applied({ ...positionAt(22), appliedBytes: 3 * SPACE_CHECK_BYTES });
-    await world.clock.settle();
+    await world.clock.runUntilIdle();
     assert.deepEqual(world.indexes, [20, 22]);
   });
 
@@ -335,7 +335,7 @@ describe("SnapshotTaker", () => {
     const world = new TakerWorld({ snapshotEvery: 10 });
     world.applied(10);
     world.store.complete(new StorageError("the disk is full"));
-    await world.clock.settle();
+    await world.clock.runUntilIdle();
     assert.equal(world.log.firstIndex, 1);
     assert.equal(world.errors.length, 1);
     assert.deepEqual(world.driver.failures, [], "it keeps running");
@@ -366,7 +366,7 @@ describe("SnapshotTaker", () => {
     world.log.shortage = { reason: "full", isDisk: true, neededBytes: 1, freeBytes: 0 };
     world.applied(10);
     world.store.complete(new StorageError("the disk is full"));
-    await world.clock.settle();
+    await world.clock.runUntilIdle();
     await world.clock.pass(60_000);
     assert.deepEqual(world.indexes, [10, 10]);
   });
@@ -377,7 +377,7 @@ describe("SnapshotTaker", () => {
       throw new TypeError("broken by a test");
     };
     world.applied(10);
-    await world.clock.settle();
+    await world.clock.runUntilIdle();
     assert.equal(world.errors.length, 1);
     assert.deepEqual(world.driver.failures, []);
   });
@@ -423,7 +423,7 @@ describe("SnapshotTaker", () => {
     const meta = { ...world.store.begun[0]!, lastIncludedIndex: 40 };
     world.store.latest = { meta, totalBytes: 100 };
     world.store.complete(new StorageError("a newer snapshot is stored"));
-    await world.clock.settle();
+    await world.clock.runUntilIdle();
     assert.deepEqual(world.errors, []);
   });
 
@@ -472,7 +472,7 @@ describe("a database whose snapshot has failed for lack of space", () => {
     world.store.free = BYTES;
     apply(10);
     world.store.complete(new StorageError("Full"));
-    await world.clock.settle();
+    await world.clock.runUntilIdle();
     return { world, snapshots, apply };
   }
 
@@ -482,7 +482,7 @@ describe("a database whose snapshot has failed for lack of space", () => {
     snapshots.snapshotBytes = 4096;
     apply(12);
     store.complete(new StorageError("Full"));
-    await clock.settle();
+    await clock.runUntilIdle();
     apply(13);
     assert.deepEqual(store.begun.map((meta) => meta.lastIncludedIndex), [10, 12]);
   });
@@ -490,7 +490,7 @@ describe("a database whose snapshot has failed for lack of space", () => {
   it("gets another attempt even if no entry follows", async () => {
     const { world: { store, clock } } = await failed();
     await clock.pass(61_000);
-    await clock.settle();
+    await clock.runUntilIdle();
     assert.equal(store.begun.length, 2);
   });
 });

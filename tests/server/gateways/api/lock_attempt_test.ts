@@ -45,7 +45,7 @@ function createCall(exchange: { state: string }): RouteCall {
   } as unknown as RouteCall;
 }
 
-async function settle(): Promise<void> {
+async function runPendingWork(): Promise<void> {
   for (let turn = 0; turn < 50; turn += 1) await null;
 }
 
@@ -82,7 +82,7 @@ describe("LockAttempt", () => {
       const step = async (at: number): Promise<void> => {
         if (at === 3) await store.delete(queueKey("a", otherId));
         else paused[at]!.pop()?.();
-        await settle();
+        await runPendingWork();
         const [holder] = await lockPlaces(store, "a");
         for (const token of tokens) assert.equal(holder?.token, token);
       };

@@ -40,7 +40,7 @@ export class JsonClient extends StoreClient {
     });
     call.listener!.message(encodeMessage(request, fromJson(request, json)));
     // A large response takes several event loop turns.
-    while (call.end === null) await this.clock.settle();
+    while (call.end === null) await this.clock.runUntilIdle();
     const [status, ...message] = call.end.split(" ");
     if (status !== "0") return { code: Number(status), message: message.join(" ") };
     return toJson(response, decodeMessage(response, call.sent[0]!));

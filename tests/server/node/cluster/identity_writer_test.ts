@@ -40,7 +40,7 @@ describe("IdentityWriter", () => {
     const fixture = new Fixture();
     void fixture.writer.save({ clusterName: "first", joinIndex: 77 });
     void fixture.writer.save({ clusterName: "second" });
-    await fixture.clock.settle();
+    await fixture.clock.runUntilIdle();
     await fixture.clock.pass(3 * SPACE_RETRY_MS);
     assert.equal(fixture.directory.identity.clusterName, "writer");
     assert.ok(fixture.tries >= 3, `tried ${fixture.tries} times`);
@@ -57,7 +57,7 @@ describe("IdentityWriter", () => {
   it("stops with the node and leaves no timer running", async () => {
     const fixture = new Fixture();
     fixture.writer.save({}).catch(() => {});
-    await fixture.clock.settle();
+    await fixture.clock.runUntilIdle();
     assert.equal(fixture.clock.waiting, 1);
     await fixture.writer.close();
     assert.deepEqual([fixture.clock.waiting, fixture.tries], [0, 2]);
@@ -67,7 +67,7 @@ describe("IdentityWriter", () => {
     const fixture = new Fixture();
     fixture.error = new FileError("EIO", "identity", "It is broken");
     fixture.writer.save({}).catch(() => {});
-    await fixture.clock.settle();
+    await fixture.clock.runUntilIdle();
     await fixture.clock.pass(3 * SPACE_RETRY_MS);
     assert.deepEqual([fixture.tries, fixture.failures], [1, [fixture.error]]);
   });

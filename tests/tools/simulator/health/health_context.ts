@@ -72,7 +72,7 @@ export class HealthContext {
       "all nodes have joined",
     );
     this.writer = new SteadyWriter(fleet);
-    await this.settle();
+    await this.untilStable();
   }
 
   /** Starts a new host with an empty disk. By default its node joins the existing cluster. */
@@ -90,11 +90,11 @@ export class HealthContext {
     return machine;
   }
 
-  async settle(): Promise<void> {
-    await this.#require(() => this.isSettled, "the cluster settles");
+  async untilStable(): Promise<void> {
+    await this.#require(() => this.isStable, "the cluster is stable");
   }
 
-  get isSettled(): boolean {
+  get isStable(): boolean {
     const { committedConfiguration } = this.fleet.rules;
     if (committedConfiguration === null) return false;
     const { configuration, index } = committedConfiguration;

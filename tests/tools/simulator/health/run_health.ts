@@ -152,7 +152,7 @@ async function repair(ctx: HealthContext, { repairs }: Instant): Promise<boolean
   ctx.note("all faults end");
   for (const undo of repairs) undo!();
   for (const machine of ctx.fleet.machines) if (!machine.isUp) machine.start();
-  await ctx.settle();
+  await ctx.untilStable();
   await checkFullTolerance(ctx);
   return true;
 }

@@ -89,7 +89,7 @@ export async function checkFullTolerance(ctx: HealthContext): Promise<void> {
     const expected = length - majority(length);
     const observation = observeCompletely(ctx);
     const { status, failuresTolerated } = observation.verdict;
-    if (ctx.isSettled && status === "healthy" && failuresTolerated === expected) return;
+    if (ctx.isStable && status === "healthy" && failuresTolerated === expected) return;
     if (ctx.fleet.nowMs >= deadlineMs) {
       const message = `a settled cluster of ${length} voters tolerates ${expected}, but `;
       throw new PropertyViolation("Full tolerance", message + describeObservation(observation));

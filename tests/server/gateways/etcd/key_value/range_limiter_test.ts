@@ -44,7 +44,7 @@ class Readers {
         callback();
       });
     const reading = this.read();
-    await clock.settle();
+    await clock.runUntilIdle();
     await reading;
   }
 
@@ -78,7 +78,7 @@ describe("large range reads", () => {
     const readers = await Readers.filled();
     // Each client requests a different range.
     const all = Promise.all(Array.from({ length: CLIENTS }, (_, i) => readers.read("0".repeat(i))));
-    while (readers.answered < CLIENTS) await readers.store.clock.settle();
+    while (readers.answered < CLIENTS) await readers.store.clock.runUntilIdle();
     await all;
     // Each client holds a first page of about 1 MiB.
     const mostWanted = CLIENTS * 11 + (RANGES_PARALLEL_MAX + 1) * KEYS;
@@ -88,7 +88,7 @@ describe("large range reads", () => {
   it("are executed only once for identical requests", async () => {
     const readers = await Readers.filled();
     const all = Promise.all(Array.from({ length: CLIENTS }, () => readers.read()));
-    while (readers.answered < CLIENTS) await readers.store.clock.settle();
+    while (readers.answered < CLIENTS) await readers.store.clock.runUntilIdle();
     const responses = await all;
     assert.equal(new Set(responses.map(({ kvs }) => kvs)).size, 1);
     assert.ok(readers.mostHeld <= CLIENTS * 11 + KEYS, `${readers.mostHeld} values`);
@@ -105,7 +105,7 @@ describe("large range reads", () => {
     for (const request of requests) {
       let isOver = false;
       const reading = readers.read("", request).finally(() => isOver = true);
-      while (!isOver) await readers.store.clock.settle();
+      while (!isOver) await readers.store.clock.runUntilIdle();
       assert.equal((await reading).more, false);
     }
   });
@@ -145,7 +145,7 @@ describe("large range reads", () => {
       return query(asked);
     };
     const reading = readers.read("", { sortOrder: "DESCEND" });
-    while (readers.answered === 0) await store.clock.settle();
+    while (readers.answered === 0) await store.clock.runUntilIdle();
     const { kvs } = decodeMessage(RangeResponse, encodeMessage(RangeResponse, await reading));
     assert.deepEqual([kvs[0]!.key, kvs.at(-1)!.key], [bytes(`a${99 + KEYS}`), bytes("a100")]);
     assert.equal(backwards, 1);
@@ -162,7 +162,7 @@ describe("large range reads", () => {
         readCount += 1;
         return Promise.resolve(found);
       });
-      await clock.settle();
+      await clock.runUntilIdle();
       await reading;
     };
     for (const revision of [1, 2, 1, 1]) await read(revision);
@@ -176,7 +176,7 @@ describe("large range reads", () => {
     const node = readers.store.node as { heldBytes: number };
     node.heldBytes = 2 * RANGES_HELD_BYTES_MAX;
     const first = readers.read();
-    await clock.settle();
+    await clock.runUntilIdle();
     for (let look = 0; look < 10; look += 1) {
       node.heldBytes -= 2 ** 20;
       await clock.pass(200);
@@ -184,16 +184,16 @@ describe("large range reads", () => {
     assert.equal(readers.answered, 0);
     node.heldBytes = 0;
     await clock.pass(10);
-    await clock.settle();
+    await clock.runUntilIdle();
     await first;
 
     node.heldBytes = RANGES_HELD_BYTES_MAX + 1;
     const second = readers.read();
-    await clock.settle();
+    await clock.runUntilIdle();
     await clock.pass(3_000);
     await second;
     const third = readers.read();
-    await clock.settle();
+    await clock.runUntilIdle();
     await third;
     assert.equal(readers.answered, 3);
   });

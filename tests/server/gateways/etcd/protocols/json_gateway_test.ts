@@ -100,7 +100,7 @@ class Gateway {
 
   /** Returns the output since the last call: the status, if any, and the body. */
   async read(): Promise<string> {
-    await this.peer.clock.settle();
+    await this.peer.clock.runUntilIdle();
     return this.peer.read().replace(/^HTTP\/1.1 (\d+).*?\r\n\r\n/s, "$1 ");
   }
 }

@@ -128,7 +128,7 @@ describe("KV", () => {
     const ended = assert.rejects(response, EtcdError);
     reply.abort();
     held.shift()!();
-    await client.clock.settle();
+    await client.clock.runUntilIdle();
     assert.equal(held.length, 0);
     await ended;
   });

@@ -47,7 +47,7 @@ class LockWorld {
   }
 
   async events(): Promise<string[]> {
-    await this.client.clock.settle();
+    await this.client.clock.runUntilIdle();
     return this.#events.splice(0);
   }
 

@@ -39,7 +39,7 @@ class Reader extends TestResponses<RangeStreamResponse> {
     while (this.finished === undefined) {
       this.canAcceptMore = true;
       this.stream.drained();
-      await this.client.clock.settle();
+      await this.client.clock.runUntilIdle();
     }
     return this.sent.map(({ rangeResponse }) => {
       const { kvs, header, ...rest } = rangeResponse!;
@@ -51,7 +51,7 @@ class Reader extends TestResponses<RangeStreamResponse> {
 describe("RangeStream", () => {
   it("sends keys from one revision at the client's pace, and the header last", async () => {
     const reader = new Reader();
-    await reader.client.clock.settle();
+    await reader.client.clock.runUntilIdle();
     assert.equal(reader.sent.length, 1);
     reader.client.replica.apply(deletePrefix("k11"), put("k2"));
     const last = { keys: 500, at: reader.revision, more: false, count: KEYS.length };
@@ -73,7 +73,7 @@ describe("RangeStream", () => {
 
   it("fails if its revision is compacted during the stream", async () => {
     const reader = new Reader();
-    await reader.client.clock.settle();
+    await reader.client.clock.runUntilIdle();
     const { replica } = reader.client;
     replica.apply(put("x"), put("x"), { type: "compact", revision: reader.revision + 2 });
     assert.deepEqual(await reader.readAll(), [{ keys: 1_000 }]);
@@ -82,10 +82,10 @@ describe("RangeStream", () => {
 
   it("stops reading if the client cancels", async () => {
     const reader = new Reader();
-    await reader.client.clock.settle();
+    await reader.client.clock.runUntilIdle();
     reader.canAcceptMore = true;
     reader.stream.cancelled();
-    await reader.client.clock.settle();
+    await reader.client.clock.runUntilIdle();
     assert.equal(reader.sent.length, 1);
   });
 

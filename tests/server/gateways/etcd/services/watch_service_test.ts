@@ -96,7 +96,7 @@ class WatchStreamWorld {
 
   async sent(): Promise<string[]> {
     this.client.replica.notify();
-    await this.client.clock.settle();
+    await this.client.clock.runUntilIdle();
     return this.responses.sent.splice(0).map((response) => {
       const { header, watchId, events = [], created, canceled, compactRevision } = response;
       const words = [
@@ -318,7 +318,7 @@ describe("Watch", () => {
       });
       for (const { responses } of readers) responses.canAcceptMore = true;
       client.replica.notify();
-      await client.clock.settle();
+      await client.clock.runUntilIdle();
       for (const { stream } of readers) stream.cancelled();
       assert.ok(told.every((bytes) => bytes === told[0] && bytes > 1_000 * 1_024));
       return [...waiting].reduce((sum, { byteLength }) => sum + byteLength, 0);

@@ -34,7 +34,7 @@ class ManualHost extends FakeHost {
 
 const { clock } = await detectRuntime();
 /** Lets pending asynchronous work run. */
-const settle = () => new Promise<void>((resolve) => clock.setTimer(resolve, 1));
+const runPendingWork = () => new Promise<void>((resolve) => clock.setTimer(resolve, 1));
 
 /** Feeds three changes to a runner, then ends the run for the first change. */
 async function run(mode: ExecMode) {
@@ -48,10 +48,10 @@ async function run(mode: ExecMode) {
       await runner.handle(changeOf(line));
     }
   })();
-  await settle();
+  await runPendingWork();
   assert.deepEqual(host.keys, ["a"]);
   host.runs[0]!.end(mode === "restart" ? 143 : 1);
-  await settle();
+  await runPendingWork();
   return { host, runner, given, said: exits };
 }
 
@@ -70,7 +70,7 @@ describe("ChangeRunner", () => {
     const { host, runner, given, said: exits } = await run("queue");
     assert.deepEqual(host.keys, ["a", "b"]);
     host.runs[1]!.end(0);
-    await settle();
+    await runPendingWork();
     host.runs[2]!.end(7);
     await given;
     assert.deepEqual(host.keys, ["a", "b", "c"]);
@@ -105,7 +105,7 @@ describe("ChangeRunner", () => {
   it("gives up if the program cannot be run", async () => {
     const { host, runner } = await run("queue");
     host.runs[1]!.end(127);
-    await settle();
+    await runPendingWork();
     assert.equal(runner.isOver, true);
     assert.equal((await runner.end()).exit, 127);
   });
