@@ -80,7 +80,7 @@ export class Subscription<Result> implements LiveQuery<Result> {
     const reader: WatchReader = {
       isSubscription: true,
       request: () => encodeLiveMessage({ index: this.#latestResultIndex, body: query }),
-      told: (bytes) => this.#receive(bytes),
+      received: (bytes) => this.#receive(bytes),
       lost: () => this.#setConnected(false),
       failed: (error) => this.#fail(error),
     };

@@ -15,7 +15,7 @@ export interface WatchReader {
   /** Returns the encoded request that starts or resumes the watch on a node. */
   request(): Uint8Array;
   /** Called with each result that the serving node sends. */
-  told(result: Bytes): void;
+  received(result: Bytes): void;
   /** Called if the serving node is lost. The client then looks for another node. */
   lost(): void;
   /** Called if the watch has failed permanently. */

@@ -78,7 +78,7 @@ export class KeyValueWatch implements AsyncIterableIterator<KvChange> {
   readonly #changeIterator = this.#iterateChanges();
   readonly #reader: WatchReader = {
     request: () => this.#buildWatchRequest(),
-    told: (bytes) => this.#onResponse(bytes),
+    received: (bytes) => this.#onResponse(bytes),
     lost: () => void (this.#isDisconnected = true),
     failed: (error) => this.#onWatchFailed(error),
   };

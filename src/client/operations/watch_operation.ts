@@ -113,7 +113,7 @@ export class WatchOperation extends ReadOperation<void> implements OpenWatch {
     const result = this.#sharedProgress?.result ?? null;
     if (result === null || result === this.#lastProgress) return;
     this.#lastProgress = result;
-    this.#reader.told(result as Bytes);
+    this.#reader.received(result as Bytes);
   }
 
   /** Later progress notifications from the current node do not apply to this watch. */
@@ -170,7 +170,7 @@ export class WatchOperation extends ReadOperation<void> implements OpenWatch {
         this.#lastProgress = this.#sharedProgress?.result ?? null;
         if (this.endpoint !== null) this.host.leaderFinder.refreshMembers(atMs, this.endpoint);
         if (this.#reader.isSubscription && answer.correlationId === EVERY_WATCH) return;
-        return this.#reader.told(this.host.slab.retainResult(answer.result));
+        return this.#reader.received(this.host.slab.retainResult(answer.result));
       case "errorAnswer":
         if (answer.code === "overloaded") this.#onOverloaded(atMs);
         if (

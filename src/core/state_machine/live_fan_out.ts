@@ -77,7 +77,7 @@ export class LiveFanOut<Query extends SharedQuery> {
   /** The number of subscribers. */
   count = 0;
   /** The number of sent results, counted once for each subscriber. */
-  toldCount = 0;
+  sentCount = 0;
   /** The queries that have subscribers, by their text. */
   readonly queries: Map<string, Query> = new Map();
   readonly #owner: QueryOwner<Query>;
@@ -233,7 +233,7 @@ export class LiveFanOut<Query extends SharedQuery> {
       subscriber.sentChangeCount = changeCount;
       due.push(subscriber);
     }
-    this.toldCount += due.length;
+    this.sentCount += due.length;
     if (due.length > 0) reader.told(due, encodeLiveMessage({ index, body: result }));
   }
 

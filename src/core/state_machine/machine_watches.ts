@@ -4,6 +4,9 @@
  * Watches are not replicated. Their methods may be called at any time between two entries. The
  * node decides when to call them.
  *
+ * These interfaces belong to the released hook `HookedStateMachine.watches`, so their names must
+ * not change. In those names, "tell" and "told" mean "send" and "sent".
+ *
  * @module
  */
 import type { RaftError } from "../../base/errors.ts";

@@ -34,7 +34,7 @@ export class SqlWatches implements MachineWatches {
 
   /** The number of changes and results that were delivered. */
   get toldCount(): number {
-    return this.#keys.toldCount + this.liveSql.fanOut.toldCount;
+    return this.#keys.toldCount + this.liveSql.fanOut.sentCount;
   }
 
   get isBehind(): boolean {

@@ -83,7 +83,7 @@ export class LiveQueries implements MachineWatches {
   }
 
   get toldCount(): number {
-    return this.#fanOut.toldCount;
+    return this.#fanOut.sentCount;
   }
 
   get isBehind(): boolean {

@@ -231,7 +231,7 @@ class Simulation {
     const prng = this.#world.prng.fork("destruction");
     // A node with corrupt data can fail at any time, and the cluster cannot tolerate a second loss.
     // So destroy such a node, and take no other server offline.
-    const corrupt = cluster.nodes.filter(({ rot }) => rot !== null);
+    const corrupt = cluster.nodes.filter(({ corruption }) => corruption !== null);
     const mayMiss = corrupt.length === 0 && !cluster.mayBeOnlyCopy(cluster.servers[0]!);
     const missed = mayMiss && prng.chance(0.5) ? drawVictims(cluster, prng) : [];
     for (const node of missed) {

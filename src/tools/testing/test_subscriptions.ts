@@ -59,7 +59,7 @@ export class TestSubscriptions {
     this.#watchHandles.get(reader)?.end();
     const handle = this.#watches.open(reader.request(), {
       takesMore: true,
-      told: (_, result) => reader.told(result as Bytes),
+      told: (_, result) => reader.received(result as Bytes),
       ended: () => {},
       failed: (_, error) => {
         this.#watchHandles.delete(reader);

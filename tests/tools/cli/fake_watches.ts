@@ -53,7 +53,7 @@ export class FakeWatches {
   /** Delivers these changes to a watch and marks it as current up to `revision`. */
   static send(reader: WatchReader, revision: number, ...lines: readonly string[]): void {
     const changes = lines.map(changeOf);
-    reader.told(
+    reader.received(
       encodeKvResult({ type: "changes", revision, changes }) as Uint8Array<ArrayBuffer>,
     );
   }

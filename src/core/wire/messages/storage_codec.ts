@@ -75,7 +75,8 @@ export interface Identity {
   readonly nodeId: NodeId;
   readonly instanceId: InstanceId;
   /**
-   * True after the node has completed a handshake with every member. Until then it does not vote.
+   * True after the node has become a member, by bootstrapping or by joining. Until then it does not
+   * vote. The name is part of the schema, of JSON output and of the exported `DataDirectory`.
    */
   readonly born: boolean;
   /**

@@ -243,6 +243,11 @@ export interface SimulatedNode {
    *
    * @ignore
    */
+  corruption: Corruption | null;
+  /**
+   * @deprecated Use `corruption`.
+   * @ignore
+   */
   rot: Corruption | null;
   /**
    * True if corruption may have destroyed the node's votes or acknowledged entries, and the node
@@ -357,7 +362,7 @@ export class SimulatedCluster {
   get spareCount(): number {
     const { nodes, servers } = this;
     const spare = Math.floor(((this.#isWitnessVoter ? nodes : servers).length - 1) / 2);
-    const corrupt = this.nodes.filter(({ rot }) => rot !== null).length;
+    const corrupt = this.nodes.filter(({ corruption }) => corruption !== null).length;
     return spare - corrupt - this.members.missingCount;
   }
 
@@ -404,7 +409,7 @@ export class SimulatedCluster {
     if (node === undefined || node.up) return;
     node.removed = false;
     // Any corruption stays behind in the old directory.
-    node.rot = null;
+    node.corruption = null;
     node.rules.startEmpty();
     node.dataPath = `${DATA_PATH}-${this.#directoryCount += 1}`;
     this.#addToTimeline(`node ${id} rejoins`);
@@ -439,7 +444,7 @@ export class SimulatedCluster {
    * instance.
    */
   startRejoined(node: SimulatedNode): void {
-    node.rot = null;
+    node.corruption = null;
     node.rules.startEmpty();
     this.members.lose(node.id);
     this.#addToTimeline(`node ${node.id} rejoins`);
@@ -458,7 +463,8 @@ export class SimulatedCluster {
     const isLearner = node === this.witness && configuration.voters.length % 2 === 1;
     const members = isLearner ? allMembers(configuration) : configuration.voters;
     const known = members.find((voter) => voter.id === id);
-    return known !== undefined && node?.rot === null && known.instanceId === node.rules.instanceId;
+    return known !== undefined && node?.corruption === null &&
+      known.instanceId === node.rules.instanceId;
   }
 
   /**
@@ -588,7 +594,13 @@ export class SimulatedCluster {
       up: false,
       lastError: null,
       removed: false,
-      rot: null,
+      corruption: null,
+      get rot(): Corruption | null {
+        return node.corruption;
+      },
+      set rot(corruption: Corruption | null) {
+        node.corruption = corruption;
+      },
       lost: false,
       inRepair: false,
       isUpgraded: false,
@@ -629,7 +641,7 @@ export class SimulatedCluster {
     return new TappedObserver(node, {
       isProcessAlive: () => runtime.process.alive,
       onError: (error) => this.defects.push(error),
-      isDataIntact: () => node.rot?.mayHide !== true,
+      isDataIntact: () => node.corruption?.mayHide !== true,
       onSnapshotInstalled: (lastIncludedIndex) => {
         const what = node === this.witness ? "base" : "snapshot";
         this.#addToTimeline(`node ${node.id} installs a ${what} of index ${lastIncludedIndex}`);
@@ -683,7 +695,7 @@ export class SimulatedCluster {
     if (isDefect(error)) this.defects.push(error);
     const isTooOld = !node.isUpgraded && hasReasonCode(error, "format_unsupported");
     if (isTooOld) node.isUpgraded = true;
-    else if (error instanceof BadDataError && node.rot === null) {
+    else if (error instanceof BadDataError && node.corruption === null) {
       const message = `node ${node.id} rejects its data, although no corruption was injected: ` +
         `${error.message}`;
       this.defects.push(new PropertyViolation("Recovery", message));
@@ -710,7 +722,7 @@ const DATA_PATH = "data";
 
 /** Returns true if the node is down because it detected the injected corruption of its data. */
 export function isDownFromCorruption(node: SimulatedNode): boolean {
-  return !node.up && node.rot !== null && node.lastError instanceof BadDataError;
+  return !node.up && node.corruption !== null && node.lastError instanceof BadDataError;
 }
 
 function staysDown(node: SimulatedNode): boolean {

@@ -62,7 +62,7 @@ export function diskFull(fault: FaultContext): void {
   const leftBytes = prng.pick([-200_000, -200_000, 0, 4_096, 65_536, 200_000]);
   const lastsMs = prng.pick([fault.lastsMs, 5_000, 20_000]);
   // A full witness could leave a server with corrupt data as the only voter.
-  const isAnyDamaged = cluster.servers.some(({ rot }) => rot !== null);
+  const isAnyDamaged = cluster.servers.some(({ corruption }) => corruption !== null);
   if (isAnyDamaged && nodes.some((node) => node === cluster.witness)) return;
   const ids = nodes.map(({ id }) => id).join(", ");
   fault.addToTimeline(`disks of nodes ${ids} are full for ${lastsMs} ms, ${leftBytes} bytes left`);
@@ -95,22 +95,23 @@ export function flipBit(fault: FaultContext): void {
   const { cluster, prng } = fault;
   const node = prng.pick(cluster.nodes);
   const corruption = drawBitFlip(fault, node);
-  if (corruption === null || !toleratesNodeLoss(fault) || node.rot !== null || node.lost) return;
+  if (corruption === null || !toleratesNodeLoss(fault)) return;
+  if (node.corruption !== null || node.lost) return;
   if (cluster.mayBeOnlyCopy(node)) return;
   if (prng.chance(0.8)) crashFor(fault, node, { kind: "kill", downMs: prng.range(10, 100) });
   fault.addToTimeline(
     `bit flip on the disk of node ${node.id}: ${corruption.path} at ${corruption.offset}`,
   );
   node.machine.disk.corrupt(corruption);
-  node.rot = corruption;
+  node.corruption = corruption;
   const isUndone = prng.chance(0.5);
   fault.onEnd(() => {
     // Undo the flip only if the node refused to start. A running node may have overwritten the byte
     // since.
-    if (!isUndone || !isDownFromCorruption(node) || node.rot !== corruption) return;
+    if (!isUndone || !isDownFromCorruption(node) || node.corruption !== corruption) return;
     fault.addToTimeline(`the bit flip on node ${node.id} is undone`);
     node.machine.disk.corrupt(corruption);
-    node.rot = null;
+    node.corruption = null;
     cluster.start(node);
   });
 }
@@ -167,8 +168,8 @@ export function damagedRejoin(fault: FaultContext): void {
   cluster.crash(node, kind);
   const damage = drawDamage(fault, node);
   for (const corruption of damage) node.machine.disk.corrupt(corruption);
-  node.rot = damage[0] ?? null;
-  node.lost = node.rot !== null;
+  node.corruption = damage[0] ?? null;
+  node.lost = node.corruption !== null;
   cluster.startAfter(node, downMs);
   if (node.lost) new RepairOperator(fault, node, cutsMs).poll();
 }
@@ -176,7 +177,7 @@ export function damagedRejoin(fault: FaultContext): void {
 /** Returns true if a quorum remains without this voter, and no other node has lost data. */
 function canLoseVoterData({ cluster }: FaultContext, node: SimulatedNode): boolean {
   const member = node.running?.status().members.find(({ id }) => id === node.id);
-  return cluster.hasFormed && cluster.spareCount > 0 && node.up && node.rot === null &&
+  return cluster.hasFormed && cluster.spareCount > 0 && node.up && node.corruption === null &&
     member?.voter === true && !cluster.nodes.some(({ lost }) => lost) &&
     !cluster.mayBeOnlyCopy(node);
 }
@@ -226,7 +227,7 @@ class RepairOperator {
     const node = this.#node;
     if (node.up && node.running !== null) {
       this.#fault.addToTimeline(`node ${node.id} is running: the corruption had no effect`);
-      node.rot = null;
+      node.corruption = null;
       node.lost = false;
     } else if (this.#isRejoinDue && isDownFromCorruption(node)) void this.#rejoin();
     else this.#pollLater();

@@ -49,8 +49,8 @@ async function makeRecovered(runtime: Runtime, isStartedByOlder = false): Promis
   await syncLog(log);
   await log.close();
   await saveHardState(directory, { currentTerm: 1, votedFor: 1 });
-  const born = { clusterId: CLUSTER, born: true, members, renumberTo: RENUMBER_TO };
-  await directory.saveIdentity({ ...directory.identity, ...born });
+  const asMember = { clusterId: CLUSTER, born: true, members, renumberTo: RENUMBER_TO };
+  await directory.saveIdentity({ ...directory.identity, ...asMember });
   await directory.close();
 }
 

@@ -301,7 +301,7 @@ describe("a power loss during bootstrap", () => {
 
   it("never leaves one node initialized while the crashed peer has no durable record of that node's identity", async () => {
     const pair = { formation: peersOf(1, 2) };
-    let bornCount = 0;
+    let initializedCount = 0;
     for (let number = 1;; number += 1) {
       const world = new FormationWorld(`forget ${number}`);
       const two = world.start(2, pair);
@@ -311,13 +311,13 @@ describe("a power loss during bootstrap", () => {
       if (!trap.sprung) break;
       await world.pass(200);
       if (!two.isInitialized) continue;
-      bornCount += 1;
+      initializedCount += 1;
       world.kill(two.id, "power_loss");
       world.start(1, pair);
       world.start(2, { ...pair, dataPath: "/empty" });
       await world.until(() => two.ended !== null);
       assert.match(two.ended!.error!.message, /has no record of its votes/, `call ${number}`);
     }
-    assert.ok(bornCount > 0, "node 2 never initialized before node 1");
+    assert.ok(initializedCount > 0, "node 2 never initialized before node 1");
   });
 });

@@ -31,9 +31,9 @@ class RejoinWorld extends ClusterWorld {
   damage(node: SimulatedNode): void {
     const { disk } = node.machine;
     const path = `${node.dataPath}/log/${disk.list(`${node.dataPath}/log`)[0]!}`;
-    const rot = { path, offset: 0, mask: 1, mayHide: false };
-    disk.corrupt(rot);
-    node.rot = rot;
+    const corruption = { path, offset: 0, mask: 1, mayHide: false };
+    disk.corrupt(corruption);
+    node.corruption = corruption;
   }
 
   rejoin(node: SimulatedNode, isNeeded = true): Promise<RejoinOutcome | Error> {
@@ -45,7 +45,7 @@ class RejoinWorld extends ClusterWorld {
   /** Starts a node on the directory that `rejoin` has reset. */
   startFresh(node: SimulatedNode): void {
     node.machine.crash("power_loss");
-    node.rot = null;
+    node.corruption = null;
     node.rules.startEmpty();
     this.cluster.start(node);
   }

@@ -27,7 +27,7 @@ function leader() {
     afterApplied.forEach((notify) => notify());
   };
   apply(plainPut(Uint8Array.of(1), new Uint8Array(2_000)));
-  return { room, said: logged, afterApplied, store, apply };
+  return { room, logged, afterApplied, store, apply };
 }
 
 describe("QuotaWatch", () => {
@@ -41,7 +41,7 @@ describe("QuotaWatch", () => {
   });
 
   it("checks store usage after each apply only while a quota is set, and stops when the quota is removed", () => {
-    const { said: logged, afterApplied, apply } = leader();
+    const { logged, afterApplied, apply } = leader();
     assert.equal(afterApplied.size, 0);
     apply({ type: "setQuota", quotaBytes: 1_000 });
     apply({ type: "setQuota", quotaBytes: 0 });
@@ -56,6 +56,6 @@ describe("QuotaWatch", () => {
       yield* { [Symbol.iterator]: () => from.store.takeSnapshot() };
     })());
     to.afterApplied.forEach((notify) => notify());
-    assert.deepEqual(to.said, [FULL]);
+    assert.deepEqual(to.logged, [FULL]);
   });
 });

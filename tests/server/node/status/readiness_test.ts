@@ -13,12 +13,12 @@ function createWaiters() {
       () => void outcomes.push(readiness),
       (error) => void outcomes.push(`${readiness}: ${error.message}`),
     );
-  return { reached, waiters, told: outcomes, wait };
+  return { reached, waiters, outcomes, wait };
 }
 
 describe("ReadinessWaiters", () => {
   it("resolve when the node reaches the stage, or at once if it already has", async () => {
-    const { reached, waiters, told: outcomes, wait } = createWaiters();
+    const { reached, waiters, outcomes, wait } = createWaiters();
     reached.add("listening");
     const waiting = [wait("leader"), wait("joined"), wait("listening")];
     await waiting[2];
@@ -34,7 +34,7 @@ describe("ReadinessWaiters", () => {
   });
 
   it("reject pending and later waits after the node stops", async () => {
-    const { reached, waiters, told: outcomes, wait } = createWaiters();
+    const { reached, waiters, outcomes, wait } = createWaiters();
     const waiting = wait("leader");
     waiters.fail(new ShutdownError("The node was stopped"));
     await waiting;

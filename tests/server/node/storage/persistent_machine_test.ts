@@ -236,7 +236,7 @@ describe("A node with a persistent state machine", () => {
   it("keeps damaged files if the snapshot is damaged too", async () => {
     const world = await savedWorld();
     const node = world.node(1);
-    node.rot = { path: corruptSnapshot(world), offset: 0, mask: 0, mayHide: false };
+    node.corruption = { path: corruptSnapshot(world), offset: 0, mask: 0, mayHide: false };
     world.ledger().context.reportDamage(new Error("a bad disk"));
     await world.until(() => node.lastError instanceof BadDataError, "a stop");
     world.cluster.start(node);

@@ -24,9 +24,9 @@ it("the simulated cluster adds a removed node back as a voter even if a bit is f
   await waitUntil(() => node.removed && !node.up, "node 3 is removed");
   const { disk } = node.machine;
   const path = `${node.dataPath}/log/${disk.list(`${node.dataPath}/log`)[0]!}`;
-  const rot = { path, offset: 0, mask: 1, mayHide: false };
-  disk.corrupt(rot);
-  node.rot = rot;
+  const corruption = { path, offset: 0, mask: 1, mayHide: false };
+  disk.corrupt(corruption);
+  node.corruption = corruption;
   assert.equal(cluster.spareCount, -1);
   cluster.members.takeBack([node.id]);
   await waitUntil(() => cluster.members.missingCount === 0, "node 3 votes again");

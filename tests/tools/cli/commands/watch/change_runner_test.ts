@@ -52,7 +52,7 @@ async function run(mode: ExecMode) {
   assert.deepEqual(host.keys, ["a"]);
   host.runs[0]!.end(mode === "restart" ? 143 : 1);
   await runPendingWork();
-  return { host, runner, given, said: exits };
+  return { host, runner, given, exits };
 }
 
 describe("ChangeRunner", () => {
@@ -67,7 +67,7 @@ describe("ChangeRunner", () => {
   });
 
   it("runs the program once per change, in order, in queue mode", async () => {
-    const { host, runner, given, said: exits } = await run("queue");
+    const { host, runner, given, exits } = await run("queue");
     assert.deepEqual(host.keys, ["a", "b"]);
     host.runs[1]!.end(0);
     await runPendingWork();
@@ -88,7 +88,7 @@ describe("ChangeRunner", () => {
   });
 
   it("in restart mode, stops the program when a change arrives and does not report that exit", async () => {
-    const { host, said: exits } = await run("restart");
+    const { host, exits } = await run("restart");
     assert.deepEqual([host.keys, host.signals, exits], [["a", "c"], ["SIGTERM"], []]);
   });
 
