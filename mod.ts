@@ -228,7 +228,7 @@ export type {
   WitnessDiskFault,
   WitnessStatus,
 } from "./src/core/wire/messages/node_status.ts";
-export type { NoteCode } from "./src/core/wire/messages/note_codes.ts";
+export type { NoteCode } from "./src/base/note_codes.ts";
 export type {
   NodeActivity,
   ShownMessage,

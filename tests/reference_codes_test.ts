@@ -5,7 +5,7 @@ import { describe, it } from "node:test";
 import { namedExitCodes } from "../src/tools/cli/errors/exit_codes.ts";
 import { alarms } from "../src/core/observability/metric_catalogue.ts";
 import { DERIVED_CODES } from "../src/core/wire/messages/health_verdict.ts";
-import { NOTE_CODES } from "../src/core/wire/messages/note_codes.ts";
+import { NOTE_CODES } from "../src/base/note_codes.ts";
 
 function read(path: string): string {
   return readFileSync(path, "utf8");

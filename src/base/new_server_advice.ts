@@ -4,17 +4,16 @@
  *
  * @module
  */
+import { isAddNodeStep, isWitnessStep } from "./legacy_text.ts";
 
 export const COPY_SETTINGS_FIX =
   "copy the cluster's API and backup settings, such as --api and --backup, to each new server";
 
-const ADDS_NODE = /raft (?:help )?member (?:add|replace)|(?:raft start\b.*|new --id and) --join/;
-
 /** Appends the reminder if one of the steps adds or replaces a server. */
 export function withSettingsReminder(steps: readonly string[]): readonly string[] {
-  const addsNode = steps.some((step) => ADDS_NODE.test(step));
+  const addsNode = steps.some(isAddNodeStep);
   // A witness serves no API and writes no backups.
-  const isWitness = steps.some((step) => / --witness(?!\S)/.test(step));
+  const isWitness = steps.some(isWitnessStep);
   if (!addsNode || isWitness || steps.includes(COPY_SETTINGS_FIX)) return steps;
   return [...steps, COPY_SETTINGS_FIX];
 }

@@ -61,7 +61,7 @@ import {
   PROTOCOL_VERSION_MAX,
   PROTOCOL_VERSION_MIN,
 } from "../../core/wire/messages/hello.ts";
-import { withoutUninitializedPrefix } from "../../core/wire/messages/legacy_text.ts";
+import { withoutUninitializedPrefix } from "../../base/legacy_text.ts";
 import { isQueryNotice } from "../../core/wire/messages/query_notice.ts";
 import { splitChunk } from "../pending/byte_slab.ts";
 import { EarliestTimer } from "../pending/earliest_timer.ts";

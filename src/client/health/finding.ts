@@ -9,7 +9,7 @@ import type {
   HealthAction,
   HealthFinding,
 } from "../../core/wire/messages/health_verdict.ts";
-import { INFO_NOTE_CODES } from "../../core/wire/messages/note_codes.ts";
+import { INFO_NOTE_CODES } from "../../base/note_codes.ts";
 
 const CRITICAL: readonly FindingCode[] = [
   "no_response",

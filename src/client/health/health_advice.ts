@@ -8,7 +8,7 @@ import { formatNodeIds } from "../../base/counted.ts";
 import type { Address, NodeId } from "../../base/types.ts";
 import { COPY_SETTINGS_FIX } from "../../base/new_server_advice.ts";
 import type { HealthAction } from "../../core/wire/messages/health_verdict.ts";
-import type { NoteCode } from "../../core/wire/messages/note_codes.ts";
+import type { NoteCode } from "../../base/note_codes.ts";
 import { action, asAlternatives } from "./finding.ts";
 
 export const SAME_MACHINE_FIX = "start all nodes with the same --state-machine";

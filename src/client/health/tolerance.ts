@@ -9,7 +9,7 @@
  */
 import type { NodeId } from "../../base/types.ts";
 import { memberLag } from "../../core/wire/messages/node_status.ts";
-import type { NoteCode } from "../../core/wire/messages/note_codes.ts";
+import type { NoteCode } from "../../base/note_codes.ts";
 import { notesOf } from "../../core/wire/messages/status_notes.ts";
 import { divergenceAlarms, stuckEntries } from "../administration/cluster_alarms.ts";
 import {

@@ -52,7 +52,7 @@ import type {
   LaterReleaseCommand,
 } from "../../core/wire/messages/kv_tables.ts";
 import { hasWrites } from "../../core/wire/messages/kv_transaction_codec.ts";
-import { isNewerCommand } from "../../core/wire/messages/legacy_text.ts";
+import { isNewerCommand } from "../../base/legacy_text.ts";
 import { OPTIONS, warnOnce } from "../known_options.ts";
 import {
   clusterClientOf,

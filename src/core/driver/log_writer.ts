@@ -38,7 +38,7 @@ import {
   type NodeId,
   type Term,
 } from "../../base/types.ts";
-import type { Note } from "../wire/messages/note_codes.ts";
+import type { Note } from "../../base/note_codes.ts";
 import { encodeConfiguration } from "../wire/messages/storage_codec.ts";
 import type { DriverOptions } from "./driver_options.ts";
 import type { Inbox } from "./inbox.ts";

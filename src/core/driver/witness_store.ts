@@ -20,7 +20,7 @@ import type { RecordBatch } from "../storage/log/log.ts";
 import { recordHeader } from "../storage/log/record.ts";
 import type { LogTimeMs } from "../../base/types.ts";
 import type { WitnessDiskFault, WitnessStatus } from "../wire/messages/node_status.ts";
-import type { Note } from "../wire/messages/note_codes.ts";
+import type { Note } from "../../base/note_codes.ts";
 import type { DriverOptions } from "./driver_options.ts";
 import type { LogTime } from "./log_time.ts";
 

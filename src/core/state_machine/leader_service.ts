@@ -11,7 +11,7 @@ import type { Clock, Random } from "../../base/runtime/runtime.ts";
 import type { LogTimeMs, MachineVersion } from "../../base/types.ts";
 import type { QueryFreshness } from "../wire/messages/client_messages.ts";
 import type { LiveRun } from "../wire/messages/hello.ts";
-import type { Note } from "../wire/messages/note_codes.ts";
+import type { Note } from "../../base/note_codes.ts";
 
 /** The node, for one term in which it is the leader. */
 export interface LeaderHost {

@@ -6,7 +6,7 @@
  * @module
  */
 import type { Format, LogTimeMs, MachineVersion } from "../../base/types.ts";
-import type { Note } from "../wire/messages/note_codes.ts";
+import type { Note } from "../../base/note_codes.ts";
 
 /** The error code of an attempt that has no usable definition. It never ends the retries. */
 export const EFFECT_BLOCKED = "effect_blocked";

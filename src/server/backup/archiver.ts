@@ -14,7 +14,7 @@ import type { Clock } from "../../base/runtime/runtime.ts";
 import { APPLICATION_FORMAT, type Index } from "../../base/types.ts";
 import type { RecordBatch } from "../../core/storage/log/log.ts";
 import { recordDateMs, recordEnd } from "../../core/storage/log/record.ts";
-import type { Note } from "../../core/wire/messages/note_codes.ts";
+import type { Note } from "../../base/note_codes.ts";
 import type { BackedUpNode } from "../node/options/node_wiring.ts";
 import { type Chunk, type Point, readChunk, writeChunk } from "./archive_chunk.ts";
 import { listRecent } from "./archive_listing.ts";

@@ -23,7 +23,7 @@ import type { Logger } from "../../core/observability/logger.ts";
 import type { BackupReadings } from "../../core/observability/node_readings.ts";
 import { pause } from "../../base/runtime/pause.ts";
 import type { Runtime } from "../../base/runtime/runtime.ts";
-import type { Note } from "../../core/wire/messages/note_codes.ts";
+import type { Note } from "../../base/note_codes.ts";
 import { shortRetentionAdvice } from "./backup_advice.ts";
 import type { Backup } from "./backup_names.ts";
 import type { Destination, DestinationIo } from "./destination.ts";

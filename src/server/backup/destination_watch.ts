@@ -12,7 +12,7 @@ import { BACKUP_POLL_MS } from "../../base/limits.ts";
 import type { BackedUpNode, ClusterAtDestination } from "../node/options/node_wiring.ts";
 import { pause } from "../../base/runtime/pause.ts";
 import type { ClusterId, Index } from "../../base/types.ts";
-import type { Note } from "../../core/wire/messages/note_codes.ts";
+import type { Note } from "../../base/note_codes.ts";
 import {
   emptyStartAdvice,
   foreignBackupAdvice,

@@ -4,7 +4,7 @@
  * @module
  */
 import { cliText } from "../../base/advice.ts";
-import type { Note } from "../../core/wire/messages/note_codes.ts";
+import type { Note } from "../../base/note_codes.ts";
 import { type Chunk, readChunkKeyId, readChunkOrFail } from "./archive_chunk.ts";
 import { listRecent } from "./archive_listing.ts";
 import { errorWithFix } from "./backup_keeper.ts";

@@ -9,7 +9,7 @@ import { SNAPSHOT_SEND_BYTES_MAX } from "../../base/limits.ts";
 import type { BackedUpNode, NodeBackups } from "../node/options/node_wiring.ts";
 import { pause } from "../../base/runtime/pause.ts";
 import type { Runtime } from "../../base/runtime/runtime.ts";
-import type { Note } from "../../core/wire/messages/note_codes.ts";
+import type { Note } from "../../base/note_codes.ts";
 import { openArchives, periodsOf } from "./archive.ts";
 import { Archiver } from "./archiver.ts";
 import { BackupKeeper } from "./backup_keeper.ts";

@@ -7,7 +7,7 @@
  */
 import type { Runtime } from "../../base/runtime/runtime.ts";
 import type { ClusterId } from "../../base/types.ts";
-import type { Note } from "../../core/wire/messages/note_codes.ts";
+import type { Note } from "../../base/note_codes.ts";
 import type { BackedUpNode } from "../node/options/node_wiring.ts";
 import { archiveFolder, type Chunk } from "./archive_chunk.ts";
 import { eachChunk } from "./archive_listing.ts";

@@ -10,8 +10,8 @@
  * @module
  */
 import type { WireStatus } from "../../core/wire/messages/node_status.ts";
-import type { NoteCode } from "../../core/wire/messages/note_codes.ts";
-import { replaceStuckReason } from "../../core/wire/messages/legacy_text.ts";
+import type { NoteCode } from "../../base/note_codes.ts";
+import { replaceStuckReason } from "../../base/legacy_text.ts";
 
 type Status = Pick<WireStatus, "notes" | "warnings" | "noteCodes" | "alarms" | "stuck">;
 

@@ -8,7 +8,7 @@ import { isDrillId } from "../../base/drill_id.ts";
 import { lostPeriodText, type RecoveryRecord } from "../../base/recovery_record.ts";
 import { allMembers } from "../../core/consensus/quorum.ts";
 import type { RaftStatus, Requests } from "../../core/driver/requests/requests.ts";
-import type { Note } from "../../core/wire/messages/note_codes.ts";
+import type { Note } from "../../base/note_codes.ts";
 import type { ForkWatch } from "./cluster/fork_watch.ts";
 import type { NodeBackups } from "./options/node_wiring.ts";
 import type { RecoveryHistory } from "./status/recovery_history.ts";

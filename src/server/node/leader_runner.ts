@@ -20,7 +20,7 @@ import type {
 } from "../../core/state_machine/leader_service.ts";
 import type { Store } from "../../core/state_machine/store.ts";
 import type { Caller, CallOptions } from "../../core/wire/messages/hello.ts";
-import type { Note } from "../../core/wire/messages/note_codes.ts";
+import type { Note } from "../../base/note_codes.ts";
 import { decodeOperatorCall } from "../../core/wire/messages/operator_call.ts";
 import { decodeStaleCall } from "../../core/wire/messages/stale_call.ts";
 import { createFollowerHost } from "./follower_host.ts";

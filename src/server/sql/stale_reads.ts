@@ -16,7 +16,7 @@ import {
 } from "../../stores/sql/protocol/sql_call.ts";
 import { parseStatement } from "../../stores/sql/sqlite/statement.ts";
 import type { CallSender } from "./send_call.ts";
-import { isUnparsedPipeline } from "../../core/wire/messages/legacy_text.ts";
+import { isUnparsedPipeline } from "../../base/legacy_text.ts";
 
 const ONLY_QUERIES: SqlFailure = {
   code: "DENIED",

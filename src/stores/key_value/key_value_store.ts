@@ -33,7 +33,7 @@ import {
   formatOfKvQuery,
   isNewerKvCommand,
 } from "../../core/wire/messages/kv_request_decoder.ts";
-import { NEWER_COMMAND, UNKNOWN_QUERY } from "../../core/wire/messages/legacy_text.ts";
+import { NEWER_COMMAND, UNKNOWN_QUERY } from "../../base/legacy_text.ts";
 import { fromByteString } from "../../core/state_machine/byte_string.ts";
 import {
   type DigestKind,

@@ -11,7 +11,7 @@ import {
   START_SERVICE,
 } from "../../core/state_machine/leader_service.ts";
 import type { NodeStatus } from "../../core/wire/messages/node_status.ts";
-import type { Note } from "../../core/wire/messages/note_codes.ts";
+import type { Note } from "../../base/note_codes.ts";
 import { FollowerReads } from "./follower/follower_reads.ts";
 import { SqlService } from "./leader/sql_service.ts";
 import { freePageCount } from "./pages/database_header.ts";

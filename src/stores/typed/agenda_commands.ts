@@ -34,7 +34,7 @@ import {
   type MachineAgenda,
   type PendingEffect,
 } from "../../core/state_machine/machine_agenda.ts";
-import type { Note } from "../../core/wire/messages/note_codes.ts";
+import type { Note } from "../../base/note_codes.ts";
 import {
   type Agenda,
   type AgendaChanges,

@@ -3,7 +3,7 @@ import { readFileSync } from "node:fs";
 import { it } from "node:test";
 import { finding } from "../../../src/client/health/finding.ts";
 import { DERIVED_CODES } from "../../../src/core/wire/messages/health_verdict.ts";
-import { NOTE_CODES } from "../../../src/core/wire/messages/note_codes.ts";
+import { NOTE_CODES } from "../../../src/base/note_codes.ts";
 
 it("docs/reference/health.md lists every reason code with its severity", () => {
   const rows = readFileSync("docs/reference/health.md", "utf8")

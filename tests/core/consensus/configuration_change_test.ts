@@ -25,7 +25,7 @@ import {
 import { memberChange } from "../../../src/tools/simulator/cores/cluster.ts";
 import { configurationOf, membersOf } from "../../../src/tools/simulator/cores/log.ts";
 import { configurationWithWitness } from "../../kit/core_fixtures.ts";
-import { legacyErrorCode } from "../../../src/core/wire/messages/legacy_text.ts";
+import { legacyErrorCode } from "../../../src/base/legacy_text.ts";
 import {
   decodeConfiguration,
   encodeConfiguration,

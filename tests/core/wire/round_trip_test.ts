@@ -20,7 +20,7 @@ import {
   decodeKvCommand,
   decodeKvQuery,
 } from "../../../src/core/wire/messages/kv_request_decoder.ts";
-import { NOTE_CODES, type NoteCode } from "../../../src/core/wire/messages/note_codes.ts";
+import { NOTE_CODES, type NoteCode } from "../../../src/base/note_codes.ts";
 import {
   decodePeerFrame,
   encodePeerMessage,

@@ -12,7 +12,7 @@ import type { ClusterFormation } from "../../../src/server/node/options/node_opt
 import { silentLogger } from "../../../src/core/observability/logger.ts";
 import type { SimulatedRuntime } from "../../../src/tools/simulator/world/simulated_runtime.ts";
 import type { Hello } from "../../../src/core/wire/messages/hello.ts";
-import { legacyHandshakeCode } from "../../../src/core/wire/messages/legacy_text.ts";
+import { legacyHandshakeCode } from "../../../src/base/legacy_text.ts";
 import { encodePeerMessage } from "../../../src/core/wire/messages/peer_codec.ts";
 import {
   dial,

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { RefusedError, StateMachineError } from "../../../src/base/errors.ts";
 import type { NodeId } from "../../../src/base/types.ts";
-import { legacyErrorArgs } from "../../../src/core/wire/messages/legacy_text.ts";
+import { legacyErrorArgs } from "../../../src/base/legacy_text.ts";
 import { change } from "./cluster/membership_world.ts";
 import { IDS, release, ReleaseWorld, unversioned } from "./release_world.ts";
 import { rejectionOf } from "../../kit/rejection_of.ts";

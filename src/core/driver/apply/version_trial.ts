@@ -11,7 +11,7 @@ import { type MachineVersion, machineVersionOf } from "../../../base/types.ts";
 import { ActiveVersion } from "../../state_machine/active_version.ts";
 import { beginSnapshot } from "../../state_machine/machine_snapshot.ts";
 import { toStore } from "../../state_machine/store_adapter.ts";
-import type { Note } from "../../wire/messages/note_codes.ts";
+import type { Note } from "../../../base/note_codes.ts";
 import type { DriverOptions } from "../driver_options.ts";
 import type { DriverView, Inbox } from "../inbox.ts";
 import type { CommandStamper } from "../requests/stamper.ts";

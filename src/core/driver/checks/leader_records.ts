@@ -36,7 +36,7 @@ import type { Consensus } from "../../consensus/consensus.ts";
 import { votingServers } from "../../consensus/witness_quorum.ts";
 import type { RangeEntry } from "../../state_machine/machine_edits.ts";
 import { stateReplacedMessage } from "../../state_machine/state_machine_advice.ts";
-import type { Note } from "../../wire/messages/note_codes.ts";
+import type { Note } from "../../../base/note_codes.ts";
 import type { LeaderRecordMessage, LedRange } from "../../wire/messages/peer_codec.ts";
 import type { DriverOptions } from "../driver_options.ts";
 import type { DriverView } from "../inbox.ts";

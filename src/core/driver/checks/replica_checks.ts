@@ -14,7 +14,7 @@
 import type { StateMachineError } from "../../../base/errors.ts";
 import type { Index, NodeId } from "../../../base/types.ts";
 import type { StuckNode, WireAlarm } from "../../wire/messages/node_status.ts";
-import type { Note } from "../../wire/messages/note_codes.ts";
+import type { Note } from "../../../base/note_codes.ts";
 import type {
   LeaderRecordMessage,
   StateHashMessage,

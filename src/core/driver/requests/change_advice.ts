@@ -1,6 +1,6 @@
 /**
  * Error messages and advice for rejected membership changes. Older nodes and clients match the
- * exact text of some of these messages (wire/messages/legacy_text.ts).
+ * exact text of some of these messages (base/legacy_text.ts).
  *
  * @module
  */

@@ -27,7 +27,7 @@ import type {
   StoredSnapshot,
 } from "../../storage/snapshots/snapshot_store.ts";
 import { isResourceShortage, LostDirectoryError } from "../../storage/storage_errors.ts";
-import type { Note } from "../../wire/messages/note_codes.ts";
+import type { Note } from "../../../base/note_codes.ts";
 import type { DriverOptions } from "../driver_options.ts";
 import type { Inbox } from "../inbox.ts";
 import type { SnapshotTaker } from "./snapshot_taker.ts";

@@ -5,7 +5,7 @@
  */
 import { readBytes } from "../../../base/runtime/read_bytes.ts";
 import type { Clock } from "../../../base/runtime/runtime.ts";
-import type { Note } from "../../wire/messages/note_codes.ts";
+import type { Note } from "../../../base/note_codes.ts";
 import type { DataDirectory } from "./data_directory.ts";
 import { replaceFile } from "./replace_file.ts";
 

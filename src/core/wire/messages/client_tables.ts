@@ -40,7 +40,7 @@ import {
   uint32,
   unionCodec,
 } from "../format/struct_codec.ts";
-import { legacyErrorArgs, legacyErrorCode, legacyWaitCode } from "./legacy_text.ts";
+import { legacyErrorArgs, legacyErrorCode, legacyWaitCode } from "../../../base/legacy_text.ts";
 import type {
   BackupStatus,
   FormatWait,
@@ -48,7 +48,7 @@ import type {
   WitnessDiskFault,
   WitnessStatus,
 } from "./node_status.ts";
-import { NOTE_CODES, type NoteCode } from "./note_codes.ts";
+import { NOTE_CODES, type NoteCode } from "../../../base/note_codes.ts";
 import {
   type CallRequest,
   type ChangeMembershipRequest,

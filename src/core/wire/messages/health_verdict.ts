@@ -5,7 +5,7 @@
  * @module
  */
 import type { NodeId } from "../../../base/types.ts";
-import type { NoteCode } from "./note_codes.ts";
+import type { NoteCode } from "../../../base/note_codes.ts";
 
 /** Finding codes that the health check computes itself. Nodes report the others (`NoteCode`). */
 export const DERIVED_CODES = [

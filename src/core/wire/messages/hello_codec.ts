@@ -49,7 +49,7 @@ import {
   type LogState,
   type NodeProcess,
 } from "./hello.ts";
-import { legacyHandshakeCode } from "./legacy_text.ts";
+import { legacyHandshakeCode } from "../../../base/legacy_text.ts";
 import { BOOTSTRAP_STATE } from "./bootstrap_state.ts";
 import { reasonCodeField } from "./reason_fields.ts";
 import { RECOVERIES } from "./recovery_codec.ts";

@@ -18,7 +18,7 @@ import type {
   Term,
 } from "../../../base/types.ts";
 import type { NodeActivity } from "./node_activity.ts";
-import type { NoteCode } from "./note_codes.ts";
+import type { NoteCode } from "../../../base/note_codes.ts";
 
 /** The current leader, as far as a node knows. */
 export interface KnownLeader {

@@ -3,9 +3,9 @@
  *
  * @module
  */
-import { legacyNoteCode, NOTE_PREFIXES, withoutNotePrefix } from "./legacy_text.ts";
+import { legacyNoteCode, NOTE_PREFIXES, withoutNotePrefix } from "../../../base/legacy_text.ts";
 import type { NodeStatus } from "./node_status.ts";
-import { INFO_NOTE_CODES, type Note } from "./note_codes.ts";
+import { INFO_NOTE_CODES, type Note } from "../../../base/note_codes.ts";
 
 /** Notes with these codes have a prefix by which older clients recognize them. */
 const LABELED_CODES = ["other_cluster", "other_cluster_fix", "other_cluster_suspected"] as const;

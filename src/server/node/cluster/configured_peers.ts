@@ -29,7 +29,7 @@ import { SEED_CACHE_MS, SEED_PROBE_MS } from "../../../base/limits.ts";
 import { NetworkError } from "../../../base/runtime/runtime.ts";
 import type { Address, ClusterId, NodeId } from "../../../base/types.ts";
 import type { HelloReply } from "../../../core/wire/messages/hello.ts";
-import type { Note } from "../../../core/wire/messages/note_codes.ts";
+import type { Note } from "../../../base/note_codes.ts";
 import { prefixedNote } from "../../../core/wire/messages/status_notes.ts";
 import type { NodeOptions } from "../options/node_options.ts";
 import type { Members } from "./members.ts";

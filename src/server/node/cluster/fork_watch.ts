@@ -18,7 +18,7 @@ import { helloOfClient } from "../../../core/transport/dial.ts";
 import type { Address, ClusterId } from "../../../base/types.ts";
 import type { Hello, HelloReply } from "../../../core/wire/messages/hello.ts";
 import { isFromWitness } from "../../../core/wire/messages/node_status.ts";
-import type { Note } from "../../../core/wire/messages/note_codes.ts";
+import type { Note } from "../../../base/note_codes.ts";
 import type { ClusterAtDestination } from "../options/node_wiring.ts";
 import { forkAlarmText, type ForkSide } from "../../../client/administration/fork_advice.ts";
 import type { RevisionFloor } from "./revision_floor.ts";

@@ -33,7 +33,7 @@ import {
   removalCause,
 } from "../../../base/types.ts";
 import type { Hello, HelloReply } from "../../../core/wire/messages/hello.ts";
-import type { Note } from "../../../core/wire/messages/note_codes.ts";
+import type { Note } from "../../../base/note_codes.ts";
 import type { EarlierCluster, Identity } from "../../../core/wire/messages/storage_codec.ts";
 import { declarationOf } from "../options/derived_options.ts";
 import { outdatedReleaseMessage, type ViewState } from "./hello_policy.ts";

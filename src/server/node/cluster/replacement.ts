@@ -18,7 +18,7 @@ import {
 } from "../../../base/types.ts";
 import { REMOVAL_PROTOCOL } from "../../../core/wire/messages/hello.ts";
 import type { PendingReplacement } from "../../../core/wire/messages/node_status.ts";
-import type { Note } from "../../../core/wire/messages/note_codes.ts";
+import type { Note } from "../../../base/note_codes.ts";
 import { declarationOf } from "../options/derived_options.ts";
 import { waitingWitnessMessage } from "./replacement_advice.ts";
 import {

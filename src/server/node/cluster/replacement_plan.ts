@@ -23,7 +23,7 @@ import {
   SPARE_FORMAT,
 } from "../../../base/types.ts";
 import type { PendingReplacement } from "../../../core/wire/messages/node_status.ts";
-import type { Note } from "../../../core/wire/messages/note_codes.ts";
+import type { Note } from "../../../base/note_codes.ts";
 import { blockedRemovalMessage } from "./hold_advice.ts";
 
 export interface ReplacementFacts {

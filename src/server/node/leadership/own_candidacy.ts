@@ -8,7 +8,7 @@
  */
 import { type LeaderPriority, outranks, type Term } from "../../../base/types.ts";
 import type { RaftStatus } from "../../../core/driver/requests/requests.ts";
-import type { Note } from "../../../core/wire/messages/note_codes.ts";
+import type { Note } from "../../../base/note_codes.ts";
 import type { Candidacy } from "../../../core/wire/messages/peer_hot_codec.ts";
 import type { Dependencies } from "../dependencies.ts";
 import { pausesEffects } from "../options/derived_options.ts";

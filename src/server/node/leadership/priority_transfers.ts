@@ -9,7 +9,7 @@
  */
 import type { NodeId } from "../../../base/types.ts";
 import type { DriverLoop } from "../../../core/driver/driver_loop.ts";
-import type { Note } from "../../../core/wire/messages/note_codes.ts";
+import type { Note } from "../../../base/note_codes.ts";
 import type { Dependencies } from "../dependencies.ts";
 import type { LeaderRunner } from "../leader_runner.ts";
 import type { LeaderPriorities } from "./leader_priorities.ts";

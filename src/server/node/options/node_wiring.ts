@@ -12,7 +12,7 @@ import type { BackupReadings } from "../../../core/observability/node_readings.t
 import type { Log } from "../../../core/storage/log/log.ts";
 import type { SnapshotReader } from "../../../core/storage/snapshots/snapshot_store.ts";
 import type { InboundConnection } from "../../../core/transport/transport.ts";
-import type { Note } from "../../../core/wire/messages/note_codes.ts";
+import type { Note } from "../../../base/note_codes.ts";
 
 /**
  * The internal options of a node. `NodeOptions` inherits them because earlier releases declared

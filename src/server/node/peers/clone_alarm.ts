@@ -6,7 +6,7 @@
  */
 import type { NodeId } from "../../../base/types.ts";
 import type { ClonePair } from "../../../core/wire/messages/hello.ts";
-import type { Note } from "../../../core/wire/messages/note_codes.ts";
+import type { Note } from "../../../base/note_codes.ts";
 import { cloneAlarmText } from "./clone_advice.ts";
 import type { Dependencies } from "../dependencies.ts";
 

@@ -30,7 +30,7 @@ import { RevocationListError } from "../../../core/transport/revocation_list.ts"
 import { securedNetwork } from "../../../core/transport/secured_network.ts";
 import { type Address, ANY_ID, type NodeId } from "../../../base/types.ts";
 import type { NodeStatus } from "../../../core/wire/messages/node_status.ts";
-import type { Note } from "../../../core/wire/messages/note_codes.ts";
+import type { Note } from "../../../base/note_codes.ts";
 import { TaskScope } from "../task_scope.ts";
 
 export interface NodeCertificateOptions {

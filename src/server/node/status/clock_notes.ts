@@ -5,7 +5,7 @@
  */
 import { CLOCK_SKEW_MS_MAX } from "../../../base/limits.ts";
 import { formatDuration } from "../../../core/config/units.ts";
-import type { Note } from "../../../core/wire/messages/note_codes.ts";
+import type { Note } from "../../../base/note_codes.ts";
 import type { DriverLoop } from "../../../core/driver/driver_loop.ts";
 
 export function clockNotes({ clusterClock, gate }: DriverLoop, ownMs: number): Note[] {

@@ -10,7 +10,7 @@
 import { describeQuotaUsage, quotaNote } from "../../../core/state_machine/state_machine_advice.ts";
 import type { Fullness } from "../../../stores/key_value/key_value_settings.ts";
 import type { KeyValueStore } from "../../../stores/key_value/key_value_store.ts";
-import type { Note } from "../../../core/wire/messages/note_codes.ts";
+import type { Note } from "../../../base/note_codes.ts";
 import type { Dependencies } from "../dependencies.ts";
 
 const STATES = ["", "is nearly full", "is full, and rejects writes"] as const;

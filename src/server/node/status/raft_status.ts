@@ -10,7 +10,7 @@ import type { RaftStatus } from "../../../core/driver/requests/requests.ts";
 import type { RaftReadings } from "../../../core/observability/node_readings.ts";
 import type { NodeId } from "../../../base/types.ts";
 import type { StatusMember } from "../../../core/wire/messages/node_status.ts";
-import type { Note } from "../../../core/wire/messages/note_codes.ts";
+import type { Note } from "../../../base/note_codes.ts";
 import { noteFields } from "../../../core/wire/messages/status_notes.ts";
 import type { Initialization } from "../cluster/initialization.ts";
 import { codeOf, type CodeWarnings } from "../cluster/code_warnings.ts";

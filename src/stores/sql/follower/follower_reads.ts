@@ -32,7 +32,7 @@ import type {
   LocalRead,
   ServiceCaller,
 } from "../../../core/state_machine/leader_service.ts";
-import type { Note } from "../../../core/wire/messages/note_codes.ts";
+import type { Note } from "../../../base/note_codes.ts";
 import { serveOperator } from "../../../core/wire/messages/operator_call.ts";
 import { kill, list, longestWaitOf, OutcomeLog, waitingNotes } from "../leader/activity.ts";
 import { CALLER_GONE, errorMessage } from "../leader/service_advice.ts";

@@ -7,7 +7,7 @@
 import type { ArrayQueue } from "../../../base/collections/array_queue.ts";
 import type { LeaderHost } from "../../../core/state_machine/leader_service.ts";
 import { formatDuration } from "../../../core/config/units.ts";
-import type { Note } from "../../../core/wire/messages/note_codes.ts";
+import type { Note } from "../../../base/note_codes.ts";
 import { secretOf } from "../protocol/baton.ts";
 import type { SqlLimits } from "../protocol/sql_limits.ts";
 import { forEachStatement, parsePipeline } from "../protocol/pipeline.ts";

@@ -8,7 +8,7 @@ import { ArrayQueue } from "../../../base/collections/array_queue.ts";
 import { OverloadedError } from "../../../base/errors.ts";
 import { pause } from "../../../base/runtime/pause.ts";
 import type { LeaderService, ServiceCaller } from "../../../core/state_machine/leader_service.ts";
-import type { Note } from "../../../core/wire/messages/note_codes.ts";
+import type { Note } from "../../../base/note_codes.ts";
 import { isOperatorCall, serveOperator } from "../../../core/wire/messages/operator_call.ts";
 import { PartEncoder } from "../pages/page_change.ts";
 import type { PageFiles } from "../pages/page_files.ts";

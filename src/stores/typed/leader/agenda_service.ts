@@ -7,7 +7,7 @@ import { counted } from "../../../base/counted.ts";
 import type { LeaderHost, LeaderService } from "../../../core/state_machine/leader_service.ts";
 import type { MachineAgenda } from "../../../core/state_machine/machine_agenda.ts";
 import { FAILED_WORK_ADVICE } from "../../../core/state_machine/state_machine_advice.ts";
-import type { Note } from "../../../core/wire/messages/note_codes.ts";
+import type { Note } from "../../../base/note_codes.ts";
 import { type OperatorActions, serveOperator } from "../../../core/wire/messages/operator_call.ts";
 import { describePause } from "../state/effect_pause.ts";
 import type { AgendaHost } from "./agenda_host.ts";

@@ -16,7 +16,7 @@ import { counted } from "../../../base/counted.ts";
 import { EFFECT_BACKOFF_MS_MAX, EFFECT_MARKS_MAX } from "../../../base/limits.ts";
 import { orElse } from "../../../base/or_else.ts";
 import type { TimerHandle } from "../../../base/runtime/runtime.ts";
-import type { Note } from "../../../core/wire/messages/note_codes.ts";
+import type { Note } from "../../../base/note_codes.ts";
 import {
   EFFECT_BLOCKED,
   type EffectPause,

@@ -9,7 +9,7 @@
  */
 import { TIMER_COMMANDS_MAX } from "../../../base/limits.ts";
 import type { TimerHandle } from "../../../base/runtime/runtime.ts";
-import type { Note } from "../../../core/wire/messages/note_codes.ts";
+import type { Note } from "../../../base/note_codes.ts";
 import { type AgendaHost, PROPOSAL_RETRY_MS } from "./agenda_host.ts";
 
 /** Health warns after the first timer has been this late for this long. */

@@ -17,7 +17,7 @@ import { settings, toggle } from "../../../core/config/settings.ts";
 import { formatDuration } from "../../../core/config/units.ts";
 import type { FindingCode, HealthVerdict } from "../../../core/wire/messages/health_verdict.ts";
 import type { BackupStatus } from "../../../core/wire/messages/node_status.ts";
-import { NOTE_CODES } from "../../../core/wire/messages/note_codes.ts";
+import { NOTE_CODES } from "../../../base/note_codes.ts";
 import { notesOf } from "../../../core/wire/messages/status_notes.ts";
 import { checkClientDates } from "../certificate_dates.ts";
 import { checkHealth, confirmVerdict, HEALTH_EXITS } from "../cluster/cluster_health.ts";

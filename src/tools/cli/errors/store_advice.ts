@@ -1,4 +1,5 @@
 /** Advice for a command that was sent to a cluster with another store. */
+import { isSnapshotWithoutSql, otherStoreOf } from "../../../base/legacy_text.ts";
 
 const EXPORT_FIX = "for keys or typed state, use raft export; otherwise check the source";
 const OLDER_SQL_FIX = "use raft sql; for keys beside SQL, upgrade every node to 0.6.0 or later";
@@ -18,15 +19,8 @@ const ALTERNATIVES: readonly (readonly [RegExp, string])[] = [
   ],
 ];
 
-/** The rejection of a state machine has no code, so only its message identifies it. */
-export function otherStoreOf({ message }: Error): "sql" | "custom" | null {
-  // Nodes before 0.6.0 have no keys beside SQL.
-  if (message.includes("accepts only SQL")) return "sql";
-  return /\bnot (?:run )?the key-value store/.test(message) ? "custom" : null;
-}
-
 export function otherStoreFix(error: Error, command: string = ""): string[] | null {
-  if (command === "sql export" && /not contain a SQL/.test(error.message)) return [EXPORT_FIX];
+  if (command === "sql export" && isSnapshotWithoutSql(error.message)) return [EXPORT_FIX];
   const store = otherStoreOf(error);
   if (store === "sql") return [OLDER_SQL_FIX];
   const [, fix] = ALTERNATIVES.find(([names]) => names.test(command)) ?? [];

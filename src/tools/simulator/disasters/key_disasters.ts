@@ -5,7 +5,7 @@
  * @module
  */
 import { assert } from "../../../base/assert.ts";
-import type { NoteCode } from "../../../core/wire/messages/note_codes.ts";
+import type { NoteCode } from "../../../base/note_codes.ts";
 import { backupsInListing } from "../../../server/backup/backup_names.ts";
 import { PropertyViolation } from "../checkers/raft_properties.ts";
 import type { ClusterHistory } from "./disaster_fleet.ts";

@@ -18,7 +18,7 @@ import {
   type TlsOptions,
 } from "../../../../src/base/runtime/runtime.ts";
 import { runtimeContract } from "../../../../src/tools/testing/runtime_contract.ts";
-import { legacyHandshakeCode } from "../../../../src/core/wire/messages/legacy_text.ts";
+import { legacyHandshakeCode } from "../../../../src/base/legacy_text.ts";
 import { foreignCertificates } from "../../../tools/cli/commands/tls/foreign_certificates.ts";
 import { type CertificateTexts, TestAuthority } from "../../../e2e/kit/certificates.ts";
 import { platformGaps } from "../platform_gaps.ts";

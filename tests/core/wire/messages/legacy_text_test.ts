@@ -29,7 +29,7 @@ import {
   NEWER_COMMAND,
   UNKNOWN_QUERY,
   withUninitializedPrefix,
-} from "../../../../src/core/wire/messages/legacy_text.ts";
+} from "../../../../src/base/legacy_text.ts";
 import { ClientMessage as ClientStruct } from "../../../../examples/protocol_client/generated/client.ts";
 import { clientMessages, encodeClient } from "../wire_samples.ts";
 import { BLOCKED_REASON } from "../../../../src/stores/typed/agenda_commands.ts";

@@ -2,9 +2,9 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { witnessFromStatuses } from "../../../../src/client/administration/witness_view.ts";
 import { UNKNOWN_WITNESS } from "../../../../src/server/node/status/witness_watch.ts";
-import { NOTE_PREFIXES } from "../../../../src/core/wire/messages/legacy_text.ts";
+import { NOTE_PREFIXES } from "../../../../src/base/legacy_text.ts";
 import { nodeStatusFromWire } from "../../../../src/core/wire/messages/node_status.ts";
-import type { Note, NoteCode } from "../../../../src/core/wire/messages/note_codes.ts";
+import type { Note, NoteCode } from "../../../../src/base/note_codes.ts";
 import {
   noteDetail,
   noteFields,

@@ -6,7 +6,7 @@ import { SEED_CACHE_MS } from "../../../../src/base/limits.ts";
 import type { ClusterFormation } from "../../../../src/server/node/options/node_options.ts";
 import { KeyValueStore } from "../../../../src/stores/key_value/key_value_store.ts";
 import { restoreDirectory } from "../../../../src/core/storage/repair/restore_directory.ts";
-import { legacyNoteCode } from "../../../../src/core/wire/messages/legacy_text.ts";
+import { legacyNoteCode } from "../../../../src/base/legacy_text.ts";
 import {
   addressOf,
   type MemberNode,

@@ -3,7 +3,7 @@ import { describe, it } from "node:test";
 import { RefusedError } from "../../../../src/base/errors.ts";
 import { KeyValueClient } from "../../../../src/client/key_value/key_value_client.ts";
 import { sendCall } from "../../../../src/client/proposer.ts";
-import type { Note } from "../../../../src/core/wire/messages/note_codes.ts";
+import type { Note } from "../../../../src/base/note_codes.ts";
 import { loadLeave } from "../../../../src/server/library/optional_parts.ts";
 import type { NodeBackups } from "../../../../src/server/node/options/node_wiring.ts";
 import { emptyDatabase } from "../../../../src/stores/sql/pages/database_header.ts";

@@ -4,7 +4,7 @@ import {
   type ActionCode,
   DERIVED_CODES,
 } from "../../../../src/core/wire/messages/health_verdict.ts";
-import { NOTE_CODES } from "../../../../src/core/wire/messages/note_codes.ts";
+import { NOTE_CODES } from "../../../../src/base/note_codes.ts";
 import { scenarios } from "./advice_scenarios.ts";
 
 /** The compiler reports a missing code. */

@@ -7,10 +7,7 @@ import { toErrorReport } from "../../../../src/tools/cli/errors/error_report.ts"
 import type { MemberStatus } from "../../../../src/client/administration/probe_members.ts";
 import { RefusedError } from "../../../../src/base/errors.ts";
 import type { StatusResponse } from "../../../../src/core/wire/messages/client_messages.ts";
-import {
-  legacyErrorArgs,
-  legacyErrorCode,
-} from "../../../../src/core/wire/messages/legacy_text.ts";
+import { legacyErrorArgs, legacyErrorCode } from "../../../../src/base/legacy_text.ts";
 import { downNode, statusOf } from "../fake_status.ts";
 import { survey, verdictOf } from "../../../client/health/sample_states.ts";
 import { runLine } from "../run_line.ts";

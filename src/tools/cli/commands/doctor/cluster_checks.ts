@@ -6,7 +6,7 @@
  * @module
  */
 import { stuckAdvice } from "../../../../core/state_machine/state_machine_advice.ts";
-import { isOtherCodeFix, withoutQuorumSteps } from "../../../../core/wire/messages/legacy_text.ts";
+import { isOtherCodeFix, withoutQuorumSteps } from "../../../../base/legacy_text.ts";
 import type { MemberStatus } from "../../../../client/administration/probe_members.ts";
 import { canCommit } from "../../../../client/health/finding.ts";
 import { canCommitWithout } from "../../../../client/health/tolerance.ts";
@@ -20,7 +20,7 @@ import { DeniedError } from "../../../../base/errors.ts";
 import { describeVersions } from "../../../../core/state_machine/versioned_state_machine.ts";
 import type { FindingCode, HealthVerdict } from "../../../../core/wire/messages/health_verdict.ts";
 import { isFromWitness, type NodeStatus } from "../../../../core/wire/messages/node_status.ts";
-import type { NoteCode } from "../../../../core/wire/messages/note_codes.ts";
+import type { NoteCode } from "../../../../base/note_codes.ts";
 import { noteDetail, notesOf } from "../../../../core/wire/messages/status_notes.ts";
 import { reserveReadTime } from "../../../../client/health/check_health.ts";
 import { confirmVerdict } from "../../cluster/cluster_health.ts";

@@ -8,7 +8,7 @@ import { shellWord, toBytes } from "../../bytes_text.ts";
 import type { CommandContext } from "../../command.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 import { commandHint, flagWithValue } from "../../line/suggested_command.ts";
-import { namesCsvFlag, sqlLimitFlagOf } from "../../../../core/wire/messages/legacy_text.ts";
+import { namesCsvFlag, sqlLimitFlagOf } from "../../../../base/legacy_text.ts";
 
 /** Returns the command that replaces `.import`, if any of the lines advises a CSV flag. */
 export function importFlagAdvice(

@@ -14,7 +14,7 @@ import { copyTo } from "../../temporary_copy.ts";
 import { buildDatabase } from "./build_database.ts";
 import { convertVectorIndexes, withFailedCheck } from "./libsql_file.ts";
 import { readUnchanged } from "./read_unchanged.ts";
-import { isScriptWithoutTable } from "../../../../core/wire/messages/legacy_text.ts";
+import { isScriptWithoutTable } from "../../../../base/legacy_text.ts";
 
 /** A WAL has committed transactions. A rollback journal undoes an interrupted one. */
 const SUFFIXES = ["", "-wal", "-journal"];

@@ -13,10 +13,7 @@ import {
 import { ANY_ID } from "../../../../base/types.ts";
 import { toErrorReport } from "../../errors/error_report.ts";
 import { CommandFailure } from "../../errors/exit_codes.ts";
-import {
-  isIssueCertificateStep,
-  isManualIdStep,
-} from "../../../../core/wire/messages/legacy_text.ts";
+import { isIssueCertificateStep, isManualIdStep } from "../../../../base/legacy_text.ts";
 
 const REJOIN_FIX =
   "to rejoin with a new id, restart the node with the same command: it moves its old files to a " +

@@ -28,7 +28,7 @@ import { fetchMemberStatus } from "../../cluster/own_status.ts";
 import { pollTimeouts } from "../../cluster/probe_timeouts.ts";
 import { type CommandContext, type CommandResult, declareCommand } from "../../command.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
-import { otherStoreOf } from "../../errors/store_advice.ts";
+import { otherStoreOf } from "../../../../base/legacy_text.ts";
 import { readOptions } from "../../key_value_requests.ts";
 import { KeyWaiter } from "./key_waiter.ts";
 

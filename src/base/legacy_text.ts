@@ -3,15 +3,15 @@
  * none, and some errors have no field for one. Released versions depend on these strings, so never
  * reword them.
  *
- * Only two other files depend on the wording of our own messages:
+ * This is the only file that matches the wording of our own messages, with one exception:
+ * `stores/sql/protocol/ended_transaction.ts` has the phrase that `retryTransaction` needs.
  *
- * - `stores/sql/protocol/ended_transaction.ts` has the phrase that `retryTransaction` needs.
- * - `cli/errors/store_advice.ts` is loaded by every command, so it cannot import this file.
+ * Every command of the CLI loads this file to report errors, so it imports only from `base`.
  *
  * @module
  */
-import { OTHER_CODE_FIX, TYPED_CODE_FIX } from "../../../base/advice.ts";
-import type { RefusalCode } from "../../../base/reason_codes.ts";
+import { OTHER_CODE_FIX, TYPED_CODE_FIX } from "./advice.ts";
+import type { RefusalCode } from "./reason_codes.ts";
 import type { NoteCode } from "./note_codes.ts";
 
 // Rejections and errors.
@@ -127,6 +127,22 @@ export function replaceStuckReason(message: string, replacement: string): string
 
 // Errors of the stores, which have no reason code.
 
+/** Returns the cluster's store, if the error shows that it cannot serve a request for keys. */
+export function otherStoreOf({ message }: Error): "sql" | "custom" | null {
+  // Nodes before 0.6.0 have no keys beside SQL.
+  if (message.includes("accepts only SQL")) return "sql";
+  return /\bnot (?:run )?the key-value store/.test(message) ? "custom" : null;
+}
+
+export function isSnapshotWithoutSql(message: string): boolean {
+  return message.includes("not contain a SQL");
+}
+
+/** Removes SQLite's words from the error of a vector index. Other messages stay unchanged. */
+export function withoutJsonPath(message: string): string {
+  return message.replace(/^(?:bad JSON path:|JSON path error near) '(vector index.*)'$/, "$1");
+}
+
 /** True if the leader could not parse a SQL call. A Hrana pipeline is libSQL's JSON request. */
 export function isUnparsedPipeline(message: string): boolean {
   return message.startsWith("The body is not a Hrana pipeline");
@@ -163,6 +179,17 @@ export function isIssueCertificateStep(step: string): boolean {
 /** True for a step that applies only if the operator assigns the node ids. */
 export function isManualIdStep(step: string): boolean {
   return /raft start --id|raft member replace/.test(step);
+}
+
+const ADDS_NODE = /raft (?:help )?member (?:add|replace)|(?:raft start\b.*|new --id and) --join/;
+
+/** True for a step that adds or replaces a node. */
+export function isAddNodeStep(step: string): boolean {
+  return ADDS_NODE.test(step);
+}
+
+export function isWitnessStep(step: string): boolean {
+  return / --witness(?!\S)/.test(step);
 }
 
 // Status notes.
