@@ -13,10 +13,15 @@ import { test } from "node:test";
 import { pathToFileURL } from "node:url";
 import { FILE_MARK } from "./node_report.ts";
 
+// Node would start the first tests while later files load. Loading blocks the event loop for
+// seconds, which expires the timeouts of real sockets, so the markers wait until all have loaded.
+let endLoading = (): void => {};
+const loading = new Promise<void>((resolve) => endLoading = resolve);
+
 for (const file of process.argv.slice(2)) {
   // Bun prints the same heading. The lines that follow it name the file's missing tools.
   console.error(`${file}:`);
-  test(`${FILE_MARK}${file}`, () => {});
+  test(`${FILE_MARK}${file}`, () => loading);
   try {
     await import(pathToFileURL(resolve(file)).href);
   } catch (error) {
@@ -25,3 +30,4 @@ for (const file of process.argv.slice(2)) {
     });
   }
 }
+endLoading();
