@@ -5,6 +5,7 @@
  *
  * This is the only file that matches the wording of our own messages, with one exception:
  * `stores/sql/protocol/ended_transaction.ts` has the phrase that `retryTransaction` needs.
+ * (`vector_index.ts` matches an error of SQLite, which quotes text from the stored schema.)
  *
  * Every command of the CLI loads this file to report errors, so it imports only from `base`.
  *
@@ -136,11 +137,6 @@ export function otherStoreOf({ message }: Error): "sql" | "custom" | null {
 
 export function isSnapshotWithoutSql(message: string): boolean {
   return message.includes("not contain a SQL");
-}
-
-/** Removes SQLite's words from the error of a vector index. Other messages stay unchanged. */
-export function withoutJsonPath(message: string): string {
-  return message.replace(/^(?:bad JSON path:|JSON path error near) '(vector index.*)'$/, "$1");
 }
 
 /** True if the leader could not parse a SQL call. A Hrana pipeline is libSQL's JSON request. */

@@ -139,6 +139,11 @@ function checkVector(name: string, dimensions: number): string {
     `ELSE ${fail(`invalid vector: ${ONLY_FLOAT32}'`)} END`;
 }
 
+/** Removes SQLite's words from the error of `checkVector`. Other messages stay unchanged. */
+export function withoutJsonPath(message: string): string {
+  return message.replace(/^(?:bad JSON path:|JSON path error near) '(vector index.*)'$/, "$1");
+}
+
 /** @param sql The stored text of an index. Returns null unless it is a vector index. */
 export function readVectorIndex(sql: string): VectorIndex | null {
   const tokens = new Tokenizer(sql);

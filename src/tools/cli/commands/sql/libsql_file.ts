@@ -10,8 +10,8 @@ import {
   type QueryRows,
   readVectorIndex,
   translateVectorIndex,
+  withoutJsonPath,
 } from "../../../../stores/sql/sqlite/vector_index.ts";
-import { withoutJsonPath } from "../../../../base/legacy_text.ts";
 
 const LIST_INDEXES = `SELECT name, sql FROM sqlite_schema
   WHERE type = 'index' AND sql LIKE '%libsql_vector_idx%'`;
