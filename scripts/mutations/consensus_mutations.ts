@@ -131,6 +131,7 @@ const replication: readonly Mutation[] = [
     fault: "a sync that began before a truncation marks the replacement entries as durable (ABA)",
     trap: 25,
     file: "src/core/consensus/log_view.ts",
+    seedFactor: 5,
     find: "append.lastIndex = Math.min(append.lastIndex, lastIndexKept);",
     replace: "",
   },

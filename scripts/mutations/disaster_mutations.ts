@@ -74,7 +74,7 @@ const mutations: readonly Mutation[] = [
     name: "restore_reuses_revisions",
     fault: "a second restore of the same backup issues the revisions of the first one again",
     file: "src/server/backup/restore_backup.ts",
-    seedFactor: 2,
+    seedFactor: 5,
     find: "highestRevision + INDEX_LEAP / 2",
     replace: "0",
   },

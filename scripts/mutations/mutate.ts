@@ -67,7 +67,7 @@ const run: MutantRun = {
     files: seedsOf(1),
     replay: seedsOf(3),
     pairs: seedsOf(3),
-    deployments: seedsOf(1),
+    deployments: seedsOf(5),
     hastyDeployments: seedsOf(1),
     sql: seedsOf(10),
     liveSql: seedsOf(10),
