@@ -14,7 +14,7 @@ import {
   encodeFailure,
   type SqlFailure,
 } from "../../stores/sql/protocol/sql_call.ts";
-import { parseStatement } from "../../stores/sql/sqlite/statement.ts";
+import { parseStatement } from "../../stores/sql/text/statement.ts";
 import type { CallSender } from "./send_call.ts";
 import { isUnparsedPipeline } from "../../base/legacy_text.ts";
 

@@ -13,7 +13,7 @@ import { InvalidRequestError, NoQuorumError } from "../../../base/errors.ts";
 import type { LiveCell, LiveRows, LiveTables } from "../../../core/wire/messages/live_data.ts";
 import { encodeStaleCall } from "../../../core/wire/messages/stale_call.ts";
 import { decodeFailure, FAILURE_STATUS } from "../../../stores/sql/protocol/sql_call.ts";
-import { findStatement } from "../../../stores/sql/protocol/tokenizer.ts";
+import { findStatement } from "../../../stores/sql/text/tokenizer.ts";
 import { keyText, shownValue } from "../keys/key_names.ts";
 import { OLD_SQL_LEADER, ONLY_QUERIES } from "../page_advice.ts";
 import { CELL_BYTES, PAGE_ROWS, textCell } from "./cells.ts";

@@ -11,7 +11,7 @@ import type { Note } from "../../../base/note_codes.ts";
 import { secretOf } from "../protocol/baton.ts";
 import type { SqlLimits } from "../protocol/sql_limits.ts";
 import { forEachStatement, parsePipeline } from "../protocol/pipeline.ts";
-import { withoutLiterals } from "../protocol/tokenizer.ts";
+import { withoutLiterals } from "../text/tokenizer.ts";
 import type { Scheduler } from "./scheduler.ts";
 import {
   CALLER_GONE,

@@ -22,7 +22,7 @@ import {
   STALL_MS,
   type WalPosition,
 } from "../protocol/sql_process.ts";
-import { isBegin } from "../protocol/statement_head.ts";
+import { isBegin } from "../text/statement_head.ts";
 import type { Committer, HeldReply } from "./committer.ts";
 import { EndReasons } from "./end_reasons.ts";
 import { ProcessPool } from "./process_pool.ts";

@@ -19,7 +19,7 @@ import {
 import { LIVE_SQL_STATEMENT_BYTES_MAX } from "../../../base/limits.ts";
 import { encodeStaleCall } from "../../../core/wire/messages/stale_call.ts";
 import { decodeFailure, responseStart } from "../protocol/sql_call.ts";
-import { findStatement, Tokenizer, withoutLiterals } from "../protocol/tokenizer.ts";
+import { findStatement, Tokenizer, withoutLiterals } from "../text/tokenizer.ts";
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();

@@ -10,6 +10,7 @@
  *
  * @module
  */
+import { STREAM_PRAGMAS } from "../text/pragmas.ts";
 import {
   BEGIN_FAILURES,
   type BeginFailure,
@@ -19,13 +20,6 @@ import {
 
 /** Nodes of release 0.4 also read this suffix, to decide whether a lost request can have committed. */
 export const IN_TRANSACTION = ".t";
-
-/** The pragmas that belong to a stream. `auto_vacuum` is the mode for the stream's next `VACUUM`. */
-export const STREAM_PRAGMAS: ReadonlySet<string> = new Set(
-  `analysis_limit auto_vacuum automatic_index case_sensitive_like cell_size_check defer_foreign_keys
-  foreign_keys ignore_check_constraints legacy_alter_table query_only recursive_triggers
-  reverse_unordered_selects secure_delete trusted_schema`.split(/\s+/),
-);
 
 export interface Counters {
   readonly lastInsertRowid: bigint;

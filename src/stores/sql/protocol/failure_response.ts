@@ -21,8 +21,13 @@ import {
 import { isEndedOnPurpose } from "./ended_transaction.ts";
 import { firstHead, forEachStatement, type Json, parsePipeline, readPipeline } from "./pipeline.ts";
 import type { SqlFailure } from "./sql_call.ts";
-import { classifyHead, isValidBegin, mayBegin, type StatementHead } from "./statement_head.ts";
-import { findStatement } from "./tokenizer.ts";
+import {
+  classifyHead,
+  isValidBegin,
+  mayBegin,
+  type StatementHead,
+} from "../text/statement_head.ts";
+import { findStatement } from "../text/tokenizer.ts";
 import { BEGIN_FAILURES, TransactionGuard } from "./transaction_guard.ts";
 
 /** Splitting more text of scripts would block the node for too long. */

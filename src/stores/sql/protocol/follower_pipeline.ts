@@ -12,8 +12,8 @@
 import { type Baton, decodeBaton, isBound, NEW_BATON } from "./baton.ts";
 import { type Pipeline, readPipeline } from "./pipeline.ts";
 import { SQL_REQUEST_BYTES_MAX } from "./sql_limits.ts";
-import { classifyHead, isBegin } from "./statement_head.ts";
-import { Tokenizer } from "./tokenizer.ts";
+import { classifyHead, isBegin } from "../text/statement_head.ts";
+import { Tokenizer } from "../text/tokenizer.ts";
 
 /** A larger request is almost always a write, which the follower need not parse. */
 const READ_BYTES_MAX = 256 * 1024;

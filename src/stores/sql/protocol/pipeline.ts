@@ -4,9 +4,10 @@
  *
  * @module
  */
-import { decodeBaton, IN_TRANSACTION, isBound, STREAM_PRAGMAS } from "./baton.ts";
+import { decodeBaton, IN_TRANSACTION, isBound } from "./baton.ts";
 import { isTooComplex } from "./json_shape.ts";
-import { classifyHead, isBegin, type StatementHead } from "./statement_head.ts";
+import { STREAM_PRAGMAS } from "../text/pragmas.ts";
+import { classifyHead, isBegin, type StatementHead } from "../text/statement_head.ts";
 
 const decoder = new TextDecoder();
 

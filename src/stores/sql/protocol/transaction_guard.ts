@@ -15,7 +15,7 @@
  * @module
  */
 import type { SqlFailure } from "./sql_call.ts";
-import { isBegin, type StatementHead } from "./statement_head.ts";
+import { isBegin, type StatementHead } from "../text/statement_head.ts";
 
 export const GUARD_STATES = ["none", "lost", "begin_failed", "commit_failed"] as const;
 export type GuardState = (typeof GUARD_STATES)[number];

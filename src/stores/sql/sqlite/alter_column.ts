@@ -12,11 +12,11 @@ import {
   queryNative,
   type SqlValue,
 } from "../../../base/runtime/shared/node_sqlite.ts";
-import { quoteName, Tokenizer, unquote } from "../protocol/tokenizer.ts";
+import { quoteName, Tokenizer, unquote } from "../text/tokenizer.ts";
 import { type Affinity, type ColumnChange, planColumnChange } from "./column_change.ts";
-import { readList, readQualifiedName, readRest, skipToken } from "./read_tokens.ts";
-import { refusal, SqlError } from "./sql_error.ts";
-import type { Statement } from "./statement.ts";
+import { readList, readQualifiedName, readRest, skipToken } from "../text/read_tokens.ts";
+import { refusal, SqlError } from "../text/sql_error.ts";
+import type { Statement } from "../text/statement.ts";
 import { dimensionsOf, readVectorIndex } from "./vector_index.ts";
 
 /** A temporary table hides a table of the same name in the database. */

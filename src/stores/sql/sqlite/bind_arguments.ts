@@ -9,8 +9,8 @@ import {
   type SqlValue,
 } from "../../../base/runtime/shared/node_sqlite.ts";
 import type { Arguments } from "./requests.ts";
-import { SqlError } from "./sql_error.ts";
-import type { Statement } from "./statement.ts";
+import { SqlError } from "../text/sql_error.ts";
+import type { Statement } from "../text/statement.ts";
 
 function throwInvalidArguments(message: string): never {
   throw new SqlError("ARGS_INVALID", message);

@@ -5,9 +5,6 @@
  */
 export const MIB: number = 1024 * 1024;
 
-export const STATEMENT_BYTES_MAX: number = 4 * MIB;
-/** SQLite's own limit. */
-export const PARAMETERS_MAX = 32_766;
 /** One string, blob or row. Node 22 cannot set this limit. */
 export const VALUE_BYTES_MAX: number = 64 * MIB;
 /** For each stream. */

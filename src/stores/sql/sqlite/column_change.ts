@@ -8,10 +8,10 @@
  * @module
  */
 import { queryNative } from "../../../base/runtime/shared/node_sqlite.ts";
-import { quoteName, Tokenizer, unquote } from "../protocol/tokenizer.ts";
+import { quoteName, Tokenizer, unquote } from "../text/tokenizer.ts";
 import { openNative } from "./open_native.ts";
-import { readList, type Span, wordsOf } from "./read_tokens.ts";
-import { SqlError } from "./sql_error.ts";
+import { readList, type Span, wordsOf } from "../text/read_tokens.ts";
+import { SqlError } from "../text/sql_error.ts";
 
 /** How a column converts values. SQLite's INTEGER and NUMERIC affinities store the same values. */
 export type Affinity = "text" | "numeric" | "real" | "none";

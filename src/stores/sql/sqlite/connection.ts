@@ -16,12 +16,13 @@ import {
   scriptArgs,
   trackGarbage,
 } from "../../../base/runtime/shared/script_host.ts";
-import { type Counters, type Session, STREAM_PRAGMAS } from "../protocol/baton.ts";
+import type { Counters, Session } from "../protocol/baton.ts";
+import { STREAM_PRAGMAS } from "../text/pragmas.ts";
 import { alterColumn } from "./alter_column.ts";
 import { MIB, VALUE_BYTES_MAX, WAL_FILE_BYTES_MAX } from "./child_limits.ts";
 import { openNative } from "./open_native.ts";
-import { SqlError } from "./sql_error.ts";
-import { CACHED_LENGTH_MAX, type Statement } from "./statement.ts";
+import { SqlError } from "../text/sql_error.ts";
+import { CACHED_LENGTH_MAX, type Statement } from "../text/statement.ts";
 import { StreamCounters } from "./stream_counters.ts";
 
 /** A rollback can bring the reset table back, and SQLite never drops its own tables. */

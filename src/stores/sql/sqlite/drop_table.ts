@@ -11,8 +11,8 @@
  * @module
  */
 import type { Connection } from "./connection.ts";
-import { SqlError } from "./sql_error.ts";
-import { Tokenizer, unquote } from "../protocol/tokenizer.ts";
+import { SqlError } from "../text/sql_error.ts";
+import { Tokenizer, unquote } from "../text/tokenizer.ts";
 
 /** Requests the check. A pragma would make a leader of release 0.4 run the `ON DELETE` actions. */
 const CHECK_HINT = "/* unless a foreign key protects it */";

@@ -8,7 +8,7 @@ import {
   type NativeDatabase,
   queryNative,
 } from "../../../base/runtime/shared/node_sqlite.ts";
-import { refusal } from "./sql_error.ts";
+import { refusal } from "../text/sql_error.ts";
 import { defineVectorFunctions } from "./vector_functions.ts";
 
 /**

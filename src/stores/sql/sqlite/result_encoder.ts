@@ -10,7 +10,7 @@ import { utf8Length } from "../../../base/runtime/shared/script_host.ts";
 import { SQL_RESULT_BYTES_MAX } from "../protocol/sql_limits.ts";
 import { MIB } from "./child_limits.ts";
 import type { StreamRequest } from "./requests.ts";
-import { SqlError, sqlErrorCode } from "./sql_error.ts";
+import { SqlError, sqlErrorCode } from "../text/sql_error.ts";
 import { withoutJsonPath } from "./vector_index.ts";
 
 /** Reserved for each result, so that a write that has committed can always be reported. */

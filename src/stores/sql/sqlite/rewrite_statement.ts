@@ -13,9 +13,9 @@
  *
  * @module
  */
-import { quoteName, Tokenizer, unquote } from "../protocol/tokenizer.ts";
+import { quoteName, Tokenizer, unquote } from "../text/tokenizer.ts";
 import type { Connection } from "./connection.ts";
-import type { Statement } from "./statement.ts";
+import type { Statement } from "../text/statement.ts";
 
 // These patterns match the text that `wrapCounters`, `wrapPragmaTables` and `keepColumnNames` add.
 // They depend on its exact spaces: a space after the mark distinguishes a table from a counter.

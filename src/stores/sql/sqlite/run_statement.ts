@@ -15,8 +15,8 @@ import { dropTable } from "./drop_table.ts";
 import type { Arguments } from "./requests.ts";
 import type { ResultEncoder } from "./result_encoder.ts";
 import { originalColumnName } from "./rewrite_statement.ts";
-import { SqlError, sqlErrorCode } from "./sql_error.ts";
-import type { Statement } from "./statement.ts";
+import { SqlError, sqlErrorCode } from "../text/sql_error.ts";
+import type { Statement } from "../text/statement.ts";
 import { rewriteVectorSyntax } from "./vector_search.ts";
 import { canWrap, unwrapRows, wrapQuery } from "./wrapped_query.ts";
 

@@ -15,7 +15,7 @@ import {
   type SqlReport,
   type WalPosition,
 } from "../protocol/sql_process.ts";
-import { classifyHead, mayBegin } from "../protocol/statement_head.ts";
+import { classifyHead, mayBegin } from "../text/statement_head.ts";
 import { TransactionGuard } from "../protocol/transaction_guard.ts";
 import { MIB, STORED_SQL_BYTES_MAX, STORED_SQL_MAX } from "./child_limits.ts";
 import type { Connection } from "./connection.ts";
@@ -36,8 +36,13 @@ import {
   runStatement,
   withVectorSyntax,
 } from "./run_statement.ts";
-import { SqlError, sqlErrorCode } from "./sql_error.ts";
-import { classifyStatement, parseStatement, splitStatements, type Statement } from "./statement.ts";
+import { SqlError, sqlErrorCode } from "../text/sql_error.ts";
+import {
+  classifyStatement,
+  parseStatement,
+  splitStatements,
+  type Statement,
+} from "../text/statement.ts";
 import { traceQuery } from "./trace_query.ts";
 
 /** A report with its body as text. */

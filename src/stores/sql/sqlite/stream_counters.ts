@@ -17,8 +17,8 @@
  */
 import type { NativeDatabase, SqlValue } from "../../../base/runtime/shared/node_sqlite.ts";
 import { type Counters, NEW_SESSION } from "../protocol/baton.ts";
-import { sqlErrorCode } from "./sql_error.ts";
-import type { Statement } from "./statement.ts";
+import { sqlErrorCode } from "../text/sql_error.ts";
+import type { Statement } from "../text/statement.ts";
 
 /**
  * Inserting a row with rowid R into this table N times in one statement sets `last_insert_rowid()`

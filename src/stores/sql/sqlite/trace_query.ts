@@ -12,12 +12,12 @@
  */
 import { LIVE_SQL_KEY_BYTES_MAX, LIVE_SQL_KEYS_PER_QUERY_MAX } from "../../../base/limits.ts";
 import type { Bindings, SqlValue } from "../../../base/runtime/shared/node_sqlite.ts";
-import { quoteName, Tokenizer, unquote } from "../protocol/tokenizer.ts";
+import { quoteName, Tokenizer, unquote } from "../text/tokenizer.ts";
 import { bindArguments } from "./bind_arguments.ts";
 import type { Connection } from "./connection.ts";
 import type { Arguments } from "./requests.ts";
 import type { ResultEncoder } from "./result_encoder.ts";
-import type { Statement } from "./statement.ts";
+import type { Statement } from "../text/statement.ts";
 
 /** A column with more values is scanned, or its rows are found through another column. */
 const VALUES_PER_COLUMN_MAX = 32;

@@ -9,7 +9,7 @@ import {
   type NativeDatabase,
   type SqlValue,
 } from "../../../base/runtime/shared/node_sqlite.ts";
-import { SqlError } from "./sql_error.ts";
+import { SqlError } from "../text/sql_error.ts";
 
 export const DIMENSIONS_MAX = 65_536;
 export const ONLY_FLOAT32 = "only vectors of 32-bit floats are supported";

@@ -15,8 +15,8 @@
  * @module
  */
 import type { SqlValue } from "../../../base/runtime/shared/node_sqlite.ts";
-import { quoteName, Tokenizer, unquote } from "../protocol/tokenizer.ts";
-import { readList, readQualifiedName, readRest, skipToken, wordsOf } from "./read_tokens.ts";
+import { quoteName, Tokenizer, unquote } from "../text/tokenizer.ts";
+import { readList, readQualifiedName, readRest, skipToken, wordsOf } from "../text/read_tokens.ts";
 import { DIMENSIONS_MAX, ONLY_FLOAT32, throwVectorError } from "./vector_functions.ts";
 
 export type QueryRows = (sql: string, args?: readonly SqlValue[]) => SqlValue[][];

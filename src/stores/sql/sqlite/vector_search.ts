@@ -12,11 +12,11 @@
  *
  * @module
  */
-import { quoteName, Tokenizer, unquote } from "../protocol/tokenizer.ts";
-import { readList, skipToken, type Span, wordsOf } from "./read_tokens.ts";
+import { quoteName, Tokenizer, unquote } from "../text/tokenizer.ts";
+import { readList, skipToken, type Span, wordsOf } from "../text/read_tokens.ts";
 import type { Arguments } from "./requests.ts";
 import { markAdded } from "./rewrite_statement.ts";
-import { assignParameterPositions, type Statement } from "./statement.ts";
+import { assignParameterPositions, type Statement } from "../text/statement.ts";
 import { throwVectorError } from "./vector_functions.ts";
 import {
   LIST_KEY_COLUMNS,

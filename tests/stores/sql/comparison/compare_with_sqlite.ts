@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import { prepareNative } from "../../../../src/base/runtime/shared/node_sqlite.ts";
 import type { NativeDatabase } from "../../../../src/base/runtime/shared/node_sqlite.ts";
 import { openNative } from "../../../../src/stores/sql/sqlite/open_native.ts";
-import { sqlErrorCode } from "../../../../src/stores/sql/sqlite/sql_error.ts";
+import { sqlErrorCode } from "../../../../src/stores/sql/text/sql_error.ts";
 import { Prng } from "../../../../src/tools/simulator/prng.ts";
 import { CLOSE, type Json, summary } from "../sqlite/child_kit.ts";
 import { COUNTERS, randomQuery, randomStatement, schemaOf, TABLES } from "./random_sql.ts";

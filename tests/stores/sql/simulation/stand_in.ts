@@ -33,7 +33,7 @@ import {
   STALL_MS,
   type StartSqlProcess,
 } from "../../../../src/stores/sql/protocol/sql_process.ts";
-import { classifyHead } from "../../../../src/stores/sql/protocol/statement_head.ts";
+import { classifyHead } from "../../../../src/stores/sql/text/statement_head.ts";
 import {
   TRANSACTION_LOST,
   TransactionGuard,

@@ -9,8 +9,8 @@ import {
   classifyStatement,
   parseStatement,
   splitStatements,
-} from "../../../../src/stores/sql/sqlite/statement.ts";
-import { findStatement, withoutLiterals } from "../../../../src/stores/sql/protocol/tokenizer.ts";
+} from "../../../../src/stores/sql/text/statement.ts";
+import { findStatement, withoutLiterals } from "../../../../src/stores/sql/text/tokenizer.ts";
 import { canWrap, unwrapRows, wrapQuery } from "../../../../src/stores/sql/sqlite/wrapped_query.ts";
 import { fc } from "../../../kit/fast_check.ts";
 import { valuesOf } from "../../../kit/slice.ts";

@@ -5,13 +5,13 @@
  * @module
  */
 import { type NativeDatabase, prepareNative } from "../../../../base/runtime/shared/node_sqlite.ts";
-import { unquote } from "../../../../stores/sql/protocol/tokenizer.ts";
+import { unquote } from "../../../../stores/sql/text/tokenizer.ts";
 import { alterColumn, isAlterColumn } from "../../../../stores/sql/sqlite/alter_column.ts";
 import { VALUE_BYTES_MAX } from "../../../../stores/sql/sqlite/child_limits.ts";
 import type { Connection } from "../../../../stores/sql/sqlite/connection.ts";
 import { dropTable } from "../../../../stores/sql/sqlite/drop_table.ts";
 import { openNative } from "../../../../stores/sql/sqlite/open_native.ts";
-import { classifyStatement } from "../../../../stores/sql/sqlite/statement.ts";
+import { classifyStatement } from "../../../../stores/sql/text/statement.ts";
 import { allowVectorIndexes } from "./libsql_file.ts";
 import { isValidText, readStatements, type Statement } from "./statement_reader.ts";
 

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { quoteName } from "../../../../stores/sql/protocol/tokenizer.ts";
+import { quoteName } from "../../../../stores/sql/text/tokenizer.ts";
 import { DOT_COMMANDS } from "./dot_commands.ts";
 import { MODES } from "./print_rows.ts";
 import { decodeCell } from "../../../../stores/sql/protocol/statement_result.ts";

@@ -4,7 +4,7 @@
  * @module
  */
 import { UsageError } from "../../../../core/config/usage_error.ts";
-import { unquote } from "../../../../stores/sql/protocol/tokenizer.ts";
+import { unquote } from "../../../../stores/sql/text/tokenizer.ts";
 import type { CommandContext } from "../../command.ts";
 import { currentMode, type Display, MODES } from "./print_rows.ts";
 import { isQuit, isValidText, readStatements, type Statement } from "./statement_reader.ts";

@@ -13,7 +13,7 @@
  */
 import type { Clock } from "../../../../base/runtime/runtime.ts";
 import { UsageError } from "../../../../core/config/usage_error.ts";
-import { quoteName } from "../../../../stores/sql/protocol/tokenizer.ts";
+import { quoteName } from "../../../../stores/sql/text/tokenizer.ts";
 import { printableLines } from "../../bytes_text.ts";
 import type { CommandContext } from "../../command.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";

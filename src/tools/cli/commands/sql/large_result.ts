@@ -21,11 +21,11 @@ import {
 } from "../../../../base/runtime/shared/node_sqlite.ts";
 import { formatSize } from "../../../../core/config/units.ts";
 import type { Session } from "../../../../stores/sql/protocol/baton.ts";
-import { Tokenizer, unquote } from "../../../../stores/sql/protocol/tokenizer.ts";
+import { Tokenizer, unquote } from "../../../../stores/sql/text/tokenizer.ts";
 import { openNative } from "../../../../stores/sql/sqlite/open_native.ts";
 import { originalColumnName } from "../../../../stores/sql/sqlite/rewrite_statement.ts";
 import { requireSqlite } from "../../../../stores/sql/sqlite/start_process.ts";
-import { parseStatement } from "../../../../stores/sql/sqlite/statement.ts";
+import { parseStatement } from "../../../../stores/sql/text/statement.ts";
 import { rewriteVectorSyntax } from "../../../../stores/sql/sqlite/vector_search.ts";
 import { canWrap, unwrapRows, wrapQuery } from "../../../../stores/sql/sqlite/wrapped_query.ts";
 import type { CommandContext } from "../../command.ts";

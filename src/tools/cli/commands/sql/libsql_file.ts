@@ -4,8 +4,8 @@
  * @module
  */
 import { type NativeDatabase, queryNative } from "../../../../base/runtime/shared/node_sqlite.ts";
-import { quoteName, Tokenizer } from "../../../../stores/sql/protocol/tokenizer.ts";
-import { readList, skipToken } from "../../../../stores/sql/sqlite/read_tokens.ts";
+import { quoteName, Tokenizer } from "../../../../stores/sql/text/tokenizer.ts";
+import { readList, skipToken } from "../../../../stores/sql/text/read_tokens.ts";
 import {
   type QueryRows,
   readVectorIndex,

@@ -8,7 +8,7 @@ import { BadDataError } from "../../../../base/errors.ts";
 import { prepareNative } from "../../../../base/runtime/shared/node_sqlite.ts";
 import { PAGE_BYTES } from "../../../../stores/sql/protocol/sql_limits.ts";
 import { openNative } from "../../../../stores/sql/sqlite/open_native.ts";
-import { sqlErrorCode } from "../../../../stores/sql/sqlite/sql_error.ts";
+import { sqlErrorCode } from "../../../../stores/sql/text/sql_error.ts";
 import type { CommandContext } from "../../command.ts";
 import { copyTo } from "../../temporary_copy.ts";
 import { buildDatabase } from "./build_database.ts";

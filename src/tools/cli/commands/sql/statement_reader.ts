@@ -5,7 +5,7 @@
  */
 import { UsageError } from "../../../../core/config/usage_error.ts";
 import { SQL_REQUEST_BYTES_MAX } from "../../../../stores/sql/protocol/sql_limits.ts";
-import { findStatement, Tokenizer } from "../../../../stores/sql/protocol/tokenizer.ts";
+import { findStatement, Tokenizer } from "../../../../stores/sql/text/tokenizer.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 import { decodeText } from "./decode_text.ts";
 

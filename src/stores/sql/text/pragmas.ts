@@ -7,12 +7,17 @@
  *
  * @module
  */
-import { STREAM_PRAGMAS } from "../protocol/baton.ts";
 import { refusal, SqlError } from "./sql_error.ts";
-import { unquote } from "../protocol/tokenizer.ts";
+import { unquote } from "./tokenizer.ts";
 
 const wordSet = (names: string): ReadonlySet<string> => new Set(names.split(/\s+/));
 
+/** The pragmas that belong to a stream. `auto_vacuum` is the mode for the stream's next `VACUUM`. */
+export const STREAM_PRAGMAS: ReadonlySet<string> = wordSet(
+  `analysis_limit auto_vacuum automatic_index case_sensitive_like cell_size_check defer_foreign_keys
+  foreign_keys ignore_check_constraints legacy_alter_table query_only recursive_triggers
+  reverse_unordered_selects secure_delete trusted_schema`,
+);
 /** An argument only selects what they report. */
 const REPORTS = wordSet(`collation_list compile_options data_version database_list foreign_key_check
   foreign_key_list freelist_count function_list index_info index_list index_xinfo integrity_check

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { Tokenizer, unquote } from "../protocol/tokenizer.ts";
+import { Tokenizer, unquote } from "./tokenizer.ts";
 import { SqlError } from "./sql_error.ts";
 
 /** The offsets of an item's first token, and of the end of its last token. */

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { sqlErrorCode } from "../../../../src/stores/sql/sqlite/sql_error.ts";
+import { sqlErrorCode } from "../../../../src/stores/sql/text/sql_error.ts";
 
 describe("sqlErrorCode", () => {
   it("reports a WAL index that cannot grow as a full disk, unlike other I/O errors", () => {

@@ -6,11 +6,15 @@
  *
  * @module
  */
-import { classifyHead, type StatementHead } from "../protocol/statement_head.ts";
-import { MIB, PARAMETERS_MAX, STATEMENT_BYTES_MAX } from "./child_limits.ts";
+import { classifyHead, type StatementHead } from "./statement_head.ts";
 import { checkPragma, type Pragma } from "./pragmas.ts";
 import { refusal, SqlError } from "./sql_error.ts";
-import { findStatement, Tokenizer, unquote } from "../protocol/tokenizer.ts";
+import { findStatement, Tokenizer, unquote } from "./tokenizer.ts";
+
+const MIB = 1024 * 1024;
+const STATEMENT_BYTES_MAX = 4 * MIB;
+/** SQLite's own limit. */
+const PARAMETERS_MAX = 32_766;
 
 const KINDS = {
   query: ["select", "values", "with"],
