@@ -6,15 +6,14 @@
  *
  * @module
  */
-import { orElse } from "../../base/or_else.ts";
 import { encodeStaleCall } from "../../core/wire/messages/stale_call.ts";
-import { readPipeline } from "../../stores/sql/protocol/pipeline.ts";
+import { everyText, readPipeline } from "../../stores/sql/protocol/pipeline.ts";
 import {
   decodeFailure,
   encodeFailure,
   type SqlFailure,
 } from "../../stores/sql/protocol/sql_call.ts";
-import { parseStatement } from "../../stores/sql/text/statement.ts";
+import { onlyReads } from "../../stores/sql/text/only_reads.ts";
 import type { CallSender } from "./send_call.ts";
 import { isUnparsedPipeline } from "../../base/legacy_text.ts";
 
@@ -36,7 +35,9 @@ export function withStaleReads(sender: CallSender, maxAgeMs: number): CallSender
       const isOldLeader = isUnparsedCall(reply) && readPipeline(request) !== null;
       if (!isOldLeader) return reply;
       // An ordinary request may write, so this function must refuse writes itself.
-      return onlyReads(request) ? await sender.call(request, signal) : encodeFailure(ONLY_QUERIES);
+      return requestOnlyReads(request)
+        ? await sender.call(request, signal)
+        : encodeFailure(ONLY_QUERIES);
     },
   };
 }
@@ -47,14 +48,7 @@ export function isUnparsedCall(reply: Uint8Array): boolean {
 }
 
 /** True if no statement of the request can write, or begins or ends a transaction. */
-export function onlyReads(request: Uint8Array): boolean {
-  const isRead = (sql: string): boolean => {
-    const { kind, writes } = parseStatement(sql);
-    const controlsTransaction = kind === "begin" || kind === "end";
-    // Selecting from this table can run ANALYZE, which writes.
-    const mayAnalyze = /pragma_optimize/i.test(sql);
-    return !writes && !controlsTransaction && !mayAnalyze;
-  };
-  // A request that cannot be parsed is not proven to be a read, so it counts as a write.
-  return orElse(() => readPipeline(request)?.statements.every(isRead) === true, false);
+export function requestOnlyReads(request: Uint8Array): boolean {
+  const pipeline = readPipeline(request);
+  return pipeline !== null && everyText(pipeline.statements, onlyReads);
 }

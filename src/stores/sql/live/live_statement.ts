@@ -19,7 +19,8 @@ import {
 import { LIVE_SQL_STATEMENT_BYTES_MAX } from "../../../base/limits.ts";
 import { encodeStaleCall } from "../../../core/wire/messages/stale_call.ts";
 import { decodeFailure, responseStart } from "../protocol/sql_call.ts";
-import { findStatement, Tokenizer, withoutLiterals } from "../text/tokenizer.ts";
+import { isReadOnlyQuery } from "../text/only_reads.ts";
+import { findStatement, withoutLiterals } from "../text/tokenizer.ts";
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
@@ -88,14 +89,7 @@ function parseStatement(subscription: Uint8Array): { sql: string; json: string }
 function isOneQuery(sql: string): boolean {
   const span = findStatement(sql, 0);
   if (span === null || findStatement(sql, span.next) !== null) return false;
-  const tokens = new Tokenizer(sql.slice(span.start, span.end));
-  const verb = tokens.next().toLowerCase();
-  if (verb !== "with") return verb === "select" || verb === "values";
-  // Every write that starts with WITH has one of these reserved words.
-  for (let token = tokens.next(); token !== ""; token = tokens.next()) {
-    if (/^(into|update|delete)$/i.test(token)) return false;
-  }
-  return true;
+  return isReadOnlyQuery(sql.slice(span.start, span.end));
 }
 
 /** Returns the start of the statement's SQL, without its literals. */

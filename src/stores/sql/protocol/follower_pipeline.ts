@@ -10,16 +10,14 @@
  * @module
  */
 import { type Baton, decodeBaton, isBound, NEW_BATON } from "./baton.ts";
-import { type Pipeline, readPipeline } from "./pipeline.ts";
+import { everyText, type Pipeline, readPipeline } from "./pipeline.ts";
 import { SQL_REQUEST_BYTES_MAX } from "./sql_limits.ts";
 import { classifyHead, isBegin } from "../text/statement_head.ts";
-import { Tokenizer } from "../text/tokenizer.ts";
+import { isReadOnlyQuery } from "../text/only_reads.ts";
 
 /** A larger request is almost always a write, which the follower need not parse. */
 const READ_BYTES_MAX = 256 * 1024;
 const TRANSACTION_ENDS = ["commit", "rollback"];
-/** Every write that starts with `WITH` contains one of these words. */
-const WRITE_KEYWORD = /\b(into|update|delete)\b/i;
 
 /**
  * Returns null if the request belongs on the leader. `isStale` marks a request that accepts
@@ -57,7 +55,7 @@ export function parseFollowerRead(
   // Closing the stream ends the transaction even if the final statement is skipped or fails.
   const isReadOnlyTransaction = closesStream && heads[0] === "begin_read_only";
   const queries = isReadOnlyTransaction ? withoutBeginAndEnd(statements, heads) : statements;
-  return queries.length > 0 && queries.every(isPlainQuery) ? { pipeline, baton } : null;
+  return queries.length > 0 && everyText(queries, isPlainQuery) ? { pipeline, baton } : null;
 }
 
 function withoutBeginAndEnd(statements: readonly string[], heads: readonly string[]): string[] {
@@ -66,10 +64,5 @@ function withoutBeginAndEnd(statements: readonly string[], heads: readonly strin
 
 function isPlainQuery(sql: string): boolean {
   // Tables such as `pragma_data_version` differ between servers, so the leader must read them.
-  if (/pragma_/i.test(sql)) return false;
-  const head = classifyHead(sql);
-  // `WITH` can start a read or a write, so its head is "other", and it needs a closer look.
-  if (head !== "other") return head === "read";
-  const hasWithClause = /^with$/i.test(new Tokenizer(sql).next());
-  return hasWithClause && !WRITE_KEYWORD.test(sql);
+  return !/pragma_/i.test(sql) && isReadOnlyQuery(sql);
 }

@@ -6,7 +6,7 @@
  */
 import { decodeBaton, IN_TRANSACTION, isBound } from "./baton.ts";
 import { isTooComplex } from "./json_shape.ts";
-import { STREAM_PRAGMAS } from "../text/pragmas.ts";
+import { onlyReads } from "../text/only_reads.ts";
 import { classifyHead, isBegin, type StatementHead } from "../text/statement_head.ts";
 
 const decoder = new TextDecoder();
@@ -98,11 +98,9 @@ export function hasBoundBaton(call: Uint8Array): boolean {
   return baton === null || isBound(baton);
 }
 
-/** Drivers send these pragmas when they connect, and some do not recover from an error there. */
-function isStreamPragma(sql: string): boolean {
-  const name = /^\s*pragma\s+(\w+)\s*(?:[=(;]|$)/i.exec(sql)?.[1]?.toLowerCase() ?? "";
-  // `auto_vacuum` also writes the header of the database.
-  return STREAM_PRAGMAS.has(name) && name !== "auto_vacuum";
+/** Tests each distinct text once, because thousands of steps can refer to one long stored text. */
+export function everyText(statements: readonly string[], test: (sql: string) => boolean): boolean {
+  return (statements.length > 1 ? [...new Set(statements)] : statements).every(test);
 }
 
 /** False only if the call certainly commits no change. */
@@ -111,13 +109,15 @@ export function mayCommit(call: Uint8Array): boolean {
   return pipeline === null || pipelineMayCommit(pipeline);
 }
 
-export function pipelineMayCommit(pipeline: Pipeline): boolean {
-  const heads = pipeline.statements.map((sql) => isStreamPragma(sql) ? "read" : classifyHead(sql));
-  const wasOpen = pipeline.baton?.endsWith(IN_TRANSACTION) === true;
-  const isHarmless = (head: StatementHead): boolean =>
-    head === "read" || isBegin(head) || head.startsWith("rollback") ||
-    (head === "commit" && !wasOpen);
-  if (heads.every(isHarmless)) return false;
+export function pipelineMayCommit({ baton, statements }: Pipeline): boolean {
+  const wasOpen = baton?.endsWith(IN_TRANSACTION) === true;
+  const isHarmless = (sql: string): boolean => {
+    const head = classifyHead(sql);
+    if (head === "commit") return !wasOpen;
+    return isBegin(head) || head.startsWith("rollback") || onlyReads(sql);
+  };
+  if (everyText(statements, isHarmless)) return false;
+  const heads = statements.map(classifyHead);
   // An error can roll a transaction back, so only its next statement is certain to be inside it.
   const begins = isBegin(heads[0]!) && heads[0] !== "begin_other";
   const [next, ...later] = heads.slice(begins ? 1 : 0);

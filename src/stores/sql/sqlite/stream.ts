@@ -514,7 +514,7 @@ export class Stream {
     this.#isWalPositionCurrent = false;
     if (mayCommit) this.#walPosition ??= this.#database.walPosition();
     if (this.#state === "reading") this.#commitsAtSnapshot ??= this.#database.walPosition().commits;
-    this.#isAnalyzing ||= isWritable && mayAnalyze(statement);
+    this.#isAnalyzing ||= isWritable && statement.mayAnalyze;
     try {
       connection.beforeStatement(statement, isWritable, this.#pagesMax);
       if (isWritable) this.#carryAutoVacuum(connection, statement);
@@ -576,11 +576,6 @@ export class Stream {
     this.#walPosition = position;
     this.#isWalPositionCurrent = true;
   }
-}
-
-function mayAnalyze({ sql, kind, verb, pragma }: Statement): boolean {
-  if (kind === "query") return /pragma_optimize/i.test(sql);
-  return verb === "analyze" || pragma?.name === "optimize";
 }
 
 function isVacuum({ kind, verb }: Statement): boolean {

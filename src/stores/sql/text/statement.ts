@@ -45,6 +45,8 @@ export interface Statement {
   readonly leadingTokens: string;
   /** A prediction. SQLite enforces the access mode. */
   readonly writes: boolean;
+  /** True if the statement can run `ANALYZE`. A query can, through the table `pragma_optimize`. */
+  readonly mayAnalyze: boolean;
   readonly hasReturning: boolean;
   /** True for `REPLACE`, `INSERT OR REPLACE` and `UPDATE OR REPLACE`. */
   readonly replacesRows: boolean;
@@ -95,6 +97,7 @@ export function classifyStatement(sql: string): Statement {
   const variables: string[] = [];
   let [verb, previous, depth, hasReturning] = ["", "", 0, false];
   let hasOrReplace = false;
+  let hasOptimizeTable = false;
   for (let token = tokens.next(); token !== ""; previous = token, token = tokens.next()) {
     const word = token.slice(0, 40).toLowerCase();
     if (first.length < HEAD_TOKENS) first.push(token);
@@ -109,12 +112,13 @@ export function classifyStatement(sql: string): Statement {
       throw refusal("VACUUM INTO", "it writes another file. Export the database instead");
     } else if (word.includes("dbpage") && unquote(word) === "sqlite_dbpage") {
       throw refusal("sqlite_dbpage", "it can corrupt the database");
-    }
+    } else if (word.includes("optimize")) hasOptimizeTable ||= unquote(word) === "pragma_optimize";
   }
   const leadingTokens = first.map((token) => token.slice(0, 40).toLowerCase()).join(" ");
   const kind = statementKind(verb, leadingTokens.startsWith("explain "));
   const pragma = kind === "pragma" ? checkPragma(first.slice(1)) : null;
   const writes = pragma?.writes ?? (kind === "change" || kind === "schema");
+  const analyzes = verb === "analyze" || pragma?.name === "optimize" || hasOptimizeTable;
   return {
     sql: pragma?.sql ?? sql,
     kind,
@@ -122,6 +126,7 @@ export function classifyStatement(sql: string): Statement {
     verb,
     leadingTokens,
     writes,
+    mayAnalyze: kind !== "explain" && analyzes,
     hasReturning,
     replacesRows: kind === "change" && (verb === "replace" || hasOrReplace),
     mayUseVectorIndex: /vector_(top_k|idx)/i.test(sql),

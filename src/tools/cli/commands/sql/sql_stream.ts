@@ -10,7 +10,7 @@ import { decodeFailure } from "../../../../stores/sql/protocol/sql_call.ts";
 import { withDropCheck } from "../../../../stores/sql/sqlite/drop_table.ts";
 import { withLeaseReads } from "../../../../server/sql/lease_reads.ts";
 import { createCallSender, deliverCall } from "../../../../server/sql/send_call.ts";
-import { onlyReads, withStaleReads } from "../../../../server/sql/stale_reads.ts";
+import { requestOnlyReads, withStaleReads } from "../../../../server/sql/stale_reads.ts";
 import { toBytes } from "../../bytes_text.ts";
 import type { CommandContext } from "../../command.ts";
 import type { CommandFailure } from "../../errors/exit_codes.ts";
@@ -58,7 +58,7 @@ export async function connectSql(
   const toLeader = level === "lease" ? withLeaseReads(direct) : direct;
   const toAnyNode = withStaleReads(direct, maxAgeMs);
   const send: SendCall = async (call, { timeoutMs, signal, cannotCommit = false } = {}) => {
-    const sender = isStale && onlyReads(call) ? toAnyNode : toLeader;
+    const sender = isStale && requestOnlyReads(call) ? toAnyNode : toLeader;
     const stop = new AbortController();
     const timers: TimerHandle[] = [];
     let giveUp = (): void => {};
