@@ -14,7 +14,7 @@ import { packFolder } from "../../scripts/release/pack_folder.ts";
 import { Release } from "../../scripts/release/release.ts";
 import { signForMacos } from "../../scripts/release/sign_for_macos.ts";
 import { checkReady } from "../../scripts/release/release_checks.ts";
-import { needsLinux } from "../kit/tools.ts";
+import { needsLinux, needsTool } from "../kit/tools.ts";
 
 /** A repository that is ready to release version 1.2.0. */
 function openRepository() {
@@ -42,7 +42,8 @@ function openRepository() {
 }
 
 describe("A release", () => {
-  it("is refused for uncommitted files, a missing changelog entry or a wrong tag", () => {
+  const needsGit = { skip: needsTool("git") };
+  it("is refused for uncommitted files, a missing changelog entry or a wrong tag", needsGit, () => {
     using repository = openRepository();
     const { root, git, write, commit } = repository;
     assert.deepEqual(checkReady(root), []);
@@ -64,7 +65,7 @@ describe("A release", () => {
     );
   });
 
-  const needsTar = { skip: needsLinux("tar", "gzip") };
+  const needsTar = { skip: needsLinux("git", "tar", "gzip") };
   it("has identical archives regardless of path, file order and file modes", needsTar, () => {
     const [first, second] = [0o600, 0o664].map((mode) => {
       using repository = openRepository();
@@ -81,7 +82,7 @@ describe("A release", () => {
     assert.deepEqual(first, second);
   });
 
-  const zipSkip = needsLinux("zip");
+  const zipSkip = needsLinux("git", "zip");
   it("has the same Windows archive regardless of the umask", { skip: zipSkip }, () => {
     const [first, second] = [0o600, 0o644].map((mode) => {
       using repository = openRepository();
