@@ -87,7 +87,12 @@ import {
 } from "./proposer.ts";
 import { type AttemptOptions, reportsAttemptOnly } from "./retry_error.ts";
 import { Session, type SessionCommandOptions } from "./session.ts";
-import { type OpenWatch, openWatch, type WatchReader } from "./watch_opener.ts";
+import {
+  type OpenWatch,
+  openWatch,
+  type SharedWatchReader,
+  withBothNames,
+} from "./watch_opener.ts";
 
 export type { ProposeOptions, QueryOptions, RequestOptions };
 
@@ -524,7 +529,7 @@ export class RaftClient {
    *
    * @ignore
    */
-  [openWatch](reader: WatchReader, options: QueryOptions): OpenWatch {
+  [openWatch](reader: SharedWatchReader, options: QueryOptions): OpenWatch {
     checkOptions(options);
     checkFreshness(options);
     const query = reader.isSubscription ? reader.request() : null;
@@ -542,7 +547,7 @@ export class RaftClient {
       limiter,
       random: this.#runtime.random,
       extensionMs: options.timeoutMs === undefined ? this.#timeoutMs : 0,
-      reader,
+      reader: withBothNames(reader),
       consistency: options.consistency ?? "linearizable",
       maxAgeMs: options.maxAgeMs ?? 0,
     });

@@ -80,7 +80,7 @@ export interface WatchReadings {
   /** The number of changes delivered, counted once per watch. */
   readonly toldCount: number;
   /** Present if the store serves live SQL queries. */
-  readonly liveSql?: { readonly unhintedChangeCount: number };
+  readonly liveSql?: { readonly unhintedChangeCount?: number };
 }
 
 export interface CallReadings {

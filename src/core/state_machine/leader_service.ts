@@ -36,8 +36,11 @@ export interface LeaderHost {
   propose(command: Uint8Array): Promise<Uint8Array>;
   /** Resolves after this node has applied every entry that was committed before the call. */
   readBarrier(): Promise<void>;
-  /** True if the leader lease proves that a `readBarrier` is unnecessary at this moment. */
-  isCurrentByLease(): boolean;
+  /**
+   * True if the leader lease proves that a `readBarrier` is unnecessary at this moment. Absent if
+   * the node comes from a copy of the library before 0.8.0.
+   */
+  isCurrentByLease?(): boolean;
   /** Transfers leadership if that is possible, because the service cannot run on this node. */
   resign(): void;
   /** Stops the node if `error` is an `AssertionError`. Call it wherever an error is swallowed. */

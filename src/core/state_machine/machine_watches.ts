@@ -84,7 +84,7 @@ export interface MachineWatches {
     /** False until the cluster format supports these queries. */
     readonly isOn: boolean;
     /** The number of changed results that only the sweep over all queries has found. */
-    readonly unhintedChangeCount: number;
+    readonly unhintedChangeCount?: number;
     /** Call it before `open`. */
     useCalls(calls: LocalCalls): void;
   };

@@ -184,7 +184,7 @@ export interface LiveRun {
   /** The service sets this to the duration of the run, without the time that the call waited. */
   ranMs: number;
   /** If true, the response has the values by which the query finds rows, instead of its result. */
-  readonly isTrace: boolean;
+  readonly isTrace?: boolean;
 }
 
 export interface Hello extends MachineFields, CloneFields {
