@@ -5,7 +5,8 @@
  *   [--systems raft,dqlite,postgres] [--loads insert,read,lone-insert,lone-read,rows,interactive,batch]
  *   [--warm-up 10] [--rounds 5] [--seconds 3] [--in-flight 64]
  *   or:  bun scripts/bench/measure_sql.ts [--binary dist/raft] [--older BINARY] --puts
- *   or:  bun scripts/bench/measure_sql.ts [--binary dist/raft] --data MIB | --transaction MIB
+ *   or:  bun scripts/bench/measure_sql.ts [--binary dist/raft] --data MIB [--rate 20] [--trickle 180]
+ *   [--steps import,index,drop-column,rebuild,crash,new-server,backup,restore]
  *   or:  bun scripts/bench/measure_sql.ts [--binary dist/raft] --subscribers N [--rate 20]
  *   [--at leader|follower] [--keys integer|uuid]
  *
@@ -32,8 +33,22 @@
  * its child processes, of those children alone, and of both followers. It also shows the first
  * seconds of the warm-up. Only the first load starts on new processes.
  *
- * --data and --transaction measure the snapshots, restarts and memory of the SQL store, after
- * writing that much data in small transactions or in one.
+ * --data follows the life of a database of that size, on three nodes in TMPDIR. It needs sqlite3.
+ * A second process reads on the leader, reads on a follower, and writes, each up to --rate times per
+ * second. The exit code is 1 after a wrong row, an unplanned election or a failed request. Only a
+ * write that waits for a migration may fail, with QUEUE_TIMEOUT. The steps run in this order:
+ *   import          raft sql import; every run begins with this step or the next one
+ *   import-crash    the same, but the leader is killed and restarted in the middle
+ *   index           CREATE INDEX
+ *   trickle         two inserts per second for --trickle seconds, to measure the bytes written
+ *   backfill        updates every row, in transactions of 1 MiB
+ *   drop-column     ALTER TABLE DROP COLUMN
+ *   rebuild         copies the table, as a migration from drizzle-kit does
+ *   rebuild-pause   the same, but the leader is paused for 0.7 s during the replication
+ *   crash           kills and restarts the leader
+ *   new-server      replaces a follower with an empty server
+ *   backup          raft backup run
+ *   restore         "backup", and then the recovery from the loss of all servers
  *
  * --subscribers measures that many users, each with an own live query that has a join, at --rate
  * writes per second. One node, --at, serves them all. --keys is the type of the primary keys. The
@@ -51,7 +66,7 @@ import { exitOnSignal } from "./exit_on_signal.ts";
 import { describeMachine } from "./machine.ts";
 import { printRow } from "./print_row.ts";
 import { comparePuts } from "./sql/key_puts.ts";
-import { measureLargeData } from "./sql/large_data.ts";
+import { measureLife } from "./sql/life/life.ts";
 import { measureSubscribers } from "./sql/live_subscribers.ts";
 import {
   KEYS,
@@ -81,7 +96,11 @@ const values = readOptions(import.meta.url, {
   "at": { type: "string", default: "leader" },
   "keys": { type: "string", default: "integer" },
   "data": { type: "string" },
-  "transaction": { type: "string" },
+  "steps": {
+    type: "string",
+    default: "import,index,drop-column,rebuild,crash,new-server,backup,restore",
+  },
+  "trickle": { type: "string", default: "180" },
 });
 const binary = resolve(values.binary);
 const schedule = {
@@ -204,7 +223,7 @@ process.env["TMPDIR"] = folder;
 exitOnSignal();
 process.on("exit", () => rmSync(folder, { recursive: true, force: true, maxRetries: 3 }));
 console.log(JSON.stringify(describeMachine()));
-const mebibytes = readOptionalNumber(values, "transaction") ?? readOptionalNumber(values, "data");
+const mebibytes = readOptionalNumber(values, "data");
 const subscribers = readOptionalNumber(values, "subscribers");
 if (values.puts) {
   const binaries = { raft: binary, ...(older === undefined ? {} : { older: resolve(older) }) };
@@ -219,13 +238,11 @@ if (values.puts) {
   };
   const cluster = await startSqlCluster(binary);
   await measureSubscribers(cluster, load).finally(() => cluster.base.dispose());
-} else if (mebibytes === undefined) await compare(folder);
-else {
-  const cluster = await startSqlCluster(binary);
-  const isOneTransaction = values.transaction !== undefined;
-  await measureLargeData(cluster, { mebibytes, isOneTransaction }).catch((error) => {
-    cluster.base.showLogs();
-    throw error;
+} else if (mebibytes !== undefined) {
+  await measureLife(binary, values.steps.split(","), {
+    folder,
+    mebibytes,
+    perSecond: readWholeNumber(values, "rate"),
+    trickleSeconds: readWholeNumber(values, "trickle"),
   });
-  await cluster.base.dispose();
-}
+} else await compare(folder);

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { readFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 
 /** Positions of utime and cutime in /proc/PID/stat, counted after the process name. */
 const OWN_FIELD = 11;
@@ -39,11 +39,16 @@ function statSeconds(pid: number, field: number): number | null {
   return (Number(fields[field]) + Number(fields[field + 1])) / TICKS_PER_SECOND;
 }
 
+/** CPU seconds used by those child processes of a process that have exited. */
+export function exitedChildrenSeconds(pid: number): number {
+  return statSeconds(pid, EXITED_CHILDREN_FIELD) ?? 0;
+}
+
 /** CPU seconds used by the child processes of a process, including those that have exited. */
 export function childProcessorSeconds(pid: number): number {
   for (;;) {
     const children = childrenOf(pid);
-    const exited = statSeconds(pid, EXITED_CHILDREN_FIELD) ?? 0;
+    const exited = exitedChildrenSeconds(pid);
     const total = children.reduce((sum, child) => sum + (processorSeconds(child) ?? 0), exited);
     // A child that has exited in between may have been counted twice, or not at all.
     if (childrenOf(pid).join() === children.join()) return total;
@@ -64,9 +69,18 @@ export function memoryMebibytes(pid: number): { readonly now: number; readonly m
   return { now: field("VmRSS"), most: field("VmHWM") };
 }
 
-/** Anonymous resident memory (RssAnon), which excludes pages of the executable. */
-export function anonMebibytes(pid: number): number {
-  return Number(/^RssAnon:\s+(\d+)/m.exec(read(`/proc/${pid}/status`) ?? "")?.[1]) / KIB_PER_MIB;
+/** Lowers the recorded peak of a process's resident memory to its current value. */
+export function resetPeakMemory(pid: number): void {
+  try {
+    writeFileSync(`/proc/${pid}/clear_refs`, "5");
+  } catch {
+    // The process has exited.
+  }
+}
+
+/** The data that a process and its exited children have written to disks; 0 if it has exited. */
+export function writtenMebibytes(pid: number): number {
+  return Number(/^write_bytes: (\d+)/m.exec(read(`/proc/${pid}/io`) ?? "")?.[1] ?? 0) / 2 ** 20;
 }
 
 /** The total busy time of all CPUs of the machine. */

@@ -5,12 +5,11 @@
  *
  * @module
  */
-import { type ChildProcess, fork } from "node:child_process";
 import { loadavg } from "node:os";
 import { setTimeout as sleep } from "node:timers/promises";
-import { fileURLToPath } from "node:url";
 import { HranaStream, type SqlCluster } from "../../../tests/e2e/kit/sql_cluster.ts";
 import type { TestNode } from "../../../tests/e2e/kit/test_node.ts";
+import { LoadProcess } from "../load_process.ts";
 import {
   childProcessorSeconds,
   childrenOf,
@@ -24,7 +23,7 @@ import type { Schedule } from "./warm_rounds.ts";
 const READS_PER_SECOND = 50;
 /** Processes that use less of a core are idle. */
 const IDLE_SHARE = 0.025;
-const SUBSCRIBERS_MAIN = fileURLToPath(new URL("subscribers_main.ts", import.meta.url));
+const SUBSCRIBERS_MAIN = new URL("subscribers_main.ts", import.meta.url);
 const LEGEND = `Times are the median / the 95th percentile, in ms.
 delay: from the acknowledgement of a write to each result that shows it, with the number of results
 last: from the last acknowledgement to the last result
@@ -67,21 +66,15 @@ async function sendAtRate(
   return await Promise.all(latencies);
 }
 
-function nextMessage<Message>(child: ChildProcess): Promise<Message> {
-  return new Promise((resolve, reject) => {
-    const exited = (): void => reject(new Error("The process of the subscribers has ended"));
-    child.once("exit", exited).once("message", (message) => {
-      child.off("exit", exited);
-      resolve(message as Message);
-    });
-  });
-}
-
 /** A write whose result was skipped counts until the next result, or as Infinity. */
-async function measureDelays(subscribers: ChildProcess, commits: Commit[]): Promise<object> {
+async function measureDelays(
+  subscribers: LoadProcess<Expectation[]>,
+  commits: Commit[],
+): Promise<object> {
   const due = commits.flatMap((commit) => commit.users.map((user) => ({ user, ...commit })));
-  subscribers.send(due.map(({ user, time }): Expectation => [user, time]));
-  const arrivals = (await nextMessage<(number | null)[]>(subscribers)).map((ms) => ms ?? Infinity);
+  const expected = due.map(({ user, time }): Expectation => [user, time]);
+  const response = await subscribers.request<(number | null)[]>(expected);
+  const arrivals = response.map((ms) => ms ?? Infinity);
   const delaysMs = due.map(({ acknowledgedMs }, at) => arrivals[at]! - acknowledgedMs);
   const lastMs = arrivals.reduce((a, b) => Math.max(a, b), 0) - commits.at(-1)!.acknowledgedMs;
   return { delay: `${percentiles(delaysMs)} (${due.length})`, last: Math.round(lastMs) };
@@ -149,9 +142,8 @@ export async function measureSubscribers(cluster: SqlCluster, load: LiveLoad): P
 
   const options: SubscribersOptions = { ...load, endpoint: cluster.base.endpoints[server.id - 1]! };
   const startMs = nowMs();
-  const subscribers = fork(SUBSCRIBERS_MAIN, [JSON.stringify(options)]);
+  const subscribers = await LoadProcess.start<Expectation[]>(SUBSCRIBERS_MAIN, options);
   try {
-    await nextMessage(subscribers);
     console.log(`All first results arrived within ${Math.round(nowMs() - startMs)} ms.`);
     await untilSqliteIsIdle(server);
     console.log(`The node has traced all queries after ${Math.round(nowMs() - startMs)} ms.`);
@@ -162,7 +154,7 @@ export async function measureSubscribers(cluster: SqlCluster, load: LiveLoad): P
       rows.push({ subscribers: load.subscribers, ...figures, ...delays });
     }
   } finally {
-    subscribers.kill();
+    await subscribers.stop();
   }
   console.table(rows);
   console.log(LEGEND);
