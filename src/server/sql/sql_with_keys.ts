@@ -56,8 +56,8 @@ const QUOTA_BYTES_MAX = 32 * 1024 * 1024;
 const HISTORY_BOUNDS = { changesMax: 100_000, bytesMax: 4 * 1024 * 1024 };
 
 /**
- * Larger keys are saved less often, so that saves write about this much on average. A late save
- * loses nothing, because the log is durable. It only makes a restart slower.
+ * A save grows with the keys and with the database. Larger saves are rarer, so that they write about
+ * this much on average. A late save loses nothing, because the log is durable.
  */
 const SAVED_BYTES_PER_MS = 64;
 const SAVE_INTERVAL_MS_MAX = 60_000;
@@ -77,8 +77,6 @@ export class SqlWithKeys extends SqlMachine {
   #encodedKeys: Uint8Array | null = null;
   /** True once the cluster has reached format 12. */
   #areKeysOn = false;
-  /** The size of the keys in the last save, with their history and the cached results. */
-  #savedBytes = 0;
 
   constructor(
     startProcess: StartSqlProcess,
@@ -161,7 +159,6 @@ export class SqlWithKeys extends SqlMachine {
     if (!this.#areKeysOn) return super.saveState(mark);
     const saved = joinBytes([SAVE_MAGIC, new Uint8Array(4), mark, this.#encodeKeys()]);
     putUint32(saved, SAVE_MAGIC.length, mark.length);
-    this.#savedBytes = saved.length;
     return super.saveState(saved);
   }
 
@@ -188,7 +185,7 @@ export class SqlWithKeys extends SqlMachine {
   }
 
   #saveIntervalMs(): number {
-    const wantedMs = Math.ceil(this.#savedBytes / SAVED_BYTES_PER_MS);
+    const wantedMs = Math.ceil(this.recordBytes / SAVED_BYTES_PER_MS);
     return Math.min(Math.max(STATE_SAVE_INTERVAL_MS, wantedMs), SAVE_INTERVAL_MS_MAX);
   }
 

@@ -20,7 +20,7 @@ import { syncFile } from "../../../core/storage/sync_file.ts";
 import { PAGE_BYTES } from "../protocol/sql_limits.ts";
 import type { PageAssertions } from "./page_assertions.ts";
 import { pageChecksum } from "./page_change.ts";
-import { type JournalPage, PageJournal } from "./page_journal.ts";
+import { type JournalPage, type JournalPages, PageJournal } from "./page_journal.ts";
 import { copyState, decodeRecord, encodeRecord, newState, type PageState } from "./page_state.ts";
 
 const DATABASE = "database";
@@ -31,6 +31,8 @@ const RECORD = "record";
 export const SLICE_PAGES = 64;
 /** A larger sync would delay the syncs of the log. */
 const UNSYNCED_BYTES_MAX = 8 * 1024 * 1024;
+/** The journal has a higher limit, because only a whole save syncs it. */
+const UNSYNCED_JOURNAL_BYTES_MAX = 64 * 1024 * 1024;
 
 const ZERO_PAGE = new Uint8Array(PAGE_BYTES);
 
@@ -46,6 +48,8 @@ export class PageFiles {
   state: PageState = newState({ version: 0, pageCount: 0, stagedId: 0, stagedParts: 0 });
   readonly context: PersistentContext & { readonly damageAlarm?: DamageAlarm | undefined };
   readonly journal: PageJournal;
+  /** The size of the last saved record. It has the mark, and a checksum of every page. */
+  recordBytes = 0;
   readonly #databaseFile: File;
   readonly #assertions: PageAssertions;
   /** The states of the snapshots in progress. */
@@ -187,16 +191,15 @@ export class PageFiles {
     const { files, dataPath } = this.context;
     const state = copyState(this.state);
     this.journal.compact();
-    this.journal.write(state.dirtyPages.values());
-    this.journal.write(state.stagedPages.values());
+    this.journal.write(journalPagesOf([state]));
     // Until the record is replaced, a crash can return to any of these states.
-    for (const { dirtyPages, stagedPages } of [...this.#recoverableStates, state]) {
-      for (const page of dirtyPages.values()) this.journal.assertInFile(page);
-      for (const page of stagedPages.values()) this.journal.assertInFile(page);
-    }
-    await syncFile(this.journal.file);
+    journalPagesOf([...this.#recoverableStates, state])
+      .forEach((page) => this.journal.assertInFile(page));
+    await this.journal.sync();
+    const bytes = encodeRecord(state, mark);
+    this.recordBytes = bytes.length;
     try {
-      await replaceFile(files, dataPath, { name: RECORD, bytes: encodeRecord(state, mark) });
+      await replaceFile(files, dataPath, { name: RECORD, bytes });
     } catch (error) {
       if (!(error instanceof NoSpaceError)) this.#recoverableStates.push(state);
       throw error;
@@ -230,11 +233,16 @@ export class PageFiles {
     if (state.dirtyPages.size * PAGE_BYTES > bytesMin) await this.context.save();
   }
 
-  /** True if saves would shrink the journal, as after a discarded change or a snapshot. */
-  get isJournalOversized(): boolean {
+  /**
+   * True if the journal has many unsynced pages, or if saves would shrink it, as after a discarded
+   * change or a snapshot.
+   */
+  get needsEarlySave(): boolean {
+    if (this.#isClosed) return false;
+    if (this.journal.unsyncedBytes >= UNSYNCED_JOURNAL_BYTES_MAX) return true;
     const counts = [this.state, ...this.#snapshotStates]
       .map(({ dirtyPages, stagedPages }) => dirtyPages.size + stagedPages.size);
-    return !this.#isClosed && this.journal.isLargerThanNeeded(counts.reduce((a, b) => a + b));
+    return this.journal.isLargerThanNeeded(counts.reduce((a, b) => a + b));
   }
 
   /** True if a flush would first copy more than `count` truncated pages for a running snapshot. */
@@ -296,29 +304,25 @@ export class PageFiles {
     const isSaved = saved.length > 0 && saved.every(({ version }) => version >= flushed.version);
     this.#assertions.assert(isSaved, "version {} is flushed before it is saved", flushed.version);
     for (const { pageCount, dirtyPages } of [...saved, ...this.#snapshotStates]) {
-      for (const number of flushed.dirtyPages.keys()) {
+      flushed.dirtyPages.forEach((_, number) => {
         const isSafe = number > pageCount || dirtyPages.has(number);
         this.#assertions.assert(isSafe, "a flush overwrites the only copy of page {}", number);
-      }
+      });
     }
   }
 
   async #writeChangedPages(state: PageState): Promise<void> {
     let count = 0;
-    for (const number of [...state.dirtyPages.keys()].sort((a, b) => a - b)) {
+    for (const number of state.dirtyPages.keys()) {
       await this.write(number, [this.read(number, state)]);
       if (++count % SLICE_PAGES === 0) await nextTurn(this.context.clock);
     }
     await this.#databaseFile.truncate(state.pageCount * PAGE_BYTES);
   }
 
-  *#pagesInUse(): Generator<JournalPage, void> {
+  #pagesInUse(): JournalPages {
     const copies = [this.#flushingState, ...this.#recoverableStates, ...this.#snapshotStates];
-    for (const state of [this.state, ...copies]) {
-      if (state === null) continue;
-      yield* state.dirtyPages.values();
-      yield* state.stagedPages.values();
-    }
+    return journalPagesOf([this.state, ...copies.filter((state) => state !== null)]);
   }
 
   verifyPageChecksum(number: number, bytes: Uint8Array, checksum: number): void {
@@ -328,4 +332,9 @@ export class PageFiles {
     if (!this.#isClosed) this.context.reportDamage(error);
     throw error;
   }
+}
+
+function journalPagesOf(states: readonly PageState[]): JournalPages {
+  const maps = states.flatMap(({ dirtyPages, stagedPages }) => [dirtyPages, stagedPages]);
+  return { forEach: (visit) => maps.forEach((map) => map.forEach(visit)) };
 }

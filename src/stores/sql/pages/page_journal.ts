@@ -5,6 +5,7 @@
  * @module
  */
 import type { File } from "../../../base/runtime/runtime.ts";
+import { syncFile } from "../../../core/storage/sync_file.ts";
 import { PAGE_BYTES } from "../protocol/sql_limits.ts";
 import type { PageAssertions } from "./page_assertions.ts";
 
@@ -17,15 +18,20 @@ export interface JournalPage {
   content: Uint8Array | number;
 }
 
+/** Not an iterable, because a callback is several times faster for millions of pages. */
+export interface JournalPages {
+  forEach(visit: (page: JournalPage) => void): void;
+}
+
 export class PageJournal {
   /** The file keeps this many slots, because overwriting is faster than growing. Tests lower it. */
   slotsKept = 8192;
+  unsyncedBytes = 0;
   readonly file: File;
   readonly #pagesInMemory = new Set<JournalPage>();
   readonly #assertions: PageAssertions;
-  /** The pages whose slots have not been freed. Only assertions use it. */
-  #pagesInFile = new Set<JournalPage>();
-  #slotCount: number;
+  /** One element for each slot of the file. It is null if the slot has no current page. */
+  readonly #slots: (JournalPage | null)[];
   /** In descending order. The lowest slot is used first, so that the file can shrink. */
   #freeSlots: number[] = [];
   #isShrinking = false;
@@ -33,11 +39,11 @@ export class PageJournal {
   constructor(file: File, fileBytes: number, assertions: PageAssertions) {
     this.file = file;
     this.#assertions = assertions;
-    this.#slotCount = Math.floor(fileBytes / PAGE_BYTES);
+    this.#slots = new Array(Math.floor(fileBytes / PAGE_BYTES)).fill(null);
   }
 
   isLargerThanNeeded(pagesInUse: number): boolean {
-    return this.#slotCount > this.slotsKept + pagesInUse;
+    return this.#slots.length > this.slotsKept + pagesInUse;
   }
 
   /** Takes ownership of `bytes`. Never fails, because a committed entry must be applied. */
@@ -59,13 +65,19 @@ export class PageJournal {
   }
 
   /** Registers the pages that the record of an earlier run lists. */
-  adopt(pages: Iterable<JournalPage>): void {
-    this.#pagesInFile = new Set(pages);
+  adopt(pages: JournalPages): void {
+    pages.forEach((page) => {
+      const slot = page.content as number;
+      // A truncated file lacks some slots. They stay reserved, so that a read reports the damage.
+      while (this.#slots.length <= slot) this.#slots.push(null);
+      this.#slots[slot] = page;
+    });
   }
 
   /** A freed slot may already hold another page. */
   assertInFile(page: JournalPage): void {
-    this.#assertions.assert(this.#pagesInFile.has(page), "a page in use has no journal slot");
+    const hasSlot = typeof page.content === "number" && this.#slots[page.content] === page;
+    this.#assertions.assert(hasSlot, "a page in use has no journal slot");
   }
 
   /** The caller must verify the checksum, and must not modify the result. */
@@ -79,17 +91,18 @@ export class PageJournal {
   }
 
   /** Moves the pages from memory into the file, without a sync. */
-  write(pages: Iterable<JournalPage>): void {
+  write(pages: JournalPages): void {
     this.#assertions.assert(!this.#isShrinking, "the journal is written during its truncation");
-    for (const page of pages) {
-      if (typeof page.content === "number") continue;
-      const slot = this.#freeSlots.at(-1) ?? this.#slotCount;
-      this.file.write([page.content], slot * PAGE_BYTES);
-      if (this.#freeSlots.pop() === undefined) this.#slotCount += 1;
-      page.content = slot;
-      this.#pagesInFile.add(page);
+    pages.forEach((page) => {
+      if (typeof page.content === "number") return;
+      this.#writeToFreeSlot(page, page.content);
       this.#pagesInMemory.delete(page);
-    }
+    });
+  }
+
+  sync(): Promise<void> {
+    this.unsyncedBytes = 0;
+    return syncFile(this.file);
   }
 
   /**
@@ -97,38 +110,47 @@ export class PageJournal {
    * slots stay intact for the last saved record, until the next `keepOnly`.
    */
   compact(): void {
-    if (!this.isLargerThanNeeded(this.#pagesInFile.size)) return;
-    const pages = [...this.#pagesInFile].filter(({ content }) =>
-      Number(content) >= this.#pagesInFile.size
-    );
+    const usedCount = this.#slots.length - this.#freeSlots.length;
+    if (!this.isLargerThanNeeded(usedCount)) return;
+    const pages = this.#slots.slice(usedCount).filter((page) => page !== null);
     for (const page of pages.slice(0, Math.min(MOVED_PAGES_MAX, this.#freeSlots.length))) {
-      this.file.write([this.read(page)], this.#freeSlots.at(-1)! * PAGE_BYTES);
-      page.content = this.#freeSlots.pop()!;
+      const oldSlot = page.content as number;
+      this.#writeToFreeSlot(page, this.read(page));
+      this.#slots[oldSlot] = null;
     }
   }
 
   /** Frees the slots of all other pages. Do not call `write` until the promise has settled. */
-  async keepOnly(pages: Iterable<JournalPage>): Promise<void> {
-    const isUsed = new Uint8Array(this.#slotCount);
-    const kept = new Set<JournalPage>();
-    for (const page of pages) {
-      if (typeof page.content !== "number") continue;
+  async keepOnly(pages: JournalPages): Promise<void> {
+    const isUsed = new Uint8Array(this.#slots.length);
+    pages.forEach((page) => {
+      if (typeof page.content !== "number") return;
       this.assertInFile(page);
-      kept.add(page);
       isUsed[page.content] = 1;
-    }
-    this.#pagesInFile = kept;
-    this.#slotCount = Math.min(isUsed.length, Math.max(this.slotsKept, isUsed.lastIndexOf(1) + 1));
+    });
+    const slotCount = Math.min(isUsed.length, Math.max(this.slotsKept, isUsed.lastIndexOf(1) + 1));
+    this.#slots.length = slotCount;
     this.#freeSlots = [];
-    for (let slot = this.#slotCount - 1; slot >= 0; slot -= 1) {
-      if (isUsed[slot] === 0) this.#freeSlots.push(slot);
+    for (let slot = slotCount - 1; slot >= 0; slot -= 1) {
+      if (isUsed[slot] === 1) continue;
+      this.#slots[slot] = null;
+      this.#freeSlots.push(slot);
     }
-    if (this.#slotCount === isUsed.length) return;
+    if (slotCount === isUsed.length) return;
     this.#isShrinking = true;
     try {
-      await this.file.truncate(this.#slotCount * PAGE_BYTES);
+      await this.file.truncate(slotCount * PAGE_BYTES);
     } finally {
       this.#isShrinking = false;
     }
+  }
+
+  #writeToFreeSlot(page: JournalPage, bytes: Uint8Array): void {
+    const slot = this.#freeSlots.at(-1) ?? this.#slots.length;
+    this.file.write([bytes], slot * PAGE_BYTES);
+    this.#freeSlots.pop();
+    this.#slots[slot] = page;
+    page.content = slot;
+    this.unsyncedBytes += PAGE_BYTES;
   }
 }

@@ -77,6 +77,11 @@ export class PageMachine implements PersistentStateMachine {
     return (this.#files?.state.pageCount ?? 0) * PAGE_BYTES;
   }
 
+  /** Every save writes about this much, however little has changed. */
+  get recordBytes(): number {
+    return this.#files?.recordBytes ?? 0;
+  }
+
   /** Includes the header and an incomplete change. The engine reserves this much disk space. */
   get snapshotBytes(): number {
     const stagedBytes = (1 + (this.#files?.state.stagedPages.size ?? 0)) * (PAGE_BYTES + 4);
@@ -198,9 +203,12 @@ export class PageMachine implements PersistentStateMachine {
     }
   }
 
-  /** Truncates oversized files. A reader or a snapshot can delay it, so repeat it. */
+  /**
+   * Truncates oversized files, and syncs the journal during a large change. Call it periodically,
+   * because a reader or a snapshot can delay a truncation.
+   */
   async shrinkFile(): Promise<void> {
-    if (this.#files?.isJournalOversized) this.#files.context.save().catch(() => {});
+    if (this.#files?.needsEarlySave) this.#files.context.save().catch(() => {});
     const bytes = await this.#files?.context.files.size(this.#files.databasePath).catch(() => 0);
     if ((bytes ?? 0) < this.databaseBytes + 1024 * 1024) return;
     this.#flushIfDue(1);

@@ -20,7 +20,8 @@ export function* snapshotChunks(files: PageFiles): Generator<Uint8Array, void> {
     for (let first = 1; first <= view.pageCount; first += SLICE_PAGES) {
       yield files.readRange(view, first, SLICE_PAGES);
     }
-    for (const [number, page] of view.stagedPages) {
+    for (const number of view.stagedPages.keys()) {
+      const page = view.stagedPages.get(number)!;
       const chunk = new Uint8Array(4 + PAGE_BYTES);
       putUint32(chunk, 0, number);
       chunk.set(files.readJournal(number, page), 4);

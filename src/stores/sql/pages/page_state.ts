@@ -7,7 +7,7 @@ import { getUint32, getUint64, putUint32, putUint64 } from "../../../base/bytes.
 import { BadDataError } from "../../../base/errors.ts";
 import { decodeChecksummed, encodeChecksummed } from "../../../core/storage/checked_message.ts";
 import { SQL_FORMAT, SQL_MAGIC } from "./page_change.ts";
-import type { JournalPage } from "./page_journal.ts";
+import { PageMap } from "./page_map.ts";
 
 const RECORD_MAGIC = "RAFTPAGE";
 export const STATE_HEADER_BYTES = 32;
@@ -25,14 +25,14 @@ export interface PageState extends StateHeader {
   /** Indexed by page number, which starts at 1. All other elements are 0. */
   checksums: Uint32Array;
   /** The pages that may differ from those in the database file. */
-  readonly dirtyPages: Map<number, JournalPage>;
+  readonly dirtyPages: PageMap;
   /** The pages of the incomplete change. They become visible with its last part. */
-  readonly stagedPages: Map<number, JournalPage>;
+  readonly stagedPages: PageMap;
 }
 
 export function newState(header: StateHeader): PageState {
   const checksums = new Uint32Array(header.pageCount + 1);
-  return { ...header, checksums, dirtyPages: new Map(), stagedPages: new Map() };
+  return { ...header, checksums, dirtyPages: new PageMap(), stagedPages: new PageMap() };
 }
 
 export function copyState(state: PageState): PageState {
@@ -40,8 +40,8 @@ export function copyState(state: PageState): PageState {
   return {
     ...state,
     checksums,
-    dirtyPages: new Map(state.dirtyPages),
-    stagedPages: new Map(state.stagedPages),
+    dirtyPages: state.dirtyPages.copy(),
+    stagedPages: state.stagedPages.copy(),
   };
 }
 

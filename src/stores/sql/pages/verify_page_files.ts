@@ -18,7 +18,7 @@ export async function verifyPageFiles({ files, clock }: Runtime, path: string): 
     try {
       const { state } = decodeRecord(record = await readRecord());
       pages = await PageFiles.open(context, new PageAssertions(), "read");
-      pages.journal.adopt(state.dirtyPages.values());
+      pages.journal.adopt(state.dirtyPages);
       for (; at <= state.pageCount; at += SLICE_PAGES) pages.readRange(state, at, SLICE_PAGES);
       break;
     } catch (error) {

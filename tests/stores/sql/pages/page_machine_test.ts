@@ -2,8 +2,12 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { joinBytes } from "../../../../src/base/bytes.ts";
 import { crc32 } from "../../../../src/base/runtime/checksum.ts";
+import { BUILT_IN } from "../../../../src/core/state_machine/store.ts";
+import { SqlWithKeys } from "../../../../src/server/sql/sql_with_keys.ts";
 import { PartEncoder, type PartHeader } from "../../../../src/stores/sql/pages/page_change.ts";
 import { PageMachine, wasApplied } from "../../../../src/stores/sql/pages/page_machine.ts";
+import { decodeRecord, newState } from "../../../../src/stores/sql/pages/page_state.ts";
+import { DEFAULT_SQL_LIMITS } from "../../../../src/stores/sql/protocol/sql_limits.ts";
 import { Prng } from "../../../../src/tools/simulator/prng.ts";
 import { sliceOf } from "../../../kit/slice.ts";
 import { ENTRY, PageHost } from "./page_host.ts";
@@ -120,6 +124,34 @@ describe("PageMachine", () => {
     await host.run(machine.shrinkFile());
     await host.advance(1_000);
     assert.deepEqual([await slotCount(), await savedDigest()], [8192, expected]);
+  });
+
+  it("saves early after 64 MiB of new journal pages", async () => {
+    const { host, machine, machine: { files: { journal, state } } } = await opened();
+    // Storing the pages on the simulated disk would only make the test slow.
+    journal.file.write = () => {};
+    const bytes = new Uint8Array(4096);
+    for (const savedMark of [null, 2, 2]) {
+      for (let count = 0; count < 40 * 256; count += 1) {
+        state.stagedPages.set(2 + state.stagedPages.size, journal.add(0, bytes));
+      }
+      host.mark += 1;
+      await host.run(machine.shrinkFile());
+      await host.advance(1_000);
+      const record = host.host.disk.content("data/record");
+      assert.equal(record ? decodeRecord(record).mark[0] : null, savedMark);
+    }
+  });
+
+  it("saves a database of 4 GiB only once a minute", async () => {
+    const host = new PageHost();
+    const machine = new SqlWithKeys(() => assert.fail(), DEFAULT_SQL_LIMITS);
+    await host.open(machine);
+    for (const [pageCount, intervalMs] of [[40_000, 3_000], [2 ** 20, 60_000]] as const) {
+      machine.files.state = newState({ ...machine.files.state, pageCount });
+      await host.run(host.save());
+      assert.equal(machine[BUILT_IN].saveIntervalMs!(), intervalMs);
+    }
   });
 
   it("rejects a snapshot that is truncated, too long or of another kind", async () => {
@@ -239,6 +271,9 @@ describe("PageMachine", () => {
         assert.deepEqual(digestOf(machine), digests[host.mark]);
         const { pageCount } = machine.files.state;
         outcomes.add(`${pageCount} of ${filePages()}`);
+        // A torn truncation can leave an excess below 1 MiB, which only the next flush removes.
+        const isTorn = filePages() > pageCount && filePages() < pageCount + 256;
+        if (isTorn) await host.run(flush(machine));
         await host.run(machine.shrinkFile().then(() => machine.withFiles(() => Promise.resolve())));
         assert.equal(filePages(), pageCount);
       }
