@@ -2,6 +2,7 @@
  * `raft propose` and `raft query`, the commands for custom state machines. Requests and results are
  * opaque bytes.
  */
+import { InvalidRequestError } from "../../../base/errors.ts";
 import { orElse } from "../../../base/or_else.ts";
 import { data, settings, toggle } from "../../../core/config/settings.ts";
 import { UsageError } from "../../../core/config/usage_error.ts";
@@ -10,6 +11,7 @@ import { toText } from "../../../base/runtime/escaped_text.ts";
 import { decodeKvResult } from "../../../core/wire/messages/kv_codec.ts";
 import { toBase64 } from "../../../base/runtime/base64.ts";
 import { declareCommand } from "../command.ts";
+import { ExitCode } from "../errors/exit_codes.ts";
 import { readOptions, requestIdSetting, writeOptions } from "../key_value_requests.ts";
 import { readValue } from "../value_argument.ts";
 
@@ -36,12 +38,28 @@ function requireCustomMachine(response: Uint8Array): void {
   );
 }
 
+/** The exit code for `--fail`. A response in another format than the typed one is a success. */
+async function typedExitCode(response: Uint8Array): Promise<ExitCode> {
+  const { decodeResponse, HandlerError } = await import("../../../stores/typed/messages.ts");
+  try {
+    decodeResponse(response);
+  } catch (error) {
+    if (error instanceof HandlerError) return ExitCode.condition;
+    if (error instanceof InvalidRequestError) return ExitCode.usage;
+  }
+  return ExitCode.ok;
+}
+
 function bytesArgument(summary: string) {
   return settings({ bytes: data({ placeholder: "BYTES", summary }) });
 }
 
 const literal = toggle({
   summary: "Use BYTES literally, even if it is - or begins with @",
+});
+
+const fail = toggle({
+  summary: "Exit with code 4 if a typed handler throws, and with code 2 if a query is invalid",
 });
 
 export const propose = declareCommand({
@@ -54,12 +72,12 @@ export const propose = declareCommand({
     "never applied twice.",
   examples: {
     "raft propose 5": "send the text 5",
-    "raft propose @order.json": "from a file",
+    "raft propose @order.json --fail && ship": "send a file, and stop if the handler throws",
     "encode order | raft propose - | decode":
       "read the command from standard input, and pipe the result",
   },
   arguments: bytesArgument("The command; - reads standard input, @FILE reads a file"),
-  options: settings({ literal, requestId: requestIdSetting() }),
+  options: settings({ literal, fail, requestId: requestIdSetting() }),
   async run(context, { arguments: { bytes }, options }) {
     const command = await readValue(context, bytes, {
       command: "propose",
@@ -72,7 +90,8 @@ export const propose = declareCommand({
       writeOptions(context, options.requestId),
     );
     requireCustomMachine(result);
-    return { document: { ...resultFields(result), index, term, duplicate }, text: result };
+    const exit = options.fail ? await typedExitCode(result) : ExitCode.ok;
+    return { document: { ...resultFields(result), index, term, duplicate }, text: result, exit };
   },
 });
 
@@ -87,7 +106,7 @@ export const query = declareCommand({
     "raft query '' --consistency stale": "an empty query, served by any node",
   },
   arguments: bytesArgument("The query; - reads standard input, @FILE reads a file"),
-  options: settings({ literal }),
+  options: settings({ literal, fail }),
   async run(context, { arguments: { bytes }, options }) {
     const request = await readValue(context, bytes, {
       command: "query",
@@ -105,6 +124,7 @@ export const query = declareCommand({
       index,
       ...(isStale ? { ageMs } : {}),
     };
-    return { document, text: result };
+    const exit = options.fail ? await typedExitCode(result) : ExitCode.ok;
+    return { document, text: result, exit };
   },
 });

@@ -78,7 +78,7 @@ export const exitCodeMeanings: readonly ExitCodeMeaning[] = [
     name: "condition",
     meaning: "A condition was not met: a comparison failed, the key exists, the cluster is " +
       "degraded (health), the timeout expired (wait), another membership change is in progress " +
-      "(member), or the new code failed a check (rehearse)",
+      "(member), a typed handler threw (--fail), or the new code failed a check (rehearse)",
     retry: "depends on the condition",
     advice: [
       "read the current value: raft get KEY -o json",

@@ -24,6 +24,25 @@ describe("raft propose and raft query", () => {
     }
   });
 
+  it("report a typed failure in the exit code only with --fail", async () => {
+    const exits = {
+      '{"error":{"message":"sold out","code":null}}': 4,
+      '{"invalid":"unknown query"}': 2,
+      '{"result":{"error":"none"}}': 0,
+      "{}": 0,
+      '{"error":null}': 0,
+      '{"error":"none","stock":5}': 0,
+      "not JSON": 0,
+    };
+    for (const command of ["propose", "query"]) {
+      for (const [response, expected] of Object.entries(exits)) {
+        const { exit, output } = await runLine([command, response, "--fail"]);
+        assert.deepEqual([exit, output], [expected, response]);
+        assert.equal((await runLine([command, response])).exit, 0);
+      }
+    }
+  });
+
   it("encode a binary result as base64 in JSON output", async () => {
     const host = new FakeHost();
     host.files.contents.set("order", BINARY);
