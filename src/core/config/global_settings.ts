@@ -83,7 +83,7 @@ export const globalSettings = settings({
   })),
   quiet: toggle({
     short: "q",
-    summary: "Print only errors and requested data, without confirmations or hints",
+    summary: "Print only requested data, errors, and warnings about missing data or security",
   }),
   verbose: toggle({
     short: "v",

@@ -40,8 +40,12 @@ export interface CommandResult {
   readonly exit?: number;
   /** True if the command has already printed all its output, so only the exit code is used. */
   readonly isPrinted?: boolean;
-  /** Printed to stderr after the result. */
+  /** Hints that are printed to stderr after the result. Suppressed by `--quiet`. */
   readonly notes?: readonly string[];
+  /** Messages about missing data or security. They precede `notes`, and `--quiet` prints them. */
+  readonly warnings?: readonly string[];
+  /** Warnings that `text` already contains. They go to stderr if `--quiet` suppresses `text`. */
+  readonly quietWarnings?: readonly string[];
 }
 
 /** Maps each example command line to its description. */
@@ -118,7 +122,7 @@ export interface CommandContext {
   remainingMs(): number;
   /** Prints an informational line to stderr. Suppressed by `--quiet`. */
   info(line: string): void;
-  /** Prints to stderr, even with `--quiet`. Use it if missing the message could cause data loss. */
+  /** Prints to stderr, even with `--quiet`. Use it for errors, missing data and security. */
   warn(line: string): void;
   /**
    * Declares a wait for something other than a response from the cluster. On a terminal, a long

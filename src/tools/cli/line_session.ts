@@ -186,6 +186,7 @@ export class LineSession {
       const result = await this.#runCommand(line);
       const renderer = this.#renderer(color);
       if (options.print) await printResult(renderer, result, output);
+      else result.warnings?.forEach((warning) => this.#log(warning));
       const { document, exit = ExitCode.ok } = result;
       return {
         exit,
@@ -364,7 +365,9 @@ export class LineSession {
     const { exit = ExitCode.ok, quietText = exit === ExitCode.ok ? "" : undefined } = result;
     const isSilenced = globals.quiet && command.isConfirmationOnly === true &&
       quietText !== undefined;
-    return isSilenced ? { ...result, text: quietText } : result;
+    if (!isSilenced) return result;
+    result.quietWarnings?.forEach(context.warn);
+    return { ...result, text: quietText };
   }
 
   /** If `signal` is aborted, gives the command a short time to finish and then abandons it. */

@@ -173,7 +173,7 @@ export const accessAllow = declareCommand({
     for (const warning of wildcardWarnings(name, printable(prefix))) context.warn(warning);
     return {
       ...accessRulesResult(after),
-      notes: before.rules.length === 0 ? [ACCESS_ON_NOTE] : [],
+      warnings: before.rules.length === 0 ? [ACCESS_ON_NOTE] : [],
     };
   },
 });
@@ -221,6 +221,7 @@ export const accessForbid = declareCommand({
         fix: ["add another rule first, or use --force to turn access control off"],
       });
     });
-    return accessRulesResult(after);
+    const quietWarnings = after.rules.length === 0 ? [NO_RULES_NOTE] : [];
+    return { ...accessRulesResult(after), quietWarnings };
   },
 });

@@ -97,7 +97,7 @@ class EventPrinter {
 
   #reportEndpointError(endpoint: Address, error: unknown): void {
     if (!(error instanceof RaftError)) throw error;
-    this.#context.info(`note: cannot get events from ${endpoint}: ${error.message}`);
+    this.#context.warn(`note: cannot get events from ${endpoint}: ${error.message}`);
   }
 
   /** `untilMs` is a wall clock time. Returns false if the output pipe is closed. */

@@ -44,11 +44,14 @@ export async function getHistory(
     });
   }
   const notes: string[] = [];
+  const warnings: string[] = [];
   if (more) {
     const flags = `--history --limit ${limit} --revision ${oldest.revision - 1}`;
     notes.push(`next page: ${commandHint(context, ["get", key, flags])}`);
   } else if (oldest.version !== 1) {
-    notes.push(`older revisions are compacted: the history is retained from revision ${keptFrom}`);
+    warnings.push(
+      `older revisions are compacted: the history is retained from revision ${keptFrom}`,
+    );
   }
   const rows = revisions.map(revisionRow);
   return {
@@ -61,6 +64,7 @@ export async function getHistory(
     },
     text: alignColumns([COLUMNS.map((column) => column.toUpperCase()), ...rows]),
     table: { columns: COLUMNS, rows },
+    warnings,
     notes,
   };
 }

@@ -131,16 +131,18 @@ class ListingProgress {
     );
   }
 
+  warnings(): string[] {
+    if (this.revision >= this.revisionEnd) return [];
+    return [
+      "keys changed during the listing: it includes every write up to revision " +
+      `${this.revision}, and possibly some up to revision ${this.revisionEnd}; for a ` +
+      "consistent view, use raft export",
+    ];
+  }
+
   notes(context: CommandContext): string[] {
     const { prefix, limit, values, revision, match, oneLevel, separator } = this.#flags;
     const notes: string[] = [];
-    if (this.revision < this.revisionEnd) {
-      notes.push(
-        "keys changed during the listing: it includes every write up to revision " +
-          `${this.revision}, and possibly some up to revision ${this.revisionEnd}; for a ` +
-          "consistent view, use raft export",
-      );
-    }
     if (this.more && this.lastEntry !== undefined) {
       const next = commandHint(context, [
         "ls",
@@ -187,6 +189,7 @@ async function printLines(context: CommandContext, flags: ListFlags): Promise<Co
     await sink.flush();
     if (sink.isPipeClosed) return { document: {}, isPrinted: true };
   }
+  listing.warnings().forEach(context.warn);
   listing.notes(context).forEach((note) => context.info(note));
   return { document: {}, isPrinted: true };
 }
@@ -224,6 +227,7 @@ async function collectListing(context: CommandContext, flags: ListFlags): Promis
         item.isPrefix ? "" : String(item.revision),
       ]),
     },
+    warnings: listing.warnings(),
     notes: listing.notes(context),
   };
 }

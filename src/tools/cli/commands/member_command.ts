@@ -112,11 +112,8 @@ export const memberLs = declareCommand({
       },
       text: alignColumns([columns.map((name) => name.toUpperCase()), ...rows]),
       table: { columns, rows },
-      notes: [
-        ...(view.leader === null ? ["no leader: this list may be out of date"] : []),
-        ...witnessProblems(witness),
-        ...pendingChanges(view),
-      ],
+      warnings: view.leader === null ? ["no leader: this list may be out of date"] : [],
+      notes: [...witnessProblems(witness), ...pendingChanges(view)],
     };
   },
 });

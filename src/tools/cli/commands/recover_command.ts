@@ -276,7 +276,7 @@ export const recoverPlan = declareCommand({
     // Directories alone cannot show that the quorum is lost: one directory of a healthy cluster
     // gives the same plan.
     if (!plan.hasQuorum && addresses !== undefined && !context.isJson) {
-      context.info(
+      context.warn(
         `first check whether the cluster is still running: raft status -e ${addresses.join(",")}`,
       );
     }

@@ -134,12 +134,14 @@ export const workLs = declareCommand({
       },
       text: items.length === 0 ? "" : alignColumns(lines),
       table: { columns: COLUMNS, rows },
-      notes: [
-        ...total === 0 ? ["found no timers or effects"] : [],
+      warnings: [
         ...next < total ? [`${total - next} more: continue with --skip ${next}`] : [],
         ...dropped ? [droppedText] : [],
-        ...pauseText === null ? [] : [`${pauseText} until you run raft work resume`],
         ...isEnabled ? [] : ["the cluster keeps no failed work until its data format is upgraded"],
+      ],
+      notes: [
+        ...total === 0 ? ["found no timers or effects"] : [],
+        ...pauseText === null ? [] : [`${pauseText} until you run raft work resume`],
       ],
     };
   },
@@ -193,7 +195,7 @@ function steerCommand(action: "retry" | "cancel", help: CommandHelp): Command {
       return {
         document: { changed, skipped },
         text: `${action === "retry" ? "retrying" : "cancelled"} ${counted(changed, "item")}`,
-        notes: skipped === 0 ? [] : [reason],
+        warnings: skipped === 0 ? [] : [reason],
       };
     },
   });

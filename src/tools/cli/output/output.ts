@@ -107,9 +107,10 @@ export async function renderResult(
     const text = formatText(result.text ?? formatFields(result.document), style);
     await output.write(text === "" || text.endsWith("\n") ? text : `${text}\n`);
   }
-  if (options.isQuiet === true) return;
+  const { warnings = [], notes = [] } = result;
+  const messages = options.isQuiet === true ? warnings : [...warnings, ...notes];
   const { width } = renderer.errorStyle;
-  for (const line of (result.notes ?? []).flatMap((note) => note.split("\n"))) {
+  for (const line of messages.flatMap((message) => message.split("\n"))) {
     await renderer.errors.write(`${wrapMessage(line, { width, indent: 2 })}\n`);
   }
 }

@@ -121,6 +121,7 @@ describe("raft work ls", () => {
     assert.deepEqual([first.items.length, first.total, first.more], [100, 2_500, true]);
     assert.deepEqual([first.items[0].input.length, first.items[0].isTruncated], [1_000, true]);
     assert.deepEqual(await world.list(first.items[0].id), [`timer ${names[0]} pending 0`]);
+    assert.match((await world.run("work ls -q")).errors, /--skip 100/);
     const ids = new Set<string>();
     for (let more = true; more;) {
       const page = await world.document(`work ls --name renew --limit 1000 --skip ${ids.size}`);

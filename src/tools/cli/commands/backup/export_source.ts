@@ -19,9 +19,11 @@ import {
   readBackupInfo,
   verifyBackup,
 } from "../../../../core/storage/snapshots/snapshot_file.ts";
+import { listRecent } from "../../../../server/backup/archive_listing.ts";
 import { withBackupFile } from "../../../../server/backup/backup_file.ts";
+import type { Backup } from "../../../../server/backup/backup_names.ts";
 import { chooseBackup } from "../../../../server/backup/choose_backup.ts";
-import type { Destination } from "../../../../server/backup/destination.ts";
+import type { Destination, DestinationIo } from "../../../../server/backup/destination.ts";
 import { isDirectory } from "../../../../server/backup/saved_file.ts";
 import type { CommandContext } from "../../command.ts";
 import { withProgress } from "../../output/progress_bar.ts";
@@ -64,6 +66,26 @@ type StateReader<Result> = (
   abort?: () => void,
 ) => Promise<Result>;
 
+/** Never rejects, because the backup can be exported without its archive. */
+async function warnAboutArchive(
+  { warn }: CommandContext,
+  io: DestinationIo,
+  backup: Backup,
+): Promise<void> {
+  try {
+    const end = (await listRecent(io, backup.clusterId, backup.index)).at(-1);
+    if (end === undefined || end.index <= backup.index) return;
+    warn(
+      `warning: the archive continues to index ${end.index} at ` +
+        `${new Date(end.timeMs).toISOString()}, and the export omits those changes. To include ` +
+        "them, use --at latest with raft sql export, or with raft backup restore",
+    );
+  } catch (error) {
+    const { message } = error as Error;
+    warn(`warning: cannot check whether the archive has later changes: ${message}`);
+  }
+}
+
 export function readExportSource<Result>(
   context: CommandContext,
   values: SourceOptions,
@@ -87,6 +109,7 @@ export function readExportSource<Result>(
       const backup = await chooseBackup(destination, { runtime, signal, clusterName, file });
       const path = `${destination.name}/${backup.file}`;
       const stored = { io: destination.open(signal), backup, path };
+      if (file === undefined) await warnAboutArchive(context, stored.io, backup);
       return await readFile(withBackupFile(runtime, stored), path);
     }
     if (file !== undefined) {

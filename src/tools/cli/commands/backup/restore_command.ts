@@ -100,9 +100,11 @@ export const backupRestore = declareCommand({
         ...index > backup.index ? [`restored the archive up to index ${index} at ${reached}`] : [],
         ...result.text,
       ],
-      notes: [
+      warnings: [
         `before you start this node, stop all nodes of the old cluster${known} and move their ` +
         "data directories away; otherwise two clusters accept writes",
+      ],
+      notes: [
         "add your other settings to these commands; without --backup, the nodes take no backups",
         ...result.notes,
       ],

@@ -173,8 +173,7 @@ function benchmarkResult(
   return {
     ...measured,
     exit,
-    notes: [
-      ...notes,
+    warnings: [
       `failed: ${errors} of ${counted(operations + errors, "operation")}; first error: ` +
       `${firstError.message}`,
       ...fix.map((step) => `fix: ${step}`),

@@ -92,7 +92,7 @@ async function restore(context: CommandContext, source: RestoreSource): Promise<
     document: { ...work.counts, ...(dryRun ? { dryRun } : {}) },
     text: `${dryRun ? "would restore" : "restored"} ${show(restored)}`,
     quietText: dryRun ? `would restore ${show(restored)}` : "",
-    notes: [
+    warnings: [
       ...skipped.filter(([n]) => n > 0).map(([n, why]) => `skipped ${show(n)} ${why}`),
       ...source.notes,
     ],
@@ -129,7 +129,7 @@ async function saveKeysForResume(
   } catch (error) {
     if (!(error instanceof FileError)) throw error;
     await file?.discard();
-    context.info(
+    context.warn(
       "do not interrupt this command, because the keys could not be saved to a file " +
         `first: ${error.message}`,
     );
@@ -325,13 +325,12 @@ async function showDeletions(
       fix: ["see how far back the history goes: raft history", BACKUP_FIX],
     });
   }
-  // --quiet suppresses notes, but a truncated list must not look complete.
-  if (context.globals.quiet) omissionNotes.forEach(context.warn);
   const text = lines.map((line) => `${line}\n`).join("");
   const summary = lines.length === 0
     ? "no deletions found"
     : "nothing was restored yet: run the command next to a deletion to restore its keys";
-  return { document, text, quietText: text, notes: [...omissionNotes, ...historyNotes, summary] };
+  const warnings = [...omissionNotes, ...historyNotes];
+  return { document, text, quietText: text, warnings, notes: [summary] };
 }
 
 export const undelete = declareCommand({

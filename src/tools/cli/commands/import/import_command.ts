@@ -225,7 +225,7 @@ async function importFromEtcd(context: CommandContext, flags: EtcdFlags): Promis
   return {
     document: { keys, leases, expired, etcdRevision: source.revision },
     text: `imported ${copied}, as of revision ${source.revision}`,
-    notes: [...expiredLeaseNote(expired), ...revisionNotes],
+    warnings: [...expiredLeaseNote(expired), ...revisionNotes],
   };
 }
 
@@ -340,7 +340,7 @@ export const importKeys = declareCommand({
     return {
       document: { keys, leases, flags },
       text: `imported ${counted(keys, "key")}`,
-      notes: importNotes(result),
+      warnings: importNotes(result),
     };
   },
 });

@@ -30,8 +30,8 @@ export interface RevisionsToExceed {
 }
 
 /**
- * Raises the revision if the store is empty or the user passed `--above`. Returns notes for the
- * user. A rejected raise throws only with `--above`.
+ * Raises the revision if the store is empty or the user passed `--above`. Returns warnings for
+ * the user. A rejected raise throws only with `--above`.
  *
  * A very large raise also needs `--yes`, because restoring an earlier backup could then make
  * revisions go backwards. No etcd reaches such a revision through normal writes.
@@ -67,9 +67,10 @@ export async function raiseRevision(
     const { revision } = expectResult(await proposed.catch(explainNewerCommand), "history");
     if (!isFarAbove(revision, above)) return kept("the store already had keys before the import");
     if (revision !== above + REVISION_LEAP) return [];
-    const raised =
-      `raised the revision to ${revision}, far above ${above}; earlier revisions are compacted`;
-    return isLargeJump ? [raised, `take a new backup: ${EARLIER_BACKUPS}`] : [raised];
+    context.info(
+      `raised the revision to ${revision}, far above ${above}; earlier revisions are compacted`,
+    );
+    return isLargeJump ? [`take a new backup: ${EARLIER_BACKUPS}`] : [];
   } catch (error) {
     const isRefused = error instanceof RefusedError || error instanceof DeniedError ||
       error instanceof InvalidRequestError;

@@ -112,6 +112,7 @@ function savedIncidentResult(
         : "the file contains no keys, values, addresses, paths or names",
       `next: raft incident show ${word}`,
     ],
+    quietWarnings: missing.map((box) => `saved nothing from ${missingRecordingText(box)}`),
   };
 }
 
@@ -166,6 +167,6 @@ export const incidentSave = declareCommand({
     const result = savedIncidentResult(collected, file);
     if (file !== "-") return result;
     for (const line of result.text as readonly string[]) context.info(line);
-    return { document: result.document, isPrinted: true };
+    return { ...result, isPrinted: true };
   },
 });

@@ -206,7 +206,7 @@ export const lockBreak = declareCommand({
     return {
       document: { name, broken: queueEntryFields(holder), isGivenUp },
       text: `broke lock "${name}", which was held by ${queueEntryText(holder)}`,
-      notes: isGivenUp
+      warnings: isGivenUp
         ? []
         : ["the lock holder did not respond: its command may keep running for a while"],
     };

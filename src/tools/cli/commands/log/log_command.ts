@@ -402,7 +402,7 @@ function repairResult(finding: TailFinding, file: string | null, directory: stri
     },
     text: `truncated ${formatSize(bytes)} from ${segment}: the log now ends at index ` +
       `${lastIndexKept}; the removed bytes are saved in ${directory}/${file}`,
-    notes: state === "torn" ? [] : [
+    warnings: state === "torn" ? [] : [
       `warning: removed ${lostEntriesText(tail)} from the log; ${ACKNOWLEDGED}`,
       "fix: if the cluster has a quorum, do not start this node yet; first run: raft recover " +
       `rejoin --data ${shellPath(directory)}`,

@@ -116,7 +116,7 @@ async function printEntries(
     if (event.type === "segmentEnd") doneBytes += event.segment.fileBytes;
     if (event.type === "problem" && (event.problem.index ?? 0) <= to) {
       problems += 1;
-      context.info(`${problemLabel(event.problem)}: ${problemText(event.problem)}`);
+      context.warn(`${problemLabel(event.problem)}: ${problemText(event.problem)}`);
       if (problemItem !== undefined) items.add(problemItem(event.problem));
     }
     if (event.type !== "unit") continue;

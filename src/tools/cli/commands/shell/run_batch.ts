@@ -48,7 +48,7 @@ export async function runBatch(context: CommandContext, options: BatchOptions): 
       // The line could not be split, for example because of an unclosed quote.
       const report = toErrorReport(error);
       if (!isJson) {
-        [`error: ${report.message}`, ...report.fix].forEach((text) => context.info(text));
+        [`error: ${report.message}`, ...report.fix].forEach(context.warn);
       }
       outcome = { exit: report.exit, document: errorDocument(report) };
     }
@@ -57,7 +57,7 @@ export async function runBatch(context: CommandContext, options: BatchOptions): 
     exit = outcome.exit;
     if (!isJson) {
       const skippedText = continuesOnError ? "" : "; later lines were not run";
-      context.info(`the error was on line ${lineNumber}${skippedText}`);
+      context.warn(`the error was on line ${lineNumber}${skippedText}`);
     }
     if (!continuesOnError) break;
   }

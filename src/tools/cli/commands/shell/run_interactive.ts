@@ -72,7 +72,7 @@ export async function runInteractive(
       if (isExit(words)) return true;
       if (words.length > 0) await run(words);
     } catch (error) {
-      context.info(`error: ${error instanceof Error ? error.message : String(error)}`);
+      context.warn(`error: ${error instanceof Error ? error.message : String(error)}`);
     }
     return false;
   };

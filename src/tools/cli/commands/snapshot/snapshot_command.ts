@@ -347,6 +347,7 @@ export const snapshotVerify = declareCommand({
           (meta.isBase
             ? `; it is not a backup, but ${BASE_TEXT}`
             : machineVersionText(meta.configuration)),
+        quietWarnings: meta.isBase ? [`${file} is not a backup, but ${BASE_TEXT}`] : [],
       };
     } catch (error) {
       if (error instanceof BadDataError) return badSnapshotResult(file, error);

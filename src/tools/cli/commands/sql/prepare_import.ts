@@ -19,6 +19,9 @@ import { isScriptWithoutTable } from "../../../../base/legacy_text.ts";
 /** A WAL has committed transactions. A rollback journal undoes an interrupted one. */
 const SUFFIXES = ["", "-wal", "-journal"];
 
+const PIPED_WAL_WARNING = "warning: the piped database uses WAL mode. If it has a -wal file, the " +
+  "import omits the commits in that file. To include them, pass the database's path";
+
 const NO_SPACE_FIX = ["set TMPDIR to a directory with free space for twice the size of the file"];
 export const RUN_SCRIPT_FIX = "to add to the existing data, run the script: raft sql --file FILE";
 const SCRIPT_FIX = [
@@ -43,11 +46,17 @@ function importError(file: string, error: Error, advice: readonly string[]): Bad
   return new BadDataError(`Cannot import "${file}": ${error.message}`, fix, { cause: error });
 }
 
-async function isDatabase({ host }: CommandContext, path: string): Promise<boolean> {
+/** Returns null if the file is not a SQLite database. */
+async function readHeader(
+  { host }: CommandContext,
+  path: string,
+): Promise<{ readonly usesWal: boolean } | null> {
   for await (const chunk of host.files.chunks(path)) {
-    return String.fromCharCode(...chunk.subarray(0, 16)) === "SQLite format 3\0";
+    const isDatabase = String.fromCharCode(...chunk.subarray(0, 16)) === "SQLite format 3\0";
+    // Byte 18 is the write version. It stays 2 after a clean close, which deletes the WAL.
+    return isDatabase ? { usesWal: chunk[18] === 2 } : null;
   }
-  return false;
+  return null;
 }
 
 interface PreparedImport {
@@ -68,7 +77,10 @@ export async function prepareImport(
   await readUnchanged(context, { file, suffixes: SUFFIXES }, async (chunks, suffix) => {
     await copyTo(runtime, input + suffix, chunks);
   });
-  const copy = await isDatabase(context, input) ? input : `${directory}/built`;
+  const header = await readHeader(context, input);
+  const isPiped = file === "-" || await context.host.files.isStream(file);
+  if (isPiped && header?.usesWal) context.warn(PIPED_WAL_WARNING);
+  const copy = header !== null ? input : `${directory}/built`;
   let newTables: string[] | null = null;
   if (copy !== input) {
     newTables = await buildDatabase(context.host.files.chunks(input), { path: copy, extensions })

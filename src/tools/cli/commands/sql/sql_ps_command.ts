@@ -37,7 +37,7 @@ export const sqlPs = declareCommand({
     );
     if (total > rows.length) notes.push(`${total - rows.length} more are not shown`);
     const text = alignColumns([columns, ...rows]);
-    return { document: { items, total }, text, table: { columns, rows }, notes };
+    return { document: { items, total }, text, table: { columns, rows }, warnings: notes };
   },
 });
 

@@ -54,10 +54,10 @@ export async function issueToken(
   return {
     document: { token, id, name, cluster, role, expires },
     text: `${token}\n`,
+    warnings: role === null ? [NO_ROLE_NOTE] : [],
     notes: [
       `token for ${name} of cluster ${cluster}, valid until ${expires}`,
       `to revoke it: raft tls revoke ${id}`,
-      ...role === null ? [NO_ROLE_NOTE] : [],
     ],
   };
 }

@@ -234,23 +234,24 @@ export async function writeCertificate(
     written.push(file);
   }
   const { id } = certificate;
-  const notes = [`id for raft tls revoke: ${id}`];
-  if (kind === "client" && roleOf(certificate) === null) notes.push(NO_ROLE_NOTE);
+  const warnings: string[] = [];
+  if (kind === "client" && roleOf(certificate) === null) warnings.push(NO_ROLE_NOTE);
   if (isRevoked) {
-    notes.push(
+    warnings.push(
       `the previous certificate is revoked, so a new key was created: copy ${kind}.key too`,
     );
   } else if (before !== undefined && newKey) {
-    notes.push(`the previous key stays valid; to revoke it: raft tls revoke ${before.id}`);
+    warnings.push(`the previous key stays valid; to revoke it: raft tls revoke ${before.id}`);
   }
   if (options.nowMs + options.validMs > authorityEndsMs) {
-    notes.push(
+    warnings.push(
       "the certificate expires early, together with its CA; renew the CA first: " +
         "raft tls ca --renew",
     );
   }
   const result = issuedCertificateResult(certificate, { out, written });
-  return { ...result, document: { ...result.document, id }, notes };
+  const notes = [`id for raft tls revoke: ${id}`];
+  return { ...result, document: { ...result.document, id }, warnings, notes };
 }
 
 function pemOf(certificates: readonly Certificate[]): string {

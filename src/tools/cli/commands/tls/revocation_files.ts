@@ -93,10 +93,8 @@ export async function revoke(
   return {
     document: { id, kind, name, new: isNew, list, files: written },
     text: [`${isNew ? "revoked" : "already revoked"}: ${what}`, `id: ${id}`],
-    notes: [
-      ...await wrongIssuerNotes(files, { credential, ca }),
-      `next: copy ${list} to the TLS directory of every node, then run raft doctor`,
-    ],
+    warnings: await wrongIssuerNotes(files, { credential, ca }),
+    notes: [`next: copy ${list} to the TLS directory of every node, then run raft doctor`],
   };
 }
 

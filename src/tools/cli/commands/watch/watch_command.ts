@@ -172,7 +172,7 @@ function reportOutages(context: CommandContext, clock: Clock, watch: KeyValueWat
     if (count >= CHECKS_MAX && !watch.isCutOff) context.info("reconnected: the watch has resumed");
     count = watch.isCutOff ? count + 1 : 0;
     if (count === CHECKS_MAX) {
-      context.info("no reachable node can serve the watch; it will resume when one is available");
+      context.warn("no reachable node can serve the watch; it will resume when one is available");
     }
   };
   let timer = clock.setTimer(check, CHECK_MS);
@@ -223,7 +223,7 @@ async function createChangeHandler(
   const { clock } = await context.runtime();
   if (command !== undefined) {
     const ended = (exit: number): void => {
-      if (exit !== 0 && !isUnrunnable(exit)) context.info(`${command[0]} exited with code ${exit}`);
+      if (exit !== 0 && !isUnrunnable(exit)) context.warn(`${command[0]} exited with code ${exit}`);
     };
     return new ChangeRunner({ host, clock, command, mode, withPrevious, ended });
   }

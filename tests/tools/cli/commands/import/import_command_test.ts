@@ -134,7 +134,7 @@ describe("raft import of other systems' exports", () => {
   it("imports etcdctl get output and warns that leases are lost", async () => {
     const ran = await importText(ETCD);
     assert.equal(ran.output, "imported 3 keys\n");
-    assert.match(ran.errors, /^1 of the keys belonged to leases, whose TTL is not in the file/);
+    assert.match(ran.errors, /^1 of the keys belonged to leases, whose TTL is not in the file/m);
     assert.deepEqual(await keysOf(ran), ["binary  base64:/wAB", "empty", "leased  x"]);
   });
 

@@ -85,7 +85,7 @@ describe("raft import --from-etcd", () => {
     for (const [time, note] of [["first", raised], ["again", ""]]) {
       const { host } = new FakeEtcd();
       const { output, errors } = await runLine([...FROM, "-o", "json"], { host, cluster });
-      assert.equal(errors, `skipped 1 key whose lease expired during the import\n${note}`, time);
+      assert.equal(errors, `${note}skipped 1 key whose lease expired during the import\n`, time);
       const copied = { keys: 49, leases: 1, expired: 1, etcdRevision: 77 };
       assert.deepEqual(JSON.parse(output), copied, time);
     }

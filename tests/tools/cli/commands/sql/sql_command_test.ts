@@ -688,6 +688,21 @@ describe("raft sql import", () => {
     }
   });
 
+  test("warns despite --quiet if a piped database may have a WAL", async (bench) => {
+    for (const mode of ["WAL", "DELETE"]) {
+      const path = join(bench.folder, mode);
+      const source = open(path);
+      source.exec(`PRAGMA journal_mode = ${mode}; CREATE TABLE u (b)`);
+      source.close();
+      for (const file of ["-", path]) {
+        const host = newHost();
+        host.standardInput.bytes = fs.readFileSync(path);
+        const { exit, errors } = await bench.run(["sql", "import", file, "--force", "-q"], host);
+        assert.deepEqual([exit, errors !== ""], [0, mode === "WAL" && file === "-"]);
+      }
+    }
+  });
+
   test("loads the dumps of sqlite3 and Python, with virtual tables and counters", async (bench) => {
     for (const name of ["sqlite3_3_40", "sqlite3_3_53", "python_3_11", "python_3_13"]) {
       const dump = new URL(`../../../../testdata/sql_dumps/${name}.sql`, import.meta.url);

@@ -82,6 +82,10 @@ describe("raft tls", () => {
       assert.match(errors, /--role/, words);
       assert.doesNotMatch(output, /--role/, words);
     }
+    for (const words of ["client quiet", "token quiet"]) {
+      const { errors } = await dir.make(`${words} --ca @tls -q`);
+      assert.match(errors, /^[^\n]*--role[^\n]*\n$/, words);
+    }
     const clients = ["client web --role writer", "client web --renew", "client reader"];
     for (const words of [...clients, "token web --role writer", "token reader", "issue 1"]) {
       assert.doesNotMatch((await dir.make(`${words} --ca @tls`)).errors, /--role/, words);
