@@ -22,7 +22,7 @@ function zipFiles(release: Release, folder: string, files: readonly string[]): v
   release.run(["zip", "-q", "-X", "-D", archive, ...paths], { cwd: join(folder, "..") });
 }
 
-/** The archive contains the executable and the licences. */
+/** The archive contains the executable, the licences and the example script. */
 export function makeArchive(release: Release, target: Target): void {
   const folder = join(release.scratch, `raft-${release.version}-${target}`);
   mkdirSync(folder);
@@ -32,8 +32,12 @@ export function makeArchive(release: Release, target: Target): void {
   chmodSync(join(folder, program), 0o755);
   writeFileSync(join(folder, "LICENSE"), readFileSync(join(release.root, "LICENSE")));
   writeFileSync(join(folder, "LICENSES.txt"), release.licenses(target));
+  writeFileSync(
+    join(folder, "cluster.sh"),
+    readFileSync(join(release.root, "examples/cluster.sh")),
+  );
   if (target.startsWith("windows")) {
-    zipFiles(release, folder, ["LICENSE", "LICENSES.txt", program]);
+    zipFiles(release, folder, ["LICENSE", "LICENSES.txt", "cluster.sh", program]);
   } else {
     const archive = join(release.folder, `${basename(folder)}.tar.gz`);
     packFolder(folder, { archive, epochSeconds: release.epochSeconds });
