@@ -40,6 +40,8 @@ export interface CommandResult {
   readonly exit?: number;
   /** True if the command has already printed all its output, so only the exit code is used. */
   readonly isPrinted?: boolean;
+  /** True if a command with `isWrite` has only read, as in a dry run. */
+  readonly hasOnlyRead?: boolean;
   /** Hints that are printed to stderr after the result. Suppressed by `--quiet`. */
   readonly notes?: readonly string[];
   /** Messages about missing data or security. They precede `notes`, and `--quiet` prints them. */
@@ -76,6 +78,8 @@ export interface LineOutcome {
   readonly exit: number;
   /** The JSON result, or `{"error":…}` if the command failed. */
   readonly document: JsonObject;
+  /** True if running the command again could apply a write twice. */
+  readonly mayHaveWritten: boolean;
 }
 
 /** Runs a nested command on the current command's connection. Used by `raft shell`. */

@@ -191,6 +191,7 @@ export class LineSession {
       return {
         exit,
         document: outputStream instanceof CollectedOutput ? outputStream.addTo(document) : document,
+        mayHaveWritten: failed.isWrite && result.hasOnlyRead !== true,
       };
     } catch (error) {
       let report = await this.#addClockHint(toErrorReport(error, failed), { ...failed, tls });
@@ -205,7 +206,8 @@ export class LineSession {
       // if the output pipe is closed.
       if (options.isInShell !== true) host.setExitCode(report.exit);
       if (options.print) await renderError(renderer, report, output);
-      return { exit: report.exit, document: errorDocument(report) };
+      const mayHaveWritten = failed.isWrite && report.applied !== "no";
+      return { exit: report.exit, document: errorDocument(report), mayHaveWritten };
     } finally {
       if (!options.isInShell) await this.#closeAndExit();
     }

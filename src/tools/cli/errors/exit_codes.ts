@@ -119,6 +119,7 @@ export const exitCodeMeanings: readonly ExitCodeMeaning[] = [
       "still be applied",
       "for raft member and raft transfer: check the result with raft member ls; these commands " +
       "are safe to repeat",
+      "for a script of raft shell or raft sql: do not repeat the lines before the one that failed",
       "raft sql has no request ids: repeat only a change that is idempotent or inserts a unique key",
       "an id older than 15 minutes is rejected: in that case, read the key to check whether the " +
       "write was applied",

@@ -50,6 +50,7 @@ function deletionResult(
     document: { deleted, revision, ...(dryRun ? { dryRun } : {}) },
     text: dryRun ? `would delete ${count}` : `deleted ${count}, revision ${revision}`,
     quietText: dryRun ? `would delete ${count}` : "",
+    hasOnlyRead: dryRun,
   };
 }
 

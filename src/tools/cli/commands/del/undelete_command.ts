@@ -92,6 +92,7 @@ async function restore(context: CommandContext, source: RestoreSource): Promise<
     document: { ...work.counts, ...(dryRun ? { dryRun } : {}) },
     text: `${dryRun ? "would restore" : "restored"} ${show(restored)}`,
     quietText: dryRun ? `would restore ${show(restored)}` : "",
+    hasOnlyRead: dryRun,
     warnings: [
       ...skipped.filter(([n]) => n > 0).map(([n, why]) => `skipped ${show(n)} ${why}`),
       ...source.notes,
@@ -330,7 +331,7 @@ async function showDeletions(
     ? "no deletions found"
     : "nothing was restored yet: run the command next to a deletion to restore its keys";
   const warnings = [...omissionNotes, ...historyNotes];
-  return { document, text, quietText: text, warnings, notes: [summary] };
+  return { document, text, quietText: text, warnings, notes: [summary], hasOnlyRead: true };
 }
 
 export const undelete = declareCommand({

@@ -2,7 +2,7 @@
 import { UsageError } from "../../../../core/config/usage_error.ts";
 import type { CommandContext, LineOutcome } from "../../command.ts";
 import { errorDocument, toErrorReport } from "../../errors/error_report.ts";
-import { ExitCode } from "../../errors/exit_codes.ts";
+import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 import { readLines, requireStandardInput } from "../../terminal.ts";
 
 export function isExit(words: readonly string[]): boolean {
@@ -24,7 +24,27 @@ export interface BatchOptions {
   readonly lines?: Iterable<string> | AsyncIterable<string>;
 }
 
-/** Runs one command per line. Returns the exit code of the last command that failed, or 0. */
+/** Returns null if the line has no command, and "exit" if it ends the batch. */
+async function runLine(
+  context: CommandContext,
+  line: string,
+): Promise<LineOutcome | "exit" | null> {
+  try {
+    const words = splitCommandLine(line);
+    if (words.length === 0) return null;
+    return isExit(words) ? "exit" : await context.runLine(words, { print: !context.isJson });
+  } catch (error) {
+    // The line could not be split, for example because of an unclosed quote.
+    const report = toErrorReport(error);
+    if (!context.isJson) [`error: ${report.message}`, ...report.fix].forEach(context.warn);
+    return { exit: report.exit, document: errorDocument(report), mayHaveWritten: false };
+  }
+}
+
+/**
+ * Runs one command per line. Returns the exit code of the last command that failed, or 0. After a
+ * write, it never returns a code that permits the caller to repeat the whole batch.
+ */
 export async function runBatch(context: CommandContext, options: BatchOptions): Promise<number> {
   const { host, isJson } = context;
   const { continuesOnError = false } = options;
@@ -36,32 +56,34 @@ export async function runBatch(context: CommandContext, options: BatchOptions): 
     );
   let exit: number = ExitCode.ok;
   let lineNumber = 0;
-  for await (const line of lines) {
-    lineNumber += 1;
-    let outcome: LineOutcome;
-    try {
-      const words = splitCommandLine(line);
-      if (words.length === 0) continue;
-      if (isExit(words)) break;
-      outcome = await context.runLine(words, { print: !isJson });
-    } catch (error) {
-      // The line could not be split, for example because of an unclosed quote.
-      const report = toErrorReport(error);
+  let mayHaveWritten = false;
+  try {
+    for await (const line of lines) {
+      lineNumber += 1;
+      const outcome = await runLine(context, line);
+      if (outcome === null) continue;
+      if (outcome === "exit") break;
+      mayHaveWritten ||= outcome.mayHaveWritten;
+      if (isJson) await context.emitJson({ ...outcome.document, exit: outcome.exit });
+      if (outcome.exit === ExitCode.ok) continue;
+      exit = outcome.exit;
       if (!isJson) {
-        [`error: ${report.message}`, ...report.fix].forEach(context.warn);
+        const skippedText = continuesOnError ? "" : "; later lines were not run";
+        context.warn(`the error was on line ${lineNumber}${skippedText}`);
       }
-      outcome = { exit: report.exit, document: errorDocument(report) };
+      if (!continuesOnError) break;
     }
-    if (isJson) await context.emitJson({ ...outcome.document, exit: outcome.exit });
-    if (outcome.exit === ExitCode.ok) continue;
-    exit = outcome.exit;
-    if (!isJson) {
-      const skippedText = continuesOnError ? "" : "; later lines were not run";
-      context.warn(`the error was on line ${lineNumber}${skippedText}`);
-    }
-    if (!continuesOnError) break;
+  } catch (error) {
+    // Reading the input or printing a result has failed.
+    if (!mayHaveWritten) throw error;
+    const report = toErrorReport(error);
+    const why = [...report.why, `the script ran up to line ${lineNumber}`];
+    throw new CommandFailure(report.message, { ...report, why, applied: "unknown" });
   }
-  return exit;
+  if (exit === ExitCode.ok || !mayHaveWritten) return exit;
+  if (!isJson) context.warn("the script may be partly applied: do not repeat lines that succeeded");
+  const permitsRetry = exit === ExitCode.unreachable || exit === ExitCode.noQuorum;
+  return permitsRetry ? ExitCode.unknownOutcome : exit;
 }
 
 /** Escape sequences inside double quotes. */

@@ -10,7 +10,8 @@ export const shell = declareCommand({
   description: "On a terminal, TAB completes commands, flags and keys. The history is saved in " +
     "~/.raft_history, except for lines that begin with a space.\nWith piped input, each line " +
     "is one command, and # starts a comment. The shell stops at the first error unless you " +
-    "pass --keep-going. With -o json, every command prints exactly one line.",
+    "pass --keep-going. With -o json, every command prints exactly one line. The exit code is " +
+    "that of the last error, but 7 replaces 5 and 6 if the script has written.",
   examples: {
     "raft shell": "then type: put greeting hello",
     "raft shell < commands.txt": "run a batch on one connection",

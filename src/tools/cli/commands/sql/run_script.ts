@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { onlyReads } from "../../../../stores/sql/text/only_reads.ts";
 import type { CommandContext } from "../../command.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 import { expandReads, positionOf } from "./dot_commands.ts";
@@ -12,7 +13,11 @@ import { asFailure, interruptedFailure } from "./sql_failure.ts";
 import type { CallOptions, SqlStream } from "./sql_stream.ts";
 import { isQuit, type Statement } from "./statement_reader.ts";
 
-const READS = /^(SELECT|VALUES|EXPLAIN|PRAGMA|ROLLBACK|\.(?!import).*)$/;
+/** True if the statement may have committed a change, given that it left no transaction open. */
+function mayHaveCommitted({ keyword, text }: Statement): boolean {
+  if (keyword.startsWith(".")) return keyword === ".import";
+  return keyword !== "ROLLBACK" && !onlyReads(text);
+}
 
 interface ScriptOptions {
   readonly stream: SqlStream;
@@ -25,7 +30,10 @@ interface ScriptOptions {
   readonly checksDrops: boolean;
 }
 
-export async function runScript(context: CommandContext, options: ScriptOptions): Promise<void> {
+export async function runScript(
+  context: CommandContext,
+  options: ScriptOptions,
+): Promise<{ readonly hasOnlyRead: boolean }> {
   const { stream, display, input, callOptions, signal, checksDrops } = options;
   const progress: ScriptProgress = { line: "", transactionLine: "", committedLine: "" };
   const runNext = async (batch: readonly Statement[]): Promise<void> => {
@@ -44,7 +52,7 @@ export async function runScript(context: CommandContext, options: ScriptOptions)
     });
     if (failure === null) {
       progress.transactionLine = stream.isInTransaction ? progress.transactionLine || line : "";
-      if (!stream.isInTransaction && !READS.test(batch[0]!.keyword)) progress.committedLine = line;
+      if (!stream.isInTransaction && mayHaveCommitted(batch[0]!)) progress.committedLine = line;
     }
     await print();
     progress.line = positionOf(batch[finished]);
@@ -69,7 +77,7 @@ export async function runScript(context: CommandContext, options: ScriptOptions)
   };
   try {
     await Promise.race([runAll(), interruptedWait]);
-    if (!stream.isInTransaction) return;
+    if (!stream.isInTransaction) return { hasOnlyRead: progress.committedLine === "" };
     throw new CommandFailure("The input ends inside a transaction", {
       exit: ExitCode.usage,
       fix: ["end the transaction with COMMIT, or check that the input is complete"],
@@ -98,10 +106,10 @@ function withScriptPosition(failure: CommandFailure, progress: ScriptProgress): 
   return new CommandFailure(line !== "" ? `${line}: ${failure.message}` : failure.message, {
     ...failure,
     why,
+    applied: committedLine !== "" && failure.applied === "no" ? "unknown" : failure.applied,
     // Callers repeat the whole command after a retryable exit code, which would repeat the changes.
     ...(committedLine !== "" && failure.isRetryable && {
       exit: ExitCode.unknownOutcome,
-      applied: "unknown",
       isRetryable: false,
       fix: ["run only the statements that were not committed"],
     }),

@@ -7,7 +7,7 @@ import { data, optional, settings, text, toggle } from "../../../../core/config/
 import { UsageError } from "../../../../core/config/usage_error.ts";
 import { printableLines } from "../../bytes_text.ts";
 import { declareCommand } from "../../command.ts";
-import { CommandFailure } from "../../errors/exit_codes.ts";
+import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 import { onStopSignals, requireStandardInput, signalExitCode } from "../../terminal.ts";
 import { DOT_COMMANDS } from "./dot_commands.ts";
 import { runPrompt } from "./run_prompt.ts";
@@ -112,7 +112,7 @@ export const sql = declareCommand({
     const { signal } = stop;
     const release = onStopSignals(context, (name) => stop.abort(name));
     try {
-      await runScript(context, {
+      const { hasOnlyRead } = await runScript(context, {
         input,
         display,
         signal,
@@ -122,11 +122,10 @@ export const sql = declareCommand({
         callOptions: () => hasTimeout ? { timeoutMs: context.remainingMs() } : {},
       });
       if (signal.aborted) context.warn(FINISHED_FIRST);
-      return { document: {}, isPrinted: true };
+      return { document: {}, isPrinted: true, hasOnlyRead };
     } catch (error) {
-      if (!signal.aborted || !(error instanceof CommandFailure) || error.applied !== "no") {
-        throw error;
-      }
+      if (!signal.aborted || !(error instanceof CommandFailure)) throw error;
+      if (error.exit === ExitCode.unknownOutcome) throw error;
       for (const line of [error.message, ...error.why]) context.warn(printableLines(line));
       if (!context.isInShell) host.exitWithin(FLUSH_WAIT_MS);
       return { document: {}, isPrinted: true, exit: signalExitCode(signal.reason) };

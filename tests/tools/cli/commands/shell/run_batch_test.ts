@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { UnknownOutcomeError, UnreachableError } from "../../../../../src/base/errors.ts";
 import { splitWords } from "../../../../../src/tools/cli/commands/shell/run_batch.ts";
 import { FakeCluster } from "../../fake_cluster.ts";
 import { FakeHost } from "../../fake_host.ts";
@@ -49,6 +50,39 @@ describe("raft shell with piped input", () => {
     const [top, get] = host.standardOutput.lines.map((line) => JSON.parse(line));
     assert.deepEqual([top.results.length, top.results[1].leader.id, top.exit], [2, 1, 0]);
     assert.equal(get.exit, 3);
+  });
+
+  it("permits a retry of the whole script only if no line may have written", async () => {
+    const cases = [
+      { lines: "get a --default 1\nquery down", exits: [0, 5], exit: 5 },
+      { lines: "del a --dry-run\nquery down", exits: [0, 5], exit: 5 },
+      { lines: "put a 1 --if-present\nquery down", exits: [4, 5], exit: 5 },
+      { lines: "incr a\nquery down", exits: [0, 5], exit: 7 },
+      { lines: "query down\nincr a", exits: [5, 0], exit: 7 },
+      { lines: "propose lost\nquery down", exits: [7, 5], exit: 7 },
+      { lines: "incr a\nget nope", exits: [0, 3], exit: 3 },
+    ];
+    for (const { lines, ...expected } of cases) {
+      const [host, cluster] = [new FakeHost(), new FakeCluster()];
+      cluster.query = () => Promise.reject(new UnreachableError("The node is down"));
+      cluster.propose = () => Promise.reject(new UnknownOutcomeError("The reply is lost"));
+      host.standardInput.bytes = new TextEncoder().encode(lines);
+      const { exit } = await runLine("shell --keep-going --json", { host, cluster });
+      const exits = host.standardOutput.lines.map((line) => JSON.parse(line).exit);
+      assert.deepEqual({ exits, exit }, expected, lines);
+    }
+  });
+
+  it("does not deny a write whose result it cannot print", async () => {
+    const host = new FakeHost();
+    host.standardInput.bytes = new TextEncoder().encode("incr a");
+    host.standardOutput.write = () => Promise.reject(new Error("The disk is full"));
+    const { errors } = await runLine("shell --json", { host });
+    assert.equal(JSON.parse(errors).error.applied, "unknown");
+  });
+
+  it("names the failed line despite --quiet", async () => {
+    assert.match((await shell("put a 1\nput 'a", ["-q"])).errors, /^error: .*line 2/s);
   });
 
   it("stops at the exit command", async () => {

@@ -191,6 +191,29 @@ describe("raft sql", () => {
     assert.equal(await bench.sql("SELECT * FROM t"), "1\nLOST\n");
   });
 
+  test("reports that nothing was applied only if no earlier statement has written", async (bench) => {
+    const expected = {
+      "INSERT INTO t VALUES (1)": "unknown",
+      "PRAGMA user_version = 2": "unknown",
+      "PRAGMA foreign_keys = OFF": "no",
+      "WITH c AS (SELECT 1) SELECT * FROM c": "no",
+      "BEGIN; DELETE FROM t; ROLLBACK": "no",
+    };
+    for (const [first, applied] of Object.entries(expected)) {
+      const { errors } = await bench.run(["sql", `${first}; INSERT INTO t VALUES (1)`, "--json"]);
+      assert.equal(JSON.parse(errors).error.applied, applied, first);
+    }
+  });
+
+  test("counts as a write in raft shell only if it has written", async (bench) => {
+    for (const [first, exit] of [["SELECT 1", 6], ["DELETE FROM t", 7]] as const) {
+      const host = newHost();
+      const lost = "BEGIN; INSERT INTO t VALUES ('LOST'); INSERT INTO t VALUES (2); COMMIT";
+      host.standardInput.bytes = new TextEncoder().encode(`sql "${first}"\nsql "${lost}"`);
+      assert.equal((await bench.run(["shell"], host)).exit, exit, first);
+    }
+  });
+
   test("stops a statement after Ctrl-C, and reports what was committed", async (bench) => {
     const endless = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i FROM n) " +
       "DELETE FROM t WHERE (SELECT count(*) FROM n)";

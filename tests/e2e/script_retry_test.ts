@@ -1,0 +1,63 @@
+/** Crashes the leader during a script of increments, and retries as reference/errors.md advises. */
+import assert from "node:assert/strict";
+import { describe } from "node:test";
+import { eventually } from "./kit/eventually.ts";
+import { assertExit, resultOf, type RunResult, startRaft } from "./kit/run_raft.ts";
+import { itWithCluster, type TestCluster } from "./kit/test_cluster.ts";
+
+const LINE_COUNT = 100;
+/** With two voters, the crash also ends the quorum, so the script always fails. */
+const options = { nodeCount: 2, flags: ["--store", "sql"] };
+
+/** Runs the script, kills the leader after the first result, and restarts it after the failure. */
+async function runWithCrash(cluster: TestCluster, command: string, lines: readonly string[]) {
+  const leader = await cluster.leader();
+  const args = [command, "--json", "--timeout", "8s", "-e", cluster.endpoints.join(",")];
+  const child = startRaft(args, { environment: cluster.variables });
+  child.write(lines.slice(0, -1).join(""));
+  await eventually({ what: "the first result", look: () => child.output.stdout[0] ?? null });
+  await leader.kill();
+  child.endInput(lines.at(-1));
+  const result = await resultOf(child, args);
+  await leader.start();
+  await cluster.leader();
+  return result;
+}
+
+const permitsWholeRetry = ({ exit }: RunResult) => exit === 5 || exit === 6;
+
+describe("a script whose leader crashes", () => {
+  itWithCluster({ ...options, name: "applies each line of raft shell once" }, async (cluster) => {
+    await cluster.start();
+    const lines = Array<string>(LINE_COUNT).fill("incr total\n");
+    const failed = await runWithCrash(cluster, "shell", lines);
+    const results = failed.stdout.trim().split("\n").map((line) => JSON.parse(line));
+    const rest = permitsWholeRetry(failed) ? lines : lines.slice(results.length - 1);
+    const { exit, requestId } = results.at(-1).error;
+    if (exit === 7) rest[0] = `incr total --request-id ${requestId}\n`;
+    assertExit(await cluster.feed(rest.join(""), ["shell", "--timeout", "1m"]), 0);
+    assert.equal((await cluster.document(["get", "total"])).value, `${LINE_COUNT}`);
+  });
+
+  itWithCluster({ ...options, name: "applies each line of raft sql once" }, async (cluster) => {
+    await cluster.start();
+    const sql = async (text: string) => {
+      const result = await cluster.feed(text, ["sql", "--timeout", "1m"]);
+      assertExit(result, 0);
+      return result.stdout;
+    };
+    await sql("CREATE TABLE t AS SELECT 0 AS total, 0 AS line");
+    const lines = Array.from(
+      { length: LINE_COUNT },
+      (_, at) => `UPDATE t SET total = total + 1, line = ${at + 1} RETURNING total;\n`,
+    );
+    const failed = await runWithCrash(cluster, "sql", lines);
+    const { applied, message } = JSON.parse(failed.stderr).error;
+    const failedLine = Number(/line (\d+)/.exec(message)![1]);
+    // SQL has no request ids, so the caller checks whether the failed line was committed.
+    const isCommitted = Number(await sql("SELECT line FROM t")) === failedLine;
+    const rest = lines.slice(isCommitted ? failedLine : failedLine - 1);
+    await sql((permitsWholeRetry(failed) || applied === "no" ? lines : rest).join(""));
+    assert.equal(Number(await sql("SELECT total FROM t")), LINE_COUNT);
+  });
+});
