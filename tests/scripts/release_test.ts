@@ -89,6 +89,8 @@ describe("A release", () => {
       const { root, write } = repository;
       write("LICENSE", "MIT");
       write("raft.exe", "program");
+      mkdirSync(join(root, "examples"));
+      write("examples/cluster.sh", "script");
       chmodSync(join(root, "LICENSE"), mode);
       const release = new Release(root, { folder: root, scratch: root });
       release.binary = () => join(root, "raft.exe");
@@ -97,6 +99,7 @@ describe("A release", () => {
       return readFileSync(join(root, "raft-1.2.0-windows-x64.zip"));
     });
     assert.deepEqual(first, second);
+    assert.ok(first!.includes("raft-1.2.0-windows-x64/cluster.sh"));
   });
 
   it("signs every page of the final macOS executable", () => {
