@@ -42,6 +42,7 @@ describe("the catalogue of source mutations", () => {
         hastyDeployments: none,
         sql: none,
         liveSql: none,
+        sqlImport: none,
         sqlLeases: none,
         followerReads: none,
         billing: none,

@@ -67,6 +67,7 @@ function argsOf(mutation: Mutation | null, run: MutantRun): string[] {
     hastyDeployments: () => [],
     sql: () => [],
     liveSql: () => [],
+    sqlImport: () => [],
     sqlLeases: () => [],
     followerReads: () => [],
     billing: () => [],

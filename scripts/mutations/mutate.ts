@@ -71,6 +71,7 @@ const run: MutantRun = {
     hastyDeployments: seedsOf(1),
     sql: seedsOf(10),
     liveSql: seedsOf(10),
+    sqlImport: seedsOf(10),
     sqlLeases: seedsOf(10),
     followerReads: seedsOf(1),
     billing: seedsOf(1),

@@ -23,6 +23,7 @@ export type Simulator =
   | "health"
   | "sql"
   | "liveSql"
+  | "sqlImport"
   | "sqlLeases"
   | "followerReads"
   | "billing"

@@ -78,6 +78,12 @@ const runs: Record<Simulator, () => Promise<(seed: number) => Promise<void>>> = 
     );
     return async (seed) => void await simulateLiveSql(seed);
   },
+  sqlImport: async () => {
+    const { simulateSqlImport } = await import(
+      "../../tests/stores/sql/simulation/simulate_sql_import.ts"
+    );
+    return async (seed) => void await simulateSqlImport(seed);
+  },
   sqlLeases: async () => {
     const { simulateSqlLeases } = await import(
       "../../tests/stores/sql/simulation/simulate_sql_leases.ts"

@@ -76,6 +76,7 @@ export const SLOW_TESTS: readonly string[] = [
   "tests/stores/sql/damage_test.ts",
   "tests/stores/sql/follower/follower_reads_test.ts",
   "tests/stores/sql/simulation/simulate_sql_test.ts",
+  "tests/stores/sql/simulation/simulate_sql_import_test.ts",
   "tests/stores/sql/simulation/simulate_sql_leases_test.ts",
   "tests/stores/sql/sqlite/child_main_test.ts",
   "tests/stores/sql/sqlite/stream_test.ts",

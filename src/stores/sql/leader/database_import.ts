@@ -3,6 +3,9 @@
  * becomes visible at once. Any other change in the meantime makes the import void. A part has only
  * the pages that differ.
  *
+ * The id of the import and the number of its parts are replicated. Any leader can therefore continue
+ * an import, and can recognize a repeated chunk.
+ *
  * @module
  */
 import { isSameBytes } from "../../../base/bytes.ts";
@@ -16,8 +19,9 @@ import {
   withoutFreePages,
 } from "../pages/database_header.ts";
 import { PartEncoder, type PartHeader } from "../pages/page_change.ts";
+import type { PageFiles } from "../pages/page_files.ts";
 import { wasApplied } from "../pages/page_machine.ts";
-import type { ImportChunk, SqlFailure } from "../protocol/sql_call.ts";
+import { type ImportChunk, isLastChunk, type SqlFailure } from "../protocol/sql_call.ts";
 import { IMPORT_CHUNK_BYTES, PAGE_BYTES } from "../protocol/sql_limits.ts";
 import { DISK_FULL, errorMessage, OUTCOME_UNKNOWN, unavailable } from "./service_advice.ts";
 import type { ServiceParts } from "./service_parts.ts";
@@ -30,14 +34,18 @@ const MALFORMED: SqlFailure = {
   code: "BAD_REQUEST",
   message: `The upload is not a SQLite database with pages of ${PAGE_BYTES} bytes.`,
 };
+const WRONG_CHUNK_SIZE: SqlFailure = {
+  code: "BAD_REQUEST",
+  message: `Each chunk of an import except the last must have ${IMPORT_CHUNK_BYTES} bytes.`,
+};
 const NOT_EMPTY: SqlFailure = {
   code: "DATABASE_NOT_EMPTY",
   message: "The database already has tables, which the import would delete.",
 };
 const INTERRUPTED: SqlFailure = {
   code: "STREAM_EXPIRED",
-  message: "Nothing was imported, because another client wrote to the database or the leader " +
-    "changed. Stop the other writers, and retry.",
+  message: "Nothing was imported, because another client wrote to the database or began " +
+    "an import. Stop the other writers, and retry.",
 };
 const NO_SPACE: SqlFailure = {
   code: "SQLITE_FULL",
@@ -50,25 +58,24 @@ const CANNOT_GROW: SqlFailure = {
   message: "Nothing was imported, because the leader's disk has too little free space for the " +
     "database file to grow. Free space or enlarge the disk, and retry.",
 };
+const LOG_FULL: SqlFailure = {
+  code: "SQLITE_FULL",
+  message: "Nothing was imported, because the log has no space for the rest of the file. Free " +
+    "space or enlarge the disks, and retry.",
+};
 
 /** The log rejects entries while a snapshot frees space for it. */
 const SPACE_RETRY_MS = 250;
 /** A failed snapshot is repeated after a minute. */
 const SPACE_WAIT_MS = 90_000;
 
-interface Upload {
-  readonly changeId: number;
-  readonly version: number;
-  part: number;
-  nextPage: number;
-  /** How many more pages may differ from those of the database. */
-  pagesLeft: number;
-}
-
 export class DatabaseImport {
+  /** Tests lower it. */
+  chunkBytes: number = IMPORT_CHUNK_BYTES;
   readonly #parts: ServiceParts;
   readonly #restartSqlite: () => void;
-  #upload: Upload | null = null;
+  /** How many pages of the latest import may differ from those of the database. */
+  #allowance: { readonly importId: number; readonly pages: number } | null = null;
 
   constructor(parts: ServiceParts, restartSqlite: () => void) {
     this.#parts = parts;
@@ -79,39 +86,18 @@ export class DatabaseImport {
   async addChunk(chunk: ImportChunk, caller: ServiceCaller): Promise<boolean | SqlFailure> {
     if (caller.may !== "operate") return DENIED;
     if (!isValidChunk(chunk)) return MALFORMED;
-    const { importId: changeId, firstPage } = chunk;
-    const pages = new Uint8Array(chunk.pages);
-    if (firstPage === 1) {
-      const refusal = await this.#begin(chunk);
-      if (refusal !== null) return refusal;
-      setJournalMode(pages, "wal");
-    }
-    const { files } = this.#parts.machine;
-    const upload = this.#upload;
-    if (upload?.changeId !== changeId || upload.nextPage !== firstPage) return INTERRUPTED;
-    const encoder = new PartEncoder();
-    for (let at = 0; at < pages.length; at += PAGE_BYTES) {
-      const number = upload.nextPage++;
-      const [before, after] = [files.read(number), pages.subarray(at, at + PAGE_BYTES)];
-      // A flush saves the new size only if a page has changed. An added page always needs space.
-      const isRequired = number === 1 || number > files.state.pageCount;
-      if (isRequired || !isSameBytes(before, after)) encoder.add(number, before, after);
-    }
-    upload.pagesLeft -= encoder.pagesAdded;
-    const isLast = upload.nextPage > chunk.pageCount;
-    const header = { ...upload, pageCount: isLast ? chunk.pageCount : 0 };
-    upload.part += 1;
-    const shortage = upload.pagesLeft < 0 ? NO_SPACE : await this.#waitForSpace(chunk, caller);
-    const failure = shortage ?? await this.#propose(encoder, header, caller.signal);
-    if (failure !== null && files.state.stagedId === changeId) {
-      // The first part of another change discards the staged pages on every server.
-      const other = { ...upload, changeId: ~changeId >>> 0, part: 0, pageCount: 0 };
-      await this.#propose(new PartEncoder(), other);
-    }
-    return failure ?? isLast;
+    const part = (chunk.firstPage - 1) * PAGE_BYTES / this.chunkBytes;
+    // With any other size, a new chunk could count as a repeated one, and its pages would be missing.
+    const hasFullSize = chunk.pages.length === this.chunkBytes || isLastChunk(chunk);
+    if (!Number.isInteger(part) || !hasFullSize) return WRONG_CHUNK_SIZE;
+    const failure = part === 0
+      ? await this.#begin(chunk, caller)
+      : await this.#continue(chunk, part, caller);
+    return failure ?? isLastChunk(chunk);
   }
 
-  async #begin({ importId, pageCount, replaces }: ImportChunk): Promise<SqlFailure | null> {
+  async #begin(chunk: ImportChunk, caller: ServiceCaller): Promise<SqlFailure | null> {
+    const { importId, pageCount, replaces } = chunk;
     const { files } = this.#parts.machine;
     const { database, change } = this.#parts.pagesMax();
     const firstPage = files.read(1);
@@ -129,11 +115,67 @@ export class DatabaseImport {
       const endMs = clock.nowMs() + SPACE_WAIT_MS;
       while (files.hasRunningSnapshot && clock.nowMs() < endMs) await sleep(clock, SPACE_RETRY_MS);
       const failure = await this.#propose(encoder, { ...header, pageCount: 1 });
-      if (failure !== null) return failure === OUTCOME_UNKNOWN ? INTERRUPTED : failure;
+      if (failure !== null) {
+        return failure === OUTCOME_UNKNOWN ? unavailable("The leader has changed") : failure;
+      }
       header.version += 1;
     }
-    this.#upload = { ...header, nextPage: 1, pagesLeft: isEmpty ? Infinity : change };
-    return null;
+    this.#allowance = null;
+    return await this.#stage(chunk, header, caller);
+  }
+
+  async #continue(
+    chunk: ImportChunk,
+    part: number,
+    caller: ServiceCaller,
+  ): Promise<SqlFailure | null> {
+    const { host, machine } = this.#parts;
+    const changeId = chunk.importId;
+    // A deposed leader lacks the latest parts, and must not report the import as interrupted.
+    if (this.#stagedPartsOf(changeId) !== part) await host.readBarrier();
+    const { version } = machine.files.state;
+    const failure = this.#stagedPartsOf(changeId) === part
+      ? await this.#stage(chunk, { changeId, version, part }, caller)
+      : INTERRUPTED;
+    const wasStagedEarlier = !isLastChunk(chunk) && this.#stagedPartsOf(changeId) > part;
+    return failure === INTERRUPTED && wasStagedEarlier ? null : failure;
+  }
+
+  /** Returns 0 after any other change, because that change discards the staged parts. */
+  #stagedPartsOf(importId: number): number {
+    const { stagedId, stagedParts } = this.#parts.machine.files.state;
+    return stagedId === importId ? stagedParts : 0;
+  }
+
+  async #stage(
+    chunk: ImportChunk,
+    position: Omit<PartHeader, "pageCount">,
+    caller: ServiceCaller,
+  ): Promise<SqlFailure | null> {
+    const { files } = this.#parts.machine;
+    const { changeId, version, part } = position;
+    const encoder = encodeDifferences(chunk, files);
+    const earlierPages = part === 0 ? 0 : files.state.stagedPages.size;
+    const isTooLarge = earlierPages + encoder.pagesAdded > this.#allowedPages(changeId);
+    const shortage = isTooLarge ? NO_SPACE : await this.#waitForSpace(chunk, caller);
+    const header = { ...position, pageCount: isLastChunk(chunk) ? chunk.pageCount : 0 };
+    const failure = shortage ?? await this.#propose(encoder, header, caller.signal);
+    // After any other failure, the client may repeat the chunk.
+    if (failure?.code === "SQLITE_FULL" && this.#stagedPartsOf(changeId) > 0) {
+      // The first part of another change discards the staged pages on every server.
+      const other = { changeId: ~changeId >>> 0, version, part: 0, pageCount: 0 };
+      await this.#propose(new PartEncoder(), other);
+    }
+    return failure;
+  }
+
+  /** The limit is measured once, because the import itself reduces it if servers share a disk. */
+  #allowedPages(importId: number): number {
+    if (this.#allowance?.importId !== importId) {
+      const isEmpty = !hasSchema(this.#parts.machine.files.read(1));
+      this.#allowance = { importId, pages: isEmpty ? Infinity : this.#parts.pagesMax().change };
+    }
+    return this.#allowance.pages;
   }
 
   /** The database file grows only after the last part, so the import must leave space for that. */
@@ -174,11 +216,27 @@ export class DatabaseImport {
         host.stopIfAssertion(error);
         const lacksSpace = error instanceof RefusedError && error.lacks === "room";
         if (lacksSpace && clock.nowMs() < endMs && !signal?.aborted) continue;
+        if (lacksSpace && header.part > 0) return LOG_FULL;
         const isRejected = error instanceof RaftError && error.applied === "no";
         return isLast && !isRejected ? OUTCOME_UNKNOWN : unavailable(errorMessage(error));
       }
     }
   }
+}
+
+function encodeDifferences(chunk: ImportChunk, files: PageFiles): PartEncoder {
+  // The copy has the alignment that the encoder needs.
+  const pages = new Uint8Array(chunk.pages);
+  if (chunk.firstPage === 1) setJournalMode(pages, "wal");
+  const encoder = new PartEncoder();
+  for (let at = 0; at < pages.length; at += PAGE_BYTES) {
+    const number = chunk.firstPage + at / PAGE_BYTES;
+    const [before, after] = [files.read(number), pages.subarray(at, at + PAGE_BYTES)];
+    // A flush saves the new size only if a page has changed. An added page always needs space.
+    const isRequired = number === 1 || number > files.state.pageCount;
+    if (isRequired || !isSameBytes(before, after)) encoder.add(number, before, after);
+  }
+  return encoder;
 }
 
 function isValidChunk({ firstPage, pageCount, pages }: ImportChunk): boolean {

@@ -7,6 +7,7 @@
  * @module
  */
 import { getUint32, joinBytes } from "../../../base/bytes.ts";
+import { PAGE_BYTES } from "./sql_limits.ts";
 
 /**
  * The HTTP status of each failure. Except for `OUTCOME_UNKNOWN`, the failed request has committed
@@ -67,8 +68,12 @@ export interface ImportChunk {
   readonly pageCount: number;
   /** If false, the import fails if the database has any table. */
   readonly replaces: boolean;
-  /** Whole pages, at most `IMPORT_CHUNK_BYTES`. */
+  /** Exactly `IMPORT_CHUNK_BYTES`, or fewer whole pages in the last chunk. */
   readonly pages: Uint8Array;
+}
+
+export function isLastChunk({ firstPage, pageCount, pages }: ImportChunk): boolean {
+  return firstPage + pages.length / PAGE_BYTES > pageCount;
 }
 
 const IMPORT_HEADER_BYTES = 20;

@@ -11,6 +11,10 @@ export const CLEAR_ALARM = { version: 2 ** 52, part: 0, pageCount: 0 };
 /** The JSON of a request or a response must fit into one frame between nodes. */
 export const SQL_REQUEST_BYTES_MAX: number = 15 * MIB;
 export const SQL_RESULT_BYTES_MAX: number = 15 * MIB;
+/**
+ * This size can never change. A leader derives the number of a chunk's part from it, also for an
+ * import that a leader of another release has begun.
+ */
 export const IMPORT_CHUNK_BYTES: number = MIB;
 /** Only streams with a transaction, temporary objects or stored SQL count. */
 export const STREAMS_MAX = 256;

@@ -6,8 +6,7 @@ import { sendCall } from "../../../../src/client/proposer.ts";
 import type { Note } from "../../../../src/base/note_codes.ts";
 import { loadLeave } from "../../../../src/server/library/optional_parts.ts";
 import type { NodeBackups } from "../../../../src/server/node/options/node_wiring.ts";
-import { emptyDatabase } from "../../../../src/stores/sql/pages/database_header.ts";
-import { encodeImport } from "../../../../src/stores/sql/protocol/sql_call.ts";
+import { importChunk } from "../../../stores/sql/leader/import_chunk.ts";
 import { PriorityWorld, WAITS } from "./priority_world.ts";
 
 /** Asserts that no election happens for several waits. */
@@ -182,14 +181,7 @@ describe("a leader with a lower priority", () => {
 
   it("waits for 30 seconds after the latest chunk of an import", async () => {
     const world = await PriorityWorld.create({ sql: true });
-    const chunk = {
-      importId: 7,
-      firstPage: 1,
-      pageCount: 2,
-      replaces: true,
-      pages: emptyDatabase(),
-    };
-    await world.result(world.client[sendCall](encodeImport(chunk), {}));
+    await world.result(world.client[sendCall](importChunk(1), {}));
     await world.restart(2, "high");
     await assertStable(world, 25_000);
     await world.untilLeads(2);

@@ -19,7 +19,7 @@ import { isEndedOnPurpose } from "../../../../src/stores/sql/protocol/ended_tran
 import { failureResponse } from "../../../../src/stores/sql/protocol/failure_response.ts";
 import { encodeLeaseCall } from "../../../../src/stores/sql/protocol/lease_call.ts";
 import { mayCommit } from "../../../../src/stores/sql/protocol/pipeline.ts";
-import { encodeImport, type SqlFailure } from "../../../../src/stores/sql/protocol/sql_call.ts";
+import type { SqlFailure } from "../../../../src/stores/sql/protocol/sql_call.ts";
 import {
   SQL_REQUEST_BYTES_MAX,
   type SqlLimits,
@@ -35,6 +35,7 @@ import {
 import { SqlMachine } from "../../../../src/stores/sql/sql_machine.ts";
 import { ENTRY, PageHost } from "../pages/page_host.ts";
 import { pipelineOf, type Reply, replyOf, StandIn } from "../simulation/stand_in.ts";
+import { importChunk } from "./import_chunk.ts";
 
 const LIMITS = { statementTimeoutMs: 5_000, idleTimeoutMs: 2_000, transactionBytes: 20 * 4096 };
 const READ_ONLY = "BEGIN TRANSACTION READONLY";
@@ -431,8 +432,7 @@ describe("the SQL service", () => {
   });
 
   it("stops the node if an assertion fails during a commit, an import or an opening", async () => {
-    const pages = emptyDatabase();
-    const upload = encodeImport({ importId: 7, firstPage: 1, pageCount: 1, replaces: true, pages });
+    const upload = importChunk(1, 1);
     for (const step of ["commit", "import", "open"]) {
       const { host, standIn, machine, node, service, send } = await started();
       const bug = new AssertionError(step);
@@ -449,9 +449,8 @@ describe("the SQL service", () => {
 
   it("accepts an import only from an operator, and never overwrites a concurrent write", async () => {
     const { host, service, run, list } = await started();
-    const upload = async (firstPage: number, may: ServiceCaller["may"] = "operate") => {
-      const pages = firstPage === 1 ? emptyDatabase() : new Uint8Array(4096);
-      const chunk = encodeImport({ importId: 7, firstPage, pageCount: 2, replaces: true, pages });
+    const upload = async (number: number, may: ServiceCaller["may"] = "operate") => {
+      const chunk = importChunk(number);
       return replyOf(await host.run(service.call(chunk, { name: "", may }))).code;
     };
     assert.equal(await upload(1, "write"), "DENIED");
@@ -551,6 +550,7 @@ describe("the SQL service's limits on space", () => {
     const pagesMax = () => ({ database: 10, change: 3 });
     const parts = { host: node, machine, startProcess: standIn.start, limits: LIMITS, pagesMax };
     const target = new DatabaseImport(parts, () => {});
+    target.chunkBytes = 4096;
     const upload = async (fills: number[], { tables = 1 } = {}) => {
       const rest = fills.map((fill) => new Uint8Array(4096).fill(fill));
       const file = [emptyDatabase().fill(tables, 104, 105), ...rest];
@@ -565,7 +565,15 @@ describe("the SQL service's limits on space", () => {
     const { files } = machine;
     const content = () =>
       Array.from({ length: files.state.pageCount - 1 }, (_, at) => files.read(at + 2)[0]);
-    return { node, machine, upload, content };
+    /** Sends one page of a file of three pages to a new leader. */
+    const sendPage = async (firstPage: number) => {
+      const leader = Object.assign(new DatabaseImport(parts, () => {}), { chunkBytes: 4096 });
+      const pages = firstPage === 1 ? emptyDatabase() : new Uint8Array(4096).fill(firstPage);
+      const chunk = { importId: 7, pageCount: 3, replaces: true, firstPage, pages };
+      const result = await leader.addChunk(chunk, { name: "", may: "operate" });
+      return typeof result === "object" ? result.code : result;
+    };
+    return { host, node, machine, upload, sendPage, content };
   }
 
   it("counts only the pages of an import that differ, and discards a refused import", async () => {
@@ -575,6 +583,27 @@ describe("the SQL service's limits on space", () => {
     assert.equal(await upload([7, 7, 7, 4, 5]), "SQLITE_FULL");
     assert.deepEqual([content(), machine.files.state.stagedPages.size], [[1, 9, 3, 4, 5, 0], 0]);
     assert.deepEqual([await upload([1, 9]), content()], ["ok", [1, 9]]);
+  });
+
+  it("continues an import on a new leader, after a failed proposal and repeated chunks", async () => {
+    const { host, node, sendPage, content } = await importing();
+    const { propose } = node;
+    await host.run(sendPage(1));
+    node.propose = () => {
+      node.propose = propose;
+      return Promise.reject(new LeadershipLostError("Lost"));
+    };
+    assert.equal(await host.run(sendPage(2)), "UNAVAILABLE");
+    assert.deepEqual(await host.run(Promise.all([sendPage(2), sendPage(2)])), [false, false]);
+    assert.equal(await host.run(sendPage(2)), false);
+    assert.deepEqual([await host.run(sendPage(3)), content()], [true, [2, 3]]);
+  });
+
+  it("reports an import as interrupted only if it has a quorum", async () => {
+    const { host, node, sendPage } = await importing();
+    assert.equal(await host.run(sendPage(2)), "STREAM_EXPIRED");
+    node.readBarrier = () => Promise.reject(new NoQuorumError("Partitioned"));
+    await assert.rejects(host.run(sendPage(2)), { code: "no_quorum" });
   });
 
   it("frees the pages of dropped tables before a large import", async () => {
@@ -609,7 +638,7 @@ describe("the SQL service's limits on space", () => {
     const { node, machine, upload } = await importing();
     const { propose, clock } = node;
     const full = new RefusedError("Full", [], { lacks: "room" });
-    for (const [fullMs, expected] of [[65_000, "ok"], [100_000, "UNAVAILABLE"]] as const) {
+    for (const [fullMs, expected] of [[65_000, "ok"], [100_000, "SQLITE_FULL"]] as const) {
       const endMs = clock.nowMs() + fullMs;
       const isFull = () => machine.files.state.stagedParts > 0 && clock.nowMs() < endMs;
       node.propose = (command) => isFull() ? Promise.reject(full) : propose(command);
@@ -618,19 +647,14 @@ describe("the SQL service's limits on space", () => {
   });
 
   it("rejects an import beyond the size limit before it proposes anything", async () => {
-    const { host, machine, service } = await started({ maxBytes: 100 * 4096 });
+    const { host, machine, service } = await started({ maxBytes: 300 * 4096 });
     const upload = async (pageCount: number) => {
-      const chunk = {
-        importId: 7,
-        firstPage: 1,
-        pageCount,
-        replaces: true,
-        pages: emptyDatabase(),
-      };
-      const reply = await host.run(service.call(encodeImport(chunk), { name: "", may: "operate" }));
+      const reply = await host.run(
+        service.call(importChunk(1, pageCount), { name: "", may: "operate" }),
+      );
       return [replyOf(reply).code, machine.files.state.stagedParts];
     };
-    assert.deepEqual([await upload(101), await upload(100)], [["SQLITE_FULL", 0], [undefined, 1]]);
+    assert.deepEqual([await upload(301), await upload(300)], [["SQLITE_FULL", 0], [undefined, 1]]);
   });
 });
 
@@ -1192,9 +1216,8 @@ describe("an operator of the SQL service", () => {
 
   it("finds one audit line for each import, and for each denied one", async () => {
     const { host, node, service } = await operated();
-    for (const [firstPage, may] of [[1, "write"], [1, "operate"], [2, "operate"]] as const) {
-      const pages = firstPage === 1 ? emptyDatabase() : new Uint8Array(4096);
-      const chunk = encodeImport({ importId: 7, firstPage, pageCount: 2, replaces: true, pages });
+    for (const [number, may] of [[1, "write"], [1, "operate"], [2, "operate"]] as const) {
+      const chunk = importChunk(number);
       await host.run(service.call(chunk, { name: "", may }));
     }
     assert.deepEqual(node.logged.map(({ outcome }) => outcome), ["denied", "done"]);

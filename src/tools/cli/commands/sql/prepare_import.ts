@@ -18,6 +18,9 @@ import { isScriptWithoutTable } from "../../../../base/legacy_text.ts";
 
 /** A WAL has committed transactions. A rollback journal undoes an interrupted one. */
 const SUFFIXES = ["", "-wal", "-journal"];
+const CHECK_CACHE_KIB = 64 * 1024;
+/** From this size, the steps without a progress bar take seconds, so the command names them. */
+export const LARGE_FILE_BYTES: number = 32 * 1024 * 1024;
 
 const PIPED_WAL_WARNING = "warning: the piped database uses WAL mode. If it has a -wal file, the " +
   "import omits the commits in that file. To include them, pass the database's path";
@@ -93,9 +96,14 @@ export async function prepareImport(
     // Leaving WAL mode moves the WAL into the file.
     pragma("journal_mode = DELETE");
     const pageBytes = Number(pragma("page_size"));
+    if (pageCount * pageBytes >= LARGE_FILE_BYTES) {
+      context.info("checking the integrity of the data");
+    }
     // SQLite reads the missing part of a page as zeros, which the check below may not notice.
     if ((await files.size(copy))! < pageCount * pageBytes) throw new Error("the file is truncated");
     const hasConverted = convertVectorIndexes(database);
+    // The check looks up each row in each index, and the default cache holds no large index.
+    pragma(`cache_size = -${CHECK_CACHE_KIB}`);
     const verdict = String(pragma("integrity_check(1)"));
     if (verdict !== "ok") {
       const problem = withFailedCheck(database, verdict.split("\n").at(-1)!);

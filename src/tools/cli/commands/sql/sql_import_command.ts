@@ -18,8 +18,7 @@ import {
 import { formatSize } from "../../../../core/config/units.ts";
 import { UsageError } from "../../../../core/config/usage_error.ts";
 import { ByteSource } from "../../../../core/state_machine/byte_source.ts";
-import { encodeImport } from "../../../../stores/sql/protocol/sql_call.ts";
-import { IMPORT_CHUNK_BYTES, PAGE_BYTES } from "../../../../stores/sql/protocol/sql_limits.ts";
+import { PAGE_BYTES } from "../../../../stores/sql/protocol/sql_limits.ts";
 import { requireSqlite } from "../../../../stores/sql/sqlite/start_process.ts";
 import { type CommandContext, type CommandResult, declareCommand } from "../../command.ts";
 import { CommandFailure } from "../../errors/exit_codes.ts";
@@ -28,9 +27,14 @@ import { withTemporaryDirectory } from "../../temporary_copy.ts";
 import { onStopSignals, signalExitCode } from "../../terminal.ts";
 import type { CsvSource } from "./check_csv.ts";
 import { importCsv } from "./import_csv.ts";
-import { prepareImport, RUN_SCRIPT_FIX } from "./prepare_import.ts";
+import { LARGE_FILE_BYTES, prepareImport, RUN_SCRIPT_FIX } from "./prepare_import.ts";
 import { hasSqlCode } from "./sql_failure.ts";
 import { connectSql, type SendCall, SqlStream } from "./sql_stream.ts";
+import { uploadDatabase } from "./upload_database.ts";
+
+const FIRST_QUERY_TIMEOUT_MS = 600_000;
+/** A follower never answers a query of a pragma's table. */
+const LEADER_QUERY = "SELECT * FROM pragma_schema_version";
 
 async function addRows(
   context: CommandContext,
@@ -79,6 +83,15 @@ async function withScriptAdvice(
   throw new CommandFailure(failure.message, { ...failure, fix: [RUN_SCRIPT_FIX] });
 }
 
+/** The leader runs no SQL until it has copied the imported pages from its journal into its file. */
+async function awaitFirstQuery(context: CommandContext, send: SendCall): Promise<void> {
+  const options = { closes: true, timeoutMs: FIRST_QUERY_TIMEOUT_MS };
+  const { failure } = await new SqlStream(send).run([LEADER_QUERY], options);
+  // The leader reports a long wait only after it has opened the database.
+  if (failure === null || hasSqlCode(failure, "QUEUE_TIMEOUT")) return;
+  context.warn("the import is committed, but the leader answers no query yet: run raft health");
+}
+
 export const sqlImport = declareCommand({
   name: "sql import",
   isConfirmationOnly: true,
@@ -94,6 +107,7 @@ export const sqlImport = declareCommand({
     "Stop the programs that write to FILE first. The command copies FILE and its -wal or " +
     "-journal file to TMPDIR, checks the integrity of the copy, and converts it to pages of " +
     "4096 bytes. Rowids are kept. FILE itself is never modified.\n\n" +
+    "The upload continues after a change of leader, or an outage of up to two minutes. " +
     "--timeout limits only the time to find the leader.",
   examples: {
     "raft sql import users.csv --table users": "add rows to one table",
@@ -138,23 +152,25 @@ export const sqlImport = declareCommand({
     }
     const extensions = requireSqlite(sqlExtensions);
     const send = await connectSql(context);
-    const importId = (await context.runtime()).random.uint32();
-    return await withTemporaryDirectory(context, "raft-import-", async (directory) => {
+    const runtime = await context.runtime();
+    const bytes = await withTemporaryDirectory(context, "raft-import-", async (directory) => {
       const prepared = await prepareImport(context, { file, directory, extensions });
       const { path, pageCount, newTables } = prepared;
-      const bytes = pageCount * PAGE_BYTES;
       const source = new ByteSource(context.host.files.chunks(path));
-      await withProgress(context, "importing", async (progress) => {
-        for (let offset = 0; offset < bytes; offset += IMPORT_CHUNK_BYTES) {
-          const pages = await source.read(Math.min(IMPORT_CHUNK_BYTES, bytes - offset));
-          const firstPage = 1 + offset / PAGE_BYTES;
-          const call = encodeImport({ importId, firstPage, pageCount, replaces, pages });
-          await send(call, { cannotCommit: offset + pages.length < bytes })
-            .catch((failure) => withScriptAdvice(failure, send, newTables));
-          progress(offset + pages.length, bytes);
-        }
-      }).finally(() => source.close());
-      return { document: { file, bytes }, text: `imported ${formatSize(bytes)} from ${file}` };
+      const upload = { runtime, send, pageCount, replaces };
+      await withProgress(
+        context,
+        "importing",
+        (progress) => uploadDatabase(source, { ...upload, progress }),
+      )
+        .catch((failure) => withScriptAdvice(failure, send, newTables))
+        .finally(() => source.close());
+      return pageCount * PAGE_BYTES;
     });
+    if (bytes >= LARGE_FILE_BYTES) {
+      context.info("the import is committed; waiting for the leader to write its database file");
+    }
+    await awaitFirstQuery(context, send);
+    return { document: { file, bytes }, text: `imported ${formatSize(bytes)} from ${file}` };
   },
 });

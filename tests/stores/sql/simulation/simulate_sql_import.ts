@@ -1,0 +1,241 @@
+/**
+ * Imports databases with the CLI's own upload, while nodes crash, replies are lost, and chunks and
+ * proposals take effect late. A second importer and a writer interrupt the uploads. Every change on
+ * every node must leave one whole file, and every reported outcome must be true.
+ */
+import { getUint32, putUint32 } from "../../../../src/base/bytes.ts";
+import { sleep } from "../../../../src/base/runtime/next_turn.ts";
+import { ByteSource } from "../../../../src/core/state_machine/byte_source.ts";
+import {
+  type LeaderHost,
+  START_SERVICE,
+} from "../../../../src/core/state_machine/leader_service.ts";
+import { streamChunkCopies } from "../../../../src/core/state_machine/machine_reuse.ts";
+import type { ApplyContext } from "../../../../src/core/state_machine/state_machine.ts";
+import { createCallSender, deliverCall } from "../../../../src/server/sql/send_call.ts";
+import { SqlWithKeys } from "../../../../src/server/sql/sql_with_keys.ts";
+import { emptyDatabase } from "../../../../src/stores/sql/pages/database_header.ts";
+import { decodePartHeader, type PartHeader } from "../../../../src/stores/sql/pages/page_change.ts";
+import type { PageFiles } from "../../../../src/stores/sql/pages/page_files.ts";
+import { wasApplied } from "../../../../src/stores/sql/pages/page_machine.ts";
+import {
+  decodeFailure,
+  decodeImport,
+  encodeImport,
+} from "../../../../src/stores/sql/protocol/sql_call.ts";
+import {
+  DEFAULT_SQL_LIMITS,
+  IMPORT_CHUNK_BYTES,
+  PAGE_BYTES,
+} from "../../../../src/stores/sql/protocol/sql_limits.ts";
+import { sqlFailure } from "../../../../src/tools/cli/commands/sql/sql_failure.ts";
+import { uploadDatabase } from "../../../../src/tools/cli/commands/sql/upload_database.ts";
+import { CommandFailure } from "../../../../src/tools/cli/errors/exit_codes.ts";
+import { PropertyViolation } from "../../../../src/tools/simulator/checkers/raft_properties.ts";
+import {
+  pauseRandomly,
+  type SimulationSubject,
+  spawnWorker,
+  type SubjectContext,
+  type Worker,
+  type Workload,
+  type WorkloadOptions,
+} from "../../../../src/tools/simulator/clients/workload.ts";
+import type { FaultKind } from "../../../../src/tools/simulator/faults/fault_table.ts";
+import { simulate } from "../../../../src/tools/simulator/simulation.ts";
+import { drain } from "../../../kit/microtask_drain.ts";
+import { LateEffects } from "./late_effects.ts";
+import { pipelineOf, StandIn } from "./stand_in.ts";
+
+const KINDS: readonly FaultKind[] = ["kill", "power_loss", "deposed_leader", "leadership_transfer"];
+const CHUNK_PAGES = IMPORT_CHUNK_BYTES / PAGE_BYTES;
+const PAGE_COUNT = 3 * CHUNK_PAGES + 3;
+/** One page in each half of a chunk holds the number of its file. The writer changes none of them. */
+const MARKED_PAGES = Array.from({ length: 7 }, (_, half) => 3 + half * CHUNK_PAGES / 2);
+
+export function simulateSqlImport(seed: number): ReturnType<typeof simulate> {
+  const options = { seed, nodeCount: 3, witness: seed % 5 === 0, durationMs: 20_000, kinds: KINDS };
+  return simulate(options, { drain, subject: importSubject });
+}
+
+function importSubject(found: (error: unknown) => void): SimulationSubject {
+  let context: SubjectContext;
+  const checker = new ImportChecker(found);
+  return {
+    olderChance: 0,
+    begin: (given) => void (context = given),
+    hire: (options) => new Importers(options, checker, context),
+    createMachine: (id) => {
+      const runtime = context.cluster.nodes[id - 1]!.machine.runtime!;
+      const late = new LateEffects(() => runtime.random.uint32() % 12 === 0 && !context.isCalm());
+      return new class extends SqlWithKeys {
+        override apply(command: Uint8Array, entry: ApplyContext) {
+          const result = super.apply(command, entry);
+          const header = decodePartHeader(command);
+          if (header !== null && wasApplied(result)) checker.applied(header, this.files);
+          return result;
+        }
+        override [START_SERVICE](host: LeaderHost) {
+          return super[START_SERVICE]({ ...host, propose: late.delayProposals(host) });
+        }
+      }(new StandIn(runtime).start, DEFAULT_SQL_LIMITS);
+    },
+  };
+}
+
+class ImportChecker {
+  /** Whether each file was imported, as reported to its client. Unknown outcomes are missing. */
+  readonly reported = new Map<number, boolean>();
+  readonly #importedFiles = new Set<number>();
+  /** By the id of the change: the version that it replaces, and the number of its applied parts. */
+  readonly #changes = new Map<number, { version: number; parts: number }>();
+
+  constructor(readonly found: (error: unknown) => void) {}
+
+  applied({ changeId, version, part, pageCount }: PartHeader, files: PageFiles): void {
+    const change = this.#changes.get(changeId) ?? { version, parts: 0 };
+    this.#changes.set(changeId, { version, parts: Math.max(change.parts, part + 1) });
+    if (change.version !== version) this.#violate("an import has continued after another write");
+    if (pageCount === 0) return;
+    const marks = MARKED_PAGES.map((number) => getUint32(files.read(number), 0));
+    if (new Set(marks).size > 1) this.#violate(`the database mixes the files ${marks}`);
+    this.#importedFiles.add(marks[0]!);
+  }
+
+  acknowledged(call: Uint8Array): void {
+    const { importId, firstPage } = decodeImport(call)!;
+    const appliedPages = (this.#changes.get(importId)?.parts ?? 0) * CHUNK_PAGES;
+    if (firstPage > appliedPages) this.#violate("an acknowledged chunk was never applied");
+  }
+
+  checkAtEnd(): void {
+    for (const [file, isImported] of this.reported) {
+      if (this.#importedFiles.has(file) === isImported) continue;
+      throw new PropertyViolation("Imports", `the reported outcome of file ${file} is wrong`);
+    }
+  }
+
+  #violate(message: string): void {
+    this.found(new PropertyViolation("Imports", message));
+  }
+}
+
+class Importers implements Workload {
+  calledCount = 0;
+  answeredCount = 0;
+  stopping = false;
+  #activeCount = 0;
+  readonly #history: string[] = [];
+  readonly #prober: Worker;
+
+  constructor(
+    readonly options: WorkloadOptions,
+    readonly checker: ImportChecker,
+    readonly context: SubjectContext,
+  ) {
+    this.#prober = spawnWorker("prober", options);
+    Promise.all([
+      this.#repeat("importer", 500, (worker) => this.#import(worker)),
+      this.#repeat("second-importer", 3_000, (worker) => this.#import(worker)),
+      this.#repeat("half-chunks", 10_000, (worker) => this.#importInHalfChunks(worker)),
+      this.#repeat("writer", 5_000, write),
+    ]).catch(options.found);
+  }
+
+  get idle() {
+    return this.#activeCount === 0;
+  }
+
+  probe(served: () => void): void {
+    write(this.#prober).then(async (isDone) => {
+      if (isDone) return served();
+      await pauseRandomly(this.#prober, 100);
+      this.probe(served);
+    }).catch(this.options.found);
+  }
+
+  check(): number {
+    this.checker.checkAtEnd();
+    return 0;
+  }
+
+  lastOperations(): string[] {
+    return this.#history.slice(-20);
+  }
+
+  async #repeat(name: string, pauseMsMax: number, work: (worker: Worker) => Promise<unknown>) {
+    const worker = spawnWorker(name, this.options);
+    for (;;) {
+      await pauseRandomly(worker, pauseMsMax);
+      if (this.stopping) return;
+      this.#activeCount += 1;
+      await work(worker);
+      this.#activeCount -= 1;
+    }
+  }
+
+  async #import(worker: Worker): Promise<void> {
+    const file = ++this.calledCount;
+    try {
+      await uploadDatabase(new ByteSource(streamChunkCopies([bytesOf(file)])), {
+        runtime: worker.runtime,
+        pageCount: PAGE_COUNT,
+        replaces: true,
+        send: (call) => this.#sendUnreliably(worker, call),
+        progress: () => {},
+      });
+      this.answeredCount += 1;
+      this.checker.reported.set(file, true);
+      this.#history.push(`file ${file}: imported`);
+    } catch (error) {
+      if (!(error instanceof CommandFailure)) throw error;
+      if (error.applied === "no") this.checker.reported.set(file, false);
+      this.#history.push(`file ${file}: ${error.message}`);
+    }
+  }
+
+  async #sendUnreliably(worker: Worker, call: Uint8Array): Promise<Uint8Array> {
+    const { prng, runtime: { clock } } = worker;
+    if (prng.chance(0.2) && !this.context.isCalm()) {
+      // The chunk arrives before its repetition, at the same time, or later.
+      const delayMs = prng.pick([0, 0, 500, 1_500]);
+      sleep(clock, delayMs).then(() => send(worker, call)).catch(this.options.found);
+      throw sqlFailure({ code: "OUTCOME_UNKNOWN", message: "The reply was lost" });
+    }
+    const reply = await send(worker, call);
+    const failure = decodeFailure(reply);
+    if (failure !== null) throw sqlFailure(failure);
+    this.checker.acknowledged(call);
+    return reply;
+  }
+
+  /** The page numbers of this client's chunks do not determine the numbers of its parts. */
+  async #importInHalfChunks(worker: Worker): Promise<void> {
+    const bytes = bytesOf(++this.calledCount);
+    const upload = {
+      importId: worker.runtime.random.uint32(),
+      pageCount: PAGE_COUNT,
+      replaces: true,
+    };
+    for (let at = 0; at < bytes.length; at += IMPORT_CHUNK_BYTES / 2) {
+      const pages = bytes.subarray(at, at + IMPORT_CHUNK_BYTES / 2);
+      // The client ignores failures, so each later chunk tests the leader too.
+      await send(worker, encodeImport({ ...upload, firstPage: 1 + at / PAGE_BYTES, pages }));
+    }
+  }
+}
+
+function bytesOf(file: number): Uint8Array {
+  const bytes = new Uint8Array(PAGE_COUNT * PAGE_BYTES);
+  bytes.set(emptyDatabase());
+  for (const number of MARKED_PAGES) putUint32(bytes, (number - 1) * PAGE_BYTES, file);
+  return bytes;
+}
+
+function send({ client }: Worker, call: Uint8Array): Promise<Uint8Array> {
+  return deliverCall(createCallSender(client, {}), call);
+}
+
+async function write(worker: Worker): Promise<boolean> {
+  return decodeFailure(await send(worker, pipelineOf(["INSERT 1", "close"]))) === null;
+}

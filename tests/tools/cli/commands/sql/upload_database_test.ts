@@ -1,0 +1,39 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { ByteSource } from "../../../../../src/core/state_machine/byte_source.ts";
+import { streamChunkCopies } from "../../../../../src/core/state_machine/machine_reuse.ts";
+import { decodeImport } from "../../../../../src/stores/sql/protocol/sql_call.ts";
+import { sqlFailure } from "../../../../../src/tools/cli/commands/sql/sql_failure.ts";
+import { uploadDatabase } from "../../../../../src/tools/cli/commands/sql/upload_database.ts";
+import { PageHost } from "../../../../stores/sql/pages/page_host.ts";
+
+const FIRST_PAGES = { first: 1, middle: 257, last: 513 };
+
+describe("the upload of a database", () => {
+  for (
+    const [chunk, code, faultMs, applied] of [
+      ["first", "UNAVAILABLE", 1, "no"],
+      ["first", "OUTCOME_UNKNOWN", 1, "no"],
+      ["middle", "UNAVAILABLE", 1, "yes"],
+      ["middle", "OUTCOME_UNKNOWN", 119_000, "yes"],
+      ["middle", "OUTCOME_UNKNOWN", 121_000, "no"],
+      ["middle", "STREAM_EXPIRED", 1, "no"],
+      ["last", "UNAVAILABLE", 1, "yes"],
+      ["last", "OUTCOME_UNKNOWN", 1, "unknown"],
+    ] as const
+  ) {
+    it(`has the outcome "${applied}" after ${faultMs} ms of ${code} for the ${chunk} chunk`, async () => {
+      const host = new PageHost();
+      const { runtime } = host;
+      const endMs = runtime.clock.nowMs() + faultMs;
+      const send = (call: Uint8Array) =>
+        decodeImport(call)!.firstPage === FIRST_PAGES[chunk] && runtime.clock.nowMs() < endMs
+          ? Promise.reject(sqlFailure({ code, message: "" }))
+          : Promise.resolve(new Uint8Array());
+      const source = new ByteSource(streamChunkCopies([new Uint8Array(513 * 4096)]));
+      const upload = { runtime, send, pageCount: 513, replaces: true, progress: () => {} };
+      const outcome = uploadDatabase(source, upload).then(() => "yes", (error) => error.applied);
+      assert.equal(await host.run(outcome), applied);
+    });
+  }
+});
