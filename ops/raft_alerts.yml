@@ -218,7 +218,8 @@ groups:
           summary: "SQL requests on {{ $labels.instance }} wait for {{ $value | humanizeDuration }}"
           description: >-
             A transaction holds the write lock, or slow queries occupy all reading processes.
-            "raft sql ps" shows them, and "raft sql kill" ends one.
+            "raft sql ps" shows them, and "raft sql kill" ends one. If "raft health" reports a
+            migration, let it finish.
 
       # A failed statement, such as a violated constraint, is the application's own concern.
       - alert: RaftSqlRequestsFail

@@ -101,6 +101,8 @@ export const NOTE_CODES = [
   "sql_readers_failing",
   /** A SQL request has waited long for the write lock, or for a reading process. */
   "sql_waiting",
+  /** A SQL request has waited long for a change of the schema. */
+  "sql_migrating",
   /** The node has found damage in a database file from which it had served SQL. */
   "sql_damaged",
   /** A server has a higher leader priority than the leader, but waits or declines. */

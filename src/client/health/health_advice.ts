@@ -180,6 +180,8 @@ export function actionsFor(code: NoteCode, id: NodeId): HealthAction[] {
       ];
     case "sql_waiting":
       return [action("check_node", "find the blocking request, and kill it", "raft sql ps")];
+    case "sql_migrating":
+      return [action("wait", "wait until the migration has finished", "raft sql ps")];
     case "sql_damaged":
       return [
         action("check_node", "check the database's integrity", 'raft sql "PRAGMA integrity_check"'),

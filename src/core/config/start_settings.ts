@@ -341,7 +341,7 @@ const configurableSettings = configurable({
       "as long, and a transaction may stay open ten times as long",
     min: 1,
     max: SQL_TIMEOUT_MS_MAX,
-    defaultNote: "30s",
+    defaultNote: "30s; up to 8m for a migration",
   })),
   sqlIdleTimeoutMs: optional(duration({
     flag: "sql-idle-timeout",
@@ -354,7 +354,7 @@ const configurableSettings = configurable({
     flag: "sql-transaction-size",
     summary: "With --store sql: maximum size of the pages that one transaction changes",
     min: SQL_TRANSACTION_BYTES_MIN,
-    defaultNote: "1GiB",
+    defaultNote: "1GiB; up to 8GiB for a migration",
   })),
   sqlMaxBytes: optional(size({
     flag: "sql-max-size",

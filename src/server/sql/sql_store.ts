@@ -52,7 +52,12 @@ export function sqlStore(
   }
   const files = requireSqlite(extensions);
   const start: StartSqlProcess = (path, listener) => startSqliteProcess(path, listener, files);
-  const all = { ...DEFAULT_SQL_LIMITS, ...Object.fromEntries(given) };
+  const all = {
+    ...DEFAULT_SQL_LIMITS,
+    ...Object.fromEntries(given),
+    hasDefaultTimeout: limits.statementTimeoutMs === undefined,
+    hasDefaultSize: limits.transactionBytes === undefined,
+  };
   const extensionNames = files.map((file) => paths.basename(file));
   return Object.assign(new SqlWithKeys(start, all), { extensionNames, [SQL_ROUTES]: serveHrana });
 }

@@ -42,7 +42,7 @@ import { decodeKvCommand } from "../../core/wire/messages/kv_request_decoder.ts"
 import { KeyValueStore } from "../../stores/key_value/key_value_store.ts";
 import { LiveSql } from "../../stores/sql/live/live_sql.ts";
 import { pagesOfSnapshot } from "../../stores/sql/pages/page_snapshot.ts";
-import type { SqlLimits } from "../../stores/sql/protocol/sql_limits.ts";
+import type { StoreLimits } from "../../stores/sql/protocol/sql_limits.ts";
 import type { StartSqlProcess } from "../../stores/sql/protocol/sql_process.ts";
 import { SqlMachine } from "../../stores/sql/sql_machine.ts";
 import { SqlWatches } from "./sql_watches.ts";
@@ -80,7 +80,7 @@ export class SqlWithKeys extends SqlMachine {
 
   constructor(
     startProcess: StartSqlProcess,
-    limits: SqlLimits,
+    limits: StoreLimits,
     keys: KeyValueStore = new KeyValueStore(),
   ) {
     super(startProcess, limits);

@@ -16,7 +16,7 @@ import { FollowerReads } from "./follower/follower_reads.ts";
 import { SqlService } from "./leader/sql_service.ts";
 import { freePageCount } from "./pages/database_header.ts";
 import { PageMachine } from "./pages/page_machine.ts";
-import { PAGE_BYTES, type SqlLimits } from "./protocol/sql_limits.ts";
+import { PAGE_BYTES, type StoreLimits } from "./protocol/sql_limits.ts";
 import type { StartSqlProcess } from "./protocol/sql_process.ts";
 import { BUILT_IN, type BuiltInParts, DEFAULT_PARTS } from "../../core/state_machine/store.ts";
 
@@ -42,14 +42,14 @@ function partsOf(machine: SqlMachine): BuiltInParts {
 export class SqlMachine extends PageMachine implements ServedMachine {
   [BUILT_IN]: BuiltInParts = partsOf(this);
   readonly #startProcess: StartSqlProcess;
-  readonly limits: SqlLimits;
+  readonly limits: StoreLimits;
   /** The file names of the extensions that the SQLite processes load. */
   extensionNames: readonly string[] = [];
   /** The disk of this server, and the smallest disk that a quorum needs. */
   #diskBytes = { own: Infinity, quorum: Infinity };
   #disk = { free: Infinity, largest: 0 };
 
-  constructor(startProcess: StartSqlProcess, limits: SqlLimits) {
+  constructor(startProcess: StartSqlProcess, limits: StoreLimits) {
     super();
     this.#startProcess = startProcess;
     this.limits = limits;

@@ -42,9 +42,12 @@ export function longestWaitOf(calls: Work["calls"], { clock }: LeaderHost): numb
   return oldest ? clock.nowMs() - oldest.arrivedMs : 0;
 }
 
-export function waitingNotes(ms: number, { statementTimeoutMs }: SqlLimits): Note[] {
-  const message = `a SQL request has waited ${formatDuration(ms)} for the write lock or a reader`;
-  return ms >= Math.min(LONG_WAIT_MS, statementTimeoutMs) ? [{ code: "sql_waiting", message }] : [];
+export function waitingNotes(ms: number, limits: SqlLimits, isMigrating: boolean = false): Note[] {
+  if (ms < Math.min(LONG_WAIT_MS, limits.statementTimeoutMs)) return [];
+  const waited = `a SQL request has waited ${formatDuration(ms)}`;
+  return isMigrating
+    ? [{ code: "sql_migrating", message: `${waited} for a migration, which is still running` }]
+    : [{ code: "sql_waiting", message: `${waited} for the write lock or a reader` }];
 }
 
 /** The holder of the write lock is first, then the oldest. A call has the id of its transaction. */

@@ -25,6 +25,7 @@ import {
 import { isBegin } from "../text/statement_head.ts";
 import type { Committer, HeldReply } from "./committer.ts";
 import { EndReasons } from "./end_reasons.ts";
+import { endMigrationIfDone, updateMigration } from "./migration.ts";
 import { ProcessPool } from "./process_pool.ts";
 import {
   BATON_INVALID,
@@ -92,6 +93,7 @@ export class Scheduler {
   #isStopped = false;
   /** The reason why the cluster has rejected the last change, if a retry would not help. */
   #writeFailure: SqlFailure | null = null;
+  #wasLastCommitMigration = false;
   #statisticsVersion = 0;
   readonly #firstDataVersion: number;
   readonly #parts: ServiceParts;
@@ -109,6 +111,12 @@ export class Scheduler {
     });
   }
 
+  /** True while writes wait for a migration, or for its replication and its checkpoint. */
+  get isMigrating(): boolean {
+    const { isPaused, writingStream } = this.lock;
+    return isPaused ? this.#wasLastCommitMigration : Boolean(writingStream?.migration);
+  }
+
   add(call: PipelineCall): void {
     const endReason = this.endReasons.failureFor(call);
     if (endReason !== null) return this.#reportEndReason(call, endReason);
@@ -119,6 +127,7 @@ export class Scheduler {
     const round = this.#maySkipRound(call) ? 0 : committer.nextRound;
     const job = { call, stream: call.stream = stream, round };
     if (call.caller.signal?.aborted) return this.#reject(job, CALLER_GONE);
+    updateMigration(call, stream, this.#parts);
     const mayWrite = stream.worker === null ? probablyWrites(call) : stream === this.lock.holder;
     call.state = mayWrite ? "waiting_for_lock" : "waiting_for_reader";
     // Under load, an early round only adds CPU time, because the read can share a later one.
@@ -386,7 +395,8 @@ export class Scheduler {
     const { job = null, mayWrite = false, isMovable = false, finished } = fields;
     if (mayWrite) this.lock.taskSent(worker);
     const owedReceiptId = mayWrite ? job?.call.receiptId : undefined;
-    const task = { job, mayWrite, isMovable, knownCommits, owedReceiptId, finished };
+    const isCheckpoint = message.type === "checkpoint";
+    const task = { job, mayWrite, isMovable, knownCommits, owedReceiptId, isCheckpoint, finished };
     this.pool.send(worker, task, message);
   }
 
@@ -474,9 +484,14 @@ export class Scheduler {
     stream.state = report.stream;
     stream.storedSql = report.storedSql;
     stream.isTooLarge &&= report.stream === "writing" && !hasCommitted;
+    const { migration } = stream;
+    if (hasCommitted) this.#wasLastCommitMigration = migration !== null;
+    endMigrationIfDone(stream, hasCommitted);
     const isTooLarge = stream.isTooLarge ||
-      report.transactionPages * PAGE_BYTES > limits.transactionBytes;
-    if (isTooLarge && !hasCommitted) return this.#reject(job, transactionTooLarge(limits));
+      report.transactionPages * PAGE_BYTES > (migration ?? limits).transactionBytes;
+    if (isTooLarge && !hasCommitted) {
+      return this.#reject(job, transactionTooLarge(limits, migration));
+    }
     if (isTooLarge) this.#owner.restart();
     if (!this.#updateBinding(stream)) {
       if (!hasCommitted) return this.#reject(job, TOO_MANY_STREAMS);
@@ -515,7 +530,7 @@ export class Scheduler {
         this.#heldReplyBytes -= report.body.length;
         if (outcome === "committed") respond(report);
         else if (outcome === "unknown") call.reply(OUTCOME_UNKNOWN);
-        else if (isTooLarge) call.reply(transactionTooLarge(limits));
+        else if (isTooLarge) call.reply(transactionTooLarge(limits, migration));
         else if (hasCommitted && this.#writeFailure !== null) call.reply(this.#writeFailure);
         else call.restart();
       },

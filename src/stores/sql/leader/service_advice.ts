@@ -8,6 +8,7 @@ import { formatDuration, formatSize } from "../../../core/config/units.ts";
 import { ENDED_PHRASE } from "../protocol/ended_transaction.ts";
 import type { SqlFailure } from "../protocol/sql_call.ts";
 import { SQL_REQUEST_BYTES_MAX, type SqlLimits, STREAMS_MAX } from "../protocol/sql_limits.ts";
+import type { Migration } from "./service_parts.ts";
 
 const ROLLED_BACK = "The request committed nothing, and its open transaction was rolled back.";
 
@@ -67,7 +68,7 @@ export function endedAsTooLong(limitMs: number): SqlFailure {
   return {
     code: "STREAM_EXPIRED",
     message: `${ENDED_PHRASE}, because it was open for ${formatDuration(limitMs)}. It was rolled ` +
-      "back. Split the transaction, or raise --sql-timeout (statementTimeoutMs).",
+      "back. Run fewer statements per transaction, or raise --sql-timeout (statementTimeoutMs).",
   };
 }
 
@@ -107,7 +108,8 @@ export const KILLED: SqlFailure = {
 export const DISK_FULL: SqlFailure = {
   code: "SQLITE_FULL",
   message: `The change exceeds the free disk space or the size limit. ${ROLLED_BACK} ` +
-    "Change less at once, enlarge the disks, or raise --sql-max-size if it is set.",
+    "Enlarge the disks, or raise --sql-max-size if it is set. Rewriting all data at once needs " +
+    "disks of seven times its size plus 128 MiB. Updates and deletes need less space in batches.",
 };
 
 export function unavailable(reason: string): SqlFailure {
@@ -120,28 +122,39 @@ export function processEnded(reason: string): SqlFailure {
   return { code: "SQLITE_NOMEM", message: `${detail}. ${ROLLED_BACK} Use smaller values.` };
 }
 
-export function statementTimeout({ statementTimeoutMs }: SqlLimits): SqlFailure {
+export function statementTimeout(limits: SqlLimits, migration: Migration | null): SqlFailure {
+  const limit = formatDuration((migration ?? limits).statementTimeoutMs);
+  const advice = limitAdvice("--sql-timeout (statementTimeoutMs)", migration);
   return {
     code: "STATEMENT_TIMEOUT",
-    message: `The request was stopped after ${formatDuration(statementTimeoutMs)}. ` +
-      `${ROLLED_BACK} Do less work per request, or raise --sql-timeout (statementTimeoutMs).`,
+    message: `The request was stopped after ${limit}. ${ROLLED_BACK} ${advice}`,
   };
 }
 
-export function queueTimeout(waitedMs: number): SqlFailure {
+export function queueTimeout(waitedMs: number, isMigrating: boolean): SqlFailure {
+  const cause = isMigrating ? "a migration" : "other transactions or slow statements";
+  const advice = isMigrating ? "Retry after the migration." : "Keep transactions short, and retry.";
   return {
     code: "QUEUE_TIMEOUT",
-    message: `The request waited ${formatDuration(waitedMs)} for other transactions or slow ` +
-      "statements. It committed nothing. Keep transactions short, and retry.",
+    message: `The request waited ${formatDuration(waitedMs)} for ${cause}. It committed nothing. ` +
+      advice,
   };
 }
 
-export function transactionTooLarge({ transactionBytes }: SqlLimits): SqlFailure {
+export function transactionTooLarge(limits: SqlLimits, migration: Migration | null): SqlFailure {
+  if (migration?.isLimitedByDisks) return DISK_FULL;
+  const limit = formatSize((migration ?? limits).transactionBytes);
+  const advice = limitAdvice("--sql-transaction-size (transactionBytes)", migration);
   return {
     code: "TRANSACTION_TOO_LARGE",
-    message: `The transaction changes more than ${formatSize(transactionBytes)}. ${ROLLED_BACK} ` +
-      "Split the transaction, or raise --sql-transaction-size (transactionBytes).",
+    message: `The transaction changes more than ${limit}. ${ROLLED_BACK} ${advice}`,
   };
+}
+
+function limitAdvice(setting: string, migration: Migration | null): string {
+  if (migration !== null) return `To let it finish, raise ${setting}.`;
+  return `Process fewer rows at a time, or raise ${setting}. If this is a migration, put it ` +
+    "between BEGIN and COMMIT, without IF [NOT] EXISTS: its default limits then grow with the database.";
 }
 
 export function errorMessage(error: unknown): string {

@@ -10,14 +10,14 @@ import type { PageMachine } from "../pages/page_machine.ts";
 import type { Baton } from "../protocol/baton.ts";
 import type { Pipeline } from "../protocol/pipeline.ts";
 import type { SqlFailure } from "../protocol/sql_call.ts";
-import type { SqlLimits } from "../protocol/sql_limits.ts";
+import type { StoreLimits } from "../protocol/sql_limits.ts";
 import type { SqlProcess, SqlReport, StartSqlProcess } from "../protocol/sql_process.ts";
 
 export interface ServiceParts {
   readonly host: LeaderHost;
   readonly machine: PageMachine;
   readonly startProcess: StartSqlProcess;
-  readonly limits: SqlLimits;
+  readonly limits: StoreLimits;
   /** Returns the largest database and the largest single change that are allowed now. */
   pagesMax(): { readonly database: number; readonly change: number };
 }
@@ -61,7 +61,7 @@ export interface Stream {
   /** When the state last changed, or the stream last committed. */
   stateSinceMs: number;
   storedSql: string;
-  /** Stored SQL by its id, only for `raft sql ps` and the log. It can be incomplete. */
+  /** Stored SQL by its id, for `raft sql ps`, the log and migration.ts. It can be incomplete. */
   shownSql?: Map<unknown, string>;
   /** Empty unless the stream is bound. */
   secret: string;
@@ -76,6 +76,21 @@ export interface Stream {
   round: number;
   /** As of the last reply: the call that began the transaction, with the latest statements. */
   transaction: Origin | null;
+  migration: Migration | null;
+}
+
+/** Its limits replace those of the store. migration.ts sets them when the migration begins. */
+export interface Migration {
+  readonly statementTimeoutMs: number;
+  readonly addedTransactionMs: number;
+  readonly transactionBytes: number;
+  /** True if the disks could not hold a larger change. */
+  readonly isLimitedByDisks: boolean;
+  /**
+   * Whether a transaction that the current request leaves open belongs to the migration. The text
+   * does not show every commit, because a `RELEASE` can commit too.
+   */
+  readonly continues: "yes" | "no" | "unless_committed";
 }
 
 export type Origin = Pick<PipelineCall, "id" | "caller" | "arrivedMs" | "body" | "stream">;
@@ -100,6 +115,7 @@ export interface Task {
   readonly knownCommits: number;
   /** The call's `receiptId`, if the task may write. It is cleared after an empty receipt. */
   owedReceiptId?: string | undefined;
+  readonly isCheckpoint?: boolean;
   /** Set for a checkpoint. The argument is null if the process has exited. */
   readonly finished: ((report: SqlReport | null) => void) | undefined;
 }

@@ -183,7 +183,9 @@ export class SqlService implements LeaderService {
   }
 
   get notes(): readonly Note[] {
-    const notes = [...this.#openNotes, ...waitingNotes(this.longestWaitMs, this.#parts.limits)];
+    const isMigrating = this.#database?.scheduler.isMigrating;
+    const waiting = waitingNotes(this.longestWaitMs, this.#parts.limits, isMigrating);
+    const notes = [...this.#openNotes, ...waiting];
     if (this.#database?.isEnded === false && this.#database.scheduler.pool.hasFailedStart) {
       notes.push(READERS_FAILING);
     }

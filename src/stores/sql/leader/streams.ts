@@ -35,6 +35,7 @@ export function newStream(caller: ServiceCaller): Stream {
     isTooLarge: false,
     round: 0,
     transaction: null,
+    migration: null,
   };
 }
 

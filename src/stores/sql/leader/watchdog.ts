@@ -30,6 +30,8 @@ const LEADER_STALL_MS = 1_000;
 /** These two limits are multiples of the statement timeout. */
 const QUEUE_TIMEOUTS = 2;
 const TRANSACTION_TIMEOUTS = 10;
+/** After a migration, a checkpoint can copy the whole database. */
+const CHECKPOINT_TIMEOUT_MS = 480_000;
 /** A shorter statement finishes without its caller, because killing its process costs more. */
 const ABANDONED_RUN_MS = 1_000;
 const PROCESS_IDLE_MS = 60_000;
@@ -85,12 +87,13 @@ export class Watchdog {
   #expireStreams(nowMs: number): void {
     const { limits } = this.#parts;
     const { idleTimeoutMs, statementTimeoutMs } = limits;
-    const ageMsMax = TRANSACTION_TIMEOUTS * statementTimeoutMs;
     for (const stream of this.#scheduler.streams.bound.values()) {
       if (stream.batonId === null) continue;
       const blocksWrite = this.#scheduler.blocksWrite(stream);
       const idleSinceMs = blocksWrite ? stream.lastStatementAtMs : stream.lastReplyAtMs;
       const idleMs = nowMs - idleSinceMs;
+      const ageMsMax = TRANSACTION_TIMEOUTS * statementTimeoutMs +
+        (stream.migration?.addedTransactionMs ?? 0);
       const isTooOld = nowMs - stream.stateSinceMs > ageMsMax;
       const isExpired = isInTransaction(stream)
         ? idleMs > idleTimeoutMs || isTooOld
@@ -111,7 +114,7 @@ export class Watchdog {
     const waitMs = QUEUE_TIMEOUTS * this.#parts.limits.statementTimeoutMs;
     this.#scheduler.rejectWaiting(({ caller, arrivedMs }) => {
       if (caller.signal?.aborted) return CALLER_GONE;
-      return nowMs - arrivedMs < waitMs ? null : queueTimeout(waitMs);
+      return nowMs - arrivedMs < waitMs ? null : queueTimeout(waitMs, this.#scheduler.isMigrating);
     });
   }
 
@@ -119,8 +122,14 @@ export class Watchdog {
     const { limits } = this.#parts;
     const scheduler = this.#scheduler;
     const runningMs = scheduler.pool.runningMs(worker);
-    if (runningMs > limits.statementTimeoutMs) {
-      return scheduler.abortTask(worker, statementTimeout(limits));
+    // The start of a process keeps the ordinary limit, whatever its first task is.
+    const task = worker.hasReported ? worker.tasks[0] : undefined;
+    const migration = task?.job?.stream.migration ?? null;
+    const limitMs = task?.isCheckpoint
+      ? Math.max(CHECKPOINT_TIMEOUT_MS, limits.statementTimeoutMs)
+      : (migration ?? limits).statementTimeoutMs;
+    if (runningMs > limitMs) {
+      return scheduler.abortTask(worker, statementTimeout(limits, migration));
     }
     const call = worker.tasks[0]?.job?.call;
     if (runningMs >= ABANDONED_RUN_MS && call?.caller.signal?.aborted) {
@@ -146,21 +155,22 @@ export class Watchdog {
     const { lock } = this.#scheduler;
     const { context: { files }, databasePath } = this.#files;
     const { limits } = this.#parts;
-    const writingStream = (): Stream | null => lock.worker?.tasks[0]?.job?.stream ?? lock.holder;
-    const [stream, last] = [writingStream(), this.#lastWal];
+    const [stream, last] = [lock.writingStream, this.#lastWal];
     this.#lastWal = null;
     if (stream === null) return;
     const bytes = await files.size(`${databasePath}-wal`) ?? 0;
-    if (bytes <= limits.transactionBytes) return;
+    const { migration } = stream;
+    const { transactionBytes } = migration ?? limits;
+    if (bytes <= transactionBytes) return;
     const { frames, salt } = await this.#readWalIndex();
-    if (writingStream() !== stream) return;
+    if (lock.writingStream !== stream) return;
     this.#lastWal = { stream, bytes, salt };
     // The WAL keeps its size when it restarts, so its size counts only while it grows.
     if (last?.stream !== stream || last.salt !== salt || bytes <= last.bytes) return;
-    if ((Math.floor(bytes / FRAME_BYTES) - frames) * PAGE_BYTES <= limits.transactionBytes) return;
+    if ((Math.floor(bytes / FRAME_BYTES) - frames) * PAGE_BYTES <= transactionBytes) return;
     const worker = lock.worker!;
     if (worker.tasks[0]?.job?.stream === stream && this.#scheduler.pool.isStalled(worker)) {
-      this.#scheduler.abortTask(worker, transactionTooLarge(limits));
+      this.#scheduler.abortTask(worker, transactionTooLarge(limits, migration));
     } else stream.isTooLarge = true;
   }
 

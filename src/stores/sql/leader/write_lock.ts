@@ -39,6 +39,15 @@ export class WriteLock {
     return this.#worker;
   }
 
+  get isPaused(): boolean {
+    return this.#state === "paused";
+  }
+
+  /** The stream whose write is running, or else the holder. */
+  get writingStream(): Stream | null {
+    return this.#worker?.tasks[0]?.job?.stream ?? this.#holder;
+  }
+
   canGrant(worker: Worker): boolean {
     if (this.#onPaused !== null) return false;
     return this.#state === "free" || (this.#state === "pipelined" && worker === this.#worker);

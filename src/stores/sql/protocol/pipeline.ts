@@ -21,8 +21,17 @@ export interface Pipeline {
   readonly isSingleExecute: boolean;
   /** The text of each statement. It is empty if it is unknown, or may contain several statements. */
   readonly statements: readonly string[];
+  /** By the index of an empty element of `statements`. Never decide a retry from these texts. */
+  readonly withheldTexts: ReadonlyMap<number, WithheldText> | undefined;
   /** The SQL that the request stores, by its id. The values have not been validated. */
   readonly storedTexts: ReadonlyMap<unknown, unknown> | undefined;
+}
+
+interface WithheldText {
+  /** Empty if an earlier request has stored the text under `sqlId`. */
+  readonly sql: string;
+  readonly sqlId: unknown;
+  readonly isScript: boolean;
 }
 
 export type Json = { readonly [key: string]: Json } | null | undefined;
@@ -71,16 +80,29 @@ export function readPipeline(call: Uint8Array): Pipeline | null {
   const { baton, requests } = parsed;
   const statements: string[] = [];
   let hasScript = false;
-  const storedTexts = forEachStatement(requests, (sql, step) => {
+  let withheldTexts: Map<number, WithheldText> | undefined;
+  const storedTexts = forEachStatement(requests, (sql, step, source) => {
     hasScript ||= step === null;
     // A BEGIN that may be skipped or rejected proves nothing about the next statement.
     const isUnknown = step === null || (stepMightNotRun(step) && isBegin(classifyHead(sql)));
+    if (isUnknown || sql === "") {
+      withheldTexts ??= new Map();
+      withheldTexts.set(statements.length, { sql, sqlId: source?.sql_id, isScript: step === null });
+    }
     statements.push(isUnknown ? "" : sql);
   });
   const closesStream = requests.some((request) => request?.type as unknown === "close");
   const isSingleStatement = statements.length <= 1 && !hasScript;
   const isSingleExecute = requests.length === 1 && requests[0]?.type as unknown === "execute";
-  return { baton, closesStream, isSingleStatement, isSingleExecute, statements, storedTexts };
+  return {
+    baton,
+    closesStream,
+    isSingleStatement,
+    isSingleExecute,
+    statements,
+    withheldTexts,
+    storedTexts,
+  };
 }
 
 function stepMightNotRun(step: Json): boolean {

@@ -26,12 +26,13 @@ export const CALLS_PENDING_BYTES_MAX: number = 64 * MIB;
 export interface SqlLimits {
   /**
    * How long one request may run. A request may wait for its turn for twice as long, and a
-   * transaction may stay open for ten times as long. Default: 30,000.
+   * transaction may stay open for ten times as long. Default: 30,000, and up to 16 times that for
+   * a migration of a large database.
    */
   readonly statementTimeoutMs: number;
   /** A transaction that receives no request for this long is rolled back. Default: 10,000. */
   readonly idleTimeoutMs: number;
-  /** The size of the pages that one transaction may change. Default: 1 GiB. */
+  /** The size of the pages that one transaction may change. Default: 1 GiB, or more for a migration. */
   readonly transactionBytes: number;
   /** Writes that would grow the database beyond this size fail. Default: no limit. */
   readonly maxBytes?: number;
@@ -42,6 +43,12 @@ export interface SqlLimits {
   readonly readers?: number;
   /** If false, this node forwards all reads to the leader, including stale ones. Default: true. */
   readonly followerReads?: boolean;
+}
+
+/** A migration's limit grows with the database only if the operator has not set that limit. */
+export interface StoreLimits extends SqlLimits {
+  readonly hasDefaultTimeout?: boolean;
+  readonly hasDefaultSize?: boolean;
 }
 
 export const DEFAULT_SQL_LIMITS: Required<SqlLimits> = {

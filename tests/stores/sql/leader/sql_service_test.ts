@@ -14,6 +14,7 @@ import {
 } from "../../../../src/core/wire/messages/operator_call.ts";
 import type { Listing } from "../../../../src/stores/sql/leader/activity.ts";
 import { DatabaseImport } from "../../../../src/stores/sql/leader/database_import.ts";
+import { WalReader } from "../../../../src/stores/sql/leader/wal_reader.ts";
 import { emptyDatabase } from "../../../../src/stores/sql/pages/database_header.ts";
 import { isEndedOnPurpose } from "../../../../src/stores/sql/protocol/ended_transaction.ts";
 import { failureResponse } from "../../../../src/stores/sql/protocol/failure_response.ts";
@@ -22,9 +23,10 @@ import { mayCommit } from "../../../../src/stores/sql/protocol/pipeline.ts";
 import type { SqlFailure } from "../../../../src/stores/sql/protocol/sql_call.ts";
 import {
   SQL_REQUEST_BYTES_MAX,
-  type SqlLimits,
+  type StoreLimits,
   STREAMS_MAX,
 } from "../../../../src/stores/sql/protocol/sql_limits.ts";
+import type { WalPosition } from "../../../../src/stores/sql/protocol/sql_process.ts";
 import {
   addStamp,
   decodeNotRun,
@@ -41,19 +43,25 @@ const LIMITS = { statementTimeoutMs: 5_000, idleTimeoutMs: 2_000, transactionByt
 const READ_ONLY = "BEGIN TRANSACTION READONLY";
 const WRITER: ServiceCaller = { name: "app", may: "write" };
 
-async function started(limits: Partial<SqlLimits> = {}) {
+async function started(limits: Partial<StoreLimits> = {}) {
   const host = new PageHost();
   const { clock, random } = host.runtime;
   const standIn = new StandIn(host.runtime);
   const faults = {
     /** While set, the reports of the first writing process are collected instead of delivered. */
     lateReports: null as (() => void)[] | null,
+    /** Multiplies the size of the WAL in each report. */
+    walScale: 1,
   };
   const start: typeof standIn.start = (path, { reported, exited }) => {
     const isWriter = standIn.processes.size === 0;
     return standIn.start(path, {
       exited,
-      reported(report) {
+      reported({ position, ...rest }) {
+        const report = {
+          ...rest,
+          position: { ...position, frames: position.frames * faults.walScale },
+        };
         if (isWriter && faults.lateReports) faults.lateReports.push(() => reported(report));
         else reported(report);
       },
@@ -658,6 +666,77 @@ describe("the SQL service's limits on space", () => {
   });
 });
 
+describe("the SQL service, for a migration", () => {
+  /** A migration gets four times the ordinary time. */
+  async function startedLarge() {
+    const world = await started({ hasDefaultTimeout: true, hasDefaultSize: true });
+    Object.defineProperty(world.machine, "databaseBytes", { value: 2 ** 30 });
+    return world;
+  }
+
+  it("raises the limits only until the end of the transaction", async () => {
+    const { run, list } = await startedLarge();
+    let stream = await run("BEGIN; CREATE INDEX");
+    for (let count = 0; count < 3; count += 1) stream = await run("SELECT slow 19000", stream);
+    stream = await run("INSERT 1 30", stream);
+    stream = await run("COMMIT; BEGIN", stream);
+    assert.deepEqual(await list(), [1]);
+    assert.equal(codesOf(await run("SELECT slow 6000", stream)), "STATEMENT_TIMEOUT");
+    assert.equal(codesOf(await run("INSERT 2 30")), "TRANSACTION_TOO_LARGE");
+    assert.equal(codesOf(await run("CREATE INDEX; SELECT slow 21000")), "STATEMENT_TIMEOUT");
+  });
+
+  it("names the migration until it is replicated, and expires only the queued writes", async () => {
+    const { host, node, service, send, list } = await startedLarge();
+    const { propose, clock } = node;
+    node.propose = (command) => sleep(clock, 20_000).then(() => propose(command));
+    const migration = send("CREATE INDEX; SELECT slow 7000; INSERT 1 30; close");
+    await host.advance(500);
+    const queued = send("INSERT 2; close");
+    for (const waitMs of [5_500, 3_000]) {
+      await host.advance(waitMs);
+      assert.deepEqual(service.notes.map(({ code }) => code), ["sql_migrating"]);
+    }
+    assert.equal(codesOf(await host.run(queued)), "QUEUE_TIMEOUT");
+    assert.deepEqual([codesOf(await host.run(migration)), await list()], ["ok,ok,ok", [1]]);
+  });
+
+  it("lets a checkpoint take longer than a request", async () => {
+    const { host, faults, standIn, run } = await startedLarge();
+    const [writer] = standIn.processes;
+    await run("CREATE INDEX; INSERT 1 30; close");
+    faults.lateReports = [];
+    await host.advance(470_000);
+    assert.deepEqual([faults.lateReports.length, standIn.processes.has(writer!)], [1, true]);
+    await host.advance(20_000);
+    assert.ok(!standIn.processes.has(writer!));
+  });
+
+  it("reports success although a reader blocks the checkpoint of a huge WAL", async () => {
+    const { host, faults, run, list } = await startedLarge();
+    const { read } = WalReader.prototype;
+    const real = (position: WalPosition) => ({
+      ...position,
+      frames: position.frames / faults.walScale,
+    });
+    faults.walScale = 10_000;
+    WalReader.prototype.read = function (from, to, visit) {
+      return read.call(this, real(from), real(to), visit);
+    };
+    try {
+      const reader = await run(READ_ONLY);
+      assert.equal(codesOf(await run("CREATE INDEX; INSERT 1 30; close")), "ok,ok");
+      await host.advance(1_000);
+      // The restart of SQLite has ended the reader.
+      assert.deepEqual([codesOf(await run("SELECT", reader)), await list()], ["STREAM_EXPIRED", [
+        1,
+      ]]);
+    } finally {
+      WalReader.prototype.read = read;
+    }
+  });
+});
+
 describe("the SQL service's streams", () => {
   it("continues a stream without a transaction on another leader, and after any idle time", async () => {
     const [first, second] = [await started(), await started()];
@@ -995,7 +1074,7 @@ describe("mayCommit", () => {
 });
 
 describe("an operator of the SQL service", () => {
-  async function operated(limits: Partial<SqlLimits> = {}) {
+  async function operated(limits: Partial<StoreLimits> = {}) {
     const kit = await started({ idleTimeoutMs: 60_000, ...limits });
     const operate = (call: OperatorCall, may: ServiceCaller["may"] = "operate") =>
       kit.service.call(encodeOperatorCall(call), { name: "root", may })

@@ -849,6 +849,17 @@ export const scenarios: Readonly<Record<string, Scenario>> = {
     },
     follow: killBlockers,
   },
+  "a write waits for a migration": {
+    findings: ["sql_migrating"],
+    advice: "wait",
+    async cause(world) {
+      await world.form(1, "--state-machine sql.ts");
+      void world.call(pipelineOf(["CREATE INDEX", "SELECT slow 25000", "close"]));
+      await world.pass(500);
+      void world.call(pipelineOf(["INSERT 2", "close"]));
+    },
+    follow: (world) => world.pass(25_000),
+  },
   "slow queries occupy all reading processes": {
     findings: ["sql_waiting"],
     advice: "check_node",
