@@ -36,6 +36,7 @@ export const SLOW_TESTS: readonly string[] = [
   "tests/server/autopilot/node_turnover_test.ts",
   "tests/server/autopilot/restore_follower_test.ts",
   "tests/server/autopilot/upgrade_holds_test.ts",
+  "tests/server/backup/age_cipher_test.ts",
   "tests/server/backup/archive_property_test.ts",
   "tests/server/backup/archive_restore_test.ts",
   "tests/server/backup/archive_test.ts",

@@ -101,6 +101,7 @@ const packageHomes: readonly { name: string; home: string }[] = [
   { name: "csv-parse", home: "src/tools/cli/commands/sql/csv_reader.ts" },
   { name: "aws4fetch", home: "src/server/backup/s3_client.ts" },
   { name: "age-encryption", home: "src/server/backup/age_cipher.ts" },
+  { name: "@noble/ciphers", home: "src/base/runtime/chacha.ts" },
   { name: "jose", home: "src/server/gateways/api/bearer_token.ts" },
   { name: "preact", home: "src/tools/browser/" },
   { name: "prom-client", home: "src/core/observability/prometheus_metrics.ts" },

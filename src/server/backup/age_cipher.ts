@@ -1,5 +1,6 @@
 /**
- * Implements `Cipher` with the package age-encryption. The package is large, so import this file
+ * Implements `Cipher`. The package age-encryption handles the keys, the header and its MAC. Its
+ * cipher is slow, so age_payload.ts handles the rest. The package is large, so import this file
  * lazily.
  *
  * @module
@@ -9,54 +10,92 @@ import {
   Encrypter,
   generateX25519Identity,
   identityToRecipient,
-  type ReadableStreamWithSize,
   Stanza,
 } from "age-encryption";
-import { type Cipher, type CipherOutput, labelArguments } from "./cipher.ts";
+import { type ChaChaSource, selectedSource } from "../../base/runtime/chacha.ts";
+import { ByteSource } from "../../core/state_machine/byte_source.ts";
+import { openPayload, payloadSize, plainSize, sealPayload } from "./age_payload.ts";
+import { type Cipher, type Label, LABEL_HEAD_BYTES, labelArguments } from "./cipher.ts";
 import type { FileContent } from "./file_content.ts";
 
-export const ageCipher: Cipher = {
-  // The package's error can quote the identity, so it is discarded.
-  recipientOf: (identity) => identityToRecipient(identity).catch(() => null),
+/** The last line of the header. */
+const MAC_LINE = /\n--- .*\n/;
 
-  async encrypt(plain, recipient, label) {
-    const encrypter = new Encrypter();
-    encrypter.addRecipient({ wrapFileKey: () => [new Stanza(labelArguments(label), label.body)] });
-    encrypter.addRecipient(recipient);
-    return outputOf(await encrypter.encrypt(streamOf(plain)), plain.totalBytes);
-  },
+/** Selects the source first, so that a failed self-test never looks like a damaged file. */
+export async function loadAgeCipher(): Promise<Cipher> {
+  return ageCipherWith(await selectedSource());
+}
 
-  async decrypt(stored, identity) {
-    const decrypter = new Decrypter();
-    decrypter.addIdentity(identity);
-    return outputOf(await decrypter.decrypt(streamOf(stored)), stored.totalBytes);
-  },
-};
+export function ageCipherWith(chacha: ChaChaSource): Cipher {
+  return {
+    // The package's error can quote the identity, so it is discarded.
+    recipientOf: (identity) => identityToRecipient(identity).catch(() => null),
+
+    async encrypt(plain, recipient, label) {
+      const { header, fileKey } = await createHeader(recipient, label);
+      const { input, cancel } = openInput(plain);
+      const inputBytes = plain.totalBytes;
+      async function* chunks(): AsyncGenerator<Uint8Array, void> {
+        yield header;
+        yield* sealPayload({ input, inputBytes, fileKey, chacha });
+      }
+      return { totalBytes: header.length + payloadSize(inputBytes), chunks: chunks(), cancel };
+    },
+
+    async decrypt(stored, identity) {
+      const decrypter = new Decrypter();
+      decrypter.addIdentity(identity);
+      const { input, cancel } = openInput(stored);
+      try {
+        const header = await input.read(headerSize(await input.peek(LABEL_HEAD_BYTES)));
+        const fileKey = await decrypter.decryptHeader(header);
+        const inputBytes = stored.totalBytes - header.length;
+        const totalBytes = plainSize(inputBytes);
+        return { totalBytes, chunks: openPayload({ input, inputBytes, fileKey, chacha }), cancel };
+      } catch (error) {
+        await cancel();
+        throw error;
+      }
+    },
+  };
+}
 
 export function generateIdentity(): Promise<string> {
   return generateX25519Identity();
 }
 
-function streamOf({ chunks }: FileContent): ReadableStream<Uint8Array> {
-  const iterator = (async function* () {
-    yield* chunks;
-  })();
-  return new ReadableStream<Uint8Array>({
-    async pull(controller) {
-      const next = await iterator.next();
-      if (next.done) controller.close();
-      // The stream queues the bytes, and their source may reuse its buffer meanwhile.
-      else controller.enqueue(new Uint8Array(next.value));
+/**
+ * The package creates only whole files, so this encrypts an empty file with a new file key. Its
+ * payload is discarded with its salt, because reusing that salt would use a nonce twice.
+ */
+async function createHeader(
+  recipient: string,
+  label: Label,
+): Promise<{ header: Uint8Array; fileKey: Uint8Array }> {
+  let fileKey!: Uint8Array;
+  const encrypter = new Encrypter();
+  encrypter.addRecipient({
+    wrapFileKey(key) {
+      fileKey = key.slice();
+      return [new Stanza(labelArguments(label), label.body)];
     },
-    cancel: async () => void await iterator.return(),
-  }, { highWaterMark: 0 });
+  });
+  encrypter.addRecipient(recipient);
+  const emptyFile = await encrypter.encrypt(new Uint8Array());
+  return { header: emptyFile.slice(0, headerSize(emptyFile)), fileKey };
 }
 
-function outputOf(stream: ReadableStreamWithSize, inputBytes: number): CipherOutput {
-  const reader = stream.getReader();
-  async function* chunks(): AsyncGenerator<Uint8Array, void> {
-    for (let next = await reader.read(); !next.done; next = await reader.read()) yield next.value;
-  }
-  const cancel = (): Promise<void> => reader.cancel().catch(() => {});
-  return { totalBytes: stream.size(inputBytes), chunks: chunks(), cancel };
+/** A valid header is ASCII, so each character is one byte. The package rejects any other header. */
+function headerSize(head: Uint8Array): number {
+  const match = MAC_LINE.exec(new TextDecoder().decode(head));
+  if (match === null) throw new Error("the header has no MAC");
+  return match.index + match[0].length;
+}
+
+/** A generator finishes a read in progress before it closes, so `cancel` waits for that read. */
+function openInput({ chunks }: FileContent): { input: ByteSource; cancel(): Promise<void> } {
+  const input = new ByteSource((async function* () {
+    yield* chunks;
+  })());
+  return { input, cancel: () => input.close().catch(() => {}) };
 }

@@ -136,7 +136,7 @@ function openKeys({ clock }: Runtime, key: BackupLocation["key"]): BackupKeys {
   }
   return new BackupKeys({
     read: typeof key === "string" ? () => key : key,
-    loadCipher: async () => (await import("./age_cipher.ts")).ageCipher,
+    loadCipher: async () => await (await import("./age_cipher.ts")).loadAgeCipher(),
     clock,
   });
 }

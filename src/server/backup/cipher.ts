@@ -24,7 +24,7 @@ export interface Label {
 
 export interface CipherOutput extends FileContent {
   readonly chunks: AsyncIterable<Uint8Array>;
-  /** Stops reading the input. Never rejects. */
+  /** Resolves after the input has stopped, so the caller may then close it. Never rejects. */
   cancel(): Promise<void>;
 }
 
@@ -40,7 +40,7 @@ export interface Cipher {
 export const KEY_ID_HEAD_BYTES = 4_096;
 
 /** Enough for the largest snapshot header in base64. */
-const LABEL_HEAD_BYTES = 131_072;
+export const LABEL_HEAD_BYTES = 131_072;
 
 const BEFORE_LABEL = "^age-encryption\\.org/v1\\n(?:[ -~]*\\n)*?";
 const LABEL_LINE = "-> raft ([0-9a-f]{8}) (\\d{1,15})\\n";

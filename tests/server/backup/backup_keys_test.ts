@@ -4,7 +4,7 @@ import { randomBytes } from "node:crypto";
 import { describe, it } from "node:test";
 import { cliText } from "../../../src/base/advice.ts";
 import { errorText } from "../../../src/base/errors.ts";
-import { ageCipher, generateIdentity } from "../../../src/server/backup/age_cipher.ts";
+import { generateIdentity, loadAgeCipher } from "../../../src/server/backup/age_cipher.ts";
 import {
   BackupKeyError,
   BackupKeys,
@@ -15,6 +15,7 @@ import {
 import { parseLabel } from "../../../src/server/backup/cipher.ts";
 import { contentOf, readWhole } from "../../../src/server/backup/file_content.ts";
 
+const ageCipher = await loadAgeCipher();
 const [first, second] = [await generateIdentity(), await generateIdentity()];
 const firstId = keyIdOf((await ageCipher.recipientOf(first))!);
 const PLAIN = new Uint8Array(randomBytes(200_000));

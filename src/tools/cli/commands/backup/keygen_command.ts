@@ -49,10 +49,11 @@ export const backupKeygen = declareCommand({
     if (file === "-") {
       throw new UsageError("Cannot write a key to standard output", { fix: ["pass a file name"] });
     }
-    const { ageCipher, generateIdentity } = await import("../../../../server/backup/age_cipher.ts");
+    const age = await import("../../../../server/backup/age_cipher.ts");
     const { files, clock } = await context.runtime();
-    const identity = await generateIdentity();
-    const recipient = (await ageCipher.recipientOf(identity))!;
+    const identity = await age.generateIdentity();
+    const cipher = await age.loadAgeCipher();
+    const recipient = (await cipher.recipientOf(identity))!;
     const keyId = keyIdOf(recipient);
     const lines = [
       `# created: ${new Date(clock.wallMs()).toISOString()}`,
