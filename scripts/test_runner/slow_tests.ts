@@ -43,6 +43,7 @@ export const SLOW_TESTS: readonly string[] = [
   "tests/server/backup/encrypted_restore_test.ts",
   "tests/server/backup/foreign_backups_test.ts",
   "tests/server/backup/manual_restore_test.ts",
+  "tests/server/backup/restore_passes_test.ts",
   "tests/server/gateways/api/router_test.ts",
   "tests/server/library/supervisor_test.ts",
   "tests/server/node/clients/access_table_test.ts",

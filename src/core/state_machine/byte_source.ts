@@ -23,6 +23,8 @@ export class ByteSource implements AsyncIterable<Uint8Array> {
    * with a chunk.
    */
   async read(length: number): Promise<Uint8Array> {
+    // Fetch the next chunk first, because it may have all the bytes. That avoids a copy.
+    if (length > 0 && this.#offset === this.#chunk.length) await this.#ensureUnreadBytes();
     if (this.#chunk.length - this.#offset >= length) return this.#takeFromChunk(length);
     const bytes = new Uint8Array(length);
     let filled = 0;
@@ -34,6 +36,13 @@ export class ByteSource implements AsyncIterable<Uint8Array> {
       filled += part.length;
     }
     return bytes.subarray(0, filled);
+  }
+
+  /** Like `read`, but discards the bytes without copying them. */
+  async skip(length: number): Promise<void> {
+    for (let left = length; left > 0 && await this.#ensureUnreadBytes();) {
+      left -= this.#takeFromChunk(Math.min(left, this.#chunk.length - this.#offset)).length;
+    }
   }
 
   /** Like `read`, but leaves the bytes in the stream. */

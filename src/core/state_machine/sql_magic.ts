@@ -19,10 +19,7 @@ export async function isSqlSnapshot(source: ByteSource): Promise<boolean> {
 export async function skipPages(source: ByteSource): Promise<boolean> {
   const header = await source.read(32);
   const [pageCount, stagedCount] = [getUint32(header, 16), getUint32(header, 28)];
-  let left = pageCount * PAGE_BYTES + stagedCount * (4 + PAGE_BYTES);
-  while (left > 0 && !await source.isAtEnd()) {
-    left -= (await source.read(Math.min(left, 16 * PAGE_BYTES))).length;
-  }
+  await source.skip(pageCount * PAGE_BYTES + stagedCount * (4 + PAGE_BYTES));
   return !await source.isAtEnd();
 }
 

@@ -6,6 +6,7 @@
  */
 import { BACKUP_READ_BYTES } from "../../base/limits.ts";
 import type { File, Runtime } from "../../base/runtime/runtime.ts";
+import { ByteSource } from "../../core/state_machine/byte_source.ts";
 import { isAgeFile, type SequentialFile } from "../../core/storage/snapshots/snapshot_file.ts";
 import { SnapshotFault, type SnapshotMeta } from "../../core/storage/snapshots/snapshot_format.ts";
 import { DecryptionError } from "./backup_keys.ts";
@@ -14,7 +15,8 @@ import { type Label, parseLabel } from "./cipher.ts";
 import type { DestinationIo } from "./destination.ts";
 import type { FileContent } from "./file_content.ts";
 
-type ReadFile = Pick<File, "path" | "size" | "read" | "close"> & SequentialFile;
+type Content = Pick<File, "size" | "read"> & Required<SequentialFile>;
+type ReadFile = Pick<File, "path" | "close"> & Content;
 
 /** Returns a runtime in which `path` opens the backup for reading. */
 export function withBackupFile(
@@ -85,13 +87,13 @@ export async function* decryptBackup(
 
 /** Reads the first block at the first call, to find out whether the backup is encrypted. */
 function backupFile(io: DestinationIo, backup: Backup, path: string): ReadFile {
-  let content: Omit<ReadFile, "path"> | undefined;
-  const open = async (): Promise<Omit<ReadFile, "path">> => {
+  let content: Content | undefined;
+  const open = async (): Promise<Content> => {
     if (content !== undefined) return content;
     const first = await readBlock(io, backup, 0);
     const label = labelOfBackup(first);
     return content = label === null
-      ? bufferedFile(io, backup, first)
+      ? plainFile(io, backup, first)
       : decryptedFile(io, { backup, label, first });
   };
   return {
@@ -101,63 +103,47 @@ function backupFile(io: DestinationIo, backup: Backup, path: string): ReadFile {
     },
     read: async (target, position) => await (await open()).read(target, position),
     size: async () => await (await open()).size(),
-    close: async () => await content?.close(),
+    async *blocks() {
+      yield* (await open()).blocks();
+    },
+    close: () => Promise.resolve(),
   };
 }
 
-/** Reads ahead into a buffer, because each read may be a request to a remote server. */
-function bufferedFile(
-  io: DestinationIo,
-  backup: Backup,
-  first: Uint8Array,
-): Omit<ReadFile, "path"> {
-  let held = { offset: 0, bytes: first };
-  const read = async (target: Uint8Array, position: number): Promise<number> => {
-    const wanted = Math.min(target.length, backup.bytes - position);
-    if (wanted <= 0) return 0;
-    if (position < held.offset || position + wanted > held.offset + held.bytes.length) {
-      const range = { offset: position, bytes: Math.max(wanted, BACKUP_READ_BYTES) };
-      held = { offset: position, bytes: await io.read(backup.file, range) };
-    }
-    const found = held.bytes.subarray(position - held.offset, position - held.offset + wanted);
+/** `read` serves only the header and the trailer. Each read after `first` may be a request. */
+function plainFile(io: DestinationIo, backup: Backup, first: Uint8Array): Content {
+  const read = async (target: Uint8Array, offset: number): Promise<number> => {
+    const bytes = Math.min(target.length, backup.bytes - offset);
+    if (bytes <= 0) return 0;
+    const found = offset + bytes <= first.length
+      ? first.subarray(offset, offset + bytes)
+      : await io.read(backup.file, { offset, bytes });
     target.set(found);
     return found.length;
   };
-  return { read, size: () => Promise.resolve(backup.bytes), close: () => Promise.resolve() };
+  const blocks = (): AsyncIterable<Uint8Array> => readBlocks(io, backup, first);
+  return { isSequential: false, read, blocks, size: () => Promise.resolve(backup.bytes) };
 }
 
-/** The cipher cannot seek, so a read that goes back decrypts the backup again from its start. */
+/** The cipher cannot seek, so each `read` decrypts from the start. It serves only the header. */
 function decryptedFile(
   io: DestinationIo,
   { backup, label, first }: { backup: Backup; label: Label; first: Uint8Array },
-): Omit<ReadFile, "path"> {
-  let stream: AsyncGenerator<Uint8Array, void> | null = null;
-  let held = { offset: 0, bytes: new Uint8Array() as Uint8Array };
-  const close = async (): Promise<void> => {
-    await stream?.return();
-    stream = null;
-    held = { offset: 0, bytes: new Uint8Array() };
-  };
+): Content {
+  const blocks = (): AsyncIterable<Uint8Array> =>
+    decryptBackup(io, { backup, label, stored: readBlocks(io, backup, first) });
   const read = async (target: Uint8Array, position: number): Promise<number> => {
-    if (position < held.offset) await close();
-    stream ??= decryptBackup(io, { backup, label, stored: readBlocks(io, backup, first) });
-    let count = 0;
-    while (true) {
-      const start = position + count - held.offset;
-      const found = held.bytes.subarray(start, start + target.length - count);
-      target.set(found, count);
-      count += found.length;
-      if (count === target.length) return count;
-      const next = await stream.next().catch(async (error) => {
-        // A failed generator would look like the end of the file to the next read.
-        await close();
-        throw error;
-      });
-      if (next.done) return count;
-      held = { offset: held.offset + held.bytes.length, bytes: next.value };
+    const source = new ByteSource(blocks());
+    try {
+      await source.skip(position);
+      const found = await source.read(target.length);
+      target.set(found);
+      return found.length;
+    } finally {
+      await source.close();
     }
   };
-  return { isSequential: true, read, size: () => Promise.resolve(label.plainBytes), close };
+  return { isSequential: true, read, blocks, size: () => Promise.resolve(label.plainBytes) };
 }
 
 function withVirtualFile(runtime: Runtime, file: ReadFile): Runtime {

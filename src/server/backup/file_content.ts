@@ -35,3 +35,29 @@ export async function* inSlices(
     }
   }
 }
+
+/**
+ * The last part is yielded only after the content has ended without an error. The buffer is reused,
+ * so each part is valid only until the next part is requested.
+ */
+export async function* inParts(
+  { chunks, totalBytes }: FileContent,
+  bytesMax: number,
+): AsyncGenerator<Uint8Array, void> {
+  const bytes = Math.max(1, Math.min(bytesMax, totalBytes));
+  const part = new Uint8Array(bytes);
+  let filled = 0;
+  for await (const chunk of chunks) {
+    for (let at = 0; at < chunk.length;) {
+      if (filled === bytes) {
+        yield part;
+        filled = 0;
+      }
+      const taken = chunk.subarray(at, at + bytes - filled);
+      part.set(taken, filled);
+      filled += taken.length;
+      at += taken.length;
+    }
+  }
+  yield part.subarray(0, filled);
+}

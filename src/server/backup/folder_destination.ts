@@ -20,13 +20,15 @@ import {
   type StoredFile,
   throwIfAborted,
 } from "./destination.ts";
-import type { FileContent } from "./file_content.ts";
+import { type FileContent, inParts } from "./file_content.ts";
 import { SavedFile } from "./saved_file.ts";
 
 /** Matches the suffix that saved_file.ts gives to a file while it is being written. */
 const PARTIAL = /\.[0-9a-f]{8}\.partial$/;
 const COMPLETE = /\.(?:snapshot|verified|restored|members|retired|cleared|encrypted)$/;
 const PAGE_NAMES = 1_000;
+/** Small writes are costly, because each one wakes a thread and sets a timer. */
+const WRITE_BYTES = 1_048_576;
 
 export class FolderDestination implements Destination {
   readonly name: string;
@@ -109,7 +111,7 @@ export class FolderDestination implements Destination {
     return found;
   }
 
-  async #write(name: string, { chunks }: FileContent, signal: AbortSignal): Promise<void> {
+  async #write(name: string, content: FileContent, signal: AbortSignal): Promise<void> {
     // The service user must be able to restore a backup that root has written.
     const options = { path: this.#pathOf(name), overwrite: true, isForDirectoryOwner: true };
     let file: SavedFile | undefined;
@@ -122,8 +124,8 @@ export class FolderDestination implements Destination {
         }
         file = await SavedFile.create(this.#runtime, options);
       });
-      for await (const chunk of chunks) {
-        await this.#callWithTimeout(signal, () => file!.write(chunk));
+      for await (const part of inParts(content, WRITE_BYTES)) {
+        await this.#callWithTimeout(signal, () => file!.write(part));
       }
       await this.#callWithTimeout(signal, () => file!.finish());
     } catch (error) {

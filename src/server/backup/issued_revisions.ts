@@ -12,29 +12,20 @@ import {
   REVISION_ABOVE_MAX,
   REVISION_LEAP,
 } from "../../base/limits.ts";
-import type { Runtime } from "../../base/runtime/runtime.ts";
 import { COMMAND_ID_BYTES } from "../../core/state_machine/exactly_once/command_id.ts";
 import type { KeptState } from "../../core/storage/directory/directory_steps.ts";
 import type { Log } from "../../core/storage/log/log.ts";
 import { recordEnd, recordKind, recordPayload } from "../../core/storage/log/record.ts";
 import { EntryKind, type Index } from "../../base/types.ts";
 import { decodeKvCommand } from "../../core/wire/messages/kv_request_decoder.ts";
-import { readSnapshotContents } from "./read_contents.ts";
+import { readStateContents } from "./read_contents.ts";
 
 /**
  * Returns a revision so far above the old revisions that the key-value store treats the gap as
  * rolled back, and uses the new log index as its current revision.
  */
-export async function issuedRevisions(
-  runtime: Runtime,
-  { snapshotFile, log }: KeptState,
-): Promise<Index> {
-  const contents = snapshotFile === null ? null : await readSnapshotContents(
-    runtime,
-    snapshotFile,
-    await runtime.files.size(snapshotFile) ?? 0,
-    { readsPages: true },
-  );
+export async function issuedRevisions({ state, log }: KeptState): Promise<Index> {
+  const contents = state && await readStateContents(state, { readsPages: true });
   const saved = contents?.keyValue?.revision ?? 0;
   if (log === null) return saved + INDEX_LEAP / 2;
   const entryCount = log.lastIndex - log.firstIndex + 1;

@@ -64,12 +64,13 @@ export async function restoreManually(
     }
   }
   const contents = await readBackupContents(context, backup);
+  const otherRevision = await highestStoredRevision(context, histories, backup);
   const restored = await restoreFrom(context, {
     ...options,
     backup,
     replay,
     isAutomatic: false,
-    above: Math.max(above, await highestStoredRevision(context, histories) + INDEX_LEAP / 2),
+    above: Math.max(above, otherRevision + INDEX_LEAP / 2),
     adviceIfDamaged:
       `find an intact backup with raft backup verify ${shellQuote(context.destination.name)}, ` +
       "and choose it with --file NAME",
@@ -117,10 +118,13 @@ async function warnAboutArchive(
 async function highestStoredRevision(
   context: RestoreContext,
   histories: readonly History[],
+  restored: Backup,
 ): Promise<Index> {
   let highest = 0;
   for (const { backups } of histories) {
     for (const backup of backups.toSorted((a, b) => b.index - a.index)) {
+      // The restore reads this revision while it verifies the backup.
+      if (backup.file === restored.file) break;
       const contents = await readBackupContents(context, backup, { readsPages: true });
       if (contents === null) continue;
       highest = Math.max(highest, contents.keyValue?.revision ?? 0);

@@ -5,7 +5,7 @@
  * @module
  */
 import type { RetentionPolicy } from "../../core/config/retention_policy.ts";
-import { SNAPSHOT_SEND_BYTES_MAX } from "../../base/limits.ts";
+import { SNAPSHOT_READ_BYTES } from "../../core/storage/snapshots/snapshot_file.ts";
 import type { BackedUpNode, NodeBackups } from "../node/options/node_wiring.ts";
 import { pause } from "../../base/runtime/pause.ts";
 import type { Runtime } from "../../base/runtime/runtime.ts";
@@ -149,9 +149,9 @@ async function openNodeSnapshot(
     index: meta.lastIncludedIndex,
     totalBytes,
     async *chunks() {
-      for (let offset = 0; offset < totalBytes; offset += SNAPSHOT_SEND_BYTES_MAX) {
-        if (offset + SNAPSHOT_SEND_BYTES_MAX >= totalBytes) await watch.beforeBackupEnds();
-        yield await reader.read(offset, SNAPSHOT_SEND_BYTES_MAX);
+      for (let offset = 0; offset < totalBytes; offset += SNAPSHOT_READ_BYTES) {
+        if (offset + SNAPSHOT_READ_BYTES >= totalBytes) await watch.beforeBackupEnds();
+        yield await reader.read(offset, SNAPSHOT_READ_BYTES);
       }
     },
     close: () => reader.close(),

@@ -34,10 +34,19 @@ export async function readSnapshotContents(
   runtime: Runtime,
   path: string,
   totalBytes: number,
-  { readsPages = false }: { readonly readsPages?: boolean } = {},
+  options: { readonly readsPages?: boolean } = {},
 ): Promise<SnapshotContents | null> {
   const file = await runtime.files.open(path, "read");
-  const source = new ByteSource(readSnapshotState(file, totalBytes));
+  return await readStateContents(readSnapshotState(file, totalBytes), options)
+    .finally(() => file.close());
+}
+
+/** Like {@linkcode readSnapshotContents}, for the state machine data of a snapshot. */
+export async function readStateContents(
+  state: AsyncIterable<Uint8Array>,
+  { readsPages = false }: { readonly readsPages?: boolean },
+): Promise<SnapshotContents | null> {
+  const source = new ByteSource(state);
   try {
     const sessions = (await restoreSessions(source, SESSION_LIMITS)).count;
     const answers = (await restoreDeduplication(source, DEDUPLICATION_LIMITS)).count;
@@ -50,7 +59,6 @@ export async function readSnapshotContents(
     return nullIfBad(error);
   } finally {
     await source.close();
-    await file.close();
   }
 }
 

@@ -211,7 +211,7 @@ export async function restoreFrom(
     segmentBytes,
     // Leave a large gap, because the old cluster may have accepted writes after its last backup.
     above: Math.max(above, highestRevision + INDEX_LEAP / 2),
-    revisionFloorOf: (kept) => issuedRevisions(runtime, kept),
+    revisionFloorOf: issuedRevisions,
     onProgress: (step, { bytes }) => report(step, bytes),
   }).catch(rethrowWithAdvice);
   return { ...restored, reachedMs, lost };

@@ -29,6 +29,9 @@ const FAILED_LISTINGS_MIN = 2;
 /** Limits the requests of one check. An archive usually grows by two chunks between two checks. */
 const CHUNKS_PER_CHECK = 4;
 
+/** A backup counts as in progress for as long as it would take at this low rate, 1 MB/s. */
+const BACKUP_BYTES_PER_MS_MIN = 1_000;
+
 export interface RestoreCheckOptions {
   /** True if `--restore latest` was given. */
   readonly restoreLatest: boolean;
@@ -81,8 +84,9 @@ export class RestoreCheck {
     try {
       const { runtime } = this.#options;
       await this.keys.checkSetting(this.#node.cluster.clusterName, cache.hasEncryptionMarker);
+      const settled = histories.map((history) => this.#withoutBackupsInProgress(history));
       this.note = await this.#check(
-        await verifyUnmarkedBackups(this.#io, histories, { runtime, cache }),
+        await verifyUnmarkedBackups(this.#io, settled, { runtime, cache }),
       );
     } catch (error) {
       // The leader may have deleted a file after the listing.
@@ -91,6 +95,19 @@ export class RestoreCheck {
     } finally {
       this.#isChecking = false;
     }
+  }
+
+  /**
+   * The writer of a new, unmarked backup is still verifying it, so no other server needs to read it.
+   * A restore must not omit such a backup, because it may be the only one.
+   */
+  #withoutBackupsInProgress(history: History): History {
+    if (history.clusterId !== this.#node.cluster.clusterId) return history;
+    const nowMs = this.#options.runtime.clock.wallMs();
+    // The writer's clock may be ahead of this one.
+    const isInProgress = ({ isVerified, timeMs, bytes }: Backup): boolean =>
+      !isVerified && Math.abs(nowMs - timeMs) < bytes / BACKUP_BYTES_PER_MS_MIN;
+    return { ...history, backups: history.backups.filter((backup) => !isInProgress(backup)) };
   }
 
   async #check(histories: readonly History[]): Promise<Note | null> {

@@ -15,7 +15,7 @@ import type {
   StoredFile,
   UnfinishedFile,
 } from "./destination.ts";
-import type { FileContent } from "./file_content.ts";
+import { type FileContent, inParts } from "./file_content.ts";
 import {
   responseText,
   type S3Call,
@@ -113,7 +113,7 @@ class S3Io implements DestinationIo {
 
   async write(name: string, content: FileContent): Promise<void> {
     const partBytes = Math.max(S3_PART_BYTES, Math.ceil(content.totalBytes / S3_PARTS_MAX));
-    const parts = splitIntoUploadParts(content, Math.min(partBytes, content.totalBytes));
+    const parts = inParts(content, partBytes);
     if (content.totalBytes <= partBytes) {
       for await (const body of parts) await this.#call(name, { method: "PUT", body });
       return;
@@ -262,29 +262,4 @@ function parseContentRange(
   if (range === null) return { start: status === 206 ? requestedOffset : 0, fileBytes: null };
   const fileBytes = range[2] === undefined ? null : Number(range[2]);
   return { start: body.length === fileBytes ? 0 : Number(range[1]), fileBytes };
-}
-
-/**
- * The last part is yielded only after the content has ended without an error. The buffer is reused,
- * so each part is valid only until the next part is requested.
- */
-async function* splitIntoUploadParts(
-  { chunks }: FileContent,
-  bytes: number,
-): AsyncGenerator<Uint8Array, void> {
-  const part = new Uint8Array(bytes);
-  let filled = 0;
-  for await (const chunk of chunks) {
-    for (let at = 0; at < chunk.length;) {
-      if (filled === bytes) {
-        yield part;
-        filled = 0;
-      }
-      const taken = chunk.subarray(at, at + bytes - filled);
-      part.set(taken, filled);
-      filled += taken.length;
-      at += taken.length;
-    }
-  }
-  yield part.subarray(0, filled);
 }

@@ -164,7 +164,9 @@ async function writeBackup(
   const file = backupFileName(name, "snapshot");
   const sum = new Sha256();
   const write = async ({ totalBytes, chunks }: FileContent): Promise<number> => {
-    await io.write(file, { totalBytes, chunks: addingTo(sum, chunks) });
+    // The cipher already works in slices.
+    const slices = io.keys.isConfigured ? chunks : inSlices(chunks, clock);
+    await io.write(file, { totalBytes, chunks: addingTo(sum, slices) });
     return totalBytes;
   };
   const bytes = await writeProtected(io, { clusterName, plain: stream, header }, write)

@@ -181,7 +181,7 @@ export async function recover(options: RecoverDirectoryOptions): Promise<Recover
     nodeId,
     confirm,
     ...(above !== undefined && { above }),
-    revisionFloorOf: (kept) => issuedRevisions(runtime, kept),
+    revisionFloorOf: issuedRevisions,
   });
   return { clusterId, lastIndex, lockedOut };
 }

@@ -2,6 +2,9 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { BACKUP_POLL_MS } from "../../../src/base/limits.ts";
+import { NO_KEYS } from "../../../src/server/backup/backup_keys.ts";
+import { ScanCache } from "../../../src/server/backup/destination_survey.ts";
+import { RestoreCheck } from "../../../src/server/backup/restore_check.ts";
 import { nodeAddress } from "../../tools/cli/node_lines.ts";
 import { BackupWorld, SHARE } from "./backup_world.ts";
 
@@ -60,6 +63,25 @@ describe("RestoreCheck", () => {
     for (const name of world.names) await world.result(world.storeFiles.remove(`${SHARE}/${name}`));
     assert.deepEqual((await statusAfterListing(world)).codes, []);
     assert.equal(world.backups.length, 1);
+  });
+
+  it("reads its own unmarked backup only after the writer has had time to verify it", async () => {
+    const backup = { clusterId: "own", file: "file", timeMs: 0, bytes: 60e6, isVerified: false };
+    const history = { clusterId: "own", backups: [backup], recordFiles: [], record: null };
+    const cases = [["own", 59_000, false], ["own", 61_000, true], ["other", 0, true]] as const;
+    for (const [clusterId, nowMs, isRead] of cases) {
+      const io = { keys: NO_KEYS, read: async () => new Uint8Array() };
+      const check = new RestoreCheck({ cluster: { clusterId } } as never, {
+        runtime: { clock: { wallMs: () => nowMs } } as never,
+        destination: { name: SHARE, open: () => io as never },
+        restoreLatest: true,
+        refusesRestore: () => true,
+        onNoBackup: () => {},
+      });
+      const cache = new ScanCache();
+      await check.checkListing([history as never], cache);
+      assert.equal(cache.verifyResults.has(backup.file), isRead);
+    }
   });
 
   it("reports a destination that cannot be listed", async () => {

@@ -181,7 +181,7 @@ async function renumberLog(
     configuration: configuration.configuration,
   };
   options.gate.renumber(index);
-  await snapshots.write(meta, options.gate.takeSnapshot());
+  await snapshots.write(meta, { ...options.gate.takeSnapshot(), isUrgent: true });
   await restartLog(log, index);
   options.logger.info("Starting a new cluster: revisions continue from a higher number", {
     event: "revision_continued",

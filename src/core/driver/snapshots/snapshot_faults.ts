@@ -200,6 +200,8 @@ export class SnapshotFaults {
   /** Wraps a reader so that a read error triggers the replacement of the snapshot. */
   #withReplaceOnReadError(reader: SnapshotReader): SnapshotReader {
     const { snapshot } = reader;
+    // Closing the reader can make a read fail, although the file is intact.
+    let isClosed = false;
     return {
       snapshot,
       read: async (offset, bytesMax) => {
@@ -207,11 +209,14 @@ export class SnapshotFaults {
           return await reader.read(offset, bytesMax);
         } catch (error) {
           // Do not wait for the replacement, so that the caller receives the error immediately.
-          void this.replaceUnusable(snapshot, error);
+          if (!isClosed) void this.replaceUnusable(snapshot, error);
           throw error;
         }
       },
-      close: () => reader.close(),
+      close: () => {
+        isClosed = true;
+        return reader.close();
+      },
     };
   }
 

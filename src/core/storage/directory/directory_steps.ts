@@ -165,7 +165,8 @@ export const NEW_IDENTITY = {
 
 /** The verified data of an old cluster from which its replacement is created. */
 export interface KeptState {
-  readonly snapshotFile: string | null;
+  /** The state machine data in the snapshot. */
+  readonly state: AsyncIterable<Uint8Array> | null;
   readonly log: Log | null;
 }
 

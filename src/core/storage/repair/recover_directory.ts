@@ -70,7 +70,7 @@ import { syncLog } from "../log/log.ts";
 import { encodeEntry } from "../log/record.ts";
 import type { SegmentedLog } from "../log/segmented_log.ts";
 import { removeOldSnapshots } from "../snapshots/snapshot_directory.ts";
-import { verifyBackup } from "../snapshots/snapshot_file.ts";
+import { readBackup, verifyBackup } from "../snapshots/snapshot_file.ts";
 import { type SnapshotMeta, snapshotPath } from "../snapshots/snapshot_format.ts";
 import { copySnapshot, publishSnapshot } from "../snapshots/snapshot_writer.ts";
 import { checkNoGap, checkTerm, discardStaleLog } from "../stores.ts";
@@ -162,8 +162,8 @@ export async function recoverDirectory(
       ...options,
       tlsFlags: await readTlsFlags(runtime.files, path),
     });
-    const snapshotFile = snapshot === null ? null : snapshotPath(path, snapshot, "snapshot");
-    const given = await options.revisionFloorOf?.({ snapshotFile, log }) ?? 0;
+    const state = snapshot && readBackup(runtime, snapshotPath(path, snapshot, "snapshot"));
+    const given = await options.revisionFloorOf?.({ state, log }) ?? 0;
     const renumberTo = indexAfterRestore(extent.lastIndex, Math.max(options.above ?? 0, given));
     return await applyRecovery(runtime, parts, { ...extent, renumberTo });
   } finally {

@@ -57,7 +57,12 @@ import { writeIdentity } from "../directory/identity_file.ts";
 import { refuseWitnessSnapshot } from "../directory/witness_files.ts";
 import { createLog } from "../log/log_recovery.ts";
 import { SegmentedLog } from "../log/segmented_log.ts";
-import { type BackupProgress, verifyBackup } from "../snapshots/snapshot_file.ts";
+import {
+  type BackupProgress,
+  readBackup,
+  readBackupInfo,
+  verifyWhileReading,
+} from "../snapshots/snapshot_file.ts";
 import type { SnapshotMeta } from "../snapshots/snapshot_format.ts";
 import type { StoredSnapshot } from "../snapshots/snapshot_store.ts";
 import { copySnapshot, publishSnapshot } from "../snapshots/snapshot_writer.ts";
@@ -122,16 +127,16 @@ export async function restoreDirectory(
   // Check the directory first, because verification may download gigabytes. A path that cannot be
   // listed is created or reported below.
   if (await files.readDirectory(path).then(() => true, () => false)) await checkEmpty(files, path);
-  const verified = await verifyBackup(runtime, file, (progress) => onProgress("verify", progress));
-  refuseWitnessSnapshot(file, verified.meta);
-  checkFormatVersion(file, verified.meta.configuration.format, FORMAT_MAX);
-  // This may read the whole snapshot. With later entries, it runs after the log is written.
-  const given = options.later
-    ? 0
-    : await options.revisionFloorOf?.({ snapshotFile: file, log: null }) ?? 0;
+  const snapshot = await readBackupInfo(runtime, file);
+  refuseWitnessSnapshot(file, snapshot.meta);
+  checkFormatVersion(file, snapshot.meta.configuration.format, FORMAT_MAX);
+  const snapshotFloor = await verifyWhileReading(
+    readBackup(runtime, file, (progress) => onProgress("verify", progress)),
+    async (state) => await options.revisionFloorOf?.({ state, log: null }) ?? 0,
+  );
   const revision = indexAfterRestore(
-    verified.meta.lastIncludedIndex,
-    Math.max(options.above ?? 0, given),
+    snapshot.meta.lastIncludedIndex,
+    Math.max(options.above ?? 0, snapshotFloor),
   );
   await files.makeDirectory(path);
   // Check before locking too, so that no lock file is left in an unrelated directory.
@@ -140,14 +145,21 @@ export async function restoreDirectory(
     await checkEmpty(files, path);
     await syncAncestors(files, path);
     if (options.later !== undefined) await checkSpace(files, path, options.later.neededBytes);
-    return await buildRestoredDirectory(runtime, options, { ...verified, revision });
+    return await buildRestoredDirectory(runtime, options, { ...snapshot, revision, snapshotFloor });
   });
+}
+
+interface VerifiedSnapshot extends StoredSnapshot {
+  /** The first revision of the new cluster, unless entries follow the snapshot. */
+  readonly revision: Index;
+  /** The result of `revisionFloorOf` for the snapshot alone. */
+  readonly snapshotFloor: Index;
 }
 
 async function buildRestoredDirectory(
   runtime: Runtime,
   options: RestoreOptions,
-  { meta: from, totalBytes, revision }: StoredSnapshot & { readonly revision: Index },
+  { meta: from, totalBytes, revision, snapshotFloor }: VerifiedSnapshot,
 ): Promise<RestoredDirectory> {
   const { path, nodeId, clusterName, onProgress = () => {} } = options;
   const { segmentBytes = SEGMENT_BYTES_DEFAULT, isDrill = false } = options;
@@ -179,7 +191,10 @@ async function buildRestoredDirectory(
     try {
       ({ term, format } = await appendLaterEntries(log, later.entries, { from, toSingleMember }));
       index = log.lastIndex - 1;
-      const floor = await options.revisionFloorOf?.({ snapshotFile: options.file, log }) ?? 0;
+      const logFloor = await options.revisionFloorOf?.({ state: null, log }) ?? 0;
+      // Each entry may have used one more revision after those of the snapshot.
+      const entryCount = log.lastIndex - log.firstIndex + 1;
+      const floor = Math.max(logFloor, snapshotFloor + entryCount);
       revision = indexAfterRestore(index, Math.max(options.above ?? 0, floor));
     } finally {
       await log.close();

@@ -28,7 +28,7 @@ import {
 } from "./snapshot_format.ts";
 import type { StoredSnapshot } from "./snapshot_store.ts";
 
-export const SNAPSHOT_READ_BYTES: number = 256 * 1024;
+export const SNAPSHOT_READ_BYTES: number = 1024 * 1024;
 
 const AGE_MAGIC = "age-encryption.org/";
 
@@ -38,6 +38,8 @@ export interface SequentialFile {
    * file checks its own length at the first read.
    */
   readonly isSequential?: boolean;
+  /** Yields the whole file, without the copy that `read` makes. It must not reuse a buffer. */
+  blocks?(): AsyncIterable<Uint8Array>;
 }
 
 /**
@@ -75,23 +77,29 @@ export async function readSnapshotInfo(
  * @throws {StorageError} If the file cannot be read.
  */
 export async function* readSnapshotState(
-  file: File,
+  file: File & SequentialFile,
   totalBytes: number,
 ): AsyncGenerator<Uint8Array, void> {
   const scanner = new SnapshotScanner();
   try {
-    for (let at = 0; at < totalBytes;) {
-      const bytes = new Uint8Array(Math.min(SNAPSHOT_READ_BYTES, totalBytes - at));
-      const count = await file.read(bytes, at);
-      if (count === 0) throw new SnapshotFault(at, "the file is truncated");
-      yield* scanner.push(bytes.subarray(0, count));
-      at += count;
+    for await (const block of file.blocks?.() ?? readBlocks(file, totalBytes)) {
+      yield* scanner.scan(block);
     }
     if (!scanner.isComplete) {
       throw new SnapshotFault(scanner.verifiedBytes, "the trailer is missing");
     }
   } catch (error) {
     throw snapshotError(file.path, error);
+  }
+}
+
+async function* readBlocks(file: File, totalBytes: number): AsyncGenerator<Uint8Array, void> {
+  for (let at = 0; at < totalBytes;) {
+    const bytes = new Uint8Array(Math.min(SNAPSHOT_READ_BYTES, totalBytes - at));
+    const count = await file.read(bytes, at);
+    if (count === 0) throw new SnapshotFault(at, "the file is truncated");
+    yield bytes.subarray(0, count);
+    at += count;
   }
 }
 
@@ -183,26 +191,32 @@ export class SnapshotScanner {
    * @throws {SnapshotFault} If the bytes are invalid. The scanner cannot be used after that.
    */
   push(bytes: Uint8Array): Uint8Array[] {
-    this.#buffers.push(bytes);
-    this.#bufferedBytes += bytes.length;
-    const chunks: Uint8Array[] = [];
-    if (this.#bufferedBytes >= this.#neededBytes && !this.#isComplete) {
-      let rest = this.#buffers.length === 1 ? this.#buffers[0]! : joinBytes(this.#buffers);
-      this.#neededBytes = this.#nextPartBytes(rest);
-      while (rest.length >= this.#neededBytes && !this.#isComplete) {
-        const part = rest.subarray(0, this.#neededBytes);
-        rest = rest.subarray(this.#neededBytes);
-        if (this.#meta === null) this.#readHeader(part);
-        else if (this.#readPart(part)) chunks.push(part.subarray(PART_HEADER_BYTES));
-        this.#neededBytes = this.#nextPartBytes(rest);
-      }
-      this.#buffers = [rest];
-      this.#bufferedBytes = rest.length;
+    return [...this.scan(bytes)];
+  }
+
+  /**
+   * Like `push`, but verifies each chunk only when it is requested. A caller that stops early is
+   * therefore unaffected by later damage. Only a part that spans several buffers is copied.
+   */
+  *scan(bytes: Uint8Array): Generator<Uint8Array, void> {
+    let rest = bytes;
+    while (!this.#isComplete && this.#bufferedBytes + rest.length >= this.#neededBytes) {
+      const taken = rest.subarray(0, this.#neededBytes - this.#bufferedBytes);
+      const part = this.#bufferedBytes === 0 ? taken : joinBytes([...this.#buffers, taken]);
+      this.#neededBytes = this.#partBytes(part);
+      const hasOnlyItsStart = part.length < this.#neededBytes;
+      if (hasOnlyItsStart) continue;
+      if (this.#meta === null) this.#readHeader(part);
+      else if (this.#readPart(part)) yield part.subarray(PART_HEADER_BYTES);
+      rest = rest.subarray(taken.length);
+      this.dropUnverified();
     }
-    if (this.#isComplete && this.#bufferedBytes > 0) {
+    if (rest.length === 0) return;
+    if (this.#isComplete) {
       throw new SnapshotFault(this.#offset, "there is unexpected data after the trailer");
     }
-    return chunks;
+    this.#buffers.push(rest);
+    this.#bufferedBytes += rest.length;
   }
 
   /** Discards the buffered bytes after `verifiedBytes`. The caller must push them again. */
@@ -212,13 +226,10 @@ export class SnapshotScanner {
     this.#neededBytes = this.#meta === null ? CHECKED_HEADER_BYTES : PART_HEADER_BYTES;
   }
 
-  /** Returns the length of the next part, or the number of bytes needed to read that length. */
-  #nextPartBytes(rest: Uint8Array): number {
-    if (this.#meta === null) {
-      return rest.length < CHECKED_HEADER_BYTES ? CHECKED_HEADER_BYTES : headerBytes(rest);
-    }
-    if (rest.length < PART_HEADER_BYTES || this.#isComplete) return PART_HEADER_BYTES;
-    const header = decodePartHeader(rest);
+  /** Reads the length of the next part from its first bytes. */
+  #partBytes(start: Uint8Array): number {
+    if (this.#meta === null) return headerBytes(start);
+    const header = decodePartHeader(start);
     if (header === null) throw new SnapshotFault(this.#offset, "expected a chunk or the trailer");
     return PART_HEADER_BYTES + header.length;
   }
@@ -349,6 +360,33 @@ export async function verifyBackup(
   const snapshot = await readBackupInfo(runtime, path);
   for await (const _ of readBackup(runtime, path, onProgress));
   return snapshot;
+}
+
+/**
+ * Passes `state` to `inspect`, and then reads it to its end. It rejects on any damage, even if
+ * `inspect` has caught that error or has closed its input early.
+ */
+export async function verifyWhileReading<Result>(
+  state: AsyncGenerator<Uint8Array, void>,
+  inspect: (state: AsyncIterable<Uint8Array>) => Promise<Result>,
+): Promise<Result> {
+  // A failed generator looks complete to the next call, so its error is kept.
+  let failure: { readonly error: unknown } | undefined;
+  const next = async (): Promise<IteratorResult<Uint8Array, void>> => {
+    if (failure !== undefined) throw failure.error;
+    return await state.next().catch((error) => {
+      failure = { error };
+      throw error;
+    });
+  };
+  const unclosable = { [Symbol.asyncIterator]: () => ({ next }) };
+  try {
+    const result = await inspect(unclosable);
+    for await (const _ of unclosable);
+    return result;
+  } finally {
+    await state.return();
+  }
 }
 
 /** Replaces the advice for a damaged data directory with the advice for a damaged backup. */

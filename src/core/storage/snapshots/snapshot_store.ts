@@ -71,6 +71,8 @@ export interface SnapshotReceiver extends Reception {
 export interface StateChunks extends Iterator<Uint8Array, void> {
   /** The consumer may call this after it has finished with a chunk, so the memory can be reused. */
   giveBack?(chunk: Uint8Array): void;
+  /** True if the node serves no requests until the snapshot is written, so sleeping is useless. */
+  readonly isUrgent?: boolean;
 }
 
 export interface SnapshotStore {

@@ -47,7 +47,7 @@ export async function writeSnapshotFile(options: WriteSnapshotOptions): Promise<
     if (writer.unsyncedBytes >= SNAPSHOT_UNSYNCED_BYTES_MAX) {
       await writer.sync();
       await slice.yieldNow();
-    } else if (!isDone) await slice.sleep();
+    } else if (!isDone) await (chunks.isUrgent ? slice.yieldNow() : slice.sleep());
     if (isStopped()) throw new StorageError("Cannot write the snapshot: the node is stopping");
   }
   writer.finish();

@@ -382,7 +382,7 @@ export const recoverApply = declareCommand({
       nodeId: id,
       confirm: confirm ?? "",
       ...(above === undefined ? {} : { above }),
-      revisionFloorOf: (kept) => issuedRevisions(runtime, kept),
+      revisionFloorOf: issuedRevisions,
     });
     const { clusterName: cluster, lockedOut, revision, wasDone, ...clusters } = outcome;
     return {

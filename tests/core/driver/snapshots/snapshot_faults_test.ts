@@ -84,6 +84,18 @@ describe("a leader whose snapshot is unusable", () => {
     await settle(world, again.close());
   });
 
+  it("keeps its snapshot if a read fails after the backup has closed it", async () => {
+    const world = await new SnapshotTransferWorld("closed", FEW_KEYS).formed();
+    const leader = world.cluster.leader!;
+    const opened = await settle(world, leader.running!.raft.openSnapshot());
+    const intact = snapshotOf(leader);
+    await settle(world, opened.close());
+    failCalls(leader, ({ kind, path }) => kind === "read" && path === intact);
+    await assert.rejects(settle(world, opened.read(0, 100)));
+    await world.put(5);
+    assert.equal(snapshotOf(leader), intact);
+  });
+
   it("replaces a corrupt snapshot before a backup, and reports the corruption", async () => {
     const world = await new SnapshotTransferWorld("rotten backup", FEW_KEYS).formed();
     await world.put(5);

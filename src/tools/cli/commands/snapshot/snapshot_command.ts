@@ -194,7 +194,7 @@ export const snapshotRestore = declareCommand({
             nodeId: id,
             clusterName,
             ...(above === undefined ? {} : { above }),
-            revisionFloorOf: (kept) => issuedRevisions(runtime, kept),
+            revisionFloorOf: issuedRevisions,
             // The file is read twice: first to verify it, then to copy it.
             onProgress: (step, { bytes, totalBytes }) =>
               progress(step === "verify" ? bytes : totalBytes + bytes, 2 * totalBytes),
