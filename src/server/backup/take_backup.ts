@@ -238,6 +238,7 @@ export async function readAndVerify(
   io: DestinationIo,
   backup: Backup & { readonly checksum?: string },
   clock: Clock,
+  onProgress?: (verifiedBytes: number) => void,
 ): Promise<{ meta: SnapshotMeta; checksum: string }> {
   const scanner = new SnapshotScanner();
   const sum = new Sha256();
@@ -246,7 +247,10 @@ export async function readAndVerify(
     const label = labelOfBackup(first);
     const stored = addingTo(sum, inSlices(readBlocks(io, backup, first), clock));
     const plain = label === null ? stored : decryptBackup(io, { backup, label, stored });
-    for await (const bytes of plain) scanner.push(bytes);
+    for await (const bytes of plain) {
+      scanner.push(bytes);
+      onProgress?.(scanner.verifiedBytes);
+    }
     checkComplete(scanner);
     const checksum = sum.digest();
     if (backup.checksum !== undefined && checksum !== backup.checksum) {

@@ -33,9 +33,10 @@ export async function verifyStoredBackup(
   io: DestinationIo,
   backup: Backup,
   clock: Clock,
+  onProgress?: (verifiedBytes: number) => void,
 ): Promise<BackupProblem | "intact" | "removed"> {
   try {
-    const { meta, checksum } = await readAndVerify(io, backup, clock);
+    const { meta, checksum } = await readAndVerify(io, backup, clock, onProgress);
     if (!matchesName(meta, backup)) {
       return { kind: "bad_snapshot", message: "its content does not match its name" };
     }

@@ -36,6 +36,10 @@ export function hasSchema(firstPage: Uint8Array): boolean {
   return !isSameBytes(firstPage.subarray(SCHEMA_AT, SCHEMA_AT + EMPTY_LEAF.length), EMPTY_LEAF);
 }
 
+export function databaseBytes(firstPage: Uint8Array): number {
+  return getUint32BigEndian(firstPage, PAGE_COUNT_AT) * PAGE_BYTES;
+}
+
 export function freePageCount(firstPage: Uint8Array): number {
   return getUint32BigEndian(firstPage, FREE_PAGES_AT);
 }

@@ -15,6 +15,7 @@ import { storeSettings } from "../../../../core/config/store_settings.ts";
 import { UsageError } from "../../../../core/config/usage_error.ts";
 import { refuseWitnessSnapshot } from "../../../../core/storage/directory/witness_files.ts";
 import {
+  type BackupListener,
   readBackup,
   readBackupInfo,
   verifyBackup,
@@ -26,7 +27,7 @@ import { chooseBackup } from "../../../../server/backup/choose_backup.ts";
 import type { Destination, DestinationIo } from "../../../../server/backup/destination.ts";
 import { isDirectory } from "../../../../server/backup/saved_file.ts";
 import type { CommandContext } from "../../command.ts";
-import { withProgress } from "../../output/progress_bar.ts";
+import { type ProgressCallback, withProgress } from "../../output/progress_bar.ts";
 import { explainOutage } from "./backup_arguments.ts";
 import { isBucket, openDestination } from "./open_destination.ts";
 import { openDownload, streamMachineState } from "../snapshot/open_download.ts";
@@ -63,7 +64,7 @@ export interface SourceOptions extends SettingValues<typeof sourceSettings> {
 /** Reads the state in a snapshot. `abort` ends a download from the cluster. */
 type StateReader<Result> = (
   state: AsyncIterable<Uint8Array>,
-  abort?: () => void,
+  controls: { readonly progress: ProgressCallback; readonly abort?: () => void },
 ) => Promise<Result>;
 
 /** Never rejects, because the backup can be exported without its archive. */
@@ -94,11 +95,14 @@ export function readExportSource<Result>(
   const { from: pathOrUrl, file, snapshot = pathOrUrl } = values;
   const { signal, globals: { cluster: clusterName } } = context;
   return withProgress(context, "exporting", async (progress) => {
+    const onVerified: BackupListener = (read) => progress(read.bytes, read.totalBytes, "verifying");
     const readFile = async (runtime: Runtime, path: string, from = path) => {
-      const { meta } = await (values.verifiesFirst ? verifyBackup : readBackupInfo)(runtime, path);
+      const { meta } = values.verifiesFirst
+        ? await verifyBackup(runtime, path, onVerified)
+        : await readBackupInfo(runtime, path);
       refuseWitnessSnapshot(from, meta);
       const state = readBackup(runtime, path, (read) => progress(read.bytes, read.totalBytes));
-      return { result: await read(state), index: meta.lastIncludedIndex, from };
+      return { result: await read(state, { progress }), index: meta.lastIncludedIndex, from };
     };
     const runtime = await context.runtime();
     if (
@@ -120,7 +124,8 @@ export function readExportSource<Result>(
     }
     const download = await openDownload(context);
     const close = () => download.close();
-    const result = await read(streamMachineState(download, progress), close).finally(close);
+    const state = streamMachineState(download, progress);
+    const result = await read(state, { progress, abort: close }).finally(close);
     return { result, index: download.source.index, from: `node ${download.source.nodeId}` };
   }).catch(explainOutage);
 }

@@ -82,7 +82,8 @@ export const backupRestore = declareCommand({
           warn: (message) => warnings.push(message),
           nodeId: id,
           above,
-          onProgress: progress,
+          // The restore counts each byte twice, but the user expects the size of the data.
+          onProgress: (bytes, totalBytes) => progress(bytes / 2, totalBytes / 2),
         }),
     ).catch(explainOutage);
     const { backup, index, oldAddresses, rivalIds } = restored;
@@ -187,20 +188,27 @@ export const backupVerify = declareCommand({
       const backups = latest
         ? [await chooseBackup(destination, selection)]
         : await selectBackups(destination, selection);
+      const io = destination.open(signal);
       const totalBytes = backups.reduce((sum, { bytes }) => sum + bytes, 0);
       let doneBytes = 0;
       for (const backup of backups) {
-        const verdict = await verifyStoredBackup(destination.open(signal), backup, runtime.clock);
+        const onProgress = (bytes: number): void => progress(doneBytes + bytes, totalBytes);
+        const verdict = await verifyStoredBackup(io, backup, runtime.clock, onProgress);
         progress(doneBytes += backup.bytes, totalBytes);
         if (verdict === "removed") continue;
-        const keyId = await keyIdOfBackup(destination.open(signal), backup);
+        const keyId = await keyIdOfBackup(io, backup);
         checked.push({ backup, keyId, problem: verdict === "intact" ? null : verdict });
       }
       const starts = file === undefined ? backups : [];
-      for (const archive of await openArchives(destination.open(signal), starts)) {
+      const archives = await openArchives(io, starts);
+      const archiveBytes = archives.flatMap((one) => one.chunks)
+        .reduce((sum, { bytes }) => sum + bytes, 0);
+      doneBytes = 0;
+      for (const archive of archives) {
         for (const backup of archive.backups) await checkStart(archive, backup);
         for await (const { chunk: backup, problem: message, lacksKey } of checkChunks(archive)) {
           chunks.count += 1;
+          progress(doneBytes += backup.bytes, archiveBytes, "verifying changes");
           const kind = lacksKey ? "missing_key" : "bad_chunk";
           if (message) chunks.failed.push({ backup, problem: { kind, message } });
         }

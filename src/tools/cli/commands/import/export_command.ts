@@ -132,7 +132,7 @@ export const exportKeys = declareCommand({
       throw new UsageError("Cannot use --snapshot together with --from");
     }
     const options = { ...values, verifiesFirst: true };
-    const { result, index, from } = await readExportSource(context, options, (state, abort) => {
+    const { result, index, from } = await readExportSource(context, options, (state, { abort }) => {
       const source = new ByteSource(state);
       const read = () => readState(context, source, prefix).finally(() => source.close());
       return abort === undefined ? read() : interruptible(context, read, abort);

@@ -197,7 +197,7 @@ export const snapshotRestore = declareCommand({
             revisionFloorOf: issuedRevisions,
             // The file is read twice: first to verify it, then to copy it.
             onProgress: (step, { bytes, totalBytes }) =>
-              progress(step === "verify" ? bytes : totalBytes + bytes, 2 * totalBytes),
+              progress((step === "verify" ? bytes : totalBytes + bytes) / 2, totalBytes),
           });
           const contents = await readSnapshotContents(runtime, path, directory.totalBytes);
           return { ...directory, machineKind: contents?.machineKind };

@@ -6,12 +6,13 @@
 import { UsageError } from "../../../../core/config/usage_error.ts";
 import { checkStart } from "../../../../server/backup/archive.ts";
 import type { Entry, Point } from "../../../../server/backup/archive_chunk.ts";
-import { readEntries } from "../../../../server/backup/archive_entries.ts";
+import { chunksOf, readEntries } from "../../../../server/backup/archive_entries.ts";
 import { chooseBackup } from "../../../../server/backup/choose_backup.ts";
 import type { Destination } from "../../../../server/backup/destination.ts";
 import { isDirectory } from "../../../../server/backup/saved_file.ts";
 import { planReplay } from "../../../../server/backup/replay_plan.ts";
 import type { CommandContext } from "../../command.ts";
+import type { ProgressCallback } from "../../output/progress_bar.ts";
 import { parseAt } from "../backup/at_setting.ts";
 import type { SourceOptions } from "../backup/export_source.ts";
 import { isBucket, openDestination } from "../backup/open_destination.ts";
@@ -21,7 +22,7 @@ interface ExportPlan {
   /** The backup from which the replay starts. */
   readonly file: string;
   readonly start: Point;
-  readonly entries: AsyncIterable<Entry>;
+  entries(progress: ProgressCallback): AsyncIterable<Entry>;
 }
 
 export async function planExport(
@@ -47,5 +48,13 @@ export async function planExport(
   });
   const { archive, backup } = replay;
   const start = { index: backup.index, timeMs: await checkStart(archive, backup) };
-  return { destination, file: backup.file, start, entries: readEntries(replay) };
+  const totalBytes = chunksOf(replay).reduce((sum, { bytes }) => sum + bytes, 0);
+  async function* entries(progress: ProgressCallback): AsyncGenerator<Entry, void> {
+    let doneBytes = 0;
+    for await (const entry of readEntries(replay)) {
+      progress(doneBytes += entry.record.length, totalBytes, "replaying");
+      yield entry;
+    }
+  }
+  return { destination, file: backup.file, start, entries };
 }

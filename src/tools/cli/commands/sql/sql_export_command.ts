@@ -10,6 +10,7 @@ import { formatSize } from "../../../../core/config/units.ts";
 import type { Entry } from "../../../../server/backup/archive_chunk.ts";
 import { replayOnSnapshot } from "../../../../stores/sql/pages/page_replay.ts";
 import { declareCommand } from "../../command.ts";
+import type { ProgressCallback } from "../../output/progress_bar.ts";
 import { openTarget } from "../../output/save_target.ts";
 import { interruptible } from "../../terminal.ts";
 import { atSetting } from "../backup/at_setting.ts";
@@ -69,10 +70,14 @@ export const sqlExport = declareCommand({
       onChange,
       onKeyCommand: onKeys,
     };
-    const replay = (snapshot: Bytes): Bytes =>
-      plan === null ? snapshot : replayOnSnapshot(snapshot, plan.entries, replayOptions);
-    const write = (state: Bytes): Promise<number> =>
-      writeDatabase(state, target, { replay, onKeys });
+    const write = (state: Bytes, { progress }: { progress: ProgressCallback }): Promise<number> => {
+      if (plan === null) return writeDatabase(state, target, { replay: (pages) => pages, onKeys });
+      return writeDatabase(state, target, {
+        replay: (pages) => replayOnSnapshot(pages, plan.entries(progress), replayOptions),
+        onKeys,
+        onWritten: (bytes, totalBytes) => progress(bytes, totalBytes, "writing"),
+      });
+    };
     let interrupt!: () => void;
     const interrupted = new Promise<never>((_, reject) => interrupt = reject);
     const exported = await interruptible(context, async () => {

@@ -10,6 +10,7 @@ import { DEDUPLICATION_LIMITS } from "../../../../core/state_machine/exactly_onc
 import { restoreDeduplication } from "../../../../core/state_machine/exactly_once/deduplication_snapshot.ts";
 import { restoreSessions } from "../../../../core/state_machine/exactly_once/session_snapshot.ts";
 import { SESSION_LIMITS } from "../../../../core/state_machine/exactly_once/session_table.ts";
+import { databaseBytes } from "../../../../stores/sql/pages/database_header.ts";
 import { pagesOfSnapshot, snapshotToDatabase } from "../../../../stores/sql/pages/page_snapshot.ts";
 import { readKeyValueSummary } from "../../../../stores/key_value/key_value_snapshot.ts";
 import type { SaveTarget } from "../../output/save_target.ts";
@@ -21,24 +22,28 @@ interface ExportSteps {
   readonly replay: (pages: Bytes) => Bytes;
   /** Called if the key-value store has keys, which the SQLite file does not include. */
   readonly onKeys: () => void;
+  readonly onWritten?: (bytes: number, totalBytes: number) => void;
 }
 
 /** Returns the size of the database. */
 export async function writeDatabase(
   state: Bytes,
   target: Pick<SaveTarget, "write">,
-  { replay, onKeys }: ExportSteps,
+  { replay, onKeys, onWritten }: ExportSteps,
 ): Promise<number> {
   const source = new ByteSource(state);
   let bytes = 0;
+  let totalBytes: number | undefined;
   try {
     // The first two parts are read only to skip them.
     await restoreSessions(source, SESSION_LIMITS);
     await restoreDeduplication(source, DEDUPLICATION_LIMITS);
     const pages = replay(pagesOfSnapshot(source));
     for await (const chunk of snapshotToDatabase(pages)) {
+      totalBytes ??= databaseBytes(chunk);
       await target.write(chunk);
       bytes += chunk.length;
+      onWritten?.(bytes, totalBytes);
     }
     if (!await source.isAtEnd()) {
       const summary = await readKeyValueSummary(source);
