@@ -4,10 +4,9 @@
 # Usage: [RAFT=path/to/raft] bash cluster.sh [PORT PORT PORT]
 set -euo pipefail
 
-binary=${RAFT:-raft}
 addresses=([1]="127.0.0.1:${1:-7338}" [2]="127.0.0.1:${2:-7348}" [3]="127.0.0.1:${3:-7358}")
-if ! type -P "$binary" > /dev/null; then
-  echo "Cannot find $binary: add it to PATH, or set RAFT to its path" >&2
+if ! binary=$(type -P "${RAFT:-raft}"); then
+  echo "Cannot find ${RAFT:-raft}: add it to PATH, or set RAFT to its path" >&2
   exit 127
 fi
 
@@ -17,7 +16,7 @@ export RAFT_ENDPOINTS="${addresses[1]},${addresses[2]},${addresses[3]}" RAFT_TIM
 
 # With --cluster, a command refuses to use another cluster on the same ports.
 cluster=example-$$
-raft() { command "$binary" --cluster "$cluster" "$@"; }
+raft() { "$binary" --cluster "$cluster" "$@"; }
 
 folder=
 clean_up() {
@@ -46,8 +45,8 @@ retry() {
 
 echo "== Start three nodes"
 for id in 1 2 3; do
-  (exec "$binary" start --id "$id" --cluster "$cluster" --data "$folder/$id" \
-    --peers "1=${addresses[1]},2=${addresses[2]},3=${addresses[3]}") > "$folder/$id.log" 2>&1 &
+  "$binary" start --id "$id" --cluster "$cluster" --data "$folder/$id" \
+    --peers "1=${addresses[1]},2=${addresses[2]},3=${addresses[3]}" > "$folder/$id.log" 2>&1 &
   pids[id]=$!
 done
 raft wait healthy --voters 3
