@@ -85,6 +85,18 @@ export function readOptionalNumber<N extends string>(
   return values[name] === undefined ? undefined : readWholeNumber(values, name, least);
 }
 
+/** Parses a comma-separated list of names. Returns each name with its entry in `choices`. */
+export function readChoices<N extends string, T>(
+  values: Given<N>,
+  name: N,
+  choices: Readonly<Record<string, T>>,
+): [string, T][] {
+  return String(values[name]).split(",").map((choice) => [
+    choice,
+    choices[choice] ?? refuse(`--${name}: expected ${Object.keys(choices)}, not "${choice}"`),
+  ]);
+}
+
 /** Parses a duration option, such as 30s, into milliseconds. */
 export function readDuration<N extends string>(values: Given<N>, name: N): number {
   try {

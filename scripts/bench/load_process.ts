@@ -6,6 +6,7 @@
  */
 import { type ChildProcess, fork } from "node:child_process";
 import { once } from "node:events";
+import process from "node:process";
 import { fileURLToPath } from "node:url";
 
 export class LoadProcess<Request extends object> {
@@ -21,11 +22,19 @@ export class LoadProcess<Request extends object> {
   static async start<Request extends object>(
     script: URL,
     options: object = {},
+    execPath: string = process.execPath,
   ): Promise<LoadProcess<Request>> {
-    const child = fork(fileURLToPath(script), [JSON.stringify(options)]);
+    const child = fork(fileURLToPath(script), [JSON.stringify(options)], {
+      execPath,
+      serialization: "json",
+    });
     const started = new LoadProcess<Request>(child);
     await started.#nextMessage();
     return started;
+  }
+
+  get pid(): number {
+    return this.#child.pid!;
   }
 
   /** Only one request may be in flight. */

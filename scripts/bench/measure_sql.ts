@@ -58,13 +58,11 @@
  * PostgreSQL of the first pg_config in PATH.
  */
 import assert from "node:assert/strict";
-import { chmodSync, mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { mkdtempSync } from "node:fs";
 import { join, resolve } from "node:path";
-import process from "node:process";
-import { exitOnSignal } from "./exit_on_signal.ts";
 import { describeMachine } from "./machine.ts";
 import { printRow } from "./print_row.ts";
+import { useScratchFolder } from "./scratch_folder.ts";
 import { comparePuts } from "./sql/key_puts.ts";
 import { measureLife } from "./sql/life/life.ts";
 import { measureSubscribers } from "./sql/live_subscribers.ts";
@@ -79,7 +77,13 @@ import {
   startSqlCluster,
 } from "./sql/sql_systems.ts";
 import { compareWarm, type Contender } from "./sql/warm_rounds.ts";
-import { readOptionalNumber, readOptions, readWholeNumber, refuse } from "../command_line.ts";
+import {
+  readChoices,
+  readOptionalNumber,
+  readOptions,
+  readWholeNumber,
+  refuse,
+} from "../command_line.ts";
 
 const values = readOptions(import.meta.url, {
   "binary": { type: "string", default: "dist/raft" },
@@ -110,13 +114,6 @@ const schedule = {
 };
 const inFlight = readWholeNumber(values, "in-flight");
 
-function choose<T>(option: "systems" | "loads", choices: Record<string, T>): [string, T][] {
-  return values[option].split(",").map((name) => [
-    name,
-    choices[name] ?? refuse(`--${option}: expected ${Object.keys(choices)}, not "${name}"`),
-  ]);
-}
-
 function chooseOne<T>(option: "at" | "keys", choices: Record<string, T>): T {
   const name = values[option];
   return choices[name] ?? refuse(`--${option}: expected ${Object.keys(choices)}, not "${name}"`);
@@ -132,7 +129,7 @@ const TRANSACTION = ["BEGIN", READ, UPDATE, INSERT, UPDATE, INSERT, "COMMIT"];
 /** A workload's own `inFlight` overrides --in-flight. */
 type Workload = Omit<SqlLoad, "seconds" | "inFlight"> & { readonly inFlight?: number };
 
-const loads = choose<Workload>("loads", {
+const loads = readChoices<"loads", Workload>(values, "loads", {
   insert: { statements: [INSERT] },
   read: { statements: [READ] },
   "lone-insert": { statements: [INSERT], inFlight: 1 },
@@ -143,7 +140,7 @@ const loads = choose<Workload>("loads", {
   "follower-read": { statements: [READ], isAtFollower: true },
   "follower-mixed": { statements: [READ], isAtFollower: true, occasionalWrite: RESTOCK },
 });
-const systems = choose<typeof startDqlite>("systems", {
+const systems = readChoices<"systems", typeof startDqlite>(values, "systems", {
   raft: () => startOwn(binary),
   locks: () => startOwn(binary, [], { lockCount: 10 }),
   dqlite: startDqlite,
@@ -216,12 +213,7 @@ async function compare(folder: string): Promise<void> {
   }
 }
 
-const folder = mkdtempSync(join(tmpdir(), "raft-sql-"));
-// PostgreSQL may run as another user.
-chmodSync(folder, 0o711);
-process.env["TMPDIR"] = folder;
-exitOnSignal();
-process.on("exit", () => rmSync(folder, { recursive: true, force: true, maxRetries: 3 }));
+const folder = useScratchFolder();
 console.log(JSON.stringify(describeMachine()));
 const mebibytes = readOptionalNumber(values, "data");
 const subscribers = readOptionalNumber(values, "subscribers");

@@ -156,7 +156,8 @@ const POSTGRES_SETTINGS = [
   "wal_retrieve_retry_interval=20ms",
 ];
 
-export async function startPostgres(folder: string): Promise<SqlSystem> {
+/** `url` is that of the first primary. */
+export async function startPostgres(folder: string): Promise<SqlSystem & { readonly url: string }> {
   const programs = await run("pg_config", "--bindir");
   // PostgreSQL refuses to run as root.
   const user = process.geteuid?.() === 0
@@ -187,6 +188,7 @@ export async function startPostgres(folder: string): Promise<SqlSystem> {
     await node.ended;
   };
   return {
+    url: `postgres://postgres@127.0.0.1:${primary}/postgres`,
     serial: "BIGSERIAL",
     execute: (sql) => psql(primary, sql).then(Number),
     load: async ({ statements, isBatch, seconds, inFlight }) => {

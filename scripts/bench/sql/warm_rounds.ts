@@ -10,12 +10,14 @@ import { childProcessorSeconds, processorSeconds } from "../processes.ts";
 
 /** This much of the warm-up is reported separately. */
 const FIRST_SECONDS = 3;
-const COLUMNS = ["per second", "all nodes µs", "leader µs", "children µs", "followers µs"];
+const COLUMNS = ["per second", "total µs", "leader µs", "children µs", "followers µs"];
 
 export interface Contender {
   readonly name: string;
   /** Returns the process id of each node, with the leader first. */
   pids(): Promise<number[]>;
+  /** A process outside the nodes whose CPU time counts towards the total. */
+  readonly applicationPid?: number;
   /** Returns the number of completed operations, and the duration in seconds. */
   run(seconds: number): Promise<number[]>;
 }
@@ -27,26 +29,39 @@ export interface Schedule {
 }
 
 /** Returns the CPU seconds so far, in the order of `COLUMNS`. */
-function cpuSecondsOf([leader, ...followers]: readonly number[]): number[] {
+function cpuSecondsOf(
+  [leader, ...followers]: readonly number[],
+  { applicationPid }: Contender,
+): number[] {
   const [own, children] = [processorSeconds(leader!)!, childProcessorSeconds(leader!)];
   let others = 0;
   for (const pid of followers) others += processorSeconds(pid)! + childProcessorSeconds(pid);
-  return [own + children + others, own + children, children, others];
+  const application = applicationPid === undefined ? 0 : processorSeconds(applicationPid)!;
+  return [own + children + others + application, own + children, children, others];
 }
 
 /** Prints and returns one figure for each of `COLUMNS`. */
 async function measure(contender: Contender, title: string, seconds: number): Promise<number[]> {
   const pids = await contender.pids();
-  const before = cpuSecondsOf(pids);
+  const before = cpuSecondsOf(pids, contender);
   const [count, elapsed] = await contender.run(seconds);
-  const micros = cpuSecondsOf(pids).map((after, at) => 1e6 * (after - before[at]!) / count!);
+  const micros = cpuSecondsOf(pids, contender).map((after, at) =>
+    1e6 * (after - before[at]!) / count!
+  );
   assert.deepEqual(await contender.pids(), pids, `The leader of ${contender.name} has changed`);
   const figures = [count! / elapsed!, ...micros];
   printRow(`${contender.name}, ${title}`, ...figures);
   return figures;
 }
 
-/** Prints each round, the medians, and the ratios of the medians for each pair of systems. */
+function columnMedians(rows: readonly number[][]): number[] {
+  return COLUMNS.map((_, column) => median(rows.map((row) => row[column]!)));
+}
+
+/**
+ * Prints each round and the medians. For each pair of systems, it prints the median of the rounds'
+ * ratios, which cancels slow changes in the machine's speed.
+ */
 export async function compareWarm(
   load: string,
   contenders: readonly Contender[],
@@ -66,14 +81,13 @@ export async function compareWarm(
       results[at]!.push(await measure(contenders[at]!, `round ${round + 1}`, seconds));
     }
   }
-  const medians = contenders.map(({ name }, at) => ({
-    name,
-    figures: COLUMNS.map((_, column) => median(results[at]!.map((row) => row[column]!))),
-  }));
-  for (const { name, figures } of medians) printRow(`${name}, median`, ...figures);
-  for (const [at, one] of medians.entries()) {
-    for (const other of medians.slice(at + 1)) {
-      const ratios = one.figures.map((figure, column) => figure / other.figures[column]!);
+  const measured = contenders.map(({ name }, at) => ({ name, rows: results[at]! }));
+  for (const { name, rows } of measured) printRow(`${name}, median`, ...columnMedians(rows));
+  for (const [at, one] of measured.entries()) {
+    for (const other of measured.slice(at + 1)) {
+      const ratios = columnMedians(
+        one.rows.map((row, round) => row.map((own, column) => own / other.rows[round]![column]!)),
+      );
       const cells = ratios.map((ratio) => Number.isFinite(ratio) ? ratio.toFixed(3) : "");
       printRow(`${one.name} / ${other.name}`, ...cells);
     }
