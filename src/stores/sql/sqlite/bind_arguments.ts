@@ -38,6 +38,8 @@ export function bindArguments(statement: Statement, { args, namedArgs }: Argumen
     if (value === undefined && kind !== "explain") {
       throwInvalidArguments(`No argument for parameter ${index + 1} (${name})`);
     }
+    // `node:sqlite` binds `?` by position, and all other parameters by name. On some runtimes,
+    // `?1` also takes a position, so its value is passed in both ways.
     if (name !== "?") named[name] = value ?? null;
     if (name === "?" || (name[0] === "?" && !sqliteQuirks().skipsNumberedParams)) {
       positional.push(value ?? null);
@@ -46,5 +48,6 @@ export function bindArguments(statement: Statement, { args, namedArgs }: Argumen
   for (const name of unused) {
     throwInvalidArguments(`The statement has no parameter named "${name}"`);
   }
+  // Without a `?`, the named values cover every parameter that the statement uses.
   return parameters.includes("?") ? [named, ...positional] : [named];
 }

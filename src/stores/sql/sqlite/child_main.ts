@@ -37,6 +37,7 @@ let lastStatus: SqlReport["status"] = "done";
 /** After one task is skipped, the tasks behind it are skipped too, so that their order is kept. */
 function hasWaitedTooLong(tasksAhead: number): boolean {
   if (tasksAhead === 0) return false;
+  // The run time of the last `tasksAhead` tasks, which were queued when this task was sent.
   const waitedMs = busyMs - (earlierBusyMs.at(-tasksAhead) ?? earlierBusyMs[0] ?? 0);
   return lastStatus === "skipped" || waitedMs >= STALL_MS;
 }

@@ -11,21 +11,21 @@ import {
   prepareNative,
   type SqlValue,
 } from "../../../base/runtime/shared/node_sqlite.ts";
-import {
-  abortIfOrphaned,
-  scriptArgs,
-  trackGarbage,
-} from "../../../base/runtime/shared/script_host.ts";
+import { abortIfOrphaned, scriptArgs } from "../../../base/runtime/shared/script_host.ts";
 import type { Counters, Session } from "../protocol/baton.ts";
 import { STREAM_PRAGMAS } from "../text/pragmas.ts";
 import { alterColumn } from "./alter_column.ts";
-import { MIB, VALUE_BYTES_MAX, WAL_FILE_BYTES_MAX } from "./child_limits.ts";
+import { VALUE_BYTES_MAX, WAL_FILE_BYTES_MAX } from "./child_limits.ts";
 import { openNative } from "./open_native.ts";
 import { SqlError } from "../text/sql_error.ts";
 import { CACHED_LENGTH_MAX, type Statement } from "../text/statement.ts";
+import { discardStatement, StatementCache } from "./statement_cache.ts";
 import { StreamCounters } from "./stream_counters.ts";
 
-/** A rollback can bring the reset table back, and SQLite never drops its own tables. */
+/**
+ * The _reset table_, `_raft_reset`, is the temporary table with which stream_counters.ts sets the
+ * connection's counters. It is not the client's, and neither is SQLite's own `sqlite_sequence`.
+ */
 const FIND_TEMPORARY_OBJECT = `SELECT 1 FROM temp.sqlite_master
   WHERE tbl_name NOT IN ('_raft_reset', 'sqlite_sequence') LIMIT 1`;
 /** An index can fail for a value if it has a function call or a JSON operator. */
@@ -35,11 +35,10 @@ const FIND_FALLIBLE_INDEX = `SELECT 1
 const MAY_SEE_RESET_TABLE = /_raft_reset|sqlite_temp_|table_list|\btemp\W+sqlite_/i;
 /** Another process holds a lock while it rebuilds the `-shm` file. */
 const BUSY_TIMEOUT_MS = 5_000;
-const CACHE_BYTES_MAX = 2 * MIB;
+/** A deletion and its COMMIT may exceed the size limit, because a full-text index needs new pages. */
+const DELETION_EXTRA_PAGES = 1_024;
 /** A stream applies these pragmas itself. */
 const EMULATED_PRAGMAS = ["query_only", "auto_vacuum"];
-
-const estimateStatementBytes = (sql: string): number => 4_096 + 32 * sql.length;
 
 /** SQLite's standard size. Apple's library would use four times as much for each connection. */
 const PAGE_CACHE_KIB = 2_000;
@@ -47,8 +46,7 @@ const PAGE_CACHE_KIB = 2_000;
 export class Connection {
   readonly #nativeDatabase: NativeDatabase;
   readonly #internalStatements = new Map<string, NativeStatement>();
-  readonly #statementCache = new Map<string, NativeStatement>();
-  #cacheBytes = 0;
+  readonly #statementCache = new StatementCache();
   #pagesMax = 0;
   #isWritable = true;
   /** True if the connection may have temporary objects or other hidden state. It is never reused. */
@@ -134,8 +132,7 @@ export class Connection {
       this.#trackPragma(pragma.name);
     }
     this.#setWritable(isWritable);
-    // A deletion and its COMMIT may add 4 MiB, because a full-text index needs new pages for them.
-    const limit = pagesMax + (verb === "delete" || verb === "drop" ? 1024 : 0);
+    const limit = pagesMax + (verb === "delete" || verb === "drop" ? DELETION_EXTRA_PAGES : 0);
     if (!isWritable || kind === "end" || limit === this.#pagesMax) return;
     this.keepingPragmas(() => this.queryRows(`PRAGMA max_page_count = ${limit}`));
     this.#pagesMax = limit;
@@ -261,35 +258,15 @@ export class Connection {
     } finally {
       // A failed statement is never reused, because Node 24 would throw its error once more.
       if (cached !== undefined) {
-        if (!hasSucceeded) this.#evictStatement(sql, cached);
-      } else if (isCached && hasSucceeded) this.#cacheStatement(sql, prepared);
-      else discardStatement(prepared, estimateStatementBytes(sql) + boundBytes);
+        if (!hasSucceeded) this.#statementCache.evict(sql, cached);
+      } else if (isCached && hasSucceeded) this.#statementCache.add(sql, prepared);
+      else discardStatement(sql, prepared, boundBytes);
     }
-  }
-
-  #cacheStatement(sql: string, prepared: NativeStatement): void {
-    this.#evictStatements(CACHE_BYTES_MAX);
-    // A substring would keep its whole script in memory.
-    this.#statementCache.set(JSON.parse(JSON.stringify(sql)), prepared);
-    this.#cacheBytes += estimateStatementBytes(sql);
-  }
-
-  #evictStatements(bytesMax: number): void {
-    for (const [sql, prepared] of this.#statementCache) {
-      if (this.#cacheBytes <= bytesMax) return;
-      this.#evictStatement(sql, prepared);
-    }
-  }
-
-  #evictStatement(sql: string, prepared: NativeStatement): void {
-    this.#statementCache.delete(sql);
-    this.#cacheBytes -= estimateStatementBytes(sql);
-    discardStatement(prepared, estimateStatementBytes(sql));
   }
 
   /** Frees the cached pages and most cached statements. */
   shrinkCaches(): void {
-    this.#evictStatements(CACHE_BYTES_MAX / 16);
+    this.#statementCache.shrink();
     this.#nativeDatabase.exec("PRAGMA shrink_memory");
   }
 
@@ -305,14 +282,8 @@ export class Connection {
 
   close(): void {
     // An open statement could keep the connection open.
-    for (const cache of [this.#statementCache, this.#internalStatements]) {
-      for (const prepared of cache.values()) prepared.close?.();
-    }
+    this.#statementCache.close();
+    for (const prepared of this.#internalStatements.values()) prepared.close?.();
     this.#nativeDatabase.close();
   }
-}
-
-function discardStatement(prepared: NativeStatement, bytes: number): void {
-  if (prepared.close === undefined) trackGarbage(bytes);
-  else prepared.close();
 }

@@ -1,0 +1,51 @@
+/**
+ * The prepared statements of one connection, by their text. The oldest are evicted first.
+ *
+ * @module
+ */
+import type { NativeStatement } from "../../../base/runtime/shared/node_sqlite.ts";
+import { trackGarbage } from "../../../base/runtime/shared/script_host.ts";
+import { MIB } from "./child_limits.ts";
+
+const CACHE_BYTES_MAX = 2 * MIB;
+const SHRUNK_BYTES_MAX = CACHE_BYTES_MAX / 16;
+
+const estimateBytes = (sql: string): number => 4_096 + 32 * sql.length;
+
+export class StatementCache {
+  readonly #statements = new Map<string, NativeStatement>();
+  #bytes = 0;
+
+  get(sql: string): NativeStatement | undefined {
+    return this.#statements.get(sql);
+  }
+
+  add(sql: string, prepared: NativeStatement): void {
+    this.shrink(CACHE_BYTES_MAX);
+    // A substring would keep its whole script in memory.
+    this.#statements.set(JSON.parse(JSON.stringify(sql)), prepared);
+    this.#bytes += estimateBytes(sql);
+  }
+
+  evict(sql: string, prepared: NativeStatement): void {
+    this.#statements.delete(sql);
+    this.#bytes -= estimateBytes(sql);
+    discardStatement(sql, prepared, 0);
+  }
+
+  shrink(bytesMax: number = SHRUNK_BYTES_MAX): void {
+    for (const [sql, prepared] of this.#statements) {
+      if (this.#bytes <= bytesMax) return;
+      this.evict(sql, prepared);
+    }
+  }
+
+  close(): void {
+    for (const prepared of this.#statements.values()) prepared.close?.();
+  }
+}
+
+export function discardStatement(sql: string, prepared: NativeStatement, boundBytes: number): void {
+  if (prepared.close === undefined) trackGarbage(estimateBytes(sql) + boundBytes);
+  else prepared.close();
+}
