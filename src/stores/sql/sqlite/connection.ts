@@ -52,6 +52,8 @@ export class Connection {
   /** True if the connection may have temporary objects or other hidden state. It is never reused. */
   #mayHaveLocalState = false;
   #fallibleIndexLookup: { readonly schemaVersion: number; readonly isFound: boolean } | null = null;
+  /** The result of `mayHaveFallibleIndex`, until the schema may have changed. */
+  #hasFallibleIndex: boolean | null = null;
   /** The default value of each pragma that the current stream has set. */
   readonly #pragmaDefaults = new Map<string, number>();
   /** False if the connection only ever reads. */
@@ -97,6 +99,10 @@ export class Connection {
 
   /** False if no index can fail to compute its entry for a row. Call it in a transaction. */
   mayHaveFallibleIndex(): boolean {
+    return this.#hasFallibleIndex ??= this.#findFallibleIndex();
+  }
+
+  #findFallibleIndex(): boolean {
     // The schema's version identifies neither temporary nor uncommitted objects.
     if (this.#mayHaveLocalState) return this.queryRow(FIND_FALLIBLE_INDEX).length > 0;
     const schemaVersion = this.#readPragma("schema_version");
@@ -127,6 +133,9 @@ export class Connection {
     const maySeeResetTable = MAY_SEE_RESET_TABLE.test(sql);
     if (kind === "schema" || pragma?.writes || maySeeResetTable) this.#mayHaveLocalState = true;
     if (maySeeResetTable) this.counters.hideResetTable();
+    // A rollback can restore a dropped index. Between transactions, other streams can create one.
+    const mayChangeSchema = kind === "schema" || verb === "rollback" || !this.isInTransaction;
+    if (mayChangeSchema) this.#hasFallibleIndex = null;
     // SQLite ignores this pragma inside a transaction.
     if (setsPragma && !(pragma.name === "foreign_keys" && this.isInTransaction)) {
       this.#trackPragma(pragma.name);

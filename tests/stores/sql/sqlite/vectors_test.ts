@@ -145,6 +145,29 @@ describe("libSQL's vectors", () => {
     ], { stream: 2 });
   });
 
+  test("keep that row if the index appears during the transaction", async (child) => {
+    for (const schema of ["main", "temp"]) {
+      const valid = ["REPLACE INTO m VALUES ('a', '[1, 2]')"] as const;
+      const invalid = ["REPLACE INTO m VALUES ('a', '[1]')", FAILS] as const;
+      const isKept = ["SELECT name FROM m", "a"] as const;
+      await child.expect([
+        ["BEGIN"],
+        [`CREATE TABLE ${schema}.m (name TEXT, e F32_BLOB(2))`],
+        valid,
+        ["CREATE INDEX by_angle ON m (libsql_vector_idx(e))"],
+        ["CREATE UNIQUE INDEX by_name ON m (name)"],
+        invalid,
+        isKept,
+        ["SAVEPOINT s"],
+        ["DROP INDEX by_angle"],
+        valid,
+        ["ROLLBACK TO s"],
+        invalid,
+        isKept,
+      ]);
+    }
+  });
+
   it("keep the condition of an imported index that ends with a comment", { skip }, () => {
     const database = new (loadSqlite()!.DatabaseSync)(":memory:", {});
     try {
