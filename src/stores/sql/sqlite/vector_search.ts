@@ -173,10 +173,11 @@ function additionsFor(sql: string, call: Call, target: SearchTarget): [number, s
     // The call's name and commas remain as an unused column and an unused argument.
     [call.name.start, `(SELECT ${columns.join(", ")} FROM (SELECT 0 AS `],
     [call.name.end, ", _raft_search_vector"],
+    // With a likelihood of 0, SQLite starts a join with these rows, and so keeps their order.
     [
       call.args[1]!.end,
       `, ${target.dimensions}) AS _raft_vector) CROSS JOIN ${target.schema}.${table}
-      WHERE ${vector} NOTNULL AND (${target.filter})
+      WHERE likelihood(${vector} NOTNULL, 0.0) AND (${target.filter})
       ORDER BY _raft_distance_${target.metric}(${vector}, _raft_vector) NULLS LAST, 1
       LIMIT _raft_search_limit(0`,
     ],

@@ -107,6 +107,38 @@ describe("libSQL's vectors", () => {
     }
   });
 
+  test("return the nearest rows first from a filtered join", async (child) => {
+    const search = "vector_top_k('by_e', '[0]', 200) top";
+    const joins = [`${search} JOIN m`, `m JOIN ${search}`];
+    const filters = [
+      "year >= 0",
+      "year BETWEEN 280 AND 300",
+      "tag = 0",
+      "tag IN (0, 1)",
+      "m.id > 9",
+    ];
+    const queries = joins.flatMap((join) =>
+      filters.map((filter) =>
+        [`SELECT rank FROM ${join} ON m.id = top.id WHERE ${filter} LIMIT 3`, "1;2;3"] as const
+      )
+    );
+    await child.expect([
+      ["CREATE TABLE m (id INTEGER PRIMARY KEY, rank, year, tag, e F32_BLOB(1))"],
+      ["CREATE INDEX by_e ON m (libsql_vector_idx(e, 'metric=l2'))"],
+      ["CREATE INDEX by_year ON m (year)"],
+      ["CREATE INDEX by_tag ON m (tag)"],
+      [`WITH n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 300)
+        INSERT INTO m SELECT 300 - i, i, 300 - i, i / 5, json_array(i) FROM n`],
+      ...queries,
+      ["ANALYZE"],
+      ...queries,
+      // These statistics describe a table with 50 million rows.
+      ["UPDATE sqlite_stat1 SET stat = replace(stat, '300', '50000000')"],
+      ["ANALYZE sqlite_schema"],
+      ...queries,
+    ]);
+  });
+
   test("keep the row that a refused REPLACE would have replaced", async (child, { start }) => {
     const other = start();
     await child.expect([
