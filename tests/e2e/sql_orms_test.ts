@@ -80,6 +80,22 @@ describe("the SQL store", () => {
     }
   });
 
+  it("refuses quoted strings if told to, and logs a refused migration", options, async () => {
+    const cluster = await SqlCluster.create();
+    try {
+      await cluster.start(["--sql-quoted-strings", "refuse"]);
+      await cluster.execute("CREATE TABLE m AS SELECT 'private' AS a");
+      for (const sql of [`SELECT "private"`, `CREATE INDEX i ON m ("absent")`]) {
+        await assert.rejects(cluster.execute(sql), { code: "SQLITE_ERROR" });
+      }
+      const logs = (): string => cluster.base.nodes.map(({ log }) => log).join();
+      await eventually({ what: "the logged refusal", look: () => logs().match(/column: absent/) });
+      assert.doesNotMatch(logs(), /column: private/);
+    } finally {
+      await cluster.base.dispose();
+    }
+  });
+
   it("imports a file of libSQL, unless its rows contradict their column", options, async () => {
     const cluster = await SqlCluster.create({ nodeCount: 1 });
     const file = join(cluster.base.folder, "turso.db");

@@ -373,6 +373,11 @@ const configurableSettings = configurable({
     summary: "With --store sql: run reads on this node while it is a follower; off forwards them",
     defaultNote: "on",
   })),
+  sqlQuotedStrings: optional(choice(["allow", "guard", "refuse"], {
+    summary: "With --store sql: whether a word in double quotes is text if no column has that " +
+      "name. guard refuses it where an ORM puts a column. Use the same value on every node",
+    defaultNote: "guard",
+  })),
   sqlExtensions: optional(nameList({
     placeholder: "FILE,…",
     summary: "With --store sql: load these SQLite extensions. Use the same ones on every node",

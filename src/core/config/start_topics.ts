@@ -57,6 +57,7 @@ export const startTopics: Readonly<Record<string, readonly SettingKey[]>> = {
     "sqlMaxBytes",
     "sqlReaders",
     "sqlFollowerReads",
+    "sqlQuotedStrings",
     "sqlExtensions",
   ],
   "HTTP API": ["api", "apiAllowHost", "apiTokens"],

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { checkNumber, checkObject, invalidArgument } from "../../base/checks.ts";
+import { checkEnum, checkNumber, checkObject, invalidArgument } from "../../base/checks.ts";
 import {
   SQL_READERS_MAX,
   SQL_TIMEOUT_MS_MAX,
@@ -34,13 +34,21 @@ const RANGES = {
  * @param options The limits that differ from their defaults, and in `extensions` the paths of the
  * SQLite extensions to load. Use the same extensions on every node.
  * @returns The state machine.
- * @throws {InvalidRequestError} If a limit is invalid, or an extension cannot be loaded.
+ * @throws {InvalidRequestError} If an option is invalid, or an extension cannot be loaded.
  */
 export function sqlStore(
-  options: Partial<SqlLimits> & { readonly extensions?: readonly string[] | undefined } = {},
+  options: Partial<SqlLimits> & {
+    readonly extensions?: readonly string[] | undefined;
+    /**
+     * Whether a word in double quotes is text if no column has that name. The default, `guard`,
+     * refuses it where an ORM puts a column. Use the same value on every node.
+     */
+    readonly quotedStrings?: "allow" | "guard" | "refuse" | undefined;
+  } = {},
 ): StateMachine {
   checkObject("the limits", options, "an object");
-  const { extensions = [], ...limits } = options;
+  const { extensions = [], quotedStrings = "guard", ...limits } = options;
+  checkEnum("quotedStrings", quotedStrings, ["allow", "guard", "refuse"]);
   const names = Object.keys(DEFAULT_SQL_LIMITS);
   const given = Object.entries(limits).filter(([, value]) => value !== undefined);
   for (const [name, value] of given) {
@@ -51,7 +59,8 @@ export function sqlStore(
     else if (typeof value !== "boolean") throw invalidArgument(name, value, "true or false");
   }
   const files = requireSqlite(extensions);
-  const start: StartSqlProcess = (path, listener) => startSqliteProcess(path, listener, files);
+  const start: StartSqlProcess = (path, listener) =>
+    startSqliteProcess(path, listener, files, quotedStrings);
   const all = {
     ...DEFAULT_SQL_LIMITS,
     ...Object.fromEntries(given),

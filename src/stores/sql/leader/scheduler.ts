@@ -408,6 +408,10 @@ export class Scheduler {
     if (isRebuilt || position.commits < task.knownCommits) this.#owner.restart();
     if (report.hasAnalyzed) this.replaceConnections();
     if (report.suspectsDamage) void this.#parts.machine.checkFiles();
+    if (report.migrationError !== undefined) {
+      const fields = { error: report.migrationError };
+      this.#parts.host.warn("Refused a SQL migration", "sql_migration_refused", fields);
+    }
     const before = mayWrite ? this.writtenPosition : position;
     if (mayWrite) {
       this.writtenPosition = position;

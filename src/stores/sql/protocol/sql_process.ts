@@ -92,6 +92,8 @@ export interface SqlReport {
   readonly hasAnalyzed?: boolean;
   /** Set if a statement has failed. `DENIED` is a write of a client that may only read. */
   readonly error?: "STATEMENT_FAILED" | "DENIED" | undefined;
+  /** The message of the pipeline's first `MigrationError`, for the log. */
+  readonly migrationError?: string | undefined;
   /** Read after the task has ended, so it covers everything that the task has seen. */
   readonly position: WalPosition;
   /** For `done`, the JSON array of the pipeline's results. For `invalid`, the reason as text. */

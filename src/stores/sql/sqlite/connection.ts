@@ -11,11 +11,12 @@ import {
   prepareNative,
   type SqlValue,
 } from "../../../base/runtime/shared/node_sqlite.ts";
-import { abortIfOrphaned, scriptArgs } from "../../../base/runtime/shared/script_host.ts";
+import { abortIfOrphaned } from "../../../base/runtime/shared/script_host.ts";
 import type { Counters, Session } from "../protocol/baton.ts";
 import { STREAM_PRAGMAS } from "../text/pragmas.ts";
 import { alterColumn } from "./alter_column.ts";
 import { VALUE_BYTES_MAX, WAL_FILE_BYTES_MAX } from "./child_limits.ts";
+import { extensions } from "./child_settings.ts";
 import { openNative } from "./open_native.ts";
 import { SqlError } from "../text/sql_error.ts";
 import { CACHED_LENGTH_MAX, type Statement } from "../text/statement.ts";
@@ -64,7 +65,7 @@ export class Connection {
     this.isForWrites = isForWrites;
     // After the parent has ended, the path may belong to a new node.
     abortIfOrphaned();
-    this.#nativeDatabase = openNative(path, scriptArgs);
+    this.#nativeDatabase = openNative(path, extensions);
     abortIfOrphaned();
     this.counters = new StreamCounters(this, this.#nativeDatabase);
   }
@@ -233,7 +234,7 @@ export class Connection {
     this.#refreshSchema();
     const counters = this.counters.read();
     try {
-      alterColumn(this.#nativeDatabase, sql, scriptArgs);
+      alterColumn(this.#nativeDatabase, sql, extensions);
     } finally {
       this.counters.correctTo(counters);
     }

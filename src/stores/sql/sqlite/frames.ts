@@ -1,7 +1,7 @@
 /**
  * The encoding of tasks and reports on the pipes of a child process. Both sides are always of the
  * same release. A frame has its length (4 bytes), a header of tags and numbers, a session,
- * stored SQL, and a body.
+ * stored SQL, and a body. A report can end with the error of a migration.
  *
  * @module
  */
@@ -40,10 +40,10 @@ function buildFrame({ session, storedSql, body }: Payload): Uint8Array {
   return frame;
 }
 
-function readPayload(frame: Uint8Array): Payload {
+function readPayload(frame: Uint8Array, bodyEnd: number = frame.length): Payload {
   const [sessionLength, end] = [getUint32(frame, 24), HEADER_BYTES + getUint32(frame, 28)];
   const text = sessionLength === 0 ? "" : decoder.decode(frame.subarray(HEADER_BYTES, end));
-  const body = frame.subarray(end);
+  const body = frame.subarray(end, bodyEnd);
   return { session: text.slice(0, sessionLength), storedSql: text.slice(sessionLength), body };
 }
 
@@ -94,9 +94,9 @@ function isFinal(status: SqlReport["status"], stream: SqlReport["stream"]): bool
 
 /** The frame is valid until the next call. */
 export function encodeReport(report: Outcome, position: WalPosition): Uint8Array {
-  const { status, stream, session, storedSql, text } = report;
+  const { status, stream, session, storedSql, text, migrationError = "" } = report;
   const payload = session + storedSql +
-    (isFinal(status, stream) ? `${CLOSED_START}${text}}` : text);
+    (isFinal(status, stream) ? `${CLOSED_START}${text}}` : text) + migrationError;
   const { read, written } = encoder.encodeInto(payload, reusedPayload);
   const frame = read === payload.length
     ? reusedFrame.subarray(0, HEADER_BYTES + written)
@@ -113,11 +113,13 @@ export function encodeReport(report: Outcome, position: WalPosition): Uint8Array
   putUint32(frame, 16, position.salt);
   putUint32(frame, 20, report.transactionPages);
   frame[32] = Number(report.hasAnalyzed === true);
+  putUint32(frame, 36, migrationError === "" ? 0 : encoder.encode(migrationError).length);
   return frame;
 }
 
 export function decodeReport(frame: Uint8Array): SqlReport {
-  const { session, storedSql, body } = readPayload(frame);
+  const bodyEnd = frame.length - getUint32(frame, 36);
+  const { session, storedSql, body } = readPayload(frame, bodyEnd);
   const [status, stream] = [STATUSES[frame[4]!]!, STATES[frame[5]!]!];
   const response = isFinal(status, stream) ? body : undefined;
   return {
@@ -126,6 +128,7 @@ export function decodeReport(frame: Uint8Array): SqlReport {
     suspectsDamage: frame[6] === 1,
     hasAnalyzed: frame[32] === 1,
     error: ERRORS[frame[7]!],
+    migrationError: bodyEnd < frame.length ? decoder.decode(frame.subarray(bodyEnd)) : undefined,
     position: {
       commits: getUint32(frame, 8),
       frames: getUint32(frame, 12),

@@ -10,7 +10,7 @@ import { utf8Length } from "../../../base/runtime/shared/script_host.ts";
 import { SQL_RESULT_BYTES_MAX } from "../protocol/sql_limits.ts";
 import { MIB } from "./child_limits.ts";
 import type { StreamRequest } from "./requests.ts";
-import { SqlError, sqlErrorCode } from "../text/sql_error.ts";
+import { MigrationError, SqlError, sqlErrorCode } from "../text/sql_error.ts";
 import { withoutJsonPath } from "./vector_index.ts";
 
 /** Reserved for each result, so that a write that has committed can always be reported. */
@@ -32,6 +32,7 @@ export class ResultEncoder {
   /** True after an error that can mean a damaged file. */
   suspectsDamage = false;
   reportedError: "STATEMENT_FAILED" | "DENIED" | undefined;
+  migrationError: string | undefined;
   #hasQuotedFloat = false;
 
   constructor(requests: readonly StreamRequest[]) {
@@ -74,6 +75,11 @@ export class ResultEncoder {
     this.suspectsDamage ||= DAMAGE_CODES.includes(code);
     this.reportedError ??= "STATEMENT_FAILED";
     try {
+      if (error instanceof MigrationError) {
+        this.migrationError ??= error.message;
+        // The message can have statements for the user to run, so it is never truncated.
+        return this.encodeJson({ message: error.message, code });
+      }
       const message = withoutJsonPath((error as Error).message.slice(0, MESSAGE_LENGTH_MAX))
         .replace(/^database or disk is full$/, "$&. Delete data, or see the cluster's health")
         .replace(/^no such module: .*/, "$&. Start every node with its SQLite extension");

@@ -13,6 +13,7 @@
  *
  * @module
  */
+import { restoreQuotes } from "../text/quoted_names.ts";
 import { quoteName, Tokenizer, unquote } from "../text/tokenizer.ts";
 import type { Connection } from "./connection.ts";
 import type { Statement } from "../text/statement.ts";
@@ -61,7 +62,7 @@ export function markAdded(text: string): string {
 }
 
 export function originalColumnName(name: string): string {
-  return name.replace(ADDED_TEXT, "");
+  return restoreQuotes(name.replace(ADDED_TEXT, ""));
 }
 
 /**

@@ -161,7 +161,7 @@ export function describeStatement(connection: Connection, statement: Statement):
 }
 
 /** Runs a statement in a savepoint, and undoes it if an expression or the encoding fails. */
-function withSavepoint(connection: Connection, read: () => string): string {
+export function withSavepoint(connection: Connection, read: () => string): string {
   const isOutermost = !connection.isInTransaction;
   const { counters } = connection;
   counters.runUncounted("SAVEPOINT _raft_statement");

@@ -9,6 +9,7 @@ import { paths } from "../../../base/runtime/lazy_builtins.ts";
 import { loadSqlite } from "../../../base/runtime/shared/node_sqlite.ts";
 import { missingRuntime, startScript } from "../../../base/runtime/shared/script_process.ts";
 import type { SqlProcess, SqlProcessListener } from "../protocol/sql_process.ts";
+import type { QuotedStrings } from "../text/quoted_names.ts";
 import { decodeReport, encodeTask, FrameReader } from "./frames.ts";
 import { program } from "./generated/child_program.ts";
 import { openNative } from "./open_native.ts";
@@ -46,12 +47,13 @@ export function startSqliteProcess(
   databasePath: string,
   listener: SqlProcessListener,
   extensions: readonly string[] = [],
+  quotedStrings: QuotedStrings = "guard",
 ): SqlProcess {
   const reader = new FrameReader((frame) => listener.reported(decodeReport(frame)));
   const child = startScript(program, {
     name: "raft-sqlite",
     file: databasePath,
-    args: extensions,
+    args: [quotedStrings, ...extensions],
     onData: (chunk) => reader.push(chunk, false),
     onExit: (reason) => listener.exited(reason),
   });

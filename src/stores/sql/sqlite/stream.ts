@@ -20,6 +20,7 @@ import { TransactionGuard } from "../protocol/transaction_guard.ts";
 import { MIB, STORED_SQL_BYTES_MAX, STORED_SQL_MAX } from "./child_limits.ts";
 import type { Connection } from "./connection.ts";
 import type { Database } from "./database.ts";
+import { runRequiringColumns } from "./missing_columns.ts";
 import {
   type Arguments,
   type Condition,
@@ -226,6 +227,7 @@ export class Stream {
       suspectsDamage: this.#encoder.suspectsDamage,
       hasAnalyzed: this.#hasAnalyzed,
       error: this.#encoder.reportedError,
+      migrationError: this.#encoder.migrationError,
       text,
       position: this.#isWalPositionCurrent ? this.#walPosition : null,
     };
@@ -518,13 +520,15 @@ export class Stream {
     try {
       connection.beforeStatement(statement, isWritable, this.#pagesMax);
       if (isWritable) this.#carryAutoVacuum(connection, statement);
-      const rewritten = rewriteStatement(
-        withVectorSyntax(connection, statement, input),
-        connection,
-        (name) => name === "query_only" ? Number(this.#isQueryOnly) : this.#readDataVersion(),
-      );
-      const run = this.#isTrace ? traceQuery : runStatement;
-      return run(connection, rewritten, { input, encoder });
+      return runRequiringColumns(connection, statement, (checked) => {
+        const rewritten = rewriteStatement(
+          withVectorSyntax(connection, checked, input),
+          connection,
+          (name) => name === "query_only" ? Number(this.#isQueryOnly) : this.#readDataVersion(),
+        );
+        const run = this.#isTrace ? traceQuery : runStatement;
+        return run(connection, rewritten, { input, encoder });
+      });
     } catch (error) {
       encoder.freeBytes = freeBytes;
       // SQLite rolls back either the statement or the transaction, depending on the schema.

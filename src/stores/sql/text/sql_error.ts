@@ -21,6 +21,12 @@ export class SqlError extends Error {
   }
 }
 
+/**
+ * The refusal of a step in a migration. The node also logs it, because tools such as drizzle-kit
+ * hide the error. The message must not contain the values of rows.
+ */
+export class MigrationError extends SqlError {}
+
 export function refusal(what: string, why: string): SqlError {
   return new SqlError("SQLITE_AUTH", `${what} is not allowed, because ${why}`);
 }

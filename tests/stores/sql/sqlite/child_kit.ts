@@ -7,10 +7,12 @@ import { loadSqlite } from "../../../../src/base/runtime/shared/node_sqlite.ts";
 import type {
   RunTask,
   SqlProcess,
+  SqlProcessListener,
   SqlReport,
   SqlTask,
 } from "../../../../src/stores/sql/protocol/sql_process.ts";
 import { startSqliteProcess } from "../../../../src/stores/sql/sqlite/start_process.ts";
+import type { QuotedStrings } from "../../../../src/stores/sql/text/quoted_names.ts";
 
 // deno-lint-ignore no-explicit-any
 export type Json = any;
@@ -37,13 +39,14 @@ export class Child {
   /** Like the leader, `run` continues a stream with the state of its last report. */
   readonly #lastReports = new Map<number, SqlReport>();
 
-  constructor(path: string) {
+  constructor(path: string, quotedStrings?: QuotedStrings) {
     let resolve: (reason: string) => void;
     this.exited = new Promise((settle) => resolve = settle);
-    this.process = startSqliteProcess(path, {
+    const listener: SqlProcessListener = {
       reported: (report) => this.#waiting.shift()!(report),
       exited: (reason) => [resolve, ...this.#waiting].forEach((notify) => notify(reason)),
-    });
+    };
+    this.process = startSqliteProcess(path, listener, [], quotedStrings);
   }
 
   async send(task: SqlTask): Promise<Reply> {
@@ -85,7 +88,10 @@ export class Child {
 
 /** The database has the empty table `t (a UNIQUE)`. `start` starts another process. */
 export function withChild(
-  test: (child: Child, context: { path: string; start(): Child }) => Promise<unknown>,
+  test: (
+    child: Child,
+    context: { path: string; start(setting?: QuotedStrings): Child },
+  ) => Promise<unknown>,
 ): () => Promise<void> {
   return async () => {
     const folder = mkdtempSync(join(tmpdir(), "raft-sqlite-"));
@@ -94,7 +100,8 @@ export function withChild(
     database.exec("PRAGMA synchronous = OFF; PRAGMA journal_mode = WAL; CREATE TABLE t (a UNIQUE)");
     database.close();
     const children: Child[] = [];
-    const start = (): Child => children[children.push(new Child(path)) - 1]!;
+    const start = (setting?: QuotedStrings): Child =>
+      children[children.push(new Child(path, setting)) - 1]!;
     try {
       await test(start(), { path, start });
     } finally {

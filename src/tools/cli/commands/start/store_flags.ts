@@ -47,5 +47,6 @@ export async function openSqlStore(values: Values): Promise<Partial<UserMachine>
     ...values.sqlReaders && { readers: values.sqlReaders },
     followerReads: values.sqlFollowerReads !== "off",
   };
-  return { stateMachine: sqlStore({ ...limits, extensions: values.sqlExtensions }) };
+  const { sqlExtensions: extensions, sqlQuotedStrings: quotedStrings } = values;
+  return { stateMachine: sqlStore({ ...limits, extensions, quotedStrings }) };
 }

@@ -1,0 +1,106 @@
+/**
+ * Runs a client's statement so that a missing column in double quotes is an error.
+ *
+ * The _checked_ statement has the text of `requireColumns`. It runs instead of the original, because
+ * SQLite silently compiles a cached statement again after a `DROP COLUMN`.
+ *
+ * @module
+ */
+import { orElse } from "../../../base/or_else.ts";
+import { insertColumns } from "../text/quoted_columns.ts";
+import { requireColumns } from "../text/quoted_names.ts";
+import { readQualifiedName, skipToken, wordsOf } from "../text/read_tokens.ts";
+import { MigrationError, SqlError, sqlErrorCode } from "../text/sql_error.ts";
+import type { Statement } from "../text/statement.ts";
+import { quoteName, Tokenizer } from "../text/tokenizer.ts";
+import { quotedStrings } from "./child_settings.ts";
+import type { Connection } from "./connection.ts";
+import { describeStatement, withSavepoint } from "./run_statement.ts";
+
+const NO_SUCH_COLUMN = /^no such column: (.*)/s;
+
+/** `parseStatement` returns the same object for a repeated text. */
+const checkedStatements = new WeakMap<Statement, Statement>();
+
+export function runRequiringColumns(
+  connection: Connection,
+  original: Statement,
+  run: (statement: Statement) => string,
+): string {
+  const checked = checkedStatementOf(original);
+  if (checked === original) return run(original);
+  if (original.kind === "schema") {
+    // SQLite stores the text of a definition, so the original must run.
+    const error = findMissingColumn(connection, original, checked);
+    if (error !== null) throw error;
+    return run(original);
+  }
+  try {
+    return run(checked);
+  } catch (cause) {
+    const mayComeFromCheck = sqlErrorCode(cause) === "SQLITE_ERROR" &&
+      /no such column|syntax error/.test((cause as Error).message);
+    const error = mayComeFromCheck ? findMissingColumn(connection, original, checked) : null;
+    if (error === null || !copiesEmptyTable(connection, original)) throw error ?? cause;
+    // A faulty copy of an empty table is harmless, and old migrations must run on a new database.
+    return withSavepoint(connection, () => {
+      const result = run(original);
+      if (connection.counters.read().changes > 0n) throw error;
+      return result;
+    });
+  }
+}
+
+function checkedStatementOf(original: Statement): Statement {
+  if (!original.sql.includes('"')) return original;
+  let checked = checkedStatements.get(original);
+  if (checked === undefined) {
+    const sql = requireColumns(original, quotedStrings);
+    checked = sql === original.sql ? original : { ...original, sql };
+    checkedStatements.set(original, checked);
+  }
+  return checked;
+}
+
+/** Only prepares the statements. If the original is invalid too, it throws SQLite's own error. */
+function findMissingColumn(
+  connection: Connection,
+  original: Statement,
+  checked: Statement,
+): SqlError | null {
+  try {
+    describeStatement(connection, checked);
+    return null;
+  } catch (error) {
+    describeStatement(connection, original);
+    const name = NO_SUCH_COLUMN.exec((error as Error).message)?.[1];
+    return name === undefined ? null : missingColumnError(original, name);
+  }
+}
+
+function missingColumnError({ sql, kind }: Statement, name: string): SqlError {
+  const message = `no such column: ${name}. If it is a column, run the migration that adds it. ` +
+    "If it is text, put it in single quotes";
+  if (kind === "schema") return new MigrationError("SQLITE_ERROR", message);
+  const isCopied = insertColumns(wordsOf(sql)).includes(name.toLowerCase());
+  // Any other word could be a value of a row, which the log must not have.
+  if (!isCopied) return new SqlError("SQLITE_ERROR", message);
+  const advice = "If this INSERT copies a table that lacks the column, remove it from both lists";
+  return new MigrationError("SQLITE_ERROR", `${message}. ${advice}`);
+}
+
+/** A copy of no rows is not enough, because `WHERE "missing" IS NULL` also selects none. */
+function copiesEmptyTable(connection: Connection, statement: Statement): boolean {
+  const { sql, verb, hasReturning } = statement;
+  if ((verb !== "insert" && verb !== "replace") || hasReturning) return false;
+  const tokens = new Tokenizer(sql);
+  while (!skipToken(tokens, "from")) {
+    if (tokens.next() === "") return false;
+  }
+  const { schema, name } = readQualifiedName(tokens);
+  const table = (schema === null ? "" : `${quoteName(schema)}.`) + quoteName(name);
+  const isEmpty = (): boolean =>
+    connection.queryRows(`SELECT 1 FROM ${table} LIMIT 1`).length === 0;
+  // The query fails if the source is not a table.
+  return orElse(() => connection.keepingPragmas(isEmpty), false);
+}
