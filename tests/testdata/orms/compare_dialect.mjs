@@ -65,6 +65,8 @@ async function compareAlterColumn() {
   late.rules = ` DEFAULT ${pick(["NULL", "'a b'", "x'01'"])}`;
   await compare(`ALTER TABLE t ADD COLUMN ${define("late")}`);
   if (random(2) === 0) await compare("CREATE INDEX by_late ON t (late)");
+  // Both engines would replace a missing NULL with a required default: see `compareRequired`.
+  if (late.rules === " DEFAULT NULL") await run(raft, "UPDATE t SET late = late");
   // Without this, libSQL would give the old rows each new default.
   await run(libsql, "UPDATE t SET late = late");
 
@@ -80,7 +82,12 @@ async function compareAlterColumn() {
     // The rows fit if libSQL can copy them unchanged into a table with the new definition.
     await run(libsql, `CREATE TABLE copy (id, ${Object.keys(columns).map(define)})`);
     await run(libsql, "INSERT INTO copy SELECT * FROM t");
-    const isCopied = JSON.stringify(await run(libsql, read("copy"))) === JSON.stringify(rows);
+    // An integer may become a real of the same value.
+    const realAt = columns[name].type === "REAL" ? Object.keys(columns).indexOf(name) + 1 : -1;
+    const newRows = rows.map((row) =>
+      row.map((text, at) => at === realAt ? text.replace(/^-?\d+$/, "$&.0") : text)
+    );
+    const isCopied = JSON.stringify(await run(libsql, read("copy"))) === JSON.stringify(newRows);
     await run(libsql, "DROP TABLE copy");
     const findWhole = `SELECT 1 FROM t WHERE typeof(${name}) = 'real' AND ${name} = round(${name})`;
     const losesReal = old.type === "REAL" && /BLOB|^$/.test(columns[name].type) &&
@@ -98,12 +105,24 @@ async function compareAlterColumn() {
       counts.altered += 1;
     }
     if (failed(result)) columns[name] = old;
-    assert.deepEqual(await run(raft, read("t")), rows, sql);
+    assert.deepEqual(await run(raft, read("t")), failed(result) ? rows : newRows, sql);
     await requireIntact(sql);
     await compare("SELECT * FROM pragma_table_xinfo('t')");
     await compare("SELECT * FROM pragma_foreign_key_list('t')");
     await insert(pick([["a"], ["b", "late"], ["a", "b", "late"]]));
     await compare(read("t"));
+  }
+}
+
+async function compareRequired() {
+  await compare("DROP TABLE t");
+  await compare("CREATE TABLE t AS SELECT 1 AS id");
+  for (const name of ["a", "b"]) await compare(`ALTER TABLE t ADD COLUMN ${name} ${pick(TYPES)}`);
+  for (const name of ["a", "b"]) {
+    const rules = pick(["INTEGER DEFAULT true", "TEXT DEFAULT ''", "REAL DEFAULT -2.5"]);
+    await compare(`ALTER TABLE t ALTER COLUMN ${name} TO ${name} ${rules} NOT NULL`);
+    await compare("SELECT quote(a), quote(b) FROM t");
+    await requireIntact(rules);
   }
 }
 
@@ -144,6 +163,7 @@ for (let seed = firstSeed; seed < firstSeed + rounds; seed += 1) {
   state = Math.imul(seed, 2654435761);
   try {
     await compareAlterColumn();
+    await compareRequired();
     await compareVectors();
   } catch (cause) {
     throw new Error(`Seed ${seed} has failed`, { cause });

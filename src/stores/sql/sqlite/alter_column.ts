@@ -13,14 +13,15 @@ import {
   type SqlValue,
 } from "../../../base/runtime/shared/node_sqlite.ts";
 import { quoteName, Tokenizer, unquote } from "../text/tokenizer.ts";
-import { type Affinity, type ColumnChange, planColumnChange } from "./column_change.ts";
+import { checkAdvice, fillAdvice, rebuildAdvice } from "./column_advice.ts";
+import { type Affinity, type ColumnChange, planColumnChange, type Table } from "./column_change.ts";
 import { readList, readQualifiedName, readRest, skipToken } from "../text/read_tokens.ts";
-import { refusal, SqlError } from "../text/sql_error.ts";
+import { MigrationError, refusal, SqlError, sqlErrorCode } from "../text/sql_error.ts";
 import type { Statement } from "../text/statement.ts";
 import { dimensionsOf, readVectorIndex } from "./vector_index.ts";
 
 /** A temporary table hides a table of the same name in the database. */
-const FIND_TABLE = `SELECT schema, name, type FROM pragma_table_list(?)
+const FIND_TABLE = `SELECT schema, name, type, wr FROM pragma_table_list(?)
   WHERE schema = coalesce(lower(?), schema) ORDER BY schema = 'main' LIMIT 1`;
 /**
  * SQLite reports a shadow table as an ordinary one if the extension of its virtual table is not
@@ -34,12 +35,18 @@ const FIND_CLUSTERED_KEY = `SELECT list.name FROM pragma_index_list(?, ?) list
 const INTERNAL_TABLE = /^(sqlite|_raft)_/i;
 /** If a row happens to store this value, the table is merely rewritten without need. */
 const MISSING_VALUE = "x'9f3c61d2a87b4e05b6d1c0e47a58f293'";
-const REBUILD_ADVICE = "Correct the rows first, or rebuild the table: create a new table, copy " +
-  "the rows, drop the old table, and rename the new one";
+/** The indexes with a condition or an expression (-2), or with a column from a position onwards. */
+const LIST_AFFECTED_INDEXES = `SELECT DISTINCT list.name
+  FROM pragma_index_list(?, ?) list, pragma_index_xinfo(list.name, list.schema) info
+  WHERE origin = 'c' AND (partial OR cid = -2 OR cid >= ?)`;
+const FIND_DANGLING_ROW = `SELECT 1 FROM pragma_foreign_key_list(?, ?) link
+  CROSS JOIN pragma_foreign_key_check(link.arg, link.schema) ON fkid = link.id
+  WHERE link."from" = ? LIMIT 1`;
 
-interface Table {
-  readonly schema: string;
-  readonly name: string;
+interface Problem {
+  readonly detail: string;
+  /** Missing if only a rebuild of the table helps. */
+  readonly advice?: string;
 }
 
 interface PartialIndex {
@@ -76,6 +83,7 @@ export function alterColumn(
   extensions: readonly string[],
 ): void {
   const { schema, name, column, definition } = parseAlterColumn(sql)!;
+  const isInTransaction = native.isTransaction;
   native.exec("SAVEPOINT _raft_alter");
   try {
     const table = findTable(native, schema, name);
@@ -84,15 +92,22 @@ export function alterColumn(
     const createTable = queryNative(native, findText, table.name)[0]![0] as string;
     const change = planColumnChange(createTable, { column, definition, extensions });
     requireSameVectorSize(native, table, change);
-    requireSameValues(native, table, change);
-    // A new affinity can change the entries of an index, through an expression or a condition.
-    const changesAffinity = change.before.affinity !== change.after.affinity;
-    const partialIndexes = changesAffinity ? listPartialIndexes(native, table) : [];
-    const hasStoredRows = storeDefaults(native, table, change);
-    writeDefinition(native, table, change.createTable);
-    const problem = findProblem(native, table, hasStoredRows || changesAffinity) ??
-      findSurplusEntries(native, table, partialIndexes);
-    if (problem !== null) throw contradiction(table, change, problem);
+    const rebuild = (): string => rebuildAdvice(native, table, { change, isInTransaction });
+    if (change.unsupported !== null) {
+      const why = `ALTER COLUMN cannot change ${change.unsupported}. The new definition replaces ` +
+        "all of the old one, so repeat the parts that must stay";
+      throw cannotAlter("SQLITE_ERROR", table, change, `${why}. ${rebuild()}`);
+    }
+    const problem = findConvertedValue(native, table, change) ?? applyChange(native, table, change);
+    if (problem !== null) {
+      const why = `an existing row contradicts the new definition: ${problem.detail}`;
+      throw cannotAlter(
+        "SQLITE_CONSTRAINT",
+        table,
+        change,
+        `${why}. ${problem.advice ?? rebuild()}`,
+      );
+    }
     native.exec("RELEASE _raft_alter");
   } catch (error) {
     if (native.isTransaction) native.exec("ROLLBACK TO _raft_alter; RELEASE _raft_alter");
@@ -100,8 +115,63 @@ export function alterColumn(
   }
 }
 
+/** Writes the new definition, and checks the rows against it. After a problem, roll back. */
+function applyChange(native: NativeDatabase, table: Table, change: ColumnChange): Problem | null {
+  const { before, after } = change;
+  // A new affinity can change the entries of an index, through an expression or a condition.
+  const changesAffinity = before.affinity !== after.affinity;
+  const becomesReal = changesAffinity && after.affinity === "real";
+  const changesDefault = before.defaultValue !== after.defaultValue ||
+    (changesAffinity && before.defaultValue !== null);
+  const partialIndexes = changesAffinity ? listPartialIndexes(native, table) : [];
+  const affectsShortRows = changesDefault && hasShortRow(native, table, change);
+  // These rows stay short. Rewriting them would store NULL in the other added columns, which could
+  // then not become required in the same way.
+  const takesDefault = affectsShortRows && before.defaultValue === null && after.isRequired;
+  if (affectsShortRows && !takesDefault) storeDefaults(native, table, change);
+  writeDefinition(native, table, change.createTable);
+
+  if (takesDefault) {
+    // The later columns include any generated column that uses this one.
+    const detail = refillIndexes(native, table, after.position) ??
+      findDanglingRow(native, table, after.name);
+    if (detail !== null) return { detail, advice: fillAdvice(table, change, null) };
+  } else if (becomesReal) {
+    // An index of plain columns stays valid, because a REAL column also stores 1.0 as an integer.
+    const detail = refillIndexes(native, table, Infinity);
+    if (detail !== null) return { detail };
+  }
+  const hasRefilled = takesDefault || becomesReal;
+  const detail = findProblem(native, table, affectsShortRows || changesAffinity) ??
+    (hasRefilled ? null : findSurplusEntries(native, table, partialIndexes));
+  if (detail === null) return null;
+  if (detail.startsWith("CHECK")) return { detail, advice: checkAdvice(table, change) };
+  if (!detail.startsWith("NULL value")) return { detail };
+  return { detail, advice: fillAdvice(table, change, after.defaultValue) };
+}
+
+/** Computes the entries of `LIST_AFFECTED_INDEXES` again. Returns null if they are still unique. */
+function refillIndexes(native: NativeDatabase, table: Table, position: number): string | null {
+  const { schema, name } = table;
+  try {
+    for (const [index] of queryNative(native, LIST_AFFECTED_INDEXES, name, schema, position)) {
+      queryNative(native, `REINDEX ${schema}.${quoteName(index as string)}`);
+    }
+    return null;
+  } catch (error) {
+    if (sqlErrorCode(error) !== "SQLITE_CONSTRAINT") throw error;
+    return (error as Error).message;
+  }
+}
+
+function findDanglingRow(native: NativeDatabase, table: Table, column: string): string | null {
+  if (!readPragma(native, "foreign_keys")) return null;
+  const rows = queryNative(native, FIND_DANGLING_ROW, table.name, table.schema, column);
+  return rows.length === 0 ? null : "FOREIGN KEY constraint failed";
+}
+
 function findTable(native: NativeDatabase, inSchema: string | null, wanted: string): Table {
-  const [schema, name, type] =
+  const [schema, name, type, lacksRowid] =
     (queryNative(native, FIND_TABLE, wanted, inSchema)[0] ?? []) as string[];
   const what = `Altering a column of "${wanted}"`;
   if (INTERNAL_TABLE.test(wanted)) throw refusal(what, "it is an internal table");
@@ -112,7 +182,7 @@ function findTable(native: NativeDatabase, inSchema: string | null, wanted: stri
   if (type !== "table" || queryNative(native, FIND_OWNER, name).length > 0) {
     throw refusal(what, "it is a virtual table, or the storage of one");
   }
-  return { schema, name };
+  return { schema, name, hasRowid: !lacksRowid };
 }
 
 /** Returns the name and the text of each index from `CREATE INDEX`. */
@@ -128,9 +198,9 @@ function requireSameVectorSize(native: NativeDatabase, table: Table, change: Col
   if (dimensionsOf(before.type) === dimensionsOf(after.type)) return;
   for (const [index, sql] of listIndexes(native, table)) {
     if (readVectorIndex(sql)?.column.toLowerCase() !== before.name.toLowerCase()) continue;
-    const message =
-      `Cannot change the type of "${before.name}". Drop the vector index "${index}" first`;
-    throw new SqlError("SQLITE_ERROR", message);
+    const why = "a vector index has its size. Drop the index before this statement: " +
+      `DROP INDEX ${quoteName(index)}`;
+    throw cannotAlter("SQLITE_ERROR", table, change, why);
   }
 }
 
@@ -138,30 +208,35 @@ function requireSameVectorSize(native: NativeDatabase, table: Table, change: Col
 function isConverted(column: string, from: Affinity, to: Affinity): string {
   const isNumericText = `typeof(${column}) = 'text' AND CAST(${column} AS NUMERIC) = +${column}`;
   const isWholeReal = `typeof(${column}) = 'real' AND CAST(${column} AS INTEGER) = +${column}`;
+  const isRounded = `typeof(${column}) = 'integer' AND CAST(${column} AS REAL) <> +${column}`;
   switch (to) {
     case "text":
       return `typeof(${column}) IN ('integer', 'real')`;
     case "numeric":
       return `${isNumericText} OR ${isWholeReal}`;
     case "real":
-      return `${isNumericText} OR typeof(${column}) = 'integer'`;
+      return `${isNumericText} OR ${isRounded}`;
     case "none":
       // A REAL column stores 1.0 as the integer 1, and converts it when it is read.
       return from === "real" ? isWholeReal : "0";
   }
 }
 
-function requireSameValues(native: NativeDatabase, table: Table, change: ColumnChange): void {
+function findConvertedValue(
+  native: NativeDatabase,
+  table: Table,
+  change: ColumnChange,
+): Problem | null {
   const { before, after } = change;
-  if (before.affinity === after.affinity) return;
+  if (before.affinity === after.affinity) return null;
   const column = quoteName(before.name);
   const [row] = queryNative(
     native,
     `SELECT typeof(${column}) FROM ${table.schema}.${quoteName(table.name)}
     WHERE ${isConverted(column, before.affinity, after.affinity)} LIMIT 1`,
   );
-  if (row === undefined) return;
-  throw contradiction(table, change, `the new type would convert a stored ${row[0]} value`);
+  if (row === undefined) return null;
+  return { detail: `the new type would convert a stored ${row[0]} value` };
 }
 
 /** No statement of a client runs while the schema is writable. */
@@ -189,20 +264,20 @@ function writeDefinition(native: NativeDatabase, { schema, name }: Table, sql: s
 }
 
 /**
- * A row that predates an `ADD COLUMN` lacks that column, so SQLite reads it from the current
- * default. This stores those values, and returns true if there were any.
+ * A _short row_ predates an `ADD COLUMN` and lacks that column, so SQLite reads the value from the
+ * current default. This finds one with a unique default, which the caller must replace.
  */
-function storeDefaults(native: NativeDatabase, table: Table, change: ColumnChange): boolean {
-  const { before, after } = change;
-  if (before.defaultValue === after.defaultValue && before.affinity === after.affinity) {
-    return false;
-  }
-  const name = `${table.schema}.${quoteName(table.name)}`;
-  // Storing rewrites every page of the table, so first look for such a row with a unique default.
+function hasShortRow(native: NativeDatabase, table: Table, change: ColumnChange): boolean {
   writeDefinition(native, table, change.withDefault(MISSING_VALUE));
-  const findRow = `SELECT 1 FROM ${name} ${withoutIndexes(native, table)}
-    WHERE +${quoteName(before.name)} = ${MISSING_VALUE} LIMIT 1`;
-  if (queryNative(native, findRow).length === 0) return false;
+  const findRow = `SELECT 1 FROM ${table.schema}.${quoteName(table.name)}
+    ${withoutIndexes(native, table)}
+    WHERE +${quoteName(change.before.name)} = ${MISSING_VALUE} LIMIT 1`;
+  return queryNative(native, findRow).length > 0;
+}
+
+/** Stores the old default in the short rows. This rewrites every page of the table. */
+function storeDefaults(native: NativeDatabase, table: Table, change: ColumnChange): void {
+  const name = `${table.schema}.${quoteName(table.name)}`;
   writeDefinition(native, table, change.oldCreateTable);
   // Dropping a column stores every row in full. Unlike an UPDATE, it fires no trigger. With a
   // writable schema, it also works if some view is invalid.
@@ -210,7 +285,6 @@ function storeDefaults(native: NativeDatabase, table: Table, change: ColumnChang
     native.exec(`ALTER TABLE ${name} ADD COLUMN _raft_scratch INT`);
     native.exec(`ALTER TABLE ${name} DROP COLUMN _raft_scratch`);
   });
-  return true;
 }
 
 /** Returns the clause that makes a query read the table's own rows. An index has every value. */
@@ -267,10 +341,7 @@ function readPragma(native: NativeDatabase, pragma: string): SqlValue {
   return queryNative(native, `PRAGMA ${pragma}`)[0]![0]!;
 }
 
-function contradiction(table: Table, { before }: ColumnChange, detail: string): SqlError {
-  return new SqlError(
-    "SQLITE_CONSTRAINT",
-    `Cannot alter the column "${before.name}" of "${table.name}", because an existing row ` +
-      `contradicts the new definition: ${detail}. ${REBUILD_ADVICE}`,
-  );
+function cannotAlter(code: string, table: Table, { before }: ColumnChange, why: string): SqlError {
+  const message = `Cannot alter the column "${before.name}" of "${table.name}", because ${why}`;
+  return new MigrationError(code, message);
 }

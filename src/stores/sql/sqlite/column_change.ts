@@ -1,5 +1,5 @@
 /**
- * Computes the `CREATE TABLE` text that results from `ALTER COLUMN … TO`, and refuses a change that
+ * Computes the `CREATE TABLE` text that results from `ALTER COLUMN … TO`, and detects a change that
  * would need another layout of the table or its indexes.
  *
  * SQLite creates the old and the new table in empty databases, and reports what they mean. The
@@ -16,12 +16,20 @@ import { SqlError } from "../text/sql_error.ts";
 /** How a column converts values. SQLite's INTEGER and NUMERIC affinities store the same values. */
 export type Affinity = "text" | "numeric" | "real" | "none";
 
+export interface Table {
+  readonly schema: string;
+  readonly name: string;
+  readonly hasRowid: boolean;
+}
+
 interface Column {
   readonly name: string;
   readonly position: number;
   readonly type: string;
   readonly affinity: Affinity;
+  /** Also null for `DEFAULT NULL`. */
   readonly defaultValue: string | null;
+  readonly isRequired: boolean;
 }
 
 export interface ColumnChange {
@@ -29,6 +37,10 @@ export interface ColumnChange {
   readonly createTable: string;
   readonly before: Column;
   readonly after: Column;
+  /** The columns of the new table that are not generated. */
+  readonly storedColumns: readonly string[];
+  /** The part of the change that needs a rebuild of the table, or null. */
+  readonly unsupported: string | null;
   /** Returns the old text, in which the column has another default. */
   withDefault(value: string): string;
 }
@@ -37,6 +49,7 @@ interface TableDescription {
   readonly createTable: string;
   readonly column: Column;
   readonly generatedPositions: readonly number[];
+  readonly storedColumns: readonly string[];
   readonly collation: string;
   /** Equal texts mean equal keys. */
   readonly keys: string;
@@ -50,8 +63,8 @@ const AFFINITIES: Record<string, Affinity> = {
   "REAL": "real",
 };
 const FIND_TABLE = "SELECT name, sql FROM sqlite_schema WHERE rowid = 1";
-const FIND_COLUMN = `SELECT name, cid, type, dflt_value FROM pragma_table_xinfo(?)
-  WHERE name = ? COLLATE NOCASE`;
+const FIND_COLUMN = `SELECT name, cid, type, nullif(dflt_value COLLATE NOCASE, 'null'), "notnull"
+  FROM pragma_table_xinfo(?) WHERE name = ? COLLATE NOCASE`;
 /** An INTEGER PRIMARY KEY has no index, and AUTOINCREMENT adds a table to the schema. */
 const DESCRIBE_KEYS = `SELECT
   (SELECT json_group_array(pk) FROM pragma_table_xinfo(item.name)),
@@ -68,40 +81,39 @@ export function planColumnChange(
   },
 ): ColumnChange {
   const before = describeTable(createTable, column, extensions);
-  const { name, position } = before.column;
+  const { position } = before.column;
   const items = itemsOf(createTable);
   const changed = replaceColumn(createTable, items[position]!, definition);
   const after = describeTable(changed, column, extensions);
-  const refuse = (what: string): never => {
-    throw new SqlError(
-      "SQLITE_ERROR",
-      `Cannot alter the column "${name}", because ALTER COLUMN cannot change ${what}. The new ` +
-        "definition replaces all of the old one. To make this change, rebuild the table",
-    );
-  };
-  if ([...before.generatedPositions, ...after.generatedPositions].includes(position)) {
-    refuse("a generated column");
-  }
-  if (before.collation !== after.collation) refuse("a collation");
-  if (before.keys !== after.keys) refuse("a PRIMARY KEY or UNIQUE constraint");
-  // A comparison such as `a = '1'` has a result that depends on the affinity of its column.
-  const isInGeneratedColumn = before.generatedPositions.some((generated) => {
-    const { start, end } = items[generated]!;
-    return wordsOf(createTable.slice(start, end)).includes(name.toLowerCase());
-  });
-  if (isInGeneratedColumn && before.column.affinity !== after.column.affinity) {
-    refuse("the type of a column that a generated column uses");
-  }
   const { end } = items[position]!;
   return {
     oldCreateTable: createTable,
     createTable: after.createTable,
     before: before.column,
     after: after.column,
+    storedColumns: after.storedColumns,
+    unsupported: findUnsupportedChange(before, after),
     // If a column has several defaults, the last one applies.
     withDefault: (value) =>
       `${createTable.slice(0, end)} DEFAULT ${value}${createTable.slice(end)}`,
   };
+}
+
+function findUnsupportedChange(before: TableDescription, after: TableDescription): string | null {
+  const { createTable, column: { name, position, affinity } } = before;
+  if ([...before.generatedPositions, ...after.generatedPositions].includes(position)) {
+    return "a generated column";
+  }
+  if (before.collation !== after.collation) return "a collation";
+  if (before.keys !== after.keys) return "a PRIMARY KEY or UNIQUE constraint";
+  if (affinity === after.column.affinity) return null;
+  // A comparison such as `a = '1'` has a result that depends on the affinity of its column.
+  const items = itemsOf(createTable);
+  const isInGeneratedColumn = before.generatedPositions.some((generated) => {
+    const { start, end } = items[generated]!;
+    return wordsOf(createTable.slice(start, end)).includes(name.toLowerCase());
+  });
+  return isInGeneratedColumn ? "the type of a column that a generated column uses" : null;
 }
 
 /** Returns the columns of a table, followed by its constraints. */
@@ -142,8 +154,10 @@ function describeTable(
     const [found] = queryNative(scratch, FIND_COLUMN, table, column);
     if (found === undefined) throw new SqlError("SQLITE_ERROR", `no such column: "${column}"`);
     const [name, position, type, defaultValue] = found as [string, bigint, string, string | null];
+    const isRequired = found[4] === 1n;
     const keys = JSON.stringify(queryNative(scratch, DESCRIBE_KEYS));
     const findGenerated = "SELECT cid FROM pragma_table_xinfo(?) WHERE hidden";
+    const findStored = "SELECT name FROM pragma_table_info(?)";
     // Only an index reveals the collation of a column.
     scratch.exec(`CREATE INDEX _raft_probe ON ${quoteName(table)} (${quoteName(name)})`);
     const findCollation = "SELECT lower(coll) FROM pragma_index_xinfo('_raft_probe')";
@@ -156,7 +170,8 @@ function describeTable(
     const affinity = AFFINITIES[copiedType as string] ?? "none";
     return {
       createTable,
-      column: { name, position: Number(position), type, affinity, defaultValue },
+      column: { name, position: Number(position), type, affinity, defaultValue, isRequired },
+      storedColumns: queryNative(scratch, findStored, table).flat() as string[],
       generatedPositions: queryNative(scratch, findGenerated, table).flat().map(Number),
       collation: queryNative(scratch, findCollation)[0]![0] as string,
       keys,

@@ -8,7 +8,7 @@
  * @module
  */
 import { refusal, SqlError } from "./sql_error.ts";
-import { unquote } from "./tokenizer.ts";
+import { quoteString, unquote } from "./tokenizer.ts";
 
 const wordSet = (names: string): ReadonlySet<string> => new Set(names.split(/\s+/));
 
@@ -44,11 +44,9 @@ export interface Pragma {
   readonly changesConnection: boolean;
 }
 
-const quoteSqlString = (text: string): string => `'${text.replaceAll("'", "''")}'`;
-
 /** @param tokens The tokens after `PRAGMA`. */
 export function checkPragma(tokens: readonly string[]): Pragma {
-  const schema = tokens[1] === "." ? `${quoteSqlString(unquote(tokens[0]!))}.` : "";
+  const schema = tokens[1] === "." ? `${quoteString(unquote(tokens[0]!))}.` : "";
   const [first = "", operator, ...rest] = tokens.slice(schema === "" ? 0 : 2);
   const name = unquote(first).toLowerCase();
   let value: string | null = null;
@@ -74,7 +72,7 @@ export function checkPragma(tokens: readonly string[]): Pragma {
   }
   // A quoted number would be the name of a table, as in `integrity_check('10')`.
   const isNumber = /^[-+]?\d+$/.test(rest.join(""));
-  const argument = value === null ? "" : `(${isNumber ? value : quoteSqlString(value)})`;
+  const argument = value === null ? "" : `(${isNumber ? value : quoteString(value)})`;
   return {
     name,
     value,

@@ -67,3 +67,15 @@ export function wordsOf(sql: string): string[] {
   }
   return words;
 }
+
+/** Returns the condition of each `CHECK` in the definition of a table or a column. */
+export function checksIn(definition: string): string[] {
+  const tokens = new Tokenizer(definition);
+  const checks: string[] = [];
+  for (let token = tokens.next(); token !== ""; token = tokens.next()) {
+    if (token.toLowerCase() !== "check" || !skipToken(tokens, "(")) continue;
+    const { start, end } = readList(tokens)[0]!;
+    checks.push(definition.slice(start, end));
+  }
+  return checks;
+}

@@ -60,6 +60,10 @@ export function quoteName(name: string): string {
   return `"${name.replaceAll('"', '""')}"`;
 }
 
+export function quoteString(text: string): string {
+  return `'${text.replaceAll("'", "''")}'`;
+}
+
 const BEFORE_NAME = /(\.|\b((?<!distinct )from|join|into|update|table|as)) ?$/i;
 
 /** Replaces each literal with `?`, and removes the comments. It stops soon after `lengthMax`. */

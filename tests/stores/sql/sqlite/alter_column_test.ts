@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { type Child, skip, summary, withChild } from "./child_kit.ts";
+import { type Child, CLOSE, skip, summary, withChild } from "./child_kit.ts";
 
 const INTACT = ["PRAGMA integrity_check", "ok"] as const;
 const CONTRADICTS = "SQLITE_CONSTRAINT";
@@ -96,6 +96,92 @@ describe("ALTER COLUMN … TO", () => {
     ]);
   });
 
+  test("makes integers real, if no value is rounded", async (child) => {
+    for (const options of ["", "STRICT, WITHOUT ROWID"]) {
+      await child.expect([
+        ["BEGIN"],
+        [`CREATE TABLE m (id INT PRIMARY KEY, a INT UNIQUE, odd INT, top INT) ${options}`],
+        ["INSERT INTO m VALUES (1, 5, (1 << 53) + 1, ~(1 << 63)), (2, 1 << 60, 0, 0)"],
+        ["CREATE INDEX by_double ON m (a * 2)"],
+        ["CREATE INDEX by_half ON m (id) WHERE a / 2 = 2"],
+        [alter("odd REAL"), CONTRADICTS],
+        [alter("top REAL"), CONTRADICTS],
+        [alter("a REAL UNIQUE")],
+        ["SELECT id, typeof(a) FROM m WHERE a IN (5, 1 << 60)", "1,real;2,real"],
+        ["SELECT typeof(a * 2) FROM m WHERE a * 2 = 10", "real"],
+        ["SELECT id FROM m INDEXED BY by_half WHERE a / 2 = 2", ""],
+        INTACT,
+      ]);
+    }
+  });
+
+  test("gives older rows the default of each added column that becomes required", async (child) => {
+    for (const options of ["", "STRICT, WITHOUT ROWID"]) {
+      await child.expect([
+        ["BEGIN"],
+        [`CREATE TABLE m (id INT PRIMARY KEY) ${options}`],
+        ["INSERT INTO m VALUES (1)"],
+        ["ALTER TABLE m ADD a INT"],
+        ["ALTER TABLE m ADD b INT DEFAULT NULL"],
+        ["ALTER TABLE m ADD g INT AS (a + 1)"],
+        ["INSERT INTO m VALUES (2, 0, 0)"],
+        ["CREATE UNIQUE INDEX by_a ON m (a)"],
+        ["CREATE INDEX by_g ON m (g)"],
+        ["CREATE INDEX unset ON m (id) WHERE b IS NOT 7"],
+        [alter("b REAL")],
+        [alter("a INT NOT NULL DEFAULT true")],
+        [alter("b REAL NOT NULL DEFAULT 7")],
+        ["SELECT id FROM m INDEXED BY unset WHERE b IS NOT 7", "2"],
+        INTACT,
+        [alter("a INT NOT NULL DEFAULT 9")],
+        ["SELECT * FROM m ORDER BY id", "1,1,7,2;2,0,0,1"],
+        INTACT,
+      ]);
+    }
+  });
+
+  test("advises statements that work, and reports them for the log", async (child) => {
+    const script = (sql: string): [object] => [{ type: "sequence", sql }];
+    const setUp = script(`DROP TABLE IF EXISTS part; DROP TABLE IF EXISTS m; DELETE FROM t;
+      CREATE TABLE m (id INTEGER PRIMARY KEY AUTOINCREMENT, i INT, r REAL, s TEXT, n, -- comment
+        e INT, base INT, g AS (base + 1), v F32_BLOB(1), CHECK (m.id > 0));
+      INSERT INTO m (id, i, r, s, e) VALUES (3, 1, 2, 'private', 1), (5, 2, 3, '4', 2), (9, 0, 0, 0, 0);
+      DELETE FROM m WHERE id = 9;
+      ALTER TABLE m ADD late; ALTER TABLE m ADD code;
+      CREATE UNIQUE INDEX by_code ON m (code); CREATE INDEX by_e ON m (e = '1');
+      CREATE INDEX by_v ON m (libsql_vector_idx(v));
+      CREATE TRIGGER log AFTER INSERT ON m BEGIN INSERT INTO t VALUES (new.id); END;
+      CREATE VIEW IF NOT EXISTS ids AS SELECT id FROM m ORDER BY id;
+      CREATE TABLE part (id REFERENCES m ON DELETE CASCADE); INSERT INTO part VALUES (3)`);
+    const definitions = [
+      ...["i TEXT", "r INT", "s REAL", "e BLOB", "i INT UNIQUE", "s TEXT COLLATE NOCASE", "g"],
+      ...["n AS (1)", "base TEXT", "v F32_BLOB(2)", "n NOT NULL", "n NOT NULL DEFAULT 'a'"],
+      ...["i INT CHECK (i > 1)", "code NOT NULL DEFAULT 1", "late NOT NULL DEFAULT (random())"],
+      ...["late NOT NULL DEFAULT 1 CHECK (late > 1)", "late NOT NULL DEFAULT 1 REFERENCES m"],
+    ];
+    const migration = ["PRAGMA foreign_keys = OFF; BEGIN;", "; COMMIT"];
+    const cases = [...definitions.map((text) => [text, "", ""]), ["i TEXT", ...migration]];
+    for (const [definition, begin, end] of cases as [string, string, string][]) {
+      await child.expect([setUp]);
+      const { results, migrationError } = await child.run([
+        ...script(begin + alter(definition)),
+        CLOSE,
+      ]);
+      assert.equal(migrationError, results[0].error?.message ?? `a refusal of ${definition}`);
+      assert.doesNotMatch(migrationError!, /private/);
+      const advised = migrationError!.split(/statements?: /)[1]!.replace("<value>", "id");
+      const isRebuilt = advised.includes("CREATE TABLE");
+      await child.expect([
+        script(begin + (isRebuilt ? advised : `${advised}; ${alter(definition)}`) + end),
+        ["SELECT * FROM ids UNION ALL SELECT * FROM part UNION ALL SELECT * FROM t", "3;5;3"],
+        ["SELECT * FROM sqlite_sequence", "m,9"],
+        ["SELECT count(*) FROM sqlite_schema WHERE name IN ('by_code', 'by_e', 'log')", "3"],
+        INTACT,
+      ]);
+      assert.ok((await schemaOf(child)).includes(` ${definition},`), definition);
+    }
+  });
+
   test("rewrites no rows if they all have the column", async (child) => {
     await child.expect([
       ["CREATE TABLE m (a, b)"],
@@ -115,7 +201,7 @@ describe("ALTER COLUMN … TO", () => {
       ["CREATE VIEW v AS SELECT 1 AS a"],
     ]);
     const schema = await schemaOf(child);
-    const contradictions = ["i TEXT", "i REAL", "r INT", "r BLOB", "s INT", "s REAL", "e BLOB"];
+    const contradictions = ["i TEXT", "r INT", "r BLOB", "s INT", "s REAL", "e BLOB"];
     const invalid = [
       ...["id INTEGER PRIMARY KEY", "id INT PRIMARY KEY", "id INTEGER", "u", "n UNIQUE", "c"],
       ...["n COLLATE NOCASE", "g", "n AS (1)", "base TEXT", "absent INT", "n CHECK (absent)"],

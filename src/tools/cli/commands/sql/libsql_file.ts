@@ -5,7 +5,7 @@
  */
 import { type NativeDatabase, queryNative } from "../../../../base/runtime/shared/node_sqlite.ts";
 import { quoteName, Tokenizer } from "../../../../stores/sql/text/tokenizer.ts";
-import { readList, skipToken } from "../../../../stores/sql/text/read_tokens.ts";
+import { checksIn, readList, skipToken } from "../../../../stores/sql/text/read_tokens.ts";
 import {
   type QueryRows,
   readVectorIndex,
@@ -76,15 +76,4 @@ export function withFailedCheck(database: NativeDatabase, verdict: string): stri
     })
   );
   return failed === undefined ? verdict : `${verdict}, at ${failed.replaceAll(/\s+/g, " ")}`;
-}
-
-function checksIn(definition: string): string[] {
-  const tokens = new Tokenizer(definition);
-  const checks: string[] = [];
-  for (let token = tokens.next(); token !== ""; token = tokens.next()) {
-    if (token.toLowerCase() !== "check" || !skipToken(tokens, "(")) continue;
-    const { start, end } = readList(tokens)[0]!;
-    checks.push(definition.slice(start, end));
-  }
-  return checks;
 }
