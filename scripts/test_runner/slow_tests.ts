@@ -81,6 +81,7 @@ export const SLOW_TESTS: readonly string[] = [
   "tests/stores/sql/simulation/simulate_sql_import_test.ts",
   "tests/stores/sql/simulation/simulate_sql_leases_test.ts",
   "tests/stores/sql/sqlite/child_main_test.ts",
+  "tests/stores/sql/sqlite/quoted_names_test.ts",
   "tests/stores/sql/sqlite/stream_test.ts",
   "tests/tools/cli/cluster/health_advice_test.ts",
   "tests/tools/cli/commands/del/undelete_command_test.ts",

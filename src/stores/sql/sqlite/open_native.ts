@@ -43,6 +43,9 @@ export function openNative(
   native.function("fts3_tokenizer", (_name) => refuse());
   native.function("fts3_tokenizer", (_name, _address) => refuse());
   const functions = allowExtension ? queryNative(native, "PRAGMA function_list") : [];
-  defineVectorFunctions(native, functions.map(([name]) => String(name).toLowerCase()));
+  const takenNames = functions.map(([name]) => String(name).toLowerCase());
+  defineVectorFunctions(native, takenNames);
+  // Schemas from Turso use this function for the default of an id.
+  if (!takenNames.includes("uuid4")) native.function("uuid4", () => crypto.randomUUID());
   return native;
 }

@@ -13,6 +13,7 @@ import type { CommandContext } from "../../command.ts";
 import { copyTo } from "../../temporary_copy.ts";
 import { buildDatabase } from "./build_database.ts";
 import { convertVectorIndexes, withFailedCheck } from "./libsql_file.ts";
+import { findMissingFunctions } from "./missing_functions.ts";
 import { readUnchanged } from "./read_unchanged.ts";
 import { isScriptWithoutTable } from "../../../../base/legacy_text.ts";
 
@@ -62,6 +63,16 @@ async function readHeader(
   return null;
 }
 
+function warnAboutFunctions(context: CommandContext, missing: ReadonlyMap<string, string>): void {
+  if (missing.size === 0) return;
+  const list = Array.from(missing, ([name, table]) => `${name}() for ${JSON.stringify(table)}`);
+  context.warn(
+    `warning: the schema calls functions that are not built in: ${list.join(", ")}. Statements ` +
+      "that need them will fail. Change the defaults, triggers and views that call them, or " +
+      "start every node with --sql-extensions",
+  );
+}
+
 interface PreparedImport {
   readonly path: string;
   readonly pageCount: number;
@@ -109,6 +120,7 @@ export async function prepareImport(
       const problem = withFailedCheck(database, verdict.split("\n").at(-1)!);
       throw new Error(`the integrity check failed: ${problem}`);
     }
+    warnAboutFunctions(context, findMissingFunctions(copy, extensions));
     // The dropped shadow tables of a vector index leave free pages, often most of the file.
     if (pageBytes === PAGE_BYTES && !hasConverted) return { path: copy, pageCount, newTables };
     pragma(`page_size = ${PAGE_BYTES}`);

@@ -688,6 +688,35 @@ describe("raft sql import", () => {
     assert.deepEqual(await advice("CREATE TABLE t (a)"), ["--force"]);
   });
 
+  test("warns about each function that the schema lacks, and has uuid4", async (bench) => {
+    const script = join(bench.folder, "script.sql");
+    fs.writeFileSync(
+      script,
+      `CREATE TABLE u (id VARCHAR(36) DEFAULT (uuid4()), hash DEFAULT (hex(md5('text()'))));
+      CREATE VIEW v (a) AS WITH c(b) AS (SELECT reverse(sha1(id)) FROM u) SELECT b REGEXP 'a' FROM c;
+      CREATE VIEW series AS SELECT * FROM generate_series(1, 2);
+      CREATE VIEW broken AS SELECT * FROM absent;
+      CREATE TRIGGER one AFTER UPDATE OF hash ON u BEGIN SELECT levenshtein(1, 2); END;
+      CREATE TRIGGER two INSTEAD OF DELETE ON v WHEN MD5(1) BEGIN SELECT "sha256"(1); END;`,
+    );
+    const { exit, errors } = await bench.run(["sql", "import", script, "--force"]);
+    const missing = [
+      "generate_series",
+      "levenshtein",
+      "md5",
+      "regexp",
+      "reverse",
+      "sha1",
+      "sha256",
+    ];
+    assert.deepEqual([exit, errors.match(/\w+(?=\(\))/g)?.sort((a, b) => a.localeCompare(b))], [
+      0,
+      missing,
+    ], errors);
+    const ids = await bench.sql("INSERT INTO u (hash) VALUES (1), (2) RETURNING id");
+    assert.equal(new Set(ids.match(/^\w{8}-\w{4}-4\w{3}-[89ab]\w{3}-\w{12}$/gm)).size, 2);
+  });
+
   test("includes the WAL, keeps rowids, and leaves the source unchanged", async (bench) => {
     for (const pageBytes of [512, 4096, 65536]) {
       const path = join(bench.folder, `${pageBytes}.db`);
