@@ -4,7 +4,7 @@
  * @module
  */
 /** An edit inserts, deletes or replaces a character, or swaps two adjacent characters. */
-function editDistance(from: string, to: string): number {
+export function editDistance(from: string, to: string): number {
   let beforePrevious: number[] = [];
   let previous = Array.from({ length: to.length + 1 }, (_, column) => column);
   for (let row = 1; row <= from.length; row++) {

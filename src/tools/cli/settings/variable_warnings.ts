@@ -1,13 +1,15 @@
 /**
  * Warnings about `RAFT_…` environment variables. This module loads the settings of a node, so the
- * CLI imports it only if `mayNeedWarnings` is true.
+ * CLI imports it only if `mayNeedWarnings` is true, or for a backup destination.
  *
  * @module
  */
 import { configurableFields } from "../../../core/config/configuration_file.ts";
-import { nearestMatch } from "../../../core/config/nearest_match.ts";
+import { editDistance, nearestMatch } from "../../../core/config/nearest_match.ts";
 import { CREDENTIAL_VARIABLES } from "../../../core/config/store_settings.ts";
 import { readVariable, type SettingSources } from "./resolve_settings.ts";
+
+const KEY_VARIABLE = "RAFT_BACKUP_KEY";
 
 /** Prefixes of the environment variables that raft sets for its child processes. */
 const CHILD_VARIABLES = ["RAFT_CHILD_", "RAFT_ELECT_", "RAFT_LOCK_", "RAFT_ONCE_", "RAFT_WATCH_"];
@@ -52,14 +54,41 @@ export function isServiceVariable(
   });
 }
 
-/** Returns a warning for each unknown `RAFT_…` variable. */
-export function unknownVariableWarnings(
-  environment: Readonly<Record<string, string | undefined>>,
-): string[] {
+function knownVariables(): Set<string> {
   const known = new Set(["RAFT_CONFIG", ...CREDENTIAL_VARIABLES]);
   for (const { environment: name } of configurableFields()) {
     if (name !== null) known.add(name);
   }
+  return known;
+}
+
+/** Returns an unknown variable that was probably meant to be `RAFT_BACKUP_KEY`. */
+export function misspelledKeyVariable(
+  environment: SettingSources["environment"],
+): string | undefined {
+  const known = knownVariables();
+  return Object.keys(environment).find((name) =>
+    !known.has(name) && resemblesKeyVariable(name.toUpperCase(), known) &&
+    !isServiceVariable(name, environment)
+  );
+}
+
+function resemblesKeyVariable(name: string, known: ReadonlySet<string>): boolean {
+  if (name.startsWith(KEY_VARIABLE)) return true;
+  const distance = editDistance(name, KEY_VARIABLE);
+  // Two edits can turn KEY into another word, as in a script's own RAFT_BACKUP_DAY.
+  if (distance > (name.includes("KEY") ? 2 : 1)) return false;
+  // A misspelled RAFT_BACKUP_KEEP must not stop the backups.
+  return [...known].every((other) =>
+    other === KEY_VARIABLE || editDistance(name, other) > distance
+  );
+}
+
+/** Returns a warning for each unknown `RAFT_…` variable. */
+export function unknownVariableWarnings(
+  environment: Readonly<Record<string, string | undefined>>,
+): string[] {
+  const known = knownVariables();
   return Object.keys(environment)
     .filter((name) => name.startsWith("RAFT_") && !known.has(name))
     .filter((name) => !CHILD_VARIABLES.some((prefix) => name.startsWith(prefix)))

@@ -9,6 +9,7 @@ import { parentDirectory } from "../../../../base/runtime/file_path.ts";
 import type { UserFiles } from "../../../../base/runtime/process.ts";
 import { UsageError } from "../../../../core/config/usage_error.ts";
 import type { CommandContext } from "../../command.ts";
+import { misspelledKeyVariable } from "../../settings/variable_warnings.ts";
 
 /** Enough for hundreds of keys. A larger file is not a key file, and might not fit in memory. */
 const KEY_FILE_BYTES_MAX = 1_048_576;
@@ -19,15 +20,22 @@ export function keyFileReader(
   path: string | undefined,
 ): (() => Promise<string>) | undefined {
   if (path === undefined) {
-    // Other empty variables count as unset. Here, a mistake in a script would disable encryption.
-    const isEmpty = environment["RAFT_BACKUP_KEY"]?.trim() === "";
-    return isEmpty ? () => Promise.reject(new Error("RAFT_BACKUP_KEY is empty")) : undefined;
+    const mistake = keyVariableMistake(environment);
+    return mistake === null ? undefined : () => Promise.reject(new Error(mistake));
   }
   let fromPipe: Promise<string> | undefined;
   return async () => {
     const canReread = fromPipe === undefined && !await files.isStream(path);
     return await (canReread ? readKeyFile(files, path) : fromPipe ??= readKeyFile(files, path));
   };
+}
+
+/** Other empty or unknown variables are ignored. Here, that would silently disable encryption. */
+function keyVariableMistake(environment: CommandContext["host"]["environment"]): string | null {
+  if (environment["RAFT_BACKUP_KEY"]?.trim() === "") return "RAFT_BACKUP_KEY is empty";
+  const name = misspelledKeyVariable(environment);
+  if (name === undefined) return null;
+  return `${name} is not a known setting: rename it to RAFT_BACKUP_KEY, or unset it`;
 }
 
 async function readKeyFile(files: UserFiles, path: string): Promise<string> {

@@ -1,0 +1,30 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { keyFileReader } from "../../../../../src/tools/cli/commands/backup/key_file.ts";
+import { FakeHost } from "../../fake_host.ts";
+
+function readerWith(environment: Record<string, string>) {
+  return keyFileReader(Object.assign(new FakeHost(), { environment }), undefined);
+}
+
+describe("a backup without a key setting", () => {
+  it("has an unusable key if a variable resembles RAFT_BACKUP_KEY, and names it", async () => {
+    const suffixes = ["BACKUP_KEY_FILE", "BACKUP_KEYS", "BACKUPKEY", "BACKUP_KYE", "BAKUPS_KEY"];
+    for (const name of [...suffixes.map((suffix) => `RAFT_${suffix}`), "raft_backup_key"]) {
+      const read = readerWith({ [name]: "backup.key" }) ?? assert.fail(name);
+      await assert.rejects(read, new RegExp(name));
+    }
+  });
+
+  it("ignores other variables, and those of a Kubernetes service", () => {
+    for (const suffix of ["KEEP", "KEP", "KEE", "KEEPS", "KEPE", "DAY", "DIR", "SSH_KEY"]) {
+      assert.equal(readerWith({ [`RAFT_BACKUP_${suffix}`]: "7d" }), undefined, suffix);
+    }
+    const service = {
+      RAFT_BACKUP_KEYS_SERVICE_HOST: "10.0.0.1",
+      RAFT_BACKUP_KEYS_PORT: "tcp://10.0.0.1:80",
+      RAFT_BACKUP_KEYS_PORT_80_TCP_ADDR: "10.0.0.1",
+    };
+    assert.equal(readerWith(service), undefined);
+  });
+});
