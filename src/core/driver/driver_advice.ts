@@ -15,7 +15,7 @@ export function diskFullFix(id: NodeId): Words[] {
   return [
     `free space on the disk of node ${id}, or enlarge the disk: the node resumes ` +
     "automatically within seconds",
-    "do not delete files in its data directory",
+    "do not delete files in its data directory, but move any replaced-* folder to another volume",
     { program: replace, command: `${replace}: raft help member replace` },
   ];
 }

@@ -61,6 +61,7 @@ import { ReadinessWaiters } from "./status/readiness.ts";
 import { RecoveryHistory } from "./status/recovery_history.ts";
 import { UsageMeter } from "./status/usage_meter.ts";
 import { WitnessWatch } from "./status/witness_watch.ts";
+import { KeptFolders } from "./status/kept_folders.ts";
 import type { NodeMachine } from "./storage/node_machine.ts";
 import type { TaskScope } from "./task_scope.ts";
 
@@ -325,6 +326,7 @@ interface StatusParts {
   readonly catchUp: CatchUp;
   readonly acceptanceWatch: AcceptanceWatch;
   readonly witnessWatch: WitnessWatch;
+  readonly keptFolders: KeptFolders;
   readonly status: () => RaftStatus;
 }
 
@@ -355,7 +357,8 @@ function createStatusParts(deps: Deps & Omit<NodeParts, keyof StatusParts>): Sta
     watchMissingFields(deps, gate.store.handlers?.edits),
     persistent?.damageAlarm ?? {},
   ];
-  const status = (): RaftStatus => nodeStatus({ ...deps, sources, witnessWatch });
+  const keptFolders = new KeptFolders();
+  const status = (): RaftStatus => nodeStatus({ ...deps, sources, witnessWatch, keptFolders });
   const witnessWatch = new WitnessWatch({ ...deps, status });
-  return { readyWaiters, usageMeter, catchUp, acceptanceWatch, witnessWatch, status };
+  return { readyWaiters, usageMeter, catchUp, acceptanceWatch, witnessWatch, keptFolders, status };
 }

@@ -309,7 +309,10 @@ export class RaftNode implements ServedNode {
     this.#parts.init.begin();
     this.#parts.history.report();
     this.#parts.configuredPeers.start();
-    void cleanQuarantine({ ...this.#deps, signal: this.#signal, driver: () => this.#driver });
+    void cleanQuarantine(
+      { ...this.#deps, signal: this.#signal, driver: () => this.#driver },
+      this.#parts.keptFolders,
+    );
     void this.#parts.addressUpdater.checkAdvertised();
   }
 

@@ -166,7 +166,8 @@ export async function beginQuarantine(
   for (const folder of await findQuarantines(files, path)) {
     if (folder.name === name) continue;
     const old = await readIdentityIfIntact(runtime, `${path}/${folder.name}`);
-    if (own !== null && old?.born && old.clusterId !== own.clusterId) continue;
+    // If this node's identity is damaged, any cluster may be another one.
+    if (old?.born && old.clusterId !== own?.clusterId) continue;
     (await hasNoUsefulData(runtime, path, folder) ? blank : filled).push(folder);
   }
   for (const old of [...filled, ...blank].slice(QUARANTINES_MAX - 1)) {

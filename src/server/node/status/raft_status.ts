@@ -21,6 +21,7 @@ import { describeUpgradeWait } from "../../../core/driver/requests/upgrade_advic
 import type { Dependencies } from "../dependencies.ts";
 import type { DriverLoop } from "../../../core/driver/driver_loop.ts";
 import { hasDatabase } from "../../../core/state_machine/store_adapter.ts";
+import type { KeptFolders } from "./kept_folders.ts";
 
 /** A part of the node that contributes to its status. */
 export interface StatusSource {
@@ -36,6 +37,7 @@ type Deps =
     readonly sources: readonly StatusSource[];
     readonly codeWarnings: CodeWarnings;
     readonly witnessWatch: WitnessWatch;
+    readonly keptFolders: KeptFolders;
   };
 
 export function nodeStatus(deps: Deps): RaftStatus {
@@ -65,7 +67,7 @@ export function nodeStatus(deps: Deps): RaftStatus {
     ...driver.checks.notes,
     ...clockNotes(driver, deps.clock.wallMs()),
     ...deps.port.certificate?.notes ?? [],
-  ];
+  ].map((note) => deps.keptFolders.withAdvice(note));
   const status: RaftStatus = {
     ...commonFields(deps),
     ...noteFields(allNotes, warnings),

@@ -2,8 +2,9 @@
  * Deletes quarantined data (`replaced-…/`) when the node needs the disk space.
  *
  * Nothing is deleted unless the node is in contact with a leader. A leader has every committed
- * entry of its cluster, so quarantined data of that cluster is redundant. Any other data may be the
- * only copy, and is deleted only if the node cannot work otherwise.
+ * entry of its cluster, so quarantined data of that cluster is redundant. The data of a diverged
+ * node is deleted only if the node cannot work otherwise. The data of another cluster may be the only
+ * copy of acknowledged writes, and is never deleted.
  *
  * @module
  */
@@ -16,6 +17,8 @@ import {
 } from "../../../core/storage/repair/quarantine.ts";
 import type { Dependencies } from "../dependencies.ts";
 import type { DriverLoop } from "../../../core/driver/driver_loop.ts";
+import { identityPath } from "../../../core/storage/directory/identity_file.ts";
+import type { KeptFolders } from "../status/kept_folders.ts";
 
 const CHECK_INTERVAL_MS = 500;
 
@@ -23,20 +26,37 @@ type Deps =
   & Dependencies<"runtime" | "clock" | "logger" | "options" | "timing" | "directory" | "storage">
   & Dependencies<"signal" | "driver">;
 
-export async function cleanQuarantine(deps: Deps): Promise<void> {
+export async function cleanQuarantine(deps: Deps, keptFolders: KeptFolders): Promise<void> {
   const { clock, directory, logger, runtime, signal, timing } = deps;
   // Files are quarantined only while the node is not running, so no new ones can appear.
   let hasMore = true;
   let lastFailure = "";
+  let hasAdvised = false;
   let folders: QuarantineFolder[] | null = null;
   while (hasMore && !signal.aborted) {
     try {
       folders ??= await listQuarantined(runtime, directory.path);
       hasMore = folders.length > 0;
+      const kept = folders.filter((folder) => isOfOtherCluster(deps, folder));
+      const deletable = folders.filter((folder) => !kept.includes(folder));
+      keptFolders.names = kept.map(({ path }) => path.slice(path.lastIndexOf("/") + 1));
       const driver = deps.driver();
+      const needsOperator = kept.length > 0 && driver?.logWriter.isFull === true;
+      if (needsOperator && !hasAdvised) {
+        logger.warn("Keeping the data of an earlier cluster, although the disk is full", {
+          event: "quarantine_kept",
+          fix: keptFolders.advice,
+        });
+      }
+      hasAdvised = needsOperator;
       const isLed = driver !== null && driver.leaderContact.leader !== null &&
         driver.leaderContact.ageMs < timing.electionTimeoutMs;
-      if (hasMore && isLed && await emptyFolderIfSpaceLow(deps, driver, folders)) folders = null;
+      const mayDelete = isLed && deletable.length > 0;
+      if (mayDelete && await emptyFolderIfSpaceLow(deps, driver, deletable)) folders = null;
+      // The operator may have followed the advice, and moved a folder away.
+      for (const { path } of kept) {
+        if (await runtime.files.size(identityPath(path)) === null) folders = null;
+      }
     } catch (error) {
       const reason = (error as Error).message;
       if (reason !== lastFailure && !signal.aborted) {
@@ -50,6 +70,10 @@ export async function cleanQuarantine(deps: Deps): Promise<void> {
     }
     if (hasMore) await pause(CHECK_INTERVAL_MS, { clock, signal });
   }
+}
+
+function isOfOtherCluster({ directory }: Deps, { clusterId }: QuarantineFolder): boolean {
+  return clusterId !== null && clusterId !== "" && clusterId !== directory.identity.clusterId;
 }
 
 /** Empties one folder if space is low, preferring redundant data. Returns true if it did. */

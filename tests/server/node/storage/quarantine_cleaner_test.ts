@@ -6,6 +6,8 @@ import {
 } from "../../../../src/core/storage/directory/identity_file.ts";
 import { beginQuarantine } from "../../../../src/core/storage/repair/quarantine.ts";
 import type { Identity } from "../../../../src/core/wire/messages/storage_codec.ts";
+import { KeyValueClient } from "../../../../src/client/key_value/key_value_client.ts";
+import { notesOf } from "../../../../src/core/wire/messages/status_notes.ts";
 import { CloneWorld, type Host } from "../peers/clone_world.ts";
 
 const MIB = 1024 * 1024;
@@ -66,19 +68,30 @@ describe("cleanQuarantine", () => {
     await world.until(() => !isKept(host));
   });
 
-  const unique = { "another cluster": OTHER_CLUSTER, "a diverged state": { deviatesSince: 2 } };
-  for (const [what, change] of Object.entries(unique)) {
-    it(`keeps quarantined data of ${what} while disk space is merely low, and deletes it only when the disk is full`, async () => {
-      const world = await CloneWorld.form(3);
-      const host = await quarantine(world, change);
-      leaveFree(host, MIB);
-      world.start(host);
-      await world.pass(5_000);
-      assert.ok(isKept(host));
-      leaveFree(host, 1024);
-      await world.until(() => !isKept(host));
-    });
-  }
+  it("keeps the data of another cluster on a full disk, and names its folder", async () => {
+    const world = await CloneWorld.form(3);
+    const host = await quarantine(world, OTHER_CLUSTER);
+    world.start(host);
+    await world.pass(5_000);
+    leaveFree(host, 0);
+    const store = new KeyValueClient(world.leader.node!);
+    await world.result(store.put("large", new Uint8Array(MIB / 2)));
+    await world.pass(5_000);
+    assert.ok(isKept(host));
+    const note = notesOf(host.node!.status()).find(({ code }) => code === "disk_full");
+    assert.match(note?.message ?? "", /replaced-a{32}/);
+  });
+
+  it("keeps a diverged state while space is merely low, and deletes it when the disk is full", async () => {
+    const world = await CloneWorld.form(3);
+    const host = await quarantine(world, { deviatesSince: 2 });
+    leaveFree(host, MIB);
+    world.start(host);
+    await world.pass(5_000);
+    assert.ok(isKept(host));
+    leaveFree(host, 1024);
+    await world.until(() => !isKept(host));
+  });
 });
 
 describe("beginQuarantine", () => {
@@ -86,7 +99,9 @@ describe("beginQuarantine", () => {
     const world = await CloneWorld.form(3);
     const host = await quarantine(world, OTHER_CLUSTER);
     const runtime = host.machine.boot(host.name);
-    for (const digit of "123") {
+    for (const digit of "123456") {
+      // Without its own identity, the node does not know which cluster is another one.
+      if (digit === "4") await world.result(runtime.files.remove("data/identity"));
       await world.pass(10);
       const name = `replaced-${digit.repeat(32)}`;
       await world.result(beginQuarantine(runtime, "data", { name, reason: "damaged" }));
