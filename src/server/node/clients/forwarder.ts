@@ -36,17 +36,24 @@ import {
   RaftError,
 } from "../../../base/errors.ts";
 import { PROPOSALS_WAITING_BYTES_MAX } from "../../../base/limits.ts";
-import type { Runtime } from "../../../base/runtime/runtime.ts";
+import type { Runtime, TimerHandle } from "../../../base/runtime/runtime.ts";
 import type { Address, NodeId } from "../../../base/types.ts";
 import type { ClientResponse, ErrorResponse } from "../../../core/wire/messages/client_messages.ts";
 import type { Caller, CallOptions } from "../../../core/wire/messages/hello.ts";
 import type { ConnectionLimits } from "../port/connection_limits.ts";
+import type { NodeCertificate } from "../port/node_certificate.ts";
 
 /** Delay before reconnecting to a leader that rejected a forwarding connection. */
 const REFUSED_MS = 10_000;
 
 /** How often to check for a new leader while a response is overdue. */
 const CHECK_MS = 20;
+
+/** How long an unused forwarder stays open, for HTTP clients that connect for each request. */
+const LINGER_MS = 1_000;
+
+/** Above this number of forwarders, none lingers, because clients need the connection slots. */
+const LINGERING_MAX = 32;
 
 /** Carries the leader's error response to the client unchanged. */
 export class ForwardedError extends RaftError {
@@ -100,6 +107,12 @@ export class Forwarder implements LeaderRequests {
   constructor(options: ForwarderOptions, caller: Caller | null) {
     this.#options = options;
     this.#caller = caller;
+  }
+
+  /** True if the only connection is the one to the leader, and it has no pending request. */
+  get isIdle(): boolean {
+    const link = this.#leaderLink;
+    return link?.pendingCount === 0 && !link.connection.isClosed && this.#connections.size === 1;
   }
 
   proposeTo(
@@ -258,34 +271,81 @@ export class Forwarder implements LeaderRequests {
   }
 }
 
+interface SharedForwarder {
+  readonly forwarder: Forwarder;
+  clientCount: number;
+  mayLinger: boolean;
+  lingerTimer: TimerHandle | null;
+}
+
 /** Clients with the same name and role share one forwarder. */
 export class Forwarders {
   readonly #options: ForwarderOptions;
-  readonly #byCaller = new Map<string, { readonly forwarder: Forwarder; count: number }>();
+  readonly #byCaller = new Map<string, SharedForwarder>();
+  #mayLinger = false;
+  #unsubscribe: (() => void) | undefined;
 
   constructor(runtime: Runtime, node: Requests, limit?: OutboundLimit) {
     this.#options = { runtime, node, limit };
   }
 
+  /** Keeps idle forwarders for `LINGER_MS`, but not past a change of the revocations or the CAs. */
+  withLinger(certificate: Pick<NodeCertificate, "subscribe"> | null): this {
+    this.#mayLinger = true;
+    this.#unsubscribe = certificate?.subscribe(() => this.#endLingering());
+    return this;
+  }
+
   /** Call `release` when the client disconnects. */
   acquire(caller: Caller | null): { readonly node: LeaderRequests; readonly release: () => void } {
     const key = JSON.stringify(caller);
-    const used = this.#byCaller.get(key) ??
-      { forwarder: new Forwarder(this.#options, caller), count: 0 };
-    this.#byCaller.set(key, used);
-    used.count += 1;
-    const release = (): void => {
-      used.count -= 1;
-      if (used.count > 0) return;
-      this.#byCaller.delete(key);
-      used.forwarder.close();
+    const shared = this.#byCaller.get(key) ?? {
+      forwarder: new Forwarder(this.#options, caller),
+      clientCount: 0,
+      mayLinger: this.#mayLinger,
+      lingerTimer: null,
     };
-    return { node: used.forwarder, release };
+    this.#byCaller.set(key, shared);
+    this.#clearLingerTimer(shared);
+    shared.clientCount += 1;
+    return { node: shared.forwarder, release: () => this.#release(key, shared) };
   }
 
   /** Pending requests fail with an unknown outcome. */
   close(): void {
+    this.#mayLinger = false;
+    this.#unsubscribe?.();
+    this.#endLingering();
     for (const { forwarder } of this.#byCaller.values()) forwarder.close();
+  }
+
+  #release(key: string, shared: SharedForwarder): void {
+    shared.clientCount -= 1;
+    if (shared.clientCount > 0) return;
+    // A busy forwarder closes at once, because that cancels the requests of the departed client.
+    if (shared.mayLinger && shared.forwarder.isIdle && this.#byCaller.size <= LINGERING_MAX) {
+      const { clock } = this.#options.runtime;
+      shared.lingerTimer = clock.setTimer(() => this.#remove(key, shared), LINGER_MS);
+    } else this.#remove(key, shared);
+  }
+
+  /** Also covers the forwarders in use, because a revoked client disconnects a moment later. */
+  #endLingering(): void {
+    for (const [key, shared] of this.#byCaller) {
+      shared.mayLinger = false;
+      if (shared.clientCount === 0) this.#remove(key, shared);
+    }
+  }
+
+  #remove(key: string, shared: SharedForwarder): void {
+    this.#clearLingerTimer(shared);
+    this.#byCaller.delete(key);
+    shared.forwarder.close();
+  }
+
+  #clearLingerTimer(shared: SharedForwarder): void {
+    if (shared.lingerTimer !== null) this.#options.runtime.clock.clearTimer(shared.lingerTimer);
+    shared.lingerTimer = null;
   }
 }
 

@@ -201,6 +201,62 @@ describe("a forwarder whose clients have disconnected", () => {
   });
 });
 
+describe("a lingering forwarder", () => {
+  async function lingeringWorld() {
+    const { leader, follower } = await followerWorld();
+    const listeners = new Set<() => void>();
+    const subscribe = (listener: () => void) => {
+      listeners.add(listener);
+      return () => void listeners.delete(listener);
+    };
+    const forwarders = new Forwarders(follower.node, follower.backend).withLinger({ subscribe });
+    /** Returns the function that disconnects the client. */
+    const write = async (name: string, { isAnswered = true } = {}) => {
+      const { node, release } = forwarders.acquire({ name, role: "writer" });
+      node.proposeTo(COMMAND_ID, NOTHING, { proposalApplied() {}, proposalFailed() {} }, 5);
+      await follower.run(20);
+      if (isAnswered) leader.respondAll(NOTHING);
+      await follower.run(20);
+      return release;
+    };
+    const connectionsAfter = async (durationMs: number) => {
+      await follower.run(durationMs);
+      return leader.service.connectionCount;
+    };
+    const revoke = () => listeners.forEach((listener) => listener());
+    return { leader, write, connectionsAfter, revoke, stop: () => forwarders.close() };
+  }
+
+  it("serves only the same identity, until it has been idle for a second", async () => {
+    const { leader, write, connectionsAfter } = await lingeringWorld();
+    for (const name of ["alice", "alice", "alice", "bob"]) {
+      (await write(name))();
+      assert.equal(await connectionsAfter(600), 1);
+    }
+    assert.deepEqual(leader.backend.hellos.map(({ caller }) => caller?.name), ["alice", "bob"]);
+    assert.equal(await connectionsAfter(600), 0);
+  });
+
+  it("closes at once if its next client leaves a request pending", async () => {
+    const { write, connectionsAfter } = await lingeringWorld();
+    (await write("alice"))();
+    (await write("alice", { isAnswered: false }))();
+    assert.equal(await connectionsAfter(20), 0);
+  });
+
+  for (const action of ["revoke", "stop"] as const) {
+    it(`closes at once after: ${action}`, async () => {
+      const world = await lingeringWorld();
+      (await world.write("alice"))();
+      const disconnectBob = await world.write("bob");
+      assert.equal(await world.connectionsAfter(20), 2);
+      world[action]();
+      disconnectBob();
+      assert.equal(await world.connectionsAfter(20), 0);
+    });
+  }
+});
+
 describe("a follower with forwarding disabled", () => {
   for (const forwarding of ["none", "done"] as const) {
     it(`passes a client's commands to its local Raft node and does not connect to the leader (forwarding: ${forwarding})`, async () => {
