@@ -22,6 +22,7 @@ import type {
 import { HttpConnection } from "../http/connection.ts";
 import type { BufferHolder, MemoryLimit } from "../../node/port/memory_limit.ts";
 import type { CallContext } from "./etcd_calls.ts";
+import { warnIfUnprotected } from "../http/http1/resending_clients.ts";
 import { etcdError, GRPC_STATUS } from "./etcd_error.ts";
 import type { EtcdGateway } from "./etcd_gateway.ts";
 import { handleGrpc } from "./protocols/grpc_calls.ts";
@@ -105,6 +106,7 @@ export class EtcdConnection implements HttpHandler, BufferHolder, WatchConnectio
     // If this node cannot serve calls, drop the connection so that the client tries another node.
     // The client would treat an error response as final.
     if (exchange.method === "POST" && !this.#acceptsCalls()) return this.cut();
+    warnIfUnprotected(exchange, this.#gateway.logger);
     const metrics = () => this.#gateway.metrics();
     handleHttp(exchange, { ...this.#ensureCallContext(exchange.client), metrics });
   }

@@ -46,6 +46,10 @@ export class EtcdGateway {
     });
   }
 
+  get logger(): ServingNode["logger"] {
+    return this.#host.logger;
+  }
+
   get httpOptions(): Pick<HttpOptions, "clock" | "limitReports"> {
     const { clock, port } = this.#host;
     return { clock, limitReports: port.limitReports };

@@ -5,24 +5,49 @@
  *
  * @module
  */
+import type { Logger } from "../../../../core/observability/logger.ts";
+import type { HttpExchange } from "../calls.ts";
 
 const RUNTIME = /^(Bun|Deno)\/(\d+)\.(\d+)\.(\d+)/;
 
 type Version = readonly [major: number, minor: number, patch: number];
 
 const FIRST_SAFE_BUN: Version = [1, 3, 14];
-/**
- * No later Deno is known to be safe. Versions before 2.9.6 also resend on a new connection, which
- * the node cannot prevent.
- */
+/** No later Deno is known to be safe. */
 const FIRST_RESENDING_DENO: Version = [2, 7, 6];
+/** Earlier versions also resend on a new connection, which the node cannot prevent. */
+const FIRST_PROTECTED_DENO: Version = [2, 9, 6];
+
+/** Each node has one logger, which its ports share. */
+const warnedLoggers = new WeakSet<Logger>();
 
 export function resendsPosts(userAgent: string = ""): boolean {
+  const runtime = parseRuntime(userAgent);
+  if (runtime === null) return false;
+  if (runtime.name === "Bun") return isBefore(runtime.version, FIRST_SAFE_BUN);
+  return !isBefore(runtime.version, FIRST_RESENDING_DENO);
+}
+
+/** Call this for a request that no idempotency key protects. Each node warns only once. */
+export function warnIfUnprotected(exchange: HttpExchange, logger: Logger): void {
+  if (exchange.method !== "POST") return;
+  const runtime = parseRuntime(exchange.header("user-agent") ?? "");
+  if (runtime?.name !== "Deno" || warnedLoggers.has(logger)) return;
+  const { version } = runtime;
+  if (isBefore(version, FIRST_RESENDING_DENO) || !isBefore(version, FIRST_PROTECTED_DENO)) return;
+  warnedLoggers.add(logger);
+  logger.warn("A client's version of Deno resends requests, so a write can be applied twice", {
+    event: "client_resends_writes",
+    address: exchange.client.remoteAddress,
+    version: version.join("."),
+    fix: `upgrade the client to Deno ${FIRST_PROTECTED_DENO.join(".")} or later`,
+  });
+}
+
+function parseRuntime(userAgent: string): { name: string; version: Version } | null {
   const match = RUNTIME.exec(userAgent);
-  if (match === null) return false;
-  const version: Version = [Number(match[2]), Number(match[3]), Number(match[4])];
-  if (match[1] === "Bun") return isBefore(version, FIRST_SAFE_BUN);
-  return !isBefore(version, FIRST_RESENDING_DENO);
+  if (match === null) return null;
+  return { name: match[1]!, version: [Number(match[2]), Number(match[3]), Number(match[4])] };
 }
 
 function isBefore(version: Version, other: Version): boolean {
