@@ -7,7 +7,7 @@
  * @module
  */
 import { type LeaderPriority, outranks, type Term } from "../../../base/types.ts";
-import type { RaftStatus } from "../../../core/driver/requests/requests.ts";
+import type { RaftStatus, TransferResult } from "../../../core/driver/requests/requests.ts";
 import type { Note } from "../../../base/note_codes.ts";
 import type { Candidacy } from "../../../core/wire/messages/peer_hot_codec.ts";
 import type { Dependencies } from "../dependencies.ts";
@@ -51,14 +51,22 @@ export class OwnCandidacy {
   }
 
   /** Runs a leadership transfer that this node's priority must not undo. */
-  async stepAside<Result>(cause: StepAsideCause, transfer: () => Promise<Result>): Promise<Result> {
+  async stepAside(
+    cause: StepAsideCause,
+    transfer: () => Promise<TransferResult>,
+  ): Promise<TransferResult> {
     const driver = this.#deps.driver()!;
     if (!driver.isLeader) return await transfer();
     const { term } = driver;
     this.#steppedAside = { term, cause };
     this.#pendingTransferCount += 1;
     try {
-      return await transfer();
+      const result = await transfer();
+      const successor = this.#deps.transport.stateOf(result.leaderId)?.candidacy;
+      // This node's priority cannot undo a transfer to a higher one, so it need not decline.
+      const isOutranked = outranks(successor?.leaderPriority ?? "normal", this.priority);
+      if (isOutranked && this.#steppedAside?.cause === "request") this.#steppedAside = null;
+      return result;
     } finally {
       this.#pendingTransferCount -= 1;
       // The transfer has failed, or its target was this node.

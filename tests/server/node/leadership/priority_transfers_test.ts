@@ -91,6 +91,15 @@ describe("a server with a higher leader priority", () => {
     await world.untilLeads(2);
   });
 
+  it("does not decline after an operator's transfer to a higher priority", async () => {
+    const world = await withPreferredLeader();
+    await world.restart(1, "low");
+    await world.exec("transfer 3");
+    await world.exec("transfer 2");
+    await world.exec("transfer 1");
+    await world.untilLeads(3);
+  });
+
   it("stops declining after it has led again, and after a transfer to itself", async () => {
     const world = await withPreferredLeader();
     await world.exec("transfer 3");
