@@ -16,6 +16,8 @@ export interface ForkSide {
   readonly seen: "node" | "backup";
   /** The cluster's last write, or its last backup if no node responded. */
   readonly last: (Omit<LastWrite, "isReplayed"> & Partial<LastWrite>) | undefined;
+  /** True if this cluster is known to be recovered or restored from the other side. */
+  readonly isSuccessor?: boolean;
 }
 
 /** Each command is on its own line, so that it can be copied. */
@@ -26,6 +28,8 @@ export function forkAlarmText(
   return [
     `Cluster "${clusterName}" has forked. Two independent clusters now have this name. Retire ` +
     "(permanently shut down) one side; the writes that only that side has will be lost.",
+    ...own.isSuccessor ? ["    This side was recovered or restored from the other side."] : [],
+    ...other.isSuccessor ? ["    The other side was recovered or restored from this side."] : [],
     `    This side, ${describeForkSide(own)}. To retire it:`,
     `      ${retireCommand(own)}`,
     `    The other side, ${describeForkSide(other)}. To retire it:`,

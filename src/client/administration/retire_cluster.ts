@@ -9,7 +9,7 @@ import { RETIRE_BACKUPS_MS } from "../../base/limits.ts";
 import type { DialingRuntime } from "../../base/runtime/runtime.ts";
 import type { Address, ClusterId, NodeId } from "../../base/types.ts";
 import type { StatusResponse } from "../../core/wire/messages/client_messages.ts";
-import { RETIRE_PROTOCOL } from "../../core/wire/messages/hello.ts";
+import { type HelloReply, RETIRE_PROTOCOL } from "../../core/wire/messages/hello.ts";
 import { Link } from "../connections/link.ts";
 
 export interface RetireTarget {
@@ -24,9 +24,13 @@ export interface SideMember {
   readonly id: NodeId;
   readonly address: Address;
   readonly status: StatusResponse | RaftError;
+  /** Set if a node of another cluster has the member's address. */
+  readonly otherClusterId?: ClusterId;
+  /** True if that node has the member's id, and an operator has recovered or restored it. */
+  readonly isReplaced?: boolean;
 }
 
-export interface RetiredMember extends Pick<SideMember, "id" | "address"> {
+export interface RetiredMember extends Omit<SideMember, "status"> {
   /** Null if the member was retired. Otherwise the error, and the member may still be running. */
   readonly error: RaftError | null;
   /** Why the node could not record the retirement at the backup destination, or empty. */
@@ -45,11 +49,17 @@ export async function findMembersToRetire(
   const members = new Map<NodeId, SideMember>();
   const visited = new Set<Address>();
   const failures = new Map<Address, RaftError>();
+  const replies = new Map<Address, HelloReply | null>();
   const listed = new Map<NodeId, Address>();
   const visit = async (address: Address): Promise<void> => {
     if (address === "" || visited.has(address)) return;
     visited.add(address);
-    const status = await withLink(runtime, target, address, fetchStatus);
+    const status = await withLink(
+      runtime,
+      target,
+      address,
+      (link) => fetchStatus(link, target).finally(() => replies.set(address, link.reply)),
+    );
     if (status instanceof RaftError) {
       failures.set(address, status);
       return;
@@ -63,9 +73,35 @@ export async function findMembersToRetire(
   for (const [id, address] of listed) {
     const status = failures.get(address) ??
       new RefusedError("Another node now uses the address of this member", []);
-    if (!members.has(id)) members.set(id, { id, address, status });
+    const occupant = otherClusterOf(replies.get(address), target.clusterId, id);
+    if (!members.has(id)) members.set(id, { id, address, status, ...occupant });
   }
   return [...members.values()].sort((a, b) => a.id - b.id);
+}
+
+function otherClusterOf(
+  reply: HelloReply | null | undefined,
+  clusterId: ClusterId,
+  memberId: NodeId,
+): Pick<SideMember, "otherClusterId" | "isReplaced"> {
+  if (!reply || reply.clusterId === "" || reply.clusterId === clusterId) return {};
+  // Unrelated clusters, drills and automatic restores send another refusal.
+  const isReplaced = reply.refusal === "formerCluster" && reply.nodeId === memberId;
+  return { otherClusterId: reply.clusterId, isReplaced };
+}
+
+/**
+ * A replaced member may run on a restored copy, while its old data directory runs at another
+ * address. Returns true if such directories could form a quorum, in the view of any member.
+ */
+export function mayReplacedFormQuorum(members: readonly SideMember[]): boolean {
+  const replacedIds = members.filter(({ isReplaced }) => isReplaced).map(({ id }) => id);
+  return members.some(({ status }) => {
+    if (status instanceof RaftError) return false;
+    if (status.joint || status.outgoingVoters !== undefined) return true;
+    const voters = status.members.filter(({ voter }) => voter);
+    return voters.filter(({ id }) => replacedIds.includes(id)).length > voters.length / 2;
+  });
 }
 
 /** Retires the members that responded to `findMembersToRetire`, each independently of the others. */
@@ -73,13 +109,13 @@ export function retireMembers(
   runtime: DialingRuntime,
   target: RetireTarget & { readonly members: readonly SideMember[] },
 ): Promise<RetiredMember[]> {
-  return Promise.all(target.members.map(async ({ id, address, status }) => {
+  return Promise.all(target.members.map(async ({ status, ...member }) => {
     const result = status instanceof RaftError
       ? status
-      : await withLink(runtime, target, address, sendRetireRequest);
+      : await withLink(runtime, target, member.address, sendRetireRequest);
     return result instanceof RaftError
-      ? { id, address, error: result, backupFailure: "" }
-      : { id, address, error: null, backupFailure: result };
+      ? { ...member, error: result, backupFailure: "" }
+      : { ...member, error: null, backupFailure: result };
   }));
 }
 

@@ -11,6 +11,7 @@ import {
 import type { DialingRuntime } from "../../base/runtime/runtime.ts";
 import type { Address, ClusterId } from "../../base/types.ts";
 import type { ClientResponse, ErrorResponse } from "../../core/wire/messages/client_messages.ts";
+import type { HelloReply } from "../../core/wire/messages/hello.ts";
 import { ClientConnection, type OutgoingRequest, type SendFailure } from "./client_connection.ts";
 import { responseError } from "./response_error.ts";
 import { ProcessHold } from "../pending/process_hold.ts";
@@ -30,6 +31,8 @@ export interface LinkOptions {
 export class Link {
   /** The node's protocol version. 0 before the handshake has completed. */
   protocol = 0;
+  /** The reply to the handshake, even if it is a refusal. Null until it has arrived. */
+  reply: HelloReply | null = null;
   readonly #runtime: DialingRuntime;
   readonly #address: Address;
   readonly #connection: ClientConnection;
@@ -53,6 +56,7 @@ export class Link {
       isNameRequired,
       isAdministrative: options.isAdministrative ?? true,
       owner: {
+        handshakeReceived: (reply) => this.reply = reply,
         connectionOpened: ({ protocol }) => {
           this.protocol = protocol;
           // Let the process exit even if the application forgets to close the link.

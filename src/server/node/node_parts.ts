@@ -196,6 +196,7 @@ function createRecoveryParts(deps: Deps & MemberParts): RecoveryParts {
   const forkRevision = (): Index => backups.schedule?.forkRevision ?? 0;
   const forkWatch = new ForkWatch({
     ...deps,
+    history,
     onSuccessor: (clusterId) => deps.superseded.successorId = clusterId,
     clustersAtDestination: () => backups.schedule?.otherClusters ?? [],
     // After a fork, this raises the revision of the keys above those of the other cluster.

@@ -21,6 +21,7 @@ import { isFromWitness } from "../../../core/wire/messages/node_status.ts";
 import type { Note } from "../../../base/note_codes.ts";
 import type { ClusterAtDestination } from "../options/node_wiring.ts";
 import { forkAlarmText, type ForkSide } from "../../../client/administration/fork_advice.ts";
+import type { RecoveryRecord } from "../../../base/recovery_record.ts";
 import type { RevisionFloor } from "./revision_floor.ts";
 import type { RaftStatus } from "../../../core/driver/requests/requests.ts";
 import type { Dependencies } from "../dependencies.ts";
@@ -34,6 +35,7 @@ const LINK_TTL_MS = 10_000;
 type Deps =
   & Dependencies<"runtime" | "clock" | "logger" | "directory" | "signal" | "driver" | "ownAddress">
   & {
+    readonly history: { readonly records: readonly RecoveryRecord[] };
     readonly clustersAtDestination: () => readonly ClusterAtDestination[];
     /** Null if the state machine is not the key-value store. */
     readonly floor: RevisionFloor | null;
@@ -179,8 +181,13 @@ export class ForkWatch {
     if (last !== undefined) {
       this.#deps.floor?.observe(status.lastIndex + (status.revisionOffset ?? 0));
     }
-    if (isBetterEvidence(last, forks.get(clusterId)?.last)) {
-      forks.set(clusterId, { clusterId, addresses: [address], seen: "node", last });
+    const known = forks.get(clusterId);
+    if (isBetterEvidence(last, known?.last)) {
+      forks.set(clusterId, { ...known, clusterId, addresses: [address], seen: "node", last });
+    }
+    // Some members do not report the origin of their cluster, so one report is enough.
+    if (status.formerClusterIds?.includes(directory.identity.clusterId)) {
+      forks.set(clusterId, { ...forks.get(clusterId)!, isSuccessor: true });
     }
     // Probe the other members too, so that the alarm stays raised if this one fails.
     this.#queueProbe(address);
@@ -199,10 +206,12 @@ export class ForkWatch {
   }
 
   #describeFork(otherId: ClusterId): string {
-    const { clusterId, clusterName } = this.#deps.directory.identity;
+    const { clusterId, clusterName, formerClusterIds } = this.#deps.directory.identity;
+    const isSuccessor = formerClusterIds.includes(otherId) ||
+      this.#deps.history.records.some(({ formerClusterId }) => formerClusterId === otherId);
     const last = this.#deps.driver()?.applyLoop.lastWrite;
     return forkAlarmText(clusterName, {
-      own: { clusterId, addresses: [this.#deps.ownAddress()], seen: "node", last },
+      own: { clusterId, addresses: [this.#deps.ownAddress()], seen: "node", last, isSuccessor },
       other: this.#forks.get(otherId)!,
     });
   }

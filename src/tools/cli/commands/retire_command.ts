@@ -5,6 +5,7 @@
  */
 import {
   findMembersToRetire,
+  mayReplacedFormQuorum,
   type RetiredMember,
   retireMembers,
   type SideMember,
@@ -18,16 +19,45 @@ import { declareCommand } from "../command.ts";
 import { ExitCode } from "../errors/exit_codes.ts";
 import { commandHint } from "../line/suggested_command.ts";
 
-function describeMember({ id, address, status }: SideMember): string {
+function describeOtherCluster(member: SideMember | RetiredMember): string {
+  const { id, address, otherClusterId, isReplaced } = member;
+  return isReplaced
+    ? `node ${id} at ${address} keeps running: it now belongs to the successor ${otherClusterId}`
+    : `node ${id} was NOT found: ${address} now belongs to cluster ${otherClusterId}`;
+}
+
+function describeMember(member: SideMember): string {
+  const { id, address, status, otherClusterId } = member;
+  if (otherClusterId !== undefined) return describeOtherCluster(member);
   if (status instanceof RaftError) return `node ${id} at ${address}: ${status.message}`;
   return `node ${id} at ${address} would stop; ${describeLastActivity("write", status.lastWrite)}`;
 }
 
-function describeResult({ id, address, error, backupFailure }: RetiredMember): string {
+function describeResult(member: RetiredMember): string {
+  const { id, address, error, backupFailure, otherClusterId } = member;
+  if (otherClusterId !== undefined) return describeOtherCluster(member);
   if (error !== null) return `node ${id} at ${address} is NOT retired: ${error.message}`;
   const backups = backupFailure && ", but --restore latest may still use its cluster's backups: " +
       `${backupFailure}`;
   return `node ${id} at ${address} is retired${backups}`;
+}
+
+/** Never advises stopping a node of another cluster, which may be the only server in production. */
+function adviceFor(
+  left: readonly RetiredMember[],
+  commandAt: (endpoints: string[]) => string,
+): string[] {
+  const failed = left.filter(({ otherClusterId }) => otherClusterId === undefined);
+  const notes = left.filter((member) => !failed.includes(member)).map(({ id, address }) =>
+    `keep the node at ${address} running; if the old data directory of node ${id} runs at ` +
+    `another address, retire it there: ${commandAt(["HOST:PORT"])}`
+  );
+  if (failed.length === 0) return notes;
+  return [
+    ...notes,
+    "stop a node manually only if it still belongs to this cluster, or retry when it is " +
+    `reachable: ${commandAt(failed.map(({ address }) => address))}`,
+  ];
 }
 
 export const recoverRetire = declareCommand({
@@ -84,27 +114,27 @@ export const recoverRetire = declareCommand({
       );
     }
     const results = await retireMembers(runtime, { ...target, members });
-    const left = results.filter(({ error }) => error !== null);
-    const denied = left.find(({ error }) => error instanceof DeniedError);
-    if (denied !== undefined && left.length === results.length) throw denied.error;
-    const again = commandHint(context, confirmed, {
-      endpoints: left.map(({ address }) => address),
-    });
+    const own = results.filter(({ otherClusterId }) => otherClusterId === undefined);
+    const denied = own.find(({ error }) => error instanceof DeniedError);
+    if (denied !== undefined && own.every(({ error }) => error !== null)) throw denied.error;
+    const countsReplaced = mayReplacedFormQuorum(members);
+    const left = results.filter(({ error, isReplaced }) =>
+      isReplaced ? countsReplaced : error !== null
+    );
     return {
       document: {
         clusterId,
-        members: results.map(({ id, address, error, backupFailure }) => ({
+        members: results.map(({ id, address, error, backupFailure, ...occupant }) => ({
           id,
           address,
           retired: error === null,
           error: error?.message ?? null,
           backupError: backupFailure || null,
+          successorId: occupant.isReplaced ? occupant.otherClusterId! : null,
         })),
       },
       text: results.map(describeResult),
-      notes: left.length === 0
-        ? []
-        : [`stop the remaining nodes manually, or retry when they are reachable: ${again}`],
+      notes: adviceFor(left, (endpoints) => commandHint(context, confirmed, { endpoints })),
       exit: left.length === 0 ? ExitCode.ok : ExitCode.unreachable,
     };
   },

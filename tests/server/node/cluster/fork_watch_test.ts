@@ -49,6 +49,11 @@ describe("nodes of the original cluster that still run after a restore or recove
     assert.equal(world.node(3).ended, null);
     assert.deepEqual(forksOf(world, 3), [world.node(1).raft!.clusterId]);
     assert.deepEqual(forksOf(world, 1), [world.node(3).raft!.clusterId]);
+    const alarmOf = (id: number): string => world.node(id).raft!.status().notes[0]!;
+    assert.deepEqual(
+      [1, 2, 3].map((id) => alarmOf(id).match(/\w+(?= side was recovered)/g)),
+      [["This"], ["This"], ["other"]],
+    );
   });
 
   it("stop if an operator restored the cluster manually from a backup", async () => {
@@ -87,6 +92,7 @@ describe("retireMembers", () => {
     );
     const results = await world.result(retireMembers(runtime, { ...target, members }));
     assert.deepEqual(results.map(({ error }) => error?.code), ["denied", "denied", undefined]);
+    assert.deepEqual(results.map(({ isReplaced }) => isReplaced), [false, false, undefined]);
     await world.until(() => world.node(3).ended?.error instanceof DeniedError);
     await world.until(() => forksOf(world, 1).length === 0);
     await world.works([1, 2]);

@@ -28,6 +28,8 @@ export function change(action: MemberAction, id: NodeId, address = addressOf(id)
 
 /** Start options. By default the node joins through node 1. */
 export interface MemberStart {
+  /** Defaults to the number of the machine. */
+  readonly nodeId?: NodeId;
   readonly formation?: ClusterFormation;
   readonly dataPath?: string;
   readonly clusterName?: string;
