@@ -92,6 +92,7 @@ export class Credentials {
   readonly #listeners = new Set<(current: TlsOptions) => void>();
   #currentTls: TlsOptions | null = null;
   #revokedIds: ReadonlySet<string> = new Set();
+  #hasReadList = false;
   #reloadInProgress: Promise<boolean> | null = null;
 
   /** Does not read any file. Call `read` or `reloadOrCurrent` to load the credentials. */
@@ -145,6 +146,27 @@ export class Credentials {
     return this.#currentTls!;
   }
 
+  /**
+   * Adds the ids in a saved copy of the revocation list, unless the list itself was found. Each
+   * reload then fails until the list exists. Call this after the first `read`.
+   *
+   * @returns True if an id was added.
+   * @throws {RevocationListError} If the copy is needed, but damaged.
+   */
+  async recallRevocations(copyPath: string): Promise<boolean> {
+    if (isPem(this.#source) || this.#hasReadList) return false;
+    const content = await (await this.#files()).read(copyPath).catch((error) => {
+      if (error instanceof FileError && ["ENOENT", "ENOTDIR"].includes(error.code)) return null;
+      throw error;
+    });
+    // A reload may have found the list in the meantime.
+    if (content === null || this.#hasReadList) return false;
+    const revoked = new Set([...this.#revokedIds, ...readRevocationList(content, copyPath).keys()]);
+    if (revoked.size === this.#revokedIds.size) return false;
+    this.#activate(this.#currentTls!, revoked);
+    return true;
+  }
+
   subscribe(listener: (current: TlsOptions) => void): () => void {
     this.#listeners.add(listener);
     return () => void this.#listeners.delete(listener);
@@ -166,15 +188,17 @@ export class Credentials {
     const revoked = list.value ?? this.#revokedIds;
     const isNew = Boolean(set.value) || revoked.size !== this.#revokedIds.size ||
       [...revoked].some((id) => !this.#revokedIds.has(id));
-    if (isNew) {
-      const current = this.#currentTls = { ...set.value?.tls ?? before!, revoked: [...revoked] };
-      if (set.value) this.certificateFacts = set.value.facts;
-      this.#revokedIds = revoked;
-      this.connections.recheckAll();
-      for (const listener of this.#listeners) listener(current);
-    }
+    if (set.value) this.certificateFacts = set.value.facts;
+    if (isNew) this.#activate(set.value?.tls ?? before!, revoked);
     if (failure !== undefined) throw failure;
     return isNew;
+  }
+
+  #activate(tls: TlsOptions, revoked: ReadonlySet<string>): void {
+    const current = this.#currentTls = { ...tls, revoked: [...revoked] };
+    this.#revokedIds = revoked;
+    this.connections.recheckAll();
+    for (const listener of this.#listeners) listener(current);
   }
 
   /** Returns null if the CAs, the certificate and the key have not changed. */
@@ -195,16 +219,19 @@ export class Credentials {
     }
   }
 
-  async #readRevoked(): Promise<ReadonlySet<string>> {
+  /** Returns null if the list is optional and missing. */
+  async #readRevoked(): Promise<ReadonlySet<string> | null> {
     const source = this.#source;
     if (isPem(source)) return new Set(source.revoked?.map((id) => parseCredentialId(id) ?? id));
     const path = revocationListPath(source);
     try {
-      return new Set(readRevocationList(await (await this.#files()).read(path), path).keys());
+      const entries = readRevocationList(await (await this.#files()).read(path), path);
+      this.#hasReadList = true;
+      return new Set(entries.keys());
     } catch (cause) {
       if (!(cause instanceof FileError)) throw cause;
       const isOptional = source.revokedFile === undefined && this.#revokedIds.size === 0;
-      if (isOptional && cause.code === "ENOENT") return new Set();
+      if (isOptional && cause.code === "ENOENT") return null;
       throw new RevocationListError(path, cause.message, { cause });
     }
   }

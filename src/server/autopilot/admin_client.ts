@@ -49,7 +49,7 @@ type ChangeAttempt =
 
 type AdminOptions =
   & Pick<AutopilotOptions, "runtime" | "tls" | "tlsOptional" | "signal" | "clusterName">
-  & Partial<Pick<AutopilotOptions, "program">>;
+  & Partial<Pick<AutopilotOptions, "program" | "dataPath">>;
 
 /** The node on whose behalf the client connects. */
 interface Principal {
@@ -90,7 +90,7 @@ export class AdminClient {
 
   /** Loads the TLS certificate. Every request also calls this method. */
   async open(): Promise<void> {
-    await this.#certificate?.open();
+    await this.#certificate?.open(this.#options.dataPath);
   }
 
   close(): void {

@@ -39,7 +39,7 @@ export async function announceRestore(
   };
   const port = new Port(options.runtime, { ...options, nodeId, logger: silentLogger });
   try {
-    await port.certificate?.open();
+    await port.certificate?.open(options.dataPath);
     await port.listen(() => reply);
   } catch (error) {
     await port.close();

@@ -107,7 +107,7 @@ export class StartupLoop {
    */
   async run(): Promise<StartupOutcome | null> {
     const { runtime, dataPath, signal, discovery } = this.#options;
-    await this.#port.certificate?.open();
+    await this.#port.certificate?.open(dataPath);
     const stored = discovery && await readBootstrap(runtime, dataPath);
     // Fsync first, because files left by a killed process may be visible but not yet durable.
     await syncAncestors(runtime.files, dataPath);

@@ -8,6 +8,7 @@ import { checkNumber } from "../../base/checks.ts";
 import { AbortedError, NoQuorumError } from "../../base/errors.ts";
 import type { RaftClient } from "../../client/raft_client.ts";
 import { type Logger, silentLogger } from "../../core/observability/logger.ts";
+import { TLS_REVOKED_FILE } from "../../core/storage/directory/tls_settings_file.ts";
 import { RemovedError } from "../node/cluster/removed_error.ts";
 import type { NodeOptions } from "../node/options/node_options.ts";
 import type { Port } from "../node/port/port.ts";
@@ -29,7 +30,7 @@ const WARNINGS_TO_CONSOLE: Logger = {
   error: (message, fields = {}) => console.error(`raft: ${message}`, fields),
 };
 
-type Options = LifecycleOptions & Pick<NodeOptions, "logger">;
+type Options = LifecycleOptions & Pick<NodeOptions, "logger" | "dataPath">;
 
 export class Lifecycle {
   /** Resolves after the last node has stopped. */
@@ -66,6 +67,11 @@ export class Lifecycle {
     try {
       // Load this code now, because the package may be replaced on disk before the node stops.
       if (leaveOnStop === true) await loadLeave();
+      // The monitor has its own credentials, which were loaded without a data directory. The
+      // start of the node reports an unusable copy.
+      const monitorTls = lifecycle.pages?.tls;
+      const copyPath = `${options.dataPath}/${TLS_REVOKED_FILE}`;
+      if (monitorTls) await monitorTls.recallRevocations(copyPath).catch(() => {});
       await begin(lifecycle);
     } catch (error) {
       lifecycle.end(error as Error);

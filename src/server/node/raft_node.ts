@@ -97,6 +97,7 @@ import { NodeMachine } from "./storage/node_machine.ts";
 import { openBlackBox } from "./storage/open_black_box.ts";
 import { closeStorage, openStorage } from "./storage/open_storage.ts";
 import { cleanQuarantine } from "./storage/quarantine_cleaner.ts";
+import { RevocationCopy } from "./storage/revocation_copy.ts";
 import { savePromiseLater } from "./storage/remembered_promises.ts";
 import { watchWitnessDisk } from "./storage/witness_disk_watch.ts";
 import { TaskScope } from "./task_scope.ts";
@@ -167,6 +168,7 @@ export class RaftNode implements ServedNode {
   #keptAddress: Address | null = null;
   /** Null if the flight recorder is disabled. */
   #blackBox: BlackBox | null = null;
+  #revocationCopy: RevocationCopy | null = null;
   /** The graceful phase of a stop. Null until it begins. */
   #gracefulStop: Promise<void> | null = null;
   /** Null until a development server begins its last snapshot. */
@@ -236,7 +238,7 @@ export class RaftNode implements ServedNode {
   ): Promise<RaftNode> {
     checkNodeOptions(options);
     // Check the certificate first, so that a wrong certificate leaves the data directory untouched.
-    await port.certificate?.open();
+    await port.certificate?.open(options.dataPath);
     const etcd = options.etcd && gateways.etcd ? await gateways.etcd(port, options.etcd) : null;
     let api: Gateway | null = null;
     let storage: RaftStorage;
@@ -261,6 +263,10 @@ export class RaftNode implements ServedNode {
   /** Restores the state and listens. */
   async #open(): Promise<void> {
     const { options, storage } = this.#deps;
+    if (this.#port.certificate?.isFromFiles) {
+      this.#revocationCopy = new RevocationCopy(this.#deps, this.#port.certificate);
+      await this.#revocationCopy.save();
+    }
     await this.#machine.open();
     const { persistent, startPosition } = this.#machine;
     await this.#parts.accessRules.load(startPosition.index);
@@ -791,6 +797,7 @@ export class RaftNode implements ServedNode {
     await this.#parts.identityWriter.close();
     this.#parts.transport.close();
     if (this.#driver === null) await this.#parts.init.awaitWrites();
+    if (this.#revocationCopy !== null) await this.#revocationCopy.close();
     if (this.#blackBox !== null) await this.#blackBox.close(error);
     if (this.#calls !== null) await this.#calls.close();
     const machineFailure = await this.#machine.close();

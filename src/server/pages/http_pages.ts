@@ -41,6 +41,7 @@ export interface HttpPages {
   /** Null if the pages are not served on a port. */
   readonly address: Address | null;
   readonly usage: () => ProcessUsage;
+  readonly tls?: Credentials | undefined;
   /**
    * Sets the reason why no node is running. Pass null when a node begins to start. With
    * `isUninitialized`, `/readyz` reports ready during the wait.
@@ -138,6 +139,7 @@ export async function openHttpPages(options: HttpPagesOptions): Promise<HttpPage
   return {
     address: server?.address ?? null,
     usage,
+    tls,
     detach,
     attach(started) {
       node = started;

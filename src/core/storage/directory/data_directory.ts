@@ -10,6 +10,7 @@
  *   snapshots/     snapshots (snapshot_directory.ts)
  *   black_box      the flight recorder; not needed to run (black_box/pages.ts)
  *   tls_settings   only if the node last ran with TLS (tls_settings_file.ts)
+ *   tls_revoked    a copy of the revocation list (tls_settings_file.ts)
  *   write_hash     only for a typed state machine; not needed to run (write_hash_file.ts)
  *   development    marks the directory of a development server (development_mode.ts)
  *   ran_with_open_log  only if the node last ran with a custom log (lost_log.ts)

@@ -23,6 +23,7 @@ const ERASED_FILES: readonly string[] = [
   "black_box",
   "sql_alarm",
   "state-machine",
+  "tls_revoked",
   "tls_settings",
   "write_hash",
   "ran_with_open_log",

@@ -8,10 +8,14 @@
  * The setting is not part of the identity file. It must survive the loss of that file, and older
  * releases drop unknown fields when they rewrite the identity.
  *
+ * The file `tls_revoked` beside it is a copy of the revocation list. It exists only if the list has
+ * an id.
+ *
  * @module
  */
 import { tlsRequiredFix } from "../storage_advice.ts";
 import { DeniedError } from "../../../base/errors.ts";
+import { readBytes } from "../../../base/runtime/read_bytes.ts";
 import { FileError, type FileSystem } from "../../../base/runtime/runtime.ts";
 import { TLS_OPTIONAL_FLAG, TLS_PLACEHOLDER } from "../../../base/tls_advice.ts";
 import { NoSpaceError } from "../storage_errors.ts";
@@ -19,6 +23,7 @@ import { checkFileAccess } from "./foreign_files.ts";
 import { replaceFile } from "./replace_file.ts";
 
 export const TLS_SETTINGS_FILE = "tls_settings";
+export const TLS_REVOKED_FILE = "tls_revoked";
 
 const TLS_SETTINGS_BYTES_MAX = 16 * 1024;
 
@@ -87,4 +92,21 @@ export async function saveTlsFlags(
 export async function copyTlsFlags(files: FileSystem, from: string, to: string): Promise<void> {
   const flags = await readTlsFlags(files, from);
   if (flags.length > 0) await saveTlsFlags(files, to, flags);
+}
+
+/** Durably saves the ids as a revocation list. The caller must hold the lock. */
+export async function saveRevokedIds(
+  files: FileSystem,
+  path: string,
+  ids: ReadonlySet<string>,
+): Promise<void> {
+  const name = TLS_REVOKED_FILE;
+  const saved = await readBytes(files, `${path}/${name}`).catch(() => null);
+  if (ids.size === 0) {
+    if (saved !== null) await files.remove(`${path}/${name}`);
+    return;
+  }
+  const text = `${[...ids].join("\n")}\nend\n`;
+  if (saved !== null && new TextDecoder().decode(saved) === text) return;
+  await replaceFile(files, path, { name, bytes: new TextEncoder().encode(text) });
 }

@@ -31,6 +31,7 @@ import { securedNetwork } from "../../../core/transport/secured_network.ts";
 import { type Address, ANY_ID, type NodeId } from "../../../base/types.ts";
 import type { NodeStatus } from "../../../core/wire/messages/node_status.ts";
 import type { Note } from "../../../base/note_codes.ts";
+import { TLS_REVOKED_FILE } from "../../../core/storage/directory/tls_settings_file.ts";
 import { TaskScope } from "../task_scope.ts";
 
 export interface NodeCertificateOptions {
@@ -88,6 +89,11 @@ export class NodeCertificate {
     return this.#credentials.current?.ca ?? "";
   }
 
+  /** False if the application passes the credentials as text. */
+  get isFromFiles(): boolean {
+    return !("ca" in this.#options.tls);
+  }
+
   /** The ids of the revoked certificates and tokens. */
   get revokedIds(): ReadonlySet<string> {
     return this.#credentials.revokedIds;
@@ -102,12 +108,18 @@ export class NodeCertificate {
    * Loads the certificate and starts the periodic reload. Idempotent, because several nodes on one
    * port may share the certificate.
    *
+   * @param dataPath If the revocation list is missing, the copy in this data directory applies.
    * @throws {InvalidRequestError} If the files cannot be used.
    * @throws {DeniedError} If the certificate does not belong to this node, or is not currently
    *   valid.
    */
-  open(): Promise<void> {
-    return this.#opening ??= this.#open();
+  async open(dataPath?: string): Promise<void> {
+    await (this.#opening ??= this.#open());
+    if (dataPath === undefined) return;
+    if (await this.#credentials.recallRevocations(`${dataPath}/${TLS_REVOKED_FILE}`)) {
+      // This reload fails, and so raises the alarm about the missing list at once.
+      await this.#reloadCredentials().catch(() => {});
+    }
   }
 
   async #open(): Promise<void> {
@@ -233,7 +245,7 @@ export class NodeCertificate {
   }
 
   #scheduleReload(): void {
-    if ("ca" in this.#options.tls) return;
+    if (!this.isFromFiles) return;
     const reload = () =>
       this.#reloadCredentials().catch(() => {}).finally(() => this.#scheduleReload());
     this.#tasks.setTimer(reload, TLS_RELOAD_MS);
