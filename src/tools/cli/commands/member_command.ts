@@ -365,7 +365,8 @@ export const transfer = declareCommand({
     "The leader brings the target node up to date and makes it start an election. Writes pause " +
     "for a few milliseconds, and none are lost. Without ID, the target is the most up-to-date " +
     "voter or, if priorities differ, a healthy one with the highest --leader-priority. The former " +
-    "leader's priority has no effect until it restarts or leads again.",
+    "leader's priority has no effect until it restarts or leads again, unless the target's is " +
+    "higher.",
   examples: {
     "raft transfer": "make the most up-to-date voter the leader",
     "raft transfer 2": "make node 2 the leader",

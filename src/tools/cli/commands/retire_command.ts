@@ -69,7 +69,7 @@ export const recoverRetire = declareCommand({
     "exits with code 8. No file is deleted.\n\nWarning: writes that only the retired cluster has " +
     "are not copied to the remaining cluster.\n\n" +
     "The command needs the operator role, but no quorum. Without --confirm it only lists the " +
-    "nodes (exit 10). If a member could not be retired, it is listed and the exit code is 5.\n\n" +
+    "nodes (exit 10). If a member may still be running, it is listed and the exit code is 5.\n\n" +
     "A retired node that is started again with --find moves its old files to a replaced-… " +
     "subdirectory and joins the remaining cluster.",
   examples: {
