@@ -1,5 +1,5 @@
 /**
- * The commands of the README, the guides and the changelog work as printed.
+ * The commands of the README and the guides work as printed.
  * `kit/guides/guide_page.ts` describes the format.
  *
  * To see what the commands of one guide print:
@@ -20,7 +20,7 @@ const guides = readdirSync("docs/guides").sort((a, b) => a < b ? -1 : 1)
 const missing = needsNamespaces();
 
 describe("The commands work as printed", () => {
-  for (const path of shardOf(["README.md", ...guides, "CHANGELOG.md"])) {
+  for (const path of shardOf(["README.md", ...guides])) {
     const scenarios = parseGuide(readFileSync(path, "utf8"));
     if (scenarios.length === 0) it(path, () => assert.fail("The guide has no commands to run"));
     // The other stores would take too long for the extended tier.

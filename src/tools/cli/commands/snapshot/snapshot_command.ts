@@ -157,9 +157,7 @@ export const snapshotRestore = declareCommand({
     "cluster cannot join each other's cluster.\n\n" +
     "The restore raises the revision by 10^12 (1524 becomes 1000000001524), so that revisions " +
     "that the old cluster assigned after the snapshot are never reused. If you have restored " +
-    "another cluster from this snapshot before, pass one of its last revisions with --above. " +
-    "While --hold-format keeps the format below 5, etcd clients see the new revision only " +
-    "after the first write.\n\n" +
+    "another cluster from this snapshot before, pass one of its last revisions with --above.\n\n" +
     "Start the node with a --listen or --advertise address that other nodes can reach. Then " +
     "add them with raft start --join. DIR must be empty or not exist. If the restore is " +
     "interrupted, run the same command again: until then, no node starts in that directory.\n\n" +
