@@ -22,7 +22,7 @@ function zipFiles(release: Release, folder: string, files: readonly string[]): v
   release.run(["zip", "-q", "-X", "-D", archive, ...paths], { cwd: join(folder, "..") });
 }
 
-/** The archive contains the executable, the licences and the example script. */
+/** The archive contains the executable, the licences, the example script and, on Linux, the unit. */
 export function makeArchive(release: Release, target: Target): void {
   const folder = join(release.scratch, `raft-${release.version}-${target}`);
   mkdirSync(folder);
@@ -36,6 +36,10 @@ export function makeArchive(release: Release, target: Target): void {
     join(folder, "cluster.sh"),
     readFileSync(join(release.root, "examples/cluster.sh")),
   );
+  if (target.startsWith("linux")) {
+    const unit = readFileSync(join(release.root, "ops/raft.service"));
+    writeFileSync(join(folder, "raft.service"), unit);
+  }
   if (target.startsWith("windows")) {
     zipFiles(release, folder, ["LICENSE", "LICENSES.txt", "cluster.sh", program]);
   } else {

@@ -5,14 +5,6 @@ import type { Release, Target } from "./release.ts";
 
 const architectures = { "linux-x64": "amd64", "linux-arm64": "arm64" } as const;
 
-/** Reads the systemd unit from the install guide, so that both always match. */
-export function serviceUnit(root: string): string {
-  const guide = readFileSync(join(root, "docs/guides/install.md"), "utf8");
-  const unit = /^```ini\n([^]*?)^```$/m.exec(guide);
-  if (unit?.[1] === undefined) throw new Error("Cannot find the unit in docs/guides/install.md");
-  return unit[1];
-}
-
 /** Debian sorts `~` first, so 1.0.0~rc.1 comes before 1.0.0. */
 function debianVersion({ version }: Release): string {
   return version.replace("-", "~");
@@ -51,7 +43,7 @@ function filesOf(release: Release, maintainer: string): Record<string, string | 
   const pages = release.run(["git", "ls-files", ...manual, ":!examples/protocol_client"]);
   return {
     "etc/raft/raft.env": read("scripts/release/debian/raft.env"),
-    "usr/lib/systemd/system/raft.service": serviceUnit(release.root),
+    "usr/lib/systemd/system/raft.service": read("ops/raft.service"),
     "usr/share/man/man1/raft.1": print("man"),
     "usr/share/bash-completion/completions/raft": print("completion", "bash"),
     "usr/share/zsh/vendor-completions/_raft": print("completion", "zsh"),

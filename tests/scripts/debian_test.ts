@@ -6,7 +6,7 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { describe, it } from "node:test";
 import { fileURLToPath } from "node:url";
-import { makeDebianPackages, serviceUnit } from "../../scripts/release/debian.ts";
+import { makeDebianPackages } from "../../scripts/release/debian.ts";
 import { Release } from "../../scripts/release/release.ts";
 import { needsLinux } from "../kit/tools.ts";
 
@@ -64,15 +64,9 @@ describe("The Debian packages", () => {
   });
 
   it("have a valid systemd unit", needs("systemd-analyze"), () => {
-    const directory = mkdtempSync(join(tmpdir(), "debian_test-"));
-    try {
-      const path = join(directory, "raft.service");
-      writeFileSync(path, serviceUnit(root));
-      const { stderr } = spawnSync("systemd-analyze", ["verify", path], { encoding: "utf8" });
-      // Check only for line errors, because the binary and its man page are not installed.
-      assert.doesNotMatch(stderr, /raft\.service:\d+:/);
-    } finally {
-      rmSync(directory, { recursive: true });
-    }
+    const path = join(root, "ops/raft.service");
+    const { stderr } = spawnSync("systemd-analyze", ["verify", path], { encoding: "utf8" });
+    // Check only for line errors, because the binary and its man page are not installed.
+    assert.doesNotMatch(stderr, /raft\.service:\d+:/);
   });
 });

@@ -102,6 +102,20 @@ describe("A release", () => {
     assert.ok(first!.includes("raft-1.2.0-windows-x64/cluster.sh"));
   });
 
+  it("has the systemd unit in a Linux archive", { skip: needsLinux("git") }, () => {
+    using repository = openRepository();
+    const { root, write } = repository;
+    for (const folder of ["examples", "ops"]) mkdirSync(join(root, folder));
+    for (const path of ["LICENSE", "raft", "examples/cluster.sh"]) write(path, "other");
+    write("ops/raft.service", "unit");
+    const release = new Release(root, { folder: root, scratch: root });
+    release.binary = () => join(root, "raft");
+    release.licenses = () => "MIT";
+    makeArchive(release, "linux-x64");
+    const args = ["-xzOf", "raft-1.2.0-linux-x64.tar.gz", "raft-1.2.0-linux-x64/raft.service"];
+    assert.equal(spawnSync("tar", args, { cwd: root, encoding: "utf8" }).stdout, "unit");
+  });
+
   it("signs every page of the final macOS executable", () => {
     const file = Buffer.alloc(10_000, 7);
     file.writeUInt32LE(3, 16);
