@@ -165,7 +165,7 @@ function createDefinition(parts: MachineParts): unknown {
  * `Set`. A command that stores anything else fails, and the error names the path of the value.
  *
  * A handler works on a view of the state. A stored `Date` is read-only, and an object inherits no
- * properties. docs/guides/typed-state-machine.md lists all differences from plain JavaScript.
+ * properties. docs/reference/typed-state.md lists all differences from plain JavaScript.
  *
  * @throws {InvalidRequestError} If the initial state contains an unsupported value.
  * @example
