@@ -693,7 +693,7 @@ describe("raft sql import", () => {
     fs.writeFileSync(
       script,
       `CREATE TABLE u (id VARCHAR(36) DEFAULT (uuid4()), hash DEFAULT (hex(md5('text()'))));
-      CREATE VIEW v (a) AS WITH c(b) AS (SELECT reverse(sha1(id)) FROM u) SELECT b REGEXP 'a' FROM c;
+      CREATE VIEW v (a) AS WITH c(b) AS (SELECT reverse(sha1(id)) FROM u) SELECT padl(b, 9) FROM c;
       CREATE VIEW series AS SELECT * FROM generate_series(1, 2);
       CREATE VIEW broken AS SELECT * FROM absent;
       CREATE TRIGGER one AFTER UPDATE OF hash ON u BEGIN SELECT levenshtein(1, 2); END;
@@ -704,7 +704,7 @@ describe("raft sql import", () => {
       "generate_series",
       "levenshtein",
       "md5",
-      "regexp",
+      "padl",
       "reverse",
       "sha1",
       "sha256",
