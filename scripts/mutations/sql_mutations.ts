@@ -91,8 +91,23 @@ export const sqlMutations: readonly Mutation[] = [
     fault: "A follower answers a read without ReadIndex.",
     simulator: "sql",
     file: "src/stores/sql/follower/follower_reads.ts",
-    find: "host.confirmRead(freshness,",
+    find: "host.confirmRead(options.freshness,",
     replace: 'host.confirmRead({ consistency: "stale", maxAgeMs: 0 },',
+  },
+  {
+    name: "sql_late_read_unconfirmed",
+    fault: "A follower answers a late read without waiting for its own ReadIndex.",
+    simulator: "sql",
+    file: "src/stores/sql/follower/follower_reads.ts",
+    find: "call.isForwarded = true;",
+    replace: "call.isForwarded = true;\n if (this.#unconfirmed.delete(call)) this.#start(call);",
+    also: [{
+      file: "src/stores/sql/follower/follower_reads.ts",
+      find: "if (refusal === null) this.#start(call);",
+      replace:
+        "if (this.#awaitingDatabase.has(call)) return;\n if (refusal === null) this.#start(call);",
+    }],
+    seedFactor: 8,
   },
   {
     name: "sql_reply_before_commit",

@@ -10,7 +10,7 @@ import type { RaftError } from "../../base/errors.ts";
 import type { Clock, Random } from "../../base/runtime/runtime.ts";
 import type { LogTimeMs, MachineVersion } from "../../base/types.ts";
 import type { QueryFreshness } from "../wire/messages/client_messages.ts";
-import type { LiveRun } from "../wire/messages/hello.ts";
+import type { LateReadListener, LiveRun } from "../wire/messages/hello.ts";
 import type { Note } from "../../base/note_codes.ts";
 
 /** The node, for one term in which it is the leader. */
@@ -111,6 +111,7 @@ export interface LocalRead {
   readonly freshness: QueryFreshness;
   /** Throws a `DeniedError`, or another error if the node does not know the access rules. */
   authorize(): void;
+  readonly onLate?: LateReadListener | undefined;
 }
 
 /** Runs the calls that need no leader. */

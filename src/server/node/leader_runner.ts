@@ -143,6 +143,7 @@ export class LeaderRunner {
       caller: { name: caller?.name ?? "", may: "read", address, signal, staleRead, liveRun },
       freshness: stale ? { consistency: "stale", maxAgeMs: stale.maxAgeMs } : LINEARIZABLE,
       authorize: () => this.#authorize(caller, options),
+      onLate: options.onLate,
     }) ?? null;
   }
 

@@ -178,7 +178,14 @@ export type CallOptions = {
   isUnrestricted?: boolean | undefined;
   /** Set if the node makes the call for a live query. It is never sent. */
   liveRun?: LiveRun | undefined;
+  onLate?: LateReadListener | undefined;
 };
+
+/**
+ * Called at most once, if the leader should also run a follower's late read. `cancel` ends the
+ * follower's own attempt.
+ */
+export type LateReadListener = (cancel: () => void) => void;
 
 export interface LiveRun {
   /** The service sets this to the duration of the run, without the time that the call waited. */

@@ -42,6 +42,7 @@ import type { ClientResponse, ErrorResponse } from "../../../core/wire/messages/
 import type { Caller, CallOptions } from "../../../core/wire/messages/hello.ts";
 import type { ConnectionLimits } from "../port/connection_limits.ts";
 import type { NodeCertificate } from "../port/node_certificate.ts";
+import { readOrForward } from "./read_or_forward.ts";
 
 /** Delay before reconnecting to a leader that rejected a forwarding connection. */
 const REFUSED_MS = 10_000;
@@ -131,13 +132,21 @@ export class Forwarder implements LeaderRequests {
     });
   }
 
-  async call(request: Uint8Array, _: Caller | null, options?: CallOptions): Promise<Uint8Array> {
-    const { signal, address: origin } = options ?? {};
+  call(request: Uint8Array, _: Caller | null, options?: CallOptions): Promise<Uint8Array> {
     const { node, target } = this.#options;
-    // Without a leader, `node.call` makes this attempt.
-    const local = !target && node.leader && node.callLocally?.(request, this.#caller, options);
-    const reply = local && await local;
-    if (reply) return reply;
+    // Without a leader, `node.call` makes the local attempt.
+    const isFollower = node.leader !== null && node.leader.id !== node.nodeId;
+    if (target || !isFollower) return this.#callLeader(request, options);
+    return readOrForward({
+      readLocally: (onLate) =>
+        node.callLocally?.(request, this.#caller, { ...options, onLate }) ?? null,
+      forward: (signal) => this.#callLeader(request, { ...options, signal }),
+    }, options?.signal);
+  }
+
+  async #callLeader(request: Uint8Array, options?: CallOptions): Promise<Uint8Array> {
+    const { signal, address: origin } = options ?? {};
+    const { node } = this.#options;
     if (signal?.aborted) throw new AbortedError(signal, "no");
     const link = this.#linkToLeader();
     if (link === null) return await node.call(request, this.#caller, options);

@@ -134,7 +134,7 @@ export class FollowerDatabase {
       await damageAlarm?.beginServing();
       // `#openWal` has left a fake first page in the WAL, so the real one must be published.
       this.#unpublishedPages.add(FIRST_PAGE);
-      machine.changedPages = this.#unpublishedPages;
+      machine.changedPages = { add: (number) => this.#addUnpublishedPage(number) };
       this.#wal = wal;
       await this.#flushUntilEnded();
     } catch (error) {
@@ -223,9 +223,16 @@ export class FollowerDatabase {
     return true;
   }
 
+  /** Collecting all pages of a large change would block the node. The WAL then restarts anyway. */
+  #addUnpublishedPage(number: number): void {
+    if (this.#unpublishedPages.size <= PUBLISHED_PAGES_MAX) this.#unpublishedPages.add(number);
+  }
+
   #hasNewSchema(): boolean {
     const schema = this.#publishedSchema;
     const changed = this.#unpublishedPages;
+    // A full set may lack the pages of the schema.
+    if (changed.size > PUBLISHED_PAGES_MAX) return true;
     if (schema === null || schema.pages.some((number) => changed.has(number))) return true;
     if (!changed.has(FIRST_PAGE)) return false;
     return !isSameBytes(schemaPartOf(this.#files.read(FIRST_PAGE)), schema.firstPage);

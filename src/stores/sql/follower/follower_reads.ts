@@ -10,7 +10,8 @@
  *    (follower_database.ts). The first such call starts SQLite.
  * 4. SQLite runs the call, and `#finish` decides whether the client may receive the result.
  *
- * In steps 2 and 3, the call's `state` is "starting", and a timer declines it if it waits too long.
+ * In steps 2 and 3, the call's `state` is "starting", and a timer checks whether it is late. If
+ * possible, a late call then runs on the leader too (read_or_forward.ts). Otherwise it is declined.
  *
  * The follower runs calls with the leader's scheduler, and lists them with the leader's code for
  * `raft sql ps`. A call is therefore a `PipelineCall`, although some of its fields matter only on
@@ -23,7 +24,12 @@
  * @module
  */
 import { ArrayQueue } from "../../../base/collections/array_queue.ts";
-import { DeniedError, type RaftError, StaleReadError } from "../../../base/errors.ts";
+import {
+  DeniedError,
+  NoQuorumError,
+  type RaftError,
+  StaleReadError,
+} from "../../../base/errors.ts";
 import { sleep } from "../../../base/runtime/next_turn.ts";
 import type { TimerHandle } from "../../../base/runtime/runtime.ts";
 import type {
@@ -40,6 +46,7 @@ import type { PipelineCall, ServiceParts } from "../leader/service_parts.ts";
 import type { PageFiles } from "../pages/page_files.ts";
 import { parseFollowerRead } from "../protocol/follower_pipeline.ts";
 import { withoutLeaseMarker } from "../protocol/lease_call.ts";
+import { pipelineMayCommit } from "../protocol/pipeline.ts";
 import { encodeFailure, type SqlFailure } from "../protocol/sql_call.ts";
 import { CALLS_PENDING_BYTES_MAX, CALLS_PENDING_MAX } from "../protocol/sql_limits.ts";
 import { FollowerDatabase, NOT_STARTED } from "./follower_database.ts";
@@ -53,6 +60,8 @@ const CHECK_MS = 10;
 const WAIT_MS = { confirmation: 500, open: 1_000, blocked: 50 };
 /** Replaces those limits for a stale read, because there may be no leader to run it instead. */
 const STALE_WAIT_MS = 3_000;
+/** Replaces them during a large change, for a call that cannot run on both nodes. */
+const LARGE_CHANGE_WAIT_MS = 10_000;
 /** After the database has failed, all reads are declined for this long. */
 const RETRY_OPEN_MS = 2_000;
 /**
@@ -77,13 +86,10 @@ function decline(call: PipelineCall): void {
   call.reply(call.caller.signal?.aborted ? CALLER_GONE : DECLINED);
 }
 
-/** `isLate` is true if the call's step has exceeded its `WAIT_MS`. A stale read ignores it. */
-function declineIfExpired(call: PipelineCall, nowMs: number, isLate: boolean): void {
-  const { caller, arrivedMs, state } = call;
-  // `#unconfirmed` also holds calls that were already declined.
-  if (state !== "starting") return;
-  const hasExpired = caller.staleRead ? nowMs - arrivedMs > STALE_WAIT_MS : isLate;
-  if (hasExpired || caller.signal?.aborted) decline(call);
+interface FollowerCall extends PipelineCall {
+  readonly onLate: LocalRead["onLate"];
+  /** True while the leader runs the call too. */
+  isForwarded: boolean;
 }
 
 export class FollowerReads implements FollowerService {
@@ -93,12 +99,13 @@ export class FollowerReads implements FollowerService {
   readonly #calls = new ArrayQueue<PipelineCall>();
   /**
    * The calls whose ReadIndex is pending, oldest first. Even a declined call stays until its
-   * ReadIndex finishes, because `#admits` uses the oldest call to detect that this node lags.
+   * ReadIndex finishes, because `#isLagging` uses the age of the oldest call.
    */
-  readonly #unconfirmed = new ArrayQueue<PipelineCall>();
+  readonly #unconfirmed = new ArrayQueue<FollowerCall>();
   /** The confirmed calls that SQLite cannot run yet. If there is one, `#database` is set. */
-  readonly #awaitingDatabase = new ArrayQueue<PipelineCall>();
+  readonly #awaitingDatabase = new ArrayQueue<FollowerCall>();
   #pendingBytes = 0;
+  #unconfirmedBytes = 0;
   #lastCallId: number;
   #database: FollowerDatabase | null = null;
   #openedAtMs = 0;
@@ -148,7 +155,7 @@ export class FollowerReads implements FollowerService {
     // A follower holds no lease, so a lease read uses ReadIndex like any other.
     const body = withoutLeaseMarker(request);
     const { host } = this.#parts;
-    const { caller, freshness } = options;
+    const { caller, onLate } = options;
     const arrivedMs = host.clock.nowMs();
     const isStale = caller.staleRead !== undefined;
     const parsed = this.#admits(body, isStale, arrivedMs) ? parseFollowerRead(body, isStale) : null;
@@ -158,7 +165,7 @@ export class FollowerReads implements FollowerService {
     const mayContinueOnLeader = !isStale && !parsed.pipeline.closesStream;
     if (mayContinueOnLeader && !host.leaderAcceptsBatons()) return null;
     return new Promise((resolve, reject) => {
-      const call: PipelineCall = {
+      const call: FollowerCall = {
         id: ++this.#lastCallId,
         body,
         pipeline: parsed.pipeline,
@@ -172,26 +179,16 @@ export class FollowerReads implements FollowerService {
         needsIdleProcess: false,
         // The leader's scheduler probes whether a call starts with a write. No call can write here.
         probe: "done",
+        onLate,
+        isForwarded: false,
         reply: (reply, error) => resolve(this.#finish(call, reply, error)),
         // The scheduler restarts a call whose process was killed. Here, the leader runs it instead.
         restart: () => decline(call),
       };
       this.#calls.add(call);
       this.#pendingBytes += body.length;
-      this.#unconfirmed.add(call);
-      this.#timer ??= host.clock.setTimer(() => this.#checkWaitingCalls(), CHECK_MS);
-      host.confirmRead(freshness, (error) => {
-        this.#unconfirmed.delete(call);
-        // The call was declined or killed while it waited.
-        if (call.state !== "starting") return;
-        const refusal = this.#refusalOf(error, options);
-        const isTooStale = refusal instanceof StaleReadError && !host.hasLeader();
-        // Forwarding cannot help without a leader or without permission, so the client receives the
-        // error. The promise is then settled, and `decline` below only removes the call.
-        if (isTooStale || refusal instanceof DeniedError) reject(refusal);
-        if (refusal === null) this.#start(call);
-        else decline(call);
-      });
+      if (!isStale && this.#isLagging(arrivedMs)) this.#handleLateCall(call);
+      this.#confirm(call, options, reject);
     });
   }
 
@@ -205,13 +202,68 @@ export class FollowerReads implements FollowerService {
     const isFull = this.#calls.size >= CALLS_PENDING_MAX ||
       this.#pendingBytes + body.length > CALLS_PENDING_BYTES_MAX;
     if (isFull || !host.mayServe()) return false;
-    // The remaining checks predict whether ReadIndex will succeed, which a stale read does not
-    // need.
+    // The remaining limits concern ReadIndex, which a stale read does not need.
     if (isStale) return true;
-    // If an earlier ReadIndex is overdue, this call would probably wait in vain too.
+    return this.#unconfirmed.size < CALLS_PENDING_MAX &&
+      this.#unconfirmedBytes + body.length <= CALLS_PENDING_BYTES_MAX;
+  }
+
+  /** True if a new ReadIndex would probably be late. */
+  #isLagging(nowMs: number): boolean {
     const oldestArrivalMs = this.#unconfirmed.first?.arrivedMs ?? nowMs;
-    const isLagging = nowMs - oldestArrivalMs > WAIT_MS.confirmation;
-    return !isLagging && host.hasLeader();
+    return nowMs - oldestArrivalMs > WAIT_MS.confirmation || !this.#parts.host.hasLeader();
+  }
+
+  /** While the leader replicates a large commit, its own reads wait for the last part. */
+  get #isReceivingLargeChange(): boolean {
+    return this.#parts.host.hasLeader() && this.#parts.machine.hasIncompleteChange;
+  }
+
+  /** `isLate` is true if the call's step has exceeded its `WAIT_MS`. A stale read ignores it. */
+  #checkDeadline(call: FollowerCall, nowMs: number, isLate: boolean): void {
+    const { caller, arrivedMs, state } = call;
+    // `#unconfirmed` also holds calls that were already declined.
+    if (state !== "starting") return;
+    const hasExpired = caller.staleRead ? nowMs - arrivedMs > STALE_WAIT_MS : isLate;
+    if (hasExpired || caller.signal?.aborted) this.#handleLateCall(call);
+  }
+
+  #handleLateCall(call: FollowerCall): void {
+    const { caller, pipeline, onLate, arrivedMs } = call;
+    if (caller.signal?.aborted) return decline(call);
+    if (call.isForwarded) return;
+    // The attempt that loses must leave neither a stream nor a change.
+    if (onLate !== undefined && pipeline.closesStream && !pipelineMayCommit(pipeline)) {
+      call.isForwarded = true;
+      return onLate(() => call.caller = { ...caller, signal: AbortSignal.abort() });
+    }
+    const waitedMs = this.#parts.host.clock.nowMs() - arrivedMs;
+    if (!this.#isReceivingLargeChange || waitedMs > LARGE_CHANGE_WAIT_MS) decline(call);
+  }
+
+  #confirm(call: FollowerCall, options: LocalRead, reject: (error: unknown) => void): void {
+    if (call.state !== "starting") return;
+    const { host, host: { clock } } = this.#parts;
+    this.#unconfirmed.add(call);
+    this.#unconfirmedBytes += call.body.length;
+    this.#timer ??= clock.setTimer(() => this.#checkWaitingCalls(), CHECK_MS);
+    host.confirmRead(options.freshness, (error) => {
+      this.#unconfirmed.delete(call);
+      this.#unconfirmedBytes -= call.body.length;
+      // The call was declined or killed while it waited.
+      if (call.state !== "starting") return;
+      const refusal = this.#refusalOf(error, options);
+      const isTooStale = refusal instanceof StaleReadError && !host.hasLeader();
+      // Forwarding cannot help without a leader or without permission, so the client receives the
+      // error. The promise is then settled, and `decline` below only removes the call.
+      if (isTooStale || refusal instanceof DeniedError) reject(refusal);
+      // This node may still catch up before the leader replies.
+      const awaitsLeader = call.isForwarded && !call.caller.signal?.aborted;
+      const mayRetry = awaitsLeader && refusal instanceof NoQuorumError;
+      if (refusal === null) this.#start(call);
+      else if (mayRetry) clock.setTimer(() => this.#confirm(call, options, reject), CHECK_MS);
+      else decline(call);
+    });
   }
 
   /**
@@ -240,7 +292,7 @@ export class FollowerReads implements FollowerService {
     }
   }
 
-  #start(call: PipelineCall): void {
+  #start(call: FollowerCall): void {
     if (this.#database === null || this.#database.isEnded) {
       // The waiting calls were confirmed for the database that has ended. A snapshot may have
       // replaced its files since, so those calls must not run on the new one.
@@ -267,7 +319,7 @@ export class FollowerReads implements FollowerService {
     const nowMs = clock.nowMs();
     this.#submitConfirmedCalls();
     for (const call of this.#unconfirmed.toArray()) {
-      declineIfExpired(call, nowMs, nowMs - call.arrivedMs > WAIT_MS.confirmation);
+      this.#checkDeadline(call, nowMs, nowMs - call.arrivedMs > WAIT_MS.confirmation);
     }
     for (const call of this.#awaitingDatabase.toArray()) {
       const { isEnded, blockedSinceMs } = this.#database!;
@@ -276,7 +328,7 @@ export class FollowerReads implements FollowerService {
         ? nowMs - this.#openedAtMs > WAIT_MS.open
         : nowMs - blockedSinceMs > WAIT_MS.blocked;
       if (isEnded) decline(call);
-      else declineIfExpired(call, nowMs, isLate);
+      else this.#checkDeadline(call, nowMs, isLate);
     }
     // `#unconfirmed` can also hold calls that were already declined. They need no timer.
     const hasWaiters = this.#awaitingDatabase.size > 0 ||
@@ -289,7 +341,7 @@ export class FollowerReads implements FollowerService {
    * SQLite's response, or a failure of the whole call. `error` is set if a statement within the
    * response has failed.
    */
-  #finish(call: PipelineCall, reply: Uint8Array | SqlFailure, error?: string): Uint8Array | null {
+  #finish(call: FollowerCall, reply: Uint8Array | SqlFailure, error?: string): Uint8Array | null {
     if (call.state === "starting") this.#awaitingDatabase.delete(call);
     call.state = "ended";
     this.#calls.delete(call);
@@ -298,10 +350,11 @@ export class FollowerReads implements FollowerService {
     if (call.caller.liveRun) call.caller.liveRun.ranMs = call.ranMs;
     const isResponse = reply instanceof Uint8Array;
     // `UNAVAILABLE` (which includes `DECLINED`) and a full disk concern only this node, so the
-    // leader may still succeed.
+    // leader may still succeed. So does the queue, if the leader already has the call.
     const isFinal = isResponse
       ? this.#isFinalResponse(call, reply, error)
-      : reply.code !== "UNAVAILABLE" && reply.code !== "SQLITE_FULL";
+      : reply.code !== "UNAVAILABLE" && reply.code !== "SQLITE_FULL" &&
+        !(call.isForwarded && reply.code === "QUEUE_TIMEOUT");
     // A call whose client has disconnected is not worth forwarding.
     if (!isFinal) return call.caller.signal?.aborted ? encodeFailure(CALLER_GONE) : null;
     if (isResponse) this.#failedStartAtMs = -Infinity;
@@ -394,8 +447,8 @@ export class FollowerReads implements FollowerService {
   /**
    * Verifies the page checksums before SQLite opens the file, because SQLite does not check them.
    * That takes long for a large file, and ordinary calls go to the leader meanwhile. A stale read
-   * may have no leader, so after it has waited for `WAIT_MS.open`, this returns early and the check
-   * continues in the background.
+   * may have no leader, and during a large change the leader answers no read. After such a call has
+   * waited for `WAIT_MS.open`, this returns early and the check continues in the background.
    */
   async #checkFile(files: PageFiles, database: FollowerDatabase): Promise<void> {
     const { host, host: { clock }, machine } = this.#parts;
@@ -404,7 +457,8 @@ export class FollowerReads implements FollowerService {
     let isChecked = false;
     void machine.checkFiles().then(() => isChecked = true);
     const isUrgent = ({ caller, arrivedMs }: PipelineCall): boolean =>
-      caller.staleRead !== undefined && clock.nowMs() - arrivedMs > WAIT_MS.open;
+      (caller.staleRead !== undefined || this.#isReceivingLargeChange) &&
+      clock.nowMs() - arrivedMs > WAIT_MS.open;
     while (!isChecked && !database.isEnded && !this.#awaitingDatabase.toArray().some(isUrgent)) {
       await sleep(clock, CHECK_MS);
     }

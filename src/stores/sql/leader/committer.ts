@@ -35,6 +35,8 @@ export interface HeldReply {
    */
   readonly commitsBefore: number;
   readonly commitsAfter: number;
+  /** True if the request has left no change and no stream, and its caller has gone. */
+  isAbandonedRead?(): boolean;
   settle(outcome: "committed" | "discarded" | "unknown"): void;
 }
 
@@ -177,12 +179,21 @@ export class Committer {
     const pageCount = await this.#wal.read(this.#committedPosition, target, (number, bytes) => {
       encoder.add(number, this.#files.read(number), bytes);
       if (encoder.pagesAdded < PART_PAGES_MAX) return undefined;
+      this.#discardAbandonedReads();
       return this.#propose(encoder.finish({ ...change, part: part++, pageCount: 0 }));
     });
     await this.#proposeLastPart({ ...change, part, pageCount }, target, receipts);
     this.#committedVersion += 1;
     this.#committedPosition = target;
     this.#proposedCommits = target.commits;
+  }
+
+  /** The reads that followers have answered themselves would fill the queue during a large change. */
+  #discardAbandonedReads(): void {
+    for (const held of this.#heldReplies.splice(0)) {
+      if (held.reply.isAbandonedRead?.()) held.reply.settle("discarded");
+      else this.#heldReplies.push(held);
+    }
   }
 
   /**

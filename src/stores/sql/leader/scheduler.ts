@@ -530,6 +530,8 @@ export class Scheduler {
     this.#holdReply(position, {
       commitsBefore: before.commits,
       commitsAfter: position.commits,
+      isAbandonedRead: () =>
+        !hasCommitted && report.stream === "closed" && call.caller.signal?.aborted === true,
       settle: (outcome) => {
         this.#heldReplyBytes -= report.body.length;
         if (outcome === "committed") respond(report);

@@ -46,7 +46,7 @@ export class PageMachine implements PersistentStateMachine {
   /** Each listener is called after a change has become visible. */
   readonly changeListeners: Set<(change: PartHeader) => void> = new Set();
   /** While set, it collects the numbers of the pages that change. */
-  changedPages: Set<number> | null = null;
+  changedPages: { add(number: number): void } | null = null;
   /** While set, it receives both versions of each patched page. It may keep them unmodified. */
   onPagePatched: ((before: Uint8Array, after: Uint8Array) => void) | null = null;
   /** Makes the service that holds the files flush them. */
@@ -75,6 +75,10 @@ export class PageMachine implements PersistentStateMachine {
 
   get databaseBytes(): number {
     return (this.#files?.state.pageCount ?? 0) * PAGE_BYTES;
+  }
+
+  get hasIncompleteChange(): boolean {
+    return (this.#files?.state.stagedParts ?? 0) > 0;
   }
 
   /** Every save writes about this much, however little has changed. */

@@ -701,6 +701,19 @@ describe("the SQL service, for a migration", () => {
     assert.deepEqual([codesOf(await host.run(migration)), await list()], ["ok,ok,ok", [1]]);
   });
 
+  it("releases an abandoned read during the replication, but not an abandoned write", async () => {
+    const { host, node, sendAndLeave, list } = await startedLarge();
+    const { propose, clock } = node;
+    node.propose = (command) => sleep(clock, 1_000).then(() => propose(command));
+    const migration = sendAndLeave("CREATE INDEX; INSERT 1 600; close");
+    await host.advance(200);
+    const read = sendAndLeave("SELECT; close");
+    await host.advance(200);
+    for (const { leave } of [migration, read]) leave();
+    assert.equal(codesOf(await host.run(read.reply)), "UNAVAILABLE");
+    assert.deepEqual([codesOf(await host.run(migration.reply)), await list()], ["ok,ok", [1]]);
+  });
+
   it("lets a checkpoint take longer than a request", async () => {
     const { host, faults, standIn, run } = await startedLarge();
     const [writer] = standIn.processes;

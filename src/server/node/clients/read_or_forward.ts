@@ -1,0 +1,43 @@
+/**
+ * Runs a call on this follower if possible, and otherwise on the leader. A late read runs on both,
+ * and the first reply wins, because the leader's reads wait while it replicates a large commit. Each
+ * node confirms its own attempt, so either reply is correct.
+ *
+ * @module
+ */
+import type { LateReadListener } from "../../../core/wire/messages/hello.ts";
+
+interface Attempts {
+  /** Returns or resolves with null if the leader must run the call. */
+  readLocally(onLate: LateReadListener): Promise<Uint8Array | null> | null;
+  forward(signal: AbortSignal | undefined): Promise<Uint8Array>;
+}
+
+export function readOrForward(
+  { readLocally, forward }: Attempts,
+  signal: AbortSignal | undefined,
+): Promise<Uint8Array> {
+  return new Promise((resolve, reject) => {
+    let forwarded: AbortController | null = null;
+    const cancelForwarded = (): void => forwarded?.abort();
+    const local = readLocally((cancelLocal) => {
+      forwarded = new AbortController();
+      signal?.addEventListener("abort", cancelForwarded);
+      forward(forwarded.signal).then(resolve, reject).finally(() => {
+        signal?.removeEventListener("abort", cancelForwarded);
+        cancelLocal();
+      });
+    });
+    const onLocalReply = (reply: Uint8Array | null): void => {
+      if (reply !== null) {
+        resolve(reply);
+        cancelForwarded();
+      } else if (forwarded === null) forward(signal).then(resolve, reject);
+    };
+    if (local === null) return onLocalReply(null);
+    local.then(onLocalReply, (error) => {
+      reject(error);
+      cancelForwarded();
+    });
+  });
+}
