@@ -459,6 +459,9 @@ struct BackupStatus {
 
   hasAge @2 :Bool;
   # False if the node knows of no backup.
+
+  keptBytes @3 :UInt64;
+  # The size of the last backup if no retention rule deletes backups. Otherwise 0.
 }
 
 struct LastWrite {

@@ -1024,13 +1024,15 @@ export class PendingReplacement extends __S {
     override toString(): string { return "PendingReplacement_" + super.toString(); }
 }
 export class BackupStatus extends __S {
-    static override readonly _capnp = { displayName: "BackupStatus", id: "dfbd8dea6e50d0ac", size: new __O(24, 0) };
+    static override readonly _capnp = { displayName: "BackupStatus", id: "dfbd8dea6e50d0ac", size: new __O(32, 0) };
     getEveryMs(): bigint { return __S.getUint64(0, this); }
     setEveryMs(value: bigint): void { __S.setUint64(0, value, this); }
     getAgeMs(): bigint { return __S.getUint64(8, this); }
     setAgeMs(value: bigint): void { __S.setUint64(8, value, this); }
     getHasAge(): boolean { return __S.getBit(128, this); }
     setHasAge(value: boolean): void { __S.setBit(128, value, this); }
+    getKeptBytes(): bigint { return __S.getUint64(24, this); }
+    setKeptBytes(value: bigint): void { __S.setUint64(24, value, this); }
     override toString(): string { return "BackupStatus_" + super.toString(); }
 }
 export class LastWrite extends __S {

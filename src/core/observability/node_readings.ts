@@ -120,6 +120,8 @@ export interface BackupReadings {
   readonly isLate: boolean;
   /** Failures of this node to write a backup or to read the backup destination. */
   readonly failedCount: number;
+  /** The size of the last backup. Omitted if a retention rule deletes old backups. */
+  readonly keptBytes?: number;
   /** True if this cluster's backups are held or retired, so an automatic restore skips them. */
   readonly hasConflict?: boolean;
   /** True if a backup key is missing or unusable, or a recent file is unexpectedly plain. */

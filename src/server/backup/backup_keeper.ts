@@ -104,7 +104,15 @@ export class BackupKeeper {
   }
 
   get readings(): BackupReadings {
-    return { ageMs: this.#lastBackupAgeMs, isLate: this.#isLate, failedCount: this.#failedCount };
+    const { keep, everyMs } = this.#options;
+    // A rule that is shorter than the interval is ignored.
+    const keepsAll = keep === null || longestRetentionMs(keep) < everyMs;
+    return {
+      ageMs: this.#lastBackupAgeMs,
+      isLate: this.#isLate,
+      failedCount: this.#failedCount,
+      ...keepsAll && this.#lastBackup && { keptBytes: this.#lastBackup.bytes },
+    };
   }
 
   /** Makes a backup due now, unless the next listing finds the last one. */

@@ -97,7 +97,8 @@ export class BackupService {
     if (this.#deps.directory.identity.isWitness) return lineage;
     const fields = { ...lineage, archive: { enabled: this.schedule?.hasArchive === true } };
     if (this.schedule === null) return fields;
-    const { readings: { ageMs }, everyMs } = this.schedule;
-    return { ...fields, backup: { ageMs: ageMs === null ? null : Math.floor(ageMs), everyMs } };
+    const { readings: { ageMs, keptBytes }, everyMs } = this.schedule;
+    const backup = { ageMs: ageMs === null ? null : Math.floor(ageMs), everyMs };
+    return { ...fields, backup: keptBytes ? { ...backup, keptBytes } : backup };
   }
 }

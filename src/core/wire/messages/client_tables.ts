@@ -311,6 +311,7 @@ const noteCodes = converted<readonly string[], readonly NoteCode[]>(
 const BACKUP = structCodec<BackupStatus>(layouts.clientBackupStatusLayout, {
   everyMs: duration,
   ageMs: flagged("hasAge", duration, 0),
+  keptBytes: optional(integer, 0),
 });
 
 const ARCHIVE = structCodec(layouts.clientArchiveStatusLayout, { enabled: bool });

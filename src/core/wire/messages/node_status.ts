@@ -271,6 +271,8 @@ export interface BackupStatus {
   readonly ageMs: number | null;
   /** The interval between backups, in milliseconds. */
   readonly everyMs: number;
+  /** The size of the last backup. Omitted if a retention rule deletes old backups. */
+  readonly keptBytes?: number | undefined;
 }
 
 /**

@@ -1,15 +1,19 @@
 /**
  * Compares the backup settings of the servers. Only the leader writes backups, so they stop if a
- * server without these settings is elected.
+ * server without these settings is elected. It also reports backups that need much storage.
  *
  * @module
  */
 import { formatNodeIds } from "../../../../base/counted.ts";
 import { USE_SAME_ARCHIVE } from "../../../../client/health/health_advice.ts";
+import { formatSize } from "../../../../core/config/units.ts";
 import type { NodeStatus } from "../../../../core/wire/messages/node_status.ts";
 import { type CheckResult, warning } from "../checks/check.ts";
 
-/** Returns no result if the servers agree. */
+const DAY_MS = 24 * 60 * 60 * 1000;
+const DAILY_BYTES_MAX = 10 * 2 ** 30;
+
+/** Returns only warnings. */
 export function checkBackupSettings(statuses: readonly NodeStatus[]): CheckResult[] {
   // A witness omits `archive`, and so does a release before 0.7.0.
   const servers = statuses.filter(({ archive }) => archive !== undefined);
@@ -18,7 +22,19 @@ export function checkBackupSettings(statuses: readonly NodeStatus[]): CheckResul
     ...warnIfOnlySome("backups", servers, withBackups),
     // A server without backups has no archive either, and is already reported.
     ...warnIfOnlySome("archive", withBackups, withBackups.filter((one) => one.archive!.enabled)),
+    ...warnIfGrowingFast(withBackups),
   ];
+}
+
+function warnIfGrowingFast(servers: readonly NodeStatus[]): CheckResult[] {
+  const rates = servers.map(({ backup }) => (backup!.keptBytes ?? 0) * DAY_MS / backup!.everyMs);
+  const dailyBytes = Math.round(Math.max(0, ...rates));
+  if (dailyBytes <= DAILY_BYTES_MAX) return [];
+  const message = `backups add up to ${formatSize(dailyBytes)} a day, and none is deleted`;
+  return [warning("retention", message, [
+    "set --backup-keep on every server",
+    "if the archive covers the time between backups, also set --backup-every 24h",
+  ])];
 }
 
 function warnIfOnlySome(
