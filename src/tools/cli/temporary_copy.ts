@@ -33,6 +33,7 @@ export async function copyTo(
   runtime: Runtime,
   path: string,
   chunks: AsyncIterable<Uint8Array>,
+  onCopied?: (totalBytes: number) => void,
 ): Promise<string> {
   const file = await runtime.files.open(path, "create");
   try {
@@ -40,6 +41,7 @@ export async function copyTo(
     for await (const chunk of chunks) {
       file.write([chunk], position);
       position += chunk.length;
+      onCopied?.(position);
     }
   } finally {
     await file.close();

@@ -10,6 +10,7 @@ import { PAGE_BYTES } from "../../../../stores/sql/protocol/sql_limits.ts";
 import { openNative } from "../../../../stores/sql/sqlite/open_native.ts";
 import { sqlErrorCode } from "../../../../stores/sql/text/sql_error.ts";
 import type { CommandContext } from "../../command.ts";
+import { withProgress } from "../../output/progress_bar.ts";
 import { copyTo } from "../../temporary_copy.ts";
 import { buildDatabase } from "./build_database.ts";
 import { convertVectorIndexes, withFailedCheck } from "./libsql_file.ts";
@@ -89,7 +90,13 @@ export async function prepareImport(
   const { files } = runtime;
   const [input, converted] = [`${directory}/input`, `${directory}/converted`];
   await readUnchanged(context, { file, suffixes: SUFFIXES }, async (chunks, suffix) => {
-    await copyTo(runtime, input + suffix, chunks);
+    // A pipe has no size, so its bar uses the bytes read so far.
+    const size = await files.size(file + suffix).catch(() => null);
+    await withProgress(
+      context,
+      "copying",
+      (progress) => copyTo(runtime, input + suffix, chunks, (done) => progress(done, size || done)),
+    );
   });
   const header = await readHeader(context, input);
   const isPiped = file === "-" || await context.host.files.isStream(file);
