@@ -7,11 +7,15 @@
 import { getUint32, putUint32 } from "../../../base/bytes.ts";
 import { BadDataError } from "../../../base/errors.ts";
 import { ByteSource } from "../../../core/state_machine/byte_source.ts";
+import { SNAPSHOT_FRAME_BYTES_MAX } from "../../../core/state_machine/snapshot_frames.ts";
 import { PAGE_BYTES } from "../protocol/sql_limits.ts";
 import { setJournalMode } from "./database_header.ts";
 import { pageChecksum } from "./page_change.ts";
 import { type PageFiles, SLICE_PAGES } from "./page_files.ts";
 import { decodeHeader, encodeHeader, newState, STATE_HEADER_BYTES } from "./page_state.ts";
+
+/** A stored snapshot has this many pages in each chunk, so reading as many needs no copy. */
+const CHUNK_PAGES = SNAPSHOT_FRAME_BYTES_MAX / PAGE_BYTES;
 
 export function* snapshotChunks(files: PageFiles): Generator<Uint8Array, void> {
   const view = files.openView();
@@ -79,16 +83,21 @@ export async function* snapshotToDatabase(
     const firstPage = (await readExactly(source, PAGE_BYTES)).slice();
     setJournalMode(firstPage, "rollback");
     yield firstPage;
-    yield* readPages(source, header.pageCount - 1);
+    // The caller writes each chunk on another thread, which costs more than joining them.
+    yield* readPages(source, header.pageCount - 1, SLICE_PAGES);
     await source.drain();
   } finally {
     await source.close();
   }
 }
 
-async function* readPages(source: ByteSource, count: number): AsyncGenerator<Uint8Array, void> {
-  for (let left = count; left > 0; left -= SLICE_PAGES) {
-    yield await readExactly(source, Math.min(left, SLICE_PAGES) * PAGE_BYTES);
+async function* readPages(
+  source: ByteSource,
+  count: number,
+  pagesPerRead: number = CHUNK_PAGES,
+): AsyncGenerator<Uint8Array, void> {
+  for (let left = count; left > 0; left -= pagesPerRead) {
+    yield await readExactly(source, Math.min(left, pagesPerRead) * PAGE_BYTES);
   }
 }
 
