@@ -1,14 +1,16 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { BadDataError, RefusedError } from "../../../../src/base/errors.ts";
+import { INDEX_LEAP } from "../../../../src/base/limits.ts";
 import type { Runtime } from "../../../../src/base/runtime/runtime.ts";
 import { openDataDirectory } from "../../../../src/core/storage/directory/data_directory.ts";
 import {
   type RestoredDirectory,
   restoreDirectory,
 } from "../../../../src/core/storage/repair/restore_directory.ts";
+import { encodeEntry } from "../../../../src/core/storage/log/record.ts";
 import { SnapshotDirectory } from "../../../../src/core/storage/snapshots/snapshot_directory.ts";
-import { type Format, FORMAT_MAX, FORMAT_MIN } from "../../../../src/base/types.ts";
+import { EntryKind, type Format, FORMAT_MAX, FORMAT_MIN } from "../../../../src/base/types.ts";
 import { type CrashKind, LogMachine } from "../log/simulated_log_machine.ts";
 import { MemoryFiles } from "../memory_files.ts";
 import { hex, joinHex, metaOf, stateOf } from "../snapshots/snapshot_world.ts";
@@ -143,6 +145,27 @@ describe("restoreDirectory", () => {
       assert.ok(calls > 40, `only ${calls} calls`);
     });
   }
+
+  it("adds the later entries to the highest revision of the snapshot", async () => {
+    const { runtime } = new MemoryFiles();
+    await backUp(runtime);
+    async function* entries(): AsyncGenerator<{ record: Uint8Array }> {
+      const { lastIncludedTerm: term, logTimeMs: timestampMs } = metaOf(INDEX);
+      const position = { firstIndex: INDEX + 1, term, timestampMs };
+      yield { record: encodeEntry(EntryKind.noop, new Uint8Array(), position).bytes };
+    }
+    const saved = 3 * INDEX_LEAP + INDEX;
+    const { revision } = await restoreDirectory(runtime, {
+      file: FILE,
+      path: PATH,
+      nodeId: 7,
+      clusterName: "green",
+      segmentBytes: SEGMENT_BYTES,
+      later: { entries: entries(), neededBytes: 0 },
+      revisionFloorOf: async ({ state }) => state === null ? 0 : saved,
+    });
+    assert.ok(revision > saved + 1, `revision ${revision} may have been used`);
+  });
 
   it("rejects a backup that is damaged at any byte, and creates no files", async () => {
     const whole = new MemoryFiles();
