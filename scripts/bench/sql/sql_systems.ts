@@ -156,15 +156,20 @@ const POSTGRES_SETTINGS = [
   "wal_retrieve_retry_interval=20ms",
 ];
 
-/** `url` is that of the first primary. */
-export async function startPostgres(folder: string): Promise<SqlSystem & { readonly url: string }> {
+/** Returns a function that builds the command of one of PostgreSQL's programs. */
+export async function postgresTools(): Promise<(name: string) => string[]> {
   const programs = await run("pg_config", "--bindir");
   // PostgreSQL refuses to run as root.
   const user = process.geteuid?.() === 0
     ? ["setpriv", "--reuid=nobody", "--regid=nogroup", "--clear-groups"]
     : [];
+  return (name) => [...user, join(programs, name)];
+}
+
+/** `url` is that of the first primary. */
+export async function startPostgres(folder: string): Promise<SqlSystem & { readonly url: string }> {
   chmodSync(folder, 0o1777);
-  const tool = (name: string): string[] => [...user, join(programs, name)];
+  const tool = await postgresTools();
   const at = (port: number): string => `host=127.0.0.1 port=${port} user=postgres`;
   const psql = (port: number, ...statements: string[]): Promise<string> =>
     run(...tool("psql"), "-XAt", at(port), ...statements.flatMap((sql) => ["-c", sql]));

@@ -49,6 +49,12 @@ export interface Measurement {
   readonly isContinued?: boolean;
 }
 
+interface Measured extends UsageFigures {
+  readonly seconds: number;
+  /** NaN without a writer. */
+  readonly writeP99Ms: number;
+}
+
 export function printHeader(): void {
   for (const [title, meaning] of Object.entries(COLUMNS)) console.log(`${title}: ${meaning}`);
   console.log();
@@ -79,7 +85,7 @@ export class Meter {
     this.#application = application;
   }
 
-  async measure(measurement: Measurement): Promise<UsageFigures & { readonly seconds: number }> {
+  async measure(measurement: Measurement): Promise<Measured> {
     const { title, plain, killsLeader } = measurement;
     const { usage } = this.#servers;
     const termBefore = this.#servers.running.length > 0 ? await this.#term() : null;
@@ -101,7 +107,7 @@ export class Meter {
     if (elections > (killsLeader ? 1 : 0)) this.problems.push(`${title}: an unplanned election`);
     this.#reportFailures(measurement, reports);
     this.acknowledged = this.acknowledged.concat(writer?.acknowledged ?? []);
-    return { ...used, seconds };
+    return { ...used, seconds, writeP99Ms: Number(waitMsOf(writer, 0.99)) };
   }
 
   async #term(): Promise<number> {
