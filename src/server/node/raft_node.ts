@@ -237,17 +237,20 @@ export class RaftNode implements ServedNode {
     gateways: GatewayOpeners = {},
   ): Promise<RaftNode> {
     checkNodeOptions(options);
-    // Check the certificate first, so that a wrong certificate leaves the data directory untouched.
-    await port.certificate?.open(options.dataPath);
-    const etcd = options.etcd && gateways.etcd ? await gateways.etcd(port, options.etcd) : null;
+    let etcd: Gateway | null = null;
     let api: Gateway | null = null;
     let storage: RaftStorage;
     try {
+      // Check the certificate first, so that a wrong one leaves the data directory untouched.
+      await port.certificate?.open(options.dataPath);
+      if (options.etcd && gateways.etcd) etcd = await gateways.etcd(port, options.etcd);
       if (options.api) api = await gateways.api?.(port, options.api, options.stateMachine) ?? null;
       storage = await openStorage(port.runtime, options);
     } catch (error) {
       etcd?.stop();
       api?.stop();
+      // The periodic reload of the certificate would keep the process alive.
+      await port.close();
       throw error;
     }
     const raft = new RaftNode(port, optionsFor(storage.directory, options), { storage, etcd, api });
