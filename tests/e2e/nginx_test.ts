@@ -29,7 +29,7 @@ interface Sent {
 /** `ports` has the API ports of the three nodes, and then the port of nginx. */
 function startNginx(folder: string, ports: readonly number[], path: string): OwnProcess {
   const text = readFileSync(new URL(`../../${path}`, import.meta.url), "utf8");
-  const site = (path.endsWith(".md") ? /```nginx\n([^]*?)```/.exec(text)![1]! : text)
+  const site = text
     .replace(/10\.0\.0\.(\d):8238/g, (_, id) => `127.0.0.1:${ports[Math.min(id - 1, 3)]}`);
   const paths = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"]
     .map((name) => `${name}_temp_path ${name};`).join(" ");
@@ -157,7 +157,7 @@ it("serves SQL through nginx with the guide's configuration, and never resends a
   const ports = nodes.map((node) => Number(new URL(cluster.urlOf(node)).port));
   const [port] = await findFreePorts(1);
   const url = `http://127.0.0.1:${port}`;
-  const nginx = startNginx(folder, [...ports, port!], "docs/guides/sqlite.md");
+  const nginx = startNginx(folder, [...ports, port!], "ops/nginx_sql.conf");
   let lostCount = 0;
   /** Stands for a node that crashes after it has received a request. */
   const crashing = createServer(({ socket }) => {
