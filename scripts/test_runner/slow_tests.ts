@@ -62,6 +62,8 @@ export const SLOW_TESTS: readonly string[] = [
   "tests/server/node/lost_log_test.ts",
   "tests/server/node/witness_test.ts",
   "tests/server/sql/hrana_routes_test.ts",
+  "tests/server/sql/embedded_reads_test.ts",
+  "tests/stores/sql/simulation/direct_reads_test.ts",
   "tests/server/sql/send_call_test.ts",
   "tests/server/sql/stopping_node_test.ts",
   "tests/stores/sql/comparison/compare_with_sqlite_test.ts",

@@ -100,6 +100,12 @@ export const handOver: unique symbol = Symbol.for("raft.handOver");
 /** The method of `RaftClient` that sends a call to the leader's service. */
 export const sendCall: unique symbol = Symbol.for("raft.sendCall");
 
+/** The function of `Raft` that runs a SQL read on its node. A release before 0.9 lacks it. */
+export const directRead: unique symbol = Symbol.for("raft.directRead");
+
+/** The method with which a node reports such a read to its own `RaftClient`. */
+export const includeRead: unique symbol = Symbol("includeRead");
+
 /**
  * The node or client that sends calls. The SQL store keeps one ticket for each such object.
  *

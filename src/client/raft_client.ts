@@ -79,6 +79,7 @@ import {
   type CallOrigin,
   callOrigin,
   handOver,
+  includeRead,
   type ProposeOptions,
   type ProposeOutcome,
   type QueryOptions,
@@ -522,6 +523,15 @@ export class RaftClient {
       this.#callContext(options),
       (within) => new CallOperation(within, request, route),
     );
+  }
+
+  /**
+   * Makes `settled` wait for a read that bypasses this client.
+   *
+   * @ignore
+   */
+  [includeRead](reply: Promise<unknown>): void {
+    this.#scheduler.includeRead(reply);
   }
 
   /**

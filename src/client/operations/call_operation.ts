@@ -30,6 +30,8 @@ export interface CallRoute {
   readonly endpoint?: Address;
   /** True if a follower can probably run the request. */
   readonly isRead?: (request: Uint8Array) => boolean;
+  /** True if the nearest node has already had its attempt. */
+  readonly hasTriedNearest?: boolean;
 }
 
 export class CallOperation extends LeaderOperation<Uint8Array> {
@@ -50,6 +52,11 @@ export class CallOperation extends LeaderOperation<Uint8Array> {
     this.#timeoutMs = options.timeoutMs;
     this.#route = route;
     this.message = { type: "call", correlationId: 0, request: options.host.slab.copy(request) };
+    const { directory: { nearest }, leaderFinder } = options.host;
+    if (route.hasTriedNearest && nearest !== null) {
+      this.#tried = [nearest];
+      this.#triedSinceRound = leaderFinder.probeRound;
+    }
   }
 
   override dispatch(nowMs: number): boolean {

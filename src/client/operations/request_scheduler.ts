@@ -77,6 +77,7 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
   #admittedCount = 0;
   #admittedBytes = 0;
   #startedCount = 0;
+  #includedReadCount = 0;
   /** The pending call of `settled`. `left` counts the operations with an `sequence` below `before`. */
   #drainWaiter: { readonly before: number; left: number; readonly resolve: () => void } | null =
     null;
@@ -231,25 +232,45 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
   }
 
   get counts(): RequestCounts {
-    const open = this.#admittedCount + this.#queuedCount;
+    const open = this.#admittedCount + this.#queuedCount + this.#includedReadCount;
     return { open, settled: this.#startedCount - open };
   }
 
   /** Waits for all operations started so far. Supports only one caller at a time. */
   settled(): Promise<void> {
-    const left = this.#admittedCount + this.#queuedCount;
+    const left = this.counts.open;
     if (left === 0) return Promise.resolve();
     return new Promise((resolve) => {
       this.#drainWaiter = { before: this.#startedCount, left, resolve };
     });
   }
 
-  onFinished(operation: Operation): void {
+  /** Counts a read that the nearest node serves without an operation. */
+  includeRead(reply: Promise<unknown>): void {
+    const sequence = this.#startedCount++;
+    this.#includedReadCount++;
+    const finish = (): void => {
+      this.#includedReadCount--;
+      this.#notifyDrainWaiter(sequence);
+    };
+    reply.then(finish, finish);
+    // The client needs the other members while that node restarts, and cannot learn them then.
+    const { nearest } = this.directory;
+    if (nearest !== null && !this.isClosed) {
+      this.leaderFinder.refreshMembers(this.clock.nowMs(), nearest);
+    }
+  }
+
+  #notifyDrainWaiter(finishedSequence: number): void {
     const settling = this.#drainWaiter;
-    if (settling !== null && operation.sequence < settling.before) {
+    if (settling !== null && finishedSequence < settling.before) {
       settling.left -= 1;
       if (settling.left === 0) settling.resolve();
     }
+  }
+
+  onFinished(operation: Operation): void {
+    this.#notifyDrainWaiter(operation.sequence);
     if (operation.signal !== null) this.abortWatch.remove(operation.signal, operation);
     if (this.#operationsAwaitingNode.size > 0) this.#operationsAwaitingNode.delete(operation);
     if (!operation.isAdmitted) return void this.#admissionQueue?.remove(operation);

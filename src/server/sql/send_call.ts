@@ -10,16 +10,19 @@
  * @module
  */
 import { RaftError } from "../../base/errors.ts";
+import { nextTurn } from "../../base/runtime/next_turn.ts";
 import {
   type CallOrigin,
   callOrigin,
+  directRead,
   type RequestOptions,
   sendCall,
 } from "../../client/proposer.ts";
 import type { RaftClient } from "../../client/raft_client.ts";
+import { decodeStaleCall } from "../../core/wire/messages/stale_call.ts";
 import type { Raft } from "../library/raft.ts";
 import { parseFollowerRead } from "../../stores/sql/protocol/follower_pipeline.ts";
-import { withoutLeaseMarker } from "../../stores/sql/protocol/lease_call.ts";
+import { isLeaseCall } from "../../stores/sql/protocol/lease_call.ts";
 import { hasBoundBaton, mayCommit } from "../../stores/sql/protocol/pipeline.ts";
 import {
   decodeFailure,
@@ -75,12 +78,31 @@ export function createCallSender(
   options: Pick<RequestOptions, "timeoutMs">,
 ): CallSender {
   const client = sendCall in target ? target : target.client;
-  const isRead = (request: Uint8Array): boolean =>
-    parseFollowerRead(withoutLeaseMarker(request), false) !== null;
+  const origin = client[callOrigin];
+  if (!(directRead in target)) {
+    return {
+      origin,
+      call: (request, signal) => client[sendCall](request, { ...options, signal }, { isRead }),
+    };
+  }
   return {
-    origin: client[callOrigin],
-    call: (request, signal) => client[sendCall](request, { ...options, signal }, { isRead }),
+    origin,
+    async call(request, signal): Promise<Uint8Array> {
+      if (!isRead(request)) return await client[sendCall](request, { ...options, signal });
+      const reply = await target[directRead](request, { ...options, signal });
+      // A full node refuses a read at once. An application that retries in a loop would then block
+      // the event loop, so the node could never finish its other calls.
+      if (decodeFailure(reply) !== null) await nextTurn(origin!.clock);
+      return reply;
+    },
   };
+}
+
+/** True if the call cannot write on any node, and a follower can probably run it. */
+function isRead(call: Uint8Array): boolean {
+  // `withLeaseReads` has made the same test, so the request need not be parsed again.
+  if (isLeaseCall(call)) return true;
+  return parseFollowerRead(decodeStaleCall(call)?.request ?? call, false) !== null;
 }
 
 /**

@@ -20,6 +20,9 @@ import { decodeHelloFrame } from "../../../core/wire/messages/hello_codec.ts";
 import { ClientService, type ServedNode } from "./client_service.ts";
 import { VersionedClient, type VersionedNode } from "./versioned_client.ts";
 
+/** The client's address in logs and in `raft sql ps`. */
+export const EMBEDDED_ADDRESS = "this process";
+
 export interface EmbeddingNode extends ServedNode {
   readonly address: Address;
   readonly clusterId: ClusterId | "";
@@ -84,7 +87,7 @@ function connectLocal(clock: Clock, service: ClientService): ByteStream {
 }
 
 class PipeEnd implements ByteStream {
-  readonly remoteAddress = "this process";
+  readonly remoteAddress = EMBEDDED_ADDRESS;
   readonly #clock: Clock;
   #otherEnd: PipeEnd = this;
   #handler: ByteStreamHandler | null = null;

@@ -1,7 +1,8 @@
 /**
  * Predicts from its text whether a follower can answer a SQL request. The request must only read,
- * and must leave no state on the server, such as an open transaction. A wrong prediction only costs
- * time: SQLite cannot write on a follower, and follower_reads.ts checks for state after the run.
+ * and must leave no state on the server, such as an open transaction. follower_reads.ts checks for
+ * such state after the run. Without `isStale`, an accepted request must be unable to write even on
+ * the leader, because direct_read.ts may send it twice.
  *
  * A _pipeline_ is the list of statements in one request. A _stream_ is one SQL client's session,
  * and its _baton_ is the token with which a request continues it. The _head_ of a statement is its
