@@ -160,7 +160,7 @@ export class DatabaseImport {
     const shortage = isTooLarge ? NO_SPACE : await this.#waitForSpace(chunk, caller);
     const header = { ...position, pageCount: isLastChunk(chunk) ? chunk.pageCount : 0 };
     const failure = shortage ?? await this.#propose(encoder, header, caller.signal);
-    // After any other failure, the client may repeat the chunk.
+    // Only a lack of space discards the staged pages, because the client may repeat the chunk.
     if (failure?.code === "SQLITE_FULL" && this.#stagedPartsOf(changeId) > 0) {
       // The first part of another change discards the staged pages on every server.
       const other = { changeId: ~changeId >>> 0, version, part: 0, pageCount: 0 };

@@ -87,7 +87,7 @@ async function withScriptAdvice(
 async function awaitFirstQuery(context: CommandContext, send: SendCall): Promise<void> {
   const options = { closes: true, timeoutMs: FIRST_QUERY_TIMEOUT_MS };
   const { failure } = await new SqlStream(send).run([LEADER_QUERY], options);
-  // The leader reports a long wait only after it has opened the database.
+  // Only an open database has a queue, so a timeout in that queue also proves that the copy is done.
   if (failure === null || hasSqlCode(failure, "QUEUE_TIMEOUT")) return;
   context.warn("the import is committed, but the leader answers no query yet: run raft health");
 }
