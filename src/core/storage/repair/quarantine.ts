@@ -56,6 +56,7 @@ import { writeBootstrap } from "../directory/bootstrap_file.ts";
 import { isDataFileName, listDataFiles } from "../directory/own_files.ts";
 import { replaceFile } from "../directory/replace_file.ts";
 import { copyTlsFlags, TLS_SETTINGS_FILE } from "../directory/tls_settings_file.ts";
+import { findSnapshots, newestSnapshot } from "../inspection/directory_contents.ts";
 import { NewerFormatError } from "../storage_errors.ts";
 import { moveFiles, quarantineName } from "./rejoin_directory.ts";
 
@@ -98,7 +99,7 @@ export async function findQuarantines(
 export interface QuarantineFolder {
   readonly path: string;
   readonly bytes: number;
-  /** Null if the identity is missing or damaged. */
+  /** Null if the folder has neither an intact identity nor an intact snapshot. */
   readonly clusterId: ClusterId | "" | null;
   /** True if the node's state diverged from the majority. The majority may have been wrong. */
   readonly hasDiverged: boolean;
@@ -126,9 +127,15 @@ export async function listQuarantined(runtime: Runtime, path: string): Promise<Q
     if (bytes === 0) continue;
     const identity = await readIdentityIfIntact(runtime, folder);
     const hasDiverged = (identity?.deviatesSince ?? 0) > 0;
-    found.push({ path: folder, bytes, clusterId: identity?.clusterId ?? null, hasDiverged });
+    const clusterId = identity?.clusterId ?? await snapshotClusterId(runtime, folder);
+    found.push({ path: folder, bytes, clusterId, hasDiverged });
   }
   return found;
+}
+
+/** Apart from the identity, only a snapshot records the cluster of a directory. */
+async function snapshotClusterId(runtime: Runtime, path: string): Promise<ClusterId | null> {
+  return newestSnapshot(await findSnapshots(runtime, path))?.meta.clusterId ?? null;
 }
 
 /** The identity file and the note stay, because they limit self-repair to once a day. */
@@ -165,9 +172,11 @@ export async function beginQuarantine(
   const own = await readIdentityIfIntact(runtime, path);
   for (const folder of await findQuarantines(files, path)) {
     if (folder.name === name) continue;
-    const old = await readIdentityIfIntact(runtime, `${path}/${folder.name}`);
+    const oldPath = `${path}/${folder.name}`;
+    const old = await readIdentityIfIntact(runtime, oldPath);
+    const oldClusterId = old?.born ? old.clusterId : await snapshotClusterId(runtime, oldPath);
     // If this node's identity is damaged, any cluster may be another one.
-    if (old?.born && old.clusterId !== own?.clusterId) continue;
+    if (oldClusterId !== null && oldClusterId !== own?.clusterId) continue;
     (await hasNoUsefulData(runtime, path, folder) ? blank : filled).push(folder);
   }
   for (const old of [...filled, ...blank].slice(QUARANTINES_MAX - 1)) {

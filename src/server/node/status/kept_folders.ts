@@ -1,6 +1,6 @@
 /**
- * The quarantine folders that the node never deletes, because they hold the data of another cluster.
- * They can keep a disk full, so each report of a shortage names them.
+ * The quarantine folders that the node never deletes, because they may hold the data of another
+ * cluster. They can keep a disk full, so each report of a shortage names them.
  *
  * @module
  */

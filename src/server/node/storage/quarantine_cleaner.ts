@@ -3,8 +3,8 @@
  *
  * Nothing is deleted unless the node is in contact with a leader. A leader has every committed
  * entry of its cluster, so quarantined data of that cluster is redundant. The data of a diverged
- * node is deleted only if the node cannot work otherwise. The data of another cluster may be the only
- * copy of acknowledged writes, and is never deleted.
+ * node is deleted only if the node cannot work otherwise. The data of another or an unknown cluster
+ * may be the only copy of acknowledged writes, and is never deleted.
  *
  * @module
  */
@@ -37,13 +37,13 @@ export async function cleanQuarantine(deps: Deps, keptFolders: KeptFolders): Pro
     try {
       folders ??= await listQuarantined(runtime, directory.path);
       hasMore = folders.length > 0;
-      const kept = folders.filter((folder) => isOfOtherCluster(deps, folder));
+      const kept = folders.filter((folder) => mayBeOfOtherCluster(deps, folder));
       const deletable = folders.filter((folder) => !kept.includes(folder));
       keptFolders.names = kept.map(({ path }) => path.slice(path.lastIndexOf("/") + 1));
       const driver = deps.driver();
       const needsOperator = kept.length > 0 && driver?.logWriter.isFull === true;
       if (needsOperator && !hasAdvised) {
-        logger.warn("Keeping the data of an earlier cluster, although the disk is full", {
+        logger.warn("Keeping old data although the disk is full, because it may be the only copy", {
           event: "quarantine_kept",
           fix: keptFolders.advice,
         });
@@ -72,8 +72,9 @@ export async function cleanQuarantine(deps: Deps, keptFolders: KeptFolders): Pro
   }
 }
 
-function isOfOtherCluster({ directory }: Deps, { clusterId }: QuarantineFolder): boolean {
-  return clusterId !== null && clusterId !== "" && clusterId !== directory.identity.clusterId;
+/** The cluster is also unknown while an operator moves the files away, one at a time. */
+function mayBeOfOtherCluster({ directory }: Deps, { clusterId }: QuarantineFolder): boolean {
+  return clusterId !== "" && clusterId !== directory.identity.clusterId;
 }
 
 /** Empties one folder if space is low, preferring redundant data. Returns true if it did. */
@@ -85,7 +86,7 @@ async function emptyFolderIfSpaceLow(
   const { directory, logger, options, runtime: { files }, storage: { log, snapshots } } = deps;
   const { segmentBytes = SEGMENT_BYTES_DEFAULT } = options;
   const isRedundant = ({ clusterId, hasDiverged }: QuarantineFolder): boolean =>
-    !hasDiverged && (clusterId === null || clusterId === directory.identity.clusterId);
+    !hasDiverged && clusterId === directory.identity.clusterId;
   const redundant = folders.find(isRedundant);
   const { path, bytes, clusterId } = redundant ?? folders[0]!;
   const freeBytes = await files.freeBytes(directory.path) ?? Infinity;

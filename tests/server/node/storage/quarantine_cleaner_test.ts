@@ -8,6 +8,15 @@ import { beginQuarantine } from "../../../../src/core/storage/repair/quarantine.
 import type { Identity } from "../../../../src/core/wire/messages/storage_codec.ts";
 import { KeyValueClient } from "../../../../src/client/key_value/key_value_client.ts";
 import { notesOf } from "../../../../src/core/wire/messages/status_notes.ts";
+import {
+  findSnapshots,
+  newestSnapshot,
+} from "../../../../src/core/storage/inspection/directory_contents.ts";
+import { snapshotPath } from "../../../../src/core/storage/snapshots/snapshot_format.ts";
+import {
+  copySnapshot,
+  publishSnapshot,
+} from "../../../../src/core/storage/snapshots/snapshot_writer.ts";
 import { CloneWorld, type Host } from "../peers/clone_world.ts";
 
 const MIB = 1024 * 1024;
@@ -29,6 +38,23 @@ async function quarantine(world: CloneWorld, change: Partial<Identity> = {}): Pr
     const file = await runtime.files.open(`${FOLDER}/log/00000000000000000001.segment`, "write");
     file.write([new Uint8Array(MIB)], 0);
     await file.close();
+  })());
+  host.machine.crash("kill");
+  return host;
+}
+
+/** Like `quarantine`, but only a snapshot records the cluster of the data. */
+async function quarantineWithoutIdentity(world: CloneWorld, change = {}): Promise<Host> {
+  await world.result(world.follower.node!.triggerSnapshot());
+  const host = await quarantine(world);
+  const runtime = host.machine.boot(host.name);
+  await world.result((async () => {
+    const own = newestSnapshot(await findSnapshots(runtime, "data"))!.meta;
+    const [from, meta] = [snapshotPath("data", own, "snapshot"), { ...own, ...change }];
+    await runtime.files.makeDirectory(`${FOLDER}/snapshots`);
+    await copySnapshot(runtime, { from, path: FOLDER, meta });
+    await publishSnapshot(runtime.files, FOLDER, meta);
+    await runtime.files.remove(`${FOLDER}/identity`);
   })());
   host.machine.crash("kill");
   return host;
@@ -82,6 +108,28 @@ describe("cleanQuarantine", () => {
     assert.match(note?.message ?? "", /replaced-a{32}/);
   });
 
+  it("keeps the rest of a folder whose identity an operator has already moved away", async () => {
+    const world = await CloneWorld.form(3);
+    const host = await quarantine(world, OTHER_CLUSTER);
+    await world.result(host.machine.boot(host.name).files.remove(`${FOLDER}/identity`));
+    host.machine.crash("kill");
+    leaveFree(host, MIB);
+    world.start(host);
+    await world.pass(5_000);
+    assert.ok(isKept(host));
+  });
+
+  it("deletes data without an identity only if its snapshot belongs to this cluster", async () => {
+    for (const [change, mustKeep] of [[{}, false], [OTHER_CLUSTER, true]] as const) {
+      const world = await CloneWorld.form(3);
+      const host = await quarantineWithoutIdentity(world, change);
+      leaveFree(host, MIB);
+      world.start(host);
+      await world.pass(5_000);
+      assert.equal(isKept(host), mustKeep);
+    }
+  });
+
   it("keeps a diverged state while space is merely low, and deletes it when the disk is full", async () => {
     const world = await CloneWorld.form(3);
     const host = await quarantine(world, { deviatesSince: 2 });
@@ -96,16 +144,18 @@ describe("cleanQuarantine", () => {
 
 describe("beginQuarantine", () => {
   it("does not count the data of another cluster towards the limit on quarantined directories", async () => {
-    const world = await CloneWorld.form(3);
-    const host = await quarantine(world, OTHER_CLUSTER);
-    const runtime = host.machine.boot(host.name);
-    for (const digit of "123456") {
-      // Without its own identity, the node does not know which cluster is another one.
-      if (digit === "4") await world.result(runtime.files.remove("data/identity"));
-      await world.pass(10);
-      const name = `replaced-${digit.repeat(32)}`;
-      await world.result(beginQuarantine(runtime, "data", { name, reason: "damaged" }));
+    for (const prepare of [quarantine, quarantineWithoutIdentity]) {
+      const world = await CloneWorld.form(3);
+      const host = await prepare(world, OTHER_CLUSTER);
+      const runtime = host.machine.boot(host.name);
+      for (const digit of "123456") {
+        // Without its own identity, the node does not know which cluster is another one.
+        if (digit === "4") await world.result(runtime.files.remove("data/identity"));
+        await world.pass(10);
+        const name = `replaced-${digit.repeat(32)}`;
+        await world.result(beginQuarantine(runtime, "data", { name, reason: "damaged" }));
+      }
+      assert.ok(isKept(host), prepare.name);
     }
-    assert.ok(isKept(host));
   });
 });
