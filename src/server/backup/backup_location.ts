@@ -65,6 +65,8 @@ const PROBLEMS: Readonly<Record<BucketProblem["problem"], string>> = {
   "invalid_region": 'expected a region name in s3.region, such as "us-east-1"',
 };
 
+const KEY_LIKE_OPTION = /^(backup|encryption|age)?_?keys?_?(file|path)?$/i;
+
 /** Returns null if the destination is a directory. */
 export function parseBucket(
   destination: string,
@@ -96,8 +98,9 @@ export function parseBucket(
 /** Does not access the destination yet. The S3 modules are loaded only if they are needed. */
 export async function openLocation(
   runtime: Runtime,
-  { destination, s3, key }: BackupLocation,
+  location: BackupLocation,
 ): Promise<Destination> {
+  const { destination, s3, key = misspelledKey(location) } = location;
   if (typeof destination !== "string" || destination === "") {
     throw invalidArgument(
       "the backup destination",
@@ -124,6 +127,16 @@ export async function openLocation(
     streamsUploads: canStreamWithLength(runtime),
     proxy: proxyFor(new URL(bucket.bucketUrl), { runtime, environment }),
   });
+}
+
+/** Returns an unusable key for an option such as `keyFile`, so that no plain backup is written. */
+function misspelledKey(location: BackupLocation): BackupLocation["key"] {
+  // `keys: true` is a misspelled `archiveKeys`.
+  const option = Object.entries(location)
+    .find(([name, value]) => value && value !== true && KEY_LIKE_OPTION.test(name));
+  if (option === undefined) return undefined;
+  const message = `the option "${option[0]}" is unknown: pass the text of the key file as "key"`;
+  return () => Promise.reject(new Error(message));
 }
 
 /** Does not read the keys yet, because a bad key must not stop a node that has its data. */
