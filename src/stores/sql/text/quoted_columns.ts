@@ -13,8 +13,8 @@ import { unquote } from "./tokenizer.ts";
 
 const wordSet = (words: string): ReadonlySet<string> => new Set(words.split(/\s+/));
 
-/** Excludes texts such as `"%"` and `"2024-01-01"`. */
-const QUOTED_NAME = /^"[\p{L}_][\p{L}\p{M}\d_$ -]*"$/u;
+/** Excludes texts such as `"%"`, `"1e3"` and `"2024-01-01"`, but not `"2fa"` or `"$id"`. */
+const QUOTED_NAME = /^"(?:[\d$]+\p{L})?[\p{L}_][\p{L}\p{M}\d_$ -]*"$/u;
 const UNQUOTED_NAME = /^[\p{L}_]/u;
 const MAY_BE_ALIAS = /^[\p{L}_"'`[]/u;
 const PRECEDES_TABLE = wordSet("from update into");
@@ -26,8 +26,9 @@ const HIDES_NAMES = wordSet("into union except intersect");
 const PREFIXES = wordSet(`not distinct count sum total avg min max group_concat cast coalesce ifnull
   lower upper json_array json_group_array`);
 const ARITHMETIC = wordSet("+ - * / % &");
-const COMPARISONS = wordSet("= ! < > is in like glob between");
-const AROUND_COMPARISON = wordSet("( ) not distinct lower upper");
+const COMPARISONS = wordSet("= ! < > is in like glob regexp between when");
+const BEFORE_COMPARISON = wordSet(") not collate nocase");
+const BEFORE_OPERAND = wordSet("= > not distinct from ( |");
 const NOT_ALIASES = wordSet("from is in like glob between not isnull notnull");
 const NOT_COLUMNS = wordSet(`null true false current_date current_time current_timestamp case select
   values with`);
@@ -96,7 +97,8 @@ class ColumnScan {
     if (!this.#expectsColumn || isComparedWithUnquotedColumn(words, at)) return;
     const { list, hidesNames, selected } = this.#scope;
     if (list === "select" || list === "returning") {
-      const hasAlias = MAY_BE_ALIAS.test(next) && !NOT_ALIASES.has(next);
+      const keepsName = next === "as" && words[at + 2] === word;
+      const hasAlias = MAY_BE_ALIAS.test(next) && !NOT_ALIASES.has(next) && !keepsName;
       const name = word.slice(1, -1);
       const hasOtherName = list === "select" && hidesNames && !this.#resultNames.has(name);
       if (hasAlias || hasOtherName) return;
@@ -115,7 +117,8 @@ class ColumnScan {
         const expectsColumn = this.#expectsColumn || isIndexOn(this.#words, at - 2);
         // The later arguments of a function can be strings, as in `coalesce("name", "unknown")`.
         const isList = expectsColumn && (previous === "json_array" || !PREFIXES.has(previous));
-        this.#enter({ list: isList ? "keys" : null, hidesNames: previous === "exists" });
+        const hidesNames = previous === "exists" || followsUnquotedColumnList(this.#words, at);
+        this.#enter({ list: isList ? "keys" : null, hidesNames });
         return expectsColumn;
       }
       case "case":
@@ -169,18 +172,26 @@ export function insertColumns(words: readonly string[]): string[] {
   return words.slice(open + 1, words.indexOf(")", open)).map(unquote);
 }
 
-/** True for `"bob" = name` and `"bob" IN (name, nickname)`, which no query builder writes. */
+/** True at the last parenthesis of `WITH c (a, b) AS (`. The list renames the query's columns. */
+function followsUnquotedColumnList(words: readonly string[], at: number): boolean {
+  return words[at - 1] === "as" && words[at - 2] === ")" && UNQUOTED_NAME.test(words[at - 3]!);
+}
+
+/** True for `"bob" = name` and `"bob" LIKE '%' || trim(name)`, which no query builder writes. */
 function isComparedWithUnquotedColumn(words: readonly string[], start: number): boolean {
-  let hasComparison = false;
   let at = start + 1;
-  for (; at < words.length; at += 1) {
-    const isDistinctFrom = words[at] === "from" && words[at - 1] === "distinct";
-    if (COMPARISONS.has(words[at]!)) hasComparison = true;
-    else if (!AROUND_COMPARISON.has(words[at]!) && !isDistinctFrom) break;
+  while (BEFORE_COMPARISON.has(words[at]!)) at += 1;
+  if (!COMPARISONS.has(words[at]!)) return false;
+  for (at += 1; at < words.length; at += 1) {
+    const word = words[at]!;
+    const next = words[at + 1] ?? "";
+    const isConcatenatedText = word[0] === "'" && next === "|";
+    if (BEFORE_OPERAND.has(word) || isConcatenatedText) continue;
+    const startsBlob = next[0] === "'";
+    if (!UNQUOTED_NAME.test(word) || NOT_COLUMNS.has(word) || startsBlob) return false;
+    const isFunctionOrTable = next === "(" || next === ".";
+    if (!isFunctionOrTable) return true;
+    at += 1;
   }
-  if (!hasComparison) return false;
-  if (words[at + 1] === "." && UNQUOTED_NAME.test(words[at]!)) at += 2;
-  const [name = "", next = ""] = words.slice(at, at + 2);
-  const isCallOrBlob = next === "(" || next[0] === "'";
-  return UNQUOTED_NAME.test(name) && !NOT_COLUMNS.has(name) && !isCallOrBlob;
+  return false;
 }
