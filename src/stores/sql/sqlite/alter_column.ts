@@ -15,6 +15,7 @@ import {
 import { quoteName, Tokenizer, unquote } from "../text/tokenizer.ts";
 import { checkAdvice, fillAdvice, rebuildAdvice } from "./column_advice.ts";
 import { type Affinity, type ColumnChange, planColumnChange, type Table } from "./column_change.ts";
+import { listFullTextIndexes } from "./full_text_indexes.ts";
 import { readList, readQualifiedName, readRest, skipToken } from "../text/read_tokens.ts";
 import { MigrationError, refusal, SqlError, sqlErrorCode } from "../text/sql_error.ts";
 import type { Statement } from "../text/statement.ts";
@@ -132,6 +133,12 @@ function applyChange(native: NativeDatabase, table: Table, change: ColumnChange)
   writeDefinition(native, table, change.createTable);
 
   if (takesDefault) {
+    const [fullText] = listFullTextIndexes(native, table, after.name);
+    // An empty text has no words, just like NULL.
+    if (fullText !== undefined && after.defaultValue !== "''") {
+      const detail = `the full-text index ${fullText.name} has NULL for it`;
+      return { detail, advice: fillAdvice(table, change, after.defaultValue) };
+    }
     // The later columns include any generated column that uses this one.
     const detail = refillIndexes(native, table, after.position) ??
       findDanglingRow(native, table, after.name);
@@ -230,10 +237,15 @@ function findConvertedValue(
   const { before, after } = change;
   if (before.affinity === after.affinity) return null;
   const column = quoteName(before.name);
+  const conditions = [isConverted(column, before.affinity, after.affinity)];
+  // For a full-text index, 5 and 5.0 are different texts.
+  const isReadAsText = listFullTextIndexes(native, table, before.name)
+    .some(({ readsTable }) => readsTable);
+  if (isReadAsText && after.affinity === "real") conditions.push(`typeof(${column}) = 'integer'`);
   const [row] = queryNative(
     native,
     `SELECT typeof(${column}) FROM ${table.schema}.${quoteName(table.name)}
-    WHERE ${isConverted(column, before.affinity, after.affinity)} LIMIT 1`,
+    WHERE ${conditions.join(" OR ")} LIMIT 1`,
   );
   if (row === undefined) return null;
   return { detail: `the new type would convert a stored ${row[0]} value` };

@@ -8,6 +8,7 @@ import { type NativeDatabase, queryNative } from "../../../base/runtime/shared/n
 import { checksIn, wordsOf } from "../text/read_tokens.ts";
 import { quoteName, quoteString, Tokenizer } from "../text/tokenizer.ts";
 import type { ColumnChange, Table } from "./column_change.ts";
+import { listFullTextIndexes } from "./full_text_indexes.ts";
 
 const COPY = "_raft_rebuild";
 
@@ -58,6 +59,9 @@ export function rebuildAdvice(
     hasCounter
       ? [`UPDATE sqlite_sequence SET name = ${quoteString(to)} WHERE name = ${quoteString(from)}`]
       : [];
+  // The copy can convert the column's values, and fires no trigger.
+  const fullTextIndexes = listFullTextIndexes(native, { schema, name, hasRowid }, change.after.name)
+    .flatMap((index) => index.readsTable ? [quoteName(index.name)] : []);
   const script = [
     `CREATE TABLE ${COPY} AS SELECT ${hasRowid ? "_rowid_ AS _rowid_, " : ""}* FROM ${table}`,
     ...moveCounter(name, COPY),
@@ -68,6 +72,7 @@ export function rebuildAdvice(
     `INSERT OR ROLLBACK INTO ${table} (${columns}) SELECT ${columns} FROM ${COPY}`,
     `DROP TABLE ${COPY}`,
     ...queryNative(native, listDependents, name).flat() as string[],
+    ...fullTextIndexes.map((index) => `INSERT INTO ${index} (${index}) VALUES ('rebuild')`),
   ].map(onOneLine).join("; ");
   // The script fits only the schema that the transaction's earlier statements have produced.
   return isInTransaction

@@ -4,6 +4,7 @@ import { type Child, CLOSE, skip, summary, withChild } from "./child_kit.ts";
 
 const INTACT = ["PRAGMA integrity_check", "ok"] as const;
 const CONTRADICTS = "SQLITE_CONSTRAINT";
+const script = (sql: string): [object] => [{ type: "sequence", sql }];
 const alter = (definition: string, table = "m"): string =>
   `ALTER TABLE ${table} ALTER COLUMN ${definition.split(" ")[0]} TO ${definition}`;
 
@@ -141,7 +142,6 @@ describe("ALTER COLUMN … TO", () => {
   });
 
   test("advises statements that work, and reports them for the log", async (child) => {
-    const script = (sql: string): [object] => [{ type: "sequence", sql }];
     const setUp = script(`DROP TABLE IF EXISTS part; DROP TABLE IF EXISTS m; DELETE FROM t;
       CREATE TABLE m (id INTEGER PRIMARY KEY AUTOINCREMENT, i INT, r REAL, s TEXT, n, -- comment
         e INT, base INT, g AS (base + 1), v F32_BLOB(1), CHECK (m.id > 0));
@@ -179,6 +179,36 @@ describe("ALTER COLUMN … TO", () => {
         INTACT,
       ]);
       assert.ok((await schemaOf(child)).includes(` ${definition},`), definition);
+    }
+  });
+
+  test("changes no value that a full-text index has", async (child) => {
+    const required = "a TEXT NOT NULL DEFAULT 'no title'";
+    const cases = [
+      { added: "a TEXT", to: required, fts: "a, content = 'M'", isRefused: true },
+      { added: "a TEXT", to: required, fts: "a, content = ''", isRefused: true },
+      { added: "a INT DEFAULT 5", to: "a REAL", fts: "a, content = m", isRefused: true },
+      { added: "a REAL DEFAULT 5", to: "a INT", fts: "a, content = m", isRefused: true },
+      { added: "a INT", to: "a REAL", fts: "a, content = m" },
+      { added: "a INT DEFAULT 5", to: "a REAL", fts: "a UNINDEXED, content = m" },
+      { added: "a TEXT", to: "a TEXT NOT NULL DEFAULT ''", fts: "a, content = m" },
+    ];
+    const remove = "INSERT INTO words (words, rowid, a) VALUES ('delete', old.id, old.a)";
+    for (const { added, to, fts, isRefused = false } of cases) {
+      const setUp = script(`BEGIN; CREATE TABLE m (id INTEGER PRIMARY KEY);
+        INSERT INTO m VALUES (1), (2); ALTER TABLE m ADD ${added};
+        CREATE VIRTUAL TABLE words USING fts5(${fts}); INSERT INTO words (rowid, a) SELECT * FROM m;
+        CREATE TRIGGER deleted AFTER DELETE ON m BEGIN ${remove}; END;
+        CREATE TRIGGER updated AFTER UPDATE ON m BEGIN ${remove};
+          INSERT INTO words (rowid, a) VALUES (new.id, new.a); END`);
+      const { migrationError } = await child.run([...setUp, alter(to)]);
+      await child.expect([
+        script(migrationError?.split(/statements?: /)[1] ?? ""),
+        [alter(to)],
+        ["INSERT INTO words (words, rank) VALUES ('integrity-check', 1)"],
+        ["DELETE FROM m"],
+      ]);
+      assert.equal(migrationError !== undefined, isRefused, `${to} with ${fts}`);
     }
   });
 
