@@ -144,6 +144,17 @@ export function encodeInvalid(problem: string): Uint8Array {
   return toJsonBytes({ invalid: problem });
 }
 
+/** Returns null for a result, and for another machine's response, such as `{"error":false}`. */
+export function failureKindOf(bytes: Uint8Array): "error" | "invalid" | null {
+  const json = fromJsonBytes(bytes);
+  if (kindOf(json) !== "object" || Object.keys(json as object).length !== 1) return null;
+  const { error, invalid } = json as Record<string, unknown>;
+  if (typeof invalid === "string") return "invalid";
+  const { message, code } = Object(error);
+  const isError = typeof message === "string" && (code === null || typeof code === "string");
+  return isError ? "error" : null;
+}
+
 /**
  * @throws {HandlerError} If the handler threw an error.
  * @throws {InvalidRequestError} If the query was invalid.

@@ -2,7 +2,6 @@
  * `raft propose` and `raft query`, the commands for custom state machines. Requests and results are
  * opaque bytes.
  */
-import { InvalidRequestError } from "../../../base/errors.ts";
 import { orElse } from "../../../base/or_else.ts";
 import { data, settings, toggle } from "../../../core/config/settings.ts";
 import { UsageError } from "../../../core/config/usage_error.ts";
@@ -40,14 +39,10 @@ function requireCustomMachine(response: Uint8Array): void {
 
 /** The exit code for `--fail`. A response in another format than the typed one is a success. */
 async function typedExitCode(response: Uint8Array): Promise<ExitCode> {
-  const { decodeResponse, HandlerError } = await import("../../../stores/typed/messages.ts");
-  try {
-    decodeResponse(response);
-  } catch (error) {
-    if (error instanceof HandlerError) return ExitCode.condition;
-    if (error instanceof InvalidRequestError) return ExitCode.usage;
-  }
-  return ExitCode.ok;
+  const { failureKindOf } = await import("../../../stores/typed/messages.ts");
+  const kind = failureKindOf(response);
+  if (kind === null) return ExitCode.ok;
+  return kind === "error" ? ExitCode.condition : ExitCode.usage;
 }
 
 function bytesArgument(summary: string) {

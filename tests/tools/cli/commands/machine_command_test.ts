@@ -32,6 +32,11 @@ describe("raft propose and raft query", () => {
       "{}": 0,
       '{"error":null}': 0,
       '{"error":"none","stock":5}': 0,
+      '{"error":false}': 0,
+      '{"error":"none"}': 0,
+      '{"error":{"message":"ok","code":0}}': 0,
+      '{"invalid":false}': 0,
+      '{"result":1,"invalid":""}': 0,
       "not JSON": 0,
     };
     for (const command of ["propose", "query"]) {
