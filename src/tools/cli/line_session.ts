@@ -301,12 +301,13 @@ export class LineSession {
   ): Promise<void> {
     if (this.#hasWarned) return;
     this.#hasWarned = true;
-    if (globals.quiet) return;
     const { environment, standardError } = this.#options.host;
     const variables = mayNeedWarnings(environment)
       ? await import("./settings/variable_warnings.ts")
       : null;
-    for (const warning of variables?.unknownVariableWarnings(environment) ?? []) this.#log(warning);
+    const warnings = variables?.unknownVariableWarnings(environment, { isQuiet: globals.quiet });
+    for (const warning of warnings ?? []) this.#log(warning);
+    if (globals.quiet) return;
     // Warn about duplicate keys and trailing carriage returns only on a terminal. Such values still
     // work, and some scripts treat any output on stderr as a failure. `raft config show` always
     // reports duplicate keys, and `raft start` logs its own warning about them.

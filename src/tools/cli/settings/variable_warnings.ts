@@ -84,17 +84,23 @@ function resemblesKeyVariable(name: string, known: ReadonlySet<string>): boolean
   );
 }
 
-/** Returns a warning for each unknown `RAFT_…` variable. */
+/** Ignoring a setting for TLS, access or backups can expose or lose data. */
+const PROTECTS_DATA =
+  /_(TLS|SSL|CERT|INSECURE|AUTH|TOKEN|ACCESS|ALLOW|HTTP_DATA|BACKUP|ARCHIVE|RESTORE|S3)/i;
+
+/** Returns a warning for each unknown `RAFT_…` variable, or with `isQuiet` for the dangerous ones. */
 export function unknownVariableWarnings(
   environment: Readonly<Record<string, string | undefined>>,
+  { isQuiet = false }: { readonly isQuiet?: boolean } = {},
 ): string[] {
   const known = knownVariables();
   return Object.keys(environment)
     .filter((name) => name.startsWith("RAFT_") && !known.has(name))
     .filter((name) => !CHILD_VARIABLES.some((prefix) => name.startsWith(prefix)))
     .filter((name) => !isServiceVariable(name, environment))
-    .map((name) => {
+    .flatMap((name) => {
       const near = nearestMatch(name, known);
+      if (isQuiet && !PROTECTS_DATA.test(name) && !PROTECTS_DATA.test(near ?? "")) return [];
       const hint = near === undefined ? "see raft config show --explain" : `did you mean ${near}?`;
       return `warning: ${name} is not a known setting and is ignored: ${hint}`;
     });
