@@ -7,10 +7,11 @@ import { onlyReads } from "../../../../stores/sql/text/only_reads.ts";
 import type { CommandContext } from "../../command.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 import { expandReads, positionOf } from "./dot_commands.ts";
+import { withKeptChanges } from "./kept_changes.ts";
 import type { Display } from "./print_rows.ts";
 import { runBatch, splitBatches } from "./run_batch.ts";
 import { asFailure, interruptedFailure } from "./sql_failure.ts";
-import type { CallOptions, SqlStream } from "./sql_stream.ts";
+import { type CallOptions, type SendCall, SqlStream } from "./sql_stream.ts";
 import { isQuit, type Statement } from "./statement_reader.ts";
 
 /** True if the statement may have committed a change, given that it left no transaction open. */
@@ -20,7 +21,7 @@ function mayHaveCommitted({ keyword, text }: Statement): boolean {
 }
 
 interface ScriptOptions {
-  readonly stream: SqlStream;
+  readonly send: SendCall;
   readonly display: Display;
   /** Each item has the statements that one chunk of the input has completed. */
   readonly input: AsyncIterable<readonly Statement[]> | Iterable<readonly Statement[]>;
@@ -34,7 +35,8 @@ export async function runScript(
   context: CommandContext,
   options: ScriptOptions,
 ): Promise<{ readonly hasOnlyRead: boolean }> {
-  const { stream, display, input, callOptions, signal, checksDrops } = options;
+  const { send, display, input, callOptions, signal, checksDrops } = options;
+  const stream = new SqlStream(send);
   const progress: ScriptProgress = { line: "", transactionLine: "", committedLine: "" };
   const runNext = async (batch: readonly Statement[]): Promise<void> => {
     const line = positionOf(batch[0]);
@@ -56,7 +58,15 @@ export async function runScript(
     }
     await print();
     progress.line = positionOf(batch[finished]);
-    if (failure !== null) throw failure;
+    if (failure === null) return;
+    const { keyword, text } = batch[0]!;
+    const isRolledBack = progress.transactionLine !== "" || keyword === ".import";
+    if (isRolledBack) throw failure;
+    throw await withKeptChanges(failure, {
+      sql: text,
+      send,
+      options: { ...callOptions(), signal },
+    });
   };
   let isWaitingForInput = true;
   const stopped = (): CommandFailure => interruptedFailure("the rest of the input was not run");

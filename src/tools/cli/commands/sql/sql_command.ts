@@ -12,7 +12,7 @@ import { onStopSignals, requireStandardInput, signalExitCode } from "../../termi
 import { DOT_COMMANDS } from "./dot_commands.ts";
 import { runPrompt } from "./run_prompt.ts";
 import { runScript } from "./run_script.ts";
-import { connectSql, SqlStream } from "./sql_stream.ts";
+import { connectSql } from "./sql_stream.ts";
 import { readStatements, StatementReader } from "./statement_reader.ts";
 import { type StatementBatches, watchQuery } from "./watch_query.ts";
 
@@ -118,7 +118,7 @@ export const sql = declareCommand({
         signal,
         // A script may drop a table to rebuild it.
         checksDrops: Array.isArray(input) && input.flat().length === 1,
-        stream: new SqlStream(send),
+        send,
         callOptions: () => hasTimeout ? { timeoutMs: context.remainingMs() } : {},
       });
       if (signal.aborted) context.warn(FINISHED_FIRST);

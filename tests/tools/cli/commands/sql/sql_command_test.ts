@@ -205,6 +205,24 @@ describe("raft sql", () => {
     }
   });
 
+  test("does not deny the rows that a statement keeps after FAIL", async (bench) => {
+    const assertApplied = async (sql: string, applied: string): Promise<void> => {
+      const { exit, errors } = await bench.run(["sql", sql, "--json"]);
+      assert.deepEqual([exit, JSON.parse(errors).error.applied], [4, applied], sql);
+    };
+    await bench.sql("CREATE TABLE jobs (fail DEFAULT 'on conflict fail')");
+    await assertApplied("INSERT INTO t VALUES ('or fail'), ('or fail')", "no");
+    await assertApplied("BEGIN; INSERT OR FAIL INTO t VALUES (1), (1); COMMIT", "no");
+    await assertApplied("INSERT OR FAIL INTO t VALUES (2), (2)", "unknown");
+    assert.equal(await bench.sql("SELECT * FROM t"), "2\n");
+    const trigger = "CREATE TRIGGER stop AFTER INSERT ON u BEGIN SELECT RAISE(FAIL, 'no'); END";
+    for (const definition of ["(a UNIQUE ON CONFLICT FAIL)", `(a); ${trigger}`]) {
+      await bench.sql(`CREATE TABLE u ${definition}`);
+      await assertApplied("INSERT INTO u VALUES (1), (1)", "unknown");
+      assert.equal(await bench.sql("SELECT * FROM u; DROP TABLE u"), "1\n");
+    }
+  });
+
   test("counts as a write in raft shell only if it has written", async (bench) => {
     for (const [first, exit] of [["SELECT 1", 6], ["DELETE FROM t", 7]] as const) {
       const host = newHost();
