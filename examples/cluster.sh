@@ -22,8 +22,7 @@ folder=
 clean_up() {
   local code=$?
   trap '' INT TERM HUP
-  for pid in $(jobs -pr); do kill -KILL "$pid" || true; done 2> /dev/null
-  wait 2> /dev/null
+  { for pid in $(jobs -pr); do kill -KILL "$pid" || true; done && wait; } 2> /dev/null
   # A code above 128 reports a signal. After other failures, the logs may have the cause.
   if ((code > 0 && code < 128)); then tail -n 5 "$folder"/*.log >&2 || true; fi
   rm -rf "$folder"
