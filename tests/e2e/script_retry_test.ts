@@ -1,5 +1,6 @@
 /** Crashes the leader during a script of increments, and retries as reference/errors.md advises. */
 import assert from "node:assert/strict";
+import { Buffer } from "node:buffer";
 import { describe } from "node:test";
 import { eventually } from "./kit/eventually.ts";
 import { assertExit, resultOf, type RunResult, startRaft } from "./kit/run_raft.ts";
@@ -9,13 +10,22 @@ const LINE_COUNT = 100;
 /** With two voters, the crash also ends the quorum, so the script always fails. */
 const options = { nodeCount: 2, flags: ["--store", "sql"] };
 
-/** Runs the script, kills the leader after the first result, and restarts it after the failure. */
-async function runWithCrash(cluster: TestCluster, command: string, lines: readonly string[]) {
+/** Runs the script, kills the leader after `resultCount` results, and restarts it after the failure. */
+async function runWithCrash(
+  cluster: TestCluster,
+  command: string,
+  lines: readonly string[],
+  resultCount: number,
+) {
   const leader = await cluster.leader();
   const args = [command, "--json", "--timeout", "8s", "-e", cluster.endpoints.join(",")];
   const child = startRaft(args, { environment: cluster.variables });
   child.write(lines.slice(0, -1).join(""));
-  await eventually({ what: "the first result", look: () => child.output.stdout[0] ?? null });
+  await eventually({
+    what: `${resultCount} results`,
+    look: () =>
+      Buffer.concat(child.output.stdout).toString().split("\n").length > resultCount || null,
+  });
   await leader.kill();
   child.endInput(lines.at(-1));
   const result = await resultOf(child, args);
@@ -26,11 +36,11 @@ async function runWithCrash(cluster: TestCluster, command: string, lines: readon
 
 const permitsWholeRetry = ({ exit }: RunResult) => exit === 5 || exit === 6;
 
-describe("a script whose leader crashes", () => {
+function itAppliesEachLineOnce(resultCount: number): void {
   itWithCluster({ ...options, name: "applies each line of raft shell once" }, async (cluster) => {
     await cluster.start();
     const lines = Array<string>(LINE_COUNT).fill("incr total\n");
-    const failed = await runWithCrash(cluster, "shell", lines);
+    const failed = await runWithCrash(cluster, "shell", lines, resultCount);
     const results = failed.stdout.trim().split("\n").map((line) => JSON.parse(line));
     const rest = permitsWholeRetry(failed) ? lines : lines.slice(results.length - 1);
     const { exit, requestId } = results.at(-1).error;
@@ -51,7 +61,7 @@ describe("a script whose leader crashes", () => {
       { length: LINE_COUNT },
       (_, at) => `UPDATE t SET total = total + 1, line = ${at + 1} RETURNING total;\n`,
     );
-    const failed = await runWithCrash(cluster, "sql", lines);
+    const failed = await runWithCrash(cluster, "sql", lines, resultCount);
     const { applied, message } = JSON.parse(failed.stderr).error;
     const failedLine = Number(/line (\d+)/.exec(message)![1]);
     // SQL has no request ids, so the caller checks whether the failed line was committed.
@@ -60,4 +70,10 @@ describe("a script whose leader crashes", () => {
     await sql((permitsWholeRetry(failed) || applied === "no" ? lines : rest).join(""));
     assert.equal(Number(await sql("SELECT total FROM t")), LINE_COUNT);
   });
-});
+}
+
+describe("a script whose leader crashes during a line", () => itAppliesEachLineOnce(1));
+
+// The failed line is then certainly not applied, so only the earlier lines forbid a whole retry.
+describe("a script whose leader crashes between lines", () =>
+  itAppliesEachLineOnce(LINE_COUNT - 1));
