@@ -74,13 +74,15 @@ export function misspelledKeyVariable(
 }
 
 function resemblesKeyVariable(name: string, known: ReadonlySet<string>): boolean {
-  if (name.startsWith(KEY_VARIABLE)) return true;
-  const distance = editDistance(name, KEY_VARIABLE);
-  // Two edits can turn KEY into another word, as in a script's own RAFT_BACKUP_DAY.
-  if (distance > (name.includes("KEY") ? 2 : 1)) return false;
+  // RAFT_BACKUP_ENCRYPTION_KEY_FILE means the same key, but RAFT_BACKUP_SSH_KEY does not.
+  const stem = name.replace(/(ENCRYPTION_|ENCRYPT_|ENC_|AGE_)?KEY.*/, "KEY");
+  const distance = editDistance(stem, KEY_VARIABLE);
+  // Two edits can make another word, as in a script's own RAFT_BACKUP_DAY or LAST_BACKUP_KEY.
+  const distanceMax = stem.startsWith("RAFT") && stem.endsWith("KEY") ? 2 : 1;
+  if (distance > distanceMax) return false;
   // A misspelled RAFT_BACKUP_KEEP must not stop the backups.
   return [...known].every((other) =>
-    other === KEY_VARIABLE || editDistance(name, other) > distance
+    other === KEY_VARIABLE || editDistance(stem, other) > distance
   );
 }
 

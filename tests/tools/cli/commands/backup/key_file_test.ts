@@ -9,7 +9,16 @@ function readerWith(environment: Record<string, string>) {
 
 describe("a backup without a key setting", () => {
   it("has an unusable key if a variable resembles RAFT_BACKUP_KEY, and names it", async () => {
-    const suffixes = ["BACKUP_KEY_FILE", "BACKUP_KEYS", "BACKUPKEY", "BACKUP_KYE", "BAKUPS_KEY"];
+    const suffixes = [
+      "BACKUP_KEY_FILE",
+      "BACKUP_KEYS",
+      "BACKUPKEY",
+      "BACKUP_KYE",
+      "BAKUPS_KEY",
+      "BAKUP_KEY_FILE",
+      "BACKUP_ENCRYPTION_KEY",
+      "BACKUP_AGE_KEY_FILE",
+    ];
     for (const name of [...suffixes.map((suffix) => `RAFT_${suffix}`), "raft_backup_key"]) {
       const read = readerWith({ [name]: "backup.key" }) ?? assert.fail(name);
       await assert.rejects(read, new RegExp(name));
@@ -17,9 +26,23 @@ describe("a backup without a key setting", () => {
   });
 
   it("ignores other variables, and those of a Kubernetes service", () => {
-    for (const suffix of ["KEEP", "KEP", "KEE", "KEEPS", "KEPE", "DAY", "DIR", "SSH_KEY"]) {
+    for (
+      const suffix of [
+        "KEEP",
+        "KEP",
+        "KEE",
+        "KEEPS",
+        "KEPE",
+        "DAY",
+        "DIR",
+        "SSH_KEY",
+        "S3_KEY",
+        "ACCESS_KEY_ID",
+      ]
+    ) {
       assert.equal(readerWith({ [`RAFT_BACKUP_${suffix}`]: "7d" }), undefined, suffix);
     }
+    assert.equal(readerWith({ LAST_BACKUP_KEY: "shop/monday" }), undefined);
     const service = {
       RAFT_BACKUP_KEYS_SERVICE_HOST: "10.0.0.1",
       RAFT_BACKUP_KEYS_PORT: "tcp://10.0.0.1:80",
