@@ -6,11 +6,11 @@
 import {
   applyEngineSettings,
   restoreJitThresholds,
-} from "./src/base/runtime/shared/engine_settings.ts";
-import { sourceVersion } from "./src/base/runtime/shared/source_version.ts";
-import { startTrimmedBinary } from "./src/base/runtime/shared/trimmed_binary.ts";
-import { exitOnUncaughtErrors } from "./src/base/runtime/shared/uncaught_errors.ts";
-import { exitIfRuntimeUnsupported } from "./src/base/runtime/shared/unsupported_runtime.ts";
+} from "./src/base/runtime/shared/process/engine_settings.ts";
+import { sourceVersion } from "./src/base/runtime/shared/process/source_version.ts";
+import { startTrimmedBinary } from "./src/base/runtime/shared/modules/trimmed_binary.ts";
+import { exitOnUncaughtErrors } from "./src/base/runtime/shared/process/uncaught_errors.ts";
+import { exitIfRuntimeUnsupported } from "./src/base/runtime/shared/process/unsupported_runtime.ts";
 
 /**
  * Defined at build time (see scripts/build/build_constants.ts). Undefined if the CLI runs from

@@ -27,7 +27,7 @@ export const decoderMutations: readonly Mutation[] = [
     name: "any_address_of_certificate",
     fault: "an IP address of invalid length in a certificate crashes the process",
     simulator: "decoders",
-    file: "src/base/runtime/shared/peer_certificate.ts",
+    file: "src/base/runtime/shared/tls/peer_certificate.ts",
     find: "ADDRESS_BYTES.includes(content.length)",
     replace: "true",
   },

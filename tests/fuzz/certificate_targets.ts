@@ -5,7 +5,7 @@
  */
 import { Buffer } from "node:buffer";
 import { InvalidRequestError } from "../../src/base/errors.ts";
-import { readPeerCertificate } from "../../src/base/runtime/shared/peer_certificate.ts";
+import { readPeerCertificate } from "../../src/base/runtime/shared/tls/peer_certificate.ts";
 import { readPem } from "../../src/core/transport/pem_file.ts";
 import { readRevocationList } from "../../src/core/transport/revocation_list.ts";
 import type { Target } from "./fuzzer.ts";

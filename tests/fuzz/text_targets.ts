@@ -29,7 +29,7 @@ import { globalSettings } from "../../src/core/config/global_settings.ts";
 import { parseDuration, parseSize } from "../../src/core/config/units.ts";
 import { UsageError } from "../../src/core/config/usage_error.ts";
 import { InvalidRequestError } from "../../src/base/errors.ts";
-import { parseLockRecord } from "../../src/base/runtime/shared/lock_record.ts";
+import { parseLockRecord } from "../../src/base/runtime/shared/files/lock_record.ts";
 import { formatRequestId } from "../../src/core/state_machine/exactly_once/command_id.ts";
 import { requestIdFromText } from "../../src/client/idempotency_key.ts";
 import { encodeKvCommand } from "../../src/core/wire/messages/kv_codec.ts";

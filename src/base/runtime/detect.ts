@@ -60,15 +60,15 @@ export async function detectCliRuntime(): Promise<DialingRuntime> {
 }
 
 export async function detectReadableFiles(): Promise<ReadableFiles> {
-  return (await import("./shared/readable_files.ts")).readableFiles;
+  return (await import("./shared/files/readable_files.ts")).readableFiles;
 }
 
 export async function detectTemporaryFiles(): Promise<TemporaryFiles> {
-  return (await import("./shared/system_temporary_files.ts")).systemTemporaryFiles;
+  return (await import("./shared/files/system_temporary_files.ts")).systemTemporaryFiles;
 }
 
 export async function detectProcessUsage(): Promise<() => ProcessUsage> {
-  return (await import("./shared/process_usage.ts")).processUsage;
+  return (await import("./shared/process/process_usage.ts")).processUsage;
 }
 
 async function loadNetwork(options = { exitsExplicitly: false }): Promise<Network> {

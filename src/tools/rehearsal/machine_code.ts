@@ -10,7 +10,7 @@
 import { checkMethods } from "../../base/checks.ts";
 import { REHEARSAL_MEMORY_BYTES_MAX } from "../../base/limits.ts";
 import { orElse } from "../../base/or_else.ts";
-import { collectGarbage } from "../../base/runtime/shared/collect_garbage.ts";
+import { collectGarbage } from "../../base/runtime/shared/process/collect_garbage.ts";
 import { CommandGate } from "../../core/state_machine/exactly_once/command_gate.ts";
 import { hasLifecycle } from "../../core/state_machine/machine_lifecycle.ts";
 import {

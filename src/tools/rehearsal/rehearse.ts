@@ -21,8 +21,8 @@ import {
 } from "../../base/limits.ts";
 import { detectRuntime } from "../../base/runtime/detect.ts";
 import type { Clock, Runtime } from "../../base/runtime/runtime.ts";
-import { processCpuMs } from "../../base/runtime/shared/process_usage.ts";
-import { systemTemporaryFiles } from "../../base/runtime/shared/system_temporary_files.ts";
+import { processCpuMs } from "../../base/runtime/shared/process/process_usage.ts";
+import { systemTemporaryFiles } from "../../base/runtime/shared/files/system_temporary_files.ts";
 import type { MachineVersion } from "../../base/types.ts";
 import { TemporaryMachines } from "../../core/state_machine/temporary_machines.ts";
 import { recordCluster, type RehearsedCluster } from "./cluster_recording.ts";

@@ -11,9 +11,9 @@ import { FileInUseError } from "../../../src/base/runtime/runtime.ts";
 import {
   retryWhileInUse,
   retryWhileInUseSync,
-} from "../../../src/base/runtime/shared/file_in_use.ts";
-import { startSystemGroup } from "../../../src/base/runtime/shared/system_group.ts";
-import { windowsGroup } from "../../../src/base/runtime/shared/windows_group.ts";
+} from "../../../src/base/runtime/shared/files/file_in_use.ts";
+import { startSystemGroup } from "../../../src/base/runtime/shared/process/system_group.ts";
+import { windowsGroup } from "../../../src/base/runtime/shared/process/windows_group.ts";
 
 /** Only the synchronous part of `body` sees the platform, so other tests are unaffected. */
 function on<Result>(platform: string, body: () => Result): Result {

@@ -1,8 +1,8 @@
 import {
   type ForeignFunction,
   loadBunFunction,
-} from "../../../src/base/runtime/shared/bun_system_calls.ts";
-import { unixAddress } from "../../../src/base/runtime/shared/service_manager.ts";
+} from "../../../src/base/runtime/shared/process/bun_system_calls.ts";
+import { unixAddress } from "../../../src/base/runtime/shared/process/service_manager.ts";
 import { eventually } from "./eventually.ts";
 
 const AF_UNIX = 1;

@@ -8,7 +8,7 @@ import { writeSync } from "node:fs";
 import process from "node:process";
 import { s3Destination } from "../../../src/server/backup/s3_destination.ts";
 import { detectRuntime } from "../../../src/base/runtime/detect.ts";
-import { lookUpBySystem } from "../../../src/base/runtime/shared/system_look_up.ts";
+import { lookUpBySystem } from "../../../src/base/runtime/shared/network/system_look_up.ts";
 
 /** More than the number of file I/O threads in Node, or in Bun on one CPU. */
 const BUCKETS = 8;

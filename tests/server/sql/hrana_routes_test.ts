@@ -11,7 +11,7 @@ import { joinBytes } from "../../../src/base/bytes.ts";
 import { toBytes } from "../../../src/base/checks.ts";
 import { detectRuntime } from "../../../src/base/runtime/detect.ts";
 import { systemMachine } from "../../../src/base/runtime/shared/system_machine.ts";
-import { SystemUserFiles } from "../../../src/base/runtime/shared/system_user_files.ts";
+import { SystemUserFiles } from "../../../src/base/runtime/shared/files/system_user_files.ts";
 import { securedRuntime } from "../../../src/client/connections/secured_runtime.ts";
 import { callNode } from "../../../src/core/transport/call_node.ts";
 import { helloOfClient } from "../../../src/core/transport/dial.ts";

@@ -12,7 +12,7 @@ import { setImmediate } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { gunzipSync } from "node:zlib";
 import { systemMachine } from "../../../src/base/runtime/shared/system_machine.ts";
-import { SystemUserFiles } from "../../../src/base/runtime/shared/system_user_files.ts";
+import { SystemUserFiles } from "../../../src/base/runtime/shared/files/system_user_files.ts";
 import { defineStateMachine } from "../../../src/stores/typed/define_state_machine.ts";
 import { catalogue } from "../../../src/tools/cli/catalogue.ts";
 import { loadSupervisor } from "../../../src/server/library/optional_parts.ts";

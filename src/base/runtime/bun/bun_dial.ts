@@ -8,8 +8,8 @@
  *
  * @module
  */
-import type { DialAddress } from "../shared/name_dialer.ts";
-import { superviseAttempt } from "../shared/connection_attempt.ts";
+import type { DialAddress } from "../shared/network/name_dialer.ts";
+import { superviseAttempt } from "../shared/network/connection_attempt.ts";
 import { type BunSocketHandler, BunStream, socketHandler } from "./bun_stream.ts";
 
 interface BunConnect {

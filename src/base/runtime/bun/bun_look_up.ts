@@ -10,8 +10,8 @@
  *
  * @module
  */
-import { NameResolver } from "../shared/name_resolver.ts";
-import { type LookUp, lookUpBySystem } from "../shared/system_look_up.ts";
+import { NameResolver } from "../shared/network/name_resolver.ts";
+import { type LookUp, lookUpBySystem } from "../shared/network/system_look_up.ts";
 import { SystemClock } from "../system_clock.ts";
 
 const SHARED_POOL_VERSIONS = /^1\.[0-4]\./;

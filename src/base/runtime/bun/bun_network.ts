@@ -21,7 +21,7 @@ import type {
   Routes,
 } from "../runtime.ts";
 import { dialSocket, examineTls, SocketNetwork, toListenError } from "../shared/socket_network.ts";
-import { SocketStream } from "../shared/socket_stream.ts";
+import { SocketStream } from "../shared/network/socket_stream.ts";
 import { openFilesMax } from "../shared/system_machine.ts";
 import { nativeDialer } from "./bun_dial.ts";
 import { createBunLookUp } from "./bun_look_up.ts";

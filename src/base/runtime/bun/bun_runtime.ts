@@ -6,9 +6,13 @@
 import process from "node:process";
 import type { Runtime } from "../runtime.ts";
 import { SystemClock, SystemRandom } from "../system_clock.ts";
-import { SystemFileSystem, writeVectored } from "../shared/system_files.ts";
+import { SystemFileSystem, writeVectored } from "../shared/files/system_files.ts";
 import { BunNetwork } from "./bun_network.ts";
-import { dropPagesOnBun, loadBunKernelLock, preallocateOnBun } from "../shared/bun_system_calls.ts";
+import {
+  dropPagesOnBun,
+  loadBunKernelLock,
+  preallocateOnBun,
+} from "../shared/process/bun_system_calls.ts";
 
 export async function createBunRuntime(): Promise<Runtime> {
   return {

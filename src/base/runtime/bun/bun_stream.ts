@@ -8,12 +8,12 @@ import { joinAddress } from "../../address.ts";
 import { plainBytes } from "../../bytes.ts";
 import { KEEP_ALIVE_MS } from "../../limits.ts";
 import type { ByteStream, ByteStreamHandler, PeerCertificate } from "../runtime.ts";
-import { Linger } from "../shared/linger.ts";
+import { Linger } from "../shared/network/linger.ts";
 import {
   type AcceptedConnection,
   acceptedConnections,
   watchForStall,
-} from "../shared/stalled_connections.ts";
+} from "../shared/network/stalled_connections.ts";
 import { networkError } from "../shared/system_error.ts";
 
 interface BunStreamOptions {

@@ -7,12 +7,12 @@
 import { joinBytes } from "../../bytes.ts";
 import type { ListenOptions, TlsOptions } from "../runtime.ts";
 import { beginsWithTls } from "../tls_start.ts";
-import { OpeningStream, TLS_REQUIRED } from "../shared/opening_stream.ts";
-import type { RawCertificate } from "../shared/peer_certificate.ts";
+import { OpeningStream, TLS_REQUIRED } from "../shared/tls/opening_stream.ts";
+import type { RawCertificate } from "../shared/tls/peer_certificate.ts";
 import { networkError, systemErrorCode } from "../shared/system_error.ts";
-import { type SecureOptions, secureOptions } from "../shared/tls.ts";
-import { readTrust } from "../shared/tls_facts.ts";
-import { checkHandshake, isFailure, type TrustSettings } from "../shared/tls_reasons.ts";
+import { type SecureOptions, secureOptions } from "../shared/tls/tls.ts";
+import { readTrust } from "../shared/tls/tls_facts.ts";
+import { checkHandshake, isFailure, type TrustSettings } from "../shared/tls/tls_reasons.ts";
 import {
   type BunSocket,
   type BunSocketEvents,

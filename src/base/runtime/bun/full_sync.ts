@@ -9,7 +9,7 @@
  * @module
  */
 import { fsync } from "node:fs";
-import type { SyncCall } from "../shared/system_files.ts";
+import type { SyncCall } from "../shared/files/system_files.ts";
 import { ControlThreads } from "./control_threads.ts";
 
 const F_FULLFSYNC = 51;

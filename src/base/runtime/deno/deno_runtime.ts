@@ -5,10 +5,10 @@
  */
 import { isWindows } from "../platform.ts";
 import type { Runtime } from "../runtime.ts";
-import type { KernelLock } from "../shared/file_lock.ts";
+import type { KernelLock } from "../shared/files/file_lock.ts";
 import { SocketNetwork } from "../shared/socket_network.ts";
 import { SystemClock, SystemRandom } from "../system_clock.ts";
-import { SystemFileSystem, writeEach } from "../shared/system_files.ts";
+import { SystemFileSystem, writeEach } from "../shared/files/system_files.ts";
 
 /** Declared locally, so that this file type-checks on the other runtimes. */
 interface DenoNamespace {

@@ -6,10 +6,10 @@
 import { spawnSync } from "node:child_process";
 import process from "node:process";
 import type { Runtime } from "../runtime.ts";
-import { lockByDescriptor } from "../shared/file_lock.ts";
+import { lockByDescriptor } from "../shared/files/file_lock.ts";
 import { SocketNetwork } from "../shared/socket_network.ts";
 import { SystemClock, SystemRandom } from "../system_clock.ts";
-import { SystemFileSystem, writeVectored } from "../shared/system_files.ts";
+import { SystemFileSystem, writeVectored } from "../shared/files/system_files.ts";
 
 export async function createNodeRuntime(): Promise<Runtime> {
   return {

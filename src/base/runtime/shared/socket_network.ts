@@ -22,16 +22,16 @@ import {
 } from "../runtime.ts";
 import { checkTlsSupport } from "../supported_versions.ts";
 import { SystemClock } from "../system_clock.ts";
-import { connectErrorPrefix, superviseAttempt } from "./connection_attempt.ts";
-import { ipFamily } from "./ip_family.ts";
-import { type DialAddress, NameDialer } from "./name_dialer.ts";
-import { NameResolver } from "./name_resolver.ts";
-import { type ConnectingSocket, SocketStream } from "./socket_stream.ts";
+import { connectErrorPrefix, superviseAttempt } from "./network/connection_attempt.ts";
+import { ipFamily } from "./network/ip_family.ts";
+import { type DialAddress, NameDialer } from "./network/name_dialer.ts";
+import { NameResolver } from "./network/name_resolver.ts";
+import { type ConnectingSocket, SocketStream } from "./network/socket_stream.ts";
 import { networkError } from "./system_error.ts";
-import { type LookUp, lookUpBySystem } from "./system_look_up.ts";
+import { type LookUp, lookUpBySystem } from "./network/system_look_up.ts";
 import { openFilesMax } from "./system_machine.ts";
-import { systemRoutes } from "./system_routes.ts";
-import type { TlsAcceptor } from "./tls.ts";
+import { systemRoutes } from "./network/system_routes.ts";
+import type { TlsAcceptor } from "./tls/tls.ts";
 
 const BACKLOG = 511;
 
@@ -88,7 +88,7 @@ export async function examineTls(
   holder: "client" | "node" = "client",
 ): Promise<TlsFacts> {
   checkTlsSupport(holder);
-  const { readTlsFacts } = await import("./tls_facts.ts");
+  const { readTlsFacts } = await import("./tls/tls_facts.ts");
   return readTlsFacts(tls);
 }
 
@@ -136,7 +136,7 @@ async function createDialer(
   { tls, ...options }: ConnectOptions,
   streamOf: StreamOf,
 ): Promise<() => ConnectingSocket> {
-  if (tls !== undefined) return (await import("./tls.ts")).tlsDialler({ ...options, tls });
+  if (tls !== undefined) return (await import("./tls/tls.ts")).tlsDialler({ ...options, tls });
   const { host, port } = options;
   return () => {
     const socket = net.connect({ host, port, noDelay: true });
@@ -147,7 +147,7 @@ async function createDialer(
 async function createTlsAcceptor(options: ListenOptions): Promise<TlsAcceptor | null> {
   const { tls } = options;
   if (tls === undefined) return null;
-  const { TlsAcceptor } = await import("./tls.ts");
+  const { TlsAcceptor } = await import("./tls/tls.ts");
   try {
     return new TlsAcceptor({ ...options, tls });
   } catch (error) {

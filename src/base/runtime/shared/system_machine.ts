@@ -6,7 +6,7 @@
 import process from "node:process";
 import { fs } from "../lazy_builtins.ts";
 import type { HostResources } from "../process.ts";
-import { diskBytes } from "./disk_bytes.ts";
+import { diskBytes } from "./files/disk_bytes.ts";
 
 const MODE_BITS = 0o777;
 

@@ -30,16 +30,16 @@ import type {
   UserFiles,
   UserModuleOptions,
 } from "../process.ts";
-import { processUsage } from "./process_usage.ts";
-import { isCompiledBinary } from "./engine_settings.ts";
-import { exactArguments, exactEnvironment } from "./exact_arguments.ts";
-import { isAtTerminal, signalGroup, startSystemGroup } from "./system_group.ts";
-import { openParentPipe, startSystemHelper } from "./helper_process.ts";
+import { processUsage } from "./process/process_usage.ts";
+import { isCompiledBinary } from "./process/engine_settings.ts";
+import { exactArguments, exactEnvironment } from "./process/exact_arguments.ts";
+import { isAtTerminal, signalGroup, startSystemGroup } from "./process/system_group.ts";
+import { openParentPipe, startSystemHelper } from "./process/helper_process.ts";
 import { fileError } from "./system_error.ts";
 import { systemMachine } from "./system_machine.ts";
-import { SystemInput, SystemOutput } from "./system_streams.ts";
-import { openToAppend, SystemUserFiles } from "./system_user_files.ts";
-import { systemUptimeMs } from "./uptime_clock.ts";
+import { SystemInput, SystemOutput } from "./terminal/system_streams.ts";
+import { openToAppend, SystemUserFiles } from "./files/system_user_files.ts";
+import { systemUptimeMs } from "./process/uptime_clock.ts";
 
 function selfLaunchCommand(): string[] {
   const script = process.argv[1] ?? "";
@@ -78,7 +78,7 @@ export class SystemProcess implements HostProcess {
   }
 
   async requestHttp(options: HttpRequestOptions): Promise<HttpReply> {
-    return await (await import("./http_request.ts")).requestHttp(options);
+    return await (await import("./network/http_request.ts")).requestHttp(options);
   }
 
   setExitCode(code: number): void {
@@ -96,7 +96,7 @@ export class SystemProcess implements HostProcess {
   async notifyServiceManager(state: string): Promise<void> {
     const socketPath = process.env["NOTIFY_SOCKET"];
     if (socketPath === undefined || socketPath === "") return;
-    await (await import("./service_manager.ts")).notifyServiceManager(socketPath, state);
+    await (await import("./process/service_manager.ts")).notifyServiceManager(socketPath, state);
   }
 
   exitAfterFlush(): void {
@@ -120,11 +120,11 @@ export class SystemProcess implements HostProcess {
   }
 
   async importModule(options: UserModuleOptions): Promise<Readonly<Record<string, unknown>>> {
-    return await (await import("./user_module.ts")).importUserModule(options);
+    return await (await import("./modules/user_module.ts")).importUserModule(options);
   }
 
   async checksumModule(options: UserModuleOptions): Promise<ModuleChecksum> {
-    return await (await import("./module_sum.ts")).checksumModule(options);
+    return await (await import("./modules/module_sum.ts")).checksumModule(options);
   }
 
   spawn(options: SpawnOptions): ChildProcess {
@@ -156,7 +156,7 @@ export class SystemProcess implements HostProcess {
   }
 
   async openLineEditor(options: LineEditorOptions): Promise<LineEditor> {
-    return (await import("./line_editor.ts")).openSystemLineEditor(options);
+    return (await import("./terminal/line_editor.ts")).openSystemLineEditor(options);
   }
 }
 

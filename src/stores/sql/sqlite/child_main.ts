@@ -11,7 +11,7 @@ import {
   serveInput,
   trackGarbage,
   writeOutput,
-} from "../../../base/runtime/shared/script_host.ts";
+} from "../../../base/runtime/shared/process/script_host.ts";
 import {
   type SqlReport,
   type SqlTask,

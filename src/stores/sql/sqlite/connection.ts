@@ -11,7 +11,7 @@ import {
   prepareNative,
   type SqlValue,
 } from "../../../base/runtime/shared/node_sqlite.ts";
-import { abortIfOrphaned } from "../../../base/runtime/shared/script_host.ts";
+import { abortIfOrphaned } from "../../../base/runtime/shared/process/script_host.ts";
 import type { Counters, Session } from "../protocol/baton.ts";
 import { STREAM_PRAGMAS } from "../text/pragmas.ts";
 import { alterColumn } from "./alter_column.ts";

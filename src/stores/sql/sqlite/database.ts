@@ -5,7 +5,11 @@
  * @module
  */
 import { getUint32 } from "../../../base/bytes.ts";
-import { abort, openHeaderReader, sleep } from "../../../base/runtime/shared/script_host.ts";
+import {
+  abort,
+  openHeaderReader,
+  sleep,
+} from "../../../base/runtime/shared/process/script_host.ts";
 import type { Counters, Session } from "../protocol/baton.ts";
 import { PAGE_BYTES } from "../protocol/sql_limits.ts";
 import type { WalPosition } from "../protocol/sql_process.ts";

@@ -6,7 +6,7 @@
 import { AssertionError } from "../../../base/assert.ts";
 import { toBase64 } from "../../../base/runtime/base64.ts";
 import type { SqlValue } from "../../../base/runtime/shared/node_sqlite.ts";
-import { utf8Length } from "../../../base/runtime/shared/script_host.ts";
+import { utf8Length } from "../../../base/runtime/shared/process/script_host.ts";
 import { SQL_RESULT_BYTES_MAX } from "../protocol/sql_limits.ts";
 import { MIB } from "./child_limits.ts";
 import type { StreamRequest } from "./requests.ts";

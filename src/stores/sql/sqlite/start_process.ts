@@ -7,7 +7,10 @@
 import { InvalidRequestError } from "../../../base/errors.ts";
 import { paths } from "../../../base/runtime/lazy_builtins.ts";
 import { loadSqlite } from "../../../base/runtime/shared/node_sqlite.ts";
-import { missingRuntime, startScript } from "../../../base/runtime/shared/script_process.ts";
+import {
+  missingRuntime,
+  startScript,
+} from "../../../base/runtime/shared/process/script_process.ts";
 import type { SqlProcess, SqlProcessListener } from "../protocol/sql_process.ts";
 import type { QuotedStrings } from "../text/quoted_names.ts";
 import { decodeReport, encodeTask, FrameReader } from "./frames.ts";

@@ -4,7 +4,7 @@
  * @module
  */
 import type { NativeStatement } from "../../../base/runtime/shared/node_sqlite.ts";
-import { trackGarbage } from "../../../base/runtime/shared/script_host.ts";
+import { trackGarbage } from "../../../base/runtime/shared/process/script_host.ts";
 import { MIB } from "./child_limits.ts";
 
 const CACHE_BYTES_MAX = 2 * MIB;

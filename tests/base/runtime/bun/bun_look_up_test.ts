@@ -3,7 +3,7 @@ import { spawnSync } from "node:child_process";
 import process from "node:process";
 import { describe, it } from "node:test";
 import { createBunLookUp } from "../../../../src/base/runtime/bun/bun_look_up.ts";
-import type { LookUp } from "../../../../src/base/runtime/shared/system_look_up.ts";
+import type { LookUp } from "../../../../src/base/runtime/shared/network/system_look_up.ts";
 import { runningRuntime } from "../real_harness.ts";
 
 /** Looks up a, b, a and c at once. Returns how many lookups ran in parallel, and their names. */

@@ -9,8 +9,8 @@ import { describe, it } from "node:test";
 import {
   ENGINE_SETTINGS,
   SQL_SETTINGS,
-} from "../../../../src/base/runtime/shared/engine_settings.ts";
-import { heapSettings } from "../../../../src/base/runtime/shared/heap_settings.ts";
+} from "../../../../src/base/runtime/shared/process/engine_settings.ts";
+import { heapSettings } from "../../../../src/base/runtime/shared/process/heap_settings.ts";
 import { runningRuntime } from "../real_harness.ts";
 
 describe("ENGINE_SETTINGS", () => {

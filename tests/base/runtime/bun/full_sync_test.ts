@@ -5,7 +5,7 @@ import { fullSync } from "../../../../src/base/runtime/bun/full_sync.ts";
 import {
   SystemFileSystem,
   writeVectored,
-} from "../../../../src/base/runtime/shared/system_files.ts";
+} from "../../../../src/base/runtime/shared/files/system_files.ts";
 import { syncFile } from "../../../../src/core/storage/sync_file.ts";
 import { temporaryFolder } from "../../../kit/temporary_folder.ts";
 

@@ -10,7 +10,7 @@ import { defineStateMachine, KeyValueClient, Raft, type StartOptions } from "../
 import { splitAtPort } from "../../../../src/base/address.ts";
 import { joinBytes } from "../../../../src/base/bytes.ts";
 import { systemMachine } from "../../../../src/base/runtime/shared/system_machine.ts";
-import { SystemUserFiles } from "../../../../src/base/runtime/shared/system_user_files.ts";
+import { SystemUserFiles } from "../../../../src/base/runtime/shared/files/system_user_files.ts";
 import { signToken } from "../../../../src/server/gateways/api/bearer_token.ts";
 import { findFreePorts } from "../../../e2e/kit/free_ports.ts";
 import { FakeHost } from "../../../tools/cli/fake_host.ts";

@@ -10,7 +10,7 @@ import { DeniedError, SessionExpiredError } from "../../../../src/base/errors.ts
 import { silentLogger } from "../../../../src/core/observability/logger.ts";
 import { recordCluster } from "../../../../src/tools/rehearsal/cluster_recording.ts";
 import { Spool } from "../../../../src/tools/rehearsal/spool.ts";
-import { systemTemporaryFiles } from "../../../../src/base/runtime/shared/system_temporary_files.ts";
+import { systemTemporaryFiles } from "../../../../src/base/runtime/shared/files/system_temporary_files.ts";
 import type { Clock, PeerCertificate } from "../../../../src/base/runtime/runtime.ts";
 import { helloOfClient } from "../../../../src/core/transport/dial.ts";
 import { AccessControl } from "../../../../src/server/node/clients/access_control.ts";

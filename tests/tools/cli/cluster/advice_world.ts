@@ -1,7 +1,7 @@
 /** A simulated cluster whose nodes and operator both use the CLI, on virtual time. */
 import assert from "node:assert/strict";
 import { z } from "zod";
-import { readTlsFacts } from "../../../../src/base/runtime/shared/tls_facts.ts";
+import { readTlsFacts } from "../../../../src/base/runtime/shared/tls/tls_facts.ts";
 import { FileError, NetworkError, type TlsOptions } from "../../../../src/base/runtime/runtime.ts";
 import { DEFAULT_SQL_LIMITS } from "../../../../src/stores/sql/protocol/sql_limits.ts";
 import { pipelineOf, type Reply, StandIn } from "../../../stores/sql/simulation/stand_in.ts";

@@ -9,8 +9,8 @@
 import { hasReasonCode } from "../../../../base/reason_codes.ts";
 import { detectRuntime } from "../../../../base/runtime/detect.ts";
 import { sleep } from "../../../../base/runtime/next_turn.ts";
-import { loadedFiles } from "../../../../base/runtime/shared/source_files.ts";
-import { ignoredAliasWarnings } from "../../../../base/runtime/shared/path_aliases.ts";
+import { loadedFiles } from "../../../../base/runtime/shared/modules/source_files.ts";
+import { ignoredAliasWarnings } from "../../../../base/runtime/shared/modules/path_aliases.ts";
 import { UsageError } from "../../../../core/config/usage_error.ts";
 import { ReplayError } from "../../../../core/driver/checks/replay_check.ts";
 import { createLogtapeLogger } from "../../../../core/observability/logtape_logger.ts";

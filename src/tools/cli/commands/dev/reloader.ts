@@ -13,7 +13,7 @@
  */
 import { pause } from "../../../../base/runtime/pause.ts";
 import type { Runtime } from "../../../../base/runtime/runtime.ts";
-import { SourceFiles } from "../../../../base/runtime/shared/source_files.ts";
+import { SourceFiles } from "../../../../base/runtime/shared/modules/source_files.ts";
 import { UsageError } from "../../../../core/config/usage_error.ts";
 import { resetDevelopmentDirectory } from "../../../../server/node/development_mode.ts";
 import type { CommandContext } from "../../command.ts";

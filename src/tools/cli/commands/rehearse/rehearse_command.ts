@@ -8,7 +8,7 @@ import { duration, optional, repeated, settings, text } from "../../../../core/c
 import { formatDuration } from "../../../../core/config/units.ts";
 import { UsageError } from "../../../../core/config/usage_error.ts";
 import { HEARTBEAT_MS_DEFAULT } from "../../../../base/limits.ts";
-import { ignoredAliasWarnings } from "../../../../base/runtime/shared/path_aliases.ts";
+import { ignoredAliasWarnings } from "../../../../base/runtime/shared/modules/path_aliases.ts";
 import type { RehearsalOptions } from "../../../rehearsal/rehearse.ts";
 import { toBytes } from "../../bytes_text.ts";
 import { declareCommand } from "../../command.ts";

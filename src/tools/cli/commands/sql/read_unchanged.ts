@@ -4,7 +4,7 @@
  * @module
  */
 import { RefusedError } from "../../../../base/errors.ts";
-import { fileVersions } from "../../../../base/runtime/shared/file_versions.ts";
+import { fileVersions } from "../../../../base/runtime/shared/files/file_versions.ts";
 import type { CommandContext } from "../../command.ts";
 import { requireStandardInput } from "../../terminal.ts";
 

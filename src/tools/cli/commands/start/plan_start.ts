@@ -2,7 +2,7 @@
 import { stampingOf } from "../../../../core/state_machine/store_adapter.ts";
 import type { Runtime } from "../../../../base/runtime/runtime.ts";
 import { ANY_ID, type NodeId } from "../../../../base/types.ts";
-import { ignoredAliasWarnings } from "../../../../base/runtime/shared/path_aliases.ts";
+import { ignoredAliasWarnings } from "../../../../base/runtime/shared/modules/path_aliases.ts";
 import { parseAddress } from "../../../../core/config/address.ts";
 import { nodeSettings, startSettings } from "../../../../core/config/start_settings.ts";
 import { UsageError } from "../../../../core/config/usage_error.ts";

@@ -12,7 +12,7 @@ import {
   isLocalFile,
   POSSIBLE_ALIAS,
   tsconfigOf,
-} from "../../../../base/runtime/shared/path_aliases.ts";
+} from "../../../../base/runtime/shared/modules/path_aliases.ts";
 import { ReplayError } from "../../../../core/driver/checks/replay_check.ts";
 import { inheritInitialState } from "../../../../core/state_machine/machine_reuse.ts";
 import type { StateMachine } from "../../../../core/state_machine/state_machine.ts";

@@ -6,7 +6,7 @@
  */
 import { clockFix, renewalCommand } from "../../../../base/security_advice.ts";
 import { roleOf } from "../../../../server/node/clients/caller.ts";
-import type { PrivateKeyForms } from "../../../../base/runtime/shared/private_key.ts";
+import type { PrivateKeyForms } from "../../../../base/runtime/shared/tls/private_key.ts";
 import {
   formatTimeLeft,
   formatUtcDate,

@@ -7,8 +7,8 @@ import { counted } from "../../../../base/counted.ts";
 import { RaftError } from "../../../../base/errors.ts";
 import { baseName } from "../../../../base/runtime/file_path.ts";
 import { FileError, NetworkError, type TlsOptions } from "../../../../base/runtime/runtime.ts";
-import { readPrivateKey } from "../../../../base/runtime/shared/private_key.ts";
-import { fetchServerChain } from "../../../../base/runtime/shared/served_certificates.ts";
+import { readPrivateKey } from "../../../../base/runtime/shared/tls/private_key.ts";
+import { fetchServerChain } from "../../../../base/runtime/shared/tls/served_certificates.ts";
 import { type PemContent, readPem } from "../../../../core/transport/pem_file.ts";
 import {
   Credentials,

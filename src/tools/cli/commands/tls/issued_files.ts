@@ -11,7 +11,7 @@ import type { UserFiles } from "../../../../base/runtime/process.ts";
 import {
   type PrivateKeyForms,
   readPrivateKey,
-} from "../../../../base/runtime/shared/private_key.ts";
+} from "../../../../base/runtime/shared/tls/private_key.ts";
 import { readPem } from "../../../../core/transport/pem_file.ts";
 import { REVOKED_FILE } from "../../../../core/transport/revocation_list.ts";
 import { roleOf } from "../../../../server/node/clients/caller.ts";

@@ -8,7 +8,7 @@ import { fileURLToPath } from "node:url";
 import { detectRuntime, Raft, silentLogger, UnknownOutcomeError } from "../../../../../mod.ts";
 import type { LineEditorOptions } from "../../../../../src/base/runtime/process.ts";
 import { loadSqlite, prepareNative } from "../../../../../src/base/runtime/shared/node_sqlite.ts";
-import { SystemUserFiles } from "../../../../../src/base/runtime/shared/system_user_files.ts";
+import { SystemUserFiles } from "../../../../../src/base/runtime/shared/files/system_user_files.ts";
 import { sendCall } from "../../../../../src/client/proposer.ts";
 import { decodeNotRun, decodeQuestion } from "../../../../../src/stores/sql/protocol/stamp.ts";
 import { sqlStore } from "../../../../../src/server/sql/mod.ts";

@@ -15,7 +15,7 @@ import { describe, it } from "node:test";
 import { parseCertificates } from "../../../../../src/tools/cli/commands/tls/certificate.ts";
 import { checkCertificate } from "../../../../../src/tools/cli/commands/tls/check_certificate.ts";
 import { systemMachine } from "../../../../../src/base/runtime/shared/system_machine.ts";
-import { SystemUserFiles } from "../../../../../src/base/runtime/shared/system_user_files.ts";
+import { SystemUserFiles } from "../../../../../src/base/runtime/shared/files/system_user_files.ts";
 import { TestAuthority } from "../../../../e2e/kit/certificates.ts";
 import { needsOpenSsl } from "../../../../kit/tools.ts";
 import { FakeHost } from "../../fake_host.ts";

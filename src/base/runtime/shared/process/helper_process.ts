@@ -1,0 +1,77 @@
+/**
+ * Starts a helper process that runs this program, and opens a two-way channel to it.
+ *
+ * The channel uses one socket for each direction. With a single socket, writing to a helper that
+ * has just exited would cause an error that also discards its unread output.
+ *
+ * @module
+ */
+import type { Duplex } from "node:stream";
+import process from "node:process";
+import { plainBytes } from "../../../bytes.ts";
+import { childProcess, fs } from "../../lazy_builtins.ts";
+import type { HelperPipe, HelperProcess } from "../../process.ts";
+import { isCompiledBinary } from "./engine_settings.ts";
+import { isAtTerminal } from "./system_group.ts";
+import { environmentWithUptime } from "./uptime_clock.ts";
+
+/** File descriptors in the helper process. */
+const FROM_HELPER = 3;
+const TO_HELPER = 4;
+
+export function startSystemHelper(
+  [program = "", ...firstArgs]: readonly string[],
+  args: readonly string[],
+): HelperProcess {
+  // /proc/self/exe runs the same binary even if the file has been replaced. It also gives the
+  // helper a different process name, so `killall raft` does not kill it.
+  const isOnLinux = isCompiledBinary() && process.platform === "linux";
+  const child = childProcess.spawn(
+    isOnLinux ? "/proc/self/exe" : program,
+    [...firstArgs, ...args],
+    {
+      // In interactive use, the command that the helper runs needs the terminal.
+      detached: !isAtTerminal(),
+      env: environmentWithUptime(),
+      stdio: ["inherit", "inherit", "inherit", "pipe", "pipe"],
+    },
+  );
+  const inbound = child.stdio[FROM_HELPER] as Duplex;
+  const outbound = child.stdio[TO_HELPER] as Duplex;
+  // The helper may have exited.
+  for (const stream of [inbound, outbound]) stream.on("error", () => {});
+  return {
+    pipe: {
+      write: (text) => void outbound.write(text),
+      chunks: () => readChunks(inbound),
+      close: () => [inbound, outbound].forEach((stream) => stream.destroy()),
+    },
+    kill: () => void child.kill("SIGKILL"),
+    ended: new Promise((resolve) => {
+      child.once("error", () => resolve());
+      child.once("exit", () => resolve());
+    }),
+  };
+}
+
+export function openParentPipe(): HelperPipe {
+  return {
+    write(text): void {
+      try {
+        fs.writeSync(FROM_HELPER, text);
+      } catch {
+        // The parent process has exited.
+      }
+    },
+    chunks: () => readChunks(fs.createReadStream("", { fd: TO_HELPER, autoClose: false })),
+    close: () => [FROM_HELPER, TO_HELPER].forEach((file) => fs.closeSync(file)),
+  };
+}
+
+async function* readChunks(stream: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array, void> {
+  try {
+    for await (const chunk of stream) yield plainBytes(chunk);
+  } catch {
+    // The other process was killed. Treat this as the end of the stream.
+  }
+}

@@ -1,0 +1,31 @@
+/**
+ * Access to standard input, with a workaround for Bun. Bun cannot create the stream for a terminal
+ * if the working directory has been deleted, so the process briefly changes to `/`. It then returns
+ * to the deleted directory, which only fchdir(2) can do, so that child processes do not start in an
+ * unexpected directory.
+ *
+ * @module
+ */
+import process from "node:process";
+import { isatty } from "node:tty";
+import { fs } from "../../lazy_builtins.ts";
+import { loadBunFunction } from "../process/bun_system_calls.ts";
+import { isWorkingDirectoryGone } from "../working_directory.ts";
+
+let isInputOpen = false;
+
+export function inputStream(): typeof process.stdin {
+  const isStuck = !isInputOpen && isatty(0) && isWorkingDirectoryGone();
+  isInputOpen = true;
+  const enter = isStuck ? loadBunFunction("fchdir", ["int"]) : null;
+  if (enter === null) return process.stdin;
+  const [here, root] = [fs.openSync(".", "r"), fs.openSync("/", "r")];
+  try {
+    enter(root);
+    return process.stdin;
+  } finally {
+    enter(here);
+    fs.closeSync(here);
+    fs.closeSync(root);
+  }
+}

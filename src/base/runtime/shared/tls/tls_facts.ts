@@ -1,0 +1,90 @@
+/**
+ * Parses and validates the local certificates before they are used in a handshake.
+ *
+ * @module
+ */
+import { createPrivateKey, X509Certificate } from "node:crypto";
+import {
+  type CertificateFacts,
+  NetworkError,
+  type TlsFacts,
+  type TlsOptions,
+} from "../../runtime.ts";
+import { chainValidity, isRoot } from "./chain_validity.ts";
+import { readPeerCertificate } from "./peer_certificate.ts";
+import { createTrustCheck } from "./peer_trust.ts";
+import type { TrustSettings } from "./tls_reasons.ts";
+
+const CERTIFICATE = /-----BEGIN CERTIFICATE-----[^]*?-----END CERTIFICATE-----/g;
+
+/** Throws a `NetworkError` with the code `ERR_TLS_OPTIONS` if the certificates are unusable. */
+export function readTlsFacts({ ca, certificate, key }: TlsOptions): TlsFacts {
+  const chain = parsePemCertificates("certificate", certificate);
+  const authorities = parsePemCertificates("certificate authority", ca);
+  const own = chain[0]!;
+  const privateKey = parsePemOrThrow("private key", () => createPrivateKey(key));
+  if (!own.checkPrivateKey(privateKey)) {
+    throw unusableCertificatesError(
+      chain.some((one) => one.checkPrivateKey(privateKey))
+        ? "the certificate that matches the private key must come first in its file"
+        : "the private key does not match the certificate",
+    );
+  }
+  // Find the CAs that issued the local chain. During a rotation the CA file also lists others. The
+  // issuer may be an intermediate CA, so the certificate file may continue above it.
+  const issuers = chain.map((below) => authorities.filter((one) => below.checkIssued(one)))
+    .findLast(({ length }) => length > 0) ?? [];
+  const path = chainValidity(chain.map(({ raw }) => raw), { authorities, nowMs: Date.now() });
+  const ends = (issuers.length > 0 ? issuers : authorities).map(extractCertificateFacts);
+  return {
+    own: extractCertificateFacts(own),
+    expiresAtMs: Math.min(...chain.map((one) => Date.parse(one.validTo))),
+    authority: ends.reduce((last, one) => one.expiresAtMs > last.expiresAtMs ? one : last),
+    isTrusted: issuers.length > 0,
+    signers: (path?.signers ?? chain.slice(1)).map(extractCertificateFacts),
+    trusts: createTrustCheck(authorities.filter(isCaCertificate)),
+  };
+}
+
+export function readTrust({ ca, revoked }: TlsOptions): TrustSettings {
+  return { authorities: readAuthorities(ca), revoked: new Set(revoked) };
+}
+
+/** Skips node and client certificates, because Deno would accept them as issuers. */
+export function readAuthorities(ca: string): X509Certificate[] {
+  return parsePemCertificates("certificate authority", ca).filter(isCaCertificate);
+}
+
+/** An old root certificate may not have the CA flag. */
+function isCaCertificate(certificate: X509Certificate): boolean {
+  return certificate.ca || isRoot(certificate);
+}
+
+function extractCertificateFacts(certificate: X509Certificate): CertificateFacts {
+  const { subject, validFrom, validTo, raw } = certificate;
+  const names: Record<string, string[]> = {};
+  for (const line of subject.split("\n")) {
+    const [type = "", ...name] = line.split("=");
+    (names[type] ??= []).push(name.join("="));
+  }
+  const parts = { subject: names, "valid_from": validFrom, "valid_to": validTo, raw };
+  return { ...readPeerCertificate(parts), startsAtMs: Date.parse(validFrom) };
+}
+
+function parsePemCertificates(what: string, text: string): X509Certificate[] {
+  const parts = text.match(CERTIFICATE) ?? [];
+  if (parts.length === 0) throw unusableCertificatesError(`the ${what} is not valid PEM`);
+  return parts.map((part) => parsePemOrThrow(what, () => new X509Certificate(part)));
+}
+
+function parsePemOrThrow<Result>(what: string, parse: () => Result): Result {
+  try {
+    return parse();
+  } catch (cause) {
+    throw unusableCertificatesError(`the ${what} is not valid PEM`, cause);
+  }
+}
+
+function unusableCertificatesError(reason: string, cause?: unknown): NetworkError {
+  return new NetworkError("ERR_TLS_OPTIONS", `Cannot use the certificates: ${reason}`, { cause });
+}
