@@ -7,7 +7,7 @@ import {
   machineName,
   type SimulatedNode,
 } from "../../src/tools/simulator/cluster/simulated_cluster.ts";
-import { ClusterWorld } from "../server/node/cluster_world.ts";
+import { ClusterWorld } from "../kit/cluster_world.ts";
 
 const READERS = 8;
 
@@ -23,11 +23,13 @@ class FormerLeaderWorld extends ClusterWorld {
 
   static async start(seed: number): Promise<FormerLeaderWorld> {
     const world = new FormerLeaderWorld(seed);
-    await world.until(() => world.cluster.leader !== null && world.cluster.hasFormed, "a leader");
+    await world.until(() => world.cluster.leader !== null && world.cluster.hasFormed, {
+      what: "a leader",
+    });
     const { raft } = world.cluster.leader!.running!;
     if (world.cluster.leader !== world.former) {
-      await world.result(raft.transferLeadership({ target: world.former.id }));
-      await world.until(() => world.cluster.leader === world.former, "node 1 to lead");
+      await world.settle(raft.transferLeadership({ target: world.former.id }));
+      await world.until(() => world.cluster.leader === world.former, { what: "node 1 to lead" });
     }
     return world;
   }
@@ -53,14 +55,14 @@ describe("a former leader", () => {
       const pinned = { endpoint: world.cluster.addressOf(former.id) };
       // Connect before the pause, so that the node receives the reads before the new term.
       const readers = Array.from({ length: READERS }, () => world.client([former]));
-      await world.result(readers[0]!.put("key", "old"));
-      for (const reader of readers) await world.result(reader.get("key", pinned));
+      await world.settle(readers[0]!.put("key", "old"));
+      for (const reader of readers) await world.settle(reader.get("key", pinned));
       former.machine.runtime!.process.pause();
-      await world.result(world.client(world.rest).put("key", "new"));
+      await world.settle(world.client(world.rest).put("key", "new"));
       const reads = readers.map((reader) => reader.get("key", pinned));
       await world.world.scheduler.run({ untilMs: world.world.scheduler.nowMs + 100 });
       former.machine.runtime!.process.resume();
-      for (const read of await world.result(Promise.all(reads))) {
+      for (const read of await world.settle(Promise.all(reads))) {
         assert.deepEqual([new TextDecoder().decode(read.value), read.servedBy], ["new", former.id]);
       }
       assert.equal(former.running!.raft.status().role, "follower");
@@ -74,8 +76,8 @@ describe("a former leader", () => {
       const pinned = { endpoint: world.cluster.addressOf(former.id) };
       const others = world.client(rest);
       const reader = world.client([former]);
-      await world.result(others.put("key", "old"));
-      assert.equal((await world.result(reader.get("key", pinned))).servedBy, former.id);
+      await world.settle(others.put("key", "old"));
+      assert.equal((await world.settle(reader.get("key", pinned))).servedBy, former.id);
       const cut = { from: [machineName(former.id)], to: rest.map(({ id }) => machineName(id)) };
       world.world.network.cut(cut);
       assert.equal(former.running!.raft.status().role, "leader", "not stepped down");
@@ -86,15 +88,17 @@ describe("a former leader", () => {
         return read;
       });
       const lost = reader.put("lost", "in the minority");
-      await world.result(others.put("key", "new"));
-      await world.until(() => former.running!.raft.status().role !== "leader", "it to step down");
+      await world.settle(others.put("key", "new"));
+      await world.until(() => former.running!.raft.status().role !== "leader", {
+        what: "it to step down",
+      });
       assert.equal(answered, 0);
       world.world.network.mendAll();
-      for (const read of await world.result(Promise.all(reads))) {
+      for (const read of await world.settle(Promise.all(reads))) {
         assert.equal(new TextDecoder().decode(read.value), "new");
       }
-      const { revision } = await world.result(lost);
-      const found = await world.result(others.get("lost"));
+      const { revision } = await world.settle(lost);
+      const found = await world.settle(others.get("lost"));
       assert.deepEqual([found.revision, found.version], [revision, 1], "applied once");
     }
   });

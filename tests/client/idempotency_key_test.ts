@@ -17,7 +17,7 @@ import {
 } from "../../mod.ts";
 import { parseIdempotencyKey } from "../../src/server/gateways/api/request_text.ts";
 import { rejectionOf } from "../kit/rejection_of.ts";
-import { ClusterWorld } from "../server/node/cluster_world.ts";
+import { ClusterWorld } from "../kit/cluster_world.ts";
 
 const define = (newest: number) =>
   defineStateMachine({ rows: [] as number[] }, { versions: { oldest: 1, newest } })
@@ -44,7 +44,7 @@ async function start() {
 describe("idempotencyKey", () => {
   it("reports an unknown outcome during an outage, and then returns the first result to any client", async () => {
     const { world, client } = await start();
-    assert.equal(await world.result(client.add(7, KEY)), 1);
+    assert.equal(await world.settle(client.add(7, KEY)), 1);
     for (const node of world.cluster.nodes) {
       world.cluster.crash(node, "kill");
       world.cluster.startAfter(node, 2_000);
@@ -52,15 +52,15 @@ describe("idempotencyKey", () => {
     const other = list.client(connect(world, "other"));
     const error = await world.outcomeOf(other.add(7, { ...KEY, timeoutMs: 500 }));
     assert.ok(error instanceof UnknownOutcomeError);
-    assert.equal(await world.result(other.add(7, KEY)), 1);
-    assert.equal(await world.result(other.add(7, { ...KEY, commandId: error.commandId! })), 1);
-    assert.equal(await world.result(other.add(7, { idempotencyKey: undefined })), 2);
+    assert.equal(await world.settle(other.add(7, KEY)), 1);
+    assert.equal(await world.settle(other.add(7, { ...KEY, commandId: error.commandId! })), 1);
+    assert.equal(await world.settle(other.add(7, { idempotencyKey: undefined })), 2);
   });
 
   it("can be used again after an invalid input, but not for a different input after a success", async () => {
     const { world, client } = await start();
     assert.ok(await world.outcomeOf(client.add(0.5, KEY)) instanceof InvalidRequestError);
-    assert.equal(await world.result(client.add(1, KEY)), 1);
+    assert.equal(await world.settle(client.add(1, KEY)), 1);
     for (const input of [2, 0.5]) {
       const error = await world.outcomeOf(client.add(input, KEY));
       assert.ok(error instanceof RefusedError);
@@ -71,15 +71,15 @@ describe("idempotencyKey", () => {
   it("returns a handler's original error to a retry", async () => {
     const { world, client } = await start();
     assert.ok(await world.outcomeOf(client.take(KEY)) instanceof HandlerError);
-    await world.result(client.add(1));
+    await world.settle(client.add(1));
     assert.ok(await world.outcomeOf(client.take(KEY)) instanceof HandlerError);
   });
 
   it("keeps the order of pipelined commands", async () => {
     const { world, client } = await start();
-    await world.result(client.add(0));
+    await world.settle(client.add(0));
     const calls = [KEY, {}, KEY, { idempotencyKey: "b" }, {}].map((key) => client.add(0, key));
-    assert.deepEqual(await world.result(Promise.all(calls)), [2, 3, 2, 4, 5]);
+    assert.deepEqual(await world.settle(Promise.all(calls)), [2, 3, 2, 4, 5]);
   });
 
   it("is rejected if it is malformed, contradicts commandId, or is used in a session", async () => {
@@ -89,20 +89,20 @@ describe("idempotencyKey", () => {
       const error = await world.outcomeOf(client.add(1, options as ProposeOptions));
       assert.ok(error instanceof InvalidRequestError);
     }
-    const session = list.client(await world.result(remote.openSession()));
+    const session = list.client(await world.settle(remote.openSession()));
     assert.ok(await world.outcomeOf(session.add(1, KEY)) instanceof InvalidRequestError);
   });
 
   it("deduplicates key-value writes, with the id that the HTTP API uses", async () => {
     const world = new ClusterWorld(1, { nodeCount: 1 });
     const store = new KeyValueClient(connect(world, "one"));
-    await world.result(
+    await world.settle(
       store.increment("n", { commandId: parseIdempotencyKey(KEY.idempotencyKey) }),
     );
-    assert.equal((await world.result(store.increment("n", KEY))).value, 1);
+    assert.equal((await world.settle(store.increment("n", KEY))).value, 1);
     const put = () =>
       store.transaction({ then: [{ put: "a", value: "1" }] }, { idempotencyKey: "b" });
-    assert.deepEqual(await world.result(put()), await world.result(put()));
+    assert.deepEqual(await world.settle(put()), await world.settle(put()));
   });
 
   it("works through an embedded node", async () => {

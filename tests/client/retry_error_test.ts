@@ -50,19 +50,19 @@ describe("a retry with a command id", () => {
     const world = new RecipeWorld(4);
     const { runtime } = world.client("user");
     using client = new RaftClient(runtime, { endpoints: world.cluster.addresses });
-    const store = new KeyValueClient(await world.result(client.openSession()));
+    const store = new KeyValueClient(await world.settle(client.openSession()));
     const first = await world.outcomeOf(store.increment("n", { timeoutMs: 0.001 }));
     assert.ok(first instanceof UnknownOutcomeError);
     await world.pass(500);
     const retry = { commandId: first.commandId! };
-    assert.equal((await world.result(store.increment("n", retry))).value, 1);
+    assert.equal((await world.settle(store.increment("n", retry))).value, 1);
     // The next command allows the cluster to discard the cached result.
-    await world.result(store.increment("n"));
+    await world.settle(store.increment("n"));
     assert.notEqual(
       (await world.outcomeOf(store.increment("n", retry)) as RaftError).applied,
       "no",
     );
-    assert.equal((await world.result(store.increment("n"))).value, 3);
+    assert.equal((await world.settle(store.increment("n"))).value, 3);
   });
 
   it("reports an unknown outcome even if the retry is never sent, because the first attempt may have been applied", async () => {
@@ -76,7 +76,7 @@ describe("a retry with a command id", () => {
       [store.increment("n", { commandId, signal: AbortSignal.abort() }), "aborted"],
       [closed.propose(COMMAND, { commandId }), "shutdown"],
     ] as const;
-    const errors = await world.result(
+    const errors = await world.settle(
       Promise.all(attempts.map(([attempt]) => attempt.catch((error) => error))),
     );
     assert.deepEqual(
@@ -88,7 +88,7 @@ describe("a retry with a command id", () => {
   it("is refused and reported as not applied if the id was already used for a different command", async () => {
     const world = new RecipeWorld(2);
     const { store } = world.client("user");
-    await world.result(store.increment("a", { commandId }));
+    await world.settle(store.increment("a", { commandId }));
     const error = await world.outcomeOf(store.increment("b", { commandId }));
     assert.ok(error instanceof RaftError);
     assert.deepEqual([error.code, error.applied], ["refused", "no"]);
@@ -98,7 +98,7 @@ describe("a retry with a command id", () => {
     const world = new RecipeWorld(3);
     const { runtime } = world.client("user");
     using client = new RaftClient(runtime, { endpoints: world.cluster.addresses });
-    const session = await world.result(client.openSession());
+    const session = await world.settle(client.openSession());
     for (const node of world.cluster.nodes) world.cluster.crash(node, "kill");
     await world.pass(500);
     const command = await world.outcomeOf(session.propose(COMMAND, { timeoutMs: 100 }));

@@ -18,7 +18,7 @@ import {
 } from "../../src/core/wire/messages/kv_codec.ts";
 import { encodePeerMessage } from "../../src/core/wire/messages/peer_codec.ts";
 import { ScriptedCluster } from "../client/scripted_node.ts";
-import { ClusterWorld } from "../server/node/cluster_world.ts";
+import { ClusterWorld } from "../kit/cluster_world.ts";
 import {
   clientMessages,
   encodeClient,

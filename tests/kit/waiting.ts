@@ -3,7 +3,7 @@
  * that has a method with one of these names gives it the same meaning.
  *
  * - `until` waits for a condition.
- * - `settle` waits for a promise, and throws its error. Some fixtures call this `result`.
+ * - `settle` waits for a promise, and throws its error.
  * - `outcomeOf` waits for a promise, and returns its error.
  * - `pass` waits for a fixed time.
  */
@@ -12,27 +12,35 @@ import type { SimulatedWorld } from "../../src/tools/simulator/world/simulated_r
 
 const WITHIN_MS = 60_000;
 
-interface Wait {
+/** The options of `until`, which are the same in every fixture. */
+export interface Wait {
   /** The limit in simulated time. */
   readonly withinMs?: number;
+  /** Describes a wait that has timed out. The default is the source of the condition. */
+  readonly what?: string | (() => string);
+}
+
+interface WaitWithErrors extends Wait {
   /** Returns the errors of background work. The first one ends the wait, and is thrown. */
   readonly errors?: () => readonly unknown[];
-  /** Describes a wait that has timed out. The default is the source of the condition. */
-  readonly describe?: () => string;
 }
 
 /** Runs the simulation until `condition` holds after an event. Fails on a timeout. */
 export async function until(
   { scheduler }: SimulatedWorld,
   condition: () => boolean,
-  { withinMs = WITHIN_MS, errors, describe = () => String(condition) }: Wait = {},
+  { withinMs = WITHIN_MS, errors, what }: WaitWithErrors = {},
 ): Promise<void> {
   const hasFailed = (): boolean => errors !== undefined && errors().length > 0;
   const untilMs = scheduler.nowMs + withinMs;
   const end = await scheduler.run({ untilMs, until: () => hasFailed() || condition() });
   if (hasFailed()) throw errors!()[0];
   if (end === "until" || condition()) return;
-  assert.fail(`Timed out after ${withinMs} ms, waiting for ${describe()}`);
+  assert.fail(`Timed out after ${withinMs} ms, waiting for ${describeWait(condition, what)}`);
+}
+
+export function describeWait(condition: () => boolean, what: Wait["what"]): string {
+  return typeof what === "function" ? what() : what ?? String(condition);
 }
 
 /** Runs the simulation until the promise settles. Returns its value, or throws its error. */

@@ -5,7 +5,7 @@ import type { Proposer, QueryOptions } from "../../src/client/proposer.ts";
 import { RaftClient } from "../../src/client/raft_client.ts";
 import { openWatch, type SharedWatchReader } from "../../src/client/watch_opener.ts";
 import { defineStateMachine } from "../../src/stores/typed/define_state_machine.ts";
-import { ClusterWorld } from "../server/node/cluster_world.ts";
+import { ClusterWorld } from "../kit/cluster_world.ts";
 
 const counter = defineStateMachine({ total: 7 }).query("total", (state) => state.total);
 
@@ -26,7 +26,7 @@ describe("a subscription through another copy of the library", () => {
       const endpoints = [world.cluster.addressOf(1)];
       const client = new RaftClient(world.world.addMachine("client").boot(), { endpoints });
       const live = counter.client(knowingOnly(name, client)).total.subscribe();
-      assert.equal((await world.result(live.next())).value, 7);
+      assert.equal((await world.settle(live.next())).value, 7);
     });
   }
 });

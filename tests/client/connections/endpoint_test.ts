@@ -29,10 +29,10 @@ async function clientWith(names: Record<string, string | null>, endpoint = "node
   /** Polls for a few seconds and returns the ids of the nodes that respond. */
   const poll = async (): Promise<number[]> => {
     for (let round = 0; round < 2; round += 1) {
-      await world.result(client.statusOfAll());
+      await world.settle(client.statusOfAll());
       await world.pass(1_100);
     }
-    const members = await world.result(client.statusOfAll());
+    const members = await world.settle(client.statusOfAll());
     return members.flatMap(({ status }) => status?.nodeId ?? []).sort((a, b) => a - b);
   };
   return { world, client, dialed, poll };
@@ -64,7 +64,7 @@ describe("Endpoint.recheckHostName", () => {
     const proposed = client.propose(Uint8Array.of(1));
     await world.pass(1_000);
     names["shop"] = "node-1";
-    await world.result(proposed);
+    await world.settle(proposed);
     assert.equal(world.node(1).sum, 1);
   });
 });

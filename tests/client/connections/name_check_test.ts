@@ -32,16 +32,16 @@ describe("checkHostNames", () => {
     const [world, client] = await clientOf(["node-1", "node-9", "node-7"]);
     const { scheduler } = world.world;
     const startMs = scheduler.nowMs;
-    await assert.rejects(world.result(client.propose(Uint8Array.of(1))), { code: "denied" });
+    await assert.rejects(world.settle(client.propose(Uint8Array.of(1))), { code: "denied" });
     assert.ok(scheduler.nowMs - startMs < 100);
     assert.deepEqual([world.node(1).sum, world.node(7).sum], [0, 0]);
     world.kill(7);
-    await world.result(client.propose(Uint8Array.of(1)));
+    await world.settle(client.propose(Uint8Array.of(1)));
   });
 
   it("lets the client send a command if the name resolves to nodes of one cluster and to an unreachable address", async () => {
     const [world, client] = await clientOf(["node-1", "node-9", "node-2"]);
-    await world.result(client.propose(Uint8Array.of(1)));
+    await world.settle(client.propose(Uint8Array.of(1)));
     await world.until(() => world.node(1).sum === 1);
   });
 });

@@ -12,34 +12,34 @@ describe("keyHistory", () => {
   it("lists writes, deletions and expiries, newest first, also page by page", async () => {
     const world = new RecipeWorld(1);
     const { store } = world.client("reader");
-    await world.result(store.put("key", "one"));
-    await world.result(store.delete("key"));
-    await world.result(store.put("key", "two", { lifetime: { type: "ttl", ttlMs: 100 } }));
+    await world.settle(store.put("key", "one"));
+    await world.settle(store.delete("key"));
+    await world.settle(store.put("key", "two", { lifetime: { type: "ttl", ttlMs: 100 } }));
     await world.pass(2_000);
     // These writes put the earlier changes outside the first range of a search with a limit.
-    await world.result(Promise.all(Array.from({ length: 1_100 }, () => store.put("key2", ""))));
-    await world.result(store.put("key", "three"));
-    const all = await world.result(keyHistory(store, "key"));
+    await world.settle(Promise.all(Array.from({ length: 1_100 }, () => store.put("key2", ""))));
+    await world.settle(store.put("key", "three"));
+    const all = await world.settle(keyHistory(store, "key"));
     assert.deepEqual(summarize(all), ["three", "expire", "two", "delete", "one"]);
-    const first = await world.result(keyHistory(store, "key", { limit: 3 }));
+    const first = await world.settle(keyHistory(store, "key", { limit: 3 }));
     const revision = first.revisions.at(-1)!.revision - 1;
-    const second = await world.result(keyHistory(store, "key", { limit: 2, revision }));
+    const second = await world.settle(keyHistory(store, "key", { limit: 2, revision }));
     assert.deepEqual([...first.revisions, ...second.revisions], all.revisions);
     assert.deepEqual([all.more, first.more, second.more], [false, true, false]);
-    assert.deepEqual(summarize(await world.result(keyHistory(store, "ke"))), []);
+    assert.deepEqual(summarize(await world.settle(keyHistory(store, "ke"))), []);
   });
 
   it("ends with the key's value at the compaction revision", async () => {
     const world = new RecipeWorld(2);
     const { store } = world.client("reader");
-    await world.result(store.put("idle", "old"));
-    const oldest = await world.result(store.put("key", "one"));
-    await world.result(store.put("key", "two"));
-    const { revision } = await world.result(store.put("key", "three"));
-    await world.result(store.compactHistory(revision));
-    const history = await world.result(keyHistory(store, "key"));
+    await world.settle(store.put("idle", "old"));
+    const oldest = await world.settle(store.put("key", "one"));
+    await world.settle(store.put("key", "two"));
+    const { revision } = await world.settle(store.put("key", "three"));
+    await world.settle(store.compactHistory(revision));
+    const history = await world.settle(keyHistory(store, "key"));
     assert.deepEqual([summarize(history), history.keptFrom], [["three", "two"], revision]);
-    assert.deepEqual(summarize(await world.result(keyHistory(store, "idle"))), ["old"]);
+    assert.deepEqual(summarize(await world.settle(keyHistory(store, "idle"))), ["old"]);
     const refused = await world.outcomeOf(keyHistory(store, "key", { revision: oldest.revision }));
     assert.ok(refused instanceof RevisionCompactedError);
   });

@@ -77,7 +77,7 @@ describe("keepLease", () => {
     const world = new RecipeWorld(5);
     const { lease } = await keeper(world);
     await replaceCluster(world);
-    await world.until(() => lease.lost.aborted, "the loss");
+    await world.until(() => lease.lost.aborted, { what: "the loss" });
     assert.ok(lease.lost.reason instanceof DeniedError);
     assert.ok(lease.remainingMs > TTL_MS / 2, `lost with ${lease.remainingMs} ms left`);
   });
@@ -87,11 +87,11 @@ describe("keepLease", () => {
     const { store, runtime } = world.client("holder");
     const options = { ttlMs: 3_600_000, runtime };
     const held = [
-      await world.result(acquireLock(store, "lock", options)),
-      await world.result(campaign(store, "election", "", options)),
+      await world.settle(acquireLock(store, "lock", options)),
+      await world.settle(campaign(store, "election", "", options)),
     ];
     await replaceCluster(world);
-    await world.until(() => held.every(({ lost }) => lost.aborted), "the loss");
+    await world.until(() => held.every(({ lost }) => lost.aborted), { what: "the loss" });
     assert.ok(held.every(({ lost }) => lost.reason instanceof DeniedError));
   });
 });

@@ -96,7 +96,7 @@ describe("acquireLock", () => {
     const leases = [0x694dn, -0x1fn];
     for (const etcdId of leases) {
       const command = encodeKvCommand({ type: "leaseGrantAs", ttlMs: TTL_MS, etcdId });
-      await world.until(() => world.cluster.leader !== null, "a leader");
+      await world.until(() => world.cluster.leader !== null, { what: "a leader" });
       const { raft } = world.cluster.leader!.running!;
       const { index: leaseId } = ok(await world.outcomeOf(raft.propose(command)));
       const lifetime = { type: "lease", leaseId } as const;
@@ -155,7 +155,7 @@ describe("lock waiters and election observers", () => {
     await world.outageFor(60_000);
     assert.ok(holder.lost.aborted);
     const { token } = ok(await world.outcomeOf(waiting));
-    await world.until(() => seen.at(-1) === token, "the observer to see that");
+    await world.until(() => seen.at(-1) === token, { what: "the observer to see that" });
     void observer;
   });
 });
@@ -227,7 +227,7 @@ describe("breakLock", () => {
     const waiting = waitFor(world.client("waiting"));
     const { store, runtime: { clock } } = world.client("breaker");
     const broken = breakLock(store, holder, { clock, ...timeout });
-    await world.until(() => holder.lost.aborted, "the holder to hear of it");
+    await world.until(() => holder.lost.aborted, { what: "the holder to hear of it" });
     await world.pass(1_000);
     assert.equal(ok(await world.outcomeOf(lockPlaces(store, "a")))[0]!.token, holder.token);
     ok(await world.outcomeOf(holder.release()));
@@ -262,7 +262,7 @@ describe("campaign", () => {
     const expected: (string | null)[] = [null];
     const expect = async (...more: (string | null)[]): Promise<void> => {
       expected.push(...more);
-      await world.until(() => values.length >= expected.length, `${expected}`);
+      await world.until(() => values.length >= expected.length, { what: `${expected}` });
       assert.deepEqual(values, expected);
     };
     await expect();

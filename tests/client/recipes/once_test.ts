@@ -48,7 +48,7 @@ class OnceWorld extends RecipeWorld {
 
   /** Waits for run `number` (counted from 1) and checks that no extra run starts. */
   async run(number: number): Promise<Run> {
-    await this.until(() => this.runs.length >= number, `run ${number}`);
+    await this.until(() => this.runs.length >= number, { what: `run ${number}` });
     await this.pass(200);
     assert.equal(this.runs.length, number);
     return this.runs[number - 1]!;
@@ -68,7 +68,7 @@ function wallMsOf(world: OnceWorld): number {
 
 async function formed(seed: number): Promise<OnceWorld> {
   const world = new OnceWorld(seed);
-  await world.until(() => world.cluster.leader !== null, "a leader");
+  await world.until(() => world.cluster.leader !== null, { what: "a leader" });
   return world;
 }
 
@@ -231,7 +231,7 @@ describe("runOnce for a caller that reaches the cluster late", () => {
     const late = world.callCutOff();
     const by = JSON.stringify({ since: new Date(wallMsOf(world)).toISOString() });
     const record = { state: "done", by, attempts: 1, failures: 0, startedAt: 1 };
-    await world.result(world.client("old").store.put("job.once", JSON.stringify(record)));
+    await world.settle(world.client("old").store.put("job.once", JSON.stringify(record)));
     await world.pass(2 * SHORT_MS);
     world.world.network.mendAll();
     assert.deepEqual([await world.ended([late]), world.runs.length], [["done"], 0]);
@@ -245,11 +245,11 @@ describe("runOnce if the cluster refuses to store the job's result", () => {
       const runner = world.call();
       const run = await world.run(1);
       const { store } = world.client("operator");
-      await world.result(store.setQuota(1));
+      await world.settle(store.setQuota(1));
       if (state === "done") run.end("here");
       else run.fail(new Error("no"));
       await world.ended([runner]);
-      await world.result(store.setQuota(0));
+      await world.settle(store.setQuota(0));
       assert.deepEqual([await world.ended([world.call()]), world.runs.length], [[state], 1]);
     });
   }
@@ -273,7 +273,7 @@ describe("runOnce if the cluster refuses to store the job's result", () => {
     (await world.run(1)).end("here");
     await world.ended([first]);
     const record = { state: "running", by: "old", attempts: 1, failures: 0 };
-    await world.result(world.client("old").store.put("job.once", JSON.stringify(record)));
+    await world.settle(world.client("old").store.put("job.once", JSON.stringify(record)));
     void world.call();
     assert.equal((await world.run(2)).attempt, 2);
   });

@@ -2,7 +2,7 @@ import { KeyValueClient } from "../../../src/client/key_value/key_value_client.t
 import { RaftClient } from "../../../src/client/raft_client.ts";
 import type { Runtime } from "../../../src/base/runtime/runtime.ts";
 import { machineName } from "../../../src/tools/simulator/cluster/simulated_cluster.ts";
-import { ClusterWorld } from "../../server/node/cluster_world.ts";
+import { ClusterWorld } from "../../kit/cluster_world.ts";
 
 export interface ClientMachine {
   readonly name: string;
@@ -33,7 +33,9 @@ export class RecipeWorld extends ClusterWorld {
   async changeLeader(): Promise<void> {
     const leader = this.cluster.leader!;
     this.cluster.crash(leader, "kill");
-    await this.until(() => ![null, leader].includes(this.cluster.leader), "another leader");
+    await this.until(() => ![null, leader].includes(this.cluster.leader), {
+      what: "another leader",
+    });
     this.cluster.start(leader);
   }
 

@@ -7,7 +7,7 @@ import { BLACK_BOX_BYTES_MIN } from "../../../src/base/limits.ts";
 import { FileError } from "../../../src/base/runtime/runtime.ts";
 import type { SimulatedNode } from "../../../src/tools/simulator/cluster/simulated_cluster.ts";
 import { encodeKvCommand } from "../../../src/core/wire/messages/kv_codec.ts";
-import { ClusterWorld } from "../../server/node/cluster_world.ts";
+import { ClusterWorld } from "../../kit/cluster_world.ts";
 import { put } from "../../stores/key_value/watched_replica.ts";
 
 const PATH = "data/black_box";
@@ -43,7 +43,7 @@ describe("BlackBox", () => {
     assert.equal(savedIndex(node), commitIndex);
     world.cluster.start(node);
     await world.propose(COMMAND);
-    await world.result(node.running!.stop());
+    await world.settle(node.running!.stop());
     const marks = savedBy(node).flatMap((one) =>
       one.type === "begin" ? ["begin"] : one.type === "event" ? [one.event] : []
     ).filter((mark) => mark === "begin" || mark === "stopped");
@@ -102,7 +102,7 @@ describe("BlackBox", () => {
       tailMs: 0,
     };
     const startMs = scheduler.nowMs;
-    await world.result(node.running!.stop());
+    await world.settle(node.running!.stop());
     assert.ok(scheduler.nowMs - startMs < 300, `${scheduler.nowMs - startMs} ms`);
   });
 
@@ -118,7 +118,7 @@ describe("BlackBox", () => {
     const { world, node } = await loneWorld();
     node.machine.disk.failNextSync();
     await world.outcomeOf(node.running!.raft.propose(COMMAND));
-    await world.until(() => !node.up, "the node ends");
+    await world.until(() => !node.up, { what: "the node ends" });
     const stopped = { type: "event", event: "stopped", code: "storage_failed", systemCode: "EIO" };
     assert.deepEqual(savedBy(node).at(-1), stopped);
   });

@@ -11,7 +11,7 @@ class ClockWorld extends AdviceWorld {
 
   /** Returns `Date.now()` of a handler, and checks that it has not decreased. */
   async date(): Promise<number> {
-    const dateMs = await this.result(this.typedClient().now());
+    const dateMs = await this.settle(this.typedClient().now());
     assert.ok(dateMs >= this.#lastMs, `the date went from ${this.#lastMs} to ${dateMs}`);
     return this.#lastMs = dateMs;
   }

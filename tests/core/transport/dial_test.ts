@@ -23,7 +23,7 @@ class DialWorld extends TransportWorld {
 
   /** Makes node 2 respond to each connection with these bytes. */
   async listen(answer: Uint8Array): Promise<void> {
-    await this.result(this.peer.listen(this, this.boot(2), (end) => end.write(answer)));
+    await this.settle(this.peer.listen(this, this.boot(2), (end) => end.write(answer)));
   }
 
   dial(): Dial {
@@ -53,7 +53,7 @@ describe("Dial", () => {
       connection.handOver({ data: (chunk) => void later.push(...chunk), closed: () => {} });
       return connection;
     });
-    const { reply: result, decoder } = await world.result(taken);
+    const { reply: result, decoder } = await world.settle(taken);
     assert.deepEqual([result, [...decoder.takeRest()]], [reply, [7, 7, 7]]);
     await world.until(() => world.peer.last.received.length === 1);
     assert.deepEqual(world.peer.last.received, [{ type: "hello", hello: helloFrom(1, 2) }]);
@@ -79,7 +79,7 @@ describe("Dial", () => {
   ) {
     it(`closes the connection on ${name}`, async () => {
       const world = await start(name, answer);
-      await assert.rejects(world.result(world.dial().result), { message: reason });
+      await assert.rejects(world.settle(world.dial().result), { message: reason });
       await world.until(() => world.peer.last.isClosed);
     });
   }
@@ -87,14 +87,14 @@ describe("Dial", () => {
   it("fails with a TLS error if the response is a TLS refusal", async () => {
     const world = await start("tls", writeTlsRefusal("it requires a certificate"));
     const expected = { code: "ETLSCERTIFICATE", message: "it requires a certificate" };
-    await assert.rejects(world.result(world.dial().result), expected);
+    await assert.rejects(world.settle(world.dial().result), expected);
     await world.until(() => world.peer.last.isClosed);
   });
 
   it("attributes a TLS requirement to the remote node, not to this node", async () => {
     const world = await start("tls required", writeTlsRefusal(TLS_ONLY, "tls_required"));
     const expected = { reasonCode: "tls_required", message: REMOTE_TLS_ONLY };
-    await assert.rejects(world.result(world.dial().result), expected);
+    await assert.rejects(world.settle(world.dial().result), expected);
   });
 
   it("fails with EPIPE if the peer closes the connection", async () => {
@@ -102,7 +102,7 @@ describe("Dial", () => {
     const { result } = world.dial();
     await world.until(() => world.peer.ends.length === 1);
     world.peer.last.stream.close();
-    await assert.rejects(world.result(result), { code: "EPIPE" });
+    await assert.rejects(world.settle(result), { code: "EPIPE" });
   });
 
   it("closes the connection and never settles after it is abandoned", async () => {
@@ -126,7 +126,7 @@ describe("callNode", () => {
   it("closes the connection after the response", async () => {
     const world = await start("asked", replyBytes(replyOf(2)));
     const times = { connectTimeoutMs: 1_000, timeoutMs: 1_000 };
-    const outcome = await world.result(callNode(world.node, { ...question, ...times }));
+    const outcome = await world.settle(callNode(world.node, { ...question, ...times }));
     assert.deepEqual(outcome, { reply: replyOf(2), answer: null });
     await world.until(() => world.peer.last.isClosed);
   });
@@ -151,7 +151,7 @@ describe("callNode", () => {
       const asked = callNode(world.node, { ...question, ...times, ...(signal && { signal }) });
       const startMs = world.nowMs;
       if (signal !== undefined) closing.abort();
-      await assert.rejects(world.result(asked), { message: "no response within 3000 ms" });
+      await assert.rejects(world.settle(asked), { message: "no response within 3000 ms" });
       assert.equal(world.nowMs - startMs >= 3_000, signal === undefined);
       await world.until(() => world.peer.ends.every(({ isClosed }) => isClosed));
     }

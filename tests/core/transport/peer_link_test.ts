@@ -79,7 +79,7 @@ class LinkWorld extends TransportWorld {
     const listening = this.peer.listen(this, this.peerRuntime, (end) => {
       if (answer !== null) end.write(answer);
     });
-    await this.result(listening);
+    await this.settle(listening);
   }
 
   /** Returns a link that has completed its handshake. */
@@ -150,7 +150,7 @@ describe("PeerLink", () => {
     assert.match(world.errors[11]!.message, /ECONNREFUSED/);
     assert.deepEqual(world.events, []);
     await world.listen();
-    await world.until(() => link.isConnected, 2_000);
+    await world.until(() => link.isConnected, { withinMs: 2_000 });
   });
 
   it("resets the backoff after a successful connection", async () => {
@@ -159,7 +159,7 @@ describe("PeerLink", () => {
     await world.until(() => world.errors.length === 8);
     await world.listen();
     await world.until(() => link.isConnected);
-    await world.result(world.peer.close());
+    await world.settle(world.peer.close());
     const failuresBefore = world.errors.length;
     world.peer.last.stream.destroy();
     const lostAtMs = world.nowMs;
@@ -187,7 +187,7 @@ describe("PeerLink", () => {
     const world = new LinkWorld("mute");
     await world.listen(null);
     const link = world.link();
-    await world.until(() => world.errors.length === 1, HANDSHAKE_TIMEOUT_MS + 1_000);
+    await world.until(() => world.errors.length === 1, { withinMs: HANDSHAKE_TIMEOUT_MS + 1_000 });
     assert.ok(world.nowMs >= HANDSHAKE_TIMEOUT_MS, `gave up after ${world.nowMs} ms`);
     assert.match(world.errors[0]!.message, /no handshake response within 5000 ms/);
     await world.until(() => world.peer.ends.length === 2);
@@ -203,7 +203,7 @@ describe("PeerLink", () => {
     await world.listen();
     world.world.network.cut({ from: ["node-1"], to: ["node-2"] });
     const link = world.link();
-    await world.until(() => world.errors.length === 1, HANDSHAKE_TIMEOUT_MS + 1_000);
+    await world.until(() => world.errors.length === 1, { withinMs: HANDSHAKE_TIMEOUT_MS + 1_000 });
     assert.match(world.errors[0]!.message, /ETIMEDOUT/);
     world.world.network.mendAll();
     await world.until(() => link.isConnected);
@@ -294,7 +294,7 @@ describe("PeerLink", () => {
         if (isFirst) end.write(KEEPALIVE_REPLY);
         else if (how === "refuses") end.write(replyBytes(replyOf(2, "tooManyConnections")));
       });
-      await world.result(listening);
+      await world.settle(listening);
       const link = world.link();
       await world.until(() => link.isConnected);
       for (const index of [1, 2]) {
@@ -306,7 +306,7 @@ describe("PeerLink", () => {
         world.peer.ends[0]!.received.flatMap((frame) =>
           frame.type === "appendEntriesRequest" && frame.entryCount > 0 ? [frame.prevLogIndex] : []
         );
-      await world.until(() => entries().length === 2, 1_000);
+      await world.until(() => entries().length === 2, { withinMs: 1_000 });
       assert.deepEqual(entries(), [0, 1]);
       assert.deepEqual([world.events, world.errors], [["connected"], []]);
     });
@@ -363,7 +363,7 @@ describe("PeerLink", () => {
     sendRead(link, 2);
     await world.pass(3_100);
     link.checkLiveness();
-    await world.until(() => world.events.includes("lost"), 100);
+    await world.until(() => world.events.includes("lost"), { withinMs: 100 });
     await world.until(() => link.isConnected);
   });
 
@@ -387,7 +387,7 @@ describe("PeerLink", () => {
     }
     assert.deepEqual(world.events, ["connected"], "idle, but still open");
     await spend(600);
-    await world.until(() => world.events.length === 3, 100);
+    await world.until(() => world.events.length === 3, { withinMs: 100 });
     assert.deepEqual(world.events, ["connected", "lost", "connected"]);
     assert.match(world.errors[0]!.message, /Peer 2 unresponsive for 3/);
 
@@ -399,7 +399,7 @@ describe("PeerLink", () => {
     }
     assert.equal(world.events.length, 3);
     await spend(1_100);
-    await world.until(() => world.events.length === 5, 100);
+    await world.until(() => world.events.length === 5, { withinMs: 100 });
   });
 
   it("waits longer for a peer that has a longer keepalive interval", async () => {
@@ -413,7 +413,7 @@ describe("PeerLink", () => {
     await world.pass(1_500);
     assert.deepEqual(world.events, ["connected"]);
     link.checkLiveness();
-    await world.until(() => world.events.includes("lost"), 100);
+    await world.until(() => world.events.includes("lost"), { withinMs: 100 });
   });
 
   it("reconnects at once when a powered-off peer is back, without waiting for an earlier dial to time out", async () => {
@@ -423,7 +423,7 @@ describe("PeerLink", () => {
     const link = world.link();
     await world.pass(1_000);
     const respond = (end: RawEnd) => end.write(replyBytes(replyOf(2)));
-    await world.result(world.peer.listen(world, machine.boot(), respond));
+    await world.settle(world.peer.listen(world, machine.boot(), respond));
     const atMs = world.nowMs;
     link.redialNow();
     await world.until(() => link.isConnected);
@@ -467,7 +467,7 @@ describe("PeerLink", () => {
     // Simulates a peer that accepts the connection and stalls in the TLS handshake.
     world.node.network.connect = ({ signal }) => new Promise(() => signals.push(signal));
     const link = world.link();
-    await world.result(new Promise<void>((resolve) => world.node.clock.setTimer(resolve, 1_000)));
+    await world.settle(new Promise<void>((resolve) => world.node.clock.setTimer(resolve, 1_000)));
     link.redialNow();
     link.close();
     assert.deepEqual(signals.map((signal) => signal?.aborted), [true, true]);

@@ -103,7 +103,7 @@ class NodesWorld extends TransportWorld {
 
   async node(id: number, ...peers: number[]): Promise<TransportNode> {
     const node = new TransportNode(id, this.#boot(id), this.silenceMs);
-    await this.result(node.port.listen(() => replyOf(id)));
+    await this.settle(node.port.listen(() => replyOf(id)));
     node.transport.setPeers(addresses(...peers));
     return node;
   }
@@ -111,7 +111,7 @@ class NodesWorld extends TransportWorld {
   /** Opens a raw connection to node 1 and completes the handshake as node `from`. */
   async dialAs(from: number): Promise<RawEnd> {
     const runtime = this.runtimes.get(from) ?? this.#boot(from);
-    const end = await this.result(dial(runtime, "node-1"));
+    const end = await this.settle(dial(runtime, "node-1"));
     end.write(encodePeerMessage({ type: "hello", hello: helloFrom(from, 1) }));
     await this.until(() => end.received.length === 1);
     assert.deepEqual(end.received, [{ type: "helloReply", reply: replyOf(1) }]);
@@ -165,7 +165,7 @@ describe("TcpTransport", () => {
 
   it("receives large messages, and messages sent together with the handshake", async () => {
     const { world, one } = await startNodeOne("behind", [2]);
-    const end = await world.result(dial(world.boot(2), "node-1"));
+    const end = await world.settle(dial(world.boot(2), "node-1"));
     const frames = [
       encodePeerMessage({ type: "hello", hello: helloFrom(2, 1) }),
       encodePeerMessage(readRequest(1)),
@@ -280,7 +280,7 @@ describe("TcpTransport", () => {
     const hosts = { from: ["node-1"], to: ["node-2"] };
     world.world.network.cut(hosts);
     one.send(2, 1);
-    await world.until(() => one.events.includes("lost 2"), 2 * SILENCE_MS);
+    await world.until(() => one.events.includes("lost 2"), { withinMs: 2 * SILENCE_MS });
     assert.ok(world.nowMs >= SILENCE_MS, `given up after ${world.nowMs} ms`);
     world.world.network.mendAll();
     await world.until(() => one.transport.isConnected(2));
@@ -321,7 +321,7 @@ describe("TcpTransport", () => {
     const { world, one } = await startNodeOne("signs");
     const old = await world.dialAs(2);
     one.protocol = KEEPALIVE_PROTOCOL;
-    const end = await world.result(dial(world.boot(3), "node-1"));
+    const end = await world.settle(dial(world.boot(3), "node-1"));
     end.write(encodePeerMessage({ type: "hello", hello: helloFrom(3, 1) }));
     await world.until(() => end.received.length === 1);
     const request = encodePeerMessage(readRequest(1));
@@ -398,7 +398,7 @@ describe("TcpTransport", () => {
   it("setPeers dials a peer at its new address", async () => {
     const { world, one } = await startNodeOne("moved", [2]);
     const old = new RawListener();
-    await world.result(
+    await world.settle(
       old.listen(world, world.boot(2), (end) => end.write(replyBytes(replyOf(2)))),
     );
     await world.until(() => one.transport.isConnected(2));
@@ -413,7 +413,7 @@ describe("TcpTransport", () => {
     const { world, one, two } = await connectedPair("close");
     one.transport.close();
     await world.until(() => two.events.includes("lost 1"));
-    await world.result(one.port.close());
+    await world.settle(one.port.close());
     const events = [...one.events];
     two.transport.close();
     await world.pass(5 * SILENCE_MS);
@@ -492,7 +492,7 @@ describe("TcpTransport: large messages", () => {
     append(1, 3_000_000);
     await world.pass(500);
     world.world.network.forget();
-    await world.until(() => one.events.length === 3, 2 * SILENCE_MS);
+    await world.until(() => one.events.length === 3, { withinMs: 2 * SILENCE_MS });
     assert.deepEqual(one.events, ["connected 2", "lost 2", "connected 2"]);
   });
 });

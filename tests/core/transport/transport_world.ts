@@ -15,7 +15,7 @@ import type { Keepalive } from "../../../src/core/wire/messages/peer_hot_codec.t
 import { drain } from "../../kit/microtask_drain.ts";
 import { plainHello, plainReply } from "../../kit/plain_messages.ts";
 import type { Message } from "../../../src/core/consensus/messages.ts";
-import { pass, settle, until } from "../../kit/waiting.ts";
+import { pass, settle, until, type Wait } from "../../kit/waiting.ts";
 
 export const PORT = 7238;
 
@@ -81,8 +81,8 @@ export class TransportWorld {
   }
 
   /** Runs the simulation until `condition` holds. Fails if that takes more than `withinMs`. */
-  async until(condition: () => boolean, withinMs = 60_000): Promise<void> {
-    if (!condition()) await until(this.world, condition, { withinMs });
+  async until(condition: () => boolean, wait: Wait = {}): Promise<void> {
+    if (!condition()) await until(this.world, condition, wait);
   }
 
   /** Runs the simulation for a fixed time. */
@@ -91,7 +91,7 @@ export class TransportWorld {
   }
 
   /** Runs the simulation until `promise` settles. */
-  async result<Result>(promise: Promise<Result>): Promise<Result> {
+  async settle<Result>(promise: Promise<Result>): Promise<Result> {
     return await settle(this.world, promise);
   }
 }

@@ -124,7 +124,7 @@ describe("runAutopilot", () => {
       const { machine, host } = world.add();
       const greetedMs: number[] = [];
       const onConnection = () => void greetedMs.push(world.nowMs);
-      await world.result(machine.boot(host).network.listen({ host, port: 7238, onConnection }));
+      await world.settle(machine.boot(host).network.listen({ host, port: 7238, onConnection }));
       await world.waitUntil(() => greetedMs.length >= 3, `${member!.name} greets`);
       assert.ok(greetedMs[2]! - greetedMs[1]! < DISCOVERY_MS + 100, greetedMs.join());
     },

@@ -110,7 +110,7 @@ export class FleetWorld extends SimulatedFleet {
   }
 
   /** Runs the simulation until the promise settles. */
-  async result<T>(promise: Promise<T>): Promise<T> {
+  async settle<T>(promise: Promise<T>): Promise<T> {
     let isSettled = false;
     promise.then(() => isSettled = true, () => isSettled = true);
     await this.waitUntil(() => isSettled, "an outcome");
@@ -122,7 +122,7 @@ export class FleetWorld extends SimulatedFleet {
     { machine, host }: FleetMachine,
     program: (runtime: SimulatedRuntime) => Promise<T>,
   ): Promise<T> {
-    const result = await this.result(program(machine.boot(host)));
+    const result = await this.settle(program(machine.boot(host)));
     machine.crash("kill");
     return result;
   }
@@ -130,19 +130,19 @@ export class FleetWorld extends SimulatedFleet {
   /** Writes enough that the first half of the log holds acknowledged entries. */
   async write(): Promise<void> {
     const store = storeOf(this.leader.node!);
-    for (let count = 0; count < 8; count += 1) await this.result(store.put("key", "kept"));
+    for (let count = 0; count < 8; count += 1) await this.settle(store.put("key", "kept"));
   }
 
   /** True if the data from `write` can still be read. */
   async hasData(): Promise<boolean> {
-    const entry = await this.result(storeOf(this.leader.node!).get("key"));
+    const entry = await this.settle(storeOf(this.leader.node!).get("key"));
     return entry !== null && new TextDecoder().decode(entry.value) === "kept";
   }
 
   async change(action: MemberAction | "drain", machine: FleetMachine): Promise<void> {
     const change = { action: action === "drain" ? "demote" : action, id: idOf(machine) } as const;
     const options = { isDrain: action === "drain" };
-    await this.result(this.leader.node!.changeMembership([change], options));
+    await this.settle(this.leader.node!.changeMembership([change], options));
   }
 
   /** Kills a machine, corrupts one byte on its disk and restarts it. */
@@ -154,7 +154,7 @@ export class FleetWorld extends SimulatedFleet {
 
   /** The node's events, as `raft events` lists them, as JSON text. */
   async eventsOf({ node }: FleetMachine): Promise<string> {
-    return JSON.stringify(await this.result(node!.eventsSince(0)));
+    return JSON.stringify(await this.settle(node!.eventsSince(0)));
   }
 
   /** Waits until the machine's autopilot exits. Returns "stopped" or the error message. */

@@ -17,7 +17,7 @@ const NO_REPLACE = { replaceAfterMs: 600_000 };
 /** Stops the machines at the same instant. Their disks never come back. */
 async function stopTogether(world: FleetWorld, machines: FleetMachine[], timeoutMs = STOP_MS) {
   const startMs = world.nowMs;
-  await world.result(Promise.all(
+  await world.settle(Promise.all(
     machines.map(async (machine) => {
       const { clock } = machine.machine.runtime!;
       await leaveOnStop(machine.node!, { clock, logger: silentLogger, timeoutMs });
@@ -44,7 +44,7 @@ async function fill(world: FleetWorld): Promise<void> {
   const putAll = async (): Promise<void> => {
     for (let at = 0; at < 50; at += 1) await store.put(`${at}`, new Uint8Array(20_000));
   };
-  await world.result(putAll());
+  await world.settle(putAll());
 }
 
 /** Writes 1 MB, and starts spares that need about ten seconds to copy it. */
@@ -65,7 +65,7 @@ async function addSlowSpares(world: FleetWorld, count: number): Promise<FleetMac
 
 async function isReady(world: FleetWorld, { node }: FleetMachine): Promise<boolean> {
   const pages = new NodePages({ readings: () => node?.readings() ?? null, usage: () => null });
-  return (await world.result(pages.respond("/readyz"))).status === 200;
+  return (await world.settle(pages.respond("/readyz"))).status === 200;
 }
 
 async function assertTakenOver(world: FleetWorld, spares: FleetMachine[]): Promise<void> {

@@ -32,7 +32,7 @@ async function isLeftAlone(world: FleetWorld, learner: FleetMachine): Promise<vo
 async function healthStatusOf(world: FleetWorld): Promise<string> {
   const { node } = world.leader;
   const pages = new NodePages({ readings: () => node!.readings(), usage: () => null });
-  return JSON.parse(String((await world.result(pages.respond("/health"))).body)).status;
+  return JSON.parse(String((await world.settle(pages.respond("/health"))).body)).status;
 }
 
 describe("Replacement", () => {
@@ -268,7 +268,7 @@ describe("Replacement", () => {
       await world.runFor(LONG_MS);
       const [removed] = world.followers;
       const changes = [{ action: "remove", id: idOf(removed) }] as const;
-      await world.result(
+      await world.settle(
         removed.node!.client.changeMembership(changes, { isAutomatic: true }).catch(() => {}),
       );
       await world.waitUntil(() => idOf(removed) === 5, "it rejoins");

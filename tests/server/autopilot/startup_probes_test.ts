@@ -18,7 +18,7 @@ async function probesBack(dial: Partial<Hello>): Promise<boolean> {
     { runtime, signal, clusterName: "c" } as never as AutopilotOptions,
   );
   const prober = { clusterName: "c", address: "own:7238", instanceId: "ab" };
-  const run = () => world.result(probes.runRound(prober, { configured: [], recorded: [] }));
+  const run = () => world.settle(probes.runRound(prober, { configured: [], recorded: [] }));
   await run();
   for (let count = 0; count < 30; count += 1) {
     probes.noteInboundHello({
@@ -62,7 +62,7 @@ describe("StartupProbes", () => {
     }] as never as ProbeOutcome[];
     probes.admin.probe = (addresses) =>
       Promise.resolve(outcomes.filter(({ address }) => [...addresses].includes(address)));
-    const round = await world.result(probes.runRound(
+    const round = await world.settle(probes.runRound(
       { clusterName: "c", address: "own:7238", instanceId: "ab" },
       { configured: [], recorded: ["follower:7238"] },
     ));

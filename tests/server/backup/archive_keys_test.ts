@@ -57,7 +57,7 @@ describe("a key cluster that may not list archives", () => {
 describe("--archive-keys", () => {
   it("dates the writes that only a witness with a wrong clock has kept", async () => {
     const world = new ArchiveWorld(1);
-    await world.result(world.storeFiles.makeDirectory(SHARE));
+    await world.settle(world.storeFiles.makeDirectory(SHARE));
     const flags = `${BACKUP} --archive-keys`;
     world.startNode(1, `--bootstrap ${flags}`);
     await world.nextBackup();
@@ -80,8 +80,8 @@ describe("--archive-keys", () => {
     await world.exec("put c 1 --timeout 25s");
     await world.pass(ARCHIVED_MS);
     for (const { revision, timeMs } of writes) {
-      const archive = await world.result(openAroundTime(world.io, world.backups, timeMs));
-      assert.equal(await world.result(indexAt(archive, timeMs)), revision);
+      const archive = await world.settle(openAroundTime(world.io, world.backups, timeMs));
+      assert.equal(await world.settle(indexAt(archive, timeMs)), revision);
     }
     await world.exec(`backup verify ${SHARE}`);
   });

@@ -72,21 +72,21 @@ async function restoreWith(world: ArchiveWorld, io: Partial<DestinationIo> = {},
   const destination = { name: SHARE, open: () => ({ ...world.io, ...io }) };
   const { signal } = new AbortController();
   const context = { runtime, destination, signal, dataPath: "/restored", logger: silentLogger };
-  await world.result(
+  await world.settle(
     restoreBackup({ ...context, ...options }, { backup: world.backups[0]!, nodeId: 1 }),
   );
-  return (await world.result(readIdentity(runtime, "/restored"))).recoveries![0]!;
+  return (await world.settle(readIdentity(runtime, "/restored"))).recoveries![0]!;
 }
 
 /** Writes the chunk's only entry again, under another name. */
 async function copyChunk(world: ArchiveWorld, chunk: Chunk, changes = {}): Promise<void> {
-  const read = await world.result(readChunk(world.io, chunk));
+  const read = await world.settle(readChunk(world.io, chunk));
   assert.ok(typeof read === "object");
   const { index, timeMs, record: bytes } = read.entries[0]!;
   const batch = { firstIndex: index, lastIndex: index, bytes, dates: [timeMs + 1] };
   const { clusterId: id, clusterName } = world.backups[0]!;
   const writer = { ...read.members, id, clusterName, followsGap: false };
-  await world.result(writeChunk(world.io, { ...batch, ...writer, ...changes }));
+  await world.settle(writeChunk(world.io, { ...batch, ...writer, ...changes }));
 }
 
 /** Release 0.5.0 writes its membership records without `createdMs`. */
@@ -96,18 +96,18 @@ async function removeCreationTimes(world: ArchiveWorld): Promise<void> {
     const record = decodeRecord(disk.content(`${SHARE}/${name}`)!)!;
     const { createdMs: _, ...lineage } = record.lineage;
     const bytes = encodeRecord({ ...record, lineage });
-    await world.result(world.io.write(name, { totalBytes: bytes.length, chunks: [bytes] }));
+    await world.settle(world.io.write(name, { totalBytes: bytes.length, chunks: [bytes] }));
   }
 }
 
 const holes = {
-  missing: (world: ArchiveWorld, { file }: Chunk) => world.result(world.io.remove(file)),
+  missing: (world: ArchiveWorld, { file }: Chunk) => world.settle(world.io.remove(file)),
   damaged: (world: ArchiveWorld, { file }: Chunk) =>
     world.store.disk.corrupt({ path: `${SHARE}/${file}`, offset: 100, mask: 1 }),
   async foreign(world: ArchiveWorld, chunk: Chunk) {
     const configuration = configurationOf([{ id: 1, address: "", instanceId: "ab".repeat(16) }], 1);
     await copyChunk(world, chunk, { configuration, sinceIndex: 0 });
-    await world.result(world.io.remove(chunk.file));
+    await world.settle(world.io.remove(chunk.file));
   },
 };
 
@@ -449,9 +449,9 @@ describe("the nodes with --restore latest", () => {
       refusesRestore: () => false,
       onNoBackup: assert.fail,
     });
-    const histories = await world.result(readHistories(io, world.name));
+    const histories = await world.settle(readHistories(io, world.name));
     for (let round = 0; round < 3; round += 1) {
-      await world.result(check.checkListing(histories, new ScanCache()));
+      await world.settle(check.checkListing(histories, new ScanCache()));
       assert.equal(check.note, null);
     }
     assert.deepEqual(opened, Array.from({ length: 12 }, (_, at) => chunkAt(index + at)));

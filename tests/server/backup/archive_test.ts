@@ -53,7 +53,7 @@ async function recreate(world: ArchiveWorld): Promise<void> {
   world.stopAll();
   const { clusterId } = world.backups[0]!;
   for (const name of world.names.filter((one) => one.startsWith("shop."))) {
-    await world.result(world.io.remove(name));
+    await world.settle(world.io.remove(name));
   }
   world.flags += " --data other";
   await world.upAll();
@@ -68,21 +68,21 @@ async function addChunk(
   io = world.io,
 ): Promise<Chunk> {
   const backup = { ...world.backups[0]!, bytes: 4_096 };
-  const { clusterId, configuration } = (await world.result(readSnapshotHeader(world.io, backup)))!;
+  const { clusterId, configuration } = (await world.settle(readSnapshotHeader(world.io, backup)))!;
   const batch = { firstIndex: index, lastIndex: index, bytes: record, dates: [timeMs] };
   const members = { id: clusterId, clusterName: world.name, configuration, sinceIndex: 0 };
-  return world.result(writeChunk(io, { ...batch, ...members, followsGap: false }));
+  return world.settle(writeChunk(io, { ...batch, ...members, followsGap: false }));
 }
 
 /** Encrypts the last entry of a stopped cluster's archive with a key that no node has. */
 async function encryptLastEntry(world: ArchiveWorld): Promise<void> {
   const last = (await world.chunks()).at(-1)!;
-  const read = await world.result(readChunk(world.io, last));
+  const read = await world.settle(readChunk(world.io, last));
   assert.ok(typeof read === "object");
   const keys = simulatedKeys(world.store.runtime!.clock, () => simulatedKeyFile(1));
   await addChunk(world, read.entries.at(-1)!, { ...world.io, keys });
-  await world.result(world.io.remove(last.file));
-  await world.result(world.io.remove("shop.encrypted"));
+  await world.settle(world.io.remove(last.file));
+  await world.settle(world.io.remove("shop.encrypted"));
 }
 
 function otherRecord(firstIndex: number): Uint8Array {
@@ -138,13 +138,13 @@ describe("raft sql export --at", () => {
   });
 
   const faults: Record<string, [number, (world: ArchiveWorld, chunk: Chunk) => unknown]> = {
-    missing: [3, (world, { file }) => world.result(world.io.remove(file))],
+    missing: [3, (world, { file }) => world.settle(world.io.remove(file))],
     damaged: [9, (world, { file }) => {
       world.store.disk.corrupt({ path: `${SHARE}/${file}`, offset: 100, mask: 1 });
     }],
     renamed: [9, (world, { file, timeMs }) => {
       const path = `${SHARE}/${file}`;
-      return world.result(
+      return world.settle(
         world.storeFiles.rename(path, path.replace(`${timeMs}`, `${timeMs - 1}`)),
       );
     }],
@@ -178,7 +178,7 @@ describe("raft sql export --at", () => {
     await world.exec(`backup run ${SHARE}`);
     world.stopAll();
     for (const { index, file } of await world.chunks()) {
-      if (index > middle.index) await world.result(world.io.remove(file));
+      if (index > middle.index) await world.settle(world.io.remove(file));
     }
     const first = `--file ${world.backups[0]!.file}`;
     for (const at of ["latest", times[2]!]) {
@@ -191,7 +191,7 @@ describe("raft sql export --at", () => {
 
   it("accepts the overlapping upload of a deposed leader", async () => {
     const { world, middle } = await stopped();
-    const read = await world.result(readChunk(world.io, middle));
+    const read = await world.settle(readChunk(world.io, middle));
     assert.ok(typeof read === "object");
     const entry = read.entries[0]!;
     await addChunk(world, { ...entry, timeMs: entry.timeMs + 7 });
@@ -221,7 +221,7 @@ describe("raft sql export --at", () => {
     const { world, middle } = await stopped();
     const [{ index, timeMs }, [first]] = [world.backups[0]!, await world.chunks()];
     assert.equal(first!.index, index);
-    await world.result(world.io.remove(first!.file));
+    await world.settle(world.io.remove(first!.file));
     await addChunk(world, { index, timeMs, record: otherRecord(index) });
     assert.equal((await world.exportAt(middle.index)).exit, 9);
   });
@@ -384,14 +384,14 @@ describe("Archiver", () => {
     const io = new FolderDestination(world.store.runtime!, "/absent").open(
       new AbortController().signal,
     );
-    await assert.rejects(world.result(io.write("archive/chunk", { totalBytes: 0, chunks: [] })));
-    await assert.rejects(world.result(io.list("")), { code: "not_found" });
+    await assert.rejects(world.settle(io.write("archive/chunk", { totalBytes: 0, chunks: [] })));
+    await assert.rejects(world.settle(io.list("")), { code: "not_found" });
   });
 
   it("writes the archive again after its folder was deleted", async () => {
     const world = await ArchiveWorld.started(1);
     await archive(world, 1);
-    for (const { file } of await world.chunks()) await world.result(world.io.remove(file));
+    for (const { file } of await world.chunks()) await world.settle(world.io.remove(file));
     await archive(world, 2, 3);
     assert.deepEqual((await world.exportAt("latest")).list, [1, 2, 3]);
   });
@@ -468,7 +468,7 @@ describe("Archiver", () => {
     const running = archiver.run();
     await world.pass(100);
     stopping.abort();
-    await world.result(running);
+    await world.settle(running);
     assert.ok(listed.length <= 1_000, `${listed.length} names need several requests to S3`);
     assert.deepEqual([archiver.lastChunk?.index, archiver.startIndex], [5_020, 5_010]);
   });
@@ -477,7 +477,7 @@ describe("Archiver", () => {
     const world = await ArchiveWorld.started(1, "--backup-every 10s");
     await archive(world, 1);
     const path = `${SHARE}/${(await world.chunks()).at(-1)!.file}.0123abcd.partial`;
-    await world.result(world.storeFiles.open(path, "create").then((file) => file.close()));
+    await world.settle(world.storeFiles.open(path, "create").then((file) => file.close()));
     await archive(world, 2);
     await world.nextBackup();
     await world.pass(1_000);
@@ -495,7 +495,7 @@ describe("Archiver", () => {
     const list = () => destination.open(new AbortController().signal).list("");
     const settled = Promise.allSettled([list(), list()]);
     await world.pass(BACKUP_FOLDER_TIMEOUT_MS);
-    const results = await world.result(settled);
+    const results = await world.settle(settled);
     assert.deepEqual(results.map(({ status }) => status), ["rejected", "rejected"]);
     assert.equal(calls.length, 1);
   });

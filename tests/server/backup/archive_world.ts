@@ -56,7 +56,7 @@ export class ArchiveWorld extends BackupWorld {
   static async started(seed: number, flags = ""): Promise<ArchiveWorld> {
     const world = new ArchiveWorld(seed);
     world.flags = flags;
-    await world.result(world.storeFiles.makeDirectory(SHARE));
+    await world.settle(world.storeFiles.makeDirectory(SHARE));
     await world.upAll();
     if (world.backups.length === 0) await world.nextBackup();
     return world;
@@ -148,7 +148,7 @@ export class ArchiveWorld extends BackupWorld {
   async exportAt(at: string | number, flags = ""): Promise<Exported> {
     const machine = this.world.addMachine(`export-${this.world.machines.length}`);
     // The fake host returns this path as the temporary directory, but does not create it.
-    await this.result(machine.boot().files.makeDirectory("/tmp/raft-1"));
+    await this.settle(machine.boot().files.makeDirectory("/tmp/raft-1"));
     machine.crash("kill");
     const line = `sql export out.db --from ${SHARE} --at ${at} -o json ${flags}`.trim();
     // A replay can exceed the scheduler's microtask hops on Node and Deno. Without a pending event,
@@ -170,7 +170,7 @@ export class ArchiveWorld extends BackupWorld {
   }
 
   chunks(clusterId = this.backups.at(-1)!.clusterId): Promise<Chunk[]> {
-    return this.result(listChunks(this.io, clusterId));
+    return this.settle(listChunks(this.io, clusterId));
   }
 
   /** Makes these kinds of calls fail at the destination. Without arguments, repairs it. */

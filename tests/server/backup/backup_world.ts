@@ -20,7 +20,7 @@ export class BackupWorld extends NodeLines {
   /** Creates a world with an empty backup destination. */
   static async create(seed: number): Promise<BackupWorld> {
     const world = new BackupWorld(seed);
-    await world.result(world.storeFiles.makeDirectory(SHARE));
+    await world.settle(world.storeFiles.makeDirectory(SHARE));
     return world;
   }
 
@@ -77,8 +77,8 @@ export class BackupWorld extends NodeLines {
         await files.rename(`${from}/${name}`, `${to}/${name}`);
       }
     };
-    await this.result(move(SHARE, "/share"));
-    return () => this.result(move(SHARE, "/hidden").then(() => move("/share", SHARE)));
+    await this.settle(move(SHARE, "/share"));
+    return () => this.settle(move(SHARE, "/hidden").then(() => move("/share", SHARE)));
   }
 
   stopAll(): void {

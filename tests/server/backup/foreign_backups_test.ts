@@ -43,7 +43,7 @@ async function putMany(world: BackupWorld): Promise<void> {
 }
 
 async function remove(world: BackupWorld, names: readonly string[]): Promise<void> {
-  for (const name of names) await world.result(world.storeFiles.remove(`${SHARE}/${name}`));
+  for (const name of names) await world.settle(world.storeFiles.remove(`${SHARE}/${name}`));
 }
 
 /** The backups are two seconds apart, so `--keep 3s` expires the oldest ones. */

@@ -18,7 +18,7 @@ const AUTOMATIC = `--bootstrap ${BACKUP} --restore latest --new --restore-after 
 function survey(world: BackupWorld): Promise<DestinationScan> {
   const runtime = world.store.runtime!;
   const visit = new FolderDestination(runtime, SHARE).open(new AbortController().signal);
-  return world.result(scanDestination(visit, { clusterName: "raft", runtime }));
+  return world.settle(scanDestination(visit, { clusterName: "raft", runtime }));
 }
 
 /** The id of the cluster with the latest backup, or the reason why there is none. */
@@ -53,7 +53,7 @@ function damage(world: BackupWorld, suffix: string): void {
 
 async function removeAll(world: BackupWorld, suffix: string): Promise<void> {
   for (const name of world.names.filter((one) => one.endsWith(suffix))) {
-    await world.result(world.storeFiles.remove(`${SHARE}/${name}`));
+    await world.settle(world.storeFiles.remove(`${SHARE}/${name}`));
   }
 }
 
@@ -170,7 +170,7 @@ describe("backups of several clusters with the same name at one destination", ()
     await backUpAndStop(world, 1);
     const second = await backUpAndStop(world, 2);
     for (const name of world.names.filter((one) => one.includes(second) && /members$/.test(one))) {
-      await world.result(world.storeFiles.remove(`${SHARE}/${name}`));
+      await world.settle(world.storeFiles.remove(`${SHARE}/${name}`));
     }
     assert.equal(await latestId(world), second);
   });
@@ -232,7 +232,7 @@ describe("a retention period that is shorter than the backup interval", () => {
     for (let number = 2; number <= 40; number += 1) {
       const name = { ...first!, number, timeMs: first!.timeMs - (41 - number) * 86_400_000 };
       for (const kind of ["snapshot", "verified"] as const) {
-        await world.result(
+        await world.settle(
           world.storeFiles.open(`${SHARE}/${backupFileName(name, kind)}`, "create"),
         );
       }

@@ -163,7 +163,7 @@ describe("raft backup restore", () => {
   it("quotes the paths in the commands that it suggests", async () => {
     const { world } = await twoBackups(13);
     const destination = `${SHARE}/old site`;
-    await world.result(world.storeFiles.makeDirectory(destination));
+    await world.settle(world.storeFiles.makeDirectory(destination));
     const options = ["--data", "new node", "--id", "1", "-o", "text"];
     const { errors } = await world.run(["backup", "restore", destination, ...options]);
     assert.ok(errors.includes(`raft backup ls '${destination}'`), errors);

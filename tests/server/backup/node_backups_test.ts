@@ -19,7 +19,7 @@ async function deposedWriter() {
   const world = await MembershipWorld.grown("backups", 1);
   const raft = world.node(1).raft!;
   const runtime = world.world.addMachine("store").boot();
-  await world.result(runtime.files.makeDirectory("/backups"));
+  await world.settle(runtime.files.makeDirectory("/backups"));
   const destination = new FolderDestination(runtime, "/backups");
   const { signal } = new AbortController();
   const io = destination.open(signal);
@@ -56,9 +56,9 @@ async function deposedWriter() {
   await world.until(() => state.begun.length === 2);
   state.leader = 2;
   const backups = async () =>
-    backupsInListing(await world.result(io.list(""))).filter((one) => one.isVerified);
+    backupsInListing(await world.settle(io.list(""))).filter((one) => one.isVerified);
   const latest = async () =>
-    (await world.result(scanDestination(io, { clusterName, runtime }))).latest;
+    (await world.settle(scanDestination(io, { clusterName, runtime }))).latest;
   return { world, state, schedules, start, release, backups, latest };
 }
 

@@ -28,7 +28,7 @@ describe("restoreBackup", () => {
       const flip = { path: `${SHARE}/${backup.file}`, offset, mask: 1 };
       world.store.disk.corrupt(flip);
       const error = await rejectionOf(
-        world.result(restoreBackup(target, { backup, nodeId: 1 })),
+        world.settle(restoreBackup(target, { backup, nodeId: 1 })),
         BadDataError,
       );
       assert.ok(error.fix.join().includes(backupFileName(backup, "verified")), error.fix.join());

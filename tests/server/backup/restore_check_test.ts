@@ -37,7 +37,7 @@ describe("RestoreCheck", () => {
     world.startNode(2);
     world.stopNode(2);
     const restore = world.start(`backup restore ${SHARE} --data copy --id 2`, world.machineOf(2));
-    await world.result(restore.ended);
+    await world.settle(restore.ended);
     world.startNode(2, `${BACKUP} --data copy`);
     await world.nextBackup();
     world.stopNode(2);
@@ -49,10 +49,10 @@ describe("RestoreCheck", () => {
 
   it("reports a truncated latest backup until a new one is written", async () => {
     const world = await backedUp(2);
-    const file = await world.result(
+    const file = await world.settle(
       world.storeFiles.open(`${SHARE}/${world.backups[0]!.file}`, "write"),
     );
-    await world.result(file.truncate(100).then(() => file.close()));
+    await world.settle(file.truncate(100).then(() => file.close()));
     const { codes, text } = await statusAfterListing(world);
     assert.deepEqual(codes, ["backup_late"]);
     await followAdvice(world, text);
@@ -60,7 +60,7 @@ describe("RestoreCheck", () => {
 
   it("replaces deleted backups without waiting for the backup interval", async () => {
     const world = await backedUp(3);
-    for (const name of world.names) await world.result(world.storeFiles.remove(`${SHARE}/${name}`));
+    for (const name of world.names) await world.settle(world.storeFiles.remove(`${SHARE}/${name}`));
     assert.deepEqual((await statusAfterListing(world)).codes, []);
     assert.equal(world.backups.length, 1);
   });
@@ -87,7 +87,7 @@ describe("RestoreCheck", () => {
   it("reports a destination that cannot be listed", async () => {
     const world = await backedUp(4);
     await world.unmount();
-    await world.result(world.storeFiles.removeDirectory!(SHARE));
+    await world.settle(world.storeFiles.removeDirectory!(SHARE));
     assert.deepEqual((await statusAfterListing(world)).codes, ["backup_late"]);
   });
 });

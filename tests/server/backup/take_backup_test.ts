@@ -35,7 +35,7 @@ describe("takeBackup", () => {
     const { files } = runtime;
     const stopping = new AbortController();
     const folder = new FolderDestination(runtime, SHARE).open(stopping.signal);
-    const bytes = await world.result(folder.read(file, { offset: 0, bytes: 100_000 }));
+    const bytes = await world.settle(folder.read(file, { offset: 0, bytes: 100_000 }));
     const destination: Destination = {
       name: SHARE,
       open: () => ({
@@ -69,7 +69,7 @@ describe("takeBackup", () => {
     const running = keeper.run(stopping.signal);
     await world.pass(3_000);
     stopping.abort();
-    await world.result(running);
+    await world.settle(running);
     assert.deepEqual([file, ...names].filter((name) => !world.names.includes(name)), []);
     assert.equal(warnings[0]?.["event"], "backup_not_removed");
     assert.ok(String(warnings[0]["reason"]).includes(clusterId));

@@ -29,7 +29,7 @@ describe("raft backup verify", () => {
     disk.corrupt({ path: `${SHARE}/${mark}`, offset: 3, mask: 1 });
     failToOpen(world, files[2]!, "EACCES");
     const renamed = files[3]!.replace(/\.\d+(\.\w+\.snapshot)$/, ".1$1");
-    await world.result(world.storeFiles.rename(`${SHARE}/${files[3]}`, `${SHARE}/${renamed}`));
+    await world.settle(world.storeFiles.rename(`${SHARE}/${files[3]}`, `${SHARE}/${renamed}`));
     const { names } = world;
     const { exit, output } = await world.run(`backup verify ${SHARE} -o json`);
     const problems: { file: string; kind: string }[] = JSON.parse(output).problems;

@@ -38,7 +38,7 @@ class GroupsWorld extends TransportWorld {
     for (const id of ids) {
       const listen = `node-${id}:${PORT}`;
       const opening = RaftPort.open({ runtime: this.boot(id), nodeId: id, listen, ...options });
-      this.ports.push(await this.result(opening));
+      this.ports.push(await this.settle(opening));
     }
     return this;
   }
@@ -76,9 +76,9 @@ describe("RaftPort", () => {
       Promise.all(
         world.ports.map((port) => world.start(port, name, { kind: "peers", peers: PEERS })),
       );
-    const calm = await world.result(startAll("calm"));
-    const shaky = await world.result(startAll("shaky"));
-    await world.result(Promise.all([...calm, ...shaky].map((node) => node.ready("leader"))));
+    const calm = await world.settle(startAll("calm"));
+    const shaky = await world.settle(startAll("shaky"));
+    await world.settle(Promise.all([...calm, ...shaky].map((node) => node.ready("leader"))));
     const { leader, term } = calm[0]!.status();
     world.warnings.get("calm")!.length = 0;
     const calmStore = world.store("calm");
@@ -89,15 +89,15 @@ describe("RaftPort", () => {
       await world.pass(2_000);
       const fallen = shaky.findIndex(({ isLeader }) => isLeader);
       const fallsAtMs = world.nowMs;
-      await world.result(shaky[fallen]!.stop({ handOver: false }));
+      await world.settle(shaky[fallen]!.stop({ handOver: false }));
       // The other group must respond normally while this group has no leader.
-      await world.result(calmStore.put("round", String(round), { timeoutMs: 100 }));
-      await world.result(shakyStore.put("round", String(-round)));
+      await world.settle(calmStore.put("round", String(round), { timeoutMs: 100 }));
+      await world.settle(shakyStore.put("round", String(-round)));
       // The port reports that the node has stopped, so peers skip the election timeout.
       assert.ok(world.nowMs - fallsAtMs < 500, `${world.nowMs - fallsAtMs} ms without a leader`);
       const again = world.start(world.ports[fallen]!, "shaky", { kind: "existing" });
-      shaky[fallen] = await world.result(again);
-      await world.result(shaky[fallen]!.ready("leader"));
+      shaky[fallen] = await world.settle(again);
+      await world.settle(shaky[fallen]!.ready("leader"));
     }
 
     const status = calm[0]!.status();
@@ -105,39 +105,39 @@ describe("RaftPort", () => {
     assert.deepEqual(world.warnings.get("calm"), []);
     assert.notDeepEqual(world.warnings.get("shaky"), []);
     assert.ok(shaky[0]!.status().term >= 6, "each stop is followed by an election");
-    assert.equal(await world.result(calmStore.getText("round")), "5");
-    assert.equal(await world.result(shakyStore.getText("round")), "-5");
-    await world.result(Promise.all(world.ports.map((port) => port.stop())));
+    assert.equal(await world.settle(calmStore.getText("round")), "5");
+    assert.equal(await world.settle(shakyStore.getText("round")), "-5");
+    await world.settle(Promise.all(world.ports.map((port) => port.stop())));
     for (const node of [...calm, ...shaky]) assert.deepEqual(await node.stopped, { error: null });
   });
 
   it("routes joins and clients by cluster name, and rejects unknown names", async () => {
     const world = await new GroupsWorld("names").open([1, 2]);
     const [first, second] = world.ports;
-    await world.result(world.start(first!, "", BOOTSTRAP));
-    await world.result(world.start(first!, "orders", BOOTSTRAP));
+    await world.settle(world.start(first!, "", BOOTSTRAP));
+    await world.settle(world.start(first!, "orders", BOOTSTRAP));
     const join: ClusterFormation = { kind: "join", endpoints: [first!.address], learner: false };
-    const joined = await world.result(world.start(second!, "orders", join));
-    await world.result(joined.ready("leader"));
-    await world.result(new KeyValueClient(joined).put("whose", "orders"));
-    await world.result(world.store("").put("whose", "nobody's"));
-    assert.equal(await world.result(world.store("orders").getText("whose")), "orders");
-    assert.equal(await world.result(world.store("").getText("whose")), "nobody's");
-    const error = await rejectionOf(world.result(world.store("order").put("whose", "?")), Error);
+    const joined = await world.settle(world.start(second!, "orders", join));
+    await world.settle(joined.ready("leader"));
+    await world.settle(new KeyValueClient(joined).put("whose", "orders"));
+    await world.settle(world.store("").put("whose", "nobody's"));
+    assert.equal(await world.settle(world.store("orders").getText("whose")), "orders");
+    assert.equal(await world.settle(world.store("").getText("whose")), "nobody's");
+    const error = await rejectionOf(world.settle(world.store("order").put("whose", "?")), Error);
     assert.match(error.message, /"order" was requested, but node \d currently serves/);
     const { failure } = requestReportOf(error)!.observations[0]!;
     assert.equal(failure?.code, "cluster_not_on_port");
     assert.equal(legacyHandshakeCode(failure.detail), "cluster_not_on_port");
     await assert.rejects(
-      world.result(world.start(first!, "orders", BOOTSTRAP, "/another")),
+      world.settle(world.start(first!, "orders", BOOTSTRAP, "/another")),
       /second node of cluster "orders"/,
     );
     // The rejected start did not assign the directory to that cluster.
     const late = world.start(first!, "late", BOOTSTRAP, "/another");
-    await world.result((await world.result(late)).stop());
-    await world.result(Promise.all(world.ports.map((port) => port.stop())));
+    await world.settle((await world.settle(late)).stop());
+    await world.settle(Promise.all(world.ports.map((port) => port.stop())));
     await assert.rejects(
-      world.result(world.start(first!, "late", BOOTSTRAP)),
+      world.settle(world.start(first!, "late", BOOTSTRAP)),
       /its port was stopped/,
     );
   });
@@ -145,13 +145,13 @@ describe("RaftPort", () => {
   it("rejects a clusterName for a cluster that was created without one", async () => {
     const world = await new GroupsWorld("unnamed").open([1]);
     const [port] = world.ports;
-    const unnamed = await world.result(world.start(port!, "", BOOTSTRAP, "/d"));
-    await world.result(unnamed.stop());
+    const unnamed = await world.settle(world.start(port!, "", BOOTSTRAP, "/d"));
+    await world.settle(unnamed.stop());
     await assert.rejects(
-      world.result(world.start(port!, "users", BOOTSTRAP, "/d")),
+      world.settle(world.start(port!, "users", BOOTSTRAP, "/d")),
       /by the name "users": it was created without a name, so omit clusterName/,
     );
-    await world.result(port!.stop());
+    await world.settle(port!.stop());
   });
 
   it("stops a node that is still starting when the port is stopped", async () => {
@@ -159,21 +159,21 @@ describe("RaftPort", () => {
     const [port] = world.ports;
     const starting = world.start(port!, "late", BOOTSTRAP);
     await world.pass(1);
-    await world.result(port!.stop());
+    await world.settle(port!.stop());
     assert.deepEqual(await (await starting).stopped, { error: null });
   });
 
   it("still accepts clients of one cluster while clients of another cluster on the same port exceed the connection limit", async () => {
     const world = await new GroupsWorld("flood").open([1], { connectionsMax: 40 });
     const [port] = world.ports;
-    for (const name of ["calm", "flooded"]) await world.result(world.start(port!, name, BOOTSTRAP));
-    const outcomes = await world.result(Promise.allSettled(
+    for (const name of ["calm", "flooded"]) await world.settle(world.start(port!, name, BOOTSTRAP));
+    const outcomes = await world.settle(Promise.allSettled(
       Array.from({ length: 50 }, () => world.store("flooded", 1_000).put("k", "v")),
     ));
     const served = outcomes.filter(({ status }) => status === "fulfilled").length;
     assert.ok(served > 15 && served < 25, `${served} clients are served`);
-    await world.result(world.store("calm").put("k", "v"));
-    await world.result(port!.stop());
+    await world.settle(world.store("calm").put("k", "v"));
+    await world.settle(port!.stop());
   });
 
   it("routes a handshake to a Raft group by cluster id, then by former cluster id, then by cluster name", async () => {
@@ -206,7 +206,7 @@ describe("RaftPort", () => {
 
     const dialer = world.boot(2);
     const route = async (clusterId: string, clusterName: string): Promise<unknown> => {
-      const end = await world.result(dial(dialer, "node-1"));
+      const end = await world.settle(dial(dialer, "node-1"));
       const hello: Hello = { ...helloFrom(2, 1), role: "client", clusterId, clusterName };
       end.write(encodePeerMessage({ type: "hello", hello }));
       await world.until(() => end.isClosed);
@@ -221,7 +221,7 @@ describe("RaftPort", () => {
     // The group may still be starting, and any other rejection would stop the client's retries.
     assert.equal(await route("e".repeat(32), "red"), "notReady");
     assert.equal(await route("", ""), "notReady");
-    await world.result(world.ports[0]!.stop());
+    await world.settle(world.ports[0]!.stop());
   });
 
   it("rejects invalid options", async () => {
@@ -239,6 +239,6 @@ describe("RaftPort", () => {
       start({ port: 7238 }),
       /port 7238: expected the result of await RaftPort.open/,
     );
-    await world.result(world.ports[0]!.stop());
+    await world.settle(world.ports[0]!.stop());
   });
 });

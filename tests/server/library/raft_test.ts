@@ -13,7 +13,7 @@ import type { NodeOptions } from "../../../src/server/node/options/node_options.
 import type { SimulatedMachine } from "../../../src/tools/simulator/world/simulated_runtime.ts";
 import type { ApplyContext } from "../../../src/core/state_machine/state_machine.ts";
 import { CounterMachine, decodeSum } from "../../core/state_machine/counter_machine.ts";
-import { WaitingWorld } from "../node/waiting_world.ts";
+import { WaitingWorld } from "../../kit/waiting_world.ts";
 
 const ONE = Uint8Array.of(1);
 
@@ -32,7 +32,7 @@ class ProgramWorld extends WaitingWorld {
       void this.lines.push(`${message} ${JSON.stringify(fields)}`);
     const machine = this.#machines.get(id) ?? this.world.addMachine(`n${id}`);
     this.#machines.set(id, machine);
-    return this.result(Raft.start({
+    return this.settle(Raft.start({
       runtime: machine.runtime ?? machine.boot(),
       nodeId: id,
       dataPath: "/data",
@@ -51,14 +51,14 @@ class ProgramWorld extends WaitingWorld {
     for (const id of [1, 2, 3]) {
       rafts.push(await this.start(id, 3, { stateMachine: create() }));
     }
-    await this.result(Promise.all(rafts.map((raft) => raft.ready())));
+    await this.settle(Promise.all(rafts.map((raft) => raft.ready())));
     const leader = rafts.find(({ isLeader }) => isLeader)!;
     return [leader, ...rafts.filter((raft) => raft !== leader)] as [Raft, Raft, Raft];
   }
 
   /** Returns the error that the promise rejects with. */
   async failure(promise: Promise<unknown>): Promise<RaftError> {
-    return await this.result(promise.then(() => assert.fail("it worked"), (error) => error));
+    return await this.settle(promise.then(() => assert.fail("it worked"), (error) => error));
   }
 }
 
@@ -66,21 +66,21 @@ describe("Raft", () => {
   it("accepts and deduplicates commands, and rejects them on a follower", async () => {
     const world = new ProgramWorld("propose");
     const [leader, follower] = await world.three();
-    const first = await world.result(follower.client.propose(ONE));
+    const first = await world.settle(follower.client.propose(ONE));
     const { commandId } = first;
-    const again = await world.result(leader.propose(ONE, { commandId }));
+    const again = await world.settle(leader.propose(ONE, { commandId }));
     assert.deepEqual(again, { ...first, duplicate: true });
-    assert.deepEqual(await world.result(leader.propose(ONE, commandId)), again);
+    assert.deepEqual(await world.settle(leader.propose(ONE, commandId)), again);
     const { code, applied } = await world.failure(follower.propose(ONE));
     assert.deepEqual([code, applied], ["not_leader", "no"]);
-    const read = await world.result(follower.query(ONE, { consistency: "linearizable" }));
+    const read = await world.settle(follower.query(ONE, { consistency: "linearizable" }));
     assert.equal(read.servedBy, follower.nodeId);
   });
 
   it("reports an unknown outcome and the leader's id if a follower rejects a retried command, since the first attempt may have applied", async () => {
     const world = new ProgramWorld("retry");
     const [leader, follower] = await world.three();
-    const { commandId } = await world.result(leader.propose(ONE));
+    const { commandId } = await world.settle(leader.propose(ONE));
     const rejected = await world.failure(follower.propose(ONE, { commandId }));
     assert.ok(rejected instanceof NotLeaderError);
     assert.deepEqual([rejected.applied, rejected.commandId], ["unknown", commandId]);
@@ -98,14 +98,14 @@ describe("Raft", () => {
     }
     const world = new ProgramWorld("buffers");
     const raft = await world.start(1, 1, { stateMachine: new EchoingCounter() });
-    await world.result(raft.ready());
-    const session = await world.result(raft.client.openSession());
+    await world.settle(raft.ready());
+    const session = await world.settle(raft.client.openSession());
     // All requests reuse one buffer, as high-throughput applications do.
     const buffer = Buffer.alloc(1);
     // This exceeds the session's limit on in-flight requests.
     const values = Array.from({ length: SESSION_RESULTS_MAX + 100 }, (_, at) => at % 250);
     const ask = (send: () => Promise<{ readonly result: Uint8Array }>) =>
-      world.result(Promise.all(values.map((value) => {
+      world.settle(Promise.all(values.map((value) => {
         buffer[0] = value;
         return send();
       })));
@@ -128,30 +128,30 @@ describe("Raft", () => {
     }
     const world = new ProgramWorld("scribbler");
     const [leader, follower] = await world.three(() => new Mutator());
-    await world.result(follower.stop());
-    await world.result(leader.propose(ONE));
+    await world.settle(follower.stop());
+    await world.settle(leader.propose(ONE));
     const again = await world.start(follower.nodeId, 3, { stateMachine: new Mutator() });
-    await world.result(again.ready());
-    const { result } = await world.result(again.query(new Uint8Array(0), { timeoutMs: 5_000 }));
+    await world.settle(again.ready());
+    const { result } = await world.settle(again.query(new Uint8Array(0), { timeoutMs: 5_000 }));
     assert.equal(decodeSum(result), 1);
   });
 
   it("supports membership changes, leadership transfer and snapshots", async () => {
     const world = new ProgramWorld("administration");
     const [leader, { nodeId: id }] = await world.three();
-    await world.result(leader.propose(ONE));
-    const { index } = await world.result(leader.triggerSnapshot());
+    await world.settle(leader.propose(ONE));
+    const { index } = await world.settle(leader.triggerSnapshot());
     assert.equal(index, leader.status().snapshotIndex);
-    const download = await world.result(leader.client.openSnapshot());
+    const download = await world.settle(leader.client.openSnapshot());
     assert.deepEqual([download.source.nodeId, download.source.index], [leader.nodeId, index]);
     download.close();
     const drained = { action: "demote", id, address: "", instanceId: "" } as const;
-    await world.result(leader.changeMembership([drained], { isDrain: true }));
+    await world.settle(leader.changeMembership([drained], { isDrain: true }));
     assert.deepEqual(leader.status().drained, [id]);
     const changes = [{ ...drained, action: "promote" }] as const;
-    await world.result(leader.changeMembership({ changes, force: false }));
+    await world.settle(leader.changeMembership({ changes, force: false }));
     await world.until(() => leader.status().promotions.length === 0);
-    const { leaderId } = await world.result(leader.transferLeadership({ target: id }));
+    const { leaderId } = await world.settle(leader.transferLeadership({ target: id }));
     assert.deepEqual([leaderId, leader.isLeader], [id, false]);
   });
 
@@ -169,11 +169,11 @@ describe("Raft", () => {
     const waits = [raft.ready("joined", { signal: aborter.signal })];
     await world.start(2, 3);
     await world.start(3, 3);
-    await world.result(raft.ready());
+    await world.settle(raft.ready());
     waits.push(raft.propose(ONE, { signal: aborter.signal }).then(() => {}));
     aborter.abort(new Error("The user went away"));
     waits.push(raft.propose(ONE, { signal: aborter.signal }).then(() => {}));
-    const outcomes = await world.result(Promise.allSettled(waits));
+    const outcomes = await world.settle(Promise.allSettled(waits));
     assert.equal(outcomes[0]!.status, "fulfilled");
     const errors = outcomes.slice(1).map((outcome) => (outcome as PromiseRejectedResult).reason);
     assert.ok(errors.every((error) => error instanceof AbortedError));
@@ -188,7 +188,7 @@ describe("Raft", () => {
     const { scheduler } = world.world;
     const took = async (stop: Promise<void>): Promise<number> => {
       const startMs = scheduler.nowMs;
-      await world.result(stop);
+      await world.settle(stop);
       return scheduler.nowMs - startMs;
     };
     assert.ok(await took(leader.stop()) < 500);
@@ -212,10 +212,10 @@ describe("Raft", () => {
     const alone = await world.start(4, 1, { formation: { kind: "bootstrap" } });
     const rafts = [alone, ...await world.three()];
     for (const raft of rafts) {
-      await world.result(raft.ready());
+      await world.settle(raft.ready());
       const asked = Array.from({ length: 20 }, () => raft.client.propose(ONE));
-      await world.result(raft.stop());
-      await world.result(Promise.all(asked));
+      await world.settle(raft.stop());
+      await world.settle(Promise.all(asked));
       if (raft === rafts[2]) break;
     }
   });
@@ -227,7 +227,7 @@ describe("Raft", () => {
       for (let i = 0; i < 20; i += 1) raft.client.propose(ONE).catch(() => {});
     }
     const startMs = world.world.scheduler.nowMs;
-    await world.result(Promise.all(rafts.map((raft) => raft.stop())));
+    await world.settle(Promise.all(rafts.map((raft) => raft.stop())));
     const tookMs = world.world.scheduler.nowMs - startMs;
     assert.ok(tookMs < 300, `it took ${tookMs} ms`);
   });
@@ -241,19 +241,19 @@ describe("Raft", () => {
       /another node in this program already uses it/,
     );
     for (let want = 1; want <= 3; want += 1) {
-      await world.result(raft.ready());
-      const { result } = await world.result(raft.propose(ONE));
+      await world.settle(raft.ready());
+      const { result } = await world.settle(raft.propose(ONE));
       assert.equal(decodeSum(result), want);
-      await world.result(raft.stop());
+      await world.settle(raft.stop());
       raft = await world.start(1, 1, { stateMachine });
     }
-    await world.result(raft.stop());
+    await world.settle(raft.stop());
   });
 
   it("stops at the end of an await using block", async () => {
     const world = new ProgramWorld("dispose");
     const raft = await world.start(1, 1);
-    await world.result((async () => {
+    await world.settle((async () => {
       await using own = raft;
       await own.ready();
     })());
@@ -277,12 +277,12 @@ describe("Raft events", () => {
       told.push(members.map(({ id, voter }) => `${id} ${voter}`).join());
     }, { once: true });
 
-    await world.result(Promise.all(Array.from({ length: 500 }, () => leader.propose(ONE))));
+    await world.settle(Promise.all(Array.from({ length: 500 }, () => leader.propose(ONE))));
     await world.until(() => appliedAt.at(-1) === leader.status().appliedIndex);
     assert.ok(appliedAt.length < 100, `${appliedAt.length} events for 500 entries`);
     assert.deepEqual(told, [], "nothing else has changed");
 
-    await world.result(leader.transferLeadership({ target: third.nodeId }));
+    await world.settle(leader.transferLeadership({ target: third.nodeId }));
     await world.until(() => second.leader?.id === third.nodeId);
     await world.pass(1);
     const byId = (told as [number, number | null, boolean][]).filter(([, id]) => id !== null);
@@ -296,7 +296,7 @@ describe("Raft events", () => {
 
     told.length = 0;
     const remove = { action: "remove", id: leader.nodeId, address: "", instanceId: "" } as const;
-    await world.result(third.changeMembership([remove]));
+    await world.settle(third.changeMembership([remove]));
     await world.until(() => told.length > 0);
     const left = [second.nodeId, third.nodeId].toSorted((a, b) => a - b);
     assert.deepEqual(told, [left.map((id) => `${id} true`).join()]);
@@ -305,8 +305,8 @@ describe("Raft events", () => {
   it("are delivered to the remaining listeners if one listener throws, and are not delivered to removed listeners", async () => {
     const world = new ProgramWorld("listeners");
     const raft = await world.start(1, 1);
-    await world.result(raft.ready());
-    await world.result(raft.propose(ONE));
+    await world.settle(raft.ready());
+    await world.settle(raft.propose(ONE));
     const told: string[] = [];
     const fail = (): never => {
       throw new Error("A mistake");
@@ -320,7 +320,7 @@ describe("Raft events", () => {
     raft.addEventListener("applied", () => void told.push("aborted"), { signal: aborter.signal });
     aborter.abort();
     raft.addEventListener("applied", { handleEvent: ({ index }) => void told.push(`${index}`) });
-    const { index } = await world.result(raft.propose(ONE));
+    const { index } = await world.settle(raft.propose(ONE));
     await world.pass(1);
     assert.deepEqual(told, [String(index)]);
     assert.deepEqual(world.lines.map((line) => /(A mistake|Another)/.exec(line)?.[0]), [
@@ -328,7 +328,7 @@ describe("Raft events", () => {
       "Another",
     ]);
     raft.addEventListener("leader", ({ leader }) => void told.push(`led by ${leader?.id}`));
-    await world.result(raft.stop());
+    await world.settle(raft.stop());
     assert.equal(told.at(-1), "led by undefined", "a stopped node has no leader");
   });
 });

@@ -25,7 +25,7 @@ import {
 } from "../../../src/server/library/optional_parts.ts";
 import type { SimulatedMachine } from "../../../src/tools/simulator/world/simulated_runtime.ts";
 import { CounterMachine, decodeSum } from "../../core/state_machine/counter_machine.ts";
-import { WaitingWorld } from "../node/waiting_world.ts";
+import { WaitingWorld } from "../../kit/waiting_world.ts";
 
 await Promise.all([loadSupervisor(), loadLeave(), loadHealth()]);
 
@@ -68,8 +68,8 @@ class AppWorld extends WaitingWorld {
   }
 
   async three(optionsOf: (number: number) => Options = () => ({})): Promise<[Raft, Raft, Raft]> {
-    const rafts = await this.result(Promise.all([1, 2, 3].map((n) => this.start(n, optionsOf(n)))));
-    await this.result(Promise.all(rafts.map((raft) => raft.caughtUp())));
+    const rafts = await this.settle(Promise.all([1, 2, 3].map((n) => this.start(n, optionsOf(n)))));
+    await this.settle(Promise.all(rafts.map((raft) => raft.caughtUp())));
     return rafts as [Raft, Raft, Raft];
   }
 
@@ -85,7 +85,7 @@ class AppWorld extends WaitingWorld {
   }
 
   async failure(promise: Promise<unknown>): Promise<RaftError> {
-    return await this.result(promise.then(() => assert.fail("it succeeded"), (error) => error));
+    return await this.settle(promise.then(() => assert.fail("it succeeded"), (error) => error));
   }
 }
 
@@ -111,10 +111,10 @@ function observe(raft: Raft) {
 
 async function assertStillWorks(world: AppWorld, seen: ReturnType<typeof observe>, sum: number) {
   const { raft, client } = seen;
-  const { index } = await world.result(client.propose(ONE));
-  await world.result(raft.caughtUp());
+  const { index } = await world.settle(client.propose(ONE));
+  await world.settle(raft.caughtUp());
   await world.until(() => seen.applied >= index);
-  const { result } = await world.result(raft.query(SUM, { consistency: "stale" }));
+  const { result } = await world.settle(raft.query(SUM, { consistency: "stale" }));
   assert.deepEqual([decodeSum(result), raft.client === client, seen.hasStopped], [
     sum,
     true,
@@ -135,9 +135,9 @@ describe("Raft.start with discovery", () => {
     assert.deepEqual(await probe(monitor, ...paths), [200, 200, 503, 308, 404]);
     assert.equal((await world.failure(world.start(2, { monitor }))).code, "invalid_request");
     stopping.abort();
-    assert.equal((await world.result(failed)).code, "aborted");
+    assert.equal((await world.settle(failed)).code, "aborted");
     assert.deepEqual(await probe(monitor, "/raft/livez"), [503]);
-    assert.equal(await world.result(world.runtime(1).files.size("data/identity")), null);
+    assert.equal(await world.settle(world.runtime(1).files.size("data/identity")), null);
   });
 
   it("logs a failure of onWait, and still starts", async () => {
@@ -154,9 +154,9 @@ describe("Raft.start with discovery", () => {
     const world = new AppWorld("replaced");
     const monitor = await RaftMonitor.open({ runtime: world.runtime(3) });
     const [first, , third] = await world.three((n) => ({ ...COUNTER, ...n === 3 && { monitor } }));
-    const spare = await world.result(world.start(4, COUNTER));
+    const spare = await world.settle(world.start(4, COUNTER));
     const watched = observe(third);
-    await world.result(watched.client.propose(ONE));
+    await world.settle(watched.client.propose(ONE));
     world.world.network.cut({ from: ["n3"], to: ["n1", "n2", "n4"] });
     await world.untilStable(() => !first.status().members.some(({ id }) => id === 3));
     world.world.network.mendAll();
@@ -169,20 +169,20 @@ describe("Raft.start with discovery", () => {
   it("continues a live query after its node restarts with an empty state", async () => {
     const world = new AppWorld("live");
     const [first, , third] = await world.three(() => ({ stateMachine: TYPED }));
-    await world.result(world.start(4, { stateMachine: TYPED }));
-    await world.result(TYPED.client(first).add());
-    await world.result(third.caughtUp());
+    await world.settle(world.start(4, { stateMachine: TYPED }));
+    await world.settle(TYPED.client(first).add());
+    await world.settle(third.caughtUp());
     const live = TYPED.client(third).total.subscribe({ consistency: "stale" });
-    assert.equal((await world.result(live.next())).value, 1);
+    assert.equal((await world.settle(live.next())).value, 1);
     const [next, { restarts }] = [live.next(), observe(third)];
     world.world.network.cut({ from: ["n3"], to: ["n1", "n2", "n4"] });
     await world.untilStable(() => !first.status().members.some(({ id }) => id === 3));
     world.world.network.mendAll();
     await world.until(() => restarts.length > 0);
-    await world.result(third.caughtUp());
-    await world.result(TYPED.client(first).add());
-    assert.equal((await world.result(next)).value, 2);
-    await world.result(third.stop());
+    await world.settle(third.caughtUp());
+    await world.settle(TYPED.client(first).add());
+    assert.equal((await world.settle(next)).value, 2);
+    await world.settle(third.stop());
     assert.equal((await world.failure(live.next())).code, "shutdown");
   });
 
@@ -191,8 +191,8 @@ describe("Raft.start with discovery", () => {
     const old = await world.three(() => ({ stateMachine: TYPED }));
     const client = new RaftClient({ runtime: world.runtime(9), endpoints: ["n1:7238"] });
     const live = TYPED.client(client).total.subscribe();
-    await world.result(live.next());
-    await world.result(Promise.all(old.map((raft) => raft.stop())));
+    await world.settle(live.next());
+    await world.settle(Promise.all(old.map((raft) => raft.stop())));
     await world.three(() => ({ stateMachine: TYPED, dataPath: "new" }));
     assert.equal((await world.failure(live.next())).code, "denied");
   });
@@ -202,9 +202,9 @@ describe("Raft.start with discovery", () => {
     const monitor = await RaftMonitor.open({ runtime: world.runtime(1) });
     const options = { ...COUNTER, selfRepair: true, tailCacheBytesMax: 1 };
     const [first, second] = await world.three((n) => ({ ...options, ...n === 1 && { monitor } }));
-    await world.result(first.client.transferLeadership({ target: 1 }));
+    await world.settle(first.client.transferLeadership({ target: 1 }));
     const watched = observe(first);
-    await world.result(watched.client.propose(ONE));
+    await world.settle(watched.client.propose(ONE));
     // The leader finds the damage when it reads its log for a new member.
     const { disk } = world.machine(1);
     const path = `data/log/${disk.list("data/log")[0]}`;
@@ -214,11 +214,11 @@ describe("Raft.start with discovery", () => {
     await world.until(() => !first.isLeader);
     const ready = first.ready("leader");
     assert.deepEqual(await probe(monitor, "/livez"), [200]);
-    await world.result(ready);
+    await world.settle(ready);
     assert.deepEqual(watched.restarts, [1]);
     assert.ok(disk.list("data").some((name) => name.startsWith("replaced-")));
     await assertStillWorks(world, watched, 2);
-    assert.equal(decodeSum((await world.result(second.query(SUM))).result), 2);
+    assert.equal(decodeSum((await world.settle(second.query(SUM))).result), 2);
     assert.deepEqual(await probe(monitor, "/health", "/metrics"), [200, 200]);
   });
 
@@ -255,9 +255,9 @@ describe("Raft.start with discovery", () => {
       assert.equal(code, "invalid_request", message);
       assert.match([message, ...fix].join(), name);
     }
-    assert.equal(await world.result(world.runtime(1).files.size("data")), null);
+    assert.equal(await world.settle(world.runtime(1).files.size("data")), null);
     const shared = { runtime: world.runtime(2), nodeId: 1, listen: "n2:7238" };
-    const port = await world.result(RaftPort.open(shared));
+    const port = await world.settle(RaftPort.open(shared));
     const group = { port, dataPath: "data", formation: { kind: "bootstrap" }, selfRepair: true };
     assert.equal((await world.failure(Raft.start(group as never))).code, "invalid_request");
   });
@@ -290,7 +290,7 @@ describe("the signal of Raft.start", () => {
         await raft.stop();
       };
       const ended = run().catch(({ code }) => assert.equal(code, "aborted"));
-      await world.result(ended.then(() => hasStopped = true));
+      await world.settle(ended.then(() => hasStopped = true));
       await world.pass(1_000);
       assert.deepEqual(late, [], `step ${step}`);
     }
@@ -301,16 +301,16 @@ describe("Raft.leave", () => {
   it("gives the vote to a spare and stops, but refuses to lose the quorum", async () => {
     const world = new AppWorld("leave");
     const [first, second, third] = await world.three();
-    const spare = await world.result(world.start(4));
-    await world.result(spare.caughtUp());
-    await world.result(first.leave());
+    const spare = await world.settle(world.start(4));
+    await world.settle(spare.caughtUp());
+    await world.settle(first.leave());
     assert.deepEqual(await first.stopped, { error: null });
-    const { members } = await world.result(second.client.members());
+    const { members } = await world.settle(second.client.members());
     assert.deepEqual(members.map(({ id, voter }) => voter && id), [2, 3, 4]);
-    await world.result(third.stop());
+    await world.settle(third.stop());
     await world.pass(3_000);
     assert.equal((await world.failure(second.leave())).code, "refused");
-    await world.result(new KeyValueClient(second).put("still", "running"));
+    await world.settle(new KeyValueClient(second).put("still", "running"));
   });
 
   it("is not interrupted by a call to stop() with leaveOnStop", async () => {
@@ -319,8 +319,8 @@ describe("Raft.leave", () => {
     const [leaving, staying] = rafts.filter(({ isLeader }) => !isLeader) as [Raft, Raft];
     const left = leaving.leave();
     await loadLeave();
-    await world.result(Promise.all([left, leaving.stop()]));
-    assert.equal((await world.result(staying.client.members())).members.length, 2);
+    await world.settle(Promise.all([left, leaving.stop()]));
+    assert.equal((await world.settle(staying.client.members())).members.length, 2);
   });
 
   it("is skipped if stop() is called with handOver: false during a restart", async () => {
@@ -328,21 +328,21 @@ describe("Raft.leave", () => {
     let onCreate = (): void => {};
     const stateMachine = (): CounterMachine => (onCreate(), new CounterMachine());
     const [first, , third] = await world.three(() => ({ stateMachine, leaveOnStop: true }));
-    await world.result(world.start(4, COUNTER));
+    await world.settle(world.start(4, COUNTER));
     onCreate = () => void third.stop({ handOver: false });
     world.world.network.cut({ from: ["n3"], to: ["n1", "n2", "n4"] });
     await world.untilStable(() => !first.status().members.some(({ id }) => id === 3));
     world.world.network.mendAll();
-    assert.deepEqual(await world.result(third.stopped), { error: null });
-    assert.ok((await world.result(first.client.members())).members.some(({ id }) => id === 5));
+    assert.deepEqual(await world.settle(third.stopped), { error: null });
+    assert.ok((await world.settle(first.client.members())).members.some(({ id }) => id === 5));
   });
 
   it("runs as part of stop() if leaveOnStop is set", async () => {
     const world = new AppWorld("leave on stop");
     const [first, second] = await world.three(() => ({ leaveOnStop: true }));
-    await world.result(Promise.all([first.stop(), first.stop()]));
+    await world.settle(Promise.all([first.stop(), first.stop()]));
     assert.deepEqual(await first.stopped, { error: null });
-    assert.deepEqual((await world.result(second.client.members())).members.length, 2);
+    assert.deepEqual((await world.settle(second.client.members())).members.length, 2);
   });
 });
 
@@ -350,18 +350,18 @@ describe("Raft.health and Raft.caughtUp", () => {
   it("reflect the current state of the cluster", async () => {
     const world = new AppWorld("health");
     const [first, second, third] = await world.three(() => ({ discovery: FIXED }));
-    const health = async () => (await world.result(first.health())).status;
+    const health = async () => (await world.settle(first.health())).status;
     assert.equal(await health(), "healthy");
-    await world.result(third.stop());
+    await world.settle(third.stop());
     assert.equal(await health(), "degraded");
-    const { index } = await world.result(new KeyValueClient(first).put("a", "1"))
-      .then(() => world.result(first.caughtUp()));
-    await world.result(second.stop());
+    const { index } = await world.settle(new KeyValueClient(first).put("a", "1"))
+      .then(() => world.settle(first.caughtUp()));
+    await world.settle(second.stop());
     assert.equal(await health(), "no_quorum");
     assert.equal((await world.failure(first.caughtUp({ timeoutMs: 9_000 }))).code, "no_quorum");
-    const again = await world.result(world.start(3, { discovery: FIXED }));
+    const again = await world.settle(world.start(3, { discovery: FIXED }));
     assert.ok(again.status().appliedIndex < index);
-    assert.ok((await world.result(again.caughtUp())).index >= index);
+    assert.ok((await world.settle(again.caughtUp())).index >= index);
     assert.equal((await world.failure(second.caughtUp())).code, "shutdown");
   });
 });
@@ -370,25 +370,25 @@ describe("the recovery functions", () => {
   it("verify and restore a scheduled backup", async () => {
     const world = new AppWorld("backup");
     const runtime = world.runtime(1);
-    await world.result(runtime.files.makeDirectory("backups"));
+    await world.settle(runtime.files.makeDirectory("backups"));
     const node = { runtime, nodeId: 1, listen: "n1:7238", clusterName: "shop" };
     const location = { runtime, destination: "backups" };
-    const raft = await world.result(Raft.start({
+    const raft = await world.settle(Raft.start({
       ...node,
       dataPath: "data",
       formation: { kind: "bootstrap" },
       backup: { destination: "backups", everyMs: 2_000 },
     }));
-    await world.result(new KeyValueClient(raft).put("a", "1"));
+    await world.settle(new KeyValueClient(raft).put("a", "1"));
     await world.pass(5_000);
-    await world.result(raft.stop());
+    await world.settle(raft.stop());
     const [latest] = await world.slowly(verifyBackups({ ...location, latest: true }));
     assert.equal(latest!.problem, null);
     const restored = await world.slowly(restoreBackup({ ...location, nodeId: 1, dataPath: "new" }));
     assert.equal(restored.file, latest!.file);
     const formation = { kind: "existing" } as const;
-    const next = await world.result(Raft.start({ ...node, dataPath: "new", formation }));
-    assert.equal(await world.result(new KeyValueClient(next).getText("a")), "1");
+    const next = await world.settle(Raft.start({ ...node, dataPath: "new", formation }));
+    assert.equal(await world.settle(new KeyValueClient(next).getText("a")), "1");
     world.machine(1).disk.corrupt({ path: `backups/${latest!.file}`, offset: 200, mask: 1 });
     const all = await world.slowly(verifyBackups(location));
     assert.deepEqual(all.flatMap(({ file, problem }) => problem ? [file] : []), [latest!.file]);
@@ -397,16 +397,16 @@ describe("the recovery functions", () => {
   it("recover a cluster from its only surviving directory", async () => {
     const world = new AppWorld("recover");
     const rafts = await world.three();
-    await world.result(new KeyValueClient(rafts[0]).put("a", "1"));
-    await world.result(rafts[0].caughtUp());
-    await world.result(Promise.all(rafts.map((raft) => raft.stop({ handOver: false }))));
+    await world.settle(new KeyValueClient(rafts[0]).put("a", "1"));
+    await world.settle(rafts[0].caughtUp());
+    await world.settle(Promise.all(rafts.map((raft) => raft.stop({ handOver: false }))));
     const runtime = world.runtime(1);
     const { keep, clusterId, hasQuorum } = await world.slowly(planRecovery(["data"], { runtime }));
     assert.deepEqual([keep, hasQuorum], [{ dataPath: "data", nodeId: 1 }, false]);
     const recover = (confirm: string) => recoverDirectory({ ...keep!, runtime, confirm });
     assert.equal((await world.slowly(recover("other").catch((error) => error))).code, "refused");
     assert.deepEqual((await world.slowly(recover(clusterId))).lockedOut, [2, 3]);
-    const raft = await world.result(world.start(1));
-    assert.equal(await world.result(new KeyValueClient(raft).getText("a")), "1");
+    const raft = await world.settle(world.start(1));
+    assert.equal(await world.settle(new KeyValueClient(raft).getText("a")), "1");
   });
 });

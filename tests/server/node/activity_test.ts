@@ -7,7 +7,7 @@ import type { NodeActivity } from "../../../src/core/wire/messages/node_activity
 import { encodeKvCommand } from "../../../src/core/wire/messages/kv_codec.ts";
 import { DriverWorld } from "../../core/driver/driver_world.ts";
 import { appendEntries } from "../../core/wire/wire_samples.ts";
-import { ClusterWorld } from "./cluster_world.ts";
+import { ClusterWorld } from "../../kit/cluster_world.ts";
 
 const PUT = encodeKvCommand({ type: "increment", key: Uint8Array.of(1), amount: 1 });
 
@@ -26,7 +26,7 @@ class ActivityWorld extends ClusterWorld {
 
   /** Waits for a leader, runs for one second, and then starts recording on every node. */
   async watched(): Promise<{ leader: SimulatedNode; followers: SimulatedNode[] }> {
-    await this.until(() => this.cluster.leader !== null, "a leader");
+    await this.until(() => this.cluster.leader !== null, { what: "a leader" });
     await this.pass(1_000);
     const leader = this.cluster.leader!;
     for (const node of this.cluster.nodes) this.activity(node);
@@ -43,7 +43,7 @@ describe("ActivityRecorder", () => {
     await world.until(() => {
       const { members, lastIndex } = leader.running!.status();
       return members.every(({ matchIndex }) => matchIndex === lastIndex);
-    }, "every follower has the entry");
+    }, { what: "every follower has the entry" });
     const leading = world.activity(leader);
     assert.equal(leading.electionTimer, null);
     assert.equal(leading.votedFor, leader.id);
@@ -69,7 +69,9 @@ describe("ActivityRecorder", () => {
     const world = new ActivityWorld();
     const { leader, followers } = await world.watched();
     world.cluster.crash(leader, "kill");
-    await world.until(() => ![null, leader].includes(world.cluster.leader), "another leader");
+    await world.until(() => ![null, leader].includes(world.cluster.leader), {
+      what: "another leader",
+    });
     const elected = world.cluster.leader!;
     const voter = followers.find((node) => node !== elected)!;
     const votes = (node: SimulatedNode) =>

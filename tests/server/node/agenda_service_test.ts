@@ -27,12 +27,12 @@ async function start(definitions: unknown[]) {
 describe("timers and effects in a cluster", () => {
   it("appends nothing while a timer waits, and fires it after the clock jumps", async () => {
     const { world, remote, client } = await start([withTimer()]);
-    const { index } = await world.result(remote.propose(withTimer().encode.later(3_600_000)));
+    const { index } = await world.settle(remote.propose(withTimer().encode.later(3_600_000)));
     await world.pass(30_000);
-    assert.equal((await world.result(remote.query(withTimer().encode.total()))).index, index);
+    assert.equal((await world.settle(remote.query(withTimer().encode.total()))).index, index);
     world.host(1).clock.stepWall(3_600_000);
     await world.pass(1_100);
-    assert.equal(await world.result(client.total()), 1);
+    assert.equal(await world.settle(client.total()), 1);
   });
 
   it("runs an effect outside the async context of any request", async () => {
@@ -57,14 +57,14 @@ describe("timers and effects in a cluster", () => {
 
   it("rejects an effect's outcome that a client submits", async () => {
     const { world, remote, client } = await start([withTimer()]);
-    const id = await world.result(client.request());
+    const id = await world.settle(client.request());
     const forged = new TextEncoder().encode(`{"then":{"id":"${id}","ok":true}}`);
-    await world.result(assert.rejects(remote.propose(forged), InvalidRequestError));
+    await world.settle(assert.rejects(remote.propose(forged), InvalidRequestError));
   });
 
   it("detects a replica that has a different timer", async () => {
     const { world, client } = await start([withTimer(), withTimer(), withTimer(1)]);
-    await world.result(client.later(3_600_000));
+    await world.settle(client.later(3_600_000));
     await world.pass(5_000);
     const { findings } = JSON.parse((await world.run("health -o json")).output);
     assert.deepEqual(

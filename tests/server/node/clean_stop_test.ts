@@ -17,7 +17,7 @@ import {
   REQUEST_ID_RANDOM_BYTES,
 } from "../../../src/core/state_machine/exactly_once/command_id.ts";
 import { KeyValueStore } from "../../../src/stores/key_value/key_value_store.ts";
-import { ClusterWorld } from "./cluster_world.ts";
+import { ClusterWorld } from "../../kit/cluster_world.ts";
 import { encodePut } from "../../kit/plain_put.ts";
 
 await preloadEtcdPort();
@@ -43,7 +43,7 @@ class StopWorld extends ClusterWorld {
 
   connect({ machine }: Pick<SimulatedNode, "machine">): Promise<ByteStream> {
     const address = { host: machine.name, port: ETCD_PORT, timeoutMs: 1_000 };
-    return this.result(this.#client.network.connect(address));
+    return this.settle(this.#client.network.connect(address));
   }
 
   /** Writes over HTTP/1.1 until a response fails or closes the connection. */
@@ -98,9 +98,9 @@ describe("EtcdPort", () => {
     const world = new StopWorld();
     const machine = world.world.addMachine("starting");
     const listen = { host: "0.0.0.0", port: ETCD_PORT };
-    await world.result(EtcdPort.open(new Port(machine.boot(), { nodeId: 4, listen }), listen));
+    await world.settle(EtcdPort.open(new Port(machine.boot(), { nodeId: 4, listen }), listen));
     await world.writeJson({ machine });
-    await world.until(() => world.ends.length === 1, "the end of the writer");
+    await world.until(() => world.ends.length === 1, { what: "the end of the writer" });
     assert.match(world.ends[0]!, /^HTTP\/1.1 503 .*the node is starting.*"code":14/s);
   });
 });
@@ -112,9 +112,9 @@ describe("Raft.stop", () => {
         const world = new StopWorld();
         const node = await world.nodeThat(role);
         for (let i = 0; i < 4; i += 1) await world[way](node);
-        await world.until(() => world.writtenCount > 20, "writes");
-        await world.result(node.running!.stop());
-        await world.until(() => world.ends.length === 4, "the end of all writers");
+        await world.until(() => world.writtenCount > 20, { what: "writes" });
+        await world.settle(node.running!.stop());
+        await world.until(() => world.ends.length === 4, { what: "the end of all writers" });
         assert.deepEqual(world.ends, ["told", "told", "told", "told"]);
       });
     }
@@ -132,7 +132,7 @@ describe("Raft.stop", () => {
     await world.pass(100);
     const { scheduler } = world.world;
     const beginMs = scheduler.nowMs;
-    await world.result(node.running!.stop());
+    await world.settle(node.running!.stop());
     assert.ok(scheduler.nowMs - beginMs < STOP_TIMEOUT_MS / 2, `${scheduler.nowMs - beginMs} ms`);
   });
 });

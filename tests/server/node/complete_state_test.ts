@@ -5,7 +5,7 @@ import { RefusedError } from "../../../src/base/errors.ts";
 import type { SnapshotSource } from "../../../src/client/administration/snapshot_download.ts";
 import { RaftClient } from "../../../src/client/raft_client.ts";
 import { encodePut } from "../../kit/plain_put.ts";
-import { ClusterWorld } from "./cluster_world.ts";
+import { ClusterWorld } from "../../kit/cluster_world.ts";
 
 const PUT = encodePut("key", new Uint8Array(1));
 
@@ -17,7 +17,7 @@ class RescueWorld extends ClusterWorld {
     const world = new RescueWorld(seed, { nodeCount: 3 });
     await world.propose(PUT);
     await world.pass(500);
-    if (hasSnapshot) await world.result(world.raftOf(1).triggerSnapshot());
+    if (hasSnapshot) await world.settle(world.raftOf(1).triggerSnapshot());
     await world.propose(PUT);
     await world.pass(500);
     world.acknowledged = world.raftOf(1).status().commitIndex;
@@ -35,7 +35,7 @@ class RescueWorld extends ClusterWorld {
   async restart(id: number): Promise<void> {
     this.crash(id);
     this.cluster.start(this.node(id));
-    await this.until(() => this.node(id).running !== null, "the restart");
+    await this.until(() => this.node(id).running !== null, { what: "the restart" });
   }
 
   /** Without `id`, the client chooses the node. */
@@ -44,7 +44,7 @@ class RescueWorld extends ClusterWorld {
     const client = new RaftClient(runtime, { endpoints: this.cluster.addresses });
     const from = id === undefined ? {} : { endpoint: this.cluster.addressOf(id) };
     try {
-      const download = await this.result(client.openSnapshot({ consistency: "stale", ...from }));
+      const download = await this.settle(client.openSnapshot({ consistency: "stale", ...from }));
       download.close();
       return download.source;
     } finally {
@@ -62,7 +62,7 @@ describe("a snapshot download with stale consistency", () => {
       const world = await RescueWorld.written("restarted", hasSnapshot);
       world.crash(2, 3);
       await world.restart(1);
-      await assert.rejects(world.result(world.raftOf(1).openSnapshot("stale")), namesRecovery);
+      await assert.rejects(world.settle(world.raftOf(1).openSnapshot("stale")), namesRecovery);
       await assert.rejects(world.download(), namesRecovery);
     });
   }
@@ -70,7 +70,7 @@ describe("a snapshot download with stale consistency", () => {
   it("is served by a restarted node whose snapshot covers its whole log", async () => {
     const world = await RescueWorld.written("covered");
     world.crash(2, 3);
-    await world.result(world.raftOf(1).triggerSnapshot());
+    await world.settle(world.raftOf(1).triggerSnapshot());
     await world.restart(1);
     assert.equal((await world.download()).index, world.acknowledged);
   });
@@ -78,7 +78,7 @@ describe("a snapshot download with stale consistency", () => {
   it("waits until a restarted node with a leader has applied its log", async () => {
     const world = await RescueWorld.written("replaying");
     await world.restart(1);
-    const reader = await world.result(world.raftOf(1).openSnapshot("stale"));
+    const reader = await world.settle(world.raftOf(1).openSnapshot("stale"));
     assert.ok(reader.snapshot.meta.lastIncludedIndex >= world.acknowledged);
   });
 

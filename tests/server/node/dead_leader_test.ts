@@ -12,7 +12,7 @@ import {
 } from "../../../src/tools/simulator/cluster/simulated_cluster.ts";
 import { PutRequest, PutResponse } from "../../../src/core/wire/etcd/key_value_messages.ts";
 import { sliceOf } from "../../kit/slice.ts";
-import { ClusterWorld } from "./cluster_world.ts";
+import { ClusterWorld } from "../../kit/cluster_world.ts";
 
 await preloadEtcdPort();
 
@@ -36,7 +36,7 @@ class DeathWorld extends ClusterWorld {
       cluster.leader !== null && cluster.leader !== cluster.witness &&
       cluster.nodes.every(({ watch: { configuration } }) =>
         configuration?.voters.length === shape.nodeCount && configuration.votersOld.length === 0
-      ), "all vote");
+      ), { what: "all vote" });
     // Vary the crash time within the heartbeat interval. A witness is idle by then.
     await world.pass((shape.witness ? 3_000 : 200) + seed * 37 % HEARTBEAT_MS);
     return world;
@@ -86,11 +86,11 @@ class DeathWorld extends ClusterWorld {
    * Milliseconds from the leader's crash to the response to a write that starts `afterMs` later.
    */
   async outageMs(write: Write, afterMs = 0): Promise<number> {
-    await this.result(write());
+    await this.settle(write());
     const diedMs = this.nowMs;
     this.cluster.crash(this.leader, "power_loss");
     await this.pass(afterMs);
-    await this.result(write());
+    await this.settle(write());
     return this.nowMs - diedMs;
   }
 
@@ -131,19 +131,21 @@ describe("writes resume within 1.3 s after the leader's machine dies", () => {
     async (world) => {
       const { leader, followers: [first, second, third, last] } = world;
       const write = world.writer();
-      await world.result(write());
+      await world.settle(write());
       world.cluster.crash(first!, "power_loss");
-      await world.result(write());
+      await world.settle(write());
       // Only the last follower receives the leader's final entry.
       for (const follower of [second!, third!]) {
         world.world.network.cut({ from: [leader.machine.name], to: [follower.machine.name] });
       }
       const { lastIndex } = leader.watch;
       const written = write();
-      await world.until(() => last!.watch.lastIndex > lastIndex, "the last has the entry");
+      await world.until(() => last!.watch.lastIndex > lastIndex, {
+        what: "the last has the entry",
+      });
       const diedMs = world.nowMs;
       world.cluster.crash(leader, "power_loss");
-      await world.result(written);
+      await world.settle(written);
       assert.equal(world.leader, last);
       assert.ok(world.nowMs - diedMs <= BOUND_MS, `it took ${world.nowMs - diedMs} ms`);
     },
@@ -181,8 +183,8 @@ describe("clients that wait for a paused leader", () => {
       () => new KeyValueClient(new RaftClient(runtime, { endpoints, timeoutMs: 10_000 })),
     );
     const putAll = () => Promise.all(stores.map((store) => store.put("key", "value")));
-    await world.result(putAll());
-    await world.result(putAll());
+    await world.settle(putAll());
+    await world.settle(putAll());
     const connected = (): number => follower!.running!.readings().clientConnections;
     assert.equal(connected(), 0);
     const { process } = leader.machine.runtime!;
@@ -196,7 +198,7 @@ describe("clients that wait for a paused leader", () => {
     const spreadMs = dialedMs[stores.length]! - dialedMs.slice(1).find(Number.isFinite)!;
     assert.ok(spreadMs > 50, `all have dialed within ${spreadMs} ms`);
     process.resume();
-    await world.result(written);
+    await world.settle(written);
   });
 });
 

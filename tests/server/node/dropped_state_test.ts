@@ -15,7 +15,7 @@ import {
   TestReader,
   textOf,
 } from "../../stores/key_value/watched_replica.ts";
-import { ClusterWorld } from "./cluster_world.ts";
+import { ClusterWorld } from "../../kit/cluster_world.ts";
 
 /** A store whose restore blocks until the test releases it. */
 class HeldStore extends KeyValueStore {
@@ -39,7 +39,9 @@ class BehindWorld extends ClusterWorld {
   async follower(): Promise<SimulatedNode> {
     await this.propose(encodeKvCommand(put("first", "old")));
     const node = this.cluster.nodes.find((one) => one !== this.cluster.leader)!;
-    await this.until(() => node.running?.readings().keys === 1, "the follower has the key");
+    await this.until(() => node.running?.readings().keys === 1, {
+      what: "the follower has the key",
+    });
     return node;
   }
 
@@ -53,7 +55,7 @@ class BehindWorld extends ClusterWorld {
     for (const way of ways) this.world.network.cut(way);
     const { raft } = this.cluster.leader!.running!;
     const isMissed = () => raft.status().members.some(({ reachable }) => !reachable);
-    await this.until(isMissed, "the leader goes on without it");
+    await this.until(isMissed, { what: "the leader goes on without it" });
     await this.propose(encodeKvCommand(put("first", "new")));
     for (let at = 0; at < 30; at += 1) {
       await this.propose(encodeKvCommand(put("large", "v".repeat(8192))));
@@ -70,7 +72,7 @@ async function restoring() {
   const store = stores.get(node.id)!;
   const client = world.storeAt(node);
   const watch = client.watch("first", { consistency: "stale" });
-  await world.result(watch.ready());
+  await world.settle(watch.ready());
   const figures = () => {
     const { keys, quota, raft } = node.running!.readings();
     const { lastRevision, keptFrom } = store.history;
@@ -80,7 +82,7 @@ async function restoring() {
   };
   const before = figures();
   await world.leaveBehind(node);
-  await world.until(() => store.held !== null, "the follower restores");
+  await world.until(() => store.held !== null, { what: "the follower restores" });
   assert.throws(() => store.stateHash(), AssertionError);
   return { world, node, store, client, watch, figures, before };
 }
@@ -104,7 +106,7 @@ describe("a node that restores a snapshot from the leader", () => {
         const world = new BehindWorld(createMachine);
         const node = await world.follower();
         await world.leaveBehind(node);
-        await world.until(() => node.running!.readings().keys === 2, "it has caught up");
+        await world.until(() => node.running!.readings().keys === 2, { what: "it has caught up" });
         assert.equal(node.running!.readings().raft!.snapshots.received, 1);
         assert.equal(count, 1);
       }
@@ -122,7 +124,7 @@ describe("a node that restores a snapshot from the leader", () => {
     assert.equal(isAnswered, false);
     assert.deepEqual(figures(), before);
     store.held!.resume();
-    const [item, change] = await world.result(Promise.all(asked));
+    const [item, change] = await world.settle(Promise.all(asked));
     assert.deepEqual([textOf(item!.value), textOf(change.value!.value)], ["new", "new"]);
     assert.equal(figures().keys, 2);
     assert.equal(store.watches.count, 1);

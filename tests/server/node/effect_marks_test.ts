@@ -75,27 +75,27 @@ class Shop extends AdviceWorld {
 describe("an effect that keeps crashing its leader", () => {
   it("is set aside after three marks, and runs again after a retry", async () => {
     const shop = await Shop.open();
-    const [id] = await shop.result(shop.client.order(["crashes", "slow"]));
+    const [id] = await shop.settle(shop.client.order(["crashes", "slow"]));
     await shop.supervise();
     await shop.restart();
     assert.equal(shop.runs.filter((order) => order === "crashes").length, 4);
-    assert.deepEqual([await shop.result(shop.client.done()), await shop.isSetAside()], [
+    assert.deepEqual([await shop.settle(shop.client.done()), await shop.isSetAside()], [
       ["slow"],
       true,
     ]);
     shop.isRepaired = true;
-    await shop.result(shop.operate({ action: "retry_work", id }));
+    await shop.settle(shop.operate({ action: "retry_work", id }));
     await shop.pass(1_000);
-    assert.deepEqual(await shop.result(shop.client.done()), ["slow", "crashes"]);
+    assert.deepEqual(await shop.settle(shop.client.done()), ["slow", "crashes"]);
     assert.equal(await shop.isSetAside(), false);
   });
 
   it("gets no healthy effect set aside, even among many of its kind", async () => {
     const shop = await Shop.open();
     const orders = Array.from({ length: 9 }, (_, at) => `${at % 4 ? "crashes" : "slow"} ${at}`);
-    await shop.result(shop.client.order(orders));
+    await shop.settle(shop.client.order(orders));
     await shop.supervise();
-    assert.deepEqual((await shop.result(shop.client.done())).sort((a, b) => a.localeCompare(b)), [
+    assert.deepEqual((await shop.settle(shop.client.done())).sort((a, b) => a.localeCompare(b)), [
       "slow 0",
       "slow 4",
       "slow 8",
@@ -117,7 +117,7 @@ describe("an effect is not set aside", () => {
   for (const [title, [order, restart]] of Object.entries(causes)) {
     it(title, async () => {
       const shop = await Shop.open();
-      await shop.result(shop.client.order([order]));
+      await shop.settle(shop.client.order([order]));
       await shop.pass(100);
       for (let count = 0; count < 4; count += 1) await restart(shop);
       await shop.restart();
@@ -130,38 +130,38 @@ describe("an effect is not set aside", () => {
 describe("an operator's request", () => {
   it("ends the backoff of an effect, or aborts its attempt without an outcome", async () => {
     const shop = await Shop.open();
-    const [fails, slow] = await shop.result(shop.client.order(["fails", "slow"]));
+    const [fails, slow] = await shop.settle(shop.client.order(["fails", "slow"]));
     await shop.pass(100);
-    await shop.result(shop.operate({ action: "cancel_work", id: slow }));
+    await shop.settle(shop.operate({ action: "cancel_work", id: slow }));
     shop.isRepaired = true;
-    await shop.result(shop.operate({ action: "retry_work", id: fails }));
+    await shop.settle(shop.operate({ action: "retry_work", id: fails }));
     await shop.pass(1_000);
     assert.deepEqual(shop.signals.map(({ aborted }) => aborted), [false, true, false]);
-    assert.deepEqual(await shop.result(shop.client.done()), ["fails"]);
+    assert.deepEqual(await shop.settle(shop.client.done()), ["fails"]);
   });
 
   it("frees the effects that wait for a last attempt, even if it ignores its signal", async () => {
     const shop = await Shop.open();
-    const [id] = await shop.result(shop.client.order(["hangs"]));
+    const [id] = await shop.settle(shop.client.order(["hangs"]));
     for (let count = 0; count < 3; count += 1) await shop.restart();
-    await shop.result(shop.client.order(["slow"]));
+    await shop.settle(shop.client.order(["slow"]));
     await shop.pass(1_000);
-    assert.deepEqual(await shop.result(shop.client.done()), []);
-    await shop.result(shop.operate({ action: "cancel_work", id }));
+    assert.deepEqual(await shop.settle(shop.client.done()), []);
+    await shop.settle(shop.operate({ action: "cancel_work", id }));
     await shop.pass(1_000);
-    assert.deepEqual(await shop.result(shop.client.done()), ["slow"]);
+    assert.deepEqual(await shop.settle(shop.client.done()), ["slow"]);
   });
 
   it("reruns a failed outcome without its effect, even if effects are paused", async () => {
     const shop = await Shop.open();
-    await shop.result(shop.client.break(true));
-    await shop.result(shop.client.order(["slow"]));
+    await shop.settle(shop.client.break(true));
+    await shop.settle(shop.client.order(["slow"]));
     await shop.pass(1_000);
     await shop.restart("--pause-effects");
-    await shop.result(shop.client.break(false));
-    await shop.result(shop.operate({ action: "retry_work", name: "send" }));
+    await shop.settle(shop.client.break(false));
+    await shop.settle(shop.operate({ action: "retry_work", name: "send" }));
     await shop.pass(1_000);
-    assert.deepEqual([await shop.result(shop.client.done()), shop.runs], [["slow"], ["slow"]]);
+    assert.deepEqual([await shop.settle(shop.client.done()), shop.runs], [["slow"], ["slow"]]);
   });
 });
 
@@ -180,11 +180,11 @@ describe("a state machine without the hooks of format 11", () => {
         },
       });
     });
-    await shop.result(shop.client.order(["slow"]));
+    await shop.settle(shop.client.order(["slow"]));
     await shop.restart();
-    assert.deepEqual(await shop.result(shop.client.done()), ["slow"]);
+    assert.deepEqual(await shop.settle(shop.client.done()), ["slow"]);
     assert.equal((await shop.document("status")).format, TYPED_FORMAT);
-    await shop.result(assert.rejects(shop.operate({ action: "reset_date" }), { code: "refused" }));
+    await shop.settle(assert.rejects(shop.operate({ action: "reset_date" }), { code: "refused" }));
     shop.definitions.set(1, shop.definition as never);
     await shop.restart();
     assert.ok((await shop.document("status")).format >= AGENDA_FORMAT);

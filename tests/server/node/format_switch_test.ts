@@ -53,7 +53,7 @@ describe("the data format version of a cluster", () => {
     assert.equal(commitIndex, 2, "so that no index moves");
     world.kill(1);
     const runtime = world.node(1).machine.boot();
-    assert.equal((await world.result(readIdentity(runtime, "/data"))).formatVersion, FORMAT_MAX);
+    assert.equal((await world.settle(readIdentity(runtime, "/data"))).formatVersion, FORMAT_MAX);
   });
 
   it("is the newest from the first entry if a single node bootstraps", async () => {
@@ -67,7 +67,7 @@ describe("the data format version of a cluster", () => {
     await restart(world, 1);
     await restart(world, 2);
     assert.deepEqual(formatsOf(world), [1, 1, 1]);
-    if (world.leader!.id === 3) await world.result(world.leader!.raft!.transferLeadership(1));
+    if (world.leader!.id === 3) await world.settle(world.leader!.raft!.transferLeadership(1));
     await world.until(() => world.leader !== null && waits(world).length === 1);
     assert.deepEqual(waits(world), [[3, "it runs an older raft release: upgrade it"]]);
     await restart(world, 3);
@@ -77,7 +77,7 @@ describe("the data format version of a cluster", () => {
 
   it("goes from 10 to the newest format without a stop at 11", async () => {
     const world = await formed("skip", {}, { formatMax: 10 }, {});
-    if (world.leader!.id === 2) await world.result(world.leader!.raft!.transferLeadership(1));
+    if (world.leader!.id === 2) await world.settle(world.leader!.raft!.transferLeadership(1));
     await restart(world, 2, { formatMax: 11 });
     assert.deepEqual([formatsOf(world), waits(world).map(([id]) => id)], [[10, 10, 10], [2]]);
     await restart(world, 2);
@@ -153,7 +153,7 @@ describe("the data format version of a cluster", () => {
 
   it("is not upgraded on a node that rolled back to an older release during the upgrade, and that node keeps running", async () => {
     const world = await formed("went back", {}, {}, { holdFormat: true });
-    if (world.leader!.id !== 1) await world.result(world.leader!.raft!.transferLeadership(1));
+    if (world.leader!.id !== 1) await world.settle(world.leader!.raft!.transferLeadership(1));
     await world.until(() => world.leader?.id === 1);
     await world.pass(1_000);
     world.cut(1, [2]);
@@ -173,7 +173,7 @@ describe("the data format version of a cluster", () => {
 
   it("is upgraded after the last old member has learned of its removal", async () => {
     const world = await formed("removed", {}, {}, OLDER);
-    if (world.leader!.id === 3) await world.result(world.leader!.raft!.transferLeadership(1));
+    if (world.leader!.id === 3) await world.settle(world.leader!.raft!.transferLeadership(1));
     await world.until(() => world.leader !== null && world.leader.id !== 3);
     await world.change(change("remove", 3));
     await world.until(() => world.node(3).ended !== null);
@@ -188,7 +188,7 @@ describe("the data format version of a cluster", () => {
     Object.assign(machine, { formatOf, formatOfQuery: formatOf });
     const { raft } = world.leader!;
     for (const asked of [raft!.propose(Uint8Array.of(7)), raft!.query(Uint8Array.of(7))]) {
-      const error = await rejectionOf(world.result<unknown>(asked), RefusedError);
+      const error = await rejectionOf(world.settle<unknown>(asked), RefusedError);
       assert.match(error.message, /node 3: it is configured to block format upgrades/);
       assert.deepEqual(error.fix, ["start node 3 without holdFormat"]);
     }
@@ -211,7 +211,7 @@ describe("the data format version of a cluster", () => {
     await world.until(() => [...told.values()].every((lines) => lines.length > 0));
     assert.equal(new Set([...told.values()].map(String)).size, 1, JSON.stringify([...told]));
     await world.works([1, 2, 3]);
-    await world.result(world.node(2).raft!.triggerSnapshot());
+    await world.settle(world.node(2).raft!.triggerSnapshot());
     world.start(2);
     listen(2);
     await world.settled([1, 2, 3]);

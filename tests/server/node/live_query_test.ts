@@ -10,7 +10,7 @@ import type {
   SimulatedClusterOptions,
   SimulatedNode,
 } from "../../../src/tools/simulator/cluster/simulated_cluster.ts";
-import { ClusterWorld } from "./cluster_world.ts";
+import { ClusterWorld } from "../../kit/cluster_world.ts";
 
 const counter = defineStateMachine({ total: 0 })
   .command("add", z.string(), (state) => state.total += 1)
@@ -33,7 +33,7 @@ class LiveWorld extends ClusterWorld {
 
   async add(count = 1, padding = ""): Promise<void> {
     for (let at = 0; at < count; at += 1) {
-      await this.result(counter.client(this.writer).add(padding));
+      await this.settle(counter.client(this.writer).add(padding));
     }
   }
 
@@ -43,7 +43,7 @@ class LiveWorld extends ClusterWorld {
     void (async () => {
       for await (const result of live) results.push(result);
     })();
-    await this.until(() => results.length > 0, "the first result");
+    await this.until(() => results.length > 0, { what: "the first result" });
     return results;
   }
 
@@ -64,13 +64,13 @@ describe("a live query in a cluster", () => {
   it("is served by every node to every kind of client, until it is closed or aborted", async () => {
     const world = new LiveWorld(1);
     await world.add();
-    const session = await world.result(world.writer.openSession());
+    const session = await world.settle(world.writer.openSession());
     const all = [world.writer, session, ...world.cluster.nodes.map((node) => node.running!.raft)]
       .map((cluster) => counter.client(cluster).total.subscribe());
     const lists = [];
     for (const live of all) lists.push(await world.collect(live));
     const controller = new AbortController();
-    await world.result(
+    await world.settle(
       counter.client(session).total.subscribe({ signal: controller.signal }).next(),
     );
     await world.add();
@@ -79,7 +79,7 @@ describe("a live query in a cluster", () => {
     assert.equal(world.subscriptionCount, 6);
     for (const live of all) live.close();
     controller.abort();
-    await world.until(() => world.subscriptionCount === 0, "no subscription is left");
+    await world.until(() => world.subscriptionCount === 0, { what: "no subscription is left" });
   });
 
   for (const consistency of ["linearizable", "stale"] as const) {
@@ -94,12 +94,12 @@ describe("a live query in a cluster", () => {
       world.world.network.mendAll();
       world.cut(lagging.machine.name, world.others(lagging));
       await world.add();
-      await world.until(() => results.at(-1) === 2, "the second result");
+      await world.until(() => results.at(-1) === 2, { what: "the second result" });
       world.cut("reader", world.others(lagging));
       await world.add();
       await world.pass(30_000);
       world.world.network.mendAll();
-      await world.until(() => results.at(-1) === 3, "the last result");
+      await world.until(() => results.at(-1) === 3, { what: "the last result" });
       assert.deepEqual(results, [1, 2, 3]);
     });
   }
@@ -120,7 +120,7 @@ describe("a live query in a cluster", () => {
     await world.pass(10_000);
     await world.add(60, "x".repeat(4096));
     world.world.network.mendAll();
-    await world.until(() => results.at(-1) === 61, "the last result");
+    await world.until(() => results.at(-1) === 61, { what: "the last result" });
     assert.equal(node.running!.readings().raft!.snapshots.received, 1);
   });
 
@@ -134,9 +134,9 @@ describe("a live query in a cluster", () => {
     oldId = 0;
     world.cluster.crash(world.node(3), "kill");
     world.cluster.startAfter(world.node(3), 100);
-    await world.until(() => results.length === 2, "the migrated result");
+    await world.until(() => results.length === 2, { what: "the migrated result" });
     await world.add();
-    await world.until(() => results.length === 3, "the last result");
+    await world.until(() => results.length === 3, { what: "the last result" });
     assert.deepEqual(results, [1, 10, 11]);
   });
 
@@ -151,7 +151,9 @@ describe("a live query in a cluster", () => {
       await world.pass(10_000);
       world.cluster.crash(world.node(id), "kill");
       await world.add();
-      await world.until(() => lists.every((results) => results.length > id), "the next result");
+      await world.until(() => lists.every((results) => results.length > id), {
+        what: "the next result",
+      });
       world.cluster.startAfter(world.node(id), 100);
     }
     for (const results of lists) assert.deepEqual(results, [1, 2, 3]);
@@ -174,23 +176,25 @@ describe("a live query in a cluster", () => {
     await world.pass(5_000);
     assert.deepEqual(lists, [[true, false], [true, false]]);
     world.world.network.mendAll();
-    await world.until(() => lists.every((changes) => changes.at(-1)), "both have reconnected");
+    await world.until(() => lists.every((changes) => changes.at(-1)), {
+      what: "both have reconnected",
+    });
   });
 
   it("rejects an input that is too large to send", async () => {
     const world = new LiveWorld(7);
     const { find } = counter.query("find", z.string(), () => null).client(world.writer);
     const first = find.subscribe("x".repeat(FRAME_BYTES_MAX)).next();
-    await assert.rejects(world.result(first), { code: "too_large" });
+    await assert.rejects(world.settle(first), { code: "too_large" });
   });
 
   it("is rejected by the key-value store, and a typed state machine rejects a key watch", async () => {
     const [store, typed] = [new LiveWorld(5, {}), new LiveWorld(5)];
     const refusal = { code: "invalid_request" };
     await assert.rejects(
-      store.result(counter.client(store.writer).total.subscribe().next()),
+      store.settle(counter.client(store.writer).total.subscribe().next()),
       refusal,
     );
-    await assert.rejects(typed.result(new KeyValueClient(typed.writer).watch("a").next()), refusal);
+    await assert.rejects(typed.settle(new KeyValueClient(typed.writer).watch("a").next()), refusal);
   });
 });

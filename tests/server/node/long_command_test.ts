@@ -6,7 +6,7 @@ import { describe, it } from "node:test";
 import { KeyValueClient } from "../../../src/client/key_value/key_value_client.ts";
 import { KeyValueStore } from "../../../src/stores/key_value/key_value_store.ts";
 import type { NodeId } from "../../../src/base/types.ts";
-import { ClusterWorld } from "./cluster_world.ts";
+import { ClusterWorld } from "../../kit/cluster_world.ts";
 
 const ELECTION_TIMEOUT_MS = 200;
 const KEYS = 100;
@@ -46,11 +46,11 @@ class SlowWorld extends ClusterWorld {
 describe("a command that is applied in parts", () => {
   it("blocks no heartbeat, and is atomic for reads, watches, snapshots and restarts", async () => {
     const world = new SlowWorld(1);
-    await world.until(() => world.cluster.leader !== null, "a leader");
+    await world.until(() => world.cluster.leader !== null, { what: "a leader" });
     const leader = world.cluster.leader!;
     const { raft } = leader.running!;
     const store = new KeyValueClient(raft);
-    for (let i = 0; i < KEYS; i += 1) await world.result(store.put(`key/${i}`, "1"));
+    for (let i = 0; i < KEYS; i += 1) await world.settle(store.put(`key/${i}`, "1"));
     const { term } = raft.status();
     const [first] = world.cluster.nodes.filter((node) => node !== leader);
     for (const { machine } of world.cluster.nodes) machine.clock.latenessMs = 10;
@@ -58,19 +58,19 @@ describe("a command that is applied in parts", () => {
     const startMs = world.world.scheduler.nowMs;
     const { end } = world.stores.get(leader.id)!.history;
     const deleted = store.deletePrefix("key/");
-    await world.until(() => world.isMidway(leader.id, end), "half of the work");
+    await world.until(() => world.isMidway(leader.id, end), { what: "half of the work" });
     // A reader now sees the state either before or after the whole command.
     assert.equal(raft.readings().keys, KEYS);
     const stale = store.list("key/", { consistency: "stale" });
     const snapshot = raft.triggerSnapshot();
-    await world.until(() => world.isMidway(first!.id, end), "half of it at a follower");
+    await world.until(() => world.isMidway(first!.id, end), { what: "half of it at a follower" });
     world.cluster.crash(first!, "kill");
     world.cluster.start(first!);
 
-    assert.equal((await world.result(deleted)).count, KEYS);
+    assert.equal((await world.settle(deleted)).count, KEYS);
     assert.ok(world.world.scheduler.nowMs - startMs > 2 * ELECTION_TIMEOUT_MS);
-    assert.equal((await world.result(stale)).items.length, 0);
-    assert.equal((await world.result(snapshot)).meta.lastIncludedIndex, raft.status().appliedIndex);
+    assert.equal((await world.settle(stale)).items.length, 0);
+    assert.equal((await world.settle(snapshot)).meta.lastIncludedIndex, raft.status().appliedIndex);
     assert.equal(raft.status().term, term, "no other node campaigned");
     assert.equal(raft.status().role, "leader");
   });
@@ -79,7 +79,7 @@ describe("a command that is applied in parts", () => {
 describe("a watch", () => {
   it("receives a long command's changes in batches, all before the next command", async () => {
     const world = new ClusterWorld(3, { nodeCount: 1 });
-    await world.until(() => world.cluster.leader !== null, "a leader");
+    await world.until(() => world.cluster.leader !== null, { what: "a leader" });
     const { raft } = world.cluster.leader!.running!;
     const store = new KeyValueClient(raft);
     // With no retention, each entry discards the history before it.
@@ -98,7 +98,7 @@ describe("a watch", () => {
       mostAtOnce = Math.max(mostAtOnce, watches!.toldCount - told);
       told = watches!.toldCount;
       return told > count;
-    }, "all is told");
+    }, { what: "all is told" });
     assert.ok(mostAtOnce < count / 2, `${mostAtOnce} changes in one turn`);
     await world.outcomeOf(written);
     const received = new Set<string>();
@@ -115,12 +115,12 @@ describe("a watch", () => {
 describe("a read that is evaluated in parts", () => {
   it("sees a consistent state while writes continue", async () => {
     const world = new SlowWorld(2);
-    await world.until(() => world.cluster.leader !== null, "a leader");
+    await world.until(() => world.cluster.leader !== null, { what: "a leader" });
     const store = new KeyValueClient(world.cluster.leader!.running!.raft);
-    for (let i = 0; i < KEYS; i += 1) await world.result(store.put(`key/${i}`, "1"));
+    for (let i = 0; i < KEYS; i += 1) await world.settle(store.put(`key/${i}`, "1"));
     for (const { machine } of world.cluster.nodes) machine.clock.latenessMs = 10;
     // One of the two keys always exists, but a scan that is not atomic could miss both.
-    await world.result(store.put("first", "1"));
+    await world.settle(store.put("first", "1"));
     let isOver = false;
     const write = async (): Promise<number> => {
       for (let round = 1;; round += 1) {
@@ -133,11 +133,11 @@ describe("a read that is evaluated in parts", () => {
     };
     const writing = write();
     for (let i = 0; i < 8; i += 1) {
-      const { items } = await world.result(store.list());
+      const { items } = await world.settle(store.list());
       const names = items.map(({ key }) => textOf(key)).filter((name) => !name.startsWith("key/"));
       assert.ok(names.length > 0, "a list has neither");
     }
     isOver = true;
-    assert.ok(await world.result(writing) > 1);
+    assert.ok(await world.settle(writing) > 1);
   });
 });

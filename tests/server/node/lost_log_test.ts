@@ -7,7 +7,7 @@ import { recoverDirectory } from "../../../src/core/storage/repair/recover_direc
 import { restoreDirectory } from "../../../src/core/storage/repair/restore_directory.ts";
 import { syncFile } from "../../../src/core/storage/sync_file.ts";
 import type { NodeOptions } from "../../../src/server/node/options/node_options.ts";
-import { WaitingWorld } from "./waiting_world.ts";
+import { WaitingWorld } from "../../kit/waiting_world.ts";
 
 type Options = Partial<Pick<NodeOptions, "openLog" | "dataPath">>;
 
@@ -68,65 +68,65 @@ describe("a node with a snapshot", () => {
     it(`refuses to exchange its ${kinds[0]} log for an empty ${kinds[1]} log`, async () => {
       const world = new LogWorld(1);
       const [own, other] = kinds.map((kind) => kind === "custom" ? world.newLog() : {});
-      await world.result(world.countTwice(own!));
-      await assert.rejects(world.result(world.countTwice(other!)), { code: "bad_data" });
-      assert.equal(await world.result(world.countTwice(own!)), 4);
+      await world.settle(world.countTwice(own!));
+      await assert.rejects(world.settle(world.countTwice(other!)), { code: "bad_data" });
+      assert.equal(await world.settle(world.countTwice(own!)), 4);
     });
   }
 
   it("is not recovered from the default log if it has a custom one", async () => {
     const world = new LogWorld(1);
-    await world.result(world.countTwice(world.newLog()));
+    await world.settle(world.countTwice(world.newLog()));
     const recovery = recoverDirectory(world.runtime, { path: "data", nodeId: 1, confirm: "" });
-    await assert.rejects(world.result(recovery), { code: "bad_data" });
+    await assert.rejects(world.settle(recovery), { code: "bad_data" });
   });
 
   it("refuses to return to a default log that was copied into a custom one", async () => {
     const world = new LogWorld(1);
-    await world.result(world.countTwice({}));
+    await world.settle(world.countTwice({}));
     const openLog = world.copyDefaultLog;
-    assert.equal(await world.result(world.countTwice({ openLog }, { takesSnapshot: false })), 4);
-    await assert.rejects(world.result(world.countTwice({})), { code: "bad_data" });
+    assert.equal(await world.settle(world.countTwice({ openLog }, { takesSnapshot: false })), 4);
+    await assert.rejects(world.settle(world.countTwice({})), { code: "bad_data" });
   });
 
   it("refuses the unused default log after a recovery has moved it to the snapshot", async () => {
     const world = new LogWorld(1);
     const custom = world.newLog();
-    await world.result(world.countTwice(custom));
+    await world.settle(world.countTwice(custom));
     // Older releases do not write this marker.
-    await world.result(world.runtime.files.remove("data/ran_with_open_log"));
+    await world.settle(world.runtime.files.remove("data/ran_with_open_log"));
     const unconfirmed = recoverDirectory(world.runtime, { path: "data", nodeId: 1, confirm: "" });
-    await assert.rejects(world.result(unconfirmed), { code: "refused" });
-    assert.equal(await world.result(world.countTwice(custom, { takesSnapshot: false })), 4);
-    await assert.rejects(world.result(world.countTwice({})), { code: "bad_data" });
+    await assert.rejects(world.settle(unconfirmed), { code: "refused" });
+    assert.equal(await world.settle(world.countTwice(custom, { takesSnapshot: false })), 4);
+    await assert.rejects(world.settle(world.countTwice({})), { code: "bad_data" });
   });
 
   it("starts after a wrapper around the default log was removed", async () => {
     const world = new LogWorld(1);
-    await world.result(world.countTwice({ openLog: (directory) => directory.openLog() }));
-    assert.equal(await world.result(world.countTwice({})), 4);
+    await world.settle(world.countTwice({ openLog: (directory) => directory.openLog() }));
+    assert.equal(await world.settle(world.countTwice({})), 4);
   });
 
   it("starts on its wrapped log after the operator has cut off a damaged tail", async () => {
     const world = new LogWorld(1);
     const wrapped: Options = { openLog: (directory) => directory.openLog() };
-    await world.result(world.countTwice(wrapped));
-    await world.result(world.damageLastEntry());
-    await assert.rejects(world.result(world.countTwice(wrapped)), { code: "bad_data" });
-    await world.result(cutTail(world.runtime, "data", { shouldCut: () => true }));
-    assert.equal(await world.result(world.countTwice(wrapped)), 3);
+    await world.settle(world.countTwice(wrapped));
+    await world.settle(world.damageLastEntry());
+    await assert.rejects(world.settle(world.countTwice(wrapped)), { code: "bad_data" });
+    await world.settle(cutTail(world.runtime, "data", { shouldCut: () => true }));
+    assert.equal(await world.settle(world.countTwice(wrapped)), 3);
   });
 
   it("starts on a new custom log after a restore, but only once", async () => {
     const world = new LogWorld(1);
-    await world.result(world.countTwice({}));
-    const [name] = await world.result(world.runtime.files.readDirectory("data/snapshots"));
+    await world.settle(world.countTwice({}));
+    const [name] = await world.settle(world.runtime.files.readDirectory("data/snapshots"));
     const restore = { file: `data/snapshots/${name}`, path: "new", nodeId: 1, clusterName: "raft" };
-    await world.result(restoreDirectory(world.runtime, restore));
-    assert.equal(await world.result(world.countTwice({ dataPath: "new", ...world.newLog() })), 3);
+    await world.settle(restoreDirectory(world.runtime, restore));
+    assert.equal(await world.settle(world.countTwice({ dataPath: "new", ...world.newLog() })), 3);
     for (const other of [world.newLog(), {}]) {
       const restart = world.countTwice({ dataPath: "new", ...other });
-      await assert.rejects(world.result(restart), { code: "bad_data" });
+      await assert.rejects(world.settle(restart), { code: "bad_data" });
     }
   });
 });
@@ -150,12 +150,12 @@ describe("a follower that has stopped cleanly", () => {
         logger: silentLogger,
         ...options,
       });
-    const [leader, follower] = await world.result(Promise.all([start(1, {}), start(2, options)]));
-    const write = () => world.result(new KeyValueClient(leader).increment("n"));
+    const [leader, follower] = await world.settle(Promise.all([start(1, {}), start(2, options)]));
+    const write = () => world.settle(new KeyValueClient(leader).increment("n"));
     await write();
-    if (leader.status().role !== "leader") await world.result(follower.transferLeadership(1));
+    if (leader.status().role !== "leader") await world.settle(follower.transferLeadership(1));
     await write();
-    const restart = (options: Options) => world.result(start(2, options));
+    const restart = (options: Options) => world.settle(start(2, options));
     return { world, files: runtimes[1]!.files, runtimes, leader, follower, write, restart };
   }
 
@@ -166,7 +166,7 @@ describe("a follower that has stopped cleanly", () => {
     const { term } = follower.status();
     leader.transferLeadership(2).catch(() => {});
     await world.until(() => follower.status().term > term);
-    await world.result(follower.stop({ handOver: false }));
+    await world.settle(follower.stop({ handOver: false }));
     return pair;
   }
 
@@ -174,23 +174,23 @@ describe("a follower that has stopped cleanly", () => {
     const { world, restart, write } = await stopDuringElection();
     const follower = await restart({});
     assert.equal(Number((await write()).value), 3);
-    await world.result(follower.stop());
+    await world.settle(follower.stop());
   });
 
   it("is recovered from its wrapped log after a stop during an election", async () => {
     const { world, runtimes } = await stopDuringElection();
     const options = { path: "data", nodeId: 2, confirm: "pair" };
-    const { lockedOut } = await world.result(recoverDirectory(runtimes[1]!, options));
+    const { lockedOut } = await world.settle(recoverDirectory(runtimes[1]!, options));
     assert.deepEqual(lockedOut, [1]);
   });
 
   it("refuses a log that lacks writes of the same term", async () => {
     const { world, follower, write, restart } = await startPair({});
-    await world.result(follower.stop());
+    await world.settle(follower.stop());
     const copy = { openLog: world.copyDefaultLog };
     const onCopy = await restart(copy);
     await write();
-    await world.result(onCopy.stop());
+    await world.settle(onCopy.stop());
     for (const outdated of [{}, copy]) {
       await assert.rejects(restart(outdated), { code: "bad_data" });
     }
@@ -198,8 +198,8 @@ describe("a follower that has stopped cleanly", () => {
 
   it("clears the record of that stop before it runs again", async () => {
     const { world, files, follower, restart } = await startPair(wrapped);
-    const recordBytes = () => world.result(files.size("data/ran_with_open_log"));
-    await world.result(follower.stop());
+    const recordBytes = () => world.settle(files.size("data/ran_with_open_log"));
+    await world.settle(follower.stop());
     assert.notEqual(await recordBytes(), 0);
     await restart(wrapped);
     assert.equal(await recordBytes(), 0);

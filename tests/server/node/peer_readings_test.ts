@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { PeerReadings } from "../../../src/core/observability/node_readings.ts";
 import type { SimulatedNode } from "../../../src/tools/simulator/cluster/simulated_cluster.ts";
-import { ClusterWorld } from "./cluster_world.ts";
+import { ClusterWorld } from "../../kit/cluster_world.ts";
 
 function counted(at: SimulatedNode, of: SimulatedNode): PeerReadings {
   return at.running!.readings().peers.find(({ id }) => id === of.id)!;

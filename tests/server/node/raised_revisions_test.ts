@@ -35,16 +35,16 @@ describe("revisions that an import has raised", () => {
     const world = new StoreWorld("raised");
     for (const id of IDS) world.begin(id);
     await world.settled(IDS);
-    await world.result(world.store.put("old", "1"));
+    await world.settle(world.store.put("old", "1"));
     const leader = world.leader!;
     const [away, replaying] = IDS.filter((id) => id !== leader.id) as [NodeId, NodeId];
     world.kill(away);
-    await world.result(leader.raft!.client.propose(RAISE));
-    const first = await world.result(world.store.put("new", "1"));
+    await world.settle(leader.raft!.client.propose(RAISE));
+    const first = await world.settle(world.store.put("new", "1"));
     assert.equal(first.revision, ABOVE + REVISION_LEAP + 1);
     // Fill a segment, because the log is compacted only in whole segments.
-    for (const key of "abc") await world.result(world.store.put(key, new Uint8Array(60_000)));
-    await world.result(leader.raft!.triggerSnapshot());
+    for (const key of "abc") await world.settle(world.store.put(key, new Uint8Array(60_000)));
+    await world.settle(leader.raft!.triggerSnapshot());
     for (const id of [away, replaying, leader.id]) {
       world.node(id).machine.crash("power_loss");
       world.begin(id);
@@ -52,15 +52,15 @@ describe("revisions that an import has raised", () => {
     }
     assert.ok(world.node(away).raft!.status().snapshotIndex >= first.index);
     assert.equal(world.node(replaying).raft!.status().snapshotIndex, 0);
-    const lease = await world.result(world.store.grantLease(100));
+    const lease = await world.settle(world.store.grantLease(100));
     assert.equal(lease.id, lease.index);
     const lifetime = { type: "lease", leaseId: lease.id } as const;
-    const last = await world.result(world.store.put("brief", "1", { lifetime }));
+    const last = await world.settle(world.store.put("brief", "1", { lifetime }));
     assert.equal(last.revision - last.index, first.revision - first.index);
     const stores = [...world.stores.values()];
     await world.until(() => stores.every(({ history }) => history.lastRevision > last.revision));
     assert.equal(new Set(stores.map((store) => store.stateHash().value)).size, 1);
-    const before = world.result(world.store.get("old", { revision: ABOVE }));
+    const before = world.settle(world.store.get("old", { revision: ABOVE }));
     await assert.rejects(before, { keptFrom: ABOVE + REVISION_LEAP });
   });
 
@@ -72,9 +72,9 @@ describe("revisions that an import has raised", () => {
       world.begin(id, { holdFormat: id === 2 });
       await world.settled(IDS);
     }
-    if (world.leader!.id === 3) await world.result(world.leader!.raft!.transferLeadership(1));
+    if (world.leader!.id === 3) await world.settle(world.leader!.raft!.transferLeadership(1));
     await world.pass(1_000);
-    const raised = world.result(world.leader!.raft!.client.propose(RAISE));
+    const raised = world.settle(world.leader!.raft!.client.propose(RAISE));
     await assert.rejects(
       raised,
       /format 4 .*node 2: it is configured to block format upgrades; node 3: it runs an older/,

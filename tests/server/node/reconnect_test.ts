@@ -28,13 +28,13 @@ class ReconnectWorld extends MembershipWorld {
   async write(count: number): Promise<void> {
     const leader = this.leader!.raft!;
     for (let i = 0; i < count; i += 1) {
-      await this.result(leader.propose(new Uint8Array(ENTRY_BYTES)));
+      await this.settle(leader.propose(new Uint8Array(ENTRY_BYTES)));
     }
   }
 
   async lead(id: NodeId): Promise<void> {
     if (this.leader?.id !== id) {
-      await this.result(this.leader!.raft!.transferLeadership(id));
+      await this.settle(this.leader!.raft!.transferLeadership(id));
     }
     await this.until(() => this.leader?.id === id);
   }

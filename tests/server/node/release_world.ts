@@ -79,14 +79,14 @@ export class ReleaseWorld extends MembershipWorld {
 
   /** Applies a command through the embedded client of node `id`. */
   async send(command: unknown, id: NodeId = 1): Promise<unknown> {
-    return decode((await this.result(this.node(id).raft!.client.propose(encode(command)))).result);
+    return decode((await this.settle(this.node(id).raft!.client.propose(encode(command)))).result);
   }
 
   async read(id: NodeId): Promise<unknown> {
-    return decode((await this.result(this.node(id).raft!.query(new Uint8Array()))).result);
+    return decode((await this.settle(this.node(id).raft!.query(new Uint8Array()))).result);
   }
 
   async lead(id: NodeId): Promise<void> {
-    await this.result(this.node(id).raft!.client.transferLeadership({ target: id }));
+    await this.settle(this.node(id).raft!.client.transferLeadership({ target: id }));
   }
 }

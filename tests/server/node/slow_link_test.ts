@@ -4,7 +4,7 @@ import { describe, it } from "node:test";
 import { PROPOSALS_BATCH_MAX } from "../../../src/base/limits.ts";
 import { machineName } from "../../../src/tools/simulator/cluster/simulated_cluster.ts";
 import { encodeKvQuery } from "../../../src/core/wire/messages/kv_codec.ts";
-import { ClusterWorld } from "./cluster_world.ts";
+import { ClusterWorld } from "../../kit/cluster_world.ts";
 import { encodePut } from "../../kit/plain_put.ts";
 
 const ELECTION_TIMEOUT_MS = 1_000;

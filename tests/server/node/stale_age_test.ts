@@ -6,7 +6,7 @@ import {
   type SimulatedNode,
 } from "../../../src/tools/simulator/cluster/simulated_cluster.ts";
 import { encodeKvQuery } from "../../../src/core/wire/messages/kv_codec.ts";
-import { ClusterWorld } from "./cluster_world.ts";
+import { ClusterWorld } from "../../kit/cluster_world.ts";
 import { encodePut } from "../../kit/plain_put.ts";
 
 const HEARTBEAT_MS = 100;

@@ -67,13 +67,13 @@ describe("a node that cannot apply an entry", () => {
     const world = await allStuck("serves");
     const { raft } = world.node(2);
     await assert.rejects(world.read(2), RefusedError);
-    await assert.rejects(world.result(raft!.query(new Uint8Array(), { consistency: "stale" })));
+    await assert.rejects(world.settle(raft!.query(new Uint8Array(), { consistency: "stale" })));
     const error = await rejectionOf(world.send(1, 3), RefusedError);
     assert.equal(error.reasonCode, "node_stuck");
     assert.deepEqual(error.reasonArgs, legacyErrorArgs(error.message));
-    await assert.rejects(world.result(raft!.triggerSnapshot()), RefusedError);
-    await assert.rejects(world.result(raft!.openSnapshot("stale")), RefusedError);
-    await world.result(raft!.stop());
+    await assert.rejects(world.settle(raft!.triggerSnapshot()), RefusedError);
+    await assert.rejects(world.settle(raft!.openSnapshot("stale")), RefusedError);
+    await world.settle(raft!.stop());
   });
 
   for (const first of IDS) {
@@ -111,11 +111,11 @@ describe("a node that cannot apply an entry", () => {
     await world.pass(5_000);
     for (let count = 0; count < 2_000; count += 100) {
       const { client } = world.node(1).raft!;
-      await world.result(Promise.all(
+      await world.settle(Promise.all(
         Array.from({ length: 100 }, () => client.propose(new TextEncoder().encode("1"))),
       ));
     }
-    for (const id of [1, 2]) await world.result(world.node(id).raft!.triggerSnapshot());
+    for (const id of [1, 2]) await world.settle(world.node(id).raft!.triggerSnapshot());
     world.cut(3, [1, 2], true);
     await world.until(() => world.node(3).raft!.status().snapshotIndex > 0);
     world.kill(2);

@@ -86,7 +86,7 @@ describe("state machine versioning", () => {
     const sent = world.node(3).raft!.client.propose(encode("double"));
     for (const id of [1, 2]) world.start(id, { stateMachine: release(1, 1) });
     world.cut(1, [2], true);
-    await assert.rejects(world.result(sent), { name: "RefusedError", applied: "no" });
+    await assert.rejects(world.settle(sent), { name: "RefusedError", applied: "no" });
   });
 
   it("reports an unknown outcome if a command with a caller-supplied id times out while waiting for a version upgrade", async () => {
@@ -94,7 +94,7 @@ describe("state machine versioning", () => {
     await world.deploy(3, release(1, 2));
     const commandId = new Uint8Array(16).fill(7, 6);
     const sent = world.node(3).raft!.client.propose(encode("double"), { commandId });
-    await assert.rejects(world.result(sent), { applied: "unknown", commandId });
+    await assert.rejects(world.settle(sent), { applied: "unknown", commandId });
   });
 
   it("fails a waiting command with ShutdownError if its node stops", async () => {
@@ -105,7 +105,7 @@ describe("state machine versioning", () => {
     const sent = client.propose(encode("double"));
     world.node(3).machine.disk.failNextSync();
     for (const id of [1, 2]) world.start(id, { stateMachine: release(1, 1) });
-    await assert.rejects(world.result(sent), { name: "ShutdownError", applied: "no" });
+    await assert.rejects(world.settle(sent), { name: "ShutdownError", applied: "no" });
   });
 
   it("names the members that block the upgrade in the error if a leader on the old release rejects a command of the new version", async () => {
@@ -149,7 +149,7 @@ describe("state machine versioning", () => {
     for (const id of IDS) await world.deploy(id, release(1, 2), { holdVersion: id === 1 });
     await world.send(50);
     assert.match(String(waitsAt(world, 2)), /^1: it was started with --hold-version \(holdVersion/);
-    for (const id of IDS) await world.result(world.node(id).raft!.triggerSnapshot());
+    for (const id of IDS) await world.settle(world.node(id).raft!.triggerSnapshot());
     for (const id of [3, 2, 1]) await world.deploy(id, unversioned(1));
     assert.equal(await world.send(50), 100);
   });
@@ -195,7 +195,7 @@ describe("state machine versioning", () => {
       await world.deploy(4, release(2, 2));
       assert.match(world.node(4).failure, /Node 4 supports version 2 .* requires versions 1 to 2/);
       await world.deploy(2, release(1, 2));
-      for (const id of IDS) await world.result(world.node(id).raft!.triggerSnapshot());
+      for (const id of IDS) await world.settle(world.node(id).raft!.triggerSnapshot());
       assert.deepEqual(IDS.map((id) => machineAt(world, id)?.needed), [2, 2, 2]);
       for (const id of isRestarted ? IDS : []) await world.deploy(id, release(2, 2));
       assert.equal(world.leader!.raft!.status().firstIndex, 1, "the log must be complete");
@@ -236,19 +236,19 @@ describe("state machine versioning", () => {
   it("keeps the version of each snapshot and entry after a recovery or restore", async () => {
     const world = await ReleaseWorld.formed("recover", () => release(1, 1));
     await world.send(50);
-    await world.result(world.node(1).raft!.triggerSnapshot());
+    await world.settle(world.node(1).raft!.triggerSnapshot());
     for (const id of IDS) await world.deploy(id, release(1, 2));
     await world.send(50);
-    await world.result(world.node(2).raft!.client.query(encode(0), { endpoint: addressOf(2) }));
-    await world.result(world.node(2).raft!.triggerSnapshot());
+    await world.settle(world.node(2).raft!.client.query(encode(0), { endpoint: addressOf(2) }));
+    await world.settle(world.node(2).raft!.triggerSnapshot());
     await world.pass(1_000);
     const confirm = world.node(1).raft!.status().cluster!.id;
     for (const id of IDS) world.kill(id);
     const boot = (id: NodeId) => world.node(id).machine.boot();
-    await world.result(recoverDirectory(boot(1), { path: "/data", nodeId: 1, confirm }));
+    await world.settle(recoverDirectory(boot(1), { path: "/data", nodeId: 1, confirm }));
     const file = `/data/snapshots/${world.node(2).machine.disk.list("/data/snapshots")[0]}`;
     const restored = { file, path: "/new", nodeId: 2, clusterName: "" };
-    await world.result(restoreDirectory(boot(2), restored));
+    await world.settle(restoreDirectory(boot(2), restored));
     await world.deploy(1, release(1, 2), { isForeign: true });
     await world.deploy(2, release(2, 2), { isForeign: true, dataPath: "/new" });
     for (const id of [1, 2]) assert.deepEqual(await world.read(id), UPGRADED);

@@ -5,7 +5,7 @@ import type { KeyValueWatch } from "../../../src/client/key_value/key_value_watc
 import { RaftClient } from "../../../src/client/raft_client.ts";
 import { SEGMENT_BYTES_MIN } from "../../../src/base/limits.ts";
 import type { SimulatedNode } from "../../../src/tools/simulator/cluster/simulated_cluster.ts";
-import { ClusterWorld } from "./cluster_world.ts";
+import { ClusterWorld } from "../../kit/cluster_world.ts";
 
 const ELECTION_TIMEOUT_MS = 1_000;
 
@@ -33,14 +33,14 @@ class WatchWorld extends ClusterWorld {
   async put(count: number, bytes = 0): Promise<void> {
     for (let i = 0; i < count; i += 1) {
       const value = `${this.#written.length} `;
-      await this.result(this.#store.put("key", value.padEnd(bytes)));
+      await this.settle(this.#store.put("key", value.padEnd(bytes)));
       this.#written.push(value);
     }
   }
 
   /** Waits until the watch is established, so that it misses no later change. */
   async established(watch: KeyValueWatch): Promise<KeyValueWatch> {
-    await this.result(watch.ready());
+    await this.settle(watch.ready());
     return watch;
   }
 
@@ -48,7 +48,7 @@ class WatchWorld extends ClusterWorld {
   async receiveAll(watch: KeyValueWatch): Promise<void> {
     const received: string[] = [];
     while (received.length < this.#written.length) {
-      const next = await this.result(watch.next());
+      const next = await this.settle(watch.next());
       received.push(new TextDecoder().decode(next.value!.value).replace(/ +$/, " "));
     }
     assert.deepEqual(received, this.#written);
@@ -68,7 +68,7 @@ class WatchWorld extends ClusterWorld {
 describe("a watch", () => {
   it("is served by every node, both to remote and to in-process clients", async () => {
     const world = new WatchWorld(1);
-    await world.until(() => world.cluster.leader !== null, "a leader");
+    await world.until(() => world.cluster.leader !== null, { what: "a leader" });
     const watches: KeyValueWatch[] = [];
     for (const node of world.cluster.nodes) {
       const outside = world.storeAt(node);
@@ -87,7 +87,7 @@ describe("a watch", () => {
       watch.close();
     }
     const counts = () => world.cluster.nodes.map((node) => node.running!.readings().watches!.count);
-    await world.until(() => counts().every((count) => count === 0), "no watch is left");
+    await world.until(() => counts().every((count) => count === 0), { what: "no watch is left" });
   });
 
   it("fails over if its node is partitioned from the leader", async () => {
@@ -116,7 +116,7 @@ describe("a watch", () => {
     const { raft } = world.cluster.leader!.running!;
     const isMissed = () =>
       raft.status().members.some(({ id, reachable }) => id === follower.id && !reachable);
-    await world.until(isMissed, "the leader goes on without it");
+    await world.until(isMissed, { what: "the leader goes on without it" });
     await world.put(60, 4096);
     const received = () => follower.running!.readings().raft!.snapshots.received;
     assert.equal(received(), 0);

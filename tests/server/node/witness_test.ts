@@ -18,9 +18,9 @@ import { WITNESS_FORMAT } from "../../../src/base/types.ts";
 import { encodeKvQuery } from "../../../src/core/wire/messages/kv_codec.ts";
 import { bytesOf, configuration, identity } from "../../core/wire/wire_samples.ts";
 import { addressOf, MembershipWorld, type MemberStart } from "./cluster/membership_world.ts";
-import { ClusterWorld } from "./cluster_world.ts";
+import { ClusterWorld } from "../../kit/cluster_world.ts";
 import { release, ReleaseWorld, unversioned } from "./release_world.ts";
-import { WaitingWorld } from "./waiting_world.ts";
+import { WaitingWorld } from "../../kit/waiting_world.ts";
 import { encodePut } from "../../kit/plain_put.ts";
 
 const HEARTBEAT_MS = 100;
@@ -64,17 +64,19 @@ class WitnessWorld extends ClusterWorld {
           running !== null && configuration?.voters.length === 3 &&
           configuration.votersOld.length === 0
         ) && this.witness.watch.log.entries.length === 0,
-      "the witness rests",
+      { what: "the witness rests" },
     );
   }
 
   /** Proposes `count` puts once a server is the leader. Returns the index of the last put. */
   async write(count = 1, bytes = 8): Promise<number> {
-    await this.until(() => ![null, this.witness].includes(this.cluster.leader), "a server leads");
+    await this.until(() => ![null, this.witness].includes(this.cluster.leader), {
+      what: "a server leads",
+    });
     const { raft } = this.cluster.leader!.running!;
     let index = 0;
     for (let left = count; left > 0; left -= 1) {
-      ({ index } = await this.result(raft.propose(put(bytes))));
+      ({ index } = await this.settle(raft.propose(put(bytes))));
     }
     return index;
   }
@@ -86,7 +88,7 @@ class WitnessWorld extends ClusterWorld {
   /** Starts a node, and waits until it listens. */
   async start(node: SimulatedNode): Promise<void> {
     this.cluster.start(node);
-    await this.until(() => node.running !== null, `node ${node.id} runs`);
+    await this.until(() => node.running !== null, { what: `node ${node.id} runs` });
   }
 
   /** True if the entry is in the witness's log. An entry covered by its base does not count. */
@@ -149,7 +151,7 @@ describe("two servers and a witness", () => {
     const index = await world.write();
     assert.equal(world.cluster.leader, leader);
     const { raft } = other.running!;
-    const stale = await world.result(raft.query(GET, { consistency: "stale", maxAgeMs: 0 }));
+    const stale = await world.settle(raft.query(GET, { consistency: "stale", maxAgeMs: 0 }));
     assert.ok(stale.index < index);
     const fresh = raft.query(GET, { consistency: "linearizable", maxAgeMs: 0 });
     assert.ok(await world.outcomeOf(fresh) instanceof Error);
@@ -179,7 +181,7 @@ describe("a witness", () => {
     };
     for (let round = 0; round < 5; round += 1) {
       await world.write(10, 5_000);
-      await world.result(
+      await world.settle(
         leader.running!.raft.query(GET, { consistency: "linearizable", maxAgeMs: 0 }),
       );
       await world.pass(ELECTION_TIMEOUT_MS);
@@ -276,7 +278,9 @@ describe("a witness", () => {
     disk.stall(WITNESS_PROBE_STALL_MS + 2 * WITNESS_PROBE_MS);
     await world.pass(WITNESS_PROBE_STALL_MS + WITNESS_PROBE_MS);
     assert.deepEqual([statusOf(world.witness).witness?.diskFault, syncCount], ["stalled", 1]);
-    await world.until(() => statusOf(world.witness).witness?.diskFault === undefined, "recovery");
+    await world.until(() => statusOf(world.witness).witness?.diskFault === undefined, {
+      what: "recovery",
+    });
   });
 
   it("writes nothing to disk while idle, even across several periodic disk checks", async () => {
@@ -294,8 +298,8 @@ describe("a witness", () => {
   it("rejects a full snapshot, and a server rejects a witness snapshot", async () => {
     const world = new WaitingWorld("kinds");
     const runtime = world.world.addMachine("node").boot();
-    await world.result(runtime.files.makeDirectory("/data"));
-    const store = await world.result(SnapshotDirectory.open(runtime, "/data"));
+    await world.settle(runtime.files.makeDirectory("/data"));
+    const store = await world.settle(SnapshotDirectory.open(runtime, "/data"));
     const meta = {
       snapshotId: identity.instanceId,
       clusterId: identity.clusterId,
@@ -310,16 +314,16 @@ describe("a witness", () => {
       await receiver.append(0, file);
       return (await receiver.finish()).meta;
     };
-    const written = await world.result(store.write(meta, [bytesOf("state")].values()));
-    const reader = await world.result(store.openReader(written));
-    const snapshot = await world.result(reader.read(0, written.totalBytes));
+    const written = await world.settle(store.write(meta, [bytesOf("state")].values()));
+    const reader = await world.settle(store.openReader(written));
+    const snapshot = await world.settle(reader.read(0, written.totalBytes));
     await assert.rejects(
-      world.result(receive(snapshot, true)),
+      world.settle(receive(snapshot, true)),
       /a witness does not accept application data/,
     );
     const base = encodeWitnessBase(meta);
-    await assert.rejects(world.result(receive(base, false)), /it is a witness snapshot/);
-    assert.deepEqual(await world.result(receive(base, true)), { ...meta, isBase: true });
+    await assert.rejects(world.settle(receive(base, false)), /it is a witness snapshot/);
+    assert.deepEqual(await world.settle(receive(base, true)), { ...meta, isBase: true });
   });
 });
 

@@ -15,7 +15,7 @@ import { decodeFailure } from "../../../src/stores/sql/protocol/sql_call.ts";
 import { createCallSender, deliverCall } from "../../../src/server/sql/send_call.ts";
 import { pause } from "../../../src/base/runtime/pause.ts";
 import type { Raft } from "../../../src/server/library/raft.ts";
-import { ClusterWorld } from "../node/cluster_world.ts";
+import { ClusterWorld } from "../../kit/cluster_world.ts";
 import { BUILT_IN } from "../../../src/core/state_machine/store.ts";
 
 const callOf = (sql: string, baton: string | null = null): Uint8Array =>
@@ -73,7 +73,7 @@ async function setUp(route: string = "directly") {
     });
   const world = new ClusterWorld(1, { nodeCount: 3, createMachine });
   const { cluster } = world;
-  await world.until(() => cluster.leader !== null, "a leader");
+  await world.until(() => cluster.leader !== null, { what: "a leader" });
   const leader = cluster.leader!;
   const follower = world.others(leader)[0]!;
   const runtime = world.world.addMachine("client").boot();
@@ -85,7 +85,7 @@ async function setUp(route: string = "directly") {
   const target = route === "from a node" ? follower.running!.raft.client : client;
   const send = async (call: Uint8Array, signal?: AbortSignal): Promise<string> =>
     decodeFailure(await deliverCall(createCallSender(target, {}), call, signal))?.code ?? "ok";
-  assert.equal(await world.result(send(WRITE)), "ok");
+  assert.equal(await world.settle(send(WRITE)), "ok");
   service.count = 0;
   return { world, cluster, leader, follower, service, client, send };
 }
@@ -97,10 +97,10 @@ for (const route of ["directly", "through a follower", "from a node"]) {
         const { world, cluster, leader, service, send } = await setUp(route);
         service.delayMs = 100;
         const codes = Promise.all([WRITE, CONTINUATION, READ].map((call) => send(call)));
-        await world.until(() => service.count === 3, "the calls");
+        await world.until(() => service.count === 3, { what: "the calls" });
         if (fault === "killed") cluster.crash(leader, "kill");
         else leader.machine.runtime!.process.pause();
-        assert.deepEqual(await world.result(codes), ["OUTCOME_UNKNOWN", "STREAM_EXPIRED", "ok"]);
+        assert.deepEqual(await world.settle(codes), ["OUTCOME_UNKNOWN", "STREAM_EXPIRED", "ok"]);
         assert.equal(service.count, 4);
       });
     }
@@ -110,9 +110,9 @@ for (const route of ["directly", "through a follower", "from a node"]) {
       service.delayMs = 10_000;
       const caller = new AbortController();
       const codes = Promise.all([send(WRITE), send(WRITE, caller.signal), send(WRITE)]);
-      await world.until(() => service.count === 3, "the calls");
+      await world.until(() => service.count === 3, { what: "the calls" });
       caller.abort();
-      assert.deepEqual(await world.result(codes), ["ok", "UNAVAILABLE", "ok"]);
+      assert.deepEqual(await world.settle(codes), ["ok", "UNAVAILABLE", "ok"]);
       assert.deepEqual([service.count, service.cancelledCount], [3, 1]);
     });
 
@@ -121,9 +121,9 @@ for (const route of ["directly", "through a follower", "from a node"]) {
       Object.assign(service, { delayMs: 100, canCancel: false });
       const caller = new AbortController();
       const code = send(WRITE, caller.signal);
-      await world.until(() => service.count === 1, "the call");
+      await world.until(() => service.count === 1, { what: "the call" });
       caller.abort();
-      assert.equal(await world.result(code), "ok");
+      assert.equal(await world.settle(code), "ok");
     });
 
     it("sends nothing to the next leader after the caller has gone", async () => {
@@ -131,25 +131,25 @@ for (const route of ["directly", "through a follower", "from a node"]) {
       service.delayMs = 100;
       const caller = new AbortController();
       const sent = send(READ, caller.signal);
-      await world.until(() => service.count === 1, "the call");
+      await world.until(() => service.count === 1, { what: "the call" });
       cluster.crash(leader, "kill");
       await world.pass(10);
       const waiting = send(WRITE, caller.signal);
       await world.pass(10);
       caller.abort();
-      const codes = await world.result(Promise.all([sent, waiting]));
+      const codes = await world.settle(Promise.all([sent, waiting]));
       assert.deepEqual(codes, ["UNAVAILABLE", "UNAVAILABLE"]);
-      assert.deepEqual([await world.result(send(WRITE)), service.count], ["ok", 2]);
+      assert.deepEqual([await world.settle(send(WRITE)), service.count], ["ok", 2]);
     });
 
     it("waits for the reply of a slow former leader", async () => {
       const { world, leader, service, send } = await setUp(route);
       service.delayMs = 3_000;
       const code = send(WRITE);
-      await world.until(() => service.count === 1, "the call");
+      await world.until(() => service.count === 1, { what: "the call" });
       service.delayMs = 0;
-      await world.result(leader.running!.raft.transferLeadership());
-      assert.equal(await world.result(code), "ok");
+      await world.settle(leader.running!.raft.transferLeadership());
+      assert.equal(await world.settle(code), "ok");
     });
 
     it("waits for an election, and for a call that outlasts the timeout", async () => {
@@ -157,10 +157,10 @@ for (const route of ["directly", "through a follower", "from a node"]) {
       const killedMs = world.nowMs;
       cluster.crash(leader, "kill");
       await world.pass(10);
-      assert.equal(await world.result(send(WRITE)), "ok");
+      assert.equal(await world.settle(send(WRITE)), "ok");
       assert.ok(world.nowMs - killedMs < 500, `${world.nowMs - killedMs} ms`);
       service.delayMs = 6_000;
-      assert.deepEqual([await world.result(send(WRITE)), service.count], ["ok", 2]);
+      assert.deepEqual([await world.settle(send(WRITE)), service.count], ["ok", 2]);
     });
   });
 }
@@ -194,7 +194,7 @@ describe("a node with a leader service", () => {
       const { world, service, client, send } = await setUp(route);
       service.delayMs = 60_000;
       const code = send(WRITE);
-      await world.until(() => service.count === 1, "the call");
+      await world.until(() => service.count === 1, { what: "the call" });
       client.close();
       await world.pass(100);
       assert.deepEqual([await code, service.cancelledCount], ["OUTCOME_UNKNOWN", 1]);
@@ -206,7 +206,7 @@ describe("a node with a leader service", () => {
       const { world, cluster, follower, service, send } = await setUp("through a follower");
       service.delayMs = 60_000;
       void send(WRITE);
-      await world.until(() => service.count === 1, "the call");
+      await world.until(() => service.count === 1, { what: "the call" });
       if (fault === "killed") cluster.crash(follower, "kill");
       else follower.machine.runtime!.process.pause();
       await world.pass(withinMs);
@@ -224,25 +224,25 @@ describe("a node with a leader service", () => {
     it(`lets an idle transaction finish before it ${name}`, async () => {
       const { world, leader, service, send } = await setUp();
       const { raft } = leader.running!;
-      await world.result(send(BEGIN));
+      await world.settle(send(BEGIN));
       const handedOver = handOver(raft);
       const later = send(WRITE);
       await world.pass(2_000);
       assert.ok(service.isQueueReturned);
-      assert.deepEqual([await world.result(send(COMMIT)), raft.isLeader], ["ok", true]);
+      assert.deepEqual([await world.settle(send(COMMIT)), raft.isLeader], ["ok", true]);
       await world.pass(200);
-      assert.deepEqual([raft.isLeader, await world.result(later)], [false, "ok"]);
-      await world.result(handedOver);
+      assert.deepEqual([raft.isLeader, await world.settle(later)], [false, "ok"]);
+      await world.settle(handedOver);
     });
   }
 
   for (const timeoutMs of [500, 60_000]) {
     it(`transfers leadership despite an endless transaction, with a stop timeout of ${timeoutMs} ms`, async () => {
       const { world, cluster, leader, service, send } = await setUp();
-      await world.result(send(BEGIN));
+      await world.settle(send(BEGIN));
       service.delayMs = 60_000;
       void send(WRITE);
-      await world.until(() => service.count === 2, "the call");
+      await world.until(() => service.count === 2, { what: "the call" });
       void leader.running!.raft.stop({ timeoutMs });
       await world.pass(Math.min(timeoutMs, 4_200));
       assert.ok(cluster.leader !== null && cluster.leader !== leader);
@@ -253,20 +253,20 @@ describe("a node with a leader service", () => {
     const { world, leader, service, send } = await setUp();
     service.delayMs = 100;
     const transaction = send(WRITE).then(() => send(CONTINUATION));
-    await world.until(() => service.count === 1, "the call");
+    await world.until(() => service.count === 1, { what: "the call" });
     const { raft } = leader.running!;
     void raft.stop();
     const later = send(WRITE);
-    assert.deepEqual([await world.result(transaction), raft.isLeader], ["ok", true]);
-    assert.deepEqual([await world.result(later), raft.isLeader], ["ok", false]);
+    assert.deepEqual([await world.settle(transaction), raft.isLeader], ["ok", true]);
+    assert.deepEqual([await world.settle(later), raft.isLeader], ["ok", false]);
     assert.equal(service.count, 3);
   });
 
   it("is UNAVAILABLE without a quorum", async () => {
     const { world, cluster, leader, send } = await setUp();
     for (const node of world.others(leader)) cluster.crash(node, "kill");
-    await world.until(() => cluster.leader === null, "the end of the term");
-    assert.equal(await world.result(send(WRITE)), "UNAVAILABLE");
+    await world.until(() => cluster.leader === null, { what: "the end of the term" });
+    assert.equal(await world.settle(send(WRITE)), "UNAVAILABLE");
   });
 
   it("refuses page changes, caches no result, and includes the service's notes in its status", async () => {
@@ -274,7 +274,7 @@ describe("a node with a leader service", () => {
     const { raft } = leader.running!;
     const refusal = { reasonCode: "machine_kind_differs", applied: "no" };
     for (const target of [client, raft]) {
-      await assert.rejects(world.result(target.propose(toBytes("RSQL"))), refusal);
+      await assert.rejects(world.settle(target.propose(toBytes("RSQL"))), refusal);
     }
     assert.ok(raft.status().noteCodes?.includes("sql_unavailable"));
     assert.equal(raft.readings().raft?.rememberedAnswers, 0);

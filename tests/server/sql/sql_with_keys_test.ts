@@ -42,7 +42,7 @@ describe("the keys of a SQL cluster", () => {
     it(`are saved after ${intervalMs} ms if their values have ${bytes} bytes`, async () => {
       const world = await started();
       const keys = new KeyValueClient(clientOf(world));
-      for (const key of "wxyz") await world.result(keys.put(key, new Uint8Array(bytes / 4)));
+      for (const key of "wxyz") await world.settle(keys.put(key, new Uint8Array(bytes / 4)));
       await world.pass(4_000);
       let saves = 0;
       world.host(1).disk.faults.onCall = ({ kind }) => {
@@ -68,7 +68,7 @@ describe("the keys of a SQL cluster", () => {
       assert.notEqual((await world.run(line)).exit, 0, line);
     }
     await world.exec("quota set 32MiB");
-    await world.result(new KeyValueClient(clientOf(world)).setQuota(1));
+    await world.settle(new KeyValueClient(clientOf(world)).setQuota(1));
     await world.exec("put b 1", 10);
     assert.equal(await world.resizeDatabase(256 * 1024), "ok");
     const { canWrite, findings } = JSON.parse((await world.run("health -o json")).output);
@@ -103,7 +103,7 @@ describe("the keys of a SQL cluster", () => {
     it(`keep their data and a raised revision after a ${way}, also on new members`, async () => {
       const world = await started();
       const raise = { type: "raiseRevision", above: 2 ** 44, despiteKeys: true } as const;
-      await world.result(clientOf(world).propose(encodeKvCommand(raise)));
+      await world.settle(clientOf(world).propose(encodeKvCommand(raise)));
       const { revision } = await world.document("put a 2");
       assert.ok(revision > 2 ** 44);
       await world.execOn(1, "snapshot save saved");
@@ -125,7 +125,7 @@ describe("the keys of a SQL cluster", () => {
       await world.ready(3);
       assert.ok((await world.document("put b 1")).revision > lost);
       // The new cluster's indexes start above the revision that is stored behind the pages.
-      assert.ok((await world.result(clientOf(world).members())).commitIndex > lost);
+      assert.ok((await world.settle(clientOf(world).members())).commitIndex > lost);
       world.kill(1);
       await assertData(world, "2");
     });
@@ -135,12 +135,12 @@ describe("the keys of a SQL cluster", () => {
     const world = new AdviceWorld();
     await world.form(1, SQL);
     const store = new KeyValueClient(clientOf(world));
-    await world.result(Promise.all(Array.from({ length: 1_100 }, () => store.put("a", "1"))));
+    await world.settle(Promise.all(Array.from({ length: 1_100 }, () => store.put("a", "1"))));
     await world.sql("INSERT 1");
     world.kill(1);
     const runtime = world.beside(1).boot();
-    const identity = await world.result(readIdentity(runtime, "data"));
-    await world.result(writeIdentity(runtime, "data", { ...identity, machineKind: undefined }));
+    const identity = await world.settle(readIdentity(runtime, "data"));
+    await world.settle(writeIdentity(runtime, "data", { ...identity, machineKind: undefined }));
     assert.match(
       (await world.outcome(world.up(1, "--id 1 --state-machine store.ts"))).errors,
       /--store sql/,
@@ -162,9 +162,9 @@ describe("the keys of a SQL cluster", () => {
       };
       return id === WITNESS ? {} : { stateMachine: machine, etcd: undefined };
     });
-    for (const key of "abcde") await world.result(world.store.put(key, "1"));
-    await world.result(world.store.deletePrefix(""));
-    assert.ok((await world.result(Promise.all(saves))).length > 1);
+    for (const key of "abcde") await world.settle(world.store.put(key, "1"));
+    await world.settle(world.store.deletePrefix(""));
+    assert.ok((await world.settle(Promise.all(saves))).length > 1);
   });
 
   it("need a confirmation for the first access rule", async () => {

@@ -14,7 +14,7 @@ import {
 } from "../../../src/tools/simulator/cluster/simulated_cluster.ts";
 import { pipelineOf, type Reply, replyOf, StandIn } from "../../stores/sql/simulation/stand_in.ts";
 import { parseAnswer, requestBytes } from "../gateways/api/api_messages.ts";
-import { ClusterWorld } from "../node/cluster_world.ts";
+import { ClusterWorld } from "../../kit/cluster_world.ts";
 
 await preloadApiPort();
 
@@ -53,12 +53,12 @@ async function startCluster() {
     }, DEFAULT_SQL_LIMITS);
   };
   const world = new ClusterWorld(1, { nodeCount: 3, answersApi: true, createMachine });
-  await world.until(() => world.cluster.leader !== null, "a leader");
+  await world.until(() => world.cluster.leader !== null, { what: "a leader" });
   await world.pass(1_000);
   const leader = world.cluster.leader!;
   const follower = world.others(leader)[0]!;
   const storedList = async (): Promise<number[]> =>
-    (await world.result(sendEmbedded(leader, ["SELECT", "close"]))).results![0]!.list;
+    (await world.settle(sendEmbedded(leader, ["SELECT", "close"]))).results![0]!.list;
   return { world, leader, follower, storedList };
 }
 
@@ -67,12 +67,12 @@ describe("a stopping SQL follower", () => {
     it(`cancels an ${transport} write that still waits for the write lock`, async () => {
       const { world, leader, follower, storedList } = await startCluster();
       const send = transport === "HTTP" ? httpClient(world, "client") : sendEmbedded;
-      const holder = await world.result(sendEmbedded(leader, ["BEGIN", "INSERT 1"]));
+      const holder = await world.settle(sendEmbedded(leader, ["BEGIN", "INSERT 1"]));
       const queued = send(follower, ["INSERT 2", "close"]);
       await world.pass(200);
-      await world.result(follower.running!.raft.stop());
-      assert.equal((await world.result(queued)).code, "UNAVAILABLE");
-      await world.result(sendEmbedded(leader, ["COMMIT", "close"], holder));
+      await world.settle(follower.running!.raft.stop());
+      assert.equal((await world.settle(queued)).code, "UNAVAILABLE");
+      await world.settle(sendEmbedded(leader, ["COMMIT", "close"], holder));
       assert.deepEqual(await storedList(), [1]);
     });
   }
@@ -88,8 +88,8 @@ describe("a stopping SQL follower", () => {
       }
     }
     const failure = writeUntilFailure();
-    await world.result(follower.running!.raft.stop());
-    assert.equal(await world.result(failure), "UNAVAILABLE");
+    await world.settle(follower.running!.raft.stop());
+    assert.equal(await world.settle(failure), "UNAVAILABLE");
     assert.equal(acknowledged[0], 1);
     assert.deepEqual(await storedList(), acknowledged);
   });
@@ -98,16 +98,16 @@ describe("a stopping SQL follower", () => {
     const { world, leader, follower, storedList } = await startCluster();
     const balancer = httpClient(world, "balancer");
     for (const [first, second] of [[follower, leader], [leader, follower]] as const) {
-      const begun = await world.result(balancer(first, ["BEGIN"]));
-      await world.result(balancer(second, ["COMMIT", "close"], begun));
+      const begun = await world.settle(balancer(first, ["BEGIN"]));
+      await world.settle(balancer(second, ["COMMIT", "close"], begun));
     }
     const direct = httpClient(world, "direct");
-    const open = await world.result(direct(follower, ["BEGIN", "INSERT 1"]));
+    const open = await world.settle(direct(follower, ["BEGIN", "INSERT 1"]));
     const startMs = world.nowMs;
     const stopped = follower.running!.raft.stop();
     await world.pass(STOP_TIMEOUT_MS / 3);
-    await world.result(direct(follower, ["COMMIT", "close"], open));
-    await world.result(stopped);
+    await world.settle(direct(follower, ["COMMIT", "close"], open));
+    await world.settle(stopped);
     assert.ok(world.nowMs - startMs < STOP_TIMEOUT_MS * 2 / 3, "the stop used its whole wait");
     assert.deepEqual(await storedList(), [1]);
   });

@@ -117,7 +117,7 @@ describe("the alarm for a damaged SQL database", () => {
       return "ok";
     };
     world.up(1);
-    await world.until(() => record !== undefined, "the deletion");
+    await world.until(() => record !== undefined, { what: "the deletion" });
     assert.notEqual(JSON.parse(record!).from, "");
   });
 
@@ -127,7 +127,7 @@ describe("the alarm for a damaged SQL database", () => {
     const record = { from: "a", to: "b", clearedIndex: 1_000_000, clearedInCluster: "other" };
     const bytes = new TextEncoder().encode(JSON.stringify(record));
     const { files } = world.beside(1).boot();
-    await world.result(replaceFile(files, "data", { name: "sql_alarm", bytes }));
+    await world.settle(replaceFile(files, "data", { name: "sql_alarm", bytes }));
     world.up(1);
     assert.deepEqual(await alarmedNodes(world), [1]);
     await world.exec("sql clear-alarm 1");
@@ -172,9 +172,9 @@ describe("a follower with a damaged page", () => {
     const { endpoints } = world;
     const runtime = world.world.addMachine("reader").boot();
     const client = new RaftClient(runtime, { endpoints, nearest: endpoints[0]! });
-    await world.result(client.statusOfAll());
+    await world.settle(client.statusOfAll());
     const reply = client[sendCall](pipelineOf(["SELECT", "close"]), {}, { isRead: () => true });
-    return replyOf(await world.result(reply)).results![0]!.list;
+    return replyOf(await world.settle(reply)).results![0]!.list;
   }
 
   it("finds the damage before its first read, and raises no alarm", async () => {
@@ -260,14 +260,14 @@ describe("the offline check of a SQL database", () => {
         return open(path, mode);
       };
       const check = verifyPageFiles(runtime, "data");
-      await world.until(() => resume !== undefined, "the first record");
+      await world.until(() => resume !== undefined, { what: "the first record" });
       await world.sql("INSERT 3 200");
       await restart();
       await world.sql("INSERT 4");
       await world.pass(4_000);
       if (isDamaged) world.host(1).disk.corrupt({ ...FIRST_PAGE, offset: 150 * 4096 });
       resume!();
-      assert.equal((await world.result(check)).length, Number(isDamaged));
+      assert.equal((await world.settle(check)).length, Number(isDamaged));
     }
   });
 
@@ -282,10 +282,10 @@ describe("the offline check of a SQL database", () => {
         isFlushing ||= kind === "write" && path.endsWith("/database");
         return "ok";
       };
-      await world.until(() => isFlushing, "a flush");
+      await world.until(() => isFlushing, { what: "a flush" });
       await world.pass(delayMs / 10);
       world.host(1).crash("power_loss");
-      assert.deepEqual(await world.result(verifyPageFiles(world.beside(1).boot(), "data")), []);
+      assert.deepEqual(await world.settle(verifyPageFiles(world.beside(1).boot(), "data")), []);
       world.up(1);
       await world.pass(3_000);
     }

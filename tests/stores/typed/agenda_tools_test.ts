@@ -148,7 +148,7 @@ describe("rehearse with timers and effects", () => {
   ): Promise<ShopWorld> {
     const world = await ShopWorld.opened({}, releasesOf()[release]());
     const { client } = world.node(1).raft!;
-    for (const afterMs of delaysMs) await world.result(client.propose(encode.hold(afterMs)));
+    for (const afterMs of delaysMs) await world.settle(client.propose(encode.hold(afterMs)));
     await world.pass(2_000);
     return world;
   }

@@ -67,7 +67,7 @@ class BillingRun {
   async run(): Promise<void> {
     const world = this.#world;
     // The power loss of a node also affects the backup disk, which the node has mounted.
-    await world.result(world.storeFiles.syncDirectory("/"));
+    await world.settle(world.storeFiles.syncDirectory("/"));
     for (const id of IDS) this.#start(id, PEERS);
     await world.document("wait healthy --voters 3 --timeout 25s");
     await world.document('propose {"subscribe":null}');
@@ -159,7 +159,7 @@ class BillingRun {
       await world.pass(prng.pick([1, 5, 20, 200]));
       world.machineOf(leader).crash(prng.pick(["kill", "power_loss"] as const));
       this.#start(leader, PEERS);
-      await world.result(Promise.all([resumed, paused]));
+      await world.settle(Promise.all([resumed, paused]));
       await world.pass(3_000);
       await this.#steer({ ...call, requestId: `again ${round}` });
       this.#isPaused = true;
@@ -188,7 +188,7 @@ class BillingRun {
   }
 
   async #steer(call: OperatorCall): Promise<SteerResult> {
-    const result = await this.#world.result(this.#send(call, this.#world.endpoints));
+    const result = await this.#world.settle(this.#send(call, this.#world.endpoints));
     if (call.action === "retry_work") this.totals.retried += result.changed;
     return result;
   }

@@ -108,7 +108,7 @@ describe("a state machine from defineStateMachine", () => {
 
   it("passes a rehearsal only if a changed handler has a new version", async () => {
     const world = await ShopWorld.opened({}, first.create());
-    await world.result(first.client(world.node(1).raft!).take(1));
+    await world.settle(first.client(world.node(1).raft!).take(1));
     const faultCount = async (createMachine: () => StateMachine) =>
       (await world.rehearse({ createMachine, createOldMachine: first })).faults.length;
     const undeclared = defineStateMachine({ count: 0 }).command("take", amount, takeChecked);
@@ -122,7 +122,7 @@ describe("a state machine from defineStateMachine", () => {
     const [createOldMachine, createMachine] = [queueBy("push"), queueBy("unshift")];
     const world = await ShopWorld.opened({}, createOldMachine());
     const client = createOldMachine.client(world.node(1).raft!);
-    for (const job of [1, 2]) await world.result(client.add(job));
+    for (const job of [1, 2]) await world.settle(client.add(job));
     const { faults } = await world.rehearse({ createMachine, createOldMachine });
     assert.deepEqual(faults.map(({ check }) => check), ["same_rules"]);
   });

@@ -38,7 +38,7 @@ describe("a TypeError in a handler", () => {
       logged.push(reason, stack);
       throw new Error("The logger fails");
     });
-    const error = await world.result(shop.client(world.node(1).raft!).order().catch((e) => e));
+    const error = await world.settle(shop.client(world.node(1).raft!).order().catch((e) => e));
     assert.deepEqual([error.code, error.message.includes(bug.message)], ["handler_failed", false]);
     assert.deepEqual(logged, [bug.message, bug.stack]);
   });

@@ -8,7 +8,7 @@ import { SEGMENT_BYTES_MIN } from "../../../src/base/limits.ts";
 import { sleep } from "../../../src/base/runtime/next_turn.ts";
 import { Prng } from "../../../src/tools/simulator/prng.ts";
 import { seedsOf, TYPED_SEEDS } from "../../kit/slice.ts";
-import { ClusterWorld } from "../../server/node/cluster_world.ts";
+import { ClusterWorld } from "../../kit/cluster_world.ts";
 import {
   dump,
   generateHandler,
@@ -152,7 +152,7 @@ async function run(seed: number): Promise<void> {
       results.set(id, result ?? error.message);
     }
   };
-  await world.until(() => cluster.hasFormed, "a cluster");
+  await world.until(() => cluster.hasFormed, { what: "a cluster" });
   await world.pass(1_000);
 
   const seen: (readonly [index: number, state: string])[] = [];
@@ -161,7 +161,7 @@ async function run(seed: number): Promise<void> {
     assert.ok(round < 200, `a case never occurred: ${JSON.stringify(program.counts)}`);
     const crashAt = results.size + prng.range(1, 30);
     const writing = Promise.all(Array.from({ length: 5 }, write));
-    await world.until(() => results.size >= crashAt, "writes");
+    await world.until(() => results.size >= crashAt, { what: "writes" });
     const crashed = prng.shuffle([...cluster.nodes]).slice(0, prng.pick([1, 1, 3]));
     for (const node of crashed) {
       cluster.crash(node, prng.pick(["kill", "power_loss"] as const));
@@ -169,7 +169,7 @@ async function run(seed: number): Promise<void> {
     }
     // One node stays down during the remaining writes, so that it needs the leader's snapshot.
     for (const node of crashed.slice(1)) cluster.start(node);
-    await world.result(writing);
+    await world.settle(writing);
     cluster.start(crashed[0]!);
     const lastIndex = Math.max(...program.log.keys());
     await world.until(
@@ -177,7 +177,7 @@ async function run(seed: number): Promise<void> {
         cluster.nodes.every(({ running }) =>
           (running?.raft.status().appliedIndex ?? 0) >= lastIndex
         ),
-      "every node to catch up",
+      { what: "every node to catch up" },
     );
     for (const { state } of program.replicas.values()) seen.push([lastIndex, dump(state.roots)]);
   }

@@ -26,7 +26,7 @@ export async function runLoneEdit(
   const client = world.typedClient();
   let acknowledged = 0;
   const store = () => client.store({ timeoutMs: 2_000 }).then(() => acknowledged += 1);
-  await world.result(store());
+  await world.settle(store());
   if (ending === "crash") {
     await world.pass(500);
     world.host(1).crash(prng.pick(["kill", "power_loss"]));
@@ -37,7 +37,7 @@ export async function runLoneEdit(
     const ended = Promise.allSettled(writers);
     await world.pass(prng.range(0, 50));
     await world.stop(1);
-    await world.result(ended);
+    await world.settle(ended);
   }
   // The edit changes only the last acknowledged write.
   let calls = 0;
@@ -70,7 +70,7 @@ export async function runHarmlessEdits(seed: number): Promise<void> {
   const write = async (): Promise<void> => {
     const client = world.typedClient();
     for (let count = prng.range(1, 6); count > 0; count -= 1) {
-      await world.result(client.store());
+      await world.settle(client.store());
       expected.push(1);
       await world.pass(prng.pick([0, 0, 100, 400]));
     }

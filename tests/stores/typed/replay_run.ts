@@ -9,7 +9,7 @@ import type { EffectContext } from "../../../src/core/state_machine/machine_agen
 import { defineStateMachine } from "../../../src/stores/typed/define_state_machine.ts";
 import type { SimulatedNode } from "../../../src/tools/simulator/cluster/simulated_cluster.ts";
 import { Prng } from "../../../src/tools/simulator/prng.ts";
-import { ClusterWorld } from "../../server/node/cluster_world.ts";
+import { ClusterWorld } from "../../kit/cluster_world.ts";
 
 const ROUNDS = 8;
 const FAULTS = ["stop", "kill", "power_loss", "torn_record", "full_disk", "old_record"] as const;
@@ -74,7 +74,7 @@ class ReplayRun {
     if (stop === "power_loss") await world.pass(1_500);
     this.#isEdited = true;
     await this.#restart(nodes, stop);
-    await world.until(() => this.#stuck.size === nodes.length, "every node is stuck");
+    await world.until(() => this.#stuck.size === nodes.length, { what: "every node is stuck" });
     await world.pass(3_000);
 
     this.#isEdited = false;

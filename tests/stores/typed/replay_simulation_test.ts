@@ -50,7 +50,7 @@ describe("restarts of a typed state machine in the simulator", () => {
     await world.deployAll(typedMachine(() => 2), [2]);
     const client = world.typedClient();
     for (let round = 0; round < rounds; round += 1) {
-      await world.result(Promise.all(Array.from({ length: 300 }, () => client.count())));
+      await world.settle(Promise.all(Array.from({ length: 300 }, () => client.count())));
       await world.pass(500);
     }
     await world.deployAll(typedMachine(), [1]);
@@ -86,7 +86,7 @@ describe("restarts of a typed state machine in the simulator", () => {
     await world.deployAll(typedMachine(() => 2), [2]);
     const client = world.typedClient();
     for (let round = 0; round < 34; round += 1) {
-      await world.result(Promise.all(Array.from({ length: 1_000 }, () => client.count())));
+      await world.settle(Promise.all(Array.from({ length: 1_000 }, () => client.count())));
     }
     await world.deployAll(typedMachine(), [1]);
     assert.deepEqual(await world.valuesAt(1), [1]);

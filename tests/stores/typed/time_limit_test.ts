@@ -14,7 +14,7 @@ import { KeyValueStore } from "../../../src/stores/key_value/key_value_store.ts"
 import { handlers } from "../../../src/stores/typed/state/views.ts";
 import type { SimulatedNode } from "../../../src/tools/simulator/cluster/simulated_cluster.ts";
 import { ManualClock } from "../../kit/manual_clock.ts";
-import { ClusterWorld } from "../../server/node/cluster_world.ts";
+import { ClusterWorld } from "../../kit/cluster_world.ts";
 
 const REAL_GLOBALS = [Date, Date.now, Date.prototype.constructor, Math.random, crypto.randomUUID];
 
@@ -54,8 +54,8 @@ class LoopWorld {
   }
 
   async start(): Promise<this> {
-    await this.world.until(() => this.world.cluster.leader !== null, "a leader");
-    await this.world.result(this.client().bill(1));
+    await this.world.until(() => this.world.cluster.leader !== null, { what: "a leader" });
+    await this.world.settle(this.client().bill(1));
     await this.world.pass(1_000);
     return this;
   }
@@ -86,7 +86,7 @@ class LoopWorld {
 
   totals(): Promise<number[]> {
     const { cluster } = this.world;
-    return this.world.result(Promise.all(cluster.nodes.map((node) => {
+    return this.world.settle(Promise.all(cluster.nodes.map((node) => {
       const endpoint = cluster.addressOf(node.id);
       return this.client(node).total({ consistency: "stale", endpoint });
     })));
@@ -104,14 +104,14 @@ describe("a request that exceeds the time limit", () => {
     const { world } = test;
     const client = test.client();
     test.watch();
-    const [before, failed, after] = await world.result(
+    const [before, failed, after] = await world.settle(
       Promise.all([1, 0, 2].map((step) => client.preview(step).catch((error) => error))),
     );
     assert.deepEqual([before, failed.reasonCode, after], [1, "handler_timeout", 2]);
     assertGlobalsRestored();
     assert.ok(hasReasonCode(await world.outcomeOf(client.preview(0)), "handler_timeout"));
     assert.equal(test.loopCount, 1);
-    assert.equal(await world.result(client.bill(1)), 2);
+    assert.equal(await world.settle(client.bill(1)), 2);
   });
 
   it("ends a live query, and the other subscriptions still follow the state", async () => {
@@ -119,7 +119,7 @@ describe("a request that exceeds the time limit", () => {
     const { world } = test;
     const client = test.client();
     const totals = client.total.subscribe();
-    assert.equal((await world.result(totals.next())).value, 1);
+    assert.equal((await world.settle(totals.next())).value, 1);
     test.watch();
     for (let round = 0; round < 2; round += 1) {
       const error = await world.outcomeOf(client.preview.subscribe(0).next());
@@ -127,15 +127,15 @@ describe("a request that exceeds the time limit", () => {
     }
     assert.equal(test.loopCount, 1);
     assertGlobalsRestored();
-    await world.result(client.bill(2));
-    assert.equal((await world.result(totals.next())).value, 3);
+    await world.settle(client.bill(2));
+    assert.equal((await world.settle(totals.next())).value, 3);
   });
 
   it("is refused by the leader if its schema loops, and its batch is applied", async () => {
     const test = await new LoopWorld().start();
     const client = test.client();
     test.watch();
-    const [, error] = await test.world.result(
+    const [, error] = await test.world.settle(
       Promise.all([client.bill(1), client.checked(0).catch((error) => error), client.bill(1)]),
     );
     assert.deepEqual([error.reasonCode, error.applied], ["handler_timeout", "no"]);
@@ -147,7 +147,7 @@ describe("a request that exceeds the time limit", () => {
   it("runs again if the process was paused", async () => {
     const test = await new LoopWorld().start();
     test.leader.machine.clock.interruptionCpuMs = 0;
-    assert.equal(await test.world.result(test.client().preview(5)), 5);
+    assert.equal(await test.world.settle(test.client().preview(5)), 5);
     assert.equal(test.leader.machine.clock.interruptionCpuMs, null);
   });
 });
@@ -161,8 +161,8 @@ describe("a command that exceeds the time limit", () => {
       test.watch();
       const earlier = client.bill(1);
       client[name](0, { timeoutMs: 5_000 }).catch(() => {});
-      assert.equal(await world.result(earlier), 2);
-      await world.until(() => test.stuck.length === 3, "three stuck nodes");
+      assert.equal(await world.settle(earlier), 2);
+      await world.until(() => test.stuck.length === 3, { what: "three stuck nodes" });
       const { appliedIndex } = test.leader.running!.status();
       for (const reason of test.stuck) assert.match(reason, RegExp(`${appliedIndex + 1}.*"bill"`));
       assertGlobalsRestored();
@@ -185,8 +185,8 @@ describe("a command that exceeds the time limit", () => {
     const { world } = test;
     const [slow] = world.others(test.leader);
     slow!.machine.clock.interruptionCpuMs = 30_000;
-    await world.result(test.client().bill(1));
-    await world.until(() => test.stuck.length === 1, "a stuck node");
+    await world.settle(test.client().bill(1));
+    await world.until(() => test.stuck.length === 1, { what: "a stuck node" });
     world.cluster.crash(slow!, "kill");
     world.cluster.start(slow!);
     await world.pass(5_000);
@@ -199,8 +199,8 @@ describe("a command that exceeds the time limit", () => {
       const { world } = test;
       const client = test.client();
       const totals = client.total.subscribe();
-      await world.result(totals.next());
-      for (let round = 0; round < 5; round += 1) await world.result(client.later(1));
+      await world.settle(totals.next());
+      for (let round = 0; round < 5; round += 1) await world.settle(client.later(1));
       await world.pass(2_000);
       const paused = new Set<SimulatedNode>();
       for (const node of world.cluster.nodes) {
@@ -212,12 +212,12 @@ describe("a command that exceeds the time limit", () => {
           return isFirstApply && paused.add(node) ? { cpuMs: 5 } : null;
         };
       }
-      const results = await world.result(Promise.all([1, 1, 1].map((step) => client.bill(step))));
-      await world.result(client.later(1));
+      const results = await world.settle(Promise.all([1, 1, 1].map((step) => client.bill(step))));
+      await world.settle(client.later(1));
       await world.pass(3_000);
       assert.deepEqual([results, paused.size], [[7, 8, 9], world.cluster.nodes.length]);
       assert.deepEqual([new Set(await test.totals()), test.stuck], [new Set([10]), []]);
-      assert.equal((await world.result(totals.next())).value, 10);
+      assert.equal((await world.settle(totals.next())).value, 10);
     });
   }
 
@@ -234,7 +234,7 @@ describe("a command that exceeds the time limit", () => {
       if (path.includes("snapshot")) await diskReleased;
       return await open.call(files, path, ...rest);
     };
-    while (!isDue()) await world.result(client.bill(1));
+    while (!isDue()) await world.settle(client.bill(1));
     clock.runWithLimit = (work) => {
       const { commitIndex, appliedIndex } = leader.running!.status();
       work();
@@ -242,11 +242,11 @@ describe("a command that exceeds the time limit", () => {
       Reflect.deleteProperty(clock, "runWithLimit");
       return { cpuMs: 5 };
     };
-    await world.result(client.bill(1));
+    await world.settle(client.bill(1));
     releaseDisk();
     await world.pass(61_000);
     assert.equal(leader.running!.status().snapshotIndex, 0);
-    await world.result(client.bill(1));
+    await world.settle(client.bill(1));
     await world.pass(1_000);
     const { appliedIndex, snapshotIndex } = leader.running!.status();
     assert.equal(snapshotIndex, appliedIndex);
@@ -257,7 +257,7 @@ describe("a command that exceeds the time limit", () => {
     test.cpuMs = Array(6).fill(0);
     test.watch();
     test.client().bill(0, { timeoutMs: 5_000 }).catch(() => {});
-    await test.world.until(() => test.stuck.length === 3, "three stuck nodes");
+    await test.world.until(() => test.stuck.length === 3, { what: "three stuck nodes" });
     assert.equal(test.loopCount, 6);
   });
 });
@@ -273,13 +273,13 @@ describe("a busy follower", () => {
     const client = test.client();
     const status = () => follower!.running!.status();
     let total = 1;
-    while (total < 50) total = await world.result(client.bill(1));
+    while (total < 50) total = await world.settle(client.bill(1));
     assert.ok(watchdogCount < 25, `${watchdogCount} watchdogs`);
-    while (status().appliedIndex === status().commitIndex) await world.result(client.bill(1));
+    while (status().appliedIndex === status().commitIndex) await world.settle(client.bill(1));
     const { commitIndex } = status();
     const query = test.definition.encode.total();
     const read = raft.query(query, { consistency: "stale" });
-    assert.ok((await world.result(read)).index >= commitIndex);
+    assert.ok((await world.settle(read)).index >= commitIndex);
   });
 });
 

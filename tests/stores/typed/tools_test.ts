@@ -98,7 +98,7 @@ describe("rehearse with a definition", () => {
   async function worldOf(definition: typeof first): Promise<ShopWorld> {
     const world = await ShopWorld.opened({}, definition());
     const client = definition.client(world.node(1).raft!);
-    for (let count = 0; count < 3; count += 1) await world.result(client.order(order));
+    for (let count = 0; count < 3; count += 1) await world.settle(client.order(order));
     return world;
   }
 
@@ -137,7 +137,7 @@ describe("rehearse with a definition", () => {
       upgrade: (state) => state.upgraded = safeCalls(),
     }).command("touch", (state) => state.order = safeCalls(), { since: 2 });
     const world = await ShopWorld.opened({ formatMax: 8 }, define()());
-    await world.result(define().client(world.node(1).raft!).touch());
+    await world.settle(define().client(world.node(1).raft!).touch());
     const { faults, next } = await world.rehearse({ createMachine, createOldMachine: define() });
     assert.deepEqual([faults, next?.changedAnswers], [[], 1]);
   });

@@ -5,7 +5,7 @@ import { z } from "zod";
 import { defineStateMachine, InvalidRequestError, RaftClient, RefusedError } from "../../../mod.ts";
 import type { StateMachine } from "../../../mod.ts";
 import type { TypedMachine } from "../../../src/stores/typed/typed_machine.ts";
-import { ClusterWorld } from "../../server/node/cluster_world.ts";
+import { ClusterWorld } from "../../kit/cluster_world.ts";
 import { notesOf } from "../../../src/core/wire/messages/status_notes.ts";
 
 interface Release {
@@ -81,14 +81,14 @@ describe("a migration that throws", () => {
     assert.deepEqual([world.versions, traces()], [[1, 1, 1], before]);
     assert.deepEqual(world.notes, ["migration_failed"]);
     const { client } = world;
-    await world.result(client.set(["cy", "Cy@"]));
+    await world.settle(client.set(["cy", "Cy@"]));
     assert.ok(await world.outcomeOf(client.added()) instanceof RefusedError);
     assert.ok(await world.outcomeOf(client.set(5 as never)) instanceof InvalidRequestError);
     await world.deploy(first);
     assert.deepEqual(world.notes, []);
     await world.deploy(first.version(2, ({ emails }) => void emails.delete("bob")));
     assert.deepEqual(world.versions, [2, 2, 2]);
-    assert.deepEqual([...(await world.result(client.state())).emails.keys()], ["ann", "cy"]);
+    assert.deepEqual([...(await world.settle(client.state())).emails.keys()], ["ann", "cy"]);
   });
 
   for (const nodeCount of [1, 3]) {
@@ -98,10 +98,10 @@ describe("a migration that throws", () => {
       await world.deploy(second(() => runCount += 1));
       await world.pass(25_000);
       assert.equal(runCount, 1);
-      await world.result(world.client.set(["bob", "Bob@"]));
-      await world.until(() => !world.versions.includes(1), "version 2");
+      await world.settle(world.client.set(["bob", "Bob@"]));
+      await world.until(() => !world.versions.includes(1), { what: "version 2" });
       await world.pass(1_000);
-      const { emails, rung } = await world.result(world.client.state());
+      const { emails, rung } = await world.settle(world.client.state());
       assert.deepEqual([emails.get("bob"), rung, runCount], ["bob@", 1, 2 + nodeCount]);
     });
   }
@@ -118,9 +118,9 @@ describe("a migration that throws", () => {
     const { raft } = world.cluster.leader!.running!;
     const runtime = world.world.addMachine("subscriber").boot();
     const client = release.client(new RaftClient(runtime, { endpoints: [raft.address] }));
-    assert.equal((await world.result(client.ann.subscribe().next())).value, "Ann@");
-    await world.result(client.ring());
-    await world.until(() => runCount === 2, "a second trial");
+    assert.equal((await world.settle(client.ann.subscribe().next())).value, "Ann@");
+    await world.settle(client.ring());
+    await world.until(() => runCount === 2, { what: "a second trial" });
     await world.pass(1_000);
     assert.equal(queryCount, 1);
   });
@@ -159,8 +159,8 @@ describe("a migration that succeeds", () => {
     const world = await new TrialWorld(1).fill(["ann", "Ann@"]);
     await world.deploy(second(), 0);
     const node = world.node(1);
-    await world.until(() => node.running?.status().role === "leader", "the election");
-    const { result } = await world.result(node.running!.raft.query(first.encode.state()));
+    await world.until(() => node.running?.status().role === "leader", { what: "the election" });
+    const { result } = await world.settle(node.running!.raft.query(first.encode.state()));
     assert.match(new TextDecoder().decode(result), /"ann@"/);
   });
 });

@@ -61,7 +61,7 @@ class Fleet extends LineWorld {
   async stop(...numbers: number[]): Promise<string> {
     const lines = numbers.map((number) => this.lines.get(number)!);
     for (const { host } of lines) host.signal("SIGTERM");
-    for (const ran of await this.result(Promise.all(lines.map(({ ended }) => ended)))) {
+    for (const ran of await this.settle(Promise.all(lines.map(({ ended }) => ended)))) {
       textOf(ran, 0);
     }
     return [...this.lines.values()].map(({ host }) => host.standardError.text).join("");
@@ -252,12 +252,12 @@ describe("a cluster with spares", () => {
     await fleet.exec("put a 1 -e m3:7238");
     const runtime = fleet.world.addMachine("program").boot();
     const client = new RaftClient({ runtime, endpoints: ["m3:7238"] });
-    const all = await fleet.result(client.statusOfAll());
+    const all = await fleet.settle(client.statusOfAll());
     assert.deepEqual(all.map(({ id, voter, status }) => [id, voter, status?.nodeId]), [
       ...[[1, true, 1], [2, true, 2], [3, true, undefined], [4, false, 4]],
     ]);
     const watcher = new ClusterWatcher({ client, clock: runtime.clock, servedBy: 1 });
-    const { members } = await fleet.result(watcher.view(false));
+    const { members } = await fleet.settle(watcher.view(false));
     assert.deepEqual(members.map(({ status }) => status !== null), [true, true, false, true]);
     assert.equal(members[3]!.isSpare, true);
     watcher.close();

@@ -99,7 +99,7 @@ describe("lenient parsing", () => {
     assert.match((await runLine("member rm 3")).output, /node 3 .* is no longer a member/);
     const world = await formed();
     world.start("lock list -- work");
-    await world.until(() => world.programs.length === 1, "a lock of that name");
+    await world.until(() => world.programs.length === 1, { what: "a lock of that name" });
   });
 });
 

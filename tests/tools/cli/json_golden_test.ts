@@ -130,7 +130,7 @@ class Script {
           ),
         );
       case "http":
-        return shapeOf(parseLines(await world.result(this.#get(id, words[1]!))));
+        return shapeOf(parseLines(await world.settle(this.#get(id, words[1]!))));
       case "stored": {
         const [folder = "", suffix = ""] = words;
         const { disk } = world.store;
@@ -143,7 +143,7 @@ class Script {
         const [folder = "", suffix = ""] = words;
         for (const name of world.store.disk.list(folder)) {
           if (name.endsWith(suffix)) {
-            await world.result(world.storeFiles.remove(`${folder}/${name}`));
+            await world.settle(world.storeFiles.remove(`${folder}/${name}`));
           }
         }
         return [];

@@ -31,7 +31,7 @@ import type {
   SimulatedMachine,
   SimulatedRuntime,
 } from "../../../src/tools/simulator/world/simulated_runtime.ts";
-import { ClusterWorld } from "../../server/node/cluster_world.ts";
+import { ClusterWorld } from "../../kit/cluster_world.ts";
 import { FakeHost } from "./fake_host.ts";
 import { LinePair } from "./line_pair.ts";
 import { loadedCatalogue } from "./loaded_catalogue.ts";
@@ -184,7 +184,9 @@ export class LineWorld extends ClusterWorld {
 
   /** Resolves when the cluster has formed and has a leader. */
   async formed(): Promise<void> {
-    await this.until(() => this.cluster.hasFormed && this.cluster.leader !== null, "a cluster");
+    await this.until(() => this.cluster.hasFormed && this.cluster.leader !== null, {
+      what: "a cluster",
+    });
   }
 
   /** Starts a command, by default on a new machine. */
@@ -219,7 +221,7 @@ export class LineWorld extends ClusterWorld {
   }
 
   outcome({ ended }: RunningLine): Promise<RanLine> {
-    return this.result(ended);
+    return this.settle(ended);
   }
 
   run(line: string | readonly string[]): Promise<RanLine> {

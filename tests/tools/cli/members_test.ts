@@ -99,7 +99,7 @@ describe("a cluster managed through the CLI", () => {
     const { id } = await world.document("leader");
     await world.document(`member remove ${id}`);
     await world.document(`wait member ${id} gone`);
-    await world.until(() => !world.isUp(id), "the removed node to end");
+    await world.until(() => !world.isUp(id), { what: "the removed node to end" });
     // The data directory records the removal, so the node exits without contacting a peer.
     const { exit, errors } = await world.outcome(world.startNode(id));
     assert.equal(exit, 8);

@@ -58,7 +58,7 @@ describe("the only running node of three", () => {
       const survivor = role === "leader" ? leader : followers[0]!;
       const dead = world.cluster.nodes.filter((node) => node !== survivor);
       for (const node of dead) world.cluster.crash(node, "kill");
-      await world.until(() => survivor.running!.raft.leader === null, "nobody to lead");
+      await world.until(() => survivor.running!.raft.leader === null, { what: "nobody to lead" });
 
       const stale = await world.run("get before --consistency stale -o json");
       assert.equal(JSON.parse(stale.output).servedBy, survivor.id);
@@ -76,7 +76,7 @@ describe("the only running node of three", () => {
       assert.equal((await world.run("health --timeout 1s")).exit, 6);
 
       world.cluster.startAll();
-      await world.until(() => world.cluster.leader !== null, "a leader");
+      await world.until(() => world.cluster.leader !== null, { what: "a leader" });
       assert.equal((await world.run("get key")).exit, 3);
     });
   }
@@ -96,7 +96,9 @@ describe("a write in the leader's log", () => {
     assert.ok(fix.join("\n").includes(`--request-id ${requestId}`), fix.join("\n"));
 
     // The waiting client now also gets an unknown outcome, and retries automatically.
-    await world.until(() => leader.running!.raft.leader === null, "the leader to step down");
+    await world.until(() => leader.running!.raft.leader === null, {
+      what: "the leader to step down",
+    });
     resume(followers);
     const { exit, output } = await world.outcome(waiting);
     assert.deepEqual([exit, output], [0, "1\n"]);
@@ -111,7 +113,9 @@ describe("a write in the leader's log", () => {
     const { world, leader, followers } = await serving(5);
     pause(followers);
     const { requestId } = errorOf(await world.run("incr counter -o json --timeout 500ms"));
-    await world.until(() => leader.running!.raft.leader === null, "the leader to step down");
+    await world.until(() => leader.running!.raft.leader === null, {
+      what: "the leader to step down",
+    });
     for (const exit of [6, 5]) {
       const ran = await world.run(`incr counter --request-id ${requestId} -o json --timeout 500ms`);
       const error = errorOf(ran);

@@ -47,7 +47,7 @@ class Pair extends NodeLines {
 
   async survivor(id: number): Promise<SurvivingDirectory> {
     const machine = this.machineOf(id);
-    const survivor = await this.result(readSurvivor(machine.boot(), `raft-data/${id}`));
+    const survivor = await this.settle(readSurvivor(machine.boot(), `raft-data/${id}`));
     machine.crash("kill");
     return survivor;
   }
@@ -145,7 +145,7 @@ describe("a cluster with a witness", () => {
     const runtime = world.world.addMachine("program").boot();
     const endpoint = nodeAddress(3);
     const client = new RaftClient(runtime, { endpoints: [endpoint], nearest: endpoint });
-    await world.result(client.triggerSnapshot());
+    await world.settle(client.triggerSnapshot());
     const refusal = await world.outcomeOf(client.triggerSnapshot({ endpoint }));
     assert.ok(refusal instanceof RefusedError);
     const pinned = await world.outcomeOf(client.query(new Uint8Array(), { endpoint }));
@@ -259,9 +259,9 @@ describe("the data directory of a witness", () => {
     const world = new Pair(1);
     const syncLatency = { minMs: 0.03125, typicalMs: 0.0625, tailChance: 0, tailMs: 0 };
     const runtime = world.world.addMachine("pi", { syncLatency }).boot();
-    await world.result(runtime.files.makeDirectory("data"));
-    assert.equal((await world.result(checkFsync(runtime, "data"))).status, "ok");
-    assert.match((await world.result(checkFsync(runtime, "data", true))).message, /too fast for/);
+    await world.settle(runtime.files.makeDirectory("data"));
+    assert.equal((await world.settle(checkFsync(runtime, "data"))).status, "ok");
+    assert.match((await world.settle(checkFsync(runtime, "data", true))).message, /too fast for/);
   });
 
   slowIt("does not form a quorum with a server that is no longer a voter", async () => {

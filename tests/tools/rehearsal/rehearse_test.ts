@@ -184,7 +184,7 @@ describe("rehearse", () => {
     assert.equal(await checksOf({ canonicalState: () => [encode("other")] }), "same_rules");
     const aborted = { dataPath: "/data", runtime: world.runtime, signal: AbortSignal.abort() };
     const ended = rehearse({ ...code, ...aborted }).then(() => "", ({ name }) => name);
-    assert.equal(await world.result(ended), "AbortError");
+    assert.equal(await world.settle(ended), "AbortError");
     assert.deepEqual([all.leftovers, all.openCountMax], [[], 1]);
   });
 
@@ -195,7 +195,7 @@ describe("rehearse", () => {
     const store = new KeyValueClient(client);
     for (let count = 0; count < 20; count += 1) {
       const lifetime = { type: "ttl", ttlMs: 1_000 + count } as const;
-      await world.result(store.put(`key${count * 7 % 11}`, "value", { lifetime }));
+      await world.settle(store.put(`key${count * 7 % 11}`, "value", { lifetime }));
     }
     await world.pass(3_000);
     const report = await world.rehearse({ createMachine: make, createOldMachine: make });
@@ -207,7 +207,7 @@ describe("rehearse", () => {
     const world = await ShopWorld.opened({}, make());
     const { client } = world.node(1).raft!;
     const commandId = makeRequestId(1, new Uint8Array(10));
-    for (const _ of [1, 2]) await world.result(client.propose(encode("add 10"), { commandId }));
+    for (const _ of [1, 2]) await world.settle(client.propose(encode("add 10"), { commandId }));
     const createOldMachine = () => {
       const machine = make();
       const apply = machine.apply.bind(machine);

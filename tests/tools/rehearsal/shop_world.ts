@@ -32,12 +32,12 @@ export class ShopWorld extends ReleaseWorld {
   async trade(count: number, padding = ""): Promise<void> {
     const { client } = this.node(1).raft!;
     const send = () => client.propose(encode(commandAt(this.#sentCount++) + padding));
-    await this.result(Promise.all(Array.from({ length: count }, send)));
+    await this.settle(Promise.all(Array.from({ length: count }, send)));
   }
 
   /** Takes a snapshot and returns its index. */
   async snapshot(): Promise<number> {
-    const { meta } = await this.result(this.node(1).raft!.triggerSnapshot());
+    const { meta } = await this.settle(this.node(1).raft!.triggerSnapshot());
     await this.pass(100);
     return meta.lastIncludedIndex;
   }
@@ -47,7 +47,7 @@ export class ShopWorld extends ReleaseWorld {
     const source = options.cluster ?? options.backupPath ? {} : { dataPath: "/data" };
     const { runtime } = this;
     const code = { createMachine: () => shop(), createOldMachine: () => shop() };
-    return this.result(rehearse({ ...code, ...source, clock, runtime, ...options }));
+    return this.settle(rehearse({ ...code, ...source, clock, runtime, ...options }));
   }
 }
 

@@ -10,9 +10,9 @@ const SHORT_LOG = "--snapshot-every 5 --trailing-entries 0 --segment-bytes 64KiB
  */
 export async function storeWithoutRange(world: AdviceWorld, leader = 1): Promise<void> {
   const client = world.typedClient();
-  await world.result(client.count());
+  await world.settle(client.count());
   await world.pass(2_000);
-  await world.result(client.store());
+  await world.settle(client.store());
   world.cut(leader, ...[1, 2, 3].filter((id) => id !== leader));
   await world.pass(2_000);
   world.kill(leader);
@@ -29,7 +29,7 @@ export async function outliveLeader(world: AdviceWorld, count: number): Promise<
   await storeWithoutRange(world);
   world.definitions.set(2, typedMachine(() => 2));
   world.up(2);
-  for (let done = 0; done < count; done += 1) await world.result(client.count(options));
+  for (let done = 0; done < count; done += 1) await world.settle(client.count(options));
 }
 
 /** Enough commands to fill a log segment, which is the unit of compaction. */

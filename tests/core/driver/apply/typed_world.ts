@@ -29,12 +29,12 @@ export class TypedWorld extends AdviceWorld {
 
   /** Makes a stopped node the only member of a new cluster. */
   async recover(id: number): Promise<void> {
-    const { clusterId } = await this.result(readIdentity(this.beside(id).boot(), "data"));
+    const { clusterId } = await this.settle(readIdentity(this.beside(id).boot(), "data"));
     await this.execOn(id, `recover apply --data data --id ${id} --confirm ${clusterId}`);
   }
 
   async command(name: "store" | "count" | "request"): Promise<void> {
-    await this.result<unknown>(this.typedClient()[name]());
+    await this.settle<unknown>(this.typedClient()[name]());
     await this.pass(DETECTION_MS);
   }
 

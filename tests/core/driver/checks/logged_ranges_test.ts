@@ -37,7 +37,7 @@ describe("the write hashes in the log", () => {
     const world = new TypedWorld();
     world.definitions.set(2, EDITED);
     await world.formWithWitness(TYPED);
-    await world.result(world.typedClient().store());
+    await world.settle(world.typedClient().store());
     world.start("transfer 2");
     await world.pass(100);
     world.kill(1);
@@ -52,9 +52,9 @@ describe("the write hashes in the log", () => {
     await world.command("count");
     // The leader crashes after it has recorded the write, but before it has proposed the range.
     const client = world.typedClient();
-    await world.result(client.count());
+    await world.settle(client.count());
     await world.pass(WRITE_HASH_RECORD_MS - 100);
-    await world.result(client.store());
+    await world.settle(client.store());
     await world.pass(150);
     await world.deployAll(typedMachine(), [1]);
     world.kill(1);

@@ -120,7 +120,7 @@ describe("a typed state machine whose replay differs from its first run", () => 
     let value = 1;
     world.definitions.set(1, typedMachine(() => value));
     await world.form(1, TYPED);
-    await world.result(world.typedClient().store());
+    await world.settle(world.typedClient().store());
     value = 2;
     // The first interruption would hit the schema on the leader, which needs no replay.
     const { clock } = world.host(1).runtime!;
@@ -141,7 +141,7 @@ describe("a typed state machine whose replay differs from its first run", () => 
     await world.command("store");
     // The node replays this many entries in several batches.
     const client = world.typedClient();
-    await world.result(Promise.all(Array.from({ length: 5_000 }, () => client.count())));
+    await world.settle(Promise.all(Array.from({ length: 5_000 }, () => client.count())));
     await world.pass(DETECTION_MS);
     world.definitions.set(1, EDITED);
     world.up(1, `--id 1 ${TYPED} --snapshot-every 1`);
@@ -242,7 +242,7 @@ describe("the record of the write hash checks nothing", () => {
       for (let at = 0; at < laterCount; at += 1) await world.command("count");
       world.kill(1);
       const { files } = world.beside(1).boot();
-      (await world.result(files.open(RECORD, "write"))).write([record], 0);
+      (await world.settle(files.open(RECORD, "write"))).write([record], 0);
       await world.deploy(1, typedMachine());
       assert.deepEqual(await world.valuesAt(1), [1]);
       await world.exec("snapshot trigger");
@@ -274,7 +274,7 @@ describe("the record of the write hash checks nothing", () => {
     // A busy node records its hash before it compares it with the others.
     const client = world.typedClient();
     for (let at = 0; at < 15; at += 1) {
-      await world.result(client.store());
+      await world.settle(client.store());
       await world.pass(100);
     }
     await world.pass(DETECTION_MS);
@@ -313,7 +313,7 @@ describe("a diverged node of a typed state machine", () => {
 
   it("postpones its snapshots, so that a restart can still correct its state", async () => {
     const world = await withDivergedNode("--snapshot-every 30");
-    for (let at = 0; at < 40; at += 1) await world.result(world.typedClient().count());
+    for (let at = 0; at < 40; at += 1) await world.settle(world.typedClient().count());
     await world.pass(DETECTION_MS);
     await world.deploy(3, typedMachine());
     await world.assertDiverged();

@@ -9,7 +9,7 @@ import { KeyValueStore } from "../../../../src/stores/key_value/key_value_store.
 import type { ApplyContext } from "../../../../src/core/state_machine/state_machine.ts";
 import type { Configuration, Index, Member, NodeId } from "../../../../src/base/types.ts";
 import { encodeKvQuery } from "../../../../src/core/wire/messages/kv_codec.ts";
-import { ClusterWorld } from "../../../server/node/cluster_world.ts";
+import { ClusterWorld } from "../../../kit/cluster_world.ts";
 import { FakeDriver } from "../driver_world.ts";
 import { configurationWith } from "../../../kit/configurations.ts";
 import { encodePut } from "../../../kit/plain_put.ts";
@@ -289,11 +289,15 @@ describe("a node whose state has diverged", () => {
   it("stops leading and serving reads, even after a restart, while the others continue", async () => {
     const faulty = new FaultyWorld(3, 1);
     const { cluster } = faulty;
-    await faulty.until(() => cluster.leader?.id === 1, "node 1 leads, as it always does first");
+    await faulty.until(() => cluster.leader?.id === 1, {
+      what: "node 1 leads, as it always does first",
+    });
     await faulty.write(15);
-    await faulty.until(() => cluster.alarms.length >= 3, "an alarm at every node");
+    await faulty.until(() => cluster.alarms.length >= 3, { what: "an alarm at every node" });
     assert.deepEqual(new Set(cluster.alarms.map(({ nodeId }) => nodeId)), new Set([1]));
-    await faulty.until(() => ![null, 1].includes(cluster.leader?.id ?? null), "another leads");
+    await faulty.until(() => ![null, 1].includes(cluster.leader?.id ?? null), {
+      what: "another leads",
+    });
     const isRefused = async () => {
       for (const consistency of ["linearizable", "lease", "stale"] as const) {
         const outcome = await faulty.outcomeOf(
@@ -313,19 +317,23 @@ describe("a node whose state has diverged", () => {
     const node = cluster.nodes[0]!;
     cluster.crash(node, "power_loss");
     cluster.start(node);
-    await faulty.until(() => node.running?.raft.leader !== undefined, "node 1 runs again");
-    await faulty.until(() => faulty.raft(1).leader !== null, "node 1 knows the leader");
+    await faulty.until(() => node.running?.raft.leader !== undefined, {
+      what: "node 1 runs again",
+    });
+    await faulty.until(() => faulty.raft(1).leader !== null, { what: "node 1 knows the leader" });
     await isRefused();
     // Node 1 must not become leader, even if an election needs its vote.
     for (const other of cluster.nodes.slice(1)) cluster.crash(other, "kill");
     cluster.start(cluster.nodes[1]!);
-    await faulty.until(() => cluster.leader?.id === 2, "node 2 leads with the vote of node 1");
+    await faulty.until(() => cluster.leader?.id === 2, {
+      what: "node 2 leads with the vote of node 1",
+    });
   });
 
   it("cannot be identified in a two-node cluster: both raise an alarm and keep serving", async () => {
     const faulty = new FaultyWorld(2, 2);
     await faulty.write(15);
-    await faulty.until(() => faulty.cluster.alarms.length >= 2, "an alarm at both");
+    await faulty.until(() => faulty.cluster.alarms.length >= 2, { what: "an alarm at both" });
     assert.deepEqual(faulty.cluster.alarms.map(({ nodeId }) => nodeId), [0, 0]);
     await faulty.write(3);
     const read = await faulty.outcomeOf(faulty.raft(2).query(GET));

@@ -4,7 +4,7 @@ import { z } from "zod";
 import { InvalidRequestError, RefusedError } from "../../../../src/base/errors.ts";
 import { RaftClient } from "../../../../src/client/raft_client.ts";
 import { defineStateMachine } from "../../../../src/stores/typed/define_state_machine.ts";
-import { ClusterWorld } from "../../../server/node/cluster_world.ts";
+import { ClusterWorld } from "../../../kit/cluster_world.ts";
 
 const idOf = (number: number) => new Uint8Array(16).fill(number, 6);
 const order = z.object({
@@ -45,7 +45,7 @@ class ShopWorld extends ClusterWorld {
   /** Returns the rows after checking that all nodes have the same. */
   async rows() {
     await this.pass(1_000);
-    const all = await this.result(
+    const all = await this.settle(
       Promise.all(this.cluster.nodes.map(({ id }) =>
         first.client(this.remote).rows({
           consistency: "stale",
@@ -62,7 +62,7 @@ describe("a leader that adds a time and a random seed to commands", () => {
   it("deduplicates a retry even if the schema would now generate other defaults or reject it", async () => {
     const world = new ShopWorld(1, { nodeCount: 3, createMachine: first, mustAgree: true });
     const client = first.client(world.remote);
-    const dueMs = await world.result(client.now()) + 3_000;
+    const dueMs = await world.settle(client.now()) + 3_000;
     const send = (id: number) => world.outcomeOf(client.order({ dueMs }, { commandId: idOf(id) }));
     const row = await send(1);
     assert.equal(await send(1), row);
@@ -76,8 +76,8 @@ describe("a leader that adds a time and a random seed to commands", () => {
 
   it("gives each command of a batch its own seed, also in a session", async () => {
     const world = new ShopWorld(2, { nodeCount: 3, createMachine: first, mustAgree: true });
-    const client = first.client(await world.result(world.remote.openSession()));
-    await world.result(Promise.all(Array.from({ length: 20 }, () => client.order(LATER))));
+    const client = first.client(await world.settle(world.remote.openSession()));
+    await world.settle(Promise.all(Array.from({ length: 20 }, () => client.order(LATER))));
     assert.equal(new Set(await world.rows()).size, 20);
   });
 
@@ -87,8 +87,8 @@ describe("a leader that adds a time and a random seed to commands", () => {
     const world = new ShopWorld(3, { nodeCount: 3, createMachine, mustAgree: true });
     const client = second.client(world.remote);
     const chosen = { commandId: idOf(1) };
-    const row = await world.result(first.client(world.remote).order(LATER, chosen));
-    assert.equal(await world.result(client.order(LATER, chosen)), row);
+    const row = await world.settle(first.client(world.remote).order(LATER, chosen));
+    assert.equal(await world.settle(client.order(LATER, chosen)), row);
     let isDone = false;
     const load = (async () => {
       while (!isDone) await client.order(LATER);
@@ -102,9 +102,9 @@ describe("a leader that adds a time and a random seed to commands", () => {
       await world.pass(500);
     }
     isDone = true;
-    await world.result(load);
+    await world.settle(load);
     await world.restart(1);
-    assert.match(await world.result(client.order({ ...LATER, note: "new" })), / new$/);
+    assert.match(await world.settle(client.order({ ...LATER, note: "new" })), / new$/);
     const kinds = (await world.rows()).map((row) => row.split(" ")[0]);
     assert.match(kinds.join(""), /^(v1)+upgrade(v2)+$/);
   });

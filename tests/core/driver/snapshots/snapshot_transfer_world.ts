@@ -162,7 +162,7 @@ export class SnapshotTransferWorld {
       return `${condition}; errors: ${errors.join("; ")}\n${status.join("\n")}`;
     };
     const errors = () => this.#errors.length > 0 ? this.#errors : this.cluster.defects;
-    await until(this.world, condition, { withinMs: WAIT_MS, errors, describe });
+    await until(this.world, condition, { withinMs: WAIT_MS, errors, what: describe });
   }
 
   #watch(frame: Uint8Array): void {

@@ -15,7 +15,7 @@ import {
 } from "../../../../src/tools/simulator/cluster/simulated_cluster.ts";
 import { WatchRequest, WatchResponse } from "../../../../src/core/wire/etcd/watch_messages.ts";
 import { DriverClock } from "../../../core/driver/driver_world.ts";
-import { ClusterWorld } from "../../node/cluster_world.ts";
+import { ClusterWorld } from "../../../kit/cluster_world.ts";
 import { encodePut } from "../../../kit/plain_put.ts";
 
 await preloadEtcdPort();
@@ -27,7 +27,7 @@ const PUT = encodePut(Uint8Array.of(1), VALUE);
 async function connect(world: ClusterWorld, node: SimulatedNode): Promise<ByteStream> {
   const { network } = world.world.addMachine(`client-${world.world.scheduler.nowMs}`).boot();
   const address = { host: node.machine.name, port: ETCD_PORT, timeoutMs: 1_000 };
-  const stream = await world.result(network.connect(address));
+  const stream = await world.settle(network.connect(address));
   return stream;
 }
 
@@ -42,7 +42,7 @@ async function ask(world: ClusterWorld, node: SimulatedNode, request: string): P
   });
   const head = `${request} HTTP/1.1\r\nHost: a\r\nContent-Length: 0\r\nConnection: close\r\n\r\n`;
   stream.write(new TextEncoder().encode(head));
-  await world.until(() => isOver, "an end");
+  await world.until(() => isOver, { what: "an end" });
   return answer;
 }
 
@@ -61,7 +61,7 @@ class Watch {
       onEnd: (status) => watch.status = status,
     });
     call.send({ createRequest: { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0) } });
-    await world.until(() => watch.hasBegun || watch.status !== undefined, "an answer");
+    await world.until(() => watch.hasBegun || watch.status !== undefined, { what: "an answer" });
     return watch;
   }
 }
@@ -137,7 +137,7 @@ describe("a restarted node that waits for its peers", () => {
     for (const node of cluster.nodes) cluster.crash(node, "kill");
     const [alone] = cluster.nodes;
     cluster.start(alone!);
-    await world.until(() => alone!.running !== null, "it listens");
+    await world.until(() => alone!.running !== null, { what: "it listens" });
     const pages = ["/livez", "/health?exclude=NOSPACE&serializable=true"];
     const startMs = world.world.scheduler.nowMs;
     for (const page of pages) {

@@ -175,11 +175,11 @@ function expected(
 
 async function checkTable(rules: Rules, hasQuorum: boolean): Promise<void> {
   const world = await TlsWorld.open();
-  const grant = async () => (await world.result(world.store.grantLease(86_400_000))).id;
+  const grant = async () => (await world.settle(world.store.grantLease(86_400_000))).id;
   const kept = await grant();
   const revocable: number[] = [];
   while (revocable.length < 4 * PEOPLE.length) revocable.push(await grant());
-  await world.result(
+  await world.settle(
     world.store.put("app/led/1", "", { lifetime: { type: "lease", leaseId: kept } }),
   );
   if (rules === "rules") {
@@ -199,7 +199,7 @@ async function checkTable(rules: Rules, hasQuorum: boolean): Promise<void> {
         ...id === WITNESS ? [] : gatewayAttempts(cell),
         ...pageAttempts(cell),
       ];
-      const outcomes = await world.result(Promise.all(attempts.map(([, , outcome]) => outcome)));
+      const outcomes = await world.settle(Promise.all(attempts.map(([, , outcome]) => outcome)));
       const wrong = attempts.flatMap((attempt, at) =>
         expected(attempt, { person, rules, place }).includes(outcomes[at]!)
           ? []

@@ -18,7 +18,7 @@ import { makeSessionCommandId } from "../../../../src/core/state_machine/exactly
 import { Prng } from "../../../../src/tools/simulator/prng.ts";
 import type { MemberChange } from "../../../../src/base/types.ts";
 import type { Role } from "../../../../src/core/wire/messages/hello.ts";
-import { ClusterWorld } from "../cluster_world.ts";
+import { ClusterWorld } from "../../../kit/cluster_world.ts";
 import { encodePut } from "../../../kit/plain_put.ts";
 
 function certificate(commonName: string, role: Role | null = null): PeerCertificate {
@@ -39,7 +39,7 @@ class AccessWorld extends ClusterWorld {
 
   static async withLeader(seed: number, nodeCount: number): Promise<AccessWorld> {
     const world = new AccessWorld(seed, nodeCount);
-    await world.until(() => world.cluster.leader !== null, "a leader");
+    await world.until(() => world.cluster.leader !== null, { what: "a leader" });
     return world;
   }
 
@@ -60,8 +60,8 @@ class AccessWorld extends ClusterWorld {
   }
 
   async setRules(operator: KeyValueClient, ...rules: AccessRule[]): Promise<void> {
-    const { revision } = await this.result(operator.access());
-    await this.result(operator.setAccess({ rules, revision }));
+    const { revision } = await this.settle(operator.access());
+    await this.settle(operator.setAccess({ rules, revision }));
   }
 
   get lastIndex(): number {
@@ -132,7 +132,7 @@ describe("access rules", () => {
       });
     };
     await world.denies(record("ann", null), /ann/);
-    assert.equal((await world.result(record("ops", "operator"))).lastIndex, world.lastIndex);
+    assert.equal((await world.settle(record("ops", "operator"))).lastIndex, world.lastIndex);
   });
 
   it("match a simple reference model, and denied requests never reach the log", async () => {
@@ -181,7 +181,7 @@ describe("access rules", () => {
     const leader = world.cluster.leader!.machine.name;
     const stores = ["ann", "bob"].map((name) => new KeyValueClient(world.client(name)));
     world.world.network.cut({ from: ["ann", "bob"], to: [leader] });
-    await world.result(stores[0]!.put("ann/1", "1"));
+    await world.settle(stores[0]!.put("ann/1", "1"));
     await world.denies(
       stores[0]!.put("bob/1", "1"),
       /no access rule allows this for "ann"\n.*use setAccess/,
@@ -201,7 +201,7 @@ describe("access rules", () => {
     );
     const leader = world.cluster.leader!.machine.name;
     world.world.network.cut({ from: ["ann", "bob"], to: [leader] });
-    await world.result(stores[0]!.put("a", "1"));
+    await world.settle(stores[0]!.put("a", "1"));
     await world.denies(
       stores[1]!.put("a", "2"),
       /the certificate belongs to "bob" \(role reader\)/,
@@ -212,7 +212,7 @@ describe("access rules", () => {
     const world = await AccessWorld.withLeader(6, 1);
     const operator = new KeyValueClient(world.client("root", "operator"));
     const [ann, eve] = [world.client("ann"), world.client("eve")];
-    const session = await world.result(ann.openSession());
+    const session = await world.settle(ann.openSession());
     await world.setRules(
       operator,
       ...["ann", "eve"].map((name): AccessRule => ({
@@ -226,9 +226,9 @@ describe("access rules", () => {
     const id = { session: session.number, sequence: 1, lowestUnanswered: 1 };
     const taken = await world.outcomeOf(eve.propose(sent, { commandId: makeSessionCommandId(id) }));
     assert.ok(taken instanceof SessionExpiredError, `${taken}`);
-    const { revision } = await world.result(new KeyValueClient(session).put("ann/1", "1"));
-    assert.equal((await world.result(operator.get("ann/1"))).revision, revision);
-    await world.result(session.close());
+    const { revision } = await world.settle(new KeyValueClient(session).put("ann/1", "1"));
+    assert.equal((await world.settle(operator.get("ann/1"))).revision, revision);
+    await world.settle(session.close());
   });
 
   it("end a watch before it sends a key that the client may no longer read", async () => {
@@ -237,15 +237,15 @@ describe("access rules", () => {
     const rule: AccessRule = { name: "ann", may: "read", prefix: "a" };
     await world.setRules(operator, rule);
     const watch = new KeyValueClient(world.client("ann")).watchPrefix("a");
-    await world.result(watch.ready());
-    await world.result(operator.put("a1", "for all"));
-    const { value: change } = await world.result(watch.next());
+    await world.settle(watch.ready());
+    await world.settle(operator.put("a1", "for all"));
+    const { value: change } = await world.settle(watch.next());
     assert.equal(new TextDecoder().decode(change!.value), "for all");
-    const { revision } = await world.result(operator.access());
+    const { revision } = await world.settle(operator.access());
     // Both commands are sent together, so that they are applied in one batch.
     const changed = operator.setAccess({ rules: [{ ...rule, prefix: "b" }], revision });
     const written = operator.put("a2", "a secret");
-    await world.result(Promise.all([changed, written]));
+    await world.settle(Promise.all([changed, written]));
     await world.denies(watch.next(), /Cannot read all keys from "a" on/);
   });
 
@@ -254,7 +254,7 @@ describe("access rules", () => {
     const rules = [{ name: "ann", may: "write", prefix: "" }] as const;
     const plain = new KeyValueClient(world.plainClient("somebody"));
     const ann = new KeyValueClient(world.client("ann"));
-    await world.result(plain.put("a", "as ever: there are no rules"));
+    await world.settle(plain.put("a", "as ever: there are no rules"));
     await world.denies(
       plain.setAccess({ rules, revision: 0 }),
       /without a certificate\n.*the option tls/,
@@ -264,8 +264,8 @@ describe("access rules", () => {
       /Only operators .*"ann"\n.*role operator/,
     );
     const inside = new KeyValueClient(world.cluster.leader!.running!.raft.client);
-    const { revision } = await world.result(inside.setAccess({ rules, revision: 0 }));
-    await world.result(ann.put("a", "1"));
+    const { revision } = await world.settle(inside.setAccess({ rules, revision: 0 }));
+    await world.settle(ann.put("a", "1"));
     await world.denies(plain.get("a"), /Cannot read "a" without a certificate/);
     assert.equal(
       (await world.outcomeOf(ann.setAccess({ rules: [], revision })) as Error).name,
@@ -273,8 +273,8 @@ describe("access rules", () => {
     );
     const late = await world.outcomeOf(inside.setAccess({ rules: [], revision: 0 }));
     assert.match(`${late}`, /another client has changed them/);
-    await world.result(inside.setAccess({ rules: [], revision }));
-    await world.result(plain.get("a"));
+    await world.settle(inside.setAccess({ rules: [], revision }));
+    await world.settle(plain.get("a"));
   });
 });
 

@@ -19,7 +19,7 @@ const RULE = { name: "web", may: "write", prefix: "web/" } as const;
 /** True if a client without a role may administer the node. The cluster id is deliberately wrong. */
 async function isOpen(world: TlsWorld, id: NodeId, client = world.client("web")): Promise<boolean> {
   const request = { type: "retire", correlationId: 0, clusterId: "f".repeat(32) } as const;
-  const code = await world.result(world.send(client, id, request));
+  const code = await world.settle(world.send(client, id, request));
   assert.match(code, /^(denied|refused)$/);
   return code === "refused";
 }
@@ -51,7 +51,7 @@ describe("the access rules that a server enforces", () => {
   it("omit a rule whose removal is in the log but not yet applied, unless that removal will fail", async () => {
     const world = await TlsWorld.open();
     await world.setRules(RULE);
-    await assert.rejects(world.result(world.store.setAccess({ rules: [], revision: 0 })));
+    await assert.rejects(world.settle(world.store.setAccess({ rules: [], revision: 0 })));
     await restartAlone(world, 1);
     assert.equal(await isOpen(world, 1), false);
     await restartAll(world);
@@ -63,7 +63,7 @@ describe("the access rules that a server enforces", () => {
   it("count as unknown after a restart without a quorum if the log has a raiseRevision command", async () => {
     const world = await TlsWorld.open();
     const raise = encodeKvCommand({ type: "raiseRevision", above: 1_000, despiteKeys: true });
-    await world.result(world.node(world.leader).propose(raise));
+    await world.settle(world.node(world.leader).propose(raise));
     await world.setRules();
     await world.setRules(RULE);
     await restartAlone(world, 1);
@@ -74,7 +74,7 @@ describe("the access rules that a server enforces", () => {
     const world = await TlsWorld.open();
     await world.setRules(RULE);
     const { leader, follower } = world;
-    const { revision } = await world.result(world.store.access());
+    const { revision } = await world.settle(world.store.access());
     const link = { from: [`node-${leader}`], to: [`node-${follower}`, `node-${WITNESS}`] };
     const links = [link, { from: link.to, to: link.from }];
     for (const one of links) world.world.network.cut(one);
@@ -102,20 +102,20 @@ describe("the access rules that a server enforces", () => {
         consistency: "stale",
       })
     );
-    await world.result(Promise.all([web!.ready(), old!.ready()]));
+    await world.settle(Promise.all([web!.ready(), old!.ready()]));
     const link = { from: [`node-${leader}`], to: [`node-${follower}`] };
     world.world.network.cut(link);
     await world.setRules(RULE);
-    await world.result(world.store.put("web/new", "x".repeat(100_000)));
+    await world.settle(world.store.put("web/new", "x".repeat(100_000)));
     await world.pass(5_000);
     for (let count = 0; count < 2; count += 1) {
-      await world.result(world.store.put("other", "x".repeat(100_000)));
-      await world.result(world.node(leader).triggerSnapshot());
+      await world.settle(world.store.put("other", "x".repeat(100_000)));
+      await world.settle(world.node(leader).triggerSnapshot());
     }
     world.world.network.mend(link);
-    assert.equal((await world.result(web!.next())).value?.op, "put");
+    assert.equal((await world.settle(web!.next())).value?.op, "put");
     assert.ok(world.logged.some(({ event }) => event === "snapshot_installed"));
-    await assert.rejects(world.result(old!.next()), { code: "denied" });
+    await assert.rejects(world.settle(old!.next()), { code: "denied" });
   });
 
   it("ignore unapplied changes if the server has no TLS", async () => {
@@ -161,7 +161,7 @@ describe("the access rules of a custom state machine", () => {
   it("are enforced by every node, also after a restart without a quorum", async () => {
     const world = await openWith(() => new GuardedCounter());
     const propose = (name: string, command: Uint8Array, role: Role | null = null) =>
-      world.result(
+      world.settle(
         world.clientAt(world.leader, name, role).propose(command).then(() => "ok", (e) => e.code),
       );
     assert.equal(await propose("shop", ADD), "ok");
@@ -177,8 +177,8 @@ describe("the access rules of a custom state machine", () => {
 
   it("do not mistake a session's own commands for a change of the rules", async () => {
     const world = await openWith(() => new GuardedCounter());
-    const session = await world.result(world.clientAt(world.leader, "shop").openSession());
-    const { result } = await world.result(session.propose(ADD));
+    const session = await world.settle(world.clientAt(world.leader, "shop").openSession());
+    const { result } = await world.settle(session.propose(ADD));
     assert.equal(decodeSum(result), ADD[0]);
   });
 
@@ -221,13 +221,13 @@ describe("the access rules that a witness enforces", () => {
     const { notifyWitness } = ActiveRules.prototype;
     ActiveRules.prototype.notifyWitness = () => {};
     try {
-      await world.result(world.node(world.leader).transferLeadership(world.follower));
+      await world.settle(world.node(world.leader).transferLeadership(world.follower));
       await world.pass(1_000);
       assert.equal(await isOpen(world, WITNESS), false);
       // The witness does not deny what the leader allows.
       const endpoints = [WITNESS, 1, 2].map((id) => world.node(id).address);
       const client = new RaftClient(world.host("web"), { endpoints, tls: TLS });
-      await world.result(client.transferLeadership());
+      await world.settle(client.transferLeadership());
       await restartAlone(world, WITNESS);
       assert.equal(await isOpen(world, WITNESS), false);
     } finally {

@@ -28,13 +28,13 @@ describe("the audit log", () => {
     ];
     takeLines(world);
     const rules = [{ name: "web", may: "write", prefix: "hidden/" }] as const;
-    await world.result(store.setAccess({ rules, revision: 0 }));
+    await world.settle(store.setAccess({ rules, revision: 0 }));
     assert.equal(world.logged.find(({ event }) => event === "audit")!.changedFor, "web");
     assert.doesNotMatch(JSON.stringify(world.logged), /hidden/);
     assert.deepEqual(takeLines(world), both("set_access_rules"));
 
-    await assert.rejects(world.result(store.setAccess({ rules, revision: 0 })));
-    const { revision } = await world.result(store.put("a", "1"));
+    await assert.rejects(world.settle(store.setAccess({ rules, revision: 0 })));
+    const { revision } = await world.settle(store.put("a", "1"));
     assert.deepEqual(takeLines(world), []);
 
     const alice = world.client("alice", "operator");
@@ -43,10 +43,10 @@ describe("the audit log", () => {
       line: "POST /v3/kv/compaction",
       body: `{"revision":${revision}}`,
     };
-    await world.result(world.http(alice, follower, compact));
+    await world.settle(world.http(alice, follower, compact));
     assert.deepEqual(takeLines(world), both("compact_history"));
 
-    await world.result(client.transferLeadership({ target: follower }));
+    await world.settle(client.transferLeadership({ target: follower }));
     assert.deepEqual(takeLines(world), both("transfer_leadership"));
   });
 
@@ -91,15 +91,15 @@ describe("the audit log", () => {
       ] as const
     ) {
       assert.equal(
-        await world.result(world.send(bob, leader, { ...request, correlationId: 0 })),
+        await world.settle(world.send(bob, leader, { ...request, correlationId: 0 })),
         "ok",
       );
     }
-    await world.result(world.store.setQuota(1_000_000));
+    await world.settle(world.store.setQuota(1_000_000));
     const line = "POST /v3/maintenance/transfer-leadership";
     const body = `{"targetID":${follower}}`;
-    await world.result(world.http(bob, leader, { port: PORTS.etcd, line, body }));
-    await world.result(world.send(bob, leader, { type: "retire", correlationId: 0, clusterId }));
+    await world.settle(world.http(bob, leader, { port: PORTS.etcd, line, body }));
+    await world.settle(world.send(bob, leader, { type: "retire", correlationId: 0, clusterId }));
     assert.deepEqual(takeLines(world), [
       `${leader}: trigger_snapshot done by bob at bob`,
       `${leader}: download_snapshot done by bob at bob`,
@@ -115,10 +115,10 @@ describe("the audit log", () => {
     const world = await TlsWorld.open();
     const { leader, follower } = world;
     const store = new KeyValueClient(world.clientAt(leader, "alice", "operator"));
-    await world.result(store.access());
+    await world.settle(store.access());
     takeLines(world);
     world.kill(follower, 3);
-    await assert.rejects(world.result(store.setAccess({ rules: [], revision: 0 })));
+    await assert.rejects(world.settle(store.setAccess({ rules: [], revision: 0 })));
     assert.deepEqual(takeLines(world), [`${leader}: set_access_rules unknown by alice at alice`]);
   });
 });

@@ -7,12 +7,12 @@ import { RaftClient } from "../../../../src/client/raft_client.ts";
 import { RaftError } from "../../../../src/base/errors.ts";
 import { PAUSE_BYTES } from "../../../../src/server/node/clients/client_service_connection.ts";
 import { createEmbeddedClient } from "../../../../src/server/node/clients/embedded_client.ts";
-import { ClusterWorld } from "../cluster_world.ts";
+import { ClusterWorld } from "../../../kit/cluster_world.ts";
 import { CLUSTER_ID, ServiceWorld } from "./client_service_world.ts";
 
 async function readyWorld(seed: number): Promise<ClusterWorld> {
   const world = new ClusterWorld(seed, { nodeCount: 3 });
-  await world.until(() => world.cluster.leader !== null, "a leader");
+  await world.until(() => world.cluster.leader !== null, { what: "a leader" });
   return world;
 }
 
@@ -132,7 +132,7 @@ describe("KeyValueClient embedded in a node", () => {
     const store = new KeyValueClient(follower.running!.raft);
     const counted = Promise.all(Array.from({ length: 20 }, () => store.increment("a")));
     cluster.crash(leader, "kill");
-    const outcome = await world.result(counted);
+    const outcome = await world.settle(counted);
     assert.deepEqual(outcome.map(({ value }) => value).toSorted((a, b) => a - b).at(-1), 20);
     const condition = { type: "absent" as const };
     const refused = await world.outcomeOf(store.put("a", "1", { condition }));

@@ -12,7 +12,7 @@ import { acquireLock } from "../../../../src/client/recipes/lock.ts";
 import { DeniedError } from "../../../../src/base/errors.ts";
 import { EXPIRED_GRACE_MS, SNAPSHOT_SEND_BYTES_MAX } from "../../../../src/base/limits.ts";
 import { NetworkError, type Runtime } from "../../../../src/base/runtime/runtime.ts";
-import { ClusterWorld } from "../cluster_world.ts";
+import { ClusterWorld } from "../../../kit/cluster_world.ts";
 
 const YEAR_MS = 365 * 86_400_000;
 
@@ -66,7 +66,7 @@ class ExpiryWorld extends ClusterWorld {
   }
 
   async ready(): Promise<this> {
-    await this.until(() => this.cluster.leader !== null, "a leader");
+    await this.until(() => this.cluster.leader !== null, { what: "a leader" });
     return this;
   }
 }
@@ -90,14 +90,14 @@ describe("a client whose certificate expires", () => {
       const watch = store.watch("other");
       const told = watch.next().catch((error) => error);
       const endMs = world.wallMs + 400;
-      const { counted, errors } = await world.result(count(store, () => world.wallMs > endMs));
+      const { counted, errors } = await world.settle(count(store, () => world.wallMs > endMs));
       assert.equal(errors.length, 8);
       for (const error of [...errors, await world.outcomeOf(told)]) {
         assert.ok(error instanceof DeniedError, String(error));
         assert.match(error.message, /expired at/);
       }
       assert.ok(counted > 0);
-      const found = await world.result(world.addClient("bob", YEAR_MS).store.getText("count"));
+      const found = await world.settle(world.addClient("bob", YEAR_MS).store.getText("count"));
       assert.equal(found, String(counted));
     }
   });
@@ -105,9 +105,9 @@ describe("a client whose certificate expires", () => {
   it("sees no error, watch gap or lost lock if the certificate was renewed", async () => {
     const world = await new ExpiryWorld(5).ready();
     const { client, store, runtime, dials } = world.addClient("alice", 3_000);
-    const lock = await world.result(acquireLock(store, "job", { ttlMs: 1_000, runtime }));
+    const lock = await world.settle(acquireLock(store, "job", { ttlMs: 1_000, runtime }));
     const watch = store.watch("count");
-    await world.result(watch.ready());
+    await world.settle(watch.ready());
     const endpoint = world.cluster.addresses[0]!;
     const events = client.events({ endpoint, after: 1e9, waitMs: 4_000, timeoutMs: 9_000 });
     const expiresAtMs = world.world.network.certificates.get("alice")!.expiresAtMs;
@@ -118,14 +118,14 @@ describe("a client whose certificate expires", () => {
     const survey = async (): Promise<void> => {
       while (!isOver()) for (const { error } of await client.statusOfAll()) assert.ifError(error);
     };
-    const [{ counted, errors }] = await world.result(Promise.all([count(store, isOver), survey()]));
+    const [{ counted, errors }] = await world.settle(Promise.all([count(store, isOver), survey()]));
     assert.deepEqual(errors, []);
     assert.ok(dials.count > before);
     for (let wanted = 1; wanted <= counted; wanted += 1) {
-      const { value: change } = await world.result(watch.next());
+      const { value: change } = await world.settle(watch.next());
       assert.equal(new TextDecoder().decode(change!.value), String(wanted));
     }
-    await world.result(events);
+    await world.settle(events);
     assert.equal(lock.lost.aborted, false);
   });
 
@@ -133,7 +133,7 @@ describe("a client whose certificate expires", () => {
     const world = await new ExpiryWorld(9).ready();
     const [renewed, expired] = [world.addClient("alice", 1_000), world.addClient("bob", 1_000)];
     const endMs = world.wallMs + 1_000;
-    for (const { store } of [renewed, expired]) await world.result(store.put("key", "1"));
+    for (const { store } of [renewed, expired]) await world.settle(store.put("key", "1"));
     world.certify("alice", YEAR_MS);
     await world.pass(endMs - world.wallMs - 50);
     const leader = world.cluster.leader!;
@@ -146,31 +146,31 @@ describe("a client whose certificate expires", () => {
     await world.pass(100);
     const endpoint = world.cluster.addresses[leader.id - 1]!;
     const asked = { endpoint, timeoutMs: 100 };
-    await world.result(renewed.client.status(asked));
+    await world.settle(renewed.client.status(asked));
     assert.ok(await world.outcomeOf(expired.client.status(asked)) instanceof Error);
     world.world.network.mendAll();
-    await world.result(puts);
+    await world.settle(puts);
   });
 
   it("finishes a snapshot download that it started earlier", async () => {
     const world = await new ExpiryWorld(6).ready();
     const { client, store } = world.addClient("alice", 5_000);
-    await world.result(store.put("large", new Uint8Array(2 * SNAPSHOT_SEND_BYTES_MAX)));
-    const download = await world.result(client.openSnapshot());
+    await world.settle(store.put("large", new Uint8Array(2 * SNAPSHOT_SEND_BYTES_MAX)));
+    const download = await world.settle(client.openSnapshot());
     await world.pass(6_000);
     const save = async (): Promise<number> => {
       let bytes = 0;
       for await (const { length } of download.chunks()) bytes += length;
       return bytes;
     };
-    assert.equal(await world.result(save()), download.source.totalBytes);
+    assert.equal(await world.settle(save()), download.source.totalBytes);
     assert.ok(await world.outcomeOf(store.get("large")) instanceof DeniedError);
   });
 
   it("has new requests rejected as not sent, and is later disconnected", async () => {
     const world = await new ExpiryWorld(10).ready();
     const { runtime, store } = world.addClient("alice", 1_000);
-    await world.result(store.put("key", "1"));
+    await world.settle(store.put("key", "1"));
     const address = world.cluster.addresses[world.cluster.leader!.id - 1]!;
     const ends: SendFailure[] = [];
     const connection = new ClientConnection(runtime, {
@@ -184,7 +184,7 @@ describe("a client whose certificate expires", () => {
       },
     });
     const ask = (message: OutgoingRequest): Promise<string> =>
-      world.result(
+      world.settle(
         new Promise((resolve) =>
           connection.send({
             message,
@@ -208,11 +208,11 @@ describe("a client whose certificate expires", () => {
     for (const jumpMs of [YEAR_MS, -YEAR_MS]) {
       const world = await new ExpiryWorld(7).ready();
       const { store } = world.addClient("alice", 2_000);
-      await world.result(store.put("key", "1"));
+      await world.settle(store.put("key", "1"));
       for (const { machine } of world.cluster.nodes) machine.clock.stepWall(jumpMs);
       world.certify("alice", -1);
       await world.pass(1_000);
-      await world.result(store.put("key", "2"));
+      await world.settle(store.put("key", "2"));
       await world.pass(1_000);
       assert.ok(await world.outcomeOf(store.put("key", "3")) instanceof DeniedError);
     }
@@ -225,16 +225,16 @@ describe("a cluster whose certificates all expire", () => {
     const { leader } = world.cluster;
     const { term } = leader!.running!.raft.status();
     const inNode = world.addClient("node-9", 1_000);
-    await world.result(inNode.store.put("key", "1"));
+    await world.settle(inNode.store.put("key", "1"));
     // A follower forwards alice's commands over a connection that uses the follower's certificate.
     const { store } = world.addClient("alice", YEAR_MS);
     world.world.network.cut({ from: ["alice"], to: [leader!.machine.name] });
-    await world.result(store.put("key", "2"));
+    await world.settle(store.put("key", "2"));
     const connections = leader!.running!.raft.readings().clientConnections;
     await world.pass(6_000);
     assert.equal(leader!.running!.raft.readings().clientConnections, connections);
-    await world.result(store.put("key", "3"));
-    await world.result(inNode.store.put("key", new Uint8Array(SNAPSHOT_SEND_BYTES_MAX)));
+    await world.settle(store.put("key", "3"));
+    await world.settle(inNode.store.put("key", new Uint8Array(SNAPSHOT_SEND_BYTES_MAX)));
     assert.equal(world.cluster.leader, leader);
     assert.equal(leader!.running!.raft.status().term, term);
   });

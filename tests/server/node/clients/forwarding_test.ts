@@ -7,7 +7,7 @@ import { keyValueModel } from "../../../../src/tools/simulator/checkers/key_valu
 import { checkLinearizability } from "../../../../src/tools/simulator/checkers/linearizability.ts";
 import { SimulatedClients } from "../../../../src/tools/simulator/clients/simulated_clients.ts";
 import type { NodeId } from "../../../../src/base/types.ts";
-import { ClusterWorld } from "../cluster_world.ts";
+import { ClusterWorld } from "../../../kit/cluster_world.ts";
 
 /** Three nodes, with clients that can each reach only one node. */
 class ForwardingWorld extends ClusterWorld {
@@ -34,53 +34,53 @@ class ForwardingWorld extends ClusterWorld {
 describe("a client that can reach only one follower", () => {
   it("can perform every leader operation through that follower", async () => {
     const world = new ForwardingWorld(1);
-    await world.until(() => world.leaderId !== 0, "a leader");
+    await world.until(() => world.leaderId !== 0, { what: "a leader" });
     const { leaderId } = world;
     const followerId = leaderId === 1 ? 2 : 1;
     const client = world.clientOf(followerId);
     const store = new KeyValueClient(client);
 
-    const first = await world.result(store.put("a", "1"));
+    const first = await world.settle(store.put("a", "1"));
     assert.equal(first.duplicate, false);
-    assert.equal((await world.result(store.increment("a", { amount: 4 }))).value, 5);
+    assert.equal((await world.settle(store.increment("a", { amount: 4 }))).value, 5);
     const condition = { type: "revision" as const, revision: first.revision };
-    await assert.rejects(world.result(store.put("a", "9", { condition })), ConditionFailedError);
-    const found = await world.result(store.get("a"));
+    await assert.rejects(world.settle(store.put("a", "9", { condition })), ConditionFailedError);
+    const found = await world.settle(store.get("a"));
     assert.deepEqual([found.servedBy, new TextDecoder().decode(found.value)], [followerId, "5"]);
 
-    const session = await world.result(client.openSession());
-    assert.equal((await world.result(new KeyValueClient(session).increment("a"))).value, 6);
-    await world.result(session.close());
+    const session = await world.settle(client.openSession());
+    assert.equal((await world.settle(new KeyValueClient(session).increment("a"))).value, 6);
+    await world.settle(session.close());
 
-    assert.equal((await world.result(client.leader())).id, leaderId);
+    assert.equal((await world.settle(client.leader())).id, leaderId);
     const learner = 6 - leaderId - followerId;
     const change = { action: "demote" as const, id: learner, address: "", instanceId: "" };
-    await world.result(client.changeMembership([change]));
-    const members = await world.result(client.members());
+    await world.settle(client.changeMembership([change]));
+    const members = await world.settle(client.members());
     assert.equal(members.members.find(({ id }) => id === learner)?.voter, false);
-    const moved = await world.result(client.transferLeadership({ target: followerId }));
+    const moved = await world.settle(client.transferLeadership({ target: followerId }));
     assert.equal(moved.leaderId, followerId);
     assert.equal(world.leaderId, followerId);
-    assert.equal((await world.result(store.increment("a"))).value, 7);
+    assert.equal((await world.settle(store.increment("a"))).value, 7);
     client.close();
   });
 
   it("is served quickly even though its packets to the leader are dropped", async () => {
     const world = new ForwardingWorld(3);
-    await world.until(() => world.leaderId !== 0, "a leader");
+    await world.until(() => world.leaderId !== 0, { what: "a leader" });
     const { leaderId } = world;
     const followerId = leaderId === 1 ? 2 : 1;
     const client = world.clientOf(followerId);
     const { scheduler } = world.world;
     const takes = async (work: Promise<unknown>): Promise<number> => {
       const startedMs = scheduler.nowMs;
-      await world.result(work);
+      await world.settle(work);
       return scheduler.nowMs - startedMs;
     };
     const store = new KeyValueClient(client);
     assert.ok(await takes(store.put("a", "1")) < 1_000, "the first time");
     for (const target of [followerId, leaderId]) {
-      await world.result(client.transferLeadership({ target }));
+      await world.settle(client.transferLeadership({ target }));
       assert.ok(await takes(store.put("a", "2")) < 1_000, `when node ${target} leads`);
     }
     client.close();
@@ -88,16 +88,16 @@ describe("a client that can reach only one follower", () => {
 
   it("connects directly to the leader once the leader is reachable", async () => {
     const world = new ForwardingWorld(2);
-    await world.until(() => world.leaderId !== 0, "a leader");
+    await world.until(() => world.leaderId !== 0, { what: "a leader" });
     const leader = world.cluster.leader!;
     const client = world.clientOf(leader.id === 1 ? 2 : 1);
     const store = new KeyValueClient(client);
-    await world.result(store.put("a", "1"));
+    await world.settle(store.put("a", "1"));
     const connections = () => leader.running!.readings().clientConnections;
     assert.equal(connections(), 1, "only the follower's forwarding connection");
     world.world.network.mendAll();
     for (let i = 0; i < 30; i += 1) {
-      await world.result(store.put("a", "1"));
+      await world.settle(store.put("a", "1"));
       await world.pass(500);
     }
     assert.equal(connections(), 2);
@@ -109,7 +109,7 @@ describe("clients that reach one node each", () => {
   it("see a linearizable history during leader crashes and transfers", async () => {
     const world = new ForwardingWorld(3);
     const { cluster } = world;
-    await world.until(() => world.leaderId !== 0, "a leader");
+    await world.until(() => world.leaderId !== 0, { what: "a leader" });
     const clients = new SimulatedClients({
       world: world.world,
       endpoints: cluster.addresses,
@@ -135,7 +135,7 @@ describe("clients that reach one node each", () => {
       await world.pass(300);
     }
     clients.stopping = true;
-    await world.until(() => clients.idle, "clients that have stopped");
+    await world.until(() => clients.idle, { what: "clients that have stopped" });
     const { operations } = clients.history;
     checkLinearizability({ model: keyValueModel, operations });
     const written = operations.filter(({ input, output }) =>

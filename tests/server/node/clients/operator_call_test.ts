@@ -33,14 +33,14 @@ async function open(options: Partial<RaftOptions> = {}): Promise<TlsWorld> {
   const world = await TlsWorld.open((id) =>
     id === WITNESS ? options : { ...options, stateMachine: machine(), etcd: undefined }
   );
-  await world.result(machine.client(world.node(world.leader).client).plan());
+  await world.settle(machine.client(world.node(world.leader).client).plan());
   await world.pass(10_000);
   world.logged.length = 0;
   return world;
 }
 
 async function send(world: TlsWorld, client: RaftClient, call: OperatorCall) {
-  const reply = await world.result(client[sendCall](encodeOperatorCall(call), {}));
+  const reply = await world.settle(client[sendCall](encodeOperatorCall(call), {}));
   return JSON.parse(new TextDecoder().decode(reply));
 }
 
@@ -64,7 +64,7 @@ describe("an operator's call", () => {
             request: encodeOperatorCall(call),
           } as const;
           const runtime = world.client(`${role}-${id}`, role);
-          assert.equal(await world.result(world.send(runtime, id, request)), "denied");
+          assert.equal(await world.settle(world.send(runtime, id, request)), "denied");
           if (id !== WITNESS) await assert.rejects(send(world, client, call), { code: "denied" });
         }
       }
@@ -78,7 +78,7 @@ describe("an operator's call", () => {
     const body = new TextDecoder().decode(encodeOperatorCall(CANCEL));
     const request = { port: PORTS.api, line: "POST /v2/pipeline", body };
     const response = world.http(world.client("root", "operator"), world.leader, request);
-    assert.match(await world.result(response), /^HTTP\/1.1 501/);
+    assert.match(await world.settle(response), /^HTTP\/1.1 501/);
     assert.equal(await totalOf(world), 3);
   });
 

@@ -154,8 +154,8 @@ describe("access to a SQL cluster", () => {
       const rule = RULES[title];
       for (const place of sliceOf(["leader", "follower"] as const, { oneIn: 2 })) {
         const world = await open();
-        const { id: leaseId } = await world.result(world.store.grantLease(86_400_000));
-        await world.result(
+        const { id: leaseId } = await world.settle(world.store.grantLease(86_400_000));
+        await world.settle(
           world.store.put("app/leased", "", { lifetime: { type: "lease", leaseId } }),
         );
         if (rule) {
@@ -172,7 +172,7 @@ describe("access to a SQL cluster", () => {
             client,
             leaseId,
           );
-          const responses = await world.result(Promise.all(attempts.map(([, , one]) => one)));
+          const responses = await world.settle(Promise.all(attempts.map(([, , one]) => one)));
           const wrong = attempts.flatMap(([name, need], at) => {
             const response = responses[at]!;
             const isRight = DENIED.test(response) !== permissions.includes(need) &&
@@ -189,16 +189,16 @@ describe("access to a SQL cluster", () => {
     const world = await open();
     await world.setRules({ name: "app", may: "write", prefix: SQL_PREFIX });
     const store = new KeyValueClient(world.clientAt(world.leader, "app"));
-    await assert.rejects(world.result(store.put(SQL_PREFIX, "1")), { code: "denied" });
-    await assert.rejects(world.result(store.get(SQL_PREFIX)), { code: "denied" });
+    await assert.rejects(world.settle(store.put(SQL_PREFIX, "1")), { code: "denied" });
+    await assert.rejects(world.settle(store.get(SQL_PREFIX)), { code: "denied" });
     await assert.rejects(
-      world.result(world.clientAt(world.leader, "app").openSnapshot()),
+      world.settle(world.clientAt(world.leader, "app").openSnapshot()),
       ({ fix }: { fix: string[] }) => /empty prefix|read ''/.test(fix.join()),
     );
     const body = JSON.stringify({ baton: null, batch: { steps: [{ stmt: { sql: "SELECT" } }] } });
     const cursor = { port: PORTS.api, line: "POST /v3/cursor", body };
     for (const id of [1, 2]) {
-      assert.match(await world.result(world.http(world.client("other"), id, cursor)), DENIED);
+      assert.match(await world.settle(world.http(world.client("other"), id, cursor)), DENIED);
     }
   });
 
@@ -207,7 +207,7 @@ describe("access to a SQL cluster", () => {
     await world.setRules({ name: "app", may: "write", prefix: "app/" });
     for (const id of [1, 2]) {
       const reply = world.node(id).client[sendCall](pipelineOf(["INSERT 1", "close"]), {});
-      assert.match(textOf(await world.result(reply)), /"list"/);
+      assert.match(textOf(await world.settle(reply)), /"list"/);
     }
   });
 
@@ -216,9 +216,9 @@ describe("access to a SQL cluster", () => {
     const change = new PartEncoder().finish({ version: 0, changeId: 1, part: 0, pageCount: 1 });
     for (const id of [1, 2]) {
       const remote = world.clientAt(id, `root-${id}`, "operator");
-      const session = await world.result(remote.openSession());
+      const session = await world.settle(remote.openSession());
       for (const client of [remote, session, world.node(id), world.node(id).client]) {
-        await assert.rejects(world.result(client.propose(change)), {
+        await assert.rejects(world.settle(client.propose(change)), {
           reasonCode: "machine_kind_differs",
         });
       }
@@ -237,11 +237,11 @@ describe("access to a SQL cluster", () => {
     await world.pass(500);
     const request = { ...NATIVE.retire[1], type: "retire" } as const;
     assert.equal(
-      await world.result(world.send(world.client("app"), world.follower, request)),
+      await world.settle(world.send(world.client("app"), world.follower, request)),
       "no_quorum",
     );
     const reply = world.clientAt(world.follower, "app")[sendCall](pipelineOf(["SELECT"]), {});
-    assert.match(textOf(await world.result(reply)), /"list"/);
+    assert.match(textOf(await world.settle(reply)), /"list"/);
   });
 
   it("is not denied for good by a joining node, unless the role forbids the request", async () => {
@@ -249,7 +249,7 @@ describe("access to a SQL cluster", () => {
     await world.startJoining();
     const send = (type: keyof typeof NATIVE, role: Role | null) => {
       const request = { ...NATIVE[type][1], type } as OutgoingRequest;
-      return world.result(world.send(world.client(`app-${role}`, role), 4, request));
+      return world.settle(world.send(world.client(`app-${role}`, role), 4, request));
     };
     for (const type of ["triggerSnapshot", "retire", "openSnapshot", "openRecording"] as const) {
       assert.equal(await send(type, null), "no_quorum", type);
@@ -275,7 +275,7 @@ describe("access to a SQL cluster", () => {
     await world.pass(3_000);
     const request = { type: "triggerSnapshot", correlationId: 0 } as const;
     assert.notEqual(
-      await world.result(world.send(world.client("app"), WITNESS, request)),
+      await world.settle(world.send(world.client("app"), WITNESS, request)),
       "denied",
     );
   });
@@ -291,9 +291,9 @@ describe("access to a SQL cluster", () => {
       }));
     await world.setRules({ name: "app", may: "write", prefix: "app/" });
     const client = world.clientAt(world.follower, "app");
-    await world.result(new KeyValueClient(client).put("app/a", "1"));
+    await world.settle(new KeyValueClient(client).put("app/a", "1"));
     const reply = client[sendCall](pipelineOf(["SELECT"]), {});
-    await assert.rejects(world.result(reply), { code: "denied" });
+    await assert.rejects(world.settle(reply), { code: "denied" });
   });
 
   it("runs only an operator's call on a node that does not know the rules", () => {

@@ -26,7 +26,7 @@ async function open() {
   world.logged.length = 0;
   const start = (client: RaftClient, request: Uint8Array) => client[sendCall](request, {});
   const send = async (client: RaftClient, request: Uint8Array) =>
-    JSON.parse(new TextDecoder().decode(await world.result(start(client, request))));
+    JSON.parse(new TextDecoder().decode(await world.settle(start(client, request))));
   const linesOf = (event: string) => world.logged.filter((line) => line.event === event);
   return { world, start, send, linesOf };
 }
@@ -79,7 +79,7 @@ describe("the SQL store with TLS", () => {
     const node = world.node(world.leader);
     const status = node.status();
     const viewer = world.clientAt(world.leader, "viewer", "reader");
-    const events = await world.result(viewer.events({ endpoint: node.address }));
+    const events = await world.settle(viewer.events({ endpoint: node.address }));
     assert.deepEqual([linesOf("sql_slow").length, status.noteCodes], [1, ["sql_waiting"]]);
     assert.doesNotMatch(JSON.stringify([status.notes, events]), /SELECT|INSERT|sql_slow/);
     const { statements, longestWaitMs, databaseBytes } = node.readings().sql!;

@@ -63,7 +63,7 @@ export class TlsWorld {
   static async open(optionsOf: OptionsOf = () => ({})): Promise<TlsWorld> {
     const world = new TlsWorld(optionsOf);
     await world.start(1, 2, WITNESS);
-    await world.result(world.node(WITNESS).ready("joined"));
+    await world.settle(world.node(WITNESS).ready("joined"));
     await world.pass(3_000);
     return world;
   }
@@ -110,8 +110,8 @@ export class TlsWorld {
           : { api: { host, port: PORTS.api }, etcd: { host, port: PORTS.etcd } }),
         ...own,
       } as RaftOptions;
-      const monitored = { ...options, monitor: await this.result(pages) };
-      this.nodes.set(id, await this.result(Raft.start(runtime, monitored)));
+      const monitored = { ...options, monitor: await this.settle(pages) };
+      this.nodes.set(id, await this.settle(Raft.start(runtime, monitored)));
     }
   }
 
@@ -153,8 +153,8 @@ export class TlsWorld {
   }
 
   async setRules(...rules: AccessRule[]): Promise<void> {
-    const { revision } = await this.result(this.store.access());
-    await this.result(this.store.setAccess({ rules, revision }));
+    const { revision } = await this.settle(this.store.access());
+    await this.settle(this.store.setAccess({ rules, revision }));
   }
 
   /** Sends one request of the native protocol. Resolves to "ok" or the code of the error. */
@@ -202,7 +202,7 @@ export class TlsWorld {
     await until(this.world, condition, { withinMs: 3 * TIMEOUT_MS });
   }
 
-  async result<Value>(promise: Promise<Value>): Promise<Value> {
+  async settle<Value>(promise: Promise<Value>): Promise<Value> {
     return await settle(this.world, promise, 3 * TIMEOUT_MS);
   }
 

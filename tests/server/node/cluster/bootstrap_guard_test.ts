@@ -24,7 +24,7 @@ describe("a node that bootstraps while it is a member of another cluster", () =>
   it("stops when its original cluster connects to it, and stops again on restart unless it is given its original data directory", async () => {
     const world = await MembershipWorld.grown("three", 3);
     world.start(1, UNMOUNTED);
-    await world.until(() => world.node(1).ended !== null, 5_000);
+    await world.until(() => world.node(1).ended !== null, { withinMs: 5_000 });
     checkStopped(world);
     const startedMs = world.world.scheduler.nowMs;
     await world.startUntilEnded(1, UNMOUNTED);
@@ -37,7 +37,7 @@ describe("a node that bootstraps while it is a member of another cluster", () =>
   it("stops if the other cluster has only two members, while the member that still has the data keeps running", async () => {
     const world = await MembershipWorld.grown("two", 2);
     world.start(1, UNMOUNTED);
-    await world.until(() => world.node(1).ended !== null, 10_000);
+    await world.until(() => world.node(1).ended !== null, { withinMs: 10_000 });
     checkStopped(world);
     await world.pass(30_000);
     assert.equal(world.node(2).ended, null);
@@ -52,7 +52,7 @@ describe("a node that bootstraps while it is a member of another cluster", () =>
     world.start(2);
     await world.settled([1, 2]);
     world.start(1, { ...UNMOUNTED, formation: list });
-    await world.until(() => world.node(1).ended !== null, 10_000);
+    await world.until(() => world.node(1).ended !== null, { withinMs: 10_000 });
     checkStopped(world);
   });
 

@@ -52,7 +52,7 @@ describe("a node whose state machine code changed", () => {
       /^state machine code "A" wrote this node's log/,
       "also after a restart",
     );
-    await world.result(world.node(3).raft!.triggerSnapshot());
+    await world.settle(world.node(3).raft!.triggerSnapshot());
     assert.equal(notesAt(world, 3), "");
   });
 

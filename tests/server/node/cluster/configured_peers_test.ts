@@ -67,8 +67,8 @@ describe("a node whose join endpoints or peer list point to a cluster other than
     it(`keeps running with a warning if it already holds user data, that is, if ${where} contains a command`, async () => {
       const world = await MembershipWorld.grown("command", 1);
       const { raft } = await start(world, { formation: ALONE });
-      await world.result(raft!.propose(Uint8Array.of(1)));
-      if (hasSnapshot) await world.result(raft!.triggerSnapshot());
+      await world.settle(raft!.propose(Uint8Array.of(1)));
+      if (hasSnapshot) await world.settle(raft!.triggerSnapshot());
       await checkWarned(world, await start(world, { formation: joining(1) }));
     });
 
@@ -78,9 +78,9 @@ describe("a node whose join endpoints or peer list point to a cluster other than
         const store = () => ({ stateMachine: new KeyValueStore() });
         const { raft } = await start(world, { formation: ALONE, ...store() });
         const client = new KeyValueClient(raft!);
-        if (hadKey) await world.result(client.put("key", "value"));
-        await world.result(client.delete("key"));
-        if (hasSnapshot) await world.result(raft!.triggerSnapshot());
+        if (hadKey) await world.settle(client.put("key", "value"));
+        await world.settle(client.delete("key"));
+        if (hasSnapshot) await world.settle(raft!.triggerSnapshot());
         const node = await start(world, { formation: joining(1), ...store() });
         if (hadKey) await checkWarned(world, node);
         else await world.until(() => node.ended?.error instanceof DeniedError);
@@ -91,7 +91,7 @@ describe("a node whose join endpoints or peer list point to a cluster other than
   it("keeps running with a warning if the other cluster responds before the node has applied its own log", async () => {
     const world = await MembershipWorld.grown("early", 1);
     const { raft } = await start(world, { formation: ALONE });
-    await world.result(raft!.propose(Uint8Array.of(1)));
+    await world.settle(raft!.propose(Uint8Array.of(1)));
     const node = world.start(7, { formation: joining(1), isForeign: true });
     await world.until(() => node.raft !== null);
     node.machine.disk.stall(1_000);
@@ -108,12 +108,12 @@ describe("a node whose join endpoints or peer list point to a cluster other than
     const world = await MembershipWorld.grown("restored", 1);
     const store = () => ({ stateMachine: new KeyValueStore() });
     const { raft, machine } = await start(world, { formation: ALONE, ...store() });
-    await world.result(new KeyValueClient(raft!).delete("key"));
-    await world.result(raft!.triggerSnapshot());
+    await world.settle(new KeyValueClient(raft!).delete("key"));
+    await world.settle(raft!.triggerSnapshot());
     const runtime = machine.runtime!;
-    const [name] = await world.result(runtime.files.readDirectory("/data/snapshots"));
+    const [name] = await world.settle(runtime.files.readDirectory("/data/snapshots"));
     const backup = { file: `/data/snapshots/${name}`, path: "/new", nodeId: 7, clusterName: "" };
-    await world.result(restoreDirectory(runtime, backup));
+    await world.settle(restoreDirectory(runtime, backup));
     const node = await start(world, { formation: joining(1), dataPath: "/new", ...store() });
     await checkWarned(world, node);
   });

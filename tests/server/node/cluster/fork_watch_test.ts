@@ -29,12 +29,12 @@ async function forkedByRestore(
     world.node(3).raft?.status().members.some((one) => one.id === 3 && one.voter) === true
   );
   await world.works([1, 2]);
-  await world.result(world.node(1).raft!.triggerSnapshot());
+  await world.settle(world.node(1).raft!.triggerSnapshot());
   for (const id of [1, 2, 3]) world.kill(id);
   const { machine } = world.node(1);
   const file = `/data/snapshots/${machine.disk.list("/data/snapshots")[0]}`;
   const options = { ...SHOP, file, path: "/new", nodeId: 1, isAutomatic };
-  await world.result(restoreDirectory(machine.boot(), options));
+  await world.settle(restoreDirectory(machine.boot(), options));
   world.start(1, { ...EXISTING, dataPath: "/new", isForeign: true });
   world.start(2, { ...SHOP, dataPath: "/new", isForeign: true });
   await world.settled([1, 2]);
@@ -75,7 +75,7 @@ describe("nodes of the original cluster that still run after a restore or recove
     await world.settled([1, 2], [3]);
     for (const id of [1, 2]) world.kill(id);
     const options = { path: "/data", nodeId: 1, confirm: "shop" };
-    await world.result(recoverDirectory(world.node(1).machine.boot(), options));
+    await world.settle(recoverDirectory(world.node(1).machine.boot(), options));
     world.start(1, { ...EXISTING, isForeign: true });
     await world.until(() => world.node(3).ended?.error instanceof DeniedError);
   });
@@ -87,10 +87,10 @@ describe("retireMembers", () => {
     await world.until(() => forksOf(world, 1).length > 0);
     const runtime = world.world.addMachine("operator").boot();
     const target = { ...SHOP, clusterId: forksOf(world, 1)[0]!, timeoutMs: 1_000 };
-    const members = await world.result(
+    const members = await world.settle(
       findMembersToRetire(runtime, { ...target, endpoints: [addressOf(3)] }),
     );
-    const results = await world.result(retireMembers(runtime, { ...target, members }));
+    const results = await world.settle(retireMembers(runtime, { ...target, members }));
     assert.deepEqual(results.map(({ error }) => error?.code), ["denied", "denied", undefined]);
     assert.deepEqual(results.map(({ isReplaced }) => isReplaced), [false, false, undefined]);
     await world.until(() => world.node(3).ended?.error instanceof DeniedError);

@@ -93,7 +93,7 @@ describe("cluster formation", () => {
       const node = world.start(1, { formation: peersOf(1) });
       await world.until(() => node.isInitialized);
       // 100 ms is well below the election timeout of one second.
-      await world.until(() => node.raft!.leader !== null, 100);
+      await world.until(() => node.raft!.leader !== null, { withinMs: 100 });
       world.kill(node.id);
     }
   });

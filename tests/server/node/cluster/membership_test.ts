@@ -26,7 +26,7 @@ async function startSlowLeader(seed: string): Promise<MembershipWorld> {
 
 async function writeSlowEntries(world: MembershipWorld, count: number): Promise<void> {
   for (let written = 0; written < count; written += 1) {
-    await world.result(world.leader!.raft!.propose(SLOW_ENTRY));
+    await world.settle(world.leader!.raft!.propose(SLOW_ENTRY));
   }
 }
 
@@ -124,9 +124,9 @@ describe("membership changes in a simulated cluster", () => {
   it("a node joins through a snapshot if the leader has compacted its log", async () => {
     const world = await MembershipWorld.grown("snapshot", 3);
     for (let count = 0; count < 20; count += 1) {
-      await world.result(world.leader!.raft!.propose(new Uint8Array(20_000)));
+      await world.settle(world.leader!.raft!.propose(new Uint8Array(20_000)));
     }
-    await world.result(world.leader!.raft!.triggerSnapshot());
+    await world.settle(world.leader!.raft!.triggerSnapshot());
     assert.ok(world.leader!.raft!.status().firstIndex > 10);
     const node = world.start(4);
     await world.settled([1, 2, 3, 4]);
@@ -142,7 +142,7 @@ describe("membership changes in a simulated cluster", () => {
     // No other node is running that could report the removal again.
     for (const id of [1, 2]) world.kill(id);
     const node = world.start(3);
-    await world.until(() => node.ended !== null, 1_000);
+    await world.until(() => node.ended !== null, { withinMs: 1_000 });
     const { error } = node.ended!;
     assert.ok(error instanceof DeniedError);
     assert.match(error.fix.join(), /nodeId 3 and formation .*endpoints: \["node-1:7238"\]/);
@@ -432,7 +432,7 @@ describe("membership changes in a simulated cluster", () => {
     await world.settledAndWorking([1, 2, 3]);
     const { runtime } = world.node(3).machine;
     await world.pass(1_000);
-    const known = await world.result(readMembership(runtime!, "/data"));
+    const known = await world.settle(readMembership(runtime!, "/data"));
     assert.equal(known?.address, "node-3:9000");
   });
 });

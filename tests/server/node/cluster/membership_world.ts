@@ -9,7 +9,7 @@ import { NodeWatch } from "../../../../src/tools/simulator/cluster/node_watch.ts
 import type { SimulatedMachine } from "../../../../src/tools/simulator/world/simulated_runtime.ts";
 import type { Address, MemberAction, MemberChange, NodeId } from "../../../../src/base/types.ts";
 import { CounterMachine, decodeSum } from "../../../core/state_machine/counter_machine.ts";
-import { WaitingWorld } from "../waiting_world.ts";
+import { WaitingWorld } from "../../../kit/waiting_world.ts";
 import type { RaftObserver } from "../../../../src/core/driver/observer.ts";
 import type { DiskFaults } from "../../../../src/tools/simulator/world/simulated_disk.ts";
 import type { CrashKind } from "../../../../src/tools/simulator/world/simulated_process.ts";
@@ -218,7 +218,7 @@ export class MembershipWorld extends WaitingWorld {
     for (;;) {
       await this.until(() => this.leader !== null);
       try {
-        return await this.result(this.leader!.raft!.changeMembership(request));
+        return await this.settle(this.leader!.raft!.changeMembership(request));
       } catch (error) {
         if (!(error instanceof ChangeInProgressError)) throw error;
         await this.pass(50);
@@ -252,7 +252,7 @@ export class MembershipWorld extends WaitingWorld {
   /** Proposes a command and waits until all these nodes have applied it. */
   async works(ids: readonly NodeId[]): Promise<void> {
     const sum = this.leader!.sum + 1;
-    await this.result(this.leader!.raft!.propose(Uint8Array.of(1)));
+    await this.settle(this.leader!.raft!.propose(Uint8Array.of(1)));
     await this.until(() => ids.every((id) => this.node(id).sum === sum));
   }
 }

@@ -12,7 +12,7 @@ const JOIN: ClusterFormation = { kind: "join", endpoints: [addressOf(1)], learne
 /** Starts a new machine as node 3, and returns its error message and suggested fix. */
 async function refusalOf(world: MembershipWorld, formation: ClusterFormation): Promise<string> {
   const runtime = world.world.addMachine("new").boot();
-  await world.result(runtime.files.makeDirectory("/raft4"));
+  await world.settle(runtime.files.makeDirectory("/raft4"));
   const commandLine = { named: [], flags: ["--state-machine", "my file.ts"] };
   const options = {
     nodeId: 3,
@@ -23,8 +23,8 @@ async function refusalOf(world: MembershipWorld, formation: ClusterFormation): P
     commandLine,
   };
   const logger = { debug() {}, info() {}, warn() {}, error() {} };
-  const raft = await world.result(Raft.start({ runtime, logger, ...options }));
-  const { error } = await world.result(raft.stopped);
+  const raft = await world.settle(Raft.start({ runtime, logger, ...options }));
+  const { error } = await world.settle(raft.stopped);
   return [error!.message, ...cliFixLines(error!)].join("\n");
 }
 

@@ -10,7 +10,7 @@ import {
 import type { SimulatedNode } from "../../../../src/tools/simulator/cluster/simulated_cluster.ts";
 import type { NodeId } from "../../../../src/base/types.ts";
 import { encodeKvQuery } from "../../../../src/core/wire/messages/kv_codec.ts";
-import { ClusterWorld } from "../cluster_world.ts";
+import { ClusterWorld } from "../../../kit/cluster_world.ts";
 import { encodePut } from "../../../kit/plain_put.ts";
 
 const bytes = (text: string) => new TextEncoder().encode(text);
@@ -69,7 +69,7 @@ describe("a node with a damaged directory", () => {
     const { world, node } = await crashedAfter(10, "power_loss");
     world.damage(node);
     world.cluster.start(node);
-    await world.until(() => node.lastError !== null, "node 3 refuses its data");
+    await world.until(() => node.lastError !== null, { what: "node 3 refuses its data" });
     assert.ok(node.lastError instanceof BadDataError, String(node.lastError));
     assert.match(node.lastError.fix.join(), /raft recover rejoin --data/);
     const outcome = await world.rejoin(node);
@@ -83,9 +83,9 @@ describe("a node with a damaged directory", () => {
     assert.ok(!(again instanceof Error) && again.kept === null, String(again));
     assert.equal(again.identity.instanceId, outcome.identity.instanceId);
     world.startFresh(node);
-    await world.until(() => !world.isVoter(3), "the lost instance has lost its vote");
-    await world.until(() => world.isVoter(3), "node 3 votes again");
-    await world.until(() => node.watch.lastApplied >= 12, "it has caught up");
+    await world.until(() => !world.isVoter(3), { what: "the lost instance has lost its vote" });
+    await world.until(() => world.isVoter(3), { what: "node 3 votes again" });
+    await world.until(() => node.watch.lastApplied >= 12, { what: "it has caught up" });
     const read = await world.outcomeOf(node.running!.raft.query(GET));
     assert.ok(!(read instanceof Error), String(read));
     // Node 3 is a full voter again, so the quorum survives the loss of node 2.
@@ -104,7 +104,9 @@ describe("a node with a damaged directory", () => {
     await world.pass(10_000);
     assert.equal(node.running?.raft.leader ?? null, null, "it does not participate");
     world.cluster.start(world.node(2));
-    await world.until(() => node.watch.lastApplied >= 4 && world.isVoter(3), "node 3 is back");
+    await world.until(() => node.watch.lastApplied >= 4 && world.isVoter(3), {
+      what: "node 3 is back",
+    });
   });
 
   it("refuses to rejoin if the directory is intact", async () => {
@@ -113,6 +115,8 @@ describe("a node with a damaged directory", () => {
     assert.ok(outcome instanceof RefusedError, String(outcome));
     node.machine.crash("kill");
     world.cluster.start(node);
-    await world.until(() => node.running?.raft.leader !== undefined, "it starts as it is");
+    await world.until(() => node.running?.raft.leader !== undefined, {
+      what: "it starts as it is",
+    });
   });
 });

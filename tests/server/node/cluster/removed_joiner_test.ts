@@ -29,13 +29,13 @@ class OrphanWorld extends MembershipWorld {
 
   async write(count: number): Promise<void> {
     for (let i = 0; i < count; i += 1) {
-      await this.result(this.leader!.raft!.propose(new Uint8Array(200_000)));
+      await this.settle(this.leader!.raft!.propose(new Uint8Array(200_000)));
     }
   }
 
   /** True if node 2 has recorded its removal on disk. */
   async isRemoved(): Promise<boolean> {
-    const { removed } = await this.result(readIdentity(this.node(2).machine.runtime!, "/data"));
+    const { removed } = await this.settle(readIdentity(this.node(2).machine.runtime!, "/data"));
     return removed;
   }
 }

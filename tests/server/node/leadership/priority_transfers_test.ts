@@ -63,7 +63,7 @@ describe("a server with a higher leader priority", () => {
     await world.restart(2, "high");
     const keys = new KeyValueClient(world.client);
     for (let round = 0; round < 200 && world.leaderId !== 2; round += 1) {
-      await world.result(keys.put("key", "value"));
+      await world.settle(keys.put("key", "value"));
       await world.pass(50);
     }
     assert.equal(world.leaderId, 2);
@@ -104,9 +104,11 @@ describe("a server with a higher leader priority", () => {
     const world = await withPreferredLeader();
     await world.exec("transfer 3");
     await world.exec("transfer 2");
-    await world.result(world.raft(2).transferLeadership(2));
+    await world.settle(world.raft(2).transferLeadership(2));
     world.world.network.cut({ from: ["node-2"], to: ["node-1", "node-3"], bothWays: true });
-    await world.until(() => world.leaderId === 1 || world.leaderId === 3, "another leader");
+    await world.until(() => world.leaderId === 1 || world.leaderId === 3, {
+      what: "another leader",
+    });
     world.world.network.mendAll();
     await world.untilLeads(2);
   });
@@ -123,7 +125,9 @@ describe("a server with a higher leader priority", () => {
     world.withoutSqlite.add(2);
     await world.restart(2, "high");
     await world.untilLeads(2);
-    await world.until(() => world.leaderId === 1 || world.leaderId === 3, "another leader");
+    await world.until(() => world.leaderId === 1 || world.leaderId === 3, {
+      what: "another leader",
+    });
     await assertStable(world);
     assert.match(world.notes(2), /SQL/);
   });
@@ -145,7 +149,7 @@ describe("a server with a higher leader priority", () => {
       const world = await PriorityWorld.create({ waits: null });
       await world.restart(preferred, "high");
       await world.pass(2_000);
-      await (action === "stop" ? world.result(world.raft(1).stop()) : world.exec("transfer"));
+      await (action === "stop" ? world.settle(world.raft(1).stop()) : world.exec("transfer"));
       assert.equal(world.leaderId, preferred, action);
     }
   });
@@ -159,7 +163,7 @@ describe("a server with a higher leader priority", () => {
       await world.exec("transfer 2");
       await world.restart(preferred, "high");
       await world.pass(2_000);
-      await world.result(world.raft(2).stop());
+      await world.settle(world.raft(2).stop());
       assert.equal(world.leaderId, preferred);
       assert.equal(world.cluster.leader!.watch.configuration!.voters.length, 2);
     }
@@ -190,7 +194,7 @@ describe("a leader with a lower priority", () => {
 
   it("waits for 30 seconds after the latest chunk of an import", async () => {
     const world = await PriorityWorld.create({ sql: true });
-    await world.result(world.client[sendCall](importChunk(1), {}));
+    await world.settle(world.client[sendCall](importChunk(1), {}));
     await world.restart(2, "high");
     await assertStable(world, 25_000);
     await world.untilLeads(2);
@@ -223,9 +227,11 @@ describe("a leader with a lower priority", () => {
     world.world.network.link("node-3", "node-2").latency = latency;
     const status = () => world.node(2).running!.status();
     const change = world.raft(2).client.changeMembership([{ action: "demote", id: 1 }]);
-    await world.until(() => status().outgoingVoters !== undefined, "a joint configuration");
+    await world.until(() => status().outgoingVoters !== undefined, {
+      what: "a joint configuration",
+    });
     notes.pop();
-    await world.result(change);
+    await world.settle(change);
     assert.equal(status().transferTarget, 0);
     assert.equal(world.leaderId, 2);
     await world.untilLeads(3);
@@ -243,7 +249,9 @@ describe("a leader with a lower priority", () => {
       await world.propose(Uint8Array.of(count));
       await world.pass(6_000);
     }
-    await world.until(() => world.node(1).running!.status().alarms.length > 0, "an alarm");
+    await world.until(() => world.node(1).running!.status().alarms.length > 0, {
+      what: "an alarm",
+    });
     await world.restart(2, "high");
     await assertStable(world);
     assert.match(world.notes(1), /diverged/);

@@ -47,11 +47,11 @@ export class PriorityWorld extends LineWorld {
     });
     world.nodeOptions = nodeOptions;
     const voterCount = () => world.cluster.leader?.watch.configuration?.voters.length;
-    await world.until(() => voterCount() === world.cluster.nodes.length, "all voters");
+    await world.until(() => voterCount() === world.cluster.nodes.length, { what: "all voters" });
     await world.pass(1_000);
     const first = world.leaderId!;
     if (first === 1) return world;
-    await world.result(world.raft(first).transferLeadership(1));
+    await world.settle(world.raft(first).transferLeadership(1));
     // The former leader would otherwise decline.
     await world.restart(first);
     return world;
@@ -86,13 +86,15 @@ export class PriorityWorld extends LineWorld {
     const node = this.node(id);
     this.cluster.crash(node, "kill");
     this.cluster.start(node);
-    await this.until(() => (node.running?.raft.leader ?? null) !== null, `node ${id} follows`);
+    await this.until(() => (node.running?.raft.leader ?? null) !== null, {
+      what: `node ${id} follows`,
+    });
   }
 
   /** Returns the time that has passed until the node became the leader. */
   async untilLeads(id: NodeId): Promise<number> {
     const startMs = this.nowMs;
-    await this.until(() => this.leaderId === id, `node ${id} leads`);
+    await this.until(() => this.leaderId === id, { what: `node ${id} leads` });
     return this.nowMs - startMs;
   }
 
@@ -107,7 +109,7 @@ export class PriorityWorld extends LineWorld {
     // A real `Request` would deliver its body outside virtual time.
     const arrayBuffer = () => Promise.resolve(pipelineOf(text.split("; "), after.baton).buffer);
     const request = { method: "POST", url: "http://raft/v2/pipeline", arrayBuffer } as Request;
-    const reply = await (await this.result(sqlFetch(this.client)(request))).json() as Reply;
+    const reply = await (await this.settle(sqlFetch(this.client)(request))).json() as Reply;
     const code = reply.code ?? reply.results?.find(({ error }) => error)?.error?.code;
     if (code !== undefined) throw new Error(`"${text}" failed with ${code}`);
     return reply;

@@ -11,7 +11,8 @@ import { declarationOf } from "../../../../src/server/node/options/derived_optio
 import type { RaftOptions } from "../../../../src/server/node/options/node_options.ts";
 import { silentLogger } from "../../../../src/core/observability/logger.ts";
 import type { SimulatedMachine } from "../../../../src/tools/simulator/world/simulated_runtime.ts";
-import { WaitingWorld } from "../waiting_world.ts";
+import { WaitingWorld } from "../../../kit/waiting_world.ts";
+import { type Wait } from "../../../kit/waiting.ts";
 
 const FOLDER = /^data(\/(log|spare|snapshots))?$/;
 
@@ -48,7 +49,7 @@ export class CloneWorld extends WaitingWorld {
 
   /** Counts the clone alarms in the events of all running nodes. */
   async alarmCount(): Promise<number> {
-    const events = await this.result(
+    const events = await this.settle(
       Promise.all(this.hosts.map(({ node }) => node?.eventsSince(0) ?? [])),
     );
     return events.flat().filter(({ name }) => name === "clone").length;
@@ -72,7 +73,7 @@ export class CloneWorld extends WaitingWorld {
     const entries = read("data");
     const copy = this.add({ ...original.options, ...options });
     const { files } = copy.machine.boot(copy.name);
-    await this.result((async () => {
+    await this.settle((async () => {
       for (const [path, bytes] of entries) {
         if (bytes === null) await files.makeDirectory(path);
         else {
@@ -122,12 +123,12 @@ export class CloneWorld extends WaitingWorld {
     const up = (): Host[] => this.hosts.filter(({ machine }) => machine.runtime !== null);
     await this.until(() => up().some(({ node }) => node?.isLeader));
     const leader = this.leader.node!;
-    await this.result(new KeyValueClient(leader.client).put("key", "value"));
+    await this.settle(new KeyValueClient(leader.client).put("key", "value"));
     const index = leader.status().commitIndex;
     await this.until(() => up().every(({ node }) => (node?.status().appliedIndex ?? 0) >= index));
   }
 
-  override until(condition: () => boolean): Promise<void> {
-    return super.until(condition, 30_000);
+  override until(condition: () => boolean, wait: Wait = {}): Promise<void> {
+    return super.until(condition, { withinMs: 30_000, ...wait });
   }
 }

@@ -111,11 +111,11 @@ describe("PeerProcesses (two processes that run on copies of one data directory)
           const original = world[role];
           const copy = await takeOver(world, original, hasSameAddress);
           if (seed === 3) {
-            await world.result(
+            await world.settle(
               world.leader.node!.transferLeadership({ target: copy.options.nodeId! }),
             );
           }
-          await world.result(new KeyValueClient(copy.node!.client).put("key", "by the copy"));
+          await world.settle(new KeyValueClient(copy.node!.client).put("key", "by the copy"));
           await world.pass(1_000);
           world.world.network.mendAll();
           await expectExit(world, original);
@@ -139,7 +139,7 @@ describe("PeerProcesses (two processes that run on copies of one data directory)
       await world.pass(2_000 + 100 * seed);
       world.start(copy);
       await world.until(() => Boolean(copy.node?.leader));
-      await world.result(new KeyValueClient(copy.node!.client).put("key", "by the copy"));
+      await world.settle(new KeyValueClient(copy.node!.client).put("key", "by the copy"));
       await world.pass(100);
       world.world.network.mendAll();
       await expectExit(world, original);
@@ -166,7 +166,7 @@ describe("PeerProcesses (two processes that run on copies of one data directory)
     const original = world.follower;
     const copy = await takeOver(world, original, false);
     const { leader } = world;
-    await world.result(new KeyValueClient(copy.node!.client).put("key", "by the copy"));
+    await world.settle(new KeyValueClient(copy.node!.client).put("key", "by the copy"));
     await world.pass(1_000);
     leader.machine.crash("power_loss");
     world.world.network.mendAll();
@@ -212,7 +212,7 @@ describe("OwnProcess", () => {
     const world = await CloneWorld.form(3);
     const original = world.follower;
     const copy = await takeOver(world, original, true);
-    await world.result(new KeyValueClient(copy.node!.client).put("key", "by the copy"));
+    await world.settle(new KeyValueClient(copy.node!.client).put("key", "by the copy"));
     await world.pass(1_000);
     copy.machine.crash("kill");
     world.world.network.resolve(copy.name, original.name, original.name);

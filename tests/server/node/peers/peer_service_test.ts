@@ -124,7 +124,7 @@ class PortWorld extends TransportWorld {
 
   /** Dials node 1 without sending anything. */
   dial(): Promise<RawEnd> {
-    return this.result(dial(this.#dialer, "node-1"));
+    return this.settle(dial(this.#dialer, "node-1"));
   }
 
   /** Sends node 2's handshake with these overrides, and returns the refusal code. */
@@ -139,9 +139,9 @@ class PortWorld extends TransportWorld {
 
 async function inWorld(seed: string, body: (world: PortWorld) => Promise<void>): Promise<void> {
   const world = new PortWorld(seed);
-  await world.result(world.listen());
+  await world.settle(world.listen());
   await body(world);
-  await world.result(world.close());
+  await world.settle(world.close());
 }
 
 describe("a port with many connections", () => {
@@ -149,7 +149,7 @@ describe("a port with many connections", () => {
     const world = new PortWorld("crowd");
     // Of 48 file descriptors, 32 are reserved for files. Of the other 16, 4 are for peers.
     world.world.network.openFilesMax = 48;
-    await world.result(world.listen());
+    await world.settle(world.listen());
     world.port.addService(clientService(({ stream, hello, handOver }) => {
       handOver({ data: () => {}, closed: () => {} });
       stream.write(encodePeerMessage({ type: "helloReply", reply: world.port.replyTo(hello) }));
@@ -172,7 +172,7 @@ describe("a port with many connections", () => {
       openFilesMax: 48,
       fix: "raise the open file limit of this process (LimitNOFILE, ulimit -n)",
     });
-    await world.result(world.close());
+    await world.settle(world.close());
   });
 });
 

@@ -70,7 +70,7 @@ class FullWorld extends LineWorld {
       stream.start({ data: () => {}, closed });
       if (bytes !== null) stream.write(bytes);
     };
-    await this.result(Promise.all(Array.from({ length: FLOOD }, connect)));
+    await this.settle(Promise.all(Array.from({ length: FLOOD }, connect)));
     await this.pass(100);
   }
 
@@ -137,7 +137,7 @@ describe("A node at its connection limit", () => {
     await world.flood(world.cluster.leader!, FLOODS["clients of the main port"]);
     for (let count = 0; count < 10; count += 1) {
       const store = new KeyValueClient(world.client(`app-${count}`, "writer"));
-      await world.result(store.put("key", "value"));
+      await world.settle(store.put("key", "value"));
     }
     world.endpoints = [world.cluster.addressOf(world.cluster.leader!.id)];
     await world.exec("status");

@@ -6,7 +6,7 @@ import { createDiscovery } from "../../../../src/server/autopilot/discovery.ts";
 import { ROUTE_CACHE_MS, ROUTE_RETRY_MS } from "../../../../src/base/limits.ts";
 import { Ipv6Listener } from "../../../../src/server/node/port/ipv6_listener.ts";
 import { declarationOf } from "../../../../src/server/node/options/derived_options.ts";
-import { WaitingWorld } from "../waiting_world.ts";
+import { WaitingWorld } from "../../../kit/waiting_world.ts";
 import { FakeMachine } from "./fake_machine.ts";
 
 class Ipv6World extends WaitingWorld {
@@ -87,7 +87,7 @@ function dualStack(): { world: WaitingWorld; machine: FakeMachine; runtime: Runt
 describe("a node that listens on 0.0.0.0", () => {
   it("also listens on the IPv6 address of its advertised host name if that name has no IPv4 address", async () => {
     const { world, machine, runtime } = dualStack();
-    const node = await world.result(Raft.start({
+    const node = await world.settle(Raft.start({
       runtime,
       nodeId: 1,
       dataPath: "/data",
@@ -96,7 +96,7 @@ describe("a node that listens on 0.0.0.0", () => {
       formation: { kind: "bootstrap" },
     }));
     await world.until(() => machine.listening.has("[fd00::1]:7"));
-    await world.result(node.stop());
+    await world.settle(node.stop());
     assert.deepEqual([...machine.listening], []);
   });
 
@@ -131,7 +131,7 @@ describe("a node that listens on 0.0.0.0", () => {
     });
     await world.until(() => machine.listening.has("[fd00::1]:7"));
     stopping.abort();
-    await world.result(running);
+    await world.settle(running);
     assert.deepEqual([...machine.listening], []);
   });
 });

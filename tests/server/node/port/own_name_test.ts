@@ -19,9 +19,9 @@ async function listening(
     listen: async (at) => ({ ...await machine.open(at), openFilesMax: null }),
     connect: (options) => simulated.connect(options),
   };
-  const node = await world.result(start({ name, version, files, clock, random, network }));
+  const node = await world.settle(start({ name, version, files, clock, random, network }));
   const addresses = [...machine.listening];
-  await world.result(node.stop());
+  await world.settle(node.stop());
   assert.deepEqual([...machine.listening], []);
   return addresses;
 }

@@ -82,12 +82,12 @@ class PortWorld extends TransportWorld {
   }
 
   async start(): Promise<this> {
-    await this.result(this.port.listen(() => replyOf(1)));
+    await this.settle(this.port.listen(() => replyOf(1)));
     return this;
   }
 
   dial(from: SimulatedRuntime = this.dialer): Promise<RawEnd> {
-    return this.result(dial(from, "node-1"));
+    return this.settle(dial(from, "node-1"));
   }
 }
 
@@ -199,7 +199,7 @@ describe("Port", () => {
     cut.write(HELLO.subarray(0, HELLO.length - 1));
     await world.pass(HANDSHAKE_TIMEOUT_MS - 100);
     assert.deepEqual([silent.isClosed, cut.isClosed], [false, false]);
-    await world.until(() => silent.isClosed && cut.isClosed, 1_000);
+    await world.until(() => silent.isClosed && cut.isClosed, { withinMs: 1_000 });
     const reason = `no handshake within ${HANDSHAKE_TIMEOUT_MS} ms`;
     assert.deepEqual(world.rejected.map((line) => line["reason"]), [reason, reason]);
   });
@@ -353,7 +353,7 @@ describe("Port", () => {
     const ends = [await world.dial(), await world.dial()];
     ends[0]!.write(HELLO);
     await world.until(() => world.accepted.length === 1);
-    await world.result(world.port.close());
+    await world.settle(world.port.close());
     await world.until(() => ends.every((end) => end.isClosed));
     await assert.rejects(world.dial(), { code: "ECONNREFUSED" });
     assert.equal(world.later[0]!.isClosed, true);

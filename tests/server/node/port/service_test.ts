@@ -16,8 +16,8 @@ describe("a port without TLS", () => {
         insecure,
         logger,
       });
-      await world.result(port.listen(() => assert.fail("nobody dials")));
-      await world.result(port.close());
+      await world.settle(port.listen(() => assert.fail("nobody dials")));
+      await world.settle(port.close());
       return count;
     };
     assert.equal(await warningsOf(1, "0.0.0.0", false), 1);

@@ -41,10 +41,10 @@ class CertificateWorld {
       } as const;
       const listen = { host: machine.name, port: 7238 };
       const options = { nodeId: id, dataPath: "/data", listen, tls, logger: silentLogger, ...role };
-      world.nodes.set(id, await world.result(startNode(world.#boot(machine), options)));
+      world.nodes.set(id, await world.settle(startNode(world.#boot(machine), options)));
     }
     await world.pass(10_000);
-    await world.result(world.client().transferLeadership({ target: 1 }));
+    await world.settle(world.client().transferLeadership({ target: 1 }));
     await world.pass(2_000);
     return world;
   }
@@ -74,14 +74,14 @@ class CertificateWorld {
 
   async canPut(): Promise<boolean> {
     const put = new KeyValueClient(this.client()).put("key", "value");
-    return await this.result(put.then(() => true, () => false));
+    return await this.settle(put.then(() => true, () => false));
   }
 
   async pass(durationMs: number): Promise<void> {
     await pass(this.world, durationMs);
   }
 
-  async result<T>(promise: Promise<T>): Promise<T> {
+  async settle<T>(promise: Promise<T>): Promise<T> {
     return await settle(this.world, promise);
   }
 
@@ -176,7 +176,7 @@ describe("AcceptanceWatch", () => {
     await world.pass(1_000);
     const transfer = world.nodes.get(leader)!.raft.transferLeadership(1);
     world.expire(1);
-    await world.result(transfer);
+    await world.settle(transfer);
     assert.equal(await world.canPut(), true);
     assert.equal(world.leader[1], term + 2);
   });
@@ -186,8 +186,8 @@ describe("AcceptanceWatch", () => {
     world.expire(2);
     await world.pass(1_000);
     const { raft } = world.nodes.get(1)!;
-    await assert.rejects(world.result(raft.transferLeadership(2)), RefusedError);
-    assert.equal((await world.result(raft.transferLeadership())).leaderId, 3);
+    await assert.rejects(world.settle(raft.transferLeadership(2)), RefusedError);
+    assert.equal((await world.settle(raft.transferLeadership())).leaderId, 3);
   });
 
   it("refuses a transfer without a target if all other certificates have expired", async () => {
@@ -196,7 +196,7 @@ describe("AcceptanceWatch", () => {
     world.expire(2, 3);
     await world.pass(1_000);
     const { raft } = world.nodes.get(1)!;
-    await assert.rejects(world.result(raft.transferLeadership()), RefusedError);
+    await assert.rejects(world.settle(raft.transferLeadership()), RefusedError);
     assert.deepEqual(world.leader, before);
   });
 });

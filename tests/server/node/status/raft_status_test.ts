@@ -6,7 +6,7 @@ import { notesOf } from "../../../../src/core/wire/messages/status_notes.ts";
 import { FleetWorld, idOf, REPLACE_AFTER_MS } from "../../autopilot/fleet_world.ts";
 import { BackupWorld, SHARE } from "../../backup/backup_world.ts";
 import { nodeAddress } from "../../../tools/cli/node_lines.ts";
-import { ClusterWorld } from "../cluster_world.ts";
+import { ClusterWorld } from "../../../kit/cluster_world.ts";
 
 describe("RaftNode.status", () => {
   it("reports when a disconnected voter will be replaced, and lists the outgoing voters during the replacement", async () => {
@@ -58,7 +58,7 @@ describe("RaftNode.status", () => {
           status?.members.filter(({ voter }) => voter).length === 3 && status.term > 0 &&
           status.outgoingVoters === undefined
         ),
-      "all three vote, and know that the change is committed",
+      { what: "all three vote, and know that the change is committed" },
     );
   });
 
@@ -68,12 +68,12 @@ describe("RaftNode.status", () => {
     await world.nextBackup();
     const runtime = world.world.addMachine("client").boot();
     const client = new RaftClient(runtime, { endpoints: [nodeAddress(1)] });
-    const { backup } = await world.result(client.status());
+    const { backup } = await world.settle(client.status());
     assert.equal(backup?.everyMs, 10_000);
     assert.ok(backup.ageMs !== null && backup.ageMs < 1_000);
     world.store.disk.faults.capacityBytes = 0;
     await world.pass(17_000);
-    const late = await world.result(client.status());
+    const late = await world.settle(client.status());
     assert.ok(late.backup!.ageMs! >= 17_000);
     assert.deepEqual(late.noteCodes, ["backup_late"]);
     assert.deepEqual(notesOf({ notes: late.notes }), notesOf(late));

@@ -24,7 +24,7 @@ async function eventsOf(world: MembershipWorld, ids: readonly number[]): Promise
   const endpoints = ids.map(addressOf);
   const client = new RaftClient(runtime, { endpoints });
   const follower = new EventFollower({ client, clock: runtime.clock });
-  for (const endpoint of endpoints) await world.result(follower.poll(endpoint, { waitMs: 0 }));
+  for (const endpoint of endpoints) await world.settle(follower.poll(endpoint, { waitMs: 0 }));
   client.close();
   return follower.takeEvents(Infinity).filter(({ event }) => /^re(cover|stor|tir)ed$/.test(event))
     .map(({ event, fields }) => `${event} ${fields["index"]}`);
@@ -40,7 +40,7 @@ describe("RecoveryHistory", () => {
     const world = await MembershipWorld.grown("recovered", 2, SHOP);
     for (const id of [1, 2]) world.kill(id);
     const options = { path: "/data", nodeId: 1, confirm: "shop" };
-    const { lastIndex } = await world.result(
+    const { lastIndex } = await world.settle(
       recoverDirectory(world.node(1).machine.boot(), options),
     );
     world.start(1, { ...SHOP, ...EXISTING, isForeign: true });
@@ -65,13 +65,13 @@ describe("RecoveryHistory", () => {
 
   it("reports a restore, and the retirement of the other side of a fork", async () => {
     const world = await MembershipWorld.grown("restored", 3, SHOP);
-    const { meta } = await world.result(world.node(1).raft!.triggerSnapshot());
+    const { meta } = await world.settle(world.node(1).raft!.triggerSnapshot());
     await world.works([1, 2, 3]);
     for (const id of [1, 2, 3]) world.kill(id);
     const { machine } = world.node(1);
     const file = `/data/snapshots/${machine.disk.list("/data/snapshots")[0]}`;
     const options = { clusterName: "shop", file, path: "/new", nodeId: 1, isAutomatic: true };
-    await world.result(restoreDirectory(machine.boot(), options));
+    await world.settle(restoreDirectory(machine.boot(), options));
     world.start(1, { ...NEW, ...EXISTING });
     world.start(2, NEW);
     await world.settled([1, 2]);
@@ -81,10 +81,10 @@ describe("RecoveryHistory", () => {
     const { clusterId, lastIndex } = old.raft!.status();
     const runtime = world.world.addMachine("operator").boot();
     const target = { clusterName: "shop", clusterId, timeoutMs: 1_000 };
-    const members = await world.result(
+    const members = await world.settle(
       findMembersToRetire(runtime, { ...target, endpoints: [addressOf(3)] }),
     );
-    await world.result(retireMembers(runtime, { ...target, members }));
+    await world.settle(retireMembers(runtime, { ...target, members }));
     await world.until(() => old.ended !== null);
     const expected = [`restored ${meta.lastIncludedIndex}`, `retired ${lastIndex}`];
     for (const id of [1, 2]) assert.deepEqual(await eventsOf(world, [id]), expected);

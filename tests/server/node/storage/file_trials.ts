@@ -90,7 +90,7 @@ export const FILE_TRIALS: Readonly<Record<string, Trial>> = {
         return "ok";
       };
       context.reportDamage(new Error("a bad disk"));
-      await world.until(() => !node.up || counts.saved > saved, "a crash or a save");
+      await world.until(() => !node.up || counts.saved > saved, { what: "a crash or a save" });
       // The node creates its marker after the save.
       await world.pass(100);
       const isLast = node.up;

@@ -28,18 +28,18 @@ class KindWorld extends MembershipWorld {
 
   async write(kind: Kind): Promise<void> {
     const { client } = this.node(1).raft!;
-    if (kind === "custom") await this.result(client.propose(Uint8Array.of(7)));
-    else await this.result(new KeyValueClient(client).put("key", "value"));
+    if (kind === "custom") await this.settle(client.propose(Uint8Array.of(7)));
+    else await this.settle(new KeyValueClient(client).put("key", "value"));
   }
 
   async assertWritten(kind: Kind): Promise<void> {
     if (kind === "custom") return await this.until(() => this.node(1).sum === 7);
-    assert.ok(await this.result(new KeyValueClient(this.node(1).raft!.client).get("key")));
+    assert.ok(await this.settle(new KeyValueClient(this.node(1).raft!.client).get("key")));
   }
 
   offline<Result>(id: NodeId, work: (runtime: Runtime) => Promise<Result>): Promise<Result> {
     this.kill(id);
-    return this.result(work(this.node(id).machine.boot()));
+    return this.settle(work(this.node(id).machine.boot()));
   }
 
   async recorded(id: NodeId): Promise<MachineKind | undefined> {
@@ -91,8 +91,8 @@ for (const [kind, other] of [["custom", "keyValue"], ["keyValue", "custom"]] as 
         const world = new KindWorld(source);
         await world.startAlone(STARTS[kind]);
         await world.write(kind);
-        if (source === "snapshot") await world.result(world.node(1).raft!.triggerSnapshot());
-        await world.result(world.node(1).raft!.stop());
+        if (source === "snapshot") await world.settle(world.node(1).raft!.triggerSnapshot());
+        await world.settle(world.node(1).raft!.stop());
         if (source !== "record") await world.dropRecord();
         const { files } = world;
         await world.assertRefused(1, STARTS[other]);

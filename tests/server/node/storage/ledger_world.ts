@@ -11,7 +11,7 @@ import type {
 } from "../../../../src/tools/simulator/cluster/simulated_cluster.ts";
 import type { SimulatedRuntime } from "../../../../src/tools/simulator/world/simulated_runtime.ts";
 import { FileLedger } from "../../../kit/file_ledger.ts";
-import { ClusterWorld } from "../cluster_world.ts";
+import { ClusterWorld } from "../../../kit/cluster_world.ts";
 
 export const FILES = "data/machine_state/files";
 
@@ -45,11 +45,11 @@ export class LedgerWorld extends ClusterWorld {
   }
 
   async snapshot(node = this.node(1)): Promise<void> {
-    await this.result(node.running!.raft.triggerSnapshot());
+    await this.settle(node.running!.raft.triggerSnapshot());
   }
 
   save(node = this.node(1)): Promise<void> {
-    return this.result(this.ledger(node).context.save());
+    return this.settle(this.ledger(node).context.save());
   }
 
   /** Cuts the power, runs `offline` on the node's host, and starts the node again. */
@@ -59,19 +59,23 @@ export class LedgerWorld extends ClusterWorld {
   ): Promise<void> {
     this.cluster.crash(node, "power_loss");
     if (offline !== null) {
-      await this.result(offline(node.machine.boot()));
+      await this.settle(offline(node.machine.boot()));
       node.machine.crash("kill");
     }
     this.cluster.start(node);
-    await this.until(() => node.running !== null, "a start");
+    await this.until(() => node.running !== null, { what: "a start" });
   }
 
   /** Checks that the node serves exactly the commands that were written. */
   async check(node: SimulatedNode = this.node(1)): Promise<void> {
-    await this.until(() => node.running !== null && this.cluster.leader !== null, "a leader");
+    await this.until(() => node.running !== null && this.cluster.leader !== null, {
+      what: "a leader",
+    });
     const { commitIndex } = this.cluster.leader!.running!.status();
-    await this.until(() => (node.running?.status().appliedIndex ?? 0) >= commitIndex, "catch-up");
-    const { result } = await this.result(node.running!.raft.client.query(new Uint8Array(1)));
+    await this.until(() => (node.running?.status().appliedIndex ?? 0) >= commitIndex, {
+      what: "catch-up",
+    });
+    const { result } = await this.settle(node.running!.raft.client.query(new Uint8Array(1)));
     assert.deepEqual([...result], this.written);
     assert.deepEqual([...this.ledger(node).query()], this.written);
   }

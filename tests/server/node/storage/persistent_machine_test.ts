@@ -47,7 +47,7 @@ describe("A node with a persistent state machine", () => {
   const occasions: Record<string, (world: LedgerWorld) => Promise<unknown>> = {
     "after a few seconds": (world) => world.pass(STATE_SAVE_INTERVAL_MS + 100),
     "with a snapshot": (world) => world.snapshot().then(() => world.pass(100)),
-    "at a shutdown": (world) => world.result(world.node(1).running!.raft.stop()),
+    "at a shutdown": (world) => world.settle(world.node(1).running!.raft.stop()),
   };
   for (const [name, occasion] of Object.entries(occasions)) {
     it(`saves ${name}`, async () => {
@@ -70,17 +70,17 @@ describe("A node with a persistent state machine", () => {
     };
     const send = () =>
       world.node(1).running!.raft.client.propose(Uint8Array.of(9), { idempotencyKey: "once" });
-    await world.result(send());
-    await world.result(saved);
+    await world.settle(send());
+    await world.settle(saved);
     await world.restart();
-    assert.equal((await world.result(send())).duplicate, true);
+    assert.equal((await world.settle(send())).duplicate, true);
     assert.deepEqual(work(world.ledger()), { restored: 0, applied: 0 });
   });
 
   it("resumes if it restarts with the same state machine instance", async () => {
     const ledger = new FileLedger();
     const world = await savedWorld(() => ledger);
-    await world.result(world.node(1).running!.raft.stop());
+    await world.settle(world.node(1).running!.raft.stop());
     await world.check();
     assert.deepEqual(work(ledger), { restored: 0, applied: 5 });
     assert.deepEqual([ledger.counts.opened, ledger.counts.closed], [2, 1]);
@@ -93,7 +93,9 @@ describe("A node with a persistent state machine", () => {
       await world.save();
       await world.restart();
     }
-    await world.until(() => world.node(1).running!.status().snapshotIndex > 0, "a snapshot");
+    await world.until(() => world.node(1).running!.status().snapshotIndex > 0, {
+      what: "a snapshot",
+    });
   });
 
   it("counts the log bytes since the snapshot across restarts", async () => {
@@ -112,11 +114,13 @@ describe("A node with a persistent state machine", () => {
 
   it("transfers leadership if it must rebuild damaged files, in a cluster with a witness", async () => {
     const world = new LedgerWorld({ nodeCount: 3, witness: true });
-    await world.until(() => world.cluster.isIntactMember(3), "a witness");
+    await world.until(() => world.cluster.isIntactMember(3), { what: "a witness" });
     await world.write(3);
     const leader = world.cluster.leader!;
     world.ledger(leader).context.reportDamage(new Error("a bad disk"));
-    await world.until(() => ![null, leader].includes(world.cluster.leader), "another leader");
+    await world.until(() => ![null, leader].includes(world.cluster.leader), {
+      what: "another leader",
+    });
     await world.write(1);
     await world.check(leader);
     assert.ok(!world.node(3).machine.disk.list("data").includes("machine_state"));
@@ -129,7 +133,9 @@ describe("A node with a persistent state machine", () => {
     await world.save();
     world.ledger().apply(Uint8Array.of(9));
     await world.write(1);
-    await world.until(() => world.node(1).running!.status().alarms.length > 0, "an alarm");
+    await world.until(() => world.node(1).running!.status().alarms.length > 0, {
+      what: "an alarm",
+    });
     await world.save();
     await world.restart();
     await world.check();
@@ -146,7 +152,7 @@ describe("A node with a persistent state machine", () => {
     };
     await world.outcomeOf(world.node(1).running!.raft.propose(Uint8Array.of(9)));
     world.written.push(9);
-    await world.until(() => world.ledger() !== ledger, "a restart");
+    await world.until(() => world.ledger() !== ledger, { what: "a restart" });
     await world.check();
     assert.equal(ledger.counts.saved, saved);
     assert.deepEqual(work(world.ledger()), { restored: 1, applied: 3 });
@@ -162,7 +168,7 @@ describe("A node with a persistent state machine", () => {
         ledger.query();
         return FileLedger.prototype.apply.call(ledger, command);
       };
-      await world.result(world.node(1).running!.raft.client.propose(Uint8Array.of(9)));
+      await world.settle(world.node(1).running!.raft.client.propose(Uint8Array.of(9)));
       world.written.push(9);
     },
   };
@@ -174,7 +180,7 @@ describe("A node with a persistent state machine", () => {
         await world.save();
         world.corrupt(`${FILES}/entries`);
         await find(world);
-        await world.until(() => world.ledger().counts.opened === 2, "new files");
+        await world.until(() => world.ledger().counts.opened === 2, { what: "new files" });
         await world.check();
         await world.write(1);
         await world.save();
@@ -206,7 +212,7 @@ describe("A node with a persistent state machine", () => {
       await world.check();
       world.ledger().context.reportDamage(new Error("a bad disk"));
     }
-    await world.until(() => world.node(1).lastError instanceof StorageError, "a stop");
+    await world.until(() => world.node(1).lastError instanceof StorageError, { what: "a stop" });
     await world.check();
     assert.equal(world.ledger().counts.restored, 1);
   });
@@ -222,14 +228,14 @@ describe("A node with a persistent state machine", () => {
     await world.pass(500);
     assert.equal(snapshotPath(world), before);
     pass();
-    await world.result(taken);
+    await world.settle(taken);
   });
 
   it("replaces a damaged snapshot after it restarts from its saved files", async () => {
     const world = await savedWorld();
     const path = corruptSnapshot(world);
     await world.restart();
-    await world.until(() => snapshotPath(world) !== path, "a new snapshot");
+    await world.until(() => snapshotPath(world) !== path, { what: "a new snapshot" });
     await world.check();
   });
 
@@ -238,9 +244,9 @@ describe("A node with a persistent state machine", () => {
     const node = world.node(1);
     node.corruption = { path: corruptSnapshot(world), offset: 0, mask: 0, mayHide: false };
     world.ledger().context.reportDamage(new Error("a bad disk"));
-    await world.until(() => node.lastError instanceof BadDataError, "a stop");
+    await world.until(() => node.lastError instanceof BadDataError, { what: "a stop" });
     world.cluster.start(node);
-    await world.until(() => node.lastError instanceof BadDataError, "a refusal");
+    await world.until(() => node.lastError instanceof BadDataError, { what: "a refusal" });
     assert.equal(node.machine.disk.content(`${FILES}/entries`)?.length, 5);
   });
 
@@ -255,7 +261,7 @@ describe("A node with a persistent state machine", () => {
       await world.pass(20_000);
       const { saved } = world.ledger().counts;
       faults.onCall = null;
-      await world.until(() => world.ledger().counts.saved > saved, "a save");
+      await world.until(() => world.ledger().counts.saved > saved, { what: "a save" });
       await world.check();
       assert.ok(world.node(1).running === running, "the node has restarted");
     });
@@ -268,10 +274,10 @@ describe("A node with a persistent state machine", () => {
     const { disk } = full.machine;
     const isReported = () => full.running!.status().noteCodes?.includes("disk_full") === true;
     disk.faults.capacityBytes = disk.usedBytes + 1_000_000;
-    await world.until(() => (world.cluster.leader ?? full) !== full, "another leader");
+    await world.until(() => (world.cluster.leader ?? full) !== full, { what: "another leader" });
     assert.ok(isReported());
     disk.faults.capacityBytes = Infinity;
-    await world.until(() => !isReported(), "free space");
+    await world.until(() => !isReported(), { what: "free space" });
   });
 
   it("resumes from a snapshot that the leader has sent", async () => {

@@ -28,7 +28,7 @@ async function quarantine(world: CloneWorld, change: Partial<Identity> = {}): Pr
   const host = world.follower;
   host.machine.crash("kill");
   const runtime = host.machine.boot(host.name);
-  await world.result((async () => {
+  await world.settle((async () => {
     await beginQuarantine(runtime, "data", {
       name: FOLDER.slice("data/".length),
       reason: "removed",
@@ -45,10 +45,10 @@ async function quarantine(world: CloneWorld, change: Partial<Identity> = {}): Pr
 
 /** Like `quarantine`, but only a snapshot records the cluster of the data. */
 async function quarantineWithoutIdentity(world: CloneWorld, change = {}): Promise<Host> {
-  await world.result(world.follower.node!.triggerSnapshot());
+  await world.settle(world.follower.node!.triggerSnapshot());
   const host = await quarantine(world);
   const runtime = host.machine.boot(host.name);
-  await world.result((async () => {
+  await world.settle((async () => {
     const own = newestSnapshot(await findSnapshots(runtime, "data"))!.meta;
     const [from, meta] = [snapshotPath("data", own, "snapshot"), { ...own, ...change }];
     await runtime.files.makeDirectory(`${FOLDER}/snapshots`);
@@ -101,7 +101,7 @@ describe("cleanQuarantine", () => {
     await world.pass(5_000);
     leaveFree(host, 0);
     const store = new KeyValueClient(world.leader.node!);
-    await world.result(store.put("large", new Uint8Array(MIB / 2)));
+    await world.settle(store.put("large", new Uint8Array(MIB / 2)));
     await world.pass(5_000);
     assert.ok(isKept(host));
     const note = notesOf(host.node!.status()).find(({ code }) => code === "disk_full");
@@ -111,7 +111,7 @@ describe("cleanQuarantine", () => {
   it("keeps the rest of a folder whose identity an operator has already moved away", async () => {
     const world = await CloneWorld.form(3);
     const host = await quarantine(world, OTHER_CLUSTER);
-    await world.result(host.machine.boot(host.name).files.remove(`${FOLDER}/identity`));
+    await world.settle(host.machine.boot(host.name).files.remove(`${FOLDER}/identity`));
     host.machine.crash("kill");
     leaveFree(host, MIB);
     world.start(host);
@@ -150,10 +150,10 @@ describe("beginQuarantine", () => {
       const runtime = host.machine.boot(host.name);
       for (const digit of "123456") {
         // Without its own identity, the node does not know which cluster is another one.
-        if (digit === "4") await world.result(runtime.files.remove("data/identity"));
+        if (digit === "4") await world.settle(runtime.files.remove("data/identity"));
         await world.pass(10);
         const name = `replaced-${digit.repeat(32)}`;
-        await world.result(beginQuarantine(runtime, "data", { name, reason: "damaged" }));
+        await world.settle(beginQuarantine(runtime, "data", { name, reason: "damaged" }));
       }
       assert.ok(isKept(host), prepare.name);
     }

@@ -37,7 +37,7 @@ function timing(leaseReads: boolean, electionTimeoutMs = 1_000): RaftTiming {
 async function leaseRead(world: MembershipWorld, { raft }: MemberNode): Promise<number | null> {
   try {
     const asked = raft!.query(new Uint8Array(0), { consistency: "lease", maxAgeMs: 0 });
-    return decodeSum((await world.result(asked)).result);
+    return decodeSum((await world.settle(asked)).result);
   } catch (error) {
     assert.ok(error instanceof RaftError, `${error}`);
     return null;
@@ -111,7 +111,7 @@ describe("a node's promise not to vote during a leader lease", () => {
         world.start(id, { ...timing, formation: { kind: "existing" } });
       }
       const startMs = world.world.scheduler.nowMs;
-      await world.until(() => world.leader !== null, 300_000);
+      await world.until(() => world.leader !== null, { withinMs: 300_000 });
       const tookMs = world.world.scheduler.nowMs - startMs;
       assert.equal(tookMs >= 60_000, leaseReads, `it took ${tookMs} ms`);
       for (const id of [1, 2, 3]) world.kill(id);
@@ -124,7 +124,7 @@ describe("a node's promise not to vote during a leader lease", () => {
       const promised = { leaseReads: true, electionTimeoutMs: 8_000 };
       const world = await MembershipWorld.grown("shorter", 3, promised);
       const old = world.leader!;
-      await world.result(old.raft!.propose(Uint8Array.of(1)));
+      await world.settle(old.raft!.propose(Uint8Array.of(1)));
       await world.pass(500);
       assert.equal(await leaseRead(world, old), 1);
       const others = [1, 2, 3].filter((id) => id !== old.id);
@@ -147,7 +147,7 @@ describe("a node's promise not to vote during a leader lease", () => {
       const next = world.node(
         others.find((id) => world.node(id).raft!.status().role === "leader")!,
       );
-      await world.result(next.raft!.propose(Uint8Array.of(1)));
+      await world.settle(next.raft!.propose(Uint8Array.of(1)));
       assert.equal(await leaseRead(world, old), null);
       // After the promise has expired, a restart must not wait for it again.
       await world.pass(500);
@@ -158,7 +158,7 @@ describe("a node's promise not to vote during a leader lease", () => {
         world.start(id, { formation: { kind: "existing" }, leaseReads, electionTimeoutMs: 1_000 });
       }
       world.kill(old.id);
-      await world.until(leads, 4_000);
+      await world.until(leads, { withinMs: 4_000 });
     });
   }
 });

@@ -7,12 +7,12 @@ import {
   type SimulatedNode,
 } from "../../../../src/tools/simulator/cluster/simulated_cluster.ts";
 import type { LiveView } from "../../../../src/core/wire/messages/live_view.ts";
-import { ClusterWorld } from "../../node/cluster_world.ts";
+import { ClusterWorld } from "../../../kit/cluster_world.ts";
 
 class WatchedWorld extends ClusterWorld {
   static async open(seed: number): Promise<WatchedWorld> {
     const world = new WatchedWorld(seed, { nodeCount: 3 });
-    await world.until(() => world.cluster.leader !== null, "a leader");
+    await world.until(() => world.cluster.leader !== null, { what: "a leader" });
     return world;
   }
 
@@ -25,7 +25,7 @@ class WatchedWorld extends ClusterWorld {
     watcher: ClusterWatcher,
     { isTrusted = false, seen = 0 } = {},
   ): Promise<LiveView> {
-    return await this.result(watcher.view(isTrusted, seen));
+    return await this.settle(watcher.view(isTrusted, seen));
   }
 }
 

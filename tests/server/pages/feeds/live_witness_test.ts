@@ -19,7 +19,7 @@ async function openCluster(serverVersion: string) {
   const nodes: Raft[] = [];
   for (const nodeId of [1, 2, 3]) {
     nodes.push(
-      await world.result(Raft.start({
+      await world.settle(Raft.start({
         nodeId,
         runtime: runtimes[nodeId - 1]!,
         dataPath: "/data",
@@ -35,7 +35,7 @@ async function openCluster(serverVersion: string) {
   let seen = 0;
   const pollUntil = async (isSo: (view: LiveView) => unknown): Promise<LiveView> => {
     for (let looks = 0;; looks += 1) {
-      const view = await world.result(watcher.view(true, seen));
+      const view = await world.settle(watcher.view(true, seen));
       seen = view.look;
       if (isSo(view)) return view;
       assert.ok(looks < POLLS_MAX, `not ${isSo}: ${JSON.stringify(view.witness)}`);
@@ -43,8 +43,8 @@ async function openCluster(serverVersion: string) {
   };
   await pollUntil(({ members, witness }) => members[2]?.isVoter && witness?.isCalled === false);
   const put = (key: string, value = "") =>
-    world.result(new KeyValueClient(nodes[0]!).put(key, value));
-  return { lookUntil: pollUntil, put, stop: (id: number) => world.result(nodes[id - 1]!.stop()) };
+    world.settle(new KeyValueClient(nodes[0]!).put(key, value));
+  return { lookUntil: pollUntil, put, stop: (id: number) => world.settle(nodes[id - 1]!.stop()) };
 }
 
 describe("ClusterWatcher at a witness", () => {

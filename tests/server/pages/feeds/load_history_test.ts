@@ -2,11 +2,11 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { KeyValueClient } from "../../../../src/client/key_value/key_value_client.ts";
 import { LoadHistory } from "../../../../src/server/pages/feeds/load_history.ts";
-import { ClusterWorld } from "../../node/cluster_world.ts";
+import { ClusterWorld } from "../../../kit/cluster_world.ts";
 
 async function open(): Promise<ClusterWorld> {
   const world = new ClusterWorld(1, { nodeCount: 3, heartbeatMs: 200, electionTimeoutMs: 1_000 });
-  await world.until(() => world.cluster.leader !== null, "a leader");
+  await world.until(() => world.cluster.leader !== null, { what: "a leader" });
   return world;
 }
 
@@ -19,10 +19,10 @@ describe("LoadHistory", () => {
     history.follow(client);
     await world.pass(3_000);
     const store = new KeyValueClient(client);
-    for (let count = 0; count < 20; count += 1) await world.result(store.increment("a"));
-    await world.until(() => history.read().samples.length === 2, "two samples");
+    for (let count = 0; count < 20; count += 1) await world.settle(store.increment("a"));
+    await world.until(() => history.read().samples.length === 2, { what: "two samples" });
     for (const node of world.others(follower)) world.cluster.crash(node, "kill");
-    await world.until(() => history.read().samples.length === 3, "a third sample");
+    await world.until(() => history.read().samples.length === 3, { what: "a third sample" });
     const [busy, idle, down] = history.read().samples;
     assert.equal(Math.round(busy!.entriesPerSecond!), 2);
     assert.ok(busy!.commitMs! > 0 && busy!.commitMs! < 200, `${busy!.commitMs} ms`);
@@ -49,10 +49,10 @@ describe("the usage of a node", () => {
     const { client, address } = world.cluster.leader!.running!.raft;
     const store = new KeyValueClient(client);
     const read = async () =>
-      (await world.result(client.status({ endpoint: address, activity: true }))).activity!.usage!;
+      (await world.settle(client.status({ endpoint: address, activity: true }))).activity!.usage!;
     await read();
-    await world.result(store.put("a", "1"));
-    const { usedBytes, quotaBytes } = await world.result(store.setQuota(2 ** 24));
+    await world.settle(store.put("a", "1"));
+    const { usedBytes, quotaBytes } = await world.settle(store.setQuota(2 ** 24));
     const usage = await read();
     assert.deepEqual(usage.store, { usedBytes, quotaBytes, keys: 1 });
     assert.ok(usage.freeBytes! > 0 && usage.dataBytes > 0);
@@ -62,9 +62,9 @@ describe("the usage of a node", () => {
     const world = await open();
     const { client, address } = world.cluster.leader!.running!.raft;
     const rules = [{ name: "ann", may: "read", prefix: "a" }] as const;
-    await world.result(new KeyValueClient(client).setAccess({ rules, revision: 0 }));
+    await world.settle(new KeyValueClient(client).setAccess({ rules, revision: 0 }));
     const other = world.others(world.cluster.leader)[0]!.running!.raft.client;
-    const { activity } = await world.result(other.status({ endpoint: address, activity: true }));
+    const { activity } = await world.settle(other.status({ endpoint: address, activity: true }));
     assert.deepEqual([activity === null, activity?.usage], [false, undefined]);
   });
 });

@@ -23,7 +23,7 @@ import type {
   SimulatedNode,
 } from "../../../../src/tools/simulator/cluster/simulated_cluster.ts";
 import { CounterMachine } from "../../../core/state_machine/counter_machine.ts";
-import { ClusterWorld } from "../../node/cluster_world.ts";
+import { ClusterWorld } from "../../../kit/cluster_world.ts";
 
 const TOKEN = "a-token-of-many-characters";
 const WITH_TOKEN: PageRequest = { authorization: `Bearer ${TOKEN}` };
@@ -45,7 +45,7 @@ class PagesWorld extends ClusterWorld {
     options: Pick<SimulatedClusterOptions, "witness" | "createMachine"> = {},
   ): Promise<PagesWorld> {
     const world = new PagesWorld(1, { nodeCount: 3, ...options });
-    await world.until(() => world.cluster.leader !== null, "a leader");
+    await world.until(() => world.cluster.leader !== null, { what: "a leader" });
     if (options.witness) await world.pass(5_000);
     world.server = world.cluster.witness ?? world.cluster.leader!;
     const { client } = world.server.running!.raft;
@@ -60,13 +60,13 @@ class PagesWorld extends ClusterWorld {
     });
     // The leader's own client is exempt from access rules even without TLS.
     world.store = new KeyValueClient(world.cluster.leader!.running!.raft.client);
-    if (!options.createMachine) await world.result(world.store.put("db/password", "secret"));
+    if (!options.createMachine) await world.settle(world.store.put("db/password", "secret"));
     return world;
   }
 
   async get<Document = KeysFailure>(target: string, request = WITH_TOKEN): Promise<Document> {
     const [path, query = ""] = target.split("?");
-    return JSON.parse((await this.result(this.pages.respond(path!, { ...request, query })))!.body);
+    return JSON.parse((await this.settle(this.pages.respond(path!, { ...request, query })))!.body);
   }
 
   /** Returns the failure code of each path, or "ok". */
@@ -77,17 +77,17 @@ class PagesWorld extends ClusterWorld {
   }
 
   async allow(...rules: AccessRule[]): Promise<void> {
-    const { revision } = await this.result(this.store.access());
-    await this.result(this.store.setAccess({ rules, revision }));
+    const { revision } = await this.settle(this.store.access());
+    await this.settle(this.store.setAccess({ rules, revision }));
     await this.pass(600);
   }
 
   /** Joins the queue of a lock, and returns the fencing token. */
   async queue(name: string, value: string): Promise<number> {
-    const { id: leaseId } = await this.result(this.store.grantLease(60_000));
+    const { id: leaseId } = await this.settle(this.store.grantLease(60_000));
     const lifetime = { type: "lease", leaseId } as const;
     const put = this.store.put(`${name}/${leaseId.toString(16)}`, value, { lifetime });
-    return (await this.result(put)).revision;
+    return (await this.settle(put)).revision;
   }
 }
 
@@ -116,7 +116,7 @@ describe("access to the key browser", () => {
     const statusWith = async (headers: Record<string, string>): Promise<number> => {
       const init = { headers: { ...headers, authorization: WITH_TOKEN.authorization } };
       const request = new Request("http://raft.test/live/keys", init);
-      return (await world.result(fetchPage(request, { respond, basePath: "" }))).status;
+      return (await world.settle(fetchPage(request, { respond, basePath: "" }))).status;
     };
     assert.equal(await statusWith({ "sec-fetch-site": "same-origin" }), 200);
     assert.equal(await statusWith({ "sec-fetch-site": "same-site" }), 403);
@@ -172,10 +172,10 @@ describe("the key browser", () => {
   it("shows the time to live, and pages through the history", async () => {
     const world = await PagesWorld.open();
     const { store } = world;
-    await world.result(store.put("a", "first"));
-    await world.result(store.delete("a"));
-    for (let count = 0; count < 19; count += 1) await world.result(store.increment("a"));
-    await world.result(store.put("a", "last", { lifetime: { type: "ttl", ttlMs: 60_000 } }));
+    await world.settle(store.put("a", "first"));
+    await world.settle(store.delete("a"));
+    for (let count = 0; count < 19; count += 1) await world.settle(store.increment("a"));
+    await world.settle(store.put("a", "last", { lifetime: { type: "ttl", ttlMs: 60_000 } }));
     await world.pass(10_000);
     const { item, history, more } = await world.get<LiveKey>("/live/key?key=a");
     assert.deepEqual([item!.value.text, item!.version, history.length, more], [
@@ -196,14 +196,14 @@ describe("the key browser", () => {
   it("shows a key while writes compact the history", async () => {
     const world = await PagesWorld.open();
     const { store } = world;
-    await world.result(store.keepHistory({ changesMax: 0, bytesMax: 0 }));
+    await world.settle(store.keepHistory({ changesMax: 0, bytesMax: 0 }));
     let isWriting = true;
     const writers = Array.from({ length: 8 }, async () => {
       while (isWriting) await store.increment("busy");
     });
     const { item } = await world.get<LiveKey>("/live/key?key=db/password");
     isWriting = false;
-    await world.result(Promise.all(writers));
+    await world.settle(Promise.all(writers));
     assert.equal(item?.value.text, "secret");
   });
 
@@ -213,10 +213,10 @@ describe("the key browser", () => {
     await world.queue("cron/a", "second");
     const running = JSON.stringify({ state: "running", by: "first", attempts: 1, failures: 0 });
     for (const name of ["cron/a", "cron/b"]) {
-      await world.result(world.store.put(`${name}.once`, running));
+      await world.settle(world.store.put(`${name}.once`, running));
     }
-    await world.result(world.store.put("other.once", "not a record"));
-    await world.result(world.store.put(".once".padStart(KEY_BYTES_MAX, "x"), running));
+    await world.settle(world.store.put("other.once", "not a record"));
+    await world.settle(world.store.put(".once".padStart(KEY_BYTES_MAX, "x"), running));
     const { locks, jobs, isComplete } = await world.get<LiveLocks>("/live/locks");
     assert.deepEqual(locks.map((one) => [one.name.label, one.holder, one.token, one.waiters]), [
       ["cron/a", "first", token, 1],
@@ -241,7 +241,7 @@ describe("the key browser", () => {
     assert.deepEqual(await world.codes(WITH_TOKEN, bad), ["invalid"]);
     for (const node of world.others(world.server)) world.cluster.crash(node, "kill");
     const requests = Array.from({ length: 5 }, () => world.pages.respond("/live/keys", WITH_TOKEN));
-    const pages = await world.result(Promise.all(requests));
+    const pages = await world.settle(Promise.all(requests));
     assert.deepEqual(pages.map((page) => page!.status), [503, 503, 503, 503, 429]);
   });
 

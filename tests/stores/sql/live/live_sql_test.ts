@@ -88,7 +88,7 @@ async function open({ followerReads = true } = {}) {
   });
   const leader = world.node(world.leader);
   const run = (sql: string) =>
-    world.result(leader.client[sendCall](pipelineOf([sql, "close"]), {}));
+    world.settle(leader.client[sendCall](pipelineOf([sql, "close"]), {}));
   await run("INSERT 1");
   return {
     world,
@@ -120,7 +120,7 @@ describe("live SQL queries", () => {
     const { world, run, follower } = await open();
     const all = Array.from({ length: 20 }, () => follow(follower));
     await world.pass(2_000);
-    await world.result(world.store.put("key", ""));
+    await world.settle(world.store.put("key", ""));
     await world.pass(1_000);
     await run("INSERT 2");
     await world.pass(1_000);
@@ -133,15 +133,15 @@ describe("live SQL queries", () => {
     const { world, run, follower } = await open();
     const stop = new AbortController();
     const live = subscribeSql(follower, QUERY, { signal: stop.signal });
-    await world.result(live.next());
+    await world.settle(live.next());
     const watch = new KeyValueClient(follower).watch("key");
-    await world.result(watch.ready());
-    await world.result(world.store.put("other", ""));
+    await world.settle(watch.ready());
+    await world.settle(world.store.put("other", ""));
     await world.pass(WATCH_PROGRESS_MS + 2_000);
-    await world.result(world.store.put("key", ""));
-    assert.equal((await world.result(watch.next())).done, false);
+    await world.settle(world.store.put("key", ""));
+    assert.equal((await world.settle(watch.next())).done, false);
     await run("INSERT 2");
-    assert.deepEqual((await world.result(live.next())).value?.rows, [[1], [2]]);
+    assert.deepEqual((await world.settle(live.next())).value?.rows, [[1], [2]]);
     await world.pass(WATCH_PROGRESS_MS + 2_000);
     stop.abort();
     await assert.rejects(live.next(), { code: "aborted" });
@@ -273,7 +273,7 @@ describe("live SQL queries", () => {
       (_, at) =>
         subscribeSql(leader, searchOf(500, at)).next().then(() => "started", ({ code }) => code),
     );
-    const outcomes = await world.result(Promise.all(starts));
+    const outcomes = await world.settle(Promise.all(starts));
     assert.deepEqual(new Set(outcomes), new Set(["started", "overloaded"]));
   });
 
@@ -316,7 +316,7 @@ describe("live SQL queries", () => {
     const { world, leader } = await open();
     const resume = (node: number, id: string) => {
       const request = { ...OVER_HTTP, header: `last-event-id: ${id}` };
-      return world.result(world.http(world.client("app"), node, request));
+      return world.settle(world.http(world.client("app"), node, request));
     };
     const id = /^id: (.*)/m.exec(await resume(world.leader, ""))![1]!;
     assert.match(await resume(world.follower, id), /^data: .*"value":"1"/m);
@@ -356,13 +356,13 @@ describe("live SQL queries", () => {
     await run("INSERT 2");
     await world.pass(1_000);
     assert.deepEqual([seen.lists, seen.error?.code], [["1"], "denied"]);
-    const response = await world.result(world.http(world.client("app"), world.follower, OVER_HTTP));
+    const response = await world.settle(world.http(world.client("app"), world.follower, OVER_HTTP));
     assert.match(response, /^HTTP\S+ 403.*SQL database.*--sql/s);
   });
 
   it("move to the leader if follower reads are off", async () => {
     const { world, follower } = await open({ followerReads: false });
-    const request = (id: number) => world.result(world.http(world.client("app"), id, OVER_HTTP));
+    const request = (id: number) => world.settle(world.http(world.client("app"), id, OVER_HTTP));
     assert.match(await request(world.follower), /^HTTP\S+ 429/);
     const seen = follow(follower);
     await world.pass(1_000);
@@ -386,7 +386,7 @@ describe("live SQL queries", () => {
     // The first number of the list is at offset 8.
     encoder.add(2, page, page.with(8, 7));
     const header = { version: machine.databaseVersion, changeId: 1, part: 0, pageCount: 2 };
-    await world.result(machine.leaderHost!.propose(encoder.finish(header)));
+    await world.settle(machine.leaderHost!.propose(encoder.finish(header)));
     await world.pass(1_000);
     assert.deepEqual(seen, { lists: ["1", "7"] });
   });

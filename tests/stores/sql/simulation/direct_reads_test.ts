@@ -11,7 +11,7 @@ import { SqlWithKeys } from "../../../../src/server/sql/sql_with_keys.ts";
 import { FollowerReads } from "../../../../src/stores/sql/follower/follower_reads.ts";
 import { encodeFailure } from "../../../../src/stores/sql/protocol/sql_call.ts";
 import { DEFAULT_SQL_LIMITS } from "../../../../src/stores/sql/protocol/sql_limits.ts";
-import { ClusterWorld } from "../../../server/node/cluster_world.ts";
+import { ClusterWorld } from "../../../kit/cluster_world.ts";
 import { pipelineOf, type Reply, StandIn } from "./stand_in.ts";
 
 const CONSISTENCIES = ["linearizable", "lease", "stale"] as const;
@@ -37,7 +37,7 @@ async function started(role: "leader" | "follower") {
     }, DEFAULT_SQL_LIMITS);
   };
   const world = new ClusterWorld(1, { nodeCount: 3, createMachine });
-  await world.until(() => world.cluster.leader !== null, "a leader");
+  await world.until(() => world.cluster.leader !== null, { what: "a leader" });
   await world.pass(2_000);
   const leader = world.cluster.leader!;
   const followers = world.others(leader);
@@ -46,7 +46,7 @@ async function started(role: "leader" | "follower") {
   const other = followers[1]!.running!.raft;
   /** Returns the list as a text, or the code of the failure. */
   const outcomeOf = async (response: Promise<Response>): Promise<string> => {
-    const { code, results } = await (await world.result(response)).json() as Reply;
+    const { code, results } = await (await world.settle(response)).json() as Reply;
     return code ?? results![0]!.list.join();
   };
   await outcomeOf(send(other, "INSERT 1"));
@@ -89,7 +89,9 @@ for (const role of ["leader", "follower"] as const) {
         const { world, node, raft, other, outcomeOf, isolate } = await started(role);
         isolate();
         const early = send(targetOf(raft), "SELECT");
-        await world.until(() => (world.cluster.leader ?? node) !== node, "another leader");
+        await world.until(() => (world.cluster.leader ?? node) !== node, {
+          what: "another leader",
+        });
         assert.equal(await outcomeOf(early), "UNAVAILABLE");
         await outcomeOf(send(other, "INSERT 2"));
         for (const consistency of CONSISTENCIES) {
@@ -106,7 +108,7 @@ for (const role of ["leader", "follower"] as const) {
           const { world, raft, outcomeOf } = await started(role);
           const read = send(targetOf(raft), "SELECT slow 500");
           await world.pass(50);
-          await world.result(raft.stop({ handOver }));
+          await world.settle(raft.stop({ handOver }));
           assert.equal(await outcomeOf(read), handOver ? "1" : "UNAVAILABLE");
           assert.equal(await outcomeOf(send(targetOf(raft), "SELECT", "stale")), "UNAVAILABLE");
         }
@@ -137,7 +139,7 @@ describe("a direct read on a follower", () => {
     raft.client[sendCall] = (_, { signal }) => new Promise(() => forwarded = signal);
     isolate();
     const read = send(raft, "SELECT");
-    await world.until(() => forwarded !== undefined, "the read to be late");
+    await world.until(() => forwarded !== undefined, { what: "the read to be late" });
     world.world.network.mendAll();
     assert.equal(await outcomeOf(read), "1");
     assert.equal(forwarded!.aborted, true);

@@ -6,7 +6,7 @@ import type { Raft } from "../../../../src/server/library/raft.ts";
 import { sqlFetch } from "../../../../src/server/sql/sql_fetch.ts";
 import { SqlWithKeys } from "../../../../src/server/sql/sql_with_keys.ts";
 import { DEFAULT_SQL_LIMITS } from "../../../../src/stores/sql/protocol/sql_limits.ts";
-import { ClusterWorld } from "../../../server/node/cluster_world.ts";
+import { ClusterWorld } from "../../../kit/cluster_world.ts";
 import { pipelineOf, type Reply, StandIn } from "./stand_in.ts";
 
 async function started({ witness = false } = {}) {
@@ -19,13 +19,13 @@ async function started({ witness = false } = {}) {
   };
   const world = new ClusterWorld(1, { nodeCount: 3, createMachine, witness });
   const voterCount = () => world.cluster.leader?.watch.configuration?.voters.length;
-  await world.until(() => voterCount() === 3, "a leader and three voters");
+  await world.until(() => voterCount() === 3, { what: "a leader and three voters" });
   await world.pass(2_000);
   const leader = world.cluster.leader!;
   const runtime = world.world.addMachine("application").boot();
   const client = new RaftClient(runtime, { endpoints: [world.cluster.addressOf(leader.id)] });
   const run = async (text: string, after?: Reply): Promise<Reply> =>
-    await (await world.result(send(client, text, after))).json() as Reply;
+    await (await world.settle(send(client, text, after))).json() as Reply;
   return { world, leader, client, run };
 }
 
@@ -48,8 +48,8 @@ describe("a SQL node that stops", () => {
       const write = send(raft, "SELECT slow 100; INSERT 1; close");
       // `sqlFetch` reads the body before it sends the first attempt.
       await Promise.resolve();
-      await world.result(raft.stop());
-      assert.equal(await codeOf(await world.result(write)), "ok");
+      await world.settle(raft.stop());
+      assert.equal(await codeOf(await world.settle(write)), "ok");
       assert.deepEqual((await run("SELECT; close")).results![0]!.list, [1]);
     });
   }
@@ -64,10 +64,10 @@ describe("a SQL node that stops", () => {
     const stopped = leader.running!.raft.stop();
     await world.pass(500);
     await run("COMMIT; close", open);
-    await world.result(stopped);
+    await world.settle(stopped);
     // The simulator restarts a stopped node, which would then run the writes.
     client.close();
-    for (const write of queued) assert.equal(await codeOf(await world.result(write)), "ok");
+    for (const write of queued) assert.equal(await codeOf(await world.settle(write)), "ok");
   });
 });
 
@@ -79,13 +79,13 @@ describe("a leadership transfer", () => {
     const queued = send(client, "INSERT 2; close");
     await world.pass(100);
     // Like a failed transfer, this returns the write, which then joins the same queue again.
-    await world.result(raft.transferLeadership(leader.id));
+    await world.settle(raft.transferLeadership(leader.id));
     await world.pass(3_000);
     const transferred = raft.transferLeadership();
     await world.pass(200);
     await run("COMMIT; close", open);
-    await world.result(transferred);
-    assert.equal(await codeOf(await world.result(queued)), "ok");
+    await world.settle(transferred);
+    assert.equal(await codeOf(await world.settle(queued)), "ok");
   });
 });
 
@@ -100,8 +100,8 @@ describe("a membership change", () => {
       await world.pass(500);
       const { results } = await run("COMMIT; close", open);
       assert.deepEqual(results![0]!.list, [1], JSON.stringify(results));
-      await world.result(changed);
-      assert.equal(await codeOf(await world.result(queued)), "ok");
+      await world.settle(changed);
+      assert.equal(await codeOf(await world.settle(queued)), "ok");
       assert.deepEqual((await run("SELECT; close")).results![0]!.list, [1, 2]);
     });
   }
@@ -112,7 +112,7 @@ describe("a membership change", () => {
     const { clock } = leader.machine.runtime!;
     const startMs = clock.nowMs();
     const { id } = world.others(leader)[0]!;
-    await world.result(client.changeMembership([{ action: "demote", id }]));
+    await world.settle(client.changeMembership([{ action: "demote", id }]));
     assert.ok(clock.nowMs() - startMs < 1_000);
   });
 });

@@ -37,7 +37,7 @@ class Disasters {
     world.stopAll();
     stop.abort();
     client.close();
-    await world.result(writing);
+    await world.settle(writing);
 
     const backup = world.backups.at(-1)!;
     let end = backup.index;
@@ -72,7 +72,7 @@ class Disasters {
   async #check(rows: readonly number[]): Promise<void> {
     const [world, puts, client] = [this.#world, this.#puts, this.#connect()];
     const store = new KeyValueClient(client);
-    const results = await world.result(Promise.all(puts.map(({ key }) => store.get(key))));
+    const results = await world.settle(Promise.all(puts.map(({ key }) => store.get(key))));
     client.close();
     assert.ok(results.some(({ found }) => found));
     assert.deepEqual(puts.filter(({ isLost }, at) => results[at]!.found === isLost), []);

@@ -19,7 +19,7 @@ describe("a sender that follows a restored cluster", () => {
     const origin = { ...client[callOrigin], clusterId: () => client[callOrigin].clusterId() };
     /** Resolves after the commit. The returned function loses the reply, and returns the code. */
     const insert = (number: number) =>
-      world.result(
+      world.settle(
         new Promise<() => Promise<string>>((committed) => {
           let isLost = false;
           const call = async (request: Uint8Array): Promise<Uint8Array> => {
@@ -29,7 +29,7 @@ describe("a sender that follows a restored cluster", () => {
             return new Promise((_, reject) =>
               committed(async () => {
                 reject(new UnknownOutcomeError("lost"));
-                return replyOf(await world.result(delivered)).code ?? "ok";
+                return replyOf(await world.settle(delivered)).code ?? "ok";
               })
             );
           };
@@ -54,7 +54,7 @@ describe("a sender that follows a restored cluster", () => {
 
     const codes = [await loseArchived(), await loseUnarchived(), await loseLater()];
     assert.deepEqual(codes, ["OUTCOME_UNKNOWN", "OUTCOME_UNKNOWN", "ok"]);
-    const read = await world.result(client[sendCall](pipelineOf(["SELECT", "close"]), {}));
+    const read = await world.settle(client[sendCall](pipelineOf(["SELECT", "close"]), {}));
     assert.deepEqual(replyOf(read).results![0]!.list, [1, 3]);
     client.close();
   });

@@ -359,7 +359,7 @@ export const scenarios: Readonly<Record<string, Scenario>> = {
       const client = new RaftClient(world.beside(1).boot(), { endpoints: world.endpoints });
       const store = new KeyValueClient(client);
       for (let count = 0; count <= LAG_MAX; count += 2_000) {
-        await world.result(Promise.all(Array.from({ length: 2_000 }, () => store.put("a", ""))));
+        await world.settle(Promise.all(Array.from({ length: 2_000 }, () => store.put("a", ""))));
       }
     },
     follow: wait,
@@ -635,11 +635,11 @@ export const scenarios: Readonly<Record<string, Scenario>> = {
       await world.form(1, "--cluster prod --backup backups");
       await world.pass(3_000);
       const { files } = world.host(1).runtime!;
-      await world.result(files.open("backups/prod.encrypted", "create").then((one) => one.close()));
+      await world.settle(files.open("backups/prod.encrypted", "create").then((one) => one.close()));
       await world.pass(11_000);
     },
     follow: (world, marker) =>
-      world.result(world.host(1).runtime!.files.remove(`backups/${marker}`)),
+      world.settle(world.host(1).runtime!.files.remove(`backups/${marker}`)),
   },
   "a restore stopped before a damaged chunk": {
     findings: ["restore_incomplete"],
@@ -820,9 +820,9 @@ export const scenarios: Readonly<Record<string, Scenario>> = {
     advice: "check_node",
     async cause(world) {
       await world.form(1, "--state-machine sql.ts");
-      await world.result(world.call(pipelineOf(["INSERT 1", "close"])));
+      await world.settle(world.call(pipelineOf(["INSERT 1", "close"])));
       world.killsNewProcesses = true;
-      await world.result(world.call(pipelineOf(["SELECT", "close"])));
+      await world.settle(world.call(pipelineOf(["SELECT", "close"])));
     },
     follow: (world) => void (world.killsNewProcesses = false),
   },
@@ -844,7 +844,7 @@ export const scenarios: Readonly<Record<string, Scenario>> = {
     advice: "check_node",
     async cause(world) {
       await world.form(1, "--state-machine sql.ts");
-      await world.result(world.call(pipelineOf(["BEGIN", "INSERT 1"])));
+      await world.settle(world.call(pipelineOf(["BEGIN", "INSERT 1"])));
       void world.call(pipelineOf(["INSERT 2", "close"]));
     },
     follow: killBlockers,
@@ -957,7 +957,7 @@ export const scenarios: Readonly<Record<string, Scenario>> = {
     async cause(world) {
       world.definitions.set(1, typedMachine(() => Promise.reject(new Error("Refused"))));
       await world.form(1, TYPED);
-      await world.result(world.typedClient().request());
+      await world.settle(world.typedClient().request());
     },
     follow(world) {
       world.definitions.clear();
@@ -994,7 +994,7 @@ export const scenarios: Readonly<Record<string, Scenario>> = {
       await world.run(["propose", '{"plan":null}']);
     },
     async follow(world) {
-      await world.result(world.operate({ action: "cancel_work", name: "ring" }));
+      await world.settle(world.operate({ action: "cancel_work", name: "ring" }));
     },
   },
   "a failed timer was neither retried nor cancelled": {
@@ -1032,7 +1032,7 @@ export const scenarios: Readonly<Record<string, Scenario>> = {
       await world.run(["propose", '{"plan":null}']);
     },
     async follow(world) {
-      await world.result(world.operate({ action: "cancel_work", name: "ring" }));
+      await world.settle(world.operate({ action: "cancel_work", name: "ring" }));
     },
   },
   "an effect crashes every leader": {
@@ -1041,14 +1041,14 @@ export const scenarios: Readonly<Record<string, Scenario>> = {
     async cause(world) {
       world.definitions.set(1, typedMachine(() => new Promise(() => {})));
       await world.form(1, TYPED);
-      await world.result(world.typedClient().request());
+      await world.settle(world.typedClient().request());
       for (let crashes = 0; crashes <= EFFECT_MARKS_MAX; crashes += 1) {
         await world.pass(3_000);
         world.up(1, `--id 1 ${TYPED}`);
       }
     },
     async follow(world) {
-      await world.result(world.operate({ action: "retry_work", name: "produce" }));
+      await world.settle(world.operate({ action: "retry_work", name: "produce" }));
     },
   },
   "the clock of a node is wrong": {
@@ -1062,7 +1062,7 @@ export const scenarios: Readonly<Record<string, Scenario>> = {
     advice: "check_node",
     async cause(world) {
       await world.form(1, TYPED);
-      await world.result(world.typedClient().now());
+      await world.settle(world.typedClient().now());
       world.host(1).clock.stepWall(-3_600_000);
     },
     follow: run,

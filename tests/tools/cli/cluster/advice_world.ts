@@ -204,7 +204,7 @@ export class AdviceWorld extends LineWorld {
 
   /** Runs one statement of the stand-in for SQLite from a new machine. */
   async sql(statement: string): Promise<Reply> {
-    return await this.result(this.call(pipelineOf([statement, "close"]))) as Reply;
+    return await this.settle(this.call(pipelineOf([statement, "close"]))) as Reply;
   }
 
   /** Grows or shrinks the database of `sql.ts`. Resolves with the error code, or with "ok". */
@@ -228,11 +228,11 @@ export class AdviceWorld extends LineWorld {
   }
 
   async makeDirectory(number: number, path: string): Promise<void> {
-    await this.result(this.beside(number).boot().files.makeDirectory(path));
+    await this.settle(this.beside(number).boot().files.makeDirectory(path));
   }
 
   async rename(number: number, from: string, to: string): Promise<void> {
-    await this.result(this.beside(number).boot().files.rename(from, to));
+    await this.settle(this.beside(number).boot().files.rename(from, to));
   }
 
   /** Runs `raft tls` lines on the machine of the CA, and copies the files of node 1 to its host. */
@@ -244,9 +244,9 @@ export class AdviceWorld extends LineWorld {
     }
     for (const name of ["ca.crt", "node.crt", "node.key"]) {
       const content = await this.#authority.files.read(`tls/node-1/${name}`);
-      const file = await this.result(runtime.files.open("new", "create"));
+      const file = await this.settle(runtime.files.open("new", "create"));
       file.write([content], 0);
-      await this.result(runtime.files.rename("new", name));
+      await this.settle(runtime.files.rename("new", name));
     }
   }
 
@@ -278,7 +278,7 @@ export class AdviceWorld extends LineWorld {
     for (const number of numbers) {
       for (let count = 0; count < 40; count += 1) {
         const options = { host: `node-${number}`, port: 7238, timeoutMs: 1_000 };
-        const stream = await this.result(network.connect(options));
+        const stream = await this.settle(network.connect(options));
         stream.start({ data: () => {}, closed: () => {} });
         stream.write(encodeHandshake({ type: "hello", hello }));
       }

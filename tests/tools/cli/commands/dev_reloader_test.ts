@@ -4,7 +4,7 @@ import type { HostProcess } from "../../../../src/base/runtime/process.ts";
 import { Raft, silentLogger } from "../../../../mod.ts";
 import type { CommandContext } from "../../../../src/tools/cli/command.ts";
 import { Reloader } from "../../../../src/tools/cli/commands/dev/reloader.ts";
-import { WaitingWorld } from "../../../server/node/waiting_world.ts";
+import { WaitingWorld } from "../../../kit/waiting_world.ts";
 
 /** A reloader with a simulated disk, whose child processes only reply to requests. */
 class DevWorld extends WaitingWorld {
@@ -27,7 +27,7 @@ class DevWorld extends WaitingWorld {
   });
 
   reload(options = { reset: false }): Promise<void> {
-    return this.result(this.#reloader.reload(options));
+    return this.settle(this.#reloader.reload(options));
   }
 
   async writeNodeData(): Promise<void> {
@@ -89,11 +89,11 @@ describe("the reloader of raft dev", () => {
     const { files } = dev.runtime;
     dev.newClusterError = new Error("no page");
     await assert.rejects(dev.reload({ reset: true }), dev.newClusterError);
-    await dev.result(dev.writeNodeData());
-    const names = await dev.result(files.readDirectory("data"));
+    await dev.settle(dev.writeNodeData());
+    const names = await dev.settle(files.readDirectory("data"));
     dev.newClusterError = null;
     await dev.reload();
-    assert.deepEqual(await dev.result(files.readDirectory("data")), names);
+    assert.deepEqual(await dev.settle(files.readDirectory("data")), names);
     assert.equal(dev.newClusterCount, 2);
   });
 });

@@ -29,7 +29,7 @@ describe("raft get --history", () => {
     const world = await LineWorld.withLeader(1, { nodeCount: 1 });
     const node = world.cluster.leader!;
     const store = world.storeAt(node);
-    for (let n = 0; n < 8; n += 1) await world.result(store.put("k", "x".repeat(500_000)));
+    for (let n = 0; n < 8; n += 1) await world.settle(store.put("k", "x".repeat(500_000)));
     const { tookMs: fullMs } = await world.run("get k --history --field revision");
     const running = world.start("get k --history --timeout 1s");
     await world.world.scheduler.run({ untilMs: world.nowMs + fullMs / 2 });

@@ -20,14 +20,14 @@ async function retireAfter(restores: readonly { machine: number; nodeId: number 
   const world = await MembershipWorld.grown("retire", 3, { clusterName });
   await world.works([1, 2, 3]);
   const { clusterId } = world.node(1).raft!;
-  for (const id of [2, 3]) await world.result(world.node(id).raft!.triggerSnapshot());
+  for (const id of [2, 3]) await world.settle(world.node(id).raft!.triggerSnapshot());
   for (const { machine: id, nodeId } of restores) {
     const { machine } = world.node(id);
     world.kill(id);
     // An old node without a leader would stop by itself if it reached a successor.
     world.world.network.cut({ from: [machine.name], to: ["node-1", "node-2"], bothWays: true });
     const file = `/data/snapshots/${machine.disk.list("/data/snapshots")[0]}`;
-    await world.result(
+    await world.settle(
       restoreDirectory(machine.boot(), { clusterName, file, path: "/new", nodeId }),
     );
     const formation = { kind: "existing" } as const;
@@ -36,7 +36,7 @@ async function retireAfter(restores: readonly { machine: number; nodeId: number 
   }
   const runtime = world.world.addMachine("operator").boot();
   const line = `recover retire ${clusterId} --confirm shop -e ${addressOf(1)} --json`;
-  const { exit, output } = await world.result(runLine(line, { runtime }));
+  const { exit, output } = await world.settle(runLine(line, { runtime }));
   const { retired, successorId } = JSON.parse(output).members[2];
   assert.deepEqual([retired, world.node(3).ended], [false, null]);
   return { exit, namesSuccessor: successorId === world.node(3).raft!.clusterId };

@@ -35,7 +35,7 @@ describe("a suggested command", () => {
     const world = await formedWorld(4);
     const line = "once job --within 1h -- work";
     const first = world.start(line);
-    await world.until(() => world.programs.length === 1, "the run");
+    await world.until(() => world.programs.length === 1, { what: "the run" });
     const refused = await world.run("once reset job");
     assert.match(refused.errors, /raft lock break job --confirm job -e /);
     world.programs[0]!.end(3);
@@ -57,7 +57,7 @@ describe("a suggested command", () => {
   it("for breaking a lock works as printed, against the same cluster, even if the lock name contains a space", async () => {
     const world = await formedWorld(3);
     world.start(["lock", "a b", "--", "work"]);
-    await world.until(() => world.programs.length === 1, "the holder");
+    await world.until(() => world.programs.length === 1, { what: "the holder" });
     const refused = await world.run(["lock", "break", "a b"]);
     assert.equal((await follow(world, refused.errors, "lock break")).exit, 0);
   });

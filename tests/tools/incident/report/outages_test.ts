@@ -74,7 +74,7 @@ async function pause(world: ReportWorld, id: NodeId): Promise<void> {
 
 /** The simulator restarts a stopped node after 500 ms. */
 async function stopAll(world: ReportWorld): Promise<void> {
-  for (const id of [3, 2, 1]) await world.result(world.node(id).running!.stop({ handOver: false }));
+  for (const id of [3, 2, 1]) await world.settle(world.node(id).running!.stop({ handOver: false }));
 }
 
 const cases: readonly Case[] = [{
@@ -251,7 +251,7 @@ describe("the report of an incident", () => {
     // With this seed, the power loss takes the last two seconds of the leader's recording.
     const size = { nodeCount: 3, witness: true, segmentBytes: 65_536, blackBoxBytes: 4 << 20 };
     const world = new ReportWorld(4, size);
-    await world.until(() => world.cluster.leader !== null, "a leader");
+    await world.until(() => world.cluster.leader !== null, { what: "a leader" });
     await world.write(3_000);
     crash(world, [1], "power_loss");
     await world.write(500);

@@ -14,7 +14,7 @@ it("the simulated cluster adds a removed node back as a voter even if a bit is f
     until(world, condition, {
       withinMs: WAIT_MS_MAX,
       errors: () => cluster.defects,
-      describe: () => what,
+      what,
     });
   const node = cluster.nodes.find(({ id }) => id === 3)!;
   cluster.startAll();

@@ -5,7 +5,7 @@ import {
   NameResolver,
   SLOW_LOOKUP_MS,
 } from "../../../../../src/base/runtime/shared/network/name_resolver.ts";
-import { WaitingWorld } from "../../../../server/node/waiting_world.ts";
+import { WaitingWorld } from "../../../../kit/waiting_world.ts";
 
 /** A resolver whose fallback has cached the address `cached`. */
 class ResolverWorld extends WaitingWorld {
@@ -30,7 +30,7 @@ class ResolverWorld extends WaitingWorld {
   }
 
   async lookUp(): Promise<string> {
-    return (await this.result(this.resolver.lookUp("n1"))).join();
+    return (await this.settle(this.resolver.lookUp("n1"))).join();
   }
 }
 

@@ -67,7 +67,7 @@ describe("raft backup", () => {
     const others = ["notes", `${file}.gz`, foreign, foreign.replace(/snapshot$/, "verified")];
     const left = file.replace(/\w+\.snapshot$/, "00000000.snapshot");
     for (const name of [...others, left, `${left}.00000000.partial`]) {
-      await world.result(world.storeFiles.open(`${SHARE}/${name}`, "create"));
+      await world.settle(world.storeFiles.open(`${SHARE}/${name}`, "create"));
     }
     const runner = world.start(`backup run ${SHARE} --every 2s --keep 2s`);
     await world.pass(9_000);

@@ -22,9 +22,9 @@ class UndoWorld extends LineWorld {
   async fill({ keys, changesMax = 1_000 }: { keys: number; changesMax?: number }): Promise<this> {
     this.environment = { XDG_STATE_HOME: "/state" };
     await this.formed();
-    await this.result(this.store.keepHistory({ changesMax, bytesMax: 1e6 }));
+    await this.settle(this.store.keepHistory({ changesMax, bytesMax: 1e6 }));
     const puts = Array.from({ length: keys }, (_, at) => this.store.put(`k${at}`, `v${at}`));
-    await this.result(Promise.all(puts));
+    await this.settle(Promise.all(puts));
     return this;
   }
 
@@ -42,7 +42,7 @@ class UndoWorld extends LineWorld {
   }
 
   async content(): Promise<Record<string, string>> {
-    const { items } = await this.result(this.store.list(""));
+    const { items } = await this.settle(this.store.list(""));
     return Object.fromEntries(
       items.map((one) => [one.key, one.value].map((b) => decoder.decode(b))),
     );
@@ -65,8 +65,8 @@ for (const [source, changesMax] of [["the history", 1_000], ["a file", 20]] as c
       const { k1: _1, k2: _2, ...before } = await world.content();
       const deleted = await world.type(ALL);
       assert.deepEqual([deleted.exit, world.files.length], [0, source === "a file" ? 1 : 0]);
-      for (const key of ["k1", "k2", "new"]) await world.result(store.put(key, "since"));
-      await world.result(store.delete("k2"));
+      for (const key of ["k1", "k2", "new"]) await world.settle(store.put(key, "since"));
+      await world.settle(store.delete("k2"));
       const since = { k1: "since", new: "since" };
       const dryRun = await world.undo(deleted, "--dry-run");
       assert.deepEqual([dryRun.output, await world.content()], ["would restore 28 keys\n", since]);
@@ -80,8 +80,8 @@ for (const [source, changesMax] of [["the history", 1_000], ["a file", 20]] as c
       const world = await new UndoWorld(2).fill({ keys: 30, changesMax });
       const { store, runtime } = world;
       const [kept, revoked] = [
-        await world.result(store.grantLease(1e6)),
-        await world.result(store.grantLease(1e6)),
+        await world.settle(store.grantLease(1e6)),
+        await world.settle(store.grantLease(1e6)),
       ];
       const lifetimes = {
         kept: { type: "lease", leaseId: kept.id },
@@ -91,12 +91,12 @@ for (const [source, changesMax] of [["the history", 1_000], ["a file", 20]] as c
         long: { type: "ttl", ttlMs: 20_000 },
       } as const;
       for (const [key, lifetime] of Object.entries(lifetimes)) {
-        await world.result(store.put(key, "x", { lifetime }));
+        await world.settle(store.put(key, "x", { lifetime }));
       }
       const putAtMs = world.nowMs;
-      await world.result(acquireLock(store, "lock", { runtime, ttlMs: 1e6 }));
+      await world.settle(acquireLock(store, "lock", { runtime, ttlMs: 1e6 }));
       const deleted = await world.type(ALL);
-      await world.result(store.revokeLease(revoked.id));
+      await world.settle(store.revokeLease(revoked.id));
       await world.pass(10_000);
       const { output } = await world.undo(deleted, "--json");
       assert.deepEqual(JSON.parse(output), { restored: 32, written: 0, ended: 2, places: 2 });
@@ -105,7 +105,7 @@ for (const [source, changesMax] of [["the history", 1_000], ["a file", 20]] as c
       await world.pass(putAtMs + 19_500 - world.nowMs);
       assert.deepEqual(await others(), ["kept", "long"]);
       await world.pass(1_000);
-      await world.result(store.revokeLease(kept.id));
+      await world.settle(store.revokeLease(kept.id));
       assert.deepEqual(await others(), []);
     });
   });
@@ -127,7 +127,7 @@ describe("raft del --prefix, with more keys than the history holds", () => {
     })();
     const deleted = await world.type(ALL);
     isOver = true;
-    await world.result(writing);
+    await world.settle(writing);
     const file = decoder.decode(world.admin.disk.content(world.files[0]!)!);
     assert.match(file, /isComplete[^]*"w\d+"[^]*deletedAt/, "no concurrent write was saved");
     assert.doesNotMatch((await world.undo(deleted)).errors, /may not include/);
@@ -162,9 +162,9 @@ describe("raft del --prefix, with more keys than the history holds", () => {
   it("removes expired undo files and no other files", async () => {
     const world = await new UndoWorld(6).fill({ keys: 30, changesMax: 20 });
     const { files } = world.admin.boot();
-    await world.result(files.makeDirectory(FOLDER));
+    await world.settle(files.makeDirectory(FOLDER));
     for (const name of ["deleted-2020-01-01T000000Z-0123abcd.jsonl", "mine.jsonl"]) {
-      await world.result(files.open(`${FOLDER}/${name}`, "create"));
+      await world.settle(files.open(`${FOLDER}/${name}`, "create"));
     }
     world.admin.crash("kill");
     const first = JSON.parse((await world.type("del --prefix k1 --json")).output).file;
@@ -177,8 +177,8 @@ describe("raft undelete", () => {
   it("lists deletions, each with a command that undoes only that deletion", async () => {
     const world = await new UndoWorld(7).fill({ keys: 30 });
     const { k5: _, ...rest } = await world.content();
-    await world.result(world.store.deletePrefix("k1"));
-    await world.result(world.store.delete("k5"));
+    await world.settle(world.store.deletePrefix("k1"));
+    await world.settle(world.store.delete("k5"));
     const { exit, output } = await world.type("undelete");
     assert.equal(exit, 0);
     assert.match(output, /^"k5" .*\n"k1" and 10 more .*\n$/);
@@ -194,7 +194,7 @@ describe("raft undelete", () => {
     assert.equal(empty.exit, 0);
     assert.deepEqual(JSON.parse(empty.output), { deletions: [], more: false, files: [] });
     assert.equal((await world.type("undelete k0")).exit, 3);
-    await world.result(world.store.delete("k0"));
+    await world.settle(world.store.delete("k0"));
     const quiet = await world.type("undelete k0 -q");
     assert.deepEqual([quiet.exit, quiet.errors], [0, ""]);
     assert.match(quiet.output, /^"k0" .*raft undelete k0 --deleted-at \d+ /);
@@ -204,15 +204,15 @@ describe("raft undelete", () => {
   it("does not undo later deletions of keys with the same prefix", async () => {
     const world = await new UndoWorld(13).fill({ keys: 5 });
     const { store } = world;
-    const { revision } = await world.result(
+    const { revision } = await world.settle(
       store.transaction({ then: [{ delete: "k0" }, { delete: "k4" }] }),
     );
-    await world.result(store.put("k1", "newer"));
-    await world.result(store.deletePrefix("k"));
+    await world.settle(store.put("k1", "newer"));
+    await world.settle(store.deletePrefix("k"));
     const [, mistake] = (await world.type("undelete")).output.split("\n");
     assert.equal((await world.undo({ errors: mistake! })).output, "restored 2 keys\n");
     assert.deepEqual(await world.content(), { k0: "v0", k4: "v4" });
-    await world.result(store.delete("k0"));
+    await world.settle(store.delete("k0"));
     assert.equal((await world.undo({ errors: mistake! })).exit, 0);
     assert.equal((await world.type(`undelete --deleted-at ${revision + 1}`)).exit, 3);
     assert.equal((await world.type(`undelete --deleted-at ${revision} --revision 1`)).exit, 2);
@@ -222,11 +222,11 @@ describe("raft undelete", () => {
   it("restores the value and lifetime that a key had when it was deleted, not those at --revision", async () => {
     const world = await new UndoWorld(14).fill({ keys: 3 });
     const { store } = world;
-    const { revision } = await world.result(store.put("k3", "v3"));
-    for (const key of ["k0", "k1"]) await world.result(store.put(key, "newer"));
-    await world.result(store.put("k2", "newer", { lifetime: { type: "ttl", ttlMs: 1_000 } }));
-    await world.result(store.delete("k0"));
-    await world.result(store.deletePrefix("k"));
+    const { revision } = await world.settle(store.put("k3", "v3"));
+    for (const key of ["k0", "k1"]) await world.settle(store.put(key, "newer"));
+    await world.settle(store.put("k2", "newer", { lifetime: { type: "ttl", ttlMs: 1_000 } }));
+    await world.settle(store.delete("k0"));
+    await world.settle(store.deletePrefix("k"));
     await world.pass(2_000);
     assert.equal((await world.type(`undelete --prefix k --revision ${revision}`)).exit, 0);
     assert.deepEqual(await world.content(), { k0: "newer", k1: "newer", k3: "v3" });
@@ -235,7 +235,7 @@ describe("raft undelete", () => {
   it("restores the last value if a key changed after the undo file was saved", async () => {
     const world = await new UndoWorld(15).fill({ keys: 0 });
     const { store } = world;
-    const { revision } = await world.result(store.put("k", "old"));
+    const { revision } = await world.settle(store.put("k", "old"));
     const { clusterId } = world.cluster.leader!.running!.raft;
     // raft del leaves such a file if the outcome of the deletion is unknown.
     const lines = [
@@ -243,11 +243,11 @@ describe("raft undelete", () => {
       { key: "k", value: "old" },
       { isComplete: true, hasLifetimes: true },
     ];
-    const file = await world.result(world.admin.boot().files.open("/saved", "create"));
+    const file = await world.settle(world.admin.boot().files.open("/saved", "create"));
     file.write([new TextEncoder().encode(lines.map((one) => JSON.stringify(one)).join("\n"))], 0);
     world.admin.crash("kill");
-    await world.result(store.put("k", "newer"));
-    await world.result(store.delete("k"));
+    await world.settle(store.put("k", "newer"));
+    await world.settle(store.delete("k"));
     assert.equal((await world.type("undelete --file /saved")).exit, 0);
     assert.deepEqual(await world.content(), { k: "newer" });
   });
@@ -255,8 +255,8 @@ describe("raft undelete", () => {
   it("lists at most 20 deletions, names the largest one that it omits, and prints a command that lists them all", async () => {
     const world = await new UndoWorld(16).fill({ keys: 22 });
     const { store } = world;
-    await world.result(store.transaction({ then: [{ delete: "k0" }, { delete: "k1" }] }));
-    for (let at = 2; at < 22; at += 1) await world.result(store.delete(`k${at}`));
+    await world.settle(store.transaction({ then: [{ delete: "k0" }, { delete: "k1" }] }));
+    for (let at = 2; at < 22; at += 1) await world.settle(store.delete(`k${at}`));
     const listed = await world.type("undelete --json -q");
     const { deletions, more } = JSON.parse(listed.output);
     assert.deepEqual([deletions.length, more], [20, true]);
@@ -277,11 +277,11 @@ describe("raft undelete", () => {
 
   it("skips a key that looks like a lock queue entry, unless --with-places is set", async () => {
     const world = await new UndoWorld(10).fill({ keys: 0 });
-    const { id } = await world.result(world.store.grantLease(1e6));
+    const { id } = await world.settle(world.store.grantLease(1e6));
     const lifetime = { type: "lease", leaseId: id } as const;
     const [alone, ...others] = [`service/${id.toString(16)}`, `user/${id.toString(16)}`, "user/x"];
     for (const key of [alone!, ...others]) {
-      await world.result(world.store.put(key, "x", { lifetime }));
+      await world.settle(world.store.put(key, "x", { lifetime }));
     }
     const deleted = await world.type([...ALL, "-q"]);
     assert.match(
@@ -307,12 +307,12 @@ describe("raft undelete", () => {
   it("first saves the deleted keys to an undo file if writing them back would push their old values out of the history", async () => {
     const world = await new UndoWorld(8).fill({ keys: 30, changesMax: 20 });
     const before = await world.content();
-    const { revision } = await world.result(world.store.deletePrefix("k"));
+    const { revision } = await world.settle(world.store.deletePrefix("k"));
     const line = `undelete --prefix k --revision ${revision - 1}`;
     const cutShort = world.start(line, world.admin);
-    await world.until(() => cutShort.host.standardError.text !== "", "the file");
+    await world.until(() => cutShort.host.standardError.text !== "", { what: "the file" });
     world.admin.crash("kill");
-    await world.result(world.store.put("other", "x"));
+    await world.settle(world.store.put("other", "x"));
     const forgotten = await world.type(line);
     assert.deepEqual([forgotten.exit, /has been compacted/.test(forgotten.errors)], [3, true]);
     assert.equal((await world.undo(forgotten)).exit, 0);
@@ -324,8 +324,8 @@ describe("raft undelete", () => {
     await world.type(ALL);
     const text = decoder.decode(world.admin.disk.content(world.files[0]!)!);
     const typeWith = async (content: string, flags = ""): Promise<RanLine> => {
-      const file = await world.result(world.admin.boot().files.open("/copy", "write"));
-      await world.result(file.truncate(0));
+      const file = await world.settle(world.admin.boot().files.open("/copy", "write"));
+      await world.settle(file.truncate(0));
       file.write([new TextEncoder().encode(content)], 0);
       world.admin.crash("kill");
       return await world.type(`undelete --file /copy${flags}`);

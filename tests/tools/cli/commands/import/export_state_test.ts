@@ -32,8 +32,8 @@ async function typedWorld(): Promise<AdviceWorld> {
   const world = new AdviceWorld();
   world.definitions.set(1, typedMachine(() => new Promise(() => {}), FIELDS));
   await world.form(1, TYPED);
-  await world.result(world.typedClient().request());
-  await world.result(world.typedClient().count());
+  await world.settle(world.typedClient().request());
+  await world.settle(world.typedClient().count());
   return world;
 }
 

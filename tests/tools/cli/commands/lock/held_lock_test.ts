@@ -18,7 +18,7 @@ async function startHolder(seed: number, ignoresSignals = false) {
   await world.formed();
   const line = `lock a --ttl ${TTL_MS}ms -- work`;
   const holder = world.start(line);
-  await world.until(() => world.programs.length === 1, "somebody at work");
+  await world.until(() => world.programs.length === 1, { what: "somebody at work" });
   const next = world.start(line);
   await world.pass(1_000);
   assert.equal(world.programs.length, 1, "the second waits");
@@ -42,7 +42,7 @@ describe("raft lock -- CMD", () => {
       const { world, holder, next, work } = await startHolder(1, true);
       const faultMs = world.nowMs;
       inject(world, holder);
-      await world.until(() => world.programs.length === 2, "the next one at work");
+      await world.until(() => world.programs.length === 2, { what: "the next one at work" });
       const [, successor] = world.programs as [Program, Program];
       const [askedMs, killedMs] = [signalAt(work, "SIGTERM"), signalAt(work, "SIGKILL")];
       // The holder renews every TTL/4. It sends SIGTERM with TTL/3 left and SIGKILL with TTL/10
@@ -81,7 +81,7 @@ describe("raft lock -- CMD", () => {
         /^process 77 \(sudo\) runs as another user, so raft may be unable to stop it if/,
       );
       inject(world, holder);
-      await world.until(() => said.text.includes("sudo kill 77"), "a word of it");
+      await world.until(() => said.text.includes("sudo kill 77"), { what: "a word of it" });
       assert.match(
         said.text,
         /cannot stop process 77 [^]*lock "a" was lost, so the process may run at/,
@@ -125,7 +125,7 @@ describe("raft lock -- CMD", () => {
     const brokenMs = world.nowMs;
     const answer = await world.run("lock break a --confirm a -o json");
     assert.deepEqual([answer.exit, JSON.parse(answer.output).isGivenUp], [0, true]);
-    await world.until(() => world.programs.length === 2, "the next one at work");
+    await world.until(() => world.programs.length === 2, { what: "the next one at work" });
     const [, successor] = world.programs as [Program, Program];
     assert.ok(work.endedAtMs <= successor.startedAtMs);
     assert.ok(successor.startedAtMs - brokenMs < 100, "handover precedes lease expiry");
@@ -141,7 +141,7 @@ describe("raft lock -- CMD", () => {
     const endedMs = world.nowMs;
     work.end(3);
     assert.equal((await world.outcome(holder)).exit, 3);
-    await world.until(() => world.programs.length === 2, "the next one at work");
+    await world.until(() => world.programs.length === 2, { what: "the next one at work" });
     assert.ok(world.nowMs - endedMs < 100, "handover precedes lease expiry");
     world.programs[1]!.end(0);
     assert.equal((await world.outcome(next)).exit, 0);
@@ -175,7 +175,7 @@ describe("raft lock", () => {
     holder.host.signal("SIGTERM");
     assert.equal((await world.outcome(holder)).exit, 0);
     for (const [i, line] of waiting.entries()) {
-      await world.until(() => world.programs.length === i + 1, `worker ${i + 1}`);
+      await world.until(() => world.programs.length === i + 1, { what: `worker ${i + 1}` });
       world.programs[i]!.end(i);
       assert.equal((await world.outcome(line)).exit, i);
     }
@@ -185,7 +185,7 @@ describe("raft lock", () => {
     const world = await LineWorld.withLeader(6);
     const holder = world.start("lock taken -o json");
     const { standardOutput } = holder.host;
-    await world.until(() => standardOutput.text !== "", "the lock");
+    await world.until(() => standardOutput.text !== "", { what: "the lock" });
     const { token } = JSON.parse(standardOutput.text);
     const { locks } = JSON.parse((await world.run("lock ls -o json")).output);
     assert.deepEqual(
@@ -219,8 +219,8 @@ describe("raft elect", () => {
     const { standardOutput } = observer.host;
     for (const [i, value] of ["one", "two"].entries()) {
       const leader = world.start(`elect primary --value ${value} -- serve`);
-      await world.until(() => standardOutput.text.endsWith(`${value}\n`), value);
-      await world.until(() => world.programs.length === i + 1, "a leader at work");
+      await world.until(() => standardOutput.text.endsWith(`${value}\n`), { what: value });
+      await world.until(() => world.programs.length === i + 1, { what: "a leader at work" });
       world.programs[i]!.end(0);
       assert.equal((await world.outcome(leader)).exit, 0);
     }
@@ -255,7 +255,7 @@ describe("a lock or lease holder whose cluster was replaced by another one", () 
       world.ignoresSigterm = true;
       await world.formed();
       const holder = world.start(`${line} --ttl 1h -- work`);
-      await world.until(() => world.programs.length === 1, "the command to start");
+      await world.until(() => world.programs.length === 1, { what: "the command to start" });
       await replaceCluster(world);
       const replacedMs = world.nowMs;
       assert.equal((await world.outcome(holder)).exit, 123);

@@ -8,7 +8,7 @@ const LINE = "once job --within 1m --ttl 2s -- work";
 async function startJob(seed: number) {
   const world = await LineWorld.withLeader(seed);
   const first = world.start(LINE);
-  await world.until(() => world.programs.length === 1, "somebody at work");
+  await world.until(() => world.programs.length === 1, { what: "somebody at work" });
   const second = world.start(LINE);
   await world.pass(500);
   return { world, first, second, work: world.programs[0]! };
@@ -48,7 +48,7 @@ describe("raft once", () => {
       const context = await startJob(2);
       const { world, second, work } = context;
       inject(context);
-      await world.until(() => world.programs.length === 2, "the next one at work");
+      await world.until(() => world.programs.length === 2, { what: "the next one at work" });
       const again = world.programs[1]!;
       assert.ok(work.endedAtMs <= again.startedAtMs);
       const attempts = world.programs.map(({ environment }) => environment["RAFT_ONCE_ATTEMPT"]);
@@ -62,7 +62,7 @@ describe("raft once", () => {
     const world = await LineWorld.withLeader(3);
     for (const count of [1, 2, 3]) {
       const line = world.start(LINE);
-      await world.until(() => world.programs.length === count, "somebody at work");
+      await world.until(() => world.programs.length === count, { what: "somebody at work" });
       world.programs.at(-1)!.signal("SIGKILL");
       assert.equal((await world.outcome(line)).exit, 137);
     }
@@ -70,7 +70,7 @@ describe("raft once", () => {
     assert.deepEqual([exit, /may have run partly/.test(errors)], [123, true]);
     await world.run(/to allow another run: raft (.*)/.exec(errors)![1]!);
     world.start(LINE);
-    await world.until(() => world.programs.length === 4, "another try");
+    await world.until(() => world.programs.length === 4, { what: "another try" });
   });
 
   it("does not rerun a completed job after the job's keys are deleted and then restored with `raft undelete`", async () => {

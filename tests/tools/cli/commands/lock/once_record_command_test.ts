@@ -13,7 +13,7 @@ class JobWorld extends LineWorld {
   async startJob(name: string): Promise<RunningLine> {
     const count = this.programs.length;
     const line = this.start(`once ${name} --within 1h --ttl 2s -- work`);
-    await this.until(() => this.programs.length > count, `a run of ${name}`);
+    await this.until(() => this.programs.length > count, { what: `a run of ${name}` });
     return line;
   }
 

@@ -33,7 +33,7 @@ async function run(line: string, deployed = "old.ts"): Promise<Ran> {
     host.modules.set(path, () => Promise.resolve({ default: () => shop(release) }));
   }
   host.files.contents.set("/data/state-machine", encode(`${deployed}\n`));
-  return await world.result(runLine(line, { host, catalogue, runtime: world.runtime }));
+  return await world.settle(runLine(line, { host, catalogue, runtime: world.runtime }));
 }
 
 describe("raft rehearse", () => {

@@ -17,8 +17,8 @@ describe("a start without the earlier --state-machine", () => {
     await world.exec("put key value");
     world.kill(1);
     const runtime = world.host(1).boot();
-    const identity = await world.result(readIdentity(runtime, "data"));
-    await world.result(writeIdentity(runtime, "data", { ...identity, machineKind: undefined }));
+    const identity = await world.settle(readIdentity(runtime, "data"));
+    await world.settle(writeIdentity(runtime, "data", { ...identity, machineKind: undefined }));
     const running = world.up(1);
     running.host.files.set(PATH_FILE, "subclass.ts\n");
     assert.equal((await world.outcome(running)).exit, ExitCode.usage);
@@ -29,7 +29,7 @@ describe("a start without the earlier --state-machine", () => {
     await world.form(1);
     assert.notEqual((await world.outcome(world.up(2, `--id 2 ${JOIN} ${TYPED}`))).exit, 0);
     // The CLI reads this file from the fake host, and removes it from the simulated disk.
-    await world.result(world.host(2).boot().files.open(PATH_FILE, "create"));
+    await world.settle(world.host(2).boot().files.open(PATH_FILE, "create"));
     world.up(2, `--id 2 ${JOIN}`).host.files.set(PATH_FILE, "typed.ts\n");
     await world.ready(2);
   });

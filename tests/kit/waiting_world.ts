@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
-import { SimulatedWorld } from "../../../src/tools/simulator/world/simulated_runtime.ts";
-import { drain } from "../../kit/microtask_drain.ts";
-import { pass, settleWith, until } from "../../kit/waiting.ts";
+import { SimulatedWorld } from "../../src/tools/simulator/world/simulated_runtime.ts";
+import { drain } from "./microtask_drain.ts";
+import { describeWait, pass, settleWith, until, type Wait } from "./waiting.ts";
 
 /** Base class for simulations of complete nodes. An error in a callback fails the current wait. */
 export class WaitingWorld {
@@ -23,8 +23,8 @@ export class WaitingWorld {
   }
 
   /** Runs until `condition` holds. Fails on timeout. */
-  async until(condition: () => boolean, withinMs = 60_000): Promise<void> {
-    await this.#run(condition, { withinMs, everyMs: 0 });
+  async until(condition: () => boolean, wait: Wait = {}): Promise<void> {
+    await this.#run(condition, { ...wait, everyMs: 0 });
   }
 
   /**
@@ -32,12 +32,12 @@ export class WaitingWorld {
    * expensive condition that stays true once it holds.
    */
   async untilStable(condition: () => boolean): Promise<void> {
-    await this.#run(condition, { withinMs: 60_000, everyMs: 1 });
+    await this.#run(condition, { everyMs: 1 });
   }
 
   async #run(
     condition: () => boolean,
-    { withinMs, everyMs }: { readonly withinMs: number; readonly everyMs: number },
+    { everyMs, ...wait }: Wait & { readonly everyMs: number },
   ): Promise<void> {
     const { scheduler } = this.world;
     let nextMs = scheduler.nowMs;
@@ -46,13 +46,13 @@ export class WaitingWorld {
       nextMs = scheduler.nowMs + everyMs;
       return condition();
     };
-    const describe = () => `${condition}\n${this.timeline}`;
-    await until(this.world, check, { withinMs, errors: () => this.errors, describe });
+    const what = () => `${describeWait(condition, wait.what)}\n${this.timeline}`;
+    await until(this.world, check, { ...wait, errors: () => this.errors, what });
     assert.ok(condition(), `No longer true: ${condition}`);
   }
 
   /** Runs the simulation until the promise settles. */
-  async result<Result>(promise: Promise<Result>): Promise<Result> {
+  async settle<Result>(promise: Promise<Result>): Promise<Result> {
     return await settleWith((isSettled) => this.until(isSettled), promise);
   }
 

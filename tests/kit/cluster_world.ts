@@ -7,7 +7,7 @@
  * await world.propose(command);
  * const first = world.cluster.leader!;
  * world.cluster.crash(first, "kill");
- * await world.until(() => ![null, first].includes(world.cluster.leader), "another leader");
+ * await world.until(() => ![null, first].includes(world.cluster.leader));
  * ```
  *
  * @module
@@ -17,13 +17,13 @@ import {
   SimulatedCluster,
   type SimulatedClusterOptions,
   type SimulatedNode,
-} from "../../../src/tools/simulator/cluster/simulated_cluster.ts";
-import { SimulatedWorld } from "../../../src/tools/simulator/world/simulated_runtime.ts";
-import type { NodeId } from "../../../src/base/types.ts";
-import { drain } from "../../kit/microtask_drain.ts";
-import { KeyValueClient } from "../../../src/client/key_value/key_value_client.ts";
-import { RaftClient } from "../../../src/client/raft_client.ts";
-import { outcomeOf, pass, until } from "../../kit/waiting.ts";
+} from "../../src/tools/simulator/cluster/simulated_cluster.ts";
+import { SimulatedWorld } from "../../src/tools/simulator/world/simulated_runtime.ts";
+import type { NodeId } from "../../src/base/types.ts";
+import { drain } from "./microtask_drain.ts";
+import { KeyValueClient } from "../../src/client/key_value/key_value_client.ts";
+import { RaftClient } from "../../src/client/raft_client.ts";
+import { outcomeOf, pass, until, type Wait } from "./waiting.ts";
 
 const TIMEOUT_MS = 30_000;
 
@@ -65,9 +65,9 @@ export class ClusterWorld {
   }
 
   /** Runs until the condition holds, and fails on a timeout. */
-  async until(condition: () => boolean, what: string): Promise<void> {
+  async until(condition: () => boolean, wait: Wait = {}): Promise<void> {
     try {
-      await until(this.world, condition, { withinMs: TIMEOUT_MS, describe: () => what });
+      await until(this.world, condition, { withinMs: TIMEOUT_MS, ...wait });
     } finally {
       // A defect explains a timeout, so it replaces that error.
       assert.deepEqual(this.cluster.defects, []);
@@ -76,11 +76,11 @@ export class ClusterWorld {
 
   /** Runs until the promise settles, and returns its value or its error. */
   outcomeOf<T>(promise: Promise<T>): Promise<T | Error> {
-    return outcomeOf((isSettled) => this.until(isSettled, "an outcome"), promise);
+    return outcomeOf((isSettled) => this.until(isSettled, { what: "an outcome" }), promise);
   }
 
   /** Like `outcomeOf`, but throws the error. */
-  async result<T>(promise: Promise<T>): Promise<T> {
+  async settle<T>(promise: Promise<T>): Promise<T> {
     const outcome = await this.outcomeOf(promise);
     if (outcome instanceof Error) throw outcome;
     return outcome;
@@ -94,7 +94,7 @@ export class ClusterWorld {
 
   /** Waits for a leader and commits the command. */
   async propose(command: Uint8Array): Promise<void> {
-    await this.until(() => this.cluster.leader !== null, "a leader");
-    await this.result(this.cluster.leader!.running!.raft.propose(command));
+    await this.until(() => this.cluster.leader !== null, { what: "a leader" });
+    await this.settle(this.cluster.leader!.running!.raft.propose(command));
   }
 }
