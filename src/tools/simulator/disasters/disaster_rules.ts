@@ -19,7 +19,7 @@ import { BACKUP_EVERY_MS, RESTORE_AFTER_MS, STORED_VALUE } from "./disaster_plan
 const SAMPLE_MS = 250;
 
 /** Time within which a starting node must have probed every address and listed the backup store. */
-const PROBE_MS = 6_000;
+export const PROBE_MS = 6_000;
 
 /** Time within which a witness must have had a response from a reachable server. */
 const CONTACT_MS = 2_500;

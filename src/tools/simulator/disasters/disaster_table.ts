@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { FileError } from "../../../base/runtime/runtime.ts";
 import { recoverDirectory } from "../../../core/storage/repair/recover_directory.ts";
 import { PropertyViolation } from "../checkers/raft_properties.ts";
 import { FLEET_DATA_PATH, type FleetMachine } from "../fleet/fleet_machine.ts";
@@ -14,7 +15,7 @@ import {
   RESTORE_AFTER_MS,
   usesDiscovery,
 } from "./disaster_plan.ts";
-import { REACTION_MS } from "./disaster_rules.ts";
+import { PROBE_MS, REACTION_MS } from "./disaster_rules.ts";
 import { checkForkedName } from "./forked_name.ts";
 import { loseKeys, omitKey, startEmptyWithNewKey } from "./key_disasters.ts";
 import { runDrill, startOnCopy } from "./second_site.ts";
@@ -162,9 +163,24 @@ async function wipeAllDisks(site: DisasterSite): Promise<ClusterHistory | null> 
   if (isUnreachable) {
     await site.start(site.machines.filter(({ exitReason }) => exitReason !== null));
   }
-  if (plan.restore !== "neither flag") return await site.awaitFullCluster();
-  await fleet.runFor(BOOTSTRAP_MS);
-  return null;
+  if (plan.restore === "neither flag") {
+    await fleet.runFor(BOOTSTRAP_MS);
+    return null;
+  }
+  if (isUnreachable && !usesDiscovery(plan)) await restartAfterLateExits(site);
+  return await site.awaitFullCluster();
+}
+
+/**
+ * A node acts on a failed listing only after it has probed its peers. It can therefore exit shortly
+ * after the outage of the backup store has ended.
+ */
+async function restartAfterLateExits(site: DisasterSite): Promise<void> {
+  await site.endFaults();
+  await site.context.fleet.runFor(PROBE_MS);
+  const exitedForOutage = ({ exitReason }: FleetMachine): boolean =>
+    exitReason instanceof FileError && exitReason.code === "ETIMEDOUT";
+  await site.start(site.machines.filter(exitedForOutage));
 }
 
 /**
