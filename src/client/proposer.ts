@@ -103,8 +103,8 @@ export const sendCall: unique symbol = Symbol.for("raft.sendCall");
 /** The function of `Raft` that runs a SQL read on its node. A release before 0.9 lacks it. */
 export const directRead: unique symbol = Symbol.for("raft.directRead");
 
-/** The method with which a node reports such a read to its own `RaftClient`. */
-export const includeRead: unique symbol = Symbol("includeRead");
+/** The method with which a node runs such a read within the limits of its own `RaftClient`. */
+export const admitDirectRead: unique symbol = Symbol("admitDirectRead");
 
 /**
  * The node or client that sends calls. The SQL store keeps one ticket for each such object.

@@ -76,10 +76,10 @@ import { WatchLimiter } from "./operations/watch_limiter.ts";
 import type { EndpointObservation } from "./pending/request_report.ts";
 import { PendingWrites } from "./pending/pending_writes.ts";
 import {
+  admitDirectRead,
   type CallOrigin,
   callOrigin,
   handOver,
-  includeRead,
   type ProposeOptions,
   type ProposeOutcome,
   type QueryOptions,
@@ -526,12 +526,13 @@ export class RaftClient {
   }
 
   /**
-   * Makes `settled` wait for a read that bypasses this client.
+   * Applies the limits, `settled` and `close` to a read that bypasses this client's connections.
+   * Returns null, without calling `read`, if the client is busy or closed.
    *
    * @ignore
    */
-  [includeRead](reply: Promise<unknown>): void {
-    this.#scheduler.includeRead(reply);
+  [admitDirectRead](bytes: number, read: () => Promise<Uint8Array>): Promise<Uint8Array> | null {
+    return this.#scheduler.admitDirectRead(bytes, read);
   }
 
   /**

@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { ArrayQueue } from "../../base/collections/array_queue.ts";
 import { counted, isOrAre } from "../../base/counted.ts";
 import {
   DeniedError,
@@ -35,6 +36,12 @@ import { ProcessHold } from "../pending/process_hold.ts";
 import { formatElapsed } from "../pending/request_report.ts";
 import type { Operation, OperationHost } from "./operation.ts";
 import { RequestQueue } from "./request_queue.ts";
+
+/**
+ * A direct read starts only within this share of the in-flight limits. It may start an operation
+ * and wait for it, so direct reads must never fill the limits.
+ */
+const DIRECT_READS_SHARE = 0.5;
 
 export interface RequestSchedulerOptions {
   readonly endpoints: readonly Address[];
@@ -73,11 +80,12 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
   readonly #deadlineTimer: EarliestTimer;
   #admissionQueue: RequestQueue | null = null;
   #isAdmitting = false;
-  /** The number and the total payload size of the admitted operations. */
+  /** The number and the total payload size of the admitted operations and direct reads. */
   #admittedCount = 0;
   #admittedBytes = 0;
   #startedCount = 0;
-  #includedReadCount = 0;
+  /** Has the `reject` function of each direct read in progress. */
+  readonly #directReads = new ArrayQueue<(error: RaftError) => void>();
   /** The pending call of `settled`. `left` counts the operations with an `sequence` below `before`. */
   #drainWaiter: { readonly before: number; left: number; readonly resolve: () => void } | null =
     null;
@@ -185,8 +193,12 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
 
   #hasCapacity({ bytes }: Operation): boolean {
     if (this.#admittedCount === 0) return true;
-    return this.#admittedCount < CLIENT_REQUESTS_MAX &&
-      this.#admittedBytes + bytes <= PROPOSALS_WAITING_BYTES_MAX;
+    return this.#isWithinLimits(bytes, 1);
+  }
+
+  #isWithinLimits(addedBytes: number, share: number): boolean {
+    return this.#admittedCount < share * CLIENT_REQUESTS_MAX &&
+      this.#admittedBytes + addedBytes <= share * PROPOSALS_WAITING_BYTES_MAX;
   }
 
   #admit(operation: Operation, nowMs: number): void {
@@ -232,7 +244,7 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
   }
 
   get counts(): RequestCounts {
-    const open = this.#admittedCount + this.#queuedCount + this.#includedReadCount;
+    const open = this.#admittedCount + this.#queuedCount;
     return { open, settled: this.#startedCount - open };
   }
 
@@ -245,20 +257,30 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
     });
   }
 
-  /** Counts a read that the nearest node serves without an operation. */
-  includeRead(reply: Promise<unknown>): void {
-    const sequence = this.#startedCount++;
-    this.#includedReadCount++;
-    const finish = (): void => {
-      this.#includedReadCount--;
-      this.#notifyDrainWaiter(sequence);
-    };
-    reply.then(finish, finish);
-    // The client needs the other members while that node restarts, and cannot learn them then.
-    const { nearest } = this.directory;
-    if (nearest !== null && !this.isClosed) {
-      this.leaderFinder.refreshMembers(this.clock.nowMs(), nearest);
-    }
+  /**
+   * Starts a _direct read_, which the nearest node serves without an operation. Returns null if the
+   * client is busy or closed. The caller must then start an operation instead.
+   */
+  admitDirectRead(bytes: number, read: () => Promise<Uint8Array>): Promise<Uint8Array> | null {
+    const isBusy = this.#queuedCount > 0 || !this.#isWithinLimits(bytes, DIRECT_READS_SHARE);
+    if (isBusy || this.isClosed) return null;
+    return new Promise((resolve, reject) => {
+      const reply = read();
+      const sequence = this.#startedCount++;
+      this.#admittedCount++;
+      this.#admittedBytes += bytes;
+      this.#directReads.add(reject);
+      const finish = (): void => {
+        this.#directReads.delete(reject);
+        this.#notifyDrainWaiter(sequence);
+        this.#releaseCapacity(bytes);
+      };
+      reply.then(finish, finish);
+      reply.then(resolve, reject);
+      // The client needs the other members while that node restarts, and cannot learn them then.
+      const { nearest } = this.directory;
+      if (nearest !== null) this.leaderFinder.refreshMembers(this.clock.nowMs(), nearest);
+    });
   }
 
   #notifyDrainWaiter(finishedSequence: number): void {
@@ -274,10 +296,14 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
     if (operation.signal !== null) this.abortWatch.remove(operation.signal, operation);
     if (this.#operationsAwaitingNode.size > 0) this.#operationsAwaitingNode.delete(operation);
     if (!operation.isAdmitted) return void this.#admissionQueue?.remove(operation);
-    this.#admittedCount--;
-    this.#admittedBytes -= operation.bytes;
-    if (this.#admissionQueue?.isEmpty === false) this.#admitQueued(this.#admissionQueue);
+    this.#releaseCapacity(operation.bytes);
     if (operation.isAwaited) this.processHold.leave();
+  }
+
+  #releaseCapacity(bytes: number): void {
+    this.#admittedCount--;
+    this.#admittedBytes -= bytes;
+    if (this.#admissionQueue?.isEmpty === false) this.#admitQueued(this.#admissionQueue);
   }
 
   retryWaiting(): void {
@@ -344,6 +370,7 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
     this.leaderFinder.close();
     this.#deadlineTimer.clear();
     for (const operation of [...this.#operationsAwaitingNode]) operation.giveUp();
+    for (const reject of this.#directReads.toArray()) reject(this.closeError());
     // This fails the requests in flight. Each failure admits a queued request, which fails too.
     this.directory.close();
     this.processHold.close();

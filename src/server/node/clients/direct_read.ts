@@ -5,7 +5,7 @@
  *
  * @module
  */
-import { includeRead, type RequestOptions, sendCall } from "../../../client/proposer.ts";
+import { admitDirectRead, type RequestOptions, sendCall } from "../../../client/proposer.ts";
 import type { RaftClient } from "../../../client/raft_client.ts";
 import type { Requests } from "../../../core/driver/requests/requests.ts";
 import type { LateReadListener } from "../../../core/wire/messages/hello.ts";
@@ -29,7 +29,7 @@ export function readDirectly(
   };
   const forward = (signal: AbortSignal | undefined): Promise<Uint8Array> =>
     client[sendCall](request, { ...options, signal }, { hasTriedNearest: true });
-  const reply = readOrForward({ readLocally, forward }, signal);
-  client[includeRead](reply);
-  return reply;
+  const read = (): Promise<Uint8Array> => readOrForward({ readLocally, forward }, signal);
+  return client[admitDirectRead](request.length, read) ??
+    client[sendCall](request, options, { isRead: () => true });
 }

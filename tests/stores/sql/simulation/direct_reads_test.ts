@@ -10,7 +10,10 @@ import { sqlFetch } from "../../../../src/server/sql/sql_fetch.ts";
 import { SqlWithKeys } from "../../../../src/server/sql/sql_with_keys.ts";
 import { FollowerReads } from "../../../../src/stores/sql/follower/follower_reads.ts";
 import { encodeFailure } from "../../../../src/stores/sql/protocol/sql_call.ts";
-import { DEFAULT_SQL_LIMITS } from "../../../../src/stores/sql/protocol/sql_limits.ts";
+import {
+  CALLS_PENDING_BYTES_MAX,
+  DEFAULT_SQL_LIMITS,
+} from "../../../../src/stores/sql/protocol/sql_limits.ts";
 import { ClusterWorld } from "../../../kit/cluster_world.ts";
 import { pipelineOf, type Reply, StandIn } from "./stand_in.ts";
 
@@ -82,6 +85,17 @@ for (const role of ["leader", "follower"] as const) {
       }
     });
 
+    it("waits if too many bytes are pending", async () => {
+      const { raft, outcomeOf } = await started(role);
+      const sql = `SELECT '${"x".repeat(250_000)}'`;
+      const length = Math.ceil(1.1 * CALLS_PENDING_BYTES_MAX / sql.length);
+      // A forwarded read counts twice, and must not wait for itself.
+      await withFollowerRead(() => Promise.resolve(null), async () => {
+        const reads = Array.from({ length }, () => send(raft, sql));
+        for (const read of reads) assert.equal(await outcomeOf(read), "1");
+      });
+    });
+
     for (const path of ["directly", "through the client"]) {
       const targetOf = (raft: Raft) => path === "directly" ? raft : raft.client;
 
@@ -101,6 +115,15 @@ for (const role of ["leader", "follower"] as const) {
         const waiting = send(targetOf(raft), "SELECT");
         world.world.network.mendAll();
         assert.equal(await outcomeOf(waiting), "1,2");
+      });
+
+      it(`reads ${path}, and fails if the client is closed meanwhile`, async () => {
+        const { world, raft, outcomeOf } = await started(role);
+        const read = send(targetOf(raft), "SELECT slow 500");
+        await world.pass(50);
+        raft.client.close();
+        assert.equal(await outcomeOf(read), "UNAVAILABLE");
+        assert.equal(await outcomeOf(send(targetOf(raft), "SELECT")), "1");
       });
 
       it(`reads ${path}, and finishes only if the stop is graceful`, async () => {
