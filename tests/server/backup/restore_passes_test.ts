@@ -10,9 +10,10 @@ import { CommandGate } from "../../../src/core/state_machine/exactly_once/comman
 import { openStreamedSnapshot } from "../../../src/core/storage/snapshots/streamed_snapshot.ts";
 import { generateIdentity } from "../../../src/server/backup/age_cipher.ts";
 import { openLocation } from "../../../src/server/backup/backup_location.ts";
+import { restoreMarkerName } from "../../../src/server/backup/backup_names.ts";
 import type { DestinationIo } from "../../../src/server/backup/destination.ts";
 import { restoreManually } from "../../../src/server/backup/manual_restore.ts";
-import { readBackupContents } from "../../../src/server/backup/restore_backup.ts";
+import { readBackupContents, restoreFrom } from "../../../src/server/backup/restore_backup.ts";
 import { takeBackup } from "../../../src/server/backup/take_backup.ts";
 import { metaOf } from "../../core/storage/snapshots/snapshot_world.ts";
 import { temporaryFolder } from "../../kit/temporary_folder.ts";
@@ -105,3 +106,15 @@ for (const key of [undefined, await generateIdentity()]) {
     }
   });
 }
+
+describe("a second automatic restore of one backup", () => {
+  it("starts far above the revision that the first one recorded", async () => {
+    using folder = temporaryFolder();
+    const { backup, context } = await backUp(folder.path, () => sqlState(SEGMENT));
+    const choice = { backup, nodeId: 1, isAutomatic: true, adviceIfDamaged: "" };
+    const first = await restoreFrom(context, choice);
+    writeFileSync(join(folder.path, restoreMarkerName("shop", first.revision)), "");
+    const second = await restoreFrom({ ...context, dataPath: join(folder.path, "again") }, choice);
+    assert.equal(second.revision, first.revision + INDEX_LEAP);
+  });
+});
