@@ -21,6 +21,8 @@ export type Words = string | {
    * @ignore
    */
   readonly witnessProgram?: string;
+  /** @ignore Marks a step that applies only if the operator assigns the node ids. */
+  readonly manualId?: "member" | "certificate";
 };
 
 export function libraryText(words: Words): string {
@@ -43,7 +45,7 @@ export function libraryStartAdvice(
 }
 
 /** Builds the advice for a step that only the CLI can perform. `before` starts the sentence. */
-export function cliOnlyAdvice(before: string, command: string): Words {
+export function cliOnlyAdvice(before: string, command: string): Exclude<Words, string> {
   return {
     program: `${before}, with the command line: ${command}`,
     command: `${before}: ${command}`,
@@ -54,6 +56,17 @@ export const SQL_REHEARSAL_FIX: Words = cliOnlyAdvice(
   "test a migration on a copy",
   "raft sql export",
 );
+
+/** Only the leader writes backups, so a server without these looks healthy until it is elected. */
+export const COPY_SETTINGS_FIX =
+  "copy the cluster's API and backup settings, such as --api and --backup, to each new server";
+
+/** Follows the steps that add or replace a server. A witness needs none of these settings. */
+export const NEW_SERVER_FIX: Words = {
+  program:
+    "give each new server the same options as the other servers, including those for backups",
+  command: COPY_SETTINGS_FIX,
+};
 
 export const START_ONCE =
   "if a development server reloads your module, start the node only once, on " +
@@ -120,7 +133,8 @@ export function emptyStartAdvice(
   const then = start.needsCertificate ? "then, with that certificate" : before;
   const options = `${id === "NEW" ? "a new nodeId" : `nodeId ${id}`}, dataPath "${data}", ` +
     `clusterName "${clusterName}" and formation ${formation}`;
-  return [...(start.needsCertificate ? [certify] : []), {
+  return [...(start.needsCertificate ? [{ ...certify, manualId: "certificate" } as const] : []), {
+    manualId: "member",
     ...libraryStartAdvice(then, options),
     command: `${then}: raft start ${args.map(shellQuote).join(" ")}`,
   }];
@@ -175,7 +189,7 @@ export function idInUseFix(
     const then = "then, with an empty directory";
     return [
       own,
-      { program, command: `${lost}: ${replace}` },
+      { program, command: `${lost}: ${replace}`, manualId: "member" },
       ...emptyStartAdvice(then, { ...start, how }),
       {
         program: `or, instead of a new id, reuse the id: remove member ${id} first`,

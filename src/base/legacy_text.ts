@@ -153,39 +153,9 @@ export function namesWritableSchema(message: string): boolean {
   return message.includes("writable_schema");
 }
 
-export function isScriptWithoutTable(message: string): boolean {
-  return message.includes("creates no table");
-}
-
 /** True if a timer or effect must wait for a version that accepts its input. */
 export function isBlockedInput(message: string): boolean {
   return message.includes("no definition for the current state accepts the input");
-}
-
-// Advice that the CLI adapts to the way in which it was used.
-
-export function namesCsvFlag(line: string): boolean {
-  return /--(?:columns|delimiter|encoding|keep-empty-rows|quotes|skip)\b/.test(line);
-}
-
-export function isIssueCertificateStep(step: string): boolean {
-  return /raft tls issue \d+ --san/.test(step);
-}
-
-/** True for a step that applies only if the operator assigns the node ids. */
-export function isManualIdStep(step: string): boolean {
-  return /raft start --id|raft member replace/.test(step);
-}
-
-const ADDS_NODE = /raft (?:help )?member (?:add|replace)|(?:raft start\b.*|new --id and) --join/;
-
-/** True for a step that adds or replaces a node. */
-export function isAddNodeStep(step: string): boolean {
-  return ADDS_NODE.test(step);
-}
-
-export function isWitnessStep(step: string): boolean {
-  return / --witness(?!\S)/.test(step);
 }
 
 // Status notes.

@@ -5,11 +5,12 @@ import { ANY_ID, type NodeId } from "./types.ts";
 /** Advice for a node whose certificate is invalid or was issued for another node. */
 export function certificateFix(id: NodeId): Words {
   if (id === ANY_ID) return HOST_CERTIFICATE_FIX;
-  return cliOnlyAdvice(
+  const step = cliOnlyAdvice(
     `give the node a certificate with the common name node-${id}, or one that is valid for ` +
       "its advertised host",
     `raft tls issue ${id} --san HOST`,
   );
+  return { ...step, manualId: "certificate" };
 }
 
 const HOST_CERTIFICATE_FIX: Words = cliOnlyAdvice(

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { Words } from "../../base/advice.ts";
+import { NEW_SERVER_FIX, type Words } from "../../base/advice.ts";
 import type { Address, ClusterId } from "../../base/types.ts";
 import type { LastWrite } from "../../core/wire/messages/node_status.ts";
 import type { Identity } from "../../core/wire/messages/storage_codec.ts";
@@ -74,6 +74,7 @@ export function retiredFix(path: string): Words[] {
       command: `${join} with --find as before, which moves its old files into a subdirectory; ` +
         "or with an empty directory, a new --id and --join",
     },
+    NEW_SERVER_FIX,
   ];
 }
 

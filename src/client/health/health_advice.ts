@@ -3,10 +3,9 @@
  *
  * @module
  */
-import { shellQuote } from "../../base/advice.ts";
+import { COPY_SETTINGS_FIX, shellQuote } from "../../base/advice.ts";
 import { formatNodeIds } from "../../base/counted.ts";
 import type { Address, NodeId } from "../../base/types.ts";
-import { COPY_SETTINGS_FIX } from "../../base/new_server_advice.ts";
 import type { HealthAction } from "../../core/wire/messages/health_verdict.ts";
 import type { NoteCode } from "../../base/note_codes.ts";
 import { action, asAlternatives } from "./finding.ts";
@@ -58,11 +57,7 @@ export function replaceAction(id: NodeId, kind: "voter" | "witness" | "learner")
   );
 }
 
-/** Appends a step of its own if one of the actions starts a new server. */
-export function withSettingsAction(actions: readonly HealthAction[]): readonly HealthAction[] {
-  const replacesServer = actions.some(({ command }) => command?.startsWith("raft member replace"));
-  return replacesServer ? [...actions, action("check_backups", COPY_SETTINGS_FIX)] : actions;
-}
+export const COPY_SETTINGS: HealthAction = action("check_backups", COPY_SETTINGS_FIX);
 
 /** For a failed voter of a cluster that has enough voters without it. */
 export function removeAction(

@@ -12,11 +12,11 @@ import { isEmptyNode } from "../pending/probe_failure.ts";
 import { action, asAlternatives, finding } from "./finding.ts";
 import {
   actionsFor,
+  COPY_SETTINGS,
   removeAction,
   replaceAction,
   startAction,
   undrainAction,
-  withSettingsAction,
 } from "./health_advice.ts";
 import {
   type AssessedState,
@@ -161,10 +161,11 @@ function unreachableFinding(member: MemberState, state: AssessedState): HealthFi
     : action("check_node", `check that node ${id} is running, and check the network to it`);
   // Another member runs at the address, so this one cannot be started there.
   const isOccupied = failure?.code === "address_reused";
-  const choices = [...isOccupied ? [] : [first], ...replacementActions(member, state)];
+  const steps = [...isOccupied ? [] : [first], ...replacementActions(member, state)];
+  const choices = asAlternatives(steps.filter((step) => step !== COPY_SETTINGS));
   return finding(isDown ? "member_down" : "member_unreachable", message, {
     nodes: [id],
-    actions: withSettingsAction(asAlternatives(choices)),
+    actions: steps.includes(COPY_SETTINGS) ? [...choices, COPY_SETTINGS] : choices,
   });
 }
 
@@ -194,7 +195,8 @@ function replacementActions(
     ];
   }
   if (pending !== undefined) return automatic;
-  return [replaceAction(id, id === leader.witness?.id ? "witness" : voter ? "voter" : "learner")];
+  if (id === leader.witness?.id) return [replaceAction(id, "witness")];
+  return voter ? [replaceAction(id, "voter"), COPY_SETTINGS] : [replaceAction(id, "learner")];
 }
 
 /**

@@ -1,5 +1,5 @@
 /** Advice for requests that a running node rejects: disk faults, limits, and diverged state. */
-import { cliOnlyAdvice, type Words } from "../../base/advice.ts";
+import { cliOnlyAdvice, NEW_SERVER_FIX, type Words } from "../../base/advice.ts";
 import type { Index, NodeId } from "../../base/types.ts";
 
 export function holdsFormatFix(id: NodeId): Words {
@@ -17,6 +17,7 @@ export function diskFullFix(id: NodeId): Words[] {
     "automatically within seconds",
     "do not delete files in its data directory, but move any replaced-* folder to another volume",
     { program: replace, command: `${replace}: raft help member replace` },
+    NEW_SERVER_FIX,
   ];
 }
 
@@ -39,7 +40,9 @@ export function directoryGoneFix(id: NodeId): Words[] {
       program: replace,
       command: `${replace}: raft member replace ${id} NEW HOST:PORT, or, for a single-node ` +
         `cluster, raft snapshot restore FILE --data NEW_DIR --id ${id}`,
+      manualId: "member",
     },
+    NEW_SERVER_FIX,
   ];
 }
 

@@ -1,5 +1,11 @@
 /** Advice texts for data directory errors: damage, recovery and file ownership. */
-import { cliOnlyAdvice, shellQuote, START_ONCE, type Words } from "../../base/advice.ts";
+import {
+  cliOnlyAdvice,
+  NEW_SERVER_FIX,
+  shellQuote,
+  START_ONCE,
+  type Words,
+} from "../../base/advice.ts";
 import type { ClusterId, NodeId } from "../../base/types.ts";
 import { flagsText, rescueCopyFlags } from "../../base/tls_advice.ts";
 
@@ -25,6 +31,7 @@ export const DAMAGED_DIRECTORY_FIX: readonly Words[] = [
   "keep this node stopped, and keep its data directory: an older copy or an empty directory " +
   "would lack votes and acknowledged writes",
   REPAIR_OR_REPLACE_FIX,
+  NEW_SERVER_FIX,
 ];
 
 /** A rejoin is impossible without the identity file, because no other file names the member. */
@@ -41,6 +48,7 @@ export const DAMAGED_IDENTITY_FIX: readonly Words[] = [
       'changeMembership, then start a node with an empty directory and formation.kind "join"',
     command: "if the other members are a majority, replace this node (raft status lists its id " +
       "as the unreachable member): raft member replace ID NEW_ID HOST:PORT",
+    manualId: "member",
   },
   cliOnlyAdvice(
     "if there is no quorum without this node, compare the data directories of the other nodes",
@@ -51,6 +59,7 @@ export const DAMAGED_IDENTITY_FIX: readonly Words[] = [
     "raft backup restore DIR|URL --at latest --data NEW_DIR --id ID",
   ),
   cliOnlyAdvice("or restore a snapshot file", "raft snapshot restore FILE --data NEW_DIR --id ID"),
+  NEW_SERVER_FIX,
 ];
 
 export const EARLIER_POINT_FIX: Words = {

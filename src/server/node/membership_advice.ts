@@ -4,13 +4,13 @@
  */
 import {
   cliOnlyAdvice,
-  cliText,
   type ConflictingMember,
   describeConflict,
   emptyStartAdvice,
   type EmptyStartSettings,
   idInUseFix,
   libraryStartAdvice,
+  NEW_SERVER_FIX,
   setAddressCommand,
   shellQuote,
   type Words,
@@ -31,19 +31,26 @@ function joinAdvice(
   return {
     ...libraryStartAdvice(before, options),
     command: `${before}: raft start --id ${id} --data ${data} --join ${join} --listen ${listen}`,
+    manualId: "member",
   };
 }
 
-/** Adds the witness option to the start commands in `fix` on a witness. */
+/** Completes the steps that start a new node with the settings that its role needs. */
 export function withRoleFlags(
   { isWitness }: { readonly isWitness?: boolean },
   fix: readonly Words[],
 ): readonly Words[] {
-  if (isWitness !== true) return fix;
-  return fix.map((step) => ({
-    program: typeof step === "string" ? step : step.witnessProgram ?? step.program,
-    command: cliText(step).replace(/raft start --id \S+(?!\S|.* --witness(?: |$))/, "$& --witness"),
-  }));
+  if (isWitness !== true) return [...fix, NEW_SERVER_FIX];
+  return fix.map((step) =>
+    typeof step === "string" ? step : {
+      ...step,
+      program: step.witnessProgram ?? step.program,
+      command: step.command.replace(
+        /raft start --id \S+(?!\S|.* --witness(?: |$))/,
+        "$& --witness",
+      ),
+    }
+  );
 }
 
 export function noFormation(id: NodeId, path: string): Words {
@@ -88,6 +95,7 @@ export function findMembersFix(id: NodeId, whose: string): Words {
   return {
     program: `${what}: formation { kind: "join", endpoints: ["HOST:PORT"], learner: false }`,
     command: `${what}: raft start --id ${id} --data DIR --join HOST:PORT`,
+    manualId: "member",
   };
 }
 
@@ -144,6 +152,7 @@ function replaceLostFix(id: NodeId, member: Address): Words[] {
   return [{
     program: `${lost}: remove member ${id} with changeMembership`,
     command: `${lost}: raft member replace ${id} NEW HOST:PORT -e ${shellQuote(member)}`,
+    manualId: "member",
   }, joinAdvice("then, with an empty directory", { id: "NEW", data: "DIR", join: member })];
 }
 
@@ -193,6 +202,7 @@ export function wrongBootstrapFix(
         "other cluster does not use; or, to keep the data that was written here",
       `raft recover apply --data ${shellQuote(path)} --id ${id} --confirm ${clusterId}`,
     ),
+    NEW_SERVER_FIX,
   ];
 }
 
@@ -269,6 +279,7 @@ export function switchClusterFix(
     `${before}; the other cluster reports: ${describeConflict(holder)}`,
     ...idInUseFix(holder, { member: how[1], start }),
   ];
+  if (!start.flags.includes("--witness")) join.push(NEW_SERVER_FIX);
   if (served === null) return join;
   const file = `cluster-${served.clusterId.slice(0, 8)}.snapshot`;
   return [

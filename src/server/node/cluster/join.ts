@@ -375,7 +375,11 @@ export class ForeignReplies {
     }
     const whose = clusterId === "" ? "the intended cluster" : "its own cluster";
     return new DeniedError(`${what}; no member of its own cluster has responded`, {
-      fix: [...fix, WRONG_JOIN_FIX, findMembersFix(nodeId, whose)],
+      fix: [
+        ...fix,
+        WRONG_JOIN_FIX,
+        ...withRoleFlags(this.#identity, [findMembersFix(nodeId, whose)]),
+      ],
     });
   }
 }

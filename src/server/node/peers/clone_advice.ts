@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { Words } from "../../../base/advice.ts";
+import { NEW_SERVER_FIX, type Words } from "../../../base/advice.ts";
 import type { NodeId } from "../../../base/types.ts";
 import type { ClonePair } from "../../../core/wire/messages/hello.ts";
 
@@ -25,5 +25,6 @@ export function cloneFix(path: string): Words[] {
       command: `${empty}: start it with --find as before, or with a new --id and --join`,
     },
     "do not remove the member: the other process keeps its id",
+    NEW_SERVER_FIX,
   ];
 }

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { describeConflict, suggestNodeId } from "../../../base/advice.ts";
+import { COPY_SETTINGS_FIX, describeConflict, suggestNodeId } from "../../../base/advice.ts";
 import type {
   ClusterMember,
   Membership,
@@ -80,6 +80,7 @@ export function checkAddress({ members }: Membership, id: NodeId, address: Addre
           "use another address: each member needs its own",
           ...(holder.reachable ? [] : [
             `only if node ${holder.id} is permanently lost, see: raft help member replace`,
+            COPY_SETTINGS_FIX,
           ]),
         ],
       },
@@ -334,6 +335,7 @@ export async function moveLeadership(
             `otherwise raft member promote ${id}`
           ),
           "add a node: raft member add ID HOST:PORT",
+          COPY_SETTINGS_FIX,
         ],
       },
     );

@@ -34,7 +34,7 @@ import { type CommandContext, declareCommand } from "../command.ts";
 import { commandHint } from "../line/suggested_command.ts";
 import { alignColumns } from "../format/style.ts";
 import { withSqlStore, withTlsFlags } from "../../../base/tls_advice.ts";
-import { COPY_SETTINGS_FIX } from "../../../base/new_server_advice.ts";
+import { COPY_SETTINGS_FIX } from "../../../base/advice.ts";
 
 const COLUMNS = ["id", "address", "voter"];
 

@@ -36,10 +36,9 @@ import { type ProgressCallback, withProgress } from "../output/progress_bar.ts";
 import { alignColumns } from "../format/style.ts";
 import { aboveSetting } from "./snapshot/restored_result.ts";
 import { readMachinePath } from "./start/user_machine.ts";
-import { cliText, tlsFlagsFor } from "../../../base/advice.ts";
+import { cliText, COPY_SETTINGS_FIX, tlsFlagsFor } from "../../../base/advice.ts";
 import { flagsText, isRescueCopy, rescueCopyFlags, storeFlags } from "../../../base/tls_advice.ts";
 import type { NodeId } from "../../../base/types.ts";
-import { COPY_SETTINGS_FIX } from "../../../base/new_server_advice.ts";
 import { saveCopySteps } from "../../../client/administration/snapshot_advice.ts";
 import { readTlsFlags } from "../../../core/storage/directory/tls_settings_file.ts";
 

@@ -43,7 +43,6 @@ import {
 import type { CodedReason } from "../../../base/reason_codes.ts";
 import { FileError, LockedError, NetworkError } from "../../../base/runtime/runtime.ts";
 import { redactTokens } from "../../../base/without_tokens.ts";
-import { withSettingsReminder } from "../../../base/new_server_advice.ts";
 import { formatRequestId } from "../../../core/state_machine/exactly_once/command_id.ts";
 import { printableLines } from "../bytes_text.ts";
 import { type JsonObject, NoSuchFieldError } from "../format/json.ts";
@@ -446,7 +445,7 @@ function buildErrorReport(
     ...report,
     message: redactTokens(report.message),
     why: report.why.map(redactTokens),
-    fix: withSettingsReminder(report.fix).map(redactTokens),
+    fix: report.fix.map(redactTokens),
   };
 }
 

@@ -11,6 +11,7 @@ import {
   NoInodesError,
 } from "../../../base/runtime/runtime.ts";
 import { ExitCode } from "./exit_codes.ts";
+import { COPY_SETTINGS_FIX } from "../../../base/advice.ts";
 
 export interface FileFailure {
   readonly exit: ExitCode;
@@ -108,6 +109,7 @@ const FAILURES: ReadonlyMap<string, FileFailure> = new Map([
       "check the disk (see dmesg), then restart the node: it verifies its stored data at startup",
       "if the disk is lost and the other members are a majority, replace the node: raft member " +
       "replace OLD NEW HOST:PORT",
+      COPY_SETTINGS_FIX,
     ],
   }],
 ]);

@@ -5,7 +5,6 @@
  */
 import type { HealthVerdict } from "../../../../core/wire/messages/health_verdict.ts";
 import { ExitCode } from "../../errors/exit_codes.ts";
-import { withSettingsReminder } from "../../../../base/new_server_advice.ts";
 
 export interface CheckResult {
   readonly name: string;
@@ -25,7 +24,7 @@ export function ok(name: string, message: string): CheckResult {
 
 /** Creates the result for something that works but needs attention. */
 export function warning(name: string, message: string, fix: readonly string[]): CheckResult {
-  return { name, status: "warning", message, fix: withSettingsReminder(fix), exit: ExitCode.ok };
+  return { name, status: "warning", message, fix, exit: ExitCode.ok };
 }
 
 /** Creates the result for something that is broken or will break soon. */
@@ -37,5 +36,5 @@ export function problem(
     readonly exit?: ExitCode;
   },
 ): CheckResult {
-  return { name, status: "problem", message, fix: withSettingsReminder(fix), exit };
+  return { name, status: "problem", message, fix, exit };
 }

@@ -22,6 +22,7 @@ import { findBlockingProblem } from "../log/directory_advice.ts";
 import { logText, tailText } from "../log/report_fields.ts";
 import { type CheckResult, ok, problem, warning } from "../checks/check.ts";
 import type { StoredCluster } from "./cluster_checks.ts";
+import { COPY_SETTINGS_FIX } from "../../../../base/advice.ts";
 
 /** Permission bits for the group and for other users. */
 const OTHERS = 0o077;
@@ -80,9 +81,13 @@ function checkIdentityAndLock({ identity, holder }: DirectoryReport, path: strin
   const text = `${roleText} ${nodeId} of cluster "${clusterName}", format ${formatVersion}, ${use}`;
   if (removed) {
     const flags = identity.isWitness ? ["--witness"] : storeFlags(identity.machineKind);
+    const reminder = identity.isWitness ? [] : [COPY_SETTINGS_FIX];
     return problem("data directory", {
       message: `${text}: the node was removed from its cluster`,
-      fix: [`rejoin with an empty data directory: raft start${flagsText(flags)} --join`],
+      fix: [
+        `rejoin with an empty data directory: raft start${flagsText(flags)} --join`,
+        ...reminder,
+      ],
       exit: ExitCode.denied,
     });
   }

@@ -10,11 +10,11 @@ import { actionText } from "../../../../client/health/verdict_text.ts";
 import { formatDuration } from "../../../../core/config/units.ts";
 import { counted, formatNodeIds } from "../../../../base/counted.ts";
 import type { Address } from "../../../../base/types.ts";
-import { COPY_SETTINGS_FIX } from "../../../../base/new_server_advice.ts";
 import type { HealthVerdict } from "../../../../core/wire/messages/health_verdict.ts";
 import type { NodeStatus } from "../../../../core/wire/messages/node_status.ts";
 import type { ClusterView } from "../../cluster/cluster_view.ts";
 import { type CheckResult, ok, problem, warning } from "../checks/check.ts";
+import { COPY_SETTINGS_FIX } from "../../../../base/advice.ts";
 
 const NAME = "witness";
 

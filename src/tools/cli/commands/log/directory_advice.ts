@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { cliText } from "../../../../base/advice.ts";
+import { cliText, COPY_SETTINGS_FIX } from "../../../../base/advice.ts";
 import { DAMAGED_IDENTITY_FIX } from "../../../../core/storage/storage_advice.ts";
 import { RefusedError } from "../../../../base/errors.ts";
 import type { Problem } from "../../../../core/storage/inspection/problem.ts";
@@ -56,9 +56,10 @@ function unreadableObstacle(problem: Problem): BlockingProblem {
     // The directory itself exists, so a missing file inside it counts as bad data.
     exit: exit === ExitCode.notFound ? ExitCode.badData : exit,
     fix: [
-      ...(failure?.fix ?? []),
+      ...(failure?.fix ?? []).filter((step) => step !== COPY_SETTINGS_FIX),
       "then try again; if the disk has failed permanently and the other nodes have a quorum, " +
       "replace this node: raft member replace OLD NEW HOST:PORT",
+      COPY_SETTINGS_FIX,
     ],
   };
 }
@@ -76,6 +77,7 @@ function noQuorumAdvice(path: string, { isAlone }: RepairPeers): string[] {
     "--at latest --data NEW_DIR --id N, or raft snapshot restore FILE --data NEW_DIR --id N",
     "if this directory's member list is outdated and the cluster has a quorum, replace this " +
     "node: raft member replace OLD NEW HOST:PORT",
+    COPY_SETTINGS_FIX,
   ];
 }
 
@@ -156,6 +158,7 @@ export function directoryAdvice(report: DirectoryReport, path: string): readonly
     "if the cluster has a quorum, repair this node from the other nodes: raft recover rejoin " +
     `--data ${shellPath(path)}`,
     "or replace it with a new node: raft member replace OLD NEW HOST:PORT",
+    COPY_SETTINGS_FIX,
     "if the quorum is lost, compare the data directories first: raft recover plan DIR…",
     ...(log.tail.state === "damaged" && problems.every(({ index = 0 }) => index > log.lastIndex)
       ? [`as a last resort: raft log repair ${shellPath(path)} --truncate-tail`]

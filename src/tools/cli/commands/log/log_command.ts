@@ -9,7 +9,6 @@ import { formatSize } from "../../../../core/config/units.ts";
 import { UsageError } from "../../../../core/config/usage_error.ts";
 import { counted } from "../../../../base/counted.ts";
 import type { Runtime } from "../../../../base/runtime/runtime.ts";
-import { withSettingsReminder } from "../../../../base/new_server_advice.ts";
 import {
   findSnapshots,
   readDirectoryIdentity,
@@ -179,7 +178,7 @@ export const logVerify = declareCommand({
       document: verificationFields(report),
       text: lines,
       exit: isGood ? ExitCode.ok : ExitCode.badData,
-      notes: withSettingsReminder(directoryAdvice(report, directory)).map((step) => `fix: ${step}`),
+      notes: directoryAdvice(report, directory).map((step) => `fix: ${step}`),
     };
   },
 });

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { shellQuote } from "../../../../base/advice.ts";
+import { COPY_SETTINGS_FIX, shellQuote } from "../../../../base/advice.ts";
 import { flagsText, storeFlags, TLS_PLACEHOLDER } from "../../../../base/tls_advice.ts";
 import { CLUSTER_DEFAULT } from "../../../../core/config/start_settings.ts";
 import { formatSize } from "../../../../core/config/units.ts";
@@ -11,7 +11,6 @@ import type { FileSystem } from "../../../../base/runtime/runtime.ts";
 import { isRootOwned } from "../../../../core/storage/directory/foreign_files.ts";
 import type { RestoredDirectory } from "../../../../core/storage/repair/restore_directory.ts";
 import { MachineKind, machineVersionOf, type NodeId } from "../../../../base/types.ts";
-import { COPY_SETTINGS_FIX } from "../../../../base/new_server_advice.ts";
 import { shellPath } from "../../bytes_text.ts";
 import type { JsonObject } from "../../format/json.ts";
 import { machineVersionText } from "../log/command_decoding.ts";

@@ -28,6 +28,8 @@ const INSERTS_COUNTER = /^(?:insert|replace)[\sa-z]*\sinto\s*(?:main\.)?["'`[]?s
 /** A prepared statement ignores any text after its end, which the checks may not have seen. */
 type Query = Connection["queryRows"];
 
+export class NoTableError extends Error {}
+
 /**
  * Rejects if the script fails, ends inside a transaction or creates no table. Returns the names of
  * the tables that the script creates without `IF NOT EXISTS`.
@@ -57,7 +59,7 @@ export async function buildDatabase(
       }
     }
     if (database.isTransaction) throw new Error("the script ends inside a transaction");
-    if (query(FIND_TABLE).length === 0) throw new Error("the script creates no table");
+    if (query(FIND_TABLE).length === 0) throw new NoTableError("the script creates no table");
     return newTables;
   } finally {
     database.close();

@@ -8,17 +8,15 @@ import { shellWord, toBytes } from "../../bytes_text.ts";
 import type { CommandContext } from "../../command.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 import { commandHint, flagWithValue } from "../../line/suggested_command.ts";
-import { namesCsvFlag, sqlLimitFlagOf } from "../../../../base/legacy_text.ts";
+import { sqlLimitFlagOf } from "../../../../base/legacy_text.ts";
 
-/** Returns the command that replaces `.import`, if any of the lines advises a CSV flag. */
+/** Returns the command that replaces `.import` if the user needs a CSV flag. */
 export function importFlagAdvice(
   context: CommandContext,
   { file, table }: { readonly file: string; readonly table: string },
-  lines: readonly string[],
-): string[] {
-  if (!lines.some(namesCsvFlag)) return [];
+): string {
   const words = ["sql import", shellWord(toBytes(file)), flagWithValue("--table", table)];
-  return [`.import does not accept these flags, so add them to: ${commandHint(context, words)}`];
+  return `.import does not accept these flags, so add them to: ${commandHint(context, words)}`;
 }
 
 /** The message of an exceeded limit names the server's flag for that limit. */

@@ -60,6 +60,7 @@ const LIST_KEY_COLUMNS = `SELECT c.name FROM pragma_table_info(?1) c WHERE c.pk
       lower(s.sql) GLOB '*[^a-z0-9_]' || lower(c.name) || '[^a-z0-9_]*', TRUE))`;
 const LIMIT_FIX = "if the transaction was too large or too slow, split the file, or start the " +
   "nodes with a higher --sql-transaction-size or --sql-timeout";
+const WARNINGS_WITH_FLAG: readonly string[] = ["empty", "header", "joined"];
 const LARGE_ROW_FIX = "shorten the row, or remove it from the file";
 
 interface ImportOptions extends CsvSource {
@@ -71,8 +72,8 @@ interface ImportOptions extends CsvSource {
 interface Imported {
   readonly rows: number;
   readonly created: boolean;
-  /** The warnings about the file's content. They have been printed. */
-  readonly warnings: readonly string[];
+  /** True if a printed warning about the file's content advises a flag. */
+  readonly advisesFlag: boolean;
 }
 
 interface Column extends ImportedColumn {
@@ -160,7 +161,8 @@ class TableLoader {
     await this.#chooseColumns();
     const rows = await this.#runTransaction(context);
     this.#report(context, rows);
-    return { rows, created: this.#isNewTable, warnings: [...this.#csv.reader.warnings.values()] };
+    const advisesFlag = WARNINGS_WITH_FLAG.some((kind) => this.#csv.reader.warnings.has(kind));
+    return { rows, created: this.#isNewTable, advisesFlag };
   }
 
   async #chooseColumns(): Promise<void> {

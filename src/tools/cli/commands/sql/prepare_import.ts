@@ -12,11 +12,10 @@ import { sqlErrorCode } from "../../../../stores/sql/text/sql_error.ts";
 import type { CommandContext } from "../../command.ts";
 import { withProgress } from "../../output/progress_bar.ts";
 import { copyTo } from "../../temporary_copy.ts";
-import { buildDatabase } from "./build_database.ts";
+import { buildDatabase, NoTableError } from "./build_database.ts";
 import { convertVectorIndexes, withFailedCheck } from "./libsql_file.ts";
 import { findMissingFunctions } from "./missing_functions.ts";
 import { readUnchanged } from "./read_unchanged.ts";
-import { isScriptWithoutTable } from "../../../../base/legacy_text.ts";
 
 /** A WAL has committed transactions. A rollback journal undoes an interrupted one. */
 const SUFFIXES = ["", "-wal", "-journal"];
@@ -40,9 +39,9 @@ const DATABASE_FIX = [
   "if its schema uses custom functions or collations, remove them from the schema first",
 ];
 
-function scriptFix({ message }: Error): readonly string[] {
-  const needsExistingTables = message.includes("no such table") || isScriptWithoutTable(message);
-  return needsExistingTables ? [RUN_SCRIPT_FIX] : SCRIPT_FIX;
+function scriptFix(error: Error): readonly string[] {
+  const needsTables = error instanceof NoTableError || error.message.includes("no such table");
+  return needsTables ? [RUN_SCRIPT_FIX] : SCRIPT_FIX;
 }
 
 function importError(file: string, error: Error, advice: readonly string[]): BadDataError {

@@ -8,7 +8,7 @@
  * @module
  */
 import type { CommandContext } from "../../command.ts";
-import type { CommandFailure } from "../../errors/exit_codes.ts";
+import { type CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 import { changeDisplay, importArguments, toExecutableSql } from "./dot_commands.ts";
 import { importFlagAdvice, withFix, withServerFlagAdvice } from "./flag_advice.ts";
 import { type Display, printResult } from "./print_rows.ts";
@@ -99,12 +99,14 @@ async function runImport(
   const target = importArguments(statement);
   const { importCsv } = await import("./import_csv.ts");
   try {
-    const { rows, warnings } = await importCsv(context, { ...target, ...options });
-    for (const line of importFlagAdvice(context, target, warnings)) context.warn(line);
+    const { rows, advisesFlag } = await importCsv(context, { ...target, ...options });
+    if (advisesFlag) context.warn(importFlagAdvice(context, target));
     return { ...DONE, changes: rows };
   } catch (error) {
     const failure = asFailure(error);
-    return failed(withFix(failure, importFlagAdvice(context, target, failure.fix)));
+    // The advice for a bad CSV file always includes a flag.
+    const advisesFlag = failure.exit === ExitCode.badData && failure.fix.length > 0;
+    return failed(advisesFlag ? withFix(failure, [importFlagAdvice(context, target)]) : failure);
   }
 }
 

@@ -2,7 +2,7 @@
  * Adapts error advice for a node that runs with `--find`. The standard advice is to assign an id
  * and add a member manually, but with `--find` the cluster does both automatically.
  */
-import { cliText } from "../../../../base/advice.ts";
+import { cliText, NEW_SERVER_FIX } from "../../../../base/advice.ts";
 import { REPAIR_FIX, REPAIR_OR_REPLACE_FIX } from "../../../../core/storage/storage_advice.ts";
 import { certificateFix } from "../../../../base/security_advice.ts";
 import { cliFixLines, errorText, RaftError } from "../../../../base/errors.ts";
@@ -13,7 +13,6 @@ import {
 import { ANY_ID } from "../../../../base/types.ts";
 import { toErrorReport } from "../../errors/error_report.ts";
 import { CommandFailure } from "../../errors/exit_codes.ts";
-import { isIssueCertificateStep, isManualIdStep } from "../../../../base/legacy_text.ts";
 
 const REJOIN_FIX =
   "to rejoin with a new id, restart the node with the same command: it moves its old files to a " +
@@ -24,7 +23,7 @@ export function withFindAdvice(error: unknown, dataPath: string): unknown {
   const resetFix = `if the other nodes have a leader, rename "${dataPath}" and restart this node ` +
     "with the same command: it gets a new id, and with --voters it is promoted if the cluster " +
     "needs a voter";
-  const before = cliFixLines(error);
+  const before = cliFixLines(error).filter((step) => step !== cliText(NEW_SERVER_FIX));
   const staysOut = error instanceof RemovalRecordedError && error.removalCause === "operator";
   const emptyFix = `an operator removed this node; to add it again with a new id, empty ` +
     `"${dataPath}" and restart the node with the same command`;
@@ -32,9 +31,10 @@ export function withFindAdvice(error: unknown, dataPath: string): unknown {
     ? [staysOut ? emptyFix : REJOIN_FIX]
     : errorText(error).fix.flatMap((text) => {
       if (text === REPAIR_OR_REPLACE_FIX) return [REPAIR_FIX, `or, ${resetFix}`];
-      const step = cliText(text);
-      if (isIssueCertificateStep(step)) return cliText(certificateFix(ANY_ID));
-      return isManualIdStep(step) ? resetFix : step;
+      // With --find, the node restarts with the same command, so it keeps its settings.
+      if (text === NEW_SERVER_FIX) return [];
+      if (typeof text === "string" || text.manualId === undefined) return cliText(text);
+      return text.manualId === "member" ? resetFix : cliText(certificateFix(ANY_ID));
     });
   if (fix.join() === before.join()) return error;
   const { message, exit, why } = toErrorReport(error);
