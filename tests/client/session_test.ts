@@ -19,6 +19,7 @@ import {
 import { openWatch } from "../../src/client/watch_opener.ts";
 import { CountingWorld, disturb, PEERS } from "./counting_world.ts";
 import { rejectionOf } from "../kit/rejection_of.ts";
+import { drainMicrotasks } from "../kit/microtask_drain.ts";
 
 type Send = SessionHost["propose"];
 type Outcome = Awaited<ReturnType<Send>>;
@@ -120,7 +121,7 @@ describe("session", () => {
     client.sent[3]!.reject(new UnknownOutcomeError("given up"));
     await assert.rejects(four, UnknownOutcomeError);
     client.sent[2]!.resolve();
-    for (let hop = 0; hop < 10; hop += 1) await undefined;
+    await drainMicrotasks();
     void session.propose(Uint8Array.of(5));
     assert.equal(client.sent[4]!.lowestUnanswered, 5, "an abandoned command no longer counts");
   });
@@ -143,7 +144,7 @@ describe("session", () => {
     assert.equal(client.sent.length, SESSION_RESULTS_MAX);
     client.sent[0]!.resolve();
     client.sent[1]!.resolve();
-    for (let hop = 0; hop < 20; hop += 1) await undefined;
+    await drainMicrotasks();
     void propose(5).catch(() => {});
     const waited = client.sent.slice(SESSION_RESULTS_MAX);
     assert.deepEqual(waited.map(({ command, sequence }) => [command, sequence]), [
@@ -179,7 +180,7 @@ describe("session", () => {
     const [keepAlive] = client.sent;
     assert.deepEqual([keepAlive!.sequence, keepAlive!.command], [0, SessionControl.keepAlive]);
     keepAlive!.reject(new SessionExpiredError("gone", "no"));
-    for (let hop = 0; hop < 10; hop += 1) await undefined;
+    await drainMicrotasks();
     assert.ok(session.isExpired && client.hasEnded);
     assert.equal(client.timers.size, 0);
     await assert.rejects(session.propose(Uint8Array.of(1)), SessionExpiredError);

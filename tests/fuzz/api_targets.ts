@@ -16,6 +16,7 @@ import { ManualClock } from "../kit/manual_clock.ts";
 import { requestBytes } from "../server/gateways/api/api_messages.ts";
 import { ManualStream } from "../server/gateways/http/manual_stream.ts";
 import type { Target } from "./fuzzer.ts";
+import { drainMicrotasks } from "../kit/microtask_drain.ts";
 
 const TRANSACTION = JSON.stringify({
   compare: [{ key: "a", is: ">", revision: 3 }, {
@@ -63,7 +64,7 @@ async function serve(input: Uint8Array): Promise<void> {
   });
   connection.data(input);
   // The request waits forever if its body is incomplete.
-  for (let turn = 0; turn < 20; turn += 1) await null;
+  await drainMicrotasks();
   connection.closed(null);
   await handled;
   assert.doesNotMatch(toByteString(stream.take()), /^HTTP\/1.1 500[^]*/);

@@ -3,6 +3,7 @@ import { describe, it } from "node:test";
 import { BoxFile, readSavedFile } from "../../../src/core/black_box/box_file.ts";
 import { findSections, PAGE_BYTES, RecorderPages } from "../../../src/core/black_box/pages.ts";
 import type { File } from "../../../src/base/runtime/runtime.ts";
+import { drainMicrotasks } from "../../kit/microtask_drain.ts";
 
 const BYTES_MAX = 300 * PAGE_BYTES;
 
@@ -28,7 +29,7 @@ async function openBox() {
     pages.begin(0);
     pages.append(new Uint8Array(pagesCount * 4_068), 0);
     box.save();
-    await Promise.resolve().then().then();
+    await drainMicrotasks();
   };
   return { disk, file, box, add };
 }

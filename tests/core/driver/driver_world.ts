@@ -33,11 +33,9 @@ import { encodeConfiguration } from "../../../src/core/wire/messages/storage_cod
 import { CounterMachine } from "../state_machine/counter_machine.ts";
 import { ManualClock } from "../../kit/manual_clock.ts";
 import { configurationWith } from "../../kit/configurations.ts";
+import { drainMicrotasks } from "../../kit/microtask_drain.ts";
 
 export const ELECTION_TIMEOUT_MS = 1_000;
-
-/** The maximum number of microtasks that the code under test needs to become idle. */
-const HOPS = 50;
 
 /** A clock that runs deferred callbacks and timers only when the test requests it. */
 export class DriverClock extends ManualClock {
@@ -54,7 +52,7 @@ export class DriverClock extends ManualClock {
       const deferred = this.#deferred;
       this.#deferred = [];
       for (const callback of deferred) callback();
-      for (let hop = 0; hop < HOPS; hop += 1) await undefined;
+      await drainMicrotasks();
     } while (this.#deferred.length > 0);
   }
 

@@ -15,6 +15,7 @@ import {
   requestVote,
   vote,
 } from "../../kit/core_messages.ts";
+import { drainMicrotasks } from "../../kit/microtask_drain.ts";
 
 function voteRequest(term: number): RequestVoteRequest {
   return requestVote({ term, lastLogIndex: 100, lastLogTerm: term - 1 });
@@ -200,7 +201,7 @@ describe("effect order", () => {
     const message = { type: "requestVoteRequest", leadershipTransfer: true, ...request } as const;
     world.driver.push({ type: "message", from: 3, message });
     // The message triggers an early turn, before the turn that would request a read index.
-    for (let hop = 0; hop < 20; hop += 1) await undefined;
+    await drainMicrotasks();
     await world.clock.runUntilIdle();
     assert.equal(world.hardState.isSaving, true);
     await world.clock.pass(10 * ELECTION_TIMEOUT_MS);

@@ -11,6 +11,7 @@ import type { RouteCall } from "../../../../src/server/gateways/api/route.ts";
 import { fc } from "../../../kit/fast_check.ts";
 import { ManualClock } from "../../../kit/manual_clock.ts";
 import { valuesOf } from "../../../kit/slice.ts";
+import { drainMicrotasks } from "../../../kit/microtask_drain.ts";
 
 /** Returns a factory of clients for one store. Each call of a client first awaits `before`. */
 function createStore(): (before?: () => Promise<unknown>) => KeyValueClient {
@@ -43,10 +44,6 @@ function createCall(exchange: { state: string }): RouteCall {
     ...call,
     exchange: Object.assign(exchange, { listen: () => {} }),
   } as unknown as RouteCall;
-}
-
-async function runPendingWork(): Promise<void> {
-  for (let turn = 0; turn < 50; turn += 1) await null;
 }
 
 const value = new Uint8Array(0);
@@ -82,7 +79,7 @@ describe("LockAttempt", () => {
       const step = async (at: number): Promise<void> => {
         if (at === 3) await store.delete(queueKey("a", otherId));
         else paused[at]!.pop()?.();
-        await runPendingWork();
+        await drainMicrotasks();
         const [holder] = await lockPlaces(store, "a");
         for (const token of tokens) assert.equal(holder?.token, token);
       };

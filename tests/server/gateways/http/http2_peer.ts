@@ -12,6 +12,7 @@ import type { LogFields } from "../../../../src/core/observability/logger.ts";
 import { silentLogger } from "../../../../src/core/observability/logger.ts";
 import { DriverClock } from "../../../core/driver/driver_world.ts";
 import { ManualStream } from "./manual_stream.ts";
+import { drainMicrotasks } from "../../../kit/microtask_drain.ts";
 
 const encoder = new TextEncoder();
 
@@ -174,8 +175,7 @@ export class Http2Peer {
 
   /** Returns the server's output since the last call, one line per frame. */
   async read(): Promise<string[]> {
-    await Promise.resolve();
-    await Promise.resolve();
+    await drainMicrotasks();
     const bytes = this.stream.take();
     const lines: string[] = [];
     for (let at = 0; at < bytes.length;) {

@@ -11,6 +11,7 @@ import { SAMPLE_IDENTITY } from "../../../core/storage/sample_identity.ts";
 import { IdentityWriter } from "../../../../src/server/node/cluster/identity_writer.ts";
 import { PeerAddresses } from "../../../../src/server/node/cluster/peer_addresses.ts";
 import { SupersededCluster } from "../../../../src/server/node/cluster/superseded_cluster.ts";
+import { drainMicrotasks } from "../../../kit/microtask_drain.ts";
 
 const JOINING: Identity = {
   ...SAMPLE_IDENTITY,
@@ -78,10 +79,10 @@ describe("members", () => {
     members.joining();
     run(node, membership);
     members.applyConfiguration();
-    for (let hop = 0; hop < 50; hop += 1) await undefined;
+    await drainMicrotasks();
     assert.deepEqual(saved, [], "the membership entry is not durable yet");
     isDurable();
-    for (let hop = 0; hop < 50; hop += 1) await undefined;
+    await drainMicrotasks();
     assert.deepEqual(saved.map(({ born }) => born), [true]);
   });
 
@@ -106,7 +107,7 @@ describe("members", () => {
         run(node, { latest, committed, hasJoined: true, isRemoved: false });
         members.applyConfiguration();
       }
-      for (let hop = 0; hop < 50; hop += 1) await undefined;
+      await drainMicrotasks();
       assert.deepEqual(directory.identity.members, at("node-4:7238"));
       assert.ok(!stored.includes(""), "a crash at any time leaves an address");
     });
