@@ -63,7 +63,7 @@ export const clockContract: readonly ContractTest[] = [
     assert.deepEqual(fired, timers);
   }),
 
-  contractTest("setTimer takes longer than 32 bits of milliseconds", async ({ runtime }) => {
+  contractTest("setTimer accepts delays beyond 32 bits", async ({ runtime }) => {
     const { clock } = runtime;
     let fired = false;
     const timer = clock.setTimer(() => fired = true, 2 ** 31 + 5);

@@ -125,7 +125,7 @@ export const fileContract: readonly ContractTest[] = [
     assert.equal(file.readNow(target, 9000), 0);
   }),
 
-  fileTest("forget leaves what the file holds, durable or not", async (file) => {
+  fileTest("forget preserves the file's content", async (file) => {
     const durable = patternBytes(300_000);
     file.write([durable], 0);
     await syncFile(file);
@@ -199,7 +199,7 @@ export const fileContract: readonly ContractTest[] = [
   }),
 
   contractTest(
-    "removeDirectory removes an empty one, and no other",
+    "removeDirectory needs an empty directory",
     async ({ runtime: { files }, directory }) => {
       if (files.removeDirectory === undefined) return;
       const path = `${directory}/folder`;
@@ -214,29 +214,26 @@ export const fileContract: readonly ContractTest[] = [
     },
   ),
 
-  contractTest(
-    "isInPlace tells a file from another one of its name",
-    async ({ runtime: { files }, directory }) => {
-      const path = `${directory}/file`;
-      await writeFile(files, path, patternBytes(10));
-      const file = await files.open(path, "read");
-      const check = async (wanted: boolean): Promise<void> => {
-        const found = await file.isInPlace?.() ?? null;
-        // Not every file system supports this check.
-        if (found !== null) assert.equal(found, wanted);
-      };
-      await check(true);
-      await files.rename(path, `${directory}/elsewhere`);
-      await check(false);
-      await writeFile(files, path, patternBytes(10));
-      await check(false);
-      await files.rename(`${directory}/elsewhere`, path);
-      await check(true);
-      await files.remove(path);
-      await check(false);
-      await file.close();
-    },
-  ),
+  contractTest("isInPlace detects a replaced file", async ({ runtime: { files }, directory }) => {
+    const path = `${directory}/file`;
+    await writeFile(files, path, patternBytes(10));
+    const file = await files.open(path, "read");
+    const check = async (wanted: boolean): Promise<void> => {
+      const found = await file.isInPlace?.() ?? null;
+      // Not every file system supports this check.
+      if (found !== null) assert.equal(found, wanted);
+    };
+    await check(true);
+    await files.rename(path, `${directory}/elsewhere`);
+    await check(false);
+    await writeFile(files, path, patternBytes(10));
+    await check(false);
+    await files.rename(`${directory}/elsewhere`, path);
+    await check(true);
+    await files.remove(path);
+    await check(false);
+    await file.close();
+  }),
 
   contractTest(
     "stamp stays until a file is written to or replaced",
@@ -280,7 +277,7 @@ export const fileContract: readonly ContractTest[] = [
     await assert.rejects(files.makeDirectory(path), FileError);
   }),
 
-  contractTest("freeBytes says how much room there is", async ({ runtime, directory }) => {
+  contractTest("freeBytes reports the free space", async ({ runtime, directory }) => {
     const bytes = await runtime.files.freeBytes(directory);
     assert.ok(bytes !== null && Number.isSafeInteger(bytes) && bytes > 0, `${bytes} are free`);
     const missing = `${directory}/missing`;
@@ -288,7 +285,7 @@ export const fileContract: readonly ContractTest[] = [
     await assert.rejects(runtime.files.freeBytes(missing), fileErrorWith("ENOENT", missing));
   }),
 
-  contractTest("lock refuses a second holder and lets go", async ({ runtime, directory }) => {
+  contractTest("lock is exclusive until it is released", async ({ runtime, directory }) => {
     const { files } = runtime;
     const path = `${directory}/LOCK`;
     assert.equal(await files.lockHolder(path), null);

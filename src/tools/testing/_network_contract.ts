@@ -85,7 +85,7 @@ export const networkContract: readonly ContractTest[] = [
   }),
 
   // Sends more data than the kernel buffers can hold.
-  streamPairTest("network is done with what write says so of", async ({ client, server }) => {
+  streamPairTest("write releases the buffer if it returns true", async ({ client, server }) => {
     const block = patternBytes(251 * 16);
     let memory = new Uint8Array(block.length);
     let sent = 0;
@@ -98,7 +98,7 @@ export const networkContract: readonly ContractTest[] = [
     assertPattern(server.bytes());
   }),
 
-  streamPairTest("network gives chunks that nobody writes to again", async ({ client, server }) => {
+  streamPairTest("network never reuses a delivered chunk", async ({ client, server }) => {
     const copies: Uint8Array[] = [];
     server.onData = (chunk) => copies.push(chunk.slice());
     for (let trip = 0; trip < 50; trip += 1) {
@@ -127,7 +127,7 @@ export const networkContract: readonly ContractTest[] = [
     }
   }),
 
-  contractTest("network says who is on the other side", (harness) => {
+  contractTest("network reports the remote address", (harness) => {
     return withOnePair(harness, async ({ client, server, listener }) => {
       assert.equal(client.stream.remoteAddress, `${harness.host}:${listener.port}`);
       assert.match(server.stream.remoteAddress, /^.+:[0-9]+$/);
@@ -237,7 +237,7 @@ export const networkContract: readonly ContractTest[] = [
     assert.ok(clock.nowMs() - startMs >= 199, "connect failed before its timeout");
   }),
 
-  contractTest("connect can be given up", async (harness) => {
+  contractTest("connect can be aborted", async (harness) => {
     const { network } = harness.runtime;
     const address = await harness.silentAddress?.();
     if (address === undefined) return;
@@ -282,26 +282,23 @@ export const streamEndContract: readonly ContractTest[] = [
     assert.equal(client.closedError, null);
   }),
 
-  barrierTest(
-    "close loses no answer while the other side still sends",
-    async ({ client, server }, barrier) => {
-      server.onData = () => {
-        server.stream.write(patternBytes(1000));
-        server.stream.close();
-      };
-      // The response and the FIN stay in the paused client's kernel buffer, where an RST from the
-      // server would discard them.
-      client.stream.pause();
-      client.stream.write(new Uint8Array(4 * MIB));
-      await server.waitForBytes(1);
-      await waitRoundTrips(barrier, 20);
-      client.stream.resume();
-      await client.waitForClose();
-      assert.equal(client.receivedBytes, 1000);
-      assertPattern(client.bytes());
-      assert.equal(client.closedError, null);
-    },
-  ),
+  barrierTest("close flushes while the peer sends", async ({ client, server }, barrier) => {
+    server.onData = () => {
+      server.stream.write(patternBytes(1000));
+      server.stream.close();
+    };
+    // The response and the FIN stay in the paused client's kernel buffer, where an RST from the
+    // server would discard them.
+    client.stream.pause();
+    client.stream.write(new Uint8Array(4 * MIB));
+    await server.waitForBytes(1);
+    await waitRoundTrips(barrier, 20);
+    client.stream.resume();
+    await client.waitForClose();
+    assert.equal(client.receivedBytes, 1000);
+    assertPattern(client.bytes());
+    assert.equal(client.closedError, null);
+  }),
 
   streamPairTest("close ends the other side without an error", async ({ client, server }) => {
     server.stream.close();
@@ -393,17 +390,14 @@ export const streamEndContract: readonly ContractTest[] = [
     assert.deepEqual([client.closedCalls, server.closedCalls], [1, 1]);
   }),
 
-  barrierTest(
-    "write to a side that is gone ends the stream",
-    async ({ client, server }, barrier) => {
-      client.stream.pause();
-      server.stream.destroy();
-      while (client.closedCalls === 0) {
-        client.stream.write(patternBytes(64 * 1024));
-        await waitRoundTrips(barrier, 1);
-        client.stream.resume();
-      }
-      assert.equal(client.closedCalls, 1);
-    },
-  ),
+  barrierTest("write to a closed peer ends the stream", async ({ client, server }, barrier) => {
+    client.stream.pause();
+    server.stream.destroy();
+    while (client.closedCalls === 0) {
+      client.stream.write(patternBytes(64 * 1024));
+      await waitRoundTrips(barrier, 1);
+      client.stream.resume();
+    }
+    assert.equal(client.closedCalls, 1);
+  }),
 ];

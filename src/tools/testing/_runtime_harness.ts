@@ -50,7 +50,7 @@ export interface RuntimeContractOptions {
 
 /** One test of the runtime contract. */
 export interface ContractTest {
-  /** The test title. It must not change, because `knownGaps` selects tests by title. */
+  /** The test title. `knownGaps` selects a test by this title, or by an earlier one. */
   readonly name: string;
   /** Runs the test. Rejects if the runtime violates the contract. */
   readonly body: (harness: RuntimeHarness, options: RuntimeContractOptions) => Promise<void>;

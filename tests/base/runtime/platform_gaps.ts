@@ -9,6 +9,6 @@ export function platformGaps(): Record<string, string> {
   if (reason === false) return {};
   return {
     "connect rejects with ETIMEDOUT where nobody answers": reason,
-    "connect can be given up": reason,
+    "connect can be aborted": reason,
   };
 }

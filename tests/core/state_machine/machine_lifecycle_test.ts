@@ -169,7 +169,7 @@ describe("the contract tests of a state machine that has files", () => {
     assert.deepEqual(await failures(all.create, some), []);
     const without = () => Object.assign(all.create(), { canonicalState: undefined });
     assert.deepEqual(await failures(without as never, some), [
-      "replaces what it held when it restores",
+      "replaces its whole state when it restores a snapshot",
     ]);
     assert.deepEqual(all.leftovers, []);
   });
