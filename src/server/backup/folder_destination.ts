@@ -22,6 +22,7 @@ import {
 } from "./destination.ts";
 import { type FileContent, inParts } from "./file_content.ts";
 import { SavedFile } from "./saved_file.ts";
+import { isFileMissing } from "../../core/storage/storage_errors.ts";
 
 /** Matches the suffix that saved_file.ts gives to a file while it is being written. */
 const PARTIAL = /\.[0-9a-f]{8}\.partial$/;
@@ -48,7 +49,7 @@ export class FolderDestination implements Destination {
     const remove = (name: string): Promise<void> =>
       this.#callWithTimeout(signal, () => this.#runtime.files.remove(this.#pathOf(name))).catch(
         (error) => {
-          if (!isMissing(error)) throw error;
+          if (!isFileMissing(error)) throw error;
         },
       );
     return {
@@ -89,7 +90,7 @@ export class FolderDestination implements Destination {
         () => this.#runtime.files.readDirectory(folder ? this.#pathOf(folder) : this.name),
       );
     } catch (cause) {
-      if (!isMissing(cause)) throw cause;
+      if (!isFileMissing(cause)) throw cause;
       // The folder is absent only if the destination itself still exists.
       if (folder !== "") return await this.#readFolder("", signal).then(() => []);
       throw new NotFoundError(
@@ -180,8 +181,4 @@ export class FolderDestination implements Destination {
       { fix: ["check its disk, or the file server that it is mounted from"] },
     );
   }
-}
-
-function isMissing(error: unknown): boolean {
-  return error instanceof FileError && (error.code === "ENOENT" || error.code === "ENOTDIR");
 }

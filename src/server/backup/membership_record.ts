@@ -16,7 +16,7 @@
  * @module
  */
 import type { LostPeriod } from "../../base/recovery_record.ts";
-import { Sha256 } from "../../base/runtime/sha256.ts";
+import { sha256OfText } from "../../base/runtime/sha256.ts";
 import type { Address, ClusterId, Index, NodeId } from "../../base/types.ts";
 import { clusterFilePrefix } from "./backup_names.ts";
 import type { DestinationIo } from "./destination.ts";
@@ -129,13 +129,13 @@ async function writeMarker(io: DestinationIo, file: string, meaning: string): Pr
 
 export function encodeRecord(record: MembershipRecord): Uint8Array {
   const json = JSON.stringify(record);
-  return new TextEncoder().encode(`${json}\n${checksumOf(json)}\n`);
+  return new TextEncoder().encode(`${json}\n${sha256OfText(json)}\n`);
 }
 
 /** Returns null if the record is damaged. */
 export function decodeRecord(bytes: Uint8Array): MembershipRecord | null {
   const [json = "", checksum] = new TextDecoder().decode(bytes).split("\n");
-  if (checksum !== checksumOf(json)) return null;
+  if (checksum !== sha256OfText(json)) return null;
   try {
     const record: MembershipRecord = JSON.parse(json);
     const { sources, supersedes, yieldsTo } = record.lineage;
@@ -144,10 +144,4 @@ export function decodeRecord(bytes: Uint8Array): MembershipRecord | null {
     // The checksum matches, but the line is not a valid membership record.
     return null;
   }
-}
-
-function checksumOf(text: string): string {
-  const sum = new Sha256();
-  sum.update(new TextEncoder().encode(text));
-  return sum.digest();
 }

@@ -31,6 +31,7 @@ import { asVersion, type MachineAsVersion } from "./_as_version.ts";
 import { checkFaults, checkReopening, type PersistentTest } from "./_persistent_checks.ts";
 import { type StampedLog, withStamps } from "./_with_stamps.ts";
 import { builtInParts } from "../../core/state_machine/store_adapter.ts";
+import { streamChunkCopies } from "../../core/state_machine/machine_reuse.ts";
 
 export type { Prng };
 
@@ -301,7 +302,7 @@ function runQuery(machine: StateMachine, query: Uint8Array): Uint8Array {
 
 async function restoreInto(replica: Replica, chunks: readonly Uint8Array[]): Promise<void> {
   try {
-    await replica.machine.restoreSnapshot(asyncChunks(chunks));
+    await replica.machine.restoreSnapshot(streamChunkCopies(chunks));
   } catch (error) {
     fail(
       `restoreSnapshot threw ${error} on the machine's own snapshot, split into ${chunks.length} ` +
@@ -344,10 +345,6 @@ function snapshotBytes({ machine }: Replica): Uint8Array {
 function canonicalStateBytes(replica: Replica): Uint8Array {
   if (replica.machine.canonicalState === undefined) return snapshotBytes(replica);
   return joinBytes(copyAllChunks(canonicalChunks(replica.machine)));
-}
-
-async function* asyncChunks(chunks: readonly Uint8Array[]): AsyncGenerator<Uint8Array, void> {
-  for (const chunk of chunks) yield chunk.slice();
 }
 
 function splitEvery(bytes: Uint8Array, length: number): Uint8Array[] {
@@ -685,7 +682,7 @@ const checks: readonly ContractCheck[] = [
     for (const snapshot of wrong) {
       const replica = await world.createReplica();
       try {
-        await replica.machine.restoreSnapshot(asyncChunks([snapshot]));
+        await replica.machine.restoreSnapshot(streamChunkCopies([snapshot]));
       } catch {
         continue;
       }

@@ -219,6 +219,7 @@ function failureProblem({ error, isTimeout, applied, attempts }: RequestFailure)
   });
 }
 
-function closedProblem(): Problem {
+/** No client receives this error. */
+export function closedProblem(): Problem {
   return new Problem("shutdown", "The connection was closed");
 }

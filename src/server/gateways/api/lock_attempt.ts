@@ -31,6 +31,7 @@ import {
   type ProblemCode,
 } from "./problems.ts";
 import { requestedFreshness, type RouteCall } from "./route.ts";
+import { closedProblem } from "./cluster_calls.ts";
 
 interface LockAttemptOptions {
   readonly store: KeyValueClient;
@@ -149,7 +150,7 @@ export class LockAttempt {
       this.#mayDeleteEntry ||= ahead !== null;
       if (ahead === null) {
         const isLastWriter = (await store.getItem(this.#key))?.revision === this.#entryRevision;
-        if (this.#isCancelled) throw connectionClosedProblem();
+        if (this.#isCancelled) throw closedProblem();
         if (isLastWriter || await this.#takeOverEntry()) return own;
         break;
       }
@@ -158,7 +159,7 @@ export class LockAttempt {
       }
       this.#hasWaited = true;
       if (!this.#isCancelled) await this.#untilDeleted(ahead);
-      if (this.#isCancelled) throw connectionClosedProblem();
+      if (this.#isCancelled) throw closedProblem();
     }
     this.#mayDeleteEntry = false;
     // Throws if the lease has ended, which is the usual reason.
@@ -237,11 +238,6 @@ export class LockAttempt {
       }
     }
   }
-}
-
-/** No client receives this error. */
-function connectionClosedProblem(): Problem {
-  return new Problem("shutdown", "The connection was closed");
 }
 
 function halfClosedProblem(): Problem {

@@ -12,12 +12,13 @@
  */
 import { LIVE_SQL_KEY_BYTES_MAX, LIVE_SQL_KEYS_PER_QUERY_MAX } from "../../../base/limits.ts";
 import type { Bindings, SqlValue } from "../../../base/runtime/shared/node_sqlite.ts";
-import { quoteName, Tokenizer, unquote } from "../text/tokenizer.ts";
+import { quoteName, Tokenizer } from "../text/tokenizer.ts";
 import { bindArguments } from "./bind_arguments.ts";
 import type { Connection } from "./connection.ts";
 import type { Arguments } from "./requests.ts";
 import type { ResultEncoder } from "./result_encoder.ts";
 import type { Statement } from "../text/statement.ts";
+import { wordsOf } from "../text/read_tokens.ts";
 
 /** A column with more values is scanned, or its rows are found through another column. */
 const VALUES_PER_COLUMN_MAX = 32;
@@ -95,13 +96,14 @@ function reportValue(column: SqlValue, value: SqlValue): string {
 /** Returns null if the query names no indexed column. */
 function copyOf(query: string, connection: Connection): string | null {
   const schema = schemaOf(connection);
-  const names = new Set(namesIn(query));
+  // Every token counts as a name. An unused table expression costs nothing.
+  const names = new Set(wordsOf(query));
   const definitions: string[] = [];
   // A view would read the real tables, so it is copied too. The loop also visits the added names.
   for (const name of names) {
     const viewSql = schema.get(name)?.viewSql ?? null;
     if (viewSql === null) continue;
-    for (const inner of namesIn(viewSql)) names.add(inner);
+    for (const inner of wordsOf(viewSql)) names.add(inner);
     definitions.push(copyOfView(viewSql));
   }
   // A natural join uses columns without naming them.
@@ -136,16 +138,6 @@ function copyOfView(viewSql: string): string {
   }
   // The query can end with a comment.
   return `${head}AS NOT MATERIALIZED (${viewSql.slice("CREATE VIEW".length + tokens.end)}\n)`;
-}
-
-/** Returns every token as if it were a name. An unused table expression costs nothing. */
-function namesIn(sql: string): string[] {
-  const tokens = new Tokenizer(sql);
-  const names: string[] = [];
-  for (let token = tokens.next(); token !== ""; token = tokens.next()) {
-    names.push(unquote(token).toLowerCase());
-  }
-  return names;
 }
 
 /** An import can keep the schema's cookie, but it also replaces all connections. */
