@@ -54,7 +54,7 @@ describe("a node whose join endpoints or peer list point to a cluster other than
     );
     assert.match(
       cliFixLines(node.ended.error).join("\n"),
-      /without --join.*\n.* --id 7 --data \/data-7 --join node-1:7238 --listen node-7:7238$/,
+      /without --join.*\n.* --id 7 --data \/data-7 --join node-1:7238 --listen node-7:7238\n.*--backup.*$/,
     );
     assert.deepEqual([world.node(1).text, world.node(1).raft!.status().lastIndex], before);
     assert.equal((await start(world, { formation: { kind: "existing" } })).ended, null);
