@@ -97,6 +97,7 @@ type InCommandsOnly =
   | "UNINITIALIZED_FIX"
   | "NO_DIRECTORY_FIX"
   | "NO_REVISIONS_FIX"
+  | "COPY_SETTINGS_FIX"
   | "NO_TLS"
   | "OTHER_SOURCE_FIX"
   | "PLAIN_FIX"
@@ -237,6 +238,7 @@ const sentences: Record<Exclude<keyof typeof advice, InCommandsOnly>, readonly W
   NODES_WITHOUT_TLS_FIX: [advice.NODES_WITHOUT_TLS_FIX],
   SQL_REHEARSAL_FIX: [advice.SQL_REHEARSAL_FIX],
   START_ONCE: [advice.START_ONCE],
+  NEW_SERVER_FIX: [advice.NEW_SERVER_FIX],
   SECOND_START_FIX: advice.SECOND_START_FIX,
   SEE_STATUS_FIX: [advice.SEE_STATUS_FIX],
   setAddressFix: [advice.setAddressFix(3, "a:1")],

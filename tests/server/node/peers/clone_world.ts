@@ -12,7 +12,7 @@ import type { RaftOptions } from "../../../../src/server/node/options/node_optio
 import { silentLogger } from "../../../../src/core/observability/logger.ts";
 import type { SimulatedMachine } from "../../../../src/tools/simulator/world/simulated_runtime.ts";
 import { WaitingWorld } from "../../../kit/waiting_world.ts";
-import { type Wait } from "../../../kit/waiting.ts";
+import type { Wait } from "../../../kit/waiting.ts";
 
 const FOLDER = /^data(\/(log|spare|snapshots))?$/;
 
