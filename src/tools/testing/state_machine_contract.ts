@@ -406,7 +406,7 @@ function isRefused(machine: MachineAsVersion, command: Uint8Array): boolean {
 type ContractCheck = readonly [name: string, body: (world: ReplicaHarness) => void | Promise<void>];
 
 const checks: readonly ContractCheck[] = [
-  ["exposes its state through the queries", async (world) => {
+  ["shows its state in the answers to the queries", async (world) => {
     const replica = await world.createReplica();
     const first = world.queryResults(replica).map(describeBytes).join();
     const initial = replica.machine.canonicalState ? canonicalStateBytes(replica) : null;
@@ -434,7 +434,7 @@ const checks: readonly ContractCheck[] = [
       "that openState receives";
     assertSameBytes(canonicalStateBytes(await world.createReplica()), initial, why);
   }],
-  ["returns the same results and snapshot on every replica", async (world) => {
+  ["gives the same answers and the same snapshot on every replica", async (world) => {
     const one = await world.createReplica();
     const other = await world.createReplica();
     for (const [at, command] of world.drawCommands("determinism").entries()) {
@@ -446,7 +446,7 @@ const checks: readonly ContractCheck[] = [
     }
     world.compare(one, other, `Replicas differ after the same commands. ${DETERMINISM}`);
   }],
-  ["keeps no reference to a command's buffer", async (world) => {
+  ["keeps no view of a command", async (world) => {
     const commands = world.drawCommands("views");
     const replica = await world.createReplica();
     const batch = new Uint8Array(commands.reduce((most, { length }) => Math.max(most, length), 0));
@@ -460,7 +460,7 @@ const checks: readonly ContractCheck[] = [
     world.compare(replica, await world.replay(commands), why);
   }],
   [
-    "returns the same results for prefetched commands that share one buffer",
+    "does the same with commands that lie together in one array and are told ahead",
     async (world) => {
       const wanted = await world.createReplica();
       const replica = await world.createReplica();
@@ -484,7 +484,7 @@ const checks: readonly ContractCheck[] = [
       world.compare(replica, wanted, "applyAt produced a different state than apply");
     },
   ],
-  ["restores a snapshot that is split at any offset", async (world) => {
+  ["restores a snapshot that is cut at any place", async (world) => {
     const original = await world.createReplica();
     const restored: Replica[] = [];
     const why = "A replica that restored a snapshot diverged from the replica that took it: " +
@@ -509,7 +509,7 @@ const checks: readonly ContractCheck[] = [
     }
     for (const replica of restored) world.compare(replica, original, why);
   }],
-  ["replaces its whole state when it restores a snapshot", async (world) => {
+  ["replaces what it held when it restores", async (world) => {
     const why =
       "restoreSnapshot did not replace all of the previous state: a node that has fallen behind " +
       "restores the leader's snapshot into a machine that has applied commands";
@@ -524,7 +524,7 @@ const checks: readonly ContractCheck[] = [
       world.compare(other, source, why);
     }
   }],
-  ["excludes later commands from a snapshot in progress", async (world) => {
+  ["hides later commands from a snapshot under way", async (world) => {
     const replica = await world.createReplica();
     const views: { chunks: Uint8Array[]; rest: Iterator<Uint8Array, void>; want: Uint8Array }[] =
       [];
@@ -551,7 +551,7 @@ const checks: readonly ContractCheck[] = [
       );
     }
   }],
-  ["keeps its state if a snapshot is abandoned", async (world) => {
+  ["allows a snapshot to be given up", async (world) => {
     const replica = await world.replay(world.drawCommands("abandoned"));
     const want = canonicalStateBytes(replica);
     const started = beginSnapshot(replica.machine);
@@ -564,7 +564,7 @@ const checks: readonly ContractCheck[] = [
       "The state changed after a snapshot was abandoned before its last chunk",
     );
   }],
-  ["handles invalid commands identically on every replica", async (world) => {
+  ["answers garbage, the same on every replica", async (world) => {
     const sane = world.drawCommands("sane");
     const one = await world.replay(sane);
     const other = await world.replay(sane);
@@ -600,7 +600,7 @@ const checks: readonly ContractCheck[] = [
       "would diverge";
     world.compare(replica, await world.replay(commands), why);
   }],
-  ["finishes its ticks, and keeps its deadline after a restore", async (world) => {
+  ["has no end of ticks, and the same deadline where a snapshot was restored", async (world) => {
     const replica = await world.createReplica();
     const { machine } = replica;
     if (machine.nextDeadlineMs === undefined) {
@@ -629,7 +629,7 @@ const checks: readonly ContractCheck[] = [
       }
     }
   }],
-  ["has equal hashes for equal states, also after a restore", async (world) => {
+  ["has one hash for one state, also where a snapshot was restored", async (world) => {
     const one = await world.createReplica();
     if (one.machine.stateHash === undefined) return;
     const other = await world.createReplica();
@@ -671,7 +671,7 @@ const checks: readonly ContractCheck[] = [
         "be detected",
     );
   }],
-  ["rejects an invalid snapshot", async (world) => {
+  ["refuses what is no snapshot of it", async (world) => {
     const bytes = snapshotBytes(await world.replay(world.drawCommands("refused")));
     const prng = new Prng("no snapshot");
     const wrong = [
@@ -719,7 +719,7 @@ function persistenceChecks(
 
 /** Tests that run for every version except the oldest. */
 const upgradeChecks: readonly ContractCheck[] = [
-  ["upgrades every replica identically, also after a restore", async (world) => {
+  ["upgrades every replica alike, also one that restored a snapshot", async (world) => {
     const { before } = world;
     const one = await before.replay(before.drawCommands("before"));
     const other = await before.replay(before.drawCommands("before"));
@@ -737,7 +737,7 @@ const upgradeChecks: readonly ContractCheck[] = [
     const lost = "The changes made by upgrade are missing from the snapshot";
     world.compare(await world.restore([snapshotBytes(one)], one.index), one, lost);
   }],
-  ["excludes an upgrade from a snapshot in progress", async (world) => {
+  ["hides an upgrade from a snapshot under way", async (world) => {
     const replica = await world.before.replay(world.before.drawCommands("before"));
     const want = canonicalStateBytes(replica);
     const chunks = beginSnapshot(replica.machine);
@@ -746,7 +746,7 @@ const upgradeChecks: readonly ContractCheck[] = [
       "chunks from a copy of the state";
     assertSameBytes(await world.before.snapshotState(copyAllChunks(chunks), replica), want, why);
   }],
-  ["restores a snapshot over a state of the previous version", async (world) => {
+  ["restores a snapshot over a state of the version before", async (world) => {
     const source = await world.replay(world.drawCommands("source"));
     const { machine, index } = await world.before.replay(world.before.drawCommands("other"));
     machine.skipTo!(world.version!);

@@ -165,18 +165,18 @@ describe("the contract tests of a state machine that has files", () => {
 
   it("compare states with canonicalState, and close every machine, also on failure", async () => {
     const all = new FileMachines();
-    const some = /^(?:starts|replaces|excludes|keeps its state if|exposes)/;
+    const some = /^(?:starts|replaces|hides|allows|shows)/;
     assert.deepEqual(await failures(all.create, some), []);
     const without = () => Object.assign(all.create(), { canonicalState: undefined });
     assert.deepEqual(await failures(without as never, some), [
-      "replaces its whole state when it restores a snapshot",
+      "replaces what it held when it restores",
     ]);
     assert.deepEqual(all.leftovers, []);
   });
 
   it("detect a canonicalState that omits the state", async () => {
     const blind = () => Object.assign(new FileMachines().create(), { canonicalState: () => [] });
-    assert.equal((await failures(blind, /^exposes/)).length, 1);
+    assert.equal((await failures(blind, /^shows/)).length, 1);
   });
 
   it("detect state that survives a restart", async () => {

@@ -268,14 +268,14 @@ describe("stateMachineChecks", () => {
     const ofFirst = await failures((good) => ({
       takeSnapshot: () => good.takeSnapshot({ version: 2 }),
     }));
-    assert.ok(ofFirst.includes("as version 1 restores a snapshot that is split at any offset"));
-    assert.ok(!ofFirst.includes("as version 2 restores a snapshot that is split at any offset"));
+    assert.ok(ofFirst.includes("as version 1 restores a snapshot that is cut at any place"));
+    assert.ok(!ofFirst.includes("as version 2 restores a snapshot that is cut at any place"));
     const ofUpgrade = await failures((good) => ({
       upgrade: (context: Versioned<ApplyContext>) =>
         good.upgrade!({ ...context, index: context.index && Date.now() }),
     }));
     assert.deepEqual(ofUpgrade, [
-      "as version 2 upgrades every replica identically, also after a restore",
+      "as version 2 upgrades every replica alike, also one that restored a snapshot",
     ]);
   });
 
@@ -307,9 +307,7 @@ describe("stateMachineChecks", () => {
     const createCommand = (prng: Prng) => encode(`{"amount":${prng.range(1, 9)}}`);
     const findIn = async (createMachine: () => StateMachine): Promise<string> => {
       const options = { name: "unchecked", createMachine, createCommand, queries: ALL };
-      const garbage = stateMachineChecks(options).find(({ name }) =>
-        name.includes("invalid commands")
-      )!;
+      const garbage = stateMachineChecks(options).find(({ name }) => name.includes("garbage"))!;
       return await garbage.run().then(() => "nothing", ({ message }) => message);
     };
     assert.match(await findIn(() => new Sum()), /a snapshot does not restore.*Check every field/);
