@@ -36,11 +36,13 @@ export const ENGINE_SETTINGS: Readonly<Record<string, string>> = Object.fromEntr
   ["BUN_JSC_useOSREntryToFTL", "0"],
 ]);
 
-/**
- * A SQL node runs its replication code only once for many statements. With the default threshold,
- * which is eight times as high, that code would reach the top JIT tier late.
- */
-export const SQL_SETTINGS = { "BUN_JSC_thresholdForFTLOptimizeAfterWarmUp": "8000" } as const;
+export const SQL_SETTINGS: Readonly<Record<string, string>> = Object.fromEntries([
+  // A SQL node runs its replication code only once for many statements. With the default threshold,
+  // which is eight times as high, that code would reach the top JIT tier late.
+  ["BUN_JSC_thresholdForFTLOptimizeAfterWarmUp", "8000"],
+  // Return the gaps between live allocations to the OS. Under SQL requests, they grow for hours.
+  ["MIMALLOC_PURGE_HOLES", "1"],
+]);
 
 /**
  * How long the binary keeps its JIT thresholds raised. Most CLI commands exit sooner. See
