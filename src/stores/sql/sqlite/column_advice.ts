@@ -78,7 +78,7 @@ export function rebuildAdvice(
   return isInTransaction
     ? "To rebuild the table, turn foreign keys off before the transaction, and replace this " +
       `statement with these statements: ${script}`
-    : "To rebuild the table, run raft sql --file with these statements: " +
+    : "To rebuild the table, run one script with these statements: " +
       `PRAGMA foreign_keys = OFF; BEGIN; ${script}; COMMIT`;
 }
 
