@@ -68,5 +68,9 @@ export function sqlStore(
     hasDefaultSize: limits.transactionBytes === undefined,
   };
   const extensionNames = files.map((file) => paths.basename(file));
-  return Object.assign(new SqlWithKeys(start, all), { extensionNames, [SQL_ROUTES]: serveHrana });
+  return Object.assign(new SqlWithKeys(start, all), {
+    extensionNames,
+    quotedStrings,
+    [SQL_ROUTES]: serveHrana,
+  });
 }
