@@ -1,6 +1,7 @@
 /** The advice for a node whose id is taken must never suggest removing a healthy node. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { COPY_SETTINGS_FIX } from "../../../../src/base/advice.ts";
 import { cliFixLines } from "../../../../src/base/errors.ts";
 import { Raft } from "../../../../src/server/library/raft.ts";
 import type { ClusterFormation } from "../../../../src/server/node/options/node_options.ts";
@@ -37,7 +38,7 @@ describe("a new machine with an id that is in use", () => {
     it(`is rejected with the address of the running node that has the id, and is offered a free id: ${formation.kind}`, async () => {
       const text = await refusalOf(await MembershipWorld.grown("up", 3), formation);
       assert.match(text, /^[^:]*: Node 3 is running at node-3:7238/);
-      assert.ok(text.endsWith(OFFER), text);
+      assert.ok(text.endsWith(`${OFFER}\n${COPY_SETTINGS_FIX}`), text);
       assert.doesNotMatch(text, /remove|replace/);
     });
   }
