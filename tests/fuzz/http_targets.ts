@@ -118,7 +118,7 @@ export const httpTargets: readonly Target[] = [
     samples: headerBlocks,
     read: (input) => {
       const list = new HeaderReader().read(input, 0, input.length);
-      return list.isTruncated ? { fields: [], bytes: 0, isCut: false } : list;
+      return list.isTruncated ? { fields: [], bytes: 0, isTruncated: false } : list;
     },
     write: writeHeaders,
     refusals: [Http2Error],
