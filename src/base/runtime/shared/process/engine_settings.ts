@@ -42,6 +42,8 @@ export const SQL_SETTINGS: Readonly<Record<string, string>> = Object.fromEntries
   ["BUN_JSC_thresholdForFTLOptimizeAfterWarmUp", "8000"],
   // Return the gaps between live allocations to the OS. Under SQL requests, they grow for hours.
   ["MIMALLOC_PURGE_HOLES", "1"],
+  // Do that at most every 10 s. The default of 100 ms slows requests by about 5%.
+  ["MIMALLOC_PURGE_HOLES_MIN_INTERVAL", "10000"],
 ]);
 
 /**
