@@ -14,6 +14,7 @@ import type { PageFiles } from "../pages/page_files.ts";
 import type { SqlFailure } from "../protocol/sql_call.ts";
 import { PAGE_BYTES } from "../protocol/sql_limits.ts";
 import { framesBetween, type WalPosition } from "../protocol/sql_process.ts";
+import { BackgroundSync } from "./background_sync.ts";
 import { Committer, SupersededError } from "./committer.ts";
 import { DISK_FULL, errorMessage, unavailable } from "./service_advice.ts";
 import { Scheduler } from "./scheduler.ts";
@@ -35,6 +36,7 @@ export class OpenDatabase {
   readonly #parts: ServiceParts;
   readonly #files: PageFiles;
   readonly #committer: Committer;
+  readonly #backgroundSync: BackgroundSync;
   #wake: () => void = () => {};
   #flushInProgress: Promise<void> | null = null;
   /** The end of the WAL at the last attempt of a checkpoint. */
@@ -43,6 +45,7 @@ export class OpenDatabase {
   constructor(parts: ServiceParts, files: PageFiles) {
     this.#parts = parts;
     this.#files = files;
+    this.#backgroundSync = new BackgroundSync(files.context.files);
     this.#committer = new Committer(parts, files, (error) => this.end(toWriteFailure(error)));
     this.scheduler = new Scheduler(parts, {
       databasePath: files.databasePath,
@@ -61,7 +64,7 @@ export class OpenDatabase {
     try {
       await this.#open();
       if (this.isEnded) return;
-      watchdog = new Watchdog(this.#parts, this.#files, this.scheduler);
+      watchdog = new Watchdog(this.#parts, this.#files, this.scheduler, this.#backgroundSync);
       await new Promise<void>((resolve) => {
         this.#wake = resolve;
         opened();
@@ -69,7 +72,7 @@ export class OpenDatabase {
     } finally {
       this.end();
       watchdog?.close();
-      const ends = [this.scheduler.close(), this.#flushInProgress];
+      const ends = [this.scheduler.close(), this.#flushInProgress, this.#backgroundSync.inProgress];
       await Promise.all(ends.map((end) => end?.catch(this.#parts.host.stopIfAssertion)));
       const { damageAlarm, clock } = this.#files.context;
       if (damageAlarm?.servedUntilMs === Infinity) damageAlarm.servedUntilMs = clock.nowMs();
@@ -138,6 +141,8 @@ export class OpenDatabase {
       // Overlapping reads could otherwise prevent every checkpoint, and the WAL would fill the disk.
       if (!isComplete && position.frames * PAGE_BYTES > 32 * CHECKPOINT_BYTES) this.end();
       scheduler.resumeWrites();
+      // That sync must not consume an error of the flush, which writes every page again.
+      await this.#backgroundSync.inProgress;
       return isComplete;
     };
     try {

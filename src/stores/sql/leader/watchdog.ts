@@ -10,6 +10,7 @@ import type { TimerHandle } from "../../../base/runtime/runtime.ts";
 import type { PageFiles } from "../pages/page_files.ts";
 import { PAGE_BYTES, STREAM_IDLE_MS } from "../protocol/sql_limits.ts";
 import { logStatement } from "./activity.ts";
+import type { BackgroundSync } from "./background_sync.ts";
 import {
   CALLER_GONE,
   DISK_FULL,
@@ -34,6 +35,8 @@ const TRANSACTION_TIMEOUTS = 10;
 const CHECKPOINT_TIMEOUT_MS = 480_000;
 /** A shorter statement finishes without its caller, because killing its process costs more. */
 const ABANDONED_RUN_MS = 1_000;
+/** A shorter task writes too little to need a background sync. */
+const LONG_WRITE_MS = 200;
 const PROCESS_IDLE_MS = 60_000;
 /** A statement must leave this much disk space for the log. */
 const FREE_BYTES_MIN = 96 * 1024 * 1024;
@@ -42,6 +45,7 @@ export class Watchdog {
   readonly #parts: ServiceParts;
   readonly #files: PageFiles;
   readonly #scheduler: Scheduler;
+  readonly #backgroundSync: BackgroundSync;
   #timer: TimerHandle;
   #lastCheckMs: number;
   #lastStallEndMs = -Infinity;
@@ -51,10 +55,11 @@ export class Watchdog {
   /** The WAL at the previous check. */
   #lastWal: { stream: Stream; bytes: number; salt: number } | null = null;
 
-  constructor(parts: ServiceParts, files: PageFiles, scheduler: Scheduler) {
+  constructor(parts: ServiceParts, files: PageFiles, scheduler: Scheduler, sync: BackgroundSync) {
     this.#parts = parts;
     this.#files = files;
     this.#scheduler = scheduler;
+    this.#backgroundSync = sync;
     this.#lastCheckMs = parts.host.clock.nowMs();
     this.#timer = parts.host.clock.setTimer(() => this.#runPeriodicChecks(), CHECK_MS);
   }
@@ -75,6 +80,7 @@ export class Watchdog {
     this.#scheduler.dispatch();
     this.#scheduler.probeWaitingReads();
     if (!this.#isCheckingDisk) void this.#checkDisk();
+    this.#syncLongWrite();
   }
 
   #detectStall(nowMs: number): void {
@@ -141,6 +147,15 @@ export class Watchdog {
     if (!scheduler.pool.isStalled(worker) && nowMs - worker.sinceMs < PROCESS_IDLE_MS) return;
     scheduler.moveQueuedReads(worker);
     if (worker.streams.size === 0 && !scheduler.mayBeWriting(worker)) scheduler.pool.kill(worker);
+  }
+
+  #syncLongWrite(): void {
+    const { lock, pool } = this.#scheduler;
+    const worker = lock.worker ?? pool.writer;
+    if (pool.runningMs(worker) < LONG_WRITE_MS) return;
+    const { databasePath } = this.#files;
+    const isCheckpoint = worker.tasks[0]!.isCheckpoint;
+    this.#backgroundSync.start(isCheckpoint ? databasePath : `${databasePath}-wal`);
   }
 
   async #checkDisk(): Promise<void> {

@@ -725,6 +725,31 @@ describe("the SQL service, for a migration", () => {
     assert.ok(!standIn.processes.has(writer!));
   });
 
+  it("syncs the file that a long statement or checkpoint writes, and survives errors", async () => {
+    const { host, machine, faults, run, list } = await startedLarge();
+    const { context: { files }, databasePath } = machine.files;
+    const synced = new Set<string>();
+    const open = files.open.bind(files);
+    files.open = async (path, mode) => {
+      const file = await open(path, mode);
+      if (!path.startsWith(databasePath)) return file;
+      file.sync = (done) => {
+        synced.add(path);
+        done(new Error("the disk has failed"));
+      };
+      return file;
+    };
+    await run("INSERT 1; close");
+    await run("SELECT slow 1000; close");
+    assert.deepEqual([...synced], []);
+    await run("CREATE INDEX; SELECT slow 1000; INSERT 2 30; close");
+    assert.deepEqual([...synced], [`${databasePath}-wal`]);
+    faults.lateReports = [];
+    await host.advance(1_000);
+    assert.ok(synced.has(databasePath));
+    assert.deepEqual(await list(), [1, 2]);
+  });
+
   it("reports success although a reader blocks the checkpoint of a huge WAL", async () => {
     const { host, faults, run, list } = await startedLarge();
     const { read } = WalReader.prototype;
