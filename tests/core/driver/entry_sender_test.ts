@@ -8,6 +8,7 @@ import type { Log, RecordBatch } from "../../../src/core/storage/log/log.ts";
 import type { Transport } from "../../../src/core/transport/transport.ts";
 import { FakeDriver } from "./driver_world.ts";
 import { appendEntries } from "../../kit/core_messages.ts";
+import { drainMicrotasks } from "../../kit/microtask_drain.ts";
 
 const BATCH: RecordBatch = { firstIndex: 3, lastIndex: 4, bytes: new Uint8Array(96) };
 
@@ -49,7 +50,7 @@ class SenderWorld {
   async complete(error?: Error): Promise<void> {
     this.#finishRead(error);
     await this.#read.catch(() => {});
-    await Promise.resolve();
+    await drainMicrotasks();
   }
 }
 

@@ -3,6 +3,7 @@ import { describe, it } from "node:test";
 import { LOG_CHARACTERS_WAITING_MAX } from "../../../src/base/limits.ts";
 import { silentLogger } from "../../../src/core/observability/logger.ts";
 import { createLogtapeLogger, LogOutput } from "../../../src/core/observability/logtape_logger.ts";
+import { drainMicrotasks } from "../../kit/microtask_drain.ts";
 
 type Options = Parameters<typeof createLogtapeLogger>[0];
 
@@ -95,7 +96,7 @@ it("LogOutput drops lines while the output is blocked, and reports the count", a
   assert.deepEqual(written, [half, half]);
 
   takers.shift()?.();
-  await Promise.resolve();
+  await drainMicrotasks();
   output.write("d");
   assert.deepEqual([written.length, lost], [2, []], "the loss must be reported first");
 

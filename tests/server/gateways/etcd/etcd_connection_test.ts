@@ -10,6 +10,7 @@ import { silentLogger } from "../../../../src/core/observability/logger.ts";
 import { DriverClock } from "../../../core/driver/driver_world.ts";
 import { ManualStream } from "../http/manual_stream.ts";
 import { blockOf, bytesOf, callHeaders, frameOf, type Headers } from "../http/http2_peer.ts";
+import { drainMicrotasks } from "../../../kit/microtask_drain.ts";
 
 const REFUSAL = "the dialer has shown no certificate";
 
@@ -27,7 +28,7 @@ function refusedWorld() {
   });
   const send = async (...chunks: readonly Uint8Array[]): Promise<string> => {
     stream.receive(joinBytes(chunks));
-    await Promise.resolve();
+    await drainMicrotasks();
     return new TextDecoder().decode(stream.take());
   };
   return { stream, clock, complaints: closeErrors, say: send };

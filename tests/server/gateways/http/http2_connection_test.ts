@@ -4,6 +4,7 @@ import { joinBytes } from "../../../../src/base/bytes.ts";
 import { FRAME_BYTES_MAX, STOP_GRACE_MS, STOP_TIMEOUT_MS } from "../../../../src/base/limits.ts";
 import { Flag, FrameType, PREFACE } from "../../../../src/server/gateways/http/http2/frames.ts";
 import { toText } from "../../../../src/base/runtime/escaped_text.ts";
+import { drainMicrotasks } from "../../../kit/microtask_drain.ts";
 import {
   blockOf,
   bytesOf,
@@ -58,7 +59,7 @@ describe("Http2Connection", () => {
       }
       const { call } = peer.call(7, "/a", "");
       call.finish(0);
-      await Promise.resolve();
+      await drainMicrotasks();
       assert.equal(peer.stream.take().length, bytes);
     }
   });

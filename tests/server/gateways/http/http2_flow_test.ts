@@ -3,6 +3,7 @@ import { describe, it } from "node:test";
 import { getUint32BigEndian, isSameBytes, joinBytes } from "../../../../src/base/bytes.ts";
 import { WATCH_UNREAD_BYTES_MAX } from "../../../../src/base/limits.ts";
 import { Flag, FrameType } from "../../../../src/server/gateways/http/http2/frames.ts";
+import { drainMicrotasks } from "../../../kit/microtask_drain.ts";
 import {
   bytesOf,
   callHeaders,
@@ -67,9 +68,9 @@ describe("Http2Sender", () => {
     const peer = Http2Peer.opened(setting(4, 7));
     const { call } = peer.call(1, "/a", "");
     call.send(bytesOf("01"), rest);
-    await Promise.resolve();
+    await drainMicrotasks();
     increaseWindow(peer, 1, 100);
-    await Promise.resolve();
+    await drainMicrotasks();
     const sent = new TextDecoder().decode(peer.stream.take());
     assert.match(sent, /\n01[^a-h]*abcdefgh$/s);
   });
