@@ -45,7 +45,8 @@ export class Watchdog {
   readonly #parts: ServiceParts;
   readonly #files: PageFiles;
   readonly #scheduler: Scheduler;
-  readonly #backgroundSync: BackgroundSync;
+  /** Absent on a follower, where SQLite only reads. */
+  readonly #backgroundSync: BackgroundSync | undefined;
   #timer: TimerHandle;
   #lastCheckMs: number;
   #lastStallEndMs = -Infinity;
@@ -55,7 +56,7 @@ export class Watchdog {
   /** The WAL at the previous check. */
   #lastWal: { stream: Stream; bytes: number; salt: number } | null = null;
 
-  constructor(parts: ServiceParts, files: PageFiles, scheduler: Scheduler, sync: BackgroundSync) {
+  constructor(parts: ServiceParts, files: PageFiles, scheduler: Scheduler, sync?: BackgroundSync) {
     this.#parts = parts;
     this.#files = files;
     this.#scheduler = scheduler;
@@ -155,7 +156,7 @@ export class Watchdog {
     if (pool.runningMs(worker) < LONG_WRITE_MS) return;
     const { databasePath } = this.#files;
     const isCheckpoint = worker.tasks[0]!.isCheckpoint;
-    this.#backgroundSync.start(isCheckpoint ? databasePath : `${databasePath}-wal`);
+    this.#backgroundSync?.start(isCheckpoint ? databasePath : `${databasePath}-wal`);
   }
 
   async #checkDisk(): Promise<void> {
