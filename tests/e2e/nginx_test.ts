@@ -78,6 +78,20 @@ it("serves the HTTP API through nginx with the guide's configuration", {
     return { status: response.statusCode, headers: response.headers, body };
   }
 
+  /**
+   * A busy machine can need more than the API's 5 s to replicate the largest value. The client
+   * then learns the outcome by repeating the request with the same key.
+   */
+  function putLarge(value: Uint8Array): Promise<number> {
+    const sent = { headers: { "idempotency-key": "large" }, body: value };
+    const look = async () => {
+      const { status, body } = await send("PUT /v1/kv/large", sent);
+      const isUnknown = status === 503 && JSON.parse(`${body}`).code === "unknown_outcome";
+      return isUnknown ? null : status!;
+    };
+    return eventually({ what: "the outcome of the large put", look });
+  }
+
   /** Reads an open watch up to its first put. */
   async function nextPut(watch: IncomingMessage) {
     let text = "";
@@ -104,7 +118,7 @@ it("serves the HTTP API through nginx with the guide's configuration", {
 
     const gzip = { "accept-encoding": "gzip" };
     const large = randomBytes(VALUE_BYTES_MAX);
-    assert.equal((await send("PUT /v1/kv/large", { body: large })).status, 201);
+    assert.equal(await putLarge(large), 201);
     const read = await send("GET /v1/kv/large", { headers: gzip });
     assert.ok(gunzipSync(read.body).equals(large));
     assert.match(read.headers.etag!, /^W\//);

@@ -18,13 +18,17 @@ async function runWithCrash(
   resultCount: number,
 ) {
   const leader = await cluster.leader();
-  const args = [command, "--json", "--timeout", "8s", "-e", cluster.endpoints.join(",")];
+  // A timeout applies to each line of the shell, but would limit a SQL script as a whole.
+  const timeout = command === "shell" ? ["--timeout", "8s"] : [];
+  const args = [command, "--json", ...timeout, "-e", cluster.endpoints.join(",")];
   const child = startRaft(args, { environment: cluster.variables });
   child.write(lines.slice(0, -1).join(""));
   await eventually({
     what: `${resultCount} results`,
-    look: () =>
-      Buffer.concat(child.output.stdout).toString().split("\n").length > resultCount || null,
+    look() {
+      assert.ok(child.isRunning, Buffer.concat(child.output.stderr).toString());
+      return Buffer.concat(child.output.stdout).toString().split("\n").length > resultCount || null;
+    },
   });
   await leader.kill();
   child.endInput(lines.at(-1));
