@@ -1,5 +1,6 @@
 /**
- * File helpers: syncing, rewriting or zeroing a range, and opening a file that may not exist.
+ * File helpers: syncing, truncating, rewriting or zeroing a range, and opening a file that may not
+ * exist.
  *
  * @module
  */
@@ -8,6 +9,7 @@ import { type File, FileError, type Runtime } from "../../base/runtime/runtime.t
 
 /** The maximum number of zeros per write call, so that no write blocks the event loop for long. */
 export const ZERO_SLICE_BYTES = 1024 * 1024;
+const TRUNCATE_STEP_BYTES = 32 * 1024 * 1024;
 
 export function syncFile(file: Pick<File, "sync">): Promise<void> {
   return new Promise((resolve, reject) => {
@@ -16,6 +18,18 @@ export function syncFile(file: Pick<File, "sync">): Promise<void> {
       else reject(error);
     });
   });
+}
+
+/**
+ * The system locks a file during a truncation, which takes seconds for gigabytes. A synchronous
+ * read of that file would block the event loop for as long. A crash can leave any size in between.
+ */
+export async function truncateInSteps(file: File, bytes: number): Promise<void> {
+  let size = await file.size();
+  do {
+    size = Math.max(bytes, size - TRUNCATE_STEP_BYTES);
+    await file.truncate(size);
+  } while (size > bytes);
 }
 
 type FileRange = { readonly start: number; readonly end: number };

@@ -16,7 +16,7 @@ import type { DamageAlarm } from "../../../core/storage/directory/damage_alarm.t
 import { removeTree } from "../../../core/storage/directory/machine_directory.ts";
 import { replaceFile } from "../../../core/storage/directory/replace_file.ts";
 import { NoSpaceError } from "../../../core/storage/storage_errors.ts";
-import { syncFile } from "../../../core/storage/sync_file.ts";
+import { syncFile, truncateInSteps } from "../../../core/storage/sync_file.ts";
 import { PAGE_BYTES } from "../protocol/sql_limits.ts";
 import type { PageAssertions } from "./page_assertions.ts";
 import { pageChecksum } from "./page_change.ts";
@@ -317,7 +317,7 @@ export class PageFiles {
       await this.write(number, [this.read(number, state)]);
       if (++count % SLICE_PAGES === 0) await nextTurn(this.context.clock);
     }
-    await this.#databaseFile.truncate(state.pageCount * PAGE_BYTES);
+    await truncateInSteps(this.#databaseFile, state.pageCount * PAGE_BYTES);
   }
 
   #pagesInUse(): JournalPages {

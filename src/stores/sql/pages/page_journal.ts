@@ -5,7 +5,7 @@
  * @module
  */
 import type { File } from "../../../base/runtime/runtime.ts";
-import { syncFile } from "../../../core/storage/sync_file.ts";
+import { syncFile, truncateInSteps } from "../../../core/storage/sync_file.ts";
 import { PAGE_BYTES } from "../protocol/sql_limits.ts";
 import type { PageAssertions } from "./page_assertions.ts";
 
@@ -139,7 +139,7 @@ export class PageJournal {
     if (slotCount === isUsed.length) return;
     this.#isShrinking = true;
     try {
-      await this.file.truncate(slotCount * PAGE_BYTES);
+      await truncateInSteps(this.file, slotCount * PAGE_BYTES);
     } finally {
       this.#isShrinking = false;
     }
