@@ -3,6 +3,7 @@ import { describe, it } from "node:test";
 import { joinBytes } from "../../../../src/base/bytes.ts";
 import { crc32 } from "../../../../src/base/runtime/checksum.ts";
 import { BUILT_IN } from "../../../../src/core/state_machine/store.ts";
+import { syncFile } from "../../../../src/core/storage/sync_file.ts";
 import { SqlWithKeys } from "../../../../src/server/sql/sql_with_keys.ts";
 import { PartEncoder, type PartHeader } from "../../../../src/stores/sql/pages/page_change.ts";
 import { PageMachine, wasApplied } from "../../../../src/stores/sql/pages/page_machine.ts";
@@ -92,6 +93,41 @@ describe("PageMachine", () => {
     assert.equal(crc32(joinBytes([first, ...rest(chunks)])), crc32(expected));
     assert.equal(await pagesAfterShrink(), 2);
   });
+
+  for (const path of ["data/database", "data/journal"]) {
+    for (const crash of ["kill", "power_loss"] as const) {
+      it(`loses nothing in a ${crash} between two truncations of ${path}`, async () => {
+        const { host, machine } = await opened();
+        const sizeInMiB = async () => (await host.run(host.runtime.files.size(path)))! / 2 ** 20;
+        write(machine, [2, 3], 7, { pageCount: 3 });
+        await host.run(host.save());
+        const expected = digestOf(machine);
+        const { files } = machine.files.context;
+        const file = await host.run(files.open(path, "write"));
+        await host.run(file.truncate(200 * 2 ** 20).then(() => syncFile(file)));
+        const open = files.open.bind(files);
+        files.open = async (openedPath, mode) => {
+          const file = await open(openedPath, mode);
+          const truncate = file.truncate.bind(file);
+          // The first step takes effect, and the second one never starts.
+          const neverEnd = () => new Promise<void>(() => {});
+          if (openedPath === path) file.truncate = (bytes) => truncate(bytes).then(neverEnd);
+          return file;
+        };
+        const interrupted = new PageMachine();
+        void interrupted.openFiles(machine.files.context).then(() => flush(interrupted));
+        await host.advance(1_000);
+        assert.equal(await sizeInMiB(), 168);
+        files.open = open;
+        host.host.crash(crash);
+        const restarted = new PageMachine();
+        await host.open(restarted);
+        await host.run(flush(restarted));
+        assert.deepEqual(digestOf(restarted), expected);
+        assert.ok(await sizeInMiB() <= 32);
+      });
+    }
+  }
 
   it("reserves a margin for the next snapshot only while a large import is incomplete", async () => {
     const { machine } = await opened();
@@ -255,7 +291,7 @@ describe("PageMachine", () => {
         digests[host.mark] = digestOf(machine);
       };
       const outcomes = new Set<string>();
-      for (let round = 0; round < 18; round += 1) {
+      for (let round = 0; round < 20; round += 1) {
         resize(270);
         await host.run(flush(machine));
         resize(5);
