@@ -17,6 +17,7 @@ import type { PageFiles } from "../pages/page_files.ts";
 import { wasApplied } from "../pages/page_machine.ts";
 import { PendingReceipts } from "../pages/receipts.ts";
 import { framesBetween, type WalPosition } from "../protocol/sql_process.ts";
+import type { BackgroundSync } from "./background_sync.ts";
 import type { ServiceParts } from "./service_parts.ts";
 import { EMPTY_WAL, WalReader } from "./wal_reader.ts";
 
@@ -50,6 +51,7 @@ export class Committer {
   #committedVersion: number;
   readonly #parts: ServiceParts;
   readonly #files: PageFiles;
+  readonly #backgroundSync: BackgroundSync;
   readonly #onFailure: (error: unknown) => void;
   readonly #wal: WalReader;
   readonly #encoder = new PartEncoder();
@@ -64,9 +66,15 @@ export class Committer {
   #interruptReadIndex: (error: Error) => void = () => {};
   #isStopped = false;
 
-  constructor(parts: ServiceParts, files: PageFiles, failed: (error: unknown) => void) {
+  constructor(
+    parts: ServiceParts,
+    files: PageFiles,
+    backgroundSync: BackgroundSync,
+    failed: (error: unknown) => void,
+  ) {
     this.#parts = parts;
     this.#files = files;
+    this.#backgroundSync = backgroundSync;
     this.#onFailure = failed;
     this.#wal = new WalReader(files);
     this.#committedVersion = files.state.version;
@@ -182,6 +190,7 @@ export class Committer {
       this.#discardAbandonedReads();
       return this.#propose(encoder.finish({ ...change, part: part++, pageCount: 0 }));
     });
+    if (this.#backgroundSync.needsWalCheck) await this.#backgroundSync.checkWal();
     await this.#proposeLastPart({ ...change, part, pageCount }, target, receipts);
     this.#committedVersion += 1;
     this.#committedPosition = target;

@@ -10,6 +10,7 @@
  */
 import { RaftError, RefusedError } from "../../../base/errors.ts";
 import { sleep } from "../../../base/runtime/next_turn.ts";
+import { isDiskFull } from "../../../core/storage/storage_errors.ts";
 import type { PageFiles } from "../pages/page_files.ts";
 import type { SqlFailure } from "../protocol/sql_call.ts";
 import { PAGE_BYTES } from "../protocol/sql_limits.ts";
@@ -45,8 +46,9 @@ export class OpenDatabase {
   constructor(parts: ServiceParts, files: PageFiles) {
     this.#parts = parts;
     this.#files = files;
-    this.#backgroundSync = new BackgroundSync(files.context.files);
-    this.#committer = new Committer(parts, files, (error) => this.end(toWriteFailure(error)));
+    this.#backgroundSync = new BackgroundSync(files.context.files, files.databasePath);
+    const failed = (error: unknown): void => this.end(toWriteFailure(error));
+    this.#committer = new Committer(parts, files, this.#backgroundSync, failed);
     this.scheduler = new Scheduler(parts, {
       databasePath: files.databasePath,
       committer: this.#committer,
@@ -160,5 +162,5 @@ function toWriteFailure(error: unknown): SqlFailure | null {
   if (error instanceof SupersededError) return null;
   if (error instanceof RaftError && LEADERSHIP_CODES.includes(error.code)) return null;
   if (error instanceof RefusedError && error.lacks === "room") return DISK_FULL;
-  return unavailable(errorMessage(error));
+  return isDiskFull(error) ? DISK_FULL : unavailable(errorMessage(error));
 }

@@ -154,9 +154,8 @@ export class Watchdog {
     const { lock, pool } = this.#scheduler;
     const worker = lock.worker ?? pool.writer;
     if (pool.runningMs(worker) < LONG_WRITE_MS) return;
-    const { databasePath } = this.#files;
-    const isCheckpoint = worker.tasks[0]!.isCheckpoint;
-    this.#backgroundSync?.start(isCheckpoint ? databasePath : `${databasePath}-wal`);
+    if (worker.tasks[0]!.isCheckpoint) this.#backgroundSync?.syncDatabase();
+    else this.#backgroundSync?.syncWal();
   }
 
   async #checkDisk(): Promise<void> {

@@ -3,6 +3,7 @@ import { describe, it } from "node:test";
 import { AssertionError } from "../../../../src/base/assert.ts";
 import { LeadershipLostError, NoQuorumError, RefusedError } from "../../../../src/base/errors.ts";
 import { sleep } from "../../../../src/base/runtime/next_turn.ts";
+import { FileError } from "../../../../src/base/runtime/runtime.ts";
 import { DurationHistogram } from "../../../../src/core/observability/node_readings.ts";
 import {
   type ServiceCaller,
@@ -725,7 +726,7 @@ describe("the SQL service, for a migration", () => {
     assert.ok(!standIn.processes.has(writer!));
   });
 
-  it("syncs the file that a long statement or checkpoint writes, and survives errors", async () => {
+  it("syncs the file that a long statement or checkpoint writes, if the system can", async () => {
     const { host, machine, faults, run, list } = await startedLarge();
     const { context: { files }, databasePath } = machine.files;
     const synced = new Set<string>();
@@ -735,7 +736,7 @@ describe("the SQL service, for a migration", () => {
       if (!path.startsWith(databasePath)) return file;
       file.sync = (done) => {
         synced.add(path);
-        done(new Error("the disk has failed"));
+        done(new FileError("EPERM", path, "Windows cannot sync a file that is open for reading"));
       };
       return file;
     };
@@ -749,6 +750,39 @@ describe("the SQL service, for a migration", () => {
     assert.ok(synced.has(databasePath));
     assert.deepEqual(await list(), [1, 2]);
   });
+
+  for (const [code, expected] of [["EIO", "UNAVAILABLE"], ["ENOSPC", "SQLITE_FULL"]] as const) {
+    for (const moment of ["while the statement runs", "while its pages are read"]) {
+      it(`rolls back a long statement if its WAL gets ${code} ${moment}`, async () => {
+        const { host, machine, run, list } = await startedLarge();
+        const { files } = machine.files.context;
+        let isErrorDue = moment === "while the statement runs";
+        let isErrorReported = false;
+        const open = files.open.bind(files);
+        files.open = async (path, mode) => {
+          const file = await open(path, mode);
+          if (!path.endsWith("-wal") || mode !== "read") return file;
+          const readNow = file.readNow!.bind(file);
+          file.readNow = (target, position) => {
+            isErrorDue = true;
+            return readNow(target, position);
+          };
+          // The system reports a failed write to only one sync.
+          file.sync = (done) => {
+            if (!isErrorDue || isErrorReported) return done(null);
+            isErrorReported = true;
+            done(new FileError(code, path, "the write has failed"));
+          };
+          return file;
+        };
+        const reply = await run("BEGIN; SELECT slow 1000; INSERT 1; COMMIT; close");
+        assert.equal(reply.code, expected);
+        await host.advance(1_000);
+        await run("INSERT 2; close");
+        assert.deepEqual(await list(), [2]);
+      });
+    }
+  }
 
   it("reports success although a reader blocks the checkpoint of a huge WAL", async () => {
     const { host, faults, run, list } = await startedLarge();
