@@ -9,6 +9,7 @@ import {
 import { restoreDirectory } from "../../../../src/core/storage/repair/restore_directory.ts";
 import { addressOf, MembershipWorld } from "../../../server/node/cluster/membership_world.ts";
 import { LineWorld } from "../line_world.ts";
+import { loadedCatalogue } from "../loaded_catalogue.ts";
 import { runLine } from "../run_line.ts";
 
 /**
@@ -36,7 +37,8 @@ async function retireAfter(restores: readonly { machine: number; nodeId: number 
   }
   const runtime = world.world.addMachine("operator").boot();
   const line = `recover retire ${clusterId} --confirm shop -e ${addressOf(1)} --json`;
-  const { exit, output } = await world.settle(runLine(line, { runtime }));
+  const running = runLine(line, { runtime, catalogue: loadedCatalogue });
+  const { exit, output } = await world.settle(running);
   const { retired, successorId } = JSON.parse(output).members[2];
   assert.deepEqual([retired, world.node(3).ended], [false, null]);
   return { exit, namesSuccessor: successorId === world.node(3).raft!.clusterId };
