@@ -15,6 +15,23 @@ export const sqlMutations: readonly Mutation[] = [
     replace: "",
   },
   {
+    name: "sql_wal_checksum_ignored",
+    fault:
+      "The leader replicates a frame of the WAL that a failed write has left with older bytes.",
+    simulator: "sql",
+    file: "src/stores/sql/leader/wal_reader.ts",
+    find: "stored[0] !== checksum[0] || stored[1] !== checksum[1]",
+    replace: "false",
+  },
+  {
+    name: "sql_large_transaction_not_synced",
+    fault: "The leader commits a large transaction without checking for a failed write of the WAL.",
+    simulator: "sql",
+    file: "src/stores/sql/leader/committer.ts",
+    find: "if (isLarge) this.#backgroundSync.needsWalCheck = true;",
+    replace: "",
+  },
+  {
     name: "sql_import_ignores_id",
     fault: "The leader counts the parts of another change as those of an import.",
     simulator: "sqlImport",

@@ -412,12 +412,16 @@ export interface FileSystem {
    *
    * With `staysOwn`, a new file belongs to the current user even if that is root. With
    * `isForGroup`, a file that root creates in a root-owned directory of mode 0770 is readable by
-   * the directory's group.
+   * the directory's group. With `mustExist`, the mode `write` creates no file.
    */
   open(
     path: string,
     mode: "read" | "write" | "create",
-    options?: { readonly staysOwn?: boolean; readonly isForGroup?: boolean },
+    options?: {
+      readonly staysOwn?: boolean;
+      readonly isForGroup?: boolean;
+      readonly mustExist?: boolean;
+    },
   ): Promise<File>;
   /** Returns the names in a directory, sorted by UTF-16 code unit. */
   readDirectory(path: string): Promise<string[]>;

@@ -116,7 +116,8 @@ export class OwnDirectory {
   #guardedFileSystem(): FileSystem {
     const { files } = this.#systemRuntime;
     return {
-      open: (path, mode) => this.#withLossCheck(path, () => files.open(path, mode)),
+      open: (path, mode, options) =>
+        this.#withLossCheck(path, () => files.open(path, mode, options)),
       readDirectory: (path) => this.#withLossCheck(path, () => files.readDirectory(path)),
       makeDirectory: (path) => this.#withLossCheck(path, () => files.makeDirectory(path)),
       rename: (from, to) => this.#withLossCheck(to, () => files.rename(from, to)),

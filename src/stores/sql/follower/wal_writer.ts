@@ -17,13 +17,17 @@
 import { assert } from "../../../base/assert.ts";
 import { isSameBytes, joinBytes } from "../../../base/bytes.ts";
 import type { File } from "../../../base/runtime/runtime.ts";
-import { FRAME_BYTES } from "../leader/wal_reader.ts";
+import {
+  FRAME_BYTES,
+  FRAME_HEADER_BYTES,
+  WAL_HEADER_BYTES,
+  walChecksum,
+} from "../pages/wal_format.ts";
 import { PAGE_BYTES } from "../protocol/sql_limits.ts";
 
 /** Only the first block of the index is used, which limits the WAL to 16 MiB. */
 const FRAMES_MAX = 4062;
-const WAL_HEADER_BYTES = 32;
-const FRAME_HEADER = new Uint8Array(FRAME_BYTES - PAGE_BYTES);
+const FRAME_HEADER = new Uint8Array(FRAME_HEADER_BYTES);
 
 const INDEX_VERSION = 3007000;
 const INDEX_BYTES = 32768;
@@ -36,18 +40,6 @@ const IS_INITIALIZED = 1;
 const WORD_BYTES = 4;
 /** The checksum fills the last two words of a header. */
 const CHECKSUM_WORD = HEADER_BYTES / WORD_BYTES - 2;
-
-/** Computes SQLite's WAL checksum over the other words of the header. */
-function setChecksum(words: Uint32Array): void {
-  let first = 0;
-  let second = 0;
-  for (let at = 0; at < CHECKSUM_WORD; at += 2) {
-    first = (first + words[at]! + second) >>> 0;
-    second = (second + words[at + 1]! + first) >>> 0;
-  }
-  words[CHECKSUM_WORD] = first;
-  words[CHECKSUM_WORD + 1] = second;
-}
 
 export class WalWriter {
   /** A reader discards its cached pages when this number changes. */
@@ -123,7 +115,7 @@ export class WalWriter {
     const flagsAndPageSize = IS_INITIALIZED | (PAGE_BYTES << 16);
     const words = this.#words;
     words.set([INDEX_VERSION, padding, this.commits, flagsAndPageSize, this.#frames, pageCount]);
-    setChecksum(words);
+    words.set(walChecksum(this.#index.subarray(0, CHECKSUM_WORD * WORD_BYTES)), CHECKSUM_WORD);
     this.#index.copyWithin(HEADER_BYTES, 0, HEADER_BYTES);
     const header = [this.#index.subarray(0, HEADER_BYTES)];
     // A reader starts with the first copy, and retries if the second differs. Writing them in the

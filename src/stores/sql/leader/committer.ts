@@ -25,6 +25,11 @@ const RETRY_MS = 10;
 const BUSY_RETRIES = 500;
 /** How long a former leader waits to see whether its last change was committed. */
 const OUTCOME_RETRIES = 100;
+/**
+ * A transaction that exceeds SQLite's cache of about 500 pages reads its own frames back, and then
+ * computes their checksums. Only a sync of the WAL can reveal that those reads returned older bytes.
+ */
+const LARGE_TRANSACTION_FRAMES = 256;
 
 /** The database is no longer the one that SQLite has open. Requests can start again. */
 export class SupersededError extends Error {}
@@ -99,7 +104,11 @@ export class Committer {
    * the arrival of the request.
    */
   holdReply(position: WalPosition, reply: HeldReply, round: number = this.nextRound): void {
-    if (position.commits > this.latestPosition.commits) this.latestPosition = position;
+    if (position.commits > this.latestPosition.commits) {
+      const isLarge = framesBetween(this.latestPosition, position) >= LARGE_TRANSACTION_FRAMES;
+      if (isLarge) this.#backgroundSync.needsWalCheck = true;
+      this.latestPosition = position;
+    }
     // After a stop, the WAL may be damaged, so no earlier round can confirm the reply.
     this.#heldReplies.push({ reply, position, round: this.#isStopped ? Infinity : round });
     this.#commitLoop ??= this.#runCommitLoop();

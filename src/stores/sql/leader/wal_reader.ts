@@ -1,6 +1,9 @@
 /**
  * Reads the pages of finished transactions from SQLite's write-ahead log (WAL).
  *
+ * If the system fails to write a part of the WAL, later reads of that part can return older bytes.
+ * The reader therefore verifies SQLite's checksum of every frame.
+ *
  * @module
  */
 import { getUint32, getUint32BigEndian } from "../../../base/bytes.ts";
@@ -8,12 +11,17 @@ import { nextTurn } from "../../../base/runtime/next_turn.ts";
 import type { File } from "../../../base/runtime/runtime.ts";
 import { pageChecksum } from "../pages/page_change.ts";
 import { type PageFiles, SLICE_PAGES } from "../pages/page_files.ts";
+import {
+  CHECKSUM_BYTES,
+  COVERED_HEADER_BYTES,
+  FRAME_BYTES,
+  FRAME_HEADER_BYTES,
+  WAL_HEADER_BYTES,
+  type WalChecksum,
+  walChecksum,
+} from "../pages/wal_format.ts";
 import { PAGE_BYTES } from "../protocol/sql_limits.ts";
 import { framesBetween, type WalPosition } from "../protocol/sql_process.ts";
-
-const WAL_HEADER_BYTES = 32;
-const FRAME_HEADER_BYTES = 24;
-export const FRAME_BYTES: number = FRAME_HEADER_BYTES + PAGE_BYTES;
 
 export const EMPTY_WAL: WalPosition = { commits: 0, frames: 0, salt: 0 };
 
@@ -45,10 +53,9 @@ export class WalReader {
       const start = Math.max(first, end - SLICE_PAGES);
       const frames = this.#buffer.subarray(0, (end - start) * FRAME_BYTES);
       const readBytes = file.readNow!(frames, WAL_HEADER_BYTES + start * FRAME_BYTES);
+      if (readBytes < frames.length) throw walIndexMismatchError();
+      verifyFrames(frames, to.salt, this.#readChecksumBefore(start));
       for (let at = frames.length - FRAME_BYTES; at >= 0; at -= FRAME_BYTES) {
-        if (readBytes < frames.length || getUint32(frames, at + 12) !== to.salt) {
-          throw walIndexMismatchError();
-        }
         pageCount ??= getUint32BigEndian(frames, at + 4);
         const number = getUint32BigEndian(frames, at);
         if (number > pageCount || seen.has(number)) continue;
@@ -74,6 +81,15 @@ export class WalReader {
     await this.#file?.close();
   }
 
+  /** A frame's checksum continues that of the previous frame, or that of the WAL's header. */
+  #readChecksumBefore(frame: number): WalChecksum {
+    const frameAt = WAL_HEADER_BYTES + frame * FRAME_BYTES;
+    const headerEnd = frame === 0 ? frameAt : frameAt - PAGE_BYTES;
+    const bytes = this.#page.subarray(0, CHECKSUM_BYTES);
+    this.#file!.readNow!(bytes, headerEnd - CHECKSUM_BYTES);
+    return checksumAt(bytes, 0);
+  }
+
   /** SQLite has read the frame without a checksum, and may have copied damage from it. */
   #verifyLastFrame(number: number): void {
     const frame = this.#frames.get(number);
@@ -81,6 +97,24 @@ export class WalReader {
     this.#file!.readNow!(this.#page, WAL_HEADER_BYTES + frame.at + FRAME_HEADER_BYTES);
     this.#files.verifyPageChecksum(number, this.#page, frame.crc);
   }
+}
+
+function verifyFrames(frames: Uint8Array, salt: number, checksumBefore: WalChecksum): void {
+  let checksum = checksumBefore;
+  for (let at = 0; at < frames.length; at += FRAME_BYTES) {
+    if (getUint32(frames, at + 12) !== salt) throw walIndexMismatchError();
+    const pageAt = at + FRAME_HEADER_BYTES;
+    checksum = walChecksum(frames.subarray(at, at + COVERED_HEADER_BYTES), checksum);
+    checksum = walChecksum(frames.subarray(pageAt, pageAt + PAGE_BYTES), checksum);
+    const stored = checksumAt(frames, pageAt - CHECKSUM_BYTES);
+    if (stored[0] !== checksum[0] || stored[1] !== checksum[1]) {
+      throw new Error("a page in SQLite's write-ahead log is corrupt; check the leader's disk");
+    }
+  }
+}
+
+function checksumAt(bytes: Uint8Array, at: number): WalChecksum {
+  return [getUint32BigEndian(bytes, at), getUint32BigEndian(bytes, at + 4)];
 }
 
 function walIndexMismatchError(): Error {

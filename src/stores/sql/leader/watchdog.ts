@@ -8,6 +8,7 @@ import { getUint32 } from "../../../base/bytes.ts";
 import { readBytes } from "../../../base/runtime/read_bytes.ts";
 import type { TimerHandle } from "../../../base/runtime/runtime.ts";
 import type { PageFiles } from "../pages/page_files.ts";
+import { FRAME_BYTES } from "../pages/wal_format.ts";
 import { PAGE_BYTES, STREAM_IDLE_MS } from "../protocol/sql_limits.ts";
 import { logStatement } from "./activity.ts";
 import type { BackgroundSync } from "./background_sync.ts";
@@ -23,7 +24,6 @@ import {
 import type { Scheduler } from "./scheduler.ts";
 import type { ServiceParts, Stream, Task, Worker } from "./service_parts.ts";
 import { isInTransaction } from "./streams.ts";
-import { FRAME_BYTES } from "./wal_reader.ts";
 
 const CHECK_MS = 50;
 /** If a check is this late, or late by half of the idle timeout, the leader has stalled. */

@@ -132,7 +132,8 @@ export class SimulatedDisk {
     const metadata = <Result>(kind: DiskCallKind, path: string, effect: () => Result) =>
       this.#scheduleRequest({ owner, kind, path, latency: this.faults.metadataLatency, effect });
     return {
-      open: (path, mode) => metadata("open", path, () => this.#open(owner, path, mode)),
+      open: (path, mode, options) =>
+        metadata("open", path, () => this.#open(owner, path, { mode, ...options })),
       readDirectory: (path) => metadata("readDirectory", path, () => this.#namespace.list(path)),
       makeDirectory: (path) =>
         metadata("makeDirectory", path, () => this.#namespace.makeDirectory(path)),
@@ -158,9 +159,13 @@ export class SimulatedDisk {
     this.#namespace.rename(from, to);
   }
 
-  #open(owner: SimulatedProcess, path: string, mode: string): File {
+  #open(
+    owner: SimulatedProcess,
+    path: string,
+    { mode, mustExist = false }: { mode: string; mustExist?: boolean },
+  ): File {
     const known = this.#namespace.file(path);
-    if (known === null && mode === "read") {
+    if (known === null && (mode === "read" || (mode === "write" && mustExist))) {
       throw new FileError("ENOENT", path, `Cannot open "${path}": there is no such file`);
     }
     if (known !== null && mode === "create") {

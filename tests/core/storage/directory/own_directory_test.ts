@@ -31,6 +31,19 @@ function recordLosses(directory: OwnDirectory): (string | null)[] {
 }
 
 describe("OwnDirectory", () => {
+  it("passes the options of open to the file system", async () => {
+    const files = await twoDirectories();
+    let received: unknown;
+    const open = (path: string, mode: "write", options: unknown) => {
+      received = options;
+      return files.open(path, mode);
+    };
+    const altered = { ...files.runtime, files: Object.assign(Object.create(files), { open }) };
+    const { runtime } = new OwnDirectory(altered, "/data", "instance");
+    await runtime.files.open("/data/identity", "write", { mustExist: true });
+    assert.deepEqual(received, { mustExist: true });
+  });
+
   it("compares instance ids if the file system has no file identity", async () => {
     const files = await twoDirectories();
     const directory = await openDataDirectory(files.runtime, { path: "/data", nodeId: 1 });

@@ -38,6 +38,7 @@ import {
 import { SqlMachine } from "../../../../src/stores/sql/sql_machine.ts";
 import { ENTRY, PageHost } from "../pages/page_host.ts";
 import { pipelineOf, type Reply, replyOf, StandIn } from "../simulation/stand_in.ts";
+import { injectWalSyncErrors } from "../simulation/wal_sync_errors.ts";
 import { importChunk } from "./import_chunk.ts";
 
 const LIMITS = { statementTimeoutMs: 5_000, idleTimeoutMs: 2_000, transactionBytes: 20 * 4096 };
@@ -726,17 +727,18 @@ describe("the SQL service, for a migration", () => {
     assert.ok(!standIn.processes.has(writer!));
   });
 
-  it("syncs the file that a long statement or checkpoint writes, if the system can", async () => {
+  it("syncs the file that a long statement or checkpoint writes", async () => {
     const { host, machine, faults, run, list } = await startedLarge();
     const { context: { files }, databasePath } = machine.files;
     const synced = new Set<string>();
     const open = files.open.bind(files);
-    files.open = async (path, mode) => {
-      const file = await open(path, mode);
+    files.open = async (path, mode, options) => {
+      const file = await open(path, mode, options);
       if (!path.startsWith(databasePath)) return file;
       file.sync = (done) => {
+        if (mode === "read") return done(new FileError("EPERM", path, "Windows refuses this sync"));
         synced.add(path);
-        done(new FileError("EPERM", path, "Windows cannot sync a file that is open for reading"));
+        done(null);
       };
       return file;
     };
@@ -759,9 +761,9 @@ describe("the SQL service, for a migration", () => {
         let isErrorDue = moment === "while the statement runs";
         let isErrorReported = false;
         const open = files.open.bind(files);
-        files.open = async (path, mode) => {
-          const file = await open(path, mode);
-          if (!path.endsWith("-wal") || mode !== "read") return file;
+        files.open = async (path, mode, options) => {
+          const file = await open(path, mode, options);
+          if (!path.endsWith("-wal")) return file;
           const readNow = file.readNow!.bind(file);
           file.readNow = (target, position) => {
             isErrorDue = true;
@@ -783,6 +785,34 @@ describe("the SQL service, for a migration", () => {
       });
     }
   }
+
+  for (const [size, pageCount] of [["small", 1], ["large", 300]] as const) {
+    it(`rolls back a ${size} transaction of short statements if its WAL loses a write`, async () => {
+      const { host, machine, standIn, run, list } = await started({ transactionBytes: 2 ** 24 });
+      const failNextWalSync = injectWalSyncErrors(machine.files.context.files);
+      await run("INSERT 1; close");
+      standIn.losesWrite = () => true;
+      failNextWalSync();
+      assert.equal((await run(`BEGIN; INSERT 2 ${pageCount}; COMMIT; close`)).code, "UNAVAILABLE");
+      standIn.losesWrite = () => false;
+      await host.advance(1_000);
+      await run("INSERT 3; close");
+      assert.deepEqual(await list(), [1, 3]);
+    });
+  }
+
+  it("rolls back a large transaction if its WAL cannot be opened for the sync", async () => {
+    const { host, machine, run, list } = await started({ transactionBytes: 2 ** 24 });
+    const { files } = machine.files.context;
+    const open = files.open.bind(files);
+    files.open = (path, mode, options) =>
+      path.endsWith("-wal") && mode === "write"
+        ? Promise.reject(new FileError("EMFILE", path, "too many open files"))
+        : open(path, mode, options);
+    assert.equal((await run("INSERT 1 300; close")).code, "UNAVAILABLE");
+    await host.advance(1_000);
+    assert.deepEqual(await list(), []);
+  });
 
   it("reports success although a reader blocks the checkpoint of a huge WAL", async () => {
     const { host, faults, run, list } = await startedLarge();

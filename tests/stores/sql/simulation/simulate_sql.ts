@@ -1,8 +1,8 @@
 /**
  * Runs the SQL store in a simulated cluster, with a stand-in for SQLite. In addition to the usual
  * faults, clients disconnect, requests, forwarding nodes and child processes are killed, and
- * proposals and calls take effect after they were reported as lost. A third of the runs upgrade from
- * format 12.
+ * proposals and calls take effect after they were reported as lost. Disks lose writes of the WAL.
+ * A third of the runs upgrade from format 12.
  */
 import { sleep } from "../../../../src/base/runtime/next_turn.ts";
 import {
@@ -38,6 +38,7 @@ import { ListChecker } from "./list_checker.ts";
 import { ReceiptChecker } from "./receipt_checker.ts";
 import { StandIn } from "./stand_in.ts";
 import { Transports } from "./transports.ts";
+import { injectWalSyncErrors } from "./wal_sync_errors.ts";
 import { SqlWithKeys } from "../../../../src/server/sql/sql_with_keys.ts";
 
 /**
@@ -103,6 +104,13 @@ export function sqlSubject(
         runtime.clock.setTimer(killSome, 250);
       };
       killSome();
+      const failNextWalSync = injectWalSyncErrors(runtime.files);
+      standIn.losesWrite = (pageCount) => {
+        // Large transactions are rare, so they need a higher rate.
+        const isLost = !isPrompt && strikes(pageCount > 256 ? 4 : 200);
+        if (isLost) failNextWalSync();
+        return isLost;
+      };
       const lateEffects = new LateEffects(strikes);
       return new class extends classOf(id) {
         readonly [SQL_ROUTES] = serveHrana;

@@ -24,6 +24,7 @@ import {
   encodeSession,
   NEW_SESSION,
 } from "../../../../src/stores/sql/protocol/baton.ts";
+import { type WalChecksum, walChecksum } from "../../../../src/stores/sql/pages/wal_format.ts";
 import { readPipeline } from "../../../../src/stores/sql/protocol/pipeline.ts";
 import { PAGE_BYTES } from "../../../../src/stores/sql/protocol/sql_limits.ts";
 import {
@@ -40,6 +41,14 @@ import {
 } from "../../../../src/stores/sql/protocol/transaction_guard.ts";
 
 export const TRACED_KEY = -1;
+/** A larger transaction reads its frames back from the WAL before it computes their checksums. */
+const CACHE_PAGES = 260;
+
+/**
+ * Called at each commit. True makes the WAL keep the older bytes of the list's page, as after a
+ * failed write of the system. The caller must then fail the next sync of the WAL.
+ */
+type LosesWrite = (pageCount: number) => boolean;
 
 export interface Content {
   readonly list: number[];
@@ -68,7 +77,9 @@ class Database {
   /** Set on a follower. */
   walIndex: File | null = null;
   readonly readers = new Set<Stream>();
+  losesWrite: LosesWrite = () => false;
   readonly #pages = new Map<number, Uint8Array>();
+  #checksum: WalChecksum = [0, 0];
 
   constructor(readonly file: File, readonly wal: File, private pageCount: number) {}
 
@@ -116,13 +127,18 @@ class Database {
       for (let number = 3; number <= pageCount; number += 1) pages.set(number, stamped);
     }
     let { commits, frames, salt } = this.position;
-    if (this.#pages.size === 0) [frames, salt] = [0, salt + 1];
+    if (this.#pages.size === 0) [frames, salt, this.#checksum] = [0, salt + 1, [0, 0]];
+    const isWriteLost = this.losesWrite(pages.size);
     const parts = [...pages].flatMap(([number, bytes], at) => {
       const header = new Uint8Array(24);
       putUint32BigEndian(header, 0, number);
       putUint32BigEndian(header, 4, at === pages.size - 1 ? pageCount : 0);
       putUint32(header, 12, salt);
-      return [header, bytes];
+      const stored = isWriteLost && number === 2 ? this.page(2) : bytes;
+      const covered = pages.size > CACHE_PAGES ? stored : bytes;
+      this.#checksum = walChecksum(covered, walChecksum(header.subarray(0, 8), this.#checksum));
+      this.#checksum.forEach((word, at) => putUint32BigEndian(header, 16 + 4 * at, word));
+      return [header, stored];
     });
     this.wal.write(parts, 32 + frames * (24 + PAGE_BYTES));
     pages.forEach((bytes, number) => this.#pages.set(number, bytes));
@@ -144,6 +160,7 @@ class Database {
 
 export class StandIn {
   readonly processes = new Set<SqlProcess>();
+  losesWrite: LosesWrite = () => false;
   #database: Promise<Database> | null = null;
 
   constructor(readonly runtime: Pick<Runtime, "clock" | "files" | "random">) {}
@@ -199,7 +216,9 @@ export class StandIn {
     const { files } = this.runtime;
     const file = await files.open(path, "write");
     const wal = await files.open(`${path}-wal`, "create");
-    return new Database(file, wal, await file.size() / PAGE_BYTES);
+    const database = new Database(file, wal, await file.size() / PAGE_BYTES);
+    database.losesWrite = (pageCount) => this.losesWrite(pageCount);
+    return database;
   }
 
   /** Returns null if the task never ends. */

@@ -77,10 +77,12 @@ export class SystemFileSystem implements FileSystem {
   async open(
     path: string,
     mode: "read" | "write" | "create",
-    { staysOwn = false, isForGroup = false } = {},
+    { staysOwn = false, isForGroup = false, mustExist = false } = {},
   ): Promise<File> {
+    const flags = mode === "write" && mustExist ? fs.constants.O_RDWR : OPEN_FLAGS[mode];
+    const mayCreate = (flags & fs.constants.O_CREAT) !== 0;
     const open = async (): Promise<number> => {
-      if (mode !== "read" && !staysOwn && mayChown()) {
+      if (mayCreate && !staysOwn && mayChown()) {
         try {
           return await createFile(path, FILE_MODE, { isForGroup });
         } catch (error) {
@@ -88,7 +90,6 @@ export class SystemFileSystem implements FileSystem {
           if (mode === "create" || systemErrorCode(error) !== "EEXIST") throw error;
         }
       }
-      const flags = OPEN_FLAGS[mode];
       return await retryWhileInUse({ verb: "open", path }, () => openFile(path, flags, FILE_MODE));
     };
     const descriptor = await withFileError({ verb: "open", path }, open);

@@ -7,6 +7,7 @@ import { FileError } from "../../../../../src/base/runtime/runtime.ts";
 import {
   SystemFile,
   type SystemFileCalls,
+  SystemFileSystem,
   writeEach,
 } from "../../../../../src/base/runtime/shared/files/system_files.ts";
 import { syncFile } from "../../../../../src/core/storage/sync_file.ts";
@@ -33,6 +34,18 @@ async function withFile(
     await file.close();
   }
 }
+
+test("open with mustExist allows writes, but creates no file", async () => {
+  using directory = temporaryFolder();
+  const path = join(directory.path, "file");
+  const files = new SystemFileSystem({ writeParts: writeEach, loadKernelLock: async () => null });
+  await assert.rejects(files.open(path, "write", { mustExist: true }), { code: "ENOENT" });
+  fs.writeFileSync(path, "ab");
+  const file = await files.open(path, "write", { mustExist: true });
+  file.write([new TextEncoder().encode("c")], 1);
+  await file.close();
+  assert.equal(fs.readFileSync(path, "utf8"), "ac");
+});
 
 test("write continues after a short write", async () => {
   let calls = 0;
