@@ -20,15 +20,15 @@ export const sqlMutations: readonly Mutation[] = [
       "The leader replicates a frame of the WAL that a failed write has left with older bytes.",
     simulator: "sql",
     file: "src/stores/sql/leader/wal_reader.ts",
-    find: "stored[0] !== checksum[0] || stored[1] !== checksum[1]",
-    replace: "false",
+    find: "computed[0] === stored[0] && computed[1] === stored[1]",
+    replace: "true",
   },
   {
     name: "sql_large_transaction_not_synced",
     fault: "The leader commits a large transaction without checking for a failed write of the WAL.",
     simulator: "sql",
     file: "src/stores/sql/leader/committer.ts",
-    find: "if (isLarge) this.#backgroundSync.needsWalCheck = true;",
+    find: "if (isLarge) this.#backgroundSync.needsWalSync = true;",
     replace: "",
   },
   {

@@ -28,6 +28,7 @@ const OUTCOME_RETRIES = 100;
 /**
  * A transaction that exceeds SQLite's cache of about 500 pages reads its own frames back, and then
  * computes their checksums. Only a sync of the WAL can reveal that those reads returned older bytes.
+ * This threshold for the sync is half of that cache, to leave a margin.
  */
 const LARGE_TRANSACTION_FRAMES = 256;
 
@@ -106,7 +107,7 @@ export class Committer {
   holdReply(position: WalPosition, reply: HeldReply, round: number = this.nextRound): void {
     if (position.commits > this.latestPosition.commits) {
       const isLarge = framesBetween(this.latestPosition, position) >= LARGE_TRANSACTION_FRAMES;
-      if (isLarge) this.#backgroundSync.needsWalCheck = true;
+      if (isLarge) this.#backgroundSync.needsWalSync = true;
       this.latestPosition = position;
     }
     // After a stop, the WAL may be damaged, so no earlier round can confirm the reply.
@@ -199,7 +200,8 @@ export class Committer {
       this.#discardAbandonedReads();
       return this.#propose(encoder.finish({ ...change, part: part++, pageCount: 0 }));
     });
-    if (this.#backgroundSync.needsWalCheck) await this.#backgroundSync.checkWal();
+    if (this.#backgroundSync.needsWalSync) await this.#backgroundSync.finishWalSync();
+    this.#backgroundSync.throwIfWalFailed();
     await this.#proposeLastPart({ ...change, part, pageCount }, target, receipts);
     this.#committedVersion += 1;
     this.#committedPosition = target;

@@ -46,7 +46,11 @@ export class OpenDatabase {
   constructor(parts: ServiceParts, files: PageFiles) {
     this.#parts = parts;
     this.#files = files;
-    this.#backgroundSync = new BackgroundSync(files.context.files, files.databasePath);
+    this.#backgroundSync = new BackgroundSync(
+      files.context.files,
+      files.databasePath,
+      (error) => this.#onWalFailure(error),
+    );
     const failed = (error: unknown): void => this.end(toWriteFailure(error));
     this.#committer = new Committer(parts, files, this.#backgroundSync, failed);
     this.scheduler = new Scheduler(parts, {
@@ -88,6 +92,14 @@ export class OpenDatabase {
     this.#committer.stop();
     this.scheduler.stop(writeFailure);
     this.#wake();
+  }
+
+  #onWalFailure(error: unknown): void {
+    const message = `Cannot write the WAL of the SQL database: ${errorMessage(error)}`;
+    this.#parts.host.warn(message, "sql_wal_failed");
+    // A running write fails at its commit. Ending it here would start it again on the same disk.
+    const isWriting = this.scheduler.lock.worker !== null;
+    if (!isWriting) this.end(toWriteFailure(error));
   }
 
   async #open(): Promise<void> {

@@ -48,13 +48,19 @@ export class WalReader {
     if (first === 0) this.#frames.clear();
     const seen = new Set<number>();
     let pageCount: number | null = null;
+    /** The checksum at the start of the later slice, which was read in the previous step. */
+    let boundary: WalChecksum | null = null;
     for (let end = to.frames; end > first; end -= SLICE_PAGES) {
       if (end < to.frames) await nextTurn(clock);
       const start = Math.max(first, end - SLICE_PAGES);
       const frames = this.#buffer.subarray(0, (end - start) * FRAME_BYTES);
       const readBytes = file.readNow!(frames, WAL_HEADER_BYTES + start * FRAME_BYTES);
       if (readBytes < frames.length) throw walIndexMismatchError();
-      verifyFrames(frames, to.salt, this.#readChecksumBefore(start));
+      const checksumBefore = this.#readChecksumBefore(start);
+      const checksumAfter = verifyFrames(frames, to.salt, checksumBefore);
+      // The older bytes can be the valid frames of a transaction that was rolled back.
+      if (boundary !== null) requireSameChecksum(checksumAfter, boundary);
+      boundary = checksumBefore;
       for (let at = frames.length - FRAME_BYTES; at >= 0; at -= FRAME_BYTES) {
         pageCount ??= getUint32BigEndian(frames, at + 4);
         const number = getUint32BigEndian(frames, at);
@@ -99,18 +105,22 @@ export class WalReader {
   }
 }
 
-function verifyFrames(frames: Uint8Array, salt: number, checksumBefore: WalChecksum): void {
+/** Returns the checksum of the last frame. */
+function verifyFrames(frames: Uint8Array, salt: number, checksumBefore: WalChecksum): WalChecksum {
   let checksum = checksumBefore;
   for (let at = 0; at < frames.length; at += FRAME_BYTES) {
     if (getUint32(frames, at + 12) !== salt) throw walIndexMismatchError();
     const pageAt = at + FRAME_HEADER_BYTES;
     checksum = walChecksum(frames.subarray(at, at + COVERED_HEADER_BYTES), checksum);
     checksum = walChecksum(frames.subarray(pageAt, pageAt + PAGE_BYTES), checksum);
-    const stored = checksumAt(frames, pageAt - CHECKSUM_BYTES);
-    if (stored[0] !== checksum[0] || stored[1] !== checksum[1]) {
-      throw new Error("a page in SQLite's write-ahead log is corrupt; check the leader's disk");
-    }
+    requireSameChecksum(checksum, checksumAt(frames, pageAt - CHECKSUM_BYTES));
   }
+  return checksum;
+}
+
+function requireSameChecksum(computed: WalChecksum, stored: WalChecksum): void {
+  if (computed[0] === stored[0] && computed[1] === stored[1]) return;
+  throw new Error("a page in SQLite's write-ahead log is corrupt; check the leader's disk");
 }
 
 function checksumAt(bytes: Uint8Array, at: number): WalChecksum {

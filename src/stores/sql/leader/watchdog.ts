@@ -37,6 +37,11 @@ const CHECKPOINT_TIMEOUT_MS = 480_000;
 const ABANDONED_RUN_MS = 1_000;
 /** A shorter task writes too little to need a background sync. */
 const LONG_WRITE_MS = 200;
+/**
+ * Linux writes changed pages by itself after 30 s, and reports a failure only to a later sync. An
+ * earlier sync finds the failure before the system drops those pages from its cache.
+ */
+const WAL_SYNC_MS = 20_000;
 const PROCESS_IDLE_MS = 60_000;
 /** A statement must leave this much disk space for the log. */
 const FREE_BYTES_MIN = 96 * 1024 * 1024;
@@ -51,6 +56,7 @@ export class Watchdog {
   #lastCheckMs: number;
   #lastStallEndMs = -Infinity;
   #isCheckingDisk = false;
+  #lastWalSync: { atMs: number; commits: number };
   /** The free space at the first check of each long task. */
   readonly #freeBytesAtStart = new WeakMap<Task, number>();
   /** The WAL at the previous check. */
@@ -62,6 +68,7 @@ export class Watchdog {
     this.#scheduler = scheduler;
     this.#backgroundSync = sync;
     this.#lastCheckMs = parts.host.clock.nowMs();
+    this.#lastWalSync = { atMs: this.#lastCheckMs, commits: 0 };
     this.#timer = parts.host.clock.setTimer(() => this.#runPeriodicChecks(), CHECK_MS);
   }
 
@@ -82,6 +89,7 @@ export class Watchdog {
     this.#scheduler.probeWaitingReads();
     if (!this.#isCheckingDisk) void this.#checkDisk();
     this.#syncLongWrite();
+    this.#syncChangedWal(nowMs);
   }
 
   #detectStall(nowMs: number): void {
@@ -153,9 +161,21 @@ export class Watchdog {
   #syncLongWrite(): void {
     const { lock, pool } = this.#scheduler;
     const worker = lock.worker ?? pool.writer;
-    if (pool.runningMs(worker) < LONG_WRITE_MS) return;
-    if (worker.tasks[0]!.isCheckpoint) this.#backgroundSync?.syncDatabase();
-    else this.#backgroundSync?.syncWal();
+    const sync = this.#backgroundSync;
+    if (sync === undefined || pool.runningMs(worker) < LONG_WRITE_MS) return;
+    if (worker.tasks[0]!.isCheckpoint) return sync.syncDatabase();
+    sync.needsWalSync = true;
+    sync.syncWal();
+  }
+
+  #syncChangedWal(nowMs: number): void {
+    const sync = this.#backgroundSync;
+    const { commits } = this.#scheduler.writtenPosition;
+    const last = this.#lastWalSync;
+    const isDue = commits !== last.commits && nowMs - last.atMs >= WAL_SYNC_MS;
+    if (!isDue || sync === undefined || sync.inProgress !== null) return;
+    this.#lastWalSync = { atMs: nowMs, commits };
+    sync.syncWal();
   }
 
   async #checkDisk(): Promise<void> {

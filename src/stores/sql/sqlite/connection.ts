@@ -41,8 +41,10 @@ const DELETION_EXTRA_PAGES = 1_024;
 /** A stream applies these pragmas itself. */
 const EMULATED_PRAGMAS = ["query_only", "auto_vacuum"];
 
-/** SQLite's standard size. Apple's library would use four times as much for each connection. */
-/** The cache must hold more pages than `LARGE_TRANSACTION_FRAMES` in `leader/committer.ts`. */
+/**
+ * SQLite's standard size. Apple's library would use four times as much for each connection. The
+ * cache must hold more pages than `LARGE_TRANSACTION_FRAMES` in `leader/committer.ts`.
+ */
 const PAGE_CACHE_KIB = 2_000;
 
 export class Connection {

@@ -801,6 +801,20 @@ describe("the SQL service, for a migration", () => {
     });
   }
 
+  it("discards the WAL if a write of committed frames fails later", async () => {
+    const { host, machine, standIn, run, list } = await started();
+    const failNextWalSync = injectWalSyncErrors(machine.files.context.files);
+    await run("INSERT 1; close");
+    const [writer] = standIn.processes;
+    await host.advance(25_000);
+    failNextWalSync();
+    await host.advance(25_000);
+    assert.ok(standIn.processes.has(writer!), "an unchanged WAL is not synced again");
+    await run("INSERT 2; close");
+    await host.advance(25_000);
+    assert.deepEqual([standIn.processes.has(writer!), await list()], [false, [1, 2]]);
+  });
+
   it("rolls back a large transaction if its WAL cannot be opened for the sync", async () => {
     const { host, machine, run, list } = await started({ transactionBytes: 2 ** 24 });
     const { files } = machine.files.context;
