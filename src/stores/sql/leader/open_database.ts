@@ -27,6 +27,7 @@ const CHECKPOINT_BYTES = 32 * 1024 * 1024;
 /** A larger database is served while its check continues. */
 const CHECK_WAIT_MS = 50;
 const START_TIMEOUT_MS = 30_000;
+const WRITE_END_POLL_MS = 10;
 
 /** After these errors, a discarded request can start again, possibly on another leader. */
 const LEADERSHIP_CODES = ["not_leader", "leadership_lost", "no_quorum", "shutdown"];
@@ -49,7 +50,7 @@ export class OpenDatabase {
     this.#backgroundSync = new BackgroundSync(
       files.context.files,
       files.databasePath,
-      (error) => this.#onWalFailure(error),
+      (error) => void this.#endAfterWalFailure(error),
     );
     const failed = (error: unknown): void => this.end(toWriteFailure(error));
     this.#committer = new Committer(parts, files, this.#backgroundSync, failed);
@@ -94,12 +95,15 @@ export class OpenDatabase {
     this.#wake();
   }
 
-  #onWalFailure(error: unknown): void {
+  async #endAfterWalFailure(error: unknown): Promise<void> {
+    const { host } = this.#parts;
     const message = `Cannot write the WAL of the SQL database: ${errorMessage(error)}`;
-    this.#parts.host.warn(message, "sql_wal_failed");
+    host.warn(message, "sql_wal_failed");
     // A running write fails at its commit. Ending it here would start it again on the same disk.
-    const isWriting = this.scheduler.lock.worker !== null;
-    if (!isWriting) this.end(toWriteFailure(error));
+    while (!this.isEnded && this.scheduler.lock.worker !== null) {
+      await sleep(host.clock, WRITE_END_POLL_MS);
+    }
+    if (!this.isEnded) this.end(toWriteFailure(error));
   }
 
   async #open(): Promise<void> {

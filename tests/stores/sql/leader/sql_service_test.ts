@@ -727,8 +727,8 @@ describe("the SQL service, for a migration", () => {
     assert.ok(!standIn.processes.has(writer!));
   });
 
-  it("syncs the file that a long statement or checkpoint writes", async () => {
-    const { host, machine, faults, run, list } = await startedLarge();
+  it("syncs the file that a long task writes, and ignores errors of the database file", async () => {
+    const { host, machine, node, faults, run, list } = await startedLarge();
     const { context: { files }, databasePath } = machine.files;
     const synced = new Set<string>();
     const open = files.open.bind(files);
@@ -738,7 +738,7 @@ describe("the SQL service, for a migration", () => {
       file.sync = (done) => {
         if (mode === "read") return done(new FileError("EPERM", path, "Windows refuses this sync"));
         synced.add(path);
-        done(null);
+        done(path === databasePath ? new FileError("EIO", path, "a write has failed") : null);
       };
       return file;
     };
@@ -750,6 +750,7 @@ describe("the SQL service, for a migration", () => {
     faults.lateReports = [];
     await host.advance(1_000);
     assert.ok(synced.has(databasePath));
+    assert.ok(!node.logged.some(({ event }) => event === "sql_wal_failed"));
     assert.deepEqual(await list(), [1, 2]);
   });
 
@@ -813,6 +814,19 @@ describe("the SQL service, for a migration", () => {
     await run("INSERT 2; close");
     await host.advance(25_000);
     assert.deepEqual([standIn.processes.has(writer!), await list()], [false, [1, 2]]);
+  });
+
+  it("discards a failed WAL after the transaction that was open has rolled back", async () => {
+    const { host, machine, standIn, run, list } = await started({ idleTimeoutMs: 60_000 });
+    const failNextWalSync = injectWalSyncErrors(machine.files.context.files);
+    await run("INSERT 1; close");
+    const [writer] = standIn.processes;
+    const stream = await run("BEGIN; INSERT 2");
+    failNextWalSync();
+    await host.advance(25_000);
+    assert.equal(codesOf(await run("ROLLBACK; close", stream)), "ok");
+    await host.advance(1_000);
+    assert.deepEqual([standIn.processes.has(writer!), await list()], [false, [1]]);
   });
 
   it("rolls back a large transaction if its WAL cannot be opened for the sync", async () => {
