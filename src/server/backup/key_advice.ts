@@ -10,6 +10,9 @@ export const KEY_FILE_FIX: Words = {
   command: "check that --backup-key names a readable key file from raft backup keygen",
 };
 
+export const MISSING_KEYS_NOTE =
+  "to check the encrypted files, set --backup-key to a key file that has their keys";
+
 export function missingKeyFix(keyId: string): Words {
   return {
     program: `add the key ${keyId} from your stored copy to the text in the option key`,
@@ -36,6 +39,6 @@ export function plainFileAdvice(url: string, file: string): string {
 }
 
 export function lacksKeyAdvice(url: string, reason: string): string {
-  return `this node could not restore from ${url}: ${reason}. If that key is lost, write a new ` +
-    `backup: raft backup run ${shellQuote(url)} --backup-key FILE`;
+  return `a restore from ${url} would fail on this node: ${reason}. If that key is lost, write ` +
+    `a new backup: raft backup run ${shellQuote(url)} --backup-key FILE`;
 }

@@ -94,6 +94,19 @@ describe("an encrypted destination", () => {
     }
   });
 
+  it("names the key's flag after a verification without it, and after a restore", async () => {
+    const verified = await runLine(["backup", "verify", original]);
+    assert.deepEqual([verified.exit, verified.errors.includes("--backup-key")], [9, true]);
+    const host = new FakeHost();
+    host.files.isStream = () => Promise.resolve(false);
+    host.files.chunks = async function* () {
+      yield new TextEncoder().encode(bothKeys);
+    };
+    const target = ["--data", newPath(), "--id", "1", "--backup-key", "backup.key"];
+    const { exit, errors } = await runLine(["backup", "restore", original, ...target], { host });
+    assert.deepEqual([exit, errors.includes("--backup-key")], [0, true], errors);
+  });
+
   it("reads a key from a pipe only once for an export with --at", async () => {
     const host = new FakeHost();
     let readCount = 0;

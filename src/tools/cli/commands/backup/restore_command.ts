@@ -7,6 +7,7 @@ import { checkChunks, checkStart, openArchives } from "../../../../server/backup
 import { notReplacedAdvice } from "../../../../server/backup/backup_advice.ts";
 import type { Backup } from "../../../../server/backup/backup_names.ts";
 import { chooseBackup, selectBackups } from "../../../../server/backup/choose_backup.ts";
+import { MISSING_KEYS_NOTE } from "../../../../server/backup/key_advice.ts";
 import { restoreManually } from "../../../../server/backup/manual_restore.ts";
 import {
   type BackupProblem,
@@ -106,7 +107,8 @@ export const backupRestore = declareCommand({
         "data directories away; otherwise two clusters accept writes",
       ],
       notes: [
-        "add your other settings to these commands; without --backup, the nodes take no backups",
+        `add ${values.backupKey === undefined ? "" : "--backup-key and "}your other settings to ` +
+        "these commands; without --backup, the nodes take no backups",
         ...result.notes,
       ],
     };
@@ -151,6 +153,7 @@ function verifiedResult(
   return {
     document: { ok, place: destination, backups, problems },
     text: [...lines, total].join("\n"),
+    notes: problems.some(({ kind }) => kind === "missing_key") ? [MISSING_KEYS_NOTE] : [],
     exit: ok ? ExitCode.ok : ExitCode.badData,
   };
 }
