@@ -45,7 +45,6 @@ const SMALL: Readonly<Record<string, string>> = Object.fromEntries([
   // Restore the allocator's defaults, which return freed memory to the OS promptly.
   ["MIMALLOC_PURGE_DELAY", "100"],
   ["MIMALLOC_PURGE_HOLES", "1"],
-  ["MIMALLOC_PURGE_HOLES_MIN_INTERVAL", "100"],
 ]);
 
 /** Ignores the configuration file, which is read only after the runtime has started. */
