@@ -16,6 +16,8 @@ export class BackgroundSync {
   inProgress: Promise<void> | null = null;
   /** True if a long statement or a large transaction has run since the last `finishWalSync`. */
   needsWalSync = false;
+  /** True if the latest `syncWal` could not open the WAL. */
+  hasMissedWalSync = false;
   readonly #files: FileSystem;
   readonly #databasePath: string;
   readonly #walPath: string;
@@ -35,7 +37,9 @@ export class BackgroundSync {
   }
 
   syncWal(): void {
-    if (this.inProgress === null) this.#track(this.#sync(this.#walPath));
+    if (this.inProgress !== null) return;
+    this.hasMissedWalSync = false;
+    this.#track(this.#sync(this.#walPath).catch(() => void (this.hasMissedWalSync = true)));
   }
 
   /** After a failed write, reads of the WAL may return older bytes, which must not be committed. */

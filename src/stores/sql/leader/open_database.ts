@@ -19,7 +19,7 @@ import { BackgroundSync } from "./background_sync.ts";
 import { Committer, SupersededError } from "./committer.ts";
 import { DISK_FULL, errorMessage, unavailable } from "./service_advice.ts";
 import { Scheduler } from "./scheduler.ts";
-import type { ServiceParts } from "./service_parts.ts";
+import type { ServiceParts, Stream } from "./service_parts.ts";
 import { EMPTY_WAL } from "./wal_reader.ts";
 import { Watchdog } from "./watchdog.ts";
 
@@ -27,7 +27,6 @@ const CHECKPOINT_BYTES = 32 * 1024 * 1024;
 /** A larger database is served while its check continues. */
 const CHECK_WAIT_MS = 50;
 const START_TIMEOUT_MS = 30_000;
-const WRITE_END_POLL_MS = 10;
 
 /** After these errors, a discarded request can start again, possibly on another leader. */
 const LEADERSHIP_CODES = ["not_leader", "leadership_lost", "no_quorum", "shutdown"];
@@ -41,6 +40,8 @@ export class OpenDatabase {
   readonly #backgroundSync: BackgroundSync;
   #wake: () => void = () => {};
   #flushInProgress: Promise<void> | null = null;
+  /** Set if a sync of the WAL has failed while `writer` had the write lock. */
+  #walFailure: { readonly error: unknown; readonly writer: Stream } | null = null;
   /** The end of the WAL at the last attempt of a checkpoint. */
   #lastCheckpointPosition = EMPTY_WAL;
 
@@ -50,14 +51,14 @@ export class OpenDatabase {
     this.#backgroundSync = new BackgroundSync(
       files.context.files,
       files.databasePath,
-      (error) => void this.#endAfterWalFailure(error),
+      (error) => this.#onWalFailure(error),
     );
     const failed = (error: unknown): void => this.end(toWriteFailure(error));
     this.#committer = new Committer(parts, files, this.#backgroundSync, failed);
     this.scheduler = new Scheduler(parts, {
       databasePath: files.databasePath,
       committer: this.#committer,
-      afterWriteTask: (position) => this.#checkpointIfDue(position),
+      afterWriteTask: (position) => this.#afterWriteTask(position),
       restart: () => this.end(),
     });
   }
@@ -95,15 +96,20 @@ export class OpenDatabase {
     this.#wake();
   }
 
-  async #endAfterWalFailure(error: unknown): Promise<void> {
-    const { host } = this.#parts;
+  #onWalFailure(error: unknown): void {
     const message = `Cannot write the WAL of the SQL database: ${errorMessage(error)}`;
-    host.warn(message, "sql_wal_failed");
+    this.#parts.host.warn(message, "sql_wal_failed");
     // A running write fails at its commit. Ending it here would start it again on the same disk.
-    while (!this.isEnded && this.scheduler.lock.worker !== null) {
-      await sleep(host.clock, WRITE_END_POLL_MS);
-    }
-    if (!this.isEnded) this.end(toWriteFailure(error));
+    const writer = this.scheduler.lock.writingStream;
+    if (writer === null) this.end(toWriteFailure(error));
+    else this.#walFailure = { error, writer };
+  }
+
+  #afterWriteTask(position: WalPosition): void {
+    const failure = this.#walFailure;
+    const mustDiscardWal = failure !== null && failure.writer !== this.scheduler.lock.writingStream;
+    if (mustDiscardWal) this.end(toWriteFailure(failure.error));
+    else this.#checkpointIfDue(position);
   }
 
   async #open(): Promise<void> {

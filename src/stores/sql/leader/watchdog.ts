@@ -172,7 +172,8 @@ export class Watchdog {
     const sync = this.#backgroundSync;
     const { commits } = this.#scheduler.writtenPosition;
     const last = this.#lastWalSync;
-    const isDue = commits !== last.commits && nowMs - last.atMs >= WAL_SYNC_MS;
+    const hasUnsyncedCommits = commits !== last.commits || sync?.hasMissedWalSync === true;
+    const isDue = hasUnsyncedCommits && nowMs - last.atMs >= WAL_SYNC_MS;
     if (!isDue || sync === undefined || sync.inProgress !== null) return;
     this.#lastWalSync = { atMs: nowMs, commits };
     sync.syncWal();

@@ -816,17 +816,38 @@ describe("the SQL service, for a migration", () => {
     assert.deepEqual([standIn.processes.has(writer!), await list()], [false, [1, 2]]);
   });
 
-  it("discards a failed WAL after the transaction that was open has rolled back", async () => {
-    const { host, machine, standIn, run, list } = await started({ idleTimeoutMs: 60_000 });
-    const failNextWalSync = injectWalSyncErrors(machine.files.context.files);
+  for (const queued of [null, "BEGIN; INSERT 3"]) {
+    it(`discards a failed WAL after a rollback, with ${queued ?? "no write"} queued`, async () => {
+      const { host, machine, standIn, run, send, list } = await started({ idleTimeoutMs: 60_000 });
+      const failNextWalSync = injectWalSyncErrors(machine.files.context.files);
+      await run("INSERT 1; close");
+      const [writer] = standIn.processes;
+      const stream = await run("BEGIN; INSERT 2");
+      failNextWalSync();
+      await host.advance(25_000);
+      assert.ok(standIn.processes.has(writer!));
+      const next = queued === null ? null : send(queued);
+      await host.advance(100);
+      await run("ROLLBACK; close", stream);
+      await host.advance(1_000);
+      assert.ok(!standIn.processes.has(writer!));
+      if (next !== null) await host.run(next);
+      assert.deepEqual(await list(), [1]);
+    });
+  }
+
+  it("repeats a periodic sync that could not open the WAL", async () => {
+    const { host, machine, run } = await started();
+    const { files } = machine.files.context;
+    const open = files.open.bind(files);
+    let attempts = 0;
+    files.open = (path, mode, options) =>
+      path.endsWith("-wal") && mode === "write" && (attempts += 1) === 1
+        ? Promise.reject(new FileError("EMFILE", path, "too many open files"))
+        : open(path, mode, options);
     await run("INSERT 1; close");
-    const [writer] = standIn.processes;
-    const stream = await run("BEGIN; INSERT 2");
-    failNextWalSync();
-    await host.advance(25_000);
-    assert.equal(codesOf(await run("ROLLBACK; close", stream)), "ok");
-    await host.advance(1_000);
-    assert.deepEqual([standIn.processes.has(writer!), await list()], [false, [1]]);
+    await host.advance(70_000);
+    assert.equal(attempts, 2);
   });
 
   it("rolls back a large transaction if its WAL cannot be opened for the sync", async () => {
