@@ -147,6 +147,17 @@ describe("SnapshotDirectory", () => {
     assert.deepEqual(new Set(restsMs), new Set([restMs]));
   });
 
+  it("never sleeps while it writes an urgent snapshot", async () => {
+    const { runtime } = new MemoryFiles();
+    let nowMs = 0;
+    const setTimer = (): never => assert.fail("the writer slept");
+    const clock = { ...runtime.clock, nowMs: () => (nowMs += 0.5), setTimer };
+    const store = await openStore({ ...runtime, clock });
+    const chunks = Object.assign(stateOf(10, 100)[Symbol.iterator](), { isUrgent: true });
+    const written = await store.write(metaOf(10), chunks);
+    assert.equal(store.latest, written);
+  });
+
   it("leaves no file behind if the state machine throws", async () => {
     const { files, store } = await openEmptyStore();
     let isReturned = false;
