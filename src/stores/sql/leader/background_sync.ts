@@ -16,7 +16,7 @@ export class BackgroundSync {
   inProgress: Promise<void> | null = null;
   /** True if a long statement or a large transaction has run since the last `finishWalSync`. */
   needsWalSync = false;
-  /** True if the latest `syncWal` could not open the WAL. */
+  /** True if the latest `syncWal` could not open or close the WAL. */
   hasMissedWalSync = false;
   readonly #files: FileSystem;
   readonly #databasePath: string;
