@@ -49,6 +49,10 @@ const ALLOWED_SKIPS: readonly AllowedSkip[] = [
     reason: /^needs (?:root|permission to mount a disk)$/,
   },
   {
+    why: "A container may keep its temporary files on overlayfs or tmpfs.",
+    reason: /^needs ext4$/,
+  },
+  {
     why: "A shallow clone lacks the source of earlier releases.",
     reason: /^needs the Git history of earlier releases$/,
   },

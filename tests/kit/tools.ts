@@ -10,7 +10,8 @@
  * @module
  */
 import { execFileSync } from "node:child_process";
-import { accessSync, constants, statSync } from "node:fs";
+import { accessSync, constants, statfsSync, statSync } from "node:fs";
+import { tmpdir } from "node:os";
 import { delimiter, join } from "node:path";
 import process from "node:process";
 
@@ -59,6 +60,12 @@ export function needsRoot(): string | false {
 /** A skip reason on other systems. Their programs of the same name can have other options. */
 export function needsLinux(...programs: readonly string[]): string | false {
   return process.platform === "linux" ? needsTool(...programs) : skipReason("Linux");
+}
+
+/** A skip reason unless temporary files are on Linux's ext4 file system. */
+export function needsExt4(): string | false {
+  const isExt4 = process.platform === "linux" && statfsSync(tmpdir()).type === 0xef53;
+  return !isExt4 && skipReason("ext4");
 }
 
 /** A skip reason unless `openssl` is OpenSSL. On macOS, it is LibreSSL by default. */

@@ -10,6 +10,7 @@ import { SystemFileSystem, writeVectored } from "../shared/files/system_files.ts
 import { BunNetwork } from "./bun_network.ts";
 import {
   dropPagesOnBun,
+  isOnlyDescriptorOnLinux,
   loadBunKernelLock,
   preallocateOnBun,
 } from "../shared/process/bun_system_calls.ts";
@@ -24,6 +25,7 @@ export async function createBunRuntime(): Promise<Runtime> {
       loadKernelLock: loadBunKernelLock,
       preallocate: preallocateOnBun,
       dropPages: dropPagesOnBun,
+      ...process.platform === "linux" ? { isOnlyDescriptor: isOnlyDescriptorOnLinux } : {},
       ...process.platform === "darwin" ? { sync: (await import("./full_sync.ts")).macosSync } : {},
     }),
     clock: new SystemClock(),

@@ -7,6 +7,7 @@
 import * as fs from "node:fs";
 import { readdir, rename, rmdir, stat, statfs, unlink } from "node:fs/promises";
 import { promisify } from "node:util";
+import { parentDirectory } from "../../file_path.ts";
 import { isWindows } from "../../platform.ts";
 import {
   type DirectoryOwners,
@@ -20,6 +21,7 @@ import { readOwners } from "./directory_owners.ts";
 import { diskBytes } from "./disk_bytes.ts";
 import { retryWhileInUse } from "./file_in_use.ts";
 import { acquireFileLock, findLockHolder, type KernelLock } from "./file_lock.ts";
+import { type GradualRemoval, removeGradually } from "./gradual_removal.ts";
 import { createFile, createFolders } from "./owned_folder.ts";
 import { fileError, systemErrorCode, withFileError } from "../system_error.ts";
 import { mayChown } from "./this_user.ts";
@@ -63,6 +65,8 @@ export interface SystemFileCalls {
   /** Resolves to false on any failure. */
   readonly preallocate?: (descriptor: number, bytes: number) => Promise<boolean>;
   readonly dropPages?: (descriptor: number, start: number, bytes: number) => void;
+  /** Without it, a large file is removed in one step. */
+  readonly isOnlyDescriptor?: GradualRemoval["isOnlyDescriptor"];
   /** Replaces fsync and fdatasync on a runtime whose own calls do not flush the drive's cache. */
   readonly sync?: SyncCall;
 }
@@ -114,7 +118,12 @@ export class SystemFileSystem implements FileSystem {
 
   async remove(path: string): Promise<void> {
     const access = { verb: "remove", path } as const;
-    await withFileError(access, () => retryWhileInUse(access, () => unlink(path)));
+    const removeName = () =>
+      withFileError(access, () => retryWhileInUse(access, () => unlink(path)));
+    const { isOnlyDescriptor } = this.#systemCalls;
+    if (isOnlyDescriptor === undefined) return await removeName();
+    const syncParent = () => this.syncDirectory(parentDirectory(path));
+    await removeGradually(path, { unlink: removeName, syncParent, isOnlyDescriptor });
   }
 
   async removeDirectory(path: string): Promise<void> {

@@ -106,3 +106,22 @@ export function dropPagesOnBun(descriptor: number, start: number, bytes: number)
   }
   advise?.(descriptor, start, bytes, POSIX_FADV_DONTNEED);
 }
+
+/** The Linux values, on all architectures that Bun supports. */
+const F_SETSIG = 10;
+const F_SETLEASE = 1024;
+const F_WRLCK = 1;
+const F_UNLCK = 2;
+const SIGURG = 23;
+
+/** `int fcntl(int fd, int command, int argument)` */
+let fcntl: ForeignFunction | null | undefined;
+
+/** Linux grants a write lease only if no other descriptor or mapping refers to the file. */
+export function isOnlyDescriptorOnLinux(descriptor: number): boolean {
+  if (fcntl === undefined) fcntl = loadBunFunction("fcntl", ["int", "int", "int"]);
+  // An open during the lease signals this process. SIGURG is ignored, but SIGIO would end it.
+  if (fcntl?.(descriptor, F_SETSIG, SIGURG) !== 0) return false;
+  if (fcntl(descriptor, F_SETLEASE, F_WRLCK) !== 0) return false;
+  return fcntl(descriptor, F_SETLEASE, F_UNLCK) === 0;
+}
