@@ -828,7 +828,8 @@ describe("the SQL service, for a migration", () => {
       assert.ok(standIn.processes.has(writer!));
       const next = queued === null ? null : send(queued);
       await host.advance(100);
-      await run("ROLLBACK; close", stream);
+      // The reply is discarded with the WAL, because its request may have read damaged pages.
+      assert.equal((await run("ROLLBACK; close", stream)).code, "STREAM_EXPIRED");
       await host.advance(1_000);
       assert.ok(!standIn.processes.has(writer!));
       if (next !== null) await host.run(next);
