@@ -7,22 +7,53 @@ import { unlink } from "node:fs/promises";
 import { describe, it } from "node:test";
 import { detectRuntime } from "../../../../src/base/runtime/detect.ts";
 import {
-  type GradualRemoval,
   LARGE_FILE_BYTES,
   removeGradually,
+  STEP_BYTES,
 } from "../../../../src/base/runtime/shared/files/gradual_removal.ts";
-import { isOnlyDescriptorOnLinux } from "../../../../src/base/runtime/shared/process/bun_system_calls.ts";
+import {
+  type SystemFileCalls,
+  SystemFileSystem,
+  writeVectored,
+} from "../../../../src/base/runtime/shared/files/system_files.ts";
+import {
+  isOnlyDescriptorOnLinux,
+  loadBunFunction,
+} from "../../../../src/base/runtime/shared/process/bun_system_calls.ts";
 import { temporaryFolder } from "../../../kit/temporary_folder.ts";
 import { needsExt4 } from "../../../kit/tools.ts";
 import { runningRuntime } from "../real_harness.ts";
 
-const BYTES = 2 * LARGE_FILE_BYTES + 1;
+/** The last step leaves 5 bytes. */
+const BYTES = LARGE_FILE_BYTES + STEP_BYTES + 5;
+const O_PATH = 0o10000000;
+const F_SETSIG = 10;
+const F_GETSIG = 11;
+const F_SETLEASE = 1024;
+const F_RDLCK = 0;
+const SIGURG = 23;
 
-function createFile(folder: { path: string }, bytes = BYTES): string {
+const fcntl = (...args: number[]) => loadBunFunction("fcntl", ["int", "int", "int"])!(...args);
+
+/** `size` also works after the removal. It uses O_PATH, which a lease does not count as open. */
+function largeFile(bytes = BYTES) {
+  const folder = temporaryFolder();
   const path = `${folder.path}/file`;
   fs.writeFileSync(path, "");
   fs.truncateSync(path, bytes);
-  return path;
+  const descriptors = [fs.openSync(path, O_PATH)];
+  return {
+    path,
+    size: () => fs.fstatSync(descriptors[0]!).size,
+    open(flags: string): number {
+      descriptors.push(fs.openSync(path, flags));
+      return descriptors.at(-1)!;
+    },
+    [Symbol.dispose]() {
+      for (const descriptor of descriptors) fs.closeSync(descriptor);
+      folder[Symbol.dispose]();
+    },
+  };
 }
 
 async function remove(path: string): Promise<void> {
@@ -30,87 +61,110 @@ async function remove(path: string): Promise<void> {
   assert.equal(fs.lstatSync(path, { throwIfNoEntry: false }), undefined);
 }
 
-/** Removes a file that the test has open, but reports it as unused. Returns its final size. */
-async function sizeAfterRemoval(path: string, changes: Partial<GradualRemoval>): Promise<number> {
-  const descriptor = fs.openSync(path, "r");
-  try {
-    await removeGradually(path, {
-      unlink: () => unlink(path),
-      syncParent: async () => {},
-      isOnlyDescriptor: () => true,
-      ...changes,
-    });
-    return fs.fstatSync(descriptor).size;
-  } finally {
-    fs.closeSync(descriptor);
-  }
+function filesWith(calls: Partial<SystemFileCalls>): SystemFileSystem {
+  const loadKernelLock = async () => null;
+  return new SystemFileSystem({ writeParts: writeVectored, loadKernelLock, ...calls });
 }
 
 const skip = runningRuntime === "bun" ? needsExt4() : "needs Bun";
+const unusedFile = { syncParent: async () => {}, isOnlyDescriptor: () => true };
 
 describe("removing a large file", () => {
   it("truncates a file that nothing else uses", { skip }, async () => {
-    using folder = temporaryFolder();
-    assert.equal(await sizeAfterRemoval(createFile(folder), {}), 1);
+    using file = largeFile();
+    await remove(file.path);
+    assert.equal(file.size(), 5);
+  });
+
+  it("closes the file", { skip }, async () => {
+    using file = largeFile();
+    let link = "";
+    const isOnlyDescriptor = (descriptor: number) => {
+      link = `/proc/self/fd/${descriptor}`;
+      return true;
+    };
+    await filesWith({ isOnlyDescriptor }).remove(file.path);
+    assert.notEqual(link, "");
+    assert.ok(!fs.existsSync(link) || !fs.readlinkSync(link).startsWith(file.path));
   });
 
   it("does not truncate a small file", { skip }, async () => {
-    using folder = temporaryFolder();
-    const path = createFile(folder, LARGE_FILE_BYTES);
-    assert.equal(await sizeAfterRemoval(path, {}), LARGE_FILE_BYTES);
+    using file = largeFile(LARGE_FILE_BYTES);
+    await remove(file.path);
+    assert.equal(file.size(), LARGE_FILE_BYTES);
   });
 
-  it("does not truncate a file whose name could return after a crash", { skip }, async () => {
-    using folder = temporaryFolder();
-    const syncParent = () => Promise.reject(new Error("the sync failed"));
-    assert.equal(await sizeAfterRemoval(createFile(folder), { syncParent }), BYTES);
+  it("reports a failed directory sync, and keeps the file intact", { skip }, async () => {
+    using file = largeFile();
+    const files = filesWith({
+      isOnlyDescriptor: () => true,
+      sync: (_, done) => done(Object.assign(new Error("fsync"), { code: "EIO" })),
+    });
+    await assert.rejects(files.remove(file.path), { code: "EIO" });
+    assert.equal(file.size(), BYTES);
   });
 
-  it("reports a failed unlink, and keeps the file whole", { skip }, async () => {
-    using folder = temporaryFolder();
-    const path = createFile(folder);
+  it("reports a failed unlink, and keeps the file intact", { skip }, async () => {
+    using file = largeFile();
     const error = new Error("the unlink failed");
-    await assert.rejects(sizeAfterRemoval(path, { unlink: () => Promise.reject(error) }), error);
-    assert.equal(fs.statSync(path).size, BYTES);
-  });
-
-  it("recognizes the only descriptor of a removed file", { skip }, () => {
-    using folder = temporaryFolder();
-    const path = createFile(folder);
-    const descriptor = fs.openSync(path, "r+");
-    fs.unlinkSync(path);
-    const isOnly = isOnlyDescriptorOnLinux(descriptor);
-    fs.closeSync(descriptor);
-    assert.equal(isOnly, true);
+    const removal = { ...unusedFile, unlink: () => Promise.reject(error) };
+    await assert.rejects(removeGradually(file.path, removal), error);
+    assert.equal(file.size(), BYTES);
   });
 
   for (const link of [fs.linkSync, fs.symlinkSync]) {
-    it(`keeps the file whole if it removes a name from ${link.name}`, { skip }, async () => {
-      using folder = temporaryFolder();
-      const path = createFile(folder);
-      link(path, `${folder.path}/link`);
-      await remove(`${folder.path}/link`);
-      assert.equal(fs.statSync(path).size, BYTES);
+    it(`does not open the file if it removes a name from ${link.name}`, { skip }, async () => {
+      using file = largeFile();
+      link(file.path, `${file.path}.link`);
+      // The sync follows only if the file was opened.
+      const files = filesWith({ isOnlyDescriptor: () => true, sync: () => assert.fail("synced") });
+      await files.remove(`${file.path}.link`);
+      assert.equal(file.size(), BYTES);
     });
   }
 
-  it("keeps the file whole for a reader in this process", { skip }, async () => {
-    using folder = temporaryFolder();
-    const path = createFile(folder);
-    const descriptor = fs.openSync(path, "r");
-    await remove(path);
-    const { size } = fs.fstatSync(descriptor);
-    fs.closeSync(descriptor);
-    assert.equal(size, BYTES);
+  it("keeps a file intact that gains a name during the removal", { skip }, async () => {
+    using file = largeFile();
+    const linkAndUnlink = () => {
+      fs.linkSync(file.path, `${file.path}.link`);
+      return unlink(file.path);
+    };
+    await removeGradually(file.path, { ...unusedFile, unlink: linkAndUnlink });
+    assert.equal(file.size(), BYTES);
   });
 
-  it("keeps the file whole for a reader in another process", { skip }, async () => {
-    using folder = temporaryFolder();
-    const path = createFile(folder);
-    const reader = spawn("sh", ["-c", 'exec 3<"$0"; echo open; read line; wc -c <&3', path]);
+  it("keeps the file intact for a reader in this process", { skip }, async () => {
+    using file = largeFile();
+    file.open("r");
+    await remove(file.path);
+    assert.equal(file.size(), BYTES);
+  });
+
+  it("keeps the file intact for a reader in another process", { skip }, async () => {
+    using file = largeFile();
+    const reader = spawn("sh", ["-c", 'exec 3<"$0"; echo open; read line; wc -c <&3', file.path]);
     await once(reader.stdout, "data");
     const counted = once(reader.stdout, "data");
-    await remove(path).finally(() => reader.stdin.end());
+    await remove(file.path).finally(() => reader.stdin.end());
     assert.equal(Number(String(await counted)), BYTES);
+  });
+
+  it("does not wait until another lease on the file ends", { skip }, async () => {
+    using file = largeFile();
+    const holder = file.open("r");
+    assert.equal(fcntl(holder, F_SETSIG, SIGURG), 0);
+    assert.equal(fcntl(holder, F_SETLEASE, F_RDLCK), 0);
+    const files = filesWith({ isOnlyDescriptor: () => true, sync: () => assert.fail("synced") });
+    await files.remove(file.path);
+    assert.equal(file.size(), BYTES);
+  });
+
+  it("takes its lease with a signal that does not end the process", { skip }, () => {
+    using file = largeFile();
+    // The refused lease leaves the signal set. A released lease would reset it.
+    file.open("r");
+    const descriptor = file.open("r+");
+    assert.equal(isOnlyDescriptorOnLinux(descriptor), false);
+    assert.equal(fcntl(descriptor, F_GETSIG, 0), SIGURG);
   });
 });

@@ -5,8 +5,8 @@
  * disk by hundreds of milliseconds. So the file stays open while its name is removed, and is then
  * truncated in steps.
  *
- * The truncation must not be observable. It starts only if the removal is durable, the file has no
- * other name, and no process has it open.
+ * The truncation must not damage data that is still in use. It starts only if the removal is
+ * durable, the file has no other name, and no process has it open for reading or writing.
  *
  * @module
  */
@@ -15,9 +15,9 @@ import { type FileHandle, lstat, open, statfs } from "node:fs/promises";
 
 /** Smaller files, such as log segments, are removed at once. */
 export const LARGE_FILE_BYTES = 64 * 1024 * 1024;
-const STEP_BYTES = 8 * 1024 * 1024;
+export const STEP_BYTES = 8 * 1024 * 1024;
 
-/** On a network file system, the kernel does not know the readers on other machines. */
+/** Only ext4 is handled. On a network file system, the kernel does not know all readers. */
 const EXT4_TYPE = 0xef53;
 
 export interface GradualRemoval {
@@ -25,16 +25,18 @@ export interface GradualRemoval {
   readonly unlink: () => Promise<void>;
   /** Makes the removal of the name durable. */
   readonly syncParent: () => Promise<void>;
-  /** Returns true only if the file is certainly not open anywhere else, in any process. */
+  /** Returns true only if nothing else has the file open for reading or writing. */
   readonly isOnlyDescriptor: (descriptor: number) => boolean;
 }
 
-/** Fails only if `unlink` fails. The space is free when this resolves, as after a plain unlink. */
+/** Resolves after the last step, so that the caller can use the freed space. */
 export async function removeGradually(path: string, removal: GradualRemoval): Promise<void> {
-  const file = await openIfLarge(path).catch(() => null);
+  const file = await openIfSuitable(path).catch(() => null);
   if (file === null) return await removal.unlink();
   try {
     await removal.unlink();
+    // Do not ignore a failure, because the system may not report it to the caller's own sync.
+    await removal.syncParent();
     // Ignore errors, because closing the file frees whatever is left.
     await truncateIfUnused(file, removal).catch(() => {});
   } finally {
@@ -42,18 +44,19 @@ export async function removeGradually(path: string, removal: GradualRemoval): Pr
   }
 }
 
-async function openIfLarge(path: string): Promise<FileHandle | null> {
+async function openIfSuitable(path: string): Promise<FileHandle | null> {
   const status = await lstat(path);
   if (!status.isFile() || status.size <= LARGE_FILE_BYTES) return null;
+  // Closing a file that has another name would release this process's SQLite locks on it.
+  if (status.nlink > 1) return null;
   if ((await statfs(path)).type !== EXT4_TYPE) return null;
-  return await open(path, constants.O_RDWR | constants.O_NOFOLLOW);
+  // Without O_NONBLOCK, the call would wait for a lease of another program, such as a file server.
+  return await open(path, constants.O_RDWR | constants.O_NOFOLLOW | constants.O_NONBLOCK);
 }
 
 async function truncateIfUnused(file: FileHandle, removal: GradualRemoval): Promise<void> {
   const { nlink, size } = await file.stat();
-  const hasOtherName = nlink > 0;
-  if (hasOtherName) return;
-  await removal.syncParent();
-  if (!removal.isOnlyDescriptor(file.fd)) return;
+  const hasGainedName = nlink > 0;
+  if (hasGainedName || !removal.isOnlyDescriptor(file.fd)) return;
   for (let left = size - STEP_BYTES; left > 0; left -= STEP_BYTES) await file.truncate(left);
 }
