@@ -145,7 +145,10 @@ export class FolderDestination implements Destination {
       // Evict the range from the page cache, so that verification reads the data from disk.
       file.forget(offset, bytes);
       const target = new Uint8Array(bytes);
-      return target.subarray(0, await file.read(target, offset));
+      const count = await file.read(target, offset);
+      // No later read uses the cached pages, so leave the cache to the node's own data.
+      file.forget(offset, bytes);
+      return target.subarray(0, count);
     } finally {
       await file.close();
     }

@@ -58,6 +58,8 @@ export class SavedFile {
     this.#writtenBytes += bytes.length;
     if (this.#writtenBytes - this.#syncedBytes < SNAPSHOT_UNSYNCED_BYTES_MAX) return;
     await syncFile(this.#file);
+    // A large file would otherwise push the node's own data out of the page cache.
+    this.#file.forget(this.#syncedBytes, this.#writtenBytes - this.#syncedBytes);
     this.#syncedBytes = this.#writtenBytes;
   }
 

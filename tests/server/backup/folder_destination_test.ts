@@ -2,9 +2,12 @@
 import assert from "node:assert/strict";
 import { chmodSync, chownSync, readdirSync, statSync } from "node:fs";
 import { describe, it } from "node:test";
+import { SNAPSHOT_UNSYNCED_BYTES_MAX } from "../../../src/base/limits.ts";
+import { contentOf } from "../../../src/server/backup/file_content.ts";
 import { FolderDestination } from "../../../src/server/backup/folder_destination.ts";
 import { detectRuntime } from "../../../src/base/runtime/detect.ts";
 import type { FileSystem } from "../../../src/base/runtime/runtime.ts";
+import { fileWith, wrapFiles } from "../../kit/altered_runtime.ts";
 import { needsRoot } from "../../kit/tools.ts";
 import { temporaryFolder } from "../../kit/temporary_folder.ts";
 
@@ -32,6 +35,26 @@ describe("FolderDestination", () => {
     );
     assert.deepEqual(readdirSync(folder.path), ["a.snapshot"]);
     assert.deepEqual([...await destination.read("a.snapshot", { offset: 0, bytes: 9 })], [1, 2, 3]);
+  });
+
+  it("drops a backup from the page cache after writing it and after reading it", async () => {
+    using folder = temporaryFolder();
+    const calls: string[] = [];
+    const files = wrapFiles(runtime.files, (file) =>
+      fileWith(file, {
+        forget: (start, bytes) => void calls.push(`forget ${start} ${bytes}`),
+        read: (target, position) => {
+          calls.push("read");
+          return file.read(target, position);
+        },
+      }));
+    const destination = new FolderDestination({ ...runtime, files }, folder.path)
+      .open(new AbortController().signal);
+    const step = SNAPSHOT_UNSYNCED_BYTES_MAX;
+    await destination.write("a.snapshot", contentOf(new Uint8Array(2 * step)));
+    assert.deepEqual(calls.splice(0), [`forget 0 ${step}`, `forget ${step} ${step}`]);
+    await destination.read("a.snapshot", { offset: 3, bytes: 9 });
+    assert.deepEqual(calls, ["forget 3 9", "read", "forget 3 9"]);
   });
 
   it(
