@@ -134,7 +134,7 @@ function testRelease(release: string): void {
   }
 }
 
-for (const release of ["0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0"]) {
+for (const release of ["0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0"]) {
   describe(`the stored data of release ${release}`, () => testRelease(release));
 }
 
@@ -192,26 +192,31 @@ function testArchive(release: string): void {
   });
 }
 
-for (const release of ["0.5.0", "0.6.0", "0.7.0", "0.8.0"]) {
+for (const release of ["0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0"]) {
   describe(`the archive of release ${release}`, () => testArchive(release));
 }
 
-describe("the encrypted backups of release 0.8.0", () => {
+function testEncryptedBackups(release: string): void {
+  const pathOf = (name: string) => `release-${release}/${name}`;
   /** The key of 32 zero bytes, which protects nothing. */
   const key = `AGE-SECRET-KEY-1${"Q".repeat(52)}8H00W3`;
 
   it("have all keys and leases", () =>
-    withNode("release-0.8.0/encrypted_key_value_backup", { restore: { key } }, async (raft) => {
-      assert.deepEqual(await dumpKeys(raft), expectedOf("release-0.8.0/key_value_backup"));
+    withNode(pathOf("encrypted_key_value_backup"), { restore: { key } }, async (raft) => {
+      assert.deepEqual(await dumpKeys(raft), expectedOf(pathOf("key_value_backup")));
     }));
 
   it("have all rows in a backup and an archive of several age chunks", { skip }, () => {
-    const { contents, blobsSha256 } = expectedOf("release-0.8.0/encrypted_sql_archive").at(-1);
+    const { contents, blobsSha256 } = expectedOf(pathOf("encrypted_sql_archive")).at(-1);
     const options = { restore: { key, at: "latest" }, stateMachine: sqlStore() };
-    return withNode("release-0.8.0/encrypted_sql_backup", options, async (raft) => {
+    return withNode(pathOf("encrypted_sql_backup"), options, async (raft) => {
       assert.deepEqual(await dumpSql(raft), contents);
       const [blobs] = await runSql(raft, ["SELECT hex(data) FROM blobs"]);
       assert.equal(createHash("sha256").update(blobs!.join()).digest("hex"), blobsSha256);
     });
   });
-});
+}
+
+for (const release of ["0.8.0", "0.9.0"]) {
+  describe(`the encrypted backups of release ${release}`, () => testEncryptedBackups(release));
+}
