@@ -85,6 +85,19 @@ export const DISASTER_SEEDS: Runs = { whole: 200, slice: 3 };
 /** SQL clusters that archive their changes through faults. Each takes a few seconds. */
 export const ARCHIVE_SEEDS: Runs = { whole: 12, slice: 1 };
 
+/** The SQL store with a stand-in for SQLite. */
+export const SQL_SEEDS: Runs = { whole: 40, slice: 2 };
+
+export const SQL_WITH_KEYS_SEEDS: Runs = { whole: 40, slice: 2 };
+
+export const LIVE_SQL_SEEDS: Runs = { whole: 40, slice: 1 };
+
+export const SQL_IMPORT_SEEDS: Runs = { whole: 20, slice: 2 };
+
+export const SQL_LEASE_SEEDS: Runs = { whole: 20, slice: 1 };
+
+export const SQL_RESTORE_SEEDS: Runs = { whole: 12, slice: 1 };
+
 /** Rolling deployments that do not wait between nodes. They take half as long. */
 export const HASTY_SEEDS: Runs = { whole: 50, slice: 1 };
 

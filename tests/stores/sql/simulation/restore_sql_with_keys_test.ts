@@ -7,7 +7,7 @@ import { describe, it } from "node:test";
 import { KeyValueClient, RaftClient, RaftError } from "../../../../mod.ts";
 import { sleep } from "../../../../src/base/runtime/next_turn.ts";
 import type { Runtime } from "../../../../src/base/runtime/runtime.ts";
-import { sliceOf } from "../../../kit/slice.ts";
+import { seedsOf, SQL_RESTORE_SEEDS } from "../../../kit/slice.ts";
 import { ArchiveWorld } from "../../../server/backup/archive_world.ts";
 import { IDS } from "../../../server/backup/backup_world.ts";
 import { nodeAddress } from "../../../tools/cli/node_lines.ts";
@@ -98,7 +98,7 @@ class Disasters {
 }
 
 describe("a restore of a SQL cluster with keys", () => {
-  for (const seed of sliceOf(Array.from({ length: 12 }, (_, at) => at + 1), { oneIn: 12 })) {
+  for (const seed of seedsOf(SQL_RESTORE_SEEDS)) {
     it(`returns rows and keys at the same index with seed ${seed}`, async () => {
       // With an odd seed, the first backup has no keys, and the archive has the format's upgrade.
       const world = await ArchiveWorld.started(seed, seed % 2 === 1 ? "--hold-format" : "");

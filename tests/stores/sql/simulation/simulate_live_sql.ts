@@ -32,6 +32,7 @@ import { simulate } from "../../../../src/tools/simulator/simulation.ts";
 import { drawPlan } from "../../../../src/tools/simulator/simulation_plan.ts";
 import { drain } from "../../../kit/microtask_drain.ts";
 import { leafOf } from "../live/fake_pages.ts";
+import { FormatUpgrade } from "./format_upgrade.ts";
 import { sqlSubject } from "./simulate_sql.ts";
 import { pipelineOf, TRACED_KEY } from "./stand_in.ts";
 
@@ -56,12 +57,18 @@ export function simulateLiveSql(seed: number): ReturnType<typeof simulate> {
   );
   const subject = (found: (error: unknown) => void): SimulationSubject => {
     let context: SubjectContext;
+    const upgrade = new FormatUpgrade(() => context);
     const versions: Versions = new Map([["", 0]]);
     const classOf = (id: number) => recordingClass(id, context, { versions, hasHints });
     const sql = sqlSubject({ pagesMax: 6, isPrompt: false, classOf }, found);
     return {
       ...sql,
-      ...seed % 3 === 0 && { olderChance: 0.7, olderFormatMin: 12, upgradeAtMs: 3_000 },
+      ...seed % 3 === 0 && {
+        olderChance: 0.7,
+        olderFormatMin: 12,
+        upgradeAtMs: 3_000,
+        unfinished: () => upgrade.unfinished(),
+      },
       begin: (given) => sql.begin!(context = given),
       hire: (options) => new Subscribers(options, versions),
     };

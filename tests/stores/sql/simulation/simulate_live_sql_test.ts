@@ -1,12 +1,24 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { sliceOf } from "../../../kit/slice.ts";
+import { LIVE_SQL_SEEDS, seedsOf, sliceOf } from "../../../kit/slice.ts";
+import { hasReplacedMember } from "./format_upgrade.ts";
 import { simulateLiveSql } from "./simulate_live_sql.ts";
 
+/** In these seeds, a member with corrupt data blocks the upgrade of the format. */
+const BLOCKED_UPGRADE_SEEDS = [5061, 5070, 5079, 5109, 5133];
+
 describe("live SQL queries in a simulated cluster", () => {
-  for (const seed of sliceOf(Array.from({ length: 40 }, (_, at) => at + 1), { oneIn: 40 })) {
+  for (const seed of seedsOf(LIVE_SQL_SEEDS)) {
     it(`never go back, and reach the final state with seed ${seed}`, async () => {
       assert.ok((await simulateLiveSql(seed)).answeredCount > 0);
+    });
+  }
+
+  for (const seed of sliceOf(BLOCKED_UPGRADE_SEEDS, { oneIn: 5 })) {
+    it(`reach the final state after a corrupt member is replaced, with seed ${seed}`, async () => {
+      const report = await simulateLiveSql(seed);
+      assert.ok(hasReplacedMember(report), "this seed no longer blocks the upgrade: find another");
+      assert.ok(report.answeredCount > 0);
     });
   }
 });

@@ -17,6 +17,7 @@ import { frameFaultKinds } from "../../../../src/tools/simulator/faults/fault_ta
 import { simulate } from "../../../../src/tools/simulator/simulation.ts";
 import { drawPlan } from "../../../../src/tools/simulator/simulation_plan.ts";
 import { drain } from "../../../kit/microtask_drain.ts";
+import { FormatUpgrade } from "./format_upgrade.ts";
 import { sqlSubject } from "./simulate_sql.ts";
 
 const PARTIES = {
@@ -45,6 +46,7 @@ export function simulateSqlWithKeys(
   const clocksAgree = plan.leaseReads || !kinds.includes("clock_drift");
   const subject = (found: (error: unknown) => void): SimulationSubject => {
     let context: SubjectContext;
+    const upgrade = new FormatUpgrade(() => context);
     const keySubject = mixedWorkload({ ...PARTIES, clocksAgree });
     const savedStates = new Map<number, string>();
     const classOf = (id: number) => {
@@ -55,7 +57,12 @@ export function simulateSqlWithKeys(
     const sql = sqlSubject({ pagesMax: 6, isPrompt: false, classOf }, found);
     return {
       ...sql,
-      ...seed % 3 === 0 && { olderChance: 0.7, olderFormatMin: 11, upgradeAtMs: 2_000 },
+      ...seed % 3 === 0 && {
+        olderChance: 0.7,
+        olderFormatMin: 11,
+        upgradeAtMs: 2_000,
+        unfinished: () => upgrade.unfinished(),
+      },
       begin: (given) => sql.begin!(context = given),
       hire: (options) => combine(sql.hire(options), keySubject.hire(options)),
     };
