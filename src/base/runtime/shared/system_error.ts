@@ -5,13 +5,14 @@
  * @module
  */
 import type { CodedReason } from "../../reason_codes.ts";
-import { fs, paths } from "../lazy_builtins.ts";
+import { fs, os, paths } from "../lazy_builtins.ts";
 import { FileError, NetworkError, NoInodesError } from "../runtime.ts";
 import { checkPathResolvable } from "./working_directory.ts";
 
 /** The fields that Node, Deno and Bun all set on a system error. */
 interface SystemErrorParts {
   readonly code?: unknown;
+  readonly errno?: unknown;
   readonly message?: unknown;
   readonly syscall?: unknown;
   readonly errors?: readonly unknown[];
@@ -25,6 +26,7 @@ const MEANINGS: ReadonlyMap<string, string> = new Map([
   ["ECONNABORTED", "connection aborted"],
   ["ECONNREFUSED", "connection refused"],
   ["ECONNRESET", "connection reset by the other side"],
+  ["EDQUOT", "disk quota exceeded"],
   ["EEXIST", "file exists"],
   ["EFBIG", "file too large"],
   ["EHOSTUNREACH", "host unreachable"],
@@ -61,9 +63,19 @@ const TLS_MEANINGS: readonly (readonly [RegExp, string, string])[] = [
   ],
 ];
 
+/** Node and Deno have no name for an exceeded quota. Its number depends on the system. */
+function isUnnamedQuotaError({ code, errno, message }: SystemErrorParts): boolean {
+  if (typeof code === "string" && !/^unknown/i.test(code)) return false;
+  // After a failed write, Deno has the number only in the message.
+  const number = errno ?? /\(os error (\d+)\)/.exec(String(message))?.[1];
+  return number !== undefined && Math.abs(Number(number)) === os.constants.errno.EDQUOT;
+}
+
 /** Returns a code such as `ENOENT`, or `UNKNOWN` if there is none. */
 export function systemErrorCode(error: unknown): string {
-  const { code, errors } = (error ?? {}) as SystemErrorParts;
+  const parts = (error ?? {}) as SystemErrorParts;
+  if (isUnnamedQuotaError(parts)) return "EDQUOT";
+  const { code, errors } = parts;
   if (typeof code === "string" && code !== "") return code;
   // For an AggregateError from several addresses, use the first failure.
   const first = errors?.[0];
