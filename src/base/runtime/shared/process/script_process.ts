@@ -17,7 +17,7 @@ export interface ScriptOptions {
   readonly args: readonly string[];
   /** The caller may keep the chunk. */
   onData(chunk: Uint8Array): void;
-  /** Called once, after the last chunk. */
+  /** Called once, after the last chunk. After a bus error, the reason is `SIGBUS` everywhere. */
   onExit(reason: string): void;
 }
 
@@ -34,6 +34,8 @@ const INHERITED = ["PATH", "HOME", "TZ", "LD_LIBRARY_PATH", "DENO_DIR"];
 /** Windows limits a variable to 32,767 characters. */
 const WINDOWS_PART_LENGTH = 30_000;
 const REASON_LENGTH_MAX = 1_000;
+/** The exit code that corresponds to SIGBUS. */
+const WINDOWS_IN_PAGE_ERROR = 0xc0000006;
 /**
  * By default, `bun -e` compiles on the main thread. Bun exits on an unknown setting, so only the
  * tested minor version receives this one.
@@ -101,6 +103,16 @@ export function startScript(script: string, options: ScriptOptions): ScriptProce
   }
 }
 
+/** Describes an exit by the child's error output. Of Bun's crash banner, it keeps only the cause. */
+function exitReason(errors: string, code: number | null, signal: string | null): string {
+  const [, panic] = /^panic(?:\(.*?\))?: (.*)/m.exec(errors) ?? [];
+  // Bun's crash handler does not end the process with the original signal on every system.
+  const isBusError = signal === "SIGBUS" || panic?.startsWith("Bus error") ||
+    code === WINDOWS_IN_PAGE_ERROR;
+  if (isBusError) return "SIGBUS";
+  return panic ?? (errors.trim() || (signal ?? `Exit code ${code}`));
+}
+
 function spawnScript(script: string, options: ScriptOptions): ScriptProcess {
   const [program, ...args] = evalCommand();
   const file = paths.resolve(options.file);
@@ -137,7 +149,7 @@ function spawnScript(script: string, options: ScriptOptions): ScriptProcess {
   const input = child.stdio?.[INPUT] as typeof child.stdin;
   const output = child.stdio?.[OUTPUT] as typeof child.stdout;
   child.on("close", (code, signal) => {
-    const report = (): void => exit(errors.trim() || (signal ?? `Exit code ${code}`));
+    const report = (): void => exit(exitReason(errors, code, signal));
     // This event waits only for the standard streams.
     if (output !== child.stdout && output?.destroyed === false) output.on("close", report);
     else report();

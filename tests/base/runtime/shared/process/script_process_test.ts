@@ -1,8 +1,10 @@
 import assert from "node:assert/strict";
+import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, it } from "node:test";
 import { startScript } from "../../../../../src/base/runtime/shared/process/script_process.ts";
+import { needsLinux } from "../../../../kit/tools.ts";
 import { skip } from "../../../../stores/sql/sqlite/child_kit.ts";
 
 describe("startScript", () => {
@@ -38,5 +40,36 @@ describe("startScript", () => {
       startScript(script, { name: "test", file, args: [], onData: () => {}, onExit })
     );
     assert.deepEqual(JSON.parse(printed), [tmpdir(), tmpdir()]);
+  });
+
+  const reasonAfter = (script: string): Promise<string> =>
+    new Promise((onExit) => {
+      const file = join(tmpdir(), "unused");
+      startScript(script, { name: "test", file, args: [], onData: () => {}, onExit });
+    });
+
+  it("reports a real bus error as SIGBUS", { skip: skip || needsLinux() }, async () => {
+    const folder = mkdtempSync(join(tmpdir(), "raft-bus-"));
+    // SQLite maps the -shm file, so the query accesses memory beyond the end of that file.
+    const script = `
+      const path = ${JSON.stringify(join(folder, "database"))};
+      const database = new (process.getBuiltinModule("node:sqlite").DatabaseSync)(path);
+      database.exec("PRAGMA journal_mode = WAL; CREATE TABLE t (a)");
+      process.getBuiltinModule("node:fs").truncateSync(path + "-shm", 0);
+      database.exec("SELECT * FROM t");`;
+    try {
+      assert.equal(await reasonAfter(script), "SIGBUS");
+    } finally {
+      rmSync(folder, { recursive: true });
+    }
+  });
+
+  it("reduces Bun's crash banner to its cause, whatever ends the process", { skip }, async () => {
+    const crashWith = (cause: string): Promise<string> => {
+      const banner = `====\nBun v1.5.0\n\npanic(main thread): ${cause}\noh no: Bun has crashed.`;
+      return reasonAfter(`console.error(${JSON.stringify(banner)}); process.exitCode = 3;`);
+    };
+    assert.equal(await crashWith("Bus error at address 0x10"), "SIGBUS");
+    assert.equal(await crashWith("Segmentation fault"), "Segmentation fault");
   });
 });
