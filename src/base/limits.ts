@@ -587,6 +587,8 @@ export const STATE_VERIFY_INTERVAL_MS = 3_600_000;
 /** The disk of a persistent state machine counts as full if it has less free space than this. */
 export const STATE_FREE_BYTES_MIN: number = 16 * MIB;
 export const STATE_SPACE_CHECK_MS = 250;
+/** The pause between two attempts to write a test file, after a write has lacked space. */
+export const SPACE_PROBE_INTERVAL_MS = 3_000;
 
 /** A node stops if its state machine's files are damaged more often than this within the window. */
 export const STATE_REBUILDS_MAX = 3;

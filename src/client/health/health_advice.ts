@@ -140,7 +140,8 @@ export function actionsFor(code: NoteCode, id: NodeId): HealthAction[] {
       return [
         action(
           "check_disk",
-          `delete unneeded files outside the data directory of node ${id}, or enlarge its disk`,
+          `delete unneeded files outside the data directory of node ${id}, or enlarge its disk ` +
+            "or quota",
         ),
       ];
     case "disk_stalled":

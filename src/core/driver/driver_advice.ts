@@ -13,7 +13,7 @@ export function diskFullFix(id: NodeId): Words[] {
   const replace = `or add a node with more disk space, and remove node ${id} only after the new ` +
     "node has become a voter";
   return [
-    `free space on the disk of node ${id}, or enlarge the disk: the node resumes ` +
+    `free space on the disk of node ${id}, or enlarge the disk or its quota: the node resumes ` +
     "automatically within seconds",
     "do not delete files in its data directory, but move any replaced-* folder to another volume",
     { program: replace, command: `${replace}: raft help member replace` },

@@ -35,6 +35,8 @@ import { ActivityRecorder } from "./activity.ts";
 import { ApplyLag } from "./apply/apply_lag.ts";
 import { type ApplyListener, ApplyLoop, type StateCheck } from "./apply/apply_loop.ts";
 import { snapshotPosition } from "./apply/restore_state.ts";
+import type { Note } from "../../base/note_codes.ts";
+import { SpaceProbe } from "./space_probe.ts";
 import { rebuildingError, StateKeeper } from "./state_keeper.ts";
 import { type CheckOptions, ReplicaChecks } from "./checks/replica_checks.ts";
 import { ClusterClock } from "./cluster_clock.ts";
@@ -98,6 +100,7 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
   readonly watches: Watches;
   readonly clientShares: ClientShares;
   readonly admission: AdmissionControl;
+  readonly spaceProbe: SpaceProbe;
   /** Null unless the state machine has migrations. */
   readonly versionTrial: VersionTrial | null;
 
@@ -180,6 +183,7 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
       setApplyPaused,
     });
     this.admission = new AdmissionControl(options, this, { leaderContact, clientShares });
+    this.spaceProbe = new SpaceProbe(options, this, this.#stopController.signal);
     this.#stateKeeper = options.persistent ? new StateKeeper(options, this) : null;
     this.versionTrial = stamper !== null && gate.store.handlers?.hasMigrations
       ? new VersionTrial(options, this, { stamper, signal: this.#stopController.signal })
@@ -220,6 +224,11 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
 
   get isRestoring(): boolean {
     return this.applyLoop.isRestoring;
+  }
+
+  /** Reports a lack of space that affects the state machine's files or the snapshots. */
+  get spaceNotes(): Note[] {
+    return [...this.#stateKeeper?.notes ?? [], ...this.snapshotTaker.notes];
   }
 
   get readableIndex(): Index {

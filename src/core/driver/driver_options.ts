@@ -6,7 +6,7 @@
 import type { Consensus } from "../consensus/consensus.ts";
 import type { LimitReports } from "../observability/limit_reports.ts";
 import type { Logger } from "../observability/logger.ts";
-import type { Clock, Random } from "../../base/runtime/runtime.ts";
+import type { Clock, FileSystem, Random } from "../../base/runtime/runtime.ts";
 import type { CommandGate } from "../state_machine/exactly_once/command_gate.ts";
 import type { HardStateStore } from "../storage/directory/hard_state_store.ts";
 import type { Log, RecordBatch } from "../storage/log/log.ts";
@@ -109,6 +109,7 @@ export interface DriverOptions extends NodeSettings {
   /** Undefined unless the state machine keeps its files across restarts. */
   readonly persistent?: PersistentState | undefined;
   readonly transport: Transport;
+  readonly directory: { readonly files: FileSystem; readonly path: string };
   readonly log: Log;
   readonly hardState: HardStateStore;
   readonly snapshots: SnapshotStore;

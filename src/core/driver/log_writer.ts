@@ -46,6 +46,7 @@ import type { LogTime } from "./log_time.ts";
 import { lastTimestampMs, receivedBatch, type ReceivedRecords } from "./message_intake.ts";
 import { encodeProposals, type ProposalBatch, type Proposals } from "./requests/proposals.ts";
 import type { CommandStamper } from "./requests/stamper.ts";
+import { HIDDEN_LIMIT } from "./space_probe.ts";
 import type { TailCache } from "./tail_cache.ts";
 import type { WitnessStore } from "./witness_store.ts";
 
@@ -370,6 +371,10 @@ function describeShortage(
   if (!isDisk) return reason;
   if (lacksInodes === true) {
     return `${reason}: writes resume after files are removed from that disk`;
+  }
+  if (freeBytes !== null && freeBytes >= neededBytes) {
+    return `${reason}: the disk reports ${formatSize(freeBytes)} free, so ${HIDDEN_LIMIT}; ` +
+      `writes resume when that has room for ${formatSize(neededBytes)}`;
   }
   const free = freeBytes === null ? "" : `${formatSize(freeBytes)} are free, `;
   // `neededBytes` covers the next log segment and the space for a snapshot.

@@ -19,15 +19,19 @@ import {
   STATE_VERIFY_INTERVAL_MS,
 } from "../../base/limits.ts";
 import { pause } from "../../base/runtime/pause.ts";
-import type { TimerHandle } from "../../base/runtime/runtime.ts";
+import type { Note } from "../../base/note_codes.ts";
+import { NoInodesError, type TimerHandle } from "../../base/runtime/runtime.ts";
+import type { LogShortage } from "../storage/log/log.ts";
 import type { StoredSnapshot } from "../storage/snapshots/snapshot_store.ts";
-import { isResourceShortage } from "../storage/storage_errors.ts";
+import { findDiskFullError, isResourceShortage } from "../storage/storage_errors.ts";
+import { formatSize } from "../config/units.ts";
 import type { DriverOptions } from "./driver_options.ts";
 import type { AppliedPosition } from "./inbox.ts";
 import type { LogWriter } from "./log_writer.ts";
 import type { Proposals } from "./requests/proposals.ts";
 import type { SnapshotFaults } from "./snapshots/snapshot_faults.ts";
 import type { SnapshotTaker } from "./snapshots/snapshot_taker.ts";
+import type { SpaceProbe } from "./space_probe.ts";
 import { type ApplyLoop, NOTHING_APPLIED } from "./apply/apply_loop.ts";
 import type { PersistentState } from "./persistent/persistent_state.ts";
 import { replayLog, snapshotPosition } from "./apply/restore_state.ts";
@@ -38,6 +42,7 @@ interface StateKeeperDriver {
   readonly snapshotFaults: SnapshotFaults;
   readonly proposals: Proposals;
   readonly logWriter: LogWriter;
+  readonly spaceProbe: SpaceProbe;
   readonly isLeader: boolean;
   transferLeadership(target: null): Promise<unknown>;
 }
@@ -55,6 +60,8 @@ export class StateKeeper {
   /** The times of the recent rebuilds that damage caused. */
   #damagedAtMs: number[] = [];
   #resumeSnapshots: () => void = () => {};
+  /** The space that the running rebuild needs. Null unless it has met a full disk. */
+  #rebuildBytes: number | null = null;
 
   constructor(options: DriverOptions, driver: StateKeeperDriver) {
     this.#options = options;
@@ -62,11 +69,20 @@ export class StateKeeper {
     this.#persistentState = options.persistent!;
   }
 
+  get notes(): Note[] {
+    if (this.#rebuildBytes === null) return [];
+    const message = "it serves no data until it has rebuilt its state, which needs " +
+      `${formatSize(this.#rebuildBytes)}: free that much on its disk, and in its quota or thin ` +
+      "pool if it has one";
+    return [{ code: "disk_full", message }];
+  }
+
   start(): void {
     const { applyLoop, snapshotTaker } = this.#driver;
     this.#persistentState.source = () =>
       applyLoop.isReadable ? { ...applyLoop.position, ...snapshotTaker.logGrowth } : null;
     this.#persistentState.onDamage = () => this.repairIfDamaged();
+    this.#persistentState.onSpaceSuspect = () => this.#driver.spaceProbe.start();
     void this.#monitorDiskSpace();
     let firstCheck: Promise<void> | null = null;
     if (!this.repairIfDamaged()) {
@@ -109,18 +125,28 @@ export class StateKeeper {
     const { clock } = this.#options;
     const { logWriter, snapshotTaker } = this.#driver;
     const { signal } = this.#stopController;
-    const reason = "the disk of the state machine's files is full";
-    const neededBytes = STATE_FREE_BYTES_MIN;
     for (; !signal.aborted; await pause(STATE_SPACE_CHECK_MS, { clock, signal })) {
-      const freeBytes = await this.#persistentState.freeBytes();
-      const isShort = freeBytes !== null && freeBytes < neededBytes;
-      if (signal.aborted || isShort === (logWriter.stateDiskShortage !== null)) continue;
-      logWriter.stateDiskShortage = isShort
-        ? { reason, isDisk: true, neededBytes, freeBytes }
-        : null;
+      const shortage = this.#findShortage(await this.#persistentState.freeBytes());
+      if (signal.aborted) return;
+      const wasShort = logWriter.stateDiskShortage !== null;
+      logWriter.stateDiskShortage = shortage;
+      if (wasShort === (shortage !== null)) continue;
       logWriter.spaceChanged();
-      if (isShort) snapshotTaker.reclaimSpace();
+      if (shortage !== null) snapshotTaker.reclaimSpace();
     }
+  }
+
+  #findShortage(freeBytes: number | null): LogShortage | null {
+    const { failure } = this.#driver.spaceProbe;
+    const isLow = freeBytes !== null && freeBytes < STATE_FREE_BYTES_MIN;
+    if (!isLow && failure === null) return null;
+    return {
+      reason: isLow ? "the disk of the state machine's files is full" : failure!.message,
+      isDisk: true,
+      lacksInodes: failure instanceof NoInodesError,
+      neededBytes: this.#rebuildBytes ?? STATE_FREE_BYTES_MIN,
+      freeBytes,
+    };
   }
 
   /** A resumed start has read neither the files nor the snapshot. */
@@ -170,11 +196,27 @@ export class StateKeeper {
 
   /** Creates new files from the newest snapshot and the log. Waits if the disk is full. */
   async rebuild(): Promise<AppliedPosition> {
-    const { clock, heartbeatMs, logger, snapshots } = this.#options;
+    try {
+      return await this.#retryRebuild();
+    } finally {
+      this.#rebuildBytes = null;
+    }
+  }
+
+  async #retryRebuild(): Promise<AppliedPosition> {
+    const { clock, gate, heartbeatMs, logger, snapshots } = this.#options;
+    const databaseBytes = gate.store.database?.databaseBytes ?? 0;
     const { signal } = this.#stopController;
     this.#resumeSnapshots();
     let failure: unknown = this.#persistentState.damageError;
     for (let waitMs = SPACE_RETRY_MS;; waitMs = Math.min(2 * waitMs, SPACE_RETRY_MS_MAX)) {
+      if (findDiskFullError(failure)) {
+        // A thin pool may not get back the blocks of the deleted files. The replay of a large change
+        // writes each page twice: to the journal, and to the database file.
+        const stateBytes = Math.max(databaseBytes, snapshots.latest?.totalBytes ?? 0);
+        this.#rebuildBytes = 2 * stateBytes + STATE_FREE_BYTES_MIN;
+        this.#driver.spaceProbe.start();
+      }
       if (lacksSpace(failure)) {
         const fields = { event: "state_save_failed", reason: String(failure) };
         logger.warn("Could not write the state machine's files: the node will retry", fields);

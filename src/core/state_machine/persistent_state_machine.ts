@@ -19,7 +19,12 @@ export interface PersistentContext {
    * Rejects if `saveState` fails, or if no mark can be taken, as during a restore or a shutdown.
    */
   save(): Promise<void>;
-  /** Reports that the files are corrupt. The node stops using them, and rebuilds the state. */
+  /**
+   * Reports that the files are corrupt. The node stops using them, and rebuilds the state.
+   *
+   * Call it after every failed sync of a file that stays in use, even with `ENOSPC` or `EDQUOT`. The
+   * system may have dropped the written data, and a later sync then succeeds without writing it.
+   */
   reportDamage(error: Error): void;
 }
 
@@ -63,6 +68,7 @@ export interface PersistentStateMachine extends StateMachine {
    * Makes the state at the moment of the call durable, atomically with `mark`. The node may apply
    * commands before the promise settles. It starts no other save, no restore and no `closeFiles`
    * until then. After a failure, such as a full disk, the previous save must still be intact.
+   * After a failed sync, also call {@linkcode PersistentContext.reportDamage}.
    */
   saveState(mark: Uint8Array): Promise<void>;
 

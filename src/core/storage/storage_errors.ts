@@ -52,6 +52,12 @@ export function isDiskFull(error: unknown): error is FileError {
   return error instanceof FileError && DISK_CODES.includes(error.code);
 }
 
+/** Returns the error or cause that reports a full disk or an exceeded quota, or null. */
+export function findDiskFullError(error: unknown): FileError | null {
+  if (isDiskFull(error)) return error;
+  return error instanceof Error ? findDiskFullError(error.cause) : null;
+}
+
 /** True if the error or one of its causes is a `FileInUseError`. */
 export function isFileInUse(error: unknown): boolean {
   return error instanceof FileInUseError || (error instanceof Error && isFileInUse(error.cause));

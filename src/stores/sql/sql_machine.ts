@@ -16,7 +16,7 @@ import { FollowerReads } from "./follower/follower_reads.ts";
 import { SqlService } from "./leader/sql_service.ts";
 import { freePageCount } from "./pages/database_header.ts";
 import { PageMachine } from "./pages/page_machine.ts";
-import { PAGE_BYTES, type StoreLimits } from "./protocol/sql_limits.ts";
+import { FULL_SHARE, PAGE_BYTES, type StoreLimits } from "./protocol/sql_limits.ts";
 import type { StartSqlProcess } from "./protocol/sql_process.ts";
 import { BUILT_IN, type BuiltInParts, DEFAULT_PARTS } from "../../core/state_machine/store.ts";
 
@@ -69,7 +69,7 @@ export class SqlMachine extends PageMachine implements ServedMachine {
       return [{ code, message: `${use}; delete data, or ${fix}` }];
     };
     const bytesMax = Math.min(capacityOf(quorum), maxBytes);
-    const full = noteAt(0.99 * bytesMax, bytesMax, "store_full", "it cannot grow beyond");
+    const full = noteAt(FULL_SHARE * bytesMax, bytesMax, "store_full", "it cannot grow beyond");
     const near = full.length > 0
       ? []
       : noteAt(0.8 * maxBytes, maxBytes, "store_nearly_full", "its limit is");

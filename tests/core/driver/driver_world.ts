@@ -130,6 +130,7 @@ export class FakeDriver implements Inbox, DriverView {
   isRestoring = false;
   stateAgeMs = 0;
   logTimeMs = 1;
+  readonly spaceProbe = { cause: null, start: (): void => {} };
 
   get readableIndex(): Index {
     return this.isRestoring ? -1 : this.appliedIndex;
@@ -200,6 +201,9 @@ export class DriverWorld {
       clock: this.clock,
       random: { uint32: () => 0, fill: (target) => target },
       consensus: this.consensus,
+      get directory(): never {
+        return assert.fail("no test file was expected");
+      },
       log: this.#recordingLog(),
       hardState: this.hardState,
       gate: new CommandGate(this.machine),

@@ -13,7 +13,12 @@ import type { CommandGate } from "../../state_machine/exactly_once/command_gate.
 import type { PersistentStateMachine } from "../../state_machine/persistent_state_machine.ts";
 import { DamageAlarm } from "../../storage/directory/damage_alarm.ts";
 import { MachineFiles } from "../../storage/directory/machine_files.ts";
-import { isFileInUse, isResourceShortage, storageError } from "../../storage/storage_errors.ts";
+import {
+  findDiskFullError,
+  isFileInUse,
+  isResourceShortage,
+  storageError,
+} from "../../storage/storage_errors.ts";
 import type { RaftStorage } from "../../storage/stores.ts";
 import type { AppliedPosition } from "../inbox.ts";
 import {
@@ -44,6 +49,8 @@ export class PersistentState {
   replaySource: MarkSource | null = null;
   /** Called once for each set of files, possibly from within a call of the state machine. */
   onDamage: () => void = () => {};
+  /** Called after a write to the files may have failed for lack of space. */
+  onSpaceSuspect: () => void = () => {};
   readonly damageAlarm: DamageAlarm | undefined;
   readonly #machine: PersistentStateMachine;
   readonly #parts: PersistentParts;
@@ -202,6 +209,7 @@ export class PersistentState {
           reason: String(error),
         });
       }
+      if (findDiskFullError(error)) this.onSpaceSuspect();
       this.#hasSaveFailed = true;
       throw error;
     }
@@ -267,7 +275,8 @@ export class PersistentState {
         dataPath: this.#files.path,
         files: this.#files.files,
         clock: this.#parts.clock,
-        ...this.damageAlarm && { damageAlarm: this.damageAlarm },
+        ...this.damageAlarm &&
+          { damageAlarm: this.damageAlarm, checkSpace: () => this.onSpaceSuspect() },
         save: () => this.save(),
         reportDamage: (error) => {
           if (this.#openFilesToken === opening) this.reportDamage(error);

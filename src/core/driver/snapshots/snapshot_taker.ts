@@ -49,6 +49,9 @@ import type { LogGrowth } from "../persistent/state_mark.ts";
 import type { DriverOptions } from "../driver_options.ts";
 import type { AppliedPosition, DriverView, Inbox } from "../inbox.ts";
 import { lastUnsentIndex } from "../log_contents.ts";
+import type { Note } from "../../../base/note_codes.ts";
+import { HIDDEN_LIMIT, type SpaceProbe } from "../space_probe.ts";
+import { findDiskFullError } from "../../storage/storage_errors.ts";
 
 /** The maximum expected growth of the log while a snapshot is being written. */
 const LOG_GROWTH_BYTES_MAX = 128 * 1024 * 1024;
@@ -82,6 +85,10 @@ const REPLAY_PER_SNAPSHOT_COST = 10;
 /** The assumed write speed of a snapshot if this process has not timed one: about 100 MB/s. */
 const SNAPSHOT_BYTES_PER_MS = 100_000;
 
+type TakerDriver = Inbox & DriverView & {
+  readonly spaceProbe: Pick<SpaceProbe, "start" | "cause">;
+};
+
 interface SnapshotWaiter {
   readonly resolve: (snapshot: StoredSnapshot) => void;
   readonly reject: (error: Error) => void;
@@ -100,7 +107,7 @@ export class SnapshotTaker {
   /** Compaction treats the archive like a slow follower that needs the entries from this index on. */
   firstUnarchivedIndex: () => Index = () => Infinity;
   readonly #options: SnapshotTakerOptions;
-  readonly #driver: Inbox & DriverView;
+  readonly #driver: TakerDriver;
   readonly #everyEntries: number;
   readonly #everyBytes: number;
   /** The minimum replay time that triggers a snapshot. */
@@ -134,7 +141,7 @@ export class SnapshotTaker {
   #waiters: SnapshotWaiter[] = [];
   readonly #counts = { taken: 0, takenSeconds: 0, failed: 0, lastFailed: false };
 
-  constructor(options: SnapshotTakerOptions, driver: Inbox & DriverView) {
+  constructor(options: SnapshotTakerOptions, driver: TakerDriver) {
     this.#options = options;
     this.#driver = driver;
     this.#everyEntries = options.snapshotEvery ?? SNAPSHOT_EVERY_DEFAULT;
@@ -162,6 +169,14 @@ export class SnapshotTaker {
 
   get readings(): Pick<SnapshotReadings, "taken" | "takenSeconds" | "failed" | "lastFailed"> {
     return { ...this.#counts };
+  }
+
+  get notes(): Note[] {
+    const { cause } = this.#driver.spaceProbe;
+    if (cause === null) return [];
+    const message = `the disk has no space for a snapshot: ${cause.message}; if df shows enough ` +
+      `free space, ${HIDDEN_LIMIT}`;
+    return [{ code: "snapshot_failed", message }];
   }
 
   get logGrowth(): LogGrowth {
@@ -497,6 +512,8 @@ export class SnapshotTaker {
       this.#notBeforeMs = clock.nowMs() + RETRY_AFTER_MS;
       this.#counts.failed += 1;
       this.#counts.lastFailed = true;
+      const diskFull = findDiskFullError(error);
+      if (diskFull !== null) this.#driver.spaceProbe.start(diskFull, this.#nextSnapshotBytes);
       const { message: reason } = error;
       const fields = { event: "snapshot_failed", reason };
       logger.error("Could not take a snapshot, so the log was not compacted", fields);

@@ -1,5 +1,5 @@
 /**
- * A test of whether a data directory accepts writes, for a node that is otherwise idle.
+ * Tests of whether a data directory accepts writes.
  *
  * The probe file is in `spare/`, which every release empties at startup and never reads.
  *
@@ -7,6 +7,9 @@
  */
 import { type FileSystem, NoInodesError } from "../../../base/runtime/runtime.ts";
 import { syncFile } from "../sync_file.ts";
+import { removeTree } from "./machine_directory.ts";
+
+const PROBE_FILE = "spare/write_probe";
 
 /** One file system block, so that the kernel does not have to read before it writes. */
 const PROBE_BYTES = 4096;
@@ -24,7 +27,7 @@ export async function probeWrites(
   files: FileSystem,
   { path, depth }: { readonly path: string; readonly depth: ProbeDepth },
 ): Promise<void> {
-  const file = await files.open(`${path}/spare/write_probe`, "write");
+  const file = await files.open(`${path}/${PROBE_FILE}`, "write");
   try {
     if (depth === "write") {
       // Not zeros: a compressing file system would store those as a hole.
@@ -43,5 +46,37 @@ export async function probeWrites(
   if (await files.lacksInodes?.(path) === true) {
     const message = `Cannot create files in "${path}": no inodes are left on the device`;
     throw new NoInodesError("ENOSPC", path, message);
+  }
+}
+
+interface NewFileProbe {
+  /** The data directory. */
+  readonly path: string;
+  /** It is repeated until the file has at least `bytes`. */
+  readonly block: Uint8Array;
+  readonly bytes: number;
+  /** Ends the writing early. */
+  readonly signal: AbortSignal;
+}
+
+/**
+ * Writes, syncs and removes a new file. Throws a FileError if the disk has no space for it.
+ * Overwriting a file would succeed under a quota or in a thin pool, because it needs no new blocks.
+ */
+export async function probeNewFile(
+  files: FileSystem,
+  { path, block, bytes, signal }: NewFileProbe,
+): Promise<void> {
+  const probePath = `${path}/${PROBE_FILE}`;
+  await removeTree(files, probePath);
+  const file = await files.open(probePath, "create");
+  try {
+    for (let at = 0; at < bytes && !signal.aborted; at += block.length) {
+      if (file.writeAside === undefined) file.write([block], at);
+      else await file.writeAside(block, at);
+    }
+    await syncFile(file);
+  } finally {
+    await file.close().finally(() => removeTree(files, probePath));
   }
 }

@@ -203,7 +203,7 @@ export class SpareSegments {
   }
 }
 
-/** True for the files that a node creates in `spare/`: segments, and a witness's write probe. */
+/** True for the files that a node creates in `spare/`: segments, and the write probe. */
 export function isSpareName(name: string): boolean {
   return /^(?:\d+\.spare|write_probe)$/.test(name);
 }

@@ -60,6 +60,7 @@ export function nodeStatus(deps: Deps): RaftStatus {
   const allNotes = [
     ...notes,
     ...logWriter.notes,
+    ...driver.spaceNotes,
     ...driver.witness?.notes ?? [],
     ...snapshotFaults.notes,
     ...applyLagNotes(driver),

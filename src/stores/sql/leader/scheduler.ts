@@ -14,8 +14,14 @@ import { encodeSession, isBound } from "../protocol/baton.ts";
 import { NO_ROWS } from "../protocol/failure_response.ts";
 import { firstHead } from "../protocol/pipeline.ts";
 import type { SqlFailure } from "../protocol/sql_call.ts";
-import { CALLS_PENDING_BYTES_MAX, PAGE_BYTES, STREAMS_MAX } from "../protocol/sql_limits.ts";
 import {
+  CALLS_PENDING_BYTES_MAX,
+  FULL_SHARE,
+  PAGE_BYTES,
+  STREAMS_MAX,
+} from "../protocol/sql_limits.ts";
+import {
+  BUS_ERROR,
   type RunTask,
   type SqlReport,
   type SqlTask,
@@ -408,6 +414,7 @@ export class Scheduler {
     if (isRebuilt || position.commits < task.knownCommits) this.#owner.restart();
     if (report.hasAnalyzed) this.replaceConnections();
     if (report.suspectsDamage) void this.#parts.machine.checkFiles();
+    if (report.suspectsFullDisk) this.#checkSpaceAfter(report);
     if (report.migrationError !== undefined) {
       const fields = { error: report.migrationError };
       this.#parts.host.warn("Refused a SQL migration", "sql_migration_refused", fields);
@@ -440,6 +447,13 @@ export class Scheduler {
     }
     if (mayWrite) this.#owner.afterWriteTask(position);
     this.dispatch();
+  }
+
+  /** SQLite reports the size limit like a full disk. At that limit, only an I/O error is suspect. */
+  #checkSpaceAfter(report: SqlReport): void {
+    const { context, state } = this.#parts.machine.files;
+    const isAtLimit = state.pageCount >= FULL_SHARE * this.#parts.pagesMax().database;
+    if (report.suspectsDamage || !isAtLimit) context.checkSpace?.();
   }
 
   /** Returns the queue for a job that its process has skipped or suspended. */
@@ -604,6 +618,7 @@ export class Scheduler {
       this.#parts.host.warn(`A SQLite process ended unexpectedly: ${reason}`, "sql_process_ended");
       // The statement may have caused the crash, so it does not run again.
       blameRunningTask(worker, processEnded(reason));
+      if (reason === BUS_ERROR) this.#parts.machine.files.context.checkSpace?.();
     }
     // The process may have left a transaction in the WAL that the WAL's index does not show.
     if (this.mayBeWriting(worker)) this.#owner.restart();

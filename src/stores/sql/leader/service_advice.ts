@@ -8,6 +8,7 @@ import { formatDuration, formatSize } from "../../../core/config/units.ts";
 import { ENDED_PHRASE } from "../protocol/ended_transaction.ts";
 import type { SqlFailure } from "../protocol/sql_call.ts";
 import { SQL_REQUEST_BYTES_MAX, type SqlLimits, STREAMS_MAX } from "../protocol/sql_limits.ts";
+import { BUS_ERROR } from "../protocol/sql_process.ts";
 import type { Migration } from "./service_parts.ts";
 
 const ROLLED_BACK = "The request committed nothing, and its open transaction was rolled back.";
@@ -116,7 +117,15 @@ export function unavailable(reason: string): SqlFailure {
   return { code: "UNAVAILABLE", message: `${reason}. ${ROLLED_BACK} It is safe to retry.` };
 }
 
+/** A copy-on-write disk needs new space even to change a page of the mapped `-shm` file. */
+const MAPPED_FILE_FAILED: SqlFailure = {
+  code: "SQLITE_FULL",
+  message: "SQLite could not access its files (bus error), because the disk is full or failing. " +
+    `${ROLLED_BACK} Free space on the leader's disk, or check that disk.`,
+};
+
 export function processEnded(reason: string): SqlFailure {
+  if (reason === BUS_ERROR) return MAPPED_FILE_FAILED;
   const [, detail] = /^SQLITE_NOMEM: (.*)/.exec(reason) ?? [];
   if (detail === undefined) return unavailable(`A SQLite process ended unexpectedly: ${reason}`);
   return { code: "SQLITE_NOMEM", message: `${detail}. ${ROLLED_BACK} Use smaller values.` };

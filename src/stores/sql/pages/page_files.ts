@@ -46,7 +46,11 @@ export interface FlushHooks {
 
 export class PageFiles {
   state: PageState = newState({ version: 0, pageCount: 0, stagedId: 0, stagedParts: 0 });
-  readonly context: PersistentContext & { readonly damageAlarm?: DamageAlarm | undefined };
+  readonly context: PersistentContext & {
+    readonly damageAlarm?: DamageAlarm | undefined;
+    /** Makes the node test its disk, and report a shortage until a new file can be written. */
+    checkSpace?(): void;
+  };
   readonly journal: PageJournal;
   /** The size of the last saved record. It has the mark, and a checksum of every page. */
   recordBytes = 0;

@@ -59,3 +59,6 @@ export const DEFAULT_SQL_LIMITS: Required<SqlLimits> = {
   readers: 4,
   followerReads: true,
 };
+
+/** A database counts as full from this share of its size limit. */
+export const FULL_SHARE = 0.99;

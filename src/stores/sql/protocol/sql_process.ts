@@ -88,6 +88,8 @@ export interface SqlReport {
   readonly transactionPages: number;
   /** True if SQLite has failed with an error that can mean a damaged file. */
   readonly suspectsDamage: boolean;
+  /** True if SQLite has failed with an error that can mean a full disk or an exceeded quota. */
+  readonly suspectsFullDisk?: boolean;
   /** True if a transaction has ended that may have changed the query planner's statistics. */
   readonly hasAnalyzed?: boolean;
   /** Set if a statement has failed. `DENIED` is a write of a client that may only read. */
@@ -109,6 +111,9 @@ export interface SqlProcess {
   kill(): void;
   residentBytes?(): number;
 }
+
+/** The reason for `exited` if a process could not access the memory mapping of a file. */
+export const BUS_ERROR = "SIGBUS";
 
 /** The methods are never called from within `send`, `kill` or the start of the process. */
 export interface SqlProcessListener {

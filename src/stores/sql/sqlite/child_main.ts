@@ -43,9 +43,7 @@ function hasWaitedTooLong(tasksAhead: number): boolean {
 }
 
 function runTask(task: SqlTask, database: Database): Outcome {
-  if (task.type === "checkpoint") {
-    return { ...EMPTY_OUTCOME, status: database.checkpoint() ? "done" : "blocked" };
-  }
+  if (task.type === "checkpoint") return { ...EMPTY_OUTCOME, ...database.checkpoint() };
   let stream = streams.get(task.stream);
   streams.delete(task.stream);
   if (task.type === "drop") {

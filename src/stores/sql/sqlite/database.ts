@@ -12,7 +12,8 @@ import {
 } from "../../../base/runtime/shared/process/script_host.ts";
 import type { Counters, Session } from "../protocol/baton.ts";
 import { PAGE_BYTES } from "../protocol/sql_limits.ts";
-import type { WalPosition } from "../protocol/sql_process.ts";
+import type { SqlReport, WalPosition } from "../protocol/sql_process.ts";
+import { canMeanFullDisk, sqlErrorCode } from "../text/sql_error.ts";
 import { HEAP_BYTES_MAX, WAL_FILE_BYTES_MAX } from "./child_limits.ts";
 import { Connection } from "./connection.ts";
 
@@ -79,16 +80,16 @@ export class Database {
     else connection.close();
   }
 
-  /** Returns false if the checkpoint is incomplete. */
-  checkpoint(): boolean {
+  /** The status is `blocked` if the checkpoint is incomplete. */
+  checkpoint(): Pick<SqlReport, "status" | "suspectsFullDisk"> {
     try {
       // A restarted WAL keeps its size until the next write.
       const isLarge = this.walPosition().frames * PAGE_BYTES > WAL_FILE_BYTES_MAX;
       const pragma = `PRAGMA wal_checkpoint(${isLarge ? "TRUNCATE" : "RESTART"})`;
       const [busy, frames, moved] = this.#keepOpenConnection.queryRow(pragma);
-      return busy === 0n && frames === moved;
-    } catch {
-      return false;
+      return { status: busy === 0n && frames === moved ? "done" : "blocked" };
+    } catch (error) {
+      return { status: "blocked", suspectsFullDisk: canMeanFullDisk(sqlErrorCode(error)) };
     }
   }
 

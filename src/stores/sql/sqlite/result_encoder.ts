@@ -10,7 +10,7 @@ import { utf8Length } from "../../../base/runtime/shared/process/script_host.ts"
 import { SQL_RESULT_BYTES_MAX } from "../protocol/sql_limits.ts";
 import { MIB } from "./child_limits.ts";
 import type { StreamRequest } from "./requests.ts";
-import { MigrationError, SqlError, sqlErrorCode } from "../text/sql_error.ts";
+import { canMeanFullDisk, MigrationError, SqlError, sqlErrorCode } from "../text/sql_error.ts";
 import { withoutJsonPath } from "./vector_index.ts";
 
 /** Reserved for each result, so that a write that has committed can always be reported. */
@@ -31,6 +31,7 @@ export class ResultEncoder {
   freeBytes: number = SQL_RESULT_BYTES_MAX - ENVELOPE_BYTES;
   /** True after an error that can mean a damaged file. */
   suspectsDamage = false;
+  suspectsFullDisk = false;
   reportedError: "STATEMENT_FAILED" | "DENIED" | undefined;
   migrationError: string | undefined;
   #hasQuotedFloat = false;
@@ -73,6 +74,7 @@ export class ResultEncoder {
     if (error instanceof AssertionError) throw error;
     const code = sqlErrorCode(error);
     this.suspectsDamage ||= DAMAGE_CODES.includes(code);
+    this.suspectsFullDisk ||= canMeanFullDisk(code);
     this.reportedError ??= "STATEMENT_FAILED";
     try {
       if (error instanceof MigrationError) {

@@ -225,6 +225,7 @@ export class Stream {
       storedSql: isDetached && hasStoredSql ? JSON.stringify([...this.#storedSql]) : "",
       transactionPages: Math.max(this.#largestCommitPages, addedPages || 0),
       suspectsDamage: this.#encoder.suspectsDamage,
+      suspectsFullDisk: this.#encoder.suspectsFullDisk,
       hasAnalyzed: this.#hasAnalyzed,
       error: this.#encoder.reportedError,
       migrationError: this.#encoder.migrationError,

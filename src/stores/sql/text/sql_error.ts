@@ -37,3 +37,8 @@ export function sqlErrorCode(error: unknown): string {
   if (errcode === IOERR_SHMSIZE) return "SQLITE_FULL";
   return `SQLITE_${RESULT_CODES[(errcode || 1) & 0xff] ?? "ERROR"}`;
 }
+
+/** True for the codes that a lack of space can cause. SQLite reports a quota as an I/O error. */
+export function canMeanFullDisk(code: string): boolean {
+  return code === "SQLITE_FULL" || code === "SQLITE_IOERR" || code === "SQLITE_CANTOPEN";
+}

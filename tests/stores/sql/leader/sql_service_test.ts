@@ -27,7 +27,11 @@ import {
   type StoreLimits,
   STREAMS_MAX,
 } from "../../../../src/stores/sql/protocol/sql_limits.ts";
-import type { WalPosition } from "../../../../src/stores/sql/protocol/sql_process.ts";
+import {
+  BUS_ERROR,
+  type SqlReport,
+  type WalPosition,
+} from "../../../../src/stores/sql/protocol/sql_process.ts";
 import {
   addStamp,
   decodeNotRun,
@@ -54,14 +58,19 @@ async function started(limits: Partial<StoreLimits> = {}) {
     lateReports: null as (() => void)[] | null,
     /** Multiplies the size of the WAL in each report. */
     walScale: 1,
+    /** Replaces fields of each report. */
+    reportFields: {} as Partial<SqlReport>,
+    /** Replaces the reason for each exit of a process. */
+    exitReason: null as string | null,
   };
   const start: typeof standIn.start = (path, { reported, exited }) => {
     const isWriter = standIn.processes.size === 0;
     return standIn.start(path, {
-      exited,
+      exited: (reason) => exited(faults.exitReason ?? reason),
       reported({ position, ...rest }) {
         const report = {
           ...rest,
+          ...faults.reportFields,
           position: { ...position, frames: position.frames * faults.walScale },
         };
         if (isWriter && faults.lateReports) faults.lateReports.push(() => reported(report));
@@ -1452,5 +1461,35 @@ describe("an operator of the SQL service", () => {
       await host.run(service.call(chunk, { name: "", may }));
     }
     assert.deepEqual(node.logged.map(({ outcome }) => outcome), ["denied", "done"]);
+  });
+});
+
+describe("SqlService on a disk that may be full", () => {
+  const FULL = { suspectsFullDisk: true };
+  const IO_ERROR = { suspectsFullDisk: true, suspectsDamage: true };
+  for (
+    const [name, reportFields, limits, expected] of [
+      ["tests the disk after SQLITE_FULL", FULL, {}, 1],
+      ["does not test the disk after SQLITE_FULL at the size limit", FULL, { maxBytes: 1 }, 0],
+      ["tests the disk after an I/O error at the size limit", IO_ERROR, { maxBytes: 1 }, 1],
+    ] as const
+  ) {
+    it(name, async () => {
+      const { host, faults, list } = await started(limits);
+      assert.equal(host.spaceChecks, 0);
+      faults.reportFields = reportFields;
+      await list();
+      assert.equal(host.spaceChecks, expected);
+    });
+  }
+
+  it("reports a bus error as a storage error, and tests the disk", async () => {
+    const { host, faults, send, restartSqlite } = await started();
+    faults.exitReason = BUS_ERROR;
+    const reply = send("SELECT forever; close");
+    await host.advance(50);
+    await restartSqlite();
+    assert.equal(codesOf(await host.run(reply)), "SQLITE_FULL");
+    assert.ok(host.spaceChecks > 0);
   });
 });

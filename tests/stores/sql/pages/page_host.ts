@@ -17,6 +17,8 @@ export class PageHost {
   /** The number that the next save stores as its mark. */
   mark = 0;
   save = () => Promise.resolve();
+  /** How often the store has requested a test of the disk space. */
+  spaceChecks = 0;
 
   constructor(seed = 1) {
     this.world = new SimulatedWorld({ seed, drain });
@@ -35,9 +37,9 @@ export class PageHost {
     const save = this.save = () => last = last.then(saveNow, saveNow);
     const reportDamage = (error: Error) => void this.damage.push(error);
     await this.run(files.makeDirectory("data").then(() => files.syncDirectory(".")));
-    const mark = await this.run(
-      machine.openFiles({ dataPath: "data", files, clock, save, reportDamage }),
-    );
+    const checkSpace = () => void (this.spaceChecks += 1);
+    const context = { dataPath: "data", files, clock, save, reportDamage, checkSpace };
+    const mark = await this.run(machine.openFiles(context));
     return mark === null ? null : getUint32(mark, 0);
   }
 

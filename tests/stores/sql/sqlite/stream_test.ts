@@ -359,6 +359,14 @@ describe("a stream in a SQLite process", () => {
     assert.deepEqual([summary(results[0]), suspectsDamage], ["SQLITE_CORRUPT", true]);
   });
 
+  test("suspects a full disk after SQLITE_FULL, and not after other errors", async (child) => {
+    assert.equal((await child.run(["SELECT * FROM missing"])).suspectsFullDisk, false);
+    const report = await child.run(["CREATE TABLE big AS SELECT zeroblob(900000)"], {
+      pagesMax: 99,
+    });
+    assert.deepEqual([summary(report.results[0]), report.suspectsFullDisk], ["SQLITE_FULL", true]);
+  });
+
   test("accepts the forms that SQLite accepts", async (child) => {
     const { results } = await child.run([
       "UPDATE t SET a = 1",
