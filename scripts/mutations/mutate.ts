@@ -35,6 +35,7 @@ import {
   refuse,
 } from "../command_line.ts";
 import { sliceOfCommit } from "../test_runner/slice.ts";
+import { BATCH_COUNT_DEFAULT, BATCH_SIZES, INPUTS_PER_SEED } from "./batch_sizes.ts";
 import { catalogue } from "./catalogue.ts";
 import { type MutantRun, runMutant, type SeedRange, type SeedResult } from "./mutant.ts";
 import type { Mutation } from "./mutation.ts";
@@ -43,7 +44,7 @@ const root = dirname(dirname(dirname(fileURLToPath(import.meta.url))));
 
 const values = readOptions(import.meta.url, {
   only: { type: "string" },
-  gates: { type: "string", default: "10" },
+  gates: { type: "string", default: String(BATCH_COUNT_DEFAULT) },
   slice: { type: "string" },
   jobs: { type: "string" },
   timeout: { type: "string", default: "120" },
@@ -59,30 +60,12 @@ const jobs = readOptionalNumber(values, "jobs") ?? availableParallelism();
 /** The seeds of all batches, for a simulator with this batch size. */
 const seedsOf = (count: number): SeedRange => ({ first: slice * count + 1, count: gates * count });
 
-// These sizes are independent of tests/kit/slice.ts: a shorter test suite must not miss mutations.
+const seeds = Object.entries(BATCH_SIZES).map(([simulator, size]) => [simulator, seedsOf(size)]);
+
 const run: MutantRun = {
-  seeds: {
-    clusters: seedsOf(30),
-    releases: seedsOf(3),
-    files: seedsOf(1),
-    replay: seedsOf(3),
-    pairs: seedsOf(3),
-    deployments: seedsOf(5),
-    hastyDeployments: seedsOf(1),
-    sql: seedsOf(10),
-    liveSql: seedsOf(10),
-    sqlImport: seedsOf(10),
-    sqlLeases: seedsOf(10),
-    followerReads: seedsOf(1),
-    billing: seedsOf(1),
-    priorities: seedsOf(1),
-    disasters: seedsOf(30),
-    health: seedsOf(30),
-    cores: seedsOf(200),
-    decoders: seedsOf(1),
-  },
+  seeds: Object.fromEntries(seeds),
   seconds: 20,
-  inputs: 100,
+  inputs: INPUTS_PER_SEED,
   timeoutMs: readPositive(values, "timeout") * 1000,
   stopsAtFirst: values["stop-at-first"],
 };
