@@ -12,15 +12,15 @@ jobs:
   nightly:
     name: ${{ matrix.name }}
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
+    timeout-minutes: 180
     strategy:
       fail-fast: false
       matrix:
         include:
           - name: test:all
             run: .ci/install_tools && npm run test:all -- --strict-skips
-          - name: fresh seeds
-            run: .ci/install_tools && npm run test:all -- --strict-skips --round "$GITHUB_RUN_NUMBER"
+          - name: test:long
+            run: .ci/install_tools && npm run test:long -- --strict-skips --round "$GITHUB_RUN_NUMBER"
           - name: mutations
             run: npx bun scripts/mutations/mutate.ts --stop-at-first
           - name: health verdict

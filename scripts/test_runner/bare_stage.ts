@@ -11,7 +11,7 @@ import { findEndToEnd, runEndToEnd } from "./end_to_end_stage.ts";
 import { findFiles } from "./find_files.ts";
 import { runTests } from "./run_tests.ts";
 import { checkSchema } from "./schema_stage.ts";
-import { mergeResults, type Stage, type StageContext, type StageResult } from "./stage.ts";
+import { inSlice, mergeResults, type Stage, type StageContext, type StageResult } from "./stage.ts";
 import { importsOfTests, readBelow } from "./test_imports.ts";
 
 const TOOLS =
@@ -39,18 +39,12 @@ export function linkOtherPrograms(path: string, folder: string): void {
   }
 }
 
-/**
- * The tests that mention a hidden tool, directly or through their helpers. A round adds the tests
- * that look up any other program. Nothing is skipped in those, so they take as long as in their own
- * stages.
- */
-function findToolTests({ root, coverage }: StageContext): string[] {
+/** The tests that mention a hidden tool, directly or through their helpers. */
+function findToolTests({ root }: StageContext): string[] {
   const read = readBelow(root);
   const importsOf = importsOfTests(read);
   const usesTool = (file: string): boolean =>
-    file === finder
-      ? coverage.kind === "round"
-      : file.startsWith("tests/") && namesTool.test(read(file));
+    file !== finder && file.startsWith("tests/") && namesTool.test(read(file));
   return findFiles(root, "tests")
     .filter((file) => file.endsWith("_test.ts") && [file, ...importsOf(file)].some(usesTool));
 }
@@ -62,7 +56,7 @@ async function runWithoutTools(context: StageContext): Promise<StageResult> {
   const endToEnd = new Set(findEndToEnd(context.root));
   const units = files.filter((file) => !endToEnd.has(file));
   // A slice is enough to show that a test does not need a hidden program.
-  const sliced = { ...context, coverage: { ...context.coverage, kind: "slice" } } as const;
+  const sliced = inSlice(context);
   const result = mergeResults([
     await checkSchema(context.root, env),
     await runTests(sliced, { runtime: "bun", name: "bare", files: units, env }),

@@ -9,21 +9,14 @@ import { mkdirSync, symlinkSync } from "node:fs";
 import { delimiter, join } from "node:path";
 import process from "node:process";
 import { runTests } from "./run_tests.ts";
-import { oneSkipped, type Stage, type StageContext, type StageResult } from "./stage.ts";
-import { importsOfTests, readBelow, type ReadText } from "./test_imports.ts";
+import { findSqliteTests } from "./runtime_tests.ts";
+import { inSlice, oneSkipped, type Stage, type StageContext, type StageResult } from "./stage.ts";
+import { readBelow } from "./test_imports.ts";
 import { CONTRACT_TESTS, findPortableTests } from "./unit_stages.ts";
 
 const name = "unit_node24";
 
 const TYPED_TESTS = /^tests\/stores\/typed\/(?:time_limit|plain_javascript)/;
-
-/** The tests that Node 20 may skip: they or their helpers mention `node:sqlite`. */
-export function findSqliteTests(files: readonly string[], read: ReadText): string[] {
-  const importsOf = importsOfTests(read);
-  const mentionsSqlite = (path: string): boolean =>
-    path.startsWith("tests/") && read(path).includes("node:sqlite");
-  return files.filter((file) => [file, ...importsOf(file)].some(mentionsSqlite));
-}
 
 function findTests({ root, chosenFiles }: StageContext): string[] {
   const portable = findPortableTests(root, "node");
@@ -50,8 +43,8 @@ async function runOnNode24(context: StageContext): Promise<StageResult> {
   symlinkSync(program, join(folder, "node"));
   const env = { PATH: `${folder}${delimiter}${process.env["PATH"]}` };
   // A slice of each file is enough, because Bun runs every case.
-  const sliced = { ...context, coverage: { ...context.coverage, kind: "slice" } } as const;
-  return await runTests(sliced, { runtime: "node", name, files: findTests(context), env });
+  const files = findTests(context);
+  return await runTests(inSlice(context), { runtime: "node", name, files, env });
 }
 
 export const node24Stage: Stage = {

@@ -32,7 +32,7 @@ const running = new Set<number>();
  */
 function childEnvironment(extra: Readonly<Record<string, string>> = {}): NodeJS.ProcessEnv {
   const inherited = Object.entries(process.env).filter(([name]) =>
-    !/^(?:RAFT_|TEST_(?:SLICE|ROUND|SHARD)$)/.test(name)
+    !/^(?:RAFT_|TEST_(?:SLICE|ROUND|LONG|SHARD)$)/.test(name)
   );
   return { ...Object.fromEntries(inherited), ...extra };
 }

@@ -42,6 +42,14 @@ export function findRuntimeTests(files: readonly string[], read: ReadText): Set<
   }));
 }
 
+/** The tests that use real SQLite: they or their helpers mention `node:sqlite`. */
+export function findSqliteTests(files: readonly string[], read: ReadText): string[] {
+  const importsOf = importsOfTests(read);
+  const mentionsSqlite = (path: string): boolean =>
+    path.startsWith("tests/") && read(path).includes("node:sqlite");
+  return files.filter((file) => [file, ...importsOf(file)].some(mentionsSqlite));
+}
+
 /**
  * Selects the files that Node or Deno runs. A round has all of them. A slice has every test of the
  * runtime itself, and a sample of the other files that differs between the two runtimes.

@@ -68,7 +68,7 @@ export async function runStages(
   while (results.size < stages.length) {
     const next = busyJobs < jobs ? all.find(canStart) : undefined;
     if (next !== undefined) {
-      const weight = next.stage.isOftenIdle && context.coverage.kind === "slice" ? 0.5 : 1;
+      const weight = next.stage.isOftenIdle ? 0.5 : 1;
       busyJobs += weight;
       const job: Promise<void> = runNextPart(next).finally(() => {
         busyJobs -= weight;

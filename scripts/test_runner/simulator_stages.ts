@@ -13,7 +13,7 @@ import type { Stage } from "./stage.ts";
 const SEEDS_MAX: Record<RuntimeName, number> = { bun: Infinity, deno: 2, node: 2 };
 
 /** The processes that share the seeds of a round. Each spends about 15 CPU-seconds in the JIT. */
-const SHARDS = 6;
+const SHARDS = 2;
 
 export const sampleStage: Stage = testStage(
   { name: "simulator", summary: "A few simulator seeds", tier: "quick", env: BUN_SETTINGS },

@@ -4,9 +4,9 @@ import type { Coverage } from "./slice.ts";
 
 /**
  * `npm test` runs the quick stages. CI runs the quick and then the extended stages.
- * `npm run test:all` runs every stage.
+ * `npm run test:all` runs the first three tiers. `npm run test:long` runs only the long stages.
  */
-export const tiers = ["quick", "extended", "all"] as const;
+export const tiers = ["quick", "extended", "all", "long"] as const;
 
 export type Tier = (typeof tiers)[number];
 
@@ -67,10 +67,15 @@ export interface Stage {
   tier: Tier;
   /** The stages that must finish first, whether they pass or fail. */
   after?: readonly string[];
-  /** True if a slice of the stage often waits for real timers. It then counts as half a job. */
+  /** True if the stage often waits for real timers. It then counts as half a job. */
   isOftenIdle?: boolean;
   /** At least one part. The parts can run at the same time. */
   parts(context: StageContext): readonly Part[];
+}
+
+/** Returns a context in which each test file runs only a slice of its cases. */
+export function inSlice(context: StageContext): StageContext {
+  return { ...context, coverage: { kind: "slice", number: context.coverage.number } };
 }
 
 /** The result of a stage that counts as one passed test. */

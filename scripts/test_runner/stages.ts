@@ -12,10 +12,12 @@ import { node24Stage } from "./node24_stage.ts";
 import { runCommand } from "./run_command.ts";
 import { testStage } from "./run_tests.ts";
 import { schemaStage } from "./schema_stage.ts";
+import { SEARCHES, searchStage } from "./search_stages.ts";
 import { sampleStage, simulatorStage, tracesStage } from "./simulator_stages.ts";
 import { oneFailed, onePassed, type Stage, type StageContext, type StageResult } from "./stage.ts";
 import {
   contractStage,
+  pureSampleStage,
   pureUnitStage,
   runtimeUnitStage,
   slowUnitStage,
@@ -119,10 +121,8 @@ export const stages: readonly Stage[] = [
     { name: "pages", summary: "npm run docs has no warning", tier: "extended" },
     ["bun", "scripts/reference/docs.ts"],
   ),
-  // In a round this stage is long and mostly waits, so the pure tests run beside it.
   bareStage,
-  pureUnitStage("node"),
-  pureUnitStage("deno"),
+  pureSampleStage,
   commandStage(
     { name: "check_deno", summary: "Every file type-checks for Deno", tier: "all" },
     ["deno", "check"],
@@ -133,4 +133,7 @@ export const stages: readonly Stage[] = [
   contractStage("deno"),
   tidyStage,
   tracesStage,
+  ...SEARCHES.map(searchStage),
+  pureUnitStage("pure_node_all", "node"),
+  pureUnitStage("pure_deno", "deno"),
 ];

@@ -1,6 +1,7 @@
 /**
  * The stages that run unit tests. Bun runs every file. Node and Deno run the files that use the
- * runtime, or a sample of them in a slice. They run the other files only in `npm run test:all`.
+ * runtime, or a sample of them in a slice. They run the other files in `npm run test:long`, and
+ * Node also runs a fifth of those in `npm run test:all`.
  *
  * @module
  */
@@ -8,9 +9,9 @@ import { BUN_SETTINGS } from "./bun_settings.ts";
 import { stageOfFile } from "./chosen_files.ts";
 import { findFiles } from "./find_files.ts";
 import { runTests, type RuntimeName, testStage } from "./run_tests.ts";
-import { findRuntimeTests, sampleRuntimeTests } from "./runtime_tests.ts";
+import { findRuntimeTests, findSqliteTests, sampleRuntimeTests } from "./runtime_tests.ts";
 import { SLOW_TESTS } from "./slow_tests.ts";
-import type { Part, Stage, StageContext } from "./stage.ts";
+import { inSlice, mergeResults, type Part, type Stage, type StageContext } from "./stage.ts";
 import { readBelow } from "./test_imports.ts";
 
 /** Tests of the command line. It runs as the binary or on Node, but not on Deno. */
@@ -56,38 +57,20 @@ export const unitStage: Stage = {
       name: "unit",
       files: findUnitTests(context.root).filter((file) => !SLOW_TESTS.includes(file)),
       // In a round, half of the files would come close to the time limit of one process.
-      count: context.coverage.kind === "round" ? 12 : 2,
+      count: context.coverage.kind === "round" ? 6 : 2,
     }),
 };
-
-/** In a round, this many processes share the seeds of a file. */
-const SHARDS: Readonly<Record<string, number>> = {
-  "tests/tools/simulator/disasters/run_disasters_test.ts": 2,
-  "tests/tools/simulator/fleet/deployment_test.ts": 4,
-};
-
-/** Each slow file gets its own processes, so that none comes close to the time limit. */
-function slowPartsOfRound(context: StageContext): Part[] {
-  return SLOW_TESTS.flatMap((file, at) => {
-    const shards = SHARDS[file] ?? 1;
-    return Array.from({ length: shards }, (_, shard) => () =>
-      runTests(context, {
-        runtime: "bun",
-        name: `unit_slow_${at}_${shard}`,
-        files: [file],
-        env: { ...BUN_SETTINGS, TEST_SHARD: `${shard}/${shards}` },
-      }));
-  });
-}
 
 export const slowUnitStage: Stage = {
   name: "unit_slow",
   summary: "The slow unit tests on Bun",
   tier: "extended",
   parts: (context) =>
-    context.coverage.kind === "round"
-      ? slowPartsOfRound(context)
-      : partsOnBun(context, { name: "unit_slow", files: SLOW_TESTS, count: 1 }),
+    partsOnBun(context, {
+      name: "unit_slow",
+      files: SLOW_TESTS,
+      count: context.coverage.kind === "round" ? 8 : 1,
+    }),
 };
 
 export function contractStage(runtime: RuntimeName): Stage {
@@ -103,32 +86,77 @@ export function findPortableTests(root: string, runtime: "node" | "deno"): strin
     .filter((file) => runtime === "node" || !testsOfCommandLine.test(file));
 }
 
+/**
+ * Runs a slice of each file, because Bun runs every case. In a round, the tests of real SQLite run
+ * every case here too, because each runtime has its own build of SQLite.
+ */
 export function runtimeUnitStage(runtime: "node" | "deno"): Stage {
-  const summary = `Unit tests that use the runtime, on ${runtime}`;
-  return testStage(
-    { name: `unit_${runtime}`, summary, tier: "extended", isOftenIdle: true },
-    runtime,
-    ({ root, coverage, chosenFiles }) => {
-      const files = findRuntimeTests(findPortableTests(root, runtime), readBelow(root));
-      if (chosenFiles !== undefined) return [...files];
-      return sampleRuntimeTests([...files], { runtime, coverage });
-    },
-  );
-}
-
-/** Runs a slice of each file, because Bun runs every case. */
-export function pureUnitStage(runtime: "node" | "deno"): Stage {
-  const name = `pure_${runtime}`;
+  const name = `unit_${runtime}`;
   return {
     name,
-    summary: `The other unit tests, on ${runtime}`,
-    tier: "all",
-    parts: (context) => [() => {
-      const portable = findPortableTests(context.root, runtime);
-      const covered = findRuntimeTests(portable, readBelow(context.root));
-      const files = portable.filter((file) => !covered.has(file));
-      const coverage = { kind: "slice", number: context.coverage.number } as const;
-      return runTests({ ...context, coverage }, { runtime, name, files });
+    summary: `Unit tests that use the runtime, on ${runtime}`,
+    tier: "extended",
+    isOftenIdle: true,
+    parts: (context) => [async () => {
+      const { root, coverage, chosenFiles } = context;
+      const read = readBelow(root);
+      const all = [...findRuntimeTests(findPortableTests(root, runtime), read)];
+      const files = chosenFiles ? all : sampleRuntimeTests(all, { runtime, coverage });
+      if (coverage.kind === "slice") return await runTests(context, { runtime, name, files });
+      const sqlite = findSqliteTests(files, read);
+      const others = files.filter((file) => !sqlite.includes(file));
+      return mergeResults([
+        await runTests(inSlice(context), { runtime, name, files: others }),
+        await runTests(context, { runtime, name: `${name}_sqlite`, files: sqlite }),
+      ]);
     }],
+  };
+}
+
+/** The tests that do not use the runtime are divided into this many groups. */
+const PURE_GROUPS = 5;
+
+/** Returns one group of the tests that do not use the runtime. `turn` wraps around. */
+function findPureTests(root: string, runtime: "node" | "deno", turn: number): string[] {
+  const portable = findPortableTests(root, runtime);
+  const covered = findRuntimeTests(portable, readBelow(root));
+  return portable.filter((file) => !covered.has(file))
+    .filter((_, at) => at % PURE_GROUPS === turn % PURE_GROUPS);
+}
+
+/** Runs a slice of each file in one group, because Bun runs every case. */
+function purePart(
+  context: StageContext,
+  runtime: "node" | "deno",
+  name: string,
+  turn: number,
+): Part {
+  return () => {
+    const files = findPureTests(context.root, runtime, turn);
+    return runTests(inSlice(context), { runtime, name: `${name}_${turn}`, files });
+  };
+}
+
+function allPureParts(context: StageContext, runtime: "node" | "deno", name: string): Part[] {
+  return Array.from({ length: PURE_GROUPS }, (_, turn) => purePart(context, runtime, name, turn));
+}
+
+/** The type checker accepts functions that Node 20 lacks, so only tests on Node find their use. */
+export const pureSampleStage: Stage = {
+  name: "pure_node",
+  summary: "A fifth of the other unit tests, on node",
+  tier: "all",
+  parts: (context) =>
+    context.chosenFiles
+      ? allPureParts(context, "node", "pure_node")
+      : [purePart(context, "node", "pure_node", context.coverage.number)],
+};
+
+export function pureUnitStage(name: string, runtime: "node" | "deno"): Stage {
+  return {
+    name,
+    summary: `All unit tests that do not use the runtime, on ${runtime}`,
+    tier: "long",
+    parts: (context) => allPureParts(context, runtime, name),
   };
 }

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { withStrictSkips } from "../../scripts/test_runner/allowed_skips.ts";
-import { findSqliteTests } from "../../scripts/test_runner/node24_stage.ts";
+import { findSqliteTests } from "../../scripts/test_runner/runtime_tests.ts";
 import { onePassed, type Skip } from "../../scripts/test_runner/stage.ts";
 
 /** The number of failures of a strict stage that skips one test. */

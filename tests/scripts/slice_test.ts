@@ -19,6 +19,12 @@ describe("seedsOf", () => {
     assert.deepEqual(seedsWith({ TEST_ROUND: "1" }), [6, 7, 8, 9, 10]);
   });
 
+  it("returns the lower count of a round, unless TEST_LONG is set", () => {
+    const seeds = "seedsOf({ whole: 5, round: 2, slice: 1 })";
+    assert.deepEqual(seedsWith({ TEST_ROUND: "1" }, seeds), [3, 4]);
+    assert.deepEqual(seedsWith({ TEST_ROUND: "1", TEST_LONG: "1" }, seeds), [6, 7, 8, 9, 10]);
+  });
+
   it("gives each seed to exactly one shard", () => {
     const shards = ["0/2", "1/2"].map((TEST_SHARD) => seedsWith({ TEST_ROUND: "1", TEST_SHARD }));
     assert.deepEqual(shards, [[6, 8, 10], [7, 9]]);

@@ -4,7 +4,7 @@ import { WRITE_HASH_RECORD_MS } from "../../../../src/base/limits.ts";
 import { LoggedRanges } from "../../../../src/core/driver/checks/logged_ranges.ts";
 import type { RangeCommands } from "../../../../src/core/state_machine/machine_edits.ts";
 import { ENDINGS, runHarmlessEdits, runLoneEdit } from "../../../stores/typed/pair_run.ts";
-import { seedsOf } from "../../../kit/slice.ts";
+import { PAIR_SEEDS, seedsOf } from "../../../kit/slice.ts";
 import { TYPED, typedMachine } from "../../../tools/cli/cluster/advice_world.ts";
 import { DETECTION_MS, RECORD, TypedWorld } from "../apply/typed_world.ts";
 
@@ -29,7 +29,10 @@ describe("the write hashes in the log", () => {
     });
   }
 
-  for (const seed of seedsOf({ whole: 20, slice: 1 })) {
+  for (const seed of seedsOf(PAIR_SEEDS)) {
+    it(`halt a lone edited server with seed ${seed}`, async () => {
+      await runLoneEdit(seed, ENDINGS[seed % ENDINGS.length]!);
+    });
     it(`halt no server after harmless edits with seed ${seed}`, () => runHarmlessEdits(seed));
   }
 

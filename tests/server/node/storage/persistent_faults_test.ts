@@ -4,7 +4,7 @@ import { joinBytes } from "../../../../src/base/bytes.ts";
 import type { Prng } from "../../../../src/tools/simulator/prng.ts";
 import { simulateStateMachine } from "../../../../src/tools/simulator/simulate_state_machine.ts";
 import { FileLedger, LEDGER_TEST } from "../../../kit/file_ledger.ts";
-import { SEED, seedsOf } from "../../../kit/slice.ts";
+import { FILE_TRIAL_SEEDS, seedsOf } from "../../../kit/slice.ts";
 import { FILE_TRIALS } from "./file_trials.ts";
 
 /** Ignores the padding that fills log segments, without which no follower needs a snapshot. */
@@ -32,7 +32,9 @@ function release(oldest: number, newest: number): () => FileLedger {
 
 describe("A node with a persistent state machine", () => {
   for (const [name, run] of Object.entries(FILE_TRIALS)) {
-    it(`discards files ${name}`, () => run(SEED));
+    for (const seed of seedsOf(FILE_TRIAL_SEEDS)) {
+      it(`discards files ${name}, seed ${seed}`, () => run(seed));
+    }
   }
 
   for (const seed of seedsOf({ whole: 12, slice: 1 })) {

@@ -6,7 +6,7 @@ import { parseFollowerRead } from "../../../../src/stores/sql/protocol/follower_
 import type { StartSqlProcess } from "../../../../src/stores/sql/protocol/sql_process.ts";
 import { startSqliteProcess } from "../../../../src/stores/sql/sqlite/start_process.ts";
 import { eventually } from "../../../e2e/kit/eventually.ts";
-import { seedsOf } from "../../../kit/slice.ts";
+import { FOLLOWER_READ_SEEDS, seedsOf } from "../../../kit/slice.ts";
 import { pipelineOf } from "../simulation/stand_in.ts";
 import { skip } from "../sqlite/child_kit.ts";
 import { compareFollower, LoneFollower, numbers } from "./compare_follower.ts";
@@ -16,7 +16,7 @@ const FOREVER = `${numbers(-1)} SELECT count(*) FROM n`;
 
 describe("a follower", () => {
   it("reads what SQLite reads, during commits, flushes, imports and faults", options, async () => {
-    for (const seed of seedsOf({ whole: 20, slice: 2 })) await compareFollower(seed);
+    for (const seed of seedsOf(FOLLOWER_READ_SEEDS)) await compareFollower(seed);
   });
 
   it(

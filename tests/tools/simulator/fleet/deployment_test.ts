@@ -27,7 +27,7 @@ describe("runDeployment", () => {
 
   for (const seed of seedsOf({ whole: 2, slice: 0 })) {
     it(`replays seed ${seed} exactly, with or without microtask draining`, async () => {
-      const options = { seed, isHasty: seed === 2 };
+      const options = { seed, isHasty: seed % 2 === 0 };
       assert.deepEqual(await runDeployment(options), await runDeployment(options, { drain }));
     });
   }
