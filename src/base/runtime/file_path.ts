@@ -26,3 +26,11 @@ export function parentDirectory(path: string): string {
 export function baseName(path: string): string {
   return path.slice(withSlashes(path).lastIndexOf("/") + 1);
 }
+
+/**
+ * True for the name under which a FUSE or NFS mount keeps a deleted file that is still open. The
+ * mount removes that name after the file is closed, but a crash can leave it behind.
+ */
+export function isDeletedFileName(name: string): boolean {
+  return /^\.(?:fuse_hidden[0-9a-f]+|nfs[0-9a-f.]{4,})$/i.test(name);
+}

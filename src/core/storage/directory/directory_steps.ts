@@ -7,7 +7,7 @@ import { NO_REVISIONS_FIX, SECOND_START_FIX } from "../storage_advice.ts";
 import { assert } from "../../../base/assert.ts";
 import { BadDataError, RefusedError } from "../../../base/errors.ts";
 import { INDEX_LEAP } from "../../../base/limits.ts";
-import { parentDirectory } from "../../../base/runtime/file_path.ts";
+import { isDeletedFileName, parentDirectory } from "../../../base/runtime/file_path.ts";
 import {
   FileError,
   type FileLock,
@@ -62,7 +62,7 @@ export async function withLock<Result>(
 export function unexpectedNames(names: readonly string[]): string[] {
   const harmless =
     /^(?:lock.*|lost\+found|(?:newcomer|tls_settings|tls_revoked|sql_alarm)(?:\.new)?|black_box|machine_state|write_hash|ran_with_open_log|development)$/;
-  return names.filter((name) => !harmless.test(name));
+  return names.filter((name) => !harmless.test(name) && !isDeletedFileName(name));
 }
 
 /** Like {@linkcode unexpectedNames}, but also checks that the harmless entries are a node's. */

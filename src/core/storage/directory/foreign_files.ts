@@ -8,6 +8,7 @@
  */
 import { foreignFilesFix, foreignLinksFix } from "../storage_advice.ts";
 import { FOREIGN_NAMES_SHOWN_MAX } from "../../../base/limits.ts";
+import { isDeletedFileName } from "../../../base/runtime/file_path.ts";
 import {
   type DirectoryOwners,
   FileError,
@@ -78,7 +79,7 @@ function ownershipError(owners: DirectoryOwners, path: string): FileError | null
   const { user, entries, names, closedAbove } = owners;
   // Do not advise changing the owner of a directory that is clearly not a data directory.
   const isData = names === null || names.some((name) => /^(?:identity|hard_state)$/.test(name)) ||
-    names.every((name) => OWN_NAME.test(name) || name === "lost+found");
+    names.every((name) => OWN_NAME.test(name) || name === "lost+found" || isDeletedFileName(name));
   if (!isData) return null;
   const unusable = entries.filter(({ name, mayRead, mayWrite, isFolder }) =>
     !mayRead || !mayWrite && (isFolder || WRITTEN.test(name))

@@ -12,6 +12,7 @@
  *
  * @module
  */
+import { isDeletedFileName } from "../../../base/runtime/file_path.ts";
 import type { FileSystem } from "../../../base/runtime/runtime.ts";
 import { createMarkerFile } from "./directory_steps.ts";
 import { MACHINE_DIRECTORY, removeTree } from "./machine_directory.ts";
@@ -34,7 +35,8 @@ export class MachineFiles {
   }
 
   exist(): Promise<boolean> {
-    return this.files.readDirectory(this.path).then((names) => names.length > 0, () => false);
+    return this.files.readDirectory(this.path)
+      .then((names) => names.some((name) => !isDeletedFileName(name)), () => false);
   }
 
   async isComplete(): Promise<boolean> {

@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { isDeletedFileName } from "../../../base/runtime/file_path.ts";
 import { FileError, type FileSystem } from "../../../base/runtime/runtime.ts";
 import { segmentFirstIndex } from "../log/segment.ts";
 import { isSpareName } from "../log/spare_segments.ts";
@@ -61,7 +62,8 @@ export async function findLookalikes(
   const hasNodeRun = names.some((name) => LOCK_NAME.test(name));
   if (names.includes(MACHINE_DIRECTORY) && !hasNodeRun) {
     const inside = await listIfFolder(files, `${path}/${MACHINE_DIRECTORY}`);
-    const isOwn = inside !== null && inside.every((name) => MACHINE_NAMES.includes(name));
+    const isOwn = inside !== null &&
+      inside.every((name) => MACHINE_NAMES.includes(name) || isDeletedFileName(name));
     if (!isOwn) found.push(MACHINE_DIRECTORY);
   }
   return found;

@@ -46,6 +46,7 @@
 import { RECOVERING_FIX, REJOIN_SPACE_FIX, REJOIN_UNNEEDED_FIX } from "../storage_advice.ts";
 import { assert } from "../../../base/assert.ts";
 import { BadDataError, RefusedError } from "../../../base/errors.ts";
+import { isDeletedFileName } from "../../../base/runtime/file_path.ts";
 import {
   REPLACED_INSTANCES_MAX,
   SEGMENT_BYTES_DEFAULT,
@@ -227,7 +228,8 @@ export async function moveFiles(
   const found = await files.readDirectory(`${path}/${name}`);
   await files.makeDirectory(`${folder}/${name}`);
   await files.syncDirectory(folder);
-  for (const file of found) {
+  // A hidden name can disappear at any time, and NFS refuses to rename it.
+  for (const file of found.filter((one) => !isDeletedFileName(one))) {
     await files.rename(`${path}/${name}/${file}`, `${folder}/${name}/${file}`);
   }
   await files.syncDirectory(`${folder}/${name}`);

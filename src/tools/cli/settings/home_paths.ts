@@ -8,6 +8,7 @@
  *
  * @module
  */
+import { isDeletedFileName } from "../../../base/runtime/file_path.ts";
 import {
   fieldsOf,
   placeholderOf,
@@ -58,7 +59,7 @@ async function literalPathHasData(
     ? files.size(path).then((bytes) => bytes !== null)
     : files.readDirectory(path).then((names) =>
       // A failed start leaves a lock file but no data.
-      names.some((name) => !/^lock\b/.test(name))
+      names.some((name) => !/^lock\b/.test(name) && !isDeletedFileName(name))
     );
   return await check.catch((error) => !isMissing(error));
 }

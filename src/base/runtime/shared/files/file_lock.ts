@@ -41,6 +41,10 @@
  * touched heartbeat file would not work, because it cannot distinguish a paused holder from a dead
  * one. On Windows, a named pipe replaces the socket, and detects a reused pid (lock_pipe.ts).
  *
+ * **FUSE.** The holder locks the temporary name, and contenders test the generation's name. On many
+ * FUSE mounts, two links of one file do not share their locks. The holder tests for that before it
+ * writes its record, and then acts as if flock were unavailable.
+ *
  * @module
  */
 import * as fs from "node:fs";
@@ -332,7 +336,7 @@ class LockAttempt {
     const descriptor = this.#contender.files.createFileSync(temporary, FILE_MODE);
     let drop: (() => void) | null = null;
     try {
-      drop = this.#contender.kernelLock?.hold(temporary) ?? null;
+      drop = this.#holdKernelLock(temporary);
       const kernelLock = drop !== null;
       let socket: string | null = null;
       if (!kernelLock) {
@@ -350,6 +354,34 @@ class LockAttempt {
       throw error;
     } finally {
       this.#contender.files.closeSync(descriptor);
+    }
+  }
+
+  /**
+   * Locks a temporary file with flock, and returns a function that releases it. Returns null if
+   * flock is unavailable, or if a contender would not see the lock through another link.
+   */
+  #holdKernelLock(temporary: string): (() => void) | null {
+    const drop = this.#contender.kernelLock?.hold(temporary) ?? null;
+    if (drop === null) return null;
+    let isUsable = false;
+    try {
+      isUsable = !this.#isFreeThroughLink(temporary);
+    } finally {
+      if (!isUsable) drop();
+    }
+    return isUsable ? drop : null;
+  }
+
+  /** The link must not have a generation's name, because a contender could find that one free. */
+  #isFreeThroughLink(path: string): boolean {
+    const { files, kernelLock } = this.#contender;
+    const link = this.#temporaryPath();
+    files.linkSync(path, link);
+    try {
+      return kernelLock?.isHeld(link) === false;
+    } finally {
+      files.unlinkSync(link);
     }
   }
 

@@ -299,3 +299,24 @@ test("lock trusts the kernel lock over the recorded pid", async () => {
     await lock.release();
   });
 });
+
+test("lock does without a kernel lock that is not visible through a second link", async () => {
+  await withLockPath(async (_files, path) => {
+    // As on a FUSE mount, each name of a file has its own lock.
+    const locked = new Set<string>();
+    const kernelLock: KernelLock = {
+      hold(name) {
+        locked.add(name);
+        return () => void locked.delete(name);
+      },
+      isHeld: (name) => locked.has(name),
+    };
+    const lock = await acquireFileLock(path, kernelLock);
+    await assert.rejects(acquireFileLock(path, kernelLock), LockedError);
+    assert.equal(parseLockRecord(await readFile(`${path}.1`, "utf8"))?.kernelLock, false);
+    assert.deepEqual(await namesWhileHeld(path, 1), ["LOCK.1"]);
+    assert.equal(locked.size, 0, "the temporary file is still open");
+    await lock.release();
+    await (await acquireFileLock(path, kernelLock)).release();
+  });
+});
