@@ -4,7 +4,7 @@
  * @module
  */
 import type { SignalName } from "../../base/runtime/process.ts";
-import type { Runtime } from "../../base/runtime/runtime.ts";
+import type { File, Runtime } from "../../base/runtime/runtime.ts";
 import type { CommandContext } from "./command.ts";
 import { onStopSignals, signalExitCode } from "./terminal.ts";
 
@@ -33,18 +33,21 @@ export async function copyTo(
   runtime: Runtime,
   path: string,
   chunks: AsyncIterable<Uint8Array>,
-  onCopied?: (totalBytes: number) => void,
 ): Promise<string> {
   const file = await runtime.files.open(path, "create");
-  try {
-    let position = 0;
-    for await (const chunk of chunks) {
-      file.write([chunk], position);
-      position += chunk.length;
-      onCopied?.(position);
-    }
-  } finally {
-    await file.close();
-  }
+  await writeChunks(file, chunks).finally(() => file.close());
   return path;
+}
+
+export async function writeChunks(
+  file: File,
+  chunks: AsyncIterable<Uint8Array>,
+  onCopied?: (totalBytes: number) => void,
+): Promise<void> {
+  let position = 0;
+  for await (const chunk of chunks) {
+    file.write([chunk], position);
+    position += chunk.length;
+    onCopied?.(position);
+  }
 }

@@ -5,14 +5,16 @@
  * @module
  */
 import { BadDataError } from "../../../../base/errors.ts";
+import type { File } from "../../../../base/runtime/runtime.ts";
 import { prepareNative } from "../../../../base/runtime/shared/node_sqlite.ts";
 import { PAGE_BYTES } from "../../../../stores/sql/protocol/sql_limits.ts";
 import { openNative } from "../../../../stores/sql/sqlite/open_native.ts";
 import { sqlErrorCode } from "../../../../stores/sql/text/sql_error.ts";
 import type { CommandContext } from "../../command.ts";
 import { withProgress } from "../../output/progress_bar.ts";
-import { copyTo } from "../../temporary_copy.ts";
+import { writeChunks } from "../../temporary_copy.ts";
 import { buildDatabase, NoTableError } from "./build_database.ts";
+import { type ImportCopies, syncCopy } from "./import_copies.ts";
 import { convertVectorIndexes, withFailedCheck } from "./libsql_file.ts";
 import { findMissingFunctions } from "./missing_functions.ts";
 import { readUnchanged } from "./read_unchanged.ts";
@@ -80,29 +82,52 @@ interface PreparedImport {
   readonly newTables: readonly string[] | null;
 }
 
-/** Creates the result in `directory`. */
-export async function prepareImport(
+interface ImportSource {
+  readonly file: string;
+  readonly directory: string;
+  readonly extensions: string[];
+  readonly copies: ImportCopies;
+}
+
+/** Copies the user's file to `input`, together with its WAL or journal. */
+async function copyInput(
   context: CommandContext,
-  { file, directory, extensions }: { file: string; directory: string; extensions: string[] },
-): Promise<PreparedImport> {
-  const runtime = await context.runtime();
-  const { files } = runtime;
-  const [input, converted] = [`${directory}/input`, `${directory}/converted`];
+  { file, copies }: ImportSource,
+  input: string,
+): Promise<void> {
+  const { files } = await context.runtime();
   await readUnchanged(context, { file, suffixes: SUFFIXES }, async (chunks, suffix) => {
     // A pipe has no size, so its bar uses the bytes read so far.
     const size = await files.size(file + suffix).catch(() => null);
-    await withProgress(
-      context,
-      "copying",
-      (progress) => copyTo(runtime, input + suffix, chunks, (done) => progress(done, size || done)),
-    );
+    const fill = (copy: File): Promise<void> =>
+      withProgress(
+        context,
+        "copying",
+        (progress) => writeChunks(copy, chunks, (done) => progress(done, size || done)),
+      );
+    if (suffix === "") return await fill(await copies.create(input));
+    // SQLite deletes the WAL and the journal, which Windows does not allow while they are open.
+    const log = await files.open(input + suffix, "create");
+    await fill(log).then(() => syncCopy(log)).finally(() => log.close());
   });
+}
+
+/** Creates the result in `directory`. The caller must sync `copies` before it trusts the result. */
+export async function prepareImport(
+  context: CommandContext,
+  source: ImportSource,
+): Promise<PreparedImport> {
+  const { file, directory, extensions, copies } = source;
+  const { files } = await context.runtime();
+  const [input, converted] = [`${directory}/input`, `${directory}/converted`];
+  await copyInput(context, source, input);
   const header = await readHeader(context, input);
   const isPiped = file === "-" || await context.host.files.isStream(file);
   if (isPiped && header?.usesWal) context.warn(PIPED_WAL_WARNING);
   const copy = header !== null ? input : `${directory}/built`;
   let newTables: string[] | null = null;
   if (copy !== input) {
+    await copies.create(copy);
     newTables = await buildDatabase(context.host.files.chunks(input), { path: copy, extensions })
       .catch((error) => Promise.reject(importError(file, error, scriptFix(error))));
   }
@@ -130,6 +155,7 @@ export async function prepareImport(
     // The dropped shadow tables of a vector index leave free pages, often most of the file.
     if (pageBytes === PAGE_BYTES && !hasConverted) return { path: copy, pageCount, newTables };
     pragma(`page_size = ${PAGE_BYTES}`);
+    await copies.create(converted);
     // Unlike a plain VACUUM, VACUUM INTO keeps the rowids of all tables.
     prepareNative(database, "VACUUM INTO ?").run(converted);
     return { path: converted, pageCount: (await files.size(converted))! / PAGE_BYTES, newTables };

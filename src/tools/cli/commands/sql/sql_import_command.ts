@@ -26,6 +26,7 @@ import { withProgress } from "../../output/progress_bar.ts";
 import { withTemporaryDirectory } from "../../temporary_copy.ts";
 import { onStopSignals, signalExitCode } from "../../terminal.ts";
 import type { CsvSource } from "./check_csv.ts";
+import { ImportCopies } from "./import_copies.ts";
 import { importCsv } from "./import_csv.ts";
 import { LARGE_FILE_BYTES, prepareImport, RUN_SCRIPT_FIX } from "./prepare_import.ts";
 import { hasSqlCode } from "./sql_failure.ts";
@@ -154,18 +155,23 @@ export const sqlImport = declareCommand({
     const send = await connectSql(context);
     const runtime = await context.runtime();
     const bytes = await withTemporaryDirectory(context, "raft-import-", async (directory) => {
-      const prepared = await prepareImport(context, { file, directory, extensions });
-      const { path, pageCount, newTables } = prepared;
-      const source = new ByteSource(context.host.files.chunks(path));
-      const upload = { runtime, send, pageCount, replaces };
-      await withProgress(
-        context,
-        "importing",
-        (progress) => uploadDatabase(source, { ...upload, progress }),
-      )
-        .catch((failure) => withScriptAdvice(failure, send, newTables))
-        .finally(() => source.close());
-      return pageCount * PAGE_BYTES;
+      const copies = new ImportCopies(runtime.files);
+      try {
+        const prepared = await prepareImport(context, { file, directory, extensions, copies });
+        const { path, pageCount, newTables } = prepared;
+        const source = new ByteSource(context.host.files.chunks(path));
+        const upload = { runtime, send, pageCount, replaces, sourceSynced: copies.sync() };
+        await withProgress(
+          context,
+          "importing",
+          (progress) => uploadDatabase(source, { ...upload, progress }),
+        )
+          .catch((failure) => withScriptAdvice(failure, send, newTables))
+          .finally(() => source.close());
+        return pageCount * PAGE_BYTES;
+      } finally {
+        await copies.close();
+      }
     });
     if (bytes >= LARGE_FILE_BYTES) {
       context.info("the import is committed; waiting for the leader to write its database file");

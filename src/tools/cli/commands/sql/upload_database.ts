@@ -31,9 +31,14 @@ export interface Upload extends Pick<ImportChunk, "pageCount" | "replaces"> {
   readonly runtime: Pick<Runtime, "clock" | "random">;
   readonly send: SendCall;
   readonly progress: ProgressCallback;
+  /** The last chunk commits the import, so it is sent only after this promise has resolved. */
+  readonly sourceSynced?: Promise<void>;
 }
 
-/** Resolves after the file has replaced the database. Rejects with a `CommandFailure`. */
+/**
+ * Resolves after the file has replaced the database. Rejects with a `CommandFailure`, or with the
+ * error of `sourceSynced`.
+ */
 export async function uploadDatabase(source: ByteSource, upload: Upload): Promise<void> {
   const { runtime, pageCount, replaces, progress } = upload;
   // The id is new for each upload, so that no upload continues the file of another.
@@ -42,7 +47,9 @@ export async function uploadDatabase(source: ByteSource, upload: Upload): Promis
   for (let offset = 0; offset < bytes; offset += IMPORT_CHUNK_BYTES) {
     const pages = await source.read(Math.min(IMPORT_CHUNK_BYTES, bytes - offset));
     const firstPage = 1 + offset / PAGE_BYTES;
-    await sendChunk({ importId, firstPage, pageCount, replaces, pages }, upload);
+    const chunk = { importId, firstPage, pageCount, replaces, pages };
+    if (isLastChunk(chunk)) await upload.sourceSynced;
+    await sendChunk(chunk, upload);
     progress(offset + pages.length, bytes);
   }
 }

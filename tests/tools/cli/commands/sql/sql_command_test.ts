@@ -6,6 +6,7 @@ import { join } from "node:path";
 import { describe, it } from "node:test";
 import { fileURLToPath } from "node:url";
 import { detectRuntime, Raft, silentLogger, UnknownOutcomeError } from "../../../../../mod.ts";
+import { FileError, type Runtime } from "../../../../../src/base/runtime/runtime.ts";
 import type { LineEditorOptions } from "../../../../../src/base/runtime/process.ts";
 import { loadSqlite, prepareNative } from "../../../../../src/base/runtime/shared/node_sqlite.ts";
 import { SystemUserFiles } from "../../../../../src/base/runtime/shared/files/system_user_files.ts";
@@ -19,7 +20,7 @@ import { S3Mock } from "../../../../server/backup/s3_mock.ts";
 import { CallObserver } from "../../../../server/sql/call_observer.ts";
 import type { FakeCluster } from "../../fake_cluster.ts";
 import { FakeHost } from "../../fake_host.ts";
-import { runLine } from "../../run_line.ts";
+import { runLine, type World } from "../../run_line.ts";
 
 const sqlite = loadSqlite();
 const open = (path: string) => new sqlite!.DatabaseSync(path, {});
@@ -35,7 +36,7 @@ class Bench {
   readonly calls = new CallObserver();
 
   /** The reply to a call that contains `lostWord` is lost. */
-  async run(words: string[], host = newHost(), shell: { signal?: AbortSignal } = {}) {
+  async run(words: string[], host = newHost(), world: Pick<World, "signal" | "runtime"> = {}) {
     const cluster = await connectCluster({
       runtime: await detectRuntime(),
       endpoints: [this.address],
@@ -60,7 +61,7 @@ class Bench {
       RAFT_S3_ACCESS_KEY_ID: "id",
       RAFT_S3_SECRET_ACCESS_KEY: "secret",
     };
-    return await runLine(words, { host, cluster: cluster as unknown as FakeCluster, ...shell })
+    return await runLine(words, { host, cluster: cluster as unknown as FakeCluster, ...world })
       .finally(() => cluster.close());
   }
 
@@ -692,7 +693,37 @@ describe("raft sql import --table", () => {
   });
 });
 
+/** A failed write-back of the file `name`, which only a descriptor from its creation reports. */
+async function runtimeWithFailingSync(name: string): Promise<Runtime> {
+  const runtime = await detectRuntime();
+  const { files } = runtime;
+  const open: typeof files.open = async (path, mode) => {
+    const file = await files.open(path, mode);
+    if (mode === "create" && path.endsWith(`/${name}`)) {
+      file.sync = (done) => done(new FileError("EIO", path, "the test failed the sync"));
+    }
+    return file;
+  };
+  return { ...runtime, files: { open, size: (path) => files.size(path) } as typeof files };
+}
+
 describe("raft sql import", () => {
+  test("imports nothing if the sync of a temporary copy fails", async (bench) => {
+    const [script, file] = [join(bench.folder, "script.sql"), join(bench.folder, "small.db")];
+    fs.writeFileSync(script, "CREATE TABLE u (a)");
+    const database = open(file);
+    database.exec("PRAGMA page_size = 1024; CREATE TABLE u (a)");
+    database.close();
+    fs.writeFileSync(`${file}-wal`, "");
+    const cases = { built: script, input: file, "input-wal": file, converted: file };
+    for (const [copy, source] of Object.entries(cases)) {
+      const world = { runtime: await runtimeWithFailingSync(copy) };
+      const { errors } = await bench.run(["sql", "import", source, "--force"], newHost(), world);
+      assert.match(errors, /the test failed the sync[^]*TMPDIR/, copy);
+      assert.equal(await bench.sql("SELECT name FROM sqlite_schema WHERE type = 'table'"), "t\n");
+    }
+  });
+
   test("advises --force only for a script that creates an existing table", async (bench) => {
     const advice = async (text: string) => {
       const script = join(bench.folder, "script.sql");

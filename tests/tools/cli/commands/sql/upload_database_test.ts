@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { sleep } from "../../../../../src/base/runtime/next_turn.ts";
 import { ByteSource } from "../../../../../src/core/state_machine/byte_source.ts";
 import { streamChunkCopies } from "../../../../../src/core/state_machine/machine_reuse.ts";
 import { decodeImport } from "../../../../../src/stores/sql/protocol/sql_call.ts";
@@ -36,4 +37,21 @@ describe("the upload of a database", () => {
       assert.equal(await host.run(outcome), applied);
     });
   }
+
+  it("sends every chunk but the last during the sync of its source, and stops if that fails", async () => {
+    const host = new PageHost();
+    const { runtime } = host;
+    const failure = new Error("the sync failed");
+    const sent: number[] = [];
+    const send = (call: Uint8Array) => {
+      sent.push(decodeImport(call)!.firstPage);
+      return Promise.resolve(new Uint8Array());
+    };
+    const sourceSynced = sleep(runtime.clock, 1_000).then(() => Promise.reject(failure));
+    const source = new ByteSource(streamChunkCopies([new Uint8Array(513 * 4096)]));
+    const upload = { runtime, send, pageCount: 513, replaces: true, progress: () => {} };
+    const outcome = uploadDatabase(source, { ...upload, sourceSynced }).catch((error) => error);
+    assert.equal(await host.run(outcome), failure);
+    assert.deepEqual(sent, [FIRST_PAGES.first, FIRST_PAGES.middle]);
+  });
 });
