@@ -409,6 +409,9 @@ struct StatusAnswer {
 
   leaderPriority @51 :UInt16;
   # See Peer.SignOfLife.leaderPriority.
+
+  rolledBack @52 :List(Storage.MemberId);
+  # Set by the leader: the members that have lost entries which they had acknowledged.
 }
 
 struct ArchiveStatus {

@@ -761,7 +761,7 @@ export class QueryAnswer extends __S {
     override toString(): string { return "QueryAnswer_" + super.toString(); }
 }
 export class StatusAnswer extends __S {
-    static override readonly _capnp = { displayName: "StatusAnswer", id: "aebd912bf7719cae", size: new __O(144, 31) };
+    static override readonly _capnp = { displayName: "StatusAnswer", id: "aebd912bf7719cae", size: new __O(144, 32) };
     static _Members: capnp.ListCtor<StatusMember>;
     static _Promotions: capnp.ListCtor<MemberId>;
     static _Alarms: capnp.ListCtor<Alarm>;
@@ -775,6 +775,7 @@ export class StatusAnswer extends __S {
     static _IncomingVoters: capnp.ListCtor<MemberId>;
     static _WithoutSpace: capnp.ListCtor<MemberId>;
     static _EmptyMembers: capnp.ListCtor<MemberId>;
+    static _RolledBack: capnp.ListCtor<MemberId>;
     getNodeId(): bigint { return __S.getUint64(0, this); }
     setNodeId(value: bigint): void { __S.setUint64(0, value, this); }
     getRole(): NodeRole { return __S.getUint16(8, this); }
@@ -987,6 +988,12 @@ export class StatusAnswer extends __S {
     setArchive(value: ArchiveStatus): void { __S.copyFrom(value, __S.getPointer(30, this)); }
     getLeaderPriority(): number { return __S.getUint16(136, this); }
     setLeaderPriority(value: number): void { __S.setUint16(136, value, this); }
+    adoptRolledBack(value: capnp.Orphan<capnp.List<MemberId>>): void { __S.adopt(value, __S.getPointer(31, this)); }
+    disownRolledBack(): capnp.Orphan<capnp.List<MemberId>> { return __S.disown(this.getRolledBack()); }
+    getRolledBack(): capnp.List<MemberId> { return __S.getList(31, StatusAnswer._RolledBack, this); }
+    hasRolledBack(): boolean { return !__S.isNull(__S.getPointer(31, this)); }
+    initRolledBack(length: number): capnp.List<MemberId> { return __S.initList(31, StatusAnswer._RolledBack, length, this); }
+    setRolledBack(value: capnp.List<MemberId>): void { __S.copyFrom(value, __S.getPointer(31, this)); }
     override toString(): string { return "StatusAnswer_" + super.toString(); }
 }
 export class ArchiveStatus extends __S {
@@ -1604,6 +1611,7 @@ StatusAnswer._Replacements = capnp.CompositeList(PendingReplacement);
 StatusAnswer._IncomingVoters = capnp.CompositeList(MemberId);
 StatusAnswer._WithoutSpace = capnp.CompositeList(MemberId);
 StatusAnswer._EmptyMembers = capnp.CompositeList(MemberId);
+StatusAnswer._RolledBack = capnp.CompositeList(MemberId);
 WitnessStatus._StandsInFor = capnp.CompositeList(MemberId);
 StuckNode._Passed = capnp.CompositeList(MemberId);
 MachineStatus._Waits = capnp.CompositeList(FormatWait);

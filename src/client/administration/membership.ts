@@ -86,6 +86,8 @@ export interface Membership {
   readonly spares?: readonly NodeId[] | undefined;
   /** The ids of the members that are behind in applying committed entries, if there are any. */
   readonly applyBehind?: readonly NodeId[] | undefined;
+  /** The ids of the members that have lost entries which they had acknowledged, if there are any. */
+  readonly rolledBack?: readonly NodeId[] | undefined;
   /**
    * The target of the leadership transfer in progress, or 0 if there is none.
    *
@@ -98,7 +100,7 @@ export interface Membership {
 
 export function membershipOf({ id: leaderId, status }: LeaderStatus): Membership {
   const { clusterName, term, configurationIndex, commitIndex } = status;
-  const { joint, promotions, transferTarget, witness, spares, applyBehind } = status;
+  const { joint, promotions, transferTarget, witness, spares, applyBehind, rolledBack } = status;
   return {
     clusterName,
     leaderId,
@@ -112,6 +114,7 @@ export function membershipOf({ id: leaderId, status }: LeaderStatus): Membership
     ...(status.runsSql && { runsSql: true }),
     ...(spares && { spares }),
     ...(applyBehind && { applyBehind }),
+    ...(rolledBack && { rolledBack }),
     members: status.members.map(({ id, address, voter, reachable, matchIndex }) => ({
       id,
       address,

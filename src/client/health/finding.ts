@@ -30,6 +30,7 @@ const CRITICAL: readonly FindingCode[] = [
   "sql_unavailable",
   "sql_damaged",
   "witness_disk",
+  "member_rolled_back",
   "cloned_node",
   "forked_cluster",
 ];

@@ -57,6 +57,24 @@ export function replaceAction(id: NodeId, kind: "voter" | "witness" | "learner")
   );
 }
 
+/** The command needs `--force`, because an older copy of a directory shows no damage. */
+export function rejoinAction(id: NodeId): HealthAction {
+  return action(
+    "replace_member",
+    `stop node ${id}, run this command on its host, and start the node again`,
+    "raft recover rejoin --force --data DIR",
+  );
+}
+
+/** Replaces `rejoinAction` if the other voters could not commit the rejoin. */
+export function restoreQuorumFirstAction(id: NodeId): HealthAction {
+  return action(
+    "start_node",
+    `keep the leader running, and start the other voters: node ${id} can rejoin only if they ` +
+      'have a quorum without it. If too few voters are left, read "raft help recover"',
+  );
+}
+
 export const COPY_SETTINGS: HealthAction = action("check_backups", COPY_SETTINGS_FIX);
 
 /** For a failed voter of a cluster that has enough voters without it. */

@@ -13,8 +13,10 @@ import { action, asAlternatives, finding } from "./finding.ts";
 import {
   actionsFor,
   COPY_SETTINGS,
+  rejoinAction,
   removeAction,
   replaceAction,
+  restoreQuorumFirstAction,
   startAction,
   undrainAction,
 } from "./health_advice.ts";
@@ -24,7 +26,7 @@ import {
   lacksConnection,
   type MemberState,
 } from "./cluster_state.ts";
-import { hasWritableStorage, LAG_MAX, uncountedVoters } from "./tolerance.ts";
+import { canCommitWithout, hasWritableStorage, LAG_MAX, uncountedVoters } from "./tolerance.ts";
 
 export function memberFindings(state: AssessedState): HealthFinding[] {
   return [
@@ -131,6 +133,12 @@ function memberFinding(member: MemberState, state: AssessedState): HealthFinding
     const message = `${name} is running, but leader ${leader.nodeId} has no connection to it`;
     const check = action("check_network", `check the network of node ${id}`, "raft doctor");
     return finding("member_disconnected", message + guess, { nodes, actions: [check] });
+  }
+  if (leader.rolledBack?.includes(id)) {
+    const message = `${name} has lost log entries that it had acknowledged, and stores no new ` +
+      "ones: its disk was probably rolled back to an older copy";
+    const repair = canCommitWithout(state, nodes) ? rejoinAction(id) : restoreQuorumFirstAction(id);
+    return finding("member_rolled_back", message, { nodes, actions: [repair] });
   }
   if (own !== null && own.leaderId !== leader.nodeId) {
     const message = `${name} is a ${own.role} that does not follow leader ${leader.nodeId}`;

@@ -69,6 +69,7 @@ export function connectedVoters({ members }: ClusterState): MemberState[] {
 }
 
 export function hasWritableStorage({ id, own }: MemberState, { leader }: ClusterState): boolean {
+  if (leader?.rolledBack?.includes(id)) return false;
   if (own === null) return leader?.withoutSpace?.includes(id) !== true;
   return !notesOf(own).some(({ code }) => STORAGE_FAULTS.includes(code));
 }
@@ -101,7 +102,8 @@ export function uncountedVoters(state: ClusterState): MemberState[] {
 
 /** True if the voters other than `ids` can commit the change that repairs or replaces them. */
 export function canCommitWithout(state: AssessedState, ids: readonly NodeId[]): boolean {
-  const others = connectedVoters(state).map(({ id }) => id).filter((id) => !ids.includes(id));
+  const excluded = [...ids, ...state.leader?.rolledBack ?? []];
+  const others = connectedVoters(state).map(({ id }) => id).filter((id) => !excluded.includes(id));
   return state.canCommit && quorumMargin(state, others) >= 0;
 }
 

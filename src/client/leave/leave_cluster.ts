@@ -85,12 +85,13 @@ export function sparesFor(membership: Membership, id: NodeId): ClusterMember[] {
   );
 }
 
-/** Puts members with a lagging state machine last. Ties go to the longer log. */
+/** Puts members that lag in applying or were rolled back last. Ties go to the longer log. */
 export function mostCaughtUpFirst(
-  { applyBehind = [] }: Membership,
+  { applyBehind = [], rolledBack = [] }: Membership,
   members: readonly ClusterMember[],
 ): ClusterMember[] {
-  const rank = ({ id }: ClusterMember): number => Number(applyBehind.includes(id));
+  const rank = ({ id }: ClusterMember): number =>
+    rolledBack.includes(id) ? 2 : Number(applyBehind.includes(id));
   return [...members].sort((a, b) => rank(a) - rank(b) || b.matchIndex - a.matchIndex);
 }
 

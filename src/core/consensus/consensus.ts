@@ -319,6 +319,12 @@ export class Consensus {
     return membersApplyBehind(this.#state);
   }
 
+  /** On the leader: the members that have lost entries which they had acknowledged. */
+  get rolledBack(): NodeId[] {
+    const followers = [...this.#state.leader.progress];
+    return followers.filter(([, { isRolledBack }]) => isRolledBack).map(([id]) => id);
+  }
+
   status(): ConsensusStatus {
     const state = this.#state;
     const witness = state.leader.progress.get(this.configuration.witness ?? 0);

@@ -36,6 +36,10 @@ export interface SavedProgress {
 export class Progress {
   /** The follower's log is durable and matches the leader's up to this index. Never decreases. */
   matchIndex: Index = 0;
+  /** The leader's latest confirmation round at the time when `matchIndex` last grew. */
+  matchRound = 0;
+  /** True if the follower has lost entries that it had acknowledged, until it has them again. */
+  isRolledBack = false;
   /** Invariant: nextIndex > matchIndex. */
   nextIndex: Index;
   mode: ProgressMode = "probe";
@@ -121,8 +125,12 @@ export class Progress {
     return this.mode === "probe" && this.#probesWithoutEntries && !this.probeInFlight;
   }
 
-  /** True if the connected follower has responded within the last one or two election timeouts. */
+  /**
+   * True if the connected follower has responded within the last one or two election timeouts. A
+   * follower that was rolled back is not up, because it cannot help to commit an entry.
+   */
   get isUp(): boolean {
+    if (this.isRolledBack) return false;
     return this.#hasResponded && (this.recentlyActive || this.#wasActiveLastInterval);
   }
 
@@ -183,6 +191,7 @@ export class Progress {
 
   /** `baseIndex` is the last compacted index of the leader's log. */
   acknowledgeUpTo(matchIndex: Index, baseIndex: Index): void {
+    if (matchIndex >= this.matchIndex) this.isRolledBack = false;
     this.matchIndex = Math.max(this.matchIndex, matchIndex);
     this.nextIndex = Math.max(this.nextIndex, this.matchIndex + 1);
     this.inflights.freeTo(this.matchIndex);

@@ -166,7 +166,10 @@ export function recordMatchIndex(
   // "If successful: update nextIndex and matchIndex for follower (§5.3)."
   const grown = matchIndex > progress.matchIndex;
   progress.acknowledgeUpTo(matchIndex, state.log.baseIndex);
-  if (grown) maybeCommit(state);
+  if (grown) {
+    progress.matchRound = state.reads.readSequence;
+    maybeCommit(state);
+  }
   maybePromote(state);
 }
 
@@ -175,6 +178,7 @@ function receiveRejection(
   progress: Progress,
   response: AppendEntriesResponse & { readonly accepted: false },
 ): void {
+  if (provesRollback(progress, response)) progress.isRolledBack = true;
   // Rejections are expected while the follower is paused or waiting for a snapshot.
   if (!progress.takesEntries) return;
   // Witness only: this response may have just made it idle.
@@ -202,6 +206,22 @@ function receiveRejection(
   // flight may be rejected, and each rejection would cause another resend.
   if (isProven && progress.mode === "probe") progress.replicateFrom(agreed + 1);
   else progress.startEmptyProbe(agreed);
+}
+
+/**
+ * True if the follower rejects an entry after it has acknowledged that entry as durable.
+ *
+ * Messages can be reordered, so the rejection may be older than the acknowledgement. It is newer if
+ * it confirms a round that the leader started after it had received the acknowledgement.
+ *
+ * The leader does not send the entries again, because the follower may also have lost its votes.
+ */
+function provesRollback(
+  progress: Progress,
+  rejection: AppendEntriesResponse & { readonly accepted: false },
+): boolean {
+  return rejection.prevLogIndex <= progress.matchIndex &&
+    rejection.readSequence > progress.matchRound;
 }
 
 function sendSnapshot(state: ConsensusState, to: NodeId, progress: Progress): void {

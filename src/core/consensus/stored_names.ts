@@ -83,6 +83,8 @@ export const STATE_NAMES = {
 
 export const PROGRESS_NAMES = {
   matchIndex: "matchIndex",
+  matchRound: "matchRound",
+  isRolledBack: "isRolledBack",
   nextIndex: "nextIndex",
   mode: "mode",
   sending: "sending",

@@ -139,6 +139,14 @@ const states: Record<string, readonly [string, StateOptions]> = {
     "degraded false 0 writes_blocked disk_full disk_full unreachable_from_client",
     { hidden: [2, 3], fields: { 1: { withoutSpace: [2, 3] } } },
   ],
+  "a follower that was rolled back": [
+    "degraded true 0 member_rolled_back",
+    { fields: { 1: { rolledBack: [3] } } },
+  ],
+  "a majority that was rolled back": [
+    "degraded false 0 writes_blocked member_rolled_back member_rolled_back",
+    { fields: { 1: { rolledBack: [2, 3] } } },
+  ],
   "a full store that every server reports": ["degraded false 1 store_full", {
     all: note("store_full"),
   }],
@@ -180,6 +188,14 @@ describe("the health verdict", () => {
     it(`has the expected summary for ${title}`, () =>
       assert.equal(summaryOf(survey(options)), expected));
   }
+
+  it("advises a rejoin only if the voters that were not rolled back have a quorum", () => {
+    const advice = (rolledBack: number[]) =>
+      verdictOf(survey({ fields: { 1: { rolledBack } } })).findings
+        .flatMap(({ actions }) => actions.map(({ code }) => code));
+    assert.deepEqual(advice([3]), ["replace_member"]);
+    assert.deepEqual(advice([2, 3]), ["start_node", "start_node"]);
+  });
 
   it("ignores the higher term of a removed node", () => {
     const members = [memberOf(7, { reachable: false }), memberOf(9)];

@@ -326,6 +326,7 @@ test("the health fields of a status round-trip", () => {
       outgoingVoters: [1, 2 ** 40],
       incomingVoters: [1, 3],
       withoutSpace: [3],
+      rolledBack: [2],
       archive: { enabled: false },
       sqlExtensions: { names: [] },
       revocations: { count: 2, digest: "0123456789ab" },

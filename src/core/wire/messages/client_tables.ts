@@ -390,6 +390,7 @@ const STATUS_RESPONSE = structCodec<Body<StatusResponse>>(layouts.clientStatusAn
   backup: optionalStruct(BACKUP),
   incomingVoters: unlessEmpty(memberIds),
   withoutSpace: unlessEmpty(memberIds),
+  rolledBack: unlessEmpty(memberIds),
   revocations: optionalStruct(REVOCATIONS),
   runsSql: optional(bool, false),
   sqlExtensions: optionalStruct(SQL_EXTENSIONS),

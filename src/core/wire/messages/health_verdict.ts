@@ -25,6 +25,7 @@ export const DERIVED_CODES = [
   "member_not_following",
   "member_not_admitted",
   "member_lagging",
+  "member_rolled_back",
   "link_down",
   "client_denied",
   "state_machine_mismatch",

@@ -107,6 +107,11 @@ export interface NodeStatus {
    */
   readonly withoutSpace?: readonly NodeId[] | undefined;
   /**
+   * The members that have lost entries which they had acknowledged, for example because a disk
+   * snapshot was restored. Reported only by the leader. Omitted if empty.
+   */
+  readonly rolledBack?: readonly NodeId[] | undefined;
+  /**
    * The size of the node's revocation list, and a digest of its ids. Omitted if the node does not
    * use TLS, or if its release has no revocation list.
    */

@@ -56,7 +56,7 @@ export function nodeStatus(deps: Deps): RaftStatus {
   const { hasJoined } = consensus.membership;
   const leader = members.find((member) => member.id === core.leaderId);
   const { lastWrite } = driver.applyLoop;
-  const { applyBehind, outgoingVoters } = consensus;
+  const { applyBehind, outgoingVoters, rolledBack } = consensus;
   const allNotes = [
     ...notes,
     ...logWriter.notes,
@@ -94,6 +94,7 @@ export function nodeStatus(deps: Deps): RaftStatus {
     ...(lastWrite && { lastWrite }),
     ...(stuck.length > 0 && { stuck }),
     ...(applyBehind.length > 0 && { applyBehind }),
+    ...(rolledBack.length > 0 && { rolledBack }),
     ...(core.role === "leader" && core.withoutRoom.length > 0 &&
       { withoutSpace: core.withoutRoom }),
     ...(outgoingVoters.length > 0 && {

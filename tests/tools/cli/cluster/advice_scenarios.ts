@@ -348,6 +348,31 @@ export const scenarios: Readonly<Record<string, Scenario>> = {
     },
     follow: repairNetwork,
   },
+  "the disk of a follower is rolled back": {
+    findings: ["member_rolled_back"],
+    advice: "replace_member",
+    async cause(world) {
+      await world.form(3, SLOW);
+      await world.exec("transfer 1");
+      const [disk, olderCopy] = [world.host(3).disk, world.host(4).disk];
+      olderCopy.copyFrom(disk);
+      await world.exec("put a 1");
+      await world.exec("wait member 3 caught-up");
+      world.kill(3);
+      disk.copyFrom(olderCopy);
+      world.up(3);
+      await world.pass(3_000);
+      await world.exec("wait safe-to-stop 3");
+      for (const line of ["wait safe-to-stop 2", "wait member 3 caught-up", "drain 2"]) {
+        await assert.rejects(world.exec(`${line} -t 1s`), line);
+      }
+    },
+    async follow(world, command) {
+      world.kill(3);
+      await world.execOn(3, command.replace("DIR", "data"));
+      world.up(3);
+    },
+  },
   "a follower is far behind": {
     findings: ["member_lagging"],
     advice: "wait",

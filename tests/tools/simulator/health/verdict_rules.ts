@@ -69,6 +69,10 @@ export function checkConsistency({ complete, partial, local }: Observations): vo
       const message = `${describeObservation(one)}, actions [${actionsOf(one)}]`;
       throw new PropertyViolation("Advice without a quorum", message);
     }
+    // No fault of this simulation makes a disk lose an acknowledged entry.
+    if (one.verdict.findings.some(({ code }) => code === "member_rolled_back")) {
+      throw new PropertyViolation("No false rollback", describeObservation(one));
+    }
   }
 }
 

@@ -238,11 +238,12 @@ const STATE_TEXTS: Readonly<Record<AwaitedState, { awaited: string; reached: str
 
 /** Returns the reason why the member has not reached `state` yet, or null if it has. */
 function memberWaitReason(membership: Membership, id: NodeId, state: AwaitedState): string | null {
-  const { members, isJoint, commitIndex, witness, spares, applyBehind } = membership;
+  const { members, isJoint, commitIndex, witness, spares, applyBehind, rolledBack } = membership;
   const member = members.find((other) => other.id === id);
   if (isJoint && state !== "caught-up") return "a membership change is in progress";
   if (state === "gone") return member === undefined ? null : `node ${id} is still a member`;
   if (member === undefined) return `node ${id} is not a member`;
+  if (rolledBack?.includes(id)) return `node ${id} has lost log entries: run raft health`;
   // With a witness, a drained member keeps its vote, so a vote does not show that it is running.
   if (witness !== undefined && !member.reachable) {
     return `node ${id} is not connected to the leader`;
