@@ -8,6 +8,9 @@
  * A killed process loses no written data. Its pending calls are dropped, except for file syncs. A
  * power loss also discards some unsynced data (see power_loss.ts). A call that crashes its process
  * stays pending forever, except for the synchronous `write` and `readNow`, which throw.
+ *
+ * A failed write-back behaves as on Linux. Each descriptor reports the error to one sync, and later
+ * syncs succeed without the lost pages. Reads return the older bytes after an eviction.
  */
 import { assert } from "../../../base/assert.ts";
 import {
@@ -20,12 +23,19 @@ import {
 } from "../../../base/runtime/runtime.ts";
 import type { Prng } from "../prng.ts";
 import { drawLatencyMs, type Latency } from "./latency.ts";
-import type { SimulatedInode } from "./simulated_inode.ts";
+import type { SimulatedInode, WriteBackFailure } from "./simulated_inode.ts";
 import { SimulatedNamespace } from "./simulated_namespace.ts";
 import { SimulatedCrashError, type SimulatedProcess } from "./simulated_process.ts";
 import type { SimulatedScheduler } from "./simulated_scheduler.ts";
 
 const PAGE_BYTES = 4096;
+/**
+ * The pages of a failed write-back stay in the cache for this long, unless a sync reports the
+ * failure. No program that syncs only periodically could detect an earlier eviction.
+ */
+const UNREPORTED_EVICTION_MS = 30_000;
+/** The possible delays between the report of a failed write-back and the eviction of its pages. */
+const REPORTED_EVICTION_MS = [10, 300, 5_000];
 
 export interface SimulatedDiskOptions {
   readonly scheduler: SimulatedScheduler;
@@ -46,6 +56,8 @@ interface OpenFile {
   readonly owner: SimulatedProcess;
   readonly inode: SimulatedInode;
   readonly path: string;
+  /** The failure that this descriptor has already reported or missed. */
+  knownFailure: WriteBackFailure | null;
 }
 
 /** A simulated disk with its page cache. */
@@ -54,6 +66,7 @@ export class SimulatedDisk {
   readonly faults: DiskFaults;
   readonly #scheduler: SimulatedScheduler;
   readonly #prng: Prng;
+  readonly #evictionPrng: Prng;
   /** Tracked only with `replacesOnlyClosedFiles`. */
   readonly #openFiles = new Set<OpenFile>();
   #namespace: SimulatedNamespace;
@@ -67,6 +80,7 @@ export class SimulatedDisk {
     this.faults = { ...healthyDisk(), ...options.faults };
     this.#scheduler = options.scheduler;
     this.#prng = options.prng;
+    this.#evictionPrng = options.prng.fork("evictions");
     this.#namespace = new SimulatedNamespace(options.prng);
   }
 
@@ -103,6 +117,19 @@ export class SimulatedDisk {
   }
 
   /**
+   * Fails a background write of a file's unsynced pages, with an error code such as `EIO`, `ENOSPC`
+   * or `EDQUOT`. The next sync reports the error. Does nothing if the file does not exist.
+   */
+  failWriteBack(path: string, code: string): void {
+    const inode = this.#namespace.file(path);
+    if (inode === null) return;
+    inode.failWriteBack();
+    const error = new FileError(code, path, `Cannot sync "${path}": a write has failed (${code})`);
+    inode.lastFailure = { error, isReported: false };
+    this.#scheduleEviction(inode, UNREPORTED_EVICTION_MS);
+  }
+
+  /**
    * Simulates bit rot: flips the bits that are set in `mask`, in the byte at `offset` of a file.
    */
   corrupt(corruption: { path: string; offset: number; mask: number }): void {
@@ -116,6 +143,11 @@ export class SimulatedDisk {
    */
   content(path: string): Uint8Array | null {
     return this.#namespace.content(path);
+  }
+
+  /** Like `content`, but without the changes that only the page cache has. */
+  durableContent(path: string): Uint8Array | null {
+    return this.#namespace.file(path)?.durableContent() ?? null;
   }
 
   /** Copies the contents of another disk. Call it before any process uses this disk. */
@@ -172,7 +204,8 @@ export class SimulatedDisk {
       throw new FileError("EEXIST", path, `Cannot create "${path}": it exists`);
     }
     const inode = known ?? this.#namespace.create(path);
-    const file = { owner, inode, path };
+    const knownFailure = inode.lastFailure?.isReported ? inode.lastFailure : null;
+    const file = { owner, inode, path, knownFailure };
     inode.openCount += 1;
     if (this.faults.replacesOnlyClosedFiles) this.#openFiles.add(file);
     let isOpen = true;
@@ -266,7 +299,8 @@ export class SimulatedDisk {
     return capacityBytes === Infinity || bytes <= 0 || this.usedBytes + bytes <= capacityBytes;
   }
 
-  #sync({ owner, inode, path }: OpenFile, done: (error: Error | null) => void): void {
+  #sync(file: OpenFile, done: (error: Error | null) => void): void {
+    const { owner, inode, path } = file;
     if (!owner.alive) return;
     const verdict = this.#beginCall({ owner, kind: "sync", path });
     if (verdict === "crash-before") return;
@@ -282,10 +316,38 @@ export class SimulatedDisk {
     // effect, because the inode has discarded the batch.
     this.#scheduler.schedule(() => {
       if (failure === null) inode.completeSync(batch);
-      else inode.failSync(batch);
+      else {
+        inode.failSync(batch);
+        inode.lastFailure = { error: failure, isReported: false };
+      }
       if (verdict === "crash-after") owner.crash("power_loss");
-      owner.deliver(() => done(failure));
+      this.#reportSync(file, done);
     }, this.#drawDelayMs(this.faults.syncLatency));
+  }
+
+  /** Completes a sync with the file's latest failure, unless the descriptor already knows it. */
+  #reportSync(file: OpenFile, done: (error: Error | null) => void): void {
+    const { owner, inode } = file;
+    const failure = inode.lastFailure;
+    if (failure === null || failure === file.knownFailure) return owner.deliver(() => done(null));
+    file.knownFailure = failure;
+    failure.isReported = true;
+    const evictsAtOnce = this.#prng.chance(0.5);
+    if (evictsAtOnce && !owner.alive) inode.evictFailedPages();
+    // The eviction waits for a paused process, which has not received the error yet.
+    owner.deliver(() => {
+      if (evictsAtOnce) inode.evictFailedPages();
+      else this.#scheduleEviction(inode, this.#evictionPrng.pick(REPORTED_EVICTION_MS));
+      done(failure.error);
+    });
+  }
+
+  #scheduleEviction(inode: SimulatedInode, delayMs: number): void {
+    const failure = inode.lastFailure;
+    this.#scheduler.schedule(() => {
+      // A later failure schedules its own eviction, which this one must not precede.
+      if (inode.lastFailure === failure) inode.evictFailedPages();
+    }, delayMs);
   }
 
   #read(file: OpenFile, target: Uint8Array, position: number): Promise<number> {
@@ -442,7 +504,7 @@ export interface DiskFaults {
 
 /** True if an injected disk fault or a crash caused `error`. */
 export function isDiskFault(error: unknown): boolean {
-  if (error instanceof FileError) return error.code === "EIO" || error.code === "ENOSPC";
+  if (error instanceof FileError) return ["EIO", "ENOSPC", "EDQUOT"].includes(error.code);
   return error instanceof SimulatedCrashError ||
     (error instanceof Error && isDiskFault(error.cause));
 }

@@ -5,8 +5,8 @@
  * each unsynced sector independently has its old, its new or an intermediate content. A single
  * sector is never torn. The file size lies between the old and the new size.
  *
- * After a failed sync, the kernel marks the pages as clean and never writes them, as ext4 does. The
- * changes disappear from memory either immediately or at the next reboot.
+ * After a failed write-back, the kernel marks the pages as clean and never writes them, as Linux
+ * does. Reads return the new bytes until the pages are evicted, and the older bytes afterwards.
  *
  * For speed, pages that have only ever held zeros are not allocated, the cache and the disk share
  * pages copy-on-write, and freed pages are reused.
@@ -36,6 +36,13 @@ export interface SyncBatch {
   readonly sizeBytes: number;
 }
 
+/** A failed write-back. Each descriptor reports it to one sync. */
+export interface WriteBackFailure {
+  readonly error: Error;
+  /** After a report, a descriptor that is opened later misses the failure. */
+  isReported: boolean;
+}
+
 export class SimulatedInode {
   readonly #prng: Prng;
   #cachedPages: Pages = new Map();
@@ -49,13 +56,15 @@ export class SimulatedInode {
   #dirtySectorMasks = new Map<number, number>();
   /** The syncs in progress, oldest first. */
   #pendingSyncs: SyncBatch[] = [];
-  /** Pages that a failed sync marked as clean, although they differ from the disk. */
+  /** Pages that a failed write-back marked as clean, although they differ from the disk. */
   readonly #failedPages = new Set<number>();
   /** A forked file shares page buffers with its copy, so they must never be reused. */
   #isForked = false;
   readonly #pagePool: Uint8Array[];
   /** The handles of a crashed process stay counted. */
   openCount = 0;
+  /** The latest failed write-back since the host has booted. */
+  lastFailure: WriteBackFailure | null = null;
 
   /** All files of one disk share the buffer pool `sparePages`. */
   constructor(prng: Prng, sparePages: Uint8Array[] = []) {
@@ -111,6 +120,16 @@ export class SimulatedInode {
     return Math.max(0, end - position);
   }
 
+  /** Returns the bytes on the disk, without the changes that only the cache has. */
+  durableContent(): Uint8Array {
+    const content = new Uint8Array(this.#durableSizeBytes);
+    for (const [page, bytes] of this.#durablePages) {
+      const at = page * PAGE_BYTES;
+      if (at < content.length) content.set(bytes.subarray(0, content.length - at), at);
+    }
+    return content;
+  }
+
   truncate(sizeBytes: number): void {
     assert(sizeBytes >= 0, () => `sizeBytes ${sizeBytes} is negative`);
     if (sizeBytes < this.#sizeBytes) {
@@ -151,20 +170,34 @@ export class SimulatedInode {
   }
 
   failSync(batch: SyncBatch): void {
-    const fromMemory = this.#prng.chance(0.5);
     for (const failed of this.#takeSyncsUpTo(batch)) {
-      for (const [page, { sectorMask }] of failed.pages) {
-        this.#failedPages.add(page);
-        let clean = sectorMask & ~(this.#dirtySectorMasks.get(page) ?? 0);
-        for (const later of this.#pendingSyncs) clean &= ~(later.pages.get(page)?.sectorMask ?? 0);
-        if (!fromMemory || clean === 0 || page * PAGE_BYTES >= this.#sizeBytes) continue;
-        mergePage(this.#cachedPages, page, {
-          sectorMask: clean,
-          bytes: this.#durablePages.get(page) ?? null,
-        });
-      }
+      for (const page of failed.pages.keys()) this.#failedPages.add(page);
       // The size is metadata, so the journal persists it even though the data write failed.
       this.#durableSizeBytes = failed.sizeBytes;
+    }
+  }
+
+  /** Marks some or all of the dirty pages as clean, without writing them. */
+  failWriteBack(): void {
+    const share = this.#prng.pick([0.5, 1]);
+    for (const page of this.#dirtySectorMasks.keys()) {
+      // A page without cached bytes stands for a truncation, which is metadata.
+      if (!this.#cachedPages.has(page) || !this.#prng.chance(share)) continue;
+      this.#dirtySectorMasks.delete(page);
+      this.#failedPages.add(page);
+    }
+  }
+
+  /** Replaces the cached bytes whose write-back has failed with the bytes on the disk. */
+  evictFailedPages(): void {
+    for (const page of this.#failedPages) {
+      let clean = ALL_SECTORS & ~(this.#dirtySectorMasks.get(page) ?? 0);
+      for (const later of this.#pendingSyncs) clean &= ~(later.pages.get(page)?.sectorMask ?? 0);
+      if (clean === 0 || !this.#cachedPages.has(page)) continue;
+      mergePage(this.#cachedPages, page, {
+        sectorMask: clean,
+        bytes: this.#durablePages.get(page) ?? null,
+      });
     }
   }
 
@@ -199,6 +232,7 @@ export class SimulatedInode {
     this.#cachedPages = new Map(this.#durablePages);
     this.#dirtySectorMasks.clear();
     this.#failedPages.clear();
+    this.lastFailure = null;
     this.#resetSize(loss.survivingSize(sizes));
   }
 
@@ -224,6 +258,7 @@ export class SimulatedInode {
     copy.#dirtySectorMasks = new Map(this.#dirtySectorMasks);
     copy.#pendingSyncs = [...this.#pendingSyncs];
     for (const page of this.#failedPages) copy.#failedPages.add(page);
+    copy.lastFailure = this.lastFailure && { ...this.lastFailure };
     return copy;
   }
 

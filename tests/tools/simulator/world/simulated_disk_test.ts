@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { sleep } from "../../../../src/base/runtime/next_turn.ts";
 import type { File, FileSystem } from "../../../../src/base/runtime/runtime.ts";
 import { Prng } from "../../../../src/tools/simulator/prng.ts";
 import type {
@@ -252,12 +253,44 @@ test("a failed sync drops the data, and the next sync succeeds without it", asyn
       rig.machine.disk.failNextSync();
       await sync(file).catch((error) => outcomes.push(codeOf(error)));
       await sync(file).then(() => outcomes.push("synced"));
+      seen.add(rig.text("a"));
     });
-    assert.deepEqual(outcomes, ["EIO", "synced"]);
-    seen.add(rig.text("a"));
+    assert.deepEqual([outcomes, rig.text("a")], [["EIO", "synced"], "old"]);
     rig.losePower();
     assert.equal(rig.text("a"), "old");
   }
+  assert.deepEqual(seen, new Set(["old", "new"]));
+});
+
+test("a failed write-back is reported once to each descriptor that has not missed it", async () => {
+  const rig = new Rig(1);
+  await rig.do(async (files) => {
+    const outcomeOf = (file: File) => sync(file).then(() => "synced", codeOf);
+    const early = await writeFile(files, "a", "new");
+    rig.machine.disk.failWriteBack("a", "EDQUOT");
+    const beforeReport = await files.open("a", "write");
+    const outcomes = [await outcomeOf(beforeReport), await outcomeOf(beforeReport)];
+    const afterReport = await files.open("a", "write");
+    for (const file of [afterReport, early, early]) outcomes.push(await outcomeOf(file));
+    assert.deepEqual(outcomes, ["EDQUOT", "synced", "synced", "EDQUOT", "synced"]);
+  });
+});
+
+test("the pages of an unreported failed write-back stay readable for 30 seconds", async () => {
+  const seen = new Set<string | null>();
+  for (let seed = 0; seed < 20; seed++) {
+    const rig = new Rig(seed, { writeBackChance: 0 });
+    await rig.do(async (files) => {
+      const file = await writeFile(files, "a", "old");
+      await sync(file);
+      file.write([bytesOf("new")], 0);
+      rig.machine.disk.failWriteBack("a", "ENOSPC");
+      await sleep(rig.machine.runtime!.clock, 29_000);
+      assert.equal(rig.text("a"), "new");
+    });
+    seen.add(rig.text("a"));
+  }
+  // A failure does not always include every page.
   assert.deepEqual(seen, new Set(["old", "new"]));
 });
 
