@@ -44,6 +44,7 @@ describe("the catalogue of source mutations", () => {
         liveSql: none,
         sqlImport: none,
         sqlLeases: none,
+        sqlDisks: none,
         followerReads: none,
         billing: none,
         priorities: none,

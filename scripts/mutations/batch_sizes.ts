@@ -21,6 +21,7 @@ export const BATCH_SIZES: Readonly<Record<Simulator, number>> = {
   liveSql: 10,
   sqlImport: 10,
   sqlLeases: 10,
+  sqlDisks: 10,
   followerReads: 1,
   billing: 1,
   priorities: 1,

@@ -69,6 +69,7 @@ function argsOf(mutation: Mutation | null, run: MutantRun): string[] {
     liveSql: () => [],
     sqlImport: () => [],
     sqlLeases: () => [],
+    sqlDisks: () => [],
     followerReads: () => [],
     billing: () => [],
     priorities: () => [],

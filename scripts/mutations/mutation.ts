@@ -25,6 +25,7 @@ export type Simulator =
   | "liveSql"
   | "sqlImport"
   | "sqlLeases"
+  | "sqlDisks"
   | "followerReads"
   | "billing"
   | "priorities"

@@ -94,6 +94,10 @@ const runs: Record<Simulator, () => Promise<(seed: number) => Promise<void>>> = 
     const { simulateSql } = await import("../../tests/stores/sql/simulation/simulate_sql.ts");
     return async (seed) => void await simulateSql(seed);
   },
+  sqlDisks: async () => {
+    const { simulateSqlDisks } = await import("../../tests/stores/sql/simulation/simulate_sql.ts");
+    return async (seed) => void await simulateSqlDisks(seed);
+  },
   followerReads: async () =>
     (await import("../../tests/stores/sql/follower/compare_follower.ts")).compareFollower,
   billing: async () => {

@@ -27,6 +27,7 @@ export const SEARCHES: readonly Search[] = [
   { name: "sql_keys", file: `${SQL}/simulate_sql_with_keys_test.ts`, shards: 4 },
   { name: "sql_live", file: `${SQL}/simulate_live_sql_test.ts`, shards: 4 },
   { name: "sql_import", file: `${SQL}/simulate_sql_import_test.ts`, shards: 4 },
+  { name: "sql_disks", file: `${SQL}/simulate_sql_disks_test.ts`, shards: 4 },
   { name: "sql_leases", file: `${SQL}/simulate_sql_leases_test.ts`, shards: 4 },
   { name: "sql_restore", file: `${SQL}/restore_sql_with_keys_test.ts`, shards: 4 },
   { name: "archive", file: "tests/server/backup/archive_property_test.ts", shards: 1 },

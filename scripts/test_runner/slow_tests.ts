@@ -82,6 +82,8 @@ export const SLOW_TESTS: readonly string[] = [
   "tests/stores/sql/simulation/simulate_sql_test.ts",
   "tests/stores/sql/simulation/simulate_sql_import_test.ts",
   "tests/stores/sql/simulation/simulate_sql_leases_test.ts",
+  "tests/stores/sql/simulation/simulate_sql_disks_test.ts",
+  "tests/stores/sql/failed_sync_test.ts",
   "tests/stores/sql/sqlite/child_main_test.ts",
   "tests/stores/sql/sqlite/quoted_names_test.ts",
   "tests/stores/sql/sqlite/stream_test.ts",

@@ -28,6 +28,7 @@ const RUNS: Record<Simulator, counts.Runs> = {
   sql: counts.SQL_SEEDS,
   liveSql: counts.LIVE_SQL_SEEDS,
   sqlImport: counts.SQL_IMPORT_SEEDS,
+  sqlDisks: counts.SQL_DISK_SEEDS,
   sqlLeases: counts.SQL_LEASE_SEEDS,
   followerReads: counts.FOLLOWER_READ_SEEDS,
   billing: counts.AGENDA_SEEDS,

@@ -22,6 +22,17 @@ export class LostDirectoryError extends FileError {
 }
 
 /**
+ * Thrown for a file of the SQL store whose sync has failed. The system may have dropped the
+ * unsynced pages, whatever the code is. The code only tells whether a new file has to wait for space.
+ */
+export class FailedSyncError extends FileError {
+  constructor(path: string, cause: unknown) {
+    const code = cause instanceof FileError ? cause.code : "EIO";
+    super(code, path, cause instanceof Error ? cause.message : String(cause), { cause });
+  }
+}
+
+/**
  * Thrown if an operation lacks a resource, such as disk space or file descriptors. Any partial work
  * was undone, so the operation can be retried.
  */

@@ -14,6 +14,7 @@ import type { PersistentStateMachine } from "../../state_machine/persistent_stat
 import { DamageAlarm } from "../../storage/directory/damage_alarm.ts";
 import { MachineFiles } from "../../storage/directory/machine_files.ts";
 import {
+  FailedSyncError,
   findDiskFullError,
   isFileInUse,
   isResourceShortage,
@@ -201,9 +202,10 @@ export class PersistentState {
       );
       if (this.#mayResumeFromFiles && !this.#isComplete) await this.#files.setComplete();
     } catch (error) {
-      // After a failed write or sync, the content of the files is unknown.
-      if (error instanceof FileError && !isResourceShortage(error)) this.reportDamage(error);
-      else if (!this.#hasSaveFailed) {
+      // After a failed write or sync, the content of the files is unknown. That raises no alarm,
+      // because a save writes no file that SQLite reads.
+      if (error instanceof FileError && !isResourceShortage(error)) this.#markDamaged(error);
+      else if (!this.#hasSaveFailed && this.#damageError === null) {
         logger.warn("Could not save the state machine's files: the node will retry", {
           event: "state_save_failed",
           reason: String(error),
@@ -230,6 +232,12 @@ export class PersistentState {
   }
 
   reportDamage(cause: unknown): void {
+    // Only the SQL store knows whether a write can have used the pages that a failed sync has lost.
+    if (!(cause instanceof FailedSyncError)) this.damageAlarm?.onDamage();
+    this.#markDamaged(cause);
+  }
+
+  #markDamaged(cause: unknown): void {
     if (this.#damageError !== null) return;
     const reason = cause instanceof Error ? cause.message : String(cause);
     this.#damageError = new StorageError(
@@ -239,7 +247,6 @@ export class PersistentState {
         fix: ["check the disk, and start the node again: it rebuilds the files from its snapshot"],
       },
     );
-    this.damageAlarm?.onDamage();
     // A snapshot of damaged files must never replace an intact one.
     void this.#parts.gate.abortSnapshotCalls();
     this.requireRebuild();

@@ -23,7 +23,6 @@
  */
 import { isSameBytes, putUint32BigEndian } from "../../../base/bytes.ts";
 import { sleep } from "../../../base/runtime/next_turn.ts";
-import type { File } from "../../../base/runtime/runtime.ts";
 import { type ReplyGate, Scheduler } from "../leader/scheduler.ts";
 import type { ServiceParts, Task } from "../leader/service_parts.ts";
 import { EMPTY_WAL } from "../leader/wal_reader.ts";
@@ -86,7 +85,6 @@ export class FollowerDatabase {
   blockedSinceMs: number | null = null;
   readonly #parts: ServiceParts;
   readonly #files: PageFiles;
-  readonly #walFiles: File[] = [];
   /** Null until the database is ready for reads. */
   #wal: WalWriter | null = null;
   /**
@@ -146,7 +144,6 @@ export class FollowerDatabase {
     // `beginServing` sets the end of the period to Infinity. A failed start may not have called it.
     const wasServing = damageAlarm?.servedUntilMs === Infinity;
     if (wasServing) damageAlarm.servedUntilMs = clock.nowMs();
-    await Promise.all(this.#walFiles.map((file) => file.close()));
     await files.removeWal();
     if (this.#failure !== null) throw this.#failure;
   }
@@ -243,13 +240,11 @@ export class FollowerDatabase {
    * that no reader can rebuild the WAL's index (the `-shm` file) while the node writes it.
    */
   async #openWal(): Promise<WalWriter> {
-    const { context, databasePath } = this.#files;
+    const { syncs } = this.#files;
     const locked = await this.#runInLockHolder(LOCK_STREAM, "BEGIN IMMEDIATE");
     if (locked?.stream !== "writing") throw new Error("SQLite did not take its write lock");
-    for (const suffix of ["-wal", "-shm"]) {
-      this.#walFiles.push(await context.files.open(databasePath + suffix, "write"));
-    }
-    const wal = new WalWriter(this.#walFiles[0]!, this.#walFiles[1]!);
+    await this.#files.openWal((error) => this.end(error));
+    const wal = new WalWriter(syncs.wal!.file, syncs.walIndex!.file);
     // The node writes the index as a file, but SQLite reads it through a memory mapping. If SQLite
     // missed or rejected those writes, reads would return old data. As a test, publish an empty
     // database with a random user version, which SQLite must read back.

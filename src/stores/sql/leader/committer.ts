@@ -17,7 +17,6 @@ import type { PageFiles } from "../pages/page_files.ts";
 import { wasApplied } from "../pages/page_machine.ts";
 import { PendingReceipts } from "../pages/receipts.ts";
 import { framesBetween, type WalPosition } from "../protocol/sql_process.ts";
-import type { BackgroundSync } from "./background_sync.ts";
 import type { ServiceParts } from "./service_parts.ts";
 import { EMPTY_WAL, WalReader } from "./wal_reader.ts";
 
@@ -50,6 +49,8 @@ export interface HeldReply {
 export class Committer {
   /** The end of the newest transaction that a process has reported. */
   latestPosition: WalPosition = EMPTY_WAL;
+  /** True if a long statement or a large transaction has run, so the next change needs a sync. */
+  needsWalSync = false;
   #committedPosition = EMPTY_WAL;
   /** No commit of the WAL after this one can ever take effect, unless it is proposed later. */
   #proposedCommits = 0;
@@ -57,7 +58,6 @@ export class Committer {
   #committedVersion: number;
   readonly #parts: ServiceParts;
   readonly #files: PageFiles;
-  readonly #backgroundSync: BackgroundSync;
   readonly #onFailure: (error: unknown) => void;
   readonly #wal: WalReader;
   readonly #encoder = new PartEncoder();
@@ -75,12 +75,10 @@ export class Committer {
   constructor(
     parts: ServiceParts,
     files: PageFiles,
-    backgroundSync: BackgroundSync,
     failed: (error: unknown) => void,
   ) {
     this.#parts = parts;
     this.#files = files;
-    this.#backgroundSync = backgroundSync;
     this.#onFailure = failed;
     this.#wal = new WalReader(files);
     this.#committedVersion = files.state.version;
@@ -107,7 +105,7 @@ export class Committer {
   holdReply(position: WalPosition, reply: HeldReply, round: number = this.nextRound): void {
     if (position.commits > this.latestPosition.commits) {
       const isLarge = framesBetween(this.latestPosition, position) >= LARGE_TRANSACTION_FRAMES;
-      if (isLarge) this.#backgroundSync.needsWalSync = true;
+      if (isLarge) this.needsWalSync = true;
       this.latestPosition = position;
     }
     // After a stop, the WAL may be damaged, so no earlier round can confirm the reply.
@@ -200,8 +198,11 @@ export class Committer {
       this.#discardAbandonedReads();
       return this.#propose(encoder.finish({ ...change, part: part++, pageCount: 0 }));
     });
-    if (this.#backgroundSync.needsWalSync) await this.#backgroundSync.finishWalSync();
-    this.#backgroundSync.throwIfWalFailed();
+    if (this.needsWalSync) {
+      this.needsWalSync = false;
+      await this.#files.syncs.wal!.sync();
+    }
+    this.#files.noteProposal();
     await this.#proposeLastPart({ ...change, part, pageCount }, target, receipts);
     this.#committedVersion += 1;
     this.#committedPosition = target;

@@ -15,11 +15,10 @@ import type { PageFiles } from "../pages/page_files.ts";
 import type { SqlFailure } from "../protocol/sql_call.ts";
 import { PAGE_BYTES } from "../protocol/sql_limits.ts";
 import { framesBetween, type WalPosition } from "../protocol/sql_process.ts";
-import { BackgroundSync } from "./background_sync.ts";
 import { Committer, SupersededError } from "./committer.ts";
 import { DISK_FULL, errorMessage, unavailable } from "./service_advice.ts";
 import { Scheduler } from "./scheduler.ts";
-import type { ServiceParts, Stream } from "./service_parts.ts";
+import type { ServiceParts } from "./service_parts.ts";
 import { EMPTY_WAL } from "./wal_reader.ts";
 import { Watchdog } from "./watchdog.ts";
 
@@ -37,28 +36,20 @@ export class OpenDatabase {
   readonly #parts: ServiceParts;
   readonly #files: PageFiles;
   readonly #committer: Committer;
-  readonly #backgroundSync: BackgroundSync;
   #wake: () => void = () => {};
   #flushInProgress: Promise<void> | null = null;
-  /** Set if a sync of the WAL has failed while `writer` had the write lock. */
-  #walFailure: { readonly error: unknown; readonly writer: Stream } | null = null;
   /** The end of the WAL at the last attempt of a checkpoint. */
   #lastCheckpointPosition = EMPTY_WAL;
 
   constructor(parts: ServiceParts, files: PageFiles) {
     this.#parts = parts;
     this.#files = files;
-    this.#backgroundSync = new BackgroundSync(
-      files.context.files,
-      files.databasePath,
-      (error) => this.#onWalFailure(error),
-    );
     const failed = (error: unknown): void => this.end(toWriteFailure(error));
-    this.#committer = new Committer(parts, files, this.#backgroundSync, failed);
+    this.#committer = new Committer(parts, files, failed);
     this.scheduler = new Scheduler(parts, {
       databasePath: files.databasePath,
       committer: this.#committer,
-      afterWriteTask: (position) => this.#afterWriteTask(position),
+      afterWriteTask: (position) => this.#checkpointIfDue(position),
       restart: () => this.end(),
     });
   }
@@ -72,7 +63,7 @@ export class OpenDatabase {
     try {
       await this.#open();
       if (this.isEnded) return;
-      watchdog = new Watchdog(this.#parts, this.#files, this.scheduler, this.#backgroundSync);
+      watchdog = new Watchdog(this.#parts, this.#files, this.scheduler, this.#committer);
       await new Promise<void>((resolve) => {
         this.#wake = resolve;
         opened();
@@ -80,7 +71,7 @@ export class OpenDatabase {
     } finally {
       this.end();
       watchdog?.close();
-      const ends = [this.scheduler.close(), this.#flushInProgress, this.#backgroundSync.inProgress];
+      const ends = [this.scheduler.close(), this.#flushInProgress];
       await Promise.all(ends.map((end) => end?.catch(this.#parts.host.stopIfAssertion)));
       const { damageAlarm, clock } = this.#files.context;
       if (damageAlarm?.servedUntilMs === Infinity) damageAlarm.servedUntilMs = clock.nowMs();
@@ -96,20 +87,14 @@ export class OpenDatabase {
     this.#wake();
   }
 
-  #onWalFailure(error: unknown): void {
-    const message = `Cannot write the WAL of the SQL database: ${errorMessage(error)}`;
+  #onWalFailure(error: Error): void {
+    const { scheduler } = this;
+    const message = `Cannot write the WAL of the SQL database: ${error.message}`;
     this.#parts.host.warn(message, "sql_wal_failed");
-    // A running write fails at its commit. Ending it here would start it again on the same disk.
-    const writer = this.scheduler.lock.writingStream;
-    if (writer === null) this.end(toWriteFailure(error));
-    else this.#walFailure = { error, writer };
-  }
-
-  #afterWriteTask(position: WalPosition): void {
-    const failure = this.#walFailure;
-    const mustDiscardWal = failure !== null && failure.writer !== this.scheduler.lock.writingStream;
-    if (mustDiscardWal) this.end(toWriteFailure(failure.error));
-    else this.#checkpointIfDue(position);
+    const failure = toStorageFailure(error);
+    // A running write fails, because it would otherwise start again on the same disk.
+    if (scheduler.lock.worker !== null) scheduler.abortTask(scheduler.lock.worker, failure);
+    this.end(failure);
   }
 
   async #open(): Promise<void> {
@@ -129,6 +114,7 @@ export class OpenDatabase {
     });
     clock.clearTimer(timer);
     if (!pool.writer.hasReported) throw new Error("the SQLite process did not start");
+    await this.#files.openWal((error) => this.#onWalFailure(error));
     machine.onOversized = () => this.#checkpointIfDue(this.scheduler.writtenPosition, 0);
   }
 
@@ -165,8 +151,6 @@ export class OpenDatabase {
       // Overlapping reads could otherwise prevent every checkpoint, and the WAL would fill the disk.
       if (!isComplete && position.frames * PAGE_BYTES > 32 * CHECKPOINT_BYTES) this.end();
       scheduler.resumeWrites();
-      // That sync must not consume an error of the flush, which writes every page again.
-      await this.#backgroundSync.inProgress;
       return isComplete;
     };
     try {
@@ -184,5 +168,9 @@ function toWriteFailure(error: unknown): SqlFailure | null {
   if (error instanceof SupersededError) return null;
   if (error instanceof RaftError && LEADERSHIP_CODES.includes(error.code)) return null;
   if (error instanceof RefusedError && error.lacks === "room") return DISK_FULL;
+  return toStorageFailure(error);
+}
+
+function toStorageFailure(error: unknown): SqlFailure {
   return isDiskFull(error) ? DISK_FULL : unavailable(errorMessage(error));
 }

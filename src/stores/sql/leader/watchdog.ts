@@ -1,6 +1,7 @@
 /**
  * Enforces the limits on time and disk space for statements, transactions and waiting calls, and
- * ends the work of callers that have gone.
+ * ends the work of callers that have gone. It also starts the syncs of the files that SQLite writes,
+ * because SQLite never syncs them.
  *
  * @module
  */
@@ -11,7 +12,7 @@ import type { PageFiles } from "../pages/page_files.ts";
 import { FRAME_BYTES } from "../pages/wal_format.ts";
 import { PAGE_BYTES, STREAM_IDLE_MS } from "../protocol/sql_limits.ts";
 import { logStatement } from "./activity.ts";
-import type { BackgroundSync } from "./background_sync.ts";
+import type { Committer } from "./committer.ts";
 import {
   CALLER_GONE,
   DISK_FULL,
@@ -51,7 +52,7 @@ export class Watchdog {
   readonly #files: PageFiles;
   readonly #scheduler: Scheduler;
   /** Absent on a follower, where SQLite only reads. */
-  readonly #backgroundSync: BackgroundSync | undefined;
+  readonly #committer: Committer | undefined;
   #timer: TimerHandle;
   #lastCheckMs: number;
   #lastStallEndMs = -Infinity;
@@ -62,11 +63,11 @@ export class Watchdog {
   /** The WAL at the previous check. */
   #lastWal: { stream: Stream; bytes: number; salt: number } | null = null;
 
-  constructor(parts: ServiceParts, files: PageFiles, scheduler: Scheduler, sync?: BackgroundSync) {
+  constructor(parts: ServiceParts, files: PageFiles, scheduler: Scheduler, committer?: Committer) {
     this.#parts = parts;
     this.#files = files;
     this.#scheduler = scheduler;
-    this.#backgroundSync = sync;
+    this.#committer = committer;
     this.#lastCheckMs = parts.host.clock.nowMs();
     this.#lastWalSync = { atMs: this.#lastCheckMs, commits: 0 };
     this.#timer = parts.host.clock.setTimer(() => this.#runPeriodicChecks(), CHECK_MS);
@@ -158,25 +159,33 @@ export class Watchdog {
     if (worker.streams.size === 0 && !scheduler.mayBeWriting(worker)) scheduler.pool.kill(worker);
   }
 
+  /**
+   * Syncs the file that a long task writes. A migration or its checkpoint can otherwise leave
+   * gigabytes in the page cache, and writing them at once would delay the log enough for an election.
+   */
   #syncLongWrite(): void {
     const { lock, pool } = this.#scheduler;
+    const { database, wal } = this.#files.syncs;
     const worker = lock.worker ?? pool.writer;
-    const sync = this.#backgroundSync;
-    if (sync === undefined || pool.runningMs(worker) < LONG_WRITE_MS) return;
-    if (worker.tasks[0]!.isCheckpoint) return sync.syncDatabase();
-    sync.needsWalSync = true;
-    sync.syncWal();
+    if (this.#committer === undefined || pool.runningMs(worker) < LONG_WRITE_MS) return;
+    if (worker.tasks[0]!.isCheckpoint) return database.syncInBackground();
+    this.#committer.needsWalSync = true;
+    wal?.syncInBackground();
   }
 
   #syncChangedWal(nowMs: number): void {
-    const sync = this.#backgroundSync;
-    const { commits } = this.#scheduler.writtenPosition;
+    const { pool, writtenPosition: { commits } } = this.#scheduler;
+    const { wal, walIndex } = this.#files.syncs;
     const last = this.#lastWalSync;
-    const hasUnsyncedCommits = commits !== last.commits || sync?.hasMissedWalSync === true;
-    const isDue = hasUnsyncedCommits && nowMs - last.atMs >= WAL_SYNC_MS;
-    if (!isDue || sync === undefined || sync.inProgress !== null) return;
+    if (nowMs - last.atMs < WAL_SYNC_MS) return;
+    // Reads and checkpoints also change the index, and an open transaction can change the WAL.
+    const hasWorked = ({ tasks, sinceMs }: Worker): boolean =>
+      tasks.length > 0 || sinceMs >= last.atMs;
+    if (commits === last.commits && ![...pool.workers].some(hasWorked)) return;
     this.#lastWalSync = { atMs: nowMs, commits };
-    sync.syncWal();
+    // A pending sync may have started before the last write, so these wait for their turn. A failure
+    // ends the database by itself.
+    for (const file of [wal, walIndex]) file?.sync().catch(() => {});
   }
 
   async #checkDisk(): Promise<void> {

@@ -6,6 +6,8 @@
  * record therefore covers every page that a crash can tear, and the files always open at exactly
  * the saved state. Every read is verified against the page's checksum.
  *
+ * A failed sync of the database file or the journal is damage, so the node rebuilds the files.
+ *
  * @module
  */
 import { nextTurn, sleep } from "../../../base/runtime/next_turn.ts";
@@ -15,9 +17,14 @@ import type { PersistentContext } from "../../../core/state_machine/persistent_s
 import type { DamageAlarm } from "../../../core/storage/directory/damage_alarm.ts";
 import { removeTree } from "../../../core/storage/directory/machine_directory.ts";
 import { replaceFile } from "../../../core/storage/directory/replace_file.ts";
-import { NoSpaceError } from "../../../core/storage/storage_errors.ts";
-import { syncFile, truncateInSteps } from "../../../core/storage/sync_file.ts";
+import {
+  type FailedSyncError,
+  isDiskFull,
+  NoSpaceError,
+} from "../../../core/storage/storage_errors.ts";
+import { truncateInSteps } from "../../../core/storage/sync_file.ts";
 import { PAGE_BYTES } from "../protocol/sql_limits.ts";
+import { FileSyncs } from "./file_syncs.ts";
 import type { PageAssertions } from "./page_assertions.ts";
 import { pageChecksum } from "./page_change.ts";
 import { type JournalPage, type JournalPages, PageJournal } from "./page_journal.ts";
@@ -38,7 +45,10 @@ const ZERO_PAGE = new Uint8Array(PAGE_BYTES);
 
 /** Hooks for a flush while SQLite has the database open, or is about to open it. */
 export interface FlushHooks {
-  /** Called when the database file may be written. False cancels the flush. */
+  /**
+   * Called when the database file may be written. False cancels the flush, but the file is still
+   * synced, because an incomplete checkpoint of SQLite has copied some pages.
+   */
   beforeWrite?(): Promise<boolean>;
   /** Called when the file has all pages, before they are durable. */
   written?(): void;
@@ -52,6 +62,9 @@ export class PageFiles {
     checkSpace?(): void;
   };
   readonly journal: PageJournal;
+  readonly syncs: FileSyncs;
+  /** Must end every use of the files by SQLite. It is called before the damage is reported. */
+  onFailedSync: () => void = () => {};
   /** The size of the last saved record. It has the mark, and a checksum of every page. */
   recordBytes = 0;
   readonly #databaseFile: File;
@@ -61,6 +74,8 @@ export class PageFiles {
   /** The states that the record may describe after a crash. */
   #recoverableStates: PageState[] = [];
   #flushingState: PageState | null = null;
+  /** True if the leader has proposed a change during the current flush. */
+  #hasProposedDuringFlush = false;
   #verifying: Promise<void> | null = null;
   #unsyncedBytes = 0;
   #isSaving = false;
@@ -75,6 +90,7 @@ export class PageFiles {
     this.context = context;
     this.#databaseFile = database;
     this.journal = journal;
+    this.syncs = new FileSyncs(database, journal.file, (error) => this.#reportFailedSync(error));
     this.#assertions = assertions;
   }
 
@@ -123,8 +139,18 @@ export class PageFiles {
     return mark;
   }
 
+  /** Opens the WAL and its index for their syncs. `onFailure` must end SQLite. */
+  openWal(onFailure: (error: FailedSyncError) => void): Promise<void> {
+    return this.syncs.openWal(this.context.files, (error) => {
+      onFailure(error);
+      if (isDiskFull(error)) this.context.checkSpace?.();
+    });
+  }
+
   /** SQLite's WAL is never needed after its processes have ended, and may have uncommitted pages. */
   async removeWal(): Promise<void> {
+    // Windows cannot delete a file that is open.
+    await this.syncs.closeWal();
     for (const suffix of ["-wal", "-shm"]) {
       await removeTree(this.context.files, this.databasePath + suffix);
     }
@@ -139,20 +165,33 @@ export class PageFiles {
 
   /** Reads at most `countMax` pages into a new buffer. */
   readRange(state: PageState, first: number, countMax: number): Uint8Array {
+    const bytes = this.#readFileRange(state, first, countMax);
+    for (let at = 0, number = first; at < bytes.length; at += PAGE_BYTES, number += 1) {
+      const page = state.dirtyPages.get(number);
+      if (page !== undefined) bytes.set(this.readJournal(number, page), at);
+    }
+    return bytes;
+  }
+
+  /** Reads a range of the database file, and verifies the pages that are not dirty. */
+  #readFileRange(state: PageState, first: number, countMax: number): Uint8Array {
     const count = Math.min(countMax, state.pageCount + 1 - first);
     const bytes = new Uint8Array(count * PAGE_BYTES);
     this.#databaseFile.readNow!(bytes, (first - 1) * PAGE_BYTES);
-    for (let number = first; number < first + count; number += 1) {
-      const at = (number - first) * PAGE_BYTES;
-      const page = state.dirtyPages.get(number);
-      const pageBytes = bytes.subarray(at, at + PAGE_BYTES);
-      if (page !== undefined) pageBytes.set(this.readJournal(number, page));
-      else this.verifyPageChecksum(number, pageBytes, state.checksums[number]!);
+    for (let at = 0, number = first; at < bytes.length; at += PAGE_BYTES, number += 1) {
+      if (state.dirtyPages.has(number)) continue;
+      this.verifyPageChecksum(
+        number,
+        bytes.subarray(at, at + PAGE_BYTES),
+        state.checksums[number]!,
+      );
     }
     return bytes;
   }
 
   readJournal(number: number, page: JournalPage): Uint8Array {
+    // A lost slot has a wrong checksum, which would raise the alarm although SQLite never reads it.
+    if (this.syncs.journal.failure !== null) throw this.syncs.journal.failure;
     const bytes = this.journal.read(page);
     if (bytes !== page.content) this.verifyPageChecksum(number, bytes, page.checksum);
     return bytes;
@@ -166,7 +205,9 @@ export class PageFiles {
   async #verifyAllPages(): Promise<void> {
     const onIntact = this.context.damageAlarm?.beginCheck();
     for (let first = 1; first <= this.state.pageCount && !this.#isClosed; first += SLICE_PAGES) {
-      this.readRange(this.state, first, SLICE_PAGES);
+      // SQLite may have read a damaged page of the database file before the journal failed.
+      if (this.syncs.journal.failure !== null) this.#readFileRange(this.state, first, SLICE_PAGES);
+      else this.readRange(this.state, first, SLICE_PAGES);
       await sleep(this.context.clock, 1);
     }
     if (!this.#isClosed) onIntact?.();
@@ -186,6 +227,7 @@ export class PageFiles {
   /** Only one save may run at a time, because it frees the slots that it does not know about. */
   async save(mark: Uint8Array): Promise<void> {
     this.#assertions.throwIfFailed();
+    this.syncs.throwIfDamaged();
     this.#assertions.assert(!this.#isSaving, "two saves run at the same time");
     this.#isSaving = true;
     await this.#replaceRecord(mark).finally(() => this.#isSaving = false);
@@ -199,7 +241,8 @@ export class PageFiles {
     // Until the record is replaced, a crash can return to any of these states.
     journalPagesOf([...this.#recoverableStates, state])
       .forEach((page) => this.journal.assertInFile(page));
-    await this.journal.sync();
+    this.journal.unsyncedBytes = 0;
+    await this.syncs.journal.sync();
     const bytes = encodeRecord(state, mark);
     this.recordBytes = bytes.length;
     try {
@@ -215,18 +258,17 @@ export class PageFiles {
   /** Writes the current state into the database file. Only one flush may run at a time. */
   async flush(hooks: FlushHooks = {}): Promise<void> {
     this.#assertions.throwIfFailed();
+    this.syncs.throwIfDamaged();
     this.#assertions.assert(this.#flushingState === null, "two flushes run at the same time");
     const state = this.#flushingState = copyState(this.state);
     try {
       if (state.dirtyPages.size > 0) await this.context.save();
       for (const view of [...this.#snapshotStates]) await this.#preserveSnapshotPages(view, state);
       this.#assertSafeToOverwrite(state);
-      if (await hooks.beforeWrite?.() === false) return;
-      await this.#writeChangedPages(state);
-      hooks.written?.();
-      await this.sync();
+      if (!await this.#overwriteDatabaseFile(state, hooks)) return;
     } finally {
       this.#flushingState = null;
+      this.#hasProposedDuringFlush = false;
     }
     const { dirtyPages } = this.state;
     state.dirtyPages.forEach((page, number) =>
@@ -235,6 +277,32 @@ export class PageFiles {
     // Otherwise an idle node would keep a large journal, and no offline check would read the pages.
     const bytesMin = dirtyPages.size === 0 ? 0 : 4 * UNSYNCED_BYTES_MAX;
     if (state.dirtyPages.size * PAGE_BYTES > bytesMin) await this.context.save();
+  }
+
+  /** Returns false if the flush was cancelled. Every outcome is followed by a sync. */
+  async #overwriteDatabaseFile(state: PageState, hooks: FlushHooks): Promise<boolean> {
+    try {
+      if (await hooks.beforeWrite?.() === false) return false;
+      await this.#writeChangedPages(state);
+      hooks.written?.();
+      return true;
+    } finally {
+      await this.sync();
+    }
+  }
+
+  /** Records that the leader proposes a change, which SQLite may have derived from unsynced pages. */
+  noteProposal(): void {
+    if (this.#flushingState !== null) this.#hasProposedDuringFlush = true;
+  }
+
+  #reportFailedSync(error: FailedSyncError): void {
+    if (this.#isClosed) return;
+    this.onFailedSync();
+    const mayHaveUsedLostPages = error === this.syncs.database.failure &&
+      this.#hasProposedDuringFlush;
+    if (mayHaveUsedLostPages) this.context.damageAlarm?.onDamage();
+    this.context.reportDamage(error);
   }
 
   /**
@@ -263,7 +331,7 @@ export class PageFiles {
 
   sync(): Promise<void> {
     this.#unsyncedBytes = 0;
-    return syncFile(this.#databaseFile);
+    return this.syncs.database.sync();
   }
 
   /** Deletes the files. Open views stay readable. */
@@ -283,7 +351,7 @@ export class PageFiles {
 
   async #closeIfUnused(): Promise<void> {
     if (this.#snapshotStates.size > 0) return;
-    await Promise.all([this.#databaseFile.close(), this.journal.file.close()]);
+    await this.syncs.close();
   }
 
   /** Copies the pages that `view` reads from the database file, and that the flush will destroy. */

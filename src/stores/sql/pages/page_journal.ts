@@ -5,7 +5,7 @@
  * @module
  */
 import type { File } from "../../../base/runtime/runtime.ts";
-import { syncFile, truncateInSteps } from "../../../core/storage/sync_file.ts";
+import { truncateInSteps } from "../../../core/storage/sync_file.ts";
 import { PAGE_BYTES } from "../protocol/sql_limits.ts";
 import type { PageAssertions } from "./page_assertions.ts";
 
@@ -26,6 +26,7 @@ export interface JournalPages {
 export class PageJournal {
   /** The file keeps this many slots, because overwriting is faster than growing. Tests lower it. */
   slotsKept = 8192;
+  /** The bytes that were written since the last save. */
   unsyncedBytes = 0;
   readonly file: File;
   readonly #pagesInMemory = new Set<JournalPage>();
@@ -98,11 +99,6 @@ export class PageJournal {
       this.#writeToFreeSlot(page, page.content);
       this.#pagesInMemory.delete(page);
     });
-  }
-
-  sync(): Promise<void> {
-    this.unsyncedBytes = 0;
-    return syncFile(this.file);
   }
 
   /**

@@ -96,8 +96,7 @@ export class PageMachine implements PersistentStateMachine {
   }
 
   async openFiles(context: PersistentContext): Promise<Uint8Array | null> {
-    const files = this.#files = await PageFiles.open(context, this.#assertions);
-    this.receipts = new ReceiptRing();
+    const files = await this.#openPageFiles(context);
     const mark = await files.load();
     this.#sumChecksums();
     if (mark === null) {
@@ -156,8 +155,7 @@ export class PageMachine implements PersistentStateMachine {
     return this.withFiles(async (old) => {
       await old.close();
       await old.remove();
-      const files = this.#files = await PageFiles.open(old.context, this.#assertions);
-      this.receipts = new ReceiptRing();
+      const files = await this.#openPageFiles(old.context);
       await files.load();
       await restorePageFiles(files, chunks);
       this.#sumChecksums();
@@ -217,6 +215,13 @@ export class PageMachine implements PersistentStateMachine {
     if ((bytes ?? 0) < this.databaseBytes + 1024 * 1024) return;
     this.#flushIfDue(1);
     this.onOversized();
+  }
+
+  async #openPageFiles(context: PersistentContext): Promise<PageFiles> {
+    const files = this.#files = await PageFiles.open(context, this.#assertions);
+    files.onFailedSync = () => this.#interruptFileUsers();
+    this.receipts = new ReceiptRing();
+    return files;
   }
 
   #interruptFileUsers(): void {

@@ -42,10 +42,10 @@ import {
 import { SqlMachine } from "../../../../src/stores/sql/sql_machine.ts";
 import { ENTRY, PageHost } from "../pages/page_host.ts";
 import { pipelineOf, type Reply, replyOf, StandIn } from "../simulation/stand_in.ts";
-import { injectWalSyncErrors } from "../simulation/wal_sync_errors.ts";
 import { importChunk } from "./import_chunk.ts";
 
 const LIMITS = { statementTimeoutMs: 5_000, idleTimeoutMs: 2_000, transactionBytes: 20 * 4096 };
+const WAL = "data/database-wal";
 const READ_ONLY = "BEGIN TRANSACTION READONLY";
 const WRITER: ServiceCaller = { name: "app", may: "write" };
 
@@ -736,73 +736,68 @@ describe("the SQL service, for a migration", () => {
     assert.ok(!standIn.processes.has(writer!));
   });
 
-  it("syncs the file that a long task writes, and ignores errors of the database file", async () => {
-    const { host, machine, node, faults, run, list } = await startedLarge();
-    const { context: { files }, databasePath } = machine.files;
+  it("syncs the file that a long task writes", async () => {
+    const { host, faults, run, list } = await startedLarge();
     const synced = new Set<string>();
-    const open = files.open.bind(files);
-    files.open = async (path, mode, options) => {
-      const file = await open(path, mode, options);
-      if (!path.startsWith(databasePath)) return file;
-      file.sync = (done) => {
-        if (mode === "read") return done(new FileError("EPERM", path, "Windows refuses this sync"));
-        synced.add(path);
-        done(path === databasePath ? new FileError("EIO", path, "a write has failed") : null);
-      };
-      return file;
+    host.host.disk.faults.onCall = ({ kind, path }) => {
+      if (kind === "sync" && path.startsWith("data/database")) synced.add(path);
+      return "ok";
     };
     await run("INSERT 1; close");
     await run("SELECT slow 1000; close");
     assert.deepEqual([...synced], []);
     await run("CREATE INDEX; SELECT slow 1000; INSERT 2 30; close");
-    assert.deepEqual([...synced], [`${databasePath}-wal`]);
+    assert.deepEqual([...synced], [WAL]);
     faults.lateReports = [];
     await host.advance(1_000);
-    assert.ok(synced.has(databasePath));
-    assert.ok(!node.logged.some(({ event }) => event === "sql_wal_failed"));
+    assert.deepEqual([...synced], [WAL, "data/database"]);
     assert.deepEqual(await list(), [1, 2]);
   });
 
-  for (const [code, expected] of [["EIO", "UNAVAILABLE"], ["ENOSPC", "SQLITE_FULL"]] as const) {
+  it("opens the WAL and its index for writing, because Windows syncs no other file", async () => {
+    const { machine, restartSqlite, list } = await started();
+    const { files } = machine.files.context;
+    const open = files.open.bind(files);
+    const opened: string[] = [];
+    files.open = (path, mode, options) => {
+      if (options?.mustExist) opened.push(`${mode} ${path}`);
+      return open(path, mode, options);
+    };
+    await restartSqlite();
+    await list();
+    assert.deepEqual(opened, [`write ${WAL}`, "write data/database-shm"]);
+  });
+
+  const FAILURES = [["EIO", "UNAVAILABLE"], ["ENOSPC", "SQLITE_FULL"], ["EDQUOT", "SQLITE_FULL"]];
+  for (const [code, expected] of FAILURES as [string, string][]) {
     for (const moment of ["while the statement runs", "while its pages are read"]) {
       it(`rolls back a long statement if its WAL gets ${code} ${moment}`, async () => {
-        const { host, machine, run, list } = await startedLarge();
-        const { files } = machine.files.context;
-        let isErrorDue = moment === "while the statement runs";
-        let isErrorReported = false;
-        const open = files.open.bind(files);
-        files.open = async (path, mode, options) => {
-          const file = await open(path, mode, options);
-          if (!path.endsWith("-wal")) return file;
-          const readNow = file.readNow!.bind(file);
-          file.readNow = (target, position) => {
-            isErrorDue = true;
-            return readNow(target, position);
+        const { host, run, list } = await startedLarge();
+        const { disk } = host.host;
+        if (moment === "while the statement runs") disk.failWriteBack(WAL, code);
+        else {
+          disk.faults.onCall = ({ kind, path }) => {
+            if (kind !== "read" || path !== WAL) return "ok";
+            disk.faults.onCall = null;
+            disk.failWriteBack(WAL, code);
+            return "ok";
           };
-          // The system reports a failed write to only one sync.
-          file.sync = (done) => {
-            if (!isErrorDue || isErrorReported) return done(null);
-            isErrorReported = true;
-            done(new FileError(code, path, "the write has failed"));
-          };
-          return file;
-        };
+        }
         const reply = await run("BEGIN; SELECT slow 1000; INSERT 1; COMMIT; close");
         assert.equal(reply.code, expected);
         await host.advance(1_000);
         await run("INSERT 2; close");
-        assert.deepEqual(await list(), [2]);
+        assert.deepEqual([await list(), host.damage], [[2], []]);
       });
     }
   }
 
   for (const [size, pageCount] of [["small", 1], ["large", 300]] as const) {
     it(`rolls back a ${size} transaction of short statements if its WAL loses a write`, async () => {
-      const { host, machine, standIn, run, list } = await started({ transactionBytes: 2 ** 24 });
-      const failNextWalSync = injectWalSyncErrors(machine.files.context.files);
+      const { host, standIn, run, list } = await started({ transactionBytes: 2 ** 24 });
       await run("INSERT 1; close");
       standIn.losesWrite = () => true;
-      failNextWalSync();
+      host.host.disk.failWriteBack(WAL, "EIO");
       assert.equal((await run(`BEGIN; INSERT 2 ${pageCount}; COMMIT; close`)).code, "UNAVAILABLE");
       standIn.losesWrite = () => false;
       await host.advance(1_000);
@@ -811,66 +806,56 @@ describe("the SQL service, for a migration", () => {
     });
   }
 
-  it("discards the WAL if a write of committed frames fails later", async () => {
-    const { host, machine, standIn, run, list } = await started();
-    const failNextWalSync = injectWalSyncErrors(machine.files.context.files);
-    await run("INSERT 1; close");
-    const [writer] = standIn.processes;
-    await host.advance(25_000);
-    failNextWalSync();
-    await host.advance(25_000);
-    assert.ok(standIn.processes.has(writer!), "an unchanged WAL is not synced again");
-    await run("INSERT 2; close");
-    await host.advance(25_000);
-    assert.deepEqual([standIn.processes.has(writer!), await list()], [false, [1, 2]]);
-  });
+  for (const path of [WAL, "data/database-shm"]) {
+    it(`opens the database again if a background write of ${path} fails`, async () => {
+      const { host, node, standIn, run, list } = await started();
+      await run("INSERT 1; close");
+      const [writer] = standIn.processes;
+      await host.advance(25_000);
+      host.host.disk.failWriteBack(path, "EIO");
+      await host.advance(25_000);
+      assert.ok(standIn.processes.has(writer!), "an unchanged WAL is not synced again");
+      await run("INSERT 2; close");
+      await host.advance(25_000);
+      assert.deepEqual([standIn.processes.has(writer!), await list()], [false, [1, 2]]);
+      assert.deepEqual(node.logged.map(({ event }) => event), ["sql_wal_failed"]);
+    });
+  }
 
   for (const queued of [null, "BEGIN; INSERT 3"]) {
-    it(`discards a failed WAL after a rollback, with ${queued ?? "no write"} queued`, async () => {
-      const { host, machine, standIn, run, send, list } = await started({ idleTimeoutMs: 60_000 });
-      const failNextWalSync = injectWalSyncErrors(machine.files.context.files);
+    it(`ends an open transaction with its failed WAL, with ${queued ?? "no write"} queued`, async () => {
+      const { host, standIn, run, send, list } = await started({ idleTimeoutMs: 60_000 });
       await run("INSERT 1; close");
       const [writer] = standIn.processes;
       const stream = await run("BEGIN; INSERT 2");
-      failNextWalSync();
-      await host.advance(25_000);
-      assert.ok(standIn.processes.has(writer!));
+      host.host.disk.failWriteBack(WAL, "EIO");
+      await host.advance(19_000);
       const next = queued === null ? null : send(queued);
-      await host.advance(100);
-      // The reply is discarded with the WAL, because its request may have read damaged pages.
-      assert.equal((await run("ROLLBACK; close", stream)).code, "STREAM_EXPIRED");
-      await host.advance(1_000);
+      await host.advance(2_000);
       assert.ok(!standIn.processes.has(writer!));
-      if (next !== null) await host.run(next);
+      assert.equal((await run("COMMIT; close", stream)).code, "STREAM_EXPIRED");
+      if (next !== null) assert.equal(codesOf(await host.run(next)), "ok,ok");
       assert.deepEqual(await list(), [1]);
     });
   }
 
-  it("repeats a periodic sync that could not open the WAL", async () => {
-    const { host, machine, run } = await started();
-    const { files } = machine.files.context;
-    const open = files.open.bind(files);
-    let attempts = 0;
-    files.open = (path, mode, options) =>
-      path.endsWith("-wal") && mode === "write" && (attempts += 1) === 1
-        ? Promise.reject(new FileError("EMFILE", path, "too many open files"))
-        : open(path, mode, options);
+  it("syncs the WAL although no further file can be opened", async () => {
+    const { host, run, list } = await started({ transactionBytes: 2 ** 24 });
     await run("INSERT 1; close");
-    await host.advance(70_000);
-    assert.equal(attempts, 2);
+    host.host.disk.faults.onCall = ({ kind, path }) =>
+      kind === "open" ? new FileError("EMFILE", path, "too many open files") : "ok";
+    assert.deepEqual([codesOf(await run("INSERT 2 300; close")), await list()], ["ok", [1, 2]]);
   });
 
-  it("rolls back a large transaction if its WAL cannot be opened for the sync", async () => {
-    const { host, machine, run, list } = await started({ transactionBytes: 2 ** 24 });
-    const { files } = machine.files.context;
-    const open = files.open.bind(files);
-    files.open = (path, mode, options) =>
-      path.endsWith("-wal") && mode === "write"
-        ? Promise.reject(new FileError("EMFILE", path, "too many open files"))
-        : open(path, mode, options);
-    assert.equal((await run("INSERT 1 300; close")).code, "UNAVAILABLE");
+  it("syncs the database file after a checkpoint that a reader has blocked", async () => {
+    const { host, run } = await started({ idleTimeoutMs: 60_000 });
+    await run("INSERT 1 15; close");
+    await run(READ_ONLY);
+    for (const number of [2, 3, 4, 5]) await run(`INSERT ${number}; close`);
     await host.advance(1_000);
-    assert.deepEqual(await list(), []);
+    const { disk } = host.host;
+    assert.equal(disk.content("data/database")!.length, 17 * 4096);
+    assert.deepEqual(disk.durableContent("data/database"), disk.content("data/database"));
   });
 
   it("reports success although a reader blocks the checkpoint of a huge WAL", async () => {

@@ -1,7 +1,7 @@
 /**
  * Runs the SQL store in a simulated cluster, with a stand-in for SQLite. In addition to the usual
  * faults, clients disconnect, requests, forwarding nodes and child processes are killed, and
- * proposals and calls take effect after they were reported as lost. Disks lose writes of the WAL.
+ * proposals and calls take effect after they were reported as lost. Write-backs of any file fail.
  * A third of the runs upgrade from format 12.
  */
 import { sleep } from "../../../../src/base/runtime/next_turn.ts";
@@ -33,12 +33,12 @@ import { drawPlan } from "../../../../src/tools/simulator/simulation_plan.ts";
 import { drain } from "../../../kit/microtask_drain.ts";
 import { ClientStream } from "./client_stream.ts";
 import { Departures } from "./departures.ts";
+import { checkSavedJournal, FailingDisk } from "./failing_disk.ts";
 import { LateEffects } from "./late_effects.ts";
 import { ListChecker } from "./list_checker.ts";
 import { ReceiptChecker } from "./receipt_checker.ts";
 import { StandIn } from "./stand_in.ts";
 import { Transports } from "./transports.ts";
-import { injectWalSyncErrors } from "./wal_sync_errors.ts";
 import { SqlWithKeys } from "../../../../src/server/sql/sql_with_keys.ts";
 
 /**
@@ -47,10 +47,22 @@ import { SqlWithKeys } from "../../../../src/server/sql/sql_with_keys.ts";
  */
 const PROMPT_KINDS: readonly FaultKind[] = ["kill", "leadership_transfer", "graceful_stop"];
 
+/**
+ * A phase in which clients only read. It follows the failed write-back of one file. Further writes
+ * or faults would replace the lost pages before any statement reads them.
+ */
+interface QuietPhase {
+  readonly fromMs: number;
+  readonly failingFile: string;
+  /** If true, overlapping read-only transactions block the checkpoints before the phase. */
+  readonly blocksCheckpoints?: boolean;
+}
+
 interface Variant {
   readonly pagesMax: number;
   /** True if the run has only `PROMPT_KINDS`, and checks the deadlines of `Departures`. */
   readonly isPrompt: boolean;
+  readonly quiet?: QuietPhase;
   /** Returns the class of the state machine for one start of a node. */
   readonly classOf?: (id: number) => typeof SqlWithKeys;
 }
@@ -72,8 +84,28 @@ export function simulateSql(seed: number): ReturnType<typeof simulate> {
   return simulate({ ...options, ...faults }, { drain, subject });
 }
 
+const DISK_FAULTS: readonly Omit<QuietPhase, "fromMs">[] = [
+  { failingFile: "database", blocksCheckpoints: true },
+  { failingFile: "database" },
+  { failingFile: "journal" },
+  { failingFile: "database-wal" },
+  { failingFile: "database-shm" },
+];
+
+/**
+ * Runs long enough for the periodic sync of the WAL, and for the eviction of pages whose failed
+ * write-back no sync has reported.
+ */
+export function simulateSqlDisks(seed: number): ReturnType<typeof simulate> {
+  const quiet = { fromMs: 5_000, ...DISK_FAULTS[seed % DISK_FAULTS.length]! };
+  const options = { seed, durationMs: 40_000, clientCount: 4, nodeCount: seed % 3 === 0 ? 1 : 3 };
+  const subject = (found: (error: unknown) => void) =>
+    sqlSubject({ pagesMax: 6, isPrompt: false, quiet }, found);
+  return simulate({ ...options, faults: [] }, { drain, subject });
+}
+
 export function sqlSubject(
-  { pagesMax, isPrompt, classOf = () => SqlWithKeys }: Variant,
+  { pagesMax, isPrompt, quiet, classOf = () => SqlWithKeys }: Variant,
   found: (error: unknown) => void,
 ): SimulationSubject {
   const transactionBytes = 3 * pagesMax * 4096;
@@ -93,22 +125,27 @@ export function sqlSubject(
     hire: (options) => {
       const crashKinds = isPrompt ? ["kill"] as const : ["kill", "power_loss"] as const;
       const transports = new Transports(context, departures, crashKinds);
-      return new ListClients(options, transports, { pagesMax, slowMs: 0.9 * statementTimeoutMs });
+      const slowMs = 0.9 * statementTimeoutMs;
+      return new ListClients(options, transports, { pagesMax, slowMs, quiet });
     },
     createMachine: (id) => {
-      const runtime = context.cluster.nodes[id - 1]!.machine.runtime!;
-      const strikes = (oneIn: number) => runtime.random.uint32() % oneIn === 0 && !context.isCalm();
+      const node = context.cluster.nodes[id - 1]!;
+      const runtime = node.machine.runtime!;
+      const strikes = (oneIn: number) =>
+        runtime.random.uint32() % oneIn === 0 && !context.isCalm() && quiet === undefined;
       const standIn = new StandIn(runtime);
       const killSome = () => {
         for (const process of standIn.processes) if (strikes(20)) process.kill();
         runtime.clock.setTimer(killSome, 250);
       };
       killSome();
-      const failNextWalSync = injectWalSyncErrors(runtime.files);
+      const disk = new FailingDisk(node, context);
+      if (quiet !== undefined) disk.failBefore(quiet.fromMs, quiet.failingFile);
+      else if (!isPrompt) disk.failRandomly();
       standIn.losesWrite = (pageCount) => {
         // Large transactions are rare, so they need a higher rate.
         const isLost = !isPrompt && strikes(pageCount > 256 ? 4 : 200);
-        if (isLost) failNextWalSync();
+        if (isLost) disk.fail("database-wal");
         return isLost;
       };
       const lateEffects = new LateEffects(strikes);
@@ -117,10 +154,11 @@ export function sqlSubject(
         override readonly changeListeners: SqlWithKeys["changeListeners"] = new Set([
           () => receipts.changed(this),
         ]);
-        override saveState(mark: Uint8Array) {
+        override async saveState(mark: Uint8Array) {
           // Otherwise only a journal of more than 32 MiB would be compacted.
           if (id % 2 === 1) this.files.journal.slotsKept = 4;
-          return super.saveState(mark);
+          await super.saveState(mark);
+          checkSavedJournal(node, found);
         }
         override [START_SERVICE](host: LeaderHost) {
           const propose = lateEffects.delayProposals(host);
@@ -177,11 +215,11 @@ class ListClients implements Workload {
   constructor(
     readonly options: WorkloadOptions,
     readonly transports: Transports,
-    readonly sizes: { readonly pagesMax: number; readonly slowMs: number },
+    readonly sizes: { pagesMax: number; slowMs: number; quiet: QuietPhase | undefined },
   ) {
     this.#prober = spawnWorker("sql-prober", options);
     for (let number = 1; number <= options.clientCount; number += 1) {
-      this.#work(spawnWorker(`sql-client-${number}`, options), number > 1).catch(options.found);
+      this.#work(spawnWorker(`sql-client-${number}`, options), number).catch(options.found);
     }
   }
 
@@ -207,9 +245,9 @@ class ListClients implements Workload {
     return this.#history.slice(-20);
   }
 
-  async #work(worker: Worker, isHttp: boolean): Promise<void> {
+  async #work(worker: Worker, number: number): Promise<void> {
     const { prng } = worker;
-    const { pagesMax, slowMs } = this.sizes;
+    const { pagesMax, slowMs, quiet } = this.sizes;
     const insert = () =>
       `INSERT ${++this.#lastNumber}${prng.chance(0.2) ? ` ${prng.pick([1, pagesMax])}` : ""}`;
     const usual: (() => Script)[] = [
@@ -231,12 +269,24 @@ class ListClients implements Workload {
       () => [["BEGIN", insert()], ["INSERT OR ROLLBACK"], [insert()], ["COMMIT"]],
       () => [["BEGIN", insert()], ["INSERT OR ROLLBACK", insert()], ["COMMIT"]],
     ];
-    const client = { worker, stream: new ClientStream(this.#checker), isHttp };
+    const msUntilQuiet = () => (quiet?.fromMs ?? Infinity) - this.options.world.scheduler.nowMs;
+    const nextScript = (): Script => {
+      if (msUntilQuiet() <= 0) return [["SELECT", "close"]];
+      if (quiet?.blocksCheckpoints && number <= 2) {
+        return [["BEGIN TRANSACTION READONLY"], [`SELECT slow ${slowMs}`], ["COMMIT", "close"]];
+      }
+      // A checkpoint copies only the pages that have not changed since the readers began.
+      if (quiet?.blocksCheckpoints && msUntilQuiet() < 2_000) {
+        return Array.from({ length: 4 }, () => [`INSERT ${++this.#lastNumber}`]);
+      }
+      return prng.pick(prng.chance(0.05) ? rare : usual)();
+    };
+    const client = { worker, stream: new ClientStream(this.#checker), isHttp: number > 1 };
     this.#activeCount += 1;
     while (!this.stopping) {
-      await this.#run(client, prng.pick(prng.chance(0.05) ? rare : usual)());
+      await this.#run(client, nextScript());
       if (client.stream.isInTransaction) client.stream.abandon();
-      await pauseRandomly(worker, 250);
+      await pauseRandomly(worker, msUntilQuiet() <= 0 ? 2_000 : 250);
     }
     this.#activeCount -= 1;
   }

@@ -1,5 +1,6 @@
 /**
- * A stand-in for SQLite on the simulated disk. It writes a real WAL, and reads the database file.
+ * A stand-in for SQLite on the simulated disk. It writes a real WAL. Like SQLite, it reads the
+ * database file, the WAL and the `-shm` file without any check, and it never syncs them.
  *
  * The database is a list of numbers on page 2. All later pages hold one stamp, which shows whether a
  * large change is atomic. Every statement returns the list without its own transaction's changes:
@@ -43,10 +44,13 @@ import {
 export const TRACED_KEY = -1;
 /** A larger transaction reads its frames back from the WAL before it computes their checksums. */
 const CACHE_PAGES = 260;
+const FRAME_BYTES = 24 + PAGE_BYTES;
+/** The offset of the table that finds a page's frame in the `-shm` file. */
+const TABLE_AT = 16_384;
 
 /**
  * Called at each commit. True makes the WAL keep the older bytes of the list's page, as after a
- * failed write of the system. The caller must then fail the next sync of the WAL.
+ * failed write-back and an immediate eviction. The caller must report that failure to the disk.
  */
 type LosesWrite = (pageCount: number) => boolean;
 
@@ -71,38 +75,70 @@ interface Stream {
   view: Content | null;
 }
 
-/** The state that the processes share, as SQLite's do in the `-shm` file. */
+/**
+ * The state that the processes share. On a leader, the table in the `-shm` file has one word for
+ * each page: the number of its newest frame, or 0. On a follower, the node writes SQLite's format.
+ */
 class Database {
   position = { commits: 0, frames: 0, salt: 0 };
-  /** Set on a follower. */
-  walIndex: File | null = null;
-  readonly readers = new Set<Stream>();
+  isOnFollower = false;
+  /** The read-only transactions, each with the number of frames at its start. */
+  readonly readers = new Map<Stream, number>();
   losesWrite: LosesWrite = () => false;
-  readonly #pages = new Map<number, Uint8Array>();
+  /** True if the next commit restarts the WAL. */
+  #isCheckpointed = true;
   #checksum: WalChecksum = [0, 0];
 
-  constructor(readonly file: File, readonly wal: File, private pageCount: number) {}
+  constructor(
+    readonly file: File,
+    readonly wal: File,
+    readonly index: File,
+    private pageCount: number,
+  ) {}
 
   page(number: number): Uint8Array {
-    const bytes = this.#pages.get(number)?.slice() ?? new Uint8Array(PAGE_BYTES);
-    if (!this.#pages.has(number)) this.file.readNow!(bytes, (number - 1) * PAGE_BYTES);
+    const bytes = new Uint8Array(PAGE_BYTES);
+    const frame = this.isOnFollower
+      ? this.#findPublishedFrame(number)
+      : this.#readIndexWord(TABLE_AT + 4 * number);
+    if (frame === 0) this.file.readNow!(bytes, (number - 1) * PAGE_BYTES);
+    else this.wal.readNow!(bytes, 32 + (frame - 1) * FRAME_BYTES + 24);
     return bytes;
   }
 
-  /** Takes the pages that a follower has published. */
+  /** Takes the last commit that a follower has published. */
   readWalIndex(): void {
-    const words = new Uint32Array(4096);
-    if (!this.walIndex?.readNow?.(new Uint8Array(words.buffer), 0)) return;
+    const words = new Uint32Array(6);
+    if (!this.isOnFollower || !this.index.readNow!(new Uint8Array(words.buffer), 0)) return;
     const [, , commits = 0, , frames = 0, pageCount = 0] = words;
     this.position = { commits, frames, salt: 0 };
     this.pageCount = pageCount;
-    this.#pages.clear();
-    for (const number of [1, 2, 3, pageCount]) {
-      const frame = words.subarray(34, 34 + frames).lastIndexOf(number);
-      if (frame < 0) continue;
-      this.#pages.set(number, new Uint8Array(PAGE_BYTES));
-      this.wal.readNow!(this.#pages.get(number)!, 32 + frame * (24 + PAGE_BYTES) + 24);
+  }
+
+  /** Searches SQLite's hash table. Returns 0 if the WAL lacks the page. */
+  #findPublishedFrame(number: number): number {
+    const bytes = new Uint8Array(2 * TABLE_AT);
+    this.index.readNow!(bytes, 0);
+    const pageNumbers = new Uint32Array(bytes.buffer, 136);
+    const table = new Uint16Array(bytes.buffer, TABLE_AT);
+    let newest = 0;
+    for (let slot = number * 383; table[slot % table.length] !== 0; slot += 1) {
+      const frame = table[slot % table.length]!;
+      if (frame <= this.position.frames && pageNumbers[frame - 1] === number) newest = frame;
     }
+    return newest;
+  }
+
+  #readIndexWord(position: number): number {
+    const bytes = new Uint8Array(4);
+    this.index.readNow!(bytes, position);
+    return getUint32(bytes, 0);
+  }
+
+  #readTable(pageCount: number): Uint32Array {
+    const table = new Uint32Array(pageCount + 1);
+    this.index.readNow!(new Uint8Array(table.buffer), TABLE_AT);
+    return table;
   }
 
   content(): Content {
@@ -127,7 +163,7 @@ class Database {
       for (let number = 3; number <= pageCount; number += 1) pages.set(number, stamped);
     }
     let { commits, frames, salt } = this.position;
-    if (this.#pages.size === 0) [frames, salt, this.#checksum] = [0, salt + 1, [0, 0]];
+    if (this.#isCheckpointed) [frames, salt, this.#checksum] = [0, salt + 1, [0, 0]];
     const isWriteLost = this.losesWrite(pages.size);
     const parts = [...pages].flatMap(([number, bytes], at) => {
       const header = new Uint8Array(24);
@@ -140,20 +176,46 @@ class Database {
       this.#checksum.forEach((word, at) => putUint32BigEndian(header, 16 + 4 * at, word));
       return [header, stored];
     });
-    this.wal.write(parts, 32 + frames * (24 + PAGE_BYTES));
-    pages.forEach((bytes, number) => this.#pages.set(number, bytes));
+    this.wal.write(parts, 32 + frames * FRAME_BYTES);
+    const table = this.#readTable(pageCount);
+    [...pages.keys()].forEach((number, at) => table[number] = frames + at + 1);
+    this.index.write([new Uint8Array(table.buffer)], TABLE_AT);
+    const header = Uint32Array.of(
+      0,
+      0,
+      commits + 1,
+      0,
+      frames + pages.size,
+      pageCount,
+      0,
+      0,
+      0,
+      salt,
+    );
+    this.index.write([new Uint8Array(header.buffer)], 0);
+    this.#isCheckpointed = false;
     this.pageCount = pageCount;
     this.position = { commits: commits + 1, frames: frames + pages.size, salt };
     return pages.size;
   }
 
+  /**
+   * Copies the pages that no reader needs in an older version. Later statements read them from the
+   * database file, even if a reader keeps the checkpoint from completing.
+   */
   async checkpoint(): Promise<boolean> {
-    for (const [number, bytes] of this.#pages) {
-      if (number <= this.pageCount) this.file.write([bytes], (number - 1) * PAGE_BYTES);
-      if (this.readers.size > 0) return false;
-    }
+    if (this.#isCheckpointed) return true;
+    const lastSafeFrame = Math.min(this.position.frames, ...this.readers.values());
+    const table = this.#readTable(this.pageCount);
+    table.forEach((frame, number) => {
+      if (frame === 0 || frame > lastSafeFrame) return;
+      this.file.write([this.page(number)], (number - 1) * PAGE_BYTES);
+      table[number] = 0;
+    });
+    this.index.write([new Uint8Array(table.buffer)], TABLE_AT);
+    if (this.readers.size > 0) return false;
     await this.file.truncate(this.pageCount * PAGE_BYTES);
-    this.#pages.clear();
+    this.#isCheckpointed = true;
     return true;
   }
 }
@@ -216,7 +278,8 @@ export class StandIn {
     const { files } = this.runtime;
     const file = await files.open(path, "write");
     const wal = await files.open(`${path}-wal`, "create");
-    const database = new Database(file, wal, await file.size() / PAGE_BYTES);
+    const index = await files.open(`${path}-shm`, "create");
+    const database = new Database(file, wal, index, await file.size() / PAGE_BYTES);
     database.losesWrite = (pageCount) => this.losesWrite(pageCount);
     return database;
   }
@@ -253,7 +316,7 @@ export class StandIn {
       const sql = stream.statements[0]!;
       if (!isAlive()) return null;
       if (sql === "BEGIN IMMEDIATE" && task.type === "run" && task.pagesMax === 0) {
-        database.walIndex = await this.runtime.files.open(`${database.file.path}-shm`, "create");
+        database.isOnFollower = true;
         return { ...report("done"), stream: "writing" };
       }
       if (sql === "PRAGMA user_version") {
@@ -354,7 +417,7 @@ function execute(sql: string, stream: Stream, database: Database): void {
   else if (sql === "CREATE TEMP") stream.hasTemporaryObjects = true;
   else if (sql.endsWith("READONLY")) {
     Object.assign(stream, { state: "reading", view: database.content() });
-    database.readers.add(stream);
+    database.readers.set(stream, database.position.frames);
   } else if (fails || sql === "COMMIT" || sql === "ROLLBACK") {
     Object.assign(stream, { state: "idle", view: null });
     database.readers.delete(stream);

@@ -1,0 +1,95 @@
+/** Fails one sync of a file of the SQL store, and observes the node as an operator would. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { healthyDisk } from "../../../src/tools/simulator/world/simulated_disk.ts";
+import { AdviceWorld, SQL } from "../../tools/cli/cluster/advice_world.ts";
+
+const FILES = "data/machine_state/files";
+const SLOW_SYNC = { minMs: 4_000, typicalMs: 4_000, tailChance: 0, tailMs: 0 };
+
+/** Returns a single server whose database file has the list [1], and whose journal has [1, 2]. */
+async function started(): Promise<AdviceWorld> {
+  const world = new AdviceWorld();
+  await world.form(1, SQL);
+  await world.sql("INSERT 1");
+  world.up(1);
+  await world.sql("INSERT 2");
+  await world.pass(4_000);
+  return world;
+}
+
+/** Makes the next sync of a file take four seconds and fail. Returns what the node does next. */
+function failNextSync(world: AdviceWorld, name: string, code: string) {
+  const { disk } = world.host(1);
+  const seen = { hasFailed: false, rebuilds: 0 };
+  disk.faults.onCall = ({ kind, path }) => {
+    if (kind === "remove" && path === `${FILES}/database`) seen.rebuilds += 1;
+    const fails = !seen.hasFailed && kind === "sync" && path === `${FILES}/${name}`;
+    disk.faults.syncLatency = fails ? SLOW_SYNC : healthyDisk().syncLatency;
+    // One failure can spare some pages.
+    for (let count = 0; fails && count < 20; count += 1) disk.failWriteBack(path, code);
+    seen.hasFailed ||= fails;
+    return "ok";
+  };
+  return seen;
+}
+
+async function hasAlarm(world: AdviceWorld): Promise<boolean> {
+  const { findings } = await world.healthUntil(
+    ({ findings }) => findings.every(({ code }) => ["sql_damaged", "single_voter"].includes(code)),
+    "a settled node",
+  );
+  return findings.some(({ code }) => code === "sql_damaged");
+}
+
+const listOf = async (world: AdviceWorld) => (await world.sql("SELECT")).results![0]!.list;
+
+describe("a failed sync of the database file", () => {
+  for (const code of ["EIO", "ENOSPC", "EDQUOT"]) {
+    it(`loses no update after ${code}, and raises no alarm if no write was made`, async () => {
+      const world = await started();
+      const seen = failNextSync(world, "database", code);
+      world.up(1);
+      await world.pass(15_000);
+      await world.sql("INSERT 3");
+      assert.deepEqual(await listOf(world), [1, 2, 3]);
+      assert.deepEqual([seen.rebuilds, await hasAlarm(world)], [1, false]);
+    });
+  }
+
+  it("raises the alarm if the leader has proposed a change before the sync ended", async () => {
+    const world = await started();
+    const seen = failNextSync(world, "database", "ENOSPC");
+    world.up(1);
+    await world.sql("INSERT 3");
+    assert.deepEqual(seen, { hasFailed: true, rebuilds: 0 });
+    await world.pass(15_000);
+    assert.deepEqual(await listOf(world), [1, 2, 3]);
+    assert.deepEqual([seen.rebuilds, await hasAlarm(world)], [1, true]);
+  });
+});
+
+describe("a failed sync of the journal", () => {
+  for (const code of ["EIO", "ENOSPC"]) {
+    it(`causes one rebuild and no alarm after ${code}`, async () => {
+      const world = await started();
+      const seen = failNextSync(world, "journal", code);
+      await world.sql("INSERT 3 20");
+      await world.pass(20_000);
+      assert.deepEqual(await listOf(world), [1, 2, 3]);
+      assert.deepEqual([seen.rebuilds, await hasAlarm(world)], [1, false]);
+    });
+  }
+
+  it("does not hide a damaged page of the database file from the alarm", async () => {
+    const world = await started();
+    await world.sql("INSERT 3 100");
+    world.up(1);
+    await world.pass(5_000);
+    failNextSync(world, "journal", "EIO");
+    await world.sql("INSERT 4");
+    world.host(1).disk.corrupt({ path: `${FILES}/database`, offset: 90 * 4096, mask: 1 });
+    await world.pass(20_000);
+    assert.ok(await hasAlarm(world));
+  });
+});

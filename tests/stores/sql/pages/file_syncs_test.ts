@@ -1,0 +1,33 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { SyncedFile } from "../../../../src/stores/sql/pages/file_syncs.ts";
+import { PageHost } from "./page_host.ts";
+
+async function opened() {
+  const host = new PageHost();
+  const file = await host.run(host.runtime.files.open("file", "create"));
+  const failures: string[] = [];
+  const synced = new SyncedFile(file, ({ code }) => failures.push(code));
+  const sync = () => synced.sync().then(() => "synced", ({ code }) => code);
+  return { host, disk: host.host.disk, synced, sync, failures };
+}
+
+describe("a synced file", () => {
+  it("fails every concurrent and later sync, and reports the failure once", async () => {
+    const { host, disk, sync, failures } = await opened();
+    assert.equal(await host.run(sync()), "synced");
+    disk.failWriteBack("file", "EDQUOT");
+    assert.deepEqual(await host.run(Promise.all([sync(), sync()])), ["EDQUOT", "EDQUOT"]);
+    assert.deepEqual([await host.run(sync()), failures], ["EDQUOT", ["EDQUOT"]]);
+  });
+
+  it("is closed after its pending sync, whose failure is then no damage", async () => {
+    const { host, disk, synced, sync, failures } = await opened();
+    disk.failWriteBack("file", "EIO");
+    disk.stall(1_000);
+    const events: string[] = [];
+    const ends = [sync(), synced.close().then(() => "closed")];
+    await host.run(Promise.all(ends.map(async (end) => events.push(await end))));
+    assert.deepEqual([events, failures], [["EIO", "closed"], []]);
+  });
+});
