@@ -166,7 +166,8 @@ export class PageFiles {
   /** Reads at most `countMax` pages into a new buffer. */
   readRange(state: PageState, first: number, countMax: number): Uint8Array {
     const bytes = this.#readFileRange(state, first, countMax);
-    for (let at = 0, number = first; at < bytes.length; at += PAGE_BYTES, number += 1) {
+    for (let at = 0; at < bytes.length; at += PAGE_BYTES) {
+      const number = first + at / PAGE_BYTES;
       const page = state.dirtyPages.get(number);
       if (page !== undefined) bytes.set(this.readJournal(number, page), at);
     }
@@ -178,13 +179,11 @@ export class PageFiles {
     const count = Math.min(countMax, state.pageCount + 1 - first);
     const bytes = new Uint8Array(count * PAGE_BYTES);
     this.#databaseFile.readNow!(bytes, (first - 1) * PAGE_BYTES);
-    for (let at = 0, number = first; at < bytes.length; at += PAGE_BYTES, number += 1) {
+    for (let at = 0; at < bytes.length; at += PAGE_BYTES) {
+      const number = first + at / PAGE_BYTES;
       if (state.dirtyPages.has(number)) continue;
-      this.verifyPageChecksum(
-        number,
-        bytes.subarray(at, at + PAGE_BYTES),
-        state.checksums[number]!,
-      );
+      const pageBytes = bytes.subarray(at, at + PAGE_BYTES);
+      this.verifyPageChecksum(number, pageBytes, state.checksums[number]!);
     }
     return bytes;
   }
