@@ -116,29 +116,20 @@ export function runtimeUnitStage(runtime: "node" | "deno"): Stage {
 /** The tests that do not use the runtime are divided into this many groups. */
 const PURE_GROUPS = 5;
 
-/** Returns one group of the tests that do not use the runtime. `turn` wraps around. */
-function findPureTests(root: string, runtime: "node" | "deno", turn: number): string[] {
-  const portable = findPortableTests(root, runtime);
-  const covered = findRuntimeTests(portable, readBelow(root));
-  return portable.filter((file) => !covered.has(file))
-    .filter((_, at) => at % PURE_GROUPS === turn % PURE_GROUPS);
-}
-
-/** Runs a slice of each file in one group, because Bun runs every case. */
-function purePart(
-  context: StageContext,
-  runtime: "node" | "deno",
-  name: string,
-  turn: number,
-): Part {
-  return () => {
-    const files = findPureTests(context.root, runtime, turn);
-    return runTests(inSlice(context), { runtime, name: `${name}_${turn}`, files });
-  };
-}
-
-function allPureParts(context: StageContext, runtime: "node" | "deno", name: string): Part[] {
-  return Array.from({ length: PURE_GROUPS }, (_, turn) => purePart(context, runtime, name, turn));
+/**
+ * Returns one part for each group of the tests that do not use the runtime. A part runs a slice of
+ * each file, because Bun runs every case.
+ */
+function pureParts(context: StageContext, runtime: "node" | "deno", name: string): Part[] {
+  const portable = findPortableTests(context.root, runtime);
+  const covered = findRuntimeTests(portable, readBelow(context.root));
+  const files = portable.filter((file) => !covered.has(file));
+  return Array.from({ length: PURE_GROUPS }, (_, group) => () =>
+    runTests(inSlice(context), {
+      runtime,
+      name: `${name}_${group}`,
+      files: files.filter((_, at) => at % PURE_GROUPS === group),
+    }));
 }
 
 /** The type checker accepts functions that Node 20 lacks, so only tests on Node find their use. */
@@ -146,10 +137,10 @@ export const pureSampleStage: Stage = {
   name: "pure_node",
   summary: "A fifth of the other unit tests, on node",
   tier: "all",
-  parts: (context) =>
-    context.chosenFiles
-      ? allPureParts(context, "node", "pure_node")
-      : [purePart(context, "node", "pure_node", context.coverage.number)],
+  parts(context) {
+    const parts = pureParts(context, "node", "pure_node");
+    return context.chosenFiles ? parts : [parts[context.coverage.number % PURE_GROUPS]!];
+  },
 };
 
 export function pureUnitStage(name: string, runtime: "node" | "deno"): Stage {
@@ -157,6 +148,6 @@ export function pureUnitStage(name: string, runtime: "node" | "deno"): Stage {
     name,
     summary: `All unit tests that do not use the runtime, on ${runtime}`,
     tier: "long",
-    parts: (context) => allPureParts(context, runtime, name),
+    parts: (context) => pureParts(context, runtime, name),
   };
 }
