@@ -7,6 +7,7 @@
 import { RefusedError, StorageError } from "../../../base/errors.ts";
 import { FileError } from "../../../base/runtime/runtime.ts";
 import { RejoinUnneededError } from "../../../core/storage/repair/rejoin_directory.ts";
+import { isFileMissing } from "../../../core/storage/storage_errors.ts";
 import { PropertyViolation } from "../checkers/raft_properties.ts";
 import {
   type Corruption,
@@ -120,11 +121,21 @@ function toleratesNodeLoss({ cluster }: FaultContext): boolean {
   return cluster.hasFormed && cluster.spareCount > 0;
 }
 
+/** Returns the names in a node's log directory, which a new member may not have created yet. */
+function listLog({ machine, dataPath }: SimulatedNode): string[] {
+  try {
+    return machine.disk.list(`${dataPath}/log`);
+  } catch (error) {
+    if (isFileMissing(error)) return [];
+    throw error;
+  }
+}
+
 function drawBitFlip({ prng }: FaultContext, node: SimulatedNode): Corruption | null {
   const { disk } = node.machine;
   const mask = 1 << prng.range(0, 7);
   const isLog = prng.chance(0.85);
-  const names = isLog ? disk.list(`${node.dataPath}/log`) : ["../hard_state"];
+  const names = isLog ? listLog(node) : ["../hard_state"];
   const name = names.length === 0 ? "" : prng.pick(names);
   const path = isLog ? `${node.dataPath}/log/${name}` : `${node.dataPath}/hard_state`;
   const content = name === "" ? null : disk.content(path);

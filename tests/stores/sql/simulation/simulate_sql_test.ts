@@ -1,10 +1,13 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { seedsOf, SQL_SEEDS } from "../../../kit/slice.ts";
+import { seedsOf, sliceOf, SQL_SEEDS } from "../../../kit/slice.ts";
 import { simulateSql } from "./simulate_sql.ts";
 
+/** In this seed, a fault tries to flip a bit in the log of a new member that has no log yet. */
+const KEPT_SEEDS = [2510155];
+
 describe("the SQL store in a simulated cluster", () => {
-  for (const seed of seedsOf(SQL_SEEDS)) {
+  for (const seed of [...seedsOf(SQL_SEEDS), ...sliceOf(KEPT_SEEDS, { oneIn: 5 })]) {
     it(`stays strictly serializable and reports correct outcomes with seed ${seed}`, async () => {
       assert.ok((await simulateSql(seed)).answeredCount > 0);
     });
