@@ -144,6 +144,7 @@ export class Progress {
 
   /** While a new leader waits for the first response, `isUp` and `isDown` are both false. */
   get isDown(): boolean {
+    if (this.isRolledBack) return true;
     return this.#isDisconnected || !(this.recentlyActive || this.#wasActiveLastInterval);
   }
 
@@ -185,7 +186,9 @@ export class Progress {
     this.#firstResponseChecksLeft = Math.max(0, this.#firstResponseChecksLeft - 1);
   }
 
+  /** A snapshot would hide a rollback, although that follower has also forgotten its votes. */
   get canSendSnapshot(): boolean {
+    if (this.isRolledBack) return false;
     return this.mode === "snapshot" && !this.snapshotSending && !this.snapshotPaused;
   }
 

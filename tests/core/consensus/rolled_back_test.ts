@@ -1,6 +1,7 @@
 /** The leader detects a follower that has lost entries which it had acknowledged. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { Progress } from "../../../src/core/consensus/progress.ts";
 import { acknowledgeAll, readyLeader } from "../../kit/core_lone_node.ts";
 import { accepted, rejected } from "../../kit/core_messages.ts";
 
@@ -38,6 +39,21 @@ describe("a rejection of an acknowledged entry", () => {
     assert.deepEqual(node.core.rolledBack, [2]);
     assert.equal(node.core.isUp(2), false);
     assert.deepEqual(node.takeOutgoing(), []);
+  });
+
+  it("makes the leader refuse a transfer to the follower", () => {
+    const { node, after, reject } = leaderAfterAcknowledgement();
+    reject(after);
+    node.run({ type: "transferLeadership", target: 2, source: null });
+    assert.deepEqual(node.takeOutgoing(), []);
+  });
+
+  it("keeps the leader from repairing the follower with a snapshot", () => {
+    const progress = new Progress(1, 0);
+    progress.needSnapshot();
+    assert.equal(progress.canSendSnapshot, true);
+    progress.isRolledBack = true;
+    assert.equal(progress.canSendSnapshot, false);
   });
 
   it("marks the follower until it acknowledges the lost entries again", () => {
