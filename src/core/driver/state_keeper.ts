@@ -23,7 +23,11 @@ import type { Note } from "../../base/note_codes.ts";
 import { NoInodesError, type TimerHandle } from "../../base/runtime/runtime.ts";
 import type { LogShortage } from "../storage/log/log.ts";
 import type { StoredSnapshot } from "../storage/snapshots/snapshot_store.ts";
-import { findDiskFullError, isResourceShortage } from "../storage/storage_errors.ts";
+import {
+  findDiskFullError,
+  hasDiskFullCode,
+  isResourceShortage,
+} from "../storage/storage_errors.ts";
 import { formatSize } from "../config/units.ts";
 import type { DriverOptions } from "./driver_options.ts";
 import type { AppliedPosition } from "./inbox.ts";
@@ -279,5 +283,7 @@ export class StateKeeper {
 }
 
 function lacksSpace(error: unknown): boolean {
-  return isResourceShortage(error) || (error instanceof Error && lacksSpace(error.cause));
+  if (!(error instanceof Error)) return false;
+  // An application's state machine can report the error of its own file library.
+  return isResourceShortage(error) || hasDiskFullCode(error) || lacksSpace(error.cause);
 }

@@ -60,7 +60,12 @@ export function storageError(what: string, error: unknown): StorageError {
 }
 
 export function isDiskFull(error: unknown): error is FileError {
-  return error instanceof FileError && DISK_CODES.includes(error.code);
+  return error instanceof FileError && hasDiskFullCode(error);
+}
+
+/** True for an error of any class whose `code` means a full disk or an exceeded quota. */
+export function hasDiskFullCode(error: Error): boolean {
+  return "code" in error && DISK_CODES.includes(String(error.code));
 }
 
 /** Returns the error or cause that reports a full disk or an exceeded quota, or null. */

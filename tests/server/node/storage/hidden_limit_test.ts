@@ -87,6 +87,18 @@ describe("A node whose disk has a hidden limit", () => {
     await world.check();
   });
 
+  it("waits for space although the state machine reports the error of another library", async () => {
+    const world = new LedgerWorld();
+    await world.write(1);
+    const running = world.node(1).running;
+    for (let count = 0; count < 5; count += 1) {
+      world.ledger().context.reportDamage(Object.assign(new Error("fsync"), { code: "ENOSPC" }));
+      await world.pass(3_000);
+    }
+    assert.ok(world.node(1).running === running, "the node has not stopped");
+    await world.check();
+  });
+
   it("warns after a failed snapshot of keys, and still accepts writes", async () => {
     const world = new ClusterWorld(1, { nodeCount: 1 });
     const node = world.node(1);
