@@ -1,6 +1,7 @@
 /** Fails one sync of a file of the SQL store, and observes the node as an operator would. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { FileError } from "../../../src/base/runtime/runtime.ts";
 import { healthyDisk } from "../../../src/tools/simulator/world/simulated_disk.ts";
 import { AdviceWorld, SQL } from "../../tools/cli/cluster/advice_world.ts";
 
@@ -66,6 +67,45 @@ describe("a failed sync of the database file", () => {
     await world.pass(15_000);
     assert.deepEqual(await listOf(world), [1, 2, 3]);
     assert.deepEqual([seen.rebuilds, await hasAlarm(world)], [1, true]);
+  });
+
+  it("keeps the alarm across a restart, although the full disk refuses its record", async () => {
+    const world = await started();
+    failNextSync(world, "database", "ENOSPC");
+    world.up(1);
+    await world.sql("INSERT 3");
+    const { faults } = world.host(1).disk;
+    faults.onCall = ({ kind, path }) => {
+      faults.syncLatency = healthyDisk().syncLatency;
+      const isRecord = kind === "write" && path.includes("sql_alarm");
+      return isRecord ? new FileError("ENOSPC", path, "the disk is full") : "ok";
+    };
+    await world.pass(15_000);
+    world.host(1).crash("power_loss");
+    faults.onCall = null;
+    world.up(1);
+    assert.ok(await hasAlarm(world));
+    await world.exec("sql clear-alarm 1");
+    await world.pass(1_000);
+    world.up(1);
+    assert.ok(!await hasAlarm(world));
+  });
+
+  it("causes a rebuild at the next start if a follower was stopping", async () => {
+    const world = new AdviceWorld();
+    await world.form(3, SQL);
+    await world.exec("transfer 2");
+    const follower = world.up(1);
+    await world.pass(3_000);
+    const seen = failNextSync(world, "database", "EIO");
+    await world.sql("INSERT 1 1100");
+    await world.until(() => seen.hasFailed, { what: "a flush" });
+    follower.host.signal("SIGTERM");
+    await world.outcome(follower);
+    assert.equal(seen.rebuilds, 0);
+    world.up(1);
+    await world.pass(5_000);
+    assert.equal(seen.rebuilds, 1);
   });
 });
 

@@ -286,7 +286,9 @@ export class PersistentState {
           { damageAlarm: this.damageAlarm, checkSpace: () => this.onSpaceSuspect() },
         save: () => this.save(),
         reportDamage: (error) => {
-          if (this.#openFilesToken === opening) this.reportDamage(error);
+          // `closeFiles` waits for a running flush. The next start must not resume if that fails.
+          const isFinalSync = this.#isClosed && error instanceof FailedSyncError;
+          if (this.#openFilesToken === opening || isFinalSync) this.reportDamage(error);
         },
       }) ?? null;
     } catch (error) {

@@ -2,12 +2,19 @@
  * The file `sql_alarm`. SQLite reads the database without our checksums, so a leader can replicate
  * a change that it derived from a damaged page. A rebuild of the node's files does not undo that
  * change, so the alarm is stored outside those files until an operator clears it.
+ *
+ * The damage can come from a full disk, which has no space for the new record either. An empty
+ * marker file then keeps the alarm across a restart, because it needs no data block.
  */
 import { readBytes } from "../../../base/runtime/read_bytes.ts";
 import type { Clock } from "../../../base/runtime/runtime.ts";
 import type { Note } from "../../../base/note_codes.ts";
 import type { DataDirectory } from "./data_directory.ts";
+import { createMarkerFile, removeMarkerFile } from "./directory_steps.ts";
 import { replaceFile } from "./replace_file.ts";
+
+const UNSAVED_ALARM_MARK = "sql_alarm_unsaved";
+const UNKNOWN_TIME = "an unknown time";
 
 const dateOf = (clock: Clock): string => new Date(clock.wallMs()).toISOString();
 
@@ -17,6 +24,7 @@ export class DamageAlarm {
   /** `servedSince` is empty if the node has served no SQL since its last good check began. */
   readonly record = { servedSince: "", from: "", to: "", clearedIndex: 0, clearedInCluster: "" };
   lastWrite: Promise<void> = Promise.resolve();
+  #hasMarker = false;
 
   constructor(readonly directory: DataDirectory, readonly clock: Clock) {}
 
@@ -29,9 +37,14 @@ export class DamageAlarm {
 
   /** Without a readable record, as after release 0.4, existing files count as served. */
   async load(hasFiles: boolean): Promise<void> {
-    await readBytes(this.directory.files, `${this.directory.path}/sql_alarm`)
+    const { files, path } = this.directory;
+    await readBytes(files, `${path}/sql_alarm`)
       .then((bytes) => Object.assign(this.record, JSON.parse(new TextDecoder().decode(bytes))))
-      .catch(() => this.#save({ servedSince: hasFiles ? "an unknown time" : "" }));
+      .catch(() => this.#save({ servedSince: hasFiles ? UNKNOWN_TIME : "" }));
+    this.#hasMarker = await files.size(`${path}/${UNSAVED_ALARM_MARK}`) !== null;
+    if (!this.#hasMarker) return;
+    this.record.servedSince ||= UNKNOWN_TIME;
+    this.onDamage();
   }
 
   beginServing(): Promise<void> {
@@ -47,7 +60,7 @@ export class DamageAlarm {
 
   onDamage(): void {
     const [from, to] = [this.record.from || this.record.servedSince, dateOf(this.clock)];
-    if (this.record.servedSince !== "") void this.#save({ servedSince: "", from, to });
+    if (this.record.servedSince !== "") void this.#save({ servedSince: "", from, to }, true);
   }
 
   /** `id` is the low 32 bits of a node id. A replay of entry `index` does not clear a later alarm. */
@@ -61,10 +74,23 @@ export class DamageAlarm {
   }
 
   /** Never rejects, so that a node with a full disk still serves. The next call writes again. */
-  #save(changes: Partial<DamageAlarm["record"]>): Promise<void> {
-    const { files, path } = this.directory;
+  #save(changes: Partial<DamageAlarm["record"]>, raisesAlarm = false): Promise<void> {
     const bytes = new TextEncoder().encode(JSON.stringify(Object.assign(this.record, changes)));
-    const write = (): Promise<void> => replaceFile(files, path, { name: "sql_alarm", bytes });
+    const write = (): Promise<void> => this.#write(bytes, raisesAlarm);
     return this.lastWrite = this.lastWrite.then(write).catch(() => {});
+  }
+
+  async #write(bytes: Uint8Array, raisesAlarm: boolean): Promise<void> {
+    const { files, path } = this.directory;
+    try {
+      await replaceFile(files, path, { name: "sql_alarm", bytes });
+    } catch {
+      if (!raisesAlarm) return;
+      this.#hasMarker = true;
+      return await createMarkerFile(files, path, UNSAVED_ALARM_MARK);
+    }
+    if (!this.#hasMarker) return;
+    await removeMarkerFile(files, path, UNSAVED_ALARM_MARK);
+    this.#hasMarker = false;
   }
 }

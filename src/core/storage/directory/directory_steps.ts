@@ -61,7 +61,7 @@ export async function withLock<Result>(
 /** Returns the names that prevent a directory from counting as empty. */
 export function unexpectedNames(names: readonly string[]): string[] {
   const harmless =
-    /^(?:lock.*|lost\+found|(?:newcomer|tls_settings|tls_revoked|sql_alarm)(?:\.new)?|black_box|machine_state|write_hash|ran_with_open_log|development)$/;
+    /^(?:lock.*|lost\+found|(?:newcomer|tls_settings|tls_revoked|sql_alarm)(?:\.new)?|sql_alarm_unsaved|black_box|machine_state|write_hash|ran_with_open_log|development)$/;
   return names.filter((name) => !harmless.test(name) && !isDeletedFileName(name));
 }
 

@@ -22,6 +22,7 @@ const ERASED_FILES: readonly string[] = [
   "hard_state",
   "black_box",
   "sql_alarm",
+  "sql_alarm_unsaved",
   "state-machine",
   "tls_revoked",
   "tls_settings",

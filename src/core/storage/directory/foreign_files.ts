@@ -19,7 +19,7 @@ import {
 
 const OWN_NAME = new RegExp(
   "^(?:(?:identity|hard_state|newcomer|tls_settings|tls_revoked|sql_alarm)(?:\\.new)?|" +
-    "log|spare|snapshots|cut|" +
+    "log|spare|snapshots|cut|sql_alarm_unsaved|" +
     "replaced-\\w+|lock\\..+|creating|restoring|rejoining|state-machine|black_box|machine_state|write_hash|ran_with_open_log)$",
 );
 /** The paths to which a node needs write access. */
