@@ -52,6 +52,9 @@ import type { WitnessStore } from "./witness_store.ts";
 
 const NO_PAYLOAD = new Uint8Array(0);
 
+/** A full file system can report this much free space, because it reserves some for metadata. */
+const UNUSABLE_BYTES_MAX = 16 * 1024 * 1024;
+
 type LogWriterOptions = Pick<
   DriverOptions,
   "clock" | "electionTimeoutMs" | "logger" | "log" | "hardState" | "consensus" | "observer" | "node"
@@ -372,7 +375,7 @@ function describeShortage(
   if (lacksInodes === true) {
     return `${reason}: writes resume after files are removed from that disk`;
   }
-  if (freeBytes !== null && freeBytes >= neededBytes) {
+  if (freeBytes !== null && freeBytes >= neededBytes + UNUSABLE_BYTES_MAX) {
     return `${reason}: the disk reports ${formatSize(freeBytes)} free, so ${HIDDEN_LIMIT}; ` +
       `writes resume when that has room for ${formatSize(neededBytes)}`;
   }

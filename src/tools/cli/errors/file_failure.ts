@@ -25,6 +25,7 @@ const DISK_FULL: FileFailure = {
   exit: ExitCode.refused,
   fix: [
     "free space on that disk (check with df PATH) or enlarge it, then try again",
+    "if df shows enough free space, the likely cause is a quota or a full thin pool",
     "data that was already stored is intact",
   ],
   retryable: true,
