@@ -40,6 +40,9 @@ import { type ApplyLoop, NOTHING_APPLIED } from "./apply/apply_loop.ts";
 import type { PersistentState } from "./persistent/persistent_state.ts";
 import { replayLog, snapshotPosition } from "./apply/restore_state.ts";
 
+/** For the test files of the space probe and the first writes after a rebuild. */
+const REBUILD_MARGIN_BYTES = 4 * STATE_FREE_BYTES_MIN;
+
 interface StateKeeperDriver {
   readonly applyLoop: ApplyLoop;
   readonly snapshotTaker: SnapshotTaker;
@@ -218,7 +221,7 @@ export class StateKeeper {
         // A thin pool may not get back the blocks of the deleted files. The replay of a large change
         // writes each page twice: to the journal, and to the database file.
         const stateBytes = Math.max(databaseBytes, snapshots.latest?.totalBytes ?? 0);
-        this.#rebuildBytes = 2 * stateBytes + STATE_FREE_BYTES_MIN;
+        this.#rebuildBytes = 2 * stateBytes + REBUILD_MARGIN_BYTES;
         this.#driver.spaceProbe.start();
       }
       if (lacksSpace(failure)) {

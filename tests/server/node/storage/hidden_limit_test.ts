@@ -79,9 +79,9 @@ describe("A node whose disk has a hidden limit", () => {
     exceedQuota(node, "ENOSPC");
     world.ledger().context.reportDamage(new FileError("ENOSPC", "entries", "the sync has failed"));
     await world.pass(5_000);
-    // Twice the snapshot, plus the space that must always be free.
+    // Twice the snapshot, plus the margin.
     const messages = messagesOf(node, "disk_full");
-    assert.deepEqual(messages.map((message) => message.includes("16.5MiB")), [true, true]);
+    assert.deepEqual(messages.map((message) => message.includes("64.5MiB")), [true, true]);
     node.machine.disk.faults.onCall = null;
     await world.until(() => messagesOf(node, "disk_full").length === 0, { what: "a rebuild" });
     await world.check();
