@@ -23,6 +23,7 @@
  */
 import { isSameBytes, putUint32BigEndian } from "../../../base/bytes.ts";
 import { sleep } from "../../../base/runtime/next_turn.ts";
+import { isDiskFull } from "../../../core/storage/storage_errors.ts";
 import { type ReplyGate, Scheduler } from "../leader/scheduler.ts";
 import type { ServiceParts, Task } from "../leader/service_parts.ts";
 import { EMPTY_WAL } from "../leader/wal_reader.ts";
@@ -178,6 +179,7 @@ export class FollowerDatabase {
       // An idle pool has no read to kill. It only waits for a flush to reduce the dirty pages.
       if (isOverdue && !this.scheduler!.pool.isIdle) this.end();
     } catch (error) {
+      if (isDiskFull(error)) this.#files.context.checkSpace?.();
       this.end(error);
     }
     return false;

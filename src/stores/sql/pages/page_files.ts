@@ -265,6 +265,9 @@ export class PageFiles {
       for (const view of [...this.#snapshotStates]) await this.#preserveSnapshotPages(view, state);
       this.#assertSafeToOverwrite(state);
       if (!await this.#overwriteDatabaseFile(state, hooks)) return;
+    } catch (error) {
+      if (isDiskFull(error)) this.context.checkSpace?.();
+      throw error;
     } finally {
       this.#flushingState = null;
       this.#hasProposedDuringFlush = false;

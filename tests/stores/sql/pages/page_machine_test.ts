@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { FileError } from "../../../../src/base/runtime/runtime.ts";
 import { joinBytes } from "../../../../src/base/bytes.ts";
 import { crc32 } from "../../../../src/base/runtime/checksum.ts";
 import { BUILT_IN } from "../../../../src/core/state_machine/store.ts";
@@ -217,6 +218,15 @@ describe("PageMachine", () => {
     write(machine, [3], 1, { pageCount: 1_100 });
     await host.advance(5_000);
     assert.equal(host.host.disk.content("data/database")!.length, 1_100 * 4096);
+  });
+
+  it("has the node test its disk after a flush has exceeded a quota", async () => {
+    const { host, machine } = await opened();
+    host.host.disk.faults.onCall = ({ kind, path }) =>
+      kind === "write" && path === "data/database" ? new FileError("EDQUOT", path, "full") : "ok";
+    write(machine, [2], 1, { pageCount: 2 });
+    await assert.rejects(host.run(flush(machine)), { code: "EDQUOT" });
+    assert.deepEqual([host.spaceChecks, host.damage], [1, []]);
   });
 
   it("refuses to flush unsaved pages, and then fails the next command", async () => {
