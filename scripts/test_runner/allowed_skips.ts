@@ -45,6 +45,11 @@ const ALLOWED_SKIPS: readonly AllowedSkip[] = [
     name: /^timers, effects and live queries keep their guarantees in \d+ rounds of SIGKILL$/,
   },
   {
+    why: "Only test:all runs these tests, and they need root and a kernel with XFS and btrfs.",
+    file: /^tests\/e2e\/file_systems_test\.ts$/,
+    reason: /^(?:|needs a mount of XFS or btrfs)$/,
+  },
+  {
     why: "GitHub does not run jobs as root, and a container may have no loop devices.",
     reason: /^needs (?:root|permission to mount a disk)$/,
   },

@@ -8,6 +8,7 @@ import type { Skip, StageResult } from "./stage.ts";
 /** The Debian package of each optional program. */
 const PACKAGES: Readonly<Record<string, string>> = {
   bash: "bash",
+  btrfs: "btrfs-progs",
   busybox: "busybox",
   capnp: "capnproto",
   chromium: "chromium",
@@ -20,7 +21,9 @@ const PACKAGES: Readonly<Record<string, string>> = {
   gzip: "gzip",
   ip: "iproute2",
   jq: "jq",
+  "mkfs.btrfs": "btrfs-progs",
   "mkfs.ext4": "e2fsprogs",
+  "mkfs.xfs": "xfsprogs",
   mount: "mount",
   nginx: "nginx",
   openssl: "openssl",
@@ -35,6 +38,7 @@ const PACKAGES: Readonly<Record<string, string>> = {
   tar: "tar",
   umount: "mount",
   wget: "wget",
+  "xfs_bmap": "xfsprogs",
   zip: "zip",
   zsh: "zsh",
 };
