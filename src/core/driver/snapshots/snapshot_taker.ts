@@ -34,7 +34,7 @@ import {
   TRAILING_ENTRIES_DEFAULT,
 } from "../../../base/limits.ts";
 import type { SnapshotReadings } from "../../observability/node_readings.ts";
-import { randomHexId, type TimerHandle } from "../../../base/runtime/runtime.ts";
+import { NoInodesError, randomHexId, type TimerHandle } from "../../../base/runtime/runtime.ts";
 import { historyWithin, type RetainedHistory } from "../../storage/snapshots/older_snapshots.ts";
 import { openStreamedSnapshot } from "../../storage/snapshots/streamed_snapshot.ts";
 import type { SnapshotMeta } from "../../storage/snapshots/snapshot_format.ts";
@@ -174,8 +174,10 @@ export class SnapshotTaker {
   get notes(): Note[] {
     const { cause } = this.#driver.spaceProbe;
     if (cause === null) return [];
-    const message = `the disk has no space for a snapshot: ${cause.message}; if df shows enough ` +
-      `free space, ${HIDDEN_LIMIT}`;
+    const hint = cause instanceof NoInodesError
+      ? ""
+      : `; if df shows enough space, ${HIDDEN_LIMIT}`;
+    const message = `it cannot write a snapshot: ${cause.message}${hint}`;
     return [{ code: "snapshot_failed", message }];
   }
 
