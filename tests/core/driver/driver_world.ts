@@ -201,8 +201,11 @@ export class DriverWorld {
       clock: this.clock,
       random: { uint32: () => 0, fill: (target) => target },
       consensus: this.consensus,
-      get directory(): never {
-        return assert.fail("no test file was expected");
+      directory: {
+        path: "data",
+        get files(): never {
+          return assert.fail("no test file was expected");
+        },
       },
       log: this.#recordingLog(),
       hardState: this.hardState,
