@@ -254,7 +254,8 @@ async function run(seed: string, bounds: HistoryBounds): Promise<void> {
     assert.deepEqual(sorted(replicas[0]!.changes()), sorted(kept));
     assert.equal(history.lastRevision, model.changes.at(-1)?.revision ?? begin - 1);
     for (const replica of replicas) {
-      const revision = prng.range(history.readableFrom, step);
+      // Revision 0 means the current state.
+      const revision = prng.range(Math.max(1, history.readableFrom), step);
       const range = { key: bytesOf("a"), end: bytesOf("b9") };
       const inRange = [...model.states.get(revision)!].filter(([key]) => key >= "a" && key < "b9");
       assert.deepEqual([...replica.state(revision, range)], inRange);
@@ -275,7 +276,9 @@ function started(bounds?: Partial<HistoryBounds>): Replica {
 
 describe("the history of the key-value store", () => {
   it("matches a model of all past states, also on restored replicas", async () => {
-    for (const seed of seedsOf({ whole: 100, slice: 2 })) {
+    // In this seed, the history begins before the first revision.
+    const keptSeed = 314981;
+    for (const seed of [...seedsOf({ whole: 100, slice: 2 }), keptSeed]) {
       const prng = new Prng(`bounds ${seed}`);
       const changesMax = prng.pick([0, 1, 7, 50, 300, 10_000]);
       await run(`history ${seed}`, { changesMax, bytesMax: prng.pick([900, 30_000, 10_000_000]) });
