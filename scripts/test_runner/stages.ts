@@ -16,6 +16,7 @@ import { SEARCHES, searchStage } from "./search_stages.ts";
 import { sampleStage, simulatorStage, tracesStage } from "./simulator_stages.ts";
 import { oneFailed, onePassed, type Stage, type StageContext, type StageResult } from "./stage.ts";
 import {
+  allRuntimeUnitStage,
   contractStage,
   pureSampleStage,
   pureUnitStage,
@@ -105,15 +106,20 @@ export const stages: readonly Stage[] = [
   packageStage,
   endToEndStage,
   unitStage,
-  // These stages run beside the end-to-end tests. They mostly use virtual time, so the load does
-  // not disturb them.
+  // This stage runs beside the end-to-end tests. It mostly uses virtual time, so the load does not
+  // disturb it.
   slowUnitStage,
-  simulatorStage("bun"),
   // The next four stages are long and often idle, so the remaining stages run beside them.
-  browserStage,
+  node24Stage,
   runtimeUnitStage("node"),
   runtimeUnitStage("deno"),
-  node24Stage,
+  browserStage,
+  simulatorStage("bun"),
+  pureSampleStage,
+  commandStage(
+    { name: "check_deno", summary: "Every file type-checks for Deno", tier: "all" },
+    ["deno", "check"],
+  ),
   simulatorStage("node"),
   simulatorStage("deno"),
   sampleStage,
@@ -122,11 +128,6 @@ export const stages: readonly Stage[] = [
     ["bun", "scripts/reference/docs.ts"],
   ),
   bareStage,
-  pureSampleStage,
-  commandStage(
-    { name: "check_deno", summary: "Every file type-checks for Deno", tier: "all" },
-    ["deno", "check"],
-  ),
   docsStage,
   smokeStage,
   contractStage("node"),
@@ -136,4 +137,6 @@ export const stages: readonly Stage[] = [
   ...SEARCHES.map(searchStage),
   pureUnitStage("pure_node_all", "node"),
   pureUnitStage("pure_deno", "deno"),
+  allRuntimeUnitStage("node"),
+  allRuntimeUnitStage("deno"),
 ];

@@ -1,7 +1,7 @@
 /**
- * The stages that run unit tests. Bun runs every file. Node and Deno run the files that use the
- * runtime, or a sample of them in a slice. They run the other files in `npm run test:long`, and
- * Node also runs a fifth of those in `npm run test:all`.
+ * The stages that run unit tests. Bun runs every file. Node and Deno run a sample of the files that
+ * use the runtime, and Node also runs a fifth of the other files in `npm run test:all`. Both
+ * runtimes run all those files in `npm run test:long`.
  *
  * @module
  */
@@ -11,7 +11,7 @@ import { findFiles } from "./find_files.ts";
 import { runTests, type RuntimeName, testStage } from "./run_tests.ts";
 import { findRuntimeTests, findSqliteTests, sampleRuntimeTests } from "./runtime_tests.ts";
 import { SLOW_TESTS } from "./slow_tests.ts";
-import { inSlice, mergeResults, type Part, type Stage, type StageContext } from "./stage.ts";
+import { inSlice, type Part, type Stage, type StageContext } from "./stage.ts";
 import { readBelow } from "./test_imports.ts";
 
 /** Tests of the command line. It runs as the binary or on Node, but not on Deno. */
@@ -86,9 +86,13 @@ export function findPortableTests(root: string, runtime: "node" | "deno"): strin
     .filter((file) => runtime === "node" || !testsOfCommandLine.test(file));
 }
 
+function findRuntimeTestsFor(root: string, runtime: "node" | "deno"): string[] {
+  return [...findRuntimeTests(findPortableTests(root, runtime), readBelow(root))];
+}
+
 /**
- * Runs a slice of each file, because Bun runs every case. In a round, the tests of real SQLite run
- * every case here too, because each runtime has its own build of SQLite.
+ * Runs a sample of the files, and a slice of each, because Bun runs every case. In a round, the
+ * tests of real SQLite run every case here too, because each runtime has its own build of SQLite.
  */
 export function runtimeUnitStage(runtime: "node" | "deno"): Stage {
   const name = `unit_${runtime}`;
@@ -97,18 +101,36 @@ export function runtimeUnitStage(runtime: "node" | "deno"): Stage {
     summary: `Unit tests that use the runtime, on ${runtime}`,
     tier: "extended",
     isOftenIdle: true,
-    parts: (context) => [async () => {
+    parts(context) {
       const { root, coverage, chosenFiles } = context;
-      const read = readBelow(root);
-      const all = [...findRuntimeTests(findPortableTests(root, runtime), read)];
-      const files = chosenFiles ? all : sampleRuntimeTests(all, { runtime, coverage });
-      if (coverage.kind === "slice") return await runTests(context, { runtime, name, files });
-      const sqlite = findSqliteTests(files, read);
+      const slice = inSlice(context);
+      const all = findRuntimeTestsFor(root, runtime);
+      const files = chosenFiles
+        ? all
+        : sampleRuntimeTests(all, { runtime, coverage: slice.coverage });
+      if (coverage.kind === "slice") return [() => runTests(context, { runtime, name, files })];
+      const sqlite = findSqliteTests(all, readBelow(root));
       const others = files.filter((file) => !sqlite.includes(file));
-      return mergeResults([
-        await runTests(inSlice(context), { runtime, name, files: others }),
-        await runTests(context, { runtime, name: `${name}_sqlite`, files: sqlite }),
-      ]);
+      return [
+        () => runTests(context, { runtime, name: `${name}_sqlite`, files: sqlite }),
+        () => runTests(slice, { runtime, name, files: others }),
+      ];
+    },
+  };
+}
+
+/** In a round, runs a slice of every file that uses the runtime, and not only of a sample. */
+export function allRuntimeUnitStage(runtime: "node" | "deno"): Stage {
+  const name = `unit_${runtime}_all`;
+  return {
+    name,
+    summary: `All unit tests that use the runtime, on ${runtime}`,
+    tier: "long",
+    isOftenIdle: true,
+    parts: (context) => [() => {
+      const { root, coverage } = context;
+      const files = sampleRuntimeTests(findRuntimeTestsFor(root, runtime), { runtime, coverage });
+      return runTests(inSlice(context), { runtime, name, files });
     }],
   };
 }

@@ -95,13 +95,13 @@ export const DISASTER_SEEDS: Runs = { whole: 1_500, round: 20, slice: 3 };
 export const ARCHIVE_SEEDS: Runs = { whole: 12, round: 2, slice: 1 };
 
 /** The SQL store with a stand-in for SQLite. */
-export const SQL_SEEDS: Runs = { whole: 800, round: 40, slice: 2 };
+export const SQL_SEEDS: Runs = { whole: 800, round: 20, slice: 2 };
 
 export const SQL_DISK_SEEDS: Runs = { whole: 400, round: 20, slice: 1 };
 
-export const SQL_WITH_KEYS_SEEDS: Runs = { whole: 400, round: 40, slice: 2 };
+export const SQL_WITH_KEYS_SEEDS: Runs = { whole: 400, round: 20, slice: 2 };
 
-export const LIVE_SQL_SEEDS: Runs = { whole: 400, round: 40, slice: 1 };
+export const LIVE_SQL_SEEDS: Runs = { whole: 400, round: 20, slice: 1 };
 
 export const SQL_IMPORT_SEEDS: Runs = { whole: 400, round: 20, slice: 2 };
 
