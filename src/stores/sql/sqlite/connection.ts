@@ -258,8 +258,10 @@ export class Connection {
     { boundBytes = 0, isFresh = false }: { boundBytes?: number; isFresh?: boolean },
   ): Result {
     const isControl = kind === "begin" || kind === "end";
-    const isCached = !isFresh && (isControl || kind === "query" || kind === "change") &&
-      sql.length + boundBytes <= CACHED_LENGTH_MAX;
+    // A cached statement finds a new schema only when it runs, which resets `defer_foreign_keys`.
+    const isCachedKind = isControl ||
+      ((kind === "query" || kind === "change") && !this.defersNextTransaction);
+    const isCached = !isFresh && isCachedKind && sql.length + boundBytes <= CACHED_LENGTH_MAX;
     const cached = isCached ? this.#statementCache.get(sql) : undefined;
     if (cached === undefined && !isControl) this.#refreshSchema();
     const prepared = cached ?? prepareNative(this.#nativeDatabase, sql);

@@ -19,6 +19,19 @@ function test(title: string, body: Parameters<typeof withChild>[0]): void {
 }
 
 describe("a stream in a SQLite process", () => {
+  test(
+    "keeps defer_foreign_keys if a statement fails because of a new schema",
+    async (child, { start }) => {
+      const reading = { writes: "deny" } as const;
+      await child.run(["SELECT a FROM t", "PRAGMA defer_foreign_keys = ON"], reading);
+      await start().expect([["ALTER TABLE t RENAME a TO b"]]);
+      await child.expect([
+        ["SELECT a FROM t", "SQLITE_ERROR"],
+        ["PRAGMA defer_foreign_keys", "1"],
+      ], reading);
+    },
+  );
+
   test("cannot grow the database beyond its limit, but can delete and reuse pages", async (child) => {
     const addRow = "INSERT INTO big VALUES (zeroblob(400000))";
     await child.expect([
