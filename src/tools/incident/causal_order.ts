@@ -41,8 +41,19 @@ export function orderTurns(tracks: readonly (readonly RecordedRun[])[]): Recorde
     send!.isRepeat = !isSurelyFirstSend(send!);
   }
   mergeTracks(tracks, clockOffsets(tracks));
+  const tooEarly = groups.filter(isFirstArrivalTooEarly);
   for (const group of groups) pairSendsWithArrivals(group);
+  const order = mergeTracks(tracks, new Map());
+  // The new pairs can move a clock so far that a further arrival matches its send.
+  const nowMatching = tooEarly.filter((group) => !isFirstArrivalTooEarly(group));
+  if (nowMatching.length === 0) return order;
+  for (const group of nowMatching) pairSendsWithArrivals(group);
   return mergeTracks(tracks, new Map());
+}
+
+/** True if no recorded send can have caused the first arrival, according to the current times. */
+function isFirstArrivalTooEarly({ sends, arrivals }: MessageGroup): boolean {
+  return !mayMatch(arrivals[0]!, sends[0]!);
 }
 
 /**

@@ -8,7 +8,7 @@ import { replayIncident } from "../../../src/tools/incident/replay_incident.ts";
 import { identifiesSendTime } from "../../../src/tools/incident/runs.ts";
 import { BLACK_BOX_BYTES_MIN } from "../../../src/base/limits.ts";
 import type { FaultKind } from "../../../src/tools/simulator/faults/fault_table.ts";
-import { INCIDENT_SEEDS, seedsOf } from "../../kit/slice.ts";
+import { INCIDENT_SEEDS, IS_FULL_RUN, seedsOf } from "../../kit/slice.ts";
 import { type RecordedSeed, recordSeed, turnsOf } from "./simulated_incident.ts";
 
 /** Two of three runs use these faults. The others use random faults, including clock drift. */
@@ -163,8 +163,11 @@ function worstErrorMs(turns: readonly IncidentTurn[], { report }: RecordedSeed):
   return Math.max(0, ...[...errors.values()].map((own) => Math.max(...own) - Math.min(...own)));
 }
 
+/** In this seed, a vote matches its send only after other pairs have corrected a clock. */
+const KEPT_SEEDS = [31511];
+
 describe("a simulated incident", () => {
-  for (const seed of seedsOf(INCIDENT_SEEDS)) {
+  for (const seed of [...seedsOf(INCIDENT_SEEDS), ...IS_FULL_RUN ? KEPT_SEEDS : []]) {
     it(`replays to the same states in causal order in seed ${seed}`, async () => {
       const faults = seed % 3 === 0 ? {} : { kinds: KINDS, nodeCount: seed % 3 === 1 ? 3 : 5 };
       const options = { seed, durationMs: 15_000, witness: seed % 5 === 0, ...faults };
