@@ -84,6 +84,7 @@ export const SLOW_TESTS: readonly string[] = [
   "tests/stores/sql/simulation/simulate_sql_leases_test.ts",
   "tests/stores/sql/simulation/simulate_sql_disks_test.ts",
   "tests/stores/sql/failed_sync_test.ts",
+  "tests/stores/sql/flush_lag_test.ts",
   "tests/stores/sql/sqlite/child_main_test.ts",
   "tests/stores/sql/sqlite/quoted_names_test.ts",
   "tests/stores/sql/sqlite/stream_test.ts",

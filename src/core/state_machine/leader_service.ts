@@ -75,6 +75,8 @@ export interface LeaderService {
   readonly oldestWorkMs?: number | null;
   /** True if an import may be running. No call is pending between two of its chunks. */
   readonly mayBeImporting?: boolean;
+  /** True while followers may lag without having reported it. A planned transfer briefly waits. */
+  readonly delaysTransfer?: boolean;
   readonly longestWaitMs?: number;
   readonly residentBytes?: number;
   /**

@@ -47,7 +47,11 @@ export interface Store {
   /** The `KeyValueStore` that the store is or contains. The engine cannot import its type. */
   readonly keys: VersionAwareMachine | null;
   /** A file among `files` that can shrink, and that SQLite reads without the node's checksums. */
-  readonly database: { readonly databaseBytes: number } | null;
+  readonly database: {
+    readonly databaseBytes: number;
+    /** True if the node could not serve as the leader until it has written many pages to the file. */
+    readonly isFileBehind: boolean;
+  } | null;
   /** The leader's service that turns calls into commands. */
   readonly calls: ServedMachine | null;
   /** The timers and effects that the leader runs. */

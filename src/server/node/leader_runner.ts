@@ -209,7 +209,8 @@ export class LeaderRunner {
     try {
       const endMs = Math.min(callsMs, clock.nowMs() + SETTLE_MS);
       while (this.#activeService !== null && clock.nowMs() < endMs) {
-        if (!await this.#isBusy()) break;
+        const mustWait = await this.#isBusy() || this.#activeService?.service.delaysTransfer;
+        if (!mustWait) break;
       }
       return await action();
     } finally {

@@ -9,6 +9,7 @@
  * - It has not applied the entries that were committed when the node regained contact with a
  *   leader.
  * - It is restoring a snapshot.
+ * - It is still writing applied changes into its database file (`Store.database`).
  * - A durable, committed entry has waited for more than APPLY_LAG_ELECTION_TIMEOUTS election
  *   timeouts.
  *
@@ -20,7 +21,7 @@ import type { Index } from "../../../base/types.ts";
 import type { DriverOptions } from "../driver_options.ts";
 import type { DriverView, Inbox } from "../inbox.ts";
 
-type ApplyLagOptions = Pick<DriverOptions, "clock" | "consensus" | "electionTimeoutMs">;
+type ApplyLagOptions = Pick<DriverOptions, "clock" | "consensus" | "electionTimeoutMs" | "gate">;
 type ApplyLagDriver = Pick<DriverView, "appliedIndex" | "isRestoring"> & Pick<Inbox, "wake">;
 
 /** Not used on a witness, which applies nothing. */
@@ -51,8 +52,13 @@ export class ApplyLag {
   get isBehind(): boolean {
     const { appliedIndex, isRestoring } = this.#driver;
     if (this.#isSlow || isRestoring || appliedIndex < this.#catchUpIndex) return true;
+    if (this.isFileBehind) return true;
     // A leader may truncate the end of the log that the node started with.
     return appliedIndex < this.#replayEndIndex && appliedIndex < this.#options.consensus.lastIndex;
+  }
+
+  get isFileBehind(): boolean {
+    return this.#options.gate.store.database?.isFileBehind ?? false;
   }
 
   /**

@@ -162,10 +162,11 @@ function applyLagNotes(driver: DriverLoop): readonly Note[] {
   const { appliedIndex, applyLag, checks } = driver;
   if (applyLag?.isBehind !== true || checks.isStuck) return [];
   const { targetIndex } = applyLag;
-  if (appliedIndex >= targetIndex) return [];
-  const message =
-    `its state machine is behind: it has applied ${appliedIndex} of ${targetIndex} entries`;
-  return [{ code: "apply_behind", message }];
+  if (appliedIndex >= targetIndex && !applyLag.isFileBehind) return [];
+  const reason = applyLag.isFileBehind
+    ? "it is still writing changes into its database file"
+    : `it has applied ${appliedIndex} of ${targetIndex} entries`;
+  return [{ code: "apply_behind", message: `its state machine is behind: ${reason}` }];
 }
 
 function commonFields(deps: Deps) {

@@ -55,6 +55,9 @@ const OPEN_ATTEMPTS = 3;
 /** An import counts as running for this long after its latest chunk. */
 const IMPORT_GAP_MS = 30_000;
 
+/** The followers need about this long to apply a large change, and to report its flush as lag. */
+const LAG_REPORT_MS = 1_000;
+
 const READERS_FAILING: Note = {
   code: "sql_readers_failing",
   message: "a SQLite process for reads cannot start, so reads can fail",
@@ -182,6 +185,11 @@ export class SqlService implements LeaderService {
     return this.#pendingChunkCount > 0 || sinceChunkMs < IMPORT_GAP_MS;
   }
 
+  get delaysTransfer(): boolean {
+    const { host, machine } = this.#parts;
+    return host.clock.nowMs() - machine.largeChangeAtMs < LAG_REPORT_MS;
+  }
+
   get notes(): readonly Note[] {
     const isMigrating = this.#database?.scheduler.isMigrating;
     const waiting = waitingNotes(this.longestWaitMs, this.#parts.limits, isMigrating);
@@ -279,9 +287,10 @@ export class SqlService implements LeaderService {
 
   #serveDatabase(files: PageFiles): Promise<void> {
     this.#isDatabaseOpen = false;
-    this.#database = new OpenDatabase(this.#parts, files);
-    return this.#database.run(() => {
+    const database = this.#database = new OpenDatabase(this.#parts, files);
+    return database.run(() => {
       this.#isDatabaseOpen = true;
+      this.#parts.machine.isOpenOnLeader = () => !database.isEnded;
       this.#failedOpens = 0;
       this.#openNotes = [];
       for (const call of this.#callsAwaitingOpen) this.#submitCall(call);

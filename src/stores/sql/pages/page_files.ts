@@ -25,6 +25,7 @@ import {
 import { truncateInSteps } from "../../../core/storage/sync_file.ts";
 import { PAGE_BYTES } from "../protocol/sql_limits.ts";
 import { FileSyncs } from "./file_syncs.ts";
+import { FlushLag } from "./flush_lag.ts";
 import type { PageAssertions } from "./page_assertions.ts";
 import { pageChecksum } from "./page_change.ts";
 import { type JournalPage, type JournalPages, PageJournal } from "./page_journal.ts";
@@ -63,6 +64,7 @@ export class PageFiles {
   };
   readonly journal: PageJournal;
   readonly syncs: FileSyncs;
+  readonly flushLag: FlushLag;
   /** Must end every use of the files by SQLite. It is called before the damage is reported. */
   onFailedSync: () => void = () => {};
   /** The size of the last saved record. It has the mark, and a checksum of every page. */
@@ -91,6 +93,7 @@ export class PageFiles {
     this.#databaseFile = database;
     this.journal = journal;
     this.syncs = new FileSyncs(database, journal.file, (error) => this.#reportFailedSync(error));
+    this.flushLag = new FlushLag(context.clock);
     this.#assertions = assertions;
   }
 
@@ -133,6 +136,7 @@ export class PageFiles {
     if (await files.size(`${dataPath}/${RECORD}`) === null) return null;
     const { state, mark } = decodeRecord(await readBytes(files, `${dataPath}/${RECORD}`));
     this.state = state;
+    this.flushLag.changed(state.version, state.dirtyPages.size);
     this.#recoverableStates = [copyState(state)];
     this.journal.adopt(this.#pagesInUse());
     await this.journal.keepOnly(this.#pagesInUse());
@@ -260,6 +264,7 @@ export class PageFiles {
     this.syncs.throwIfDamaged();
     this.#assertions.assert(this.#flushingState === null, "two flushes run at the same time");
     const state = this.#flushingState = copyState(this.state);
+    this.flushLag.flushStarted();
     try {
       if (state.dirtyPages.size > 0) await this.context.save();
       for (const view of [...this.#snapshotStates]) await this.#preserveSnapshotPages(view, state);
@@ -271,7 +276,9 @@ export class PageFiles {
     } finally {
       this.#flushingState = null;
       this.#hasProposedDuringFlush = false;
+      this.flushLag.flushEnded();
     }
+    this.flushLag.flushed(state.version);
     const { dirtyPages } = this.state;
     state.dirtyPages.forEach((page, number) =>
       dirtyPages.get(number) === page && dirtyPages.delete(number)

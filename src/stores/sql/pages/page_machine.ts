@@ -53,6 +53,8 @@ export class PageMachine implements PersistentStateMachine {
   onOversized: () => void = () => {};
   /** True from `RECEIPT_FORMAT` on. Only then may a leader issue tickets and write receipts. */
   areReceiptsOn = false;
+  /** Returns true while this node is the leader and has SQLite open. */
+  isOpenOnLeader: () => boolean = () => false;
   /** It is replaced together with the files, which may then belong to another cluster. */
   receipts: ReceiptRing = new ReceiptRing();
   readonly #assertions = new PageAssertions();
@@ -75,6 +77,19 @@ export class PageMachine implements PersistentStateMachine {
 
   get databaseBytes(): number {
     return (this.#files?.state.pageCount ?? 0) * PAGE_BYTES;
+  }
+
+  /** True if this node could not run SQL as the leader until a long flush has ended. */
+  get isFileBehind(): boolean {
+    const files = this.#files;
+    // A lagging leader would transfer leadership without waiting for its target.
+    if (files === null || this.isOpenOnLeader()) return false;
+    return files.flushLag.isBehind(files.state.dirtyPages.size >= FLUSH_PAGES);
+  }
+
+  /** The time at which the latest large change was applied. */
+  get largeChangeAtMs(): number {
+    return this.#files?.flushLag.largeChangeAtMs ?? -Infinity;
   }
 
   get hasIncompleteChange(): boolean {
@@ -124,6 +139,7 @@ export class PageMachine implements PersistentStateMachine {
     state.stagedId = header.changeId;
     state.stagedParts = header.part + 1;
     if (header.pageCount === 0) return APPLIED;
+    files.flushLag.changed(state.version + 1, state.stagedPages.size);
     this.#publishStagedPages(header.pageCount);
     const receipts = receiptsOf(command);
     if (receipts !== null) this.receipts.add(state.version, receipts);
@@ -206,11 +222,13 @@ export class PageMachine implements PersistentStateMachine {
   }
 
   /**
-   * Truncates oversized files, and syncs the journal during a large change. Call it periodically,
-   * because a reader or a snapshot can delay a truncation.
+   * Truncates oversized files, syncs the journal during a large change, and starts a flush that a
+   * failure or a restart has left undone. Call it periodically, because a reader or a snapshot can
+   * delay a truncation.
    */
   async shrinkFile(): Promise<void> {
     if (this.#files?.needsEarlySave) this.#files.context.save().catch(() => {});
+    this.#flushIfDue();
     const bytes = await this.#files?.context.files.size(this.#files.databasePath).catch(() => 0);
     if ((bytes ?? 0) < this.databaseBytes + 1024 * 1024) return;
     this.#flushIfDue(1);

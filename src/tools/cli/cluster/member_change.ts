@@ -28,6 +28,9 @@ const REDIAL_MS = 1_200;
 
 const POLL_MS = 100;
 
+/** The part of the timeout that is kept for a leadership transfer itself. */
+const TRANSFER_MS = 1_000;
+
 function refusedError(
   message: string,
   options: Omit<CommandFailureOptions, "exit">,
@@ -340,6 +343,7 @@ export async function moveLeadership(
       },
     );
   }
+  await awaitReadyTarget(context, membership, target);
   const cluster = await context.cluster();
   try {
     return await cluster.transferLeadership({
@@ -349,6 +353,39 @@ export async function moveLeadership(
   } catch (error) {
     throw explainTransferError(error);
   }
+}
+
+/**
+ * Waits while the target of a transfer lags. The leader would wait for only one election timeout,
+ * and would block writes meanwhile.
+ */
+async function awaitReadyTarget(
+  context: CommandContext,
+  membership: Membership,
+  target: NodeId | undefined,
+): Promise<void> {
+  const { clock } = await context.runtime();
+  for (let now = membership; lacksReadyTarget(now, target); now = await fetchMembership(context)) {
+    if (context.remainingMs() <= TRANSFER_MS) {
+      const who = target === undefined ? "every other voter" : `node ${target}`;
+      throw refusedError(`cannot transfer leadership: the state machine of ${who} is behind`, {
+        fix: ["wait longer, for example with --timeout 10m", "see the reason: raft health"],
+        isRetryable: true,
+      });
+    }
+    await sleep(clock, POLL_MS);
+  }
+}
+
+/** True if the state machine of every possible target lags, and that of the leader does not. */
+function lacksReadyTarget(membership: Membership, target: NodeId | undefined): boolean {
+  const { members, leaderId, witness, applyBehind = [] } = membership;
+  const targets = members.filter(({ id, voter, reachable }) =>
+    voter && reachable && id !== leaderId && id !== witness?.id && id === (target ?? id)
+  );
+  const isLeaderBehind = applyBehind.some((id) => id === leaderId);
+  return !isLeaderBehind && targets.length > 0 &&
+    targets.every(({ id }) => applyBehind.includes(id));
 }
 
 function explainTransferError(error: unknown): unknown {

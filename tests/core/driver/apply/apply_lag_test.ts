@@ -27,7 +27,9 @@ class Follower {
     this.lastIndex = lastIndex;
     const clock = { nowMs: () => this.nowMs } as Clock;
     const consensus = this as unknown as Consensus;
-    this.lag = new ApplyLag({ clock, consensus, electionTimeoutMs: ELECTION_TIMEOUT_MS }, this);
+    const gate = { store: { database: null } } as never;
+    const options = { clock, consensus, gate, electionTimeoutMs: ELECTION_TIMEOUT_MS };
+    this.lag = new ApplyLag(options, this);
     this.wake();
   }
 
