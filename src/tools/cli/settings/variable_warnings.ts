@@ -4,12 +4,15 @@
  *
  * @module
  */
+import { containsBackupKey } from "../../../base/without_tokens.ts";
 import { configurableFields } from "../../../core/config/configuration_file.ts";
 import { editDistance, nearestMatch } from "../../../core/config/nearest_match.ts";
 import { CREDENTIAL_VARIABLES } from "../../../core/config/store_settings.ts";
 import { readVariable, type SettingSources } from "./resolve_settings.ts";
 
 const KEY_VARIABLE = "RAFT_BACKUP_KEY";
+/** With one of these after `KEY`, a name still means the key or its file. */
+const KEY_SUFFIXES = ["", "FILE", "FILENAME", "FILEPATH", "PATH", "LOCATION"];
 
 /** Prefixes of the environment variables that raft sets for its child processes. */
 const CHILD_VARIABLES = ["RAFT_CHILD_", "RAFT_ELECT_", "RAFT_LOCK_", "RAFT_ONCE_", "RAFT_WATCH_"];
@@ -69,8 +72,15 @@ export function misspelledKeyVariable(
   const known = knownVariables();
   return Object.keys(environment).find((name) =>
     !known.has(name) && resemblesKeyVariable(name.toUpperCase(), known) &&
+    holdsKeyOrPath(name.toUpperCase(), environment[name] ?? "") &&
     !isServiceVariable(name, environment)
   );
+}
+
+/** False for a variable that only describes a key, such as a script's RAFT_BACKUP_KEY_PREFIX. */
+function holdsKeyOrPath(name: string, value: string): boolean {
+  const suffix = /KEY(.*)/.exec(name)?.[1]?.replaceAll("_", "") ?? "";
+  return KEY_SUFFIXES.some((one) => editDistance(suffix, one) <= 1) || containsBackupKey(value);
 }
 
 function resemblesKeyVariable(name: string, known: ReadonlySet<string>): boolean {

@@ -11,6 +11,11 @@ describe("a backup without a key setting", () => {
   it("has an unusable key if a variable resembles RAFT_BACKUP_KEY, and names it", async () => {
     const suffixes = [
       "BACKUP_KEY_FILE",
+      "BACKUP_KEYFILE",
+      "BACKUP_KEY_FLIE",
+      "BACKUP_KEY_FILE_NAME",
+      "BACKUP_KEY_PATH",
+      "BACKUP_KEYS_FILE",
       "BACKUP_KEYS",
       "BACKUPKEY",
       "BACKUP_KYE",
@@ -25,6 +30,11 @@ describe("a backup without a key setting", () => {
     }
   });
 
+  it("has an unusable key if a variable with a longer name contains a secret key", async () => {
+    const read = readerWith({ RAFT_BACKUP_KEY_TEXT: "AGE-SECRET-KEY-1ABC" }) ?? assert.fail();
+    await assert.rejects(read, /RAFT_BACKUP_KEY_TEXT/);
+  });
+
   it("ignores other variables, and those of a Kubernetes service", () => {
     for (
       const suffix of [
@@ -35,6 +45,12 @@ describe("a backup without a key setting", () => {
         "KEPE",
         "DAY",
         "DIR",
+        "KEY_PREFIX",
+        "KEY_PATH_PREFIX",
+        "KEY_ID",
+        "KEY_COUNT",
+        "KEYSPACE",
+        "ENCRYPTION_KEY_ARN",
         "SSH_KEY",
         "S3_KEY",
         "ACCESS_KEY_ID",
