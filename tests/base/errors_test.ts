@@ -222,6 +222,7 @@ const sentences: Record<Exclude<keyof typeof advice, InCommandsOnly>, readonly W
   otherKindFix: [1, 2, 3].flatMap((needed) =>
     [2, 3].map((own) => advice.otherKindFix(needed, own))
   ),
+  otherLibraryCopyError: errorText(advice.otherLibraryCopyError()).fix,
   noSqlStoreError: errorText(advice.noSqlStoreError()).fix,
   olderClusterError: errorText(advice.olderClusterError("a:1")).fix,
   pageChangeError: errorText(advice.pageChangeError()).fix,

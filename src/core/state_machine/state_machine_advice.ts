@@ -55,6 +55,20 @@ export function otherKindFix(needed: MachineKind, own?: MachineKind): Words {
   };
 }
 
+export function otherLibraryCopyError(): InvalidRequestError {
+  return new InvalidRequestError(
+    "Cannot use a SQL store from another copy of the library: it would not recognize this " +
+      "node's errors",
+    {
+      fix: [{
+        program: "import sqlStore and Raft from the same installed package; find the copies " +
+          "with npm ls raft, and exclude the package from bundles",
+        command: "start the node with --store sql, and without --state-machine",
+      }],
+    },
+  );
+}
+
 export function noSqlStoreError(): InvalidRequestError {
   return new InvalidRequestError("Cannot run SQL: this cluster does not run the SQL store", {
     fix: [{

@@ -106,9 +106,14 @@ export const DEFAULT_PARTS: Omit<Store, "kind" | "machine"> = {
  */
 export const BUILT_IN: unique symbol = Symbol.for("raft.builtInStore");
 
+/** Differs between the copies of the library in one process. */
+export const LIBRARY_COPY: symbol = Symbol("library copy");
+
 /** These parts also apply to a subclass or a wrapper of the store. */
 export interface BuiltInParts extends Partial<Store> {
   readonly kind: Store["kind"];
+  /** The `LIBRARY_COPY` of the code that created a SQL store. Absent before release 0.10.0. */
+  readonly libraryCopy?: symbol;
   /** The parts that apply only to `machine` itself. Other objects provide them as named hooks. */
   readonly original?: (Pick<Store, "machine"> & Partial<Store>) | null;
 }

@@ -18,7 +18,12 @@ import { freePageCount } from "./pages/database_header.ts";
 import { PageMachine } from "./pages/page_machine.ts";
 import { FULL_SHARE, PAGE_BYTES, type StoreLimits } from "./protocol/sql_limits.ts";
 import type { StartSqlProcess } from "./protocol/sql_process.ts";
-import { BUILT_IN, type BuiltInParts, DEFAULT_PARTS } from "../../core/state_machine/store.ts";
+import {
+  BUILT_IN,
+  type BuiltInParts,
+  DEFAULT_PARTS,
+  LIBRARY_COPY,
+} from "../../core/state_machine/store.ts";
 
 /** docs/internals/sql.md explains how these values divide the disk. */
 const ADVISED_DISK_PER_DATABASE = 3.5;
@@ -36,7 +41,7 @@ function partsOf(machine: SqlMachine): BuiltInParts {
     },
   };
   const original = { machine, files: machine, snapshots };
-  return { kind: "sql", database: machine, calls: machine, original };
+  return { kind: "sql", libraryCopy: LIBRARY_COPY, database: machine, calls: machine, original };
 }
 
 export class SqlMachine extends PageMachine implements ServedMachine {

@@ -36,6 +36,9 @@ import { FORMAT_MIN, LEADER_PRIORITIES } from "../../../base/types.ts";
 import { knownOptions, warnAboutTlsOptions } from "../../../client/known_options.ts";
 import { KeyValueStore } from "../../../stores/key_value/key_value_store.ts";
 import { isPersistent } from "../../../core/state_machine/persistent_state_machine.ts";
+import { otherLibraryCopyError } from "../../../core/state_machine/state_machine_advice.ts";
+import { LIBRARY_COPY } from "../../../core/state_machine/store.ts";
+import { builtInParts } from "../../../core/state_machine/store_adapter.ts";
 import { declaredVersions } from "../../../core/state_machine/versioned_state_machine.ts";
 import { checkTlsSource } from "../../../core/transport/credentials.ts";
 import { timingOf } from "./derived_options.ts";
@@ -214,10 +217,17 @@ export function checkNodeOptions(options: NodeOptions): void {
   if (stateMachine !== undefined && isPersistent(stateMachine)) {
     checkMethods("stateMachine", stateMachine, ["closeFiles"]);
   }
+  if (stateMachine !== undefined) checkLibraryCopy(stateMachine);
   declaredVersions(stateMachine);
   if (logger !== undefined) checkMethods("logger", logger, LOGGER_METHODS);
   const given = OPENERS.filter((name) => options[name] !== undefined);
   checkMethods("the options", options, given);
+}
+
+/** The SQL store recognizes the errors of the node and of its files with `instanceof`. */
+function checkLibraryCopy(stateMachine: object): void {
+  const parts = builtInParts(stateMachine);
+  if (parts?.kind === "sql" && parts.libraryCopy !== LIBRARY_COPY) throw otherLibraryCopyError();
 }
 
 function checkApi(api: ApiOptions, { tls }: NodeOptions): void {

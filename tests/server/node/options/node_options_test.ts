@@ -1,8 +1,14 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
-import { resolveListen } from "../../../../src/server/node/options/check_options.ts";
+import { BUILT_IN } from "../../../../src/core/state_machine/store.ts";
+import {
+  checkNodeOptions,
+  resolveListen,
+} from "../../../../src/server/node/options/check_options.ts";
 import { heartbeatsPerAckOf } from "../../../../src/server/node/options/derived_options.ts";
 import type { StartOptions } from "../../../../src/server/node/options/node_options.ts";
+import { SqlWithKeys } from "../../../../src/server/sql/sql_with_keys.ts";
+import { DEFAULT_SQL_LIMITS } from "../../../../src/stores/sql/protocol/sql_limits.ts";
 
 it("followers acknowledge every second heartbeat instead of every heartbeat if three such acknowledgements fit in an election timeout", () => {
   const perAnswer = (heartbeatMs: number, electionTimeoutMs: number): number =>
@@ -29,4 +35,21 @@ it("a node listens on the given address, or else on its address in the peer list
   assert.match(reason({}), /Cannot use listen undefined: expected HOST:PORT, or node 2 in/);
   assert.match(reason({ formation, nodeId: 3 }), /listen undefined: .* node 3 in formation.peers/);
   assert.match(reason({ listen: "7238" }), /Cannot use listen "7238"/);
+});
+
+it("a node refuses a SQL store from another copy or an earlier release of the library", () => {
+  const stateMachine = new SqlWithKeys(() => assert.fail("unexpected start"), DEFAULT_SQL_LIMITS);
+  const options = resolveListen({
+    nodeId: 1,
+    dataPath: "1",
+    listen: "localhost:0",
+    formation: { kind: "bootstrap" },
+    stateMachine,
+  });
+  checkNodeOptions(options);
+  const { libraryCopy: _, ...earlier } = stateMachine[BUILT_IN];
+  for (const parts of [earlier, { ...earlier, libraryCopy: Symbol("library copy") }]) {
+    stateMachine[BUILT_IN] = parts;
+    assert.throws(() => checkNodeOptions(options), { code: "invalid_request" });
+  }
 });
