@@ -85,6 +85,9 @@ export const BACKUP_READ_BYTES = 4_194_304;
 /** Applies to each file operation. */
 export const BACKUP_FOLDER_TIMEOUT_MS = 60_000;
 export const ARCHIVE_KEEP_MS_DEFAULT = 604_800_000;
+/** The downloads that a reader of the archive holds at once, including its current chunk. */
+export const ARCHIVE_READ_AHEAD_CHUNKS_MAX = 16;
+export const ARCHIVE_READ_AHEAD_BYTES_MAX = 8 * BACKUP_READ_BYTES;
 
 /** An S3 request times out after making no progress for this long. */
 export const S3_TIMEOUT_MS = 30_000;
@@ -93,8 +96,10 @@ export const S3_TIMEOUT_MS = 30_000;
  * buffers.
  */
 export const S3_BYTES_PER_MS_MIN = 64;
-/** Throttled attempts are not counted. */
+/** Applies unless the call waits for the end of an outage. Throttled attempts are not counted. */
 export const S3_ATTEMPTS_MAX = 3;
+/** How long after its first failure a call waits for the end of an outage. */
+export const S3_OUTAGE_MS_MAX = 60_000;
 /** Applies if the response has no Retry-After header. */
 export const S3_BACKOFF_MS_MAX = 10_000;
 /** An S3 call fails after it has been throttled for this long in total. */

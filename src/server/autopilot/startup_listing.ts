@@ -87,7 +87,7 @@ export class StartupListing {
 
   async #listDestination(): Promise<ListingResult> {
     const { runtime, clusterName } = this.#options;
-    const visit = this.#backups.destination.open(this.#closing.signal);
+    const visit = this.#backups.destination.open(this.#closing.signal, { failsFast: true });
     const { backups, latest, clusters } = await scanDestination(visit, {
       runtime,
       clusterName: this.#backups.restoreFrom ?? clusterName,

@@ -219,7 +219,8 @@ export class BackupKeeper {
     try {
       const source = await this.#options.source();
       const io = destination.open(signal);
-      const earlierBackups = await listBackups(io, source.clusterName);
+      const polling = destination.open(signal, { failsFast: true });
+      const earlierBackups = await listBackups(polling, source.clusterName);
       const isOwn = (one: Backup): boolean => one.isVerified && one.clusterId === source.clusterId;
       const known = this.#lastBackup;
       this.#lastBackup = earlierBackups.findLast(isOwn) ?? null;

@@ -42,16 +42,24 @@ export interface DestinationIo {
   listUnfinished(prefix: string): Promise<UnfinishedFile[]>;
   /** The file is durable when the promise resolves. The caller must choose a unique name. */
   write(name: string, content: FileContent): Promise<void>;
-  /** Returns fewer bytes only at the end of the file. */
-  read(name: string, range: ByteRange): Promise<Uint8Array>;
+  /** Returns fewer bytes only at the end of the file. `cancel` may end the read early. */
+  read(name: string, range: ByteRange, cancel?: AbortSignal): Promise<Uint8Array>;
   /** Succeeds if the file does not exist. */
   remove(name: string): Promise<void>;
+}
+
+export interface OpenOptions {
+  /**
+   * If true, a call does not wait for the end of an outage. A periodic task sets it, so that health
+   * shows the failure at once, and so that a stopping node does not wait for the task.
+   */
+  readonly failsFast?: boolean;
 }
 
 export interface Destination {
   /** The path or URL to show in messages. It never contains credentials. */
   readonly name: string;
-  open(signal: AbortSignal): DestinationIo;
+  open(signal: AbortSignal, options?: OpenOptions): DestinationIo;
 }
 
 /** The credentials are valid, but their policy forbids the request. */
@@ -75,7 +83,7 @@ export function withoutDeniedFolders(
     },
     listUnfinished: (prefix) => io.listUnfinished(prefix),
     write: (name, content) => io.write(name, content),
-    read: (name, range) => io.read(name, range),
+    read: (name, range, cancel) => io.read(name, range, cancel),
     remove: (name) => io.remove(name),
   };
 }

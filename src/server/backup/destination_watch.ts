@@ -93,7 +93,7 @@ export class DestinationWatch {
   constructor(node: BackedUpNode, options: WatchOptions) {
     this.#node = node;
     this.#options = options;
-    this.#io = options.destination.open(node.stopping);
+    this.#io = options.destination.open(node.stopping, { failsFast: true });
     this.#restoreCheck = new RestoreCheck(node, options);
   }
 

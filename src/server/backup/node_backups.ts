@@ -55,7 +55,7 @@ export class BackupSchedule {
       await watch.beforeBackup();
       return await openNodeSnapshot(node, watch);
     };
-    const io = destination.open(node.stopping);
+    const io = destination.open(node.stopping, { failsFast: true });
     const deps = { ...node, clock, io, checkDestination: () => watch.beforeBackup() };
     const { changes } = node;
     const isArchived = changes && archiveKeepMs && (changes.hasDatabase || archiveKeys);
@@ -105,7 +105,10 @@ export class BackupSchedule {
       },
       listPeriods: periodLister(node, io, clock),
       flushAfter: (drained, waitMs) => archive?.flushAfter(drained, waitMs) ?? drained,
-      retire: () => retireCluster(destination.open(new AbortController().signal), node.cluster),
+      retire: () => {
+        const unstoppable = destination.open(new AbortController().signal, { failsFast: true });
+        return retireCluster(unstoppable, node.cluster);
+      },
     };
   }
 

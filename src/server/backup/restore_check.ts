@@ -64,7 +64,7 @@ export class RestoreCheck {
   constructor(node: BackedUpNode, options: RestoreCheckOptions) {
     this.#node = node;
     this.#options = options;
-    const io = options.destination.open(node.stopping);
+    const io = options.destination.open(node.stopping, { failsFast: true });
     this.#io = options.archiveKeepMs === 0 ? withoutDeniedFolders(io) : io;
     this.keys = new KeyCheck(this.#io, options.destination.name);
   }

@@ -7,6 +7,7 @@
 import {
   S3_ATTEMPTS_MAX,
   S3_BACKOFF_MS_MAX,
+  S3_OUTAGE_MS_MAX,
   S3_RESPONSE_BYTES_MAX,
   S3_THROTTLED_MS_MAX,
 } from "../../base/limits.ts";
@@ -14,7 +15,7 @@ import type { EnvironmentProxy } from "../../base/runtime/fetch_behavior.ts";
 import { md5Base64 } from "../../base/runtime/md5.ts";
 import { pause } from "../../base/runtime/pause.ts";
 import { NetworkError, type Random } from "../../base/runtime/runtime.ts";
-import { type ByteRange, throwIfAborted } from "./destination.ts";
+import { type ByteRange, type OpenOptions, throwIfAborted } from "./destination.ts";
 import type { S3Credentials } from "./s3_credentials.ts";
 import { isThrottled, rejectionError, unreachableError } from "./s3_errors.ts";
 import { type ExchangeOptions, type S3Response, sendS3Request } from "./s3_exchange.ts";
@@ -45,6 +46,8 @@ interface S3AttemptFailure {
   readonly error: Error;
   /** Null unless the server is throttling requests. 0 if the server sent no Retry-After header. */
   readonly retryAfterMs: number | null;
+  /** False if the server does not support the request, so that waiting cannot help. */
+  readonly mayBeOutage: boolean;
 }
 
 type HeaderValues = Readonly<Record<string, string>>;
@@ -54,9 +57,13 @@ const RETRY_MS = 250;
 
 const ERROR_LENGTH_MAX = 200;
 
+const NOT_IMPLEMENTED = 501;
+
 export class S3Client {
   readonly #options: S3Options;
   readonly #host: string;
+  /** Until a request has succeeded, a failure more likely means a wrong endpoint than an outage. */
+  #hasSucceeded = false;
 
   constructor(options: S3Options) {
     this.#options = options;
@@ -64,16 +71,20 @@ export class S3Client {
   }
 
   /** @throws {RaftError} If the request does not succeed, even after retries. */
-  async call(call: S3Call): Promise<S3Response> {
+  async call(call: S3Call, { failsFast = false }: OpenOptions = {}): Promise<S3Response> {
     const { clock, random } = this.#options;
     const { signal } = call;
     const headers = await this.#unsignedHeaders(call);
     let failures = 0;
     let throttledMs = 0;
+    let outageDeadlineMs: number | undefined;
     for (let attempt = 0;; attempt += 1) {
       const result = await this.#attempt(call, headers);
-      if (!("error" in result)) return result;
-      const { error, retryAfterMs } = result;
+      if (!("error" in result)) {
+        this.#hasSucceeded = true;
+        return result;
+      }
+      const { error, retryAfterMs, mayBeOutage } = result;
       if (signal === null) throw error;
       throwIfAborted(signal);
       if (!(error instanceof NetworkError)) throw error;
@@ -82,7 +93,10 @@ export class S3Client {
       let delayMs = Math.ceil(jitter * Math.min(RETRY_MS * 2 ** attempt, S3_BACKOFF_MS_MAX));
       if (retryAfterMs === null) {
         failures += 1;
-        if (failures >= S3_ATTEMPTS_MAX) throw error;
+        outageDeadlineMs ??= clock.nowMs() + S3_OUTAGE_MS_MAX;
+        const waitsForOutage = mayBeOutage && this.#hasSucceeded && !failsFast;
+        const hasTimeLeft = waitsForOutage && clock.nowMs() < outageDeadlineMs;
+        if (failures >= S3_ATTEMPTS_MAX && !hasTimeLeft) throw error;
       } else {
         if (throttledMs >= S3_THROTTLED_MS_MAX || retryAfterMs > S3_THROTTLED_MS_MAX) throw error;
         delayMs = Math.max(delayMs, retryAfterMs);
@@ -107,7 +121,11 @@ export class S3Client {
     } catch (error) {
       const { code, message } = error as NetworkError;
       const reason = withoutSecrets(message, credentials);
-      return { error: unreachableError({ code, reason }, failed), retryAfterMs: null };
+      return {
+        error: unreachableError({ code, reason }, failed),
+        retryAfterMs: null,
+        mayBeOutage: code !== "EMSGSIZE",
+      };
     }
     const { status } = response;
     // Completing a multipart upload can fail with status 200 and an error in the body.
@@ -127,6 +145,7 @@ export class S3Client {
     return {
       error: rejectionError(rejection, failed),
       retryAfterMs: isThrottled(rejection) ? retryAfterMsOf(response, clock.wallMs()) : null,
+      mayBeOutage: status !== NOT_IMPLEMENTED,
     };
   }
 

@@ -12,6 +12,7 @@ import type {
   ByteRange,
   Destination,
   DestinationIo,
+  OpenOptions,
   StoredFile,
   UnfinishedFile,
 } from "./destination.ts";
@@ -40,7 +41,10 @@ export interface S3IoOptions extends S3Options {
 /** Sends no request until the first file operation. */
 export function s3Destination(options: S3IoOptions): Destination {
   const client = new S3Client(options);
-  return { name: options.name, open: (signal) => new S3Io(client, options, signal) };
+  return {
+    name: options.name,
+    open: (signal, openOptions) => new S3Io(client, { ...options, ...openOptions }, signal),
+  };
 }
 
 interface S3ListRequest {
@@ -55,11 +59,11 @@ interface S3ListRequest {
 class S3Io implements DestinationIo {
   readonly keys: BackupKeys;
   readonly #client: S3Client;
-  readonly #options: S3IoOptions;
+  readonly #options: S3IoOptions & OpenOptions;
   readonly #signal: AbortSignal;
   readonly #pagesMax: number;
 
-  constructor(client: S3Client, options: S3IoOptions, signal: AbortSignal) {
+  constructor(client: S3Client, options: S3IoOptions & OpenOptions, signal: AbortSignal) {
     this.keys = options.keys ?? NO_KEYS;
     this.#client = client;
     this.#options = options;
@@ -150,13 +154,20 @@ class S3Io implements DestinationIo {
     }
   }
 
-  async read(name: string, { offset, bytes }: ByteRange): Promise<Uint8Array> {
+  async read(
+    name: string,
+    { offset, bytes }: ByteRange,
+    cancel?: AbortSignal,
+  ): Promise<Uint8Array> {
+    // With its own signal, each concurrent read adds no listener to a shared one. Node warns of a
+    // leak if a signal has more than ten.
+    const signal = cancel === undefined ? this.#signal : AbortSignal.any([this.#signal, cancel]);
     const chunks: Uint8Array[] = [];
     const end = offset + bytes;
     // The server may return less than the requested range.
     for (let at = offset; at < end;) {
       const range = { offset: at, bytes: end - at };
-      const response = await this.#call(name, { method: "GET", range });
+      const response = await this.#call(name, { method: "GET", range }, signal);
       const { start, fileBytes } = parseContentRange(response, at);
       const chunk = response.body.subarray(at - start, end - start);
       const hasMore = fileBytes !== null && at + chunk.length < fileBytes;
@@ -185,8 +196,12 @@ class S3Io implements DestinationIo {
     });
   }
 
-  #call(name: string, call: Omit<S3Call, "key" | "signal">): ReturnType<S3Client["call"]> {
-    return this.#client.call({ ...call, key: this.#options.prefix + name, signal: this.#signal });
+  #call(
+    name: string,
+    call: Omit<S3Call, "key" | "signal">,
+    signal: AbortSignal = this.#signal,
+  ): ReturnType<S3Client["call"]> {
+    return this.#client.call({ ...call, key: this.#options.prefix + name, signal }, this.#options);
   }
 
   #fileNameOfItem(item: string): string {
@@ -216,7 +231,7 @@ class S3Io implements DestinationIo {
     let from: Record<string, string> = {};
     while (true) {
       const call = { method: "GET", key: "", query: { ...query, ...from } } as const;
-      const response = await this.#client.call({ ...call, signal: this.#signal });
+      const response = await this.#client.call({ ...call, signal: this.#signal }, this.#options);
       // A response from a non-S3 server must not count as an empty listing, because a node would
       // then bootstrap an empty cluster.
       const [xml] = xmlElements(responseText(response), rootElement);

@@ -5,14 +5,21 @@ import { describe, it } from "node:test";
 import type { DestinationIo } from "../../../src/server/backup/destination.ts";
 import { s3Destination } from "../../../src/server/backup/s3_destination.ts";
 import { RaftError } from "../../../src/base/errors.ts";
-import { S3_PART_BYTES, S3_THROTTLED_MS_MAX, S3_TIMEOUT_MS } from "../../../src/base/limits.ts";
+import {
+  S3_ATTEMPTS_MAX,
+  S3_BACKOFF_MS_MAX,
+  S3_OUTAGE_MS_MAX,
+  S3_PART_BYTES,
+  S3_THROTTLED_MS_MAX,
+  S3_TIMEOUT_MS,
+} from "../../../src/base/limits.ts";
 import { detectRuntime } from "../../../src/base/runtime/detect.ts";
 import {
   canStreamWithLength,
   type EnvironmentProxy,
 } from "../../../src/base/runtime/fetch_behavior.ts";
 import { ManualClock } from "../../kit/manual_clock.ts";
-import { type Reply, S3Mock } from "./s3_mock.ts";
+import { type Fault, type Reply, S3Mock } from "./s3_mock.ts";
 import { rejectionOf } from "../../kit/rejection_of.ts";
 
 const CREDENTIALS = { accessKeyId: "KEY-ID", secretAccessKey: "very/secret=" };
@@ -21,6 +28,8 @@ const PREFIX = "a b&c's+/";
 interface World {
   readonly mock: S3Mock;
   readonly destination: DestinationIo;
+  /** The same destination, opened with `failsFast`. */
+  readonly polling: DestinationIo;
   readonly clock: ManualClock;
   readonly stopping: AbortController;
   /** The delays between attempts. */
@@ -43,12 +52,15 @@ function itWithStore(
     const credentials = { ...CREDENTIALS };
     // Retry delays are skipped. Timeouts fire only if the test advances the clock.
     clock.setTimer = (callback, delayMs) => {
-      if (delayMs < S3_TIMEOUT_MS) queueMicrotask(callback);
-      if (delayMs < S3_TIMEOUT_MS) pausesMs.push(delayMs);
+      if (delayMs < S3_TIMEOUT_MS) {
+        queueMicrotask(callback);
+        pausesMs.push(delayMs);
+        clock.atMs += delayMs;
+      }
       return setTimer(callback, delayMs);
     };
     clock.defer = queueMicrotask.bind(globalThis);
-    const destination = s3Destination({
+    const bucket = s3Destination({
       name: "s3://bucket",
       bucketUrl: `${await mock.start()}/bucket`,
       prefix: PREFIX,
@@ -59,9 +71,11 @@ function itWithStore(
       credentials: () => Promise.resolve({ ...credentials }),
       streamsUploads: canStreamWithLength(runtime),
       proxy,
-    }).open(stopping.signal);
+    });
+    const destination = bucket.open(stopping.signal);
+    const polling = bucket.open(stopping.signal, { failsFast: true });
     try {
-      await body({ mock, destination, clock, stopping, pausesMs, credentials });
+      await body({ mock, destination, polling, clock, stopping, pausesMs, credentials });
       assert.equal(clock.waiting, 0);
     } finally {
       await mock.close();
@@ -288,6 +302,86 @@ describe("retries of S3 calls", () => {
       mock.fault = (kind) => kind === "POST uploadId" ? [404, failure("NoSuchUpload")] : undefined;
       const writing = destination.write("large", LARGE);
       await (isStored ? writing : assert.rejects(writing, { code: "not_found" }));
+    });
+  }
+});
+
+describe("an outage of S3", () => {
+  const RANGE = { offset: 0, bytes: 3 };
+  const disconnect: Fault = (_, { socket }) => (socket.destroy(), "silent");
+  const outages: Readonly<Record<string, Fault>> = {
+    "closed connections": disconnect,
+    "incomplete bodies": () => "cut",
+    "status 502": () => [502],
+  };
+  for (const [name, outage] of Object.entries(outages)) {
+    itWithStore(`with ${name} only delays each call`, async ({ mock, destination, clock }) => {
+      const duringOutage = <Result>(call: () => Promise<Result>): Promise<Result> => {
+        const endMs = clock.atMs + 45_000;
+        mock.fault = (...request) => clock.atMs < endMs ? outage(...request) : undefined;
+        return call();
+      };
+      await destination.list("");
+      await duringOutage(() => destination.write("file", SMALL));
+      assert.equal((await duringOutage(() => destination.list(""))).length, 1);
+      assert.deepEqual([...await duringOutage(() => destination.read("file", RANGE))], [1, 2, 3]);
+    });
+
+    itWithStore(
+      `with ${name} soon fails the first call`,
+      async ({ mock, destination, pausesMs }) => {
+        mock.fault = outage;
+        await assert.rejects(destination.list(""), { code: "EIO" });
+        assert.equal(pausesMs.length, S3_ATTEMPTS_MAX - 1);
+      },
+    );
+  }
+
+  itWithStore("fails a call if it lasts too long", async ({ mock, destination, clock }) => {
+    await destination.list("");
+    mock.fault = disconnect;
+    await assert.rejects(destination.list(""), { code: "EIO" });
+    assert.ok(clock.atMs >= S3_OUTAGE_MS_MAX && clock.atMs < S3_OUTAGE_MS_MAX + S3_BACKOFF_MS_MAX);
+  });
+
+  itWithStore("includes the time of timeouts", async ({ mock, destination, clock, pausesMs }) => {
+    await destination.list("");
+    mock.fault = () => (clock.advance(clock.atMs + S3_TIMEOUT_MS), "silent");
+    await assert.rejects(destination.list(""), { code: "ETIMEDOUT" });
+    assert.equal(pausesMs.length, S3_ATTEMPTS_MAX - 1);
+  });
+
+  itWithStore("soon fails the calls of a periodic task", async ({ mock, polling, pausesMs }) => {
+    await polling.list("");
+    mock.fault = disconnect;
+    await assert.rejects(polling.list(""), { code: "EIO" });
+    await assert.rejects(polling.write("file", SMALL), { code: "EIO" });
+    assert.equal(pausesMs.length, 2 * (S3_ATTEMPTS_MAX - 1));
+  });
+
+  for (const reply of [[501], [200, large]] as const) {
+    itWithStore(
+      `is not assumed if the server rejects or ignores a range with status ${reply[0]}`,
+      async ({ mock, destination, pausesMs }) => {
+        await destination.list("");
+        mock.fault = () => reply;
+        await assert.rejects(destination.read("file", RANGE));
+        assert.equal(pausesMs.length, S3_ATTEMPTS_MAX - 1);
+      },
+    );
+  }
+
+  for (const cause of ["a stop", "its caller"]) {
+    itWithStore(`does not delay a read that ${cause} cancels`, async (world) => {
+      const { mock, destination, stopping, pausesMs } = world;
+      const cancel = new AbortController();
+      await destination.list("");
+      mock.fault = () => {
+        if (pausesMs.length === 5) (cause === "a stop" ? stopping : cancel).abort();
+        return [502];
+      };
+      await assert.rejects(destination.read("file", RANGE, cancel.signal), { name: "AbortError" });
+      assert.equal(pausesMs.length, 5);
     });
   }
 });

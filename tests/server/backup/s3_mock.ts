@@ -11,8 +11,14 @@ export type Reply = readonly [
   headers?: Readonly<Record<string, string>>,
 ];
 
-/** Overrides the reply to a request. `kind` is, for example, `PUT partNumber`. */
-export type Fault = (kind: string, request: IncomingMessage) => Reply | "silent" | undefined;
+/**
+ * Overrides the reply to a request. `kind` is, for example, `PUT partNumber`. With `cut`, the
+ * connection closes in the middle of the body.
+ */
+export type Fault = (
+  kind: string,
+  request: IncomingMessage,
+) => Reply | "silent" | "cut" | undefined;
 
 /** The page size is small to force pagination. */
 const PAGE_ITEMS = 2;
@@ -28,6 +34,10 @@ export class S3Mock {
     request.on("data", (chunk) => chunks.push(chunk)).on("end", () => {
       const reply = this.#reply(request, Buffer.concat(chunks));
       if (reply === "silent") return;
+      if (reply === "cut") {
+        response.writeHead(200, { "content-length": "9" });
+        return void response.write("x", () => request.socket.destroy());
+      }
       const headers = { etag: '"e"', location: "/bucket/elsewhere", ...reply[2] };
       response.writeHead(reply[0], headers).end(reply[1]);
     });
@@ -45,7 +55,7 @@ export class S3Mock {
     await closed;
   }
 
-  #reply(request: IncomingMessage, body: Buffer): Reply | "silent" {
+  #reply(request: IncomingMessage, body: Buffer): Reply | "silent" | "cut" {
     const { method, url, headers } = request;
     const { pathname, searchParams: query } = new URL(url!, "http://127.0.0.1");
     const key = decodeURIComponent(pathname).replace("/bucket/", "");
