@@ -13,6 +13,7 @@ import type { Backup } from "./backup_names.ts";
 import type { DestinationIo } from "./destination.ts";
 import { readSnapshotHeader } from "./file_head.ts";
 import { isForeign } from "./foreign_backups.ts";
+import { readAhead } from "./read_ahead.ts";
 
 export interface Archive {
   readonly io: DestinationIo;
@@ -82,14 +83,15 @@ interface CheckedChunk {
   readonly lacksKey: boolean;
 }
 
-/** Reads one chunk at a time, and compares it with the earlier chunks. */
+/** Reads each chunk, and compares it with the earlier chunks. */
 export async function* checkChunks(archive: Archive): AsyncGenerator<CheckedChunk, void> {
   const { clusterId, index: from } = archive.backups[0]!;
   // The chunks are sorted, so the one that reaches furthest contains every overlap.
   let furthest: (Chunk & { entries: Entry[] }) | undefined;
-  for await (const chunk of eachChunk(archive.io, clusterId, { from })) {
+  const chunks = eachChunk(archive.io, clusterId, { from });
+  for await (const { chunk, stored } of readAhead(archive.io, chunks)) {
     let lacksKey = false;
-    const read = await readChunk(archive.io, chunk, () => lacksKey = true);
+    const read = await readChunk(archive.io, chunk, () => lacksKey = true, stored);
     const entries = typeof read === "string" ? [] : read.entries;
     // No restore needs the key of a chunk that ends at the first backup.
     let problem = typeof read === "string" && !(lacksKey && chunk.index === from) ? read : null;

@@ -123,8 +123,9 @@ export function readChunk(
   io: DestinationIo,
   chunk: Chunk,
   onMissingKey?: (error: BackupKeyError) => void,
+  stored?: Promise<Uint8Array>,
 ): Promise<Content | string> {
-  return readChunkOrFail(io, chunk).catch((error) => {
+  return readChunkOrFail(io, chunk, stored).catch((error) => {
     if (error instanceof UnreadChunkError) return error.problem;
     if (!(error instanceof BackupKeyError)) throw error;
     onMissingKey?.(error);
@@ -161,11 +162,16 @@ async function decryptChunk(
 /**
  * Returns an error message only if the chunk is damaged.
  *
+ * @param stored The download of the chunk's file, if the caller has already started it.
  * @throws {BackupKeyError} If the chunk's key is not available.
  */
-export async function readChunkOrFail(io: DestinationIo, chunk: Chunk): Promise<Content | string> {
+export async function readChunkOrFail(
+  io: DestinationIo,
+  chunk: Chunk,
+  stored: Promise<Uint8Array> = io.read(chunk.file, { offset: 0, bytes: chunk.bytes }),
+): Promise<Content | string> {
   const { file, firstIndex, index: lastIndex, bytes } = chunk;
-  const content = await io.read(file, { offset: 0, bytes }).catch((error) => {
+  const content = await stored.catch((error) => {
     if (error instanceof PolicyDeniedError) {
       throw new UnreadChunkError(file, error.message, DENIED_CHUNK_FIX);
     }

@@ -19,6 +19,7 @@ import { BackupKeyError } from "./backup_keys.ts";
 import type { Backup } from "./backup_names.ts";
 import { readSnapshotHeader } from "./file_head.ts";
 import { isForeign } from "./foreign_backups.ts";
+import { readAhead } from "./read_ahead.ts";
 
 /** A backup, and the entries after it up to `index`. */
 export interface Replay {
@@ -51,8 +52,8 @@ function failAtHole(error: Error): never {
 }
 
 /**
- * Yields each entry once and in order, with at most two chunks in memory. At a hole, it calls
- * `onHole` with the last usable index, and ends.
+ * Yields each entry once and in order. It holds at most two decoded chunks, and the downloads of
+ * `readAhead`. At a hole, it calls `onHole` with the last usable index, and ends.
  *
  * That index can be lower than the last yielded one. For example, the chunk 1-10 is yielded before
  * the chunk 8-15 is read. If they disagree on entry 9, `onHole` receives 8, and the caller must
@@ -73,11 +74,11 @@ export async function* readEntries(
   let furthestChunk: LoadedChunk | undefined;
   // A later chunk may still supply the entries of a damaged one, so the error waits until the end.
   let damaged: DamagedChunk | undefined;
-  for (const chunk of chunksOf(replay)) {
+  for await (const { chunk, stored } of readAhead(archive.io, chunksOf(replay))) {
     // No later chunk starts earlier, so this gap is a hole. It is reported after the loop.
     if (chunk.firstIndex > position.lastIncludedIndex + 1) break;
     // For a damaged chunk, the result is a text that describes the damage.
-    const read = await readChunkOrFail(archive.io, chunk).catch((error) => {
+    const read = await readChunkOrFail(archive.io, chunk, stored).catch((error) => {
       // A chunk that ends at the backup adds no entry, and its key may have been retired.
       if (error instanceof BackupKeyError && chunk.index === backup.index) return null;
       throw error;
