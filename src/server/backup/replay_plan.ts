@@ -128,8 +128,8 @@ function backupsOfOnlyMatch(
   const backups = usable.filter(({ clusterId }) => clusterId === ids[0]);
   if (backups.length === 0) {
     const message = `That point belongs to cluster ${ids[0]}, which has no verified backup`;
-    const before = "index" in target ? [] : lastBackupAdvice(usable, target.timeMs);
-    throw new NotFoundError(message, { fix: [...before, ...fix] });
+    const before = "index" in target ? [] : earlierClusterAdvice(usable, target.timeMs);
+    throw new NotFoundError(message, { fix: [...fix, ...before] });
   }
   return backups.sort((a, b) => a.index - b.index);
 }
@@ -232,9 +232,11 @@ async function findIndex(
     const before = archive.backups.findLast((one) => one.timeMs <= timeMs);
     // The search starts just after that backup, or at index 0 if the time precedes all backups.
     const nearest = nearestPoints(archive, (before?.index ?? -1) + 1);
-    throw new NotFoundError(error.message, {
-      fix: [...lastBackupAdvice(usable, timeMs), ...nearest],
-    });
+    // After a backup, the first of the nearest points has at least the data of that backup.
+    const fix = before === undefined
+      ? [...earlierClusterAdvice(usable, timeMs), ...nearest]
+      : nearest.toSpliced(1, 0, lastBackupAdvice(before));
+    throw new NotFoundError(error.message, { fix });
   });
   // `--at latest` (an infinite time) requests the end of the archive, so it needs no warning.
   if (timeMs < Infinity && index === archive.chunks.at(-1)?.index) {
@@ -246,9 +248,20 @@ async function findIndex(
   return index;
 }
 
-function lastBackupAdvice(backups: readonly Backup[], timeMs: number): string[] {
+/**
+ * Returns the ways to restore an earlier cluster, if the cluster of that time had no backup yet.
+ * The way that loses less data is first.
+ */
+function earlierClusterAdvice(backups: readonly Backup[], timeMs: number): string[] {
   const last = backups.findLast((one) => one.timeMs <= timeMs);
   if (last === undefined) return [];
-  const time = new Date(last.timeMs).toISOString();
-  return [`for the last backup before that time, ${time}, replace --at with --file ${last.file}`];
+  return [
+    `to apply the archive of the earlier cluster ${last.clusterId}, add --file ${last.file}`,
+    lastBackupAdvice(last),
+  ];
+}
+
+function lastBackupAdvice({ timeMs, file }: Backup): string {
+  const time = new Date(timeMs).toISOString();
+  return `for the last backup before that time, ${time}, replace --at with --file ${file}`;
 }

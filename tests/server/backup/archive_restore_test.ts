@@ -11,6 +11,7 @@ import {
   readChunk,
   writeChunk,
 } from "../../../src/server/backup/archive_chunk.ts";
+import { backupFileName } from "../../../src/server/backup/backup_names.ts";
 import type { DestinationIo } from "../../../src/server/backup/destination.ts";
 import { readHistories, ScanCache } from "../../../src/server/backup/destination_survey.ts";
 import { decodeRecord, encodeRecord } from "../../../src/server/backup/membership_record.ts";
@@ -18,7 +19,7 @@ import { restoreBackup } from "../../../src/server/backup/restore_backup.ts";
 import { RestoreCheck } from "../../../src/server/backup/restore_check.ts";
 import { rejectionError } from "../../../src/server/backup/s3_errors.ts";
 import type { BackedUpNode } from "../../../src/server/node/options/node_wiring.ts";
-import { ARCHIVED_MS, ArchiveWorld } from "./archive_world.ts";
+import { ARCHIVED_MS, ArchiveWorld, type Exported } from "./archive_world.ts";
 import { IDS, SHARE } from "./backup_world.ts";
 
 /** Inserts each number into a chunk of its own. Returns the time after each insert. */
@@ -188,6 +189,27 @@ describe("an automatic restore", () => {
     holes.damaged(world, middle);
     const { index, lostToMs } = await restoreWith(world);
     assert.deepEqual([index, lostToMs], [middle.index + 1, undefined]);
+  });
+
+  it("requests the next chunks before the first one has arrived", async () => {
+    const { world } = await stopped();
+    const pending = new Set<string>();
+    let pendingMax = 0;
+    const read: DestinationIo["read"] = (file, range) => {
+      pendingMax = Math.max(pendingMax, pending.add(file).size);
+      return world.io.read(file, range).finally(() => pending.delete(file));
+    };
+    await restoreWith(world, { read });
+    assert.ok(pendingMax >= 3, `${pendingMax} reads at once`);
+  });
+
+  it("ignores an unreadable chunk after a hole or after the target", async () => {
+    const { world, middle } = await stopped();
+    const [before, , after] = (await world.chunks()).slice(-3);
+    denyAccess(world, after!.file);
+    assert.equal((await restore(world, `--at ${middle.index}`)).exit, 0);
+    holes.damaged(world, middle);
+    assert.equal((await restoreWith(world)).index, before!.index);
   });
 
   it("fails if it cannot list or read the archive, or if a newer release wrote it", async () => {
@@ -498,7 +520,36 @@ describe("raft backup restore", () => {
   });
 });
 
+/** Expects that the export of that time fails. Repeats it with the first concrete suggestion. */
+async function followFirstAdvice(world: ArchiveWorld, time: string): Promise<Exported> {
+  const { exit, errors } = await world.exportAt(time);
+  assert.equal(exit, 3);
+  const [, index, file] = /--at (\d+)|(--at with --file|--file \S+snapshot)/.exec(errors)!;
+  return await (index === undefined ? world.exportAt(time, file) : world.exportAt(index));
+}
+
 describe("--at", () => {
+  it("first suggests the earlier cluster's archive if a cluster has no backup", async () => {
+    const { world } = await stopped();
+    await loseAllDisks(world);
+    await world.pass(ARCHIVED_MS);
+    const [time] = await archive(world, 4);
+    const { clusterId } = world.backups.at(-1)!;
+    await loseAllDisks(world);
+    await world.pass(ARCHIVED_MS);
+    world.stopAll();
+    for (const backup of world.backups.filter((one) => one.clusterId === clusterId)) {
+      await world.settle(world.io.remove(backupFileName(backup, "verified")));
+    }
+    assert.deepEqual((await followFirstAdvice(world, time!)).list, [1, 2, 3]);
+  });
+
+  it("first suggests the point before a missing chunk, and not the last backup", async () => {
+    const { world, times, middle } = await stopped();
+    await holes.missing(world, middle);
+    assert.deepEqual((await followFirstAdvice(world, times[1]!)).list, [1]);
+  });
+
   it("reaches the times and indexes of an ancestor, and of an abandoned cluster", async () => {
     const { world, times, middle } = await stopped();
     await loseAllDisks(world);
