@@ -1,12 +1,14 @@
-/** Tests scheduled backups that are in progress during a change of leader. */
+/** Tests scheduled backups during a change of leader or an outage of the destination. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { backupsInListing } from "../../../src/server/backup/backup_names.ts";
+import type { OpenOptions } from "../../../src/server/backup/destination.ts";
 import { scanDestination } from "../../../src/server/backup/destination_survey.ts";
 import { FolderDestination } from "../../../src/server/backup/folder_destination.ts";
 import { BackupSchedule } from "../../../src/server/backup/node_backups.ts";
 import { silentLogger } from "../../../src/core/observability/logger.ts";
 import { addressOf, MembershipWorld } from "../node/cluster/membership_world.ts";
+import { ARCHIVED_MS, ArchiveWorld } from "./archive_world.ts";
 
 const EVERY_MS = 20_000;
 const clusterName = "shop";
@@ -97,4 +99,30 @@ describe("BackupSchedule after a change of leader", () => {
     await world.pass(EVERY_MS);
     assert.deepEqual([before.kind, await latest()], ["backup", before]);
   });
+});
+
+it("a node waits for the end of an outage only in a backup that it has begun", async () => {
+  const { open } = FolderDestination.prototype;
+  const calls = { failingFast: new Set<string>(), waiting: new Set<string>() };
+  FolderDestination.prototype.open = function (signal: AbortSignal, options?: OpenOptions) {
+    const io = open.call(this, signal);
+    const seen = options?.failsFast ? calls.failingFast : calls.waiting;
+    return {
+      ...io,
+      list: (prefix) => (seen.add("list"), io.list(prefix)),
+      write: (name, content) => (seen.add(name.split(".").at(-1)!), io.write(name, content)),
+    };
+  };
+  try {
+    const world = await ArchiveWorld.started(1);
+    await world.pass(ARCHIVED_MS);
+    assert.ok(calls.waiting.has("snapshot"));
+    calls.waiting.clear();
+    await world.insert(1);
+    await world.pass(2 * ARCHIVED_MS);
+    assert.deepEqual(calls.failingFast, new Set(["list", "members", "chunk"]));
+    assert.equal(calls.waiting.size, 0);
+  } finally {
+    FolderDestination.prototype.open = open;
+  }
 });
