@@ -23,6 +23,9 @@ import { EMPTY_WAL } from "./wal_reader.ts";
 import { Watchdog } from "./watchdog.ts";
 
 const CHECKPOINT_BYTES = 32 * 1024 * 1024;
+/** The range of the WAL's size at which the readers that block a checkpoint are ended. */
+const BLOCKED_WAL_BYTES_MIN = 64 * 1024 * 1024;
+const BLOCKED_WAL_BYTES_MAX = 1024 * 1024 * 1024;
 /** A larger database is served while its check continues. */
 const CHECK_WAIT_MS = 50;
 const START_TIMEOUT_MS = 30_000;
@@ -128,9 +131,19 @@ export class OpenDatabase {
 
   #checkpointIfDue(position: WalPosition, bytesMin: number = CHECKPOINT_BYTES): void {
     if (this.#flushInProgress !== null || this.isEnded) return;
-    const dueBytes = Math.min(bytesMin, this.#parts.limits.transactionBytes);
+    const stepBytes = this.#isWalTooLarge(position)
+      ? PAGE_BYTES
+      : this.#parts.limits.transactionBytes;
+    const dueBytes = Math.min(bytesMin, stepBytes);
     if (framesBetween(this.#lastCheckpointPosition, position) * PAGE_BYTES < dueBytes) return;
     if (!this.#files.mustPreserve(position.frames)) this.#startFlush(this.#checkpoint());
+  }
+
+  /** True if readers may no longer block a checkpoint. The disk has space for only one change. */
+  #isWalTooLarge({ frames }: WalPosition): boolean {
+    const bytes = frames * PAGE_BYTES;
+    if (bytes <= BLOCKED_WAL_BYTES_MIN) return false;
+    return bytes > BLOCKED_WAL_BYTES_MAX || frames > this.#parts.pagesMax().change;
   }
 
   /**
@@ -149,7 +162,7 @@ export class OpenDatabase {
     const beforeWrite = async (): Promise<boolean> => {
       const isComplete = await scheduler.checkpoint();
       // Overlapping reads could otherwise prevent every checkpoint, and the WAL would fill the disk.
-      if (!isComplete && position.frames * PAGE_BYTES > 32 * CHECKPOINT_BYTES) this.end();
+      if (!isComplete && this.#isWalTooLarge(position)) this.end();
       scheduler.resumeWrites();
       return isComplete;
     };

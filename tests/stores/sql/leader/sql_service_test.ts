@@ -858,6 +858,37 @@ describe("the SQL service, for a migration", () => {
     assert.deepEqual(disk.durableContent("data/database"), disk.content("data/database"));
   });
 
+  // The limit for one change is 16 MiB plus about a quarter of the disk.
+  for (const [diskMib, limitMib] of [[100, 64], [1_664, 400], [100_000, 1_024]] as const) {
+    it(`ends the readers at a WAL of ${limitMib} MiB on a disk of ${diskMib} MiB`, async () => {
+      const { read } = WalReader.prototype;
+      for (const [share, expected] of [[0.9, "ok"], [1.1, "STREAM_EXPIRED"]] as const) {
+        const { host, machine, faults, run } = await started({
+          transactionBytes: 32 * 2 ** 20,
+          idleTimeoutMs: 60_000,
+        });
+        await host.run(machine.disksMeasured(diskMib * 2 ** 20, diskMib * 2 ** 20));
+        const reader = await run(READ_ONLY);
+        // The writes below add about 30 frames to the WAL.
+        const scale = Math.round(share * limitMib * 256 / 30);
+        const real = (at: WalPosition) => ({ ...at, frames: at.frames / scale });
+        faults.walScale = scale;
+        WalReader.prototype.read = function (from, to, visit) {
+          return read.call(this, real(from), real(to), visit);
+        };
+        try {
+          for (const number of [1, 2, 3]) {
+            assert.equal(codesOf(await run(`INSERT ${number} 9; close`)), "ok");
+            await host.advance(500);
+          }
+          assert.equal(codesOf(await run("SELECT", reader)), expected);
+        } finally {
+          WalReader.prototype.read = read;
+        }
+      }
+    });
+  }
+
   it("reports success although a reader blocks the checkpoint of a huge WAL", async () => {
     const { host, faults, run, list } = await startedLarge();
     const { read } = WalReader.prototype;
