@@ -47,6 +47,8 @@ export interface BackupKeeperOptions {
   readonly isWriter: () => boolean;
   /** Called once per attempt. */
   readonly source: () => Promise<BackupSource>;
+  /** While this returns true, a due backup waits, for at most one interval. */
+  readonly wouldEndangerTransfer?: (() => Promise<boolean>) | undefined;
   /** True on the node that has restored or recovered the cluster. */
   readonly isRestorer?: boolean;
   readonly onBackup?: (backup: TakenBackup) => void;
@@ -93,6 +95,7 @@ export class BackupKeeper {
   #mayWaitForPreviousLeader = false;
   /** The end of the wait for the previous leader's backup, by the monotonic clock. */
   #takeoverAtMs = 0;
+  #waitsForTransfer = false;
 
   constructor(options: BackupKeeperOptions) {
     this.#options = options;
@@ -204,7 +207,9 @@ export class BackupKeeper {
     const last = ageMs === null
       ? `no verified backup was found at ${destination.name}`
       : `the last verified backup at ${destination.name} is ${formatDuration(ageMs)} old`;
-    const why = this.#failure ??
+    const waiting = "the backup waits for an export or a joining server, because the disk is too " +
+      "small for another snapshot";
+    const why = this.#failure ?? (this.#waitsForTransfer ? waiting : null) ??
       (this.#isWriter || this.#hasBegunBackup
         ? "the current backup is still being written"
         : "the leader writes the backups: check its log, check that it has the same --backup " +
@@ -226,7 +231,9 @@ export class BackupKeeper {
       this.#lastBackup = earlierBackups.findLast(isOwn) ?? null;
       if (known !== null && (this.#lastBackup?.number ?? 0) > known.number) this.#onNewBackup();
       // Do not wait for a predecessor while the cluster has no backup at all.
-      const waits = this.#lastBackup !== null && clock.nowMs() < this.#takeoverAtMs;
+      const waitsForLeader = this.#lastBackup !== null && clock.nowMs() < this.#takeoverAtMs;
+      this.#waitsForTransfer = await this.#mustWaitForTransfer(pauseMs);
+      const waits = waitsForLeader || this.#waitsForTransfer;
       this.#hasBegunBackup = this.#isWriter && this.#isDue && !waits && !signal.aborted;
       if (this.#hasBegunBackup) await this.#write(io, { source, earlierBackups, signal });
       this.#failure = null;
@@ -251,6 +258,18 @@ export class BackupKeeper {
       this.#hasBegunBackup = false;
     }
     this.#nextAttemptMs = clock.nowMs() + pauseMs;
+  }
+
+  /** True if the due backup should let a transfer continue until the attempt after `pauseMs`. */
+  async #mustWaitForTransfer(pauseMs: number): Promise<boolean> {
+    const { runtime: { clock }, everyMs, archive, wouldEndangerTransfer } = this.#options;
+    // Without a backup from which the archive continues, no recent write can be restored.
+    const isUrgent = this.#lastBackup === null ||
+      this.#lastBackup.index < (archive?.startIndex ?? 0);
+    if (!this.#isWriter || isUrgent || this.#dueSinceMs === null) return false;
+    const nextAttemptMs = clock.nowMs() + pauseMs + this.#tickMs;
+    if (nextAttemptMs >= this.#dueSinceMs + everyMs) return false;
+    return await wouldEndangerTransfer?.() ?? false;
   }
 
   async #write(io: DestinationIo, attempt: BackupAttemptOptions): Promise<void> {

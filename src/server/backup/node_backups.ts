@@ -65,6 +65,7 @@ export class BackupSchedule {
       archive,
       logger: node.logger,
       isWriter: node.leads,
+      wouldEndangerTransfer: node.wouldEndangerTransfer,
       isRestorer: node.formerClusterIds.length > 0,
       source: () => Promise.resolve({ ...node.cluster, openSnapshot }),
     });

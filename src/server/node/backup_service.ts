@@ -62,6 +62,7 @@ export class BackupService {
       onRetired: (clusterId, index) =>
         void this.#deps.history.addRetirement({ clusterId, nodeId: 0, index }),
       openSnapshot: () => requests.openSnapshot("linearizable"),
+      wouldEndangerTransfer: () => snapshotTaker.wouldEndangerTransfer(),
       changes: {
         hasDatabase: gate.store.database !== null,
         format: () => gate.format,

@@ -130,7 +130,7 @@ export class FakeDriver implements Inbox, DriverView {
   isRestoring = false;
   stateAgeMs = 0;
   logTimeMs = 1;
-  readonly spaceProbe = { cause: null, start: (): void => {} };
+  readonly spaceProbe = { cause: null, failure: null, start: (): void => {} };
 
   get readableIndex(): Index {
     return this.isRestoring ? -1 : this.appliedIndex;

@@ -1,4 +1,4 @@
-/** Tests scheduled backups during a change of leader or an outage of the destination. */
+/** Tests scheduled backups during a change of leader, an outage and a snapshot transfer. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { backupsInListing } from "../../../src/server/backup/backup_names.ts";
@@ -7,6 +7,12 @@ import { scanDestination } from "../../../src/server/backup/destination_survey.t
 import { FolderDestination } from "../../../src/server/backup/folder_destination.ts";
 import { BackupSchedule } from "../../../src/server/backup/node_backups.ts";
 import { silentLogger } from "../../../src/core/observability/logger.ts";
+import { startNode } from "../../../src/server/library/start_node.ts";
+import { encodePut } from "../../kit/plain_put.ts";
+import { drain } from "../../kit/microtask_drain.ts";
+import { pass, settle, until } from "../../kit/waiting.ts";
+import { SimulatedWorld } from "../../../src/tools/simulator/world/simulated_runtime.ts";
+import { simulatedOptions } from "../node/simulated_options.ts";
 import { addressOf, MembershipWorld } from "../node/cluster/membership_world.ts";
 import { ARCHIVED_MS, ArchiveWorld } from "./archive_world.ts";
 
@@ -124,5 +130,56 @@ it("a node waits for the end of an outage only in a backup that it has begun", a
     assert.equal(calls.waiting.size, 0);
   } finally {
     FolderDestination.prototype.open = open;
+  }
+});
+
+describe("BackupSchedule during a download", () => {
+  const INTERVAL_MS = 100_000;
+
+  /** Returns how long a due backup waits, if a download advances for `readMs` of that time. */
+  async function backupDelayMs(freeMib: number, readMs: number): Promise<number> {
+    const world = new SimulatedWorld({ seed: 1, drain });
+    const runtime = world.addMachine("store").boot();
+    await settle(world, runtime.files.makeDirectory("/backups"));
+    const schedule = new BackupSchedule({
+      runtime,
+      destination: new FolderDestination(runtime, "/backups"),
+      everyMs: INTERVAL_MS,
+      keep: null,
+      restoreLatest: false,
+      allowNew: true,
+      refusesRestore: () => false,
+    });
+    const machine = world.addMachine("n1");
+    const options = simulatedOptions(1, {
+      segmentBytes: 64 * 1024,
+      backups: (node) => schedule.start(node),
+    });
+    const { raft } = await settle(world, startNode(machine.boot(), options));
+    const ageMs = () => raft.status().backup?.ageMs ?? Infinity;
+    await until(world, () => ageMs() < Infinity, { withinMs: INTERVAL_MS });
+    machine.disk.faults.capacityBytes = machine.disk.usedBytes + freeMib * 2 ** 20;
+    const reader = await settle(world, raft.openSnapshot());
+    await settle(world, raft.propose(encodePut("key", new Uint8Array(1))));
+    const dueMs = Math.ceil(runtime.clock.wallMs() / INTERVAL_MS) * INTERVAL_MS;
+    const sinceDueMs = () => runtime.clock.wallMs() - dueMs;
+    while (ageMs() > sinceDueMs() && sinceDueMs() < 2 * INTERVAL_MS) {
+      if (sinceDueMs() < readMs) await settle(world, reader.read(0, 1).catch(() => {}));
+      await pass(world, 1_000);
+    }
+    return sinceDueMs() - ageMs();
+  }
+
+  const cases = [
+    ["does not wait if the disk holds both snapshots", 1_000, Infinity, 0, 5_000],
+    ["does not wait for a stalled download", 60, -15_000, 0, 5_000],
+    ["waits until the download stops advancing", 60, 30_000, 30_000, 55_000],
+    ["waits for at most one interval", 60, Infinity, 80_000, INTERVAL_MS],
+  ] as const;
+  for (const [title, freeMib, readMs, minMs, maxMs] of cases) {
+    it(title, async () => {
+      const delayMs = await backupDelayMs(freeMib, readMs);
+      assert.ok(delayMs >= minMs && delayMs <= maxMs, `the backup waited ${delayMs} ms`);
+    });
   }
 });

@@ -13,7 +13,8 @@
  * If disk space is low, the node first takes the steps that need no space. It deletes older
  * snapshots, and compacts the log up to the newest durable snapshot. It then takes the next
  * snapshot early, while that still fits. The log always leaves enough space for the next snapshot,
- * even if it must briefly reject writes to do so.
+ * even if it must briefly reject writes to do so. A replaced snapshot that is still being read
+ * counts as free space, because its readers can be closed (open_readers.ts).
  *
  * A failed snapshot, for example because of a full disk or an exception in the state machine, is
  * harmless. The log stays unchanged, the error is logged, and the node retries later.
@@ -36,6 +37,7 @@ import {
 import type { SnapshotReadings } from "../../observability/node_readings.ts";
 import { NoInodesError, randomHexId, type TimerHandle } from "../../../base/runtime/runtime.ts";
 import { historyWithin, type RetainedHistory } from "../../storage/snapshots/older_snapshots.ts";
+import { READER_MARGIN_BYTES } from "../../storage/snapshots/open_readers.ts";
 import { openStreamedSnapshot } from "../../storage/snapshots/streamed_snapshot.ts";
 import type { SnapshotMeta } from "../../storage/snapshots/snapshot_format.ts";
 import type {
@@ -86,7 +88,7 @@ const REPLAY_PER_SNAPSHOT_COST = 10;
 const SNAPSHOT_BYTES_PER_MS = 100_000;
 
 type TakerDriver = Inbox & DriverView & {
-  readonly spaceProbe: Pick<SpaceProbe, "start" | "cause">;
+  readonly spaceProbe: Pick<SpaceProbe, "start" | "cause" | "failure">;
 };
 
 interface SnapshotWaiter {
@@ -214,6 +216,9 @@ export class SnapshotTaker {
 
   /** If disk space is low, deletes old snapshots, compacts the log or takes a snapshot. */
   reclaimSpace(): void {
+    const { log, snapshots: { readers } } = this.#options;
+    // A quota does not show in the free space, which the readers check themselves.
+    if (log.shortage?.isDisk || this.#driver.spaceProbe.failure) void readers?.closeReplaced();
     if (this.#isReclaiming || this.#isStopped || this.#driver.isRestoring) return;
     this.#isReclaiming = true;
     this.#appliedBytesAtSpaceCheck = this.#appliedPosition.appliedBytes;
@@ -251,6 +256,19 @@ export class SnapshotTaker {
       return Promise.reject(new InvalidRequestError(message));
     }
     return this.#waitForNextSnapshot();
+  }
+
+  /**
+   * True if `trigger` would replace a snapshot during a transfer that is advancing, and the disk
+   * cannot hold both snapshots beside the space for the following one.
+   */
+  async wouldEndangerTransfer(): Promise<boolean> {
+    const { snapshots } = this.#options;
+    const isCurrent =
+      (snapshots.latest?.meta.lastIncludedIndex ?? 0) >= this.#appliedPosition.index;
+    if (isCurrent || !snapshots.readers?.isAdvancing) return false;
+    const freeBytes = await snapshots.freeBytes() ?? Infinity;
+    return freeBytes < 2 * this.#nextSnapshotBytes + READER_MARGIN_BYTES;
   }
 
   /** Takes a snapshot even if no entry has been applied since the last one. */
@@ -390,20 +408,20 @@ export class SnapshotTaker {
   async #reclaimDiskSpace(): Promise<void> {
     const { log, snapshots: store } = this.#options;
     // Always reserve enough disk space for the next snapshot.
-    if (!this.#isTaking) log.keepFree?.(this.#laterSnapshotBytes);
+    if (!this.#isTaking) this.#keepFree(this.#laterSnapshotBytes);
     const latestIndex = store.latest?.meta.lastIncludedIndex ?? 0;
     // A snapshot that was just received may be ahead of the applied index. Keep unapplied entries.
     const covered = Math.min(latestIndex, this.#appliedPosition.index, log.lastIndex);
-    if (store.older?.length && this.#isSpaceLow(await store.freeBytes())) {
+    if (store.older?.length && this.#isSpaceLow(await this.#availableBytes())) {
       await store.removeOlder?.();
     }
     // Remove the entries that healthy followers still need only as a last resort, because those
     // followers would then need a snapshot.
     for (const index of [Math.min(covered, this.#driver.compactableIndex), covered]) {
-      if (!this.#isSpaceLow(await store.freeBytes())) return;
+      if (!this.#isSpaceLow(await this.#availableBytes())) return;
       await this.#truncateLogPrefix(index);
     }
-    const freeBytes = await store.freeBytes();
+    const freeBytes = await this.#availableBytes();
     if (this.#isTaking || this.#isStopped || this.#driver.isRestoring) return;
     if (this.#driver.readableIndex < 0) {
       // An entry is only partly applied. Check the disk space again after it completes.
@@ -413,6 +431,19 @@ export class SnapshotTaker {
     if (!this.#isSpaceLow(freeBytes)) return;
     if (this.#wouldFreeSpace(freeBytes)) this.#beginSnapshot();
     else if (log.shortage?.isDisk === true || this.#counts.lastFailed) this.#recheckLater();
+  }
+
+  /** Returns the free space, including the replaced snapshots that are still open. */
+  async #availableBytes(): Promise<number | null> {
+    const { snapshots } = this.#options;
+    const freeBytes = await snapshots.freeBytes();
+    return freeBytes === null ? null : freeBytes + (snapshots.readers?.replacedBytes ?? 0);
+  }
+
+  /** Makes the log leave `bytes` available. */
+  #keepFree(bytes: number): void {
+    const { log, snapshots: { readers } } = this.#options;
+    log.keepFree?.(Math.max(0, bytes - (readers?.replacedBytes ?? 0)));
   }
 
   /** On a full disk or during a paused import, no applied entry would trigger another check. */
@@ -486,15 +517,15 @@ export class SnapshotTaker {
 
   /** Makes the log leave space for the unwritten chunks, whose total size is at most `bytesMax`. */
   #withSpaceReservation(chunks: StateChunks, bytesMax: number): StateChunks {
-    const { log } = this.#options;
+    void this.#options.snapshots.readers?.makeSpace(bytesMax);
     let leftBytes = bytesMax;
-    log.keepFree?.(this.#bytesToKeepFree(leftBytes));
+    this.#keepFree(this.#bytesToKeepFree(leftBytes));
     return {
       ...chunks,
       next: () => {
         const next = chunks.next();
         if (next.done !== true) leftBytes = Math.max(0, leftBytes - next.value.length);
-        log.keepFree?.(this.#bytesToKeepFree(leftBytes));
+        this.#keepFree(this.#bytesToKeepFree(leftBytes));
         return next;
       },
     };
@@ -515,7 +546,10 @@ export class SnapshotTaker {
       this.#counts.failed += 1;
       this.#counts.lastFailed = true;
       const diskFull = findDiskFullError(error);
-      if (diskFull !== null) this.#driver.spaceProbe.start(diskFull, this.#nextSnapshotBytes);
+      if (diskFull !== null) {
+        void this.#options.snapshots.readers?.closeReplaced();
+        this.#driver.spaceProbe.start(diskFull, this.#nextSnapshotBytes);
+      }
       const { message: reason } = error;
       const fields = { event: "snapshot_failed", reason };
       logger.error("Could not take a snapshot, so the log was not compacted", fields);

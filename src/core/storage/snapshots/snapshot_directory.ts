@@ -22,6 +22,7 @@ import {
   FileError,
   type FileSystem,
 } from "../../../base/runtime/runtime.ts";
+import { OpenReaders } from "./open_readers.ts";
 import {
   asStorageError,
   readSnapshotInfo,
@@ -65,6 +66,7 @@ interface SnapshotRuntime {
 }
 
 export class SnapshotDirectory implements SnapshotStore {
+  readonly readers: OpenReaders;
   readonly #runtime: SnapshotRuntime;
   readonly #path: string;
   #latestSnapshot: StoredSnapshot | null = null;
@@ -78,6 +80,7 @@ export class SnapshotDirectory implements SnapshotStore {
   private constructor(runtime: SnapshotRuntime, path: string) {
     this.#runtime = runtime;
     this.#path = path;
+    this.readers = new OpenReaders(runtime.clock, this);
   }
 
   /**
@@ -124,6 +127,7 @@ export class SnapshotDirectory implements SnapshotStore {
   async removeOlder(): Promise<void> {
     const older = this.#olderSnapshots;
     this.#olderSnapshots = [];
+    this.readers.watchSpace();
     for (const { meta } of older) {
       await this.#remove({ ...meta, state: "snapshot" }).catch(() => {});
     }
@@ -155,7 +159,7 @@ export class SnapshotDirectory implements SnapshotStore {
   async openReader(snapshot: StoredSnapshot): Promise<SnapshotReader> {
     const file = await this.#openFile(snapshot);
     const { path } = file;
-    return {
+    return this.readers.add({
       snapshot,
       read: async (offset, bytesMax) => {
         assert(
@@ -173,7 +177,7 @@ export class SnapshotDirectory implements SnapshotStore {
       },
       // The file stays readable until it is closed, even if a newer snapshot deletes it.
       close: () => file.close(),
-    };
+    });
   }
 
   async *state(snapshot: StoredSnapshot): AsyncGenerator<Uint8Array, void> {
@@ -203,6 +207,7 @@ export class SnapshotDirectory implements SnapshotStore {
     await this.#receiveQueue;
     await this.#receiver?.close();
     await this.#writeInProgress?.catch(() => {});
+    this.readers.stop();
     await this.#runtime.files.close?.();
   }
 
@@ -274,8 +279,9 @@ export class SnapshotDirectory implements SnapshotStore {
   async #checkSpace({ totalBytes, storedBytes }: SnapshotFileReceiver): Promise<void> {
     // The older snapshots would be removed after the transfer anyway.
     if (this.#olderSnapshots.length > 0) await this.removeOlder();
-    const freeBytes = await this.freeBytes();
     const neededBytes = totalBytes - storedBytes;
+    await this.readers.makeSpace(neededBytes);
+    const freeBytes = await this.freeBytes();
     if (freeBytes === null || freeBytes >= neededBytes) return;
     throw new StorageError(
       `Cannot receive a snapshot into "${this.#path}": not enough disk space; it needs ` +
@@ -301,6 +307,7 @@ export class SnapshotDirectory implements SnapshotStore {
       one === this.#latestSnapshot || this.#olderSnapshots.includes(one)
     );
     this.#latestSnapshot = snapshot;
+    this.readers.watchSpace();
     const kept = this.#olderSnapshots.map(({ meta }): SnapshotName => ({
       ...meta,
       state: "snapshot",

@@ -36,6 +36,18 @@ export interface SnapshotReader {
   close(): Promise<void>;
 }
 
+/** The open readers of a store. They can keep replaced snapshots on the disk (open_readers.ts). */
+export interface SnapshotReaders {
+  /** The disk space that closing the readers of replaced snapshots would free. */
+  readonly replacedBytes: number;
+  /** True if a reader of any snapshot has read recently. */
+  readonly isAdvancing: boolean;
+  /** Closes the readers of replaced snapshots, unless `bytes` and a margin are free. */
+  makeSpace(bytes: number): Promise<void>;
+  /** Closes the readers of replaced snapshots. Never rejects, because the files were only read. */
+  closeReplaced(): Promise<void>;
+}
+
 /** Identifies a snapshot that another node is sending. */
 export interface Reception {
   readonly snapshotId: SnapshotId;
@@ -82,6 +94,8 @@ export interface SnapshotStore {
   /** The retained snapshots before `latest`, oldest first. */
   readonly older?: readonly StoredSnapshot[];
 
+  readonly readers?: SnapshotReaders;
+
   /** Removes the snapshots in `older` to free disk space. Ignores failures. */
   removeOlder?(): Promise<void>;
 
@@ -101,7 +115,7 @@ export interface SnapshotStore {
     kept?: readonly StoredSnapshot[],
   ): Promise<StoredSnapshot>;
 
-  /** The reader keeps working after a newer snapshot replaces this one. */
+  /** The reader keeps working after a newer snapshot replaces this one, until space runs out. */
   openReader(snapshot: StoredSnapshot): Promise<SnapshotReader>;
 
   /**

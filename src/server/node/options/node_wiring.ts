@@ -182,6 +182,8 @@ export interface BackedUpNode {
   readonly onRetired?: (clusterId: string, index: number) => void;
   /** Opens a snapshot that contains every write that was acknowledged before the call. */
   readonly openSnapshot: () => Promise<SnapshotReader>;
+  /** True if a new snapshot could end a transfer that is advancing, because the disk is too small. */
+  readonly wouldEndangerTransfer?: () => Promise<boolean>;
   /** The source of the archive. */
   readonly changes?: {
     readonly hasDatabase: boolean;

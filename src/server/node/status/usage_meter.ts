@@ -57,7 +57,8 @@ export class UsageMeter {
     const { clock, directory: { path }, runtime: { files }, transport } = this.#deps;
     for (let last = 0; !signal.aborted; await pause(MEASURE_MS, { clock, signal })) {
       await this.#measureFreeSpace();
-      let bytes = this.#freeBytes ?? Infinity;
+      const replacedBytes = this.#deps.storage.snapshots.readers?.replacedBytes ?? 0;
+      let bytes = (this.#freeBytes ?? Infinity) + replacedBytes;
       for (const folder of [...SUBDIRECTORIES, `${MACHINE_DIRECTORY}/files`]) {
         for (const name of await files.readDirectory(`${path}/${folder}`).catch(() => [])) {
           bytes += await files.size(`${path}/${folder}/${name}`).catch(() => 0) ?? 0;

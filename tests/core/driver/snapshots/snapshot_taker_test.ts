@@ -13,6 +13,7 @@ import {
   SPACE_RESERVE_BYTES,
   TRAILING_BYTES_DEFAULT,
 } from "../../../../src/base/limits.ts";
+import { FileError } from "../../../../src/base/runtime/runtime.ts";
 import { silentLogger } from "../../../../src/core/observability/logger.ts";
 import { CommandGate } from "../../../../src/core/state_machine/exactly_once/command_gate.ts";
 import type { Log, LogShortage } from "../../../../src/core/storage/log/log.ts";
@@ -36,6 +37,13 @@ class ManualStore {
   latest: StoredSnapshot | null = null;
   totalBytes = 100;
   free: number | null = null;
+  readonly readers = {
+    replacedBytes: 0,
+    closeCount: 0,
+    requestedBytes: [] as number[],
+    makeSpace: (bytes: number) => void this.readers.requestedBytes.push(bytes),
+    closeReplaced: () => void (this.readers.closeCount += 1),
+  };
   readonly begun: SnapshotMeta[] = [];
   #finish: ((error: Error | null) => void) | null = null;
 
@@ -492,5 +500,35 @@ describe("a database whose snapshot has failed for lack of space", () => {
     await clock.pass(61_000);
     await clock.runUntilIdle();
     assert.equal(store.begun.length, 2);
+  });
+});
+
+describe("SnapshotTaker with a replaced snapshot that is still open", () => {
+  it("counts it as free space, and claims that space for the next snapshot", async () => {
+    const world = new TakerWorld({ snapshotEvery: 10 });
+    let keptBytes = -1;
+    world.log.keepFree = (bytes) => keptBytes = bytes;
+    world.store.free = SPACE_RESERVE_BYTES;
+    world.store.readers.replacedBytes = 100 * SPACE_RESERVE_BYTES;
+    await world.snapshotAt(10);
+    assert.equal(keptBytes, 0);
+    assert.deepEqual(world.compacted, [7], "the trailing entries stay");
+    assert.equal(world.store.readers.requestedBytes.length, 1);
+    assert.equal(world.store.readers.closeCount, 0);
+  });
+
+  it("closes its readers if the log lacks space", () => {
+    const world = new TakerWorld();
+    world.log.shortage = { reason: "quota", isDisk: true, neededBytes: 1, freeBytes: null };
+    world.taker.reclaimSpace();
+    assert.equal(world.store.readers.closeCount, 1);
+  });
+
+  it("closes its readers if a snapshot exceeds a quota", async () => {
+    const world = new TakerWorld({ snapshotEvery: 10 });
+    world.applied(10);
+    world.store.complete(new FileError("EDQUOT", "snapshots", "quota exceeded"));
+    await world.clock.runUntilIdle();
+    assert.equal(world.store.readers.closeCount, 1);
   });
 });
