@@ -341,7 +341,7 @@ const configurableSettings = configurable({
       "as long, and a transaction may stay open ten times as long",
     min: 1,
     max: SQL_TIMEOUT_MS_MAX,
-    defaultNote: "30s; up to 8m for a migration",
+    defaultNote: "30s; 8m for a migration",
   })),
   sqlIdleTimeoutMs: optional(duration({
     flag: "sql-idle-timeout",

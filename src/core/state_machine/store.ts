@@ -51,6 +51,8 @@ export interface Store {
     readonly databaseBytes: number;
     /** True if the node could not serve as the leader until it has written many pages to the file. */
     readonly isFileBehind: boolean;
+    /** Set during an incomplete change that will shrink the file to this size. */
+    readonly shrinkTargetBytes?: number | null;
   } | null;
   /** The leader's service that turns calls into commands. */
   readonly calls: ServedMachine | null;

@@ -13,8 +13,9 @@ import {
 import type { NodeStatus } from "../../core/wire/messages/node_status.ts";
 import type { Note } from "../../base/note_codes.ts";
 import { FollowerReads } from "./follower/follower_reads.ts";
+import { advisedSizeOf, capacityOf, changePagesMax } from "./leader/disk_space.ts";
 import { SqlService } from "./leader/sql_service.ts";
-import { freePageCount } from "./pages/database_header.ts";
+import { databaseBytes } from "./pages/database_header.ts";
 import { PageMachine } from "./pages/page_machine.ts";
 import { FULL_SHARE, PAGE_BYTES, type StoreLimits } from "./protocol/sql_limits.ts";
 import type { StartSqlProcess } from "./protocol/sql_process.ts";
@@ -24,14 +25,6 @@ import {
   DEFAULT_PARTS,
   LIBRARY_COPY,
 } from "../../core/state_machine/store.ts";
-
-/** docs/internals/sql.md explains how these values divide the disk. */
-const ADVISED_DISK_PER_DATABASE = 3.5;
-const DATABASE_COPIES = 3;
-const CHANGE_COPIES = 4;
-const RESERVE_BYTES = 128 * 1024 * 1024;
-/** `DROP TABLE` writes the free list and the pointer map, which need less than this share. */
-const DROP_SHARE = 1 / 256;
 
 function partsOf(machine: SqlMachine): BuiltInParts {
   const snapshots = {
@@ -64,9 +57,22 @@ export class SqlMachine extends PageMachine implements ServedMachine {
     return { sqlExtensions: { names: this.extensionNames } };
   }
 
+  /** The size that an incomplete change will shrink the database to. Its first page records that. */
+  get shrinkTargetBytes(): number | null {
+    if (!this.hasIncompleteChange) return null;
+    const firstPage = this.files.state.stagedPages.get(1);
+    if (firstPage === undefined) return null;
+    try {
+      const bytes = databaseBytes(this.files.readJournal(1, firstPage));
+      return bytes > 0 && bytes < this.databaseBytes ? bytes : null;
+    } catch {
+      return null;
+    }
+  }
+
   get notes(): Note[] {
     const [{ own, quorum }, { maxBytes = Infinity }] = [this.#diskBytes, this.limits];
-    const usedBytes = this.#usedBytes();
+    const { usedBytes } = this;
     const noteAt = (from: number, bytes: number, code: Note["code"], limit: string): Note[] => {
       if (usedBytes < from) return [];
       const use = `the database has ${formatSize(usedBytes)}, and ${limit} ${formatSize(bytes)}`;
@@ -95,13 +101,12 @@ export class SqlMachine extends PageMachine implements ServedMachine {
 
   [START_SERVICE](host: LeaderHost): SqlService {
     const [startProcess, { limits }] = [this.#startProcess, this];
-    const pagesMax = (): { database: number; change: number } => {
+    const pagesMax = (pageCountAfter: number = Infinity): { database: number; change: number } => {
       const [{ quorum }, { pageCount }] = [this.#diskBytes, this.files.state];
       const bytesMax = Math.min(capacityOf(quorum), limits.maxBytes ?? Infinity);
-      const sparePages = withoutReserve(quorum) / PAGE_BYTES - DATABASE_COPIES * pageCount;
       return {
         database: Math.max(Math.floor(bytesMax / PAGE_BYTES), pageCount),
-        change: 4096 + Math.max(sparePages / CHANGE_COPIES, DROP_SHARE * pageCount),
+        change: changePagesMax(quorum, { before: pageCount, after: pageCountAfter }),
       };
     };
     return new SqlService({ host, machine: this, startProcess, limits, pagesMax });
@@ -112,26 +117,4 @@ export class SqlMachine extends PageMachine implements ServedMachine {
     const pagesMax = (): { database: number; change: number } => ({ database: 0, change: 0 });
     return new FollowerReads({ host, machine: this, startProcess, limits, pagesMax });
   }
-
-  /** Later writes reuse the free pages. Returns 0 while the database cannot be read. */
-  #usedBytes(): number {
-    try {
-      return this.databaseBytes - freePageCount(this.files.read(1)) * PAGE_BYTES;
-    } catch {
-      return 0;
-    }
-  }
-}
-
-function withoutReserve(diskBytes: number): number {
-  return Math.max(diskBytes - RESERVE_BYTES, diskBytes * 2 / 3);
-}
-
-function advisedSizeOf(diskBytes: number): number {
-  return withoutReserve(diskBytes) / ADVISED_DISK_PER_DATABASE;
-}
-
-function capacityOf(diskBytes: number): number {
-  const bytes = (diskBytes - RESERVE_BYTES) / DATABASE_COPIES;
-  return Math.floor(Math.max(bytes, advisedSizeOf(diskBytes)));
 }

@@ -134,6 +134,12 @@ export class SnapshotTaker {
   #appliedBytesAtSpaceCheck = 0;
   /** The largest size of a database since the last snapshot began, even if that has failed. */
   #peakStateBytes = 0;
+  /**
+   * Set when a change begins to shrink the database. The log then reserves space only for the
+   * smaller snapshot. If that change is interrupted, the full reserve may no longer fit, and would
+   * block the retry. This field is therefore cleared only after the full reserve fits again.
+   */
+  #shrink: { readonly targetBytes: number; readonly appliedBytesAtStart: number } | null = null;
   #isReclaiming = false;
   #notBeforeMs = -Infinity;
   #spaceRecheckTimer: TimerHandle | null = null;
@@ -203,6 +209,7 @@ export class SnapshotTaker {
     this.#appliedPosition = position;
     if (this.#options.gate.store.database !== null) {
       this.#peakStateBytes = Math.max(this.#peakStateBytes, this.#nextSnapshotBytes);
+      this.#noteShrink();
     }
     this.#beginForWaiters();
     if (this.#isTaking || this.#isStopped || this.#driver.isRestoring) return;
@@ -384,6 +391,23 @@ export class SnapshotTaker {
       bytes > 2 * this.#nextSnapshotBytes + SNAPSHOT_BYTES_LARGE;
   }
 
+  get #shrinkTargetBytes(): number | null {
+    return this.#options.gate.store.database?.shrinkTargetBytes ?? null;
+  }
+
+  /** Lowers the log's reserve as soon as a change begins to shrink the database. */
+  #noteShrink(): void {
+    const targetBytes = this.#shrinkTargetBytes;
+    if (targetBytes === null || targetBytes === this.#shrink?.targetBytes) return;
+    this.#shrink = { targetBytes, appliedBytesAtStart: this.#appliedPosition.appliedBytes };
+    this.#reserveNextSnapshot();
+  }
+
+  #reserveNextSnapshot(): void {
+    const bytes = Math.min(this.#laterSnapshotBytes, this.#shrink?.targetBytes ?? Infinity);
+    if (!this.#isTaking) this.#keepFree(bytes);
+  }
+
   #isReplaySlow(applyMs: number): boolean {
     const replayMs = applyMs - this.#lastBaseline.applyMs;
     if (replayMs < this.#everyReplayMs) return false;
@@ -407,8 +431,12 @@ export class SnapshotTaker {
 
   async #reclaimDiskSpace(): Promise<void> {
     const { log, snapshots: store } = this.#options;
-    // Always reserve enough disk space for the next snapshot.
-    if (!this.#isTaking) this.#keepFree(this.#laterSnapshotBytes);
+    if (this.#shrink !== null) {
+      const freeBytes = await this.#availableBytes() ?? Infinity;
+      const fitsReserve = freeBytes >= this.#laterSnapshotBytes + SPACE_RESERVE_BYTES;
+      if (fitsReserve && this.#shrinkTargetBytes === null) this.#shrink = null;
+    }
+    this.#reserveNextSnapshot();
     const latestIndex = store.latest?.meta.lastIncludedIndex ?? 0;
     // A snapshot that was just received may be ahead of the applied index. Keep unapplied entries.
     const covered = Math.min(latestIndex, this.#appliedPosition.index, log.lastIndex);
@@ -481,7 +509,10 @@ export class SnapshotTaker {
       this.#diskFullAttemptAtMs = clock.nowMs();
       return freeBytes === null || freeBytes >= latestBytes;
     }
-    const grownBytes = appliedBytes - this.#lastBaseline.appliedBytes;
+    // A snapshot contains the parts of an incomplete change, so it does not free their space.
+    const shrink = this.#shrinkTargetBytes === null ? null : this.#shrink;
+    const freedUpTo = shrink?.appliedBytesAtStart ?? appliedBytes;
+    const grownBytes = freedUpTo - this.#lastBaseline.appliedBytes;
     if (grownBytes < Math.max(SPACE_CHECK_BYTES, latestBytes / 4)) return false;
     return freeBytes === null || freeBytes >= this.#nextSnapshotBytes;
   }

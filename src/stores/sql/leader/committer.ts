@@ -10,18 +10,22 @@
  * @module
  */
 import { assert } from "../../../base/assert.ts";
-import { RaftError, RefusedError } from "../../../base/errors.ts";
+import { RaftError } from "../../../base/errors.ts";
 import { nextTurn, sleep } from "../../../base/runtime/next_turn.ts";
 import { PART_PAGES_MAX, PartEncoder, type PartHeader } from "../pages/page_change.ts";
 import type { PageFiles } from "../pages/page_files.ts";
 import { wasApplied } from "../pages/page_machine.ts";
 import { PendingReceipts } from "../pages/receipts.ts";
+import type { SqlFailure } from "../protocol/sql_call.ts";
 import { framesBetween, type WalPosition } from "../protocol/sql_process.ts";
+import { changeExceedsDisks } from "./service_advice.ts";
 import type { ServiceParts } from "./service_parts.ts";
 import { EMPTY_WAL, WalReader } from "./wal_reader.ts";
 
 const RETRY_MS = 10;
 const BUSY_RETRIES = 500;
+/** The disks are measured every 2 seconds. */
+const MEASUREMENT_WAIT_MS = 4_000;
 /** How long a former leader waits to see whether its last change was committed. */
 const OUTCOME_RETRIES = 100;
 /**
@@ -33,6 +37,16 @@ const LARGE_TRANSACTION_FRAMES = 256;
 
 /** The database is no longer the one that SQLite has open. Requests can start again. */
 export class SupersededError extends Error {}
+
+/** The disks have no space to replicate a change. No part of it was proposed. */
+export class ChangeTooLargeError extends Error {
+  readonly failure: SqlFailure;
+
+  constructor(failure: SqlFailure) {
+    super(failure.message);
+    this.failure = failure;
+  }
+}
 
 export interface HeldReply {
   /**
@@ -184,9 +198,8 @@ export class Committer {
   /** Proposes one part at a time, so that a large change does not delay heartbeats. */
   async #replicateWalUpTo(target: WalPosition): Promise<void> {
     assert(this.#proposedCommits === this.#committedPosition.commits, "two changes are in flight");
-    if (framesBetween(this.#committedPosition, target) > this.#parts.pagesMax().change) {
-      throw new RefusedError("The change would fill the disks", [], { lacks: "room" });
-    }
+    const changePages = framesBetween(this.#committedPosition, target);
+    if (changePages > this.#parts.pagesMax().change) await this.#requireSpace(changePages, target);
     const encoder = this.#encoder;
     const change = { version: this.#committedVersion, changeId: this.#parts.host.random.uint32() };
     // A receipt that arrives while the WAL is being read belongs to a commit after `target`.
@@ -207,6 +220,24 @@ export class Committer {
     this.#committedVersion += 1;
     this.#committedPosition = target;
     this.#proposedCommits = target.commits;
+  }
+
+  /**
+   * Throws unless a change fits on the disks. It may shrink the database. The last measurement may
+   * also be too low, because it cannot see SQLite's temporary files, which are deleted by now.
+   */
+  async #requireSpace(changePages: number, target: WalPosition): Promise<void> {
+    const { clock } = this.#parts.host;
+    const after = await this.#wal.pageCountAt(target);
+    const endMs = clock.nowMs() + MEASUREMENT_WAIT_MS;
+    while (changePages > this.#parts.pagesMax(after).change) {
+      if (this.#isStopped) throw new SupersededError();
+      if (clock.nowMs() >= endMs) {
+        const counts = { before: this.#files.state.pageCount, after };
+        throw new ChangeTooLargeError(changeExceedsDisks(changePages, counts));
+      }
+      await sleep(clock, RETRY_MS);
+    }
   }
 
   /** The reads that followers have answered themselves would fill the queue during a large change. */

@@ -23,7 +23,13 @@ import type { PageFiles } from "../pages/page_files.ts";
 import { wasApplied } from "../pages/page_machine.ts";
 import { type ImportChunk, isLastChunk, type SqlFailure } from "../protocol/sql_call.ts";
 import { IMPORT_CHUNK_BYTES, PAGE_BYTES } from "../protocol/sql_limits.ts";
-import { DISK_FULL, errorMessage, OUTCOME_UNKNOWN, unavailable } from "./service_advice.ts";
+import {
+  DISK_FULL,
+  errorMessage,
+  importExceedsDisks,
+  OUTCOME_UNKNOWN,
+  unavailable,
+} from "./service_advice.ts";
 import type { ServiceParts } from "./service_parts.ts";
 
 const DENIED: SqlFailure = {
@@ -46,12 +52,6 @@ const INTERRUPTED: SqlFailure = {
   code: "STREAM_EXPIRED",
   message: "Nothing was imported, because another client wrote to the database or began " +
     "an import. Stop the other writers, and retry.",
-};
-const NO_SPACE: SqlFailure = {
-  code: "SQLITE_FULL",
-  message: "Nothing was imported, because the disks cannot hold both the current data and the " +
-    "pages that differ. Enlarge the disks to seven times the size of the data plus 128 MiB, or " +
-    "import into an empty database.",
 };
 const CANNOT_GROW: SqlFailure = {
   code: "SQLITE_FULL",
@@ -104,7 +104,7 @@ export class DatabaseImport {
     const isEmpty = !hasSchema(firstPage);
     if (!replaces && !isEmpty) return NOT_EMPTY;
     if (pageCount > database) return DISK_FULL;
-    if (!isEmpty && pageCount - files.state.pageCount > change) return NO_SPACE;
+    if (!isEmpty && pageCount - files.state.pageCount > change) return this.#noSpaceFor(chunk);
     const header = { changeId: importId, version: files.state.version, part: 0 };
     if (isEmpty && pageCount > change && files.state.pageCount > 1) {
       // The import needs the space that the pages of dropped tables still occupy.
@@ -156,8 +156,8 @@ export class DatabaseImport {
     const { changeId, version, part } = position;
     const encoder = encodeDifferences(chunk, files);
     const earlierPages = part === 0 ? 0 : files.state.stagedPages.size;
-    const isTooLarge = earlierPages + encoder.pagesAdded > this.#allowedPages(changeId);
-    const shortage = isTooLarge ? NO_SPACE : await this.#waitForSpace(chunk, caller);
+    const isTooLarge = earlierPages + encoder.pagesAdded > this.#allowedPages(chunk);
+    const shortage = isTooLarge ? this.#noSpaceFor(chunk) : await this.#waitForSpace(chunk, caller);
     const header = { ...position, pageCount: isLastChunk(chunk) ? chunk.pageCount : 0 };
     const failure = shortage ?? await this.#propose(encoder, header, caller.signal);
     // Only a lack of space discards the staged pages, because the client may repeat the chunk.
@@ -170,12 +170,21 @@ export class DatabaseImport {
   }
 
   /** The limit is measured once, because the import itself reduces it if servers share a disk. */
-  #allowedPages(importId: number): number {
+  #allowedPages({ importId, pageCount }: ImportChunk): number {
     if (this.#allowance?.importId !== importId) {
       const isEmpty = !hasSchema(this.#parts.machine.files.read(1));
-      this.#allowance = { importId, pages: isEmpty ? Infinity : this.#parts.pagesMax().change };
+      // A smaller file may use the space of the next snapshot, but only if all of its pages fit.
+      // After a refusal, its parts in the log would leave no space for that snapshot.
+      const fitsWhole = pageCount <= this.#parts.pagesMax(pageCount).change;
+      const pages = isEmpty || fitsWhole ? Infinity : this.#parts.pagesMax().change;
+      this.#allowance = { importId, pages };
     }
     return this.#allowance.pages;
+  }
+
+  #noSpaceFor({ pageCount }: ImportChunk): SqlFailure {
+    const before = this.#parts.machine.files.state.pageCount;
+    return importExceedsDisks({ before, after: pageCount });
   }
 
   /** The database file grows only after the last part, so the import must leave space for that. */

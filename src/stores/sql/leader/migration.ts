@@ -1,26 +1,32 @@
 /**
  * Decides which requests belong to a _migration_: a schema change, and the rest of its transaction.
- * A migration's default limits grow with the database. All other requests keep the ordinary limits,
+ * A migration has higher default limits. All other requests keep the ordinary limits,
  * because a runaway statement blocks every write until it reaches one.
  *
  * @module
  */
-import { classifyMigration } from "../text/migration_statement.ts";
+import {
+  classifyMigration,
+  fullTextCommandOf,
+  isFullTextRebuild,
+} from "../text/migration_statement.ts";
 import { classifyHead, isBegin } from "../text/statement_head.ts";
-import { findStatement } from "../text/tokenizer.ts";
+import { findStatement, Tokenizer } from "../text/tokenizer.ts";
+import { forEachStatement, type Json, parsePipeline } from "../protocol/pipeline.ts";
 import { PAGE_BYTES } from "../protocol/sql_limits.ts";
+import { migrationExceedsDisks } from "./service_advice.ts";
 import type { Migration, PipelineCall, ServiceParts, Stream } from "./service_parts.ts";
 
 const MIB = 1024 * 1024;
-/** A migration gets the ordinary time of a request for each such amount of data. */
-const BYTES_PER_TIMEOUT = 256 * MIB;
-/** The limits stop growing at this size of the database. */
+/** A migration gets this multiple of the ordinary time of a request, so 8 minutes. */
+const MIGRATION_TIMEOUTS = 16;
+/** The size limit stops growing at this size of the database. */
 const SCALED_BYTES_MAX = 4096 * MIB;
 /** Reading more of a request's text would block the node for too long. */
 const SCANNED_LENGTH_MAX = 256 * 1024;
 /** Most statements need no tokenizer. */
 const ORDINARY_START = /^(?:select|insert|update|delete) /i;
-const MIGRATION_WORD = /\b(?:create|alter|drop|vacuum|reindex|analyze|pragma)\b/i;
+const MIGRATION_WORD = /\b(?:create|alter|drop|vacuum|reindex|analyze|pragma|rebuild|optimize)\b/i;
 
 /** Call it when a request arrives. It sets the stream's migration for that request. */
 export function updateMigration(call: PipelineCall, stream: Stream, parts: ServiceParts): void {
@@ -28,19 +34,27 @@ export function updateMigration(call: PipelineCall, stream: Stream, parts: Servi
   let isMigration = stream.migration !== null;
   let continues: Migration["continues"] = isMigration ? "unless_committed" : "no";
   let scannedLength = 0;
+  let isVacuum = false;
+  let bindsRebuild: boolean | undefined;
   for (const sql of statements) {
-    if (ORDINARY_START.test(sql)) continue;
+    let command = fullTextCommandOf(sql);
+    if (command === "parameter") {
+      bindsRebuild ??= hasRebuildArgument(call, stream);
+      command = bindsRebuild ? "rebuild" : null;
+    }
+    if (command === null && ORDINARY_START.test(sql)) continue;
     if (scannedLength > SCANNED_LENGTH_MAX) break;
     scannedLength += sql.length;
-    const kind = classifyMigration(sql);
+    const kind = command === null ? classifyMigration(sql) : "schema";
     const mayRun = kind === "check" || call.caller.may !== "read";
     if (kind !== null && mayRun) {
       isMigration ||= kind === "schema" || statements.length === 1;
       if (kind === "schema") continues = "yes";
+      isVacuum ||= new Tokenizer(sql).next().toLowerCase() === "vacuum";
     } else if (isMigration && isTransactionBoundary(sql)) continues = "no";
   }
   if (isMigration) {
-    stream.migration = { ...stream.migration ?? limitsOfMigration(parts), continues };
+    stream.migration = { ...stream.migration ?? limitsOfMigration(parts, isVacuum), continues };
   }
 }
 
@@ -68,6 +82,18 @@ function statementsOf({ pipeline }: PipelineCall, stream: Stream): readonly stri
   });
 }
 
+/** True if the request binds `rebuild` or `optimize` as the command of a full-text index. */
+function hasRebuildArgument({ body }: PipelineCall, stream: Stream): boolean {
+  let isFound = false;
+  forEachStatement(parsePipeline(body)?.requests ?? [], (sql, _, source) => {
+    const argument: Json = source?.args?.[0] ?? source?.named_args?.[0]?.value;
+    if (!isFullTextRebuild(argument?.value)) return;
+    const text = sql || (stream.shownSql?.get(source?.sql_id) ?? "");
+    isFound ||= fullTextCommandOf(text) === "parameter";
+  });
+  return isFound;
+}
+
 function splitScript(script: string): string[] {
   const statements: string[] = [];
   for (let span = findStatement(script, 0); span; span = findStatement(script, span.next)) {
@@ -81,17 +107,21 @@ function isTransactionBoundary(sql: string): boolean {
   return isBegin(head) || head === "commit" || head === "rollback";
 }
 
-function limitsOfMigration(parts: ServiceParts): Omit<Migration, "continues"> {
+function limitsOfMigration(parts: ServiceParts, isVacuum: boolean): Omit<Migration, "continues"> {
   const { statementTimeoutMs, transactionBytes, hasDefaultTimeout, hasDefaultSize } = parts.limits;
   const bytes = Math.min(parts.machine.databaseBytes, SCALED_BYTES_MAX);
-  const scaledMs = statementTimeoutMs * Math.ceil(bytes / BYTES_PER_TIMEOUT);
-  // The committer checks the disks too, but only after SQLite has done all the work.
-  const diskBytes = parts.pagesMax().change * PAGE_BYTES;
+  const scaledMs = statementTimeoutMs * MIGRATION_TIMEOUTS;
+  // The committer checks the disks too, but only after SQLite has done all the work. Until then,
+  // the migration may turn out to shrink the database to any size.
+  const diskBytes = parts.pagesMax(0).change * PAGE_BYTES;
   const scaledBytes = Math.max(transactionBytes, Math.min(2 * bytes, diskBytes));
+  const before = parts.machine.databaseBytes / PAGE_BYTES;
+  const usedPages = parts.machine.usedBytes / PAGE_BYTES;
   return {
     statementTimeoutMs: hasDefaultTimeout ? scaledMs : statementTimeoutMs,
     addedTransactionMs: hasDefaultTimeout ? scaledMs : 0,
     transactionBytes: hasDefaultSize ? scaledBytes : transactionBytes,
     isLimitedByDisks: hasDefaultSize === true && diskBytes <= scaledBytes,
+    diskFailure: migrationExceedsDisks(usedPages, { before, after: isVacuum ? usedPages : before }),
   };
 }

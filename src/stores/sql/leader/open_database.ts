@@ -15,11 +15,11 @@ import type { PageFiles } from "../pages/page_files.ts";
 import type { SqlFailure } from "../protocol/sql_call.ts";
 import { PAGE_BYTES } from "../protocol/sql_limits.ts";
 import { framesBetween, type WalPosition } from "../protocol/sql_process.ts";
-import { Committer, SupersededError } from "./committer.ts";
-import { DISK_FULL, errorMessage, unavailable } from "./service_advice.ts";
+import { ChangeTooLargeError, Committer, SupersededError } from "./committer.ts";
+import { DISK_FULL, errorMessage, unavailable, WAL_MISMATCH } from "./service_advice.ts";
 import { Scheduler } from "./scheduler.ts";
 import type { ServiceParts } from "./service_parts.ts";
-import { EMPTY_WAL } from "./wal_reader.ts";
+import { EMPTY_WAL, WalMismatchError } from "./wal_reader.ts";
 import { Watchdog } from "./watchdog.ts";
 
 const CHECKPOINT_BYTES = 32 * 1024 * 1024;
@@ -179,6 +179,8 @@ export class OpenDatabase {
 
 function toWriteFailure(error: unknown): SqlFailure | null {
   if (error instanceof SupersededError) return null;
+  if (error instanceof ChangeTooLargeError) return error.failure;
+  if (error instanceof WalMismatchError) return WAL_MISMATCH;
   if (error instanceof RaftError && LEADERSHIP_CODES.includes(error.code)) return null;
   if (error instanceof RefusedError && error.lacks === "room") return DISK_FULL;
   return toStorageFailure(error);

@@ -36,11 +36,13 @@ import { ProcessPool } from "./process_pool.ts";
 import {
   BATON_INVALID,
   CALLER_GONE,
+  OLD_SQLITE,
   OUTCOME_UNKNOWN,
   processEnded,
   STREAM_EXPIRED,
   TOO_MANY_STREAMS,
   transactionTooLarge,
+  WAL_MISMATCH,
 } from "./service_advice.ts";
 import type { Job, PipelineCall, ServiceParts, Stream, Task, Worker } from "./service_parts.ts";
 import { isInTransaction, newStream, receiptResponse, Streams } from "./streams.ts";
@@ -551,8 +553,11 @@ export class Scheduler {
         if (outcome === "committed") respond(report);
         else if (outcome === "unknown") call.reply(OUTCOME_UNKNOWN);
         else if (isTooLarge) call.reply(transactionTooLarge(limits, migration));
-        else if (hasCommitted && this.#writeFailure !== null) call.reply(this.#writeFailure);
-        else call.restart();
+        else if (!hasCommitted || this.#writeFailure === null) call.restart();
+        else {
+          const isOldSqlite = report.mayLackChecksums && this.#writeFailure === WAL_MISMATCH;
+          call.reply(isOldSqlite ? OLD_SQLITE : this.#writeFailure);
+        }
       },
     }, stream.round);
   }

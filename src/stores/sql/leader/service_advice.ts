@@ -9,9 +9,17 @@ import { ENDED_PHRASE } from "../protocol/ended_transaction.ts";
 import type { SqlFailure } from "../protocol/sql_call.ts";
 import { SQL_REQUEST_BYTES_MAX, type SqlLimits, STREAMS_MAX } from "../protocol/sql_limits.ts";
 import { BUS_ERROR } from "../protocol/sql_process.ts";
+import { diskBytesFor, type PageCounts } from "./disk_space.ts";
 import type { Migration } from "./service_parts.ts";
 
 const ROLLED_BACK = "The request committed nothing, and its open transaction was rolled back.";
+const IMPORT_INTO_EMPTY =
+  "drop every table and view, run VACUUM, and import the file with --force.";
+const SHRINK_BY_IMPORT = "To shrink the database without more space, stop all writers, run raft " +
+  `sql export FILE, and VACUUM that file with sqlite3. Then, in the cluster, ${IMPORT_INTO_EMPTY}`;
+const INDEX_IN_BATCHES = "To build a large full-text index, stop writes to its table, and fill " +
+  "the empty index in batches. Run each batch in its own transaction: INSERT INTO search " +
+  "(rowid, body) SELECT rowid, body FROM source WHERE rowid BETWEEN 1 AND 1000.";
 
 export const NOT_A_PIPELINE: SqlFailure = {
   code: "BAD_REQUEST",
@@ -109,8 +117,56 @@ export const KILLED: SqlFailure = {
 export const DISK_FULL: SqlFailure = {
   code: "SQLITE_FULL",
   message: `The change exceeds the free disk space or the size limit. ${ROLLED_BACK} ` +
-    "Enlarge the disks, or raise --sql-max-size if it is set. Rewriting all data at once needs " +
-    "disks of seven times its size plus 128 MiB. Updates and deletes need less space in batches.",
+    "Enlarge the disks, or raise --sql-max-size if it is set. Updates and deletes need less " +
+    "space in batches.",
+};
+
+export function changeExceedsDisks(changePages: number, counts: PageCounts): SqlFailure {
+  return exceedsDisks(`The change needs ${describeDisk(changePages, counts)}`, counts);
+}
+
+/** The migration is stopped early, so the figure assumes that it writes each used page once. */
+export function migrationExceedsDisks(usedPages: number, counts: PageCounts): SqlFailure {
+  const disk = describeDisk(usedPages, counts);
+  return exceedsDisks(
+    `The migration has run out of space. Rewriting all data needs ${disk}`,
+    counts,
+  );
+}
+
+function exceedsDisks(cause: string, { before, after }: PageCounts): SqlFailure {
+  const advice = after < before
+    ? SHRINK_BY_IMPORT
+    : `Updates and deletes need less space in batches. ${INDEX_IN_BATCHES}`;
+  return { code: "SQLITE_FULL", message: `${cause}. ${ROLLED_BACK} Enlarge the disks. ${advice}` };
+}
+
+/** The import is stopped at its limit, so the figure assumes that every page differs. */
+export function importExceedsDisks(counts: PageCounts): SqlFailure {
+  return {
+    code: "SQLITE_FULL",
+    message: "Nothing was imported, because the disks cannot hold both the current data and the " +
+      `pages that differ. This file needs up to ${describeDisk(counts.after, counts)}. Enlarge ` +
+      `the disks. Or export the current data if you need it, ${IMPORT_INTO_EMPTY}`,
+  };
+}
+
+/** Rounds up, so that a disk of the printed size is sufficient. */
+function describeDisk(changePages: number, counts: PageCounts): string {
+  const mebibytes = Math.ceil(diskBytesFor(changePages, counts) / 2 ** 20);
+  return `${mebibytes}MiB of disk space on each server, including the node's current files`;
+}
+
+export const WAL_MISMATCH: SqlFailure = unavailable(
+  "SQLite's write-ahead log does not match its index",
+);
+
+/** Replaces `WAL_MISMATCH` for a transaction that would fail in the same way again. */
+export const OLD_SQLITE: SqlFailure = {
+  code: "TRANSACTION_TOO_LARGE",
+  message: "SQLite before 3.50.2 cannot commit a transaction that has undone a large write with " +
+    `ROLLBACK TO. ${ROLLED_BACK} Run the servers with the raft binary, or update their runtime ` +
+    "to Node 22.19, Node 24.4 or later. Or undo that write in a transaction of its own.",
 };
 
 export function unavailable(reason: string): SqlFailure {
@@ -151,7 +207,7 @@ export function queueTimeout(waitedMs: number, isMigrating: boolean): SqlFailure
 }
 
 export function transactionTooLarge(limits: SqlLimits, migration: Migration | null): SqlFailure {
-  if (migration?.isLimitedByDisks) return DISK_FULL;
+  if (migration?.isLimitedByDisks) return migration.diskFailure;
   const limit = formatSize((migration ?? limits).transactionBytes);
   const advice = limitAdvice("--sql-transaction-size (transactionBytes)", migration);
   return {
@@ -161,9 +217,11 @@ export function transactionTooLarge(limits: SqlLimits, migration: Migration | nu
 }
 
 function limitAdvice(setting: string, migration: Migration | null): string {
-  if (migration !== null) return `To let it finish, raise ${setting}.`;
+  if (migration !== null) {
+    return `To let it finish, restart the servers with a higher ${setting}. ${INDEX_IN_BATCHES}`;
+  }
   return `Process fewer rows at a time, or raise ${setting}. If this is a migration, put it ` +
-    "between BEGIN and COMMIT, without IF [NOT] EXISTS: its default limits then grow with the database.";
+    "between BEGIN and COMMIT, without IF [NOT] EXISTS: it then has higher default limits.";
 }
 
 export function errorMessage(error: unknown): string {

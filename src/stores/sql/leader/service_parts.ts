@@ -18,8 +18,11 @@ export interface ServiceParts {
   readonly machine: PageMachine;
   readonly startProcess: StartSqlProcess;
   readonly limits: StoreLimits;
-  /** Returns the largest database and the largest single change that are allowed now. */
-  pagesMax(): { readonly database: number; readonly change: number };
+  /**
+   * Returns the largest database and the largest single change that are allowed now. A change may
+   * be larger if it shrinks the database to `pageCountAfter`.
+   */
+  pagesMax(pageCountAfter?: number): { readonly database: number; readonly change: number };
 }
 
 /** A pipeline request from its arrival until its reply. */
@@ -86,6 +89,8 @@ export interface Migration {
   readonly transactionBytes: number;
   /** True if the disks could not hold a larger change. */
   readonly isLimitedByDisks: boolean;
+  /** The failure if the migration is stopped for lack of disk space. */
+  readonly diskFailure: SqlFailure;
   /**
    * Whether a transaction that the current request leaves open belongs to the migration. The text
    * does not show every commit, because a `RELEASE` can commit too.

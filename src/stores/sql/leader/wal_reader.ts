@@ -28,6 +28,9 @@ export const EMPTY_WAL: WalPosition = { commits: 0, frames: 0, salt: 0 };
 /** `bytes` is valid until the visitor has returned, or its promise has settled. */
 type PageVisitor = (number: number, bytes: Uint8Array) => Promise<void> | undefined;
 
+/** A frame that the WAL's index lists is missing or incomplete. */
+export class WalMismatchError extends Error {}
+
 export class WalReader {
   readonly #files: PageFiles;
   readonly #buffer = new Uint8Array(SLICE_PAGES * FRAME_BYTES);
@@ -42,8 +45,8 @@ export class WalReader {
 
   /** Visits the newest version of each page, and returns the database's number of pages at `to`. */
   async read(from: WalPosition, to: WalPosition, visit: PageVisitor): Promise<number> {
-    const { context: { files, clock }, databasePath } = this.#files;
-    const file = this.#file ??= await files.open(`${databasePath}-wal`, "read");
+    const { clock } = this.#files.context;
+    const file = this.#file ?? await this.#open();
     const first = to.frames - framesBetween(from, to);
     if (first === 0) this.#frames.clear();
     const seen = new Set<number>();
@@ -83,8 +86,22 @@ export class WalReader {
     return pageCount;
   }
 
+  /** Returns the database's number of pages at `position`. Only `read` verifies that number. */
+  async pageCountAt(position: WalPosition): Promise<number> {
+    const file = this.#file ?? await this.#open();
+    const header = new Uint8Array(FRAME_HEADER_BYTES);
+    file.readNow!(header, WAL_HEADER_BYTES + (position.frames - 1) * FRAME_BYTES);
+    return getUint32BigEndian(header, 4);
+  }
+
   async close(): Promise<void> {
     await this.#file?.close();
+  }
+
+  async #open(): Promise<File> {
+    const { context: { files }, databasePath } = this.#files;
+    this.#file = await files.open(`${databasePath}-wal`, "read");
+    return this.#file;
   }
 
   /** A frame's checksum continues that of the previous frame, or that of the WAL's header. */
@@ -128,5 +145,5 @@ function checksumAt(bytes: Uint8Array, at: number): WalChecksum {
 }
 
 function walIndexMismatchError(): Error {
-  return new Error("SQLite's write-ahead log does not match its index");
+  return new WalMismatchError("SQLite's write-ahead log does not match its index");
 }

@@ -240,7 +240,7 @@ export class Watchdog {
       const atStart = this.#freeBytesAtStart.get(task);
       if (atStart === undefined) this.#freeBytesAtStart.set(task, freeBytes);
       else if (freeBytes < Math.min(FREE_BYTES_MIN, atStart / 2)) {
-        this.#scheduler.abortTask(worker, DISK_FULL);
+        this.#scheduler.abortTask(worker, task.job?.stream.migration?.diskFailure ?? DISK_FULL);
       }
     });
   }

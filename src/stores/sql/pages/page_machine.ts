@@ -16,7 +16,7 @@ import {
   type StateHash,
 } from "../../../core/state_machine/state_machine.ts";
 import { CLEAR_ALARM, PAGE_BYTES } from "../protocol/sql_limits.ts";
-import { emptyDatabase } from "./database_header.ts";
+import { emptyDatabase, freePageCount } from "./database_header.ts";
 import { PageAssertions } from "./page_assertions.ts";
 import {
   decodePartHeader,
@@ -90,6 +90,15 @@ export class PageMachine implements PersistentStateMachine {
   /** The time at which the latest large change was applied. */
   get largeChangeAtMs(): number {
     return this.#files?.flushLag.largeChangeAtMs ?? -Infinity;
+  }
+
+  /** Excludes the free pages, which later writes reuse. It is 0 while the database cannot be read. */
+  get usedBytes(): number {
+    try {
+      return this.databaseBytes - freePageCount(this.files.read(1)) * PAGE_BYTES;
+    } catch {
+      return 0;
+    }
   }
 
   get hasIncompleteChange(): boolean {

@@ -26,8 +26,8 @@ export const CALLS_PENDING_BYTES_MAX: number = 64 * MIB;
 export interface SqlLimits {
   /**
    * How long one request may run. A request may wait for its turn for twice as long, and a
-   * transaction may stay open for ten times as long. Default: 30,000, and up to 16 times that for
-   * a migration of a large database.
+   * transaction may stay open for ten times as long. Default: 30,000, or 8 minutes for a
+   * migration.
    */
   readonly statementTimeoutMs: number;
   /** A transaction that receives no request for this long is rolled back. Default: 10,000. */
@@ -45,7 +45,7 @@ export interface SqlLimits {
   readonly followerReads?: boolean;
 }
 
-/** A migration's limit grows with the database only if the operator has not set that limit. */
+/** A migration's limit is higher only if the operator has not set that limit. */
 export interface StoreLimits extends SqlLimits {
   readonly hasDefaultTimeout?: boolean;
   readonly hasDefaultSize?: boolean;

@@ -92,6 +92,11 @@ export interface SqlReport {
   readonly suspectsFullDisk?: boolean;
   /** True if a transaction has ended that may have changed the query planner's statistics. */
   readonly hasAnalyzed?: boolean;
+  /**
+   * True if SQLite is older than 3.50.2, and the pipeline's transaction has run `ROLLBACK TO`. If it
+   * had exceeded SQLite's cache, its frames in the WAL can then lack their checksums.
+   */
+  readonly mayLackChecksums?: boolean;
   /** Set if a statement has failed. `DENIED` is a write of a client that may only read. */
   readonly error?: "STATEMENT_FAILED" | "DENIED" | undefined;
   /** The message of the pipeline's first `MigrationError`, for the log. */

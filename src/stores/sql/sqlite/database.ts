@@ -24,6 +24,8 @@ const HEADER_BYTES = 48;
 const POOLED_MAX = 4;
 
 export class Database {
+  /** True for SQLite before 3.50.2. See `mayLackChecksums` in `SqlReport`. */
+  readonly omitsChecksums: boolean;
   readonly #path: string;
   /** SQLite checkpoints when the last connection closes. This one holds a lock and never closes. */
   readonly #keepOpenConnection: Connection;
@@ -45,6 +47,9 @@ export class Database {
     }
     this.#keepOpenConnection.queryRow(`PRAGMA busy_timeout = ${CHECKPOINT_WAIT_MS}`);
     this.#keepOpenConnection.queryRow(`PRAGMA hard_heap_limit = ${HEAP_BYTES_MAX}`);
+    const version = String(this.#keepOpenConnection.queryRow("SELECT sqlite_version()")[0]);
+    const [, minor = 0, patch = 0] = version.split(".").map(Number);
+    this.omitsChecksums = minor < 50 || (minor === 50 && patch < 2);
     this.#readWalIndexHeaders = openHeaderReader(`${path}-shm`);
   }
 

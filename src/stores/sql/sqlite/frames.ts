@@ -114,6 +114,7 @@ export function encodeReport(report: Outcome, position: WalPosition): Uint8Array
   putUint32(frame, 20, report.transactionPages);
   frame[32] = Number(report.hasAnalyzed === true);
   frame[33] = Number(report.suspectsFullDisk === true);
+  frame[34] = Number(report.mayLackChecksums === true);
   putUint32(frame, 36, migrationError === "" ? 0 : encoder.encode(migrationError).length);
   return frame;
 }
@@ -128,6 +129,7 @@ export function decodeReport(frame: Uint8Array): SqlReport {
     stream,
     suspectsDamage: frame[6] === 1,
     suspectsFullDisk: frame[33] === 1,
+    mayLackChecksums: frame[34] === 1,
     hasAnalyzed: frame[32] === 1,
     error: ERRORS[frame[7]!],
     migrationError: bodyEnd < frame.length ? decoder.decode(frame.subarray(bodyEnd)) : undefined,

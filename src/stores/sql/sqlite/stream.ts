@@ -102,6 +102,8 @@ export class Stream {
   #dataVersionOffset = 0;
   /** True if the open transaction may have changed the query planner's statistics. */
   #isAnalyzing = false;
+  /** True if a transaction that is open during the current pipeline has run `ROLLBACK TO`. */
+  #hasUndoneSavepoint = false;
 
   // The following fields belong to the current pipeline.
   #pipelineInProgress: Work | null = null;
@@ -156,6 +158,7 @@ export class Stream {
     this.#dataVersionOffset = session.dataVersionOffset;
     this.#database.useStatistics(task.statisticsVersion);
     this.#hasAnalyzed = false;
+    if (this.#state === "idle") this.#hasUndoneSavepoint = false;
     this.#hasSqliteRolledBack = this.#hasAskedForAutocommit = this.#hasEndedReadOnly = false;
     this.#progress = { results: [], steps: [], statements: 0, isInStep: false };
     if (task.progress !== undefined) {
@@ -227,6 +230,7 @@ export class Stream {
       suspectsDamage: this.#encoder.suspectsDamage,
       suspectsFullDisk: this.#encoder.suspectsFullDisk,
       hasAnalyzed: this.#hasAnalyzed,
+      mayLackChecksums: this.#hasUndoneSavepoint && this.#database.omitsChecksums,
       error: this.#encoder.reportedError,
       migrationError: this.#encoder.migrationError,
       text,
@@ -539,6 +543,7 @@ export class Stream {
       throw error;
     } finally {
       if (statement.pragma?.name === "trusted_schema") connection.save(this.#pragmas);
+      this.#hasUndoneSavepoint ||= statement.verb === "rollback" && connection.isInTransaction;
       if (!connection.isInTransaction) {
         this.#hasEndedReadOnly ||= this.#state === "reading";
         this.#state = "idle";

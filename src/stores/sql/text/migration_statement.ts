@@ -5,7 +5,7 @@
  * @module
  */
 import { readQualifiedName, skipToken } from "./read_tokens.ts";
-import { Tokenizer } from "./tokenizer.ts";
+import { Tokenizer, unquote } from "./tokenizer.ts";
 
 /**
  * - `schema`: changes the schema, or rebuilds the file, its indexes or its statistics.
@@ -15,6 +15,8 @@ import { Tokenizer } from "./tokenizer.ts";
 export type MigrationKind = "schema" | "conditional_schema" | "check";
 
 const CHECK_PRAGMAS = ["integrity_check", "quick_check", "foreign_key_check"];
+/** A command for a full-text index is short, so the rest of a long statement is not read. */
+const COMMAND_LENGTH_MAX = 1_000;
 
 /** Returns null for an ordinary statement, of which it reads only the first word. */
 export function classifyMigration(sql: string): MigrationKind | null {
@@ -35,6 +37,34 @@ export function classifyMigration(sql: string): MigrationKind | null {
     default:
       return null;
   }
+}
+
+/**
+ * Recognizes `INSERT INTO t (t) VALUES ('rebuild')`, and the same with `optimize`. Both rewrite the
+ * whole full-text index `t`. Returns `parameter` if the command is a bound value.
+ */
+export function fullTextCommandOf(sql: string): "rebuild" | "parameter" | null {
+  const tokens = new Tokenizer(sql.slice(0, COMMAND_LENGTH_MAX));
+  let verb = tokens.next();
+  while (verb === ";") verb = tokens.next();
+  if (!/^(insert|replace)$/i.test(verb)) return null;
+  if (skipToken(tokens, "or")) tokens.next();
+  if (!skipToken(tokens, "into")) return null;
+  const table = readQualifiedName(tokens).name.toLowerCase();
+  if (!skipToken(tokens, "(") || unquote(tokens.next()).toLowerCase() !== table) return null;
+  if (skipToken(tokens, ",") && unquote(tokens.next()).toLowerCase() !== "rank") return null;
+  if (!skipToken(tokens, ")")) return null;
+  const hasValues = skipToken(tokens, "values") && skipToken(tokens, "(");
+  if (!hasValues && !skipToken(tokens, "select")) return null;
+  const value = tokens.next();
+  // A query with further clauses may never end.
+  if (!["", ";", ")", ","].includes(tokens.next())) return null;
+  if (/^[?:@$]/.test(value)) return "parameter";
+  return isFullTextRebuild(unquote(value)) ? "rebuild" : null;
+}
+
+export function isFullTextRebuild(command: unknown): boolean {
+  return typeof command === "string" && /^(rebuild|optimize)$/i.test(command);
 }
 
 /** `tokens` is after the verb. */

@@ -532,3 +532,47 @@ describe("SnapshotTaker with a replaced snapshot that is still open", () => {
     assert.equal(world.store.readers.closeCount, 1);
   });
 });
+
+describe("a database that a change is shrinking", () => {
+  const MIB = 2 ** 20;
+
+  /** The file and its last snapshot have 400 MiB, and the disk has little more than that free. */
+  async function shrinking() {
+    const world = new TakerWorld({ snapshotBytes: 4096 * MIB });
+    const database = { shrinkTargetBytes: null as number | null };
+    const snapshots = { ...world.gate.store.snapshots, snapshotBytes: 400 * MIB };
+    Object.assign(world.gate.store, { database, snapshots });
+    let keptBytes = 0;
+    world.log.keepFree = (bytes) => void (keptBytes = bytes);
+    /** Returns the log's reserve in MiB. */
+    const apply = async (index: Index, appliedMib: number) => {
+      world.taker.applied({ ...positionAt(index), appliedBytes: appliedMib * MIB });
+      await world.clock.runUntilIdle();
+      return keptBytes / MIB;
+    };
+    await apply(10, 0);
+    world.store.totalBytes = 400 * MIB;
+    void world.taker.trigger();
+    await world.complete();
+    world.store.free = 410 * MIB;
+    assert.equal(await apply(11, 10), 400);
+    database.shrinkTargetBytes = 150 * MIB;
+    return { world, database, apply };
+  }
+
+  it("reserves only the smaller snapshot, and takes none of the incomplete change", async () => {
+    const { world, apply } = await shrinking();
+    assert.deepEqual([await apply(12, 11), await apply(13, 140)], [150, 150]);
+    assert.deepEqual(world.indexes, [10]);
+  });
+
+  it("restores the reserve after an interruption only when it fits", async () => {
+    const { world, database, apply } = await shrinking();
+    await apply(12, 11);
+    database.shrinkTargetBytes = null;
+    world.store.free = 300 * MIB;
+    assert.equal(await apply(13, 30), 150);
+    world.store.free = 900 * MIB;
+    assert.equal(await apply(14, 50), 400);
+  });
+});

@@ -31,11 +31,13 @@ function opened(
   stream.state = "writing";
   const parts = {
     limits: { ...DEFAULT_SQL_LIMITS, hasDefaultTimeout: isDefault, hasDefaultSize: isDefault },
-    machine: { databaseBytes: gib * GIB },
-    pagesMax: () => ({ change: diskGib * GIB / 4096 }),
+    machine: { databaseBytes: gib * GIB, usedBytes: gib * GIB / 2 },
+    // The disks allow `diskGib` only for a change that shrinks the database.
+    pagesMax: (after = Infinity) => ({ change: after === 0 ? diskGib * GIB / 4096 : 0 }),
   } as unknown as ServiceParts;
   const run = (requests: object[], hasCommitted = false) => {
-    const call = { caller, pipeline: readPipeline(encode(requests)) } as PipelineCall;
+    const body = encode(requests);
+    const call = { caller, body, pipeline: readPipeline(body) } as PipelineCall;
     updateMigration(call, stream, parts);
     const { migration } = stream;
     endMigrationIfDone(stream, hasCommitted);
@@ -62,6 +64,11 @@ describe("a SQL migration", () => {
         "CREATE TABLE temp (a AS (1), b)",
         "CREATE VIEW v AS SELECT 1",
         `BEGIN; SELECT 1; ${INDEX}; ROLLBACK TO a`,
+        "INSERT INTO f(f) VALUES('rebuild')",
+        `insert into main."F f" ([f F]) values ("OPTIMIZE")`,
+        "-- a\nINSERT OR IGNORE\nINTO `f` (f, rank) VALUES (/* b */ 'optimize', NULL)",
+        "REPLACE INTO f (f) SELECT 'rebuild'",
+        "CREATE VIRTUAL TABLE IF NOT EXISTS f USING fts5(a); INSERT INTO f (f) VALUES ('rebuild')",
       ],
       request: [
         "CREATE UNIQUE INDEX IF NOT EXISTS i ON t (a)",
@@ -80,6 +87,10 @@ describe("a SQL migration", () => {
         "CREATE TABLE IF NOT EXISTS t AS SELECT 1",
         "CREATE TABLE IF NOT EXISTS t (a); DELETE FROM t",
         "PRAGMA integrity_check; SELECT 1",
+        "INSERT INTO jobs (name) VALUES ('rebuild')",
+        "INSERT INTO tag (tag, a) VALUES ('rebuild', 1)",
+        "INSERT INTO tag (tag) VALUES ('red')",
+        "INSERT INTO tag (tag) SELECT 'rebuild' FROM endless",
         "",
       ],
     };
@@ -101,6 +112,18 @@ describe("a SQL migration", () => {
     const { stream, scopeOf } = opened();
     stream.shownSql = new Map([[1, INDEX]]);
     assert.equal(scopeOf([use]), "transaction");
+  });
+
+  it("is recognized in a bound command for a full-text index", () => {
+    const scopes = ["rebuild", "red"].flatMap((text) => {
+      const value = { type: "text", value: text };
+      return [
+        { sql: "INSERT INTO f (f) VALUES (?)", args: [value] },
+        { sql: "INSERT INTO f (f) VALUES (:a)", named_args: [{ name: "a", value }] },
+        { sql: "INSERT INTO jobs (name) VALUES (?)", args: [value] },
+      ].map((stmt) => opened().scopeOf([{ type: "execute", stmt }]));
+    });
+    assert.deepEqual(scopes, ["transaction", "transaction", "none", "none", "none", "none"]);
   });
 
   it("is only an integrity check for a client that may not write", () => {
@@ -125,14 +148,23 @@ describe("a SQL migration", () => {
     }
   });
 
-  it("has limits that grow with the database, unless the operator has set them", () => {
+  it("counts the next snapshot without its free pages only in the failure of a VACUUM", () => {
+    const sizes = ["VACUUM", INDEX].map((sql) => {
+      const { message } = opened().run(asStatements(sql))!.diskFailure;
+      return /(\d+)MiB/.exec(message)![1];
+    });
+    // 4.5 GiB and 5 GiB, plus the part of the reserve that a small change does not use.
+    assert.deepEqual(sizes, ["4672", "5184"]);
+  });
+
+  it("has higher limits, unless the operator has set them", () => {
     for (
       const [options, ...expected] of [
-        [{ gib: 0.25 }, 30, 1, "TRANSACTION_TOO_LARGE"],
-        [{ gib: 1.125 }, 150, 2.25, "TRANSACTION_TOO_LARGE"],
+        [{ gib: 0.25 }, 480, 1, "TRANSACTION_TOO_LARGE"],
+        [{ gib: 1.125 }, 480, 2.25, "TRANSACTION_TOO_LARGE"],
         [{ gib: 50 }, 480, 8, "TRANSACTION_TOO_LARGE"],
-        [{ gib: 2, diskGib: 3 }, 240, 3, "SQLITE_FULL"],
-        [{ gib: 2, diskGib: 0.5 }, 240, 1, "SQLITE_FULL"],
+        [{ gib: 2, diskGib: 3 }, 480, 3, "SQLITE_FULL"],
+        [{ gib: 2, diskGib: 0.5 }, 480, 1, "SQLITE_FULL"],
         [{ gib: 2, isDefault: false }, 30, 1, "TRANSACTION_TOO_LARGE"],
       ] as const
     ) {

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { AssertionError } from "../../../../src/base/assert.ts";
+import { putUint32BigEndian } from "../../../../src/base/bytes.ts";
 import { LeadershipLostError, NoQuorumError, RefusedError } from "../../../../src/base/errors.ts";
 import { sleep } from "../../../../src/base/runtime/next_turn.ts";
 import { FileError } from "../../../../src/base/runtime/runtime.ts";
@@ -15,6 +16,7 @@ import {
 } from "../../../../src/core/wire/messages/operator_call.ts";
 import type { Listing } from "../../../../src/stores/sql/leader/activity.ts";
 import { DatabaseImport } from "../../../../src/stores/sql/leader/database_import.ts";
+import { SqlService } from "../../../../src/stores/sql/leader/sql_service.ts";
 import { WalReader } from "../../../../src/stores/sql/leader/wal_reader.ts";
 import { emptyDatabase } from "../../../../src/stores/sql/pages/database_header.ts";
 import { isEndedOnPurpose } from "../../../../src/stores/sql/protocol/ended_transaction.ts";
@@ -549,6 +551,26 @@ describe("the SQL service's limits on space", () => {
     assert.deepEqual(await list(), [1, 3]);
   });
 
+  it("counts the next snapshot at its size after a change, and waits for a measurement", async () => {
+    const { host, node, machine, standIn, service } = await started();
+    await host.run(service.close());
+    let hiddenPages = 0;
+    const pagesMax = (after = Infinity) => ({
+      database: 100,
+      change: Math.max(machine.files.state.pageCount === 1 ? 100 : 0, 20 - after - hiddenPages),
+    });
+    const parts = { host: node, machine, startProcess: standIn.start, limits: LIMITS, pagesMax };
+    const leader = new SqlService(parts);
+    const resize = async (pages: number) => {
+      const call = leader.call(pipelineOf([`INSERT 1 ${pages - 2}`, "close"]), WRITER);
+      return codesOf(replyOf(await host.run(call)));
+    };
+    assert.deepEqual([await resize(20), await resize(11)], ["ok", "SQLITE_FULL"]);
+    hiddenPages = 5;
+    node.clock.setTimer(() => hiddenPages = 0, 2_000);
+    assert.deepEqual([await resize(10), machine.files.state.pageCount], ["ok", 10]);
+  });
+
   it("lets the database grow to a third of the disk without its reserve", async () => {
     const { host, machine, run } = await started();
     const [{ state }, codes] = [machine.files, [] as string[]];
@@ -562,17 +584,24 @@ describe("the SQL service's limits on space", () => {
     assert.equal(codesOf(await run(`INSERT 1 ${158 * MIB / 4096}; close`)), "SQLITE_FULL");
   });
 
-  /** The database may have 10 pages, and a change 3. Each number fills one page after the first. */
+  /**
+   * The database may have 10 pages. A change may have 3, and one more for each page by which it
+   * shrinks the database. Each number fills one page after the first.
+   */
   async function importing() {
     const { host, node, machine, standIn, service } = await started();
     await host.run(service.close());
-    const pagesMax = () => ({ database: 10, change: 3 });
+    const pagesMax = (after = Infinity) => ({
+      database: 10,
+      change: 3 + Math.max(0, machine.files.state.pageCount - after),
+    });
     const parts = { host: node, machine, startProcess: standIn.start, limits: LIMITS, pagesMax };
     const target = new DatabaseImport(parts, () => {});
     target.chunkBytes = 4096;
     const upload = async (fills: number[], { tables = 1 } = {}) => {
       const rest = fills.map((fill) => new Uint8Array(4096).fill(fill));
       const file = [emptyDatabase().fill(tables, 104, 105), ...rest];
+      putUint32BigEndian(file[0]!, 28, file.length);
       const common = { importId: 7, pageCount: file.length, replaces: true };
       for (const [at, pages] of file.entries()) {
         const chunk = { ...common, firstPage: at + 1, pages };
@@ -602,6 +631,19 @@ describe("the SQL service's limits on space", () => {
     assert.equal(await upload([7, 7, 7, 4, 5]), "SQLITE_FULL");
     assert.deepEqual([content(), machine.files.state.stagedPages.size], [[1, 9, 3, 4, 5, 0], 0]);
     assert.deepEqual([await upload([1, 9]), content()], ["ok", [1, 9]]);
+  });
+
+  it("lets a smaller file use the space of the next snapshot only if all of it fits", async () => {
+    const { node, machine, upload, content } = await importing();
+    await upload([1, 2, 3, 4, 5, 6, 7]);
+    const { propose } = node;
+    const targets: (number | null)[] = [];
+    node.propose = (command) =>
+      propose(command).finally(() => targets.push(machine.shrinkTargetBytes));
+    assert.equal(await upload([9, 9, 9, 9, 9]), "SQLITE_FULL");
+    assert.deepEqual(targets.splice(0), [...Array(3).fill(6 * 4096), null]);
+    assert.deepEqual([await upload([9, 9, 9, 9]), content()], ["ok", [9, 9, 9, 9]]);
+    assert.deepEqual(targets, [...Array(4).fill(5 * 4096), null]);
   });
 
   it("continues an import on a new leader, after a failed proposal and repeated chunks", async () => {
@@ -677,8 +719,23 @@ describe("the SQL service's limits on space", () => {
   });
 });
 
+describe("the SQL service, if the WAL lacks a frame", () => {
+  it("advises a retry, unless an old SQLite would omit the frame again", async () => {
+    const { faults, run, list } = await started();
+    const codes = [];
+    faults.walScale = 2;
+    for (const mayLackChecksums of [false, true]) {
+      faults.reportFields = { mayLackChecksums };
+      codes.push(codesOf(await run("INSERT 1; close")));
+    }
+    faults.walScale = 1;
+    codes.push(codesOf(await run("INSERT 2; close")));
+    assert.deepEqual([codes, await list()], [["UNAVAILABLE", "TRANSACTION_TOO_LARGE", "ok"], [2]]);
+  });
+});
+
 describe("the SQL service, for a migration", () => {
-  /** A migration gets four times the ordinary time. */
+  /** A migration gets 16 times the ordinary time. */
   async function startedLarge() {
     const world = await started({ hasDefaultTimeout: true, hasDefaultSize: true });
     Object.defineProperty(world.machine, "databaseBytes", { value: 2 ** 30 });
@@ -694,7 +751,16 @@ describe("the SQL service, for a migration", () => {
     assert.deepEqual(await list(), [1]);
     assert.equal(codesOf(await run("SELECT slow 6000", stream)), "STATEMENT_TIMEOUT");
     assert.equal(codesOf(await run("INSERT 2 30")), "TRANSACTION_TOO_LARGE");
-    assert.equal(codesOf(await run("CREATE INDEX; SELECT slow 21000")), "STATEMENT_TIMEOUT");
+    assert.equal(codesOf(await run("CREATE INDEX; SELECT slow 81000")), "STATEMENT_TIMEOUT");
+  });
+
+  it("names the disk that a migration needs, if it fills the disk", async () => {
+    const { host, machine, send } = await startedLarge();
+    const migration = send("CREATE INDEX; SELECT slow 7000; close");
+    await host.advance(500);
+    machine.files.context.files.freeBytes = () => Promise.resolve(0);
+    const { code, message } = await host.run(migration) as SqlFailure;
+    assert.deepEqual([code, /\d{4}MiB/.test(message)], ["SQLITE_FULL", true]);
   });
 
   it("names the migration until it is replicated, and expires only the queued writes", async () => {

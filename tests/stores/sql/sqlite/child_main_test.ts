@@ -117,6 +117,19 @@ describe("the SQLite child process", () => {
   );
 
   it(
+    "reports a transaction whose frames an old SQLite can leave without checksums",
+    { skip },
+    withChild(async (child) => {
+      const version = summary((await child.run(["SELECT sqlite_version()"])).results[0]);
+      const isOld = version.localeCompare("3.50.2", "en", { numeric: true }) < 0;
+      await child.run(["BEGIN", "SAVEPOINT a", "INSERT INTO t VALUES (1)", "ROLLBACK TO a"]);
+      const commit = await child.run(["COMMIT"]);
+      const next = await child.run(["BEGIN", "ROLLBACK", "INSERT INTO t VALUES (1)"]);
+      assert.deepEqual([commit.mayLackChecksums, next.mayLackChecksums], [isOld, false]);
+    }),
+  );
+
+  it(
     "lets a reader use virtual tables during a large write",
     { skip },
     withChild(async (child, { start }) => {

@@ -1,0 +1,74 @@
+/** Follows the advice of the SQL store's errors about disk space and the size of a migration. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { loadSqlite } from "../../src/base/runtime/shared/node_sqlite.ts";
+import { TEST_TIMEOUT_MS } from "./kit/eventually.ts";
+import { assertExit } from "./kit/run_raft.ts";
+import { mountSkip, SmallDisk } from "./kit/small_disk.ts";
+import { type HranaError, SqlCluster } from "./kit/sql_cluster.ts";
+
+const numbers = (count: number): string =>
+  `WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < ${count})`;
+
+describe("the advice of a refused SQL change", () => {
+  const timeout = TEST_TIMEOUT_MS;
+
+  it("shrinks a database on a full disk", { skip: mountSkip, timeout }, async () => {
+    const cluster = await SqlCluster.create({ nodeCount: 1 });
+    const { dataPath } = cluster.base.nodes[0]!;
+    const disk = SmallDisk.mount(dataPath, { mebibytes: 300 });
+    try {
+      await cluster.start();
+      await cluster.execute("CREATE TABLE t (id INTEGER PRIMARY KEY AUTOINCREMENT, body)");
+      for (let count = 0; count < 6; count += 1) {
+        await cluster.execute(`${numbers(2_000)} INSERT INTO t SELECT NULL, zeroblob(3900) FROM n`);
+      }
+      await cluster.execute("DELETE FROM t WHERE id > 11000");
+      await assert.rejects(cluster.execute("VACUUM"), { code: "SQLITE_FULL" });
+
+      const file = `${dataPath}.db`;
+      assertExit(await cluster.base.run(["sql", "export", file]), 0);
+      const copy = new (loadSqlite()!.DatabaseSync)(file, {});
+      copy.exec("VACUUM");
+      copy.close();
+      await cluster.execute("DROP TABLE t");
+      await cluster.execute("VACUUM");
+      assertExit(await cluster.base.run(["sql", "import", file, "--force"]), 0);
+      assert.deepEqual(await cluster.execute("SELECT count(*) FROM t"), [["11000"]]);
+      assert.deepEqual(await cluster.execute("PRAGMA freelist_count"), [["0"]]);
+    } finally {
+      for (const node of cluster.base.nodes) if (node.isRunning) await node.stop();
+      disk.unmount();
+      await cluster.base.dispose();
+    }
+  });
+
+  it("builds a full-text index that exceeds the size limit", { timeout }, async () => {
+    const cluster = await SqlCluster.create({ nodeCount: 1 });
+    try {
+      await cluster.start(["--sql-transaction-size", "2MiB"]);
+      await cluster.execute("CREATE TABLE source (body)");
+      for (let count = 0; count < 4; count += 1) {
+        await cluster.execute(
+          `${numbers(5e3)} INSERT INTO source SELECT hex(randomblob(32)) FROM n`,
+        );
+      }
+      await cluster.execute(
+        "CREATE VIRTUAL TABLE search USING fts5(body, content = source, tokenize = trigram)",
+      );
+      const refusal: HranaError = await cluster
+        .execute("INSERT INTO search (search) VALUES ('rebuild')")
+        .then(() => assert.fail("the index fits"), (error) => error);
+      assert.equal(refusal.code, "TRANSACTION_TOO_LARGE");
+
+      const batch = /INSERT .* BETWEEN/.exec(refusal.message)![0];
+      for (let first = 1; first < 20_000; first += 1_000) {
+        await cluster.execute(`${batch} ${first} AND ${first + 999}`);
+      }
+      // With a rank of 1, this check compares the index with its table.
+      await cluster.execute("INSERT INTO search (search, rank) VALUES ('integrity-check', 1)");
+    } finally {
+      await cluster.base.dispose();
+    }
+  });
+});
