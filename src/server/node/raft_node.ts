@@ -13,7 +13,7 @@ import {
   checkObject,
   checkTransferTarget,
 } from "../../base/checks.ts";
-import { NoQuorumError, RefusedError, ShutdownError } from "../../base/errors.ts";
+import { NoQuorumError, ShutdownError } from "../../base/errors.ts";
 import { STOP_TIMEOUT_MS } from "../../base/limits.ts";
 import { pause } from "../../base/runtime/pause.ts";
 import type { PeerCertificate, Runtime } from "../../base/runtime/runtime.ts";
@@ -586,9 +586,7 @@ export class RaftNode implements ServedNode {
 
   /** If the snapshot cannot be written, this throws a StorageError and the node keeps running. */
   async triggerSnapshot(): Promise<StoredSnapshot> {
-    const driver = this.#requireServer();
-    await refuseIfFollowerStarves(driver);
-    return await driver.snapshotTaker.trigger();
+    return await this.#requireServer().snapshotTaker.trigger();
   }
 
   /**
@@ -601,7 +599,6 @@ export class RaftNode implements ServedNode {
     const signal = this.#signal;
     if (consistency === "stale") await awaitCompleteState({ ...this.#deps, signal }, driver);
     else await awaitQuery(this, READ_POINT, LINEARIZABLE);
-    await refuseIfFollowerStarves(driver);
     return await driver.snapshotFaults.openNewest();
   }
 
@@ -827,13 +824,4 @@ function failureFields(error: Error): Readonly<Record<string, string>> {
     reason: `An internal check failed, which is a bug in raft (${error.message})`,
     fix: "restart the node, and report the bug with this log and the version number",
   };
-}
-
-/** Refuses a requested snapshot, because frequent ones could keep a follower from ever catching up. */
-async function refuseIfFollowerStarves(driver: DriverLoop): Promise<void> {
-  const id = driver.snapshotSender.starvedFollower;
-  if (id === undefined || !await driver.snapshotTaker.wouldEndangerTransfer()) return;
-  throw new RefusedError(`Cannot take a snapshot while node ${id} receives the current one`, [
-    "the disk is too small for both, and newer snapshots have repeatedly ended that transfer",
-  ], { fix: [`try again after node ${id} has caught up, or enlarge the leader's disk`] });
 }

@@ -38,9 +38,6 @@ const PROBE_RETRIES_MAX = 5;
 /** How long the file stays open for the next attempt. */
 const KEPT_ELECTION_TIMEOUTS = 10;
 
-/** After losing this many transfers to newer snapshots, a follower counts as starved. */
-const LOST_TRANSFERS_MAX = 2;
-
 type SnapshotSenderOptions =
   & Pick<DriverOptions, "clock" | "log" | "transport" | "logger" | "electionTimeoutMs">
   & { readonly snapshots: Pick<SnapshotStore, "latest" | "openReader"> };
@@ -75,8 +72,6 @@ export class SnapshotSender {
   readonly #faults: Faults;
   readonly #transfers = new Map<NodeId, SnapshotTransfer>();
   readonly #sentIndexes = new Map<NodeId, Index>();
-  /** The consecutive transfers to each follower that a newer snapshot has ended or made useless. */
-  readonly #lostCounts = new Map<NodeId, number>();
   /** Backoff timers that delay reporting the end of a failed attempt to the core. */
   readonly #backoffTimers = new Set<TimerHandle>();
 
@@ -89,12 +84,6 @@ export class SnapshotSender {
   /** Returns the index of the last snapshot that was sent whole, or 0. Its response may be lost. */
   lastSentIndex(to: NodeId): Index {
     return this.#sentIndexes.get(to) ?? 0;
-  }
-
-  /** A follower that is receiving a snapshot, and has repeatedly lost its transfer to a newer one. */
-  get starvedFollower(): NodeId | undefined {
-    return [...this.#transfers.keys()]
-      .find((to) => (this.#lostCounts.get(to) ?? 0) >= LOST_TRANSFERS_MAX);
   }
 
   /** If `mustWait` is true, the attempt ends at once. The core retries at the next heartbeat. */
@@ -122,8 +111,6 @@ export class SnapshotSender {
     if (response.snapshotId !== snapshotId) return;
     if (response.status === "refused") return this.#onSnapshotRejected(transfer);
     if (response.status === "installed") {
-      if (this.#isFollowedByLog(transfer)) this.#lostCounts.delete(from);
-      else this.#countLostTransfer(from);
       this.#logInstalled(transfer);
       this.#endAttempt(transfer);
       this.#closeTransfer(transfer);
@@ -171,18 +158,10 @@ export class SnapshotSender {
   #resumableTransfer(to: NodeId): SnapshotTransfer | null {
     const transfer = this.#transfers.get(to);
     if (transfer === undefined) return null;
-    const isUsable = this.#isFollowedByLog(transfer);
+    // The follower can continue from the snapshot only if the log has all entries after it.
+    const isUsable = transfer.snapshot.meta.lastIncludedIndex >= this.#options.log.firstIndex - 1;
     if (!isUsable) this.#closeTransfer(transfer);
     return isUsable ? transfer : null;
-  }
-
-  /** True if the log has all entries after the snapshot, so that the follower can continue. */
-  #isFollowedByLog({ snapshot }: SnapshotTransfer): boolean {
-    return snapshot.meta.lastIncludedIndex >= this.#options.log.firstIndex - 1;
-  }
-
-  #countLostTransfer(to: NodeId): void {
-    this.#lostCounts.set(to, (this.#lostCounts.get(to) ?? 0) + 1);
   }
 
   #logInstalled({ to, snapshot, startMs }: SnapshotTransfer): void {
@@ -304,7 +283,6 @@ export class SnapshotSender {
     if (!this.#isCurrent(transfer)) return;
     const { to, effect, snapshot } = transfer;
     if (error instanceof ReaderClosedError) {
-      this.#countLostTransfer(to);
       const message = "Restarting a snapshot transfer: the disk cannot keep the replaced snapshot";
       this.#options.logger.warn(message, { event: "snapshot_restarted", to });
     }

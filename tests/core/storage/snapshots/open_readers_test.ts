@@ -1,7 +1,6 @@
 /** A replaced snapshot that is still being read must not fill the disk. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { RefusedError } from "../../../../src/base/errors.ts";
 import { RaftClient } from "../../../../src/client/raft_client.ts";
 import { READER_MARGIN_BYTES } from "../../../../src/core/storage/snapshots/open_readers.ts";
 import type { StoredSnapshot } from "../../../../src/core/storage/snapshots/snapshot_store.ts";
@@ -10,7 +9,7 @@ import { machineName } from "../../../../src/tools/simulator/cluster/simulated_c
 import { SimulatedWorld } from "../../../../src/tools/simulator/world/simulated_runtime.ts";
 import { drain } from "../../../kit/microtask_drain.ts";
 import { encodePut } from "../../../kit/plain_put.ts";
-import { outcomeOf, pass, settle, settleWith } from "../../../kit/waiting.ts";
+import { pass, settle, settleWith } from "../../../kit/waiting.ts";
 import { SnapshotTransferWorld } from "../../driver/snapshots/snapshot_transfer_world.ts";
 import { metaOf, openStore, stateOf } from "./snapshot_world.ts";
 
@@ -123,29 +122,18 @@ describe("a leader with a small disk", () => {
     await assert.rejects(run(readRest()), REFUSED);
   });
 
-  it("lets a slow follower catch up although snapshots are requested more often", async () => {
-    const world = await new SnapshotTransferWorld("starved", { keys: 160 }).formed();
+  it("restarts the transfer to a slow follower, which then catches up", async () => {
+    const world = await new SnapshotTransferWorld("restarted", { keys: 160 }).formed();
     const lagging = await world.leaveBehind();
     const { leader, raft } = shrinkLeader(world);
     // A transfer takes about 9 seconds.
     world.world.network.link(machineName(leader.id), machineName(lagging.id)).bytesPerMs = 150;
     world.cluster.start(lagging);
-    const isBehind = () => (lagging.running?.status().appliedIndex ?? 0) < 200;
-    let refusedCount = 0;
-    for (let round = 0; isBehind(); round += 1) {
-      assert.ok(round < 25, "the follower did not catch up");
-      await world.put(1);
-      const outcome = await outcomeOf(
-        (isSettled) => world.until(isSettled),
-        raft.triggerSnapshot(),
-      );
-      if (outcome instanceof RefusedError) refusedCount += 1;
-      await world.pass(2_000);
-    }
-    assert.ok(refusedCount > 0);
+    await world.pass(2_000);
+    await world.put(1);
+    const { meta } = await settleWith((isDone) => world.until(isDone), raft.triggerSnapshot());
     await world.caughtUp();
     await world.checkStates();
-    await world.put(1);
-    await settleWith((isSettled) => world.until(isSettled), raft.triggerSnapshot());
+    assert.equal(lagging.watch.log.lastIncludedIndex, meta.lastIncludedIndex);
   });
 });
