@@ -50,7 +50,7 @@ export interface Store {
   readonly database: {
     readonly databaseBytes: number;
     /** True if the node could not serve as the leader until it has written many pages to the file. */
-    readonly isFileBehind: boolean;
+    readonly isFileBehind?: boolean;
     /** Set during an incomplete change that will shrink the file to this size. */
     readonly shrinkTargetBytes?: number | null;
   } | null;
