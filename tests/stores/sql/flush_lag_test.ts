@@ -1,13 +1,14 @@
 /** Leadership must avoid a server that is still writing changes into its database file. */
 import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
+import type { Clock } from "../../../src/base/runtime/runtime.ts";
 import { RaftClient } from "../../../src/client/raft_client.ts";
 import {
+  FLUSH_PAGES,
   FlushLag,
   LARGE_CHANGE_PAGES,
   LONG_FLUSH_MS,
 } from "../../../src/stores/sql/pages/flush_lag.ts";
-import { FLUSH_PAGES } from "../../../src/stores/sql/pages/page_machine.ts";
 import { healthyDisk } from "../../../src/tools/simulator/world/simulated_disk.ts";
 import { AdviceWorld, SQL } from "../../tools/cli/cluster/advice_world.ts";
 
@@ -75,6 +76,16 @@ describe("the flush of a large change", () => {
 });
 
 describe("a long flush", () => {
+  it("counts as lag sooner if many pages are unflushed", () => {
+    let nowMs = 0;
+    const lag = new FlushLag({ nowMs: () => nowMs } as Clock);
+    lag.flushStarted();
+    assert.equal(lag.isBehind(LARGE_CHANGE_PAGES), false);
+    nowMs = LONG_FLUSH_MS / 2;
+    assert.equal(lag.isBehind(LARGE_CHANGE_PAGES), true);
+    assert.equal(lag.isBehind(LARGE_CHANGE_PAGES - 1), false);
+  });
+
   it("makes a stopping leader choose another server", async () => {
     const world = await started();
     const leader = world.up(1);
@@ -91,7 +102,7 @@ describe("a long flush", () => {
 
   it("prevents no election if all servers lag", async () => {
     const world = await started();
-    slowFlushes(world, 15_000, 2, 3);
+    slowFlushes(world, LONG_FLUSH_MS + 10_000, 2, 3);
     await world.sql(insert(FLUSH_PAGES));
     await world.pass(LONG_FLUSH_MS + 500);
     assert.deepEqual(await laggingNodes(world), [2, 3]);
@@ -108,7 +119,7 @@ describe("a long flush", () => {
     await world.sql(insert(FLUSH_PAGES));
     await world.pass(4_000);
     assert.deepEqual(await laggingNodes(world), [2]);
-    await world.exec("wait healthy -t 20s");
+    await world.exec("wait healthy -t 25s");
   });
 });
 

@@ -11,8 +11,13 @@
 import type { Clock } from "../../../base/runtime/runtime.ts";
 import { PAGE_BYTES } from "../protocol/sql_limits.ts";
 
+/** A new leader must flush its changed pages before it serves, so their number stays small. */
+export const FLUSH_PAGES = 1024;
 export const LARGE_CHANGE_PAGES: number = 64 * 1024 * 1024 / PAGE_BYTES;
-export const LONG_FLUSH_MS = 5_000;
+/** A flush is long after this time, if as many pages are unflushed as in a large change. */
+const LONG_LARGE_FLUSH_MS = 5_000;
+/** With fewer pages, the limit is higher, because a busy server often needs several seconds. */
+export const LONG_FLUSH_MS = 20_000;
 
 export class FlushLag {
   /** The time at which the latest large change was applied. */
@@ -28,10 +33,11 @@ export class FlushLag {
     this.#clock = clock;
   }
 
-  /** Only a flush ends the lag, so an earlier cause counts only if `isFlushDue`. */
-  isBehind(isFlushDue: boolean): boolean {
-    if (this.#isFlushLong) return true;
-    return isFlushDue && (this.#unflushedLargeVersion !== null || this.#wasLastFlushLong);
+  isBehind(unflushedPages: number): boolean {
+    if (this.#isFlushLong(unflushedPages)) return true;
+    // Fewer pages start no flush, so nothing would end the lag.
+    if (unflushedPages < FLUSH_PAGES) return false;
+    return this.#unflushedLargeVersion !== null || this.#wasLastFlushLong;
   }
 
   /** Records that the database has reached `version` by changing that many pages at once. */
@@ -45,9 +51,9 @@ export class FlushLag {
     this.#flushStartMs = this.#clock.nowMs();
   }
 
-  /** Call it after every flush, even a failed or cancelled one. */
-  flushEnded(): void {
-    this.#wasLastFlushLong = this.#isFlushLong;
+  /** Call it after every flush, even a failed one. `unflushedPages` includes that flush's pages. */
+  flushEnded(unflushedPages: number): void {
+    this.#wasLastFlushLong = this.#isFlushLong(unflushedPages);
     this.#flushStartMs = null;
   }
 
@@ -56,7 +62,9 @@ export class FlushLag {
     if (version >= (this.#unflushedLargeVersion ?? 0)) this.#unflushedLargeVersion = null;
   }
 
-  get #isFlushLong(): boolean {
-    return this.#flushStartMs !== null && this.#clock.nowMs() - this.#flushStartMs > LONG_FLUSH_MS;
+  #isFlushLong(unflushedPages: number): boolean {
+    if (this.#flushStartMs === null) return false;
+    const limitMs = unflushedPages >= LARGE_CHANGE_PAGES ? LONG_LARGE_FLUSH_MS : LONG_FLUSH_MS;
+    return this.#clock.nowMs() - this.#flushStartMs > limitMs;
   }
 }

@@ -276,7 +276,7 @@ export class PageFiles {
     } finally {
       this.#flushingState = null;
       this.#hasProposedDuringFlush = false;
-      this.flushLag.flushEnded();
+      this.flushLag.flushEnded(this.state.dirtyPages.size);
     }
     this.flushLag.flushed(state.version);
     const { dirtyPages } = this.state;

@@ -17,6 +17,7 @@ import {
 } from "../../../core/state_machine/state_machine.ts";
 import { CLEAR_ALARM, PAGE_BYTES } from "../protocol/sql_limits.ts";
 import { emptyDatabase, freePageCount } from "./database_header.ts";
+import { FLUSH_PAGES } from "./flush_lag.ts";
 import { PageAssertions } from "./page_assertions.ts";
 import {
   decodePartHeader,
@@ -30,8 +31,6 @@ import type { JournalPage } from "./page_journal.ts";
 import { restorePageFiles, snapshotChunks } from "./page_snapshot.ts";
 import { ReceiptRing } from "./receipts.ts";
 
-/** A new leader must flush its changed pages before it serves, so their number stays small. */
-export const FLUSH_PAGES = 1024;
 const FLUSH_RETRY_MS = 1_000;
 
 const APPLIED = Uint8Array.of(1);
@@ -84,7 +83,7 @@ export class PageMachine implements PersistentStateMachine {
     const files = this.#files;
     // A lagging leader would transfer leadership without waiting for its target.
     if (files === null || this.isOpenOnLeader()) return false;
-    return files.flushLag.isBehind(files.state.dirtyPages.size >= FLUSH_PAGES);
+    return files.flushLag.isBehind(files.state.dirtyPages.size);
   }
 
   /** The time at which the latest large change was applied. */
