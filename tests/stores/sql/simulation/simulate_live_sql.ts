@@ -47,6 +47,11 @@ const CONVERGENCE_MS = 20_000;
 
 /** The version of the database for each committed list. */
 type Versions = Map<string, number>;
+/**
+ * One change can contain several transactions, and a read on the leader can run between them. The
+ * lists of those transactions get fractional versions that are this far apart.
+ */
+const VERSION_STEP = 1 / 64;
 
 export function simulateLiveSql(seed: number): ReturnType<typeof simulate> {
   const options = { seed, durationMs: 12_000, nodeCount: 3, witness: seed % 4 === 0 };
@@ -94,7 +99,12 @@ function recordingClass(
       const result = super.apply(command, entry);
       if (this.databaseVersion === version) return result;
       const [, length, ...numbers] = new Uint32Array(this.files.read(2).slice().buffer);
-      versions.set(numbers.slice(0, length).join(), this.databaseVersion);
+      // Each transaction appends one number, or replaces the list with one number.
+      for (let count = 1; count <= length!; count += 1) {
+        const list = numbers.slice(0, count).join();
+        if (versions.has(list)) continue;
+        versions.set(list, this.databaseVersion - (length! - count) * VERSION_STEP);
+      }
       return result;
     }
 
@@ -207,7 +217,7 @@ class Subscribers implements Workload {
           const message = `${name} received version ${version}, but needs at least ${versionMin}`;
           throw new PropertyViolation("Live SQL", message);
         }
-        versionMin = version + 1;
+        versionMin = version + VERSION_STEP;
         hasStarted = true;
         this.answeredCount += 1;
         if (!lasts) return;
