@@ -129,7 +129,7 @@ export function changeExceedsDisks(changePages: number, counts: PageCounts): Sql
 export function migrationExceedsDisks(usedPages: number, counts: PageCounts): SqlFailure {
   const disk = describeDisk(usedPages, counts);
   return exceedsDisks(
-    `The migration has run out of space. Rewriting all data needs ${disk}`,
+    `The migration has run out of space. Rewriting all data needs at least ${disk}`,
     counts,
   );
 }

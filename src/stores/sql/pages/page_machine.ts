@@ -100,6 +100,10 @@ export class PageMachine implements PersistentStateMachine {
     }
   }
 
+  get hasRunningSnapshot(): boolean {
+    return this.#files?.hasRunningSnapshot ?? false;
+  }
+
   get hasIncompleteChange(): boolean {
     return (this.#files?.state.stagedParts ?? 0) > 0;
   }

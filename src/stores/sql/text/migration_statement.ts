@@ -57,8 +57,10 @@ export function fullTextCommandOf(sql: string): "rebuild" | "parameter" | null {
   const hasValues = skipToken(tokens, "values") && skipToken(tokens, "(");
   if (!hasValues && !skipToken(tokens, "select")) return null;
   const value = tokens.next();
-  // A query with further clauses may never end.
-  if (!["", ";", ")", ","].includes(tokens.next())) return null;
+  if (skipToken(tokens, ",")) tokens.next();
+  if (hasValues && !skipToken(tokens, ")")) return null;
+  // A statement with further rows or clauses may never end.
+  if (!["", ";"].includes(tokens.next())) return null;
   if (/^[?:@$]/.test(value)) return "parameter";
   return isFullTextRebuild(unquote(value)) ? "rebuild" : null;
 }

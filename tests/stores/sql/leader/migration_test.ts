@@ -91,6 +91,7 @@ describe("a SQL migration", () => {
         "INSERT INTO tag (tag, a) VALUES ('rebuild', 1)",
         "INSERT INTO tag (tag) VALUES ('red')",
         "INSERT INTO tag (tag) SELECT 'rebuild' FROM endless",
+        "INSERT INTO tag (tag) VALUES ('optimize'), ((SELECT a FROM endless))",
         "",
       ],
     };

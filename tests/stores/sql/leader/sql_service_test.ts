@@ -542,6 +542,19 @@ describe("the SQL service's limits on space", () => {
     assert.deepEqual(codes, ["", "", "disk_low", ""]);
   });
 
+  it("warns if a snapshot has not fitted for a while, as after an interrupted shrink", async () => {
+    const { host, machine, run } = await started(LARGE);
+    await run("INSERT 1 300; close");
+    const codes = [];
+    // The file has 1.2 MiB. Its used pages are far below every limit.
+    Object.defineProperty(machine, "usedBytes", { value: 0 });
+    for (const free of [1, 1, 1, 2]) {
+      await host.run(machine.disksMeasured(5 * MIB, 5 * MIB, free * MIB));
+      codes.push(noteCodes(machine));
+    }
+    assert.deepEqual(codes, ["", "", "disk_low", ""]);
+  });
+
   it("discards a change that the disks have no space to replicate", async () => {
     const { host, machine, run, list } = await started(LARGE);
     await run("INSERT 1 4200; close");
