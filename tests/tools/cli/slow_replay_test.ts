@@ -38,7 +38,7 @@ describe("a node that replays its log", () => {
     await world.expect("health", 4);
     await world.expect("wait member 2 caught-up -t 200ms", 4);
     await world.expect("wait member 2 voter -t 200ms", 4);
-    await world.expect("transfer 2", 10);
+    await world.expect("transfer 2 -t 2s", 10);
     assert.equal((await world.document("drain 1")).leader, 3);
     await world.expect("wait member 2 voter -t 20s");
     await world.expect("health");
