@@ -415,7 +415,7 @@ export class AbortedError extends RaftError {
   /** Creates the error. Pass `no` as `applied` only if no request that changes state was sent. */
   constructor(signal: AbortSignal, applied: "no" | "unknown", options?: ErrorOptions) {
     const { reason } = signal;
-    const why = reason instanceof Error ? reason.message : String(reason);
+    const why = errorMessage(reason);
     const outcome = applied === "no" ? "nothing was applied" : "it may have been applied";
     super(`The request was aborted, and ${outcome}: ${why}`, options);
     this.applied = applied;
@@ -540,4 +540,14 @@ export function topStackFrames(thrown: unknown): string[] {
   if (typeof stack !== "string") return [];
   return stack.split("\n").map((line) => line.trim()).filter((line) => line.startsWith("at "))
     .slice(0, 3);
+}
+
+/** Returns the message of `thrown` if it is an `Error`, and otherwise `thrown` as a string. */
+export function errorMessage(thrown: unknown): string {
+  return thrown instanceof Error ? thrown.message : String(thrown);
+}
+
+/** Returns `thrown` if it is an `Error`, or else a new `Error` with `thrown` as its message. */
+export function asError(thrown: unknown): Error {
+  return thrown instanceof Error ? thrown : new Error(String(thrown));
 }

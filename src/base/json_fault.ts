@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { errorMessage } from "./errors.ts";
 
 /** Matches any token except a string. */
 const TOKEN = /[{}[\],:]|[^\s{}[\],:"]+/y;
@@ -129,5 +130,5 @@ function findJsonFault(text: string): JsonFault | null {
 export function describeJsonFault(text: string, error: unknown): string {
   const fault = findJsonFault(text);
   if (fault !== null) return `line ${fault.line}: ${fault.reason}`;
-  return error instanceof Error ? error.message : String(error);
+  return errorMessage(error);
 }

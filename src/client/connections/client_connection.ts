@@ -28,7 +28,7 @@
  */
 import { hostOf } from "../../base/address.ts";
 import { assert } from "../../base/assert.ts";
-import { InvalidRequestError, ProtocolError } from "../../base/errors.ts";
+import { errorMessage, InvalidRequestError, ProtocolError } from "../../base/errors.ts";
 import { CLIENT_REQUESTS_MAX, FRAME_BYTES_MAX } from "../../base/limits.ts";
 import type { ReasonCode } from "../../base/reason_codes.ts";
 import {
@@ -935,7 +935,7 @@ const REASON_CODES: ReadonlyMap<string, ReasonCode> = new Map([
 
 function describeNetworkError(error: unknown): SendFailureReason {
   if (!(error instanceof NetworkError)) {
-    return { reason: error instanceof Error ? error.message : String(error) };
+    return { reason: errorMessage(error) };
   }
   return {
     reason: REASONS.get(error.code) ?? error.message,

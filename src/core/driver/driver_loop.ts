@@ -19,6 +19,7 @@ import type { Input } from "../consensus/input.ts";
 import type { Message } from "../consensus/messages.ts";
 import { allMembers, isVoter } from "../consensus/quorum.ts";
 import {
+  asError,
   OverloadedError,
   RaftError,
   ShutdownError,
@@ -419,7 +420,7 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
   fail(error: unknown): void {
     if (this.#stopped) return;
     if (error instanceof StorageError) this.#stepDown();
-    const cause = error instanceof Error ? error : new Error(String(error));
+    const cause = asError(error);
     this.stop(cause);
     assert(this.#stopped, "the driver loop is still running after a failure");
     this.#options.node.failed(cause);

@@ -24,7 +24,7 @@
  */
 import { assert } from "../../base/assert.ts";
 import type { Input } from "../consensus/input.ts";
-import { StateMachineError } from "../../base/errors.ts";
+import { errorMessage, StateMachineError } from "../../base/errors.ts";
 import {
   TICK_INTERVAL_MS_MIN,
   TIME_LOSS_MS_MAX,
@@ -171,7 +171,7 @@ export class TickTimer {
     try {
       return this.#options.gate.nextDeadlineMs();
     } catch (error) {
-      const reason = error instanceof Error ? error.message : String(error);
+      const reason = errorMessage(error);
       this.#driver.fail(new StateMachineError(this.#driver.appliedIndex, reason, { cause: error }));
       return null;
     }

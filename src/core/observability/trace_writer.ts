@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { errorMessage } from "../../base/errors.ts";
 import type { Tracer, Transition } from "../consensus/tracing.ts";
 import type { Clock, File, Runtime } from "../../base/runtime/runtime.ts";
 import type { Logger } from "./logger.ts";
@@ -83,7 +84,7 @@ export class TraceWriter {
       this.#fileOffset += bytes.length;
     } catch (error) {
       this.#failed = true;
-      const reason = error instanceof Error ? error.message : String(error);
+      const reason = errorMessage(error);
       this.#logger.error("Cannot write the trace file: tracing has stopped", {
         event: "trace_failed",
         path: this.#file.path,

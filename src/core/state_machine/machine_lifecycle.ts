@@ -3,7 +3,12 @@
  *
  * @module
  */
-import { InvalidRequestError, ShutdownError, StorageError } from "../../base/errors.ts";
+import {
+  errorMessage,
+  InvalidRequestError,
+  ShutdownError,
+  StorageError,
+} from "../../base/errors.ts";
 import type { StateMachine } from "./state_machine.ts";
 import { asMethod } from "./store_adapter.ts";
 
@@ -45,7 +50,7 @@ function callLifecycleMethod(name: keyof Lifecycle, method: () => unknown): void
   try {
     result = method();
   } catch (cause) {
-    const reason = cause instanceof Error ? cause.message : String(cause);
+    const reason = errorMessage(cause);
     throw new StorageError(`The state machine's ${name} method failed: ${reason}`, { cause });
   }
   if (!(result instanceof Promise)) return;

@@ -5,7 +5,7 @@
  * @module
  */
 import { assert } from "../../base/assert.ts";
-import { BadDataError, StorageError } from "../../base/errors.ts";
+import { BadDataError, errorMessage, StorageError } from "../../base/errors.ts";
 import { FileError, FileInUseError, NoInodesError } from "../../base/runtime/runtime.ts";
 
 const DISK_CODES: readonly string[] = ["ENOSPC", "EDQUOT"];
@@ -28,7 +28,7 @@ export class LostDirectoryError extends FileError {
 export class FailedSyncError extends FileError {
   constructor(path: string, cause: unknown) {
     const code = cause instanceof FileError ? cause.code : "EIO";
-    super(code, path, cause instanceof Error ? cause.message : String(cause), { cause });
+    super(code, path, errorMessage(cause), { cause });
   }
 }
 
@@ -55,7 +55,7 @@ export class NoSpaceError extends StorageError {
 /** Wraps `error` in a StorageError, prefixed with `what`. Returns a StorageError unchanged. */
 export function storageError(what: string, error: unknown): StorageError {
   if (error instanceof StorageError) return error;
-  const reason = error instanceof Error ? error.message : String(error);
+  const reason = errorMessage(error);
   return new StorageError(`${what}: ${reason}`, { cause: error });
 }
 

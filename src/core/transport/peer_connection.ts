@@ -16,7 +16,7 @@
  */
 import { markAsRemoteText } from "../../base/advice.ts";
 import { assert } from "../../base/assert.ts";
-import { DeniedError, ProtocolError } from "../../base/errors.ts";
+import { asError, DeniedError, ProtocolError } from "../../base/errors.ts";
 import { HANDSHAKE_TIMEOUT_MS, WRITE_BUFFER_BYTES_MAX } from "../../base/limits.ts";
 import type { ByteStream, Runtime } from "../../base/runtime/runtime.ts";
 import { ByteBuilder } from "../wire/format/byte_builder.ts";
@@ -290,7 +290,7 @@ export class PeerConnection {
         else throw new ProtocolError(`Peer sent a ${message.type} instead of a keepalive`);
       }
     } catch (error) {
-      this.fail(error instanceof Error ? error : new Error(String(error)));
+      this.fail(asError(error));
     }
   }
 

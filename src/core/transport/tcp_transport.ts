@@ -5,7 +5,7 @@
  *
  * @module
  */
-import { ProtocolError } from "../../base/errors.ts";
+import { asError, ProtocolError } from "../../base/errors.ts";
 import {
   FRAME_BYTES_MAX,
   SEND_WINDOW_BYTES_FIRST,
@@ -248,7 +248,7 @@ export class TcpTransport implements Transport {
       }
     } catch (error) {
       // Invalid input from a peer only closes its connection. It must not crash the node.
-      this.#options.handler.failed(from, error instanceof Error ? error : new Error(String(error)));
+      this.#options.handler.failed(from, asError(error));
       inbound.stream.destroy();
     }
   }

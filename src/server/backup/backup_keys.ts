@@ -8,7 +8,7 @@
  * @module
  */
 import type { Words } from "../../base/advice.ts";
-import { RefusedError } from "../../base/errors.ts";
+import { errorMessage, RefusedError } from "../../base/errors.ts";
 import type { Clock } from "../../base/runtime/runtime.ts";
 import { sha256OfText } from "../../base/runtime/sha256.ts";
 import { redactTokens } from "../../base/without_tokens.ts";
@@ -173,7 +173,7 @@ export class BackupKeys {
     try {
       text = await this.#source.read();
     } catch (error) {
-      const reason = error instanceof Error ? error.message : String(error);
+      const reason = errorMessage(error);
       return unusableFile(`the key file cannot be read (${redactTokens(reason)})`);
     }
     if (typeof text !== "string") return unusableFile("the key function returned no string");

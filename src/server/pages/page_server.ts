@@ -12,6 +12,7 @@
  * @module
  */
 import type { HostAndPort } from "../../base/address.ts";
+import { errorMessage } from "../../base/errors.ts";
 import { type HttpResponse, TEXT_TYPE } from "../gateways/http/calls.ts";
 import { Http1Connection } from "../gateways/http/http1/http1_connection.ts";
 import type { Http1Exchange } from "../gateways/http/http1/http1_exchange.ts";
@@ -113,7 +114,7 @@ export const WRONG_METHOD: Page = {
 };
 
 export function failurePage(error: unknown): Page {
-  const reason = error instanceof Error ? error.message : String(error);
+  const reason = errorMessage(error);
   return { status: 500, contentType: TEXT_TYPE, body: `Cannot handle the request: ${reason}\n` };
 }
 

@@ -9,6 +9,7 @@
  *
  * @module
  */
+import { errorMessage } from "../../base/errors.ts";
 import type { BeginRecord, BoxRecord } from "../../core/black_box/box_record.ts";
 import { jsonOf, RecordBuffer } from "../../core/black_box/record_buffer.ts";
 import { type IntegerRow, rowToRecord } from "../../core/black_box/rows.ts";
@@ -106,7 +107,7 @@ class ReplayedCore {
     try {
       return record.type === "begin" ? this.#replayBeginRecord(record) : this.#replayRecord(record);
     } catch (error) {
-      const today = error instanceof Error ? error.message : String(error);
+      const today = errorMessage(error);
       return this.#stopWithFinding("breaks", { recorded: "", today });
     }
   }

@@ -5,7 +5,7 @@
  */
 import { checkEnum, checkNumber } from "../../base/checks.ts";
 import { counted } from "../../base/counted.ts";
-import { InvalidRequestError } from "../../base/errors.ts";
+import { errorMessage, InvalidRequestError } from "../../base/errors.ts";
 import { MEMBERS_MAX } from "../../base/limits.ts";
 import { preloadApiPort, preloadEtcdPort } from "../../server/library/gateways.ts";
 import { PropertyViolation } from "./checkers/raft_properties.ts";
@@ -173,7 +173,7 @@ class Simulation {
       return this.#buildReport(stoppedAtMs);
     } catch (error) {
       if (error instanceof SimulationStopped) throw error;
-      const violation = error instanceof Error ? error.message : String(error);
+      const violation = errorMessage(error);
       throw new SimulationFailure({
         options: this.#options,
         plan: this.#plan,

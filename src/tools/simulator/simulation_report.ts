@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { errorMessage } from "../../base/errors.ts";
 import type { Tracer } from "../../core/consensus/tracing.ts";
 import { counted } from "../../base/counted.ts";
 import type { MicrotaskDrain } from "../../base/runtime/runtime.ts";
@@ -129,7 +130,7 @@ export class SimulationFailure extends Error {
 
   /** Creates the error from the details of a failed run. */
   constructor(fields: SimulationFailureFields) {
-    super(`Seed ${fields.options.seed} failed: ${describeCause(fields.cause)}`, {
+    super(`Seed ${fields.options.seed} failed: ${errorMessage(fields.cause)}`, {
       cause: fields.cause,
     });
     this.fields = fields;
@@ -137,7 +138,7 @@ export class SimulationFailure extends Error {
 
   /** The message of the violation or error that caused the failure. */
   get violation(): string {
-    return describeCause(this.fields.cause);
+    return errorMessage(this.fields.cause);
   }
 }
 
@@ -148,10 +149,6 @@ export class SimulationStopped extends Error {
   constructor() {
     super("The run was stopped");
   }
-}
-
-function describeCause(cause: unknown): string {
-  return cause instanceof Error ? cause.message : String(cause);
 }
 
 const TIMELINE_LINES_MAX = 80;

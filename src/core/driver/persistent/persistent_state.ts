@@ -6,7 +6,7 @@
  *
  * @module
  */
-import { ShutdownError, StorageError } from "../../../base/errors.ts";
+import { errorMessage, ShutdownError, StorageError } from "../../../base/errors.ts";
 import { type Clock, FileError } from "../../../base/runtime/runtime.ts";
 import type { Logger } from "../../observability/logger.ts";
 import type { CommandGate } from "../../state_machine/exactly_once/command_gate.ts";
@@ -239,7 +239,7 @@ export class PersistentState {
 
   #markDamaged(cause: unknown): void {
     if (this.#damageError !== null) return;
-    const reason = cause instanceof Error ? cause.message : String(cause);
+    const reason = errorMessage(cause);
     this.#damageError = new StorageError(
       `Cannot use the files in "${this.#files.path}": ${reason}`,
       {

@@ -17,7 +17,7 @@
  * @module
  */
 import { AssertionError } from "../../../base/assert.ts";
-import { ShutdownError, StorageError } from "../../../base/errors.ts";
+import { asError, ShutdownError, StorageError } from "../../../base/errors.ts";
 import { SPACE_RETRY_MS_MAX } from "../../../base/limits.ts";
 import type { SnapshotReadings } from "../../observability/node_readings.ts";
 import { FileError, type TimerHandle } from "../../../base/runtime/runtime.ts";
@@ -287,8 +287,4 @@ function isDirectoryLost(error: unknown): boolean {
 
 function withoutNumbers(text: string): string {
   return text.replace(/\d+/g, "");
-}
-
-function asError(error: unknown): Error {
-  return error instanceof Error ? error : new Error(String(error));
 }

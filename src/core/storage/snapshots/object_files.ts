@@ -25,7 +25,7 @@
  */
 import { DAMAGED_DIRECTORY_FIX } from "../storage_advice.ts";
 import { assert } from "../../../base/assert.ts";
-import { BadDataError } from "../../../base/errors.ts";
+import { BadDataError, errorMessage } from "../../../base/errors.ts";
 import { baseName } from "../../../base/runtime/file_path.ts";
 import { type Clock, type File, FileError } from "../../../base/runtime/runtime.ts";
 import type { Bytes } from "../../../base/types.ts";
@@ -326,7 +326,7 @@ class ObjectFile implements File {
 
 function errorCodeAndMessage(error: unknown): { readonly code: string; readonly message: string } {
   const code = error instanceof Error && "code" in error ? String(error.code) : "EIO";
-  return { code, message: error instanceof Error ? error.message : String(error) };
+  return { code, message: errorMessage(error) };
 }
 
 function encodeFileList(entries: readonly FileEntry[]): Bytes {

@@ -8,6 +8,7 @@
 import type { RecordingReader, Requests } from "../../../core/driver/requests/requests.ts";
 import {
   BadDataError,
+  errorMessage,
   InternalError,
   InvalidRequestError,
   NotFoundError,
@@ -172,7 +173,7 @@ export class BackupSession {
 function rethrowReadError(cause: unknown): never {
   const isFileError = cause instanceof StorageError || cause instanceof BadDataError;
   if (cause instanceof RaftError && !isFileError) throw cause;
-  const reason = cause instanceof Error ? cause.message : String(cause);
+  const reason = errorMessage(cause);
   const message = `Cannot read the node's stored snapshot or log: ${reason}`;
   throw new InternalError(message, "no", { cause });
 }

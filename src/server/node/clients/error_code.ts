@@ -5,7 +5,13 @@
  * @module
  */
 import { noInodesFix } from "../../../core/driver/driver_advice.ts";
-import { InternalError, RaftError, RefusedError, StorageError } from "../../../base/errors.ts";
+import {
+  errorMessage,
+  InternalError,
+  RaftError,
+  RefusedError,
+  StorageError,
+} from "../../../base/errors.ts";
 import { NoInodesError } from "../../../base/runtime/runtime.ts";
 import { isDiskFull } from "../../../core/storage/storage_errors.ts";
 import type { NodeId } from "../../../base/types.ts";
@@ -53,6 +59,6 @@ export function snapshotError(error: unknown, nodeId: NodeId): RaftError {
     );
   }
   if (error instanceof RaftError && ERROR_CODES.has(error.code)) return error;
-  const reason = error instanceof Error ? error.message : String(error);
+  const reason = errorMessage(error);
   return new InternalError(`Cannot take a snapshot: ${reason}`, "no", { cause: error });
 }

@@ -15,7 +15,12 @@
 import { markAsRemoteText } from "../../../base/advice.ts";
 import { splitAddress } from "../../../base/address.ts";
 import { allMembers, memberOf } from "../../../core/consensus/quorum.ts";
-import { ChangeInProgressError, ProtocolError, RefusedError } from "../../../base/errors.ts";
+import {
+  asError,
+  ChangeInProgressError,
+  ProtocolError,
+  RefusedError,
+} from "../../../base/errors.ts";
 import { helloOfClient } from "../../../core/transport/dial.ts";
 import type { Address, MemberChange, NodeId } from "../../../base/types.ts";
 import { isOwnAddress, probeNode } from "../probe_node.ts";
@@ -115,7 +120,7 @@ export class AddressUpdater {
         if (reply.refusal !== "none") throw new ProtocolError(markAsRemoteText(reply.reason));
         this.#deps.members.checkInstance(id, reply.instanceId);
       } catch (error) {
-        const cause = error instanceof Error ? error : new Error(String(error));
+        const cause = asError(error);
         throw new RefusedError(
           `Cannot change the address of node ${id}: it is unreachable at ${address}`,
           [

@@ -23,7 +23,7 @@ import {
   WRONG_JOIN_FIX,
   wrongRoleFix,
 } from "../membership_advice.ts";
-import { DeniedError, ProtocolError } from "../../../base/errors.ts";
+import { DeniedError, errorMessage, ProtocolError } from "../../../base/errors.ts";
 import { HANDSHAKE_TIMEOUT_MS, MEMBERS_MAX } from "../../../base/limits.ts";
 import { isValidityCode } from "../../../base/reason_codes.ts";
 import { NetworkError } from "../../../base/runtime/runtime.ts";
@@ -200,7 +200,7 @@ export class Joiner {
       return { outcome: { clusterId, clusterName, configurationIndex, machineKind } };
     } catch (error) {
       if (error instanceof DeniedError) throw error;
-      const message = error instanceof Error ? error.message : String(error);
+      const message = errorMessage(error);
       const reason = `${endpoint}: ${message}`;
       const isUntrusted = error instanceof NetworkError && error.code.startsWith("ETLS");
       if (isUntrusted) {

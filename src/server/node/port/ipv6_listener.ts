@@ -8,6 +8,7 @@
  * @module
  */
 import { hostOf, joinAddress } from "../../../base/address.ts";
+import { errorMessage } from "../../../base/errors.ts";
 import { ROUTE_CACHE_MS, ROUTE_RETRY_MS } from "../../../base/limits.ts";
 import { NetworkError, type Routes, type TimerHandle } from "../../../base/runtime/runtime.ts";
 import type { Address } from "../../../base/types.ts";
@@ -89,7 +90,7 @@ export class Ipv6Listener {
       const isAbsent = error instanceof NetworkError && ABSENT_CODES.includes(error.code);
       if (isAbsent || this.#failedHosts.has(host)) return;
       this.#failedHosts.add(host);
-      const reason = error instanceof Error ? error.message : String(error);
+      const reason = errorMessage(error);
       logger.error("Cannot listen on the advertised IPv6 address, retrying", {
         event: "listen_failed",
         address,

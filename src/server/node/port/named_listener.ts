@@ -22,6 +22,7 @@ import {
   isLoopbackOrAlias,
   joinAddress,
 } from "../../../base/address.ts";
+import { errorMessage } from "../../../base/errors.ts";
 import { hostNameFix } from "../membership_advice.ts";
 import { ROUTE_CACHE_MS, ROUTE_RETRY_MS } from "../../../base/limits.ts";
 import type { Logger } from "../../../core/observability/logger.ts";
@@ -257,7 +258,7 @@ export class NamedListener<One extends OpenListener> {
     } catch (error) {
       if (this.#failedHosts.has(host)) return;
       this.#failedHosts.add(host);
-      const reason = error instanceof Error ? error.message : String(error);
+      const reason = errorMessage(error);
       logger.error("Cannot listen on the interface that routes to the other nodes, retrying", {
         event: "listen_failed",
         ...fields,

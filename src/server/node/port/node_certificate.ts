@@ -12,7 +12,7 @@ import {
   certificateRenewalFix,
 } from "../../../base/security_advice.ts";
 import { splitAddress } from "../../../base/address.ts";
-import { DeniedError } from "../../../base/errors.ts";
+import { DeniedError, errorMessage } from "../../../base/errors.ts";
 import { TLS_RELOAD_MS } from "../../../base/limits.ts";
 import type { Logger } from "../../../core/observability/logger.ts";
 import type { CertificateReadings } from "../../../core/observability/node_readings.ts";
@@ -209,7 +209,7 @@ export class NodeCertificate {
       this.#reloadFailure = "";
       return isNew;
     } catch (error) {
-      const reason = error instanceof Error ? error.message : String(error);
+      const reason = errorMessage(error);
       const what = error instanceof RevocationListError ? "revocation list" : "certificate";
       const note = `the new ${what} cannot be used, so the previous one remains in use: ${reason}`;
       if (this.#reloadFailure !== note) {

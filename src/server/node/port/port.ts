@@ -5,6 +5,7 @@
  * @module
  */
 import { type HostAndPort, hostOf, joinAddress } from "../../../base/address.ts";
+import { asError } from "../../../base/errors.ts";
 import { NO_TLS, PLAIN_FIX } from "../../../base/security_advice.ts";
 import { HANDSHAKE_TIMEOUT_MS, MEMBERS_MAX, STOP_GRACE_MS } from "../../../base/limits.ts";
 import { LimitReports } from "../../../core/observability/limit_reports.ts";
@@ -331,6 +332,6 @@ function readHello(decoder: FrameDecoder, chunk: Uint8Array): Hello | Error | nu
     const frame = decoder.next();
     return frame === null ? null : decodeHelloFrame(frame);
   } catch (error) {
-    return error instanceof Error ? error : new Error(String(error));
+    return asError(error);
   }
 }

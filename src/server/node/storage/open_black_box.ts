@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { errorMessage } from "../../../base/errors.ts";
 import { BlackBox, type BlackBoxOptions } from "../../../core/black_box/black_box.ts";
 import { readSavedFile } from "../../../core/black_box/box_file.ts";
 import { BLACK_BOX_BYTES_DEFAULT } from "../../../base/limits.ts";
@@ -32,7 +33,7 @@ async function openFile(
     return { saved: await readSavedFile(file, bytesMax) };
   } catch (error) {
     await file?.close().catch(() => {});
-    const reason = error instanceof Error ? error.message : String(error);
+    const reason = errorMessage(error);
     logger.warn("Cannot use the flight recorder file, recording in memory only", {
       event: "flight_recorder_failed",
       reason,

@@ -9,6 +9,7 @@
  *
  * @module
  */
+import { errorMessage } from "../../../base/errors.ts";
 import type { WriteFault } from "../../../core/driver/witness_store.ts";
 import {
   WITNESS_PROBE_MS,
@@ -68,7 +69,7 @@ export function watchWitnessDisk(
 }
 
 function classifyWriteError(error: unknown): WriteFault {
-  const reason = error instanceof Error ? error.message : String(error);
+  const reason = errorMessage(error);
   const code = error instanceof FileError ? error.code : "";
   if (code === "EROFS") return { code: "read_only", reason };
   return { code: code === "ENOSPC" || code === "EDQUOT" ? "full" : "failing", reason };

@@ -26,6 +26,7 @@
 import { ArrayQueue } from "../../../base/collections/array_queue.ts";
 import {
   DeniedError,
+  errorMessage,
   NoQuorumError,
   type RaftError,
   StaleReadError,
@@ -41,7 +42,7 @@ import type {
 import type { Note } from "../../../base/note_codes.ts";
 import { serveOperator } from "../../../core/wire/messages/operator_call.ts";
 import { kill, list, longestWaitOf, OutcomeLog, waitingNotes } from "../leader/activity.ts";
-import { CALLER_GONE, errorMessage } from "../leader/service_advice.ts";
+import { CALLER_GONE } from "../leader/service_advice.ts";
 import type { PipelineCall, ServiceParts } from "../leader/service_parts.ts";
 import type { PageFiles } from "../pages/page_files.ts";
 import { parseFollowerRead } from "../protocol/follower_pipeline.ts";

@@ -9,7 +9,7 @@
  * @module
  */
 import { isSameBytes } from "../../../base/bytes.ts";
-import { RaftError, RefusedError } from "../../../base/errors.ts";
+import { errorMessage, RaftError, RefusedError } from "../../../base/errors.ts";
 import { sleep } from "../../../base/runtime/next_turn.ts";
 import type { ServiceCaller } from "../../../core/state_machine/leader_service.ts";
 import {
@@ -23,13 +23,7 @@ import type { PageFiles } from "../pages/page_files.ts";
 import { wasApplied } from "../pages/page_machine.ts";
 import { type ImportChunk, isLastChunk, type SqlFailure } from "../protocol/sql_call.ts";
 import { IMPORT_CHUNK_BYTES, PAGE_BYTES } from "../protocol/sql_limits.ts";
-import {
-  DISK_FULL,
-  errorMessage,
-  importExceedsDisks,
-  OUTCOME_UNKNOWN,
-  unavailable,
-} from "./service_advice.ts";
+import { DISK_FULL, importExceedsDisks, OUTCOME_UNKNOWN, unavailable } from "./service_advice.ts";
 import type { ServiceParts } from "./service_parts.ts";
 
 const DENIED: SqlFailure = {

@@ -8,7 +8,7 @@
  *
  * @module
  */
-import { RaftError, RefusedError } from "../../../base/errors.ts";
+import { errorMessage, RaftError, RefusedError } from "../../../base/errors.ts";
 import { sleep } from "../../../base/runtime/next_turn.ts";
 import { isDiskFull } from "../../../core/storage/storage_errors.ts";
 import type { PageFiles } from "../pages/page_files.ts";
@@ -16,7 +16,7 @@ import type { SqlFailure } from "../protocol/sql_call.ts";
 import { PAGE_BYTES } from "../protocol/sql_limits.ts";
 import { framesBetween, type WalPosition } from "../protocol/sql_process.ts";
 import { ChangeTooLargeError, Committer, SupersededError } from "./committer.ts";
-import { DISK_FULL, errorMessage, unavailable, WAL_MISMATCH } from "./service_advice.ts";
+import { DISK_FULL, unavailable, WAL_MISMATCH } from "./service_advice.ts";
 import { Scheduler } from "./scheduler.ts";
 import type { ServiceParts } from "./service_parts.ts";
 import { EMPTY_WAL, WalMismatchError } from "./wal_reader.ts";

@@ -224,10 +224,6 @@ function limitAdvice(setting: string, migration: Migration | null): string {
     "between BEGIN and COMMIT, without IF [NOT] EXISTS: it then has higher default limits.";
 }
 
-export function errorMessage(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
-}
-
 export function requestEnded(): NotFoundError {
   const fix = ["list the current requests: raft sql ps"];
   return new NotFoundError("The request has ended, and may have committed", { fix });

@@ -5,7 +5,7 @@
  */
 import { assert } from "../../../base/assert.ts";
 import { ArrayQueue } from "../../../base/collections/array_queue.ts";
-import { OverloadedError } from "../../../base/errors.ts";
+import { errorMessage, OverloadedError } from "../../../base/errors.ts";
 import { pause } from "../../../base/runtime/pause.ts";
 import type { LeaderService, ServiceCaller } from "../../../core/state_machine/leader_service.ts";
 import type { Note } from "../../../base/note_codes.ts";
@@ -36,7 +36,6 @@ import { DatabaseImport } from "./database_import.ts";
 import {
   BATON_INVALID,
   CALLER_GONE,
-  errorMessage,
   leadershipLostError,
   NOT_A_PIPELINE,
   OUTCOME_UNKNOWN,

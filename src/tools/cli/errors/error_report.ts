@@ -15,6 +15,7 @@ import { seeHelp, UsageError } from "../../../core/config/usage_error.ts";
 import {
   AnswerForgottenError,
   type Applied,
+  asError,
   BadDataError,
   ChangeInProgressError,
   DeniedError,
@@ -453,7 +454,7 @@ export function toErrorReport(
   thrown: unknown,
   command: FailedCommand = { isWrite: false },
 ): ErrorReport {
-  const error = thrown instanceof Error ? thrown : new Error(String(thrown));
+  const error = asError(thrown);
   for (const [type, map] of mappers) {
     if (!(error instanceof type)) continue;
     const report = buildErrorReport(

@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { errorMessage } from "../../../base/errors.ts";
 import { FleetFaults } from "../fleet/fleet_faults.ts";
 import { type SimulationHooks, SimulationStopped } from "../simulation_report.ts";
 import { ArchiveLosses } from "./archive_losses.ts";
@@ -43,7 +44,7 @@ export async function runDisasters(
     await runScenario({ plan, fleet, rules, faults, prng: fleet.world.prng.fork("steps") });
   } catch (error) {
     if (error instanceof SimulationStopped) return null;
-    violation = error instanceof Error ? error.message : String(error);
+    violation = errorMessage(error);
   }
   return fleetOutcome(fleet, {
     seed,

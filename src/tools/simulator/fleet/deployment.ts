@@ -13,6 +13,7 @@
  * @module
  */
 import { counted } from "../../../base/counted.ts";
+import { errorMessage } from "../../../base/errors.ts";
 import { BOOTSTRAP_DELAY_MS } from "../../../base/limits.ts";
 import { PropertyViolation } from "../checkers/raft_properties.ts";
 import { SimulatedClients } from "../clients/simulated_clients.ts";
@@ -83,7 +84,7 @@ export async function runDeployment(
     return deployment.outcome(null);
   } catch (error) {
     if (error instanceof SimulationStopped) return null;
-    return deployment.outcome(error instanceof Error ? error.message : String(error));
+    return deployment.outcome(errorMessage(error));
   }
 }
 

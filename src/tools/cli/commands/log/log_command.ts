@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { errorMessage } from "../../../../base/errors.ts";
 import { integer, optional, settings, text, toggle } from "../../../../core/config/settings.ts";
 import { formatSize } from "../../../../core/config/units.ts";
 import { UsageError } from "../../../../core/config/usage_error.ts";
@@ -225,7 +226,7 @@ async function dumpContents(runtime: Runtime, path: string, items: ItemPrinter):
     try {
       documents = await read();
     } catch (error) {
-      documents = [{ fault: error instanceof Error ? error.message : String(error) }];
+      documents = [{ fault: errorMessage(error) }];
     }
     for (const document of documents) {
       if ("fault" in document) isGood = false;

@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { errorMessage } from "../../../../base/errors.ts";
 import { toText } from "../../../../base/runtime/escaped_text.ts";
 import type { CommandContext } from "../../command.ts";
 import { completeLine, type FindKeys } from "../../line/completion.ts";
@@ -72,7 +73,7 @@ export async function runInteractive(
       if (isExit(words)) return true;
       if (words.length > 0) await run(words);
     } catch (error) {
-      context.warn(`error: ${error instanceof Error ? error.message : String(error)}`);
+      context.warn(`error: ${errorMessage(error)}`);
     }
     return false;
   };

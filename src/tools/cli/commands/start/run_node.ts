@@ -1,5 +1,5 @@
 /** Runs the node of `raft start` until it stops, handles signals and reports readiness. */
-import { AbortedError } from "../../../../base/errors.ts";
+import { AbortedError, errorMessage } from "../../../../base/errors.ts";
 import { Raft } from "../../../../server/library/raft.ts";
 import type { LogtapeLogger } from "../../../../core/observability/logtape_logger.ts";
 import { sleep } from "../../../../base/runtime/next_turn.ts";
@@ -112,7 +112,7 @@ function stopWithinTimeout(
     const stop = node.stop(values.leaveOnStop ? { timeoutMs } : runsSql ? sqlOptions : {});
     return stop.finally(() => clock.clearTimer(timer));
   }).catch((error) => {
-    const reason = error instanceof Error ? error.message : String(error);
+    const reason = errorMessage(error);
     logger.error("The node did not stop cleanly", { event: "stop_failed", reason });
   });
 }

@@ -1,4 +1,5 @@
 /** `raft start`: sets up logging and the HTTP server, then runs the node (run_node.ts). */
+import { errorMessage } from "../../../../base/errors.ts";
 import { settings } from "../../../../core/config/settings.ts";
 import { startSettings } from "../../../../core/config/start_settings.ts";
 import { UsageError } from "../../../../core/config/usage_error.ts";
@@ -90,7 +91,7 @@ async function reloadLogLevel(context: CommandContext, logger: LogtapeLogger): P
       logLevel: values.logLevel,
     });
   } catch (error) {
-    const reason = error instanceof Error ? error.message : String(error);
+    const reason = errorMessage(error);
     logger.error("SIGHUP: cannot reload the configuration file", {
       event: "config_reload_failed",
       reason,
