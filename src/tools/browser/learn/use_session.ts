@@ -5,7 +5,6 @@
  * @module
  */
 import { useEffect, useRef, useState } from "preact/hooks";
-import { errorMessage } from "../../../base/errors.ts";
 import { usePlaying } from "../parts/use_playing.ts";
 import { lessons } from "./lessons.ts";
 import { loadSolvedLessons, saveSolvedLessons } from "./progress.ts";
@@ -39,7 +38,7 @@ function sessionFromFragment(
   try {
     return { session: new LearnSession(lesson, tapeFromText(world)), linkError: null };
   } catch (error) {
-    return { session: fresh(), linkError: errorMessage(error) };
+    return { session: fresh(), linkError: error instanceof Error ? error.message : String(error) };
   }
 }
 

@@ -4,7 +4,6 @@
  *
  * @module
  */
-import { errorMessage } from "../../../base/errors.ts";
 import type { Configuration } from "../../../base/types.ts";
 import { countUntil } from "../parts/count_until.ts";
 import type { DrawnNode, Picture } from "../parts/picture.ts";
@@ -129,7 +128,7 @@ export class WorldRun {
     try {
       step();
     } catch (error) {
-      this.violation = errorMessage(error);
+      this.violation = error instanceof Error ? error.message : String(error);
       this.#addEvent(`Safety violation (a bug in this program): ${this.violation}`);
       const last = this.#frames.at(-1)!;
       this.#frames.push({ ...last, atMs: this.nowMs, eventCount: this.events.length });
