@@ -32,7 +32,15 @@ export interface SeedResult {
   readonly fault: string | null;
 }
 
-const COPIED = ["mod.ts", "src", "scripts/mutations", "tests", "package.json", "tsconfig.json"];
+const COPIED = [
+  "mod.ts",
+  "client.ts",
+  "src",
+  "scripts/mutations",
+  "tests",
+  "package.json",
+  "tsconfig.json",
+];
 
 /** Runs seeds against a mutated copy of `root`. If `mutation` is null, the copy is unchanged. */
 export async function runMutant(

@@ -57,7 +57,9 @@ const ADVANCED_TOPICS: readonly Topic[] = [
 
 /** The names that an entry point exports, each with its source file. Types come last. */
 function exportedNames(entry: string): Name[] {
-  const text = readFileSync(join(root, entry), "utf8");
+  const ownText = readFileSync(join(root, entry), "utf8");
+  const clientText = readFileSync(join(root, "client.ts"), "utf8");
+  const text = ownText.includes('export * from "./client.ts";') ? ownText + clientText : ownText;
   const own = text.matchAll(/^export (?:interface|function|class|const) (\w+)/gm);
   const lists = text.matchAll(/^export (?:type )?\{([^}]*)\} from "([^"]+)"/gm);
   const isType = (statement: string): boolean => statement.startsWith("export type");

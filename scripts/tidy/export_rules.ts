@@ -62,13 +62,16 @@ export function checkUnusedExports(sources: readonly SourceFile[]): Problem[] {
 
 /**
  * Forbids `export *`, which would hide unused exports and could make internal names public. The
- * files in entry/ are exempt, because they only forward explicit export lists.
+ * files in entry/ and the re-export of client.ts in mod.ts are exempt, because they only forward
+ * explicit export lists.
  */
 export function checkExportStar(source: SourceFile): Problem[] {
   if (source.path.startsWith("entry/")) return [];
   return source.tree.statements.flatMap((statement) => {
     if (!ts.isExportDeclaration(statement)) return [];
     if (statement.exportClause && ts.isNamedExports(statement.exportClause)) return [];
+    const isClientEntry = statement.getText(source.tree) === 'export * from "./client.ts";';
+    if (source.path === "mod.ts" && isClientEntry) return [];
     return [problemAt(source, statement, "Replace `export *` with a list of the exported names")];
   });
 }

@@ -206,7 +206,8 @@ function listedNames(statement: ts.Statement): string[] {
 
 /** Recipes may use only the public API, which proves that the API is sufficient. */
 export function checkRecipes(sources: readonly SourceFile[]): Problem[] {
-  const statements = sources.find(({ path }) => path === "mod.ts")?.tree.statements ?? [];
+  const entries = sources.filter(({ path }) => path === "mod.ts" || path === "client.ts");
+  const statements = entries.flatMap(({ tree }) => [...tree.statements]);
   const isPublic = new Set(statements.flatMap((statement) => listedNames(statement)));
   return sources.filter(({ path }) => path.startsWith("src/client/recipes/")).flatMap((source) =>
     source.tree.statements.flatMap((statement) => {
