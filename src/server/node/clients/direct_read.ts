@@ -12,7 +12,10 @@ import type { LateReadListener } from "../../../core/wire/messages/hello.ts";
 import { EMBEDDED_ADDRESS } from "./embedded_client.ts";
 import { readOrForward } from "./read_or_forward.ts";
 
-/** The request can run twice, so it must be unable to write. */
+/**
+ * Runs a read on this node if possible, and otherwise sends it through the embedded client. The
+ * request can run twice, so it must be unable to write.
+ */
 export function readDirectly(
   { node, client }: { readonly node: Requests; readonly client: RaftClient },
   request: Uint8Array,
@@ -27,9 +30,12 @@ export function readDirectly(
       : node.callLocally?.(request, null, origin);
     return reply?.catch(() => null) ?? null;
   };
+  // Runs if this node fails or declines the read, or if its reply is late.
   const forward = (signal: AbortSignal | undefined): Promise<Uint8Array> =>
     client[sendCall](request, { ...options, signal }, { hasTriedNearest: true });
   const read = (): Promise<Uint8Array> => readOrForward({ readLocally, forward }, signal);
-  return client[admitDirectRead](request.length, read) ??
-    client[sendCall](request, options, { isRead: () => true });
+  const admittedReply = client[admitDirectRead](request.length, read);
+  if (admittedReply !== null) return admittedReply;
+  // The client is busy or closed, so `read` has not run. The client queues or rejects the request.
+  return client[sendCall](request, options, { isRead: () => true });
 }
