@@ -40,15 +40,29 @@ export function runRequiringColumns(
   } catch (cause) {
     const mayComeFromCheck = sqlErrorCode(cause) === "SQLITE_ERROR" &&
       /no such column|syntax error/.test((cause as Error).message);
-    const error = mayComeFromCheck ? findMissingColumn(connection, original, checked) : null;
-    if (error === null || !copiesEmptyTable(connection, original)) throw error ?? cause;
-    // A faulty copy of an empty table is harmless, and old migrations must run on a new database.
-    return withSavepoint(connection, () => {
-      const result = run(original);
-      if (connection.counters.read().changes > 0n) throw error;
-      return result;
-    });
+    if (!mayComeFromCheck) throw cause;
+    const missingColumn = findMissingColumn(connection, original, checked);
+    if (missingColumn === null) throw cause;
+    if (!copiesEmptyTable(connection, original)) throw missingColumn;
+    return runCopyOfEmptyTable(connection, () => run(original), missingColumn);
   }
+}
+
+/**
+ * Runs a copy of an empty table although it names a missing column. Such a copy is harmless, and old
+ * migrations must run on a new database. If it does change a row, this rolls it back and throws
+ * `missingColumn`.
+ */
+function runCopyOfEmptyTable(
+  connection: Connection,
+  runCopy: () => string,
+  missingColumn: SqlError,
+): string {
+  return withSavepoint(connection, () => {
+    const result = runCopy();
+    if (connection.counters.read().changes > 0n) throw missingColumn;
+    return result;
+  });
 }
 
 function checkedStatementOf(original: Statement): Statement {
