@@ -1,6 +1,9 @@
 /**
  * Restores the state machine from the newest snapshot when a node starts.
  *
+ * A persistent state machine resumes from its own files instead, if they have a usable _mark_. A
+ * mark records the log position that those files have reached (see ../persistent/state_mark.ts).
+ *
  * # Renumbering after a restore or recovery
  *
  * A restored or recovered cluster must not reuse the indexes of the old cluster (see
@@ -241,7 +244,10 @@ export async function replayLog(
   }
 }
 
-/** A replay starts at the newest snapshot, so all its bytes count towards the next one. */
+/**
+ * Returns the position for a mark that is saved during a replay, or null if the state is not
+ * readable. A replay starts at the newest snapshot, so all its bytes count towards the next one.
+ */
 function replayMarkPosition({ isReadable, position }: ApplyLoop): ReturnType<MarkSource> {
   const { appliedBytes: bytes } = position;
   if (!isReadable) return null;
