@@ -40,32 +40,52 @@ export interface PromptOptions {
   readonly ended?: Promise<unknown>;
 }
 
+/** Runs the lines that the user enters, one at a time and in order. */
+class LineQueue {
+  readonly #lines: string[] = [];
+  readonly #runLine: (line: string) => Promise<void>;
+  readonly #onIdle: () => void;
+  #isDraining = false;
+
+  constructor(runLine: (line: string) => Promise<void>, onIdle: () => void) {
+    this.#runLine = runLine;
+    this.#onIdle = onIdle;
+  }
+
+  add(line: string): void {
+    this.#lines.push(line);
+    if (!this.#isDraining) void this.#drain();
+  }
+
+  /** Discards the lines that have not started. */
+  clear(): void {
+    this.#lines.length = 0;
+  }
+
+  async #drain(): Promise<void> {
+    this.#isDraining = true;
+    while (this.#lines.length > 0) await this.#runLine(this.#lines.shift()!);
+    this.#isDraining = false;
+    this.#onIdle();
+  }
+}
+
+/** Prompts for commands and runs them, until the user exits or the terminal is closed. */
 export async function runInteractive(
   context: CommandContext,
   { greeting, exitsOnInterrupt = false, ended }: PromptOptions,
 ): Promise<void> {
   const { host, catalogue, style } = context;
   const findKeys = keyFinder(context);
-  let running: AbortController | null = null;
+  let currentCommand: AbortController | null = null;
   const run = async (words: readonly string[]): Promise<void> => {
-    running = new AbortController();
-    await context.runLine(words, { print: true, signal: running.signal });
-    running = null;
+    currentCommand = new AbortController();
+    await context.runLine(words, { print: true, signal: currentCommand.signal });
+    currentCommand = null;
   };
   greeting.forEach(context.info);
   let leave = (): void => {};
   const left = new Promise<void>((resolve) => void (leave = resolve));
-  const lines: string[] = [];
-  let isRunning = false;
-  const runLines = async (): Promise<void> => {
-    if (isRunning) return;
-    isRunning = true;
-    for (let line = lines.shift(); line !== undefined; line = lines.shift()) {
-      if (await runLine(line)) editor.close();
-    }
-    isRunning = false;
-    editor.prompt();
-  };
   /** Returns true if the shell should exit. */
   const runLine = async (line: string): Promise<boolean> => {
     try {
@@ -77,29 +97,31 @@ export async function runInteractive(
     }
     return false;
   };
+  const runLineOrExit = async (line: string): Promise<void> => {
+    const shouldExit = await runLine(line);
+    if (shouldExit) editor.close();
+  };
+  const queue = new LineQueue(runLineOrExit, () => editor.prompt());
   const editor = await host.openLineEditor({
     prompt: style.cyan("raft> "),
     exitHint: "press Ctrl-D or type exit to quit",
     complete: (text) => completeLine(text, { catalogue, findKeys }),
-    onLine: (line) => {
-      lines.push(line);
-      void runLines();
-    },
+    onLine: (line) => queue.add(line),
     onInterrupt: (typed) => {
-      if (running === null) {
+      if (currentCommand === null) {
         if (exitsOnInterrupt && typed === "") editor.close();
         return exitsOnInterrupt && typed === "";
       }
       // Discard the lines that were typed ahead, because they may depend on the interrupted
       // command.
-      lines.length = 0;
-      running.abort();
+      queue.clear();
+      currentCommand.abort();
       return true;
     },
     onClose: leave,
   });
   const end = (): void => {
-    running?.abort();
+    currentCommand?.abort();
     editor.close();
   };
   ended?.then(end);
