@@ -38,6 +38,10 @@ const CHUNK_FILE = /\/(\d{16})\.(\d{16})\.(\d{1,15})\.(\d{1,8})(\.gap)?\.chunk$/
 export type Point = { readonly index: Index; readonly timeMs: number };
 export type Entry = Point & { readonly record: Uint8Array };
 type Content = { readonly entries: Entry[]; readonly members: KnownMembers };
+/** The reason why a chunk cannot be used, such as "its checksum is wrong". */
+type Problem = string;
+
+const isProblem = (result: object | Problem): result is Problem => typeof result === "string";
 
 /** `index` is the last index in the chunk, and `timeMs` is the latest date in it. */
 export interface Chunk extends Point {
@@ -124,7 +128,7 @@ export function readChunk(
   chunk: Chunk,
   onMissingKey?: (error: BackupKeyError) => void,
   stored?: Promise<Uint8Array>,
-): Promise<Content | string> {
+): Promise<Content | Problem> {
   return readChunkOrFail(io, chunk, stored).catch((error) => {
     if (error instanceof UnreadChunkError) return error.problem;
     if (!(error instanceof BackupKeyError)) throw error;
@@ -169,7 +173,7 @@ export async function readChunkOrFail(
   io: DestinationIo,
   chunk: Chunk,
   stored: Promise<Uint8Array> = io.read(chunk.file, { offset: 0, bytes: chunk.bytes }),
-): Promise<Content | string> {
+): Promise<Content | Problem> {
   const { file, firstIndex, index: lastIndex, bytes } = chunk;
   const content = await stored.catch((error) => {
     if (error instanceof PolicyDeniedError) {
@@ -180,22 +184,26 @@ export async function readChunkOrFail(
     throw isUnreadable(error) ? new UnreadChunkError(file, error.message, [fix]) : error;
   });
   let checked = decodeChecksummed(MAGIC, content);
-  if (typeof checked !== "string" && checked.formatVersion === ENCRYPTED_VERSION) {
+  if (!isProblem(checked) && checked.formatVersion === ENCRYPTED_VERSION) {
     checked = decodeChecksummed(MAGIC, await decryptChunk(io, file, checked.message));
   }
-  if (typeof checked === "string") return checked;
+  if (isProblem(checked)) return checked;
   const { formatVersion, generation: sinceIndex, message } = checked;
   if (formatVersion > DATED_VERSION) {
     throw new UnreadChunkError(file, "a newer release has written it", ["use that release"]);
   }
   const stem = file.slice(0, file.lastIndexOf(`.${bytes}.`));
   if (new TextDecoder().decode(message.subarray(-stem.length)) !== stem) return "it was renamed";
-  let offset = 8 * (lastIndex + 1 - firstIndex);
-  const entries = Array.from({ length: offset / 8 }, (_, at) => {
+  // The message has a table with one date for each entry, then the records, members and stem.
+  const entryCount = lastIndex + 1 - firstIndex;
+  const tableBytes = 8 * entryCount;
+  const entries: Entry[] = [];
+  let offset = tableBytes;
+  for (let at = 0; at < entryCount; at += 1) {
     const record = message.subarray(offset, recordEnd(message, offset));
+    entries.push({ index: firstIndex + at, timeMs: getUint64(message, 8 * at), record });
     offset += record.length;
-    return { index: firstIndex + at, timeMs: getUint64(message, 8 * at), record };
-  });
+  }
   const configuration = codec.decodeConfiguration(message.slice(offset, -stem.length));
   return { entries, members: { configuration, sinceIndex } };
 }
